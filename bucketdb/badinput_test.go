@@ -93,7 +93,7 @@ func (b *badBucket) edit(n int64, change func(*bucketformat.Batch)) {
 
 func (b *badBucket) head() int64 {
 	paths := pathsUnder(b.t, b.plain, batchlog.Prefix)
-	n, _ := batchlog.Number(paths[len(paths)-1])
+	n, _ := batchlog.ParsePath(paths[len(paths)-1])
 	return n
 }
 
@@ -329,7 +329,7 @@ func TestBadInputOfLiveDatabasesIsNamed(t *testing.T) {
 func TestALiveDatabaseSaysWhichObjectIsMissing(t *testing.T) {
 	b := &badBucket{t: t, plain: newStore()}
 	one, two := openLive(t, b.plain, nil), openLive(t, b.plain, nil)
-	put(t, one.DB, "theirs", noise.Bytes(1, 2*mostInBatch))
+	put(t, one.DB, "theirs", noise.Bytes(1, 2*defaultMaxEmbeddedPack))
 	pack := pathsUnder(t, b.plain, bucket.PackPrefix)[0]
 	data := b.read(pack)
 	b.remove(pack)

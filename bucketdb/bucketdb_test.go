@@ -509,7 +509,7 @@ func addHugeCommit(t *testing.T, db *stardust.DB, entity int64) int64 {
 	to.Transaction++
 	huge := &catalog.Transaction{ID: to.Transaction, Time: time.Now()}
 	value := catalog.Value{Kind: catalog.JSON, Bytes: []byte(`"` + strings.Repeat("x", 1<<20-2) + `"`)}
-	for i := range bucketformat.MaxSize / len(value.Bytes) {
+	for i := range bucketformat.MaxBatchSize / len(value.Bytes) {
 		huge.Facts = append(huge.Facts, catalog.Fact{Entity: entity, Attribute: fmt.Sprintf("a%02d", i), Value: value})
 	}
 	rows := replica.Rows{Records: []replica.Record{{ID: huge.ID, Bytes: catalog.AppendRecord(nil, huge)}}}
@@ -571,7 +571,7 @@ func writeALittleContent(t *testing.T) {
 	}})
 	setStore(one.live.bucket, watched)
 	setStore(two.live.bucket, watched)
-	put(t, one.DB, "little", noise.Bytes(1, mostInBatch/2))
+	put(t, one.DB, "little", noise.Bytes(1, defaultMaxEmbeddedPack/2))
 	mustSync(t, two)
 	slices.Sort(calls)
 	want := []string{"get " + string(batchlog.Path(2)), "get " + string(batchlog.Path(3)), "head " + string(batchlog.Path(1)), "put " + string(batchlog.Path(2))}
@@ -579,7 +579,7 @@ func writeALittleContent(t *testing.T) {
 		t.Errorf("it took %q, want %q", calls, want)
 	}
 	calls = nil
-	put(t, one.DB, "more", noise.Bytes(2, 2*mostInBatch))
+	put(t, one.DB, "more", noise.Bytes(2, 2*defaultMaxEmbeddedPack))
 	if len(calls) != 4 || len(pathsUnder(t, inner, bucket.PackPrefix)) != 1 {
 		t.Errorf("more content took %q", calls)
 	}
@@ -591,20 +591,20 @@ func writeALittleContent(t *testing.T) {
 // filling a partial file.
 func TestContentInTheLogIsReadFromBundles(t *testing.T) {
 	inner := newStore()
-	db := pushedWith(t, inner, mostInBatch)
+	db := pushedWith(t, inner, defaultMaxEmbeddedPack)
 	if got := pathsUnder(t, inner, bucket.PackPrefix); len(got) > 1 {
 		t.Fatalf("packs apart: %q", got)
 	}
 	store, batches := counting(inner, batchlog.Prefix)
 	for name, options := range map[string]*PullOptions{"whole": {}, "of the past": {At: 60}, "lazy": {Keep: KeepRead}} {
-		options.sizes, options.Problem = fewBatches(), func(err error) { t.Errorf("%s: %v", name, err) }
+		options.bundleSizes, options.Problem = fewBatches(), func(err error) { t.Errorf("%s: %v", name, err) }
 		batches.Store(0)
 		path := filepath.Join(need.FastDir(t), "clone")
 		if _, err := Clone(t.Context(), store, path, options); err != nil {
 			t.Fatal(err)
 		}
 		clone := openDB(t, path)
-		if _, err := Pull(t.Context(), clone, store, &PullOptions{Keep: KeepAll, sizes: fewBatches()}); err != nil {
+		if _, err := Pull(t.Context(), clone, store, &PullOptions{Keep: KeepAll, bundleSizes: fewBatches()}); err != nil {
 			t.Fatal(err)
 		}
 		if n := batches.Load(); n > 58 {
@@ -644,7 +644,7 @@ func TestALazyFileReadsContentFromTheLog(t *testing.T) {
 // time.
 func TestDamagedContentInTheLogIsNamed(t *testing.T) {
 	store, db := newStore(), newDB(t)
-	pushEach(t, db, store, 4, &PushOptions{Workers: 1, sizes: fewBatches()})
+	pushEach(t, db, store, 4, &PushOptions{Workers: 1, bundleSizes: fewBatches()})
 	write := func(path objectstore.Path, data []byte) {
 		t.Helper()
 		if _, err := store.Put(t.Context(), path, objectstore.Bytes(data), nil); err != nil {
@@ -663,7 +663,7 @@ func TestDamagedContentInTheLogIsNamed(t *testing.T) {
 	}
 	clone := func() (problems int, err error) {
 		path := filepath.Join(need.FastDir(t), "clone")
-		_, err = Clone(t.Context(), store, path, &PullOptions{sizes: fewBatches(), Problem: func(error) { problems++ }})
+		_, err = Clone(t.Context(), store, path, &PullOptions{bundleSizes: fewBatches(), Problem: func(error) { problems++ }})
 		if err == nil {
 			mustEqual(t, db, openDB(t, path))
 		}

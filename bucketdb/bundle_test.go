@@ -25,7 +25,7 @@ func fewBatches() []int64 { return []int64{4, 16} }
 func longLog(t *testing.T, batches int) (*stardust.DB, objectstore.Store) {
 	t.Helper()
 	store, db := newStore(), newDB(t)
-	pushEach(t, db, store, batches, &PushOptions{Workers: 1, sizes: fewBatches()})
+	pushEach(t, db, store, batches, &PushOptions{Workers: 1, bundleSizes: fewBatches()})
 	return db, store
 }
 
@@ -73,7 +73,7 @@ func TestALongLogIsShort(t *testing.T) {
 	store, bundles := counting(inner, batchlog.BundlePrefix)
 	store, batches := counting(store, batchlog.Prefix)
 	path := filepath.Join(need.FastDir(t), "clone")
-	report, err := Clone(t.Context(), store, path, &PullOptions{sizes: fewBatches()})
+	report, err := Clone(t.Context(), store, path, &PullOptions{bundleSizes: fewBatches()})
 	if err != nil || report.Batches != 39 {
 		t.Fatalf("%+v, %v", report, err)
 	}
@@ -85,9 +85,9 @@ func TestALongLogIsShort(t *testing.T) {
 	mustEqual(t, db, clone)
 
 	// A replica that is slightly behind uses the rest of a bundle, or no bundle.
-	pushEach(t, db, inner, 19, &PushOptions{Workers: 1, sizes: fewBatches()}) // to 58
+	pushEach(t, db, inner, 19, &PushOptions{Workers: 1, bundleSizes: fewBatches()}) // to 58
 	bundles.Store(0)
-	if _, err := Pull(t.Context(), clone, store, &PullOptions{sizes: fewBatches()}); err != nil {
+	if _, err := Pull(t.Context(), clone, store, &PullOptions{bundleSizes: fewBatches()}); err != nil {
 		t.Fatal(err)
 	}
 	if n := bundles.Load(); n != 3 { // 37-40, 41-56 or its four
@@ -143,7 +143,7 @@ func TestTheLogDoesInsteadOfABundle(t *testing.T) {
 		}
 		path := filepath.Join(need.FastDir(t), "clone")
 		var told []error
-		_, err := Clone(t.Context(), store, path, &PullOptions{sizes: fewBatches(), Problem: func(err error) { told = append(told, err) }})
+		_, err := Clone(t.Context(), store, path, &PullOptions{bundleSizes: fewBatches(), Problem: func(err error) { told = append(told, err) }})
 		if err != nil {
 			t.Errorf("%s: %v", what, err)
 			continue
@@ -174,7 +174,7 @@ func TestABundleThatWasNotWrittenComesLater(t *testing.T) {
 		return storetest.Fault{}
 	}})
 	var told []error
-	options := &PushOptions{Workers: 1, sizes: fewBatches(), Problem: func(err error) { told = append(told, err) }}
+	options := &PushOptions{Workers: 1, bundleSizes: fewBatches(), Problem: func(err error) { told = append(told, err) }}
 	pushEach(t, db, store, 9, options)
 	if len(told) != 2 || !errors.Is(told[0], objectstore.ErrPermissionDenied) || !strings.Contains(told[0].Error(), "everything was pushed") {
 		t.Errorf("told %v", told)
@@ -188,8 +188,8 @@ func TestABundleThatWasNotWrittenComesLater(t *testing.T) {
 
 func TestAFastWriterLeavesNoBundleUnwritten(t *testing.T) {
 	store := newStore()
-	db := openLive(t, store, &LiveOptions{sizes: []int64{2, 1024}, Every: time.Hour})
-	const want = batchlog.MaxOverdue + 3
+	db := openLive(t, store, &LiveOptions{bundleSizes: []int64{2, 1024}, Every: time.Hour})
+	const want = batchlog.MaxOverdueBundles + 3
 	for i := range 2 * want {
 		put(t, db.DB, fmt.Sprint(i), nil)
 	}
@@ -205,7 +205,7 @@ func TestAFastWriterLeavesNoBundleUnwritten(t *testing.T) {
 func TestWritersThatNeverPollShortenTheLog(t *testing.T) {
 	store, path := newStore(), filepath.Join(need.FastDir(t), "live")
 	for i := range 8 {
-		db := openLiveAt(t, store, path, &LiveOptions{sizes: fewBatches(), Every: time.Hour})
+		db := openLiveAt(t, store, path, &LiveOptions{bundleSizes: fewBatches(), Every: time.Hour})
 		for j := range 3 {
 			name := fmt.Sprint(i, "-", j)
 			put(t, db.DB, name, []byte(name))

@@ -31,28 +31,31 @@ import (
 )
 
 const (
-	// cachedContent bounds the content in a cached replica, in bytes.
-	cachedContent = 64 << 20
-	// lockPoll is how often a process that waits for that replica tries again.
-	lockPoll = 50 * time.Millisecond
+	// maxCachedContent is the most file content that a cached replica holds, in bytes.
+	maxCachedContent = 64 << 20
+	// lockPollInterval is the pause between attempts to get the cache's lock, or to open its replica for writing.
+	lockPollInterval = 50 * time.Millisecond
 )
 
-// Cache is what a machine remembers of one URL: a replica for [OpenReplica], whether the database was
+// Cache is what a machine remembers about one bucket URL: a replica for [OpenReplica], whether the database was
 // encrypted, and commits that the bucket has lost. Any number of processes may use it at once.
 //
-// The replica has all tables and up to 64 MiB of content. Every write to it is live, so it is made again
-// if anything is wrong with it. But one with commits that the bucket has lost may be their last copy. It
-// is set aside until [Cache.Resend] or [Cache.GiveUp], or until the bucket comes back to it, as when disks take turns.
+// The replica has all tables and up to 64 MiB of content. Every write to it also goes to the bucket, so it is
+// simply cloned again if anything is wrong with it. But a replica with commits that the bucket has lost may be
+// their last copy. That replica is set aside until [Cache.Resend] or [Cache.GiveUp] is called, or until the bucket
+// matches it again, as when backup disks are rotated.
 type Cache struct {
-	// Dir is the directory for all URLs. It is made if it is missing. If it is empty, nothing is remembered.
+	// Dir is the directory that holds the caches of all URLs. It is created if it is missing. If Dir is empty,
+	// nothing is cached.
 	Dir string
 	URL string
-	// Endpoint tells apart the servers that one URL leads to in different environments; see [EndpointOf].
+	// Endpoint distinguishes the servers that the same URL leads to in different environments. [EndpointOf] derives
+	// it from a store.
 	Endpoint string
 }
 
-// EndpointOf returns what a store's name says about its server. That is nothing for a directory, or a
-// provider's default server. It makes no request.
+// EndpointOf returns the part of a store's name that identifies its server. It is empty for a local directory, or
+// for a provider's default server. It makes no request.
 func EndpointOf(store objectstore.Store) string {
 	name := store.String()
 	if strings.HasPrefix(name, "file:") {
@@ -62,56 +65,59 @@ func EndpointOf(store objectstore.Store) string {
 	return parameters
 }
 
-func nameOf(url string) string {
+// hashName hashes a URL or an endpoint into a string that is safe as a file name.
+func hashName(url string) string {
 	sum := sha256.Sum256([]byte(url))
 	return hex.EncodeToString(sum[:16])
 }
 
-// dir returns the cache's directory. The first endpoint of a URL has the one that is named after the URL
-// alone, which is where earlier releases look. Each other endpoint has one of its own.
+// dir returns this cache's directory. The first endpoint that used a URL owns the directory named after the URL
+// alone, which is where older releases look. Each other endpoint has its own directory.
 func (c *Cache) dir() string {
-	owner, err := os.ReadFile(c.ownerPath())
-	if exists(c.ownDir()) || err == nil && string(owner) != nameOf(c.Endpoint) {
-		return c.ownDir()
+	owner, err := os.ReadFile(c.endpointOwnerPath())
+	if exists(c.endpointDir()) || err == nil && string(owner) != hashName(c.Endpoint) {
+		return c.endpointDir()
 	}
-	return filepath.Dir(c.ownerPath())
+	return filepath.Dir(c.endpointOwnerPath())
 }
 
-func (c *Cache) ownDir() string    { return filepath.Join(c.Dir, nameOf(c.URL+"\x00"+c.Endpoint)) }
-func (c *Cache) ownerPath() string { return filepath.Join(c.Dir, nameOf(c.URL), "endpoint") }
+func (c *Cache) endpointDir() string       { return filepath.Join(c.Dir, hashName(c.URL+"\x00"+c.Endpoint)) }
+func (c *Cache) endpointOwnerPath() string { return filepath.Join(c.Dir, hashName(c.URL), "endpoint") }
 
-// claim settles which directory is this endpoint's. It leaves a replica from an earlier release to
-// the endpoint that has its database. If that fails, endpoints share a directory, which only costs time.
-func (c *Cache) claim(ctx context.Context, store objectstore.Store) {
-	if c.dir() == c.ownDir() || exists(c.ownerPath()) {
+// assignDir decides whether this endpoint owns the URL's main directory or gets its own. A replica from an older
+// release is left to the endpoint that has its database. If assignDir fails, endpoints share a directory, which
+// only costs time.
+func (c *Cache) assignDir(ctx context.Context, store objectstore.Store) {
+	if c.dir() == c.endpointDir() || exists(c.endpointOwnerPath()) {
 		return
 	}
-	_, err := standingOf(ctx, store, c.tables())
+	_, err := compareCachedReplica(ctx, store, c.replicaDir())
 	if errors.Is(err, ErrOtherDatabase) {
-		_ = os.Mkdir(c.ownDir(), 0o700)
+		_ = os.Mkdir(c.endpointDir(), 0o700)
 		return
 	}
-	if err != nil && !provesNothing(err) {
+	if err != nil && !isIncomparable(err) {
 		return
 	}
-	draft := c.ownerPath() + rand.Text()
-	defer os.Remove(draft)
-	if os.WriteFile(draft, []byte(nameOf(c.Endpoint)), 0o600) == nil {
-		_ = newfile.Name(draft, c.ownerPath()) // unless another endpoint was first
+	temporary := c.endpointOwnerPath() + rand.Text()
+	defer os.Remove(temporary)
+	if os.WriteFile(temporary, []byte(hashName(c.Endpoint)), 0o600) == nil {
+		_ = newfile.Name(temporary, c.endpointOwnerPath()) // fails if another endpoint has claimed the directory first
 	}
 }
 
-// tables is the directory of the replica and its side files.
-func (c *Cache) tables() string { return filepath.Join(c.dir(), "tables") }
+// replicaDir returns the directory that holds the current replica and its auxiliary files.
+func (c *Cache) replicaDir() string { return filepath.Join(c.dir(), "tables") }
 
-func replicaIn(dir string) string { return filepath.Join(dir, "replica") }
+func replicaPathIn(dir string) string { return filepath.Join(dir, "replica") }
 
-// File returns the path of the replica, or nothing if there is none. Others may open it for reading.
+// File returns the path of the cached replica, or the empty string if there is none. Other processes may open it
+// for reading.
 func (c *Cache) File() string {
-	if c.Dir == "" || !exists(replicaIn(c.tables())) {
+	if c.Dir == "" || !exists(replicaPathIn(c.replicaDir())) {
 		return ""
 	}
-	return replicaIn(c.tables())
+	return replicaPathIn(c.replicaDir())
 }
 
 func exists(path string) bool {
@@ -119,12 +125,13 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// makeDir makes the URL's directory, which only the user can enter, and reports whether that worked.
+// makeDir creates the cache's directory, accessible only to the user, and reports whether it succeeded.
 func (c *Cache) makeDir() bool {
 	return c.Dir != "" && os.MkdirAll(c.dir(), 0o700) == nil && os.Chmod(c.dir(), 0o700) == nil
 }
 
-// cachedOptions returns the options of a cached replica, which has its bucket's keys and is never waited for.
+// cachedOptions adapts options for opening a cached replica: the file must exist, uses the keys of store, and its
+// lock is never waited for.
 func cachedOptions(options stardust.Options, store objectstore.Store) *stardust.Options {
 	options.MustExist, options.Guest, options.LockTimeout, options.Encryption = true, false, 0, nil
 	encrypted, ok := store.(*EncryptedStore)
@@ -134,13 +141,14 @@ func cachedOptions(options stardust.Options, store objectstore.Store) *stardust.
 	return &options
 }
 
-// A stamp has the size, times and inode with which the replica was last closed. A replica without a
-// matching one, as a killed writer leaves it, is checked in full before it is used.
-func (c *Cache) stampPath() string { return filepath.Join(c.tables(), "checksum") }
+// stampPath returns the path of the stamp: a small file with the size, times and inode that the replica had when it
+// was last closed. A replica without a matching stamp, as after a killed writer, is checked in full before it is
+// used.
+func (c *Cache) stampPath() string { return filepath.Join(c.replicaDir(), "checksum") }
 
-// state returns what a stamp would say now, or nothing.
-func (c *Cache) state() string {
-	info, err := os.Stat(replicaIn(c.tables()))
+// currentStamp returns the replica's current size, times and inode as text, or the empty string on an error.
+func (c *Cache) currentStamp() string {
+	info, err := os.Stat(replicaPathIn(c.replicaDir()))
 	if err != nil {
 		return ""
 	}
@@ -148,37 +156,39 @@ func (c *Cache) state() string {
 	return fmt.Sprintln(s.Size, s.MTime.UnixNano(), s.CTime, s.Inode)
 }
 
-func (c *Cache) stamp() {
-	_ = os.WriteFile(c.stampPath(), []byte(c.state()), 0o600) // or else the replica is checked
+func (c *Cache) writeStamp() {
+	_ = os.WriteFile(c.stampPath(), []byte(c.currentStamp()), 0o600) // without a stamp, the next user checks the replica in full
 }
 
-// unstamp removes the stamp, and reports whether it vouched for the replica.
-func (c *Cache) unstamp() bool {
+// consumeStamp deletes the stamp file, and reports whether it showed the replica to be unchanged since it was last
+// closed.
+func (c *Cache) consumeStamp() bool {
 	stamp, err := os.ReadFile(c.stampPath())
-	return err == nil && os.Remove(c.stampPath()) == nil && string(stamp) == c.state()
+	return err == nil && os.Remove(c.stampPath()) == nil && string(stamp) == c.currentStamp()
 }
 
-// remake replaces the replica once the new one is whole: if the bucket is damaged, the old one may
-// mend it. The caller holds the lock.
-func (c *Cache) remake(ctx context.Context, store objectstore.Store, o *ReplicaOptions) error {
+// recloneReplica replaces the cached replica with a new clone. It keeps the old replica until the clone is
+// complete, since the old one may be needed to repair a damaged bucket. The caller holds the cache's lock.
+func (c *Cache) recloneReplica(ctx context.Context, store objectstore.Store, o *ReplicaOptions) error {
 	next := filepath.Join(c.dir(), "next")
 	if err := errors.Join(os.RemoveAll(next), os.Mkdir(next, 0o700)); err != nil {
 		return err
 	}
 	defer os.RemoveAll(next)
-	if _, err := Clone(ctx, store, replicaIn(next), &PullOptions{URL: c.URL, Keep: cachedContent, Problem: o.Problem, cached: true}); err != nil {
+	if _, err := Clone(ctx, store, replicaPathIn(next), &PullOptions{URL: c.URL, Keep: maxCachedContent, Problem: o.Problem, isCached: true}); err != nil {
 		return err
 	}
-	if err := c.retire(ctx, store, lostPrefix, o.Warning); err != nil {
+	if err := c.retireReplica(ctx, store, lostReplicaPrefix, o.Warning); err != nil {
 		return err
 	}
-	return os.Rename(next, c.tables())
+	return os.Rename(next, c.replicaDir())
 }
 
-// lock waits for the writer's lock of an empty database, which works wherever databases do.
+// lock waits for the cache's lock, which the caller releases by closing the result. The lock is the write lock of
+// an empty database file, so it works wherever databases do.
 func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 	path := filepath.Join(c.dir(), "lock")
-	const maxRaces = 20 // so that a cache that was deleted meanwhile is an error
+	const maxRaces = 20 // bounded, so that a cache directory that was deleted meanwhile gives an error
 	races := 0
 	for replaced := false; ; {
 		db, err := stardust.Open(path, nil)
@@ -186,17 +196,17 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 		case err == nil:
 			return db, nil
 		case hasCode(err, stardust.CodeInUse):
-			if err := clock.Sleep(ctx, lockPoll); err != nil {
+			if err := clock.Sleep(ctx, lockPollInterval); err != nil {
 				return nil, err
 			}
-		case errors.Is(err, fs.ErrNotExist) && races < maxRaces: // another command is making it too
+		case errors.Is(err, fs.ErrNotExist) && races < maxRaces: // another command is creating the lock file too
 			races++
-			if err := clock.Sleep(ctx, lockPoll); err != nil {
+			if err := clock.Sleep(ctx, lockPollInterval); err != nil {
 				return nil, err
 			}
 		case replaced || isDiskFull(err):
 			return nil, err
-		default: // it is damaged, and so nobody holds it
+		default: // the lock file is damaged, so no process can be holding it
 			replaced = true
 			if os.Remove(path) != nil {
 				return nil, err
@@ -205,7 +215,7 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 	}
 }
 
-// isDiskFull reports whether a local disk is full, other than that of a store.
+// isDiskFull reports whether err means that a local disk is full, as opposed to the object store.
 func isDiskFull(err error) bool {
 	full := status.HasCause(err, stardust.CodeNoSpace) || system.IsFull(err)
 	return full && !errors.Is(err, objectstore.ErrNoSpace)
@@ -216,29 +226,31 @@ func hasCode(err error, code string) bool {
 	return ok && e.Code == code
 }
 
-// ErrWasEncrypted says that a write is refused, since a plain database has taken the place of an
-// encrypted one. Otherwise whoever controls the store could turn encryption off.
+// ErrWasEncrypted means that a write was refused because an unencrypted database has replaced an encrypted one at
+// the URL. Without this check, whoever controls the store could turn encryption off.
 var ErrWasEncrypted = errors.New("this machine knew the database there as encrypted, and now it is not; nothing was sent")
 
-// markPath is the file that says that the URL was encrypted. The usual spellings of a URL share it. It has
-// a line for each endpoint at which that was so. An earlier release leaves it empty, which means all.
-func (c *Cache) markPath() string {
-	place, query, _ := strings.Cut(c.URL, "?")
-	place = cmp.Or(localfs.DirOf(place), strings.TrimRight(place, "/"))
-	return filepath.Join(c.Dir, ".encrypted", nameOf(place+"?"+query))
+// encryptedMarkerPath returns the path of the marker file that records that the URL held an encrypted database. The
+// usual spellings of a URL share one marker. It has a line for each endpoint concerned. Older releases leave it
+// empty, which means all endpoints.
+func (c *Cache) encryptedMarkerPath() string {
+	base, query, _ := strings.Cut(c.URL, "?")
+	base = cmp.Or(localfs.DirOf(base), strings.TrimRight(base, "/"))
+	return filepath.Join(c.Dir, ".encrypted", hashName(base+"?"+query))
 }
 
-// consentPath is the file with a line for each plain database that the user has accepted at the URL.
-func (c *Cache) consentPath() string { return c.markPath() + ".plain" }
+// acceptedPlainPath returns the path of the file that lists, one per line, the identities of the unencrypted
+// databases that the user has accepted at the URL.
+func (c *Cache) acceptedPlainPath() string { return c.encryptedMarkerPath() + ".plain" }
 
-// linesOf returns the lines of a file, and whether it can be read.
+// linesOf returns the lines of a file, and whether the file could be read.
 func linesOf(path string) ([]string, bool) {
 	text, err := os.ReadFile(path)
 	return strings.Fields(string(text)), err == nil
 }
 
-// addLine appends lines to a file, which it makes if it is missing. Several processes may do so at once.
-func addLine(path string, lines ...string) error {
+// appendLines appends lines to a file, and creates the file if it is missing. Several processes may do so at once.
+func appendLines(path string, lines ...string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
@@ -253,32 +265,33 @@ func addLine(path string, lines ...string) error {
 	return errors.Join(err, f.Close())
 }
 
-// Observe remembers that the URL is encrypted, if its store comes from [Encrypt] with a key. If the
-// store is plain and the URL is remembered as encrypted, it returns ErrWasEncrypted.
+// Observe records that the URL is encrypted, if store comes from [Encrypt] with a key. It returns ErrWasEncrypted
+// if store is unencrypted although the URL is recorded as encrypted.
 func (c *Cache) Observe(store objectstore.Store) error {
 	if c.Dir == "" {
 		return nil
 	}
-	endpoints, marked := linesOf(c.markPath())
-	listed := slices.Contains(endpoints, nameOf(c.Endpoint))
-	// A machine that cannot write its cache can still back up, so failures to do that are ignored.
+	endpoints, hasMarker := linesOf(c.encryptedMarkerPath())
+	listed := slices.Contains(endpoints, hashName(c.Endpoint))
+	// Failures to write the marker are ignored, so that a machine with an unwritable cache can still back up.
 	switch {
 	case isEncrypted(store) && !listed:
-		_ = addLine(c.markPath(), nameOf(c.Endpoint))
+		_ = appendLines(c.encryptedMarkerPath(), hashName(c.Endpoint))
 	case isEncrypted(store):
-	case listed, marked && len(endpoints) == 0:
+	case listed, hasMarker && len(endpoints) == 0:
 		return ErrWasEncrypted
-	case !marked && c.hasEncryptedFile():
-		_ = addLine(c.markPath())
+	case !hasMarker && c.hasEncryptedFile():
+		_ = appendLines(c.encryptedMarkerPath())
 		return ErrWasEncrypted
 	}
 	return nil
 }
 
-// Admit is [Cache.Observe] that does not object to a database for which [Cache.AcceptPlain] was called.
+// Admit is like [Cache.Observe], but does not return ErrWasEncrypted for a database that [Cache.AcceptPlain] has
+// accepted.
 func (c *Cache) Admit(ctx context.Context, store objectstore.Store) error {
 	objection := c.Observe(store)
-	accepted, _ := linesOf(c.consentPath())
+	accepted, _ := linesOf(c.acceptedPlainPath())
 	if objection == nil || len(accepted) == 0 {
 		return objection
 	}
@@ -289,8 +302,9 @@ func (c *Cache) Admit(ctx context.Context, store objectstore.Store) error {
 	return objection
 }
 
-// AcceptPlain lets [Cache.Admit] accept the plain database that a store has, also after an encrypted one has been at
-// the URL in between, as when disks take turns. It returns the errors of reading the store and of writing the cache.
+// AcceptPlain makes [Cache.Admit] accept the unencrypted database that is now in store. That holds even if an
+// encrypted database is at the URL in between, as when backup disks are rotated. It returns the errors of reading
+// the store and of writing the cache.
 func (c *Cache) AcceptPlain(ctx context.Context, store objectstore.Store) error {
 	if c.Dir == "" {
 		return nil
@@ -299,66 +313,70 @@ func (c *Cache) AcceptPlain(ctx context.Context, store objectstore.Store) error 
 	if err != nil {
 		return err
 	}
-	accepted, _ := linesOf(c.consentPath())
+	accepted, _ := linesOf(c.acceptedPlainPath())
 	if slices.Contains(accepted, b.Identity.String()) {
 		return nil
 	}
-	return addLine(c.consentPath(), b.Identity.String())
+	return appendLines(c.acceptedPlainPath(), b.Identity.String())
 }
 
-// hasEncryptedFile reports whether the replica is encrypted. Some releases leave no other mark.
+// hasEncryptedFile reports whether the cached replica is encrypted. Some releases write no marker file, so this is
+// then the only evidence that the URL was encrypted.
 func (c *Cache) hasEncryptedFile() bool {
 	if c.File() == "" {
 		return false
 	}
 	db, err := stardust.Open(c.File(), &stardust.Options{ReadOnly: true})
 	if err == nil {
-		_ = db.Close() // it was only read
+		_ = db.Close() // nothing was written
 	}
 	return hasCode(err, stardust.CodeKeyRequired)
 }
 
-// AllowPlain forgets that the URL was encrypted. It returns the errors of writing and removing files.
+// AllowPlain deletes the cache's record that the URL was encrypted. It returns the errors of writing and removing
+// files.
 func (c *Cache) AllowPlain() error {
 	if c.Dir == "" {
 		return nil
 	}
-	endpoints, _ := linesOf(c.markPath())
-	others := slices.DeleteFunc(endpoints, func(name string) bool { return name == nameOf(c.Endpoint) })
+	endpoints, _ := linesOf(c.encryptedMarkerPath())
+	others := slices.DeleteFunc(endpoints, func(name string) bool { return name == hashName(c.Endpoint) })
 	if len(others) > 0 {
-		return os.WriteFile(c.markPath(), []byte(strings.Join(others, "\n")+"\n"), 0o600)
+		return os.WriteFile(c.encryptedMarkerPath(), []byte(strings.Join(others, "\n")+"\n"), 0o600)
 	}
 	if c.hasEncryptedFile() {
-		if err := os.RemoveAll(c.tables()); err != nil {
+		if err := os.RemoveAll(c.replicaDir()); err != nil {
 			return err
 		}
 	}
-	err := os.Remove(c.markPath())
+	err := os.Remove(c.encryptedMarkerPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	return err
 }
 
-// ErrLostCommits says that a [Cache] has commits that were in the bucket, and are not now.
+// ErrLostCommits means that a [Cache] has commits that were once in the bucket, and are missing there now.
 var ErrLostCommits = errors.New("the bucket lacks commits that it had before, as if it was restored from an older copy")
 
-// errUnusable says that a cached replica is missing or damaged, does not end where the log does, or
-// is too old to be compared with it.
-var errUnusable = errors.New("the replica in the cache cannot be used")
+// errUnusableReplica means that a cached replica is missing or damaged, does not end where the bucket's log does,
+// or is too old to be compared with that log.
+var errUnusableReplica = errors.New("the replica in the cache cannot be used")
 
-// These, followed by the database's identity, begin the directory of a replica that was set aside.
+// An archived replica is one that the cache has set aside. Its directory's name begins with one of these prefixes,
+// followed by the database's identity.
 const (
-	// lostPrefix is for one with commits that the bucket has lost.
-	lostPrefix = "lost-"
-	// copyPrefix is for that of another copy of the bucket, as when disks take turns at one path. The two
-	// cannot be told apart until the bucket comes back to a replica that was set aside.
-	copyPrefix = "copy-"
+	// lostReplicaPrefix begins the directory name of a replica with commits that the bucket has lost.
+	lostReplicaPrefix = "lost-"
+	// otherCopyPrefix begins the directory name of a replica of another copy of the bucket, as when backup disks
+	// are rotated at one path. That case looks like lost commits until the bucket matches an archived replica
+	// again.
+	otherCopyPrefix = "copy-"
 )
 
-// setAside returns the directories whose names have a prefix.
-func (c *Cache) setAside(prefix string) (dirs []string) {
-	entries, _ := os.ReadDir(c.dir()) // what is missing has none
+// archivedDirs returns the directories of the archived replicas whose names begin with prefix.
+func (c *Cache) archivedDirs(prefix string) (dirs []string) {
+	entries, _ := os.ReadDir(c.dir()) // a missing directory has no entries
 	for _, entry := range entries {
 		if strings.HasPrefix(entry.Name(), prefix) {
 			dirs = append(dirs, filepath.Join(c.dir(), entry.Name()))
@@ -367,67 +385,75 @@ func (c *Cache) setAside(prefix string) (dirs []string) {
 	return dirs
 }
 
-func (c *Cache) allAside() []string { return append(c.setAside(lostPrefix), c.setAside(copyPrefix)...) }
-
-func isOtherCopy(dir string) bool { return strings.HasPrefix(filepath.Base(dir), copyPrefix) }
-
-// putAside renames the replica in use. The caller holds the lock.
-func (c *Cache) putAside(prefix, identity string) error {
-	return os.Rename(c.tables(), filepath.Join(c.dir(), prefix+identity+"-"+rand.Text()))
+func (c *Cache) allArchivedDirs() []string {
+	return append(c.archivedDirs(lostReplicaPrefix), c.archivedDirs(otherCopyPrefix)...)
 }
 
-// replicas returns the directories of all replicas. c may be nil.
-func (c *Cache) replicas() []string {
+func isOtherCopy(dir string) bool { return strings.HasPrefix(filepath.Base(dir), otherCopyPrefix) }
+
+// archiveReplica sets the current replica aside by renaming its directory. The caller holds the cache's lock.
+func (c *Cache) archiveReplica(prefix, identity string) error {
+	return os.Rename(c.replicaDir(), filepath.Join(c.dir(), prefix+identity+"-"+rand.Text()))
+}
+
+// replicaDirs returns the directories of the current replica and of all archived ones. c may be nil.
+func (c *Cache) replicaDirs() []string {
 	if c == nil || c.Dir == "" {
 		return nil
 	}
 	if c.File() == "" {
-		return c.allAside()
+		return c.allArchivedDirs()
 	}
-	return append([]string{c.tables()}, c.allAside()...)
+	return append([]string{c.replicaDir()}, c.allArchivedDirs()...)
 }
 
-// HasReplicas reports whether there is a replica, in use or set aside. c may be nil.
-func (c *Cache) HasReplicas() bool { return len(c.replicas()) > 0 }
+// HasReplicas reports whether the cache has any replica, in use or set aside. c may be nil.
+func (c *Cache) HasReplicas() bool { return len(c.replicaDirs()) > 0 }
 
-// standing is how a cached replica stands to its bucket.
-type standing struct {
+// replicaStatus is the result of comparing a cached replica with its bucket.
+type replicaStatus struct {
 	identity string
-	// common is the last revision that both have, and last the replica's own.
-	common, last int64
-	// ahead says that the bucket has nothing newer, and forgot that the replica has then forgotten more than it.
-	ahead, forgot bool
-	// inexact and mayBeBehind are those of a [DivergedError].
-	inexact, mayBeBehind bool
-	// own has the payloads that only the replica has.
-	own []stardust.Digest
+	// commonRevision is the last revision that both the replica and the bucket have. lastRevision is the replica's latest revision.
+	commonRevision, lastRevision int64
+	// isAhead is true if the bucket has nothing that the replica lacks. hasExtraForgets is true if, in addition,
+	// the replica has had more forgets than the bucket.
+	isAhead, hasExtraForgets bool
+	// isCommonInexact and mayBeBehind are copied from the [DivergedError], if the two have diverged.
+	isCommonInexact, mayBeBehind bool
+	// localOnlyPayloads lists the payloads that the replica has and the bucket lacks.
+	localOnlyPayloads []stardust.Digest
 }
 
-// lost reports whether the replica has commits or payloads that the bucket lacks.
-func (s standing) lost() bool { return s.common < s.last || len(s.own) > 0 }
+// hasLostData reports whether the replica has commits or payloads that the bucket lacks.
+func (s replicaStatus) hasLostData() bool {
+	return s.commonRevision < s.lastRevision || len(s.localOnlyPayloads) > 0
+}
 
-func (s standing) lostError() error {
-	if s.common == s.last {
-		return fmt.Errorf("%w: the cache has the payload %v, which has no name", ErrLostCommits, s.own[0])
+// lostCommitsError returns an ErrLostCommits that describes what only the replica has.
+func (s replicaStatus) lostCommitsError() error {
+	if s.commonRevision == s.lastRevision {
+		return fmt.Errorf("%w: the cache has the payload %v, which has no name", ErrLostCommits, s.localOnlyPayloads[0])
 	}
-	return fmt.Errorf("%w: the cache has those after revision %d, up to %d", ErrLostCommits, s.common, s.last)
+	return fmt.Errorf("%w: the cache has those after revision %d, up to %d", ErrLostCommits, s.commonRevision, s.lastRevision)
 }
 
-// standingOf compares the replica in a directory with a bucket. It returns ErrOtherDatabase, errUnusable, or the bucket's error.
-func standingOf(ctx context.Context, store objectstore.Store, dir string) (standing, error) {
-	db, err := stardust.Open(replicaIn(dir), cachedOptions(stardust.Options{ReadOnly: true}, store))
+// compareCachedReplica opens the replica in dir and compares it with the bucket. It returns ErrOtherDatabase,
+// errUnusableReplica, or the bucket's error.
+func compareCachedReplica(ctx context.Context, store objectstore.Store, dir string) (replicaStatus, error) {
+	db, err := stardust.Open(replicaPathIn(dir), cachedOptions(stardust.Options{ReadOnly: true}, store))
 	if isKeyError(err) || hasCode(err, stardust.CodeNotEncrypted) {
-		return standing{}, ErrOtherDatabase
+		return replicaStatus{}, ErrOtherDatabase
 	}
 	if err != nil {
-		return standing{}, errUnusable
+		return replicaStatus{}, errUnusableReplica
 	}
 	defer db.Close()
-	s, err := compareLive(ctx, store, rowsOfFile(db))
-	// Deleted tombstones show no loss. But one that was seen while they were there is still a loss.
-	unproven := s.mayBeBehind && !strings.HasPrefix(filepath.Base(dir), lostPrefix)
+	s, err := compareLiveReplica(ctx, store, rowsOfFile(db))
+	// Deleted tombstones are no evidence of lost commits. But a replica that was archived as lost, while the
+	// tombstones existed, still counts as lost.
+	unproven := s.mayBeBehind && !strings.HasPrefix(filepath.Base(dir), lostReplicaPrefix)
 	if unproven || errors.Is(err, stardust.StatusEvaluationFailed) {
-		return standing{}, errUnusable
+		return replicaStatus{}, errUnusableReplica
 	}
 	return s, err
 }
@@ -436,114 +462,119 @@ func isKeyError(err error) bool {
 	return hasCode(err, stardust.CodeKeyRequired) || hasCode(err, stardust.CodeWrongKey)
 }
 
-// compareLive is standingOf for a replica whose commits were all in the bucket.
-func compareLive(ctx context.Context, store objectstore.Store, file database) (standing, error) {
-	had, err := file.Position(ctx) // before the log's end, since a writer may move both
+// compareLiveReplica compares an open replica with the bucket. All of the replica's commits must once have been in
+// the bucket.
+func compareLiveReplica(ctx context.Context, store objectstore.Store, file database) (replicaStatus, error) {
+	had, err := file.Position(ctx) // read before the log's head, since a writer may advance both
 	if err != nil {
-		return standing{}, err
+		return replicaStatus{}, err
 	}
 	b, err := bucket.Open(ctx, store)
 	if err == nil {
 		err = b.CheckOrigin(ctx, file)
 	}
 	if err != nil {
-		return standing{}, err
+		return replicaStatus{}, err
 	}
 	var r *relation
-	err = b.BesideGC(func() (err error) {
-		r, err = relate(ctx, file, b)
+	err = b.RetryOnGCRace(func() (err error) {
+		r, err = compareWithBucket(ctx, file, b)
 		return err
 	})
-	s := standing{identity: b.Identity.String(), last: had.Transaction}
+	s := replicaStatus{identity: b.Identity.String(), lastRevision: had.Transaction}
 	diverged, isDiverged := errors.AsType[*DivergedError](err)
 	if isDiverged {
-		s.common = diverged.Revision // or else they differ only in content without a name
-		s.inexact, s.mayBeBehind = diverged.inexact, diverged.mayBeBehind
-		s.own = diverged.payloads()
+		s.commonRevision = diverged.Revision // equals s.lastRevision if the two differ only in unreferenced payloads
+		s.isCommonInexact, s.mayBeBehind = diverged.isCommonInexact, diverged.mayBeBehind
+		s.localOnlyPayloads = diverged.payloads()
 		return s, nil
 	}
 	if err != nil {
-		return standing{}, err
+		return replicaStatus{}, err
 	}
-	s.common = min(r.End.Transaction, had.Transaction)
-	s.ahead = r.Order == lineage.Ahead
-	s.forgot = s.ahead && had.Forgets > r.End.Forgets
-	if s.ahead {
-		err = replica.PayloadsOf(ctx, file, r.End.Payload, had.Payload).Each(func(p *replica.Payload) error {
-			s.own = append(s.own, p.Digest)
+	s.commonRevision = min(r.LogEnd.Transaction, had.Transaction)
+	s.isAhead = r.Order == lineage.Ahead
+	s.hasExtraForgets = s.isAhead && had.Forgets > r.LogEnd.Forgets
+	if s.isAhead {
+		err = replica.PayloadsOf(ctx, file, r.LogEnd.Payload, had.Payload).Each(func(p *replica.Payload) error {
+			s.localOnlyPayloads = append(s.localOnlyPayloads, p.Digest)
 			return nil
 		})
 	}
 	return s, err
 }
 
-// provesNothing reports whether an error of standingOf says that the two cannot be compared.
-func provesNothing(err error) bool {
-	return errors.Is(err, errUnusable) || errors.Is(err, ErrOtherDatabase) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrNoDatabase)
+// isIncomparable reports whether an error of compareCachedReplica means that the replica cannot be compared with
+// the bucket.
+func isIncomparable(err error) bool {
+	return errors.Is(err, errUnusableReplica) || errors.Is(err, ErrOtherDatabase) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrNoDatabase)
 }
 
 // lostReplica is a replica with commits that the bucket has lost.
 type lostReplica struct {
 	dir string
-	standing
+	replicaStatus
 }
 
-// lost returns all such replicas, but not those of other copies. c may be nil.
-func (c *Cache) lost(ctx context.Context, store objectstore.Store) (found []lostReplica, _ error) {
-	for _, dir := range c.replicas() {
+// findLostReplicas returns the cache's replicas that have commits which the bucket has lost. It skips the replicas
+// of other copies of the bucket. c may be nil.
+func (c *Cache) findLostReplicas(ctx context.Context, store objectstore.Store) (found []lostReplica, _ error) {
+	for _, dir := range c.replicaDirs() {
 		if isOtherCopy(dir) {
 			continue
 		}
-		s, err := standingOf(ctx, store, dir)
-		if err != nil && !provesNothing(err) {
+		s, err := compareCachedReplica(ctx, store, dir)
+		if err != nil && !isIncomparable(err) {
 			return nil, err
 		}
-		if s.lost() {
+		if s.hasLostData() {
 			found = append(found, lostReplica{dir, s})
 		}
 	}
 	return found, nil
 }
 
-// reuse puts a replica that was set aside in the place of the one in use, if the bucket has come back to
-// it. It reports whether it did. The caller holds the lock.
-func (c *Cache) reuse(ctx context.Context, store objectstore.Store, warn func(error)) (bool, error) {
-	for _, dir := range c.allAside() {
-		s, err := standingOf(ctx, store, dir)
-		if err != nil || s.lost() || s.forgot {
-			continue // making a new replica meets any error of the bucket
+// reuseArchivedReplica makes an archived replica the current one, if the bucket has all of that replica's commits
+// again. It reports whether it did. The caller holds the cache's lock.
+func (c *Cache) reuseArchivedReplica(ctx context.Context, store objectstore.Store, warn func(error)) (bool, error) {
+	for _, dir := range c.allArchivedDirs() {
+		s, err := compareCachedReplica(ctx, store, dir)
+		if err != nil || s.hasLostData() || s.hasExtraForgets {
+			continue // the clone that follows will report any error of the bucket
 		}
 		if !isOtherCopy(dir) {
 			warn(errors.New("copies of the bucket seem to take turns at this URL, so this machine now keeps a replica for each"))
 		}
-		if err := c.retire(ctx, store, copyPrefix, warn); err != nil {
+		if err := c.retireReplica(ctx, store, otherCopyPrefix, warn); err != nil {
 			return false, err
 		}
-		return true, os.Rename(dir, c.tables())
+		return true, os.Rename(dir, c.replicaDir())
 	}
 	return false, nil
 }
 
-// retire removes the replica in use, or sets it aside if it has commits that the bucket lacks. The caller holds the lock.
-func (c *Cache) retire(ctx context.Context, store objectstore.Store, prefix string, warn func(error)) error {
-	s, err := standingOf(ctx, store, c.tables())
+// retireReplica deletes the current replica, or archives it under prefix if it has commits that the bucket lacks.
+// The caller holds the cache's lock.
+func (c *Cache) retireReplica(ctx context.Context, store objectstore.Store, prefix string, warn func(error)) error {
+	s, err := compareCachedReplica(ctx, store, c.replicaDir())
 	switch {
-	case s.lost():
-		return c.putAside(prefix, s.identity)
+	case s.hasLostData():
+		return c.archiveReplica(prefix, s.identity)
 	case errors.Is(err, ErrOtherDatabase):
 		warn(errors.New("the URL holds another database than when this machine last used it"))
-	case err != nil && !errors.Is(err, errUnusable):
+	case err != nil && !errors.Is(err, errUnusableReplica):
 		return err
 	}
-	return os.RemoveAll(c.tables())
+	return os.RemoveAll(c.replicaDir())
 }
 
-// hasLost reports whether commits of a database are still set aside as lost. It removes the replicas whose commits the
-// bucket has again, as after another machine's repair. The caller holds the lock.
-func (c *Cache) hasLost(ctx context.Context, store objectstore.Store, identity string) (lost bool) {
-	for _, dir := range c.setAside(lostPrefix + identity) {
-		s, err := standingOf(ctx, store, dir)
-		if err != nil || s.lost() || os.RemoveAll(dir) != nil {
+// stillHasLostCommits reports whether an archived replica of the database still has commits that the bucket lacks.
+// It deletes the archived replicas whose commits the bucket has again, as after another machine's repair. The
+// caller holds the cache's lock.
+func (c *Cache) stillHasLostCommits(ctx context.Context, store objectstore.Store, identity string) (lost bool) {
+	for _, dir := range c.archivedDirs(lostReplicaPrefix + identity) {
+		s, err := compareCachedReplica(ctx, store, dir)
+		if err != nil || s.hasLostData() || os.RemoveAll(dir) != nil {
 			lost = true
 		}
 	}
@@ -554,28 +585,28 @@ func (c *Cache) hasLost(ctx context.Context, store objectstore.Store, identity s
 // reading the log and of removing files.
 func (c *Cache) GiveUp(ctx context.Context, store objectstore.Store) error {
 	return c.eachReplica(ctx, func(dir string) error {
-		s, err := standingOf(ctx, store, dir)
+		s, err := compareCachedReplica(ctx, store, dir)
 		switch {
-		case s.lost(), s.forgot, dir != c.tables():
+		case s.hasLostData(), s.hasExtraForgets, dir != c.replicaDir():
 			return os.RemoveAll(dir)
-		case provesNothing(err):
+		case isIncomparable(err):
 			return nil
 		}
 		return err
 	})
 }
 
-// eachReplica calls fn with the directory of each replica, and holds the lock meanwhile.
+// eachReplica calls fn with the directory of each replica, while it holds the cache's lock.
 func (c *Cache) eachReplica(ctx context.Context, fn func(dir string) error) error {
 	if !c.HasReplicas() {
 		return nil
 	}
-	turn, err := c.lock(ctx)
+	lock, err := c.lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer turn.Close()
-	for _, dir := range c.replicas() {
+	defer lock.Close()
+	for _, dir := range c.replicaDirs() {
 		if err := fn(dir); err != nil {
 			return err
 		}
@@ -583,49 +614,54 @@ func (c *Cache) eachReplica(ctx context.Context, fn func(dir string) error) erro
 	return nil
 }
 
-// maxRescues is how often a Resend begins again because another writer came in between.
-const maxRescues = 5
+// maxResendAttempts limits how many times Resend tries a replica when other writers keep committing first.
+const maxResendAttempts = 5
 
 // ResendReport says what a [Cache.Resend] did.
 type ResendReport struct {
-	// Commits is how many were sent. If they were replayed, it counts a run as one.
+	// Commits is the number of commits that were sent. If they were replayed, all commits of one run count as one.
 	Commits int64
-	// Replayed says that they got new revisions, since the bucket has newer commits or something was left out.
+	// Replayed is true if the commits got new revision numbers, because the bucket has newer commits or something
+	// was left out.
 	Replayed bool
-	// Conflicts are the lost changes that the latest revision does not have, since the bucket has a newer one there.
-	// The revisions of lost backups have them, unless the reason is [replay.ReasonPurged]. Other content is at KeptAs.
+	// Conflicts lists the lost changes that the latest revision does not have, because the bucket has a newer
+	// change at that path. The restored revisions of lost backups still have these changes, unless the reason is
+	// [replay.ReasonPurged]. Other lost content is stored at the conflict's KeptAs.
 	Conflicts []replay.Conflict
-	// Unsure are the destinations of imports in which a later import from further up changed nothing. The
-	// history does not tell whether it excluded that. The latest revision assumes so.
+	// Unsure lists the destinations of imports in which a later import into an ancestor directory changed nothing.
+	// The history does not show whether the later import excluded the destination. The latest revision assumes that
+	// it did.
 	Unsure []string
-	// UnlistedPurge says that a purged file may have come back, if only the lost commits had it. The bucket then has a
-	// purge that did not record its paths: one of release 0.5 or earlier, one of more than a million paths, or one whose record was forgotten.
+	// UnlistedPurge is true if a purged file that only the lost commits had may have been restored. The bucket then
+	// has a purge whose paths are unknown: it was made by release 0.5 or earlier, it had more than a million paths,
+	// or its record was forgotten.
 	UnlistedPurge bool
-	// PatternPurge says that the bucket has a purge by a pattern. The pattern is not stored, so a file that
-	// matches it has come back if only the lost commits had its path.
+	// PatternPurge is true if the bucket has a purge by pattern. The pattern is not stored, so a matching file was
+	// restored if only the lost commits had its path.
 	PatternPurge bool
 
-	// The rest was not repeated. Forgotten has the bucket's revisions that the lost commits had
-	// forgotten, Purged the paths that they had purged, and Policies the retention policies that they had
-	// stored. A policy without rules was removed.
+	// The lost commits' forgets, purges and policies are not repeated, only listed here. Forgotten has the bucket's
+	// revisions that they had forgotten, Purged the paths that they had purged, and Policies the retention policies
+	// that they had stored. A policy without rules was removed.
 	Forgotten []int64
 	Purged    []string
 	Policies  []stardust.ForgetOptions
 }
 
-// Resend brings back the commits that the cache has and the bucket has lost. Their content comes from the
-// cache, or from packs that outlasted their batches. A log that is damaged needs a [Repair] first.
+// Resend restores the commits that the cache has and the bucket has lost. Their content comes from the cache, or
+// from packs that outlasted their batches. If the bucket's log is damaged, run [Repair] first.
 //
-// It only adds. It repeats no forget or purge, and brings back nothing that the bucket has purged since.
-// Each lost run comes back with its time, and once, however many machines call this. So do payloads without a name.
+// Resend only adds. It repeats no forget or purge, and restores nothing that the bucket has purged since. Each lost
+// run is restored with its original time, and only once, however many machines call Resend. Payloads without a name
+// are restored too.
 //
-// An import, or a run of the command put, comes back with the files that it left in its destinations. Elsewhere its
-// revision shows newer files. In the latest revision each destination has its newest whole import, and what other
-// commits have changed there. Those other commits are repeated as by [replay.Commits].
+// An import, or a run of the command put, is restored with the files that it left in its destinations. Outside
+// those, its revision shows newer files. In the latest revision each destination has its newest complete import,
+// plus what other commits have changed there. Those other commits are repeated as by [replay.Commits].
 //
-// A run that the bucket has forgotten may return, if a lost repair had brought it back, or both sides have
-// forgotten their last common revision.
-// An import that found nothing to change has left no trace, so a lost one may become the latest: import again afterwards.
+// A run that the bucket has forgotten may reappear, if a lost repair had restored it, or if both the cache and the
+// bucket have forgotten their last common revision. An import that found nothing to change leaves no trace, so an
+// older, lost import may become the latest: import again afterwards.
 //
 // It returns the errors of [Clone] and [Push]. If the content of some commits is gone, it sends the others, and
 // returns StatusNotFound with [stardust.CodeForgotten]. After any error the commits stay in the cache. The
@@ -633,42 +669,42 @@ type ResendReport struct {
 func (c *Cache) Resend(ctx context.Context, store objectstore.Store) (*ResendReport, error) {
 	r := &resender{cache: c, store: store, report: new(ResendReport)}
 	err := c.eachReplica(ctx, func(dir string) error { return r.resend(ctx, dir) })
-	if err == nil && r.incomplete > 0 {
+	if err == nil && r.incompleteCount > 0 {
 		err = &stardust.Error{
 			Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "resend",
-			Message: fmt.Sprintf("%d lost revisions or payloads have content that is neither in the cache nor in the bucket", r.incomplete),
+			Message: fmt.Sprintf("%d lost revisions or payloads have content that is neither in the cache nor in the bucket", r.incompleteCount),
 		}
 	}
 	return r.report, err
 }
 
-// resender is one Resend under way.
+// resender holds the state of one call of Cache.Resend.
 type resender struct {
-	cache      *Cache
-	store      objectstore.Store
-	report     *ResendReport
-	incomplete int64
+	cache           *Cache
+	store           objectstore.Store
+	report          *ResendReport
+	incompleteCount int64
 }
 
-// resend sends what the replica in a directory has, and then removes it unless it is still of use.
+// resend sends the lost commits of the replica in dir, and then deletes that replica unless it is still needed.
 func (r *resender) resend(ctx context.Context, dir string) error {
 	for attempt := 1; ; attempt++ {
-		began := time.Now() //nolint:forbidigo // how long it takes, whatever the time is
-		s, err := standingOf(ctx, r.store, dir)
-		if provesNothing(err) {
+		began := time.Now() //nolint:forbidigo // measures the attempt's duration, so it needs the real clock
+		s, err := compareCachedReplica(ctx, r.store, dir)
+		if isIncomparable(err) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		stays := dir == r.cache.tables() || isOtherCopy(dir) && !s.lost() && !s.forgot
-		if s.lost() || s.forgot {
+		stays := dir == r.cache.replicaDir() || isOtherCopy(dir) && !s.hasLostData() && !s.hasExtraForgets
+		if s.hasLostData() || s.hasExtraForgets {
 			stays, err = r.send(ctx, dir, s)
 		}
 		overtaken := errors.Is(err, ErrDiverged) || errors.Is(err, ErrBehind)
 		switch {
-		case overtaken && attempt < maxRescues:
-			_ = leaseForRetry(ctx, r.store, time.Since(began)) // it may come first without
+		case overtaken && attempt < maxResendAttempts:
+			_ = leaseForRetry(ctx, r.store, time.Since(began)) // the retry may win even without the lease
 			continue
 		case overtaken:
 			return errors.New("other writers came first every time; repair again while they are idle")
@@ -679,50 +715,52 @@ func (r *resender) resend(ctx context.Context, dir string) error {
 	}
 }
 
-func (r *resender) send(ctx context.Context, dir string, s standing) (stays bool, _ error) {
-	err := withContent(ctx, r.store, replicaIn(dir), func(lost *stardust.DB) error {
-		onlyAdds, err := rescue.OnlyAdds(lost, s.common)
+// send pushes or replays the lost commits of the replica in dir. stays is true if that replica must be kept.
+func (r *resender) send(ctx context.Context, dir string, s replicaStatus) (stays bool, _ error) {
+	err := withFetchingDB(ctx, r.store, replicaPathIn(dir), func(lost *stardust.DB) error {
+		onlyAdds, err := rescue.OnlyAdds(lost, s.commonRevision)
 		if err != nil {
 			return err
 		}
-		if s.ahead && !s.forgot && onlyAdds { // so they can keep their revisions
-			pushed, err := Push(ctx, lost, r.store, &PushOptions{unaudited: true, together: true})
+		if s.isAhead && !s.hasExtraForgets && onlyAdds { // a plain push lets the commits keep their revision numbers
+			pushed, err := Push(ctx, lost, r.store, &PushOptions{skipsAudit: true, isAtomic: true})
 			r.report.Commits += pushed.Transactions
-			stays = dir == r.cache.tables()
+			stays = dir == r.cache.replicaDir()
 			if !hasCode(err, stardust.CodeForgotten) {
 				return err
 			}
 		}
 		incomplete, err := r.rescue(ctx, lost, s)
 		stays = incomplete > 0
-		if !isOtherCopy(dir) { // whose content is on that copy
-			r.incomplete += incomplete
+		if !isOtherCopy(dir) { // the content of another copy's replica is still in that copy of the bucket
+			r.incompleteCount += incomplete
 		}
 		return err
 	})
 	return stays, err
 }
 
-// rescue adds the lost commits to a temporary replica of the bucket, and pushes that.
-func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s standing) (incomplete int64, _ error) {
+// rescue adds the lost commits to a temporary replica of the bucket, and pushes that replica. It returns how many
+// commits and payloads lacked content.
+func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s replicaStatus) (incomplete int64, _ error) {
 	work := filepath.Join(r.cache.dir(), "rescue")
 	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700)); err != nil {
 		return 0, err
 	}
 	defer os.RemoveAll(work)
-	if _, err := Clone(ctx, r.store, replicaIn(work), &PullOptions{Keep: KeepRead}); err != nil {
+	if _, err := Clone(ctx, r.store, replicaPathIn(work), &PullOptions{Keep: KeepRead}); err != nil {
 		return 0, err
 	}
-	db, err := stardust.Open(replicaIn(work), cachedOptions(stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}, r.store))
+	db, err := stardust.Open(replicaPathIn(work), cachedOptions(stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}, r.store))
 	if err != nil {
 		return 0, err
 	}
 	defer db.Close()
-	done, err := rescue.Commits(ctx, lost, db, s.common, !s.inexact)
+	done, err := rescue.RestoreCommits(ctx, lost, db, s.commonRevision, !s.isCommonInexact)
 	if err != nil {
 		return 0, err
 	}
-	unnamed, _, err := splitOwn(ctx, lost, s.own)
+	unnamed, _, err := classifyLocalOnlyPayloads(ctx, lost, s.localOnlyPayloads)
 	if err != nil {
 		return 0, err
 	}
@@ -730,15 +768,15 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s standing) (i
 	if err != nil {
 		return 0, err
 	}
-	_, err = Push(ctx, db, r.store, &PushOptions{unaudited: true, together: true})
+	_, err = Push(ctx, db, r.store, &PushOptions{skipsAudit: true, isAtomic: true})
 	if err != nil {
 		return 0, err
 	}
 	all := r.report
-	all.Commits += done.States
-	all.Replayed = all.Replayed || done.States > 0
+	all.Commits += done.RestoredRuns
+	all.Replayed = all.Replayed || done.RestoredRuns > 0
 	all.Conflicts = append(all.Conflicts, done.Conflicts...)
-	all.Unsure = append(all.Unsure, done.Unsure...)
+	all.Unsure = append(all.Unsure, done.UncertainDestinations...)
 	all.UnlistedPurge = all.UnlistedPurge || done.UnlistedPurge
 	all.PatternPurge = all.PatternPurge || done.PatternPurge
 	all.Forgotten = append(all.Forgotten, done.Forgotten...)
@@ -747,15 +785,16 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s standing) (i
 	return done.Incomplete + int64(len(missing)), nil
 }
 
-// withContent calls fn with a partial file that has a bucket's keys, and reads what it lacks from there.
-func withContent(ctx context.Context, store objectstore.Store, path string, fn func(*stardust.DB) error) error {
+// withFetchingDB opens the partial file at path read-only with the bucket's keys, and calls fn with it. Reads fetch
+// missing content from the bucket.
+func withFetchingDB(ctx context.Context, store objectstore.Store, path string, fn func(*stardust.DB) error) error {
 	options := stardust.Options{ReadOnly: true, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}
 	db, err := stardust.Open(path, cachedOptions(options, store))
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	content, err := storeSource{store}.fetch(ctx, db)
+	content, err := storeSource{store}.startFetcher(ctx, db)
 	if err != nil {
 		return err
 	}

@@ -106,7 +106,7 @@ func TestADamagedCacheIsMadeAgain(t *testing.T) {
 	}
 	b.write("cached")
 	damage(contentFor("cached")[:16])
-	b.cache.stamp() // as if the disk had done it
+	b.cache.writeStamp() // as if the disk had done it
 	r := b.open(true)
 	if r.Cloned {
 		t.Error("the whole replica was read, although its stamp matched")
@@ -194,7 +194,7 @@ func TestRepairAndSalvageStartFromTheNewestSnapshotThatVerifies(t *testing.T) {
 			}
 			for meta, err := range b.store.List(ctx, &objectstore.ListOptions{Prefix: bucket.SnapshotPrefix}) {
 				snapshot, _ := bucket.ParseSnapshot(meta.Path)
-				if withoutSpare && snapshot.Kind == bucket.Spare {
+				if withoutSpare && snapshot.Kind == bucket.SnapshotSpare {
 					must(t, err, b.store.Delete(ctx, meta.Path))
 				}
 			}
@@ -245,7 +245,7 @@ func TestEachEndpointHasItsOwnCache(t *testing.T) {
 	near, far := newCachedBucket(t, "near"), newCachedBucket(t, "far")
 	far.cache = &Cache{Dir: near.cache.Dir, URL: near.cache.URL, Endpoint: "endpoint=http://far"}
 	near.cache.Endpoint = "endpoint=http://near"
-	must(t, os.Remove(near.cache.ownerPath())) // as an earlier release leaves it
+	must(t, os.Remove(near.cache.endpointOwnerPath())) // as an earlier release leaves it
 	for i, b := range []*cachedBucket{far, near, far, near} {
 		r := b.open(false)
 		must(t, r.Close())
@@ -259,7 +259,7 @@ func TestEachEndpointHasItsOwnCache(t *testing.T) {
 func TestEncryptionIsRememberedByEndpoint(t *testing.T) {
 	dir, plain := t.TempDir(), memory.New(nil)
 	near, far := &Cache{Dir: dir, URL: "s3://b/db"}, &Cache{Dir: dir, URL: "s3://b/db", Endpoint: "endpoint=http://far"}
-	must(t, addLine(near.markPath())) // as an earlier release leaves it
+	must(t, appendLines(near.encryptedMarkerPath())) // as an earlier release leaves it
 	if !errors.Is(near.Observe(plain), ErrWasEncrypted) || !errors.Is(far.Observe(plain), ErrWasEncrypted) {
 		t.Error("a mark without an endpoint does not hold for all")
 	}
@@ -308,7 +308,7 @@ func TestACacheThatSleptThroughATrimHasLostNothing(t *testing.T) {
 func TestALossThatWasSeenBeforeATrimIsStillRepaired(t *testing.T) {
 	s, b := awayFromService(t)
 	s.run(4)
-	must(t, b.cache.putAside(lostPrefix, strings.Repeat("0", 32))) // as if a loss had been seen before the trim
+	must(t, b.cache.archiveReplica(lostReplicaPrefix, strings.Repeat("0", 32))) // as if a loss had been seen before the trim
 	b.mustFind(1)
 	report, err := b.cache.Resend(t.Context(), b.store)
 	if report.Commits == 0 || err != nil && !isCode(err, stardust.CodeForgotten) { // the content of the oldest is gone
@@ -334,7 +334,7 @@ func TestARescueFromTooEarlyARevisionUndoesNothing(t *testing.T) {
 	must(t, errOf(lost.Tree().Transact(func(b *stardust.Batch) error { return b.Delete("doc", nil) })))
 	// So does a bucket look that has had those commits, and has undone and forgotten them.
 	want := latestOf(t, db)
-	report, err := rescue.Commits(t.Context(), lost, db, early.Transaction, false)
+	report, err := rescue.RestoreCommits(t.Context(), lost, db, early.Transaction, false)
 	must(t, err)
 	got := latestOf(t, db)
 	if string(content(t, db, report.Conflicts[0].KeptAs[1:])) == "bad" {

@@ -21,57 +21,59 @@ type CheckOptions struct {
 	Problem func(error)
 	// Progress is called now and then, one call at a time.
 	Progress func(Progress)
-	// Cache, if not nil, is compared with the log. Only a replica can show that its newest batches are lost.
+	// Cache, if not nil, is compared with the bucket's log. Only a replica can reveal that the log's newest batches
+	// are lost.
 	Cache *Cache
 }
 
 // CheckReport says what a [Check] saw.
 type CheckReport struct {
 	Batches, Packs, Chunks, Payloads, Transactions int64
-	// Stored is the bytes of all packs, Bytes those of the chunks in them.
+	// Stored is the total size of all packs in bytes. Bytes is the total uncompressed size of their chunks.
 	Stored, Bytes int64
 	// Unnamed counts the packs that no batch references: an interrupted push left them.
 	// They take space and do no harm; [GC] removes them.
 	Unnamed int64
-	// Bundles is how many bundles of batches there are, Snapshots how many snapshots, without the spare.
+	// Bundles is the number of bundles of batches. Snapshots is the number of snapshots, not counting the spare
+	// copy.
 	Bundles, Snapshots int64
 	// Revision is the latest revision.
 	Revision int64
 	// Damaged counts the problems; Problems are the first 1000.
 	Damaged  int64
 	Problems []error
-	// Lost lists the versions of files whose content the damage has taken, by path.
+	// Lost lists the versions of files whose content is damaged or missing, sorted by path.
 	Lost []LostFile
 }
 
 // LostFile is a version of a file whose content is not all in the bucket.
 type LostFile struct {
-	// Path is the file's last one. A name that is lost too reads "?" and the entity.
+	// Path is the file's last known path. A name that is lost too appears as "?" followed by the entity number.
 	Path     string
-	Revision int64 // that gave it this content
-	Current  bool  // the latest revision has it
+	Revision int64 // the revision that gave the file this content
+	Current  bool  // the latest revision still has this content
 }
 
-// Check reads the log of the database in a store, finds every pack that it names, and
-// continues past any problems. The error says what ended the check itself. It needs
-// read and list permissions, and about 250 bytes of memory for each chunk, beside 80 MB.
-// Data pushed meanwhile may be missed.
+// Check reads the log of the database in a store, looks for every pack that the log refers to, and continues past
+// any problems. Damage is listed in the report; the error is only for a failure of the check itself. Check needs
+// read and list permissions, and 80 MB of memory plus about 250 bytes for each chunk. Data pushed meanwhile may be
+// missed.
 //
 // The report is never nil.
 func Check(ctx context.Context, store objectstore.Store, options *CheckOptions) (*CheckReport, error) {
 	c, err := runCheck(ctx, store, options)
 	report := reportOf(c)
 	if err == nil {
-		err = report.addLost(ctx, store, cmp.Or(options, new(CheckOptions)))
+		err = report.addLostCommits(ctx, store, cmp.Or(options, new(CheckOptions)))
 	}
-	return report, advise(err, pullRights)
+	return report, withAdvice(err, pullRights)
 }
 
-// addLost adds the commits that only the cache has to the problems.
-func (r *CheckReport) addLost(ctx context.Context, store objectstore.Store, o *CheckOptions) error {
-	lost, err := o.Cache.lost(ctx, store)
+// addLostCommits adds a problem to the report for each cached replica with commits that the bucket has lost.
+func (r *CheckReport) addLostCommits(ctx context.Context, store objectstore.Store, o *CheckOptions) error {
+	lost, err := o.Cache.findLostReplicas(ctx, store)
 	for _, replica := range lost {
-		problem := replica.lostError()
+		problem := replica.lostCommitsError()
 		r.Damaged++
 		r.Problems = append(r.Problems, problem)
 		if o.Problem != nil {
@@ -92,7 +94,7 @@ func runCheck(ctx context.Context, store objectstore.Store, options *CheckOption
 		}
 	}
 	if encrypted, ok := store.(*EncryptedStore); ok {
-		o.Keys = encrypted.checkKeys
+		o.CheckKeys = encrypted.checkKeys
 	}
 	return check.Run(ctx, store, o)
 }
@@ -100,7 +102,7 @@ func runCheck(ctx context.Context, store objectstore.Store, options *CheckOption
 func reportOf(c *check.Result) *CheckReport {
 	report := &CheckReport{
 		Batches: c.Batches, Packs: c.Packs, Chunks: c.Chunks, Payloads: c.Payloads, Transactions: c.Transactions,
-		Stored: c.Stored, Bytes: c.Bytes, Unnamed: c.Unnamed, Bundles: c.Bundles, Snapshots: c.Snapshots,
+		Stored: c.StoredBytes, Bytes: c.Bytes, Unnamed: c.UnreferencedPacks, Bundles: c.Bundles, Snapshots: c.Snapshots,
 		Revision: c.Revision, Damaged: c.Damaged, Problems: c.Problems,
 	}
 	for _, lost := range c.LostFiles {

@@ -35,33 +35,34 @@ import (
 // The report is never nil.
 func Clone(ctx context.Context, store objectstore.Store, path string, options *PullOptions) (*Report, error) {
 	p := newPuller(nil, options.normalize())
-	return p.report, advise(p.clone(ctx, store, path), pullRights)
+	return p.report, withAdvice(p.clone(ctx, store, path), pullRights)
 }
 
 func (p *puller) clone(ctx context.Context, store objectstore.Store, path string) (err error) {
 	// Check that there is something to clone before making a file.
-	if err := checkNew(path); err != nil {
+	if err := checkPathUnused(path); err != nil {
 		return err
 	}
 	if p.bucket, err = bucket.Open(ctx, store); err != nil {
 		return err
 	}
 	return p.makeFile(path, p.keysOf(store), func(partial string) error {
-		if err := p.checkPartial(ctx, partial); err != nil {
+		if err := p.checkUnfinishedClone(ctx, partial); err != nil {
 			return err
 		}
 		if err := p.run(ctx, store); err != nil {
 			if errors.Is(err, ErrOtherDatabase) {
-				err = fmt.Errorf("%s: %w: %w", partial, errForeign, err)
+				err = fmt.Errorf("%s: %w: %w", partial, errForeignFile, err)
 			}
 			return err
 		}
-		if p.options.forService && !p.partial { // or else the service's first push would read the log again
-			seen, err := check.TakeInventory(ctx, p.bucket)
+		// Record the inventory now, or the service's first push would read the log again.
+		if p.options.isServiceRestore && !p.isPartial {
+			inventory, err := check.TakeInventory(ctx, p.bucket)
 			if err != nil {
 				return err
 			}
-			setBookmark(p.db, p.bucket, p.head, seen, "")
+			setBookmark(p.db, p.bucket, p.head, inventory, "")
 		}
 		var problems []error
 		err := p.db.CheckTables(ctx, func(problem error) { problems = append(problems, problem) })
@@ -72,21 +73,22 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 	})
 }
 
-// restoreFromSpare brings a new file to the head without reading the batches up to the spare snapshot,
-// which hold the small files. It returns false if the log must be read instead.
-func (p *puller) restoreFromSpare(ctx context.Context, log *bucket.View, snapshots []bucket.Snapshot) (done bool, err error) {
+// restoreFromSpareSnapshot brings a new file to the head, starting from the spare snapshot. That skips the earlier
+// batches, with the small files embedded in them. It returns false if the snapshot is unusable and the log must be
+// read instead.
+func (p *puller) restoreFromSpareSnapshot(ctx context.Context, log *bucket.View, snapshots []bucket.Snapshot) (done bool, err error) {
 	head := log.Head()
 	spare := bucket.NewestSpare(snapshots)
 	if spare.Number <= head.Base.Number || spare.Number > head.Number {
 		return false, nil
 	}
-	p.triedSpare = true // in case that it is damaged
+	p.triedSpareSnapshot = true // a retry then reads the log, in case the snapshot is damaged
 	s, err := p.bucket.ReadSpare(ctx, spare, head)
 	if s == nil {
 		return false, err
 	}
-	if s.Position.Forgets != head.After.Forgets { // the file must not get what was purged since
-		err = s.Each(ctx, head, func(l *batchlog.Batch) error { return s.Take(ctx, l) })
+	if s.Position.Forgets != head.After.Forgets { // apply later forgets first, so that the file never gets purged content
+		err = s.EachLaterBatch(ctx, head, func(l *batchlog.Batch) error { return s.ApplyBatch(ctx, l) })
 	}
 	if err == nil {
 		err = s.Verify(ctx)
@@ -100,7 +102,7 @@ func (p *puller) restoreFromSpare(ctx context.Context, log *bucket.View, snapsho
 	return true, p.catchUp(ctx, log)
 }
 
-// keysOf returns the keys of an encrypted store, or nil. The new file gets them, unless the
+// keysOf returns the keys of an encrypted store, or nil. It also makes the new file use those keys, unless the
 // options say otherwise.
 func (p *puller) keysOf(store objectstore.Store) *container.Sealing {
 	e, ok := store.(*EncryptedStore)
@@ -116,10 +118,10 @@ func (p *puller) keysOf(store objectstore.Store) *container.Sealing {
 // cloneSuffix is added to the name of a clone until it is complete.
 const cloneSuffix = ".clone"
 
-// makeFile makes a new file or continues an interrupted one, calls fill, and
-// gives the file its name. source has the keys of what is cloned, or is nil.
+// makeFile creates the file path+cloneSuffix, or reopens the one that an interrupted clone left. It calls fill, and
+// then renames the file to path. source holds the keys of the database being cloned, or is nil.
 func (p *puller) makeFile(path string, source *container.Sealing, fill func(partial string) error) error {
-	if err := checkNew(path); err != nil {
+	if err := checkPathUnused(path); err != nil {
 		return err
 	}
 	partial := path + cloneSuffix
@@ -131,20 +133,20 @@ func (p *puller) makeFile(path string, source *container.Sealing, fill func(part
 	if with := p.options.Encryption; source != nil && with.Required() && with.Like == nil && db.Sealing().Key == source.Key {
 		return errors.Join(fmt.Errorf("%s is an interrupted clone with the keys of its source, not with new ones; clone to another name", partial), db.Close())
 	}
-	p.db, p.cloning = rowsOfFile(db), true
+	p.db, p.isCloning = rowsOfFile(db), true
 	err = fill(partial)
-	if err == nil && p.options.live {
+	if err == nil && p.options.marksLive {
 		err = db.Replica().MakeLive(context.Background())
 	}
-	empty := p.local == (replica.Position{})
+	empty := p.localPosition == (replica.Position{})
 	if closed := db.Close(); err == nil {
 		err = closed
 	}
-	if err == nil && p.options.forDirectory {
+	if err == nil && p.options.chownsToDirectoryOwner {
 		err = newfile.GiveToDirectory(partial)
 	}
 	if err == nil {
-		return rename(partial, path)
+		return renameDurably(partial, path)
 	}
 	if empty && errors.Is(missing, fs.ErrNotExist) {
 		err = errors.Join(err, os.Remove(partial))
@@ -152,11 +154,12 @@ func (p *puller) makeFile(path string, source *container.Sealing, fill func(part
 	return err
 }
 
-// errForeign reports that a different database occupies the clone's path.
-var errForeign = errors.New("it is not what an interrupted clone of this database left; move it away")
+// errForeignFile means that a different database occupies the path of the unfinished clone.
+var errForeignFile = errors.New("it is not what an interrupted clone of this database left; move it away")
 
-// checkPartial refuses a file that is another database.
-func (p *puller) checkPartial(ctx context.Context, partial string) error {
+// checkUnfinishedClone returns errForeignFile if the file being filled has rows but no origin, and so is not from
+// an interrupted clone. It also sets p.localPosition.
+func (p *puller) checkUnfinishedClone(ctx context.Context, partial string) error {
 	_, replicated, err := p.db.Origin(ctx)
 	if err != nil {
 		return err
@@ -166,13 +169,13 @@ func (p *puller) checkPartial(ctx context.Context, partial string) error {
 		return err
 	}
 	if !replicated && at != (replica.Position{}) {
-		return fmt.Errorf("%s: %w", partial, errForeign)
+		return fmt.Errorf("%s: %w", partial, errForeignFile)
 	}
-	p.local = at
+	p.localPosition = at
 	return nil
 }
 
-func checkNew(path string) error {
+func checkPathUnused(path string) error {
 	_, err := os.Lstat(path)
 	switch {
 	case err == nil:
@@ -183,12 +186,11 @@ func checkNew(path string) error {
 	return &stardust.Error{Status: stardust.StatusIO, Op: "clone", Err: err}
 }
 
-// rename durably gives the finished file its final name. It never replaces another
-// file.
-func rename(from, to string) error {
+// renameDurably gives the finished file its final name, and syncs that to disk. It never replaces another file.
+func renameDurably(from, to string) error {
 	err := newfile.NameDurably(from, to)
 	if errors.Is(err, fs.ErrExist) {
-		return checkNew(to)
+		return checkPathUnused(to)
 	}
 	return err
 }
@@ -196,30 +198,30 @@ func rename(from, to string) error {
 // SalvageReport says what a [Salvage] saved.
 type SalvageReport struct {
 	Report
-	// Check lists the damage, and the files that it has cost. It is never nil.
+	// Check lists the damage, and the files that were lost to it. It is never nil.
 	Check *CheckReport
-	// Whole says that nothing is lost, so that the file is a replica like any clone.
+	// Whole is true if nothing is lost, so that the file is a replica like any clone.
 	Whole bool
-	// LostCommits says that a part of the log is lost. What it did is not known.
+	// LostCommits is true if a part of the bucket's log is lost. What those commits changed is unknown.
 	LostCommits bool
 }
 
-// Salvage is [Clone] for a damaged database: it reads everything as [Check] does, and then takes
-// what is left, from the spare snapshot if need be. Versions of files whose content is lost are left out, and files whose name or
-// directory is lost are put into lost+found. Unless nothing is lost, the file is a database of its
-// own, without an origin. At and Keep are ignored, and Problem is called for all damage.
+// Salvage is like [Clone], for a damaged database. It reads everything as [Check] does, and then copies what is
+// left, using the spare snapshot if necessary. Versions of files whose content is lost are left out, and files
+// whose name or directory is lost are put into lost+found. Unless nothing is lost, the file is an independent
+// database, without an origin. At and Keep are ignored, and Problem is called for all damage.
 //
-// Damage is no error. It returns StatusConflict when the path exists, ErrNoDatabase, and the
-// errors of stardust.Open. The report is never nil.
+// Damage is not an error. Salvage returns StatusConflict when the path exists, ErrNoDatabase, and the errors of
+// stardust.Open. The report is never nil.
 func Salvage(ctx context.Context, store objectstore.Store, path string, options *PullOptions) (*SalvageReport, error) {
 	report := &SalvageReport{Check: new(CheckReport)}
 	p := newPuller(nil, options.normalize())
-	p.report, p.tally.report = &report.Report, &report.Report
-	return report, advise(p.salvage(ctx, store, path, report), pullRights)
+	p.report, p.progress.report = &report.Report, &report.Report
+	return report, withAdvice(p.salvage(ctx, store, path, report), pullRights)
 }
 
 func (p *puller) salvage(ctx context.Context, store objectstore.Store, path string, report *SalvageReport) (err error) {
-	if err := checkNew(path); err != nil {
+	if err := checkPathUnused(path); err != nil {
 		return err
 	}
 	c, err := runCheck(ctx, store, &CheckOptions{Read: true, Workers: p.options.Workers, Problem: p.options.Problem})
@@ -232,30 +234,30 @@ func (p *puller) salvage(ctx context.Context, store objectstore.Store, path stri
 	}
 	p.bucket = c.Bucket
 	s := c.State.State
-	report.LostCommits = c.Partial
-	report.Whole = !c.Partial && len(c.LostChunks) == 0 && s.Check(ctx) == nil
+	report.LostCommits = c.LacksRows
+	report.Whole = !c.LacksRows && len(c.LostChunks) == 0 && s.Check(ctx) == nil
 	origin := replica.Origin{URL: p.options.URL, Identity: p.bucket.Identity}
 	if !report.Whole {
-		if err := dropLost(ctx, c); err != nil {
+		if err := dropLostRows(ctx, c); err != nil {
 			return err
 		}
 	}
 	return p.makeFile(path, p.keysOf(store), func(partial string) error {
-		if err := p.checkPartial(ctx, partial); err != nil {
+		if err := p.checkUnfinishedClone(ctx, partial); err != nil {
 			return err
 		}
 		if err := p.bucket.CheckOrigin(ctx, p.db); err != nil {
 			return err
 		}
-		// An interrupted one is recognized by its origin.
+		// Set the origin first, so that the file of an interrupted salvage is recognized and resumed.
 		if err := p.db.SetOrigin(ctx, origin); err != nil {
 			return err
 		}
-		err := p.takeState(ctx, s, func(ctx context.Context, chunks []bucketformat.Chunk, to draft) error {
-			requests := bucket.RequestsFor(chunks, s.Packs)
+		err := p.adoptState(ctx, s, func(ctx context.Context, chunks []bucketformat.Chunk, to draft) error {
+			requests := bucket.PlanReads(chunks, s.Packs)
 			for i := range requests {
-				if n, inLog := requests[i].Pack.Name.LogNumber(); inLog {
-					requests[i].Data = c.Bundled[n]
+				if n, inLog := requests[i].Pack.Name.EmbeddingBatch(); inLog {
+					requests[i].Data = c.PacksFromBundles[n]
 				}
 			}
 			return p.fetch(damage.Tolerate(ctx), requests, to) // the draft verifies each chunk
@@ -267,12 +269,13 @@ func (p *puller) salvage(ctx context.Context, store objectstore.Store, path stri
 	})
 }
 
-// dropLost makes the state of a check whole again, without whatever is missing from it.
-func dropLost(ctx context.Context, c *check.Result) error {
+// dropLostRows makes the state of a check consistent, by dropping the lost chunks and payloads and rewriting the
+// transactions without them.
+func dropLostRows(ctx context.Context, c *check.Result) error {
 	s := c.State.State
 	for chunk := range s.AllChunks() {
 		if _, there := s.Packs[chunk.Pack]; !there || c.LostChunks[chunk.Row] {
-			chunk.Forgotten = true
+			chunk.IsForgotten = true
 			s.SetChunk(chunk)
 		}
 	}
@@ -280,7 +283,7 @@ func dropLost(ctx context.Context, c *check.Result) error {
 	var payloads []replica.Payload
 	whole := make(map[digest.Digest]bool)
 	errPayloads := s.EachPayload(ctx, func(p *replica.Payload) error {
-		if c.IsWhole(p) {
+		if c.IsPayloadReadable(p) {
 			payloads = append(payloads, *p)
 			whole[p.Digest] = true
 		}
@@ -294,7 +297,7 @@ func dropLost(ctx context.Context, c *check.Result) error {
 	if err := cmp.Or(errPayloads, errLog); err != nil {
 		return err
 	}
-	plan, err := salvage.PlanOfLog(ctx, log, s.Gaps, !c.Partial, func(d digest.Digest) bool { return whole[d] })
+	plan, err := salvage.PlanOfLog(ctx, log, s.Gaps, !c.LacksRows, func(d digest.Digest) bool { return whole[d] })
 	if err != nil {
 		return err
 	}
@@ -307,8 +310,8 @@ func dropLost(ctx context.Context, c *check.Result) error {
 		s.AddRecord(replica.Record{ID: t.ID, Bytes: catalog.AppendRecord(nil, t)})
 		s.Position.Transaction = t.ID
 	}
-	// As after a forget of its own, so that it never passes for a replica.
+	// Count this as a new forget with a random id, so that the file is never mistaken for a replica of the bucket.
 	s.Gaps, s.Position.Forgets = plan.Gaps, s.Position.Forgets+1
-	_, _ = rand.Read(s.Forget[:]) // it never fails
+	_, _ = rand.Read(s.Forget[:]) // crypto/rand.Read never fails
 	return nil
 }

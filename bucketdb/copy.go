@@ -13,9 +13,9 @@ import (
 	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
-// Copy is [Push] from one file to another without a bucket in between. It applies
-// everything that the source has when the call begins and the destination lacks. Chunks
-// and payloads are verified on the way. The source may be open read-only.
+// Copy is like [Push], from one file to another without a bucket in between. It applies everything that the source
+// has when the call begins and the destination lacks. Chunks and payloads are verified on the way. The source may
+// be open read-only.
 //
 // It returns [DivergedError] when the two have diverged, ErrBehind when the destination has
 // data that the source lacks, and ErrEncrypted when the source is encrypted and the
@@ -31,28 +31,28 @@ func Copy(ctx context.Context, from, to *stardust.DB, options *PullOptions) (*Re
 	return c.report, c.runPinned(ctx)
 }
 
-// CloneFile is [Clone] of a file rather than a bucket's database.
+// CloneFile is like [Clone], but copies another open database file instead of a database in a bucket.
 func CloneFile(ctx context.Context, from *stardust.DB, path string, options *PullOptions) (*Report, error) {
 	c := &copier{from: rowsOfFile(from), puller: newPuller(nil, options.normalize()), path: path}
 	if c.options.Encryption == nil && !c.options.Plain {
 		c.options.Encryption = &stardust.Encryption{Like: from}
 	}
 	return c.report, c.makeFile(path, from.Sealing(), func(partial string) error {
-		if err := c.checkPartial(ctx, partial); err != nil {
+		if err := c.checkUnfinishedClone(ctx, partial); err != nil {
 			return err
 		}
 		return c.runPinned(ctx)
 	})
 }
 
-// copier is one Copy under way. Its puller has the target.
+// copier holds the state of one call of Copy or CloneFile. The embedded puller writes to the target file.
 type copier struct {
 	*puller
 	from fileRows
-	path string // that the target has, or will have
+	path string // the target's final path
 }
 
-// runPinned is run while no process forgets what the source has now.
+// runPinned calls run with the source pinned, so that no process forgets its current revision during the copy.
 func (c *copier) runPinned(ctx context.Context) error {
 	unpin, err := c.from.Pin(ctx)
 	if err != nil {
@@ -63,74 +63,75 @@ func (c *copier) runPinned(ctx context.Context) error {
 }
 
 func (c *copier) run(ctx context.Context) error {
-	return untilAlone(func() int64 { return c.tally.report.Chunks }, func() error {
+	return retryOnRace(func() int64 { return c.progress.report.Chunks }, func() error {
 		began, err := c.from.Position(ctx)
 		if err != nil {
 			return err
 		}
 		err = c.attempt(ctx, began)
-		if errors.Is(err, ErrDiverged) { // the source may have forgotten what was being compared
-			err = cmp.Or(checkForgets(ctx, c.from, began), err)
+		if errors.Is(err, ErrDiverged) { // a concurrent forget in the source may have removed the rows being compared
+			err = cmp.Or(checkNoForgetSince(ctx, c.from, began), err)
 		}
 		if err == nil {
-			c.bookmark(ctx)
+			c.saveBookmarks(ctx)
 		}
 		return err
 	})
 }
 
-// attempt copies the source up to its position, unless it forgets in between.
+// attempt copies the source up to position source. It returns errConcurrentForget if the source runs a forget
+// meanwhile.
 func (c *copier) attempt(ctx context.Context, source replica.Position) (err error) {
-	if c.local, err = c.db.Position(ctx); err != nil {
+	if c.localPosition, err = c.db.Position(ctx); err != nil {
 		return err
 	}
-	c.report.Revision = c.local.Transaction
+	c.report.Revision = c.localPosition.Transaction
 	reload, err := c.relate(ctx, source)
 	if err != nil {
 		return err
 	}
-	s := &sender{db: c.from, revision: c.options.At, differenceBytes: maxDifference, tally: c.tally}
-	if err := s.setGoal(ctx, "copy", source, c.local, "the other file"); err != nil {
+	s := &sender{db: c.from, revision: c.options.At, maxDifferenceBytes: defaultMaxDifferenceBytes, progress: c.progress}
+	if err := s.setGoal(ctx, "copy", source, c.localPosition, "the other file"); err != nil {
 		return err
 	}
-	if err := c.noteSource(ctx); err != nil {
+	if err := c.recordSourceAsOrigin(ctx); err != nil {
 		return err
 	}
 	if !reload {
-		return s.send(ctx, c.local, c.beginCommit)
+		return s.send(ctx, c.localPosition, c.beginCommit)
 	}
 	var state *bucketformat.State
 	err = c.from.view(ctx, func(from database) (err error) {
-		state, err = c.stateToTake(ctx, from)
+		state, err = c.stateForReload(ctx, from)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return c.takeState(ctx, state, c.bring)
+	return c.adoptState(ctx, state, c.copyChunks)
 }
 
-// stateToTake returns the rows of a view of the source, up to the revision of the options. They
-// reach the target's last payload even if that has no name, or the target would lose it.
-func (c *copier) stateToTake(ctx context.Context, from database) (*bucketformat.State, error) {
-	goal, errGoal := goalOf(ctx, from, c.options.At, replica.Position{})
+// stateForReload returns the source's rows up to revision options.At, read from the view from. They extend to the
+// target's last payload even if no transaction refers to it, or the target would lose that payload.
+func (c *copier) stateForReload(ctx context.Context, from database) (*bucketformat.State, error) {
+	goal, errGoal := goalPosition(ctx, from, c.options.At, replica.Position{})
 	end, errEnd := from.Position(ctx)
-	payload, errPayload := lastPayload(ctx, c.db, c.local)
+	payload, errPayload := lastPayload(ctx, c.db, c.localPosition)
 	err := cmp.Or(errGoal, errEnd, errPayload)
 	if err != nil {
 		return nil, err
 	}
 	named := goal.Payload
 	goal.Payload = max(named, min(payload, end.Payload))
-	goal, err = withChunks(ctx, from, named, goal)
+	goal, err = extendToChunks(ctx, from, named, goal)
 	if err != nil {
 		return nil, err
 	}
-	return stateOf(ctx, from, goal)
+	return readFileState(ctx, from, goal)
 }
 
-// relate returns an error unless the source has had all that the target has. It reports whether the
-// target must take the source's whole state, since the source has not been in exactly the target's.
+// relate returns an error unless the source has had everything that the target has. reload is true if the target
+// must adopt the source's whole state, because the source has never been in exactly the target's state.
 func (c *copier) relate(ctx context.Context, at replica.Position) (reload bool, err error) {
 	target, errTarget := lineage.AsLog(ctx, c.db)
 	source, errSource := lineage.AsLog(ctx, c.from)
@@ -138,7 +139,7 @@ func (c *copier) relate(ctx context.Context, at replica.Position) (reload bool, 
 		return false, err
 	}
 	pushed, err := lineage.Relate(ctx, c.from, target, replica.RemoteIDOfFile(c.path))
-	if err != nil || pushed.Order == lineage.Ahead && !pushed.Unfinished {
+	if err != nil || pushed.Order == lineage.Ahead && !pushed.AbandonsUnfinishedPush {
 		return false, err
 	}
 	pulled, err := lineage.Relate(ctx, c.db, source, replica.RemoteIDOfFile(c.from.Path()))
@@ -148,34 +149,34 @@ func (c *copier) relate(ctx context.Context, at replica.Position) (reload bool, 
 	case pulled.Order == lineage.Behind:
 		return true, nil
 	case pulled.Order == lineage.Ahead, pushed.Order == lineage.Behind:
-		return false, behind("the other file", at, c.local)
+		return false, behindError("the other file", at, c.localPosition)
 	}
-	err = lineage.BaseOfFiles(ctx, pulled, c.db, c.from, lineage.BookmarkOf(c.db, replica.RemoteIDOfFile(c.from.Path())), lineage.BookmarkOf(c.from, replica.RemoteIDOfFile(c.path)))
-	return false, cmp.Or(err, divergence(pulled))
+	err = lineage.RefineCommonOfFiles(ctx, pulled, c.db, c.from, lineage.BookmarkOf(c.db, replica.RemoteIDOfFile(c.from.Path())), lineage.BookmarkOf(c.from, replica.RemoteIDOfFile(c.path)))
+	return false, cmp.Or(err, divergenceError(pulled))
 }
 
-// noteSource records the source as the target's origin, unless the target is partial:
-// that needs its origin for the content that it lacks.
-func (c *copier) noteSource(ctx context.Context) error {
-	if keep, err := lazy.KeepOf(ctx, c.db.file()); err != nil || keep != lazy.All {
+// recordSourceAsOrigin records the source as the target's origin. A partial target keeps its origin, since it
+// fetches its missing content from there.
+func (c *copier) recordSourceAsOrigin(ctx context.Context) error {
+	if keep, err := lazy.KeepOf(ctx, c.db.file()); err != nil || keep != lazy.KeepAll {
 		return err
 	}
-	return c.noteOrigin(ctx, [16]byte{})
+	return c.recordOrigin(ctx, [16]byte{})
 }
 
-// bring implements bringFunc.
-func (c *copier) bring(ctx context.Context, chunks []bucketformat.Chunk, to draft) error {
+// copyChunks is a fetchChunksFunc that reads the chunks from the source file.
+func (c *copier) copyChunks(ctx context.Context, chunks []bucketformat.Chunk, to draft) error {
 	for _, chunk := range chunks {
-		err := readKept(ctx, c.from, chunk.Chunk, func(data []byte) error { return to.Add(ctx, chunk.Chunk, data) })
+		err := readUnlessForgotten(ctx, c.from, chunk.Chunk, func(data []byte) error { return to.Add(ctx, chunk.Chunk, data) })
 		if err != nil {
 			return err
 		}
-		c.tally.chunk(chunk.Size, chunk.Size)
+		c.progress.addChunk(chunk.Size, chunk.Size)
 	}
 	return nil
 }
 
-// fileCommit is the step of a copy: one commit of the target.
+// fileCommit is the receiverStep of a copy: it collects chunks and rows for one commit of the target file.
 type fileCommit struct {
 	*copier
 	draft  draft
@@ -183,9 +184,9 @@ type fileCommit struct {
 	bytes  int64
 }
 
-// beginCommit implements beginStep.
-func (c *copier) beginCommit(context.Context, replica.Position) (step, error) {
-	return &fileCommit{copier: c, draft: c.db.draft()}, nil
+// beginCommit is a beginStepFunc that starts a commit of the target file.
+func (c *copier) beginCommit(context.Context, replica.Position) (receiverStep, error) {
+	return &fileCommit{copier: c, draft: c.db.newDraft()}, nil
 }
 
 func (f *fileCommit) add(ctx context.Context, c replica.Chunk, data []byte) error {
@@ -197,20 +198,20 @@ func (f *fileCommit) add(ctx context.Context, c replica.Chunk, data []byte) erro
 
 func (*fileCommit) reuse(replica.Chunk) bool { return false }
 
-func (f *fileCommit) full() bool { return f.bytes >= f.options.stepBytes || f.chunks >= stepChunks }
+func (f *fileCommit) full() bool { return f.bytes >= f.options.stepBytes || f.chunks >= maxStepChunks }
 
-func (f *fileCommit) commit(ctx context.Context, u *update) error {
+func (f *fileCommit) commit(ctx context.Context, u *stepUpdate) error {
 	if u.state == nil {
 		return f.apply(ctx, f.draft, u.to, u.rows.Pages())
 	}
 	if n := len(u.rows.Chunks); n > 0 {
-		to := f.local
+		to := f.localPosition
 		to.Chunk = u.rows.Chunks[n-1].Row
 		if err := f.apply(ctx, f.draft, to, u.rows.Pages()); err != nil {
 			return err
 		}
 	}
-	return f.replaceRows(ctx, u.state, f.bring)
+	return f.replaceRows(ctx, u.state, f.copyChunks)
 }
 
 func (f *fileCommit) close() error {
@@ -218,20 +219,21 @@ func (f *fileCommit) close() error {
 	return nil
 }
 
-// bookmark notes in the target what it shares with the source. It notes that in the source too, if
-// that is pushed there: a file that is only read from stays as it is. See setBookmark for errors.
-func (c *copier) bookmark(ctx context.Context) {
+// saveBookmarks records in the target the state that it now shares with the source. It records that state in the
+// source too, if the source lists the target as a remote: a file that is only read from is not modified. Errors are
+// ignored, as in setBookmark.
+func (c *copier) saveBookmarks(ctx context.Context) {
 	target, err := lineage.AsLog(ctx, c.db)
 	if err != nil {
 		return
 	}
 	of := func(path string) replica.Bookmark {
 		head := target.Head()
-		return replica.Bookmark{Remote: replica.RemoteIDOfFile(path), State: head.Summary().Fingerprint, Revision: head.After.Transaction}
+		return replica.Bookmark{Remote: replica.RemoteIDOfFile(path), State: head.AsTombstone().Fingerprint, Revision: head.After.Transaction}
 	}
 	_ = c.db.SetBookmark(of(c.from.Path()))
-	places, _ := c.from.Pushes().Pushes()
-	if slices.ContainsFunc(places, func(place string) bool { return replica.RemoteIDOfFile(place) == replica.RemoteIDOfFile(c.path) }) {
+	remotes, _ := c.from.Pushes().Pushes()
+	if slices.ContainsFunc(remotes, func(remote string) bool { return replica.RemoteIDOfFile(remote) == replica.RemoteIDOfFile(c.path) }) {
 		_ = c.from.SetBookmark(of(c.path))
 	}
 }

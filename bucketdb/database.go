@@ -11,8 +11,8 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// database is what is pushed and pulled: the rows of an open file or, in
-// simulations, rows in memory. The methods are those of [replica.DB].
+// database is the local end of a push or a pull: an open database file or, in simulations, rows in memory. The
+// exported methods are documented on [replica.DB].
 type database interface {
 	lineage.File
 	Origin(ctx context.Context) (o replica.Origin, found bool, err error)
@@ -21,39 +21,40 @@ type database interface {
 	CheckTables(ctx context.Context, problem func(error)) error
 	Gaps(ctx context.Context) (catalog.Gaps, error)
 	SetBookmark(b replica.Bookmark) error
-	// file returns the open file, which may be a partial one. It is nil for rows in memory.
+	// file returns the underlying open file, which may be partial. It returns nil for rows in memory.
 	file() *replica.DB
-	// view calls fn with the rows as they are at one moment.
+	// view calls fn with a consistent read-only view of the rows.
 	view(ctx context.Context, fn func(database) error) error
 
-	// read calls use with a chunk's verified bytes, which are valid within the call.
-	read(ctx context.Context, c replica.Chunk, use func(data []byte) error) error
-	draft() draft
+	// readChunk calls use with a chunk's verified bytes, which are valid only during the call.
+	readChunk(ctx context.Context, c replica.Chunk, use func(data []byte) error) error
+	newDraft() draft
 }
 
-// draft is rows on their way into a database, like [replica.Draft].
+// draft stages chunks and rows, and then applies them to a database in one commit. Its methods are documented on
+// [replica.Draft].
 type draft interface {
 	Add(ctx context.Context, c replica.Chunk, data []byte) error
-	Leave(places []replica.PackLocations)
+	Leave(locations []replica.PackLocations)
 	LeaveAll(locate replica.Locator)
 	Apply(ctx context.Context, after, to replica.Position, rows *replica.Pages) error
 	Close()
 }
 
-// fileRows is the database of an open file.
+// fileRows implements database and liveDatabase for an open file.
 type fileRows struct{ *replica.DB }
 
 func rowsOfFile(db *stardust.DB) fileRows { return fileRows{db.Replica()} }
 
 func (f fileRows) file() *replica.DB { return f.DB }
 
-func (f fileRows) draft() draft { return f.NewDraft() }
+func (f fileRows) newDraft() draft { return f.NewDraft() }
 
 func (f fileRows) view(ctx context.Context, fn func(database) error) error {
 	return f.View(ctx, func(rows *replica.DB) error { return fn(fileRows{rows}) })
 }
 
-func (f fileRows) read(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {
+func (f fileRows) readChunk(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {
 	buffer, err := f.Buffer(ctx, c.Size)
 	if err != nil {
 		return err
@@ -65,27 +66,28 @@ func (f fileRows) read(ctx context.Context, c replica.Chunk, use func(data []byt
 	return use(buffer.Data)
 }
 
-// committing is a database whose commits an upstream decides.
-type committing interface {
+// liveDatabase is a database that can be attached to an upstream, which must then accept each of its commits.
+type liveDatabase interface {
 	database
-	// Attach and Borrow are those of [replica.DB].
+	// Attach and Borrow are documented on [replica.DB].
 	Attach(ctx context.Context, u commit.Upstream, uploader payload.Uploader) error
 	Borrow(bytes int64) (giveBack func())
-	// within returns the rows, for reading, as a transaction under way sees them.
-	within(tx *catalog.Tx) database
-	// following returns the rows with drafts that do not go to the upstream.
-	following() database
+	// withinTx returns a read-only view of the rows as the open transaction tx sees them.
+	withinTx(tx *catalog.Tx) database
+	// forFollower returns a view of the database for applying other machines' commits. Its drafts are not sent to
+	// the upstream.
+	forFollower() database
 }
 
-func (f fileRows) within(tx *catalog.Tx) database { return rowsWithin{fileRows{f.Within(tx)}} }
+func (f fileRows) withinTx(tx *catalog.Tx) database { return txRows{fileRows{f.Within(tx)}} }
 
-func (f fileRows) following() database { return followingRows{f} }
+func (f fileRows) forFollower() database { return followerRows{f} }
 
-// rowsWithin is a file as a transaction under way sees it. It uses no memory from the
-// database's budget, since the callers waiting for the commit may hold all of it.
-type rowsWithin struct{ fileRows }
+// txRows is a file's rows as an open transaction sees them. Its reads take no memory from the database's budget,
+// since the callers waiting for the commit may hold all of that budget.
+type txRows struct{ fileRows }
 
-func (r rowsWithin) read(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {
+func (r txRows) readChunk(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {
 	data := make([]byte, c.Size)
 	if err := r.ReadChunk(ctx, c.Row, data); err != nil {
 		return err
@@ -93,6 +95,7 @@ func (r rowsWithin) read(ctx context.Context, c replica.Chunk, use func(data []b
 	return use(data)
 }
 
-type followingRows struct{ fileRows }
+// followerRows is a file whose drafts apply commits that came from the upstream, and so are not sent back to it.
+type followerRows struct{ fileRows }
 
-func (r followingRows) draft() draft { return r.NewUpstreamDraft() }
+func (r followerRows) newDraft() draft { return r.NewUpstreamDraft() }

@@ -22,21 +22,21 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// EncryptedStore is a store with an encrypted database, or with room for one. The
-// functions of this package take it like any store. Anyone without a key, such as the
-// store's owner, can neither read nor change the data, but can see the number, sizes
-// and ages of the objects. It may be used concurrently, and needs no closing.
+// EncryptedStore is a store that holds an encrypted database, or in which one is about to be created. The functions
+// of this package accept it like any store. Anyone without a key, such as the store's owner, can neither read nor
+// change the data, but can see the number, sizes and ages of the objects. It may be used concurrently, and needs no
+// closing.
 type EncryptedStore struct {
 	store   objectstore.Store
-	genesis bucketformat.Genesis // as stored, or as it will be once the database is created
+	genesis bucketformat.Genesis // the genesis object as stored, or as it will be once the database is created
 	key     seal.Key
-	slots   []seal.Slot // the slots that unlocked the key, or will
-	fresh   bool        // it had not begun
+	slots   []seal.Slot // the key slots that were read, or that a new database will get
+	isNew   bool        // the store had no database when Encrypt was called
 	objects *crypt.Store
-	// bySpare says that the first object is lost, and its spare was read instead.
-	bySpare bool
-	// spareKeys says that each key was seen to have its spare.
-	spareKeys bool
+	// usesSpareGenesis is true if the genesis object is lost, and its spare copy was read instead.
+	usesSpareGenesis bool
+	// hasAllSpareKeys is true if every key slot was found in the bucket together with its spare copy.
+	hasAllSpareKeys bool
 }
 
 // Encrypt wraps store for an encrypted database. The keys in with open an existing
@@ -54,8 +54,9 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 	}
 	g, err := bucket.ReadGenesis(ctx, store, bucket.GenesisPath)
 	if check.IsLostGenesis(err) {
-		// Only a check, a repair and a salvage get further with this.
-		if s := (&EncryptedStore{store: store}); s.takeSpare(ctx) && errors.Is(bucket.CheckUnused(ctx, store), ErrDamaged) {
+		// Fall back on the spare copy of the genesis object. Only a check, a repair and a salvage can use the
+		// resulting store.
+		if s := (&EncryptedStore{store: store}); s.switchToSpareGenesis(ctx) && errors.Is(bucket.CheckNoLog(ctx, store), ErrDamaged) {
 			return s.unlock(ctx, with)
 		}
 		if !errors.Is(err, ErrNoDatabase) && check.IsPlain(ctx, store) {
@@ -68,11 +69,11 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 		if s == nil || err != nil {
 			return store, err
 		}
-		_, _ = rand.Read(g.Identity[:]) // it never fails
+		_, _ = rand.Read(g.Identity[:]) // crypto/rand.Read never fails
 		g.Key = s.Key.Name(g.Identity)
-		return &EncryptedStore{store: store, genesis: g, key: s.Key, slots: s.Slots, fresh: true, objects: crypt.New(store, s.Key.Objects(g.Identity))}, nil
+		return &EncryptedStore{store: store, genesis: g, key: s.Key, slots: s.Slots, isNew: true, objects: crypt.New(store, s.Key.Objects(g.Identity))}, nil
 	case err != nil:
-		return nil, advise(err, pullRights)
+		return nil, withAdvice(err, pullRights)
 	case !g.Encrypted() && with.Required():
 		return nil, &stardust.Error{
 			Status: stardust.StatusInvalidArgument, Code: stardust.CodeNotEncrypted,
@@ -84,13 +85,14 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 	return (&EncryptedStore{store: store, genesis: g}).unlock(ctx, with)
 }
 
-// takeSpare takes the spare of the first object in its place, and reports whether that is another.
-func (s *EncryptedStore) takeSpare(ctx context.Context) bool {
+// switchToSpareGenesis replaces s.genesis with the spare copy of the genesis object, if that copy is readable,
+// encrypted and different. It reports whether it did.
+func (s *EncryptedStore) switchToSpareGenesis(ctx context.Context) bool {
 	spare, err := bucket.ReadGenesis(ctx, s.store, bucket.SpareGenesisPath)
 	if err != nil || !spare.Encrypted() || spare == s.genesis {
 		return false
 	}
-	s.genesis, s.bySpare = spare, true
+	s.genesis, s.usesSpareGenesis = spare, true
 	return true
 }
 
@@ -101,27 +103,28 @@ func (s *EncryptedStore) unlock(ctx context.Context, with *stardust.Encryption) 
 		like = with.Like.Sealing()
 	}
 	if like != nil {
-		s.slots = like.Slots // no need to read others: the key itself is known
-	} else if err = s.readSlots(ctx); errors.Is(err, ErrDamaged) && s.takeSpare(ctx) {
+		s.slots = like.Slots // the key itself is known, so the bucket's slots need not be read
+	} else if err = s.readSlots(ctx); errors.Is(err, ErrDamaged) && s.switchToSpareGenesis(ctx) {
 		err = s.readSlots(ctx)
 	}
 	if err == nil {
 		s.key, err = with.Unseal(s.store.String(), s.slots)
 	}
 	if err != nil {
-		return nil, advise(err, pullRights)
+		return nil, withAdvice(err, pullRights)
 	}
 	fits := func() bool { return s.key.Name(s.genesis.Identity) == s.genesis.Key }
-	if !fits() && !(s.takeSpare(ctx) && fits()) {
-		return nil, wrongKey(s.store)
+	if !fits() && !(s.switchToSpareGenesis(ctx) && fits()) {
+		return nil, wrongKeyError(s.store)
 	}
 	s.objects = crypt.New(s.store, s.key.Objects(s.genesis.Identity))
 	return s, nil
 }
 
-// asOriginOf returns a store as the origin of an encrypted file, without reading its first object. An
-// earlier release wrote no spare of that. The result is nil if the file has no key or no origin.
-func asOriginOf(ctx context.Context, db *stardust.DB, store objectstore.Store) *EncryptedStore {
+// encryptedStoreFromOrigin builds an EncryptedStore from the key and the recorded origin of db, without reading the
+// genesis object. A repair needs this if that object is lost, since older releases wrote no spare copy. The result
+// is nil if the file has no key or no origin.
+func encryptedStoreFromOrigin(ctx context.Context, db *stardust.DB, store objectstore.Store) *EncryptedStore {
 	origin, _, err := db.Replica().Origin(ctx)
 	keys := db.Sealing()
 	if keys == nil || err != nil || origin.Identity == [16]byte{} {
@@ -134,15 +137,15 @@ func asOriginOf(ctx context.Context, db *stardust.DB, store objectstore.Store) *
 	return &EncryptedStore{store: store, genesis: g, key: keys.Key, slots: keys.Slots, objects: crypt.New(store, keys.Key.Objects(g.Identity))}
 }
 
-func wrongKey(store objectstore.Store) error {
+func wrongKeyError(store objectstore.Store) error {
 	return &stardust.Error{
 		Status: stardust.StatusInvalidArgument, Code: stardust.CodeWrongKey,
 		Message: fmt.Sprintf("the database in %s uses a different key; give its passphrase or identity", store),
 	}
 }
 
-// withKeysOf is Encrypt with the keys of an open file, if the file is encrypted. It
-// returns ErrEncrypted when the database in the store is not, unless plain allows that.
+// withKeysOf wraps store by Encrypt with the keys of db, if db is encrypted. It returns ErrEncrypted if the
+// database in the store is unencrypted, unless plain allows that.
 func withKeysOf(ctx context.Context, store objectstore.Store, db *stardust.DB, plain bool) (objectstore.Store, error) {
 	if !db.Encrypted() {
 		return store, nil
@@ -163,8 +166,8 @@ func (s *EncryptedStore) Sealing() *container.Sealing {
 // String implements objectstore.Store.
 func (s *EncryptedStore) String() string { return s.store.String() }
 
-// getGenesis returns the first object, or its spare, as if the database were unencrypted, which is
-// how it appears to users of this store.
+// getGenesis reads the genesis object or its spare copy, and returns it without its key name. To users of this
+// store, the database thus appears unencrypted.
 func (s *EncryptedStore) getGenesis(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
 	data, meta, err := objectstore.ReadAll(ctx, s.store, path)
 	if err != nil {
@@ -172,20 +175,20 @@ func (s *EncryptedStore) getGenesis(ctx context.Context, path objectstore.Path) 
 	}
 	switch {
 	case bytes.Equal(data, s.genesis.Encode()):
-	case s.bySpare || path == bucket.SpareGenesisPath:
+	case s.usesSpareGenesis || path == bucket.SpareGenesisPath:
 		_, err := bucketformat.DecodeGenesis(data)
 		return nil, batchlog.DecodeError(s.store, path, cmp.Or(err, errors.New("its copy differs")))
 	default:
-		return nil, s.failed(objectstore.OpGet, bucket.GenesisPath, fmt.Errorf("%w: another database has since been created here; open it with its own key", ErrOtherDatabase))
+		return nil, s.wrapError(objectstore.OpGet, bucket.GenesisPath, fmt.Errorf("%w: another database has since been created here; open it with its own key", ErrOtherDatabase))
 	}
 	data = bucketformat.Genesis{Identity: s.genesis.Identity}.Encode()
 	meta.Size = int64(len(data))
 	return &objectstore.GetResult{Meta: meta, End: meta.Size, Body: io.NopCloser(bytes.NewReader(data))}, nil
 }
 
-// putGenesis writes the first object or its spare. A new database's key slots are written first.
+// putGenesis writes the genesis object or its spare copy. A new database's key slots are written first.
 func (s *EncryptedStore) putGenesis(ctx context.Context, path objectstore.Path, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
-	if s.fresh && path == bucket.GenesisPath {
+	if s.isNew && path == bucket.GenesisPath {
 		if err := s.writeKeys(ctx); err != nil {
 			return nil, err
 		}
@@ -193,9 +196,9 @@ func (s *EncryptedStore) putGenesis(ctx context.Context, path objectstore.Path, 
 	return s.store.Put(ctx, path, objectstore.Bytes(s.genesis.Encode()), options)
 }
 
-// unencrypted reports whether an object is stored unencrypted, as key slots and objects
-// that only probe the store are.
-func unencrypted(path objectstore.Path) bool {
+// isStoredUnencrypted reports whether the object at path is stored without encryption. That is true of key slots
+// and probe objects.
+func isStoredUnencrypted(path objectstore.Path) bool {
 	return strings.HasPrefix(string(path), bucket.KeyPrefix) || strings.HasPrefix(string(path), bucket.ProbePrefix)
 }
 
@@ -209,7 +212,7 @@ func (s *EncryptedStore) Get(ctx context.Context, path objectstore.Path, options
 	switch {
 	case isGenesis(path):
 		return s.getGenesis(ctx, path)
-	case unencrypted(path):
+	case isStoredUnencrypted(path):
 		return s.store.Get(ctx, path, options)
 	}
 	return s.objects.Get(ctx, path, options)
@@ -220,7 +223,7 @@ func (s *EncryptedStore) Put(ctx context.Context, path objectstore.Path, body ob
 	switch {
 	case isGenesis(path):
 		return s.putGenesis(ctx, path, options)
-	case unencrypted(path):
+	case isStoredUnencrypted(path):
 		return s.store.Put(ctx, path, body, options)
 	}
 	return s.objects.Put(ctx, path, body, options)
@@ -235,7 +238,7 @@ func (s *EncryptedStore) Delete(ctx context.Context, path objectstore.Path) erro
 func (s *EncryptedStore) List(ctx context.Context, options *objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
 		for meta, err := range s.store.List(ctx, options) {
-			if err == nil && !isGenesis(meta.Path) && !unencrypted(meta.Path) {
+			if err == nil && !isGenesis(meta.Path) && !isStoredUnencrypted(meta.Path) {
 				meta.Size = crypt.PlainSize(meta.Size)
 			}
 			if !yield(meta, err) {
@@ -245,29 +248,29 @@ func (s *EncryptedStore) List(ctx context.Context, options *objectstore.ListOpti
 	}
 }
 
-// An encrypted store does not support operations that a database does not need.
+// The remaining methods of objectstore.Store are unsupported, since a database does not need them.
 
 // PutMultipart implements objectstore.Store. It returns ErrUnsupported.
 func (s *EncryptedStore) PutMultipart(_ context.Context, path objectstore.Path, _ *objectstore.MultipartOptions) (objectstore.Upload, error) {
-	return nil, s.failed(objectstore.OpCreateMultipart, path, objectstore.ErrUnsupported)
+	return nil, s.wrapError(objectstore.OpCreateMultipart, path, objectstore.ErrUnsupported)
 }
 
 // ListWithDelimiter implements objectstore.Store. It returns ErrUnsupported.
 func (s *EncryptedStore) ListWithDelimiter(context.Context, *objectstore.ListOptions) (*objectstore.ListResult, error) {
-	return nil, s.failed(objectstore.OpListWithDelimiter, "", objectstore.ErrUnsupported)
+	return nil, s.wrapError(objectstore.OpListWithDelimiter, "", objectstore.ErrUnsupported)
 }
 
 // Copy implements objectstore.Store. It returns ErrUnsupported.
 func (s *EncryptedStore) Copy(_ context.Context, from, _ objectstore.Path, _ *objectstore.CopyOptions) error {
-	return s.failed(objectstore.OpCopy, from, objectstore.ErrUnsupported)
+	return s.wrapError(objectstore.OpCopy, from, objectstore.ErrUnsupported)
 }
 
 // Rename implements objectstore.Store. It returns ErrUnsupported.
 func (s *EncryptedStore) Rename(_ context.Context, from, _ objectstore.Path, _ *objectstore.CopyOptions) error {
-	return s.failed(objectstore.OpRename, from, objectstore.ErrUnsupported)
+	return s.wrapError(objectstore.OpRename, from, objectstore.ErrUnsupported)
 }
 
-func (s *EncryptedStore) failed(op string, path objectstore.Path, err error) error {
+func (s *EncryptedStore) wrapError(op string, path objectstore.Path, err error) error {
 	return &objectstore.Error{Op: op, Store: s.String(), Path: string(path), Err: err}
 }
 

@@ -17,68 +17,73 @@ import (
 // and objectstore packages. The errors' texts name the object and say what to
 // do.
 var (
-	// ErrNoDatabase: there is no database under the prefix of the store.
+	// ErrNoDatabase means that there is no database under the store's prefix.
 	ErrNoDatabase = bucket.ErrNoDatabase
-	// ErrOtherDatabase: the file is a replica of another database.
+	// ErrOtherDatabase means that the file is a replica of a different database than the one in the store.
 	ErrOtherDatabase = bucket.ErrOtherDatabase
-	// ErrEncrypted: the file is encrypted, and the database in the bucket is not.
+	// ErrEncrypted means that the file is encrypted, and the database in the bucket is not.
 	ErrEncrypted = errors.New("the database is encrypted, and its copy there would not be")
-	// ErrBehind: the bucket has data that the file lacks. Pull first.
+	// ErrBehind means that the bucket has data that the file lacks. Pull first.
 	ErrBehind = errors.New("the bucket is ahead of the file; pull first")
-	// ErrDiverged: each has something that the other lacks; see [DivergedError].
+	// ErrDiverged means that the file and the bucket each have something that the other lacks. [DivergedError] has
+	// the details.
 	ErrDiverged = errors.New("the file and the bucket have diverged")
-	// ErrNotPushed: [Follow] or [Replicate] has ended, and the bucket may lack commits of the file.
+	// ErrNotPushed means that [Follow] or [Replicate] has ended, and the bucket may lack commits of the file.
 	ErrNotPushed = errors.New("the last commits were not pushed")
-	// ErrLeftOut: a replay of [Replicate] has left out changes, which only the old file has. No push sends them.
+	// ErrLeftOut means that a replay by [Replicate] skipped conflicting changes. Only the old file has them, and no
+	// push sends them.
 	ErrLeftOut = errors.New("some changes conflict with another machine's")
-	// ErrDamaged: an object is missing, or is not what was written.
+	// ErrDamaged means that an object in the bucket is missing, or differs from what was written.
 	ErrDamaged = damage.Err
-	// ErrForgotten is returned by nothing.
+	// ErrForgotten is never returned.
 	//
 	// Deprecated: a file that has forgotten is pushed and pulled like any other.
 	ErrForgotten = errors.New("a part of the file's history was forgotten")
-	// ErrNewer: a newer version wrote the database.
+	// ErrNewer means that a newer release wrote the database, in a format that this one cannot read.
 	ErrNewer = bucketformat.ErrNewer
-	// ErrUnknown: whether a batch was written is not known. The next push finds
-	// out, and does nothing twice.
+	// ErrUnknown means that a batch may or may not have been written. The next push finds out, and does nothing
+	// twice.
 	ErrUnknown = batchlog.ErrUnknown
 )
 
 // DivergedError is the error of a file and a bucket that have diverged. It wraps
 // ErrDiverged.
 type DivergedError struct {
-	// Revision is the last revision that both have.
+	// Revision is the last revision that both the file and the bucket have.
 	Revision int64
-	// What describes the first difference.
+	// What describes the first difference between the file and the bucket.
 	What string
 
-	// inexact says that the two may have had a later revision in common, whose proof is forgotten.
-	inexact bool
-	// mayBeBehind says that the file's last revision may be that one.
+	// isCommonInexact is true if the file and the bucket may have shared a revision after Revision, but a forget
+	// has removed the proof.
+	isCommonInexact bool
+	// mayBeBehind is true if the file may merely be behind: the bucket may have had the file's last revision.
 	mayBeBehind bool
-	// own has the payloads that only the file has. It is a pointer, so that programs can compare errors.
-	own *[]stardust.Digest
+	// localOnlyPayloads lists the payloads that only the file has. It is a pointer so that DivergedError remains
+	// comparable with ==.
+	localOnlyPayloads *[]stardust.Digest
 }
 
 func (d *DivergedError) payloads() []stardust.Digest {
-	if d.own == nil {
+	if d.localOnlyPayloads == nil {
 		return nil
 	}
-	return *d.own
+	return *d.localOnlyPayloads
 }
 
-// withoutReplay is the advice for a file whose own changes cannot be told from older ones.
-const withoutReplay = "Move the file away and make a new clone. If the file has changes that were never pushed, " +
+// adviceWithoutReplay is the advice for a diverged file that cannot be replayed, because its own changes cannot be
+// distinguished from shared ones.
+const adviceWithoutReplay = "Move the file away and make a new clone. If the file has changes that were never pushed, " +
 	"bring them there with export and import, or push the file to another place"
 
 // Error implements error.
 func (d *DivergedError) Error() string {
 	if d.mayBeBehind {
 		return fmt.Sprintf("%v after revision %d, or the file is only behind: gc has deleted the tombstones that would tell; nothing was changed. %s",
-			ErrDiverged, d.Revision, withoutReplay)
+			ErrDiverged, d.Revision, adviceWithoutReplay)
 	}
-	if d.inexact { // a replay would refuse
-		return fmt.Sprintf("%v after revision %d: %s; nothing was changed. %s", ErrDiverged, d.Revision, d.What, withoutReplay)
+	if d.isCommonInexact { // a replay would refuse such a file
+		return fmt.Sprintf("%v after revision %d: %s; nothing was changed. %s", ErrDiverged, d.Revision, d.What, adviceWithoutReplay)
 	}
 	return fmt.Sprintf("%v after revision %d: %s; nothing was changed. Push to another place, or run stardust pull --replay, which puts the file's own commits after the bucket's",
 		ErrDiverged, d.Revision, d.What)
@@ -94,11 +99,12 @@ const (
 	gcRights   = "gc needs the rights to read, list and create objects, to delete them under packs/, snapshots/, bundles/ and probe-*, and to overwrite them under log/"
 )
 
-// advise adds advice on how to fix the problem to an error.
-func advise(err error, rights string) error {
+// withAdvice appends to err a hint on how to fix the problem. rights describes the permissions that the operation
+// needs.
+func withAdvice(err error, rights string) error {
 	switch {
 	case errors.Is(err, objectstore.ErrLocked), errors.Is(err, objectstore.ErrArchived):
-		return err // no right would help
+		return err // more permissions would not help
 	case errors.Is(err, objectstore.ErrPermissionDenied), errors.Is(err, objectstore.ErrUnauthenticated):
 		return fmt.Errorf("%w; %s", err, rights)
 	case errors.Is(err, ErrDamaged):
@@ -107,28 +113,29 @@ func advise(err error, rights string) error {
 	return err
 }
 
-// adviseReader is advise for an operation that only reads.
-func adviseReader(err error) error { return advise(err, pullRights) }
+// withReaderAdvice appends a hint on how to fix the problem to the error of an operation that only reads.
+func withReaderAdvice(err error) error { return withAdvice(err, pullRights) }
 
-// behind returns the error of a file at one position that is to send to a place at a later one.
-func behind(place string, local, end replica.Position) error {
+// behindError returns the ErrBehind for a file at position local that was to be pushed to a remote at the later
+// position end.
+func behindError(remote string, local, end replica.Position) error {
 	if end.Forgets > local.Forgets && local.WithoutChunks() != (replica.Position{}) {
-		return &forgottenSinceError{place, local.Transaction, end.Transaction}
+		return &forgottenSinceError{remote, local.Transaction, end.Transaction}
 	}
-	return fmt.Errorf("%w: %s has revisions up to %d, the file up to %d", ErrBehind, place, end.Transaction, local.Transaction)
+	return fmt.Errorf("%w: %s has revisions up to %d, the file up to %d", ErrBehind, remote, end.Transaction, local.Transaction)
 }
 
-// forgottenSinceError is ErrBehind where a pull would erase something. The file may be a clone of
-// an earlier revision that was made to undo the forget, so the error must not just say "pull".
+// forgottenSinceError is the form of ErrBehind for a file from which a pull would erase something. The file may be
+// a clone of an earlier revision that was made to undo the forget, so the message must not just say "pull".
 type forgottenSinceError struct {
-	place         string
-	local, theirs int64
+	remote                        string
+	localRevision, remoteRevision int64
 }
 
 func (e *forgottenSinceError) Error() string {
 	return fmt.Sprintf("%s is ahead of the file, at revision %d against %d, and has forgotten some of what the file has. "+
 		"To keep that, export it, or push the file to a new place. A pull brings the file up to date, and erases it there too",
-		e.place, e.theirs, e.local)
+		e.remote, e.remoteRevision, e.localRevision)
 }
 
 func (e *forgottenSinceError) Unwrap() error { return ErrBehind }

@@ -427,7 +427,7 @@ func TestAPushOfARevisionGoesOnAfterLaterChunksCameFirst(t *testing.T) {
 	put(t, db, "c", []byte("c"))
 	var once sync.Once
 	overtaken := storetest.Faulty(store, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-		_, isBatch := batchlog.Number(path)
+		_, isBatch := batchlog.ParsePath(path)
 		if op == objectstore.OpPut && isBatch {
 			once.Do(func() { pushTwoChunks(t, db, store) })
 		}
@@ -486,7 +486,7 @@ func TestNotWrittenIsSaidExactlyWhenNoAttemptCanLand(t *testing.T) {
 			return storetest.Fault{Before: c.later}
 		}})
 		setStore(db.live.bucket, retry.New(faulty, &retry.Options{MaxRetries: 1, Sleep: func(context.Context, time.Duration) error { return nil }}))
-		db.live.bucket.Again = func(_ context.Context, attempt int) bool { return attempt == 0 }
+		db.live.bucket.ShouldRetry = func(_ context.Context, attempt int) bool { return attempt == 0 }
 		_, err := db.Tree().Put("a", strings.NewReader("1"), nil)
 		if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != c.code {
 			t.Errorf("%s: %v, want %s", name, err, c.code)

@@ -17,17 +17,16 @@ import (
 // FollowOptions are the options of [Follow]. A nil pointer means the zero value.
 type FollowOptions struct {
 	PushOptions
-	// Every is how often to look for something new; zero means a second. Looking
-	// costs no request.
+	// Every is how often to check the file for new commits; zero means a second. Checking costs no request.
 	Every time.Duration
 	// Backoff says how long to wait after a push fails with a transient error.
 	Backoff objectstore.Backoff
-	// StopTimeout is how long Follow goes on after its context has ended, to push what is left. With
-	// zero it returns at once, and the bucket may lack the last commits.
+	// StopTimeout is how long Follow continues after its context has ended, to push what is left. With zero it
+	// returns at once, and the bucket may lack the last commits.
 	StopTimeout time.Duration
 	// Status is called when a push begins and when it ends, also when it failed.
 	Status func(Status)
-	// Sleep waits; nil means a real timer.
+	// Sleep pauses between polls and retries; nil means a real timer.
 	Sleep func(ctx context.Context, d time.Duration) error
 }
 
@@ -37,25 +36,24 @@ type Status struct {
 	Pushed int64
 	// Local is the file's latest revision.
 	Local int64
-	// Since is when the bucket was first seen to lack something; zero if it lacks
-	// nothing.
+	// Since is when the bucket was first seen to lag behind the file. It is zero if the bucket is up to date.
 	Since time.Time
-	// Report says what the push did; it is nil when one begins.
+	// Report says what the push did. It is nil in the status that announces the start of a push.
 	Report *Report
-	// Err is why the push failed, or nil. Again reports that it will be retried.
+	// Err is why the push failed, or nil. Again is true if the push will be retried.
 	Err   error
 	Again bool
 }
 
-// Follow pushes a file's commits until ctx ends, and returns ctx's error. The file may
-// be open read-only while another process writes it. Follow retries after transient
-// failures, mainly network errors. It returns permanent ones: the two have diverged,
-// somebody else pushed, an object is damaged, the store refuses, or the file was replaced.
+// Follow pushes a file's commits until ctx ends, and returns ctx's error. The file may be open read-only while
+// another process writes it. Follow retries after transient failures, mainly network errors. It returns permanent
+// errors: the file and the bucket have diverged, another writer pushed, an object is damaged, the store denies
+// access, or the file was replaced.
 //
 // With a StopTimeout it returns nil in place of ctx's error, once the bucket has all that the file
 // had when ctx ended. Otherwise the error wraps ErrNotPushed.
 func Follow(ctx context.Context, db *stardust.DB, store objectstore.Store, options *FollowOptions) error {
-	f := pushLoop{db: db, options: options.normalize(), push: (&route{db: db, store: store}).push}
+	f := pushLoop{db: db, options: options.normalize(), push: (&pushSession{db: db, store: store}).push}
 	return f.run(ctx)
 }
 
@@ -75,115 +73,119 @@ func (o *FollowOptions) normalize() FollowOptions {
 }
 
 const (
-	// auditEvery is how often a Follow looks for lost objects, which takes listing them all.
+	// auditEvery is how often Follow checks the bucket for lost objects, which requires listing them all.
 	auditEvery = 24 * time.Hour
-	// briefFor is how long its pushes go on from one that has compared the bucket's keys, and tested the store.
-	briefFor = time.Hour
-	// lastPushPause is the time between the attempts at the last push.
+	// resumeWindow is how long after a full push, which compares the bucket's keys and tests the store, Follow's
+	// pushes may skip those steps.
+	resumeWindow = time.Hour
+	// lastPushPause is the pause between attempts at the final push before shutdown.
 	lastPushPause = 250 * time.Millisecond
 )
 
-// pushLoop is one Follow under way.
+// pushLoop holds the state of a loop that pushes a file whenever it changes, for Follow and Replicate.
 type pushLoop struct {
 	db      *stardust.DB
 	push    func(context.Context, *PushOptions) (*Report, error)
 	options FollowOptions
-	// persistent makes it try again after every failure that somebody can mend while it runs.
-	persistent bool
-	// confirms makes it look for lost objects after the last push.
-	confirms bool
-	// overtaken, if not nil, asks the bucket whether another writer has committed since the last push, and warns.
-	overtaken func(context.Context) bool
+	// retriesAllErrors makes the loop also retry permanent errors that an operator can fix while it runs, such as
+	// missing permissions.
+	retriesAllErrors bool
+	// auditsAtEnd makes the loop check the bucket for lost objects after the final push.
+	auditsAtEnd bool
+	// detectOtherWriter, if not nil, reports whether another writer has committed to the bucket since the last
+	// push, and warns if so.
+	detectOtherWriter func(context.Context) bool
 
-	idle  time.Duration // since the bucket was last pushed to, or asked
-	asked int           // how often it was asked
+	idleTime          time.Duration // time since the last push, or the last call of detectOtherWriter
+	otherWriterChecks int           // number of calls of detectOtherWriter so far
 
-	pushed  replica.Position // what the last successful push reached at least
-	keys    string           // the file's, when that push began; a change of keys is no commit
-	began   bool             // there was one
-	since   time.Time        // when something to push was first seen; zero when there is nothing
-	audited time.Time        // when a push last looked for lost objects
-	tested  time.Time        // when the last push began that was not brief
-	failure error            // of the last push that came to its end
-	current Status
+	pushedPosition replica.Position // the last successful push reached at least this position
+	keys           string           // fingerprints of the file's keys at that push, since a key change is not a commit
+	hasPushed      bool             // at least one push has succeeded
+	behindSince    time.Time        // when unpushed changes were first seen; zero if there are none
+	lastAudit      time.Time        // when a push last checked the bucket for lost objects
+	lastFullPush   time.Time        // when the last push began that did not resume from its predecessor
+	lastErr        error            // result of the last push that was not canceled
+	status         Status
 }
 
 func (f *pushLoop) run(ctx context.Context) error {
 	if f.options.StopTimeout <= 0 {
 		return f.follow(ctx, ctx)
 	}
-	// A push that is under way goes on, or a large one would have to send its packs again.
+	// Let a running push finish after ctx ends, or a large push would have to send its packs again.
 	work, cancel := clock.Linger(ctx, f.options.StopTimeout)
 	defer cancel()
 	err := f.follow(ctx, work)
 	if ctx.Err() == nil {
 		return err
 	}
-	return f.finish(work)
+	return f.pushFinal(work)
 }
 
-// follow pushes until ctx ends. The pushes themselves end with work.
+// follow polls and pushes until ctx ends. The pushes themselves use the context work, which may last longer.
 func (f *pushLoop) follow(ctx, work context.Context) error {
-	loop := poller{every: f.options.Every, sleep: f.options.Sleep, steady: true}
+	loop := poller{every: f.options.Every, sleep: f.options.Sleep, hasFixedInterval: true}
 	loop.backoff = func(failures int) time.Duration { return f.options.Backoff.Delay(failures, rand.Float64()) }
 	return loop.run(ctx, func(ctx context.Context) (pollResult, error) {
-		err := f.look(work)
+		err := f.pushIfChanged(work)
 		switch {
 		case work.Err() != nil:
 			return pollFailed, work.Err()
 		case err == nil:
-			f.ask(ctx)
+			f.checkOtherWriterIfDue(ctx)
 			return pollIdle, nil
-		case f.current.Again:
+		case f.status.Again:
 			return pollFailed, nil
 		}
 		return pollFailed, err
 	})
 }
 
-// ask lets a file that nobody writes notice another writer, at growing intervals. It stops asking once it has found one.
-func (f *pushLoop) ask(ctx context.Context) {
-	if f.overtaken != nil && f.idle >= pollWait(max(f.options.Every, time.Second), f.asked) {
-		f.idle = 0
-		f.asked++
-		if f.overtaken(ctx) {
-			f.overtaken = nil
+// checkOtherWriterIfDue checks, at growing intervals, whether another writer has pushed while this file was idle.
+// It stops checking once it has found one.
+func (f *pushLoop) checkOtherWriterIfDue(ctx context.Context) {
+	if f.detectOtherWriter != nil && f.idleTime >= pollWait(max(f.options.Every, time.Second), f.otherWriterChecks) {
+		f.idleTime = 0
+		f.otherWriterChecks++
+		if f.detectOtherWriter(ctx) {
+			f.detectOtherWriter = nil
 		}
 	}
-	f.idle += f.options.Every
+	f.idleTime += f.options.Every
 }
 
-// finish makes the last push, and repeats it until ctx ends.
-func (f *pushLoop) finish(ctx context.Context) error {
-	f.persistent = false
+// pushFinal makes the final push before shutdown, and retries it until ctx ends.
+func (f *pushLoop) pushFinal(ctx context.Context) error {
+	f.retriesAllErrors = false
 	for ctx.Err() == nil {
-		err := f.look(ctx)
+		err := f.pushIfChanged(ctx)
 		if err == nil {
-			return f.confirm(ctx)
+			return f.auditFinal(ctx)
 		}
-		if !f.current.Again && ctx.Err() == nil {
+		if !f.status.Again && ctx.Err() == nil {
 			return fmt.Errorf("%w: %w", ErrNotPushed, err)
 		}
-		_ = f.options.Sleep(ctx, lastPushPause) // the loop looks at ctx
+		_ = f.options.Sleep(ctx, lastPushPause) // the loop condition checks ctx
 	}
 	err := fmt.Errorf("%w within %v", ErrNotPushed, f.options.StopTimeout)
-	if f.failure != nil {
-		err = fmt.Errorf("%w: %w", err, f.failure)
+	if f.lastErr != nil {
+		err = fmt.Errorf("%w: %w", err, f.lastErr)
 	}
 	return err
 }
 
-// confirm makes sure that the bucket still has what was pushed, since the file may be gone soon. A bucket that
-// does not answer is only a problem: nothing is known to be missing.
-func (f *pushLoop) confirm(ctx context.Context) error {
-	if !f.confirms {
+// auditFinal checks that the bucket still has everything that was pushed, since the file may soon be gone. If the
+// bucket does not answer, that is only reported to Problem, since nothing is known to be missing.
+func (f *pushLoop) auditFinal(ctx context.Context) error {
+	if !f.auditsAtEnd {
 		return nil
 	}
 	options := f.options.PushOptions
 	report, err := f.push(ctx, &options)
 	switch {
 	case err == nil:
-	case errors.Is(err, ErrDamaged), parted(err), report.Progress != Progress{}:
+	case errors.Is(err, ErrDamaged), isHistoryConflict(err), report.Progress != Progress{}:
 		return fmt.Errorf("%w: %w", ErrNotPushed, err)
 	case f.options.Problem != nil:
 		f.options.Problem(fmt.Errorf("everything was pushed, but the bucket could not be checked for lost objects: %w", err))
@@ -191,8 +193,8 @@ func (f *pushLoop) confirm(ctx context.Context) error {
 	return nil
 }
 
-// keysOfFile returns a text that changes with a file's keys.
-func keysOfFile(db *stardust.DB) string {
+// keyFingerprints returns the concatenated fingerprints of a file's key slots, to detect a change of keys.
+func keyFingerprints(db *stardust.DB) string {
 	sealing := db.Sealing()
 	if sealing == nil {
 		return ""
@@ -204,73 +206,74 @@ func keysOfFile(db *stardust.DB) string {
 	return all.String()
 }
 
-// look pushes when there is something new. After an error, f.current.Again says whether to try again.
-func (f *pushLoop) look(ctx context.Context) error {
+// pushIfChanged pushes if the file or its keys have changed since the last push. After an error, f.status.Again
+// says whether to retry.
+func (f *pushLoop) pushIfChanged(ctx context.Context) error {
 	local, err := f.db.Replica().Position(ctx)
 	if err != nil {
-		f.current.Again = false
+		f.status.Again = false
 		return err
 	}
-	keys := keysOfFile(f.db)
-	if f.began && local == f.pushed && keys == f.keys {
+	keys := keyFingerprints(f.db)
+	if f.hasPushed && local == f.pushedPosition && keys == f.keys {
 		if err := f.db.Replica().CheckAtPath(); err != nil {
-			f.current.Again = false
+			f.status.Again = false
 			return fmt.Errorf("%w, or follow the file that is there now", err)
 		}
 		return nil
 	}
 	now := f.options.Now()
-	if f.since.IsZero() {
-		f.since = now
+	if f.behindSince.IsZero() {
+		f.behindSince = now
 	}
-	f.current.Local, f.current.Report, f.current.Err, f.current.Again = local.Transaction, nil, nil, false
-	f.tell()
+	f.status.Local, f.status.Report, f.status.Err, f.status.Again = local.Transaction, nil, nil, false
+	f.reportStatus()
 	options := f.options.PushOptions
-	options.unaudited = f.began && now.Sub(f.audited).Abs() < auditEvery
-	options.brief = options.unaudited && keys == f.keys && now.Sub(f.tested).Abs() < briefFor
+	options.skipsAudit = f.hasPushed && now.Sub(f.lastAudit).Abs() < auditEvery
+	options.mayResume = options.skipsAudit && keys == f.keys && now.Sub(f.lastFullPush).Abs() < resumeWindow
 	report, err := f.push(ctx, &options)
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
 	}
-	f.current.Report, f.current.Err, f.failure = report, err, err
+	f.status.Report, f.status.Err, f.lastErr = report, err, err
 	if report.Revision > 0 {
-		f.current.Pushed = report.Revision
+		f.status.Pushed = report.Revision
 	}
 	if err == nil {
-		f.began, f.pushed, f.keys, f.since = true, local, keys, time.Time{}
-		f.idle = 0
-		if !options.unaudited {
-			f.audited = now
+		f.hasPushed, f.pushedPosition, f.keys, f.behindSince = true, local, keys, time.Time{}
+		f.idleTime = 0
+		if !options.skipsAudit {
+			f.lastAudit = now
 		}
-		if !options.brief {
-			f.tested = now
+		if !options.mayResume {
+			f.lastFullPush = now
 		}
-		f.noteNewer(ctx, now)
+		f.trackChangesDuringPush(ctx, now)
 	} else {
-		f.current.Again = !lasting(err) || f.persistent && !parted(err)
+		f.status.Again = !isPermanent(err) || f.retriesAllErrors && !isHistoryConflict(err)
 	}
-	f.tell()
+	f.reportStatus()
 	return err
 }
 
-// noteNewer counts the bucket as behind since a push began, if the file has changed during that push.
-// Otherwise a bucket that never catches up would seem to, after each push.
-func (f *pushLoop) noteNewer(ctx context.Context, began time.Time) {
+// trackChangesDuringPush counts the bucket as behind since the push began, if the file has changed during that
+// push. Otherwise a bucket that never catches up would seem up to date after each push.
+func (f *pushLoop) trackChangesDuringPush(ctx context.Context, began time.Time) {
 	local, err := f.db.Replica().Position(ctx)
-	if err == nil && local != f.pushed { // the next look reports an error
-		f.since, f.current.Local = began, local.Transaction
+	if err == nil && local != f.pushedPosition { // the next poll reports any error
+		f.behindSince, f.status.Local = began, local.Transaction
 	}
 }
 
-func (f *pushLoop) tell() {
-	f.current.Since = f.since
+func (f *pushLoop) reportStatus() {
+	f.status.Since = f.behindSince
 	if f.options.Status != nil {
-		f.options.Status(f.current)
+		f.options.Status(f.status)
 	}
 }
 
-// lasting reports whether another push or pull would fail in the same way.
-func lasting(err error) bool {
+// isPermanent reports whether err would recur if the push or pull were retried.
+func isPermanent(err error) bool {
 	for _, kind := range []error{
 		ErrDiverged, ErrBehind, ErrOtherDatabase, ErrEncrypted, ErrDamaged, ErrNewer, objectstore.ErrUnsupported,
 		objectstore.ErrPermissionDenied, objectstore.ErrUnauthenticated, objectstore.ErrInvalidPath, objectstore.ErrInvalidOption,
@@ -283,33 +286,35 @@ func lasting(err error) bool {
 	return false
 }
 
-// parted reports whether the bucket has a history that the file cannot continue.
-func parted(err error) bool {
+// isHistoryConflict reports whether err means that the bucket has a history that the file cannot continue.
+func isHistoryConflict(err error) bool {
 	return errors.Is(err, ErrDiverged) || errors.Is(err, ErrBehind) || errors.Is(err, ErrOtherDatabase)
 }
 
-// pollResult is what one look at a file or a bucket has found.
+// pollResult is the outcome of one poll of a file or a bucket.
 type pollResult int
 
 const (
-	pollIdle    pollResult = iota // nothing new
-	pollChanged                   // something new
-	pollFailed                    // an error that may pass
+	pollIdle    pollResult = iota // the poll found nothing new
+	pollChanged                   // the poll found something new
+	pollFailed                    // the poll failed with an error that may be temporary
 )
 
-// poller is the loop of everything that keeps a file and a bucket in step.
+// poller is the polling loop shared by Follow, Track, Open and Replicate.
 type poller struct {
 	every time.Duration
 	sleep func(context.Context, time.Duration) error
-	// steady keeps the pause at every while nothing fails. Otherwise it doubles after each idle poll, up to ten times.
-	steady bool
-	// backoff, if not nil, returns the pause after some earlier failures in a row. Otherwise it doubles likewise.
+	// hasFixedInterval keeps the pause between polls constant while they succeed. Otherwise the pause doubles after
+	// each idle poll, up to ten times the interval.
+	hasFixedInterval bool
+	// backoff, if not nil, returns the pause after a failed poll, given the number of fruitless polls before it.
+	// Otherwise the pause doubles as after idle polls.
 	backoff func(failures int) time.Duration
-	// pauseFirst is for a caller that has just looked.
+	// pauseFirst makes the loop pause before its first poll, for a caller that has just polled.
 	pauseFirst bool
 }
 
-// run polls until a poll or a pause returns an error.
+// run calls poll repeatedly until poll or the sleep function returns an error.
 func (p poller) run(ctx context.Context, poll func(context.Context) (pollResult, error)) (err error) {
 	if p.pauseFirst {
 		err = p.sleep(ctx, p.every)
@@ -321,7 +326,7 @@ func (p poller) run(ctx context.Context, poll func(context.Context) (pollResult,
 			return err
 		}
 		fruitless++
-		staysAlert := p.steady && result == pollIdle
+		staysAlert := p.hasFixedInterval && result == pollIdle
 		if result == pollChanged || staysAlert {
 			fruitless = 0
 		}
@@ -334,7 +339,7 @@ func (p poller) run(ctx context.Context, poll func(context.Context) (pollResult,
 	return err
 }
 
-// pollWait returns how long to wait for the next poll, after some in a row that found nothing.
+// pollWait returns the pause before the next poll, after fruitless consecutive polls found nothing.
 func pollWait(every time.Duration, fruitless int) time.Duration {
 	return clock.Backoff{Init: every, Max: 10 * every}.Wait(fruitless)
 }

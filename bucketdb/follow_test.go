@@ -253,8 +253,8 @@ func newBill(inner objectstore.Store) *bill {
 	return b
 }
 
-// settle returns the requests since it was last called.
-func (b *bill) settle() (items map[string]int, total int) {
+// takeRequests returns the requests since it was last called.
+func (b *bill) takeRequests() (items map[string]int, total int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	items, b.items = b.items, make(map[string]int)
@@ -285,7 +285,7 @@ func TestASmallPushOfAFollowerIsOneWriteAndOneRead(t *testing.T) {
 		store := newBill(memory.New(nil))
 		put(t, db, "first", nil)
 		followSteps(t, db, store, PushOptions{}, func(n int) bool {
-			items, _ := store.settle()
+			items, _ := store.takeRequests()
 			if n > 1 && !maps.Equal(items, map[string]int{"put log": 1, "head log": 1}) {
 				t.Errorf("%s: push %d took %v", name, n, items)
 			}
@@ -303,7 +303,7 @@ func TestAFollowerNoticesWhatHappenedSinceItsLastPush(t *testing.T) {
 			}
 		},
 		"a gc wrote": func(store objectstore.Store) {
-			if report, err := GC(t.Context(), store, &GCOptions{Merge: true, Grace: -1, sizes: []int64{1}}); err != nil || report.Batches == 0 {
+			if report, err := GC(t.Context(), store, &GCOptions{Merge: true, Grace: -1, bundleSizes: []int64{1}}); err != nil || report.Batches == 0 {
 				t.Fatal(report, err)
 			}
 		},
@@ -344,14 +344,14 @@ func TestAGCReadsOnlyTheBatchesSinceTheLastOne(t *testing.T) {
 		store := newBill(newStore())
 		db := pushedOneByOne(t, store, 40, PushOptions{})
 		for range 3 {
-			store.settle()
+			store.takeRequests()
 			if _, err := GC(t.Context(), store, options); err != nil {
 				t.Fatal(err)
 			}
 			put(t, db, "more", noise.Bytes(0, 1000))
 			mustPush(t, db, store.Store)
 		}
-		if items, _ := store.settle(); items["get log"] > 4 || items["get bundles"] > 0 {
+		if items, _ := store.takeRequests(); items["get log"] > 4 || items["get bundles"] > 0 {
 			t.Errorf("%+v: a gc and a push took %v", options, items)
 		}
 		mustBeSound(t, store)
@@ -366,7 +366,7 @@ func TestAGCReadsOnlyTheBatchesSinceTheLastOne(t *testing.T) {
 
 func TestAForgedSpareMakesGCDeleteNothing(t *testing.T) {
 	store := newStore()
-	db := pushedOneByOne(t, store, 3, PushOptions{inBatch: -1})
+	db := pushedOneByOne(t, store, 3, PushOptions{maxEmbeddedPack: -1})
 	b, err := bucket.Open(t.Context(), store)
 	if err != nil {
 		t.Fatal(err)
@@ -381,7 +381,7 @@ func TestAForgedSpareMakesGCDeleteNothing(t *testing.T) {
 	second.Pack = first.Pack
 	s.SetChunk(second)
 	s.DropForgotten()
-	spare, err := b.Encode(t.Context(), s.State, bucket.Spare, head.Number)
+	spare, err := b.EncodeSnapshot(t.Context(), s.State, bucket.SnapshotSpare, head.Number)
 	if err == nil {
 		err = b.PutSnapshot(t.Context(), spare)
 	}
@@ -401,19 +401,19 @@ func TestARestoreAfterManyPushesAndAGCTakesFewRequests(t *testing.T) {
 		pushes, most, sizes = 20_000, 1000, nil
 	}
 	store := newBill(newStore())
-	db := pushedOneByOne(t, store, pushes, PushOptions{inBatch: -1, sizes: sizes})
+	db := pushedOneByOne(t, store, pushes, PushOptions{maxEmbeddedPack: -1, bundleSizes: sizes})
 	if report, err := GC(t.Context(), store, nil); err != nil || report.Written > 0 {
 		t.Fatalf("without Merge: %+v, %v", report, err)
 	}
 	if _, err := GC(t.Context(), store, &GCOptions{Merge: true}); err != nil {
 		t.Fatal(err)
 	}
-	store.settle()
+	store.takeRequests()
 	path := filepath.Join(need.FastDir(t), "clone")
-	if _, err := Clone(t.Context(), store, path, &PullOptions{sizes: sizes}); err != nil {
+	if _, err := Clone(t.Context(), store, path, &PullOptions{bundleSizes: sizes}); err != nil {
 		t.Fatal(err)
 	}
-	items, total := store.settle()
+	items, total := store.takeRequests()
 	t.Logf("%d requests: %v", total, items)
 	if total > most {
 		t.Errorf("more than %d", most)

@@ -22,53 +22,56 @@ import (
 
 // follower applies the batches of other writers to a file. Its methods may be called concurrently.
 //
-// It remembers the last batch that the file has, and asks for the next few. If they do not lead on, or the
-// file is not where it should be, it compares the file with the log anew, as a pull does.
+// It remembers the last batch that the file has, and requests the next few. If they cannot be applied, or the file
+// is not at that batch's position, it compares the file with the log from scratch, as a pull does.
 type follower struct {
-	db      database
-	bucket  *bucket.Bucket
-	options PullOptions
-	partial bool
-	// observe, if not nil, is called with each batch that becomes the last.
-	observe func(*batchlog.Batch)
+	db        database
+	bucket    *bucket.Bucket
+	options   PullOptions
+	isPartial bool
+	// onBatch, if not nil, is called with each batch that becomes the file's last.
+	onBatch func(*batchlog.Batch)
 
-	// rows is held while rows are added to the file, here or by a live commit. Requests for batches do not hold it.
-	rows *semaphore.Weighted
+	// rowsLock is held while the follower or a live commit adds rows to the file. It is not held while the next
+	// batches are requested.
+	rowsLock *semaphore.Weighted
 
-	advancing sync.Mutex // held while last is set
-	last      atomic.Pointer[batchlog.Batch]
-	window    atomic.Int64 // how many batches the last catch-up found
+	lastMu    sync.Mutex // held while lastBatch is updated
+	lastBatch atomic.Pointer[batchlog.Batch]
+	window    atomic.Int64 // number of batches that the last catch-up found; sizes the next one's first read
 
-	// arrived is the file's position after others' latest rows, and forgot says that a forget has come.
-	// Whoever reports them resets them.
-	arrived atomic.Pointer[replica.Position]
-	forgot  atomic.Bool
+	// unreportedPosition is the file's position after other writers' latest rows were applied. hasUnreportedForget
+	// is true if a forget was applied. The code that reports each of them resets it.
+	unreportedPosition  atomic.Pointer[replica.Position]
+	hasUnreportedForget atomic.Bool
 }
 
-// newFollower returns a follower that goes on from a pull, after which the file ends with a batch, or nil.
+// newFollower returns a follower that continues from the finished pull p. last is the batch with which the file now
+// ends, or nil.
 func newFollower(p *puller, last *batchlog.Batch) *follower {
-	f := &follower{db: p.db, bucket: p.bucket, options: p.options, partial: p.partial, rows: semaphore.NewWeighted(1)}
+	f := &follower{db: p.db, bucket: p.bucket, options: p.options, isPartial: p.isPartial, rowsLock: semaphore.NewWeighted(1)}
 	f.setLast(last)
 	return f
 }
 
-// catchUp applies the batches up to a head that was current during the call.
+// catchUp applies the log's batches up to one that was the last at some moment during the call.
 func (f *follower) catchUp(ctx context.Context) error {
-	before := f.number()
+	before := f.lastNumber()
 	atEnd, err := batchlog.ReadToEnd(1+int(f.window.Load()), func(window int) (bool, error) { return f.read(ctx, window) })
-	f.window.Store(min(f.number()-before, batchlog.ReadAhead))
+	f.window.Store(min(f.lastNumber()-before, batchlog.ReadAhead))
 	if atEnd || err != nil {
 		return err
 	}
-	return f.withRows(ctx, f.compareAndPull)
+	return f.withRowsLock(ctx, f.compareAndPull)
 }
 
-// read asks once for the next few batches, and applies them. atEnd is as in [batchlog.Log.ReadAfter].
+// read makes one attempt to read the next window batches, and applies them. atEnd is true if it reached the end of
+// the log.
 func (f *follower) read(ctx context.Context, window int) (atEnd bool, err error) {
-	last := f.last.Load()
-	batches, atEnd, err := f.request(ctx, last, window)
+	last := f.lastBatch.Load()
+	batches, atEnd, err := f.requestBatches(ctx, last, window)
 	if batchlog.IsExpired(err) {
-		return true, f.withRows(ctx, f.compareAndPull)
+		return true, f.withRowsLock(ctx, f.compareAndPull)
 	}
 	if err != nil {
 		return false, err
@@ -78,14 +81,15 @@ func (f *follower) read(ctx context.Context, window int) (atEnd bool, err error)
 	if err != nil || isLevel {
 		return atEnd, err
 	}
-	return atEnd, f.withRows(ctx, func(ctx context.Context) error { return f.apply(ctx, batches) })
+	return atEnd, f.withRowsLock(ctx, func(ctx context.Context) error { return f.apply(ctx, batches) })
 }
 
-// stallLimit is how long the first request for some batches may be silent.
+// stallLimit is how long a request for batches may receive nothing before it is sent a second time.
 const stallLimit = 2 * time.Second
 
-// request is [batchlog.Log.ReadAfter]. All of a machine's calls may be waiting for it, so it is sent again if it stalls.
-func (f *follower) request(ctx context.Context, last *batchlog.Batch, window int) ([]*batchlog.Batch, bool, error) {
+// requestBatches calls [batchlog.Log.ReadAfter], and repeats the call once if it stalls, since all of this
+// machine's reads and writes may be waiting for it.
+func (f *follower) requestBatches(ctx context.Context, last *batchlog.Batch, window int) ([]*batchlog.Batch, bool, error) {
 	first := silence.WithLimit(ctx, stallLimit)
 	defer first.Stop()
 	batches, atEnd, err := f.bucket.Log.ReadAfter(first, last, window)
@@ -96,21 +100,22 @@ func (f *follower) request(ctx context.Context, last *batchlog.Batch, window int
 	return batches, atEnd, err
 }
 
-func (f *follower) withRows(ctx context.Context, fn func(context.Context) error) error {
-	if err := f.rows.Acquire(ctx, 1); err != nil {
+func (f *follower) withRowsLock(ctx context.Context, fn func(context.Context) error) error {
+	if err := f.rowsLock.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer f.rows.Release(1)
+	defer f.rowsLock.Release(1)
 	return fn(ctx)
 }
 
-// apply applies those of some batches that the file lacks by now. f.rows is held.
+// apply applies the given batches, skipping those that the file has received meanwhile. The caller holds
+// f.rowsLock.
 func (f *follower) apply(ctx context.Context, batches []*batchlog.Batch) error {
 	err := f.pull(ctx, func(p *puller) error {
-		p.last = f.last.Load()
-		batches = slices.DeleteFunc(batches, func(b *batchlog.Batch) bool { return b.Number <= batchlog.NumberOf(p.last) })
-		if p.local != endOf(p.last) { // a commit has failed here, or a reload was interrupted
-			return errReload
+		p.lastBatch = f.lastBatch.Load()
+		batches = slices.DeleteFunc(batches, func(b *batchlog.Batch) bool { return b.Number <= batchlog.NumberOf(p.lastBatch) })
+		if p.localPosition != endOf(p.lastBatch) { // a local commit has failed, or a reload was interrupted
+			return errNeedsReload
 		}
 		return p.applyAll(ctx, func(yield func(*batchlog.Batch, error) bool) {
 			for _, b := range batches {
@@ -129,62 +134,63 @@ func (f *follower) apply(ctx context.Context, batches []*batchlog.Batch) error {
 	return err
 }
 
-// errBetween says that the file does not end where a batch does.
-var errBetween = errors.New("the file has changes that are in no batch")
+// errUnbatchedChanges means that the file has changes beyond the end of the bucket's last batch.
+var errUnbatchedChanges = errors.New("the file has changes that are in no batch")
 
-// compareAndPull finds the file's place in the log, and brings it to the head. f.rows is held.
+// compareAndPull finds the file's position in the log, and brings the file up to the head. The caller holds
+// f.rowsLock.
 func (f *follower) compareAndPull(ctx context.Context) error {
-	f.bucket.Near(f.number())
+	f.bucket.RaiseHeadHint(f.lastNumber())
 	attempt := func(p *puller) error {
-		r, err := relate(ctx, f.db, f.bucket)
+		r, err := compareWithBucket(ctx, f.db, f.bucket)
 		if err != nil {
 			return err
 		}
-		p.last, p.head = r.Previous, r.log.Head()
+		p.lastBatch, p.head = r.Previous, r.log.Head()
 		switch {
 		case r.Order == lineage.Ahead && r.Local != endOf(p.head):
 			const message = "a write bypassed the bucket; close the database and reopen it"
-			return &stardust.Error{Status: stardust.StatusConflict, Op: "commit", Message: message, Err: errBetween}
+			return &stardust.Error{Status: stardust.StatusConflict, Op: "commit", Message: message, Err: errUnbatchedChanges}
 		case r.Order == lineage.Ahead:
-		case r.Reload:
+		case r.NeedsReload:
 			err = p.reload(ctx, r.log)
 		default:
 			err = p.catchUp(ctx, r.log)
 		}
 		if err == nil {
-			f.advancing.Lock()
-			defer f.advancing.Unlock()
+			f.lastMu.Lock()
+			defer f.lastMu.Unlock()
 			f.setLast(p.head)
 		}
 		return err
 	}
-	return f.bucket.BesideGC(func() error { return f.pull(ctx, attempt) })
+	return f.bucket.RetryOnGCRace(func() error { return f.pull(ctx, attempt) })
 }
 
-// pull calls fn with a puller at the file's position, and notes what arrives.
+// pull calls fn with a puller at the file's position, and records any new rows or forgets for later reporting.
 func (f *follower) pull(ctx context.Context, fn func(*puller) error) error {
 	before, err := f.db.Position(ctx)
 	if err != nil {
 		return err
 	}
 	p := newPuller(f.db, f.options)
-	p.bucket, p.local, p.partial = f.bucket, before, f.partial
+	p.bucket, p.localPosition, p.isPartial = f.bucket, before, f.isPartial
 	err = fn(p)
 	if p.report.Forgot {
-		f.forgot.Store(true)
+		f.hasUnreportedForget.Store(true)
 	}
-	if p.local != before {
-		f.arrived.Store(new(p.local))
+	if p.localPosition != before {
+		f.unreportedPosition.Store(new(p.localPosition))
 	}
 	return err
 }
 
-// advance notes the next batches of the log, which the file has or is about to commit.
+// advance moves f.lastBatch over the next batches of the log, which the file has or is about to commit.
 func (f *follower) advance(batches ...*batchlog.Batch) {
-	f.advancing.Lock()
-	defer f.advancing.Unlock()
+	f.lastMu.Lock()
+	defer f.lastMu.Unlock()
 	for _, b := range batches {
-		if b.Number > f.number() { // a poll may have seen this machine's own lease already
+		if b.Number > f.lastNumber() { // a poll may already have seen this machine's own lease
 			f.setLast(b)
 		}
 	}
@@ -192,18 +198,18 @@ func (f *follower) advance(batches ...*batchlog.Batch) {
 
 func (f *follower) setLast(b *batchlog.Batch) {
 	if b != nil {
-		b.Data, b.Pack = nil, nil // they only take memory
+		b.Data, b.EmbeddedPack = nil, nil // the batch's bytes are not needed, and would only take memory
 	}
-	f.last.Store(b)
-	if f.observe != nil {
-		f.observe(b)
+	f.lastBatch.Store(b)
+	if f.onBatch != nil {
+		f.onBatch(b)
 	}
 }
 
-// number returns that of the last batch.
-func (f *follower) number() int64 { return batchlog.NumberOf(f.last.Load()) }
+// lastNumber returns the number of the last batch that the file has, or zero.
+func (f *follower) lastNumber() int64 { return batchlog.NumberOf(f.lastBatch.Load()) }
 
-// endOf returns the position after a batch, which may be nil.
+// endOf returns the position after batch b, or the zero position if b is nil.
 func endOf(b *batchlog.Batch) replica.Position {
 	if b == nil {
 		return replica.Position{}
@@ -211,52 +217,55 @@ func endOf(b *batchlog.Batch) replica.Position {
 	return b.After
 }
 
-// sharedCatchUp lets callers that wait together share one catch-up, which begins after all of them.
+// sharedCatchUp lets concurrent callers share one catch-up with the bucket. The shared catch-up always begins after
+// each of their calls did.
 type sharedCatchUp struct {
-	begun   atomic.Int64 // counts them
-	running *semaphore.Weighted
-	// running guards the number and the error of the last that has ended.
-	ended int64
-	err   error
+	begunCount atomic.Int64 // number of catch-ups that have begun
+	running    *semaphore.Weighted
+	// lastEnded and err are the number and the result of the last finished catch-up. running guards them.
+	lastEnded int64
+	err       error
 }
 
 // CatchUp implements commit.Upstream.
 func (l *live) CatchUp(ctx context.Context) error {
-	defer l.announce()
-	if err := l.rollback.refusal(); err != nil { // the log has no batch after the file's, but the file is not current
+	defer l.notifyChanged()
+	// After a rollback, the log has no newer batch although the file is not current.
+	if err := l.rollback.writeRefusal(); err != nil {
 		return err
 	}
 	s := &l.sharedCatchUp
-	earlier := s.begun.Load()
+	earlier := s.begunCount.Load()
 	if err := s.running.Acquire(ctx, 1); err != nil {
 		return err
 	}
 	defer s.running.Release(1)
-	if s.ended > earlier {
+	if s.lastEnded > earlier {
 		return s.err
 	}
-	number := s.begun.Add(1)
-	err := advise(l.retryRead(ctx, l.follower.catchUp), pullRights)
-	if ctx.Err() == nil { // or else the error is this caller's alone
-		s.ended, s.err = number, err
+	number := s.begunCount.Add(1)
+	err := withAdvice(l.retryRead(ctx, l.follower.catchUp), pullRights)
+	if ctx.Err() == nil { // an error from this caller's canceled context must not be shared
+		s.lastEnded, s.err = number, err
 	}
 	return err
 }
 
-// follow reads the log with retries, and then calls Changed if rows have arrived.
-func (l *live) follow(ctx context.Context, read func(context.Context) error) error {
-	defer l.announce()
+// readAndNotify reads the log with retries, and then calls LiveOptions.Changed if new rows have arrived.
+func (l *live) readAndNotify(ctx context.Context, read func(context.Context) error) error {
+	defer l.notifyChanged()
 	return l.retryRead(ctx, read)
 }
 
-// outage is a time in which every read of the log has failed.
+// outage is a period in which every read of the bucket's log has failed.
 type outage struct {
 	began time.Time
 	err   error
 }
 
-// retryRead repeats a read of the log after transient errors, until it has got nowhere for the timeout.
-// The time that its caller has spent behind others in an outage counts too, or each would add a timeout.
+// retryRead retries a read of the log after transient errors, until it has made no progress for the timeout. During
+// an outage, the time that the caller has waited behind other calls counts too. Otherwise each queued call would
+// add a whole timeout.
 func (l *live) retryRead(ctx context.Context, read func(context.Context) error) error {
 	timeout, down := l.options.Timeout, l.outage.Load()
 	if down != nil {
@@ -272,9 +281,9 @@ func (l *live) retryRead(ctx context.Context, read func(context.Context) error) 
 	})
 }
 
-// trackOutage runs a read of the log, whose result begins or ends an outage.
+// trackOutage calls read. A failure begins an outage, unless one is ongoing, and a success ends it.
 func (l *live) trackOutage(ctx context.Context, read func() error) error {
-	began := time.Now() //nolint:forbidigo // how long it lasts, whatever the time is
+	began := time.Now() //nolint:forbidigo // measures the outage's duration, so it needs the real clock
 	err := read()
 	if err == nil {
 		l.outage.Store(nil)
@@ -287,60 +296,64 @@ func (l *live) trackOutage(ctx context.Context, read func() error) error {
 // IsReachable implements commit.Upstream.
 func (l *live) IsReachable() bool { return l.outage.Load() == nil }
 
+// withTimeout returns a context that ends once a request has made no progress for LiveOptions.Timeout.
 func (l *live) withTimeout(ctx context.Context) *silence.Timer {
 	return silence.WithLimit(ctx, l.options.Timeout)
 }
 
-// announce calls Changed if rows have arrived. It leaves that to a goroutine that is already at it, so Changed may read.
-func (l *live) announce() {
-	arrived := &l.follower.arrived
-	for arrived.Load() != nil && l.announcing.TryLock() {
+// notifyChanged calls LiveOptions.Changed if new rows have arrived. If a call is already running, that goroutine
+// makes the next call too, so Changed may read the database without deadlock.
+func (l *live) notifyChanged() {
+	arrived := &l.follower.unreportedPosition
+	for arrived.Load() != nil && l.notifyMu.TryLock() {
 		at := arrived.Swap(nil)
 		if at != nil && l.options.Changed != nil {
 			l.options.Changed(at.Transaction)
 		}
-		l.announcing.Unlock()
+		l.notifyMu.Unlock()
 	}
 }
 
-// poll follows the bucket until ctx ends. While that fails, reads show what the file has.
+// poll applies other writers' commits periodically until ctx ends. While polling fails, reads see the file's last
+// state.
 func (l *live) poll(ctx context.Context) {
-	loop := poller{every: l.options.Every, sleep: l.options.Sleep, steady: l.options.steady, pauseFirst: true}
-	_ = loop.run(ctx, func(ctx context.Context) (pollResult, error) { // it ends with ctx
-		result, err := l.look(ctx)
+	loop := poller{every: l.options.Every, sleep: l.options.Sleep, hasFixedInterval: l.options.hasFixedInterval, pauseFirst: true}
+	_ = loop.run(ctx, func(ctx context.Context) (pollResult, error) { // returns only once ctx has ended
+		result, err := l.pollOnce(ctx)
 		if err == nil {
 			l.polls.Add(1)
 		} else if ctx.Err() == nil {
-			l.bucket.Tell(fmt.Errorf("look for what others wrote: %w", err))
+			l.bucket.ReportProblem(fmt.Errorf("look for what others wrote: %w", err))
 		}
 		return result, nil
 	})
 }
 
-// look catches up once, and does the upkeep that is due.
-func (l *live) look(ctx context.Context) (pollResult, error) {
-	defer l.announce()
+// pollOnce checks for a rollback and catches up with the bucket. It then writes any due bundles, and compacts the
+// file after a forget.
+func (l *live) pollOnce(ctx context.Context) (pollResult, error) {
+	defer l.notifyChanged()
 	limited := l.withTimeout(ctx)
 	defer limited.Stop()
-	l.content.Keeper().WakeIfFull()
-	last := l.follower.last.Load()
+	l.fetcher.Keeper().WakeIfFull()
+	last := l.follower.lastBatch.Load()
 	err := l.trackOutage(ctx, func() error {
 		if err := l.rollback.poll(limited, last); err != nil {
 			return err
 		}
 		return l.follower.catchUp(limited)
 	})
-	err = advise(err, pullRights)
+	err = withAdvice(err, pullRights)
 	if err == nil {
-		err = l.bundles(ctx)
+		err = l.writeDueBundles(ctx)
 	}
-	if err == nil && l.reclaim != nil {
-		err = l.reclaim.afterLook(ctx, l.follower.forgot.Swap(false))
+	if err == nil && l.reclaimer != nil {
+		err = l.reclaimer.afterPoll(ctx, l.follower.hasUnreportedForget.Swap(false))
 	}
 	switch {
 	case err != nil:
 		return pollFailed, err
-	case l.follower.last.Load() != last:
+	case l.follower.lastBatch.Load() != last:
 		return pollChanged, nil
 	}
 	return pollIdle, nil

@@ -45,7 +45,7 @@ func TestReplicasFollowEveryKindOfForget(t *testing.T) {
 				for range 1 + random.IntN(7) {
 					churn(t, db, random)
 				}
-				options := &PushOptions{batchChunks: 1 + random.IntN(4), inBatch: 2000*random.IntN(2) - 1, differenceBytes: []int{1, 0, 0, 0}[random.IntN(4)]}
+				options := &PushOptions{batchChunks: 1 + random.IntN(4), maxEmbeddedPack: 2000*random.IntN(2) - 1, maxDifferenceBytes: []int{1, 0, 0, 0}[random.IntN(4)]}
 				if _, err := Push(t.Context(), db, store, options); err != nil {
 					t.Fatal(err)
 				}
@@ -223,7 +223,7 @@ func TestAForgetThatCameTooLateIsUndoneByAPull(t *testing.T) {
 		t.Fatalf("push: %v", err)
 	}
 	var told error
-	if _, err := Pull(t.Context(), other, store, &PullOptions{Problem: func(err error) { told = err }}); err != nil || !errors.Is(told, errUndone) {
+	if _, err := Pull(t.Context(), other, store, &PullOptions{Problem: func(err error) { told = err }}); err != nil || !errors.Is(told, errForgetUndone) {
 		t.Fatalf("pull: %v, told %v", err, told)
 	}
 	mustBeReplica(t, db, other)
@@ -322,14 +322,14 @@ func TestAPurgedPathLeavesTheBucket(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := Push(t.Context(), db, store, &PushOptions{sizes: []int64{2}}); err != nil {
+		if _, err := Push(t.Context(), db, store, &PushOptions{bundleSizes: []int64{2}}); err != nil {
 			t.Fatal(err)
 		}
 		collectAll(t, store)
 	}
 	for path, data := range objectsOf(t, store, "") {
 		if frame := bytes.Index(data, []byte("\x28\xb5\x2f\xfd")); frame >= 0 && !strings.HasPrefix(string(path), bucket.PackPrefix) {
-			r, _ := bucketformat.OpenFrame(bytes.NewReader(data[frame:]))
+			r, _ := bucketformat.NewFrameReader(bytes.NewReader(data[frame:]))
 			data, _ = io.ReadAll(r)
 		}
 		for _, secret := range [][]byte{[]byte(name), small, large, []byte("last")} {
@@ -434,15 +434,15 @@ func purgeBesideAReader(t *testing.T, restarts bool) {
 	put(t, db, "other", nil)
 	r := newReclaimer(db)
 	reader, err := files.Open(put(t, db, "secret", secret).Digest)
-	kit.Must(t, err, errOf(db.Purge(t.Context(), []string{"/secret"}, nil)), r.afterLook(t.Context(), true))
+	kit.Must(t, err, errOf(db.Purge(t.Context(), []string{"/secret"}, nil)), r.afterPoll(t.Context(), true))
 	if !isStored() {
 		t.Fatal("the reader has lost its content")
 	}
 	if restarts {
 		r = newReclaimer(db)
 	}
-	kit.Must(t, reader.Close(), r.afterLook(t.Context(), false))
-	if isStored() || mustWipe(t.Context(), db) {
+	kit.Must(t, reader.Close(), r.afterPoll(t.Context(), false))
+	if isStored() || needsWipe(t.Context(), db) {
 		t.Error("the purged bytes stay")
 	}
 }
@@ -510,7 +510,7 @@ func TestARevisionIsClonedFromABaseWithAbandonedChunks(t *testing.T) {
 	}
 	pushTwoChunks(t, one, store)
 	collectAll(t, store)
-	for i := range collect.MaxTiny + 1 {
+	for i := range collect.MaxTinyPacks + 1 {
 		put(t, other, "a", noise.Bytes(uint64(i), 100))
 		if _, err := Push(t.Context(), other, store, small()); err != nil {
 			t.Fatal(err)

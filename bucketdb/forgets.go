@@ -10,19 +10,19 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Forget is a batch of a bucket's log that forgot something. Forgets that were pushed together are one.
+// Forget describes a batch of a bucket's log that forgot history. Forgets that were pushed together appear as one.
 type Forget struct {
 	Batch int64 `json:"batch"`
-	// Time is by its writer's clock, and Revision is the latest one after it.
+	// Time is when the batch was written, by its writer's clock. Revision is the latest revision after the batch.
 	Time     time.Time `json:"time"`
 	Revision int64     `json:"revision"`
-	// Purge says that it removed paths from all revisions.
+	// Purge is true if the forget removed paths from all revisions.
 	Purge bool `json:"purge,omitempty"`
-	// Whole says that it came as a whole new state, so that nothing more is known of it.
+	// Whole is true if the forget was pushed as a whole new state, so that no details are known.
 	Whole bool `json:"whole,omitempty"`
-	// Ranges has the first and the last revision of each forgotten range in which it removed something.
+	// Ranges has the first and the last revision of each forgotten range in which this forget removed something.
 	Ranges [][2]int64 `json:"ranges,omitempty"`
-	// Payloads counts the contents of files that went.
+	// Payloads is the number of file contents that the forget removed.
 	Payloads int `json:"payloads"`
 }
 
@@ -35,9 +35,9 @@ func newForget(l *batchlog.Batch) Forget {
 	return f
 }
 
-// Forgets returns the forgets in a store that no [GC] has made final, the oldest first. With a positive
-// last, it returns only so many of the newest. It reads a few batches for each, writes nothing, and may
-// run beside anything else. It returns ErrNoDatabase and ErrDamaged.
+// Forgets returns the forgets in a store that no [GC] has made final, oldest first. If last is positive, it returns
+// at most that many of the newest. It reads a few batches for each forget, writes nothing, and may run concurrently
+// with anything else. It returns ErrNoDatabase and ErrDamaged.
 func Forgets(ctx context.Context, store objectstore.Store, last int) (list []Forget, err error) {
 	b, err := bucket.Open(ctx, store)
 	if err != nil {
@@ -46,30 +46,30 @@ func Forgets(ctx context.Context, store objectstore.Store, last int) (list []For
 	l, err := b.Log.Head(ctx)
 	for err == nil && l != nil && l.Expired == nil && l.After.Forgets > 0 && (last <= 0 || len(list) < last) {
 		count := l.After.Forgets
-		l, err = batchlog.Search(ctx, b.Log.MustGet, l, func(l *batchlog.Batch) (bool, error) { return l.After.Forgets >= count, nil })
-		if err != nil || l.Expired != nil || l.Number == 1 { // the first batch had nothing to take away
+		l, err = batchlog.Search(ctx, b.Log.GetRequired, l, func(l *batchlog.Batch) (bool, error) { return l.After.Forgets >= count, nil })
+		if err != nil || l.Expired != nil || l.Number == 1 { // the first batch had no history to remove
 			break
 		}
-		if l.Forgets() {
+		if l.ForgetsHistory() {
 			list = append(list, newForget(l))
 		}
-		l, err = b.Log.MustGet(ctx, l.Number-1)
+		l, err = b.Log.GetRequired(ctx, l.Number-1)
 	}
 	slices.Reverse(list)
 	return list, err
 }
 
-// UndoPoints returns the last revision before each forget that [GC] has not freed yet, ascending. A
-// [Clone] with such a revision as At has the database as it was before that forget, and so can tell
-// which revision a forgotten time stands for.
+// UndoPoints returns the last revision before each forget that [GC] has not freed yet, ascending. A [Clone] with
+// such a revision as At has the database as it was before that forget. The clone can then resolve a forgotten point
+// in time to its revision.
 //
 // It returns ErrNoDatabase and ErrDamaged.
 func UndoPoints(ctx context.Context, store objectstore.Store) (revisions []int64, err error) {
 	b, err := bucket.Open(ctx, store)
 	if err != nil {
-		return nil, adviseReader(err)
+		return nil, withReaderAdvice(err)
 	}
-	err = b.BesideGC(func() error {
+	err = b.RetryOnGCRace(func() error {
 		revisions = nil
 		head, err := b.Head(ctx)
 		if err != nil || head == nil {
@@ -85,5 +85,5 @@ func UndoPoints(ctx context.Context, store objectstore.Store) (revisions []int64
 		}
 		return nil
 	})
-	return slices.Compact(revisions), adviseReader(err)
+	return slices.Compact(revisions), withReaderAdvice(err)
 }

@@ -16,17 +16,17 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Repack says which packs a [GC] rewrites without their waste, the chunks that nothing needs.
+// Repack selects which packs a [GC] rewrites to remove their waste: the chunks that nothing needs.
 type Repack int
 
 const (
-	// RepackThin rewrites packs once 15 % of all their bytes are waste, and merges tiny ones. After
-	// a purge it is RepackAll.
+	// RepackThin rewrites packs once 15 % of all their bytes are waste, and merges tiny packs. After a purge it
+	// acts like RepackAll.
 	RepackThin = Repack(collect.RepackThin)
-	// RepackAll rewrites every pack with any waste, so that no byte of what was forgotten stays.
+	// RepackAll rewrites every pack with any waste, so that no byte of forgotten content remains.
 	RepackAll = Repack(collect.RepackAll)
-	// RepackNone reads no pack, and deletes only those that are all waste. It suits storage classes
-	// that charge for reading or for deleting early. Purged content may stay.
+	// RepackNone reads no pack, and deletes only packs that are all waste. It suits storage classes that charge for
+	// reading or for deleting early. Purged content may remain.
 	RepackNone = Repack(collect.RepackNone)
 )
 
@@ -37,15 +37,15 @@ type GCOptions struct {
 	// need not send its packs again; any value is safe. Zero means a day; a negative value means
 	// no grace period.
 	Grace time.Duration
-	// KeepTombstones is how long a tombstone stays, by the store's clock. Zero means for good, and a
-	// negative value no time. Those of the batches before the first GC that sets it always stay.
+	// KeepTombstones is how long a tombstone is kept, by the store's clock. Zero means forever, and a negative
+	// value means not at all. The tombstones of the batches before the first GC with this option are always kept.
 	//
-	// Set it only if no release up to 39de5140 uses the bucket: one that has stalled for that long
-	// could take a lost commit for stored. A replica that has been away for that long may count as
-	// diverged. The store must support objectstore.Update.
+	// Set it only if no release up to 0.5 uses the bucket: such a writer that has stalled for that long could
+	// mistake a lost commit for a stored one. A replica that has been offline for that long may count as diverged.
+	// The store must support objectstore.Update.
 	KeepTombstones time.Duration
-	// Merge has GC merge tiny packs and shorten the log also if nothing was ever forgotten. Releases
-	// up to 0.2 cannot read the bucket afterwards, as after a forget.
+	// Merge makes GC merge tiny packs and shorten the log even if nothing was ever forgotten. Releases up to 0.2
+	// cannot read the bucket afterwards, as after a forget.
 	Merge bool
 	// DryRun reports what would be deleted without writing or deleting anything. Ages
 	// are then measured with Now.
@@ -54,24 +54,25 @@ type GCOptions struct {
 	Repack Repack
 	// Workers is how many objects are read, overwritten or deleted at a time; zero means 8.
 	Workers int
-	// Planned is called with what a dry run would report, before anything is changed. It is called
-	// again if another GC comes in between.
+	// Planned is called with what a dry run would report, before anything is changed. It is called again if a
+	// concurrent GC forces a new plan.
 	Planned func(GCReport)
 	// Final is called before Planned, once with each forget that cannot be undone after this GC.
 	Final func(Forget)
 	// Progress is called with the bytes written so far, one call at a time.
 	Progress func(written int64)
-	// Problem is as in PullOptions.
+	// Problem is called for nonfatal problems, one call at a time.
 	Problem func(error)
 	// Now is the clock for the informational timestamp of a batch. Nil means time.Now.
 	Now func() time.Time
-	// Cache, if not nil, is asked for commits that the bucket has lost. GC then returns ErrLostCommits if the
-	// bucket has packs of theirs, which would pass for garbage, or if it has had no commit since.
+	// Cache, if not nil, is checked for commits that the bucket has lost. If there are any, GC returns
+	// ErrLostCommits when the bucket still has their packs, which would look like garbage, or when the bucket has
+	// had no commit since the loss.
 	Cache *Cache
 
-	sizes    []int64 // of bundles, for tests
-	packSize int
-	random   io.Reader
+	bundleSizes []int64 // batches per bundle, for tests
+	packSize    int
+	random      io.Reader
 }
 
 func (o *GCOptions) normalize() *collect.Options {
@@ -81,10 +82,10 @@ func (o *GCOptions) normalize() *collect.Options {
 		KeepTombstones: o.KeepTombstones, Merge: o.Merge, Progress: o.Progress, Now: push.Now, Random: push.random, PackSize: int64(push.packSize),
 	}
 	if o.Planned != nil {
-		n.Planned = func(plan collect.Report) { o.Planned(GCReport(plan)) }
+		n.OnPlan = func(plan collect.Report) { o.Planned(GCReport(plan)) }
 	}
-	told := int64(0) // the last batch; a second plan meets the same ones again
-	n.Final = func(l *batchlog.Batch) {
+	told := int64(0) // last batch passed to Final, since a second plan finds the same batches again
+	n.OnFinalForget = func(l *batchlog.Batch) {
 		if o.Final != nil && l.Number > told {
 			told = l.Number
 			o.Final(newForget(l))
@@ -93,24 +94,24 @@ func (o *GCOptions) normalize() *collect.Options {
 	return n
 }
 
-// GCReport says what a [GC] did, or with DryRun would do. It leaves out the spare snapshot, which
-// only takes the place of the last one.
+// GCReport says what a [GC] did, or with DryRun would do. It does not count the spare snapshot, which only replaces
+// the previous one.
 type GCReport struct {
-	// Packs is how many packs were deleted, and Bytes is their total size. They include those that
-	// were rewritten.
+	// Packs is how many packs were deleted, and Bytes is their total size. Both include the packs that were
+	// rewritten.
 	Packs, Bytes int64
 	// Young counts unreferenced packs that are too recent to delete: a push in progress
 	// may need them.
 	Young int64
 	// Named counts the packs that the log references, which are kept.
 	Named int64
-	// Snapshots and Bundles are how many old ones were deleted.
+	// Snapshots and Bundles are the numbers of obsolete snapshots and bundles that were deleted.
 	Snapshots, Bundles int64
-	// Repacked counts the thin and tiny packs whose chunks were moved to new ones.
+	// Repacked counts the wasteful and tiny packs whose chunks were moved to new packs.
 	Repacked int64
-	// Written is the bytes of the new packs and of the new base's snapshot.
+	// Written is the total size in bytes of the new packs and of the new base's snapshot.
 	Written int64
-	// Batches is how many became tombstones. LogBytes is what that freed, together with the
+	// Batches is the number of batches that became tombstones. LogBytes is the bytes freed by that, and by deleting
 	// snapshots, bundles and old tombstones.
 	Batches, LogBytes int64
 	// Stay counts the batches that could not be overwritten for lack of permission.
@@ -119,22 +120,22 @@ type GCReport struct {
 	Spared int64
 	// Locked counts the objects that the store refused to delete, as under a retention rule.
 	Locked int64
-	// Tombstones is how many old ones were deleted; see GCOptions.KeepTombstones.
+	// Tombstones is the number of old tombstones that were deleted because of GCOptions.KeepTombstones.
 	Tombstones int64
 }
 
-// GC frees the space of what the database in a store has forgotten, and of pushes that were
-// interrupted or came too late. It deletes the packs that nothing needs. Once something has been
-// forgotten, or with Merge, it also rewrites thin and tiny packs, has a snapshot stand for the old part of the
-// log, and replaces those batches with tombstones. After a purge it leaves no byte of what is gone.
+// GC frees the space of what the database in a store has forgotten, and of pushes that were interrupted or lost a
+// race. It deletes the packs that nothing needs. Once something has been forgotten, or with Merge, it also rewrites
+// wasteful and tiny packs, replaces the old part of the log with a snapshot, and overwrites those batches with
+// tombstones. After a purge it leaves no byte of the purged content.
 //
-// It then writes a spare snapshot, so that [Salvage] loses no name whichever one object is lost.
+// It then writes a spare snapshot, so that [Salvage] can recover every file name after the loss of any one object.
 //
-// It may run alongside pushes, pulls and other GCs, on any machine with any clock, and be
-// interrupted: the log says what is about to go before anything does. It needs about 250 bytes of
-// memory for each chunk, beside 80 MB, and keeps the other rows in an encrypted temporary
-// file. It needs permission to read, list, create and delete, and to overwrite under log/. What a
-// retention rule or an archive class keeps from it stays, and is told to Problem.
+// It may run alongside pushes, pulls and other GCs, on any machine with any clock. It may be interrupted, since the
+// log records what will be deleted before anything is. It needs 80 MB of memory plus about 250 bytes for each
+// chunk, and keeps the other rows in an encrypted temporary file. It needs permission to read, list, create and
+// delete, and to overwrite under log/. Objects that a retention rule or an archive class protects are left alone,
+// and reported to Problem.
 //
 // It returns ErrNoDatabase; ErrDamaged, before it deletes anything, if the log is damaged or a pack
 // that a clone needs is missing; and ErrUnknown if a response was lost. It never deletes what a
@@ -143,7 +144,7 @@ type GCReport struct {
 // The report is never nil.
 func GC(ctx context.Context, store objectstore.Store, options *GCOptions) (*GCReport, error) {
 	report := new(GCReport)
-	return report, advise(runGC(ctx, store, cmp.Or(options, new(GCOptions)), report), gcRights)
+	return report, withAdvice(runGC(ctx, store, cmp.Or(options, new(GCOptions)), report), gcRights)
 }
 
 func runGC(ctx context.Context, store objectstore.Store, o *GCOptions, report *GCReport) error {
@@ -154,9 +155,9 @@ func runGC(ctx context.Context, store objectstore.Store, o *GCOptions, report *G
 	if err != nil {
 		return err
 	}
-	b.Configure(o.sizes, o.Problem)
+	b.Configure(o.bundleSizes, o.Problem)
 	options := o.normalize()
-	options.Needed, err = packsOfLost(ctx, store, o.Cache)
+	options.NeededPacks, err = packsOfLostCommits(ctx, store, o.Cache)
 	if err != nil {
 		return err
 	}
@@ -166,27 +167,28 @@ func runGC(ctx context.Context, store objectstore.Store, o *GCOptions, report *G
 			return err
 		}
 		if encrypted, ok := store.(*EncryptedStore); ok {
-			encrypted.ensureSpareKeys(ctx, b.Tell)
+			encrypted.ensureSpareKeys(ctx, b.ReportProblem)
 		}
 	}
 	return collect.Run(ctx, b, options, (*collect.Report)(report))
 }
 
-// packsOfLost returns the packs that replicas with lost commits read from, each with the error to refuse with.
-// Where a bucket has none of them, and commits of its own, it is likely another copy, and GC harms nothing.
-func packsOfLost(ctx context.Context, store objectstore.Store, cache *Cache) (map[bucketformat.Name]error, error) {
-	lost, err := cache.lost(ctx, store)
+// packsOfLostCommits returns the packs that cached replicas with lost commits refer to, each with the error that GC
+// should return instead of deleting it. A bucket that has none of these packs, and has commits of its own, is
+// probably another copy, and GC harms nothing there.
+func packsOfLostCommits(ctx context.Context, store objectstore.Store, cache *Cache) (map[bucketformat.PackName]error, error) {
+	lost, err := cache.findLostReplicas(ctx, store)
 	if err != nil {
 		return nil, err
 	}
-	packs := make(map[bucketformat.Name]error)
+	packs := make(map[bucketformat.PackName]error)
 	for _, replica := range lost {
-		refusal := replica.lostError()
-		if replica.ahead {
+		refusal := replica.lostCommitsError()
+		if replica.isAhead {
 			return nil, refusal
 		}
-		err := withContent(ctx, store, replicaIn(replica.dir), func(db *stardust.DB) error {
-			return lazy.EachPack(ctx, db.Replica(), func(name bucketformat.Name) { packs[name] = refusal })
+		err := withFetchingDB(ctx, store, replicaPathIn(replica.dir), func(db *stardust.DB) error {
+			return lazy.EachPack(ctx, db.Replica(), func(name bucketformat.PackName) { packs[name] = refusal })
 		})
 		if err != nil {
 			return nil, err

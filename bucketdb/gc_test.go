@@ -215,7 +215,7 @@ func TestGCDeletesNothingWhenItDoesNotKnow(t *testing.T) {
 // lost batch.
 func TestAPackBehindTheHorizonIsRefused(t *testing.T) {
 	ahead := uint64(4_000_000_000_000)
-	name := bucketformat.Name(ulid.MustNew(ahead, strings.NewReader("0123456789")))
+	name := bucketformat.PackName(ulid.MustNew(ahead, strings.NewReader("0123456789")))
 	for what, test := range map[string]struct {
 		last, next bucketformat.Batch
 		want       string
@@ -224,7 +224,7 @@ func TestAPackBehindTheHorizonIsRefused(t *testing.T) {
 		"back":      {bucketformat.Batch{Horizon: int64(ahead)}, bucketformat.Batch{Horizon: int64(ahead) - 1}, "moves the horizon backward"},
 		"before":    {bucketformat.Batch{Horizon: int64(ahead) - 1}, bucketformat.Batch{Horizon: int64(ahead), Packs: []bucketformat.PackRef{{Name: name, Size: 1}}}, ""},
 	} {
-		err := bucket.New(newStore(), bucketformat.Identity{}).Follows(&batchlog.Batch{Batch: &test.last}, &batchlog.Batch{Batch: &test.next})
+		err := bucket.New(newStore(), bucketformat.Identity{}).CheckFollows(&batchlog.Batch{Batch: &test.last}, &batchlog.Batch{Batch: &test.next})
 		if test.want == "" && err != nil || test.want != "" && (!errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), test.want)) {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -316,12 +316,12 @@ func TestGCDeletesNothingOnTheWordOfForgedObjects(t *testing.T) {
 	emptyBase := func(n int64) func(*bucket.Bucket, *bucket.State, *bucketformat.Batch) {
 		return func(b *bucket.Bucket, s *bucket.State, next *bucketformat.Batch) {
 			for c := range s.AllChunks() {
-				c.Forgotten = true
+				c.IsForgotten = true
 				s.SetChunk(c)
 			}
 			s.DropForgotten()
 			n = cmp.Or(n, s.Number())
-			snapshot, err := putState(t.Context(), b, s.State, n)
+			snapshot, err := putSnapshot(t.Context(), b, s.State, n)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -336,7 +336,7 @@ func TestGCDeletesNothingOnTheWordOfForgedObjects(t *testing.T) {
 		"another snapshot for the last base": func(s objectstore.Store) objectstore.Path { forge(t, s, emptyBase(3)); return "00000000000000" },
 		"a retired pack that is needed": func(s objectstore.Store) objectstore.Path {
 			return forge(t, s, func(_ *bucket.Bucket, s *bucket.State, next *bucketformat.Batch) {
-				next.Retired = []bucketformat.Name{slices.Collect(s.AllChunks())[0].Pack}
+				next.RetiredPacks = []bucketformat.PackName{slices.Collect(s.AllChunks())[0].Pack}
 			})
 		},
 		"a tombstone after the base": func(s objectstore.Store) objectstore.Path {
@@ -387,11 +387,11 @@ func TestAWriterCannotHaveGCDestroyAtOnce(t *testing.T) {
 		name, _ := b.NewWriter(time.Now, rand.Reader).NewPackName(next.Horizon)
 		overwrite(t, store, bucket.PackPath(name), make([]byte, 50_000))
 		next.Packs = []bucketformat.PackRef{{Name: name, Size: 50_000}}
-		for _, p := range s.PackUses() {
-			next.Retired = append(next.Retired, p.Name)
+		for _, p := range s.PackUsages() {
+			next.RetiredPacks = append(next.RetiredPacks, p.Name)
 		}
 		for c := range s.AllChunks() {
-			next.Moves = append(next.Moves, bucketformat.Move{Row: c.Row, Location: bucketformat.Location{Offset: 4, Stored: c.Size}})
+			next.Moves = append(next.Moves, bucketformat.Move{Row: c.Row, Location: bucketformat.Location{Offset: 4, StoredSize: c.Size}})
 		}
 	})
 	before := objectsOf(t, store, bucket.PackPrefix)
@@ -458,7 +458,7 @@ func TestPacksGoWhereTheLogCannotBeOverwritten(t *testing.T) {
 func TestAPackOfSparedChunksGoesWithThem(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	db, store := newDB(t), memory.New(&memory.Options{Now: func() time.Time { return now }})
-	for i := range collect.MaxTiny + 1 {
+	for i := range collect.MaxTinyPacks + 1 {
 		put(t, db, "a", noise.Bytes(uint64(i), 100))
 		if _, err := Push(t.Context(), db, store, small()); err != nil {
 			t.Fatal(err)
@@ -482,7 +482,7 @@ func TestAPackOfSparedChunksGoesWithThem(t *testing.T) {
 // The second GC spares the forget, and would merge the tiny packs that the first has deleted.
 func TestAGCFollowsAKilledOneWithAShorterGrace(t *testing.T) {
 	db, store := newDB(t), newStore()
-	for i := range collect.MaxTiny + 1 {
+	for i := range collect.MaxTinyPacks + 1 {
 		put(t, db, "a", noise.Bytes(uint64(i), 100))
 		mustPush(t, db, store)
 	}
@@ -497,7 +497,7 @@ func TestAGCFollowsAKilledOneWithAShorterGrace(t *testing.T) {
 		return storetest.Fault{}
 	}})
 	report, err := GC(t.Context(), dying, &GCOptions{Grace: -1})
-	if !errors.Is(err, errKilled) || report.Packs != collect.MaxTiny+1 {
+	if !errors.Is(err, errKilled) || report.Packs != collect.MaxTinyPacks+1 {
 		t.Fatalf("the first gc: %+v, %v", report, err)
 	}
 	report, err = GC(t.Context(), store, nil)
@@ -566,7 +566,7 @@ func (r *ruled) Delete(ctx context.Context, path objectstore.Path) error {
 }
 
 func (r *ruled) Get(ctx context.Context, path objectstore.Path, o *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	if _, isPack := bucket.PackName(path); isPack && (o == nil || !o.Head) {
+	if _, isPack := bucket.ParsePackPath(path); isPack && (o == nil || !o.Head) {
 		r.reads.Add(1)
 		if r.archived != nil && r.archived(path) {
 			return nil, objectstore.ErrArchived

@@ -52,7 +52,7 @@ func put(t testing.TB, db *stardust.DB, name string, data []byte) stardust.Recor
 
 // small returns options that split a little data into many batches and packs.
 func small() *PushOptions {
-	return &PushOptions{Workers: 2, batchChunks: 5, packSize: 300 << 10, inBatch: -1}
+	return &PushOptions{Workers: 2, batchChunks: 5, packSize: 300 << 10, maxEmbeddedPack: -1}
 }
 
 // fill creates some files, versions and directories, and an unreferenced payload.
@@ -189,7 +189,7 @@ func (s *racing) Put(ctx context.Context, path objectstore.Path, body objectstor
 
 // setStore sends all later requests of a bucket to another store.
 func setStore(b *bucket.Bucket, store objectstore.Store) {
-	log := batchlog.New(store, b.Identity, b.Tell)
+	log := batchlog.New(store, b.Identity, b.ReportProblem)
 	log.BundleSizes = b.Log.BundleSizes
 	b.Store, b.Log = store, log
 }
@@ -201,7 +201,7 @@ func pushedWith(t *testing.T, store objectstore.Store, inBatch int) *stardust.DB
 	fill(t, db)
 	for i := range 58 {
 		put(t, db, fmt.Sprintf("g%d", i%20), fmt.Appendf(nil, "version %d", i))
-		if _, err := Push(t.Context(), db, store, &PushOptions{Workers: 1, inBatch: inBatch, sizes: fewBatches()}); err != nil {
+		if _, err := Push(t.Context(), db, store, &PushOptions{Workers: 1, maxEmbeddedPack: inBatch, bundleSizes: fewBatches()}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -213,7 +213,7 @@ func statePath(n int64, sum digest.Digest) objectstore.Path {
 }
 
 func imagePath(n int64) objectstore.Path {
-	return bucket.Snapshot{Kind: bucket.Image, Number: n}.Path()
+	return bucket.Snapshot{Kind: bucket.SnapshotLegacyImage, Number: n}.Path()
 }
 
 // forget keeps only the newest revisions. It also drops the states that the file shares with its

@@ -12,45 +12,44 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Keep sets how much of a bucket database's content a file holds locally. The tree, the
-// history and the chunk lists are always complete. Zero keeps the current setting,
-// which is KeepAll for a new file. A positive number means KeepRead with a limit of
-// about that many bytes, beyond which the least recently read content is evicted.
-// Except with KeepAll, that also happens when less than 256 MiB of the disk are free.
-// Content that the bucket lacks is never evicted.
+// Keep sets how much of a bucket database's content a file holds locally. The tree, the history and the chunk lists
+// are always complete. Zero keeps the current setting, which is KeepAll for a new file. A positive number means
+// KeepRead with a limit of about that many bytes, beyond which the least recently read content is evicted. Except
+// with KeepAll, content is also evicted when less than 256 MiB of the disk are free. Content that the bucket lacks
+// is never evicted.
 type Keep int64
 
 const (
 	// KeepAll holds all content, so that every read is local.
-	KeepAll = Keep(lazy.All)
+	KeepAll = Keep(lazy.KeepAll)
 	// KeepRead holds content that was written to the file or has been read. The rest is
 	// read from the bucket when it is needed.
-	KeepRead = Keep(lazy.Read)
-	// KeepPacks is KeepRead, but a read fetches its whole pack, of up to 32 MiB. Many small
-	// files that were written together then take one request.
-	KeepPacks = Keep(lazy.Packs)
+	KeepRead = Keep(lazy.KeepRead)
+	// KeepPacks is like KeepRead, but a read fetches its whole pack, of up to 32 MiB. Many small files that were
+	// written together then take one request.
+	KeepPacks = Keep(lazy.KeepPacks)
 )
 
-// Kept returns how much of its content a file keeps; never zero.
+// Kept returns a file's Keep setting, which is never zero.
 func Kept(ctx context.Context, db *stardust.DB) (Keep, error) {
 	keep, err := lazy.KeepOf(ctx, db.Replica())
-	if keep == lazy.Unfilled {
-		keep = lazy.Read
+	if keep == lazy.KeepUnfilled {
+		keep = lazy.KeepRead
 	}
 	return Keep(keep), err
 }
 
-// Fetcher lets reads of an open database fall back to a bucket for content that is
-// missing or damaged in its file. Fetched content stays in the file, unless the file is
-// open read-only or keeps less; see [Keep]. Close it before the database.
+// Fetcher lets reads of an open database fall back to a bucket for content that is missing or damaged in its file.
+// Fetched content is stored in the file, within the limit of its [Keep] setting, unless the file is open read-only.
+// Close the Fetcher before the database.
 type Fetcher struct{ inner *lazy.Fetcher }
 
 // FetchOptions are the options of [Fetch]. A nil pointer means the zero value.
 type FetchOptions struct {
 	// Timeout is how long to wait for the next chunk of a request; zero means a minute.
 	Timeout time.Duration
-	// Problem is called for nonfatal problems, such as a full disk that has no room for
-	// fetched content, one call at a time.
+	// Problem is called, one call at a time, for nonfatal problems, such as a disk that is too full for fetched
+	// content.
 	Problem func(error)
 }
 
@@ -61,7 +60,7 @@ func Fetch(ctx context.Context, db *stardust.DB, from func(context.Context) (obj
 	if options != nil {
 		o = *options
 	}
-	open := once(func(ctx context.Context) (*bucket.Bucket, error) {
+	open := openOnce(func(ctx context.Context) (*bucket.Bucket, error) {
 		store, err := from(ctx)
 		if err == nil {
 			store, err = withKeysOf(ctx, store, db, true)
@@ -75,7 +74,7 @@ func Fetch(ctx context.Context, db *stardust.DB, from func(context.Context) (obj
 		}
 		return b, err
 	})
-	inner, err := lazy.Start(ctx, db.Replica(), lazy.Options{Open: open, Exactly: crypt.Exactly, Advise: adviseReader, Timeout: o.Timeout, Problem: o.Problem})
+	inner, err := lazy.Start(ctx, db.Replica(), lazy.Options{Open: open, WithExactReads: crypt.WithExactReads, AddAdvice: withReaderAdvice, Timeout: o.Timeout, Problem: o.Problem})
 	return &Fetcher{inner}, err
 }
 
@@ -87,14 +86,15 @@ func (f *Fetcher) Close() {
 	}
 }
 
-// once remembers the first success of fn.
-func once(fn func(ctx context.Context) (*bucket.Bucket, error)) func(ctx context.Context) (*bucket.Bucket, error) {
-	turn := make(chan struct{}, 1)
+// openOnce wraps fn so that its first successful result is reused. Calls of fn are serialized, and a failure is not
+// cached.
+func openOnce(fn func(ctx context.Context) (*bucket.Bucket, error)) func(ctx context.Context) (*bucket.Bucket, error) {
+	lock := make(chan struct{}, 1)
 	var known *bucket.Bucket
 	return func(ctx context.Context) (*bucket.Bucket, error) {
 		select {
-		case turn <- struct{}{}:
-			defer func() { <-turn }()
+		case lock <- struct{}{}:
+			defer func() { <-lock }()
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -109,11 +109,11 @@ func once(fn func(ctx context.Context) (*bucket.Bucket, error)) func(ctx context
 	}
 }
 
-// Refetch replaces the damaged content that a check of a file has found with what a bucket has. The
-// file must be open for writing with the objects plugin, and have no other Fetcher. Another check tells what came of it.
-// It returns the errors of [Fetch], and that of ctx.
+// Refetch replaces the damaged content that a check of a file has found with the bucket's copy. The file must be
+// open for writing with the objects plugin, and have no other Fetcher. Run another check to see what was repaired.
+// Refetch returns the errors of [Fetch], and ctx's error.
 func Refetch(ctx context.Context, db *stardust.DB, store objectstore.Store, found *stardust.CheckReport) error {
-	content, err := storeSource{store}.fetch(ctx, db)
+	content, err := storeSource{store}.startFetcher(ctx, db)
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func Refetch(ctx context.Context, db *stardust.DB, store objectstore.Store, foun
 	for _, damaged := range found.DamagedPayloads {
 		reader, err := db.Tree().WithContext(ctx).Open(damaged.Digest)
 		if err == nil {
-			_, _ = reader.WriteTo(io.Discard) // the bucket may lack it too
+			_, _ = reader.WriteTo(io.Discard) // reading refetches the content; it fails if the bucket lacks it too
 			_ = reader.Close()
 		}
 	}

@@ -288,7 +288,7 @@ func TestContentLeavesOnceTheBucketHasIt(t *testing.T) {
 	var tried atomic.Bool
 	store := storetest.Faulty(newStore(), storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
 		if op == objectstore.OpPut && strings.HasPrefix(string(path), bucket.PackPrefix) && !tried.Swap(true) { // when nothing may leave yet
-			return storetest.Fault{Before: small.live.content.Keeper().Trim(t.Context())}
+			return storetest.Fault{Before: small.live.fetcher.Keeper().Trim(t.Context())}
 		}
 		return storetest.Fault{}
 	}})

@@ -26,36 +26,36 @@ func keyPath(of bucketformat.KeyName, number byte) objectstore.Path {
 	return objectstore.Path(fmt.Sprintf("%s%s/%03d", bucket.KeyPrefix, of, number))
 }
 
-// removedKeyPrefix returns where the fingerprints of a database's removed slots are, as the
-// names of empty objects. They keep a file that still has such a slot from pushing it again.
+// removedKeyPrefix returns the path prefix under which a database records its removed key slots, as empty objects
+// named by fingerprint. The records keep a file that still has such a slot from pushing it again.
 func removedKeyPrefix(of bucketformat.KeyName) string {
 	return bucket.KeyPrefix + of.String() + "-removed/"
 }
 
-// keyring is what a bucket has under keys/.
+// keyring holds the key slots and related objects that a bucket has under keys/.
 type keyring struct {
-	// copies has the fingerprints of slots that lie under a wrong name.
-	copies   map[objectstore.Path]string
-	slots    stardust.Slots
-	removed  map[string]bool // by fingerprint
-	spares   map[string]bool // the fingerprints of the slots that have one
-	problems []error         // of objects that are no slots
+	// misnamedSlots maps the path of each slot that is stored under the wrong number to its fingerprint.
+	misnamedSlots map[objectstore.Path]string
+	slots         stardust.Slots
+	removed       map[string]bool // the fingerprints of the slots whose removal is recorded
+	hasSpareCopy  map[string]bool // the fingerprints of the slots that have a spare copy
+	problems      []error         // errors for the objects that are not valid slots
 }
 
-// readKeys reads the database's key slots. One that is damaged does not lock out the others.
+// readKeys reads the database's key slots. It skips damaged slots, and fails only if none is left.
 func (s *EncryptedStore) readKeys(ctx context.Context) (stardust.Slots, error) {
 	ring, err := s.listKeys(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if len(ring.slots) == 0 {
-		return nil, s.noKeys(ring)
+		return nil, s.noKeysError(ring)
 	}
 	return ring.slots, nil
 }
 
-// noKeys returns the damage of a bucket without a slot.
-func (s *EncryptedStore) noKeys(ring *keyring) error {
+// noKeysError returns the damage error for an encrypted bucket without any valid key slot.
+func (s *EncryptedStore) noKeysError(ring *keyring) error {
 	if len(ring.problems) > 0 {
 		return ring.problems[0]
 	}
@@ -63,9 +63,9 @@ func (s *EncryptedStore) noKeys(ring *keyring) error {
 		s.store, bucket.KeyPrefix+s.genesis.Key.String()+"/")
 }
 
-// listKeys takes one request, and one for each slot.
+// listKeys reads everything under keys/ for this database. That takes one listing, and one request for each slot.
 func (s *EncryptedStore) listKeys(ctx context.Context) (*keyring, error) {
-	ring := &keyring{removed: make(map[string]bool), spares: make(map[string]bool), copies: make(map[objectstore.Path]string)}
+	ring := &keyring{removed: make(map[string]bool), hasSpareCopy: make(map[string]bool), misnamedSlots: make(map[objectstore.Path]string)}
 	prefix := bucket.KeyPrefix + s.genesis.Key.String()
 	for meta, err := range s.store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
 		if err != nil {
@@ -75,14 +75,14 @@ func (s *EncryptedStore) listKeys(ctx context.Context) (*keyring, error) {
 			ring.removed[fingerprint] = true
 		}
 		if fingerprint, ok := strings.CutPrefix(string(meta.Path), spareKeyPrefix(s.genesis.Key)); ok {
-			ring.spares[fingerprint] = true
+			ring.hasSpareCopy[fingerprint] = true
 		}
 		if !strings.HasPrefix(string(meta.Path), prefix+"/") {
 			continue
 		}
 		data, _, err := objectstore.ReadAll(ctx, s.store, meta.Path)
 		if errors.Is(err, objectstore.ErrNotFound) {
-			continue // it has just been removed
+			continue // the slot was removed after it was listed
 		}
 		if err != nil {
 			return nil, err
@@ -92,7 +92,7 @@ func (s *EncryptedStore) listKeys(ctx context.Context) (*keyring, error) {
 			ring.problems = append(ring.problems, batchlog.DecodeError(s.store, meta.Path, err))
 		case meta.Path != keyPath(s.genesis.Key, slot.Number):
 			ring.problems = append(ring.problems, damage.Errorf("%q in %s is a copy of key %d, which would outlast the key's removal; check --repair mends that", meta.Path, s.store, slot.Number))
-			ring.copies[meta.Path] = slot.Fingerprint()
+			ring.misnamedSlots[meta.Path] = slot.Fingerprint()
 		default:
 			ring.slots = append(ring.slots, slot)
 		}
@@ -110,7 +110,7 @@ func (s *EncryptedStore) writeKeys(ctx context.Context) error {
 	return nil
 }
 
-// writeKey writes one more key slot. If its number is taken, it gets the next one.
+// writeKey writes one more key slot. If slot.Number is taken, it raises the number until a free one is found.
 func (s *EncryptedStore) writeKey(ctx context.Context, slot *seal.Slot) error {
 	for {
 		path, data := keyPath(s.genesis.Key, slot.Number), bucketformat.EncodeKey(slot)
@@ -118,7 +118,7 @@ func (s *EncryptedStore) writeKey(ctx context.Context, slot *seal.Slot) error {
 		if err == nil {
 			return nil
 		}
-		// It may have been written all the same.
+		// The PUT may have succeeded despite the error, so read the object back.
 		there, _, other := objectstore.ReadAll(ctx, s.store, path)
 		switch {
 		case other != nil:
@@ -144,15 +144,15 @@ func (s *EncryptedStore) Keys(ctx context.Context) ([]stardust.Key, error) {
 // AddPassphrase adds a passphrase that opens the database in the bucket, but not any
 // local file. See [stardust.DB.AddPassphrase].
 func (s *EncryptedStore) AddPassphrase(ctx context.Context, passphrase, label string) (stardust.Key, error) {
-	return s.add(ctx, func() (seal.Slot, error) { return seal.NewPassphraseSlot(s.key, passphrase, label, seal.DefaultCost()) })
+	return s.addKey(ctx, func() (seal.Slot, error) { return seal.NewPassphraseSlot(s.key, passphrase, label, seal.DefaultCost()) })
 }
 
 // AddRecipient adds an age recipient, "age1…", whose identity opens the database.
 func (s *EncryptedStore) AddRecipient(ctx context.Context, recipient string) (stardust.Key, error) {
-	return s.add(ctx, func() (seal.Slot, error) { return seal.NewAgeSlot(s.key, recipient) })
+	return s.addKey(ctx, func() (seal.Slot, error) { return seal.NewAgeSlot(s.key, recipient) })
 }
 
-func (s *EncryptedStore) add(ctx context.Context, newSlot func() (seal.Slot, error)) (stardust.Key, error) {
+func (s *EncryptedStore) addKey(ctx context.Context, newSlot func() (seal.Slot, error)) (stardust.Key, error) {
 	slots, err := s.readKeys(ctx)
 	if err != nil {
 		return stardust.Key{}, err
@@ -168,16 +168,16 @@ func (s *EncryptedStore) add(ctx context.Context, newSlot func() (seal.Slot, err
 		return stardust.Key{}, err
 	}
 	added := slots[len(slots)-1:]
-	err = s.writeKey(ctx, &added[0]) // which may give it another number
+	err = s.writeKey(ctx, &added[0]) // may change the slot's number
 	if err == nil {
 		err = s.writeSpareKey(ctx, &added[0])
 	}
 	return added.Keys(s.key)[0], err
 }
 
-// RemoveKey removes the key with the given number, which requires permission to delete
-// under keys/. Whoever had it may have kept the database's own key, which all other
-// keys unlock: only a new database, pushed to another place, locks them out.
+// RemoveKey removes the key with the given number, which requires permission to delete under keys/. Whoever had
+// that key may have kept the database's file key, which all keys unlock. Only a new database, pushed to another
+// location, locks them out.
 //
 // It returns StatusNotFound if there is no such key, and StatusConflict if it is the
 // only one left, also because somebody removed the others at the same time.
@@ -193,7 +193,8 @@ func (s *EncryptedStore) RemoveKey(ctx context.Context, number int) error {
 	return s.removeSlot(ctx, &slot, false)
 }
 
-// removeSlot records a slot's removal, unless that is recorded, and deletes it.
+// removeSlot records a key slot's removal, unless recorded is true, and then deletes the slot and its spare copy.
+// If no other key is found afterward, it writes the slot back and fails.
 func (s *EncryptedStore) removeSlot(ctx context.Context, slot *seal.Slot, recorded bool) error {
 	number := slot.Number
 	if !recorded {
@@ -204,8 +205,8 @@ func (s *EncryptedStore) removeSlot(ctx context.Context, slot *seal.Slot, record
 		}
 	}
 	err := s.store.Delete(ctx, keyPath(s.genesis.Key, number))
-	// No store deletes one object on condition that another exists. If somebody removed the
-	// others meanwhile, the key goes back, even when the caller has given up.
+	// No store can delete one object on condition that another exists. So if somebody removed all other keys
+	// meanwhile, this key is written back, even if ctx is canceled.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
 	_, others := s.readKeys(ctx)
@@ -218,9 +219,10 @@ func (s *EncryptedStore) removeSlot(ctx context.Context, slot *seal.Slot, record
 	return &stardust.Error{Status: stardust.StatusConflict, Op: "remove key", Message: fmt.Sprintf("key %d was put back, since no other was found after its removal", number)}
 }
 
-// Without a key slot nothing of an encrypted database can be read, so each slot has a spare, named by
-// its fingerprint. A slot counts as lost if only its spare is there and no removal is recorded.
+// Without a key slot nothing of an encrypted database can be read, so each slot has a spare copy, named by its
+// fingerprint. A slot counts as lost if only its spare copy exists and no removal is recorded.
 
+// spareKeyPrefix returns the path prefix of the spare copies of a database's key slots.
 func spareKeyPrefix(of bucketformat.KeyName) string {
 	return bucket.KeyPrefix + of.String() + "-spare/"
 }
@@ -244,7 +246,8 @@ func (s *EncryptedStore) deleteSpareKey(ctx context.Context, fingerprint string)
 	return nil
 }
 
-// readSpareKey returns the slot with a fingerprint, or damage.
+// readSpareKey reads the spare copy of the key slot with that fingerprint. A missing or wrong copy is a damage
+// error.
 func (s *EncryptedStore) readSpareKey(ctx context.Context, fingerprint string) (seal.Slot, error) {
 	path := s.spareKeyPath(fingerprint)
 	data, _, err := objectstore.ReadAll(ctx, s.store, path)
@@ -258,14 +261,14 @@ func (s *EncryptedStore) readSpareKey(ctx context.Context, fingerprint string) (
 	return slot, nil
 }
 
-// has reports whether the ring has the slot with a fingerprint.
+// has reports whether the keyring has a slot with that fingerprint.
 func (r *keyring) has(fingerprint string) bool {
 	return slices.ContainsFunc(r.slots, func(slot seal.Slot) bool { return slot.Fingerprint() == fingerprint })
 }
 
-// lostKeys returns the slots of which only a sound spare is left.
+// lostKeys returns the key slots of which only a valid spare copy is left.
 func (s *EncryptedStore) lostKeys(ctx context.Context, ring *keyring) (lost []seal.Slot, err error) {
-	for _, fingerprint := range slices.Sorted(maps.Keys(ring.spares)) {
+	for _, fingerprint := range slices.Sorted(maps.Keys(ring.hasSpareCopy)) {
 		if ring.removed[fingerprint] || ring.has(fingerprint) {
 			continue
 		}
@@ -279,7 +282,8 @@ func (s *EncryptedStore) lostKeys(ctx context.Context, ring *keyring) (lost []se
 	return lost, nil
 }
 
-// readSlots reads the slots that may unlock the database, the lost ones too.
+// readSlots sets s.slots to all key slots that may unlock the database, including those of which only the spare
+// copy is left.
 func (s *EncryptedStore) readSlots(ctx context.Context) error {
 	ring, err := s.listKeys(ctx)
 	if err != nil {
@@ -288,29 +292,29 @@ func (s *EncryptedStore) readSlots(ctx context.Context) error {
 	if s.slots, err = s.lostKeys(ctx, ring); err != nil {
 		return err
 	}
-	s.spareKeys = len(s.slots) == 0
-	// A changed slot has the number of its spare, and a clone takes both.
+	s.hasAllSpareKeys = len(s.slots) == 0
+	// A corrupted slot has the same number as its spare copy, and a clone takes both, so renumber duplicates.
 	for _, slot := range ring.slots {
-		s.spareKeys = s.spareKeys && ring.spares[slot.Fingerprint()]
+		s.hasAllSpareKeys = s.hasAllSpareKeys && ring.hasSpareCopy[slot.Fingerprint()]
 		for slices.ContainsFunc(s.slots, func(other seal.Slot) bool { return other.Number == slot.Number }) {
 			slot.Number = slot.Number%math.MaxUint8 + 1
 		}
 		s.slots = append(s.slots, slot)
 	}
 	if len(s.slots) == 0 {
-		return s.noKeys(ring)
+		return s.noKeysError(ring)
 	}
 	return nil
 }
 
-// checkKeys returns what is wrong with the objects under keys/.
+// checkKeys returns the problems with the bucket's key slots and their spare copies.
 func (s *EncryptedStore) checkKeys(ctx context.Context) (problems []error, err error) {
 	ring, err := s.listKeys(ctx)
 	if err != nil {
 		return nil, err
 	}
 	problems = ring.problems
-	for _, fingerprint := range slices.Sorted(maps.Keys(ring.spares)) {
+	for _, fingerprint := range slices.Sorted(maps.Keys(ring.hasSpareCopy)) {
 		if ring.removed[fingerprint] {
 			continue
 		}
@@ -324,61 +328,63 @@ func (s *EncryptedStore) checkKeys(ctx context.Context) (problems []error, err e
 		}
 	}
 	if len(ring.slots) == 0 && len(problems) == 0 {
-		problems = append(problems, s.noKeys(ring))
+		problems = append(problems, s.noKeysError(ring))
 	}
 	return problems, nil
 }
 
-// restoreKeys puts the lost slots back, and adds them to the ring.
-func (s *EncryptedStore) restoreKeys(ctx context.Context, ring *keyring, tell func(error)) error {
+// restoreKeys rewrites the lost key slots from their spare copies, and adds them to ring.
+func (s *EncryptedStore) restoreKeys(ctx context.Context, ring *keyring, onProblem func(error)) error {
 	lost, err := s.lostKeys(ctx, ring)
 	for _, slot := range lost {
 		if err := s.writeKey(ctx, &slot); err != nil {
 			return err
 		}
 		ring.slots = append(ring.slots, slot)
-		tell(fmt.Errorf("a key of %s was missing or changed; its spare is now key %d", s.store, slot.Number))
+		onProblem(fmt.Errorf("a key of %s was missing or changed; its spare is now key %d", s.store, slot.Number))
 	}
 	return err
 }
 
-// matchSpareKeys gives each slot of a ring its spare, and deletes the spares of removed slots. An
-// earlier release neither writes nor deletes them. A failure is only told.
-func (s *EncryptedStore) matchSpareKeys(ctx context.Context, ring *keyring, tell func(error)) {
+// reconcileSpareKeys writes the missing spare copies of ring's slots, and deletes the spare copies of removed
+// slots. Older releases do neither. A failure is only reported to onProblem.
+func (s *EncryptedStore) reconcileSpareKeys(ctx context.Context, ring *keyring, onProblem func(error)) {
 	var errs []error
 	for _, slot := range ring.slots {
-		if fingerprint := slot.Fingerprint(); !ring.spares[fingerprint] && !ring.removed[fingerprint] {
+		if fingerprint := slot.Fingerprint(); !ring.hasSpareCopy[fingerprint] && !ring.removed[fingerprint] {
 			errs = append(errs, s.writeSpareKey(ctx, &slot))
 		}
 	}
-	for fingerprint := range ring.spares {
+	for fingerprint := range ring.hasSpareCopy {
 		if ring.removed[fingerprint] && !ring.has(fingerprint) {
 			errs = append(errs, s.deleteSpareKey(ctx, fingerprint))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		tell(fmt.Errorf("the spares of the keys are not up to date: %w", err))
+		onProblem(fmt.Errorf("the spares of the keys are not up to date: %w", err))
 	}
 }
 
-// ensureSpareKeys makes each key of the bucket lie there twice. A failure is only told.
-func (s *EncryptedStore) ensureSpareKeys(ctx context.Context, tell func(error)) {
-	if s.spareKeys {
+// ensureSpareKeys makes sure that the bucket has both each key slot and its spare copy. A failure is only reported
+// to onProblem.
+func (s *EncryptedStore) ensureSpareKeys(ctx context.Context, onProblem func(error)) {
+	if s.hasAllSpareKeys {
 		return
 	}
 	ring, err := s.listKeys(ctx)
 	if err == nil {
-		err = s.restoreKeys(ctx, ring, tell)
+		err = s.restoreKeys(ctx, ring, onProblem)
 	}
 	if err != nil {
-		tell(fmt.Errorf("look at the bucket's keys: %w", err))
+		onProblem(fmt.Errorf("look at the bucket's keys: %w", err))
 		return
 	}
-	s.matchSpareKeys(ctx, ring, tell)
+	s.reconcileSpareKeys(ctx, ring, onProblem)
 }
 
-// mendKeys puts the objects under keys/ in order, as far as no key is lost by it. db may be nil.
-func mendKeys(ctx context.Context, db *stardust.DB, store objectstore.Store) error {
+// repairKeys restores lost key slots, deletes misnamed duplicates, and rewrites damaged spare copies. It deletes
+// nothing that would lose a key. db may be nil.
+func repairKeys(ctx context.Context, db *stardust.DB, store objectstore.Store) error {
 	if db != nil {
 		if err := syncKeys(ctx, db, store, nil); err != nil {
 			return err
@@ -393,7 +399,7 @@ func mendKeys(ctx context.Context, db *stardust.DB, store objectstore.Store) err
 		return err
 	}
 	errs := []error{s.restoreKeys(ctx, ring, func(error) {})}
-	for path, fingerprint := range ring.copies {
+	for path, fingerprint := range ring.misnamedSlots {
 		if ring.has(fingerprint) || ring.removed[fingerprint] {
 			errs = append(errs, s.store.Delete(ctx, path))
 		}
@@ -407,27 +413,29 @@ func mendKeys(ctx context.Context, db *stardust.DB, store objectstore.Store) err
 	return errors.Join(errs...)
 }
 
-// keySync brings a file's changes of keys to a bucket that has the same file key. Both sides
-// record removals, so it neither removes what another machine added nor adds what one removed.
+// keySync applies a file's key changes to a bucket that has the same file key. Both the file and the bucket
+// record removals, so it neither removes a key that another machine added, nor adds a key that another machine
+// removed.
 type keySync struct {
-	store   *EncryptedStore
-	bucket  *keyring
-	own     []seal.Slot // the file's
-	removed []string    // fingerprints of those that were removed from the file
-	tell    func(error)
+	store     *EncryptedStore
+	bucket    *keyring
+	fileSlots []seal.Slot
+	removed   []string // fingerprints of the slots that were removed from the file
+	onProblem func(error)
 }
 
-// syncKeys runs a keySync, unless the store is plain or has a key of its own. It fails when
-// none of the file's keys opens the bucket afterward. problem may be nil.
+// syncKeys adds and removes the bucket's key slots to match the file's changes. It does nothing if the store is
+// unencrypted or has a different file key. It fails if none of the file's keys opens the bucket afterward.
+// problem may be nil.
 func syncKeys(ctx context.Context, db *stardust.DB, store objectstore.Store, problem func(error)) (err error) {
 	encrypted, ok := store.(*EncryptedStore)
 	file := db.Sealing()
 	if !ok || file == nil || file.Key != encrypted.key {
 		return nil
 	}
-	k := keySync{store: encrypted, own: file.Slots, tell: func(error) {}}
+	k := keySync{store: encrypted, fileSlots: file.Slots, onProblem: func(error) {}}
 	if problem != nil {
-		k.tell = problem
+		k.onProblem = problem
 	}
 	if k.removed, err = db.Replica().RemovedKeys(ctx); err != nil {
 		return err
@@ -435,14 +443,14 @@ func syncKeys(ctx context.Context, db *stardust.DB, store objectstore.Store, pro
 	if k.bucket, err = encrypted.listKeys(ctx); err != nil {
 		return fmt.Errorf("read the bucket's keys: %w", err)
 	}
-	if err := encrypted.restoreKeys(ctx, k.bucket, k.tell); err != nil {
+	if err := encrypted.restoreKeys(ctx, k.bucket, k.onProblem); err != nil {
 		return fmt.Errorf("put a lost key of the bucket back: %w", err)
 	}
 	if err := k.add(ctx); err != nil {
 		return err
 	}
 	err = k.remove(ctx)
-	encrypted.matchSpareKeys(ctx, k.bucket, k.tell)
+	encrypted.reconcileSpareKeys(ctx, k.bucket, k.onProblem)
 	return err
 }
 
@@ -450,32 +458,32 @@ func hasSlot(slots []seal.Slot, slot *seal.Slot) bool {
 	return slices.ContainsFunc(slots, func(other seal.Slot) bool { return other.Fingerprint() == slot.Fingerprint() })
 }
 
-// opens reports whether one of the file's keys opens the bucket.
-func (k *keySync) opens() bool {
-	return slices.ContainsFunc(k.own, func(slot seal.Slot) bool { return hasSlot(k.bucket.slots, &slot) })
+// fileKeyOpensBucket reports whether the bucket has at least one of the file's key slots.
+func (k *keySync) fileKeyOpensBucket() bool {
+	return slices.ContainsFunc(k.fileSlots, func(slot seal.Slot) bool { return hasSlot(k.bucket.slots, &slot) })
 }
 
-// givenUp reports whether a slot was removed from the file. The record is made first, so it
-// means nothing while the slot is there.
-func (k *keySync) givenUp(slot *seal.Slot) bool {
-	return slices.Contains(k.removed, slot.Fingerprint()) && !hasSlot(k.own, slot)
+// wasRemovedFromFile reports whether a key slot was removed from the file. A removal is recorded before it happens,
+// so the record does not count while the file still has the slot.
+func (k *keySync) wasRemovedFromFile(slot *seal.Slot) bool {
+	return slices.Contains(k.removed, slot.Fingerprint()) && !hasSlot(k.fileSlots, slot)
 }
 
-// add writes the file's slots that the bucket lacks.
+// add writes to the bucket the file's key slots that it lacks.
 func (k *keySync) add(ctx context.Context) error {
 	lost := len(k.bucket.slots) == 0
 	staying := 0
 	for i := range k.bucket.slots {
-		if !k.givenUp(&k.bucket.slots[i]) {
+		if !k.wasRemovedFromFile(&k.bucket.slots[i]) {
 			staying++
 		}
 	}
-	for _, slot := range k.own {
+	for _, slot := range k.fileSlots {
 		switch {
 		case hasSlot(k.bucket.slots, &slot), k.bucket.removed[slot.Fingerprint()]:
 			continue
-		case staying >= seal.MaxSlots && k.opens():
-			k.tell(fmt.Errorf("key %d of the file does not open %s, which has %d keys already; remove one there", slot.Number, k.store, staying))
+		case staying >= seal.MaxSlots && k.fileKeyOpensBucket():
+			k.onProblem(fmt.Errorf("key %d of the file does not open %s, which has %d keys already; remove one there", slot.Number, k.store, staying))
 			continue
 		}
 		number := slot.Number
@@ -485,29 +493,29 @@ func (k *keySync) add(ctx context.Context) error {
 		k.bucket.slots = append(k.bucket.slots, slot)
 		staying++
 	}
-	if !k.opens() {
+	if !k.fileKeyOpensBucket() {
 		return &stardust.Error{
 			Status: stardust.StatusInvalidArgument, Code: stardust.CodeWrongKey,
 			Message: fmt.Sprintf("no key of the file opens %s, since they were removed there; add a new key to the file, and push again", k.store),
 		}
 	}
 	if lost {
-		k.tell(fmt.Errorf("the keys of %s were missing, so that nobody could have cloned it; it has the file's keys again", k.store))
+		k.onProblem(fmt.Errorf("the keys of %s were missing, so that nobody could have cloned it; it has the file's keys again", k.store))
 	}
 	return nil
 }
 
-// remove deletes the bucket's slots that were removed from the file.
+// remove deletes from the bucket the key slots that were removed from the file.
 func (k *keySync) remove(ctx context.Context) error {
 	for _, slot := range k.bucket.slots {
-		if !k.givenUp(&slot) {
+		if !k.wasRemovedFromFile(&slot) {
 			continue
 		}
 		err := k.store.removeSlot(ctx, &slot, k.bucket.removed[slot.Fingerprint()])
 		k.bucket.removed[slot.Fingerprint()] = true
 		switch {
 		case errors.Is(err, objectstore.ErrPermissionDenied):
-			k.tell(fmt.Errorf("a key that was removed from the file still opens %s, as its key %d: these credentials may not delete it; push with some that may, or remove the key there",
+			k.onProblem(fmt.Errorf("a key that was removed from the file still opens %s, as its key %d: these credentials may not delete it; push with some that may, or remove the key there",
 				k.store, slot.Number))
 		case err != nil:
 			return fmt.Errorf("a key that was removed from the file may still open the bucket, as its key %d: %w", slot.Number, err)

@@ -35,9 +35,8 @@ const (
 	// CodeNotWritten, with StatusIO: the bucket did not accept the write, and never
 	// will.
 	CodeNotWritten = "not_written"
-	// CodeNotHere, with StatusIO: the write took place, and others see it, but this
-	// file could not store it, for instance on a full disk. It arrives later, as
-	// others' writes do.
+	// CodeNotHere, with StatusIO: the write took effect, and others see it, but this file could not store it, for
+	// instance on a full disk. The file receives it later, like another machine's write.
 	CodeNotHere = "not_here"
 )
 
@@ -47,16 +46,17 @@ type LiveOptions struct {
 	Database *stardust.Options
 	// URL, if not empty, is recorded in a new file as its origin.
 	URL string
-	// Keep is how much of the content the file holds from now on.
+	// Keep sets how much content the file holds locally from now on.
 	Keep Keep
-	// Consistent lets every read of the latest state see every write that any machine has acknowledged.
-	// Each then waits for a request, which concurrent reads share. In an outage it fails with CodeNotLocal.
+	// Consistent makes every read of the latest state see every write that any machine has acknowledged. Each read
+	// then waits for a request to the bucket, which concurrent reads share. In an outage, reads fail with
+	// CodeNotLocal.
 	Consistent bool
 	// Every is how often to poll for other writers' commits; zero means a second. While
 	// there are none, the interval doubles, up to ten times Every.
 	Every time.Duration
-	// Changed is called when other writers' commits arrive, with the latest revision,
-	// one call at a time. It may read. A write may be waiting for it, so it must leave writes to another goroutine.
+	// Changed is called with the latest revision when other writers' commits arrive, one call at a time. It may
+	// read the database. A write may be waiting for it to return, so it must leave writes to another goroutine.
 	Changed func(revision int64)
 	// Timeout is how long a write waits for the bucket; zero means a minute. Time in which the
 	// drivers for S3, Google and Azure move bytes does not count. A write also waits that long, but at least
@@ -66,26 +66,26 @@ type LiveOptions struct {
 	// larger batches are written. Writes that arrive while a batch is in flight always
 	// share the next; zero adds no wait.
 	Linger time.Duration
-	// Plain, Problem and Now are as in PushOptions.
+	// Plain, Problem and Now mean the same as the fields of [PushOptions].
 	Plain   bool
 	Problem func(error)
 	Now     func() time.Time
-	// Sleep waits; nil means a real timer.
+	// Sleep pauses between polls; nil means a real timer.
 	Sleep func(ctx context.Context, d time.Duration) error
 
-	sizes  []int64 // of bundles, for tests
-	cached bool    // as in PullOptions
-	steady bool    // the polls slow down only while they fail
+	bundleSizes      []int64 // batches per bundle, for tests
+	isCached         bool    // the file is a Cache's replica; sets PullOptions.isCached
+	hasFixedInterval bool    // polls slow down only while they fail, not while they are idle
 }
 
-// push returns the options for pushes.
-func (o *LiveOptions) push() PushOptions {
-	return (&PushOptions{Problem: o.Problem, Now: o.Now, sizes: o.sizes}).normalize()
+// pushOptions returns the normalized options for the live database's pushes.
+func (o *LiveOptions) pushOptions() PushOptions {
+	return (&PushOptions{Problem: o.Problem, Now: o.Now, bundleSizes: o.bundleSizes}).normalize()
 }
 
-// pull returns the options for pulls.
-func (o *LiveOptions) pull() PullOptions {
-	return (&PullOptions{URL: o.URL, Keep: o.Keep, Encryption: o.Database.Encryption, Problem: o.Problem, sizes: o.sizes, cached: o.cached}).normalize()
+// pullOptions returns the normalized options for the live database's pulls.
+func (o *LiveOptions) pullOptions() PullOptions {
+	return (&PullOptions{URL: o.URL, Keep: o.Keep, Encryption: o.Database.Encryption, Problem: o.Problem, bundleSizes: o.bundleSizes, isCached: o.isCached}).normalize()
 }
 
 // DB is a database that stores every commit in the bucket before the write returns.
@@ -100,12 +100,11 @@ type DB struct {
 	work sync.WaitGroup
 }
 
-// Open opens the database in a store for reading and writing, using the file at path as
-// its replica. A missing file is cloned; if the store has no database, the file starts
-// one, unless it is a replica of another (ErrNoDatabase).
-// Open first syncs the file and the bucket. The file is an ordinary database that
-// also opens without the bucket; the next Open pushes any writes made that way, unless
-// others have written in the meantime.
+// Open opens the database in a store for reading and writing, using the file at path as its replica. A missing file
+// is cloned. If the store has no database, Open creates one from the file, unless the file is a replica of another
+// database (ErrNoDatabase). Open first syncs the file and the bucket. The file is an ordinary database that also
+// opens without the bucket; the next Open pushes any writes made that way, unless others have written in the
+// meantime.
 //
 // A write returns once the bucket has it. Writes that wait at the same time share a
 // batch. A write that comes after somebody else's is retried on top of it, and may then
@@ -113,8 +112,8 @@ type DB struct {
 // CodeNotWritten and CodeUnknownOutcome say what became of a write that the bucket did
 // not acknowledge. An exclusive transaction makes the writes of all machines wait.
 //
-// It returns the errors of Clone, Pull and Push: ErrDiverged when each has something
-// that the other lacks. Close it when done.
+// Open returns the errors of Clone, Pull and Push, including ErrDiverged when the file and the bucket each have
+// something that the other lacks. Close the DB when done.
 func Open(ctx context.Context, store objectstore.Store, path string, options *LiveOptions) (*DB, error) {
 	o := options.normalize()
 	if o.Database.ReadOnly {
@@ -123,10 +122,10 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 	if o.Database.Shared {
 		return nil, errors.New("a live database cannot be shared; give each process a file of its own, and they share the bucket")
 	}
-	if err := provide(ctx, store, path, &o); err != nil {
+	if err := cloneIfMissing(ctx, store, path, &o); err != nil {
 		return nil, err
 	}
-	inner, err := stardust.Open(path, unmaintained(*o.Database))
+	inner, err := stardust.Open(path, withoutMaintenance(*o.Database))
 	if err != nil {
 		return nil, err
 	}
@@ -143,26 +142,28 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 // goLive syncs an open file with the bucket, and sends its commits there from now on.
 func goLive(ctx context.Context, inner *stardust.DB, store objectstore.Store, o *LiveOptions) (*DB, error) {
 	db := &DB{DB: inner, live: newLive(rowsOfFile(inner), o)}
-	db.live.reclaim = newReclaimer(inner)
+	db.live.reclaimer = newReclaimer(inner)
 	if err := db.live.attach(ctx, store); err != nil {
-		db.live.content.Close()
+		db.live.fetcher.Close()
 		return nil, err
 	}
 	if err := syncKeys(ctx, inner, store, o.Problem); err != nil {
-		db.live.bucket.Tell(err) // writes do not depend on it
+		db.live.bucket.ReportProblem(err) // only a warning, since writes do not depend on syncing the keys
 	}
 	inner.Replica().SetConsistent(o.Consistent)
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	db.stop = stop
 	db.work.Go(func() { db.live.poll(background) })
 	if o.Database.Maintain {
-		db.work.Go(func() { _ = inner.Maintain(background, &stardust.MaintainOptions{Zone: time.Local}) }) // fails only if it is closed already
+		// Fails only if the database is already closed.
+		db.work.Go(func() { _ = inner.Maintain(background, &stardust.MaintainOptions{Zone: time.Local}) })
 	}
 	return db, nil
 }
 
-// unmaintained returns the options for a file that has yet to go live. Nothing may expire before it has caught up with its bucket.
-func unmaintained(options stardust.Options) *stardust.Options {
+// withoutMaintenance returns options with automatic maintenance turned off. A file must not forget old revisions
+// before it has caught up with its bucket.
+func withoutMaintenance(options stardust.Options) *stardust.Options {
 	options.Maintain = false
 	return &options
 }
@@ -187,16 +188,16 @@ func (o *LiveOptions) normalize() LiveOptions {
 	return n
 }
 
-// provide clones a file that is missing, when there is anything to clone.
-func provide(ctx context.Context, store objectstore.Store, path string, o *LiveOptions) error {
+// cloneIfMissing clones the bucket's database to path, if no file is there and the bucket has a database.
+func cloneIfMissing(ctx context.Context, store objectstore.Store, path string, o *LiveOptions) error {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	pull := o.pull()
-	pull.forService = true
+	pull := o.pullOptions()
+	pull.isServiceRestore = true
 	_, err := Clone(ctx, store, path, &pull)
 	if errors.Is(err, ErrNoDatabase) {
-		return nil // this file starts the database
+		return nil // the bucket is empty, so the new file will create the database
 	}
 	return err
 }
@@ -204,53 +205,54 @@ func provide(ctx context.Context, store objectstore.Store, path string, o *LiveO
 // Sync fetches other writers' commits so far, making them visible to reads.
 func (db *DB) Sync(ctx context.Context) error { return db.Replica().CatchUp(ctx) }
 
-// Audit looks for lost objects as a [Push] does, which takes listing the packs and the log. It returns
-// ErrDamaged if one that a clone needs is missing. A job calls it after its writes: they do not send
-// content again that the bucket should have, and so succeed even if that is lost.
+// Audit checks the bucket for lost objects as a [Push] does, which requires listing the packs and the log. It
+// returns ErrDamaged if an object that a clone needs is missing. A job should call it after its writes: a write
+// does not resend content that the bucket should already have, and so succeeds even if that content is lost.
 func (db *DB) Audit(ctx context.Context) error {
 	l := db.live
 	limited := l.withTimeout(ctx)
 	defer limited.Stop()
-	head := l.follower.last.Load()
-	seen, err := audit(limited, l.file, l.bucket, head)
+	head := l.follower.lastBatch.Load()
+	inventory, err := audit(limited, l.file, l.bucket, head)
 	if err == nil {
-		l.bookmark(ctx, head, seen)
+		l.saveBookmark(ctx, head, inventory)
 	}
-	return advise(err, pullRights)
+	return withAdvice(err, pullRights)
 }
 
-// bookmark is setBookmark, unless the file lacks the batch: a commit may fail here after the bucket took it.
-// A bookmark would then pass off the file's next own commits for that batch.
-func (l *live) bookmark(ctx context.Context, last *batchlog.Batch, seen check.Inventory) {
+// saveBookmark records in the file that it shares batch last with the bucket. It does nothing if the file lacks
+// that batch, as when a local commit failed after the bucket accepted it. A bookmark would then make the file's
+// next own commits pass for that batch.
+func (l *live) saveBookmark(ctx context.Context, last *batchlog.Batch, inventory check.Inventory) {
 	at, err := l.file.Position(ctx)
 	if err == nil && last != nil && at.Reaches(last.After) {
-		setBookmark(l.file, l.bucket, last, seen, "")
+		setBookmark(l.file, l.bucket, last, inventory, "")
 	}
 }
 
-// Close closes the database like [stardust.DB.Close]. Every write that returned is in
-// the bucket. If a bundle is due after these writes, Close first writes it, for
-// at most Timeout; a failure of that goes to Problem.
+// Close closes the database like [stardust.DB.Close]. Every write that returned is in the bucket. If a bundle is
+// due after these writes, Close first spends at most Timeout on writing it, and reports a failure to Problem.
 func (db *DB) Close() error {
 	db.stop()
 	db.work.Wait()
-	db.live.finish(context.Background())
-	db.live.content.Close()
-	db.live.bookmark(context.Background(), db.live.follower.last.Load(), check.Inventory{})
+	db.live.writeFinalBundles(context.Background())
+	db.live.fetcher.Close()
+	db.live.saveBookmark(context.Background(), db.live.follower.lastBatch.Load(), check.Inventory{})
 	err := db.DB.Close()
-	db.live.awaitRelease()
+	db.live.awaitLeaseRelease()
 	return err
 }
 
-// live is the upstream of an open database: see [commit.Upstream]. live.go writes, and follower.go reads.
+// live connects an open database to its bucket by implementing [commit.Upstream]. Commits go out through
+// commitAttempt, and other machines' commits come in through follower.
 type live struct {
-	file    committing
+	file    liveDatabase
 	options *LiveOptions
 	push    PushOptions
 	pull    PullOptions
 	bucket  *bucket.Bucket
-	writer  *bucket.Writer // has this machine's id, and names packs
-	content *lazy.Fetcher
+	writer  *bucket.Writer // holds this machine's writer id, and generates pack names
+	fetcher *lazy.Fetcher
 
 	follower *follower
 	uploader uploader
@@ -258,22 +260,22 @@ type live struct {
 	log      liveLog
 	rollback rollbackCheck
 
-	// reserved is held by the turn or the group that renews this machine's lease.
-	reserved      *semaphore.Weighted
-	lostRace      bool // in the last attempt
+	// leaseRenewal is held by the transaction or the commit group that is renewing this machine's lease.
+	leaseRenewal  *semaphore.Weighted
+	lostRace      bool // another writer won the last commit attempt
 	sharedCatchUp sharedCatchUp
-	announcing    sync.Mutex // held while Changed runs
+	notifyMu      sync.Mutex // held while LiveOptions.Changed runs
 
-	polls   atomic.Int64           // counts those that succeeded
-	outage  atomic.Pointer[outage] // nil if the last read of the log has succeeded
-	wrote   atomic.Bool            // it has appended a batch
-	reclaim *reclaimer             // gives back the space of others' forgets; may be nil
-	bundled int64                  // bundles are handled up to here; used by poll, then by finish
+	polls       atomic.Int64           // number of successful polls
+	outage      atomic.Pointer[outage] // nil if the last read of the log succeeded
+	hasAppended atomic.Bool            // this process has appended at least one batch
+	reclaimer   *reclaimer             // frees the file's space after other writers' forgets; may be nil
+	bundledUpTo int64                  // bundles are written up to this batch; used by poll, then by writeFinalBundles
 }
 
-func newLive(file committing, o *LiveOptions) *live {
-	l := &live{file: file, options: o, push: o.push(), pull: o.pull(), reserved: semaphore.NewWeighted(1)}
-	l.uploader = uploader{live: l, packs: newUploadedPacks(), borrow: file.Borrow, reserve: semaphore.NewWeighted(reservePacks)}
+func newLive(file liveDatabase, o *LiveOptions) *live {
+	l := &live{file: file, options: o, push: o.pushOptions(), pull: o.pullOptions(), leaseRenewal: semaphore.NewWeighted(1)}
+	l.uploader = uploader{live: l, packs: newUploadedPacks(), borrow: file.Borrow, unbudgetedPacks: semaphore.NewWeighted(maxUnbudgetedPacks)}
 	l.log.live, l.sharedCatchUp.running = l, semaphore.NewWeighted(1)
 	return l
 }
@@ -288,70 +290,70 @@ func (l *live) attach(ctx context.Context, store objectstore.Store) error {
 		return err
 	}
 	l.bucket, l.writer = pull.bucket, pull.bucket.NewWriter(l.push.Now, l.push.random)
-	l.bucket.Again, l.writer.Last = bucket.Again, pull.head
+	l.bucket.ShouldRetry, l.writer.Last = bucket.RetryWithBackoff, pull.head
 	l.lease = lease.NewWriter(&l.log, l.writer)
 	l.lease.MaxWait = max(commit.MaxWait, l.options.Timeout)
 	l.follower = newFollower(pull, pull.head)
-	l.follower.db, l.follower.observe = l.file.following(), l.lease.Observe
-	l.follower.forgot.Store(pull.report.Forgot)
-	l.bundled = l.follower.number()
-	l.rollback.bucket, l.rollback.polled = l.bucket, pull.head
-	l.rollback.gapless.Store(max(0, l.bundled-1))
-	if err := l.fetch(ctx); err != nil {
+	l.follower.db, l.follower.onBatch = l.file.forFollower(), l.lease.Observe
+	l.follower.hasUnreportedForget.Store(pull.report.Forgot)
+	l.bundledUpTo = l.follower.lastNumber()
+	l.rollback.bucket, l.rollback.lastPolled = l.bucket, pull.head
+	l.rollback.gaplessUpTo.Store(max(0, l.bundledUpTo-1))
+	if err := l.startFetcher(ctx); err != nil {
 		return err
 	}
-	l.follower.partial = l.content.IsPartial()
+	l.follower.isPartial = l.fetcher.IsPartial()
 	return l.file.Attach(ctx, l, &l.uploader)
 }
 
-// sync pulls and pushes until the file ends with a batch: the head of the puller that it returns.
-// Others may have written since.
+// sync pulls and pushes until the file ends exactly at a batch, which is the head of the returned puller. Other
+// writers may have appended since.
 func (l *live) sync(ctx context.Context, store objectstore.Store) (*puller, error) {
 	var restarts batchlog.Restarts
 	pull := newPuller(l.file, l.pull)
 	for restarts.Allow(batchlog.NumberOf(pull.head)) {
-		pulled := advise(pull.run(ctx, store), pullRights)
-		if pulled == nil && pull.local == endOf(pull.head) {
-			return pull, advise(pull.bucket.CheckCreateOnly(ctx), pushRights)
+		pulled := withAdvice(pull.run(ctx, store), pullRights)
+		if pulled == nil && pull.localPosition == endOf(pull.head) {
+			return pull, withAdvice(pull.bucket.CheckCreateOnly(ctx), pushRights)
 		}
-		if err := l.mayBegin(ctx, pulled); err != nil {
+		if err := l.checkMayCreateDatabase(ctx, pulled); err != nil {
 			return nil, err
 		}
 		push := newPusher(l.file, l.push)
-		err := advise(push.run(ctx, store), pushRights)
+		err := withAdvice(push.run(ctx, store), pushRights)
 		if err != nil && !errors.Is(err, ErrBehind) {
 			return nil, err
 		}
-		needsKeep := pulled != nil && l.pull.Keep != 0 // which only a pull applies
+		needsKeep := pulled != nil && l.pull.Keep != 0 // only a successful pull applies the Keep option
 		if err == nil && push.log.End() == push.goal && !needsKeep {
 			pull.bucket, pull.head = push.log.Bucket, push.log.Last
 			return pull, nil
 		}
 	}
-	return nil, restarts.GaveUp(errBetween)
+	return nil, restarts.GiveUpError(errUnbatchedChanges)
 }
 
-// awaitRelease waits until the last turn has given up its lease.
-func (l *live) awaitRelease() {
-	_ = l.reserved.Acquire(context.Background(), 1) // it never fails
-	l.reserved.Release(1)
+// awaitLeaseRelease waits until the last transaction has released this machine's lease.
+func (l *live) awaitLeaseRelease() {
+	_ = l.leaseRenewal.Acquire(context.Background(), 1) // cannot fail with a background context
+	l.leaseRenewal.Release(1)
 }
 
-// fetch lets reads of the database go to its bucket.
-func (l *live) fetch(ctx context.Context) (err error) {
+// startFetcher makes reads of the database fetch missing content from the bucket.
+func (l *live) startFetcher(ctx context.Context) (err error) {
 	if l.file.file() == nil {
-		return nil // rows in memory have all content
+		return nil // a simulated in-memory database has all its content
 	}
-	l.content, err = lazy.Start(ctx, l.file.file(), lazy.Options{
-		Open:    func(context.Context) (*bucket.Bucket, error) { return l.bucket, nil },
-		Exactly: crypt.Exactly, Advise: adviseReader, Timeout: l.options.Timeout, Problem: l.bucket.Tell, BoundWrites: true,
+	l.fetcher, err = lazy.Start(ctx, l.file.file(), lazy.Options{
+		Open:           func(context.Context) (*bucket.Bucket, error) { return l.bucket, nil },
+		WithExactReads: crypt.WithExactReads, AddAdvice: withReaderAdvice, Timeout: l.options.Timeout, Problem: l.bucket.ReportProblem, BoundWrites: true,
 	})
 	return err
 }
 
-// mayBegin returns nil if a pull succeeded, or failed only because the file is to start the
-// database. A replica starts none: more likely the URL is wrong, or a disk is not mounted.
-func (l *live) mayBegin(ctx context.Context, pulled error) error {
+// checkMayCreateDatabase returns the pull's error pulled, unless that is ErrNoDatabase and the file may create the
+// database. A replica of another bucket may not: more likely the URL is wrong, or a disk is not mounted.
+func (l *live) checkMayCreateDatabase(ctx context.Context, pulled error) error {
 	if !errors.Is(pulled, ErrNoDatabase) {
 		return pulled
 	}
@@ -364,144 +366,152 @@ func (l *live) mayBegin(ctx context.Context, pulled error) error {
 
 // A live commit takes effect when the bucket has its batch. The commit queue drives it:
 //
-//  1. The write's content has gone through the uploader.
-//  2. Begin waits until this machine is next, and then keeps the follower from changing the file.
-//  3. The queue plans a group of writes in a transaction. Append sends its new rows as a batch.
-//  4. The queue commits the transaction. If it does not although the bucket has the batch, Recover applies that.
-//  5. End lets the follower go on. After a lost race the queue returns to step 2.
+//  1. The uploader has already sent the write's content.
+//  2. Begin waits until this machine is next to write, and then blocks the follower from changing the file.
+//  3. The queue plans a group of writes in a SQLite transaction. Append sends the new rows as a batch.
+//  4. The queue commits the transaction. If that fails although the bucket has the batch, Recover applies the
+//     batch.
+//  5. End unblocks the follower. After a lost race the queue returns to step 2.
 //
-// A turn, such as an exclusive transaction, calls Reserve first. Other machines then wait until its commit.
+// A transaction that takes the write lock, such as an exclusive one, calls Reserve first. Other machines then wait
+// until it commits.
 
-// Reserve implements commit.Upstream.
+// Reserve implements commit.Upstream. It acquires the bucket's lease, and renews it in the background until release
+// is called.
 func (l *live) Reserve(ctx context.Context, wanted func() bool) (release func(), err error) {
-	if err := l.reserved.Acquire(ctx, 1); err != nil {
+	if err := l.leaseRenewal.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
 	if err := l.lease.Acquire(ctx, lease.Term); err != nil {
-		l.reserved.Release(1)
-		return nil, cmp.Or(ctx.Err(), notWritten(err))
+		l.leaseRenewal.Release(1)
+		return nil, cmp.Or(ctx.Err(), notWrittenError(err))
 	}
 	stop := make(chan struct{})
 	go func() {
-		defer l.reserved.Release(1) // for which Close waits
+		defer l.leaseRenewal.Release(1) // DB.Close waits for this release
 		l.lease.Renew(stop, wanted)
 	}()
 	return func() {
-		l.lease.Finish()
+		l.lease.FinishWrite()
 		close(stop)
 	}, nil
 }
 
-// attempt implements commit.Attempt.
-type attempt struct {
+// commitAttempt implements commit.Attempt: one try to append a group of writes to the bucket's log.
+type commitAttempt struct {
 	*live
-	caughtUp bool // Begin has read to the end of the log
-	lost     bool // another writer came first
-	stop     chan struct{}
-	renewing sync.WaitGroup
-	// applyUnconfirmed is set if the PUT has succeeded, but the bucket did not confirm the previous batch.
-	// It applies the new batch to the file, and returns the error of its writes.
+	hasCaughtUp  bool // Begin has read to the end of the log
+	wasOvertaken bool // another writer took the batch number first
+	stop         chan struct{}
+	renewing     sync.WaitGroup
+	// applyUnconfirmed is set if the PUT has succeeded, but the bucket did not confirm that it still has the
+	// previous batch. The function applies the new batch to the file, and returns the error for the batch's writes.
 	applyUnconfirmed func(context.Context) error
 }
 
-// Begin implements commit.Upstream.
+// Begin implements commit.Upstream. It waits until this machine is next to write, and blocks the follower until the
+// attempt ends.
 func (l *live) Begin(ctx context.Context) (commit.Attempt, error) {
 	if !l.lostRace {
 		_ = clock.Sleep(ctx, l.linger()) // Await reports a canceled ctx
 	}
 	l.lostRace = false
 	catchUps := l.log.catchUps.Load()
-	err := l.rollback.refusal()
+	err := l.rollback.writeRefusal()
 	if err == nil {
 		err = l.lease.Await(ctx)
 	}
 	if err == nil {
-		err = l.follower.rows.Acquire(ctx, 1)
+		err = l.follower.rowsLock.Acquire(ctx, 1)
 	}
 	if err != nil {
-		return nil, notWritten(err)
+		return nil, notWrittenError(err)
 	}
-	a := &attempt{live: l, caughtUp: l.log.catchUps.Load() > catchUps, stop: make(chan struct{})}
-	if l.lease.Owns() && l.reserved.TryAcquire(1) { // the lease is this group's own, and not a turn's
+	a := &commitAttempt{live: l, hasCaughtUp: l.log.catchUps.Load() > catchUps, stop: make(chan struct{})}
+	// The lease is this group's own, since no transaction is renewing it.
+	if l.lease.OwnsLease() && l.leaseRenewal.TryAcquire(1) {
 		a.renewing.Go(func() {
-			defer l.reserved.Release(1)
+			defer l.leaseRenewal.Release(1)
 			l.lease.Renew(a.stop, func() bool { return true })
 		})
 	}
 	return a, nil
 }
 
-// linger returns how long a write waits for others to share its batch. Callers that have shared the last one get
-// a moment to write again, since a write that just misses a round trip waits for two.
+// linger returns how long a write waits for others to share its batch. If several writes shared the last batch,
+// their callers get a moment to write again, since a write that just misses a round trip waits for two.
 func (l *live) linger() time.Duration {
-	last := l.follower.last.Load()
+	last := l.follower.lastBatch.Load()
 	if last == nil || len(last.Rows.Records) < 2 {
 		return l.options.Linger
 	}
-	return max(l.options.Linger, min(l.lease.Trip()/50, 2*time.Millisecond))
+	return max(l.options.Linger, min(l.lease.RoundTrip()/50, 2*time.Millisecond))
 }
 
-// Append is a push of what the transaction has added, read from within it.
-func (a *attempt) Append(tx *catalog.Tx, group commit.Group) (appended bool, err error) {
-	ctx := a.withTimeout(context.Background()) // each caller of the group has a context of its own
+// Append implements commit.Attempt. It pushes the rows that the open transaction tx has added, reading them from
+// within tx.
+func (a *commitAttempt) Append(tx *catalog.Tx, group commit.Group) (appended bool, err error) {
+	ctx := a.withTimeout(context.Background()) // not a caller's context, since the group has many callers
 	defer ctx.Stop()
-	p := newPusher(a.file.within(tx), a.push)
+	p := newPusher(a.file.withinTx(tx), a.push)
 	p.goal, p.uploaded = group.After, a.uploader.packs
-	p.wrote = func(b *batchlog.Batch) {
-		a.content.Pushed(tx, b)
+	p.onWritten = func(b *batchlog.Batch) {
+		a.fetcher.RecordPushedBatch(tx, b)
 		ctx.Reset()
 	}
-	p.put = func(ctx context.Context, b *bucketformat.Batch) error {
-		a.lease.NameNextWriter(b, group.TurnGoesOn || b.After != group.After)
-		isWhole := b.Before == group.Before && b.After == group.After && !b.Removes()
+	p.appendFunc = func(ctx context.Context, b *bucketformat.Batch) error {
+		a.lease.SetSchedulingHint(b, group.TurnGoesOn || b.After != group.After)
+		isWhole := b.Before == group.Before && b.After == group.After && !b.RemovesRows()
 		return a.log.append(ctx, p.log, b, isWhole)
 	}
 	err = a.lease.Append(ctx, func(to *bucket.Writer) error {
 		p.log = to
 		switch {
-		case group.Before != to.End(): // a commit has failed here that the bucket has
-			return bucket.ErrTaken
+		case group.Before != to.End(): // the bucket has a commit that failed locally
+			return bucket.ErrNumberTaken
 		case group.After != group.Before:
 			return p.send(ctx, group.Before, p.beginBatch)
-		case group.Early && a.caughtUp:
+		case group.Early && a.hasCaughtUp:
 			return nil
 		}
 		return a.confirmLatest(ctx, to.Last)
 	})
-	a.lost = errors.Is(err, bucket.ErrTaken)
+	a.wasOvertaken = errors.Is(err, bucket.ErrNumberTaken)
 	if errors.As(err, new(unconfirmedError)) {
 		a.applyUnconfirmed = a.saveUnconfirmed(p, err)
 		return true, err
 	}
-	return err == nil && group.After != group.Before, outcome(err)
+	return err == nil && group.After != group.Before, appendOutcomeError(err)
 }
 
-// confirmLatest returns bucket.ErrTaken if the log has a batch after last.
-func (a *attempt) confirmLatest(ctx context.Context, last *batchlog.Batch) (err error) {
+// confirmLatest returns bucket.ErrNumberTaken if the log has a batch after last. It also checks that the log still
+// has last.
+func (a *commitAttempt) confirmLatest(ctx context.Context, last *batchlog.Batch) (err error) {
 	more := false
-	unconfirmed := a.rollback.confirmDuring(ctx, last, func() {
+	unconfirmed := a.rollback.confirmConcurrently(ctx, last, func() {
 		err = a.bucket.Retry(ctx, func() (err error) {
-			more, err = a.bucket.Log.GoesOn(ctx, last)
+			more, err = a.bucket.Log.HasBatchAfter(ctx, last)
 			return err
 		})
 	})
 	if more {
-		err = bucket.ErrTaken
+		err = bucket.ErrNumberTaken
 	}
 	return cmp.Or(unconfirmed, err)
 }
 
-// saveUnconfirmed copies the batch that was just written out of its transaction, which fails. The file must
-// get it all the same, since only a file with all batches can mend the log. The bucket may have lost its packs.
-func (a *attempt) saveUnconfirmed(p *pusher, cause error) (apply func(context.Context) error) {
-	ctx, b, saved := context.Background(), p.log.Last, a.follower.db.draft()
+// saveUnconfirmed copies the chunks of the batch that was just written out of its transaction, which is about to
+// fail, and returns a function that applies the batch. The file must get the batch anyway, since only a file with
+// all batches can repair the log. The chunks are copied because the bucket may have lost their packs.
+func (a *commitAttempt) saveUnconfirmed(p *pusher, cause error) (apply func(context.Context) error) {
+	ctx, b, saved := context.Background(), p.log.Last, a.follower.db.newDraft()
 	var err error
 	for _, c := range b.Rows.Chunks {
-		err = cmp.Or(err, p.db.read(ctx, c, func(data []byte) error { return saved.Add(ctx, c, data) }))
+		err = cmp.Or(err, p.db.readChunk(ctx, c, func(data []byte) error { return saved.Add(ctx, c, data) }))
 	}
 	return func(ctx context.Context) error {
 		defer saved.Close()
-		if a.follower.partial {
+		if a.follower.isPartial {
 			saved.Leave(lazy.LocationsIn(b))
 		}
 		if err == nil {
@@ -509,12 +519,12 @@ func (a *attempt) saveUnconfirmed(p *pusher, cause error) (apply func(context.Co
 		}
 		const message = "the bucket took the write, but did not confirm the commits before it; " +
 			"if it has lost those, check --repair brings them back with this one"
-		return commitError(CodeUnknownOutcome, message, advise(errors.Join(cause, err), pushRights))
+		return commitError(CodeUnknownOutcome, message, withAdvice(errors.Join(cause, err), pushRights))
 	}
 }
 
-// Recover applies the group's batch like that of another writer.
-func (a *attempt) Recover() error {
+// Recover implements commit.Attempt. It applies the group's batch to the file like another writer's batch.
+func (a *commitAttempt) Recover() error {
 	ctx := a.withTimeout(context.Background())
 	defer ctx.Stop()
 	if a.applyUnconfirmed != nil {
@@ -526,39 +536,40 @@ func (a *attempt) Recover() error {
 		return nil
 	}
 	const message = "the write is in the bucket, but could not be applied to this file yet; check for free space, and do not repeat the write"
-	return commitError(CodeNotHere, message, advise(err, pullRights))
+	return commitError(CodeNotHere, message, withAdvice(err, pullRights))
 }
 
-// End ends a lease that the group has left unused.
-func (a *attempt) End() {
-	a.lostRace = a.lost
-	if !a.lost {
-		a.lease.Finish()
+// End implements commit.Attempt. It unblocks the follower, and ends any lease that the group has left unused.
+func (a *commitAttempt) End() {
+	a.lostRace = a.wasOvertaken
+	if !a.wasOvertaken {
+		a.lease.FinishWrite()
 	}
-	a.follower.rows.Release(1)
+	a.follower.rowsLock.Release(1)
 	close(a.stop)
 	a.renewing.Wait()
 }
 
-// outcome says what became of a group whose append has returned an error, or nil.
-func outcome(err error) error {
+// appendOutcomeError converts the result of appending a group into the error for the commit queue: nil,
+// commit.ErrUpstreamAhead, or an error with CodeUnknownOutcome or from notWrittenError.
+func appendOutcomeError(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, bucket.ErrTaken):
+	case errors.Is(err, bucket.ErrNumberTaken):
 		return commit.ErrUpstreamAhead
 	case errors.Is(err, ErrUnknown):
 		const message = "the bucket left a request unanswered, so the write may or may not have succeeded; check once it responds"
 		return commitError(CodeUnknownOutcome, message, err)
 	}
-	return notWritten(err)
+	return notWrittenError(err)
 }
 
-func notWritten(err error) error {
-	if errors.Is(err, lease.ErrHeld) {
+func notWrittenError(err error) error {
+	if errors.Is(err, lease.ErrWaitedTooLong) {
 		return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeWritesHeld, Op: "commit", Message: err.Error()}
 	}
-	return commitError(CodeNotWritten, "the bucket did not accept the write", advise(err, pushRights))
+	return commitError(CodeNotWritten, "the bucket did not accept the write", withAdvice(err, pushRights))
 }
 
 func commitError(code, message string, cause error) error {
@@ -566,38 +577,38 @@ func commitError(code, message string, cause error) error {
 }
 
 const (
-	// confirmedFor is how long after a rollback check an append needs no other.
-	confirmedFor = 100 * time.Millisecond
-	// carefulAppends is how many of its first appends a process checks beforehand. So a short command leaves
-	// nothing in a bucket that has gone back.
-	carefulAppends = 3
+	// rollbackCheckValidity is how long after a rollback check an append may skip its own check.
+	rollbackCheckValidity = 100 * time.Millisecond
+	// precheckedAppends is how many of a process's first appends wait for their rollback check before the PUT. A
+	// short command thus writes nothing to a bucket that was rolled back.
+	precheckedAppends = 3
 )
 
 // liveLog implements lease.Log for a live database. It reads through the follower, and checks each append for a rollback.
 type liveLog struct {
-	live      *live
-	appends   atomic.Int64              // that were tried
-	catchUps  atomic.Int64              // that have succeeded
-	confirmed atomic.Pointer[time.Time] // when the last of those ended; nil once an append has used it
+	live        *live
+	appends     atomic.Int64              // number of appends attempted
+	catchUps    atomic.Int64              // number of successful catch-ups
+	confirmedAt atomic.Pointer[time.Time] // when the last catch-up's rollback check ended; nil once an append has used it
 }
 
 func (g *liveLog) Read(ctx context.Context, window int) error {
-	return g.live.follow(ctx, func(ctx context.Context) error {
+	return g.live.readAndNotify(ctx, func(ctx context.Context) error {
 		_, err := g.live.follower.read(ctx, window)
 		return err
 	})
 }
 
-// CatchUp also makes the rollback check of the append that follows.
+// CatchUp implements lease.Log. It also runs the rollback check for the next append, to save a round trip.
 func (g *liveLog) CatchUp(ctx context.Context) error {
 	l := g.live
-	err := l.follow(ctx, func(ctx context.Context) (err error) {
-		unconfirmed := l.rollback.confirmDuring(ctx, l.follower.last.Load(), func() { err = l.follower.catchUp(ctx) })
+	err := l.readAndNotify(ctx, func(ctx context.Context) (err error) {
+		unconfirmed := l.rollback.confirmConcurrently(ctx, l.follower.lastBatch.Load(), func() { err = l.follower.catchUp(ctx) })
 		return cmp.Or(unconfirmed, err)
 	})
 	if err == nil {
 		g.catchUps.Add(1)
-		g.confirmed.Store(new(time.Now())) //nolint:forbidigo // how long ago, whatever the time is
+		g.confirmedAt.Store(new(time.Now())) //nolint:forbidigo // measures elapsed time, so it needs the real clock
 	}
 	return err
 }
@@ -608,35 +619,37 @@ func (g *liveLog) Append(ctx context.Context, to *bucket.Writer, b *bucketformat
 	return g.append(limited, to, b, true)
 }
 
-// unconfirmedError says that a batch was written, but may lie behind a gap in the log.
+// unconfirmedError means that a batch was written, but its predecessor could not be confirmed, so the log may have
+// a gap before it.
 type unconfirmedError struct{ error }
 
 func (e unconfirmedError) Unwrap() error { return e.error }
 
-// append writes a batch, and succeeds only if the log still has the one before it.
+// append writes a batch, and succeeds only if the log still has the previous batch.
 //
-// It checks that first, so that a refusal leaves nothing behind. On a busy log, that round trip would lose it
-// every race. So with mayHurry it then checks during the PUT, and may return an unconfirmedError.
-func (g *liveLog) append(ctx context.Context, to *bucket.Writer, b *bucketformat.Batch, mayHurry bool) (err error) {
+// It normally checks the previous batch first, so that a refused write leaves nothing behind. On a busy log, that
+// extra round trip would lose every race. With mayOverlapCheck it then checks during the PUT instead, and may
+// return an unconfirmedError.
+func (g *liveLog) append(ctx context.Context, to *bucket.Writer, b *bucketformat.Batch, mayOverlapCheck bool) (err error) {
 	l := g.live
-	if err := l.rollback.refusal(); err != nil {
+	if err := l.rollback.writeRefusal(); err != nil {
 		return err
 	}
 	put := func() {
 		err = to.Append(ctx, b)
 		if err == nil {
 			l.follower.advance(to.Last)
-			l.wrote.Store(true)
+			l.hasAppended.Store(true)
 		}
 	}
-	confirmed := g.confirmed.Swap(nil)
-	hurries := g.appends.Add(1) > carefulAppends && mayHurry && l.lease.IsActive()
+	confirmed := g.confirmedAt.Swap(nil)
+	overlapsCheck := g.appends.Add(1) > precheckedAppends && mayOverlapCheck && l.lease.IsLogActive()
 	var unconfirmed error
 	switch {
-	case confirmed != nil && time.Since(*confirmed) < confirmedFor:
+	case confirmed != nil && time.Since(*confirmed) < rollbackCheckValidity:
 		put()
-	case hurries:
-		unconfirmed = l.rollback.confirmDuring(ctx, to.Last, put)
+	case overlapsCheck:
+		unconfirmed = l.rollback.confirmConcurrently(ctx, to.Last, put)
 	default:
 		err = l.rollback.confirm(ctx, to.Last)
 		if err == nil {
@@ -646,87 +659,88 @@ func (g *liveLog) append(ctx context.Context, to *bucket.Writer, b *bucketformat
 	if err == nil && unconfirmed != nil {
 		return unconfirmedError{unconfirmed}
 	}
-	if errors.Is(err, bucket.ErrTaken) {
+	if errors.Is(err, bucket.ErrNumberTaken) {
 		return cmp.Or(unconfirmed, err)
 	}
 	return err
 }
 
-// Upkeep is the bundles that a live database writes beside its commits.
-
-// finish does the upkeep that is due, once polling has ended. Without it, writers that
-// close before their first poll, as commands do, would never do any.
-func (l *live) finish(ctx context.Context) {
-	if !l.wrote.Load() || l.rollback.refusal() != nil {
+// writeFinalBundles writes the bundles that are due, once polling has ended. Without it, writers that close before
+// their first poll, as commands do, would never write any.
+func (l *live) writeFinalBundles(ctx context.Context) {
+	if !l.hasAppended.Load() || l.rollback.writeRefusal() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.options.Timeout)
 	defer cancel()
-	if err := l.bundles(ctx); err != nil {
-		l.bucket.Tell(fmt.Errorf("every write is in the bucket, but a bundle, which only saves time, is not: %w", err))
+	if err := l.writeDueBundles(ctx); err != nil {
+		l.bucket.ReportProblem(fmt.Errorf("every write is in the bucket, but a bundle, which only saves time, is not: %w", err))
 	}
 }
 
-// mostIdleLooks is how many looks at the bucket may pass before an unfinished compaction is tried again.
-const mostIdleLooks = 64
+// maxPollsBetweenCompactions is the most polls that pass before an unfinished compaction is retried.
+const maxPollsBetweenCompactions = 64
 
-// reclaimer gives back the space of what others have forgotten, in a file that stays open. After a purge it
-// leaves no byte of that. Only one goroutine may call afterLook.
+// reclaimer compacts a file that remains open, to free the space of what other writers have forgotten. After a
+// purge it leaves no byte of the purged content. Only one goroutine may call afterPoll.
 type reclaimer struct {
 	db *stardust.DB
-	// pause is how many looks lie between two tries, or zero if nothing is left to do. looks counts them.
-	pause, looks int
+	// retryInterval is the number of polls between two attempts to compact, or zero if nothing is left to do.
+	// pollsSinceTry counts those polls.
+	retryInterval, pollsSinceTry int
 }
 
 func newReclaimer(db *stardust.DB) *reclaimer {
 	r := &reclaimer{db: db}
-	if mustWipe(context.Background(), db) { // an earlier process has left that
-		r.pause = 1
+	if needsWipe(context.Background(), db) { // an earlier process left purged bytes in the file
+		r.retryInterval = 1
 	}
 	return r
 }
 
-// afterLook compacts if a forget has come. If that fails, or a reader keeps purged bytes, later calls try again.
-func (r *reclaimer) afterLook(ctx context.Context, forgot bool) error {
-	r.looks++
-	if !forgot && (r.pause == 0 || r.looks < r.pause) {
+// afterPoll compacts the file if forgot is true. If that fails, or a reader still needs purged bytes, later calls
+// retry.
+func (r *reclaimer) afterPoll(ctx context.Context, forgot bool) error {
+	r.pollsSinceTry++
+	if !forgot && (r.retryInterval == 0 || r.pollsSinceTry < r.retryInterval) {
 		return nil
 	}
-	r.looks = 0
-	r.pause = min(max(2*r.pause, 1), mostIdleLooks)
-	wipes := mustWipe(ctx, r.db)
+	r.pollsSinceTry = 0
+	r.retryInterval = min(max(2*r.retryInterval, 1), maxPollsBetweenCompactions)
+	wipes := needsWipe(ctx, r.db)
 	report, err := r.db.Compact(ctx, &stardust.CompactOptions{Quick: !wipes})
 	if err != nil {
 		return fmt.Errorf("give back the space of what was forgotten: %w", err)
 	}
 	if !wipes || !report.Unerased {
-		r.pause = 0
+		r.retryInterval = 0
 	}
 	return nil
 }
 
-// wipe compacts a file if it may have bytes of what was purged. Other free space is simply used again.
-func wipe(ctx context.Context, db *stardust.DB) {
-	if mustWipe(ctx, db) {
-		_, _ = db.Compact(ctx, nil) // or else the next process does it
+// wipeIfNeeded compacts a file if it may still hold purged bytes. Other free space needs no compaction, since it is
+// reused.
+func wipeIfNeeded(ctx context.Context, db *stardust.DB) {
+	if needsWipe(ctx, db) {
+		_, _ = db.Compact(ctx, nil) // if this fails, the next process tries again
 	}
 }
 
-// mustWipe reports whether a file may still have bytes of what was purged.
-func mustWipe(ctx context.Context, db *stardust.DB) bool {
+// needsWipe reports whether a file may still hold bytes of purged content.
+func needsWipe(ctx context.Context, db *stardust.DB) bool {
 	pending, err := db.Replica().PendingWipe(ctx)
 	return err != nil || pending.Revision != 0
 }
 
-// bundles writes the missing bundles when the log has passed a multiple of their size.
-func (l *live) bundles(ctx context.Context) error {
-	n, size := l.follower.number(), l.bucket.Log.BundleSizes[0]
-	if n/size <= l.bundled/size {
+// writeDueBundles writes the missing bundles once the log's length has passed a multiple of the bundle size.
+func (l *live) writeDueBundles(ctx context.Context) error {
+	n, size := l.follower.lastNumber(), l.bucket.Log.BundleSizes[0]
+	if n/size <= l.bundledUpTo/size {
 		return nil
 	}
-	if err := l.bucket.Log.WriteBundles(ctx, l.follower.last.Load().Base.Number, l.bundled, n); err != nil {
+	if err := l.bucket.Log.WriteBundles(ctx, l.follower.lastBatch.Load().Base.Number, l.bundledUpTo, n); err != nil {
 		return err
 	}
-	l.bundled = n
+	l.bundledUpTo = n
 	return nil
 }

@@ -131,7 +131,7 @@ func TestSeveralWriteAtTheSameTime(t *testing.T) {
 	dbs := []*DB{openLive(t, inner, nil), openLive(t, inner, nil), openLive(t, inner, nil)}
 	for _, db := range dbs {
 		setStore(db.live.bucket, lossy)
-		db.live.bucket.Again = func(ctx context.Context, _ int) bool { return ctx.Err() == nil } // at once
+		db.live.bucket.ShouldRetry = func(ctx context.Context, _ int) bool { return ctx.Err() == nil } // at once
 	}
 	acked, unknown, failed := make(map[string]bool), make(map[string]bool), make(map[string]bool)
 	var work sync.WaitGroup
@@ -323,7 +323,7 @@ func TestAWriteThatIsNotTakenChangesNothing(t *testing.T) {
 			}
 			return storetest.Fault{}
 		}}))
-		_, err := db.Tree().Put("second", bytes.NewReader(noise.Bytes(uint64(len(prefix)), 2*mostInBatch)), nil)
+		_, err := db.Tree().Put("second", bytes.NewReader(noise.Bytes(uint64(len(prefix)), 2*defaultMaxEmbeddedPack)), nil)
 		var e *stardust.Error
 		if !errors.As(err, &e) || e.Code != CodeNotWritten || !strings.Contains(err.Error(), "rights to read, list and create") {
 			t.Errorf("%s: %v", prefix, err)
@@ -552,7 +552,7 @@ func pushEmpty(t *testing.T, store objectstore.Store) {
 	if w.Last, err = b.Head(t.Context()); err == nil {
 		err = w.Append(t.Context(), w.Next())
 	}
-	if err != nil && !errors.Is(err, bucket.ErrTaken) {
+	if err != nil && !errors.Is(err, bucket.ErrNumberTaken) {
 		t.Error(err)
 	}
 }

@@ -137,7 +137,7 @@ func (d *memoryDB) Records(_ context.Context, after, last int64, limit int) (out
 
 func (d *memoryDB) Extent(_ context.Context, records []replica.Record) (end replica.Position, err error) {
 	named := namedBy(records)
-	end.Transaction = lastOf(records)
+	end.Transaction = lastRecordID(records)
 	for _, p := range d.tables().payloads {
 		if named[p.Digest] {
 			end.Payload = p.Row
@@ -208,14 +208,14 @@ func (d *memoryDB) SetBookmark(b replica.Bookmark) error {
 
 func (d *memoryDB) view(_ context.Context, fn func(database) error) error { return fn(d.clone()) }
 
-func (d *memoryDB) read(_ context.Context, c replica.Chunk, use func([]byte) error) error {
+func (d *memoryDB) readChunk(_ context.Context, c replica.Chunk, use func([]byte) error) error {
 	if !slices.Contains(d.tables().chunks, c) {
 		return fmt.Errorf("%w: there is no chunk %d", catalog.ErrCorrupt, c.Row)
 	}
 	return use(d.data[c.Digest])
 }
 
-func (d *memoryDB) draft() draft {
+func (d *memoryDB) newDraft() draft {
 	return &memoryDraft{db: d, data: make(map[digest.Digest][]byte)}
 }
 
@@ -286,7 +286,7 @@ func (d *memoryDB) apply(after, to replica.Position, rows *replica.Rows) error {
 		slices.SortFunc(t.chunks, func(a, b replica.Chunk) int { return cmp.Compare(a.Row, b.Row) })
 		slices.SortFunc(t.payloads, func(a, b replica.Payload) int { return cmp.Compare(a.Row, b.Row) })
 	}
-	t.at.Transaction, t.at.Chunk, t.at.Payload = lastOf(t.records), max(t.at.Chunk, to.Chunk), max(t.at.Payload, to.Payload)
+	t.at.Transaction, t.at.Chunk, t.at.Payload = lastRecordID(t.records), max(t.at.Chunk, to.Chunk), max(t.at.Payload, to.Payload)
 	if err := d.check(&t); err != nil {
 		return err
 	}
@@ -413,7 +413,7 @@ func (d *memoryDB) forget(c *change) bool {
 	if c.forget.unlisted && !e.purge {
 		e = memoryEntry{first: e.last, last: e.last, id: e.id}
 	}
-	d.note(e, d.journalLimit)
+	d.addJournalEntry(e, d.journalLimit)
 	d.at.Forgets, d.forgot = e.last, f
 	f.after = d.memoryTables
 	d.past.addForget(e.id, f)
@@ -518,8 +518,8 @@ func (t *memoryTables) dropContent(wasNamed map[digest.Digest]bool, all bool) (p
 	return payloads, chunks
 }
 
-// note adds an entry to the journal, and drops the oldest ones.
-func (t *memoryTables) note(e memoryEntry, limit int) {
+// addJournalEntry adds an entry to the journal, and drops the oldest ones.
+func (t *memoryTables) addJournalEntry(e memoryEntry, limit int) {
 	t.journal = appended(t.journal[max(0, len(t.journal)+1-max(1, limit)):], e)
 }
 
@@ -549,7 +549,7 @@ func (t *memoryTables) remove(r *replica.Removal, to replica.Position, journalLi
 	if r.All || e.first == e.last {
 		t.journal, e = nil, memoryEntry{first: e.last, last: e.last, id: e.id}
 	}
-	t.note(e, journalLimit)
+	t.addJournalEntry(e, journalLimit)
 	return nil
 }
 

@@ -15,10 +15,10 @@ import (
 // Progress reports the progress of a Push, Pull or Clone. All numbers only grow, the
 // totals included.
 type Progress struct {
-	Batches      int64 // written or applied
-	Chunks       int64 // sent or received
-	TotalChunks  int64 // upper bound on the total
-	Bytes        int64 // of these chunks
+	Batches      int64 // batches written or applied
+	Chunks       int64 // chunks sent or received
+	TotalChunks  int64 // upper bound on the final value of Chunks
+	Bytes        int64 // uncompressed size of the chunks sent or received
 	Transactions int64
 }
 
@@ -30,14 +30,14 @@ type Report struct {
 	// Stored is how many bytes of packs were sent or received; chunks may be
 	// compressed.
 	Stored int64
-	// Revision is the latest revision that both sides have now.
+	// Revision is the latest revision that both the file and the bucket have now.
 	Revision int64
-	// Forgot reports that a forget was passed on.
+	// Forgot is true if a forget was pushed or pulled.
 	Forgot bool
 	// Unpushed reports that a Pull found later revisions in the file than in the bucket.
 	Unpushed bool
-	// ForgottenSince reports that a Clone or Pull with At has left the file before a forget of the
-	// bucket. The next Pull erases from the file what that has erased.
+	// ForgottenSince is true if a Clone or Pull with At has left the file at a state before one of the bucket's
+	// forgets. The next Pull applies that forget to the file.
 	ForgottenSince bool
 	// Identity names the database in the bucket, in hexadecimal digits.
 	Identity string
@@ -45,8 +45,8 @@ type Report struct {
 
 // PushOptions are the options of [Push]. A nil pointer means the zero value.
 type PushOptions struct {
-	// At stops at a revision: neither later ones nor content that only they name
-	// are pushed. Zero means the latest.
+	// At is the last revision to push. Later revisions, and content that only they refer to, are not pushed. Zero
+	// means the latest revision.
 	At int64
 	// Workers is how many packs are sent at a time; zero means 4. Each takes up to
 	// 40 MiB of memory.
@@ -54,8 +54,8 @@ type PushOptions struct {
 	// Plain lets an encrypted file be pushed to an unencrypted database. Otherwise a
 	// new database gets the file's keys; see [Encrypt].
 	Plain bool
-	// Place is the name that [RecordPush] was given for the store, if any. The file can then tell
-	// which revision it keeps for that place.
+	// Place is the name that [RecordPush] was given for this store, if any. The file can then report which revision
+	// it keeps for that remote.
 	Place string
 	// Progress is called now and then, one call at a time.
 	Progress func(Progress)
@@ -66,33 +66,34 @@ type PushOptions struct {
 	// batches. Nil means time.Now. Nothing is ordered by it.
 	Now func() time.Time
 
-	// batchChunks and packSize, for tests, make batches and packs smaller. inBatch is
-	// the maximum size of a pack embedded in its batch's object; negative means none.
-	batchChunks, packSize, inBatch int
-	// differenceBytes is the size of the rows from which a forget is sent as a snapshot.
-	differenceBytes int
-	// unaudited leaves out the search for lost objects.
-	unaudited bool
-	// brief lets a push trust what the one before it has learned of the bucket: its keys and settings.
-	brief bool
-	// presence is that of a Replicate, or nil.
-	presence *presence
-	// together lets the bucket take all commits or none.
-	together bool
-	// sizes are those of bundles; nil means the log's own.
-	sizes []int64
-	// compressor is that of a live database; with nil, each batch makes its own.
+	// batchChunks and packSize, for tests, make batches and packs smaller. maxEmbeddedPack is the maximum size in
+	// bytes of a pack embedded in its batch's object; negative means that none is embedded.
+	batchChunks, packSize, maxEmbeddedPack int
+	// maxDifferenceBytes is the size of a forget's removal and new rows at which a snapshot is sent instead.
+	maxDifferenceBytes int
+	// skipsAudit skips the check of the bucket for lost objects.
+	skipsAudit bool
+	// mayResume lets a push reuse what the previous push learned about the bucket's keys and settings.
+	mayResume bool
+	// presence tracks the other machines that replicate to the bucket. It is nil unless Replicate makes the push.
+	presence *machinePresence
+	// isAtomic sends all commits in one batch, so that the bucket gets all of them or none.
+	isAtomic bool
+	// bundleSizes overrides the numbers of batches in a bundle; nil means the defaults.
+	bundleSizes []int64
+	// compressor is shared by all pushes of a live database. If it is nil, each batch makes its own.
 	compressor *bucketformat.Compressor
-	// random is where names and nonces come from; nil means crypto/rand.
+	// random is the source of pack names and nonces; nil means crypto/rand.
 	random io.Reader
 }
 
-// maxDifference is the size in bytes of the rows from which a forget is sent as a whole state.
-const maxDifference = 3 * batchBytes
+// defaultMaxDifferenceBytes is the size of a forget's removal and new rows at which the whole state is sent
+// instead.
+const defaultMaxDifferenceBytes = 3 * stepRowBytes
 
-// mostInBatch is the maximum size of a pack embedded in a batch's object. Such packs
-// must fit into a bundle of 1,024 batches, and partial files read them needlessly.
-const mostInBatch = 30 << 10
+// defaultMaxEmbeddedPack is the maximum size in bytes of a pack embedded in a batch's object. It is small because
+// 1,024 such batches must fit into a bundle, and because partial files download embedded packs needlessly.
+const defaultMaxEmbeddedPack = 30 << 10
 
 func (o *PushOptions) normalize() PushOptions {
 	var n PushOptions
@@ -103,7 +104,7 @@ func (o *PushOptions) normalize() PushOptions {
 		n.Workers = 4
 	}
 	if n.Now == nil {
-		n.Now = time.Now //nolint:forbidigo // the one place where the clock comes in
+		n.Now = time.Now //nolint:forbidigo // the default clock for pushes
 	}
 	if n.random == nil {
 		n.random = rand.Reader
@@ -114,11 +115,11 @@ func (o *PushOptions) normalize() PushOptions {
 	if n.packSize <= 0 {
 		n.packSize = 32 << 20
 	}
-	if n.differenceBytes <= 0 {
-		n.differenceBytes = maxDifference
+	if n.maxDifferenceBytes <= 0 {
+		n.maxDifferenceBytes = defaultMaxDifferenceBytes
 	}
-	if n.inBatch == 0 {
-		n.inBatch = mostInBatch
+	if n.maxEmbeddedPack == 0 {
+		n.maxEmbeddedPack = defaultMaxEmbeddedPack
 	}
 	return n
 }
@@ -126,17 +127,16 @@ func (o *PushOptions) normalize() PushOptions {
 // PullOptions are the options of [Pull] and [Clone]. A nil pointer means the zero
 // value.
 type PullOptions struct {
-	// At stops at a revision: the file is then as the database was at that time.
-	// The file keeps its content without a name. So the pull fails if the bucket
-	// forgot the revision before it got that content; use Clone then.
-	// Zero means the latest.
+	// At is the last revision to pull: the file is then as the database was at that time. Zero means the latest
+	// revision. The file keeps its payloads without a name. So the pull fails if the bucket forgot the revision
+	// before it received those payloads; use Clone then.
 	At int64
 	// Workers is how many packs are received at a time; zero means the number of
 	// processors, at least 4.
 	Workers int
-	// URL, if not empty, is noted in the file as its origin.
+	// URL, if not empty, is recorded in the file as its origin.
 	URL string
-	// Keep is how much of the content the file holds from now on.
+	// Keep sets how much content the file holds locally from now on.
 	Keep Keep
 	// Encryption applies to the new file that Clone or CloneFile creates. If it is nil,
 	// the file gets the keys of an encrypted source and is otherwise unencrypted.
@@ -149,19 +149,21 @@ type PullOptions struct {
 	// Progress is called now and then, one call at a time.
 	Progress func(Progress)
 
-	// near, if not nil, is asked for chunks before the bucket.
-	near database
-	// forDirectory lets root give a new file to the owner of its directory.
-	forDirectory bool
-	// live marks a new file as live.
-	live bool
-	// forService lets a clone begin with the spare snapshot.
-	forService bool
-	// cached refuses a file that has more than the log, before anything changes it.
-	cached bool
-	// For tests: sizes of bundles, and how many batches, or bytes of a state's chunks, are
-	// applied together.
-	sizes                   []int64
+	// localSource, if not nil, is a local database from which chunks are copied before the bucket is asked.
+	localSource database
+	// chownsToDirectoryOwner makes a process that runs as root give a new file to the owner of its directory.
+	chownsToDirectoryOwner bool
+	// marksLive flags a new file as live, so that its commits must go through the bucket.
+	marksLive bool
+	// isServiceRestore lets a clone start from the spare snapshot, and makes it record an inventory for the service's
+	// first push.
+	isServiceRestore bool
+	// isCached is set for a Cache's replica. The pull then refuses a file that has more than the bucket's log,
+	// before it changes anything.
+	isCached bool
+	// For tests: bundleSizes overrides the numbers of batches in a bundle. groupBatches limits the batches in one
+	// commit, and stepBytes the bytes of chunks in one commit of a reload or a copy.
+	bundleSizes             []int64
 	groupBatches, stepBytes int64
 }
 
@@ -177,20 +179,21 @@ func (o *PullOptions) normalize() PullOptions {
 		n.groupBatches = 4096
 	}
 	if n.stepBytes <= 0 {
-		n.stepBytes = 2 * groupBytes
+		n.stepBytes = 2 * maxGroupContent
 	}
 	return n
 }
 
-// tally keeps the Report of a push, pull or copy, and tells its progress. It may be used concurrently.
-type tally struct {
-	mu       sync.Mutex
-	report   *Report
-	progress func(Progress) // may be nil
+// progressTracker updates the Report of a push, pull or copy, and calls its Progress callback. It may be used
+// concurrently.
+type progressTracker struct {
+	mu         sync.Mutex
+	report     *Report
+	onProgress func(Progress) // may be nil
 }
 
-// chunk counts a chunk of a size, which took stored bytes on the way.
-func (t *tally) chunk(size, stored int64) {
+// addChunk counts a chunk of size bytes, for which stored bytes were transferred.
+func (t *progressTracker) addChunk(size, stored int64) {
 	t.update(func(r *Report) {
 		r.Chunks++
 		r.Bytes += size
@@ -198,11 +201,11 @@ func (t *tally) chunk(size, stored int64) {
 	})
 }
 
-// committed counts an update from a position, which came in some batches.
-func (t *tally) committed(from replica.Position, u *update, batches int64) {
+// addCommitted counts the rows of update u, which began at position from and comprised that many batches.
+func (t *progressTracker) addCommitted(from replica.Position, u *stepUpdate, batches int64) {
 	payloads, transactions := int64(len(u.rows.Payloads)), int64(len(u.rows.Records))
 	if u.state != nil {
-		payloads, transactions = u.state.Count(from)
+		payloads, transactions = u.state.CountAfter(from)
 	}
 	t.update(func(r *Report) {
 		r.Batches += batches
@@ -213,18 +216,18 @@ func (t *tally) committed(from replica.Position, u *update, batches int64) {
 	})
 }
 
-// expect notes that at most so many more chunks will come.
-func (t *tally) expect(chunks int64) {
+// expectChunks raises TotalChunks to allow for up to chunks more.
+func (t *progressTracker) expectChunks(chunks int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.report.TotalChunks = max(t.report.TotalChunks, t.report.Chunks+chunks)
 }
 
-func (t *tally) update(change func(*Report)) {
+func (t *progressTracker) update(change func(*Report)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	change(t.report)
-	if t.progress != nil {
-		t.progress(t.report.Progress)
+	if t.onProgress != nil {
+		t.onProgress(t.report.Progress)
 	}
 }

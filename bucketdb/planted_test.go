@@ -25,12 +25,12 @@ const (
 
 func bugs() []bug {
 	return []bug{
-		{"a lost race counts as won", ofPushes, appending, "bytes.Equal(there, sent)", "bytes.Equal(there, there)"},
+		{"a lost race counts as won", ofPushes, appending, "bytes.Equal(stored, sent)", "bytes.Equal(stored, stored)"},
 		{
 			"batches replace what is there", ofPushes, appending,
 			"Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create}", "Path(n), objectstore.Bytes(data), nil",
 		},
-		{"a batch that may still arrive counts as failed", ofPushes, appending, "late = late || objectstore.MayTakeEffect(err) ||", "late = late ||"},
+		{"a batch that may still arrive counts as failed", ofPushes, appending, "mayStillArrive = mayStillArrive || objectstore.MayTakeEffect(err) ||", "mayStillArrive = mayStillArrive ||"},
 		{"rows name chunks that are not written yet", ofPushes, "send.go", "if !more {\n\t\tu.to.Chunk = s.goal.Chunk", "if !more {\n\t\tu.to.Chunk = s.goal.Chunk\n\t}\n\tif true {"},
 		{"a push forgets the horizon", ofPushes, writing, "next.Identity, next.Previous = w.Identity, w.Last.Sum", "next.Identity, next.Previous, next.Horizon = w.Identity, w.Last.Sum, 0"},
 		{"a lost pack counts as written", ofPushes, writing, "tries == maxPackTries:\n\t\t\treturn err", "tries == maxPackTries:\n\t\t\treturn nil"},
@@ -40,10 +40,10 @@ func bugs() []bug {
 		{"GC deletes nothing", ofPushes, collecting, "c.deletePacks, ", ""},
 		{"an unknown outcome is reported as not written", ofLive, "live.go", "CodeUnknownOutcome, message, err)", "CodeNotWritten, message, err)"},
 		{"a write that only the bucket has is reported as not written", ofLive, "live.go", "(CodeNotHere,", "(CodeNotWritten,"},
-		{"a write is refused on stale state", ofLive, "live.go", "case group.Early && a.caughtUp:", "case group.Early:"},
+		{"a write is refused on stale state", ofLive, "live.go", "case group.Early && a.hasCaughtUp:", "case group.Early:"},
 		{"a file that fell behind counts as current", ofLive, "live.go", "case group.Before != to.End():", "case false:"},
-		{"a sync ends after one window", ofLive, "follower.go", "return atEnd, f.withRows(", "return true, f.withRows("},
-		{"a batch names an uploaded pack that GC has passed", ofLive, "uploader.go", "bucket.TimeOf(pack.Name) > horizon", "bucket.TimeOf(pack.Name) > 0"},
+		{"a sync ends after one window", ofLive, "follower.go", "return atEnd, f.withRowsLock(", "return true, f.withRowsLock("},
+		{"a batch names an uploaded pack that GC has passed", ofLive, "uploader.go", "bucket.PackTimestamp(pack.Name) > horizon", "bucket.PackTimestamp(pack.Name) > 0"},
 	}
 }
 
@@ -54,18 +54,18 @@ func bugsOfExpiry() []bug {
 			"batches are deleted", ofPushes, "internal/batchlog/tombstone.go",
 			"_, err := l.store.Put(ctx, Path(t.Number), objectstore.Bytes(t.Encode(l.identity)), nil)", "err := objectstore.Store.Delete(l.store, ctx, Path(t.Number))",
 		},
-		{"any tombstone counts as that of the batch sent", ofPushes, appending, "expired.Sum == bucketformat.Sum(sent)", "expired.Number == n"},
-		{"tombstones come before the base", ofPushes, collecting, "{c.commitPlan,", "{c.sweep, c.commitPlan,"},
+		{"any tombstone counts as that of the batch sent", ofPushes, appending, "expired.Sum == bucketformat.BatchDigest(sent)", "expired.Number == n"},
+		{"tombstones come before the base", ofPushes, collecting, "{c.commitPlan,", "{c.writeTombstones, c.commitPlan,"},
 		{"a base is committed without its snapshot", ofPushes, collecting, "c.snapshot); err != nil {", "c.snapshot); err != nil && false {"},
 		{"snapshots after the base are deleted", ofPushes, removing, "s.Number <= c.base.Number &&", "c.base.Number > 0 &&"},
-		{"a batch whose answer was lost counts as another's", ofLive, appending, "return l.same(n, there, data)", "return l.same(n, there, nil)"},
+		{"a batch whose answer was lost counts as another's", ofLive, appending, "return l.isSentBatch(n, there, data)", "return l.isSentBatch(n, there, nil)"},
 		{"packs are deleted before they are retired", ofPushes, collecting, "{c.commitPlan,", "{c.deletePacks, c.commitPlan,"},
 		{"a writer trusts that the log has its chunks", ofPushes, "internal/lineage/tail.go", "if c.bookmark.State ==", "if true || c.bookmark.State =="},
 		{"a replica trusts that it has the log's chunks", ofPushes, "pull.go", "theirs != nil && *own == *theirs", "theirs != nil"},
 		{
 			"any snapshot of a number counts as the one that the log names", ofPushes, "internal/bucket/layout.go",
-			`name += "-" + hex.EncodeToString(s.Sum[:bucketformat.NameDigest])`,
-			`if s.Kind == Named { s.Sum = digest.Digest{} }; name += "-" + hex.EncodeToString(s.Sum[:bucketformat.NameDigest])`,
+			`name += "-" + hex.EncodeToString(s.Sum[:bucketformat.DigestBytesInName])`,
+			`if s.Kind == SnapshotRegular { s.Sum = digest.Digest{} }; name += "-" + hex.EncodeToString(s.Sum[:bucketformat.DigestBytesInName])`,
 		},
 		{"content in the base's own batch is not moved", ofPushes, repacking, "inLog && n <= c.base.Number:", "inLog && n < c.base.Number:"},
 		{"a forget beside a push goes unnoticed", ofPushes, "send.go", "err == nil && now.Forgets != at.Forgets", "err == nil && now.Forgets < at.Forgets"},
@@ -82,8 +82,8 @@ func bugsOfTrimming() []bug {
 	const ofTrims = "TestSimulationOfTrimming"
 	return []bug{
 		{"a stray counts as written", ofTrims + "/live", writing, "err = cmp.Or(w.checkUntrimmed(ctx, b.Number), err)", "_ = w.checkUntrimmed"},
-		{"a trimmed number counts as the end of the log", ofTrims + "/live", "internal/batchlog/tail.go", "if trimmed || l.SeenTrim().Covers(next-1) {", "if trimmed && !atEnd {"},
-		{"a missing trim counts for later bases", ofTrims + "/live", "internal/batchlog/trim.go", "l.trim.untrimmed.Store(base)", "l.trim.untrimmed.Store(base + 1000)"},
+		{"a trimmed number counts as the end of the log", ofTrims + "/live", "internal/batchlog/tail.go", "if trimmed || l.CachedTrim().Covers(next-1) {", "if trimmed && !atEnd {"},
+		{"a missing trim counts for later bases", ofTrims + "/live", "internal/batchlog/trim.go", "l.trim.untrimmedBase.Store(base)", "l.trim.untrimmedBase.Store(base + 1000)"},
 		{"tombstones go without the trim", ofTrims, "internal/collect/trim.go", "if to != t.stored.Trim {", "if t.stored.After == 0 {"},
 	}
 }
@@ -102,13 +102,13 @@ func bugsOfReplay() []bug {
 func bugsOfRescue() []bug {
 	const ofRepairs, ofRollbacks, in = "TestARepairOnlyAdds", "TestSimulationOfARollback", "internal/rescue/"
 	return []bug{
-		{"a repair repeats a forget", ofRepairs, "cache.go", "s.ahead && !s.forgot && onlyAdds", "s.ahead && (onlyAdds || true)"},
-		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "!s.minor && !s.had", "!s.minor"},
+		{"a repair repeats a forget", ofRepairs, "cache.go", "s.isAhead && !s.hasExtraForgets && onlyAdds", "s.isAhead && (onlyAdds || true)"},
+		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "!s.isMinor && !s.isInBucket", "!s.isMinor"},
 		{"a repair brings back what was purged", ofRepairs, in + "purges.go", "err != nil || !p.Any", "true"},
-		{"a lost import replaces a newer one", ofRepairs, in + "backup.go", "if !b.isNewer(other, b.s) {", "if true {"},
+		{"a lost import replaces a newer one", ofRepairs, in + "backup.go", "if !b.isNewer(other, b.commit) {", "if true {"},
 		{"no file keeps a doubtful batch", ofRollbacks, "live.go", "err = saved.Apply(ctx, b.Before, b.After, b.Rows.Pages())", "_ = ctx"},
 		{"a repair swallows another writer's batches", ofRollbacks, "repair.go", "if !had {", "if !had && false {"},
-		{"a write checks only the batch before it", ofRollbacks, "rollback.go", "if last.Number > max(1, c.gapless.Load()) {", "if false {"},
+		{"a write checks only the batch before it", ofRollbacks, "rollback.go", "if last.Number > max(1, c.gaplessUpTo.Load()) {", "if false {"},
 	}
 }
 

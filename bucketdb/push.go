@@ -25,37 +25,37 @@ import (
 // store lacks. The first push creates that database. The file may be open read-only,
 // even while another process writes it.
 //
-// It returns [DivergedError] when the two have diverged, including when a concurrent push of
-// different data wins; ErrBehind when the store has data that the file lacks;
-// ErrUnknown when an answer was lost and asking again failed;
-// objectstore.ErrUnsupported when the store does not honor create-only writes; and
-// ErrEncrypted for an encrypted file unless the options allow it. Data written before
-// an error is kept, and the next push resumes from there; only the packs of an
-// unwritten batch are sent again. StatusNotFound means that the file has no revision
-// At, StatusConflict that the store is beyond it.
+// It returns [DivergedError] when the file and the bucket have diverged, including when a concurrent push of
+// different data wins; ErrBehind when the store has data that the file lacks; ErrUnknown when a response was lost
+// and asking again failed; objectstore.ErrUnsupported when the store does not honor create-only writes; and
+// ErrEncrypted for an encrypted file unless the options allow it. Data written before an error is kept, and the
+// next push resumes from there; only the packs of an unwritten batch are sent again. StatusNotFound means that the
+// file has no revision At, and StatusConflict that the store is already beyond that revision.
 //
-// What the file has forgotten, the database there forgets too; [GC] frees the space. After
-// everything is pushed, ErrDamaged says that an object that a clone needs is lost; see [Repair].
+// What the file has forgotten, the database in the store forgets too; [GC] frees the space. ErrDamaged after
+// everything was pushed means that an object that a clone needs is lost; [Repair] can restore it.
 //
-// Keys that were added to the file or removed from it are added and removed in a bucket with
-// the same file key. [stardust.CodeWrongKey] says that all of the file's were removed there.
+// Keys that were added to the file or removed from it are also added to or removed from a bucket with the same
+// file key. [stardust.CodeWrongKey] means that all of the file's keys were removed from the bucket.
 //
 // The report is never nil.
 func Push(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PushOptions) (*Report, error) {
-	return (&route{db: db, store: store}).push(ctx, options)
+	return (&pushSession{db: db, store: store}).push(ctx, options)
 }
 
-// route is a file and the store that it is pushed to again and again, by one goroutine at a time.
-type route struct {
+// pushSession pushes one file to one store repeatedly, and remembers the log's state between pushes. It is not safe
+// for concurrent use.
+type pushSession struct {
 	db    *stardust.DB
 	store objectstore.Store
-	log   *bucket.Writer // as the last push left it; nil unless that succeeded
+	log   *bucket.Writer // the writer as the last push left it; nil unless that push succeeded
 }
 
-// push is Push. With the option brief it goes on from the last one, if the bucket has not changed since.
-func (r *route) push(ctx context.Context, options *PushOptions) (*Report, error) {
+// push implements Push. With the option mayResume it continues from the previous push, if the bucket has not
+// changed since.
+func (r *pushSession) push(ctx context.Context, options *PushOptions) (*Report, error) {
 	p := newPusher(rowsOfFile(r.db), options.normalize())
-	p.audits = !p.options.unaudited
+	p.needsAudit = !p.options.skipsAudit
 	last := r.log
 	r.log = nil
 	unpin, err := r.db.Replica().Pin(ctx)
@@ -63,21 +63,21 @@ func (r *route) push(ctx context.Context, options *PushOptions) (*Report, error)
 		return p.report, err
 	}
 	defer unpin()
-	err = errChanged
-	if p.options.brief && last != nil && last.Last != nil {
+	err = errCannotResume
+	if p.options.mayResume && last != nil && last.Last != nil {
 		err = p.resume(ctx, last)
 	}
-	if errors.Is(err, errChanged) {
-		err = r.pushAnew(ctx, p)
+	if errors.Is(err, errCannotResume) {
+		err = r.pushFromScratch(ctx, p)
 	}
 	if err == nil {
 		r.log = p.log
 	}
-	return p.report, advise(err, pushRights)
+	return p.report, withAdvice(err, pushRights)
 }
 
-// pushAnew assumes nothing of the store.
-func (r *route) pushAnew(ctx context.Context, p *pusher) error {
+// pushFromScratch makes a full push: it opens the bucket, tests the store, pushes, and syncs the keys.
+func (r *pushSession) pushFromScratch(ctx context.Context, p *pusher) error {
 	store, err := withKeysOf(ctx, r.store, r.db, p.options.Plain)
 	if err == nil {
 		err = p.run(ctx, store)
@@ -85,36 +85,36 @@ func (r *route) pushAnew(ctx context.Context, p *pusher) error {
 	if err == nil {
 		err = syncKeys(ctx, r.db, store, p.options.Problem)
 	}
-	if err == nil && p.damaged != nil {
-		err = fmt.Errorf("everything was pushed, but a clone would fail: %w", p.damaged)
+	if err == nil && p.auditErr != nil {
+		err = fmt.Errorf("everything was pushed, but a clone would fail: %w", p.auditErr)
 	}
 	return err
 }
 
-// pusher is one Push under way.
+// pusher holds the state of one push.
 type pusher struct {
 	sender
 	options PushOptions
 	report  *Report
 	log     *bucket.Writer
-	// wrote, if not nil, is called with each batch that was written.
-	wrote func(*batchlog.Batch)
-	// put, if not nil, appends a batch in place of log.Append.
-	put func(context.Context, *bucketformat.Batch) error
-	// uploaded has packs that are in the bucket already.
+	// onWritten, if not nil, is called with each batch that was written.
+	onWritten func(*batchlog.Batch)
+	// appendFunc, if not nil, is called instead of log.Append to append a batch.
+	appendFunc func(context.Context, *bucketformat.Batch) error
+	// uploaded holds packs that are already in the bucket, and that no batch refers to yet.
 	uploaded *uploadedPacks
 
-	abandoned bool // it has given up another's unfinished push
+	hasAbandonedChunks bool // this push has discarded the chunks of another writer's unfinished push
 
-	audits  bool            // it is yet to look for lost objects
-	damaged error           // what it found
-	seen    check.Inventory // the objects, unless one is lost
+	needsAudit bool            // the check for lost objects has yet to run
+	auditErr   error           // the damage that the check for lost objects found, or nil
+	inventory  check.Inventory // hash of the bucket's objects; zero if one is lost
 }
 
 func newPusher(db database, o PushOptions) *pusher {
 	report := new(Report)
 	return &pusher{
-		sender:  sender{db: db, revision: o.At, differenceBytes: o.differenceBytes, together: o.together, tally: &tally{report: report, progress: o.Progress}},
+		sender:  sender{db: db, revision: o.At, maxDifferenceBytes: o.maxDifferenceBytes, isAtomic: o.isAtomic, progress: &progressTracker{report: report, onProgress: o.Progress}},
 		options: o, report: report, uploaded: newUploadedPacks(),
 	}
 }
@@ -124,12 +124,12 @@ func (p *pusher) run(ctx context.Context, store objectstore.Store) error {
 	if err != nil {
 		return err
 	}
-	b.Configure(p.options.sizes, p.options.Problem)
+	b.Configure(p.options.bundleSizes, p.options.Problem)
 	p.log = b.NewWriter(p.options.Now, p.options.random)
 	p.report.Identity = b.Identity.String()
-	// When somebody else's batch is there, comparing it will show what that means.
-	err = untilAlone(b.Known, func() error {
-		return b.BesideGC(func() error { return p.attempt(ctx) })
+	// If another writer's batch has taken the number, the next attempt compares the file with the log again.
+	err = retryOnRace(b.HeadHint, func() error {
+		return b.RetryOnGCRace(func() error { return p.attempt(ctx) })
 	})
 	if err != nil {
 		return err
@@ -137,20 +137,20 @@ func (p *pusher) run(ctx context.Context, store objectstore.Store) error {
 	return p.finish(ctx)
 }
 
-// errChanged says that a push cannot go on from the last one.
-var errChanged = errors.New("the bucket has changed since the last push")
+// errCannotResume means that a push cannot continue from the previous one, and must start from scratch.
+var errCannotResume = errors.New("the bucket has changed since the last push")
 
-// resume is run for a log whose last batch is known. One read shows that the bucket has not gone
-// back, and the write itself that it has not gone on.
+// resume is like run, but reuses the writer of the previous push. One read shows that the bucket was not rolled
+// back, and the create-only write shows that nobody else has appended.
 func (p *pusher) resume(ctx context.Context, log *bucket.Writer) error {
 	p.log, p.report.Identity = log, log.Identity.String()
 	r := &relation{log: log.View(log.Last)}
-	err := log.Log.Confirm(ctx, log.Last)
+	err := log.Log.ConfirmStillStored(ctx, log.Last)
 	if err == nil {
-		r.Relation, err = lineage.Relate(ctx, p.db, r.log, placeOf(log.Bucket))
+		r.Relation, err = lineage.Relate(ctx, p.db, r.log, remoteIDOf(log.Bucket))
 	}
 	if err == nil && r.Order != lineage.Ahead {
-		err = errChanged
+		err = errCannotResume
 	}
 	if err == nil {
 		err = p.sendAfter(ctx, r)
@@ -158,37 +158,37 @@ func (p *pusher) resume(ctx context.Context, log *bucket.Writer) error {
 	switch {
 	case err == nil:
 		return p.finish(ctx)
-	case errors.Is(err, ErrDamaged), errors.Is(err, bucket.ErrTaken), errors.Is(err, errOvertaken), batchlog.IsExpired(err):
-		return errChanged
+	case errors.Is(err, ErrDamaged), errors.Is(err, bucket.ErrNumberTaken), errors.Is(err, errConcurrentForget), batchlog.IsExpired(err):
+		return errCannotResume
 	}
 	return err
 }
 
-// finish follows the last batch of a push.
+// finish saves the file's bookmark and writes any due bundles, after the last batch of a push.
 func (p *pusher) finish(ctx context.Context) error {
 	if p.goal.Reaches(p.log.End()) {
-		setBookmark(p.db, p.log.Bucket, p.log.Last, p.seen, p.options.Place)
+		setBookmark(p.db, p.log.Bucket, p.log.Last, p.inventory, p.options.Place)
 	}
-	return p.bundles(ctx)
+	return p.writeDueBundles(ctx)
 }
 
-// untilAlone repeats an attempt during which another writer has appended to the log, or the file has
-// forgotten. reached says how far the work has come, as for [batchlog.Restarts].
-func untilAlone(reached func() int64, attempt func() error) error {
+// retryOnRace calls attempt again if it failed because another writer appended to the log, or because the file ran
+// a forget. reached returns a measure of progress, by which [batchlog.Restarts] limits the retries.
+func retryOnRace(reached func() int64, attempt func() error) error {
 	var restarts batchlog.Restarts
 	for {
 		err := attempt()
-		if !errors.Is(err, bucket.ErrTaken) && !errors.Is(err, errOvertaken) {
+		if !errors.Is(err, bucket.ErrNumberTaken) && !errors.Is(err, errConcurrentForget) {
 			return err
 		}
 		if !restarts.Allow(reached()) {
-			return restarts.GaveUp(err)
+			return restarts.GiveUpError(err)
 		}
 	}
 }
 
-// leaseForRetry has other writers wait while a job repeats an attempt that took some time, and came too late.
-// The job's push ends the lease.
+// leaseForRetry acquires a lease, so that other writers wait while a job repeats an attempt that lost its race.
+// took is how long that attempt took. The job's next push ends the lease.
 func leaseForRetry(ctx context.Context, store objectstore.Store, took time.Duration) error {
 	b, err := bucket.Open(ctx, store)
 	if err != nil {
@@ -203,9 +203,9 @@ func leaseForRetry(ctx context.Context, store objectstore.Store, took time.Durat
 	return lease.NewJob(log, func(context.Context, *batchlog.Batch) error { return nil }).Acquire(ctx, 2*took+time.Second)
 }
 
-// bundles writes bundles, which shorten the log for readers, once its length has passed
-// a multiple of the bundle size. Their failure does not fail the push.
-func (p *pusher) bundles(ctx context.Context) error {
+// writeDueBundles writes bundles, which speed up reading the log, once the log's length has passed a multiple of
+// the bundle size. A failure to write them does not fail the push.
+func (p *pusher) writeDueBundles(ctx context.Context) error {
 	if p.report.Batches == 0 {
 		return nil
 	}
@@ -215,109 +215,112 @@ func (p *pusher) bundles(ctx context.Context) error {
 		return nil
 	}
 	if err := b.Log.WriteBundles(ctx, last.Base.Number, since, last.Number); err != nil {
-		b.Tell(fmt.Errorf("everything was pushed, but a bundle of batches, which only saves time, was not written: %w", err))
+		b.ReportProblem(fmt.Errorf("everything was pushed, but a bundle of batches, which only saves time, was not written: %w", err))
 	}
 	return ctx.Err()
 }
 
-// attempt writes batches until the bucket has what the file had when the push began,
-// or another's batch comes in between.
+// attempt writes batches until the bucket has what the file had when the push began, or another writer takes a
+// batch number.
 func (p *pusher) attempt(ctx context.Context) error {
-	r, err := relate(ctx, p.db, p.log.Bucket)
+	r, err := compareWithBucket(ctx, p.db, p.log.Bucket)
 	if err != nil {
 		return err
 	}
 	return p.sendAfter(ctx, r)
 }
 
-// sendAfter writes the batches that follow the head with which the file was compared.
+// sendAfter writes the batches that the bucket lacks, given r, the result of comparing the file with the log.
 func (p *pusher) sendAfter(ctx context.Context, r *relation) error {
 	p.log.Last = r.log.Head()
 	switch {
-	case p.options.presence.withholds(r):
-		p.report.Revision = r.End.Transaction
+	case p.options.presence.shouldSkipPush(r):
+		p.report.Revision = r.LogEnd.Transaction
 		return nil
-	case r.Order == lineage.Behind && (r.Reload || r.Local.WithoutChunks() != r.End.WithoutChunks()):
-		return behind(p.log.Store.String(), r.Local, r.End)
-	case r.Unfinished && p.abandoned: // or two pushes could go on abandoning each other
-		return &DivergedError{Revision: r.End.Transaction, What: "another file is being pushed there"}
+	case r.Order == lineage.Behind && (r.NeedsReload || r.Local.WithoutChunks() != r.LogEnd.WithoutChunks()):
+		return behindError(p.log.Store.String(), r.Local, r.LogEnd)
+	case r.AbandonsUnfinishedPush && p.hasAbandonedChunks: // only once, or two pushes could abandon each other's chunks forever
+		return &DivergedError{Revision: r.LogEnd.Transaction, What: "another file is being pushed there"}
 	}
 	// Another push may have sent chunks beyond the goal, but not its commits. The goal must then include those chunks.
-	partlyPassed := !p.goal.Reaches(r.End) && !r.End.Reaches(p.goal)
+	partlyPassed := !p.goal.Reaches(r.LogEnd) && !r.LogEnd.Reaches(p.goal)
 	if p.goal == (replica.Position{}) || p.goal.Forgets != r.Local.Forgets || partlyPassed {
-		if err := p.setGoal(ctx, "push", r.Local, r.End, p.log.Store.String()); err != nil {
+		if err := p.setGoal(ctx, "push", r.Local, r.LogEnd, p.log.Store.String()); err != nil {
 			return err
 		}
 	}
 	if err := p.audit(ctx); err != nil {
 		return err
 	}
-	p.report.Revision = r.End.Transaction
-	if err := p.options.presence.yield(p.log.Last); err != nil && !r.End.Reaches(p.goal) {
+	p.report.Revision = r.LogEnd.Transaction
+	if err := p.options.presence.checkNotLeased(p.log.Last); err != nil && !r.LogEnd.Reaches(p.goal) {
 		return err
 	}
-	return p.send(ctx, r.End, p.beginBatch)
+	return p.send(ctx, r.LogEnd, p.beginBatch)
 }
 
-// audit looks for lost objects, once. They do not keep the push from sending what it has.
+// audit checks the bucket for lost objects, once per push. Damage is kept in p.auditErr, and does not stop the
+// push.
 func (p *pusher) audit(ctx context.Context) error {
-	if !p.audits {
+	if !p.needsAudit {
 		return nil
 	}
 	var err error
-	p.seen, err = audit(ctx, p.db, p.log.Bucket, p.log.Last)
-	p.audits = false
+	p.inventory, err = audit(ctx, p.db, p.log.Bucket, p.log.Last)
+	p.needsAudit = false
 	if errors.Is(err, ErrDamaged) {
-		p.damaged, p.seen = err, check.Inventory{}
+		p.auditErr, p.inventory = err, check.Inventory{}
 		return nil
 	}
-	if p.log.Last == nil || p.seen != (check.Inventory{}) {
-		p.wrote = p.seen.AddBatch
+	if p.log.Last == nil || p.inventory != (check.Inventory{}) {
+		p.onWritten = p.inventory.AddBatch
 	}
 	return err
 }
 
-// audit is [check.Audit] from a file's bookmark. It starts again from the latest batch if a GC interferes.
-func audit(ctx context.Context, db database, b *bucket.Bucket, head *batchlog.Batch) (seen check.Inventory, err error) {
+// audit runs [check.Audit] from the file's bookmark of bucket b. It restarts from the latest batch if a GC
+// interferes.
+func audit(ctx context.Context, db database, b *bucket.Bucket, head *batchlog.Batch) (inventory check.Inventory, err error) {
 	again := false
-	err = b.BesideGC(func() (err error) {
+	err = b.RetryOnGCRace(func() (err error) {
 		if again {
 			head, err = b.Head(ctx)
 		}
 		if err == nil {
-			seen, err = check.Audit(ctx, b, head, lineage.BookmarkOf(db, placeOf(b)))
+			inventory, err = check.Audit(ctx, b, head, lineage.BookmarkOf(db, remoteIDOf(b)))
 		}
 		again = true
 		return err
 	})
-	return seen, err
+	return inventory, err
 }
 
-// packer is the step of a push: it puts chunks into packs, sends those, and writes their batch.
+// packer is the receiverStep of a push: it puts chunks into packs, uploads the packs, and then writes their batch.
 type packer struct {
 	*pusher
 	batch      *bucketformat.Batch
-	compressor *bucketformat.Compressor // nil until there is a chunk
+	compressor *bucketformat.Compressor // nil until the first chunk is added
 	uploads    *errgroup.Group
-	uploading  context.Context //nolint:containedctx // of uploads; it ends with the first that fails
+	uploadCtx  context.Context //nolint:containedctx // shared by the uploads; canceled when one fails
 
-	// pack has the bytes of the one that is being filled, and open its places.
-	pack bucketformat.Pack
-	open *uploadedPack
-	sent []*uploadedPack // by this step
-	// packOf has the pack of each of the batch's Places.
+	// pack holds the bytes of the pack that is being filled, and openPack the locations of its chunks.
+	pack      bucketformat.PackBuilder
+	openPack  *uploadedPack
+	sentPacks []*uploadedPack // the packs that this step has uploaded
+	// packOf[i] is the pack that holds the chunk at batch.Locations[i].
 	packOf []*uploadedPack
 }
 
-// beginBatch implements beginStep. from is behind the log's end if chunks are to be abandoned.
-func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (step, error) {
-	k := &packer{pusher: p, batch: p.log.Next(), compressor: p.options.compressor, open: new(uploadedPack)}
-	k.batch.Abandons = from.Chunk < k.batch.Before.Chunk
+// beginBatch is a beginStepFunc that starts the next batch. from is before the log's end if an unfinished push's
+// chunks are to be abandoned.
+func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (receiverStep, error) {
+	k := &packer{pusher: p, batch: p.log.Next(), compressor: p.options.compressor, openPack: new(uploadedPack)}
+	k.batch.AbandonsChunks = from.Chunk < k.batch.Before.Chunk
 	k.batch.Before = from
 	if p.options.presence != nil {
-		k.batch.SetPresent(1)
+		k.batch.SetMachineCount(1)
 	}
-	k.uploads, k.uploading = errgroup.WithContext(ctx)
+	k.uploads, k.uploadCtx = errgroup.WithContext(ctx)
 	k.uploads.SetLimit(p.options.Workers)
 	return k, nil
 }
@@ -325,13 +328,13 @@ func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (step, e
 func (k *packer) reuse(c replica.Chunk) bool {
 	pack := k.uploaded.find(c.Digest, k.batch.Horizon)
 	if pack != nil {
-		k.place(c, pack)
+		k.addLocation(c, pack)
 	}
 	return pack != nil
 }
 
-func (k *packer) place(c replica.Chunk, in *uploadedPack) {
-	k.batch.Locations = append(k.batch.Locations, in.places[c.Digest])
+func (k *packer) addLocation(c replica.Chunk, in *uploadedPack) {
+	k.batch.Locations = append(k.batch.Locations, in.locations[c.Digest])
 	k.packOf = append(k.packOf, in)
 }
 
@@ -341,8 +344,8 @@ func (k *packer) add(_ context.Context, c replica.Chunk, data []byte) (err error
 			return err
 		}
 	}
-	k.open.add(c.Digest, k.pack.Add(c.Digest, data, k.compressor))
-	k.place(c, k.open)
+	k.openPack.add(c.Digest, k.pack.Add(c.Digest, data, k.compressor))
+	k.addLocation(c, k.openPack)
 	if k.pack.Len() < k.options.packSize {
 		return nil
 	}
@@ -350,10 +353,10 @@ func (k *packer) add(_ context.Context, c replica.Chunk, data []byte) (err error
 }
 
 func (k *packer) full() bool {
-	return len(k.batch.Locations) >= k.options.batchChunks || len(k.sent) >= k.options.Workers
+	return len(k.batch.Locations) >= k.options.batchChunks || len(k.sentPacks) >= k.options.Workers
 }
 
-// upload begins to send the pack, unless it is empty.
+// upload starts uploading the open pack in the background, unless that pack is empty.
 func (k *packer) upload() error {
 	if k.pack.Len() == 0 {
 		return nil
@@ -362,22 +365,23 @@ func (k *packer) upload() error {
 	if err != nil {
 		return err
 	}
-	k.sent = append(k.sent, k.open)
+	k.sentPacks = append(k.sentPacks, k.openPack)
 	data := k.finishPack(name)
-	k.uploads.Go(func() error { return k.log.PutPack(k.uploading, name, data) })
-	return k.uploading.Err()
+	k.uploads.Go(func() error { return k.log.PutPack(k.uploadCtx, name, data) })
+	return k.uploadCtx.Err()
 }
 
 // finishPack gives the open pack a name, and returns its bytes.
-func (k *packer) finishPack(name bucketformat.Name) []byte {
+func (k *packer) finishPack(name bucketformat.PackName) []byte {
 	data := k.pack.Finish()
-	k.open.PackRef = bucketformat.PackRef{Name: name, Size: int64(len(data))}
-	k.pack, k.open = bucketformat.Pack{}, new(uploadedPack)
+	k.openPack.PackRef = bucketformat.PackRef{Name: name, Size: int64(len(data))}
+	k.pack, k.openPack = bucketformat.PackBuilder{}, new(uploadedPack)
 	k.report.Stored += int64(len(data))
 	return data
 }
 
-// listPacks gives the batch its packs, beginning with some, and returns them all.
+// listPacks fills in the batch's list of packs, beginning with those in first, and sets each location's pack index.
+// It returns the listed packs.
 func (k *packer) listPacks(first []*uploadedPack) (packs []*uploadedPack) {
 	index := make(map[*uploadedPack]int)
 	for _, pack := range slices.Concat(first, k.packOf) {
@@ -394,34 +398,35 @@ func (k *packer) listPacks(first []*uploadedPack) (packs []*uploadedPack) {
 	return packs
 }
 
-// commit sends the last pack, and then the batch.
-func (k *packer) commit(ctx context.Context, u *update) error {
-	var enclosed []*uploadedPack
-	// A little content lies in the batch's own object, and takes one request to write and to read.
-	// An unfinished push uses a pack instead: if it is abandoned, GC finds that without reading the batches.
+// commit uploads the last pack, waits for all uploads, and then writes the batch.
+func (k *packer) commit(ctx context.Context, u *stepUpdate) error {
+	var embedded []*uploadedPack
+	// A small pack is embedded in the batch's own object, so that it takes one request to write and to read. An
+	// unfinished push uses a separate pack instead: if the push is abandoned, a GC finds that pack without reading
+	// the batches.
 	size := k.pack.Len()
-	if u.tip != nil && len(k.sent) == 0 && 0 < size && size <= k.options.inBatch {
-		enclosed = append(enclosed, k.open)
-		k.batch.Pack = k.finishPack(bucketformat.LogName(k.batch.Number))
+	if u.tip != nil && len(k.sentPacks) == 0 && 0 < size && size <= k.options.maxEmbeddedPack {
+		embedded = append(embedded, k.openPack)
+		k.batch.EmbeddedPack = k.finishPack(bucketformat.EmbeddedPackName(k.batch.Number))
 	}
 	if err := cmp.Or(k.upload(), k.uploads.Wait()); err != nil {
 		return err
 	}
-	named := k.listPacks(enclosed)
+	named := k.listPacks(embedded)
 	err := k.write(ctx, u)
-	if errors.Is(err, bucket.ErrTaken) {
-		k.uploaded.add(k.sent...)
-		k.uploaded.spares = append(k.uploaded.spares, k.sent...)
+	if errors.Is(err, bucket.ErrNumberTaken) {
+		k.uploaded.add(k.sentPacks...)
+		k.uploaded.keptForRetry = append(k.uploaded.keptForRetry, k.sentPacks...)
 		return err
 	}
-	// The log has the batch, or may yet get it. No other may name its packs.
-	k.uploaded.remove(slices.Concat(named, k.uploaded.spares))
-	k.uploaded.spares = nil
+	// The log has the batch, or may yet get it, so no other batch may refer to its packs.
+	k.uploaded.remove(slices.Concat(named, k.uploaded.keptForRetry))
+	k.uploaded.keptForRetry = nil
 	return err
 }
 
-// write writes the batch, whose packs are in the bucket.
-func (k *packer) write(ctx context.Context, u *update) error {
+// write completes the batch from update u and appends it. Its packs must already be in the bucket.
+func (k *packer) write(ctx context.Context, u *stepUpdate) error {
 	b := k.batch
 	b.After, b.Rows = u.to, u.rows
 	if u.tip != nil {
@@ -434,14 +439,15 @@ func (k *packer) write(ctx context.Context, u *update) error {
 		if !errors.Is(err, bucket.ErrTooLarge) {
 			return err
 		}
-		// One commit or payload is larger than a batch, and cannot be cut. A snapshot has no limit.
+		// A single commit or payload is larger than a batch, and cannot be split. Send a snapshot instead, which
+		// has no size limit.
 		u.state, err = k.stateAt(ctx, u.to)
 		if err != nil {
 			return err
 		}
 		b.Rows = replica.Rows{Chunks: b.Rows.Chunks}
 	}
-	snapshot, err := putState(ctx, k.log.Bucket, u.state, b.Number)
+	snapshot, err := putSnapshot(ctx, k.log.Bucket, u.state, b.Number)
 	if err != nil {
 		return err
 	}
@@ -449,13 +455,13 @@ func (k *packer) write(ctx context.Context, u *update) error {
 	return k.append(ctx, b)
 }
 
-// stateAt returns the file's rows up to a position, or errOvertaken if it has forgotten since.
+// stateAt returns the file's rows up to a position, or errConcurrentForget if the file has run a forget since.
 func (p *pusher) stateAt(ctx context.Context, at replica.Position) (s *bucketformat.State, err error) {
 	err = p.db.view(ctx, func(db database) (err error) {
-		if err := checkForgets(ctx, db, at); err != nil {
+		if err := checkNoForgetSince(ctx, db, at); err != nil {
 			return err
 		}
-		s, err = stateOf(ctx, db, at)
+		s, err = readFileState(ctx, db, at)
 		return err
 	})
 	return s, err
@@ -470,27 +476,27 @@ func (k *packer) close() error {
 
 // append writes the next batch of the log.
 func (p *pusher) append(ctx context.Context, b *bucketformat.Batch) (err error) {
-	if p.put == nil {
+	if p.appendFunc == nil {
 		err = p.log.Append(ctx, b)
 	} else {
-		err = p.put(ctx, b)
+		err = p.appendFunc(ctx, b)
 	}
 	if err != nil {
 		return err
 	}
-	p.abandoned = p.abandoned || b.Abandons
+	p.hasAbandonedChunks = p.hasAbandonedChunks || b.AbandonsChunks
 	if p.options.presence != nil {
-		p.options.presence.counted = &b.After
+		p.options.presence.countedAt = &b.After
 	}
-	if p.wrote != nil {
-		p.wrote(p.log.Last)
+	if p.onWritten != nil {
+		p.onWritten(p.log.Last)
 	}
 	return nil
 }
 
-// putState writes the snapshot of batch n that a batch is about to name.
-func putState(ctx context.Context, b *bucket.Bucket, s *bucketformat.State, n int64) (bucket.Snapshot, error) {
-	encoded, err := b.Encode(ctx, s, bucket.Named, n)
+// putSnapshot uploads state s as the snapshot of batch n, before a batch refers to that snapshot.
+func putSnapshot(ctx context.Context, b *bucket.Bucket, s *bucketformat.State, n int64) (bucket.Snapshot, error) {
+	encoded, err := b.EncodeSnapshot(ctx, s, bucket.SnapshotRegular, n)
 	if err != nil {
 		return bucket.Snapshot{}, err
 	}
@@ -498,14 +504,14 @@ func putState(ctx context.Context, b *bucket.Bucket, s *bucketformat.State, n in
 	return encoded.Snapshot, b.PutSnapshot(ctx, encoded)
 }
 
-// Pushes returns the places that a file was pushed to, as far as [RecordPush] noted them: the
-// last eight. A name of over 400 bytes may be cut, and a damaged list has only words in its place.
+// Pushes returns the last eight remotes that [RecordPush] has recorded for a file. A name of over 400 bytes may be
+// truncated. If the list is damaged, the result has a description instead of the names.
 func Pushes(db *stardust.DB) ([]string, error) { return db.Replica().Pushes().Pushes() }
 
-// RecordPush notes in the file, durably, that it is pushed to a place, which should hold no
-// credential. It makes no commit, and works on a database that is open read-only, also beside
-// a writer, provided that this process may write the file. It is safe for concurrent use.
-func RecordPush(db *stardust.DB, place string) error { return db.Replica().Pushes().AddPush(place) }
+// RecordPush durably records in the file that it is pushed to remote, a name that should contain no
+// credential. It makes no commit. It works on a database that is open read-only, even while another process writes
+// it, provided that this process may write the file. It is safe for concurrent use.
+func RecordPush(db *stardust.DB, remote string) error { return db.Replica().Pushes().AddPush(remote) }
 
 // ClearPushes empties the list that [Pushes] returns.
 func ClearPushes(db *stardust.DB) error { return db.Replica().Pushes().SetPushes(nil) }

@@ -15,15 +15,15 @@ import (
 	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
-// relation is how a file stands to a bucket from which it has not diverged.
+// relation is the result of comparing a file with a bucket, together with the view of the log that was compared.
 type relation struct {
 	*lineage.Relation
 	log *bucket.View
 }
 
-// relate compares a file with the bucket. It returns [DivergedError] if they have diverged.
-func relate(ctx context.Context, db database, b *bucket.Bucket) (*relation, error) {
-	b.Near(lineage.BookmarkOf(db, placeOf(b)).Batch)
+// compareWithBucket compares a file with the bucket. It returns [DivergedError] if they have diverged.
+func compareWithBucket(ctx context.Context, db database, b *bucket.Bucket) (*relation, error) {
+	b.RaiseHeadHint(lineage.BookmarkOf(db, remoteIDOf(b)).Batch)
 	var restarts batchlog.Restarts
 	for {
 		head, err := b.Head(ctx)
@@ -31,56 +31,59 @@ func relate(ctx context.Context, db database, b *bucket.Bucket) (*relation, erro
 			return nil, err
 		}
 		r := &relation{log: b.View(head)}
-		r.Relation, err = lineage.Relate(ctx, db, r.log, placeOf(b))
+		r.Relation, err = lineage.Relate(ctx, db, r.log, remoteIDOf(b))
 		if err == nil && r.Order == lineage.Ahead {
 			return r, nil
 		}
-		// Another process may have forgotten the rows that were being compared.
-		if other := checkForgets(ctx, db, r.Local); !errors.Is(other, errOvertaken) {
-			return r, cmp.Or(err, other, divergence(r.Relation))
+		// A forget by another process may have removed the rows that were being compared.
+		if other := checkNoForgetSince(ctx, db, r.Local); !errors.Is(other, errConcurrentForget) {
+			return r, cmp.Or(err, other, divergenceError(r.Relation))
 		}
 		if !restarts.Allow(r.Local.Forgets) {
-			return nil, restarts.GaveUp(errOvertaken)
+			return nil, restarts.GiveUpError(errConcurrentForget)
 		}
 	}
 }
 
-// divergence returns the error of a relation in which the two have diverged, or nil.
-func divergence(r *lineage.Relation) error {
+// divergenceError returns a DivergedError if r says that the two databases have diverged, and otherwise nil.
+func divergenceError(r *lineage.Relation) error {
 	if r.Order != lineage.Diverged {
 		return nil
 	}
-	return &DivergedError{Revision: r.Common, What: r.What, inexact: !r.Exact, mayBeBehind: r.MayBeBehind, own: &r.Own}
+	return &DivergedError{Revision: r.Common, What: r.Difference, isCommonInexact: !r.IsCommonExact, mayBeBehind: r.MayBeBehind, localOnlyPayloads: &r.LocalOnlyPayloads}
 }
 
-func placeOf(b *bucket.Bucket) uint64 { return replica.RemoteID(b.Identity[:]) }
+// remoteIDOf returns the id under which a file bookmarks bucket b.
+func remoteIDOf(b *bucket.Bucket) uint64 { return replica.RemoteID(b.Identity[:]) }
 
-// setBookmark notes that a file has been in the state after a batch, which may be nil. A file that
-// cannot be written does not forget either, so a failure does not matter. An empty name leaves the
-// one that the bookmark has.
-func setBookmark(db database, b *bucket.Bucket, l *batchlog.Batch, seen check.Inventory, name string) {
+// setBookmark records in a file that it has been in the state after batch l, and does nothing if l is nil. A
+// failure is ignored: a file that cannot be written cannot forget either, and so needs no bookmark. If name is
+// empty, the bookmark keeps its current name.
+func setBookmark(db database, b *bucket.Bucket, l *batchlog.Batch, inventory check.Inventory, name string) {
 	if l == nil {
 		return
 	}
-	mark := replica.Bookmark{Remote: placeOf(b), State: l.Summary().Fingerprint, Batch: l.Number, PackTime: seen.Time, PackSum: seen.Sum}
-	mark.Revision = l.After.Transaction // a forget keeps it, as the base of a replay
-	old := lineage.BookmarkOf(db, mark.Remote)
-	mark.Name = old.Name
+	bookmark := replica.Bookmark{Remote: remoteIDOf(b), State: l.AsTombstone().Fingerprint, Batch: l.Number, PackTime: inventory.Time, PackSum: inventory.Sum}
+	bookmark.Revision = l.After.Transaction // forgets keep this revision, so that a replay can start from it
+	old := lineage.BookmarkOf(db, bookmark.Remote)
+	bookmark.Name = old.Name
 	if name != "" {
-		mark.Name = replica.RemoteID([]byte(name))
+		bookmark.Name = replica.RemoteID([]byte(name))
 	}
-	if seen != (check.Inventory{}) || old.Name != mark.Name || old.State != mark.State || old.Batch != mark.Batch || old.Revision != mark.Revision {
-		_ = db.SetBookmark(mark)
+	if inventory != (check.Inventory{}) || old.Name != bookmark.Name || old.State != bookmark.State || old.Batch != bookmark.Batch || old.Revision != bookmark.Revision {
+		_ = db.SetBookmark(bookmark)
 	}
 }
 
-// A database may be replaced or deleted only if its successor has all of its data, except what a forget has removed.
-// Package lineage finds what only the old one has: the commits after the common revision, and some payloads.
-// If there is any, a pull refuses, and a cache sets its replica aside. A replay and a repair carry it over first.
+// A database may be replaced or deleted only if its successor has all of its data, except what a forget has
+// removed. Package lineage finds what only the old database has: the commits after the common revision, and some
+// payloads. If there are any, a pull refuses, and a cache archives its replica. A replay and a repair first copy
+// them to the successor.
 
-// splitOwn returns those of a database's own payloads that no file names, and all that a successor needs.
-// Both leave out the parts of unfinished uploads, which any forget takes.
-func splitOwn(ctx context.Context, db *stardust.DB, own []stardust.Digest) (unnamed, needed []stardust.Digest, _ error) {
+// classifyLocalOnlyPayloads selects from own, the payloads that only db has. unnamed are those that no file in the
+// tree refers to, and needed are all that a successor must have. Both omit the parts of unfinished uploads, which
+// any forget removes.
+func classifyLocalOnlyPayloads(ctx context.Context, db *stardust.DB, own []stardust.Digest) (unnamed, needed []stardust.Digest, _ error) {
 	published, err := db.Replica().Unnamed(ctx, 0)
 	needed = slices.DeleteFunc(slices.Clone(own), func(d stardust.Digest) bool {
 		forGood, isUnnamed := published[d]
@@ -89,7 +92,7 @@ func splitOwn(ctx context.Context, db *stardust.DB, own []stardust.Digest) (unna
 	return slices.DeleteFunc(slices.Clone(own), func(d stardust.Digest) bool { return !published[d] }), needed, err
 }
 
-// hasPayloads reports whether a successor has each of some payloads that can still be read from the old database.
+// hasPayloads reports whether successor has each payload in digests that can still be read from the old database.
 func hasPayloads(ctx context.Context, old, successor *stardust.DB, digests []stardust.Digest) (bool, error) {
 	for _, d := range digests {
 		_, err := successor.Tree().WithContext(ctx).Manifest(d)
@@ -102,7 +105,7 @@ func hasPayloads(ctx context.Context, old, successor *stardust.DB, digests []sta
 		reader, err := old.Tree().WithContext(ctx).Open(d)
 		if err == nil {
 			_, err = io.Copy(io.Discard, reader)
-			_ = reader.Close() // it was only read
+			_ = reader.Close() // nothing was written
 		}
 		if !hasCode(err, stardust.CodeForgotten) {
 			return false, err

@@ -262,9 +262,9 @@ func TestTheLastCommonBatchIsFoundAfterForgottenOnes(t *testing.T) {
 	overwrite(12)
 	behind := mustClone(t, store)
 	forget(t, behind, 1)
-	marks, err := behind.Replica().Bookmarks()
+	bookmarks, err := behind.Replica().Bookmarks()
 	if err == nil {
-		err = behind.Replica().SetBookmark(replica.Bookmark{Remote: marks[0].Remote})
+		err = behind.Replica().SetBookmark(replica.Bookmark{Remote: bookmarks[0].Remote})
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -23,34 +23,34 @@ import (
 
 // RepairReport says what a [Repair] found and did.
 type RepairReport struct {
-	// Found is the check before the repair, Left the one after it. Without damage they are the same.
+	// Found is the check before the repair, and Left the check after it. Without damage they are the same.
 	Found, Left *CheckReport
-	// Chunks is how many were sent again, and Bytes is their size.
+	// Chunks is the number of chunks that were sent again, and Bytes is their total size.
 	Chunks, Bytes int64
-	// Base says that a snapshot of the file now stands for the damaged log.
+	// Base is true if a snapshot of the file has replaced the damaged log.
 	Base bool
-	// Forgot says that the file had forgotten more than the bucket, which has now forgotten that too. Only
-	// a log with a hole is repaired from such a file.
+	// Forgot is true if the file had forgotten more than the bucket, so that the repair applied those forgets to
+	// the bucket too. Such a file is used only if the log has a gap.
 	Forgot bool
-	// Unread counts the batches at the log's end that could not be read, and that no snapshot stands for.
-	// A replica that has their commits can still push them.
+	// Unread counts the batches at the log's end that could not be read, and that no snapshot covers. A replica
+	// that has their commits can still push them.
 	Unread int64
 }
 
-// Repair mends the database in a store from a file that replicates it. It checks as [Check] does,
-// and sends lost chunks again. If the log is damaged, it pushes the file, which must have all that
-// the log has, and lets a snapshot of it stand for the log so far; that needs permission to
-// overwrite under log/. The file may be open read-only. Afterward the database is of format 3.
+// Repair repairs the database in a store from a file that replicates it. It checks as [Check] does, and sends lost
+// chunks again. If the log is damaged, it pushes the file, which must have all that the log has, and replaces the
+// log so far with a snapshot of the file; that needs permission to overwrite under log/. The file may be open
+// read-only. Afterward the database is of format 3.
 //
-// If db is nil, lacks commits or has forgotten more than the log, the newest snapshot that verifies and the
-// batches after it take the file's place, unless rows are missing between them.
+// If db is nil, lacks commits or has forgotten more than the log, Repair uses the newest valid snapshot and the
+// batches after it instead of the file, unless rows are missing between them.
 //
-// Damage that is left is no error: see the report. It returns ErrNoDatabase, ErrOtherDatabase, and
-// the errors of [Push]. It can be interrupted and run again. The report is never nil.
+// Remaining damage is not an error, and is listed in the report. Repair returns ErrNoDatabase, ErrOtherDatabase,
+// and the errors of [Push]. It can be interrupted and run again. The report is never nil.
 func Repair(ctx context.Context, db *stardust.DB, store objectstore.Store, options *CheckOptions) (*RepairReport, error) {
 	report := &RepairReport{Found: new(CheckReport), Left: new(CheckReport)}
 	options = cmp.Or(options, new(CheckOptions))
-	r := &repairer{pusher: newPusher(nil, (*PushOptions)(nil).normalize()), done: report}
+	r := &repairer{pusher: newPusher(nil, (*PushOptions)(nil).normalize()), repairReport: report}
 	var err error
 	if db != nil {
 		r.db = rowsOfFile(db)
@@ -60,41 +60,41 @@ func Repair(ctx context.Context, db *stardust.DB, store objectstore.Store, optio
 		err = r.run(ctx, store, options)
 	}
 	if db != nil && errors.Is(err, ErrNoDatabase) {
-		origin := asOriginOf(ctx, db, store)
+		origin := encryptedStoreFromOrigin(ctx, db, store)
 		if origin != nil {
 			store = origin
 			err = r.run(ctx, store, options)
 		}
 	}
 	if err == nil && report.Left.Damaged > 0 {
-		if err = mendKeys(ctx, db, store); err == nil {
+		if err = repairKeys(ctx, db, store); err == nil {
 			report.Left, err = Check(ctx, store, &CheckOptions{Read: options.Read})
 		}
 	}
 	if err == nil {
-		err = report.Left.addLost(ctx, store, options)
+		err = report.Left.addLostCommits(ctx, store, options)
 	}
 	if errors.Is(err, ErrDamaged) {
 		return report, err
 	}
-	return report, advise(err, gcRights)
+	return report, withAdvice(err, gcRights)
 }
 
-// repairer is one Repair under way.
+// repairer holds the state of one call of Repair.
 type repairer struct {
 	*pusher
-	check *check.Result
-	done  *RepairReport
+	check        *check.Result
+	repairReport *RepairReport
 }
 
 func (r *repairer) run(ctx context.Context, store objectstore.Store, options *CheckOptions) error {
-	return untilAlone(func() int64 { return r.check.LastNumber }, func() (err error) {
+	return retryOnRace(func() int64 { return r.check.LastNumber }, func() (err error) {
 		if r.check, err = runCheck(ctx, store, options); err != nil {
 			return err
 		}
-		r.done.Left = reportOf(r.check)
-		if r.done.Found.Damaged == 0 {
-			r.done.Found = r.done.Left
+		r.repairReport.Left = reportOf(r.check)
+		if r.repairReport.Found.Damaged == 0 {
+			r.repairReport.Found = r.repairReport.Left
 		}
 		if r.check.Damaged == 0 || r.check.Bucket == nil {
 			return nil
@@ -105,15 +105,15 @@ func (r *repairer) run(ctx context.Context, store objectstore.Store, options *Ch
 			err = r.log.CheckOrigin(ctx, r.db)
 		}
 		if err == nil {
-			err = r.mend(ctx)
+			err = r.repair(ctx)
 		}
 		return err
 	})
 }
 
-func (r *repairer) mend(ctx context.Context) error {
+func (r *repairer) repair(ctx context.Context) error {
 	c, b := r.check, r.check.Bucket
-	if err := r.mendGenesis(ctx); err != nil {
+	if err := r.repairGenesis(ctx); err != nil {
 		return err
 	}
 	if err := b.CheckCreateOnly(ctx); err != nil {
@@ -121,28 +121,28 @@ func (r *repairer) mend(ctx context.Context) error {
 	}
 	var err error
 	switch {
-	case !c.Whole && r.db == nil && !c.Gapless:
-		return nil // the report has the damage
-	case !c.Whole:
-		err = r.mendLog(ctx)
+	case !c.IsLogIntact && r.db == nil && !c.IsGapless:
+		return nil // nothing can be repaired, and the report lists the damage
+	case !c.IsLogIntact:
+		err = r.repairLog(ctx)
 	case r.db != nil:
-		err = r.resend(ctx, c.State.State, r.db)
+		err = r.resendChunks(ctx, c.State.State, r.db)
 	}
 	if err != nil {
 		return err
 	}
-	for _, n := range c.Broken {
+	for _, n := range c.BrokenBatches {
 		if err := b.Log.Expire(ctx, n); err != nil {
 			return err
 		}
 	}
-	if c.BadTrim { // the numbers that it had freed are taken again
+	if c.HasBadTrim { // the numbers that the trim had freed now have tombstones again
 		err := b.Store.Delete(ctx, batchlog.TrimPath)
 		if err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 			return err
 		}
 	}
-	for _, spare := range c.BadSpares { // the next GC writes a new one
+	for _, spare := range c.BadSpareSnapshots { // the next GC writes a new spare snapshot
 		if err := b.Store.Delete(ctx, spare.Path()); err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 			return err
 		}
@@ -150,8 +150,8 @@ func (r *repairer) mend(ctx context.Context) error {
 	return nil
 }
 
-// mendGenesis writes the copies of the first object again that are missing or wrong.
-func (r *repairer) mendGenesis(ctx context.Context) error {
+// repairGenesis rewrites the copies of the genesis object that are missing or wrong.
+func (r *repairer) repairGenesis(ctx context.Context) error {
 	b := r.check.Bucket
 	for _, path := range r.check.BadGenesis {
 		err := bucket.Create(ctx, b.Store, path, b.Genesis())
@@ -165,18 +165,18 @@ func (r *repairer) mendGenesis(ctx context.Context) error {
 	return nil
 }
 
-// resend sends the chunks of a state that are lost, or have no place, as far as a file has them.
-// It notes their new places in the state.
-func (r *repairer) resend(ctx context.Context, s *bucketformat.State, from database) error {
+// resendChunks uploads again, from the database from, the chunks of state s that are in a damaged pack or have no
+// location. It skips chunks that from lacks, and records the new locations in s.
+func (r *repairer) resendChunks(ctx context.Context, s *bucketformat.State, from database) error {
 	compressor, err := bucketformat.NewCompressor()
 	if err != nil {
 		return err
 	}
 	defer compressor.Close()
-	var pack bucketformat.Pack
+	var pack bucketformat.PackBuilder
 	var moves []bucketformat.Move
 	for c := range s.AllChunks() {
-		if c.Forgotten || c.Pack != (bucketformat.Name{}) && !r.check.Spoiled[c.Pack] {
+		if c.IsForgotten || c.Pack != (bucketformat.PackName{}) && !r.check.DamagedPacks[c.Pack] {
 			continue
 		}
 		own, err := from.Chunks(ctx, c.Row-1, c.Row, 1)
@@ -186,31 +186,31 @@ func (r *repairer) resend(ctx context.Context, s *bucketformat.State, from datab
 		if len(own) == 0 || own[0] != c.Chunk {
 			continue
 		}
-		err = readKept(ctx, from, c.Chunk, func(data []byte) error {
+		err = readUnlessForgotten(ctx, from, c.Chunk, func(data []byte) error {
 			moves = append(moves, bucketformat.Move{Row: c.Row, Location: pack.Add(c.Digest, data, compressor)})
 			return nil
 		})
 		switch {
 		case errors.Is(err, stardust.StatusUnavailable), errors.Is(err, stardust.StatusEvaluationFailed):
-			continue // the file lacks it too
+			continue // the file lacks this chunk too
 		case err != nil:
 			return err
 		}
-		r.done.Chunks++
-		r.done.Bytes += c.Size
+		r.repairReport.Chunks++
+		r.repairReport.Bytes += c.Size
 		if pack.Len() >= r.options.packSize {
-			if err := r.move(ctx, s, &pack, moves); err != nil {
+			if err := r.commitMoves(ctx, s, &pack, moves); err != nil {
 				return err
 			}
-			pack, moves = bucketformat.Pack{}, nil
+			pack, moves = bucketformat.PackBuilder{}, nil
 		}
 	}
-	return r.move(ctx, s, &pack, moves)
+	return r.commitMoves(ctx, s, &pack, moves)
 }
 
-// move writes a pack and the batch that moves chunks there, which retires the packs that are left
-// with nothing that is kept.
-func (r *repairer) move(ctx context.Context, s *bucketformat.State, pack *bucketformat.Pack, moves []bucketformat.Move) error {
+// commitMoves uploads pack, and appends a batch that moves chunks into it. The batch also retires the old packs
+// that are left with only forgotten chunks.
+func (r *repairer) commitMoves(ctx context.Context, s *bucketformat.State, pack *bucketformat.PackBuilder, moves []bucketformat.Move) error {
 	if len(moves) == 0 {
 		return nil
 	}
@@ -222,57 +222,57 @@ func (r *repairer) move(ctx context.Context, s *bucketformat.State, pack *bucket
 	if err != nil {
 		return err
 	}
-	emptied := make(map[bucketformat.Name]bool)
+	emptied := make(map[bucketformat.PackName]bool)
 	for _, m := range moves {
 		c, _ := s.Chunk(m.Row)
 		emptied[c.Pack] = true
 	}
-	delete(emptied, bucketformat.Name{})
+	delete(emptied, bucketformat.PackName{})
 	b.Packs, b.Moves = []bucketformat.PackRef{{Name: name, Size: int64(len(data))}}, moves
 	if err := s.ApplyMoves(b); err != nil {
 		return err
 	}
 	for c := range s.AllChunks() {
-		if !c.Forgotten {
+		if !c.IsForgotten {
 			delete(emptied, c.Pack)
 		}
 	}
-	b.Retired = slices.SortedFunc(maps.Keys(emptied), bucketformat.Name.Compare)
-	if !r.check.Whole {
+	b.RetiredPacks = slices.SortedFunc(maps.Keys(emptied), bucketformat.PackName.Compare)
+	if !r.check.IsLogIntact {
 		return r.append(ctx, b)
 	}
 	return r.appendMoves(ctx, b)
 }
 
-// appendMoves writes the moves of a batch after whatever others add meanwhile. It returns bucket.ErrTaken if
-// a GC comes in between, which calls for a new check.
+// appendMoves appends a batch with the packs, moves and retired packs of with, and retries if other writers append
+// first. It returns bucket.ErrNumberTaken if a GC has interfered, since the check must then be repeated.
 func (r *repairer) appendMoves(ctx context.Context, with *bucketformat.Batch) error {
 	job := lease.NewJob(r.log, func(_ context.Context, l *batchlog.Batch) error {
-		collects := l.Base != with.Base || l.Horizon != with.Horizon || len(l.Moves)+len(l.Retired) > 0
-		outdatesCheck := collects || l.Abandons
+		collects := l.Base != with.Base || l.Horizon != with.Horizon || len(l.Moves)+len(l.RetiredPacks) > 0
+		outdatesCheck := collects || l.AbandonsChunks
 		if l.Writer != r.log.ID && outdatesCheck {
-			return bucket.ErrTaken
+			return bucket.ErrNumberTaken
 		}
 		return nil
 	})
 	for {
 		err := job.Await(ctx)
 		if batchlog.IsExpired(err) {
-			return bucket.ErrTaken
+			return bucket.ErrNumberTaken
 		}
 		if err != nil {
 			return err
 		}
 		b := r.log.Next()
-		b.Packs, b.Moves, b.Retired = with.Packs, with.Moves, with.Retired
-		if err := job.Commit(ctx, b); !errors.Is(err, bucket.ErrTaken) {
+		b.Packs, b.Moves, b.RetiredPacks = with.Packs, with.Moves, with.RetiredPacks
+		if err := job.Commit(ctx, b); !errors.Is(err, bucket.ErrNumberTaken) {
 			return err
 		}
 	}
 }
 
-// rebase lets the file's state stand for a log that cannot be replayed. Lost content comes from the other
-// files first, of which any may be nil.
+// rebase replaces a log that cannot be replayed with a snapshot of r.db, which becomes the new base. Lost content
+// is taken from others first, and then from r.db. Elements of others may be nil.
 func (r *repairer) rebase(ctx context.Context, others ...database) error {
 	s, err := r.pushFile(ctx)
 	if err != nil {
@@ -282,12 +282,12 @@ func (r *repairer) rebase(ctx context.Context, others ...database) error {
 		if from == nil {
 			continue
 		}
-		if err := r.resend(ctx, s, from); err != nil {
+		if err := r.resendChunks(ctx, s, from); err != nil {
 			return err
 		}
 	}
 	for c := range s.AllChunks() {
-		if c.Pack == (bucketformat.Name{}) {
+		if c.Pack == (bucketformat.PackName{}) {
 			return damage.Errorf("chunk %v is neither in %s nor in the file", c.Digest, r.log.Store)
 		}
 	}
@@ -299,30 +299,31 @@ func (r *repairer) rebase(ctx context.Context, others ...database) error {
 	if err != nil {
 		return err
 	}
-	snapshot, err := putState(ctx, r.log.Bucket, s, r.log.Last.Number)
+	snapshot, err := putSnapshot(ctx, r.log.Bucket, s, r.log.Last.Number)
 	if err != nil {
 		return err
 	}
 	b := r.log.Next()
-	b.Base = bucketformat.Base{Number: snapshot.Number, Snapshot: snapshot.Sum, Packs: int64(len(s.Packs)), Swept: b.Base.Swept}
+	b.Base = bucketformat.Base{Number: snapshot.Number, Snapshot: snapshot.Sum, PackCount: int64(len(s.Packs)), TombstonedUpTo: b.Base.TombstonedUpTo}
 	if err := r.append(ctx, b); err != nil {
 		return err
 	}
-	r.done.Base = true
+	r.repairReport.Base = true
 	for _, n := range foreign {
-		if err := r.log.Log.Disown(ctx, n); err != nil {
+		if err := r.log.Log.PutLostTombstone(ctx, n); err != nil {
 			return err
 		}
 	}
-	return r.log.Log.Expire(ctx, b.Base.Number) // no GC could compare it with the log
+	return r.log.Log.Expire(ctx, b.Base.Number) // mark the base as trusted, since no GC could verify it against the damaged log
 }
 
-// pushFile pushes the file, and returns its state with the places that are sound and will stay.
+// pushFile pushes r.db and returns its state. The state has locations only for chunks that are intact and not
+// embedded in a batch.
 func (r *repairer) pushFile(ctx context.Context) (s *bucketformat.State, err error) {
 	if r.goal, err = r.db.Position(ctx); err != nil {
 		return nil, err
 	}
-	hasAll := r.goal.Reaches(r.check.Beyond.WithoutChunks())
+	hasAll := r.goal.Reaches(r.check.LostEnd.WithoutChunks())
 	if hasAll && r.log.Last != nil {
 		if hasAll, err = lineage.HadTip(ctx, r.db, r.goal, r.log.Last); err != nil {
 			return nil, err
@@ -330,21 +331,21 @@ func (r *repairer) pushFile(ctx context.Context) (s *bucketformat.State, err err
 	}
 	if !hasAll {
 		return nil, fmt.Errorf("%w; only a file that has all up to revision %d, and nothing else in its place, can stand for the damaged log",
-			ErrBehind, max(r.log.End().Transaction, r.check.Beyond.Transaction))
+			ErrBehind, max(r.log.End().Transaction, r.check.LostEnd.Transaction))
 	}
-	if err := r.passBrokenEnd(ctx); err != nil {
+	if err := r.appendAfterBrokenEnd(ctx); err != nil {
 		return nil, err
 	}
 	known := r.check.State.State
-	r.wrote = func(l *batchlog.Batch) { _ = known.ApplyLocations(l.Batch) } // they are our own
+	r.onWritten = func(l *batchlog.Batch) { _ = known.ApplyLocations(l.Batch) } // our own batches are valid
 	err = r.send(ctx, r.log.End(), r.beginBatch)
-	r.wrote = nil
+	r.onWritten = nil
 	if err != nil {
 		return nil, err
 	}
 	err = r.db.view(ctx, func(db database) (err error) {
-		if err = checkForgets(ctx, db, r.log.End()); err == nil {
-			s, err = stateOf(ctx, db, r.log.End())
+		if err = checkNoForgetSince(ctx, db, r.log.End()); err == nil {
+			s, err = readFileState(ctx, db, r.log.End())
 		}
 		return err
 	})
@@ -353,7 +354,7 @@ func (r *repairer) pushFile(ctx context.Context) (s *bucketformat.State, err err
 	}
 	for own := range s.AllChunks() {
 		c, _ := known.Chunk(own.Row)
-		if c.Chunk == own.Chunk && known.Packs[c.Pack] > 0 && !c.Pack.InLog() && !r.check.LostChunks[c.Row] && !c.Forgotten {
+		if c.Chunk == own.Chunk && known.Packs[c.Pack] > 0 && !c.Pack.IsEmbedded() && !r.check.LostChunks[c.Row] && !c.IsForgotten {
 			s.SetChunk(c)
 			s.Packs[c.Pack] = known.Packs[c.Pack]
 		}
@@ -361,12 +362,12 @@ func (r *repairer) pushFile(ctx context.Context) (s *bucketformat.State, err err
 	return s, nil
 }
 
-// mendLog lets a state stand for a log that cannot be replayed: the file's if that has all commits,
-// or else the best that the check has found. That one is also preferred to a file that has forgotten
-// more than the log, since a repair is to repeat no forget.
-func (r *repairer) mendLog(ctx context.Context) error {
+// repairLog replaces a log that cannot be replayed with a snapshot. It uses the file's state if the file has all
+// commits, and otherwise the best state that the check has found. It also prefers the check's state to a file that
+// has forgotten more than the log, since a repair should repeat no forget.
+func (r *repairer) repairLog(ctx context.Context) error {
 	c := r.check
-	// Only the check's own state says how a log ends whose last readable batch lies before a snapshot.
+	// If the last readable batch lies before a snapshot, only the check's state shows where the log really ended.
 	afterHead := c.Head == nil && c.LastNumber > 0 || c.Head != nil && c.Head.Number < min(c.LastNumber, c.State.Number())
 	fromFile := r.db != nil
 	if fromFile {
@@ -374,18 +375,18 @@ func (r *repairer) mendLog(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fromFile = !c.Gapless || at.Forgets <= c.State.Position.Forgets
-		r.done.Forgot = !c.Gapless && c.Head != nil && at.Forgets > c.Head.After.Forgets
+		fromFile = !c.IsGapless || at.Forgets <= c.State.Position.Forgets
+		r.repairReport.Forgot = !c.IsGapless && c.Head != nil && at.Forgets > c.Head.After.Forgets
 	}
-	if fromFile && !(afterHead && c.Gapless) {
+	if fromFile && !(afterHead && c.IsGapless) {
 		err := r.rebase(ctx)
-		if !errors.Is(err, ErrBehind) || !c.Gapless {
+		if !errors.Is(err, ErrBehind) || !c.IsGapless {
 			return err
 		}
 	}
 	return r.withBestState(ctx, func(best database) error {
 		if afterHead {
-			if err := r.endWith(ctx, best); err != nil {
+			if err := r.continueFromState(ctx, best); err != nil {
 				return err
 			}
 		}
@@ -401,7 +402,7 @@ func (r *repairer) mendLog(ctx context.Context) error {
 	})
 }
 
-// withBestState calls fn with a temporary partial file that has the state of the check.
+// withBestState calls fn with a temporary partial file that holds the state which the check has found.
 func (r *repairer) withBestState(ctx context.Context, fn func(database) error) error {
 	dir, err := os.MkdirTemp("", "stardust-")
 	if err != nil {
@@ -409,35 +410,36 @@ func (r *repairer) withBestState(ctx context.Context, fn func(database) error) e
 	}
 	defer os.RemoveAll(dir)
 	p := newPuller(nil, (*PullOptions)(nil).normalize())
-	p.keep, p.partial = KeepRead, true
-	err = p.makeFile(replicaIn(dir), p.keysOf(r.log.Store), func(string) error {
-		if err := p.setKeep(ctx); err != nil || r.check.State.Position == p.local {
+	p.wantedKeep, p.isPartial = KeepRead, true
+	err = p.makeFile(replicaPathIn(dir), p.keysOf(r.log.Store), func(string) error {
+		if err := p.setKeep(ctx); err != nil || r.check.State.Position == p.localPosition {
 			return err
 		}
-		return p.takeState(ctx, r.check.State.State, nil)
+		return p.adoptState(ctx, r.check.State.State, nil)
 	})
 	if err != nil {
 		return err
 	}
-	return withContent(ctx, r.log.Store, replicaIn(dir), func(db *stardust.DB) error { return fn(rowsOfFile(db)) })
+	return withFetchingDB(ctx, r.log.Store, replicaPathIn(dir), func(db *stardust.DB) error { return fn(rowsOfFile(db)) })
 }
 
-// endWith has the next batch go on from the state of a file.
-func (r *repairer) endWith(ctx context.Context, file database) error {
+// continueFromState makes the next batch start at the position of file, by replacing r.log.Last with a synthetic
+// batch.
+func (r *repairer) continueFromState(ctx context.Context, file database) error {
 	log, err := lineage.AsLog(ctx, file)
 	if err != nil {
 		return err
 	}
 	end := r.log.Next()
-	end.Number-- // it stands for the last batch that can be read
+	end.Number-- // the synthetic batch takes the number of the last readable one
 	end.After, end.Tip = log.Head().After, log.Head().Tip
 	r.log.Last = &batchlog.Batch{Batch: end}
 	return nil
 }
 
-// passBrokenEnd appends an empty batch after the last objects of the log, if those are damaged or
-// tombstones. Their numbers stay taken, and the base that follows stands for them.
-func (r *repairer) passBrokenEnd(ctx context.Context) error {
+// appendAfterBrokenEnd appends an empty batch after the log's last objects, if those are damaged or tombstones.
+// Their numbers remain taken, and the base that follows covers them.
+func (r *repairer) appendAfterBrokenEnd(ctx context.Context) error {
 	c, next := r.check, r.log.Next()
 	if next.Number > c.LastNumber {
 		return nil
@@ -445,7 +447,7 @@ func (r *repairer) passBrokenEnd(ctx context.Context) error {
 	last, err := r.log.Log.Get(ctx, c.LastNumber)
 	switch {
 	case errors.Is(err, ErrDamaged), errors.Is(err, bucketformat.ErrNewer):
-		next.Previous = digest.Of(nil) // no reader compares it with the tombstone of a lost batch
+		next.Previous = digest.Of(nil) // a dummy: no reader compares Previous with the tombstone of a lost batch
 	case err != nil:
 		return err
 	case !next.Before.Reaches(last.After.WithoutChunks()):
@@ -453,16 +455,16 @@ func (r *repairer) passBrokenEnd(ctx context.Context) error {
 	default:
 		next.Previous = last.Sum
 	}
-	next.Number, next.Expiring = c.LastNumber+1, true
-	// A lost batch may have moved the horizon, and its GC may still be deleting what lies before that.
+	next.Number, next.IsFormat3 = c.LastNumber+1, true
+	// A lost batch may have moved the horizon, and its GC may still be deleting the packs before that horizon.
 	next.Horizon = max(next.Horizon, next.Time.UnixMilli())
-	r.done.Unread = max(0, c.LastNumber-c.State.Number())
+	r.repairReport.Unread = max(0, c.LastNumber-c.State.Number())
 	return r.append(ctx, next)
 }
 
-// foreignBatches returns the batches before the head that the file is known not to have had, ascending. One
-// writer can refill a log that went back, while another's batch lands beyond. If the file's state stood for
-// those batches, their writer would take it, and drop its own commits.
+// foreignBatches returns the batches before the head that the file is known not to have had, ascending. They arise
+// when one writer refills a log that was rolled back, while another writer's batch lands beyond the gap. If the new
+// base claimed to cover those batches, their writer would adopt that base and drop its own commits.
 func (r *repairer) foreignBatches(ctx context.Context) (foreign []int64, _ error) {
 	head := r.check.Head
 	if head == nil {
@@ -476,7 +478,7 @@ func (r *repairer) foreignBatches(ctx context.Context) (foreign []int64, _ error
 			return nil, err
 		}
 		if l.After.Forgets != r.goal.Forgets {
-			continue // the file may have forgotten the proof
+			continue // a forget may have removed the file's proof that it had this batch
 		}
 		had, err := lineage.HadTip(ctx, r.db, r.goal, l)
 		if err != nil {

@@ -164,7 +164,7 @@ func TestAPushDuringACheckIsNoDamage(t *testing.T) {
 	store := storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, _ objectstore.Path) storetest.Fault {
 		if op == objectstore.OpList {
 			pushes++
-			put(t, db, "a", noise.Bytes(pushes, 2*mostInBatch))
+			put(t, db, "a", noise.Bytes(pushes, 2*defaultMaxEmbeddedPack))
 			mustPush(t, db, inner)
 		}
 		return storetest.Fault{}
@@ -206,7 +206,7 @@ func withoutSpares(t *testing.T, store objectstore.Store, prefix string) []objec
 	t.Helper()
 	return slices.DeleteFunc(pathsUnder(t, store, prefix), func(path objectstore.Path) bool {
 		s, ok := bucket.ParseSnapshot(path)
-		return ok && s.Kind == bucket.Spare
+		return ok && s.Kind == bucket.SnapshotSpare
 	})
 }
 
@@ -489,7 +489,7 @@ func TestAJobEndsAtAGapInTheLog(t *testing.T) {
 	put(t, db, "tonight", []byte("is stored all the same"))
 	_, errPush := Push(t.Context(), db, withinRequests(t, store, 100, nil), nil)
 	for job, err := range map[string]error{"push": errPush, "audit": live.Audit(t.Context())} {
-		if !errors.Is(err, ErrDamaged) || damage.Object(err) != string(batchlog.Path(2)) {
+		if !errors.Is(err, ErrDamaged) || damage.ObjectPath(err) != string(batchlog.Path(2)) {
 			t.Errorf("%s: %v", job, err)
 		}
 	}
@@ -504,12 +504,12 @@ func TestDamageIsToldByItsObjectAndNotItsText(t *testing.T) {
 		11: func(attempt int) objectstore.Path { return objectstore.Path(fmt.Sprint(attempt)) },
 	} {
 		attempts := 0
-		err := bucket.New(newStore(), [16]byte{}).BesideGC(func() error {
+		err := bucket.New(newStore(), [16]byte{}).RetryOnGCRace(func() error {
 			attempts++
 			if attempts > 100 {
 				return nil
 			}
-			return damage.Objectf("%q is missing, says request %d", object(attempts), attempts)
+			return damage.ObjectErrorf("%q is missing, says request %d", object(attempts), attempts)
 		})
 		if !errors.Is(err, ErrDamaged) || attempts != want {
 			t.Errorf("%d attempts, want %d: %v", attempts, want, err)

@@ -29,47 +29,48 @@ type ReplayOptions struct {
 
 // ReplayReport says what a [Replay] did.
 type ReplayReport struct {
-	// Report is that of the pull.
+	// Report describes the pull or the clone that the replay made.
 	Report
-	// Replayed is nil if the two had not diverged.
+	// Replayed describes the replayed commits. It is nil if the file had not diverged.
 	Replayed *replay.Report
-	// Original is the path at which the file is kept as it was, or empty.
+	// Original is the path at which the unchanged old file is kept, or empty if the file was not replaced.
 	Original string
-	// Superseded reports that the new file was found to have all of the original that nobody has forgotten.
-	// Only then may that be deleted.
+	// Superseded is true if the new file was verified to have everything from the original that nobody has
+	// forgotten. Only then may the original be deleted.
 	Superseded bool
 	// StillRead reports that read-only handles, of any process, have the original open. They see no
 	// later commit until they are opened again.
 	StillRead bool
 }
 
-// Replay is [Pull] for the file at a path, which nobody may be writing. If it has diverged from
-// the database in the store, it is replaced by a new replica that has the file's own commits
-// after the store's, as [replay.Commits] makes them; a [Push] then sends those. The new file has the same
-// keys, owner, settings and payloads without a name. The old one stays, with ".diverged" added to its name.
+// Replay is like [Pull], for the file at a path, which nobody may be writing. If the file has diverged from the
+// database in the store, it is replaced by a new replica that has the file's own commits after the store's, as
+// [replay.Commits] makes them; a [Push] then sends those commits. The new file has the same keys, owner, settings
+// and payloads without a name. The old file is kept, with ".diverged" added to its name.
 //
-// The last revision that both had is the base, which a file's forgets keep. If it is lost all the
-// same, Replay changes nothing, and returns StatusNotFound with [stardust.CodeForgotten].
+// The replay starts from the last revision that both had, which a file's forgets normally keep. If that revision is
+// lost anyway, Replay changes nothing, and returns StatusNotFound with [stardust.CodeForgotten].
 //
-// It needs room for both. After an error or a kill, the path leads to the old file or to the
-// complete new one, and the same call begins anew. It returns the errors of Pull, other than
-// ErrDiverged, and of stardust.Open. The report is never nil.
+// Replay needs disk space for both files. After an error or a kill, the path leads to the old file or to the
+// complete new one, and the same call starts over. It returns the errors of Pull, other than ErrDiverged, and of
+// stardust.Open. The report is never nil.
 func Replay(ctx context.Context, path string, store objectstore.Store, options *ReplayOptions) (*ReplayReport, error) {
 	return runReplay(ctx, path, storeSource{store}, options)
 }
 
-// ReplayFile is [Replay] onto the commits of another file, which may be open read-only.
+// ReplayFile is like [Replay], but puts the file's commits after those of another file, which may be open
+// read-only.
 func ReplayFile(ctx context.Context, path string, from *stardust.DB, options *ReplayOptions) (*ReplayReport, error) {
 	return runReplay(ctx, path, fileSource{from}, options)
 }
 
-// replaySource is the database whose commits come first.
+// replaySource is the bucket or file on top of whose commits a diverged file's own commits are replayed.
 type replaySource interface {
 	pull(ctx context.Context, db *stardust.DB, options *PullOptions) (*Report, error)
-	// clone makes a replica at a path. like has the keys.
+	// clone makes a replica of the source at path. It opens an encrypted source with the keys of like.
 	clone(ctx context.Context, like *stardust.DB, path string, options *PullOptions) (*Report, error)
-	// fetch lets a file read the content that it lacks. The result may be nil.
-	fetch(ctx context.Context, db *stardust.DB) (*Fetcher, error)
+	// startFetcher lets db read its missing content from the source. The result may be nil.
+	startFetcher(ctx context.Context, db *stardust.DB) (*Fetcher, error)
 }
 
 type storeSource struct{ store objectstore.Store }
@@ -86,7 +87,7 @@ func (s storeSource) clone(ctx context.Context, like *stardust.DB, path string, 
 	return Clone(ctx, store, path, options)
 }
 
-func (s storeSource) fetch(ctx context.Context, db *stardust.DB) (*Fetcher, error) {
+func (s storeSource) startFetcher(ctx context.Context, db *stardust.DB) (*Fetcher, error) {
 	return Fetch(ctx, db, func(context.Context) (objectstore.Store, error) { return s.store, nil }, nil)
 }
 
@@ -100,35 +101,35 @@ func (s fileSource) clone(ctx context.Context, _ *stardust.DB, path string, opti
 	return CloneFile(ctx, s.db, path, options)
 }
 
-func (fileSource) fetch(context.Context, *stardust.DB) (*Fetcher, error) { return nil, nil }
+func (fileSource) startFetcher(context.Context, *stardust.DB) (*Fetcher, error) { return nil, nil }
 
-// replaying is one Replay under way.
-type replaying struct {
+// replayer holds the state of one call of Replay or ReplayFile.
+type replayer struct {
 	source   replaySource
-	path     string // of the file, without links
-	work     string // a directory beside it, for the new one
+	path     string // the old file's path, with symbolic links resolved
+	workDir  string // a directory next to the old file, in which the new file is built
 	pull     PullOptions
 	database stardust.Options
 	report   *ReplayReport
 }
 
 func runReplay(ctx context.Context, path string, source replaySource, options *ReplayOptions) (*ReplayReport, error) {
-	r := &replaying{source: source, path: path, report: new(ReplayReport)}
+	r := &replayer{source: source, path: path, report: new(ReplayReport)}
 	if options != nil {
 		if r.pull = options.PullOptions; options.Database != nil {
-			r.database = *unmaintained(*options.Database)
+			r.database = *withoutMaintenance(*options.Database)
 		}
 	}
-	if resolved, err := system.Resolve(path); err == nil { // or else opening says what is wrong
+	if resolved, err := system.Resolve(path); err == nil { // on an error, opening the file reports the problem
 		r.path = resolved
 	}
-	r.work, r.pull.At = r.path+".replaying", 0
+	r.workDir, r.pull.At = r.path+".replaying", 0
 	r.database.MustExist, r.database.ReadOnly, r.database.Guest, r.database.Shared = true, false, false, false
 	r.database.Plugins.Objects = &stardust.ObjectsPlugin{}
 	return r.report, r.run(ctx)
 }
 
-func (r *replaying) run(ctx context.Context) error {
+func (r *replayer) run(ctx context.Context) error {
 	old, err := stardust.Open(r.path, &r.database)
 	if err != nil {
 		return err
@@ -138,10 +139,11 @@ func (r *replaying) run(ctx context.Context) error {
 	if r.report.Report = *pulled; !ok {
 		return errors.Join(err, old.Close())
 	}
-	// Rule 14: from an earlier base, commits that the other side has had would be repeated, and undo
-	// what it did since. Package replay refuses a base that it cannot read, and looks after purges.
-	if diverged.inexact {
-		return errors.Join(noBase(fmt.Sprintf("the two sides have forgotten which revision after %d was the last that both had", diverged.Revision)), old.Close())
+	// Rule 14: a replay from an earlier revision would repeat commits that the remote has already had, and undo
+	// what the remote did since. Package replay refuses a starting revision that it cannot read, and handles
+	// purges.
+	if diverged.isCommonInexact {
+		return errors.Join(noBaseError(fmt.Sprintf("the two sides have forgotten which revision after %d was the last that both had", diverged.Revision)), old.Close())
 	}
 	keys := old.Sealing()
 	at, err := old.Replica().Position(ctx)
@@ -152,35 +154,36 @@ func (r *replaying) run(ctx context.Context) error {
 		err = r.replace(ctx, keys, at)
 	}
 	r.report.Superseded = r.report.Superseded && err == nil
-	return errors.Join(err, r.clear())
+	return errors.Join(err, r.removeWorkDir())
 }
 
-// noBase returns the error of a replay that cannot tell the file's own changes.
-func noBase(why string) error {
+// noBaseError returns the error for a replay that has no common revision to start from, and so cannot identify the
+// file's own changes.
+func noBaseError(why string) error {
 	return &stardust.Error{
 		Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "replay",
 		Message: why + "; nothing was changed. Make a new clone, and bring this file's changes there with export and import; or push this file to another place",
 	}
 }
 
-func (r *replaying) newPath() string { return filepath.Join(r.work, "replica") }
+func (r *replayer) newPath() string { return filepath.Join(r.workDir, "replica") }
 
-// clear removes the directory of the new file, and what an attempt left there.
-func (r *replaying) clear() error {
-	entries, err := os.ReadDir(r.work)
+// removeWorkDir removes the directory in which the new file is built, with any files that an attempt left there.
+func (r *replayer) removeWorkDir() error {
+	entries, err := os.ReadDir(r.workDir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	for _, entry := range entries {
-		if ours, _ := filepath.Match("*replica*", entry.Name()); ours { // the pattern is valid
-			err = errors.Join(err, os.RemoveAll(filepath.Join(r.work, entry.Name())))
+		if ours, _ := filepath.Match("*replica*", entry.Name()); ours { // Match cannot fail, since the pattern is valid
+			err = errors.Join(err, os.RemoveAll(filepath.Join(r.workDir, entry.Name())))
 		}
 	}
-	return errors.Join(err, os.Remove(r.work))
+	return errors.Join(err, os.Remove(r.workDir))
 }
 
-// build makes the new file.
-func (r *replaying) build(ctx context.Context, old *stardust.DB, common int64, own []stardust.Digest) (err error) {
+// build makes the new file: a replica of the source, plus the old file's own commits, settings and bookmarks.
+func (r *replayer) build(ctx context.Context, old *stardust.DB, common int64, own []stardust.Digest) (err error) {
 	if r.pull.Keep == 0 {
 		if r.pull.Keep, err = Kept(ctx, old); err != nil {
 			return err
@@ -198,32 +201,33 @@ func (r *replaying) build(ctx context.Context, old *stardust.DB, common int64, o
 	r.pull.Encryption = &stardust.Encryption{Like: old}
 	r.database.Encryption, r.database.Compression = r.pull.Encryption, info.Compression
 	r.database.FastCommits = info.FastCommits
-	content, err := r.source.fetch(ctx, old)
+	content, err := r.source.startFetcher(ctx, old)
 	if err != nil {
 		return err
 	}
 	defer content.Close()
-	db, err := r.replicate(ctx, old, common)
+	db, err := r.makeReplica(ctx, old, common)
 	if err != nil {
 		return err
 	}
-	err = r.carry(ctx, old, db, common, own)
+	err = r.replayLocalChanges(ctx, old, db, common, own)
 	if refusal, ok := errors.AsType[*stardust.Error](err); ok && refusal.Op == "replay" {
-		err = noBase(refusal.Message)
+		err = noBaseError(refusal.Message)
 	}
 	if err == nil {
-		err = inherit(ctx, old.Replica(), db.Replica())
+		err = inheritSettings(ctx, old.Replica(), db.Replica())
 	}
 	if err == nil {
 		err = inheritBookmarks(old.Replica(), db.Replica(), common)
-		wipe(ctx, db) // it was made from both sides, so it has the bytes that either has purged
+		wipeIfNeeded(ctx, db) // the new file was made from both databases, so it may hold bytes that either has purged
 	}
 	return errors.Join(err, db.Close())
 }
 
-// carry gives the new file the old one's own commits and payloads, and compares the two.
-func (r *replaying) carry(ctx context.Context, old, db *stardust.DB, common int64, own []stardust.Digest) error {
-	unnamed, needed, err := splitOwn(ctx, old, own)
+// replayLocalChanges adds the old file's own commits and payloads to db, and checks whether db now supersedes the
+// old file.
+func (r *replayer) replayLocalChanges(ctx context.Context, old, db *stardust.DB, common int64, own []stardust.Digest) error {
+	unnamed, needed, err := classifyLocalOnlyPayloads(ctx, old, own)
 	if err != nil {
 		return err
 	}
@@ -234,15 +238,15 @@ func (r *replaying) carry(ctx context.Context, old, db *stardust.DB, common int6
 	return err
 }
 
-// replicate returns a new replica of the source. What both have is copied from the old file if
-// that works, which saves downloading it.
-func (r *replaying) replicate(ctx context.Context, old *stardust.DB, common int64) (*stardust.DB, error) {
-	fresh := func() error { return errors.Join(r.clear(), os.Mkdir(r.work, 0o700)) }
+// makeReplica returns a new replica of the source. If possible, the shared history is copied from the old file,
+// which saves downloading it.
+func (r *replayer) makeReplica(ctx context.Context, old *stardust.DB, common int64) (*stardust.DB, error) {
+	fresh := func() error { return errors.Join(r.removeWorkDir(), os.Mkdir(r.workDir, 0o700)) }
 	if err := fresh(); err != nil {
 		return nil, err
 	}
 	if kept, err := Kept(ctx, old); err == nil && kept == KeepAll && r.pull.Keep == KeepAll && common > 0 {
-		if db, err := r.extend(ctx, old, common); err == nil || ctx.Err() != nil || objectstore.IsTransient(err) {
+		if db, err := r.copyThenPull(ctx, old, common); err == nil || ctx.Err() != nil || objectstore.IsTransient(err) {
 			return db, err
 		}
 		if err := fresh(); err != nil {
@@ -256,8 +260,8 @@ func (r *replaying) replicate(ctx context.Context, old *stardust.DB, common int6
 	return stardust.Open(r.newPath(), &r.database)
 }
 
-// extend copies the old file up to a revision, and pulls the rest.
-func (r *replaying) extend(ctx context.Context, old *stardust.DB, common int64) (*stardust.DB, error) {
+// copyThenPull copies the old file up to revision common, and pulls the rest from the source.
+func (r *replayer) copyThenPull(ctx context.Context, old *stardust.DB, common int64) (*stardust.DB, error) {
 	if _, err := CloneFile(ctx, old, r.newPath(), &PullOptions{At: common}); err != nil {
 		return nil, err
 	}
@@ -272,11 +276,11 @@ func (r *replaying) extend(ctx context.Context, old *stardust.DB, common int64) 
 	return db, nil
 }
 
-// inherit copies what a file records outside of its history.
-func inherit(ctx context.Context, from, to *replica.DB) error {
-	places, err := from.Pushes().Pushes()
+// inheritSettings copies what a file records outside of its history: its list of remotes, and its removed keys.
+func inheritSettings(ctx context.Context, from, to *replica.DB) error {
+	remotes, err := from.Pushes().Pushes()
 	if err == nil {
-		err = to.Pushes().SetPushes(places)
+		err = to.Pushes().SetPushes(remotes)
 	}
 	if err != nil {
 		return err
@@ -288,8 +292,9 @@ func inherit(ctx context.Context, from, to *replica.DB) error {
 	return to.RecordRemovedKeys(ctx, removed...)
 }
 
-// inheritBookmarks lets the new file keep the last revision that it shares with each other place of
-// the old one. The old file itself is no place, though copying from it has left a bookmark.
+// inheritBookmarks copies the old file's bookmarks, so that the new file keeps the last revision that it shares
+// with each remote. It removes the bookmark of the old file itself, which copying has created although that file is
+// no remote.
 func inheritBookmarks(from, to *replica.DB, common int64) error {
 	bookmarks, err := from.Bookmarks()
 	if err != nil {
@@ -303,7 +308,8 @@ func inheritBookmarks(from, to *replica.DB, common int64) error {
 			pulled.Name = b.Name
 			b = pulled
 		} else if b.State != copied.State {
-			// The new file may never have been in that state, so its bookmark must be no proof of it.
+			// The new file may never have been in the bookmarked state, so keep only the revision, which proves
+			// nothing.
 			b = replica.Bookmark{Remote: b.Remote, Name: b.Name, Revision: min(b.Revision, common)}
 		}
 		if err := to.SetBookmark(b); err != nil {
@@ -313,8 +319,8 @@ func inheritBookmarks(from, to *replica.DB, common int64) error {
 	return to.Pushes().RemoveRemote("", itself)
 }
 
-// swap puts the new file in the place of the old one, and returns where that is now.
-func (r *replaying) swap(keys *container.Sealing) (aside string, err error) {
+// swap replaces the old file with the new one, and returns the path to which the old file was moved.
+func (r *replayer) swap(keys *container.Sealing) (aside string, err error) {
 	var with *seal.Credentials
 	if keys != nil {
 		with = &seal.Credentials{Key: &keys.Key}
@@ -340,14 +346,14 @@ func (r *replaying) swap(keys *container.Sealing) (aside string, err error) {
 	return aside, nil
 }
 
-// replace is swap for an old file that should end at a position.
-func (r *replaying) replace(ctx context.Context, keys *container.Sealing, at replica.Position) error {
+// replace swaps the files, and then checks that the old file still ends at position at.
+func (r *replayer) replace(ctx context.Context, keys *container.Sealing, at replica.Position) error {
 	aside, err := r.swap(keys)
 	if err != nil {
 		return err
 	}
 	r.report.Original, ctx = aside, context.WithoutCancel(ctx)
-	// No lock was held between closing the old file and replacing it.
+	// No lock was held between closing the old file and replacing it, so another process may have written to it.
 	r.database.ReadOnly, r.database.Compression = true, ""
 	old, err := stardust.Open(aside, &r.database)
 	if err != nil {

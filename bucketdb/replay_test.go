@@ -49,9 +49,9 @@ func TestAReplayedFileCanBePushed(t *testing.T) {
 		db := openDB(t, path)
 		kept, err1 := Kept(t.Context(), db)
 		origin, err2 := Origin(t.Context(), db)
-		places, err3 := Pushes(db)
-		if err := errors.Join(err1, err2, err3); err != nil || kept != keep || origin != "memory:" || len(places) != 1 {
-			t.Errorf("it keeps %d, is from %q and was pushed to %q; %v", kept, origin, places, err)
+		remotes, err3 := Pushes(db)
+		if err := errors.Join(err1, err2, err3); err != nil || kept != keep || origin != "memory:" || len(remotes) != 1 {
+			t.Errorf("it keeps %d, is from %q and was pushed to %q; %v", kept, origin, remotes, err)
 		}
 		mustPush(t, db, store)
 		clone := mustClone(t, store)

@@ -16,54 +16,57 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// StoreFunc returns the store of a bucket, opened with [Encrypt] if need be. It stays the caller's to
-// close. file is the replica, whose key may fit, or nil. It may be called again, and concurrently.
+// StoreFunc returns the store of a bucket, wrapped by [Encrypt] if necessary. Closing the store remains the job of
+// whoever supplied the function. file is the replica, whose key may open the store, or nil. The function may be
+// called repeatedly and concurrently.
 type StoreFunc func(ctx context.Context, file *stardust.DB) (objectstore.Store, error)
 
 // ReplicaOptions are the options of [OpenReplica].
 type ReplicaOptions struct {
-	// Cache has the bucket's URL, and is what this machine remembers of it.
+	// Cache holds the bucket's URL, and locates what this machine remembers about that bucket.
 	Cache Cache
-	// Path names the replica. Empty means the one in the cache.
+	// Path is the path of the replica file. Empty means the replica in the cache.
 	Path string
 	// Database holds the options for the file. With ReadOnly, nothing is written to the bucket.
 	Database stardust.Options
 	// OpenFile opens the file at Path; nil means stardust.Open.
 	OpenFile func(path string, options *stardust.Options) (*stardust.DB, error)
-	// Timeout and Problem are as in [LiveOptions].
+	// Timeout and Problem mean the same as the fields of [LiveOptions].
 	Timeout time.Duration
 	Problem func(error)
-	// Warning, if not nil, is called if the bucket is not as the cache remembers it, such as with ErrLostCommits.
+	// Warning, if not nil, is called if the bucket differs from what the cache remembers, for example with
+	// ErrLostCommits.
 	Warning func(error)
 }
 
-// Replica is an open file that stands for the database in a bucket. The database may be used
-// concurrently, and the methods of Replica itself by one goroutine.
+// Replica is an open local file that represents the database in a bucket. The embedded DB may be used concurrently,
+// but Replica's own methods by only one goroutine.
 type Replica struct {
 	*stardust.DB
-	// Path is that of the file, and Cloned says that it is new.
+	// Path is the path of the replica file. Cloned is true if OpenReplica has just created that file.
 	Path   string
 	Cloned bool
-	// Held says that this process has the file to itself, so that a reader may [Track] the bucket.
+	// Held is true if this process has the file open for writing, so that even a reader may [Track] the bucket.
 	Held bool
-	// Offline is the transient error that kept a reader of a named file from pulling, or nil.
+	// Offline is the transient error that prevented the initial pull of a read-only replica with an explicit Path,
+	// or nil.
 	Offline error
 
-	options  ReplicaOptions
-	from     StoreFunc
-	live     *DB        // nil for a reader
-	fetchers []*Fetcher // of a reader, one for each file that it has had
+	options   ReplicaOptions
+	openStore StoreFunc
+	live      *DB        // nil for a read-only replica
+	fetchers  []*Fetcher // for a read-only replica, one for each file that it has opened
 
-	// These are for a replica in the cache.
-	temporary  bool // so is the cache
-	distrusted bool
+	// The remaining fields apply only to a replica in the cache.
+	hasTemporaryCache bool // the cache is a temporary directory, which Close removes
+	isDistrusted      bool
 }
 
 // OpenReplica opens the database in a bucket as commands do, through a named file or through the
 // cache. A missing replica is cloned without its content, which is read from the bucket as needed.
 //
-// A writer is live, as with [Open]. A reader first pulls new commits, unless another process writes
-// to the file. Only the writer of a named file may begin a database in an empty bucket.
+// A writer is live, as with [Open]. A reader first pulls new commits, unless another process is writing to the
+// file. Only a writer with an explicit Path may create a database in an empty bucket.
 //
 // It returns the errors of Open and [Pull], and ErrWasEncrypted to a writer. Close it when done.
 func OpenReplica(ctx context.Context, from StoreFunc, options ReplicaOptions) (_ *Replica, err error) {
@@ -73,14 +76,14 @@ func OpenReplica(ctx context.Context, from StoreFunc, options ReplicaOptions) (_
 	if options.Warning == nil {
 		options.Warning = func(error) {}
 	}
-	r := &Replica{Path: options.Path, options: options, from: from}
+	r := &Replica{Path: options.Path, options: options, openStore: from}
 	if r.isCached() {
 		err = r.openCached(ctx)
 	} else {
-		err = r.openNamed(ctx)
+		err = r.openExplicitPath(ctx)
 	}
 	if err == nil && r.live == nil {
-		err = r.fetch(ctx)
+		err = r.startFetcher(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, r.Close())
@@ -88,9 +91,9 @@ func OpenReplica(ctx context.Context, from StoreFunc, options ReplicaOptions) (_
 	return r, nil
 }
 
-// fetch lets a reader's file get its content from the bucket.
-func (r *Replica) fetch(ctx context.Context) error {
-	store := func(ctx context.Context) (objectstore.Store, error) { return r.from(ctx, r.DB) }
+// startFetcher lets a read-only replica fetch its missing content from the bucket.
+func (r *Replica) startFetcher(ctx context.Context) error {
+	store := func(ctx context.Context) (objectstore.Store, error) { return r.openStore(ctx, r.DB) }
 	f, err := Fetch(ctx, r.DB, store, &FetchOptions{Timeout: r.options.Timeout, Problem: r.options.Problem})
 	r.fetchers = append(r.fetchers, f)
 	return err
@@ -98,9 +101,9 @@ func (r *Replica) fetch(ctx context.Context) error {
 
 func (r *Replica) isCached() bool { return r.options.Path == "" }
 
-func (r *Replica) openNamed(ctx context.Context) error {
+func (r *Replica) openExplicitPath(ctx context.Context) error {
 	if !exists(r.Path) {
-		store, err := r.store(ctx, nil)
+		store, err := r.openCheckedStore(ctx, nil)
 		if err != nil {
 			return err
 		}
@@ -110,9 +113,9 @@ func (r *Replica) openNamed(ctx context.Context) error {
 			return err
 		}
 	}
-	err := r.hold()
+	err := r.openForWriting()
 	if err != nil && r.options.Database.ReadOnly && !isKeyError(err) {
-		return r.openBeside()
+		return r.openAsReader()
 	}
 	if err != nil {
 		return err
@@ -124,26 +127,28 @@ func (r *Replica) openNamed(ctx context.Context) error {
 	return err
 }
 
-// store returns the bucket's store, unless a file would write plain text where there was none.
-func (r *Replica) store(ctx context.Context, file *stardust.DB) (objectstore.Store, error) {
+// openCheckedStore returns the bucket's store. For a writer, it fails if plaintext would be written where the data was
+// encrypted.
+func (r *Replica) openCheckedStore(ctx context.Context, file *stardust.DB) (objectstore.Store, error) {
 	writes := !r.options.Database.ReadOnly
-	store, err := r.from(ctx, file)
+	store, err := r.openStore(ctx, file)
 	if err == nil && writes && file != nil {
 		store, err = withKeysOf(ctx, store, file, false)
 	}
 	if err != nil {
 		return nil, err
 	}
-	// A named file that is yet to be made may bring its own keys.
+	// A file with an explicit path that is not open yet may have its own keys, so it is not refused here.
 	if err := r.options.Cache.Admit(ctx, store); err != nil && writes && (file != nil || r.isCached()) {
 		return nil, err
 	}
 	return store, nil
 }
 
-// hold opens the file for writing. A reader does not wait for that.
-func (r *Replica) hold() (err error) {
-	options := *unmaintained(r.options.Database)
+// openForWriting opens the file for writing, even for a read-only replica, which needs that to pull. A read-only
+// replica does not wait for the lock.
+func (r *Replica) openForWriting() (err error) {
+	options := *withoutMaintenance(r.options.Database)
 	if options.ReadOnly {
 		options.ReadOnly, options.MustExist, options.LockTimeout = false, true, 0
 	}
@@ -152,32 +157,32 @@ func (r *Replica) hold() (err error) {
 	return err
 }
 
-// openBeside opens the file of a reader so that another process can write it.
-func (r *Replica) openBeside() (err error) {
-	r.DB, err = r.options.OpenFile(r.Path, unmaintained(r.options.Database))
+// openAsReader opens the file read-only, so that another process can write it.
+func (r *Replica) openAsReader() (err error) {
+	r.DB, err = r.options.OpenFile(r.Path, withoutMaintenance(r.options.Database))
 	return err
 }
 
-// sync brings the file that is held up to date, and makes that of a writer live.
+// sync brings the file, which must be open for writing, up to date. For a writer, it also makes the file live.
 func (r *Replica) sync(ctx context.Context) error {
-	store, err := r.store(ctx, r.DB)
+	store, err := r.openCheckedStore(ctx, r.DB)
 	if err != nil {
 		return err
 	}
 	o := (&LiveOptions{
 		Database: &r.options.Database, URL: r.options.Cache.URL, Now: r.options.Database.Now,
-		Timeout: r.options.Timeout, Problem: r.options.Problem, cached: r.isCached(),
+		Timeout: r.options.Timeout, Problem: r.options.Problem, isCached: r.isCached(),
 	}).normalize()
 	if !o.Database.ReadOnly {
 		r.live, err = goLive(ctx, r.DB, store, &o)
 		return err
 	}
-	pull := o.pull()
+	pull := o.pullOptions()
 	_, err = Pull(ctx, r.DB, store, &pull)
 	return err
 }
 
-// Audit is [DB.Audit] for a writer, and does nothing for a reader.
+// Audit checks the bucket for lost objects, like [DB.Audit]. It does nothing for a read-only replica.
 func (r *Replica) Audit(ctx context.Context) error {
 	if r.live == nil {
 		return nil
@@ -185,9 +190,9 @@ func (r *Replica) Audit(ctx context.Context) error {
 	return r.live.Audit(ctx)
 }
 
-// Distrust has a replica in the cache checked in full before its next use. Call it after a failure
-// that damage to the file may have caused.
-func (r *Replica) Distrust() { r.distrusted = true }
+// Distrust causes a replica in the cache to be checked in full before its next use. Call it after a failure that
+// damage to the file may have caused.
+func (r *Replica) Distrust() { r.isDistrusted = true }
 
 // Close closes the database. Every write that returned is in the bucket.
 func (r *Replica) Close() error {
@@ -211,33 +216,33 @@ func (r *Replica) closeFile() error {
 	return nil
 }
 
-// Processes take turns, by the cache's lock, at bringing its replica up to date. Then one may write
-// while others read.
+// The cache's lock lets one process at a time bring the cached replica up to date. Afterward, one process may write
+// it while others read.
 
-// openCached waits for another writer as long as for one of a named file.
+// openCached opens the replica in the cache. A writer waits up to LockTimeout for another writer, as with any file.
 func (r *Replica) openCached(ctx context.Context) error {
 	o, cache := &r.options, &r.options.Cache
-	store, err := r.store(ctx, nil)
+	store, err := r.openCheckedStore(ctx, nil)
 	if err != nil {
 		return err
 	}
-	r.from = func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
+	r.openStore = func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
 	if cache.makeDir() {
-		cache.claim(ctx, store)
+		cache.assignDir(ctx, store)
 	}
 	if !cache.makeDir() {
 		cache.Dir, err = os.MkdirTemp("", "stardust-")
-		r.temporary = cache.makeDir()
+		r.hasTemporaryCache = cache.makeDir()
 	}
 	if err != nil {
 		return err
 	}
 	waiting, stop := context.WithTimeout(ctx, o.Database.LockTimeout)
 	defer stop()
-	r.Path, o.Database = replicaIn(cache.tables()), *cachedOptions(o.Database, store)
-	err = r.takeTurn(ctx, store)
-	for hasCode(err, stardust.CodeInUse) && clock.Sleep(waiting, lockPoll) == nil {
-		err = r.takeTurn(ctx, store)
+	r.Path, o.Database = replicaPathIn(cache.replicaDir()), *cachedOptions(o.Database, store)
+	err = r.lockAndOpen(ctx, store)
+	for hasCode(err, stardust.CodeInUse) && clock.Sleep(waiting, lockPollInterval) == nil {
+		err = r.lockAndOpen(ctx, store)
 	}
 	if err != nil {
 		return cmp.Or(ctx.Err(), err)
@@ -245,41 +250,44 @@ func (r *Replica) openCached(ctx context.Context) error {
 	return nil
 }
 
-// takeTurn opens the replica, and makes it anew if need be. A writer gets CodeInUse if another has it.
-func (r *Replica) takeTurn(ctx context.Context, store objectstore.Store) error {
+// lockAndOpen takes the cache's lock and opens the replica, cloning it again if necessary. A writer gets CodeInUse
+// if another writer has the replica open.
+func (r *Replica) lockAndOpen(ctx context.Context, store objectstore.Store) error {
 	cache := &r.options.Cache
-	turn, err := cache.lock(ctx)
+	lock, err := cache.lock(ctx)
 	if err != nil {
 		return err
 	}
-	defer turn.Close()
+	defer lock.Close()
 	if err := r.openLocked(ctx, store); err != nil {
 		return err
 	}
 	origin, _, err := r.Replica().Origin(ctx)
-	if err == nil && cache.hasLost(ctx, store, bucketformat.Identity(origin.Identity).String()) {
+	if err == nil && cache.stillHasLostCommits(ctx, store, bucketformat.Identity(origin.Identity).String()) {
 		r.options.Warning(ErrLostCommits)
 	}
 	return err
 }
 
+// openLocked updates and opens the cached replica. If that is unusable, it tries an archived replica, and then a
+// new clone. The caller holds the cache's lock.
 func (r *Replica) openLocked(ctx context.Context, store objectstore.Store) error {
 	cache, reads := &r.options.Cache, r.options.Database.ReadOnly
-	err := r.update(ctx, cache.unstamp())
+	err := r.update(ctx, cache.consumeStamp())
 	if hasCode(err, stardust.CodeInUse) && reads {
-		return r.openBeside() // the writer keeps it up to date
+		return r.openAsReader() // the process that is writing the replica keeps it up to date
 	}
-	if err != nil && ctx.Err() == nil && isOfReplica(err) {
-		reused, failed := cache.reuse(ctx, store, r.options.Warning)
+	if err != nil && ctx.Err() == nil && mayBeReplicaFault(err) {
+		reused, failed := cache.reuseArchivedReplica(ctx, store, r.options.Warning)
 		if failed != nil {
 			return failed
 		}
 		if reused {
-			err = r.update(ctx, cache.unstamp())
+			err = r.update(ctx, cache.consumeStamp())
 		}
 	}
-	if err != nil && ctx.Err() == nil && isOfReplica(err) {
-		err = cache.remake(ctx, store, &r.options)
+	if err != nil && ctx.Err() == nil && mayBeReplicaFault(err) {
+		err = cache.recloneReplica(ctx, store, &r.options)
 		r.Cloned = err == nil
 		if err == nil && !reads {
 			err = r.update(ctx, true)
@@ -288,16 +296,17 @@ func (r *Replica) openLocked(ctx context.Context, store objectstore.Store) error
 	if err != nil || !reads {
 		return err
 	}
-	cache.stamp()
-	return r.openBeside()
+	cache.writeStamp()
+	return r.openAsReader()
 }
 
 var errCacheReplaced = &stardust.Error{
 	Status: stardust.StatusUnavailable, Op: "track", Message: "the replica in the cache was made anew; restart this reader",
 }
 
-// refresh brings the cache up to date for a reader that is open, as another reader would. If the file was level with the
-// log already, it returns the log and its head. It may still lag afterwards, while another process writes to it.
+// refresh brings the cached replica up to date for a reader that has it open, by opening it a second time. If the
+// file already matched the log, refresh returns the log and its head. The file may still lag afterwards, while
+// another process writes to it.
 func (r *Replica) refresh(ctx context.Context, store objectstore.Store, report *Report) (*batchlog.Log, *batchlog.Batch, error) {
 	before, errBefore := r.Replica().Position(ctx)
 	b, err := bucket.Open(ctx, store)
@@ -309,14 +318,14 @@ func (r *Replica) refresh(ctx context.Context, store objectstore.Store, report *
 		return b.Log, head, err
 	}
 	options := r.options
-	options.Warning = nil // opening has told
+	options.Warning = nil // the warnings were already given when the replica was opened
 	other, err := OpenReplica(ctx, func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }, options)
 	if err != nil {
 		return nil, nil, err
 	}
 	file, err := os.Stat(other.Path)
 	if err == nil && !r.Owns(file) {
-		err = r.moveTo(ctx, other, b)
+		err = r.switchToNewReplica(ctx, other, b)
 	}
 	now, errNow := r.Replica().Position(ctx)
 	err = errors.Join(err, errNow, other.Close())
@@ -326,9 +335,10 @@ func (r *Replica) refresh(ctx context.Context, store objectstore.Store, report *
 	return nil, nil, err
 }
 
-// moveTo lets a reader go on with a replica that was made anew, if the bucket has only continued what it had.
-func (r *Replica) moveTo(ctx context.Context, other *Replica, b *bucket.Bucket) error {
-	relation, err := relate(ctx, rowsOfFile(r.DB), b)
+// switchToNewReplica reopens a reader on a cached replica that was cloned again. That is allowed only if the bucket
+// has merely continued the reader's history.
+func (r *Replica) switchToNewReplica(ctx context.Context, other *Replica, b *bucket.Bucket) error {
+	relation, err := compareWithBucket(ctx, rowsOfFile(r.DB), b)
 	if err != nil && !errors.Is(err, ErrDiverged) {
 		return err
 	}
@@ -338,56 +348,59 @@ func (r *Replica) moveTo(ctx context.Context, other *Replica, b *bucket.Bucket) 
 	if err := r.Replica().Reopen(ctx); err != nil {
 		return err
 	}
-	return r.fetch(ctx)
+	return r.startFetcher(ctx)
 }
 
-// isOfReplica reports whether a new replica might not meet an error.
-func isOfReplica(err error) bool {
+// mayBeReplicaFault reports whether err may be caused by the cached replica itself, so that a new clone might avoid
+// it.
+func mayBeReplicaFault(err error) bool {
 	_, ofStore := errors.AsType[*objectstore.Error](err)
 	return errors.Is(err, ErrDamaged) || !ofStore && !objectstore.IsTransient(err) && !hasCode(err, stardust.CodeInUse) && !isDiskFull(err)
 }
 
-// update brings the replica up to date. It leaves it open only for a writer, and only without an error.
+// update brings the cached replica up to date, after a full check unless trusted is true. It leaves the file open
+// only for a writer, and only on success.
 func (r *Replica) update(ctx context.Context, trusted bool) error {
-	if err := r.hold(); err != nil {
+	if err := r.openForWriting(); err != nil {
 		return err
 	}
 	if !trusted {
 		report, err := r.Check(ctx, nil)
 		if err != nil || report.Damaged > 0 {
-			return errors.Join(errUnusable, err, r.closeFile())
+			return errors.Join(errUnusableReplica, err, r.closeFile())
 		}
 	}
 	err := r.sync(ctx)
 	if r.live != nil {
 		return nil
 	}
-	wipe(context.WithoutCancel(ctx), r.DB)
+	wipeIfNeeded(context.WithoutCancel(ctx), r.DB)
 	return errors.Join(err, r.closeFile())
 }
 
-// closeCached closes the replica, and stamps that of a writer. The bucket has every commit, so a
-// failure to close is no loss: the next user checks the file.
+// closeCached closes the cached replica and, for a writer, writes its stamp. The bucket has every commit, so a
+// failure to close loses nothing: the next user checks the file.
 func (r *Replica) closeCached() error {
 	cache := &r.options.Cache
 	stamps := false
 	if r.live != nil && r.Held {
-		wipe(context.Background(), r.DB)
+		wipeIfNeeded(context.Background(), r.DB)
 	}
-	if r.live != nil && r.Held && !r.temporary { // which is removed below: Windows would not, with its lock open
-		turn, err := cache.lock(context.Background())
+	// Skip the lock of a temporary cache, which Windows could not remove while it is open.
+	if r.live != nil && r.Held && !r.hasTemporaryCache {
+		lock, err := cache.lock(context.Background())
 		stamps = err == nil
 		if stamps {
-			defer turn.Close()
+			defer lock.Close()
 		}
 	}
 	if r.closeFile() == nil && stamps {
-		cache.stamp()
+		cache.writeStamp()
 	}
-	if r.distrusted {
-		cache.unstamp()
+	if r.isDistrusted {
+		cache.consumeStamp()
 	}
-	if r.temporary {
+	if r.hasTemporaryCache {
 		return os.RemoveAll(cache.Dir)
 	}
 	return nil

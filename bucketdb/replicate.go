@@ -21,63 +21,67 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// ConnectFunc opens the store of [Replicate], which calls end when it is done with it. It is called
-// again after a failure, so that it can read new credentials, and never concurrently.
+// ConnectFunc opens the store for [Replicate], which calls end when it is done with the store. The function is
+// called again after a failure, so that it can read new credentials, and never concurrently.
 //
-// db is the file, whose key may open the store; it is nil while there is none. patient says that the
-// service cannot start without an answer, so the store should wait for an outage to end. Otherwise
-// the store should give up soon.
+// db is the file, whose key may open the store; it is nil while the file does not exist. patient is true if the
+// service cannot start without an answer, so the store should wait for an outage to end. Otherwise the store should
+// give up soon.
 type ConnectFunc func(ctx context.Context, db *stardust.DB, patient bool) (_ objectstore.Store, end func() error, _ error)
 
 // ReplicateOptions are the options of [Replicate]. A nil pointer means the zero value.
 type ReplicateOptions struct {
-	// Follow says how the file is pushed. Its Place is recorded in the file, also as the origin of a
-	// restored one. A StopTimeout of zero means 20 seconds.
+	// Follow configures how the file is pushed. Its Place is recorded in the file as a remote, and as the origin of
+	// a restored file. A StopTimeout of zero means 20 seconds.
 	Follow FollowOptions
-	// Live holds the file as a live database, as [Open] does, and lets whoever may write the file write to the
-	// bucket. Each write is there before it returns, and several machines may run at once. Content is fetched
-	// when it is read. The service must open the file with Shared, Guest or ReadOnly. Of Follow, Every is then
-	// the pause between polls, and Status.Since says since when they have failed. It does not work on Windows.
+	// Live holds the file open as a live database, as [Open] does, and lets any process that may write the file
+	// write to the bucket. Each write is in the bucket before it returns, and several machines may run at once.
+	// Content is fetched when it is read. The service must open the file with Shared, Guest or ReadOnly.
+	// Follow.Every is then the pause between polls, and Status.Since is the time since which polls have failed.
+	// Live does not work on Windows.
 	Live bool
-	// Consistent and Keep are as in [LiveOptions], for all processes of the service. They need Live.
+	// Consistent and Keep mean the same as in [LiveOptions], and apply to all processes of the service. They
+	// require Live.
 	Consistent bool
 	Keep       Keep
 	// Open has the keys and limits with which the file is opened; nil means none.
 	Open *stardust.Options
-	// Progress is that of the clone or pull at the start.
+	// Progress reports the progress of the clone or pull at the start.
 	Progress func(Progress)
 	// Ready is called once the file is ready, before the service runs.
 	Ready func(Start)
-	// Replayed is called after each replay of the file's commits, before they are pushed. The original
-	// file stays only if a conflict is LeftOut.
+	// Replayed is called after each replay of the file's commits, before they are pushed. The original file is kept
+	// only if the replay left out a conflicting change.
 	Replayed func(*ReplayReport)
-	// GCEvery is the pause between two runs of [GC]; zero means that none runs. The first follows the
-	// first push, so that a service which restarts often has them too. With Live it comes within a minute.
+	// GCEvery is the pause between two runs of [GC]; zero means that GC never runs. The first run follows the first
+	// push, so that GC also runs for a service that restarts often. With Live, the first run comes within a minute.
 	GCEvery time.Duration
-	// GC has the options of those runs, which always Merge.
+	// GC holds the options for the periodic runs of [GC]. Merge is always set.
 	GC *GCOptions
-	// Collected is called with the result of each.
+	// Collected is called with the result of each periodic run of [GC].
 	Collected func(*GCReport, error)
 }
 
-// Replicate keeps the file of a service in a bucket. It makes the file ready, calls service, and
-// follows the file's commits meanwhile. When service has returned, it pushes a last time. The service
-// opens the file itself, in this process or in others.
+// Replicate keeps the database file of a service in a bucket. It makes the file ready, calls service, and pushes
+// the file's commits meanwhile. When service has returned, it pushes a last time. The service opens the file
+// itself, in this process or in others.
 //
-//   - A missing file is cloned. If the store answers that it has nothing, the database begins there, and the
-//     file is empty. After any other answer, or none, no file is made and the service does not run.
+//   - A missing file is cloned. If the store answers that it has nothing, a database is created there, and the file
+//     is empty. After any other answer, or none, no file is made and the service does not run.
 //   - A file that has never had a node counts as missing, unless the store has nothing.
-//   - A file that is behind is pulled. One that has diverged stays as it is, with a [DivergedError].
-//   - A file with commits is used as it is if the store does not answer within ten seconds. A store
-//     that refuses the credentials, or lacks the bucket, is an error.
+//   - A file that is behind is pulled. A file that has diverged is left unchanged, with a [DivergedError].
+//   - A file with commits is used as it is if the store does not answer within ten seconds. A store that refuses
+//     the credentials, or lacks the bucket, is an error.
 //
-// While the service runs, a failed push is tried again, even after a refusal. But once a push meets
-// another writer's commits, or the file was replaced, the service's context ends, and Replicate returns
-// that cause. The context also ends with ctx. When service has returned, the file's own commits are
-// put after the other writer's, as by [Replay], and pushed. While the service writes nothing, the
-// bucket is asked for such commits after pauses that grow to ten seconds, or ten times Every if that is more.
-// If there are any, Follow.Problem gets one warning, and the service goes on. Once another writer's commits were
-// seen, writes fail with CodeNotWritten, and the first one ends the service's context.
+// While the service runs, a failed push is retried, even if access was denied. But once a push meets another
+// writer's commits, or the file was replaced, the service's context ends, and Replicate returns that cause. The
+// context also ends with ctx. When service has returned, the file's own commits are put after the other writer's,
+// as by [Replay], and pushed.
+//
+// While the service writes nothing, the bucket is checked for another writer's commits after pauses that grow to
+// ten seconds, or ten times Every if that is more. If there are any, Follow.Problem gets one warning, and the
+// service continues. Once another writer's commits were seen, writes fail with CodeNotWritten, and the first failed
+// write ends the service's context.
 //
 // It returns the errors of [Clone] and [Pull] before the service runs. Afterwards it returns the
 // service's error, joined with one that wraps ErrNotPushed if the last push failed, or if the bucket
@@ -97,12 +101,12 @@ func Replicate(ctx context.Context, path string, connect ConnectFunc, service fu
 	}
 	r.presence.now = r.options.Follow.Now
 	r.options.Follow.presence = &r.presence
-	db, start, err := r.enter(ctx)
+	db, start, err := r.prepareAndOpen(ctx)
 	if err != nil {
 		return err
 	}
 	if r.options.Follow.Place != "" {
-		r.problem(RecordPush(db, r.options.Follow.Place))
+		r.reportProblem(RecordPush(db, r.options.Follow.Place))
 	}
 	if r.options.Ready != nil {
 		r.options.Ready(start)
@@ -111,27 +115,29 @@ func Replicate(ctx context.Context, path string, connect ConnectFunc, service fu
 	r.options.Follow.presence = nil
 	closed := db.Close()
 	if errors.Is(unpushed, ErrDiverged) || errors.Is(unpushed, ErrBehind) {
-		unpushed = r.rescue(context.WithoutCancel(ctx), unpushed)
+		unpushed = r.replayAndPush(context.WithoutCancel(ctx), unpushed)
 	}
 	return cmp.Or(errors.Join(failed, unpushed), closed)
 }
 
-// replication is one Replicate under way.
+// replication holds the state of one call of Replicate.
 type replication struct {
 	path    string
 	options ReplicateOptions
 
-	connecting sync.Mutex
-	connector  ConnectFunc
+	connectMu sync.Mutex
+	connector ConnectFunc
 
-	// pushing is held during a push. route is the one that pushes use, or nil. disconnect ends its store.
-	pushing    sync.Mutex
-	route      *route
+	// pushMu is held during a push. session holds the connection that pushes use, or is nil. disconnect closes that
+	// session's store.
+	pushMu     sync.Mutex
+	session    *pushSession
 	disconnect func() error
-	presence   presence
+	presence   machinePresence
 }
 
-// serve calls the service, with the pushes and GCs beside it. It returns the errors of the service and of the pushes.
+// serve runs the service, with pushes and GCs in the background. It returns the service's error and the pushes'
+// error.
 func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(context.Context) error) (failed, unpushed error) {
 	serving, stopService := context.WithCancelCause(ctx)
 	defer stopService(nil)
@@ -149,28 +155,28 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 			stopService(refused)
 		})
 	})
-	f := pushLoop{db: db, options: r.options.Follow, persistent: true, confirms: true}
+	f := pushLoop{db: db, options: r.options.Follow, retriesAllErrors: true, auditsAtEnd: true}
 	f.push = func(ctx context.Context, options *PushOptions) (*Report, error) {
 		report, err := r.push(ctx, db, options, following.Err() != nil)
 		if err == nil && r.options.GCEvery > 0 {
-			collecting.Do(func() { work.Go(func() { r.collect(following, db, 0) }) })
+			collecting.Do(func() { work.Go(func() { r.runGCLoop(following, db, 0) }) })
 		}
-		if parted(err) {
+		if isHistoryConflict(err) {
 			fence()
 		}
 		return report, err
 	}
-	f.overtaken = func(ctx context.Context) bool { return r.overtaken(ctx, fence) }
+	f.detectOtherWriter = func(ctx context.Context) bool { return r.detectOtherWriter(ctx, fence) }
 	work.Go(func() {
 		unpushed = f.run(following)
-		r.leave(following)
+		r.deregisterAndDisconnect(following)
 		stopService(unpushed)
 	})
 	failed = service(serving)
 	stopFollowing()
 	work.Wait()
 	if container.HasWriter(r.path) {
-		r.problem(fmt.Errorf("a process still has %s open for writing; what it commits from now on is not pushed from here", r.path))
+		r.reportProblem(fmt.Errorf("a process still has %s open for writing; what it commits from now on is not pushed from here", r.path))
 	}
 	allPushed := unpushed == nil || errors.Is(unpushed, ErrBehind)
 	if refused != nil && allPushed {
@@ -179,7 +185,7 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 	return failed, unpushed
 }
 
-// awaitRefusal returns ErrBehind once a fenced file refuses a commit, or nil when ctx ends.
+// awaitRefusal returns ErrBehind once the fenced file has refused a commit of the service, or nil when ctx ends.
 func awaitRefusal(ctx context.Context, isRefusing func() bool) error {
 	for !isRefusing() {
 		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
@@ -189,45 +195,45 @@ func awaitRefusal(ctx context.Context, isRefusing func() bool) error {
 	return ErrBehind
 }
 
-// push is Push to a store that is opened anew after each failure. The last push opens it anew too, since it
-// must see what a restore would find.
+// push pushes the file, and reconnects to the store after each failure. The last push reconnects too, since it must
+// see what a restore would find.
 func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOptions, isLast bool) (*Report, error) {
-	r.pushing.Lock()
-	defer r.pushing.Unlock()
+	r.pushMu.Lock()
+	defer r.pushMu.Unlock()
 	if isLast {
 		r.dropStore()
 	}
-	if r.route == nil {
+	if r.session == nil {
 		store, end, err := r.connect(ctx, db, false)
 		if err != nil {
 			return new(Report), err
 		}
-		r.route, r.disconnect = &route{db: db, store: store}, end
+		r.session, r.disconnect = &pushSession{db: db, store: store}, end
 	}
-	r.presence.expires, r.presence.stopping = hasPolicy(db), isLast
-	report, err := r.route.push(ctx, options)
+	r.presence.hasPolicy, r.presence.isStopping = hasPolicy(db), isLast
+	report, err := r.session.push(ctx, options)
 	if err != nil {
 		r.dropStore()
 	}
 	return report, err
 }
 
-// overtaken reports whether the log has got commits or content since the last push. If so, it calls fence, and warns.
-// It takes one cheap read if the log has not grown.
-func (r *replication) overtaken(ctx context.Context, fence func()) bool {
-	if r.route == nil {
+// detectOtherWriter reports whether another writer has added commits or payloads to the log since the last push. If
+// so, it calls fence and warns. It takes one cheap read if the log has not grown.
+func (r *replication) detectOtherWriter(ctx context.Context, fence func()) bool {
+	if r.session == nil {
 		return false
 	}
 	limited := silence.WithLimit(ctx, answerTimeout)
 	defer limited.Stop()
-	log := r.route.log
+	log := r.session.log
 	head := log.Last
-	more, err := log.Log.GoesOn(limited, head)
+	more, err := log.Log.HasBatchAfter(limited, head)
 	if more {
 		head, err = log.Head(limited)
 	}
 	if err != nil && ctx.Err() == nil {
-		r.problem(fmt.Errorf("look for what others wrote: %w", err))
+		r.reportProblem(fmt.Errorf("look for what others wrote: %w", err))
 	}
 	if err != nil || head == nil {
 		return false
@@ -235,26 +241,28 @@ func (r *replication) overtaken(ctx context.Context, fence func()) bool {
 	end := log.End()
 	if head.After.Transaction > end.Transaction || head.After.Payload > end.Payload {
 		fence()
-		r.problem(errors.New("another machine has pushed, so the service reads an old state; a restart catches up, and a write here fails and stops the service"))
+		r.reportProblem(errors.New("another machine has pushed, so the service reads an old state; a restart catches up, and a write here fails and stops the service"))
 		return true
 	}
-	log.Last = head // it may be of a GC, or of a machine that arrives
+	log.Last = head // the new batches have no commits: they are from a GC, or a machine that started
 	return false
 }
 
-// leave counts this machine out, if the last push has succeeded, and ends its store.
-func (r *replication) leave(ctx context.Context) {
-	if r.route != nil && r.route.log != nil && r.presence.expires {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+// deregisterAndDisconnect removes this machine from the log's count of running machines, if the last push has
+// succeeded. It then closes the store.
+func (r *replication) deregisterAndDisconnect(ctx context.Context) {
+	if r.session != nil && r.session.log != nil && r.presence.hasPolicy {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deregisterTimeout)
 		defer cancel()
-		_ = r.presence.leave(ctx, r.route.log) // as after a kill
+		_ = r.presence.deregister(ctx, r.session.log) // a failure leaves the machine counted, as a kill would
 	}
 	r.dropStore()
 }
 
-// leaveTimeout is how long a machine tries to count itself out.
-const leaveTimeout = 2 * time.Second
+// deregisterTimeout is how long a stopping machine tries to remove itself from the log's count of running machines.
+const deregisterTimeout = 2 * time.Second
 
+// hasPolicy reports whether db has a retention policy, and so may forget revisions by itself.
 func hasPolicy(db *stardust.DB) bool {
 	policies, _ := db.Retentions() // a file that cannot be read cannot be pushed either
 	return len(policies) > 0
@@ -265,20 +273,20 @@ func (r *replication) newWriter(b *bucket.Bucket) *bucket.Writer {
 }
 
 func (r *replication) dropStore() {
-	if r.route != nil {
-		_ = r.disconnect() // every write has had its answer
-		r.route = nil
+	if r.session != nil {
+		_ = r.disconnect() // no write is pending, so an error loses nothing
+		r.session = nil
 	}
 }
 
-// collect runs GC after a first pause and then at intervals, until ctx ends.
-func (r *replication) collect(ctx context.Context, db *stardust.DB, first time.Duration) {
+// runGCLoop runs GC after the delay first, and then every GCEvery, until ctx ends.
+func (r *replication) runGCLoop(ctx context.Context, db *stardust.DB, first time.Duration) {
 	options := *cmp.Or(r.options.GC, new(GCOptions))
 	options.Merge = true
 	for pause := first; clock.Sleep(ctx, pause) == nil; pause = r.options.GCEvery {
 		r.awaitPush()
 		report := new(GCReport)
-		err := r.inStore(ctx, db, false, func(store objectstore.Store) (err error) {
+		err := r.withStore(ctx, db, false, func(store objectstore.Store) (err error) {
 			report, err = GC(ctx, store, &options)
 			return err
 		})
@@ -288,17 +296,18 @@ func (r *replication) collect(ctx context.Context, db *stardust.DB, first time.D
 	}
 }
 
-// awaitPush waits for the push under way. With a short Grace, a GC takes the packs of a push that began
-// before the last GC ended, so a long push would never end. A later push does not wait for the GC.
+// awaitPush waits for the running push, if any, before a GC starts. With a short Grace, a GC deletes the packs of a
+// push that began before the last GC ended, so a long push would never finish. A later push does not wait for the
+// GC.
 func (r *replication) awaitPush() {
-	r.pushing.Lock()
-	defer r.pushing.Unlock()
+	r.pushMu.Lock()
+	defer r.pushMu.Unlock()
 }
 
-// connect opens the store, with the keys of an encrypted file.
+// connect opens the store through the ConnectFunc. If db is encrypted, it wraps the store with db's keys.
 func (r *replication) connect(ctx context.Context, db *stardust.DB, patient bool) (_ objectstore.Store, end func() error, _ error) {
-	r.connecting.Lock()
-	defer r.connecting.Unlock()
+	r.connectMu.Lock()
+	defer r.connectMu.Unlock()
 	store, end, err := r.connector(ctx, db, patient)
 	if err != nil || db == nil {
 		return store, end, err
@@ -310,8 +319,8 @@ func (r *replication) connect(ctx context.Context, db *stardust.DB, patient bool
 	return store, end, nil
 }
 
-// inStore calls fn with a store of its own.
-func (r *replication) inStore(ctx context.Context, db *stardust.DB, patient bool, fn func(objectstore.Store) error) error {
+// withStore opens a separate connection to the store, calls fn with it, and closes it.
+func (r *replication) withStore(ctx context.Context, db *stardust.DB, patient bool, fn func(objectstore.Store) error) error {
 	store, end, err := r.connect(ctx, db, patient)
 	if err != nil {
 		return err
@@ -320,7 +329,8 @@ func (r *replication) inStore(ctx context.Context, db *stardust.DB, patient bool
 	return cmp.Or(err, end())
 }
 
-// open opens the file, which must exist. Only its holder can pull, so it never joins another.
+// open opens the file, which must exist. It never opens it as a guest of another process, since only the primary
+// process can pull.
 func (r *replication) open(readOnly bool) (*stardust.DB, error) { return r.openAt(r.path, readOnly) }
 
 func (r *replication) openAt(path string, readOnly bool) (*stardust.DB, error) {
@@ -333,34 +343,38 @@ func (r *replication) openAt(path string, readOnly bool) (*stardust.DB, error) {
 	return stardust.Open(path, &options)
 }
 
-// problem reports an error that ends nothing, unless it is nil.
-func (r *replication) problem(err error) {
+// reportProblem passes a nonfatal error to Follow.Problem. It ignores nil.
+func (r *replication) reportProblem(err error) {
 	if err != nil && r.options.Follow.Problem != nil {
 		r.options.Follow.Problem(err)
 	}
 }
 
-// With Live, Replicate holds the file as a live database, and the service's processes are its guests.
+// With Live, Replicate holds the file open as a live database, and the service's processes write through it as
+// guests.
 //
-// The file is marked as live, so that no guest takes over; see internal/db/engine/live.go. It gets the mark only
-// while the bucket has all its commits, and cannot get ahead afterwards. So it may be lost at any time.
+// The file is flagged as live, so that no guest takes over as the holder; see internal/db/engine/live.go. The flag
+// is set only while the bucket has all of the file's commits, and the file cannot get ahead afterwards. So losing
+// the file at any time loses no data.
 
 const (
-	// liveTimeout is how long a call waits for a bucket that does not answer. Web servers end a worker after 30 seconds.
+	// liveTimeout is how long a call waits for a bucket that does not answer. It is short, since web servers kill a
+	// worker after 30 seconds.
 	liveTimeout = 10 * time.Second
-	// The first GC waits, so that the early reads of a new machine get the bandwidth.
-	liveFirstGC = time.Minute
-	// liveLockTimeout outlasts the guests that open the file for a moment, to see whether it is live.
+	// liveFirstGCDelay delays the first GC, so that the early reads of a new machine get the bandwidth.
+	liveFirstGCDelay = time.Minute
+	// liveLockTimeout is the least time to wait for the file's lock. Guests hold that lock briefly to see whether
+	// the file is live.
 	liveLockTimeout = 5 * time.Second
 )
 
-// liveHolder is a Replicate with Live.
+// liveHolder holds the state of a Replicate with the Live option, which keeps the file open as the primary process.
 type liveHolder struct {
 	*replication
 	file *stardust.DB
-	// These are nil until the bucket has answered.
-	db       atomic.Pointer[DB]
-	endStore func() error
+	// db and closeStore are nil until the bucket has answered for the first time.
+	db         atomic.Pointer[DB]
+	closeStore func() error
 }
 
 func (r *replication) runLive(ctx context.Context, service func(context.Context) error) (err error) {
@@ -398,7 +412,7 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.options.Follow.StopTimeout)
 	defer cancel()
 	dismiss(ending)
-	return errors.Join(failed, h.confirm(ending))
+	return errors.Join(failed, h.auditFinal(ending))
 }
 
 // attach syncs the file and the bucket, and sends the file's commits there from now on.
@@ -413,14 +427,14 @@ func (h *liveHolder) attach(ctx context.Context) error {
 	}
 	follow := &h.options.Follow
 	options := (&LiveOptions{
-		URL: follow.Place, Keep: h.keepAfter(kept), Every: follow.Every, Timeout: liveTimeout,
-		Problem: follow.Problem, Now: follow.Now, steady: true,
+		URL: follow.Place, Keep: h.wantedKeep(kept), Every: follow.Every, Timeout: liveTimeout,
+		Problem: follow.Problem, Now: follow.Now, hasFixedInterval: true,
 	}).normalize()
 	db, err := goLive(ctx, h.file, store, &options)
 	if err != nil {
 		return errors.Join(err, end())
 	}
-	h.endStore = end
+	h.closeStore = end
 	h.db.Store(db)
 	if h.file.Replica().IsLive() {
 		return nil
@@ -428,16 +442,16 @@ func (h *liveHolder) attach(ctx context.Context) error {
 	return h.file.Replica().MakeLive(ctx)
 }
 
-// serve calls the service, and ends it early if the file can never take a write again.
+// serve runs the service, and cancels its context if the file can never accept a write again.
 func (h *liveHolder) serve(ctx context.Context, service func(context.Context) error) error {
 	serving, stopService := context.WithCancelCause(ctx)
 	defer stopService(nil)
-	// The service still commits while it shuts down.
+	// The service still commits while it shuts down, so the background tasks do not end with ctx.
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	ended := make(chan error, 2)
 	var work sync.WaitGroup
-	for _, task := range []func(context.Context) error{h.attachAndCollect, h.watch} {
+	for _, task := range []func(context.Context) error{h.attachAndCollect, h.reportStatusLoop} {
 		work.Go(func() {
 			if err := task(background); err != nil && background.Err() == nil {
 				ended <- err
@@ -452,7 +466,8 @@ func (h *liveHolder) serve(ctx context.Context, service func(context.Context) er
 	return errors.Join(failed, <-ended)
 }
 
-// attachAndCollect waits for the end of an outage in which the service has started, and then runs the GCs.
+// attachAndCollect attaches the file to the bucket, if the service has started during an outage, retrying until the
+// outage ends. It then runs the periodic GCs.
 func (h *liveHolder) attachAndCollect(ctx context.Context) error {
 	if h.db.Load() == nil {
 		errAttached := errors.New("attached")
@@ -468,24 +483,25 @@ func (h *liveHolder) attachAndCollect(ctx context.Context) error {
 		}
 	}
 	if h.options.GCEvery > 0 {
-		h.collect(ctx, h.file, min(h.options.GCEvery, liveFirstGC))
+		h.runGCLoop(ctx, h.file, min(h.options.GCEvery, liveFirstGCDelay))
 	}
 	return nil
 }
 
 func (h *liveHolder) poller() poller {
-	return poller{every: h.options.Follow.Every, sleep: clock.Sleep, steady: true, pauseFirst: true}
+	return poller{every: h.options.Follow.Every, sleep: clock.Sleep, hasFixedInterval: true, pauseFirst: true}
 }
 
-// watch reports the status until the file is moved. The bucket counts as behind while it does not answer the polls.
-func (h *liveHolder) watch(ctx context.Context) error {
+// reportStatusLoop reports the status periodically, and returns an error if the file is moved or replaced. The bucket counts
+// as behind while it does not answer the polls.
+func (h *liveHolder) reportStatusLoop(ctx context.Context) error {
 	follow := &h.options.Follow
 	answered, polls := follow.Now(), int64(0)
 	return h.poller().run(ctx, func(ctx context.Context) (pollResult, error) {
 		if err := h.file.Replica().CheckAtPath(); err != nil {
 			return pollFailed, err
 		}
-		at, _ := h.file.Replica().Position(ctx) // the polls report that error
+		at, _ := h.file.Replica().Position(ctx) // the live database's own polls report any error
 		if db := h.db.Load(); db != nil && db.live.polls.Load() != polls {
 			polls, answered = db.live.polls.Load(), follow.Now()
 		}
@@ -500,18 +516,18 @@ func (h *liveHolder) watch(ctx context.Context) error {
 	})
 }
 
-// confirm makes sure that the bucket still has what was written, since the file may be gone soon.
-func (h *liveHolder) confirm(ctx context.Context) error {
+// auditFinal checks that the bucket still has everything that was written, since the file may soon be gone.
+func (h *liveHolder) auditFinal(ctx context.Context) error {
 	db := h.db.Load()
 	if db == nil {
 		return nil
 	}
-	err := cmp.Or(db.live.rollback.refusal(), db.Audit(ctx))
+	err := cmp.Or(db.live.rollback.writeRefusal(), db.Audit(ctx))
 	if errors.Is(err, ErrDamaged) {
 		return fmt.Errorf("%w: %w", ErrNotPushed, err)
 	}
 	if err != nil {
-		h.problem(fmt.Errorf("every write was stored, but the bucket could not be checked for lost objects: %w", err))
+		h.reportProblem(fmt.Errorf("every write was stored, but the bucket could not be checked for lost objects: %w", err))
 	}
 	return nil
 }
@@ -521,22 +537,23 @@ func (h *liveHolder) close() error {
 	if db == nil {
 		return h.file.Close()
 	}
-	return cmp.Or(db.Close(), h.endStore())
+	return cmp.Or(db.Close(), h.closeStore())
 }
 
 // # The problem
 //
-// Another machine has pushed, so the service's last commits no longer follow the log. The disk may be
-// gone in seconds, the file may be large, and the other machine may push every second.
+// Another machine has pushed, so the service's last commits cannot be appended to the log. The disk may be gone in
+// seconds, the file may be large, and the other machine may push every second.
 //
 // # Steps
 //
-//  1. The commits are replayed into a replica without content, which takes the file's place, and is pushed.
-//  2. If the other machine came first again, a lease asks it to wait, and step 1 is repeated.
-//  3. Only then does the new file get the content, from the old one as far as that has it. After a kill,
-//     the next start does that.
+//  1. The commits are replayed into a new replica without content, which replaces the file and is pushed.
+//  2. If the other machine has pushed first again, a lease asks it to wait, and step 1 is repeated.
+//  3. Only then does the new file get its content, from the old file where possible. After a kill, the next start
+//     fetches the content.
 
-// overtakenError says that the service was stopped for another machine's commits, and that the bucket has its own too.
+// overtakenError means that the service was stopped because another machine pushed, and that the bucket now has
+// both machines' commits.
 type overtakenError struct{ cause error }
 
 func (e *overtakenError) Error() string {
@@ -544,9 +561,10 @@ func (e *overtakenError) Error() string {
 }
 func (e *overtakenError) Unwrap() error { return e.cause }
 
-// rescue gets the commits of a file that the bucket has overtaken into the bucket. ended is the error of the last push.
-// It gives up once it has got nowhere for StopTimeout. A fixed deadline would strand the commits of a large file.
-func (r *replication) rescue(ctx context.Context, ended error) error {
+// replayAndPush gets the file's unpushed commits into the bucket after another machine has pushed, by replaying
+// them. ended is the error of the last push. It gives up once it has made no progress for StopTimeout. A fixed
+// deadline would strand the commits of a large file.
+func (r *replication) replayAndPush(ctx context.Context, ended error) error {
 	limited := silence.WithLimit(ctx, r.options.Follow.StopTimeout)
 	defer limited.Stop()
 	var replays []*ReplayReport
@@ -562,21 +580,22 @@ func (r *replication) rescue(ctx context.Context, ended error) error {
 			took = max(now().Sub(began), time.Second)
 			limited.Reset()
 		case report != nil:
-			return fmt.Errorf("%w: %w", ErrNotPushed, restarts.GaveUp(ended))
+			return fmt.Errorf("%w: %w", ErrNotPushed, restarts.GiveUpError(ended))
 		case err == nil, errors.Is(err, ErrBehind):
 			limited.Reset()
-			r.problem(r.afterReplays(limited, replays))
-			return afterRescue(ended, replays)
+			r.reportProblem(r.cleanUpAfterReplays(limited, replays))
+			return errorAfterReplays(ended, replays)
 		case !objectstore.IsTransient(err) || limited.Err() != nil:
 			return fmt.Errorf("%w: %w; replaying them failed: %w", ErrNotPushed, ended, err)
 		default:
-			_ = r.options.Follow.Sleep(limited, lastPushPause) // the next attempt fails if it has ended
+			_ = r.options.Follow.Sleep(limited, lastPushPause) // if the context has ended, the next attempt fails
 		}
 	}
 }
 
-// afterRescue returns the error of a Replicate whose replays were pushed.
-func afterRescue(ended error, replays []*ReplayReport) error {
+// errorAfterReplays returns the result of Replicate once the replayed commits were pushed. ended is the error that
+// had ended the regular pushes.
+func errorAfterReplays(ended error, replays []*ReplayReport) error {
 	var originals []string
 	for _, report := range replays {
 		if report.Original != "" && !report.Superseded {
@@ -594,25 +613,25 @@ func afterRescue(ended error, replays []*ReplayReport) error {
 	return &overtakenError{ended}
 }
 
-// pushOrReplay pushes the file. If that has diverged, it replays, and returns the report of that.
-// lost is how long the last replay took that then came too late, or zero.
+// pushOrReplay pushes the file. If the file has diverged, it replays the file instead, and returns the replay's
+// report. lost is the duration of the previous replay, which another writer then overtook, or zero.
 func (r *replication) pushOrReplay(ctx context.Context, lost time.Duration) (report *ReplayReport, err error) {
 	db, err := r.open(true)
 	if err != nil {
 		return nil, err
 	}
-	defer db.Close() // it is only read
-	err = r.inStore(ctx, db, false, func(store objectstore.Store) error {
+	defer db.Close() // nothing is written through this handle
+	err = r.withStore(ctx, db, false, func(store objectstore.Store) error {
 		push := r.options.Follow.PushOptions
-		push.unaudited = true
+		push.skipsAudit = true
 		_, err := Push(ctx, db, store, &push)
 		if !errors.Is(err, ErrDiverged) {
 			return err
 		}
 		if lost > 0 {
-			r.problem(leaseForRetry(ctx, store, lost))
+			r.reportProblem(leaseForRetry(ctx, store, lost))
 		}
-		options := ReplayOptions{PullOptions: PullOptions{Keep: Keep(lazy.Unfilled), Problem: push.Problem}, Database: r.options.Open}
+		options := ReplayOptions{PullOptions: PullOptions{Keep: Keep(lazy.KeepUnfilled), Problem: push.Problem}, Database: r.options.Open}
 		if err := db.Close(); err != nil {
 			return err
 		}
@@ -628,13 +647,13 @@ func (r *replication) pushOrReplay(ctx context.Context, lost time.Duration) (rep
 	return report, err
 }
 
-// afterReplays fills the file, and removes the old ones, which may have what is erased later. One
-// stays if it alone has something.
-func (r *replication) afterReplays(ctx context.Context, replays []*ReplayReport) (err error) {
+// cleanUpAfterReplays fetches the new file's content, and deletes the old files, which may hold content that is
+// erased later. It keeps an old file that has something which the new file lacks.
+func (r *replication) cleanUpAfterReplays(ctx context.Context, replays []*ReplayReport) (err error) {
 	if len(replays) == 0 {
 		return nil
 	}
-	err = r.fill(ctx, replays[0].Original)
+	err = r.fetchAllContent(ctx, replays[0].Original)
 	for _, report := range replays {
 		if report.Superseded {
 			err = errors.Join(err, system.Remove(report.Original))
@@ -643,13 +662,14 @@ func (r *replication) afterReplays(ctx context.Context, replays []*ReplayReport)
 	return err
 }
 
-// fill gives the file all content, from another file if that has it.
-func (r *replication) fill(ctx context.Context, other string) error {
+// fetchAllContent gives the file all its content. It copies from the file at path other where possible, and downloads the
+// rest.
+func (r *replication) fetchAllContent(ctx context.Context, other string) error {
 	near, err := r.openAt(other, true)
 	if err != nil {
 		return err
 	}
-	defer near.Close() // it is only read
-	_, err = r.pull(ctx, &PullOptions{Keep: KeepAll, Problem: r.options.Follow.Problem, near: rowsOfFile(near)})
+	defer near.Close() // nothing is written through this handle
+	_, err = r.pull(ctx, &PullOptions{Keep: KeepAll, Problem: r.options.Follow.Problem, localSource: rowsOfFile(near)})
 	return err
 }

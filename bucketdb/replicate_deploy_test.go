@@ -96,7 +96,7 @@ func TestARollingDeploymentStrandsNothing(t *testing.T) {
 	unaware.Lock()
 	old.do(func() { put(t, old.db, "old", []byte("old")) })
 	kit.Must(t, old.end())
-	billed.settle()
+	billed.takeRequests()
 	put(t, next.db, "new", []byte("new"))
 	unaware.Unlock()
 	<-next.stopped
@@ -104,7 +104,7 @@ func TestARollingDeploymentStrandsNothing(t *testing.T) {
 	if err := next.end(); !errors.Is(err, ErrDiverged) || errors.Is(err, ErrNotPushed) {
 		t.Errorf("it ended with %v", err)
 	}
-	if items, _ := billed.settle(); items["get packs"] > 0 {
+	if items, _ := billed.takeRequests(); items["get packs"] > 0 {
 		t.Errorf("content that the file had was downloaded: %v", items)
 	}
 	newDeployment(t, store).mustServe("old", "new")
@@ -206,7 +206,7 @@ func TestExpiryAloneMakesNoMachineDiverge(t *testing.T) {
 	for writer := range 2 {
 		store := withOldVersions(t)
 		machines := []*machine{newDeployment(t, store).background(), newDeployment(t, store).background()}
-		if _, err := GC(t.Context(), store, &GCOptions{Merge: true, Grace: -1, sizes: []int64{1}}); err != nil {
+		if _, err := GC(t.Context(), store, &GCOptions{Merge: true, Grace: -1, bundleSizes: []int64{1}}); err != nil {
 			t.Fatal(err)
 		}
 		machines[0].expire(3)

@@ -100,7 +100,7 @@ func TestALiveServiceStartsWithoutContentAndItsHolderFetches(t *testing.T) {
 	}
 	billed := newBill(store)
 	next := newLiveMachine(t, billed).hold()
-	if items, _ := billed.settle(); items["get packs"] > 0 {
+	if items, _ := billed.takeRequests(); items["get packs"] > 0 {
 		t.Errorf("the start has read content: %v", items)
 	}
 	if got := content(t, next.open(stardust.Options{ReadOnly: true}), "other"); !bytes.Equal(got, large[:1<<20]) {
@@ -359,7 +359,7 @@ func TestATransactionThatWritesNothingEndsItsLease(t *testing.T) {
 	claimed := func() bool {
 		head, err := b.Head(t.Context())
 		kit.Must(t, err)
-		return head.Lease() > 0
+		return head.LeaseTerm() > 0
 	}
 	batch := db.Tree().NewBatch(&stardust.BatchOptions{Exclusive: true})
 	_, err = batch.Stat("other")
@@ -444,12 +444,12 @@ func TestAStartAfterAGCReadsSmallContentAtMostOnce(t *testing.T) {
 	for live, most := range map[bool]int{true: 10, false: pushes + 10} {
 		m := newLiveMachine(t, store)
 		m.options.Live, m.options.Follow.Every = live, time.Hour
-		store.settle()
+		store.takeRequests()
 		m.hold()
 		if !live {
 			kit.Must(t, m.end())
 		}
-		if items, _ := store.settle(); items["get log"] > most {
+		if items, _ := store.takeRequests(); items["get log"] > most {
 			t.Errorf("live %v: %v", live, items)
 		}
 		mustEqual(t, db, m.open(stardust.Options{ReadOnly: true}))

@@ -24,17 +24,18 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A service that starts on less than the bucket has shows its users too little, and its first commit
-// makes the file diverge. So Replicate keeps three rules:
+// A service that starts with an outdated file shows its users too little, and its first commit makes the file
+// diverge. So Replicate follows three rules:
 //
-//  1. A file is made only by a clone, which names it once it is complete. At a first start the bucket's
-//     database begins first. So neither a failure nor a kill leaves a file that the next start would trust.
-//  2. Only a file that has had a node starts without an answer of the bucket. With Live, only a live one does.
+//  1. A file is created only by a clone, which gives it its name once it is complete. At a first start, the
+//     bucket's database is created before the file. So neither a failure nor a kill leaves a file that the next
+//     start would trust.
+//  2. Only a file that has had a node starts without an answer from the bucket. With Live, only a live file does.
 //  3. A file that is known to be behind does not start until it has caught up.
 
 // Start says how [Replicate] has made the file ready. It is zero if the file was found up to date, or ahead.
 type Start struct {
-	// First reports that there was neither a file nor a database in the bucket.
+	// First is true if neither the file nor a database in the bucket existed.
 	First bool
 	// Cloned is the report of the clone that made the file, or nil.
 	Cloned *Report
@@ -44,24 +45,25 @@ type Start struct {
 	Offline error
 }
 
-// answerTimeout is how long a file with commits waits for the first answers of its bucket.
+// answerTimeout is how long a start with an existing file waits for the bucket's first responses before it
+// continues offline.
 const answerTimeout = 10 * time.Second
 
-// enter makes the file ready for the service, and opens it for the pushes.
-func (r *replication) enter(ctx context.Context) (db *stardust.DB, start Start, err error) {
-	const attempts = 3 // beside a machine that keeps pushing, the first push tells
+// prepareAndOpen makes the file ready for the service, and opens it read-only for the pushes.
+func (r *replication) prepareAndOpen(ctx context.Context) (db *stardust.DB, start Start, err error) {
+	const attempts = 3 // if another machine keeps pushing, start anyway: the first push detects it
 	for attempt := 1; ; attempt++ {
 		if err := r.prepare(ctx, &start); err != nil {
 			return nil, start, err
 		}
-		if err := r.settle(); err != nil {
+		if err := r.clearStaleWAL(); err != nil {
 			return nil, start, err
 		}
 		db, err = r.open(true)
 		if err != nil || start.Offline != nil {
 			return db, start, err
 		}
-		err = r.arrive(ctx, db)
+		err = r.checkAccessAndRegister(ctx, db)
 		if err == nil || errors.Is(err, ErrBehind) && attempt == attempts {
 			return db, start, nil
 		}
@@ -71,12 +73,13 @@ func (r *replication) enter(ctx context.Context) (db *stardust.DB, start Start, 
 	}
 }
 
-// prepare restores or updates the file. A restore goes on where it was if another process makes the file meanwhile.
+// prepare restores a missing file, or updates an existing one. It starts over if another process creates the file
+// during a restore.
 func (r *replication) prepare(ctx context.Context, start *Start) error {
 	var restarts batchlog.Restarts
 	for {
 		err := r.restoreOrUpdate(ctx, start)
-		if !errors.Is(err, errMadeMeanwhile) || !restarts.Allow(0) {
+		if !errors.Is(err, errCreatedConcurrently) || !restarts.Allow(0) {
 			return err
 		}
 	}
@@ -84,9 +87,9 @@ func (r *replication) prepare(ctx context.Context, start *Start) error {
 
 func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 	if _, err := os.Lstat(r.path); errors.Is(err, fs.ErrNotExist) {
-		return r.inStore(ctx, nil, true, func(store objectstore.Store) error { return r.restore(ctx, store, start) })
+		return r.withStore(ctx, nil, true, func(store objectstore.Store) error { return r.restore(ctx, store, start) })
 	}
-	db, err := r.open(true) // one that has diverged is not written to
+	db, err := r.open(true) // read-only, so that a diverged file is left unchanged
 	if err != nil {
 		return err
 	}
@@ -97,14 +100,14 @@ func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 	}
 	live := db.Replica().IsLive()
 	blank = blank && !live
-	unfilled := !r.options.Live && (live || keep == lazy.Unfilled)
-	unwiped := !live && mustWipe(ctx, db) // a live file is wiped while it runs
-	behind, err := r.compare(ctx, db, !blank && !unfilled && live == r.options.Live, start)
+	unfilled := !r.options.Live && (live || keep == lazy.KeepUnfilled)
+	unwiped := !live && needsWipe(ctx, db) // a live file is wiped later, while the service runs
+	behind, err := r.isBehindBucket(ctx, db, !blank && !unfilled && live == r.options.Live, start)
 	if closed := db.Close(); closed != nil {
 		return cmp.Or(err, closed)
 	}
 	switch {
-	case blank && (behind || r.isTaken() || err != nil && !isOutage(err)):
+	case blank && (behind || r.isBlockedByOtherWriter() || err != nil && !isOutage(err)):
 		return r.replaceBlank(ctx, err, start)
 	case err != nil:
 		return err
@@ -122,43 +125,44 @@ func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 	return err
 }
 
-// finishWipe does what an earlier start or an erase has left, unless another process holds the file.
+// finishWipe removes purged bytes that an earlier start or an erase has left in the file, unless another process
+// has the file open for writing.
 func (r *replication) finishWipe(ctx context.Context) {
 	if container.HasWriter(r.path) {
 		return
 	}
 	db, err := r.open(false)
 	if err == nil {
-		wipe(ctx, db)
+		wipeIfNeeded(ctx, db)
 		err = db.Close()
 	}
-	r.problem(err)
+	r.reportProblem(err)
 }
 
-// restore makes the missing file.
+// restore clones the missing file from the bucket. If the bucket is empty, it first creates a database there.
 func (r *replication) restore(ctx context.Context, store objectstore.Store, start *Start) error {
 	b, err := openUnlessEmpty(ctx, store)
 	start.First = b == nil
 	if err == nil && start.First {
-		err = r.begin(ctx, store)
+		err = r.createDatabase(ctx, store)
 	}
 	if err != nil {
-		return advise(err, pushRights)
+		return withAdvice(err, pushRights)
 	}
 	if err := makeDirectory(filepath.Dir(r.path)); err != nil {
 		return &stardust.Error{Status: stardust.StatusIO, Op: "clone", Err: err}
 	}
-	start.Cloned, err = Clone(ctx, store, r.path, r.pullOptions(lazy.All))
+	start.Cloned, err = Clone(ctx, store, r.path, r.pullOptions(lazy.KeepAll))
 	if errors.Is(err, stardust.StatusConflict) && exists(r.path) {
 		*start = Start{}
-		return fmt.Errorf("%w: %w", errMadeMeanwhile, err)
+		return fmt.Errorf("%w: %w", errCreatedConcurrently, err)
 	}
 	return err
 }
 
-var errMadeMeanwhile = errors.New("another process has made the file during its restore")
+var errCreatedConcurrently = errors.New("another process has made the file during its restore")
 
-// makeDirectory is os.MkdirAll, but what root makes belongs to the owner of the directory above.
+// makeDirectory is like os.MkdirAll, but a directory that root creates is given to the owner of its parent.
 func makeDirectory(dir string) error {
 	if exists(dir) || dir == filepath.Dir(dir) {
 		return nil
@@ -169,8 +173,9 @@ func makeDirectory(dir string) error {
 	return newfile.GiveToDirectory(dir)
 }
 
-// begin creates the database of a first start.
-func (r *replication) begin(ctx context.Context, store objectstore.Store) error {
+// createDatabase creates an empty database in the bucket at a first start. It refuses if an unfinished restore
+// suggests that the URL is wrong.
+func (r *replication) createDatabase(ctx context.Context, store objectstore.Store) error {
 	partial := r.path + cloneSuffix
 	_, err := os.Lstat(partial)
 	if err == nil {
@@ -180,7 +185,8 @@ func (r *replication) begin(ctx context.Context, store objectstore.Store) error 
 	return err
 }
 
-// openUnlessEmpty returns nil for a store that has no database, and no remains of one.
+// openUnlessEmpty opens the database in a store. It returns nil and no error if the store has neither a database
+// nor the remains of one.
 func openUnlessEmpty(ctx context.Context, store objectstore.Store) (*bucket.Bucket, error) {
 	b, err := bucket.Open(ctx, store)
 	if !errors.Is(err, ErrNoDatabase) {
@@ -191,44 +197,45 @@ func openUnlessEmpty(ctx context.Context, store objectstore.Store) (*bucket.Buck
 			return nil, cmp.Or(err, damage.Errorf("%s has %q but no %q: somebody deleted it", store, meta.Path, bucket.GenesisPath))
 		}
 	}
-	return nil, bucket.CheckUnused(ctx, store)
+	return nil, bucket.CheckNoLog(ctx, store)
 }
 
-// pull lets the file catch up, and leaves no byte of what others have purged.
+// pull brings the file up to date, and then wipes any content that other machines have purged.
 func (r *replication) pull(ctx context.Context, options *PullOptions) (report *Report, err error) {
 	db, err := r.open(false)
 	if err != nil {
 		return nil, fmt.Errorf("the file is behind the bucket, and cannot catch up: %w", err)
 	}
-	err = r.inStore(ctx, db, true, func(store objectstore.Store) (err error) {
+	err = r.withStore(ctx, db, true, func(store objectstore.Store) (err error) {
 		report, err = Pull(ctx, db, store, options)
 		return err
 	})
-	wipe(ctx, db)
+	wipeIfNeeded(ctx, db)
 	return report, cmp.Or(err, db.Close())
 }
 
-// compare reports whether the file is behind the bucket. In an outage it sets start.Offline, if the
-// file is usable without an answer.
-func (r *replication) compare(ctx context.Context, db *stardust.DB, usable bool, start *Start) (behind bool, err error) {
+// isBehindBucket reports whether the file is behind the bucket. In an outage it sets start.Offline instead of
+// failing, if usable is true.
+func (r *replication) isBehindBucket(ctx context.Context, db *stardust.DB, usable bool, start *Start) (behind bool, err error) {
 	if usable {
-		err = r.briefly(ctx, db, func(ctx context.Context, store objectstore.Store) error {
+		err = r.withStoreTimeout(ctx, db, func(ctx context.Context, store objectstore.Store) error {
 			_, err := openUnlessEmpty(ctx, store)
 			return err
 		})
 	}
 	if err == nil {
-		// This has no deadline: it may have to read a large state, and giving up would start a file that is behind.
-		err = r.inStore(ctx, db, true, func(store objectstore.Store) error {
+		// The comparison has no deadline: it may have to read a large state, and giving up would start the service
+		// on a file that is behind.
+		err = r.withStore(ctx, db, true, func(store objectstore.Store) error {
 			b, err := openUnlessEmpty(ctx, store)
 			if b == nil {
 				return err
 			}
-			return b.BesideGC(func() error {
-				relation, err := relate(ctx, rowsOfFile(db), b)
+			return b.RetryOnGCRace(func() error {
+				relation, err := compareWithBucket(ctx, rowsOfFile(db), b)
 				behind = err == nil && relation.Order == lineage.Behind
 				if err == nil && !r.options.Live {
-					r.problem(bringsBack(r.path, relation, lineage.BookmarkOf(rowsOfFile(db), placeOf(b))))
+					r.reportProblem(olderBucketWarning(r.path, relation, lineage.BookmarkOf(rowsOfFile(db), remoteIDOf(b))))
 				}
 				return err
 			})
@@ -238,58 +245,62 @@ func (r *replication) compare(ctx context.Context, db *stardust.DB, usable bool,
 		start.Offline = err
 		return false, nil
 	}
-	return behind, advise(err, pushRights)
+	return behind, withAdvice(err, pushRights)
 }
 
-// bringsBack returns a warning if a file is ahead of a database that somebody may have taken back on purpose:
-// one that it has never met, or that had more when they last met. mark is the file's bookmark of it.
-func bringsBack(path string, r *relation, mark replica.Bookmark) error {
-	end := r.End.Transaction
-	if end == 0 || r.Local.Transaction <= end || mark != (replica.Bookmark{}) && mark.Revision <= end {
+// olderBucketWarning returns a warning if the file is ahead of a bucket that somebody may have rolled back on
+// purpose. That is a bucket that the file has never synced with, or one that had more revisions at the last sync.
+// bookmark is the file's bookmark of that bucket.
+func olderBucketWarning(path string, r *relation, bookmark replica.Bookmark) error {
+	end := r.LogEnd.Transaction
+	if end == 0 || r.Local.Transaction <= end || bookmark != (replica.Bookmark{}) && bookmark.Revision <= end {
 		return nil
 	}
 	return fmt.Errorf("the bucket has an older state of %s, and now gets its revisions after %d; to go back in time, start without that file, at a new URL", path, end)
 }
 
-// arrive refuses credentials with which nothing could be pushed, and counts this machine in. An outage is left to the pushes.
-func (r *replication) arrive(ctx context.Context, db *stardust.DB) error {
-	err := r.briefly(ctx, db, func(ctx context.Context, store objectstore.Store) error {
+// checkAccessAndRegister fails if the credentials cannot push. If the file has a retention policy, it also adds
+// this machine to the log's count of running machines. It ignores an outage, which the pushes handle.
+func (r *replication) checkAccessAndRegister(ctx context.Context, db *stardust.DB) error {
+	err := r.withStoreTimeout(ctx, db, func(ctx context.Context, store objectstore.Store) error {
 		b, err := bucket.OpenOrCreate(ctx, store)
 		if err != nil || !hasPolicy(db) {
 			return err
 		}
-		return b.BesideGC(func() error { return r.presence.arrive(ctx, rowsOfFile(db), r.newWriter(b)) })
+		return b.RetryOnGCRace(func() error { return r.presence.register(ctx, rowsOfFile(db), r.newWriter(b)) })
 	})
 	if err == nil || isOutage(err) {
 		return ctx.Err()
 	}
-	return advise(err, pushRights)
+	return withAdvice(err, pushRights)
 }
 
-// briefly calls fn with a store, without waiting for an outage to end.
-func (r *replication) briefly(ctx context.Context, db *stardust.DB, fn func(context.Context, objectstore.Store) error) error {
+// withStoreTimeout calls fn with a new connection to the store, and gives up after answerTimeout instead of waiting
+// for an outage to end.
+func (r *replication) withStoreTimeout(ctx context.Context, db *stardust.DB, fn func(context.Context, objectstore.Store) error) error {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	err := r.inStore(ctx, db, false, func(store objectstore.Store) error { return fn(ctx, store) })
+	err := r.withStore(ctx, db, false, func(store objectstore.Store) error { return fn(ctx, store) })
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("no answer within %v", answerTimeout)
 	}
 	return err
 }
 
-// isOutage reports whether an error may pass by itself, and is no sign of a wrong setting.
+// isOutage reports whether an error may go away by itself, as opposed to one that indicates a wrong setting.
 func isOutage(err error) bool {
 	for _, mistake := range []error{objectstore.ErrNoBucket, objectstore.ErrRedirected, ErrWasEncrypted} {
 		if errors.Is(err, mistake) {
 			return false
 		}
 	}
-	return !lasting(err)
+	return !isPermanent(err)
 }
 
-// settle opens the file once for writing, which puts aside a log that an earlier file of its name has
-// left. Beside such a log a reader keeps all writers out, and the pushes read for as long as the service runs.
-func (r *replication) settle() error {
+// clearStaleWAL opens the file once for writing, which sets aside a SQLite WAL left by an earlier file of the same
+// name. While such a WAL exists, a reader blocks all writers, and the pushes read the file for as long as the
+// service runs.
+func (r *replication) clearStaleWAL() error {
 	if container.HasWriter(r.path) {
 		return nil
 	}
@@ -303,33 +314,37 @@ func (r *replication) settle() error {
 	return db.Close()
 }
 
-// pullOptions returns those for a file that keeps so much of its content.
+// pullOptions returns the options for the clone or pull at the start. kept is the file's current Keep setting.
 func (r *replication) pullOptions(kept lazy.Keep) *PullOptions {
 	return &PullOptions{
-		URL: r.options.Follow.Place, Keep: r.keepAfter(kept), Progress: r.options.Progress, Problem: r.options.Follow.Problem,
-		forDirectory: true, forService: true, live: r.options.Live,
+		URL: r.options.Follow.Place, Keep: r.wantedKeep(kept), Progress: r.options.Progress, Problem: r.options.Follow.Problem,
+		chownsToDirectoryOwner: true, isServiceRestore: true, marksLive: r.options.Live,
 	}
 }
 
-// keepAfter returns how much such a file is to keep. A start without Live fills one that Live has made partial.
-func (r *replication) keepAfter(kept lazy.Keep) Keep {
-	if r.options.Live && kept == lazy.All {
-		kept = lazy.Unfilled
+// wantedKeep returns the Keep setting that the file should have, given its current setting kept. Live makes a
+// complete file KeepUnfilled, so that a later start without Live fetches all content again.
+func (r *replication) wantedKeep(kept lazy.Keep) Keep {
+	if r.options.Live && kept == lazy.KeepAll {
+		kept = lazy.KeepUnfilled
 	}
 	return cmp.Or(r.options.Keep, Keep(kept))
 }
 
-// A process that opens the database on a new disk, before it is restored, makes a blank file: one that
-// has never had a node, but may have a policy. Beside a bucket's database, that counts as missing.
+// A process that opens the database on a new disk, before it is restored, creates a blank file: one that has never
+// had a node, but may have a policy. If the bucket has a database, a blank file counts as missing.
 
-// isTaken reports whether another process keeps Live from holding the file.
-func (r *replication) isTaken() bool { return r.options.Live && container.HasWriter(r.path) }
+// isBlockedByOtherWriter reports whether Live is set and another process has the file open for writing.
+func (r *replication) isBlockedByOtherWriter() bool {
+	return r.options.Live && container.HasWriter(r.path)
+}
 
-// replaceBlank restores over a blank file. If the bucket has nothing to restore, it returns why the file cannot be used.
+// replaceBlank discards a blank file and restores the database over it. If the bucket has nothing to restore, it
+// returns unusable: the reason why the file cannot be used, or nil.
 func (r *replication) replaceBlank(ctx context.Context, unusable error, start *Start) error {
-	return r.inStore(ctx, nil, true, func(store objectstore.Store) error {
+	return r.withStore(ctx, nil, true, func(store objectstore.Store) error {
 		b, err := openUnlessEmpty(ctx, store)
-		if refusal := cmp.Or(unusable, err); b == nil && (refusal != nil || !r.isTaken()) {
+		if refusal := cmp.Or(unusable, err); b == nil && (refusal != nil || !r.isBlockedByOtherWriter()) {
 			return refusal
 		}
 		if r.path, err = system.Resolve(r.path); err != nil {
@@ -342,29 +357,29 @@ func (r *replication) replaceBlank(ctx context.Context, unusable error, start *S
 	})
 }
 
-// discardBlank removes the file. It moves it first, since no write succeeds after that, and keeps it
-// if a process may have written since it was found blank.
+// discardBlank deletes the blank file. It renames the file first, since no write succeeds after that, and keeps the
+// renamed file if a process may have written to it since it was found blank.
 func (r *replication) discardBlank(ctx context.Context) error {
-	aside, sides := r.path+".early-"+rand.Text()[:8], append([]string{""}, container.AuxiliarySuffixes()...)
+	aside, suffixes := r.path+".early-"+rand.Text()[:8], append([]string{""}, container.AuxiliarySuffixes()...)
 	held := container.HasWriter(r.path)
-	for _, side := range sides {
-		err := os.Rename(r.path+side, aside+side)
+	for _, suffix := range suffixes {
+		err := os.Rename(r.path+suffix, aside+suffix)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	blank := false
 	if db, err := r.openAt(aside, true); err == nil {
-		blank, _ = db.Replica().IsBlank(ctx) // or else it stays
-		_ = db.Close()                       // it was only read
+		blank, _ = db.Replica().IsBlank(ctx) // on an error, the file is kept
+		_ = db.Close()                       // nothing was written
 	}
 	if held || !blank {
-		r.problem(fmt.Errorf("a process opened %s before it was restored, and made the file that is now %s; "+
+		r.reportProblem(fmt.Errorf("a process opened %s before it was restored, and made the file that is now %s; "+
 			"start that process again, unless it has the option shared and release 0.8 or later, and has not written", r.path, aside))
 		return nil
 	}
-	for _, side := range sides {
-		_ = os.Remove(aside + side) // it is in nobody's way
+	for _, suffix := range suffixes {
+		_ = os.Remove(aside + suffix) // a leftover file under this name does no harm
 	}
 	return nil
 }

@@ -413,7 +413,7 @@ func TestNoGCOfReplicateBeginsDuringItsPush(t *testing.T) {
 	var collections, during atomic.Int64
 	pushed, collected := make(chan struct{}), make(chan struct{}, 1)
 	d := newDeployment(t, beforeEachCall(newStore(), func(op string, path objectstore.Path) error {
-		_, isPack := bucket.PackName(path)
+		_, isPack := bucket.ParsePackPath(path)
 		if isPack && op == "put" && slow.Swap(false) {
 			before := collections.Load()
 			_ = clock.Sleep(t.Context(), 300*time.Millisecond)
@@ -505,9 +505,9 @@ func TestAnIdleServiceIsCheapAndIsWarnedOfAnotherWriter(t *testing.T) {
 		err := d.run(func(ctx context.Context, db *stardust.DB) {
 			pushEmpty(t, store)
 			wait(time.Minute + time.Second/2)
-			billed.settle()
+			billed.takeRequests()
 			wait(time.Minute)
-			items, _ := billed.settle()
+			items, _ := billed.takeRequests()
 			if warnings.Load() != 0 || !maps.Equal(items, map[string]int{"head log": 6}) {
 				t.Errorf("an idle minute took %v, and gave %d warnings", items, warnings.Load())
 			}

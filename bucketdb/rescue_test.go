@@ -108,7 +108,7 @@ func TestARepairThatIsLostComesBackWhole(t *testing.T) {
 		wentBack := mustClone(t, b.store)
 		common, err := wentBack.Snapshot()
 		must(t, err, errOf(b.cache.Resend(t.Context(), b.store)))
-		must(t, errOf(rescue.Commits(t.Context(), mustClone(t, b.store), wentBack, common.Revision(), true)))
+		must(t, errOf(rescue.RestoreCommits(t.Context(), mustClone(t, b.store), wentBack, common.Revision(), true)))
 		b.mustHave(wentBack, "first", "lost", "newer")
 	}
 }
@@ -119,7 +119,7 @@ func TestAWriteDuringALargeRepairRemovesNothing(t *testing.T) {
 	b := lostAndNewer(t, func(db *stardust.DB) {
 		must(t, db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/"}}, func(ctx context.Context) error {
 			const each = 32 << 10 // the names follow "newer", so the first commit of the repair removes that
-			for i := range batchBytes/each + 8 {
+			for i := range stepRowBytes/each + 8 {
 				attributes, err := stardust.Parse(fmt.Appendf(nil, `{"a/b": "%x"}`, noise.Bytes(uint64(i), each/2)), stardust.JSON)
 				must(t, err, errOf(db.Tree().WithContext(ctx).Put(fmt.Sprint("z", i), strings.NewReader(""), &stardust.PutOptions{Attributes: attributes})))
 			}
@@ -289,7 +289,7 @@ type past struct {
 	jobs      map[int64][]int64 // the revisions that end a job, by the job's number
 	tags      map[string]int64
 	latest    picture
-	notes     map[string]int64 // the entities of what was put, in the latest revision
+	entities  map[string]int64 // the entities of what was put, in the latest revision
 }
 
 // timeline is what the test knows of the bucket's history. It goes back with the bucket.
@@ -344,7 +344,7 @@ func (w *rescueWorld) pastOf(db *stardust.DB) past {
 	for path := range p.latest.only(func(path string) bool { return strings.HasPrefix(path, "/note") }) {
 		record, err := db.Tree().Resolve(path)
 		must(w, err)
-		p.notes[path] = record.Entity
+		p.entities[path] = record.Entity
 	}
 	tags, err := db.Tags()
 	must(w, err)
@@ -456,8 +456,8 @@ func (w *rescueWorld) rollBack() {
 // inCache returns, by job, the pictures that a host's replicas have, and then those of all their revisions.
 func (w *rescueWorld) inCache(host int) (all map[int64][]picture, revisions []picture) {
 	all = make(map[int64][]picture)
-	for _, dir := range w.caches[host].replicas() {
-		must(w, withContent(w.Context(), w.store, replicaIn(dir), func(db *stardust.DB) error {
+	for _, dir := range w.caches[host].replicaDirs() {
+		must(w, withFetchingDB(w.Context(), w.store, replicaPathIn(dir), func(db *stardust.DB) error {
 			p := w.pastOf(db)
 			for job, ends := range p.jobs {
 				all[job] = append(all[job], p.revisions[ends[0]])
@@ -477,13 +477,13 @@ func (w *rescueWorld) untraceable(host int) map[int64]bool {
 	defer clone.Close()
 	gaps, err := clone.Replica().Gaps(w.Context())
 	must(w, err)
-	for _, dir := range w.caches[host].replicas() {
-		s, err := standingOf(w.Context(), w.store, dir)
-		must(w, err, withContent(w.Context(), w.store, replicaIn(dir), func(db *stardust.DB) error {
-			for t, err := range db.Transactions(s.common + 1) {
-				note, errNote := db.Replica().Annotation(w.Context(), tree.AttributeRescuing, t.ID)
-				must(w, err, errNote)
-				if note.Revision == t.ID || s.inexact && gaps.Has(t.ID) {
+	for _, dir := range w.caches[host].replicaDirs() {
+		s, err := compareCachedReplica(w.Context(), w.store, dir)
+		must(w, err, withFetchingDB(w.Context(), w.store, replicaPathIn(dir), func(db *stardust.DB) error {
+			for t, err := range db.Transactions(s.commonRevision + 1) {
+				annotation, errAnnotation := db.Replica().Annotation(w.Context(), tree.AttributeRescuing, t.ID)
+				must(w, err, errAnnotation)
+				if annotation.Revision == t.ID || s.isCommonInexact && gaps.Has(t.ID) {
 					jobs[int64(t.Time.Sub(rescueEpoch)/time.Minute)] = true
 				}
 			}
@@ -508,9 +508,9 @@ func (w *rescueWorld) repair(host int) {
 			w.Fatalf("revision %d showed\n%v, and shows\n%v", revision, want, after.revisions[revision])
 		}
 	}
-	for path, entity := range before.notes {
-		if after.notes[path] != entity {
-			w.Fatalf("%s was the entity %d, and is %d", path, entity, after.notes[path])
+	for path, entity := range before.entities {
+		if after.entities[path] != entity {
+			w.Fatalf("%s was the entity %d, and is %d", path, entity, after.entities[path])
 		}
 	}
 	for name, revision := range before.tags {
@@ -525,7 +525,7 @@ func (w *rescueWorld) repair(host int) {
 	}
 	w.mustAddOnlyWhatExisted(inCache, before, after)
 	// What lacks content stays in the cache, for a later repair.
-	waiting := err != nil || len(w.caches[host].setAside(copyPrefix)) > 0
+	waiting := err != nil || len(w.caches[host].archivedDirs(otherCopyPrefix)) > 0
 	for job, pictures := range cached {
 		if untraceable[job] && !w.got[job] && before.jobs[job] == nil && after.jobs[job] != nil {
 			delete(w.had, job)

@@ -202,7 +202,7 @@ func TestTheFirstGCAfterABackupMovesNoContent(t *testing.T) {
 	must(t, errOf(db.Tree().Import(t.Context(), smallFiles(7000, 100), 0, nil)))
 	forget(t, db.DB, 1)
 	report, err := GC(t.Context(), store, nil)
-	if err != nil || report.Named <= collect.MaxTiny || store.packs.Load() > 0 {
+	if err != nil || report.Named <= collect.MaxTinyPacks || store.packs.Load() > 0 {
 		t.Errorf("read %d packs of %d, want none of many: %v", store.packs.Load(), report.Named, err)
 	}
 }

@@ -17,186 +17,196 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A poll looks for gaps among up to maxProbed batches one by one. More of them take a listing, which costs as
-// much as a write. So that waits until there are minListed, or the log has paused.
-const maxProbed, minListed = 8, 128
+// A poll checks up to maxProbedBatches new batches for gaps with one request each. More batches need a listing,
+// which costs as much as a write. So the poll defers that listing until there are minListedBatches, or the log has
+// paused.
+const maxProbedBatches, minListedBatches = 8, 128
 
-// rollbackCheck notices that a bucket has gone back under a live database, as when somebody restores it from an
-// older copy. A create-only PUT succeeds even if the batch before it is gone (docs/design/decisions/bucket-log.md).
+// rollbackCheck detects that the bucket of a live database was rolled back, as when somebody restores it from an
+// older copy. This needs its own check, because a create-only PUT succeeds even if the previous batch is gone
+// (docs/design/decisions/bucket-log.md).
 type rollbackCheck struct {
-	bucket  *bucket.Bucket
-	lost    atomic.Pointer[error] // why writes are refused, or nil
-	gapless atomic.Int64          // the batch up to which the poll has seen no gap
-	polled  *batchlog.Batch       // the file's last one at the previous poll; only the poll uses it
+	bucket      *bucket.Bucket
+	lossErr     atomic.Pointer[error] // the detected rollback, for which writes are refused, or nil
+	gaplessUpTo atomic.Int64          // the poll has found no gap in the log up to this batch
+	lastPolled  *batchlog.Batch       // the file's last batch at the previous poll; used only by the poll
 }
 
-// refusal returns why writes are refused, or nil.
-func (c *rollbackCheck) refusal() error {
-	lost := c.lost.Load()
+// writeRefusal returns the error with which writes are refused after a rollback was detected, or nil.
+func (c *rollbackCheck) writeRefusal() error {
+	lost := c.lossErr.Load()
 	if lost == nil {
 		return nil
 	}
 	return *lost
 }
 
-// poll checks the batch that was the last at the previous poll, and looks for gaps up to the present one.
-// It allows writes again once the log is whole.
+// poll checks that the log still has the batch that was the last at the previous poll, and has no gap from there to
+// batch last. It allows writes again once the log is complete.
 func (c *rollbackCheck) poll(ctx context.Context, last *batchlog.Batch) (err error) {
-	lost, log := c.lost.Load(), c.bucket.Log
-	from, to := c.gapless.Load(), batchlog.NumberOf(last)
-	if c.polled != nil {
-		err = log.Confirm(ctx, c.polled)
+	lost, log := c.lossErr.Load(), c.bucket.Log
+	from, to := c.gaplessUpTo.Load(), batchlog.NumberOf(last)
+	if c.lastPolled != nil {
+		err = log.ConfirmStillStored(ctx, c.lastPolled)
 	}
 	switch {
 	case err != nil:
-	case to-from <= maxProbed:
-		err = log.ProbeBetween(ctx, from, to)
-	case to-from >= minListed, last == c.polled, lost != nil:
-		err = log.CheckBetween(ctx, from, to)
+	case to-from <= maxProbedBatches:
+		err = log.ProbeNoGaps(ctx, from, to)
+	case to-from >= minListedBatches, last == c.lastPolled, lost != nil:
+		err = log.CheckNoGaps(ctx, from, to)
 	default:
 		to = from
 	}
 	if err == nil && last != nil && lost != nil {
-		err = log.Confirm(ctx, last)
+		err = log.ConfirmStillStored(ctx, last)
 	}
 	if err != nil {
-		return c.noteLoss(err)
+		return c.recordLoss(err)
 	}
-	c.lost.CompareAndSwap(lost, nil) // unless a write has just found more
-	c.gapless.Store(to)
-	c.polled = last
+	c.lossErr.CompareAndSwap(lost, nil) // unless a write has just detected a new loss
+	c.gaplessUpTo.Store(to)
+	c.lastPolled = last
 	return nil
 }
 
-// confirm checks that the log has the batch that a write builds on, which may be nil. The bucket may have gone back
-// just before that one was written, so it also checks the batch before, unless the poll has done that.
+// confirm checks that the log still has last, the batch that a write builds on, which may be nil. The bucket may
+// have been rolled back just before last was written, so confirm also checks the preceding batch, unless the poll
+// has done so.
 func (c *rollbackCheck) confirm(ctx context.Context, last *batchlog.Batch) error {
 	if last == nil {
 		return nil
 	}
 	b := c.bucket
 	var before errgroup.Group
-	if last.Number > max(1, c.gapless.Load()) {
+	if last.Number > max(1, c.gaplessUpTo.Load()) {
 		before.Go(func() error {
-			return b.Retry(ctx, func() error { return b.Log.ProbeBetween(ctx, last.Number-2, last.Number) })
+			return b.Retry(ctx, func() error { return b.Log.ProbeNoGaps(ctx, last.Number-2, last.Number) })
 		})
 	}
-	errLast := b.Retry(ctx, func() error { return b.Log.Confirm(ctx, last) })
-	errBefore := c.noteLoss(before.Wait())
-	return cmp.Or(c.noteLoss(errLast), errBefore)
+	errLast := b.Retry(ctx, func() error { return b.Log.ConfirmStillStored(ctx, last) })
+	errBefore := c.recordLoss(before.Wait())
+	return cmp.Or(c.recordLoss(errLast), errBefore)
 }
 
-// confirmDuring is confirm while fn runs, which saves a round trip.
-func (c *rollbackCheck) confirmDuring(ctx context.Context, last *batchlog.Batch, fn func()) error {
+// confirmConcurrently runs confirm concurrently with fn, which saves a round trip, and returns confirm's result.
+func (c *rollbackCheck) confirmConcurrently(ctx context.Context, last *batchlog.Batch, fn func()) error {
 	confirmed := make(chan error, 1)
 	go func() { confirmed <- c.confirm(ctx, last) }()
 	fn()
 	return <-confirmed
 }
 
-// noteLoss refuses writes from now on if an error says that a batch is gone. It returns what to tell.
-func (c *rollbackCheck) noteLoss(err error) error {
+// recordLoss makes all further writes fail if err means that a batch is gone. It returns the error to report.
+func (c *rollbackCheck) recordLoss(err error) error {
 	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, ErrDamaged) {
 		err = damage.Errorf("%s was emptied, or restored from an older copy: %s", c.bucket.Store, err.Error())
-		c.lost.Store(&err)
+		c.lossErr.Store(&err)
 	}
 	return err
 }
 
 // # The problem
 //
-// During a deployment two machines run with the same state, and a policy lets each forget by itself.
-// If one pushes that, the other's next commit no longer follows the log, although only one has written.
+// During a deployment two machines run with the same state, and a retention policy lets each forget by itself. If
+// one machine pushes its forget, the other's next commit diverges from the log, although only one of them has
+// written.
 //
 // # Invariants
 //
-//   - The head says how many machines run with the state that it ends in. A machine with a policy writes an
-//     empty batch when it arrives, and when it leaves. A commit leaves all others behind, and so says one.
-//   - A machine pushes forgets without a commit only if no other is counted. Otherwise they go with its next commit.
+//   - The head records how many machines are running with the state that it ends in. A machine with a policy
+//     appends an empty batch when it starts, and when it stops. A commit leaves all other machines behind, so its
+//     batch counts one machine.
+//   - A machine pushes forgets without a commit only if no other machine is counted. Otherwise the forgets are
+//     pushed with its next commit.
 //
-// A machine that is killed stays counted until the next commit. That only delays forgets.
+// A machine that is killed remains counted until the next commit. That only delays forgets.
 
-// presence is what the pushes of one [Replicate] know of other machines. A nil one is that of any other push.
-type presence struct {
+// machinePresence tracks, for the pushes of one [Replicate], which other machines are running on the same bucket.
+// Other pushes use a nil *machinePresence.
+type machinePresence struct {
 	now func() time.Time
-	// expires says that the file has a policy, and stopping that the service has ended.
-	expires, stopping bool
-	// counted is the position of the batches that count this machine, or nil.
-	counted *replica.Position
+	// hasPolicy is true if the file has a retention policy. isStopping is true once the service has ended.
+	hasPolicy, isStopping bool
+	// countedAt is the end position of the batches whose machine count includes this machine, or nil.
+	countedAt *replica.Position
 
-	lease  int64     // the number of the last batch that was found to be a lease
-	waited time.Time // when that was
+	leaseNumber int64     // number of the last batch that was found to be a lease
+	leaseSeenAt time.Time // when that lease was first seen
 }
 
-// others returns how many other machines a head counts.
-func (p *presence) others(head *batchlog.Batch) int {
-	if p.counted != nil && *p.counted == head.After {
-		return max(0, head.Present()-1)
+// otherMachines returns how many machines the head counts as running, not including this one.
+func (p *machinePresence) otherMachines(head *batchlog.Batch) int {
+	if p.countedAt != nil && *p.countedAt == head.After {
+		return max(0, head.MachineCount()-1)
 	}
-	return head.Present()
+	return head.MachineCount()
 }
 
-// withholds reports whether a push has nothing to do, since only forgets set the file and the log apart.
-func (p *presence) withholds(r *relation) bool {
+// shouldSkipPush reports whether the file and the log differ only by forgets that should not be pushed now, or that
+// only the log has.
+func (p *machinePresence) shouldSkipPush(r *relation) bool {
 	switch {
-	case p == nil, r.log.Head() == nil, r.Local.Transaction != r.End.Transaction:
+	case p == nil, r.log.Head() == nil, r.Local.Transaction != r.LogEnd.Transaction:
 		return false
 	case r.Order == lineage.Behind:
-		return r.Reload || r.Local.Forgets != r.End.Forgets
+		return r.NeedsReload || r.Local.Forgets != r.LogEnd.Forgets
 	}
-	return p.expires && r.Local.Payload == r.End.Payload && r.Local.Forgets != r.End.Forgets && p.others(r.log.Head()) > 0
+	return p.hasPolicy && r.Local.Payload == r.LogEnd.Payload && r.Local.Forgets != r.LogEnd.Forgets && p.otherMachines(r.log.Head()) > 0
 }
 
-// errLeased fails a push for now.
+// errLeased makes a push fail temporarily, while another machine holds a lease.
 var errLeased = errors.New("another machine is about to add its commits")
 
-// yield returns errLeased while the head asks writers to wait. Otherwise a machine that replays could
-// never get its commits in beside a busy one.
-func (p *presence) yield(head *batchlog.Batch) error {
-	if p == nil || p.stopping || head == nil || head.Lease() == 0 {
+// checkNotLeased returns errLeased while the head is an unexpired lease. Without this check, a machine that replays
+// could never get its commits in while another machine pushes constantly.
+func (p *machinePresence) checkNotLeased(head *batchlog.Batch) error {
+	if p == nil || p.isStopping || head == nil || head.LeaseTerm() == 0 {
 		return nil
 	}
-	if p.lease != head.Number {
-		p.lease, p.waited = head.Number, p.now()
+	if p.leaseNumber != head.Number {
+		p.leaseNumber, p.leaseSeenAt = head.Number, p.now()
 	}
-	if p.now().Sub(p.waited).Abs() < head.Lease() {
+	if p.now().Sub(p.leaseSeenAt).Abs() < head.LeaseTerm() {
 		return errLeased
 	}
 	return nil
 }
 
-// arrive counts this machine in. It returns ErrBehind if the log has gone on since the file was made ready.
-func (p *presence) arrive(ctx context.Context, db database, log *bucket.Writer) error {
-	return untilAlone(log.Known, func() error {
-		r, err := relate(ctx, db, log.Bucket)
+// register adds this machine to the log's count of running machines. It returns ErrBehind if the log has advanced
+// since the file was made ready.
+func (p *machinePresence) register(ctx context.Context, db database, log *bucket.Writer) error {
+	return retryOnRace(log.HeadHint, func() error {
+		r, err := compareWithBucket(ctx, db, log.Bucket)
 		switch {
 		case err != nil, r.log.Head() == nil:
 			return err
 		case r.Order == lineage.Behind:
-			return behind(log.Store.String(), r.Local, r.End)
+			return behindError(log.Store.String(), r.Local, r.LogEnd)
 		}
 		log.Last = r.log.Head()
-		return p.count(ctx, log, p.others(log.Last)+1)
+		return p.appendCount(ctx, log, p.otherMachines(log.Last)+1)
 	})
 }
 
-// leave counts this machine out, if it is counted.
-func (p *presence) leave(ctx context.Context, log *bucket.Writer) error {
-	return untilAlone(log.Known, func() (err error) {
+// deregister removes this machine from the log's count of running machines, if it is counted.
+func (p *machinePresence) deregister(ctx context.Context, log *bucket.Writer) error {
+	return retryOnRace(log.HeadHint, func() (err error) {
 		log.Last, err = log.Head(ctx)
-		if err != nil || log.Last == nil || p.others(log.Last) == log.Last.Present() {
+		if err != nil || log.Last == nil || p.otherMachines(log.Last) == log.Last.MachineCount() {
 			return err
 		}
-		return p.count(ctx, log, p.others(log.Last))
+		return p.appendCount(ctx, log, p.otherMachines(log.Last))
 	})
 }
 
-func (p *presence) count(ctx context.Context, log *bucket.Writer, machines int) error {
+// appendCount appends an empty batch that records the number of running machines.
+func (p *machinePresence) appendCount(ctx context.Context, log *bucket.Writer, machines int) error {
 	b := log.Next()
-	b.SetPresent(machines)
+	b.SetMachineCount(machines)
 	err := log.Append(ctx, b)
 	if err == nil {
-		p.counted = &b.After
+		p.countedAt = &b.After
 	}
 	return err
 }

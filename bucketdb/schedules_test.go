@@ -103,7 +103,7 @@ func (s *simulation) store() objectstore.Store {
 }
 
 func (s *simulation) options() *PushOptions {
-	return &PushOptions{Workers: 1, batchChunks: 1 + s.random.IntN(6), packSize: 1 + s.random.IntN(2000), inBatch: 700*s.random.IntN(3) - 1}
+	return &PushOptions{Workers: 1, batchChunks: 1 + s.random.IntN(6), packSize: 1 + s.random.IntN(2000), maxEmbeddedPack: 700*s.random.IntN(3) - 1}
 }
 
 // step performs one action. Any failure must be one that the simulation caused.
@@ -192,7 +192,7 @@ func (s *simulation) tip(db *stardust.DB, at replica.Position) bucketformat.Tip 
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return bucketformat.Tip{Record: bucketformat.RecordSum(record), Chunk: chunk, Payload: payload}
+	return bucketformat.Tip{Record: bucketformat.RecordDigest(record), Chunk: chunk, Payload: payload}
 }
 
 // outcome records how a push or pull ended. A diverged replica is discarded, as its owner
@@ -270,7 +270,7 @@ func (s *simulation) finish() {
 func (s *simulation) log() {
 	next := int64(1)
 	for meta, err := range s.inner.List(s.t.Context(), &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
-		n, ok := batchlog.Number(meta.Path)
+		n, ok := batchlog.ParsePath(meta.Path)
 		if err != nil || !ok || n != next {
 			s.t.Fatalf("%v follows batch %d: %v", meta.Path, next-1, err)
 		}

@@ -14,72 +14,74 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// batchBytes is the approximate size of the rows in one step.
-const batchBytes = 8 << 20
+// stepRowBytes is the approximate size in bytes of the rows that one step sends.
+const stepRowBytes = 8 << 20
 
-// sender takes a receiver, a bucket or another file, from a state in which its own file has been to
-// a later one. It works in steps, and the receiver commits each step whole.
+// sender sends a file's rows to a receiver, which is a bucket or another file. The receiver must be in a state that
+// the sending file has been in. The sender works in steps, and the receiver commits each step atomically.
 //
-// Rule 4: the chunks go first, in as many steps as they need. Payloads and then transactions follow
-// once the last chunk is in a step, so every step leaves a state in which nothing refers to what is
-// missing.
+// Rule 4: the chunks are sent first, in as many steps as they need. Payloads and then transactions follow once the
+// last chunk is in a step, so that after every step no row refers to a missing one.
 type sender struct {
 	db   database
 	goal replica.Position
-	// revision is the one to stop at, or zero.
+	// revision is the last revision to send, or zero for the latest.
 	revision int64
-	// differenceBytes is the size of the rows from which a forget is sent as a whole state.
-	differenceBytes int
-	// together puts all transactions into one step, however large.
-	together bool
-	tally    *tally
+	// maxDifferenceBytes is the size of a forget's removal and new rows at which the whole state is sent instead.
+	maxDifferenceBytes int
+	// isAtomic puts all transactions into one step, however large.
+	isAtomic bool
+	progress *progressTracker
 }
 
-// step is one commit of a receiver under way: a batch, or a transaction of a file.
-type step interface {
-	// reuse takes a chunk whose bytes the receiver has already, and reports whether it is one.
+// receiverStep collects one commit of a receiver: a batch for a bucket, or a transaction for a file.
+type receiverStep interface {
+	// reuse adds chunk c to the step without its bytes, if the receiver already has them. It reports whether it
+	// did.
 	reuse(c replica.Chunk) bool
-	// add takes a chunk, whose bytes are valid within the call.
+	// add adds a chunk with its bytes, which are valid only during the call.
 	add(ctx context.Context, c replica.Chunk, data []byte) error
-	// full reports whether the step has enough chunks.
+	// full reports whether the step has reached its limit of chunks, and should be committed.
 	full() bool
-	// commit makes the chunks durable, and then the update.
-	commit(ctx context.Context, u *update) error
-	// close ends the step. It returns what went wrong in the background, if anything did.
+	// commit makes the step's chunks durable, and then commits the update.
+	commit(ctx context.Context, u *stepUpdate) error
+	// close releases the step. It returns any error of the step's background work.
 	close() error
 }
 
-// beginStep begins a receiver's step from a position.
-type beginStep func(ctx context.Context, from replica.Position) (step, error)
+// beginStepFunc starts a receiver's next step at position from.
+type beginStepFunc func(ctx context.Context, from replica.Position) (receiverStep, error)
 
-// update is what one step changes.
-type update struct {
+// stepUpdate holds the rows that one step adds, and the position that it reaches.
+type stepUpdate struct {
 	to   replica.Position
 	rows replica.Rows
-	// tip is that of to. It is nil if the step has only chunks, and more are to come.
+	// tip identifies the last rows at position to. It is nil if the step has only chunks, and more are to come.
 	tip *bucketformat.Tip
-	// state, if not nil, takes the place of all rows, once the step's chunks are added.
+	// state, if not nil, replaces all of the receiver's rows, once the step's chunks are added.
 	state *bucketformat.State
 }
 
-// setGoal finds out what to send to a receiver at a position. local is the file's.
+// setGoal sets s.goal, the position up to which rows are sent. local is the file's position, and at is the
+// receiver's.
 func (s *sender) setGoal(ctx context.Context, op string, local, at replica.Position, receiver string) error {
 	err := checkRevision(op, s.revision, local.Transaction, at.Transaction, "the file", receiver)
 	s.goal = local
 	if err == nil && s.revision != 0 {
-		s.goal, err = goalOf(ctx, s.db, s.revision, at)
+		s.goal, err = goalPosition(ctx, s.db, s.revision, at)
 	}
-	s.tally.expect(s.goal.Chunk - at.Chunk)
+	s.progress.expectChunks(s.goal.Chunk - at.Chunk)
 	return err
 }
 
-// send takes a receiver from a position to the goal. If the file has forgotten in between, the goal
-// becomes its present state. It returns errOvertaken if the file forgets what is being sent.
-func (s *sender) send(ctx context.Context, at replica.Position, begin beginStep) error {
+// send sends the rows from the receiver's position at up to s.goal. If the file has forgotten since at, the goal
+// becomes the file's current state. It returns errConcurrentForget if a forget removes rows while they are being
+// sent.
+func (s *sender) send(ctx context.Context, at replica.Position, begin beginStepFunc) error {
 	if at.Reaches(s.goal) {
 		return nil
 	}
-	d, err := s.difference(ctx, at)
+	d, err := s.readDifference(ctx, at)
 	if err != nil {
 		return err
 	}
@@ -88,22 +90,22 @@ func (s *sender) send(ctx context.Context, at replica.Position, begin beginStep)
 		if err != nil {
 			return err
 		}
-		u, err := s.fill(ctx, next, at, d)
+		u, err := s.fillStep(ctx, next, at, d)
 		if err == nil {
 			err = next.commit(ctx, u)
 		}
 		if err := cmp.Or(next.close(), err); err != nil {
 			return err
 		}
-		s.tally.committed(at, u, 1)
+		s.progress.addCommitted(at, u, 1)
 		at = u.to
 	}
 	return nil
 }
 
-// fill gives a step the next chunks, and returns its update. d is nil unless a forget is being sent.
-func (s *sender) fill(ctx context.Context, to step, at replica.Position, d *difference) (_ *update, err error) {
-	u := &update{to: at}
+// fillStep adds the next chunks to a step, and returns the step's update. d is nil unless a forget is being sent.
+func (s *sender) fillStep(ctx context.Context, to receiverStep, at replica.Position, d *forgetDifference) (_ *stepUpdate, err error) {
+	u := &stepUpdate{to: at}
 	chunks := replica.ChunksOf(ctx, s.db, at.Chunk, s.goal.Chunk)
 	more, err := s.addChunks(ctx, to, chunks, u)
 	if err != nil {
@@ -113,16 +115,16 @@ func (s *sender) fill(ctx context.Context, to step, at replica.Position, d *diff
 		return u, d.complete(u, more)
 	}
 	if !more {
-		u.to.Chunk = s.goal.Chunk // the last ones may have been removed
-		if err := s.addNames(ctx, u); err != nil {
+		u.to.Chunk = s.goal.Chunk // the last chunks before the goal may have been removed
+		if err := s.addPayloadsAndRecords(ctx, u); err != nil {
 			return nil, err
 		}
 	}
-	return u, checkForgets(ctx, s.db, s.goal)
+	return u, checkNoForgetSince(ctx, s.db, s.goal)
 }
 
-// addChunks adds chunks to a step until it is full, and reports whether more are left.
-func (s *sender) addChunks(ctx context.Context, to step, chunks *replica.Cursor[replica.Chunk], u *update) (more bool, err error) {
+// addChunks adds chunks to a step until the step is full, and reports whether more chunks are left.
+func (s *sender) addChunks(ctx context.Context, to receiverStep, chunks *replica.Cursor[replica.Chunk], u *stepUpdate) (more bool, err error) {
 	for {
 		c, err := chunks.Peek()
 		if err != nil || c == nil || to.full() {
@@ -130,23 +132,24 @@ func (s *sender) addChunks(ctx context.Context, to step, chunks *replica.Cursor[
 		}
 		chunks.Skip()
 		if !to.reuse(*c) {
-			err = readKept(ctx, s.db, *c, func(data []byte) error { return to.add(ctx, *c, data) })
+			err = readUnlessForgotten(ctx, s.db, *c, func(data []byte) error { return to.add(ctx, *c, data) })
 		}
-		if errors.Is(err, errOvertaken) {
-			continue // the caller notices the forget
+		if errors.Is(err, errConcurrentForget) {
+			continue // the chunk was just forgotten, which the caller detects
 		}
 		if err != nil {
 			return false, err
 		}
 		u.rows.Chunks = append(u.rows.Chunks, *c)
 		u.to.Chunk = c.Row
-		s.tally.chunk(c.Size, 0)
+		s.progress.addChunk(c.Size, 0)
 	}
 }
 
-// addNames adds the next payloads to an update, and then the next transactions if there is room.
-func (s *sender) addNames(ctx context.Context, u *update) (err error) {
-	const maxEntries = batchBytes / 64
+// addPayloadsAndRecords adds the next payloads to an update. Once all payloads are included, it adds the next
+// transactions too.
+func (s *sender) addPayloadsAndRecords(ctx context.Context, u *stepUpdate) (err error) {
+	const maxEntries = stepRowBytes / 64
 	if u.rows.Payloads, err = s.db.Payloads(ctx, u.to.Payload, s.goal.Payload, maxEntries); err != nil {
 		return err
 	}
@@ -156,98 +159,99 @@ func (s *sender) addNames(ctx context.Context, u *update) (err error) {
 		u.to.Payload = p.Row
 	}
 	if entries < maxEntries || u.to.Payload == s.goal.Payload {
-		room := batchBytes
-		if s.together {
-			room = math.MaxInt
+		budget := stepRowBytes
+		if s.isAtomic {
+			budget = math.MaxInt
 		}
-		u.rows.Records, err = s.db.Records(ctx, u.to.Transaction, s.goal.Transaction, room)
+		u.rows.Records, err = s.db.Records(ctx, u.to.Transaction, s.goal.Transaction, budget)
 		if err != nil {
 			return err
 		}
 		u.to.Payload = s.goal.Payload
-		u.to.Transaction = cmp.Or(lastOf(u.rows.Records), s.goal.Transaction)
+		u.to.Transaction = cmp.Or(lastRecordID(u.rows.Records), s.goal.Transaction)
 	}
 	tip, err := lineage.TipOf(ctx, s.db, u.to)
 	u.tip = &tip
 	return err
 }
 
-func lastOf(records []replica.Record) int64 {
+func lastRecordID(records []replica.Record) int64 {
 	if len(records) == 0 {
 		return 0
 	}
 	return records[len(records)-1].ID
 }
 
-// errOvertaken says that a file forgot rows while they were being sent.
-var errOvertaken = errors.New("the file forgot meanwhile")
+// errConcurrentForget means that a forget removed rows of the file while they were being sent or compared.
+var errConcurrentForget = errors.New("the file forgot meanwhile")
 
-// readKept is [database.read], but returns errOvertaken for a chunk that was forgotten since it
-// was listed.
-func readKept(ctx context.Context, db database, c replica.Chunk, use func([]byte) error) error {
-	err := db.read(ctx, c, use)
+// readUnlessForgotten calls use with a chunk's bytes, like database.readChunk. It returns errConcurrentForget if
+// the chunk was forgotten since it was listed.
+func readUnlessForgotten(ctx context.Context, db database, c replica.Chunk, use func([]byte) error) error {
+	err := db.readChunk(ctx, c, use)
 	if err == nil {
 		return nil
 	}
 	if still, other := db.Chunks(ctx, c.Row-1, c.Row, 1); other == nil && len(still) == 0 {
-		return errOvertaken
+		return errConcurrentForget
 	}
 	return err
 }
 
-// checkForgets returns errOvertaken if a file has forgotten since it was at a position.
-func checkForgets(ctx context.Context, db database, at replica.Position) error {
+// checkNoForgetSince returns errConcurrentForget if the file has run a forget since it was at position at.
+func checkNoForgetSince(ctx context.Context, db database, at replica.Position) error {
 	now, err := db.Position(ctx)
 	if err == nil && now.Forgets != at.Forgets {
-		return errOvertaken
+		return errConcurrentForget
 	}
 	return err
 }
 
-// difference is what takes a receiver to the state of a file that has forgotten.
+// forgetDifference holds what a receiver needs to reach the state of a file that has forgotten.
 //
-// Rule 5: the rewritten log of such a file passes through states that never existed. So all but the
-// chunks is read at one moment, and sent in one step.
-type difference struct {
-	last   update // without its chunks
-	unsent int    // chunks
+// Rule 5: a forget rewrites the file's transaction log, whose intermediate states then never existed. So everything
+// except the chunks is read from one consistent view, and sent in one step.
+type forgetDifference struct {
+	finalUpdate  stepUpdate // the final step's update, without its chunks
+	unsentChunks int        // number of chunks still to send
 }
 
-// difference returns what a receiver at a position needs, and moves the goal to the file's present
-// state. It returns nil if the file has forgotten nothing that the receiver must be told.
-func (s *sender) difference(ctx context.Context, from replica.Position) (*difference, error) {
+// readDifference returns what a receiver at position from needs, and moves s.goal to the file's current state. It
+// returns nil if the file has forgotten nothing that concerns the receiver.
+func (s *sender) readDifference(ctx context.Context, from replica.Position) (*forgetDifference, error) {
 	if from.Forgets == s.goal.Forgets {
 		if from.Forgets == 0 {
 			return nil, nil
 		}
-		// The receiver may have stopped at a revision before those that are forgotten.
+		// The forget counts are equal, but the receiver may have stopped at a revision before the forgotten ones.
 		gaps, err := s.db.Gaps(ctx)
 		if err != nil || !gaps.Before(s.goal.Transaction).After(from.Transaction) {
 			return nil, err
 		}
 	}
-	d := new(difference)
+	d := new(forgetDifference)
 	err := s.db.view(ctx, func(db database) (err error) {
-		if d.last.to, err = goalOf(ctx, db, s.revision, from); err != nil {
+		if d.finalUpdate.to, err = goalPosition(ctx, db, s.revision, from); err != nil {
 			return err
 		}
-		return d.read(ctx, db, from, s.differenceBytes)
+		return d.read(ctx, db, from, s.maxDifferenceBytes)
 	})
 	if err == nil {
-		s.goal = d.last.to
+		s.goal = d.finalUpdate.to
 	}
 	return d, err
 }
 
-// read reads the rows after a position from a view. Rows of more than about maxBytes become a state.
-func (d *difference) read(ctx context.Context, db database, from replica.Position, maxBytes int) error {
-	tip, err := lineage.TipOf(ctx, db, d.last.to)
+// read fills d with the rows after position from, read from the view db. If they exceed about maxBytes, it reads
+// the whole state instead.
+func (d *forgetDifference) read(ctx context.Context, db database, from replica.Position, maxBytes int) error {
+	tip, err := lineage.TipOf(ctx, db, d.finalUpdate.to)
 	if err != nil {
 		return err
 	}
-	d.last.tip = &tip
-	err = replica.ChunksOf(ctx, db, from.Chunk, d.last.to.Chunk).Each(func(*replica.Chunk) error {
-		d.unsent++
+	d.finalUpdate.tip = &tip
+	err = replica.ChunksOf(ctx, db, from.Chunk, d.finalUpdate.to.Chunk).Each(func(*replica.Chunk) error {
+		d.unsentChunks++
 		return nil
 	})
 	if err != nil {
@@ -256,18 +260,18 @@ func (d *difference) read(ctx context.Context, db database, from replica.Positio
 	if fits, err := d.readRows(ctx, db, from, maxBytes); err != nil || fits {
 		return err
 	}
-	d.last.rows = replica.Rows{}
-	d.last.state, err = stateOf(ctx, db, d.last.to)
+	d.finalUpdate.rows = replica.Rows{}
+	d.finalUpdate.state, err = readFileState(ctx, db, d.finalUpdate.to)
 	return err
 }
 
-// readRows reads the removal and the new rows. It returns false if they are too many, or if the
-// journal does not reach back far enough.
-func (d *difference) readRows(ctx context.Context, db database, from replica.Position, maxBytes int) (fits bool, err error) {
+// readRows reads the forget's removal and the new rows. It returns false if they exceed maxBytes, or if the file's
+// journal of forgets does not reach back far enough.
+func (d *forgetDifference) readRows(ctx context.Context, db database, from replica.Position, maxBytes int) (fits bool, err error) {
 	const payloadBytes, entryBytes = 48, 8
-	to, rows := d.last.to, &d.last.rows
+	to, rows := d.finalUpdate.to, &d.finalUpdate.rows
 	if from == (replica.Position{}) {
-		rows.Removal = &replica.Removal{ID: d.last.tip.Forget}
+		rows.Removal = &replica.Removal{ID: d.finalUpdate.tip.Forget}
 		rows.Removal.Gaps, err = db.Gaps(ctx)
 	} else {
 		rows.Removal, err = db.RemovalSince(ctx, from)
@@ -276,11 +280,11 @@ func (d *difference) readRows(ctx context.Context, db database, from replica.Pos
 		return false, err
 	}
 	rows.Removal.Gaps = rows.Removal.Gaps.Before(to.Transaction)
-	room := maxBytes - len(catalog.AppendRemoval(nil, rows.Removal))
+	budget := maxBytes - len(catalog.AppendRemoval(nil, rows.Removal))
 	take := func(size int) error {
-		room -= size
-		if room <= 0 {
-			return errTooLarge
+		budget -= size
+		if budget <= 0 {
+			return errRowsTooLarge
 		}
 		return nil
 	}
@@ -294,31 +298,32 @@ func (d *difference) readRows(ctx context.Context, db database, from replica.Pos
 			return take(len(r.Bytes))
 		})
 	}
-	if errors.Is(err, errTooLarge) {
+	if errors.Is(err, errRowsTooLarge) {
 		return false, nil
 	}
-	return room > 0, err
+	return budget > 0, err
 }
 
-var errTooLarge = errors.New("the rows are too many for one step")
+var errRowsTooLarge = errors.New("the rows are too many for one step")
 
-// complete makes an update that has the last chunks the difference's last. more says that chunks
-// are left for later steps.
-func (d *difference) complete(u *update, more bool) error {
+// complete counts the chunks of update u as sent. If they were the last ones, it turns u into the final update,
+// with the removal and the other rows. more is true if chunks are left for later steps.
+func (d *forgetDifference) complete(u *stepUpdate, more bool) error {
 	chunks := u.rows.Chunks
-	d.unsent -= len(chunks)
+	d.unsentChunks -= len(chunks)
 	switch {
-	case !more && d.unsent == 0:
-		*u = d.last
+	case !more && d.unsentChunks == 0:
+		*u = d.finalUpdate
 		u.rows.Chunks = chunks
 	case len(chunks) == 0:
-		return errOvertaken // some of its chunks were forgotten since; those that were sent stay
+		return errConcurrentForget // some planned chunks were forgotten since; those already sent are kept
 	}
 	return nil
 }
 
-// stateOf returns a file's rows up to a position, which has its count of forgets. db is a view.
-func stateOf(ctx context.Context, db database, at replica.Position) (*bucketformat.State, error) {
+// readFileState returns a file's rows up to position at, whose Forgets must be the file's current count. db must be a
+// consistent view.
+func readFileState(ctx context.Context, db database, at replica.Position) (*bucketformat.State, error) {
 	s, err := bucketformat.ReadState(ctx, db, at)
 	if err != nil {
 		return nil, err
@@ -331,8 +336,8 @@ func stateOf(ctx context.Context, db database, at replica.Position) (*bucketform
 	return s, err
 }
 
-// checkRevision refuses to stop at a revision that does not exist or that the
-// target has passed. Zero means none.
+// checkRevision returns an error if at, the requested last revision, does not exist in the source or the target is
+// already past it. Zero requests the latest revision, and always passes.
 func checkRevision(op string, at, latest, target int64, from, to string) error {
 	switch {
 	case at < 0:
@@ -351,29 +356,29 @@ func checkRevision(op string, at, latest, target int64, from, to string) error {
 	return nil
 }
 
-// goalAt returns the position up to which rows belong to a revision: its last
-// transaction and the content named until then.
-func goalAt(ctx context.Context, db database, at int64, target replica.Position) (replica.Position, error) {
+// extendToRevision extends position target to cover the transactions up to revision at, and all content that they
+// refer to.
+func extendToRevision(ctx context.Context, db database, at int64, target replica.Position) (replica.Position, error) {
 	goal := target
 	for {
-		records, err := db.Records(ctx, goal.Transaction, at, batchBytes)
+		records, err := db.Records(ctx, goal.Transaction, at, stepRowBytes)
 		if err != nil {
 			return goal, err
 		}
 		if len(records) == 0 {
-			return withChunks(ctx, db, target.Payload, goal)
+			return extendToChunks(ctx, db, target.Payload, goal)
 		}
 		end, err := db.Extent(ctx, records)
 		if err != nil {
 			return goal, err
 		}
-		goal = farther(goal, end)
+		goal = maxPosition(goal, end)
 	}
 }
 
-// withChunks extends a goal to the chunks of all its payloads after a row. One without a name may
-// have later chunks than the named ones after it.
-func withChunks(ctx context.Context, db database, after int64, goal replica.Position) (replica.Position, error) {
+// extendToChunks extends goal to cover the chunks of all its payloads with row ids above after. An unreferenced
+// payload may have later chunks than the referenced payloads that follow it.
+func extendToChunks(ctx context.Context, db database, after int64, goal replica.Position) (replica.Position, error) {
 	for {
 		payloads, err := db.Payloads(ctx, after, goal.Payload, replica.PageEntries)
 		if err != nil || len(payloads) == 0 {
@@ -386,26 +391,26 @@ func withChunks(ctx context.Context, db database, after int64, goal replica.Posi
 	}
 }
 
-// goalOf returns a file's position at a revision, or zero for the latest, for a replica that is
-// at another.
-func goalOf(ctx context.Context, db database, at int64, from replica.Position) (replica.Position, error) {
+// goalPosition returns the position up to which a file's rows must be sent to bring a receiver at position from to
+// revision at. If at is zero, it returns the file's current position.
+func goalPosition(ctx context.Context, db database, at int64, from replica.Position) (replica.Position, error) {
 	latest, err := db.Position(ctx)
 	if err != nil || at == 0 {
 		return latest, err
 	}
 	gaps, err := db.Gaps(ctx)
 	if err == nil {
-		err = checkKept(gaps, at)
+		err = checkNotForgotten(gaps, at)
 	}
 	if err != nil {
 		return latest, err
 	}
-	goal, err := goalAt(ctx, db, at, from)
+	goal, err := extendToRevision(ctx, db, at, from)
 	goal.Forgets = latest.Forgets
 	return goal, err
 }
 
-// lastPayload returns the row of the last payload that a file at a position still has, or zero.
+// lastPayload returns the row id of the last payload that a file at position at still has, or zero.
 func lastPayload(ctx context.Context, db database, at replica.Position) (int64, error) {
 	last, err := db.LastNamed(ctx)
 	if err != nil {
@@ -418,8 +423,8 @@ func lastPayload(ctx context.Context, db database, at replica.Position) (int64, 
 	return last, err
 }
 
-// checkKept refuses to stop at a revision that was forgotten.
-func checkKept(gaps catalog.Gaps, at int64) error {
+// checkNotForgotten returns an error with CodeForgotten if revision at was forgotten.
+func checkNotForgotten(gaps catalog.Gaps, at int64) error {
 	if !gaps.Has(at) {
 		return nil
 	}
@@ -429,8 +434,7 @@ func checkKept(gaps catalog.Gaps, at int64) error {
 	}
 }
 
-// farther returns the position that is at or beyond both in each of its
-// numbers.
-func farther(a, b replica.Position) replica.Position {
+// maxPosition returns the field-wise maximum of two positions.
+func maxPosition(a, b replica.Position) replica.Position {
 	return replica.Position{Transaction: max(a.Transaction, b.Transaction), Chunk: max(a.Chunk, b.Chunk), Payload: max(a.Payload, b.Payload), Forgets: max(a.Forgets, b.Forgets)}
 }

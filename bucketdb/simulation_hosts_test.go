@@ -102,7 +102,7 @@ func (w *hosts) fail(format string, a ...any) {
 	w.t.Fatalf("seed %d: %s\n%s", w.seed, fmt.Sprintf(format, a...), strings.Join(w.steps, "\n"))
 }
 
-func (w *hosts) note(h *host, what ...any) {
+func (w *hosts) recordStep(h *host, what ...any) {
 	w.steps = append(w.steps, strings.TrimSpace(h.name+" "+fmt.Sprintln(what...)))
 }
 
@@ -116,7 +116,7 @@ func (w *hosts) open(h *host) {
 
 func (w *hosts) write(ctx context.Context, h *host, name string) string {
 	text := fmt.Sprintf("%s#%d", name, len(w.written))
-	w.note(h, "writes", text)
+	w.recordStep(h, "writes", text)
 	r, err := h.db.Tree().WithContext(ctx).Put(name, strings.NewReader(text), &stardust.PutOptions{Parents: true})
 	w.must(err)
 	w.written[r.Digest], h.wrote = text, append(h.wrote, text)
@@ -141,11 +141,11 @@ func (w *hosts) step(h *host) {
 	case n < 3:
 		w.write(ctx, h, name)
 	case n < 5 && absent == nil:
-		w.note(h, "removes", name)
+		w.recordStep(h, "removes", name)
 		w.must(h.db.Tree().Remove(node.Entity, 0))
 	case n < 6 && absent == nil:
 		to := fmt.Sprint("moved", len(w.steps))
-		w.note(h, "moves", name, to)
+		w.recordStep(h, "moves", name, to)
 		_, err := h.db.Tree().Move(node.Entity, 0, to, 0, false)
 		w.must(err)
 	case n < 9:
@@ -154,18 +154,18 @@ func (w *hosts) step(h *host) {
 			return nil
 		}))
 	case n < 12:
-		w.note(h, "forgets")
+		w.recordStep(h, "forgets")
 		_, err := h.db.Forget(ctx, &stardust.ForgetOptions{KeepLast: keptNights})
 		w.must(err)
 	case n < 13:
-		w.note(h, "collects")
+		w.recordStep(h, "collects")
 		collectAll(w.t, w.store)
 	case n < 15 && h.base[secret] != "" && !h.purged[secret]:
 		if w.rand.IntN(3) > 0 {
 			w.write(ctx, h, secret)
 			return
 		}
-		w.note(h, "purges", secret)
+		w.recordStep(h, "purges", secret)
 		_, err := h.db.Purge(ctx, []string{"/" + secret}, nil)
 		w.must(err)
 		h.purged[secret] = true
@@ -180,7 +180,7 @@ func (w *hosts) sync(h *host) {
 	h.fetcher.Close()
 	w.must(h.db.Close())
 	report, err := Replay(w.t.Context(), h.path, w.store, nil)
-	w.note(h, "syncs", report.Replayed)
+	w.recordStep(h, "syncs", report.Replayed)
 	w.must(err)
 	var conflicts []replay.Conflict
 	if report.Replayed != nil {

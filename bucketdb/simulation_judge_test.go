@@ -35,7 +35,7 @@ func (w *world) observeReplicas() {
 // state may go ahead of it, and stay if the reload is interrupted.
 func (o *oracle) endsBatch(db *memoryTables) bool {
 	return slices.ContainsFunc(o.states, func(s *memoryTables) bool {
-		return db.equal(s) || o.last().Expiring && db.equalButChunks(s) && db.hasChunksOf(s)
+		return db.equal(s) || o.last().IsFormat3 && db.equalButChunks(s) && db.hasChunksOf(s)
 	})
 }
 
@@ -159,7 +159,7 @@ func (t *memoryTables) withChunkRowsOf(other *memoryTables) *memoryTables {
 // forget that only the file has does not count, nor do the chunks of one unfinished push.
 func (w *world) judgeDiverged(p *process) {
 	o, db := &w.oracle, p.of.db.tables()
-	if strings.Contains(p.err.Error(), "another file is being pushed") && slices.ContainsFunc(o.batches[p.length:], func(b loggedBatch) bool { return b.Abandons }) {
+	if strings.Contains(p.err.Error(), "another file is being pushed") && slices.ContainsFunc(o.batches[p.length:], func(b loggedBatch) bool { return b.AbandonsChunks }) {
 		return
 	}
 	for _, s := range o.states[p.length:] {
@@ -205,23 +205,23 @@ func (w *world) lacksProof(p *process) bool {
 // has forgotten what would show that.
 func (w *world) proofIsGone(db *memoryTables, bookmarks []replica.Bookmark, n int) bool {
 	o, s := &w.oracle, w.oracle.states[n]
-	marked := new(memoryTables)
+	bookmarked := new(memoryTables)
 	if len(bookmarks) > 0 {
-		marked = o.states[bookmarks[0].Batch]
+		bookmarked = o.states[bookmarks[0].Batch]
 	}
 	if db.includes(s) {
 		// Without a bookmark it takes the log's last forget, transaction and payloads without a name.
-		return db.forgot != s.forgot && !marked.equalButChunks(s) &&
+		return db.forgot != s.forgot && !bookmarked.equalButChunks(s) &&
 			(s.forgot != nil && !slices.ContainsFunc(db.journal, func(e memoryEntry) bool { return e.last == s.at.Forgets }) ||
 				!db.hadLastOf(s) || s.endsWithPayloadNotIn(db) || db.lostTraceOfPayloadIn(s))
 	}
-	if !s.keeps(db) || s.forgot == nil || marked.keeps(db) {
+	if !s.keeps(db) || s.forgot == nil || bookmarked.keeps(db) {
 		return false
 	}
 	// It takes the file's last transaction, and its payloads without a name.
 	first := slices.IndexFunc(o.states, func(s *memoryTables) bool { return s.commit.follows(db.commit) })
 	isLast := func(r replica.Record) bool { return r.ID == db.at.Transaction }
-	shown := db.commit == nil || marked.commit == db.commit || slices.ContainsFunc(s.records, isLast) ||
+	shown := db.commit == nil || bookmarked.commit == db.commit || slices.ContainsFunc(s.records, isLast) ||
 		o.states[first].commit == db.commit && db.hadLastOf(o.states[first]) ||
 		o.holds(o.batches[first-1].path) && slices.ContainsFunc(o.batches[first-1].Rows.Records, isLast)
 	return !shown || db.endsWithPayloadNotIn(s) && !slices.ContainsFunc(o.states[:n], db.equal)

@@ -268,7 +268,7 @@ func simulateProgress(c *cluster, h *registerHistory) {
 		c.within(2*time.Second+40*m.network.trip, "a call", func() error { return h.act(m) })
 	}
 	c.within(2*bound, "an erase", func() error { return errOf(m.Erase(c.t.Context(), "upload1", nil)) })
-	perBatch := trip / 2 * time.Duration(m.live.follower.number()) // it reads and overwrites each, eight at a time
+	perBatch := trip / 2 * time.Duration(m.live.follower.lastNumber()) // it reads and overwrites each, eight at a time
 	c.within(3*bound+perBatch, "a gc", func() error { return errOf(GC(c.t.Context(), c.network(trip), &GCOptions{Grace: -1})) })
 	c.within(3*bound, "a write after the gc", func() error { return m.upload(50_000) })
 }
@@ -368,7 +368,7 @@ func (w *world) leaveBehind() {
 		w.writeTo(m)
 		alone(w.push(m))
 		o := w.gcOptions()
-		o.Grace, o.KeepTombstones, o.sizes = -1, keep, []int64{3}
+		o.Grace, o.KeepTombstones, o.bundleSizes = -1, keep, []int64{3}
 		alone(w.collect(o))
 	}
 }
@@ -402,7 +402,7 @@ func (w *world) inTrim(data []byte) {
 // error must be inexact or concern a payload without a name, and the replica must have no commit that the log got after the trim.
 func (o *oracle) mayLackProof(db *memoryTables, err error) bool {
 	diverged, ok := errors.AsType[*DivergedError](err)
-	admits := ok && (diverged.inexact || strings.Contains(diverged.What, "has no name"))
+	admits := ok && (diverged.isCommonInexact || strings.Contains(diverged.What, "has no name"))
 	if !admits || !o.trim.Covers(o.trim.UpTo) {
 		return false
 	}
@@ -486,7 +486,7 @@ func simulateRollback(t *testing.T, random *rand.Rand) {
 			_ = clock.Sleep(ctx, pause) // the test outlasts it
 			for n, err := 0, error(nil); err == nil && n < 40; n++ {
 				name := fmt.Sprint(i, "-", n)
-				size := []int{100, 2 * mostInBatch}[draw(8)/7]
+				size := []int{100, 2 * defaultMaxEmbeddedPack}[draw(8)/7]
 				err = errOf(db.Tree().Put(name, strings.NewReader(name+string(noise.Bytes(uint64(n), size))), nil))
 				w.answers[name] = err
 				if err == nil && wentBack.Load() {

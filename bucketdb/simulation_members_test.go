@@ -108,14 +108,14 @@ func (w *world) source() io.Reader {
 
 func (w *world) pushOptions(m *member) *PushOptions {
 	return &PushOptions{
-		Workers: 1 + w.draw(2), batchChunks: 1 + w.draw(6), packSize: 1 + w.draw(600), inBatch: 200*w.draw(3) - 1,
-		differenceBytes: []int{0, 0, 200, 1}[w.draw(4)], random: w.source(), sizes: []int64{3, 9}, Problem: w.problemOf(m), Now: w.clock(m.skew),
+		Workers: 1 + w.draw(2), batchChunks: 1 + w.draw(6), packSize: 1 + w.draw(600), maxEmbeddedPack: 200*w.draw(3) - 1,
+		maxDifferenceBytes: []int{0, 0, 200, 1}[w.draw(4)], random: w.source(), bundleSizes: []int64{3, 9}, Problem: w.problemOf(m), Now: w.clock(m.skew),
 	}
 }
 
 func (w *world) pullOptions(m *member) *PullOptions {
 	return &PullOptions{
-		Workers: 1 + w.draw(3), groupBatches: int64(w.draw(4)), stepBytes: int64(w.draw(2) * w.draw(200)), sizes: []int64{3, 9}, Problem: w.problemOf(m),
+		Workers: 1 + w.draw(3), groupBatches: int64(w.draw(4)), stepBytes: int64(w.draw(2) * w.draw(200)), bundleSizes: []int64{3, 9}, Problem: w.problemOf(m),
 	}
 }
 
@@ -127,9 +127,9 @@ func (w *world) push(m *member) *process {
 	}
 	started := w.start("push", m, func(ctx context.Context, store objectstore.Store, _ *process) error {
 		p := newPusher(m.db, o.normalize())
-		p.audits = audits
+		p.needsAudit = audits
 		err := p.run(ctx, store)
-		return cmp.Or(p.damaged, err)
+		return cmp.Or(p.auditErr, err)
 	})
 	started.at = o.At
 	return started
@@ -143,7 +143,7 @@ func (w *world) pull(m *member) *process {
 	}
 	started := w.start("pull", m, func(ctx context.Context, store objectstore.Store, _ *process) error {
 		p := newPuller(m.db, o.normalize())
-		p.cloning = !m.db.cloned
+		p.isCloning = !m.db.cloned
 		return p.run(ctx, store)
 	})
 	started.at = o.At
@@ -153,7 +153,7 @@ func (w *world) pull(m *member) *process {
 func (w *world) gcOptions() GCOptions {
 	o := GCOptions{
 		Grace: time.Duration(1+w.draw(36)) * time.Hour, Workers: 1 + w.draw(3), packSize: 1 << w.draw(13),
-		sizes: []int64{3 << (2 * w.draw(3))}, Problem: w.problemOf(nil), Now: w.clock(0),
+		bundleSizes: []int64{3 << (2 * w.draw(3))}, Problem: w.problemOf(nil), Now: w.clock(0),
 	}
 	if w.draw(2) == 0 || w.quiet {
 		o.Grace = -1
@@ -202,7 +202,7 @@ func (w *world) collectAsPlanned() {
 // problemOf returns what records an error that a process of a member worked around. A GC has no member.
 func (w *world) problemOf(m *member) func(error) {
 	return func(err error) {
-		if errors.Is(err, errUndone) {
+		if errors.Is(err, errForgetUndone) {
 			w.count("forgets undone", 1)
 		}
 		w.mu.Lock()
@@ -216,7 +216,7 @@ func (w *world) problemOf(m *member) func(error) {
 // isFalseAlarm reports whether an error is never true of a replica that is open: nobody damages
 // the store, or writes past the bucket.
 func isFalseAlarm(err error) bool {
-	return errors.Is(err, ErrDamaged) || errors.Is(err, ErrDiverged) || errors.Is(err, errBetween)
+	return errors.Is(err, ErrDamaged) || errors.Is(err, ErrDiverged) || errors.Is(err, errUnbatchedChanges)
 }
 
 func (w *world) kill(p *process) {
@@ -306,7 +306,7 @@ func newSession(db *memoryDB, o *LiveOptions) *session {
 
 // open opens a member's replica as a live database.
 func (w *world) open(m *member) {
-	o := (&LiveOptions{Problem: w.problemOf(m), Now: w.clock(m.skew), sizes: []int64{3, 9}}).normalize()
+	o := (&LiveOptions{Problem: w.problemOf(m), Now: w.clock(m.skew), bundleSizes: []int64{3, 9}}).normalize()
 	s := newSession(m.db, &o)
 	s.live.push, s.live.pull = w.pushOptions(m).normalize(), w.pullOptions(m).normalize()
 	s.live.push.compressor = w.compressor
@@ -319,8 +319,8 @@ func (w *world) open(m *member) {
 		if err := s.live.attach(ctx, store); err != nil {
 			return err
 		}
-		again := s.live.bucket.Again
-		s.live.bucket.Again = func(waits context.Context, attempt int) bool {
+		again := s.live.bucket.ShouldRetry
+		s.live.bucket.ShouldRetry = func(waits context.Context, attempt int) bool {
 			waits, cancel := context.WithCancel(waits)
 			defer cancel()
 			defer context.AfterFunc(ctx, cancel)() // the process was killed
@@ -337,7 +337,7 @@ func (w *world) open(m *member) {
 		}
 		stop()
 		polls.Wait()
-		s.live.bookmark(context.Background(), s.live.follower.last.Load(), check.Inventory{})
+		s.live.saveBookmark(context.Background(), s.live.follower.lastBatch.Load(), check.Inventory{})
 		return nil
 	})
 }
@@ -348,9 +348,9 @@ func (s *session) Attach(context.Context, commit.Upstream, payload.Uploader) err
 // Borrow implements committing.
 func (s *session) Borrow(int64) func() { return func() {} }
 
-func (s *session) within(*catalog.Tx) database { return s.tx }
+func (s *session) withinTx(*catalog.Tx) database { return s.tx }
 
-func (s *session) following() database { return s.memoryDB }
+func (s *session) forFollower() database { return s.memoryDB }
 
 // serve commits requests, like the queue in package commit.
 func (s *session) serve() {
@@ -588,7 +588,7 @@ func (c *cluster) start(trip time.Duration, options LiveOptions) server {
 	if options.Keep == 0 {
 		options.Keep = KeepRead
 	}
-	options.Sleep, options.Timeout, options.steady = clock.Sleep, liveTimeout, true
+	options.Sleep, options.Timeout, options.hasFixedInterval = clock.Sleep, liveTimeout, true
 	n := c.network(trip)
 	return server{openLive(c.t, n, &options), n}
 }

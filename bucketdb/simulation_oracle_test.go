@@ -57,13 +57,13 @@ type loggedBatch struct {
 // loggedChunk is a chunk that the log has or had.
 type loggedChunk struct {
 	replica.Chunk
-	places    []loggedPlace
+	locations []loggedLocation
 	gone      int64 // the batch that removed it, or zero
 	abandoned bool
 }
 
-// loggedPlace is where a chunk lies from a batch on.
-type loggedPlace struct {
+// loggedLocation is where a chunk lies from a batch on.
+type loggedLocation struct {
 	since  int64
 	pack   objectstore.Path
 	offset int64
@@ -96,21 +96,21 @@ func (w *world) batch(data []byte) {
 	if err != nil {
 		w.fail("batch %d: %v", last.Number+1, err)
 	}
-	w.tell("batch %d: %+v, base %d, abandons %v, removes %v", b.Number, b.After, b.Base.Number, b.Abandons, b.Removes())
-	if b.Abandons {
+	w.tell("batch %d: %+v, base %d, abandons %v, removes %v", b.Number, b.After, b.Base.Number, b.AbandonsChunks, b.RemovesRows())
+	if b.AbandonsChunks {
 		w.abandon(b)
 	}
 	var previous digest.Digest
 	if last.Number > 0 {
-		previous = bucketformat.Sum(last.data)
+		previous = bucketformat.BatchDigest(last.data)
 	}
 	if b.Number != last.Number+1 || b.Previous != previous || b.Before != o.db.at || b.Identity != w.identity {
 		w.fail("rule: batch %d does not follow the one before", b.Number)
 	}
-	if b.Horizon < last.Horizon || last.Expiring && !b.Expiring || b.Base != last.Base && b.Base.Number <= last.Base.Number {
+	if b.Horizon < last.Horizon || last.IsFormat3 && !b.IsFormat3 || b.Base != last.Base && b.Base.Number <= last.Base.Number {
 		w.fail("rule: batch %d takes the horizon, the format or the base back", b.Number)
 	}
-	w.places(b, last.Horizon)
+	w.checkLocations(b, last.Horizon)
 	w.rows(b)
 	o.batches, o.states = append(o.batches, loggedBatch{b, batchlog.Path(b.Number), data, w.now}), append(o.states, o.db.tables())
 	w.descends(b.Number, before, o.head())
@@ -134,32 +134,32 @@ func (w *world) abandon(b *bucketformat.Batch) {
 	w.count("pushes abandoned", 1)
 }
 
-// places checks that the chunks that a batch adds or moves are where it says they are.
-func (w *world) places(b *bucketformat.Batch, horizon int64) {
+// checkLocations checks that the chunks that a batch adds or moves are where it says they are.
+func (w *world) checkLocations(b *bucketformat.Batch, horizon int64) {
 	o := &w.oracle
 	packs := make([][]byte, len(b.Packs))
 	for i, ref := range b.Packs {
-		if ref.Name.InLog() {
-			packs[i] = b.Pack // which was decoded with the batch
+		if ref.Name.IsEmbedded() {
+			packs[i] = b.EmbeddedPack // which was decoded with the batch
 			continue
 		}
 		path := bucket.PackPath(ref.Name)
 		if o.named[path] {
 			w.fail("rule: batch %d introduces %s again", b.Number, path)
 		}
-		if bucket.TimeOf(ref.Name) <= horizon {
+		if bucket.PackTimestamp(ref.Name) <= horizon {
 			w.fail("rule: batch %d names %s, which lies before the horizon", b.Number, path)
 		}
 		if packs[i], o.named[path] = o.objects[path], true; int64(len(packs[i])) != ref.Size {
 			w.fail("needed: batch %d names %s of %d bytes, and there are %d", b.Number, path, ref.Size, len(packs[i]))
 		}
 	}
-	place := func(c *loggedChunk, at bucketformat.Location) {
-		data, err := w.compressor.Open(nil, packs[at.Pack][at.Offset:at.Offset+at.Stored], at.Codec, c.Size)
+	location := func(c *loggedChunk, at bucketformat.Location) {
+		data, err := w.compressor.Decompress(nil, packs[at.Pack][at.Offset:at.Offset+at.StoredSize], at.Codec, c.Size)
 		if err != nil || digest.Of(data) != c.Digest {
 			w.fail("needed: batch %d: chunk %d is not where it says: %v", b.Number, c.Row, err)
 		}
-		c.places = append(c.places, loggedPlace{b.Number, bucket.PackPath(b.Packs[at.Pack].Name), at.Offset})
+		c.locations = append(c.locations, loggedLocation{b.Number, bucket.PackPath(b.Packs[at.Pack].Name), at.Offset})
 	}
 	for i, c := range b.Rows.Chunks {
 		if slices.ContainsFunc(o.chunks, func(old *loggedChunk) bool { return old.Digest == c.Digest && !old.abandoned }) {
@@ -167,16 +167,16 @@ func (w *world) places(b *bucketformat.Batch, horizon int64) {
 		}
 		o.rows[c.Row] = &loggedChunk{Chunk: c}
 		o.chunks = append(o.chunks, o.rows[c.Row])
-		place(o.rows[c.Row], b.Locations[i])
+		location(o.rows[c.Row], b.Locations[i])
 	}
 	for _, m := range b.Moves {
 		if o.rows[m.Row] == nil {
 			w.fail("rule: batch %d moves chunk %d, which is not there", b.Number, m.Row)
 		}
-		place(o.rows[m.Row], m.Location)
+		location(o.rows[m.Row], m.Location)
 	}
 	w.count("chunks moved", len(b.Moves))
-	w.count("packs retired", len(b.Retired))
+	w.count("packs retired", len(b.RetiredPacks))
 }
 
 // rows applies the rows of a batch, or those of its snapshot.
@@ -198,7 +198,7 @@ func (w *world) rows(b *bucketformat.Batch) {
 	}
 	record, chunk, payload, _ := o.db.At(context.Background(), b.After)
 	forget, _ := o.db.ForgetID(context.Background(), b.After.Forgets)
-	if b.Tip != (bucketformat.Tip{Record: bucketformat.RecordSum(record), Chunk: chunk, Payload: payload, Forget: forget}) {
+	if b.Tip != (bucketformat.Tip{Record: bucketformat.RecordDigest(record), Chunk: chunk, Payload: payload, Forget: forget}) {
 		w.fail("rule: batch %d says otherwise what its last rows are", b.Number)
 	}
 	for _, c := range o.rows {
@@ -240,7 +240,7 @@ func (w *world) descends(n int64, before, now *memoryTables) {
 // snapshotOf returns the state in a snapshot.
 func (w *world) snapshotOf(s bucket.Snapshot) *bucketformat.State {
 	object := w.oracle.objects[s.Path()]
-	state, err := bucketformat.DecodeState(io.NewSectionReader(bytes.NewReader(object), 0, int64(len(object))), w.identity, s.Number, s.Sum)
+	state, err := bucketformat.DecodeSnapshot(io.NewSectionReader(bytes.NewReader(object), 0, int64(len(object))), w.identity, s.Number, s.Sum)
 	if err != nil {
 		w.fail("needed: the log names %s: %v", s.Path(), err)
 	}
@@ -270,11 +270,11 @@ func (w *world) snapshotIsRight(snapshot bucket.Snapshot) *bucketformat.State {
 		w.fail("snapshot: %s is not what the log has", snapshot.Path())
 	}
 	for _, c := range o.chunks {
-		if c.places[0].since > n || c.gone != 0 && c.gone <= n {
+		if c.locations[0].since > n || c.gone != 0 && c.gone <= n {
 			continue
 		}
-		var then loggedPlace
-		for _, at := range c.places {
+		var then loggedLocation
+		for _, at := range c.locations {
 			if at.since <= n {
 				then = at
 			}
@@ -292,10 +292,10 @@ func (w *world) base(base bucketformat.Base) {
 	if base.Number > o.old {
 		w.fail("grace: batch %d is the base, and only those up to %d are old enough", base.Number, o.old)
 	}
-	if s := w.snapshotIsRight(bucket.SnapshotOf(base)); int64(len(s.Packs)) != base.Packs {
-		w.fail("snapshot: that of base %d has %d packs, not %d", base.Number, len(s.Packs), base.Packs)
+	if s := w.snapshotIsRight(bucket.SnapshotOf(base)); int64(len(s.Packs)) != base.PackCount {
+		w.fail("snapshot: that of base %d has %d packs, not %d", base.Number, len(s.Packs), base.PackCount)
 	}
-	for n := range base.Swept {
+	for n := range base.TombstonedUpTo {
 		if !o.isTombstone(batchlog.Path(n+1)) && !o.trim.Covers(n+1) {
 			w.fail("rule: base %d says that batch %d is a tombstone", base.Number, n+1)
 		}
@@ -320,7 +320,7 @@ func (w *world) observe() {
 			delete(w.oracle.objects, path)
 		}
 		w.isEncrypted(path, data)
-		n, inLog := batchlog.Number(path)
+		n, inLog := batchlog.ParsePath(path)
 		switch {
 		case path == batchlog.TrimPath:
 			w.trimGrows(data)
@@ -370,7 +370,7 @@ func (o *oracle) holds(path objectstore.Path) bool {
 // tombstone checks what has taken the place of a batch.
 func (w *world) tombstone(b loggedBatch, data []byte) {
 	t, err := bucketformat.DecodeTombstone(data, w.identity)
-	if err != nil || *t != *b.Tombstone(bucketformat.Sum(b.data)) {
+	if err != nil || *t != *b.Tombstone(bucketformat.BatchDigest(b.data)) {
 		w.fail("log: batch %d was deleted, or replaced with other than its tombstone: %v", b.Number, err)
 	}
 	w.count("tombstones", 1)
@@ -379,14 +379,14 @@ func (w *world) tombstone(b loggedBatch, data []byte) {
 // copyIsRight compares a bundle or a spare with the log.
 func (w *world) copyIsRight(path objectstore.Path, data []byte) {
 	o := &w.oracle
-	if s, ok := batchlog.SpanOf(path); ok {
+	if s, ok := batchlog.ParseBundlePath(path); ok {
 		u, err := bucketformat.DecodeBundle(data)
 		if err != nil || u.First != s.First || !slices.EqualFunc(u.Batches, o.batches[s.First-1:s.Last], func(a []byte, b loggedBatch) bool { return bytes.Equal(a, b.data) }) {
 			w.fail("bundle: %s is not what the log has: %v", path, err)
 		}
 		w.count("bundles", 1)
 	}
-	if s, ok := bucket.ParseSnapshot(path); ok && s.Kind == bucket.Spare {
+	if s, ok := bucket.ParseSnapshot(path); ok && s.Kind == bucket.SnapshotSpare {
 		w.snapshotIsRight(s)
 		o.spare = max(o.spare, s.Number)
 		w.count("spares", 1)
@@ -406,7 +406,7 @@ func (o *oracle) trusted() bucketformat.Base {
 // hasSpare reports whether batch n has a spare, which batch zero needs not.
 func (o *oracle) hasSpare(n int64) bool {
 	for path := range o.objects {
-		if s, ok := bucket.ParseSnapshot(path); ok && s.Kind == bucket.Spare && s.Number == n {
+		if s, ok := bucket.ParseSnapshot(path); ok && s.Kind == bucket.SnapshotSpare && s.Number == n {
 			return true
 		}
 	}
@@ -438,7 +438,7 @@ func (w *world) neededIsThere() {
 	}
 	for _, c := range o.chunks {
 		if c.gone == 0 || c.gone > o.old && !c.abandoned {
-			need(c.places[len(c.places)-1].pack, "chunk", c.Row)
+			need(c.locations[len(c.locations)-1].pack, "chunk", c.Row)
 		}
 	}
 }
@@ -448,8 +448,8 @@ func (w *world) onlyNeededIsLeft() {
 	o := &w.oracle
 	base, needed := o.last().Base, make(map[objectstore.Path]bool)
 	for _, c := range o.chunks {
-		needed[c.places[len(c.places)-1].pack] = needed[c.places[len(c.places)-1].pack] || c.gone == 0
-		for _, at := range c.places {
+		needed[c.locations[len(c.locations)-1].pack] = needed[c.locations[len(c.locations)-1].pack] || c.gone == 0
+		for _, at := range c.locations {
 			if c.gone != 0 && c.gone <= o.purge && o.holds(at.pack) {
 				w.fail("purged: %s still has chunk %d, which was gone by the purge in batch %d", at.pack, c.Row, o.purge)
 			}
@@ -466,10 +466,10 @@ func (w *world) onlyNeededIsLeft() {
 	for _, path := range slices.Sorted(maps.Keys(o.objects)) {
 		snapshot, isSnapshot := bucket.ParseSnapshot(path)
 		n := snapshot.Number
-		span, isBundle := batchlog.SpanOf(path)
+		span, isBundle := batchlog.ParseBundlePath(path)
 		if strings.HasPrefix(string(path), bucket.PackPrefix) && !needed[path] || isBundle && span.First <= base.Number ||
 			isSnapshot && n <= base.Number && path != statePath(base.Number, base.Snapshot) ||
-			isSnapshot && snapshot.Kind == bucket.Spare && n != o.last().Number {
+			isSnapshot && snapshot.Kind == bucket.SnapshotSpare && n != o.last().Number {
 			w.fail("garbage: %s is left, which nothing needs", path)
 		}
 		data := o.objects[path]
@@ -494,7 +494,7 @@ func (o *oracle) callsForBase(b loggedBatch) bool {
 		return true
 	}
 	for _, c := range o.chunks {
-		for _, at := range c.places {
+		for _, at := range c.locations {
 			if c.gone == b.Number && strings.HasPrefix(string(at.pack), batchlog.Prefix) && o.holds(at.pack) {
 				return true
 			}
@@ -509,7 +509,7 @@ func (w *world) uncompressed(snapshot []byte, n int64) []byte {
 	if err != nil {
 		w.fail("snapshot: %v", err)
 	}
-	frame, err := bucketformat.OpenFrame(bytes.NewReader(snapshot[bucketformat.PackListSize(int64(len(packs))):]))
+	frame, err := bucketformat.NewFrameReader(bytes.NewReader(snapshot[bucketformat.PackListSize(int64(len(packs))):]))
 	if err != nil {
 		w.fail("snapshot: %v", err)
 	}

@@ -306,14 +306,14 @@ func (w *world) run() {
 		steps /= 2 // each step does more
 	}
 	for range steps {
-		w.settle()
+		w.awaitIdle()
 		w.step()
 	}
 	w.finish()
 }
 
-// settle waits until every goroutine is blocked.
-func (w *world) settle() {
+// awaitIdle waits until every goroutine is blocked.
+func (w *world) awaitIdle() {
 	synctest.Wait()
 	w.dropCalls()
 	if w.violation != "" {
@@ -457,7 +457,7 @@ func (w *world) arrive() {
 	if err != nil && !errors.Is(err, objectstore.ErrAlreadyExists) && !errors.Is(err, objectstore.ErrNotFound) && !errors.Is(err, objectstore.ErrPrecondition) {
 		w.fail("late: %v", err)
 	}
-	n, _ := batchlog.Number(objectstore.Path(strings.TrimPrefix(l.what, "put ")))
+	n, _ := batchlog.ParsePath(objectstore.Path(strings.TrimPrefix(l.what, "put ")))
 	if err == nil && l.p != nil && !w.oracle.trim.Covers(n) && w.failed[l.p] && strings.HasPrefix(l.what, "put "+batchlog.Prefix) {
 		w.fail("told: a push failed with %v, and its batch came to the log later", l.p.err)
 	}
@@ -500,10 +500,10 @@ func (w *world) alone(start func()) {
 
 // drain runs until nothing is in progress or in flight.
 func (w *world) drain() {
-	for waits, turns := 0, 0; ; turns++ {
-		w.settle()
+	for waits, rounds := 0, 0; ; rounds++ {
+		w.awaitIdle()
 		switch {
-		case turns > 4*mostCalls:
+		case rounds > 4*mostCalls:
 			w.fail("stuck: %d processes do not come to an end", len(w.processes))
 		case w.letGo(nil):
 		case len(w.late) > 0:
@@ -523,8 +523,8 @@ func (w *world) drain() {
 
 // hurry lets up to n calls of one process pass, while all others wait.
 func (w *world) hurry(p *process, n int) {
-	for w.settle(); n > 0 && w.letGo(p); n-- {
-		w.settle()
+	for w.awaitIdle(); n > 0 && w.letGo(p); n-- {
+		w.awaitIdle()
 	}
 }
 

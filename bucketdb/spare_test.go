@@ -47,7 +47,7 @@ func afterGC(t *testing.T, with *stardust.Encryption, forgets bool) (objectstore
 			forget(t, db, 1)
 		}
 		// Every other pack lies in its batch.
-		if _, err := Push(t.Context(), db, store, &PushOptions{inBatch: night%2*mostInBatch - 1, sizes: []int64{2}}); err != nil {
+		if _, err := Push(t.Context(), db, store, &PushOptions{maxEmbeddedPack: night%2*defaultMaxEmbeddedPack - 1, bundleSizes: []int64{2}}); err != nil {
 			t.Fatal(err)
 		}
 		if night == 2 {

@@ -141,11 +141,11 @@ func TestAppendOnlyCredentialsSufficeForWriters(t *testing.T) {
 	store, db := appendOnly(newStore()), newDB(t)
 	put(t, db, "pushed", []byte("content"))
 	mustPush(t, db, store)
-	writer := openLive(t, store, &LiveOptions{sizes: fewBatches(), Problem: func(err error) { t.Error(err) }})
+	writer := openLive(t, store, &LiveOptions{bundleSizes: fewBatches(), Problem: func(err error) { t.Error(err) }})
 	for i := range 24 {
 		put(t, writer.DB, "live", fmt.Appendf(nil, "version %d", i))
 	}
-	if _, err := writer.live.look(t.Context()); err != nil {
+	if _, err := writer.live.pollOnce(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for _, prefix := range []string{bucket.PackPrefix, batchlog.BundlePrefix} {

@@ -14,16 +14,16 @@ import (
 
 // TrackOptions are the options of [Track]. A nil pointer means the zero value.
 type TrackOptions struct {
-	// Every is how often to look for new commits; zero means a second. While there are
-	// none, or the bucket fails, it doubles up to ten times as long.
+	// Every is how often to poll for new commits; zero means a second. While there are none, or the bucket fails,
+	// the interval doubles, up to ten times Every.
 	Every time.Duration
 	// Changed is called with the latest revision after commits have arrived.
 	Changed func(revision int64)
-	// Problem is called for each failure that is tried again.
+	// Problem is called for each failure that will be retried.
 	Problem func(error)
-	// Current is called each time that the file is found or made level with the bucket.
+	// Current is called after each poll that leaves the file up to date with the bucket.
 	Current func()
-	// Sleep waits; nil means a real timer.
+	// Sleep pauses between polls; nil means a real timer.
 	Sleep func(ctx context.Context, d time.Duration) error
 }
 
@@ -33,12 +33,12 @@ type TrackOptions struct {
 // was used. The database may be read meanwhile, also with a [Fetcher], but nothing else may
 // write to it. Callbacks run on the caller's goroutine.
 //
-// Track calls from until that returns a store, which stays the caller's to close; so it
-// can begin while the bucket is unreachable. It waits out transient failures and
-// returns the permanent errors of [Pull], such as [DivergedError] and ErrDamaged.
+// Track calls from until it returns a store, so Track can start while the bucket is unreachable. The caller remains
+// responsible for closing that store. Track waits out transient failures and returns the permanent errors of
+// [Pull], such as [DivergedError] and ErrDamaged.
 func Track(ctx context.Context, db *stardust.DB, from func(context.Context) (objectstore.Store, error), options *TrackOptions) error {
-	t := tracker{db: db, from: from, options: options.normalize()}
-	return t.run(ctx, t.look)
+	t := tracker{db: db, openStore: from, options: options.normalize()}
+	return t.run(ctx, t.pollOnce)
 }
 
 func (o *TrackOptions) normalize() (options TrackOptions) {
@@ -54,18 +54,19 @@ func (o *TrackOptions) normalize() (options TrackOptions) {
 	return options
 }
 
-// Track is [Track] for a reader that is Held or in the cache. It holds one in the cache only while
-// it pulls, so other processes can use that too. Do not close the replica before it has returned.
+// Track keeps a read-only replica up to date, like the function [Track]. The replica must be Held or in the cache.
+// A cached replica is locked only during each pull, so other processes can use it too. Do not close the replica
+// before Track has returned.
 func (r *Replica) Track(ctx context.Context, from func(context.Context) (objectstore.Store, error), options *TrackOptions) error {
-	t := tracker{db: r.DB, from: from, options: options.normalize()}
+	t := tracker{db: r.DB, openStore: from, options: options.normalize()}
 	if !r.isCached() {
-		return t.run(ctx, t.look)
+		return t.run(ctx, t.pollOnce)
 	}
 	var log *batchlog.Log
-	var level *batchlog.Batch // the head that the file was last found to have
+	var level *batchlog.Batch // the head that the file last matched, or nil
 	return t.run(ctx, func(ctx context.Context, report *Report) error {
 		if level != nil {
-			if more, err := log.GoesOn(ctx, level); err != nil || !more {
+			if more, err := log.HasBatchAfter(ctx, level); err != nil || !more {
 				return err
 			}
 		}
@@ -77,14 +78,14 @@ func (r *Replica) Track(ctx context.Context, from func(context.Context) (objects
 	})
 }
 
-// tracker is one Track under way.
+// tracker holds the state of one call of Track.
 type tracker struct {
-	db      *stardust.DB
-	from    func(context.Context) (objectstore.Store, error)
-	options TrackOptions
+	db        *stardust.DB
+	openStore func(context.Context) (objectstore.Store, error)
+	options   TrackOptions
 
-	store objectstore.Store // nil until it could be opened
-	// follower goes on from the last pull. It is nil before the first, and after an error.
+	store objectstore.Store // nil until openStore has succeeded
+	// follower continues from the last pull. It is nil before the first pull, and after an error.
 	follower *follower
 }
 
@@ -92,8 +93,8 @@ func (t *tracker) run(ctx context.Context, look func(context.Context, *Report) e
 	o, reclaim := &t.options, newReclaimer(t.db)
 	return poller{every: o.Every, sleep: o.Sleep}.run(ctx, func(ctx context.Context) (pollResult, error) {
 		var report Report
-		err := advise(look(ctx, &report), pullRights)
-		errReclaim := reclaim.afterLook(ctx, report.Forgot)
+		err := withAdvice(look(ctx, &report), pullRights)
+		errReclaim := reclaim.afterPoll(ctx, report.Forgot)
 		if errReclaim != nil && ctx.Err() == nil && o.Problem != nil {
 			o.Problem(errReclaim)
 		}
@@ -104,7 +105,7 @@ func (t *tracker) run(ctx context.Context, look func(context.Context, *Report) e
 		case err == nil && o.Current != nil:
 			o.Current()
 		case err == nil:
-		case ctx.Err() != nil, lasting(err), errors.Is(err, stardust.StatusUnavailable):
+		case ctx.Err() != nil, isPermanent(err), errors.Is(err, stardust.StatusUnavailable):
 			return pollFailed, cmp.Or(ctx.Err(), err)
 		case o.Problem != nil:
 			o.Problem(err)
@@ -116,10 +117,10 @@ func (t *tracker) run(ctx context.Context, look func(context.Context, *Report) e
 	})
 }
 
-// look pulls new commits.
-func (t *tracker) look(ctx context.Context, report *Report) (err error) {
+// pollOnce pulls new commits: through the follower if there is one, and otherwise by a full pull.
+func (t *tracker) pollOnce(ctx context.Context, report *Report) (err error) {
 	if t.store == nil {
-		if t.store, err = t.from(ctx); err != nil {
+		if t.store, err = t.openStore(ctx); err != nil {
 			t.store = nil
 			return err
 		}
@@ -129,7 +130,8 @@ func (t *tracker) look(ctx context.Context, report *Report) (err error) {
 		if err != nil {
 			t.follower = nil
 		}
-		if !errors.Is(err, ErrDamaged) && !errors.Is(err, errBetween) { // a pull tells what those mean
+		// After these two errors, a full pull finds out what is wrong.
+		if !errors.Is(err, ErrDamaged) && !errors.Is(err, errUnbatchedChanges) {
 			return err
 		}
 	}
@@ -138,22 +140,23 @@ func (t *tracker) look(ctx context.Context, report *Report) (err error) {
 		return err
 	}
 	p := newPuller(rowsOfFile(t.db), (&PullOptions{Problem: t.options.Problem}).normalize())
-	p.report, p.tally.report = report, report
-	err = p.rows(ctx, store)
+	p.report, p.progress.report = report, report
+	err = p.pullRows(ctx, store)
 	if err == nil {
 		t.follower = newFollower(p, p.head)
 	}
 	return err
 }
 
-// follow catches up without comparing the file and the log.
+// follow applies the next batches through the follower, without comparing the file with the log, and fills in
+// report.
 func (t *tracker) follow(ctx context.Context, report *Report) error {
 	f := t.follower
-	before := f.last.Load()
+	before := f.lastBatch.Load()
 	err := f.catchUp(ctx)
-	arrived := f.arrived.Swap(nil)
+	arrived := f.unreportedPosition.Swap(nil)
 	if arrived != nil {
-		report.Batches, report.Forgot = 1, f.forgot.Swap(false)
+		report.Batches, report.Forgot = 1, f.hasUnreportedForget.Swap(false)
 		report.Revision, report.Transactions = arrived.Transaction, arrived.Transaction-endOf(before).Transaction
 	}
 	return err

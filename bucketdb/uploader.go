@@ -17,38 +17,41 @@ import (
 )
 
 const (
-	// Content of up to tinyContent bytes never gets a pack of its own. If a batch has no room for all of
-	// it, many writes share one.
-	tinyContent = 4 << 10
-	// When the memory budget is used up, reservePacks packs of one chunk each may lie outside it.
-	reservePacks = 4
+	// Content of up to maxTinyContent bytes never gets its own pack. If a batch cannot embed all such content, the
+	// commit puts it into one pack shared by many writes.
+	maxTinyContent = 4 << 10
+	// When the memory budget is used up, up to maxUnbudgetedPacks packs of one chunk each may be held outside the
+	// budget.
+	maxUnbudgetedPacks = 4
 )
 
-// uploader implements payload.Uploader. It sends the content of a live write as packs, on its caller's
-// goroutine, so that the commit only has to name them.
+// uploader implements payload.Uploader. It uploads the content of a live write as packs, on the caller's goroutine,
+// so that the commit only has to refer to them.
 //
-// Only one batch may name a pack. So writes share none: they might get into different batches.
-// A pack that no batch comes to name is garbage, like that of an interrupted push.
+// Only one batch may refer to a pack. So writes do not share packs, since they might end up in different batches. A
+// pack that no batch ever refers to is garbage, like the packs of an interrupted push.
 type uploader struct {
 	live  *live
 	packs *uploadedPacks
-	// borrow is [payload.Store.Borrow].
-	borrow  func(bytes int64) (giveBack func())
-	reserve *semaphore.Weighted
-	// enclosed is how many bytes of content wait to travel inside their batch.
-	enclosed atomic.Int64
+	// borrow takes bytes from the database's memory budget, like [payload.Store.Borrow]. It returns nil if they are
+	// not available.
+	borrow          func(bytes int64) (giveBack func())
+	unbudgetedPacks *semaphore.Weighted
+	// embeddedBytes is how many bytes of content are waiting to be embedded in their batch instead of being
+	// uploaded.
+	embeddedBytes atomic.Int64
 }
 
-// MakeWay implements payload.Uploader.
-func (u *uploader) MakeWay() { u.live.content.Keeper().MakeWay() }
+// MakeWay implements payload.Uploader. It evicts content if the disk is nearly full.
+func (u *uploader) MakeWay() { u.live.fetcher.Keeper().MakeWay() }
 
-// Upload sends several packs at a time.
+// Upload implements payload.Uploader. It uploads the chunks as packs, several at a time.
 func (u *uploader) Upload(ctx context.Context, chunks []payload.NewChunk) (release func(), err error) {
 	var packs []*uploadedPack
 	release = func() {
 		u.packs.remove(packs)
 		for _, pack := range packs {
-			u.enclosed.Add(-pack.enclosed)
+			u.embeddedBytes.Add(-pack.embeddedSize)
 		}
 	}
 	sends, sending := errgroup.WithContext(ctx)
@@ -79,37 +82,38 @@ func (u *uploader) Upload(ctx context.Context, chunks []payload.NewChunk) (relea
 	return release, nil
 }
 
-func (u *uploader) newName() (bucketformat.Name, error) {
-	last := u.live.follower.last.Load()
+func (u *uploader) newName() (bucketformat.PackName, error) {
+	last := u.live.follower.lastBatch.Load()
 	if last == nil {
 		return u.live.writer.NewPackName(0)
 	}
 	return u.live.writer.NewPackName(last.Horizon)
 }
 
-// nextPack returns as many of the first chunks as a pack and the memory budget have room for, and what
-// gives their memory back. That is nil if ctx ends first.
+// nextPack returns the leading chunks that fit one pack and the memory budget. Call giveBack afterwards to release
+// their memory. It is nil if ctx ended first.
 func (u *uploader) nextPack(ctx context.Context, chunks []payload.NewChunk) (some []payload.NewChunk, giveBack func()) {
 	count := 0
 	for size := int64(0); count < len(chunks) && size < int64(u.live.push.packSize); count++ {
 		size += chunks[count].Size
 	}
 	for ; count > 0; count /= 2 {
-		packBytes, largest := sizesOf(chunks[:count])
+		packBytes, largest := estimatePackSize(chunks[:count])
 		giveBack = u.borrow(packBytes + largest)
 		if giveBack != nil {
 			return chunks[:count], giveBack
 		}
 	}
-	if u.reserve.Acquire(ctx, 1) != nil {
+	if u.unbudgetedPacks.Acquire(ctx, 1) != nil {
 		return nil, nil
 	}
-	return chunks[:1], func() { u.reserve.Release(1) }
+	return chunks[:1], func() { u.unbudgetedPacks.Release(1) }
 }
 
-// sizesOf returns about the most bytes that a pack of some chunks has, and the size of the largest.
-func sizesOf(chunks []payload.NewChunk) (pack, largest int64) {
-	const overhead = 128 // of a chunk
+// estimatePackSize returns an approximate upper bound on the size of a pack of these chunks, and the size of the largest
+// chunk.
+func estimatePackSize(chunks []payload.NewChunk) (pack, largest int64) {
+	const overhead = 128 // bytes that a pack needs for each chunk besides its data
 	for _, c := range chunks {
 		pack += c.Size + overhead
 		largest = max(largest, c.Size)
@@ -117,11 +121,12 @@ func sizesOf(chunks []payload.NewChunk) (pack, largest int64) {
 	return pack, largest
 }
 
-// send uploads a pack. One that is a write's only pack may stay here instead, if its batch can enclose it.
+// send builds and uploads one pack. If isOnly says that it is the write's only pack, and a batch can embed it, it
+// is not uploaded.
 func (u *uploader) send(ctx context.Context, to *uploadedPack, chunks []payload.NewChunk, isOnly bool) error {
 	l := u.live
-	packBytes, largest := sizesOf(chunks)
-	var pack bucketformat.Pack
+	packBytes, largest := estimatePackSize(chunks)
+	var pack bucketformat.PackBuilder
 	pack.Grow(int(packBytes))
 	buffer := make([]byte, largest)
 	for _, c := range chunks {
@@ -130,55 +135,57 @@ func (u *uploader) send(ctx context.Context, to *uploadedPack, chunks []payload.
 		}
 		to.add(c.Digest, pack.Add(c.Digest, buffer[:c.Size], l.push.compressor))
 	}
-	if isOnly && u.enclose(int64(pack.Len())) {
-		to.enclosed = int64(pack.Len())
+	if isOnly && u.reserveEmbedding(int64(pack.Len())) {
+		to.embeddedSize = int64(pack.Len())
 		return nil
 	}
 	limited := l.withTimeout(ctx)
 	defer limited.Stop()
 	data := pack.Finish()
 	to.Size = int64(len(data))
-	err := l.rollback.refusal()
+	err := l.rollback.writeRefusal()
 	if err == nil {
 		err = l.bucket.PutPack(limited, to.Name, data)
 	}
 	if err != nil {
-		return notWritten(err)
+		return notWrittenError(err)
 	}
 	u.packs.add(to)
 	return nil
 }
 
-// enclose takes room in the next batch, and reports whether there was any.
-func (u *uploader) enclose(bytes int64) bool {
-	room := int64(u.live.push.inBatch)
-	fits := u.enclosed.Add(bytes) <= room || bytes <= min(room, tinyContent)
+// reserveEmbedding reserves space for a pack of that size inside the next batch, and reports whether it fit.
+func (u *uploader) reserveEmbedding(bytes int64) bool {
+	capacity := int64(u.live.push.maxEmbeddedPack)
+	fits := u.embeddedBytes.Add(bytes) <= capacity || bytes <= min(capacity, maxTinyContent)
 	if !fits {
-		u.enclosed.Add(-bytes)
+		u.embeddedBytes.Add(-bytes)
 	}
 	return fits
 }
 
-// uploadedPack is a pack that no batch names yet.
+// uploadedPack is a pack that is or will be in the bucket, and that no batch refers to yet.
 type uploadedPack struct {
 	bucketformat.PackRef
-	places   map[digest.Digest]bucketformat.Location
-	enclosed int64 // its size, if it was left to the batch
+	locations    map[digest.Digest]bucketformat.Location
+	embeddedSize int64 // the pack's size if it was not uploaded but left for the batch to embed
 }
 
-func (p *uploadedPack) add(chunk digest.Digest, place bucketformat.Location) {
-	if p.places == nil {
-		p.places = make(map[digest.Digest]bucketformat.Location)
+func (p *uploadedPack) add(chunk digest.Digest, location bucketformat.Location) {
+	if p.locations == nil {
+		p.locations = make(map[digest.Digest]bucketformat.Location)
 	}
-	p.places[chunk] = place
+	p.locations[chunk] = location
 }
 
-// uploadedPacks finds those packs by their chunks. It may be used concurrently.
+// uploadedPacks indexes uploaded packs that no batch refers to yet, by the digests of their chunks. It may be used
+// concurrently.
 type uploadedPacks struct {
 	mu      sync.Mutex
 	byChunk map[digest.Digest][]*uploadedPack
-	// spares are those that a commit has sent itself, and keeps for its next attempt. Only commits use it.
-	spares []*uploadedPack
+	// keptForRetry lists the packs that a commit uploaded itself before it lost its race, for reuse by its next
+	// attempt. Only commits access it.
+	keptForRetry []*uploadedPack
 }
 
 func newUploadedPacks() *uploadedPacks {
@@ -189,7 +196,7 @@ func (all *uploadedPacks) add(packs ...*uploadedPack) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, pack := range packs {
-		for chunk := range pack.places {
+		for chunk := range pack.locations {
 			all.byChunk[chunk] = append(all.byChunk[chunk], pack)
 		}
 	}
@@ -199,7 +206,7 @@ func (all *uploadedPacks) remove(packs []*uploadedPack) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, pack := range packs {
-		for chunk := range pack.places {
+		for chunk := range pack.locations {
 			all.byChunk[chunk] = slices.DeleteFunc(all.byChunk[chunk], func(p *uploadedPack) bool { return p == pack })
 			if len(all.byChunk[chunk]) == 0 {
 				delete(all.byChunk, chunk)
@@ -208,12 +215,13 @@ func (all *uploadedPacks) remove(packs []*uploadedPack) {
 	}
 }
 
-// find returns a pack that has the chunk and is newer than the horizon, or nil. A GC may have deleted an older one.
+// find returns a pack that has the chunk and is newer than the horizon, or nil. A GC may have deleted an older
+// pack.
 func (all *uploadedPacks) find(chunk digest.Digest, horizon int64) *uploadedPack {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, pack := range all.byChunk[chunk] {
-		if bucket.TimeOf(pack.Name) > horizon {
+		if bucket.PackTimestamp(pack.Name) > horizon {
 			return pack
 		}
 	}

@@ -95,7 +95,7 @@ func TestALiveDatabaseStopsWritingToARestoredBucket(t *testing.T) {
 		{"brought back", whole, nil},
 	} {
 		step.do()
-		_, looked := db.live.look(t.Context())
+		_, looked := db.live.pollOnce(t.Context())
 		if _, err := db.Tree().Put("a", strings.NewReader("a"), nil); !errors.Is(looked, step.want) || !errors.Is(err, step.want) {
 			t.Errorf("%s: the poll says %v, a write %v", step.name, looked, err)
 		}
@@ -128,10 +128,10 @@ func TestABatchThatIsLostBetweenTwoPollsIsNoticed(t *testing.T) {
 	store := memory.New(nil)
 	db := openLive(t, store, nil)
 	put(t, db.DB, "lost", nil)
-	lost := batchlog.Path(db.live.follower.number())
+	lost := batchlog.Path(db.live.follower.lastNumber())
 	put(t, db.DB, "after the gap", nil)
 	must(t, store.Delete(t.Context(), lost))
-	if _, err := db.live.look(t.Context()); !errors.Is(err, ErrDamaged) {
+	if _, err := db.live.pollOnce(t.Context()); !errors.Is(err, ErrDamaged) {
 		t.Error(err)
 	}
 }
@@ -177,7 +177,7 @@ func TestClosingWaitsLittleForABucketThatDoesNotAnswer(t *testing.T) {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		if f.Close(); time.Since(began) != lazy.LastEviction {
+		if f.Close(); time.Since(began) != lazy.CloseEvictionTimeout {
 			t.Errorf("it took %v", time.Since(began))
 		}
 		content(t, db, "a")

@@ -1,6 +1,5 @@
-// Package bucketmetrics shows Prometheus how far a bucket is behind the file
-// that bucketdb.Follow pushes. It is separate so that package bucketdb does not
-// depend on Prometheus.
+// Package bucketmetrics exports Prometheus metrics on how far a bucket is behind the file that bucketdb.Follow
+// pushes. It is separate so that package bucketdb does not depend on Prometheus.
 package bucketmetrics
 
 import (
@@ -16,17 +15,17 @@ import (
 // used concurrently.
 type Collector struct {
 	now   func() time.Time
-	descs [len(names)]*prometheus.Desc
+	descs [len(metrics)]*prometheus.Desc
 
-	mu       sync.Mutex
-	last     bucketdb.Status
-	failures int64
-	pushes   int64
-	stored   int64
+	mu          sync.Mutex
+	last        bucketdb.Status
+	failures    int64
+	pushes      int64
+	pushedBytes int64
 }
 
-// names are the metrics, in the order of Collect.
-var names = [...]struct {
+// metrics describes the exported metrics, in the order in which Collect lists their values.
+var metrics = [...]struct {
 	name, help string
 	kind       prometheus.ValueType
 }{
@@ -45,26 +44,26 @@ func NewCollector(now func() time.Time) *Collector {
 	if now == nil {
 		c.now = time.Now //nolint:forbidigo // the default clock
 	}
-	for i, m := range names {
+	for i, m := range metrics {
 		c.descs[i] = prometheus.NewDesc("stardust_bucket_"+m.name, m.help, nil, nil)
 	}
 	return c
 }
 
-// Listen notes a status: call it from FollowOptions.Status.
+// Listen records a status update. Call it from FollowOptions.Status.
 func (c *Collector) Listen(s bucketdb.Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.last = s
 	switch {
-	case s.Report == nil: // a push begins
+	case s.Report == nil: // this status only announces the start of a push
 		return
 	case s.Err != nil:
 		c.failures++
 	default:
 		c.pushes++
 	}
-	c.stored += s.Report.Stored
+	c.pushedBytes += s.Report.Stored
 }
 
 // Describe implements prometheus.Collector.
@@ -82,9 +81,9 @@ func (c *Collector) Collect(to chan<- prometheus.Metric) {
 	if !c.last.Since.IsZero() {
 		lag = max(0, c.now().Sub(c.last.Since).Seconds())
 	}
-	for i, value := range [len(names)]float64{
-		lag, float64(c.last.Local), float64(c.last.Pushed), float64(c.pushes), float64(c.failures), float64(c.stored),
+	for i, value := range [len(metrics)]float64{
+		lag, float64(c.last.Local), float64(c.last.Pushed), float64(c.pushes), float64(c.failures), float64(c.pushedBytes),
 	} {
-		to <- prometheus.MustNewConstMetric(c.descs[i], names[i].kind, value)
+		to <- prometheus.MustNewConstMetric(c.descs[i], metrics[i].kind, value)
 	}
 }

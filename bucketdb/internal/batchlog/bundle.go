@@ -16,21 +16,21 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// MaxOverdue bounds how many bundles that were due earlier WriteBundles makes up for.
-const MaxOverdue = 32
+// MaxOverdueBundles limits how many missing older bundles one call of WriteBundles writes.
+const MaxOverdueBundles = 32
 
-// spans returns the bundles that may help to read the given batches, ordered by their
-// first batch. Other names belong to a later version.
-func (l *Log) spans(ctx context.Context, first, last int64) ([]Span, error) {
+// listBundleSpans lists the bundles that may help to read batches first to last, ordered by their first batch. It
+// ignores unknown object names, which belong to a newer release.
+func (l *Log) listBundleSpans(ctx context.Context, first, last int64) ([]Span, error) {
 	if last-first+1 < l.BundleSizes[0] {
-		return nil, nil // too few
+		return nil, nil // the range is too short for any bundle to help
 	}
 	var spans []Span
 	for meta, err := range l.store.List(ctx, &objectstore.ListOptions{Prefix: BundlePrefix}) {
 		if err != nil {
 			return nil, err
 		}
-		if s, ok := SpanOf(meta.Path); ok && s.Last >= first && s.Last <= last {
+		if s, ok := ParseBundlePath(meta.Path); ok && s.Last >= first && s.Last <= last {
 			spans = append(spans, s)
 		}
 	}
@@ -38,8 +38,8 @@ func (l *Log) spans(ctx context.Context, first, last int64) ([]Span, error) {
 	return spans, nil
 }
 
-// nextSegment returns what to read for a batch and those that follow: the bundle that
-// reaches farthest and of which half is wanted, or that one batch.
+// nextSegment chooses how to read batch next and its successors up to last. It returns the farthest-reaching bundle
+// of which at least half is needed, or else batch next alone.
 func nextSegment(next, last int64, spans []Span) segment {
 	best := segment{next, next, nil}
 	for i := range spans {
@@ -54,8 +54,8 @@ func nextSegment(next, last int64, spans []Span) segment {
 	return best
 }
 
-// readBundle returns the batches of a bundle. They are those of the log, since each
-// has the digest of the one before, and the last one is compared with the log's.
+// readBundle reads and verifies the batches of a bundle. It compares the last batch with the log's own object. That
+// verifies the others too, since each batch holds the digest of its predecessor.
 func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 	var data, last []byte
 	group, inner := errgroup.WithContext(ctx)
@@ -65,7 +65,7 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 	})
 	group.Go(func() (err error) {
 		if last, err = l.read(inner, Path(s.Last)); errors.Is(err, objectstore.ErrNotFound) {
-			err = damage.Objectf("%q in %s is missing: somebody deleted it", Path(s.Last), l.store)
+			err = damage.ObjectErrorf("%q in %s is missing: somebody deleted it", Path(s.Last), l.store)
 		}
 		return err
 	})
@@ -80,7 +80,7 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 		return nil, fmt.Errorf("%w; %w", err, ErrFallback)
 	}
 	wrong := func(what string) error {
-		return fmt.Errorf("%w; %w", damage.Objectf("%q in %s %s", s.Path(), l.store, what), ErrFallback)
+		return fmt.Errorf("%w; %w", damage.ObjectErrorf("%q in %s %s", s.Path(), l.store, what), ErrFallback)
 	}
 	if !bytes.Equal(u.Batches[len(u.Batches)-1], last) {
 		return nil, wrong(fmt.Sprintf("ends with another batch than %q", Path(s.Last)))
@@ -100,8 +100,8 @@ func (l *Log) readBundle(ctx context.Context, s *Span) ([]*Batch, error) {
 	return batches, nil
 }
 
-// GetBundle reads a bundle as it is stored, without comparing it with the log. One that
-// does not match its name is damage.Err.
+// GetBundle reads a bundle as it is stored, without comparing it with the log. It returns damage.Err if the
+// bundle's content does not match its name.
 func (l *Log) GetBundle(ctx context.Context, s Span) (*bucketformat.Bundle, error) {
 	data, err := l.read(ctx, s.Path())
 	if err != nil {
@@ -117,11 +117,12 @@ func (l *Log) decodeBundle(s *Span, data []byte) (*bucketformat.Bundle, error) {
 	case err != nil:
 		return nil, DecodeError(l.store, s.Path(), err)
 	case u.Identity != l.identity, u.First != s.First, int64(len(u.Batches)) != s.Last-s.First+1:
-		return nil, damage.Objectf("%q in %s is not the bundle of its name", s.Path(), l.store)
+		return nil, damage.ObjectErrorf("%q in %s is not the bundle of its name", s.Path(), l.store)
 	}
 	return u, nil
 }
 
+// readBundleObject reads a bundle's bytes. If the bundle is missing or damaged, the error wraps ErrFallback.
 func (l *Log) readBundleObject(ctx context.Context, path objectstore.Path) ([]byte, error) {
 	data, err := l.read(ctx, path)
 	switch {
@@ -133,16 +134,15 @@ func (l *Log) readBundleObject(ctx context.Context, path objectstore.Path) ([]by
 	return data, err
 }
 
-// WriteBundles writes the bundles that became due after batch since and up to head, and some
-// earlier ones that are missing, after the base. A range whose batches are too large for a bundle
-// is left out.
+// WriteBundles writes the bundles that end after batch since and no later than batch head. It also writes some
+// missing earlier bundles that begin after batch base. It skips a range whose batches are too large for a bundle.
 func (l *Log) WriteBundles(ctx context.Context, base, since, head int64) error {
 	there := make(map[Span]bool)
 	for meta, err := range l.store.List(ctx, &objectstore.ListOptions{Prefix: BundlePrefix}) {
 		if err != nil {
 			return err
 		}
-		if s, ok := SpanOf(meta.Path); ok {
+		if s, ok := ParseBundlePath(meta.Path); ok {
 			there[s] = true
 		}
 	}
@@ -150,7 +150,7 @@ func (l *Log) WriteBundles(ctx context.Context, base, since, head int64) error {
 	for _, size := range l.BundleSizes {
 		for last := (base + 2*size - 1) / size * size; last <= head; last += size {
 			s := Span{last - size + 1, last}
-			if there[s] || last <= since && written >= MaxOverdue {
+			if there[s] || last <= since && written >= MaxOverdueBundles {
 				continue
 			}
 			if err := l.writeBundle(ctx, s); err != nil {
@@ -168,19 +168,19 @@ func (l *Log) writeBundle(ctx context.Context, s Span) error {
 	var sum digest.Digest
 	batches := l.Range(ctx, s.First, s.Last)
 	if s.Last-s.First < l.BundleSizes[0] {
-		batches = l.segments(ctx, s.First, s.Last, nil) // there are no smaller bundles to list
+		batches = l.readSegments(ctx, s.First, s.Last, nil) // there are no smaller bundles to list
 	}
 	for got, err := range batches {
 		if IsExpired(err) {
-			return nil // a snapshot stands for it by now
+			return nil // a GC has replaced these batches with a snapshot, so no bundle is needed
 		}
 		if err != nil {
 			return err
 		}
 		if len(u.Batches) > 0 && got.Previous != sum {
-			return damage.Objectf("%q in %s does not follow the batch before it: one of the two was replaced", Path(got.Number), l.store)
+			return damage.ObjectErrorf("%q in %s does not follow the batch before it: one of the two was replaced", Path(got.Number), l.store)
 		}
-		if size += len(got.Data) + 10; size > bucketformat.MaxBundle {
+		if size += len(got.Data) + 10; size > bucketformat.MaxBundleSize {
 			return nil
 		}
 		sum = got.Sum
@@ -192,7 +192,7 @@ func (l *Log) writeBundle(ctx context.Context, s Span) error {
 	}
 	_, err = l.store.Put(ctx, s.Path(), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create})
 	if errors.Is(err, objectstore.ErrAlreadyExists) {
-		err = nil // written by another writer that passed this batch, or by our own retry
+		err = nil // another writer, or our own retry, has already written this bundle
 	}
 	return err
 }

@@ -9,23 +9,23 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// ErrUnknown is bucketdb.ErrUnknown: a batch may have been written, or may yet be.
+// ErrUnknown means that a batch may have been written, or may yet be. It is exported as bucketdb.ErrUnknown.
 var ErrUnknown = errors.New("it is not known whether the batch was written; push again")
 
-// ErrFallback is wrapped by the error of an object that only saves time, such as a bundle.
+// ErrFallback is wrapped by the error of reading an optional object, such as a bundle. The caller can read the
+// batches themselves instead.
 var ErrFallback = errors.New("the log is read instead")
 
-// CanFallBack reports whether the log can be read in place of a bundle that
-// failed with err.
+// CanFallBack reports whether, after reading a bundle failed with err, its batches can be read singly instead.
 func CanFallBack(err error) bool {
 	return errors.Is(err, ErrFallback) || errors.Is(err, bucketformat.ErrNewer)
 }
 
-// DecodeError returns the error for an object that package batch could not decode:
-// damage.Err, unless a newer version wrote it.
+// DecodeError wraps the error of an object that package bucketformat could not decode. The result is damage.Err,
+// unless a newer release wrote the object.
 func DecodeError(store objectstore.Store, path objectstore.Path, err error) error {
 	if errors.Is(err, bucketformat.ErrNewer) {
 		return fmt.Errorf("%q in %s: %w", path, store, err)
 	}
-	return damage.Objectf("%q in %s: %w", path, store, err)
+	return damage.ObjectErrorf("%q in %s: %w", path, store, err)
 }

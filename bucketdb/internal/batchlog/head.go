@@ -10,34 +10,35 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Head returns a batch that was the last at some moment during the call, or nil if there was none.
-// A gap that it meets is damage.Err.
+// Head returns a batch that was the last in the log at some moment during the call, or nil if the log was empty. It
+// returns damage.Err if it finds a gap in the batch numbers.
 func (l *Log) Head(ctx context.Context) (*Batch, error) { return l.HeadFrom(ctx, 0) }
 
-// HeadFrom is Head when the log is known to have at least the given number of batches.
+// HeadFrom is like Head, but starts its search at batch known, which the log must have reached.
 func (l *Log) HeadFrom(ctx context.Context, known int64) (*Batch, error) {
-	for passed := false; ; passed = true {
-		n, head, err := l.end(ctx, known)
+	for isRetry := false; ; isRetry = true {
+		n, head, err := l.findEnd(ctx, known)
 		if err != nil && !errors.Is(err, damage.Err) && !errors.Is(err, objectstore.ErrNotFound) {
 			return nil, err
 		}
-		// The search may have ended just before the trim, or in it.
+		// The search may have stopped at the deleted tombstones of the trim instead of the log's real end.
 		trimmed, other := l.IsTrimmed(ctx, n+1, head)
-		switch trim := l.SeenTrim(); {
+		switch trim := l.CachedTrim(); {
 		case other != nil:
 			return nil, other
 		case trimmed || trim.Covers(n):
 			known = trim.UpTo + 1
-		case passed && n == known && errors.Is(err, objectstore.ErrNotFound):
-			return nil, l.EndsInTrim()
+		case isRetry && n == known && errors.Is(err, objectstore.ErrNotFound):
+			return nil, l.EndsInTrimError()
 		default:
 			return head, err
 		}
 	}
 }
 
-// end returns a batch from known on that no other followed. With an error, it still says where it looked.
-func (l *Log) end(ctx context.Context, known int64) (int64, *Batch, error) {
+// findEnd searches from batch known for a batch without a successor, and returns its number and the batch. With an
+// error, it still returns the number at which the search stopped.
+func (l *Log) findEnd(ctx context.Context, known int64) (int64, *Batch, error) {
 	for {
 		n, err := l.headNumber(ctx, known)
 		if err != nil {
@@ -50,17 +51,18 @@ func (l *Log) end(ctx context.Context, known int64) (int64, *Batch, error) {
 		if err != nil || head.Expired == nil {
 			return n, head, err
 		}
-		// A base has been committed since, unless the tombstone is forged.
+		// The batch is a tombstone, so a GC has since appended a batch with a new base, unless the tombstone is
+		// forged.
 		if more, err := l.Has(ctx, n+1); err != nil || !more {
-			return n, nil, cmp.Or(err, damage.Objectf("%q in %s is a tombstone, but no batch after it names a base", Path(n), l.store))
+			return n, nil, cmp.Or(err, damage.ObjectErrorf("%q in %s is a tombstone, but no batch after it names a base", Path(n), l.store))
 		}
 		known = n + 1
 	}
 }
 
-// checkNoGapAfter returns an error if the log has later batches, but not the one after n.
+// checkNoGapAfter returns an error if batch n+1 is missing although the log has later batches.
 func (l *Log) checkNoGapAfter(ctx context.Context, n int64) error {
-	next, err := l.after(ctx, n)
+	next, err := l.firstNumberAfter(ctx, n)
 	if err != nil || next == 0 {
 		return err
 	}
@@ -71,18 +73,19 @@ func (l *Log) checkNoGapAfter(ctx context.Context, n int64) error {
 			return err
 		}
 		if next != n+1 {
-			return damage.Objectf("%q in %s is missing, although %q is there: somebody deleted it", Path(n+1), l.store, Path(next))
+			return damage.ObjectErrorf("%q in %s is missing, although %q is there: somebody deleted it", Path(n+1), l.store, Path(next))
 		}
-		next, err = l.after(ctx, n)
+		next, err = l.firstNumberAfter(ctx, n)
 		if err != nil || next == 0 {
 			return err
 		}
 	}
-	return restarts.GaveUp(fmt.Errorf("%s lists %q, but does not find it", l.store, Path(next)))
+	return restarts.GiveUpError(fmt.Errorf("%s lists %q, but does not find it", l.store, Path(next)))
 }
 
-// HeadNear is Head for a log that probably has batch n.
-func (l *Log) HeadNear(ctx context.Context, n int64) (*Batch, error) {
+// HeadWithHint is like Head, but starts its search at batch n, which the log probably has. If that batch is
+// missing, it searches from the beginning.
+func (l *Log) HeadWithHint(ctx context.Context, n int64) (*Batch, error) {
 	head, err := l.HeadFrom(ctx, n)
 	if n > 0 && errors.Is(err, objectstore.ErrNotFound) {
 		return l.Head(ctx)
@@ -99,8 +102,8 @@ func (l *Log) Has(ctx context.Context, n int64) (bool, error) {
 	return err == nil, err
 }
 
-// headNumber finds the end of the log by doubling and halving the distance to a batch
-// that is there, or to its beginning.
+// headNumber finds the number of the last batch by an exponential and then a binary search. It starts from known,
+// which is an existing batch or zero.
 func (l *Log) headNumber(ctx context.Context, known int64) (int64, error) {
 	low, high := known, known+1
 	for ; ; high += high - known {
@@ -128,22 +131,23 @@ func (l *Log) headNumber(ctx context.Context, known int64) (int64, error) {
 	return low, nil
 }
 
-// after returns the first number in the log after n, or zero.
-func (l *Log) after(ctx context.Context, n int64) (int64, error) {
+// firstNumberAfter lists the log and returns the first batch number greater than n, or zero.
+func (l *Log) firstNumberAfter(ctx context.Context, n int64) (int64, error) {
 	options := &objectstore.ListOptions{Prefix: Prefix, Offset: string(Path(n))}
 	for meta, err := range l.store.List(ctx, options) {
 		if err != nil {
 			return 0, err
 		}
-		if number, ok := Number(meta.Path); ok { // or a stray object, such as desktop.ini
+		if number, ok := ParsePath(meta.Path); ok { // skip unrelated objects, such as desktop.ini
 			return number, nil
 		}
 	}
 	return 0, nil
 }
 
-// CheckBetween returns damage.Err if a batch between two numbers is missing, and not trimmed.
-func (l *Log) CheckBetween(ctx context.Context, after, before int64) error {
+// CheckNoGaps returns damage.Err if a batch strictly between after and before is missing and not covered by the
+// trim. It lists the log.
+func (l *Log) CheckNoGaps(ctx context.Context, after, before int64) error {
 	n := after + 1
 	if n >= before {
 		return nil
@@ -157,11 +161,11 @@ func (l *Log) CheckBetween(ctx context.Context, after, before int64) error {
 		}
 		n++
 	}
-	return l.ProbeBetween(ctx, n-1, before) // the listing may be stale
+	return l.ProbeNoGaps(ctx, n-1, before) // check the rest with HEAD requests, since the listing may be stale
 }
 
-// ProbeBetween is CheckBetween by one HEAD for each batch.
-func (l *Log) ProbeBetween(ctx context.Context, after, before int64) error {
+// ProbeNoGaps is like CheckNoGaps, but sends one HEAD request for each batch instead of listing the log.
+func (l *Log) ProbeNoGaps(ctx context.Context, after, before int64) error {
 	for n := after + 1; n < before; n++ {
 		there, err := l.Has(ctx, n)
 		if err != nil {
@@ -172,9 +176,9 @@ func (l *Log) ProbeBetween(ctx context.Context, after, before int64) error {
 		}
 		trimmed, err := l.IsTrimmed(ctx, n, nil)
 		if trimmed {
-			return l.CheckBetween(ctx, max(n, l.SeenTrim().UpTo), before)
+			return l.CheckNoGaps(ctx, max(n, l.CachedTrim().UpTo), before)
 		}
-		return cmp.Or(err, damage.Objectf("the log has a gap: %q in %s is missing", Path(n), l.store))
+		return cmp.Or(err, damage.ObjectErrorf("the log has a gap: %q in %s is missing", Path(n), l.store))
 	}
 	return nil
 }

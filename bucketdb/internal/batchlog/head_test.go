@@ -37,10 +37,10 @@ func TestAGapIsNotTakenForTheEnd(t *testing.T) {
 	if _, err := l.Head(t.Context()); !errors.Is(err, damage.Err) {
 		t.Errorf("Head: %v", err)
 	}
-	if err := l.CheckBetween(t.Context(), 1, 7); !errors.Is(err, damage.Err) || damage.Object(err) != string(Path(4)) {
+	if err := l.CheckNoGaps(t.Context(), 1, 7); !errors.Is(err, damage.Err) || damage.ObjectPath(err) != string(Path(4)) {
 		t.Errorf("across the gap: %v", err)
 	}
-	if err := l.CheckBetween(t.Context(), 4, 7); err != nil {
+	if err := l.CheckNoGaps(t.Context(), 4, 7); err != nil {
 		t.Errorf("after the gap: %v", err)
 	}
 }

@@ -11,58 +11,61 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Log is the log of one database. Its methods may be called concurrently.
+// Log is the sequence of batches of one database in a bucket. Its methods may be called concurrently.
 type Log struct {
 	// BundleSizes are the possible numbers of batches in a bundle, ascending. A bundle ends
 	// at a multiple of its size. They may be changed before the log is first used.
 	BundleSizes []int64
 
-	store    objectstore.Store
-	identity bucketformat.Identity
-	problem  func(error)
-	trim     trimming
+	store     objectstore.Store
+	identity  bucketformat.Identity
+	onProblem func(error)
+	trim      trimCache
 }
 
-// New returns the log of the database with an identity. It makes no request. problem is
-// called, perhaps concurrently, for each bundle in whose place the log is read.
+// New returns the log of the database with that identity. It makes no request. problem is called, perhaps
+// concurrently, for each unusable bundle whose batches are read singly instead.
 func New(store objectstore.Store, identity bucketformat.Identity, problem func(error)) *Log {
-	return &Log{BundleSizes: []int64{1024, 16384}, store: store, identity: identity, problem: problem}
+	return &Log{BundleSizes: []int64{1024, 16384}, store: store, identity: identity, onProblem: problem}
 }
 
-// Batch is a batch as the log holds it.
+// Batch is a decoded batch together with its stored object.
 type Batch struct {
 	*bucketformat.Batch
-	Data []byte        // the whole object
-	Sum  digest.Digest // what the next batch has as Previous
-	ETag string        // of its object; empty if that is unknown
-	// Expired is set if only a tombstone is left. The batch then has its Number and After.
+	Data []byte        // the bytes of the whole object
+	Sum  digest.Digest // the batch's digest, which the next batch stores as Previous
+	ETag string        // the object's ETag, or empty if unknown
+	// Expired is the batch's tombstone, if only that is left. The embedded batch then has only Number and After
+	// set.
 	Expired *bucketformat.Tombstone
-	// Trimmed says that the tombstone is gone too. Expired then repeats the last one before the trim.
-	Trimmed bool
+	// IsTrimmed is true if the batch's tombstone was deleted too. Expired is then a copy of the last tombstone
+	// before the trim.
+	IsTrimmed bool
 }
 
-// NewBatch returns the Batch of b, whose object is data.
+// NewBatch pairs the decoded batch b with data, the bytes of its object.
 func NewBatch(b *bucketformat.Batch, data []byte) *Batch {
-	return &Batch{Batch: b, Data: data, Sum: bucketformat.Sum(data)}
+	return &Batch{Batch: b, Data: data, Sum: bucketformat.BatchDigest(data)}
 }
 
-// Summary returns what a tombstone keeps of the batch.
-func (b *Batch) Summary() *bucketformat.Tombstone {
+// AsTombstone returns the batch's tombstone: the stored one if the batch has expired, and otherwise a computed one.
+func (b *Batch) AsTombstone() *bucketformat.Tombstone {
 	if b.Expired != nil {
 		return b.Expired
 	}
 	return b.Tombstone(b.Sum)
 }
 
-// Get reads a batch or its tombstone. A missing one is objectstore.ErrNotFound; one that is not
-// batch n of this database is damage.Err.
+// Get reads batch n or its tombstone. It returns objectstore.ErrNotFound if the object is missing, and damage.Err
+// if the object is not batch n of this database.
 func (l *Log) Get(ctx context.Context, n int64) (*Batch, error) { return l.get(ctx, n, false) }
 
-// errLarge refuses a batch of more than largeBatch bytes to a reader that is ahead.
-var errLarge = errors.New("the batch is too large to read ahead")
+// errTooLargeToPrefetch is returned when a read-ahead finds a batch of more than maxPrefetchSize bytes.
+var errTooLargeToPrefetch = errors.New("the batch is too large to read ahead")
 
-func (l *Log) get(ctx context.Context, n int64, ahead bool) (*Batch, error) {
-	data, etag, err := l.readObject(ctx, Path(n), ahead)
+// get implements Get. With prefetch, it returns errTooLargeToPrefetch instead of reading a large batch.
+func (l *Log) get(ctx context.Context, n int64, prefetch bool) (*Batch, error) {
+	data, etag, err := l.readObject(ctx, Path(n), prefetch)
 	if err != nil {
 		return nil, err
 	}
@@ -73,49 +76,49 @@ func (l *Log) get(ctx context.Context, n int64, ahead bool) (*Batch, error) {
 	return got, err
 }
 
-// Confirm returns damage.Err unless the log still has a batch, or its tombstone, or has trimmed it.
-// That usually takes one HEAD.
-func (l *Log) Confirm(ctx context.Context, b *Batch) error {
+// ConfirmStillStored returns damage.Err unless the log still has batch b or its tombstone, or the trim covers its
+// number. That usually takes one HEAD request.
+func (l *Log) ConfirmStillStored(ctx context.Context, b *Batch) error {
 	if b.ETag != "" {
 		meta, err := objectstore.Head(ctx, l.store, Path(b.Number))
 		if err == nil && meta.ETag == b.ETag {
 			return nil
 		}
 	}
-	there, err := l.MustGet(ctx, b.Number)
-	if err == nil && !there.Trimmed && there.Sum != b.Sum {
-		return damage.Objectf("%q is not the batch that this file has", Path(b.Number))
+	there, err := l.GetRequired(ctx, b.Number)
+	if err == nil && !there.IsTrimmed && there.Sum != b.Sum {
+		return damage.ObjectErrorf("%q is not the batch that this file has", Path(b.Number))
 	}
 	return err
 }
 
-// MustGet is Get for a batch that must exist. A missing one is damage.Err. For a number in the trim it
-// returns a batch that is Trimmed, whatever lies there.
-func (l *Log) MustGet(ctx context.Context, n int64) (*Batch, error) {
-	if l.SeenTrim().Covers(n) {
-		return l.standIn(ctx, n)
+// GetRequired is like Get, but returns damage.Err if the batch is missing. For a number in the trim it returns a
+// placeholder with IsTrimmed set, whatever object is stored under that number.
+func (l *Log) GetRequired(ctx context.Context, n int64) (*Batch, error) {
+	if l.CachedTrim().Covers(n) {
+		return l.syntheticTombstone(ctx, n)
 	}
-	got, err := l.mustGet(ctx, n, nil)
+	got, err := l.getRequired(ctx, n, nil)
 	switch {
 	case IsExpired(err):
-		return l.standIn(ctx, n)
+		return l.syntheticTombstone(ctx, n)
 	case err != nil || got.Expired != nil:
 		return got, err
 	}
 	stray, err := l.IsTrimmed(ctx, n, got)
 	if stray {
-		return l.standIn(ctx, n)
+		return l.syntheticTombstone(ctx, n)
 	}
 	return got, err
 }
 
-// mustGet returns an ExpiredError for a batch that is missing because of the trim. A large one waits
-// until near is closed, unless that is nil.
-func (l *Log) mustGet(ctx context.Context, n int64, near <-chan struct{}) (*Batch, error) {
-	got, err := l.get(ctx, n, mustWait(near))
-	if errors.Is(err, errLarge) {
+// getRequired reads a batch that must exist. It returns an ExpiredError if the batch is missing because of the
+// trim. It delays reading a large batch until urgent is closed, unless urgent is nil.
+func (l *Log) getRequired(ctx context.Context, n int64, urgent <-chan struct{}) (*Batch, error) {
+	got, err := l.get(ctx, n, isPrefetch(urgent))
+	if errors.Is(err, errTooLargeToPrefetch) {
 		select {
-		case <-near:
+		case <-urgent:
 		case <-ctx.Done():
 		}
 		got, err = l.Get(ctx, n)
@@ -123,16 +126,17 @@ func (l *Log) mustGet(ctx context.Context, n int64, near <-chan struct{}) (*Batc
 	if err == nil {
 		return got, nil
 	}
-	err = l.UnlessTrimmed(ctx, n, err)
+	err = l.IgnoreIfTrimmed(ctx, n, err)
 	if err == nil {
 		return nil, &ExpiredError{n}
 	}
 	if errors.Is(err, objectstore.ErrNotFound) {
-		err = damage.Objectf("%q in %s is missing: somebody deleted it", Path(n), l.store)
+		err = damage.ObjectErrorf("%q in %s is missing: somebody deleted it", Path(n), l.store)
 	}
 	return nil, err
 }
 
+// decode decodes a batch or a tombstone, and checks that it is batch n of this database.
 func (l *Log) decode(n int64, data []byte) (*Batch, error) {
 	if bucketformat.IsTombstone(data) {
 		return l.decodeTombstone(n, data)
@@ -142,30 +146,30 @@ func (l *Log) decode(n int64, data []byte) (*Batch, error) {
 	case err != nil:
 		return nil, DecodeError(l.store, Path(n), err)
 	case got.Identity != l.identity:
-		return nil, damage.Objectf("%q in %s belongs to the database %s, not to %s", Path(n), l.store, got.Identity, l.identity)
+		return nil, damage.ObjectErrorf("%q in %s belongs to the database %s, not to %s", Path(n), l.store, got.Identity, l.identity)
 	case got.Number != n:
-		return nil, damage.Objectf("%q in %s is batch %d under another name", Path(n), l.store, got.Number)
+		return nil, damage.ObjectErrorf("%q in %s is batch %d under another name", Path(n), l.store, got.Number)
 	}
 	return NewBatch(got, data), nil
 }
 
-// read returns a log object, whose size must be valid for a batch.
+// read returns the bytes of a batch or a bundle. An object that is larger than any batch is damage.Err.
 func (l *Log) read(ctx context.Context, path objectstore.Path) ([]byte, error) {
 	data, _, err := l.readObject(ctx, path, false)
 	return data, err
 }
 
-func (l *Log) readObject(ctx context.Context, path objectstore.Path, ahead bool) (data []byte, etag string, err error) {
+func (l *Log) readObject(ctx context.Context, path objectstore.Path, prefetch bool) (data []byte, etag string, err error) {
 	result, err := l.store.Get(ctx, path, nil)
 	if err != nil {
 		return nil, "", err
 	}
 	defer result.Body.Close()
-	if ahead && result.Meta.Size > largeBatch {
-		return nil, "", errLarge
+	if prefetch && result.Meta.Size > maxPrefetchSize {
+		return nil, "", errTooLargeToPrefetch
 	}
-	if result.Meta.Size > bucketformat.MaxSize {
-		return nil, "", damage.Objectf("%q in %s has %d bytes, more than a batch can have", path, l.store, result.Meta.Size)
+	if result.Meta.Size > bucketformat.MaxBatchSize {
+		return nil, "", damage.ObjectErrorf("%q in %s has %d bytes, more than a batch can have", path, l.store, result.Meta.Size)
 	}
 	data = make([]byte, result.Meta.Size)
 	if _, err := io.ReadFull(result.Body, data); err != nil {
@@ -174,11 +178,12 @@ func (l *Log) readObject(ctx context.Context, path objectstore.Path, ahead bool)
 	return data, result.Meta.ETag, nil
 }
 
-func mustWait(near <-chan struct{}) bool {
+// isPrefetch reports whether a read is still only a read-ahead: urgent is neither nil nor closed.
+func isPrefetch(urgent <-chan struct{}) bool {
 	select {
-	case <-near:
+	case <-urgent:
 		return false
 	default:
-		return near != nil
+		return urgent != nil
 	}
 }

@@ -31,7 +31,7 @@ func newLog(t *testing.T, n int64) *testLog {
 	for i := range n {
 		data := (&bucketformat.Batch{Identity: l.identity, Number: i + 1, Previous: previous, Time: time.Unix(1, 0)}).Encode()
 		l.write(Path(i+1), data)
-		previous = bucketformat.Sum(data)
+		previous = bucketformat.BatchDigest(data)
 	}
 	return l
 }
@@ -60,7 +60,7 @@ func TestOnlyTheBatchOfANameIsReadFromIt(t *testing.T) {
 	if _, err := l.Get(t.Context(), 2); !errors.Is(err, objectstore.ErrNotFound) {
 		t.Errorf("Get past the end: %v", err)
 	}
-	if _, err := l.MustGet(t.Context(), 2); !errors.Is(err, damage.Err) {
+	if _, err := l.GetRequired(t.Context(), 2); !errors.Is(err, damage.Err) {
 		t.Errorf("MustGet past the end: %v", err)
 	}
 	for name, data := range map[string][]byte{

@@ -9,19 +9,19 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// The prefixes of the log's objects.
+// The path prefixes of batches and of bundles.
 const (
 	Prefix       = "log/"
 	BundlePrefix = "bundles/"
 )
 
-// Path returns the name of batch n. Names sort as their numbers do.
+// Path returns the object path of batch n. Paths sort in the order of their numbers.
 func Path(n int64) objectstore.Path {
 	return objectstore.Path(fmt.Sprintf("%s%020d", Prefix, n))
 }
 
-// Number returns the number of the batch at a path; ok is false for any other name.
-func Number(p objectstore.Path) (n int64, ok bool) {
+// ParsePath returns the number of the batch at path p. ok is false if p is not a batch's path.
+func ParsePath(p objectstore.Path) (n int64, ok bool) {
 	digits, found := strings.CutPrefix(string(p), Prefix)
 	if !found || len(digits) != 20 {
 		return 0, false
@@ -30,16 +30,16 @@ func Number(p objectstore.Path) (n int64, ok bool) {
 	return n, err == nil && n > 0
 }
 
-// Span is the batches of a bundle, both ends included.
+// Span is the range of batch numbers in a bundle, both ends included.
 type Span struct{ First, Last int64 }
 
-// Path returns the name of the bundle.
+// Path returns the object path of the bundle with this range.
 func (s Span) Path() objectstore.Path {
 	return objectstore.Path(fmt.Sprintf("%s%020d-%020d", BundlePrefix, s.First, s.Last))
 }
 
-// SpanOf returns the batches of the bundle at a path; ok is false for any other name.
-func SpanOf(p objectstore.Path) (s Span, ok bool) {
+// ParseBundlePath returns the range of the bundle at path p. ok is false if p is not a bundle's path.
+func ParseBundlePath(p objectstore.Path) (s Span, ok bool) {
 	name, found := strings.CutPrefix(string(p), BundlePrefix)
 	first, last, dash := strings.Cut(name, "-")
 	if !found || !dash {

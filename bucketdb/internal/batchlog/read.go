@@ -6,12 +6,12 @@ import (
 	"sync"
 )
 
-// A batch of more than largeBatch bytes is read only once it is among the next nearBatches, which
-// bounds the memory. Its size is not known before, so that may take a second request.
-const largeBatch, nearBatches = 1 << 20, 2
+// A batch of more than maxPrefetchSize bytes is read only once it is among the next urgentBatches batches, which
+// bounds memory use. A batch's size is not known in advance, so a large one may take a second request.
+const maxPrefetchSize, urgentBatches = 1 << 20, 2
 
-// ReadAhead is how many batches are read at a time: they are small, and each request
-// has latency. A bundle counts as bundleWeight.
+// ReadAhead is how many batches are read concurrently, since they are small and each request has latency. A bundle
+// counts as bundleWeight batches.
 const (
 	ReadAhead    = 16
 	bundleWeight = 8
@@ -20,9 +20,10 @@ const (
 // segment is a part of the log that is read at once: one batch, or a bundle.
 type segment struct {
 	First, Last int64
-	bundle      *Span // nil for one batch
+	bundle      *Span // nil if the segment is a single batch
 }
 
+// weight returns how much the segment counts against the ReadAhead limit.
 func (s *segment) weight() int {
 	if s.bundle != nil {
 		return bundleWeight
@@ -30,25 +31,25 @@ func (s *segment) weight() int {
 	return 1
 }
 
-// Range yields the batches from first to last. They are read ahead, from bundles
-// where there are any. A missing one is damage.Err, and a tombstone an [ExpiredError]. A yielded
-// error ends the iteration.
+// Range yields the batches from first to last. It reads ahead, and uses bundles where they exist. It yields
+// damage.Err for a missing batch, and an [ExpiredError] for a tombstone. A yielded error ends the iteration.
 func (l *Log) Range(ctx context.Context, first, last int64) iter.Seq2[*Batch, error] {
 	return func(yield func(*Batch, error) bool) {
-		spans, err := l.spans(ctx, first, last)
+		spans, err := l.listBundleSpans(ctx, first, last)
 		if err != nil {
 			yield(nil, err)
 			return
 		}
-		l.segments(ctx, first, last, spans)(yield)
+		l.readSegments(ctx, first, last, spans)(yield)
 	}
 }
 
-// Scan yields each batch from first to last, or the error of reading it, from the log itself.
+// Scan yields each batch from first to last, or the error of reading it. Unlike Range, it uses no bundles and
+// continues after an error.
 func (l *Log) Scan(ctx context.Context, first, last int64) iter.Seq2[*Batch, error] {
 	return func(yield func(*Batch, error) bool) {
 		for next := first; next <= last; {
-			for got, err := range l.segments(ctx, next, last, nil) {
+			for got, err := range l.readSegments(ctx, next, last, nil) {
 				if next++; !yield(got, err) {
 					return
 				}
@@ -57,23 +58,23 @@ func (l *Log) Scan(ctx context.Context, first, last int64) iter.Seq2[*Batch, err
 	}
 }
 
-// segments is Range, given the bundles.
-func (l *Log) segments(ctx context.Context, first, last int64, spans []Span) iter.Seq2[*Batch, error] {
+// readSegments implements Range, using the bundles in spans.
+func (l *Log) readSegments(ctx context.Context, first, last int64, spans []Span) iter.Seq2[*Batch, error] {
 	type result struct {
 		batches []*Batch
 		err     error
 	}
 	type reading struct {
 		segment
-		done chan result
-		near chan struct{} // is closed then
+		done   chan result
+		urgent chan struct{} // closed once the segment is among the next urgentBatches
 	}
 	return func(yield func(*Batch, error) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		var work sync.WaitGroup
 		defer work.Wait()
 		defer cancel()
-		var pending []reading // in order
+		var pending []reading // reads in progress, in log order
 		weight := 0
 		next := first
 		for len(pending) > 0 || next <= last {
@@ -82,11 +83,11 @@ func (l *Log) segments(ctx context.Context, first, last int64, spans []Span) ite
 				if len(pending) > 0 && weight+r.weight() > ReadAhead {
 					break
 				}
-				if len(pending) < nearBatches {
-					close(r.near)
+				if len(pending) < urgentBatches {
+					close(r.urgent)
 				}
 				work.Go(func() {
-					batches, err := l.readSegment(ctx, &r.segment, r.near)
+					batches, err := l.readSegment(ctx, &r.segment, r.urgent)
 					r.done <- result{batches, err}
 				})
 				pending = append(pending, r)
@@ -96,8 +97,8 @@ func (l *Log) segments(ctx context.Context, first, last int64, spans []Span) ite
 			r := <-pending[0].done
 			weight -= pending[0].weight()
 			pending = pending[1:]
-			if len(pending) >= nearBatches {
-				close(pending[nearBatches-1].near)
+			if len(pending) >= urgentBatches {
+				close(pending[urgentBatches-1].urgent)
 			}
 			if r.err != nil {
 				yield(nil, r.err)
@@ -112,11 +113,11 @@ func (l *Log) segments(ctx context.Context, first, last int64, spans []Span) ite
 	}
 }
 
-// readSegment reads one batch, or those of a bundle. A missing or damaged
-// bundle is reported as a problem, and the log is read instead.
-func (l *Log) readSegment(ctx context.Context, s *segment, near <-chan struct{}) ([]*Batch, error) {
+// readSegment reads a single batch, or the batches of a bundle. It reports a missing or damaged bundle to
+// l.onProblem, and then reads the bundle's batches singly.
+func (l *Log) readSegment(ctx context.Context, s *segment, urgent <-chan struct{}) ([]*Batch, error) {
 	if s.bundle == nil {
-		got, err := l.mustGet(ctx, s.First, near)
+		got, err := l.getRequired(ctx, s.First, urgent)
 		if err == nil && got.Expired != nil {
 			err = &ExpiredError{s.First}
 		}
@@ -129,9 +130,9 @@ func (l *Log) readSegment(ctx context.Context, s *segment, near <-chan struct{})
 	if !CanFallBack(err) {
 		return nil, err
 	}
-	l.problem(err)
+	l.onProblem(err)
 	batches = nil
-	for got, err := range l.segments(ctx, s.First, s.Last, nil) {
+	for got, err := range l.readSegments(ctx, s.First, s.Last, nil) {
 		if err != nil {
 			return nil, err
 		}

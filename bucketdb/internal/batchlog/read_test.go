@@ -79,7 +79,7 @@ func (c *bodyCounter) Get(ctx context.Context, path objectstore.Path, options *o
 
 func TestFewLargeBatchesAreReadAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const batches, rows = 8, largeBatch / 30
+		const batches, rows = 8, maxPrefetchSize / 30
 		l, size := newLog(t, 0), 0
 		for n := range int64(batches) {
 			b := &bucketformat.Batch{Identity: l.identity, Number: n + 1, Previous: digest.Digest{byte(n)}, Time: time.Unix(1, 0), After: replica.Position{Payload: rows}}
@@ -95,7 +95,7 @@ func TestFewLargeBatchesAreReadAhead(t *testing.T) {
 		seen := int64(0)
 		for got, err := range l.Scan(t.Context(), 1, batches) {
 			synctest.Wait()
-			if seen++; err != nil || got.Number != seen || counter.bytes.Load() > (seen+nearBatches)*int64(size) {
+			if seen++; err != nil || got.Number != seen || counter.bytes.Load() > (seen+urgentBatches)*int64(size) {
 				t.Fatalf("at batch %d, %d bytes were read of batches of %d: %v", seen, counter.bytes.Load(), size, err)
 			}
 		}

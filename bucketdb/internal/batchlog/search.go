@@ -2,10 +2,10 @@ package batchlog
 
 import "context"
 
-// Search returns the first batch up to last for which a condition holds, or last if it holds for
-// none before. The condition should hold for all batches after the first one for which it does. If
-// it does not, Search returns some batch for which it holds, and not for the one before.
-func Search(ctx context.Context, get func(context.Context, int64) (*Batch, error), last *Batch, holds func(*Batch) (bool, error)) (*Batch, error) {
+// Search does a binary search for the first batch up to last for which match returns true. It returns last if no
+// earlier batch matches. match should be true for all batches after the first matching one. Otherwise Search
+// returns some matching batch whose predecessor does not match.
+func Search(ctx context.Context, get func(context.Context, int64) (*Batch, error), last *Batch, match func(*Batch) (bool, error)) (*Batch, error) {
 	found := last
 	for low := int64(0); found.Number-low > 1; {
 		middle := low + (found.Number-low+1)/2
@@ -13,7 +13,7 @@ func Search(ctx context.Context, get func(context.Context, int64) (*Batch, error
 		if err != nil {
 			return nil, err
 		}
-		ok, err := holds(l)
+		ok, err := match(l)
 		if err != nil {
 			return nil, err
 		}

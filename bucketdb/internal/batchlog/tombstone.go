@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// ExpiredError says that a batch that was to be read is a tombstone, or is trimmed.
+// ExpiredError reports that a requested batch was replaced by a tombstone, or is covered by the trim.
 type ExpiredError struct{ Number int64 }
 
 // Error implements error.
@@ -25,32 +25,33 @@ func (l *Log) decodeTombstone(n int64, data []byte) (*Batch, error) {
 		return nil, DecodeError(l.store, Path(n), err)
 	}
 	if t.Number != n {
-		return nil, damage.Objectf("%q in %s is the tombstone of batch %d under another name", Path(n), l.store, t.Number)
+		return nil, damage.ObjectErrorf("%q in %s is the tombstone of batch %d under another name", Path(n), l.store, t.Number)
 	}
 	return &Batch{Batch: &bucketformat.Batch{Number: n, After: t.After}, Data: data, Sum: t.Sum, Expired: t}, nil
 }
 
-// Expire replaces batch n with its tombstone, unless that was done. A base must stand for it.
+// Expire overwrites batch n with its tombstone, unless it already is one. The base's snapshot must cover the batch.
 // Any number of processes may do this, in any order, and their requests may arrive late.
 func (l *Log) Expire(ctx context.Context, n int64) error {
-	got, err := l.MustGet(ctx, n)
+	got, err := l.GetRequired(ctx, n)
 	switch {
 	case err == nil && got.Expired != nil:
 		return nil
 	case err == nil:
-		return l.PutTombstone(ctx, got.Summary())
+		return l.PutTombstone(ctx, got.AsTombstone())
 	case !errors.Is(err, damage.Err):
 		return err
 	}
-	return l.Disown(ctx, n)
+	return l.PutLostTombstone(ctx, n)
 }
 
-// Disown gives batch n the tombstone of one that is lost, which proves to no replica that the log has had its commits.
-func (l *Log) Disown(ctx context.Context, n int64) error {
-	// It gets the position of the batch before it, so that searches pass it by.
+// PutLostTombstone overwrites batch n with a tombstone that has no digest or fingerprint. No replica can use such a
+// tombstone as proof that the log has had the replica's commits.
+func (l *Log) PutLostTombstone(ctx context.Context, n int64) error {
+	// The tombstone gets the end position of the previous batch, so that searches by position skip it.
 	lost := &bucketformat.Tombstone{Number: n}
 	for before := n - 1; before > 0; before-- {
-		got, err := l.MustGet(ctx, before)
+		got, err := l.GetRequired(ctx, before)
 		if err == nil {
 			lost.After = got.After
 			break
@@ -61,9 +62,10 @@ func (l *Log) Disown(ctx context.Context, n int64) error {
 	return l.PutTombstone(ctx, lost)
 }
 
-// PutTombstone is Expire for a batch that was read. It makes the only write without a condition.
+// PutTombstone overwrites batch t.Number with the tombstone t. This is the log's only unconditional write.
 //
-// Rule 3: a batch is overwritten, or a delayed PUT could land on its number. Only the trim frees one.
+// Rule 3: a batch is overwritten and not deleted, or a delayed PUT could reuse its number. Only the trim frees a
+// number.
 func (l *Log) PutTombstone(ctx context.Context, t *bucketformat.Tombstone) error {
 	_, err := l.store.Put(ctx, Path(t.Number), objectstore.Bytes(t.Encode(l.identity)), nil)
 	return err

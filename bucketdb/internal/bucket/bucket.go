@@ -1,13 +1,13 @@
-// Package bucket is the objects of one database in a store. It knows their names, and reads and
-// writes them; it knows no file. docs/design/replication.md defines the terms and the rules.
+// Package bucket names, reads and writes the objects of one database in a store. It knows nothing of database
+// files. docs/design/replication.md defines the terms and the rules.
 //
-//   - A [Bucket] is opened by its first object, which has the database's identity.
-//   - A [Writer] appends batches to its log, and stores their packs.
-//   - A [State] is the rows that the log has after some batch.
-//   - A [Request] reads chunks out of a pack.
+//   - A [Bucket] is opened by reading its genesis object, which holds the database's identity.
+//   - A [Writer] appends batches to the bucket's log, and stores their packs.
+//   - A [State] holds the database's rows as of some batch.
+//   - A [PackRead] reads chunks from a pack.
 //
-// A GC may delete or overwrite what a reader is about to read. Readers therefore run in
-// [Bucket.BesideGC], which lets them begin again.
+// A GC may delete or overwrite what a reader is about to read. Readers therefore run inside [Bucket.RetryOnGCRace],
+// which restarts them.
 package bucket
 
 import (
@@ -35,105 +35,107 @@ type Bucket struct {
 	Store    objectstore.Store
 	Identity bucketformat.Identity
 	Log      *batchlog.Log
-	// Again decides whether a request that failed is repeated; nil means never.
-	Again batchlog.RetryFunc
+	// ShouldRetry decides whether a failed request is retried; nil means never.
+	ShouldRetry batchlog.RetryFunc
 
-	// known is a batch that the log probably has, from which the search for its end begins.
-	known atomic.Int64
+	// headHint is the number of a batch that the log probably has. The search for the last batch starts there.
+	headHint atomic.Int64
 
-	mu      sync.Mutex
-	problem func(error) // may be nil
+	mu        sync.Mutex
+	onProblem func(error) // called by ReportProblem while mu is held; may be nil
 }
 
-// New returns the bucket with an identity. It makes no request.
+// New returns a Bucket for the database with that identity. It makes no request.
 func New(store objectstore.Store, identity bucketformat.Identity) *Bucket {
 	b := &Bucket{Store: store, Identity: identity}
-	b.Log = batchlog.New(store, identity, b.Tell)
+	b.Log = batchlog.New(store, identity, b.ReportProblem)
 	return b
 }
 
-// Configure sets the sizes of bundles, unless they are nil, and the function that Tell calls.
+// Configure sets the log's bundle sizes, unless bundleSizes is nil, and the callback that ReportProblem calls.
 func (b *Bucket) Configure(bundleSizes []int64, problem func(error)) {
 	if bundleSizes != nil {
 		b.Log.BundleSizes = bundleSizes
 	}
-	b.problem = problem
+	b.onProblem = problem
 }
 
-// Tell reports a nonfatal problem.
-func (b *Bucket) Tell(err error) {
-	if b.problem != nil {
+// ReportProblem passes a nonfatal error to the configured callback, one call at a time.
+func (b *Bucket) ReportProblem(err error) {
+	if b.onProblem != nil {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.problem(err)
+		b.onProblem(err)
 	}
 }
 
-// Near notes that the log probably has batch n.
-func (b *Bucket) Near(n int64) { b.known.Store(max(n, b.known.Load())) }
+// RaiseHeadHint records that the log probably has batch n, which shortens the next search for the last batch.
+func (b *Bucket) RaiseHeadHint(n int64) { b.headHint.Store(max(n, b.headHint.Load())) }
 
-// Skim lists one page of the log, so that Head need not search for the end of a short one. That
-// takes two round trips for each doubling of its length.
-func (b *Bucket) Skim(ctx context.Context) {
+// HintHeadFromListing lists one page of the log and raises the head hint, so that Head need not search for the end
+// of a short log. That search takes two round trips for each doubling of the log's length.
+func (b *Bucket) HintHeadFromListing(ctx context.Context) {
 	const page = 1000
-	known := b.known.Load()
+	known := b.headHint.Load()
 	for meta, err := range b.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(known))}) {
-		n, _ := batchlog.Number(meta.Path)
-		if err != nil || n != b.known.Load()+1 || n-known >= page {
-			return // Head comes across what is wrong
+		n, _ := batchlog.ParsePath(meta.Path)
+		if err != nil || n != b.headHint.Load()+1 || n-known >= page {
+			return // Head will report any error or gap
 		}
-		b.Near(n)
+		b.RaiseHeadHint(n)
 	}
 }
 
 // Head returns the last batch, or nil when there is none.
 func (b *Bucket) Head(ctx context.Context) (*batchlog.Batch, error) {
-	head, err := b.Log.HeadNear(ctx, b.known.Load())
+	head, err := b.Log.HeadWithHint(ctx, b.headHint.Load())
 	if head != nil {
-		b.known.Store(head.Number)
+		b.headHint.Store(head.Number)
 	}
 	return head, err
 }
 
-// Missing returns the damage of an object that is not there.
-func (b *Bucket) Missing(path objectstore.Path) error {
-	return damage.Objectf("%q in %s is missing, although the log refers to it: somebody deleted it", path, b.Store)
+// MissingError returns the damage error for an object that the log refers to but that does not exist.
+func (b *Bucket) MissingError(path objectstore.Path) error {
+	return damage.ObjectErrorf("%q in %s is missing, although the log refers to it: somebody deleted it", path, b.Store)
 }
 
-// WrongSize returns the damage of an object that has another size than was written.
-func (b *Bucket) WrongSize(path objectstore.Path, size, written int64) error {
-	return damage.Objectf("%q in %s has %d bytes, %d were written", path, b.Store, size, written)
+// WrongSizeError returns the damage error for an object whose size differs from the size that was written.
+func (b *Bucket) WrongSizeError(path objectstore.Path, size, written int64) error {
+	return damage.ObjectErrorf("%q in %s has %d bytes, %d were written", path, b.Store, size, written)
 }
 
-// AsDamage returns the error of a tombstone that was not expected as damage, and others as they are.
+// AsDamage converts a batchlog.ExpiredError, an unexpected tombstone, into a damage error. It returns other errors
+// unchanged.
 func (b *Bucket) AsDamage(err error) error {
 	expired, ok := errors.AsType[*batchlog.ExpiredError](err)
 	if ok {
-		return damage.Objectf("%q is a tombstone in %s, but no base stands for it", batchlog.Path(expired.Number), b.Store)
+		return damage.ObjectErrorf("%q is a tombstone in %s, but no base stands for it", batchlog.Path(expired.Number), b.Store)
 	}
 	return err
 }
 
-// BesideGC calls fn again after an error that a GC causes when it deletes or overwrites what fn
-// was about to read. An object that fails twice is damaged.
-func (b *Bucket) BesideGC(fn func() error) error {
+// RetryOnGCRace calls fn, and calls it again after a damage error, since a concurrent GC may have deleted or
+// overwritten what fn was about to read. If the same object fails twice, it is really damaged, and the error is
+// returned.
+func (b *Bucket) RetryOnGCRace(fn func() error) error {
 	var restarts batchlog.Restarts
 	failed := make(map[string]bool)
 	for {
 		err := b.AsDamage(fn())
-		object := damage.Object(err)
-		if !errors.Is(err, damage.Err) || failed[object] || !restarts.Allow(b.Known()) {
+		object := damage.ObjectPath(err)
+		if !errors.Is(err, damage.Err) || failed[object] || !restarts.Allow(b.HeadHint()) {
 			return err
 		}
 		failed[object] = true
 	}
 }
 
-// Known returns the number of the newest batch that was seen lately.
-func (b *Bucket) Known() int64 { return b.known.Load() }
+// HeadHint returns the number of the newest batch that was seen recently.
+func (b *Bucket) HeadHint() int64 { return b.headHint.Load() }
 
-// Sizes lists the objects under a prefix.
-func (b *Bucket) Sizes(ctx context.Context, prefix string) (map[objectstore.Path]int64, error) {
+// ListSizes returns the size in bytes of each object under a prefix.
+func (b *Bucket) ListSizes(ctx context.Context, prefix string) (map[objectstore.Path]int64, error) {
 	sizes := make(map[objectstore.Path]int64)
 	for meta, err := range b.Store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
 		if err != nil {
@@ -144,24 +146,24 @@ func (b *Bucket) Sizes(ctx context.Context, prefix string) (map[objectstore.Path
 	return sizes, nil
 }
 
-// Create writes an object unless it exists.
+// Create writes an object with a create-only PUT, which fails if the object exists.
 func Create(ctx context.Context, store objectstore.Store, path objectstore.Path, body objectstore.Body) error {
 	_, err := store.Put(ctx, path, body, &objectstore.PutOptions{Mode: objectstore.Create})
 	return err
 }
 
-// Retry calls try again after each transient error, for as long as b.Again says so.
+// Retry calls try, and calls it again after each transient error for as long as b.ShouldRetry allows.
 func (b *Bucket) Retry(ctx context.Context, try func() error) error {
 	for attempt := 0; ; attempt++ {
 		err := try()
-		if !objectstore.IsTransient(err) || b.Again == nil || !b.Again(ctx, attempt) {
+		if !objectstore.IsTransient(err) || b.ShouldRetry == nil || !b.ShouldRetry(ctx, attempt) {
 			return err
 		}
 	}
 }
 
-// Again is a batchlog.RetryFunc that waits longer after each attempt, until ctx ends.
-func Again(ctx context.Context, attempt int) bool {
+// RetryWithBackoff is a batchlog.RetryFunc that waits longer after each attempt, and allows retries until ctx ends.
+func RetryWithBackoff(ctx context.Context, attempt int) bool {
 	backoff := clock.Backoff{Init: 50 * time.Millisecond, Max: 5 * time.Second}
 	return clock.Sleep(ctx, backoff.Wait(attempt)) == nil
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// ReadGenesis reads the object that begins the database, or its spare. If that is not there, it
-// returns ErrNoDatabase.
+// ReadGenesis reads the genesis object, or its spare copy, at path. It returns ErrNoDatabase if the object does not
+// exist.
 func ReadGenesis(ctx context.Context, store objectstore.Store, path objectstore.Path) (bucketformat.Genesis, error) {
 	data, _, err := objectstore.ReadAll(ctx, store, path)
 	if errors.Is(err, objectstore.ErrNotFound) {
@@ -37,11 +37,11 @@ func Open(ctx context.Context, store objectstore.Store) (*Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	return OpenAs(store, g)
+	return OpenWithGenesis(store, g)
 }
 
-// OpenAs is Open for a caller that has the first object.
-func OpenAs(store objectstore.Store, g bucketformat.Genesis) (*Bucket, error) {
+// OpenWithGenesis is like Open, for a caller that has already read the genesis object.
+func OpenWithGenesis(store objectstore.Store, g bucketformat.Genesis) (*Bucket, error) {
 	if g.Encrypted() {
 		return nil, &status.Error{
 			Status: status.InvalidArgument, Code: status.CodeKeyRequired,
@@ -51,20 +51,21 @@ func OpenAs(store objectstore.Store, g bucketformat.Genesis) (*Bucket, error) {
 	return New(store, g.Identity), nil
 }
 
-// CheckUnused returns damage if a store whose first object is missing has a log.
-func CheckUnused(ctx context.Context, store objectstore.Store) error {
+// CheckNoLog returns a damage error if the store has any batch. Call it when the genesis object is missing, to tell
+// an unused prefix from a damaged database.
+func CheckNoLog(ctx context.Context, store objectstore.Store) error {
 	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
 		if err != nil {
 			return err
 		}
-		if _, ok := batchlog.Number(meta.Path); ok {
+		if _, ok := batchlog.ParsePath(meta.Path); ok {
 			return damage.Errorf("%s has %q but no %q: somebody deleted it", store, meta.Path, GenesisPath)
 		}
 	}
 	return nil
 }
 
-// OpenOrCreate is Open, but creates a database if there is none. It refuses a store that does not
+// OpenOrCreate opens the database in a store, and creates it if there is none. It refuses a store that does not
 // honor create-only writes.
 func OpenOrCreate(ctx context.Context, store objectstore.Store) (*Bucket, error) {
 	b, err := Open(ctx, store)
@@ -74,7 +75,7 @@ func OpenOrCreate(ctx context.Context, store objectstore.Store) (*Bucket, error)
 	case !errors.Is(err, ErrNoDatabase):
 		return nil, err
 	}
-	if err := CheckUnused(ctx, store); err != nil {
+	if err := CheckNoLog(ctx, store); err != nil {
 		return nil, err
 	}
 	if err := objectstore.ProbeCreate(ctx, store, ""); errors.Is(err, objectstore.ErrUnsupported) {
@@ -83,14 +84,14 @@ func OpenOrCreate(ctx context.Context, store objectstore.Store) (*Bucket, error)
 		return nil, err
 	}
 	var g bucketformat.Genesis
-	_, _ = rand.Read(g.Identity[:]) // it never fails
+	_, _ = rand.Read(g.Identity[:]) // crypto/rand.Read never fails
 	err = Create(ctx, store, GenesisPath, objectstore.Bytes(g.Encode()))
 	// Whatever the response, use the stored object: an encrypted store has its own
 	// identity, and another writer may have gotten there first.
 	b, other := Open(ctx, store)
 	switch {
 	case other == nil:
-		_ = Create(ctx, store, SpareGenesisPath, b.Genesis()) // or else the next push or GC does
+		_ = Create(ctx, store, SpareGenesisPath, b.Genesis()) // if this fails, the next push or GC writes the spare copy
 		return b, nil
 	case err == nil, errors.Is(other, ErrOtherDatabase):
 		return nil, other
@@ -98,15 +99,16 @@ func OpenOrCreate(ctx context.Context, store objectstore.Store) (*Bucket, error)
 	return nil, err
 }
 
-// Genesis returns the first object.
+// Genesis returns the bytes of the database's genesis object.
 func (b *Bucket) Genesis() objectstore.Body {
 	return objectstore.Bytes(bucketformat.Genesis{Identity: b.Identity}.Encode())
 }
 
-// CheckCreateOnly creates an object that exists, which must be refused. A store's settings may
-// have changed since the first push. If it replaces the object, the bytes are the same.
+// CheckCreateOnly verifies that the store still honors create-only writes, since its settings may have changed
+// after the first push. It tries to create the existing genesis object, which the store must refuse. If the store
+// overwrites the object instead, the bytes are the same.
 //
-// It begins with the spare of the first object, and so writes that if it is missing.
+// It tries the spare copy of the genesis object first, and so restores that copy if it is missing.
 func (b *Bucket) CheckCreateOnly(ctx context.Context) error {
 	err := Create(ctx, b.Store, SpareGenesisPath, b.Genesis())
 	if err == nil || errors.Is(err, objectstore.ErrPermissionDenied) {
@@ -115,7 +117,7 @@ func (b *Bucket) CheckCreateOnly(ctx context.Context) error {
 	switch {
 	case errors.Is(err, objectstore.ErrAlreadyExists):
 		return nil
-	case errors.Is(err, objectstore.ErrPermissionDenied) && b.mayCreate(ctx):
+	case errors.Is(err, objectstore.ErrPermissionDenied) && b.canCreate(ctx):
 		return nil
 	case err == nil:
 		return fmt.Errorf("%w: %s overwrote %q, and cannot hold a database; if the bucket's versioning is on, suspend it: some servers then ignore the condition",
@@ -124,24 +126,26 @@ func (b *Bucket) CheckCreateOnly(ctx context.Context) error {
 	return err
 }
 
-// mayCreate reports whether a new object can be written. Some stores check rights before
-// conditions, and so deny a create-only write of an existing object to whoever may only create.
-func (b *Bucket) mayCreate(ctx context.Context) bool {
+// canCreate reports whether the credentials can write a new object. Some stores check permissions before
+// conditions, and so deny a create-only write of an existing object to credentials that may create but not
+// overwrite.
+func (b *Bucket) canCreate(ctx context.Context) bool {
 	path := objectstore.Path(ProbePrefix + rand.Text())
 	if err := Create(ctx, b.Store, path, objectstore.Bytes(nil)); err != nil {
 		return false
 	}
-	_ = b.Store.Delete(ctx, path) // or else gc does
+	_ = b.Store.Delete(ctx, path) // if this fails, a later GC deletes the probe
 	return true
 }
 
-// Replica is a file that may know where it came from.
+// Replica is a database file that may have recorded which bucket it replicates.
 type Replica interface {
 	Origin(ctx context.Context) (o replica.Origin, found bool, err error)
 }
 
-// CheckOrigin refuses the bucket for a replica of another. Both might have the same content, which
-// comparing would show, but a wrong URL is more likely. Pushing to several buckets is normal.
+// CheckOrigin returns ErrOtherDatabase if file is a replica of a different database. The two might have the same
+// content, which a comparison would show, but a wrong URL is more likely. A file without a recorded origin passes,
+// since pushing to several buckets is normal.
 func (b *Bucket) CheckOrigin(ctx context.Context, file Replica) error {
 	o, found, err := file.Origin(ctx)
 	if err == nil && found && o.Identity != [16]byte{} && o.Identity != b.Identity {

@@ -18,28 +18,28 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// ErrTaken says that another batch has the number of the one to be written.
-var ErrTaken = errors.New("somebody else pushed meanwhile")
+// ErrNumberTaken means that another writer has already written a batch with the same number.
+var ErrNumberTaken = errors.New("somebody else pushed meanwhile")
 
-// ErrTooLarge says that a batch has more than bucketformat.MaxSize bytes. It was not written.
+// ErrTooLarge means that a batch has more than bucketformat.MaxBatchSize bytes, and was not written.
 var ErrTooLarge = errors.New("more than a batch can have")
 
-// Writer appends to the log, for one goroutine.
+// Writer appends batches to the bucket's log. It is not safe for concurrent use.
 type Writer struct {
 	*Bucket
-	// Last is the batch that the next one follows, or nil if that is the first.
+	// Last is the batch after which the next one is appended, or nil if the log is empty.
 	Last *batchlog.Batch
-	// ID is in each of its batches.
+	// ID is the random writer id that each of this Writer's batches carries.
 	ID bucketformat.Nonce
 
 	now    func() time.Time
 	random io.Reader
 }
 
-// NewWriter returns a Writer that takes its times and names from a clock and a source of bytes.
+// NewWriter returns a Writer that takes timestamps from now, and ids, nonces and pack names from random.
 func (b *Bucket) NewWriter(now func() time.Time, random io.Reader) *Writer {
 	w := &Writer{Bucket: b, now: now, random: random}
-	_, _ = io.ReadFull(random, w.ID[:]) // it never fails
+	_, _ = io.ReadFull(random, w.ID[:]) // the random source never fails
 	return w
 }
 
@@ -51,35 +51,35 @@ func (w *Writer) End() replica.Position {
 	return w.Last.After
 }
 
-// Next returns the batch after the last, without any content.
+// Next returns a new, empty batch that follows w.Last. It writes nothing.
 func (w *Writer) Next() *bucketformat.Batch {
 	next := &bucketformat.Batch{Identity: w.Identity, Number: 1}
 	if w.Last != nil {
-		next = w.Last.Next()
+		next = w.Last.NextEmpty()
 		next.Identity, next.Previous = w.Identity, w.Last.Sum
 	}
 	next.Writer, next.Time = w.ID, w.now().UTC().Truncate(time.Millisecond)
-	_, _ = io.ReadFull(w.random, next.Nonce[:]) // it never fails
+	_, _ = io.ReadFull(w.random, next.Nonce[:]) // the random source never fails
 	return next
 }
 
-// Append writes a batch that Next began, which becomes Last. It returns ErrTaken, ErrTooLarge, or the
-// errors of [batchlog.Log.Append].
+// Append writes a batch that was made by Next, and sets w.Last to it. It returns ErrNumberTaken, ErrTooLarge, or
+// the errors of [batchlog.Log.Append].
 func (w *Writer) Append(ctx context.Context, b *bucketformat.Batch) error {
-	if !b.After.Reaches(b.Before) { // every reader would take it for damage
+	if !b.After.Reaches(b.Before) { // every reader would reject such a batch as damaged
 		return fmt.Errorf("batch %d would end before it begins, and was not written", b.Number)
 	}
-	// The log keeps the format that all releases read until a batch needs more.
-	b.Expiring = b.Expiring || b.Removes() || b.Base.Number > 0 || len(b.Moves)+len(b.Retired) > 0
+	// The log keeps the older format, which all releases read, until a batch needs format 3.
+	b.IsFormat3 = b.IsFormat3 || b.RemovesRows() || b.Base.Number > 0 || len(b.Moves)+len(b.RetiredPacks) > 0
 	data := b.Encode()
-	if len(data) > bucketformat.MaxSize {
+	if len(data) > bucketformat.MaxBatchSize {
 		return fmt.Errorf("batch %d has %d bytes, %w", b.Number, len(data), ErrTooLarge)
 	}
-	if w.Log.SeenTrim().Covers(b.Number) {
-		return ErrTaken
+	if w.Log.CachedTrim().Covers(b.Number) {
+		return ErrNumberTaken
 	}
 	sent := batchlog.NewBatch(b, data)
-	ours, err := w.Log.Append(ctx, sent, w.Again)
+	ours, err := w.Log.Append(ctx, sent, w.ShouldRetry)
 	if err == nil || errors.Is(err, objectstore.ErrAlreadyExists) {
 		err = cmp.Or(w.checkUntrimmed(ctx, b.Number), err)
 	}
@@ -87,14 +87,15 @@ func (w *Writer) Append(ctx context.Context, b *bucketformat.Batch) error {
 		return err
 	}
 	if !ours {
-		return ErrTaken
+		return ErrNumberTaken
 	}
 	w.Last = sent
 	return nil
 }
 
-// checkUntrimmed returns batchlog.ErrUnknown unless the store's answer to the write of batch n counts.
-// If the number is trimmed, the batch may have come first before that, or may be a stray.
+// checkUntrimmed returns batchlog.ErrUnknown if the trim covers batch n, or cannot be read. The store's answer to
+// the PUT then proves nothing: the batch may have been written before its number was trimmed, or afterward, when
+// the number was free again.
 func (w *Writer) checkUntrimmed(ctx context.Context, n int64) error {
 	trimmed := false
 	err := w.Retry(ctx, func() (err error) {
@@ -110,24 +111,27 @@ func (w *Writer) checkUntrimmed(ctx context.Context, n int64) error {
 	return nil
 }
 
-// NewPackName returns a name after a horizon, whatever the time is: no batch may introduce another.
-func (w *Writer) NewPackName(horizon int64) (bucketformat.Name, error) {
+// NewPackName returns a random pack name whose timestamp is later than horizon, even if the clock is not. No batch
+// may introduce a pack with an earlier timestamp.
+func (w *Writer) NewPackName(horizon int64) (bucketformat.PackName, error) {
 	name, err := ulid.New(max(ulid.Timestamp(w.now()), uint64(horizon)+1), w.random)
 	if err != nil {
 		err = fmt.Errorf("name a pack: %w", err)
 	}
-	return bucketformat.Name(name), err
+	return bucketformat.PackName(name), err
 }
 
-// PutPack writes a pack. Its name is random, so any object with that name is ours, and the pack
-// can be sent again.
-func (b *Bucket) PutPack(ctx context.Context, name bucketformat.Name, data []byte) error {
-	return b.Retry(ctx, func() error { return b.tryPack(ctx, PackPath(name), data) })
+// PutPack writes a pack, and retries after transient errors. The name is random, so any existing object with that
+// name is from an earlier attempt of ours, and retrying is safe.
+func (b *Bucket) PutPack(ctx context.Context, name bucketformat.PackName, data []byte) error {
+	return b.Retry(ctx, func() error { return b.createPack(ctx, PackPath(name), data) })
 }
 
-func (b *Bucket) tryPack(ctx context.Context, path objectstore.Path, data []byte) error {
-	// A driver may repeat a request that has arrived, and a GC may then delete the pack before it is
-	// looked at. It "already exists" and is not found, so it is sent again.
+// createPack writes a pack with a create-only PUT. After a failure it checks whether the pack was stored all the
+// same.
+func (b *Bucket) createPack(ctx context.Context, path objectstore.Path, data []byte) error {
+	// A driver may repeat a PUT that has succeeded, and a GC may delete the pack before our HEAD request. The pack
+	// then "already exists" but is not found, so it is sent again.
 	for tries := 1; ; tries++ {
 		err := Create(ctx, b.Store, path, objectstore.Bytes(data))
 		if err == nil || ctx.Err() != nil {
@@ -136,39 +140,41 @@ func (b *Bucket) tryPack(ctx context.Context, path objectstore.Path, data []byte
 		meta, other := objectstore.Head(ctx, b.Store, path)
 		switch {
 		case other == nil && meta.Size == int64(len(data)):
-			return nil // the answer was lost
+			return nil // the PUT succeeded, but its response was lost
 		case other == nil:
-			return b.WrongSize(path, meta.Size, int64(len(data)))
+			return b.WrongSizeError(path, meta.Size, int64(len(data)))
 		case !errors.Is(other, objectstore.ErrNotFound):
-			return cmp.Or(unlessExists(err), other)
+			return cmp.Or(ignoreAlreadyExists(err), other)
 		case !errors.Is(err, objectstore.ErrAlreadyExists) || tries == maxPackTries:
 			return err
 		}
 	}
 }
 
-// maxPackTries ends the tries at a store that always says both.
+// maxPackTries limits the attempts to write a pack to a store that keeps reporting it as both existing and not
+// found.
 const maxPackTries = 5
 
-func unlessExists(err error) error {
+func ignoreAlreadyExists(err error) error {
 	if errors.Is(err, objectstore.ErrAlreadyExists) {
 		return nil
 	}
 	return err
 }
 
-// Follows refuses a batch that does not follow another, which is nil for the first.
+// CheckFollows returns a damage error unless batch l is a valid successor of last. last is nil if l is the first
+// batch.
 //
-// Rule 2: every reader of the log calls this for every batch.
-func (b *Bucket) Follows(last, l *batchlog.Batch) error {
+// Rule 2: every reader of the log calls CheckFollows for every batch.
+func (b *Bucket) CheckFollows(last, l *batchlog.Batch) error {
 	if last == nil {
 		last = &batchlog.Batch{Batch: new(bucketformat.Batch)}
 	}
 	wrong := func(format string, args ...any) error {
-		return damage.Objectf("%q in %s %s", batchlog.Path(l.Number), b.Store, fmt.Sprintf(format, args...))
+		return damage.ObjectErrorf("%q in %s %s", batchlog.Path(l.Number), b.Store, fmt.Sprintf(format, args...))
 	}
 	end, known := last.After, last.Number == 0 || last.Sum != digest.Digest{}
-	if l.Abandons {
+	if l.AbandonsChunks {
 		end.Chunk = min(end.Chunk, l.Before.Chunk)
 	}
 	switch {
@@ -176,11 +182,11 @@ func (b *Bucket) Follows(last, l *batchlog.Batch) error {
 		return wrong("does not follow the batch before it: one of the two was replaced")
 	case l.Horizon < last.Horizon:
 		return wrong("moves the horizon backward")
-	case last.Expiring && !l.Expiring, last.Base.Number > 0 && l.Base != last.Base && l.Base.Number <= last.Base.Number:
+	case last.IsFormat3 && !l.IsFormat3, last.Base.Number > 0 && l.Base != last.Base && l.Base.Number <= last.Base.Number:
 		return wrong("does not move the base forward")
 	}
 	for _, pack := range l.Packs {
-		if !pack.Name.InLog() && TimeOf(pack.Name) <= last.Horizon {
+		if !pack.Name.IsEmbedded() && PackTimestamp(pack.Name) <= last.Horizon {
 			return wrong("names %q, which lies before the horizon and may be deleted", PackPath(pack.Name))
 		}
 	}

@@ -18,70 +18,73 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Nearby is how many bytes between two chunks are read along with them, which takes less time than
-// another request.
-const Nearby = 256 << 10
+// MaxReadGap is the largest gap between two chunks, in bytes, that one request reads across. Reading that much
+// takes less time than another request.
+const MaxReadGap = 256 << 10
 
-// Request is the chunks that one GET reads from a pack.
-type Request struct {
-	Pack   bucketformat.PackRef
-	Chunks []bucketformat.Chunk // in the order in which they lie there
-	Number int64                // of the batch that names the pack, or zero
-	Data   []byte               // of the pack, if it came with its batch
+// PackRead describes one ranged GET that reads some chunks from a pack.
+type PackRead struct {
+	Pack        bucketformat.PackRef
+	Chunks      []bucketformat.Chunk // ascending by offset in the pack
+	BatchNumber int64                // the batch that introduced the pack, or zero if unknown
+	Data        []byte               // the pack's bytes, if they were already read with their batch
 }
 
-// Requests are the GETs that read some chunks.
-type Requests []Request
+// PackReads is a list of ranged GETs that together read a set of chunks.
+type PackReads []PackRead
 
-// add adds a chunk to the last request if it lies soon after that, and else begins another.
-func (all *Requests) add(c bucketformat.Chunk, packSize int64) *Request {
+// add adds chunk c to the last read if c starts at most MaxReadGap after that read's end. Otherwise it starts a new
+// read. It returns the read that has c.
+func (all *PackReads) add(c bucketformat.Chunk, packSize int64) *PackRead {
 	if n := len(*all); n > 0 {
 		r := &(*all)[n-1]
 		last := &r.Chunks[len(r.Chunks)-1]
-		if gap := c.Offset - last.Offset - last.Stored; c.Pack == last.Pack && 0 <= gap && gap <= Nearby {
+		if gap := c.Offset - last.Offset - last.StoredSize; c.Pack == last.Pack && 0 <= gap && gap <= MaxReadGap {
 			r.Chunks = append(r.Chunks, c)
 			return r
 		}
 	}
-	*all = append(*all, Request{Pack: bucketformat.PackRef{Name: c.Pack, Size: packSize}, Chunks: []bucketformat.Chunk{c}})
+	*all = append(*all, PackRead{Pack: bucketformat.PackRef{Name: c.Pack, Size: packSize}, Chunks: []bucketformat.Chunk{c}})
 	return &(*all)[len(*all)-1]
 }
 
-// AddBatch adds the chunks of a batch.
-func (all *Requests) AddBatch(l *batchlog.Batch) {
+// AddBatch adds reads for all chunks of batch l.
+func (all *PackReads) AddBatch(l *batchlog.Batch) {
 	for i := range l.Rows.Chunks {
 		r := all.add(l.Chunk(i), l.Packs[l.Locations[i].Pack].Size)
-		r.Number = l.Number
-		if r.Pack.Name.InLog() {
-			r.Data = l.Pack
+		r.BatchNumber = l.Number
+		if r.Pack.Name.IsEmbedded() {
+			r.Data = l.EmbeddedPack
 		}
 	}
 }
 
-// RequestsFor returns what reads some chunks, which it sorts, from packs of known sizes.
-func RequestsFor(chunks []bucketformat.Chunk, sizes map[bucketformat.Name]int64) (all Requests) {
-	sortByPlace(chunks)
+// PlanReads groups chunks into as few ranged GETs as MaxReadGap allows. It sorts chunks in place. sizes has the
+// size of each pack.
+func PlanReads(chunks []bucketformat.Chunk, sizes map[bucketformat.PackName]int64) (all PackReads) {
+	sortByLocation(chunks)
 	for _, c := range chunks {
 		all.add(c, sizes[c.Pack])
 	}
 	return all
 }
 
-// TakeFunc takes a chunk's bytes, as they are stored and decoded. They are valid within the call.
-// It compares them with the digest, and returns an error that wraps replica.ErrMismatch if they
-// differ.
-type TakeFunc func(c *bucketformat.Chunk, stored, data []byte) error
+// ChunkFunc receives a chunk's bytes, both as stored and decompressed. The slices are valid only during the call.
+// The function must verify data against the chunk's digest, and return an error that wraps replica.ErrMismatch if
+// they differ.
+type ChunkFunc func(c *bucketformat.Chunk, stored, data []byte) error
 
-// ErrPackLost is matched by the damage of a pack that Download reads, as opposed to that of the log.
+// ErrPackLost matches a damage error of Download that concerns a pack, as opposed to the log.
 var ErrPackLost = errors.New("a pack is lost")
 
+// packError wraps a damage error so that it also matches ErrPackLost.
 type packError struct{ error }
 
 func (e packError) Unwrap() error        { return e.error }
 func (e packError) Is(target error) bool { return target == ErrPackLost }
 
-// Download runs requests, some at a time. take is called concurrently.
-func (b *Bucket) Download(ctx context.Context, all Requests, workers int, take TakeFunc) error {
+// Download performs the reads, at most workers at a time. It calls onChunk concurrently.
+func (b *Bucket) Download(ctx context.Context, all PackReads, workers int, onChunk ChunkFunc) error {
 	if len(all) == 0 {
 		return nil
 	}
@@ -90,13 +93,13 @@ func (b *Bucket) Download(ctx context.Context, all Requests, workers int, take T
 		return err
 	}
 	defer compressor.Close()
-	if err := b.readEnclosed(ctx, all); err != nil {
+	if err := b.prefetchEmbeddedPacks(ctx, all); err != nil {
 		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(workers)
 	for _, r := range all {
-		group.Go(func() error { return b.Read(ctx, &r, compressor, take) })
+		group.Go(func() error { return b.Read(ctx, &r, compressor, onChunk) })
 	}
 	err = group.Wait()
 	if errors.Is(err, damage.Err) {
@@ -105,83 +108,85 @@ func (b *Bucket) Download(ctx context.Context, all Requests, workers int, take T
 	return err
 }
 
-// readEnclosed reads the packs that lie in objects of the log, when there are many: bundles have
-// them together.
-func (b *Bucket) readEnclosed(ctx context.Context, all Requests) error {
-	wanted := make(map[int64][]*Request) // by the batch's number
+// prefetchEmbeddedPacks fills in Data for the reads of embedded packs, if there are many of them in nearby batches.
+// Reading that range of the log can use bundles, which takes fewer requests.
+func (b *Bucket) prefetchEmbeddedPacks(ctx context.Context, all PackReads) error {
+	wanted := make(map[int64][]*PackRead) // keyed by batch number
 	first, last := int64(math.MaxInt64), int64(0)
 	for i := range all {
-		if n, ok := all[i].Pack.Name.LogNumber(); ok && all[i].Data == nil {
+		if n, ok := all[i].Pack.Name.EmbeddingBatch(); ok && all[i].Data == nil {
 			wanted[n] = append(wanted[n], &all[i])
 			first, last = min(first, n), max(last, n)
 		}
 	}
-	if n := int64(len(wanted)); n <= batchlog.ReadAhead || last-first >= 4*n || damage.Tolerated(ctx) {
+	if n := int64(len(wanted)); n <= batchlog.ReadAhead || last-first >= 4*n || damage.IsTolerated(ctx) {
 		return nil
 	}
 	for l, err := range b.Log.Range(ctx, first, last) {
 		if batchlog.IsExpired(err) {
-			return nil // each is then found to have moved
+			return nil // a GC has moved the chunks, which each single read will discover
 		}
 		if err != nil {
 			return err
 		}
 		for _, r := range wanted[l.Number] {
-			r.Data = l.Pack
+			r.Data = l.EmbeddedPack
 		}
 	}
 	return nil
 }
 
-// Read runs one request. Chunks that were taken leave it, so it can be run again after an error.
-func (b *Bucket) Read(ctx context.Context, r *Request, compressor *bucketformat.Compressor, take TakeFunc) error {
+// Read performs one ranged GET and passes each chunk to onChunk. It removes delivered chunks from r, so after an
+// error r can be read again for the remaining chunks.
+func (b *Bucket) Read(ctx context.Context, r *PackRead, compressor *bucketformat.Compressor, onChunk ChunkFunc) error {
 	if int64(len(r.Data)) == r.Pack.Size {
-		err := b.readChunks(r, bytes.NewReader(r.Data[r.Chunks[0].Offset:]), compressor, take)
+		err := b.readChunks(r, bytes.NewReader(r.Data[r.Chunks[0].Offset:]), compressor, onChunk)
 		if !errors.Is(err, damage.Err) {
 			return err
 		}
-		// It came with a bundle, which may be wrong: the log is authoritative.
-		b.Tell(err)
+		// r.Data came from a bundle, which may be damaged. The batch's own object is authoritative, so read that.
+		b.ReportProblem(err)
 	}
 	path, last := PackPath(r.Pack.Name), &r.Chunks[len(r.Chunks)-1]
-	result, err := b.Store.Get(ctx, path, &objectstore.GetOptions{Range: objectstore.Bounded(r.Chunks[0].Offset, last.Offset+last.Stored)})
+	result, err := b.Store.Get(ctx, path, &objectstore.GetOptions{Range: objectstore.Bounded(r.Chunks[0].Offset, last.Offset+last.StoredSize)})
 	switch {
 	case errors.Is(err, objectstore.ErrNotFound):
-		return b.MissingPack(r.Pack.Name, r.Number)
+		return b.MissingPackError(r.Pack.Name, r.BatchNumber)
 	case errors.Is(err, objectstore.ErrInvalidRange):
-		return damage.Objectf("%q in %s is cut short", path, b.Store)
+		return damage.ObjectErrorf("%q in %s is cut short", path, b.Store)
 	case err != nil:
 		return err
 	}
 	defer result.Body.Close()
-	if err := b.CheckPackSize(r.Pack, result.Meta.Size); err != nil && !damage.Tolerated(ctx) {
+	if err := b.CheckPackSize(r.Pack, result.Meta.Size); err != nil && !damage.IsTolerated(ctx) {
 		return err
 	}
-	return b.readChunks(r, result.Body, compressor, take)
+	return b.readChunks(r, result.Body, compressor, onChunk)
 }
 
-// MissingPack returns the damage of a pack that is not there. number is the batch that names it, or
-// zero.
-func (b *Bucket) MissingPack(name bucketformat.Name, number int64) error {
-	if number == 0 || name.InLog() {
-		return b.Missing(PackPath(name))
+// MissingPackError returns the damage error for a pack that does not exist. number is the batch that introduced the
+// pack, or zero if unknown.
+func (b *Bucket) MissingPackError(name bucketformat.PackName, number int64) error {
+	if number == 0 || name.IsEmbedded() {
+		return b.MissingError(PackPath(name))
 	}
-	return damage.Objectf("%q in %s is missing, although %q refers to it: somebody deleted it", PackPath(name), b.Store, batchlog.Path(number))
+	return damage.ObjectErrorf("%q in %s is missing, although %q refers to it: somebody deleted it", PackPath(name), b.Store, batchlog.Path(number))
 }
 
-// CheckPackSize returns damage unless an object of a size can be, or hold, a pack.
+// CheckPackSize returns a damage error unless an object of size bytes can be pack p or, for an embedded pack, can
+// contain it.
 func (b *Bucket) CheckPackSize(p bucketformat.PackRef, size int64) error {
 	switch {
-	case p.Name.InLog() && size <= max(p.Size, bucketformat.TombstoneSize):
-		return damage.Objectf("%q in %s no longer has its pack", PackPath(p.Name), b.Store)
-	case !p.Name.InLog() && size != p.Size:
-		return b.WrongSize(PackPath(p.Name), size, p.Size)
+	case p.Name.IsEmbedded() && size <= max(p.Size, bucketformat.TombstoneSize):
+		return damage.ObjectErrorf("%q in %s no longer has its pack", PackPath(p.Name), b.Store)
+	case !p.Name.IsEmbedded() && size != p.Size:
+		return b.WrongSizeError(PackPath(p.Name), size, p.Size)
 	}
 	return nil
 }
 
-// readChunks hands over a request's chunks, from a reader that begins at the first.
-func (b *Bucket) readChunks(r *Request, from io.Reader, compressor *bucketformat.Compressor, take TakeFunc) error {
+// readChunks decompresses the chunks of r and passes them to onChunk. from must be positioned at the first chunk.
+func (b *Bucket) readChunks(r *PackRead, from io.Reader, compressor *bucketformat.Compressor, onChunk ChunkFunc) error {
 	path, in := PackPath(r.Pack.Name), bufio.NewReader(from)
 	var stored, plain []byte
 	for at := r.Chunks[0].Offset; len(r.Chunks) > 0; r.Chunks = r.Chunks[1:] {
@@ -189,20 +194,20 @@ func (b *Bucket) readChunks(r *Request, from io.Reader, compressor *bucketformat
 		if _, err := in.Discard(int(c.Offset - at)); err != nil {
 			return b.readError(path, err)
 		}
-		stored = slices.Grow(stored[:0], int(c.Stored))[:c.Stored]
+		stored = slices.Grow(stored[:0], int(c.StoredSize))[:c.StoredSize]
 		if _, err := io.ReadFull(in, stored); err != nil {
 			return b.readError(path, err)
 		}
-		at = c.Offset + c.Stored
-		data, err := compressor.Open(plain, stored, c.Codec, c.Size)
+		at = c.Offset + c.StoredSize
+		data, err := compressor.Decompress(plain, stored, c.Codec, c.Size)
 		if err != nil {
-			return b.BadChunk(c, err)
+			return b.BadChunkError(c, err)
 		}
 		if c.Codec != bucketformat.Raw {
 			plain = data
 		}
-		if err := take(c, stored, data); errors.Is(err, replica.ErrMismatch) {
-			return b.BadChunk(c, replica.ErrMismatch)
+		if err := onChunk(c, stored, data); errors.Is(err, replica.ErrMismatch) {
+			return b.BadChunkError(c, replica.ErrMismatch)
 		} else if err != nil {
 			return err
 		}
@@ -210,7 +215,7 @@ func (b *Bucket) readChunks(r *Request, from io.Reader, compressor *bucketformat
 	return nil
 }
 
-// BadChunk returns the damage of a chunk in its pack.
-func (b *Bucket) BadChunk(c *bucketformat.Chunk, cause error) error {
-	return damage.Objectf("%q in %s: chunk %v: %w", PackPath(c.Pack), b.Store, c.Digest, cause)
+// BadChunkError returns the damage error for a chunk whose bytes in its pack are wrong.
+func (b *Bucket) BadChunkError(c *bucketformat.Chunk, cause error) error {
+	return damage.ObjectErrorf("%q in %s: chunk %v: %w", PackPath(c.Pack), b.Store, c.Digest, cause)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Snapshots lists the snapshots, ascending. Other names belong to a later version. The next search
-// for the head begins at the last of them.
+// Snapshots lists the snapshots, ascending by batch number. It ignores unknown object names, which belong to a
+// newer release. It also raises the head hint to the newest snapshot's batch.
 func (b *Bucket) Snapshots(ctx context.Context) (all []Snapshot, err error) {
 	for meta, err := range b.Store.List(ctx, &objectstore.ListOptions{Prefix: SnapshotPrefix}) {
 		if err != nil {
@@ -24,37 +24,37 @@ func (b *Bucket) Snapshots(ctx context.Context) (all []Snapshot, err error) {
 		if s, ok := ParseSnapshot(meta.Path); ok {
 			s.Size = meta.Size
 			all = append(all, s)
-			b.Near(s.Proves())
+			b.RaiseHeadHint(s.MinLogLength())
 		}
 	}
 	return all, nil
 }
 
-// Proves returns a batch that the log had when the snapshot was written.
-func (s Snapshot) Proves() int64 {
-	if s.Kind == Named {
-		return s.Number - 1 // a push writes it before its batch
+// MinLogLength returns how many batches the log had, at least, when the snapshot was written.
+func (s Snapshot) MinLogLength() int64 {
+	if s.Kind == SnapshotRegular {
+		return s.Number - 1 // a push writes the snapshot before the batch that refers to it
 	}
 	return s.Number
 }
 
-// CheckEnd returns damage if snapshots show that the log has lost its end. Otherwise a clone would
-// lack commits without a word, and their packs would pass for garbage. head may be nil.
-func (b *Bucket) CheckEnd(ctx context.Context, head *batchlog.Batch, snapshots []Snapshot) error {
+// CheckEndNotLost returns a damage error if a snapshot shows that the log has lost its last batches. Without this
+// check, a clone would silently lack commits, and a GC would treat their packs as garbage. head may be nil.
+func (b *Bucket) CheckEndNotLost(ctx context.Context, head *batchlog.Batch, snapshots []Snapshot) error {
 	if head == nil {
 		head = &batchlog.Batch{Batch: new(bucketformat.Batch)}
 	}
 	for _, s := range snapshots {
-		if s.Proves() <= head.Number {
+		if s.MinLogLength() <= head.Number {
 			continue
 		}
-		if later, err := b.Log.Has(ctx, s.Proves()); err != nil {
+		if later, err := b.Log.Has(ctx, s.MinLogLength()); err != nil {
 			return err
 		} else if later {
-			continue // it was written after head was read
+			continue // the snapshot was written after head was read
 		}
-		if s.Kind == Spare { // a push may have sent the lost rows again, in fewer batches
-			end, err := b.spareEnd(ctx, s)
+		if s.Kind == SnapshotSpare { // a push may have sent the lost rows again, in fewer batches
+			end, err := b.snapshotPosition(ctx, s)
 			if err == nil && head.After.Reaches(end) {
 				continue
 			}
@@ -62,29 +62,30 @@ func (b *Bucket) CheckEnd(ctx context.Context, head *batchlog.Batch, snapshots [
 				return err
 			}
 		}
-		return b.EndsBefore(s)
+		return b.LostEndError(s)
 	}
 	return nil
 }
 
-// EndsBefore returns the damage of a log that does not reach a snapshot.
-func (b *Bucket) EndsBefore(s Snapshot) error {
-	return damage.Objectf("the log ends before %q in %s, so its last batches are lost", s.Path(), b.Store)
+// LostEndError returns the damage error for a log that ends before the batch of snapshot s.
+func (b *Bucket) LostEndError(s Snapshot) error {
+	return damage.ObjectErrorf("the log ends before %q in %s, so its last batches are lost", s.Path(), b.Store)
 }
 
-func (b *Bucket) spareEnd(ctx context.Context, s Snapshot) (replica.Position, error) {
-	beginning, err := b.beginning(ctx, s, bucketformat.PackListSize(0))
+// snapshotPosition reads only a snapshot's header, and returns the position of its state.
+func (b *Bucket) snapshotPosition(ctx context.Context, s Snapshot) (replica.Position, error) {
+	beginning, err := b.readSnapshotStart(ctx, s, bucketformat.PackListSize(0))
 	if err != nil {
 		return replica.Position{}, err
 	}
-	end, err := bucketformat.DecodeSnapshotEnd(beginning, b.Identity, s.Number)
+	end, err := bucketformat.DecodeSnapshotPosition(beginning, b.Identity, s.Number)
 	return end, b.decodeError(s.Path(), err)
 }
 
-// PacksOf reads the list of packs at the beginning of a base's snapshot.
-func (b *Bucket) PacksOf(ctx context.Context, base bucketformat.Base) (map[bucketformat.Name]int64, error) {
+// ReadBasePacks returns the sizes of the packs that a base's snapshot lists. It reads only the snapshot's header.
+func (b *Bucket) ReadBasePacks(ctx context.Context, base bucketformat.Base) (map[bucketformat.PackName]int64, error) {
 	s := SnapshotOf(base)
-	beginning, err := b.beginning(ctx, s, bucketformat.PackListSize(base.Packs))
+	beginning, err := b.readSnapshotStart(ctx, s, bucketformat.PackListSize(base.PackCount))
 	if err != nil {
 		return nil, err
 	}
@@ -92,17 +93,17 @@ func (b *Bucket) PacksOf(ctx context.Context, base bucketformat.Base) (map[bucke
 	return packs, b.decodeError(s.Path(), err)
 }
 
-func (b *Bucket) beginning(ctx context.Context, s Snapshot, size int64) ([]byte, error) {
+func (b *Bucket) readSnapshotStart(ctx context.Context, s Snapshot, size int64) ([]byte, error) {
 	var data bytes.Buffer
 	err := b.download(ctx, s.Path(), &objectstore.GetOptions{Range: objectstore.Bounded(0, size)}, &data)
 	return data.Bytes(), err
 }
 
-// download copies an object that must be there.
+// download copies an object, or a range of it, to a writer. A missing object is a damage error.
 func (b *Bucket) download(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, to io.Writer) error {
 	result, err := b.Store.Get(ctx, path, options)
 	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrInvalidRange) {
-		return b.Missing(path)
+		return b.MissingError(path)
 	}
 	if err != nil {
 		return err
@@ -118,7 +119,8 @@ func (b *Bucket) readError(path objectstore.Path, err error) error {
 	return &objectstore.Error{Op: objectstore.OpGet, Store: b.Store.String(), Path: string(path), Err: err}
 }
 
-// decodeError returns an error of package batch as damage to an object, and others as they are.
+// decodeError converts a decoding error of package bucketformat into an error about the object at path. It returns
+// other errors unchanged.
 func (b *Bucket) decodeError(path objectstore.Path, err error) error {
 	if errors.Is(err, bucketformat.ErrCorrupt) || errors.Is(err, bucketformat.ErrNewer) {
 		return batchlog.DecodeError(b.Store, path, err)
@@ -126,7 +128,7 @@ func (b *Bucket) decodeError(path objectstore.Path, err error) error {
 	return err
 }
 
-// withSnapshot downloads a snapshot, and has a function decode it.
+// withSnapshot downloads a snapshot into a temporary spool, and calls decode with its bytes.
 func (b *Bucket) withSnapshot(ctx context.Context, s Snapshot, decode func(*io.SectionReader) error) error {
 	var object spool.Spool
 	defer object.Close()
@@ -136,12 +138,11 @@ func (b *Bucket) withSnapshot(ctx context.Context, s Snapshot, decode func(*io.S
 	return b.decodeError(s.Path(), decode(io.NewSectionReader(&object, 0, object.Size())))
 }
 
-// ReadSnapshot returns the state in a snapshot. Of its last batch only the number and the end are
-// known.
+// ReadSnapshot downloads and decodes the state in a snapshot. The state's Last batch has only Number and After set.
 func (b *Bucket) ReadSnapshot(ctx context.Context, s Snapshot) (*State, error) {
 	var rows *bucketformat.State
 	err := b.withSnapshot(ctx, s, func(object *io.SectionReader) (err error) {
-		rows, err = bucketformat.DecodeState(object, b.Identity, s.Number, s.Sum)
+		rows, err = bucketformat.DecodeSnapshot(object, b.Identity, s.Number, s.Sum)
 		return err
 	})
 	if err != nil {
@@ -150,17 +151,18 @@ func (b *Bucket) ReadSnapshot(ctx context.Context, s Snapshot) (*State, error) {
 	return &State{State: rows, bucket: b, Last: &batchlog.Batch{Batch: &bucketformat.Batch{Number: s.Number, After: rows.Position}}}, nil
 }
 
-// NewestSpare returns the last spare of a list, or the zero value.
+// NewestSpare returns the last spare copy in an ascending list of snapshots, or the zero value if there is none.
 func NewestSpare(snapshots []Snapshot) (spare Snapshot) {
 	for _, s := range snapshots {
-		if s.Kind == Spare {
+		if s.Kind == SnapshotSpare {
 			spare = s
 		}
 	}
 	return spare
 }
 
-// ReadSpare returns the state in a spare that is not beyond the head, or nil if that does not end as its batch does.
+// ReadSpare returns the state in a spare snapshot, whose batch must not be later than head. It returns nil if the
+// state's position or last transaction differs from that batch's.
 func (b *Bucket) ReadSpare(ctx context.Context, spare Snapshot, head *batchlog.Batch) (*State, error) {
 	s, err := b.ReadSnapshot(ctx, spare)
 	if err != nil {
@@ -168,13 +170,14 @@ func (b *Bucket) ReadSpare(ctx context.Context, spare Snapshot, head *batchlog.B
 	}
 	own := head
 	if spare.Number < head.Number {
-		if own, err = b.Log.MustGet(ctx, spare.Number); err != nil {
+		if own, err = b.Log.GetRequired(ctx, spare.Number); err != nil {
 			return nil, err
 		}
 	}
-	// If the bucket went back, the spare may be of other batches with the same numbers.
+	// If the bucket was restored from an older copy, the spare snapshot may come from other batches with the same
+	// numbers.
 	last, err := s.Records(ctx, own.After.Transaction-1, own.After.Transaction, 1)
-	endsDifferently := len(last) > 0 && bucketformat.RecordSum(last[0].Bytes) != own.Tip.Record
+	endsDifferently := len(last) > 0 && bucketformat.RecordDigest(last[0].Bytes) != own.Tip.Record
 	if err != nil || s.Position != own.After || endsDifferently {
 		return nil, err
 	}
@@ -182,15 +185,15 @@ func (b *Bucket) ReadSpare(ctx context.Context, spare Snapshot, head *batchlog.B
 	return s, nil
 }
 
-// Encoded is a snapshot that is ready to be written. The caller closes it.
-type Encoded struct {
+// EncodedSnapshot is a snapshot whose bytes are ready to be uploaded. The caller closes it.
+type EncodedSnapshot struct {
 	Snapshot
 	object spool.Spool
 }
 
-// Encode returns the snapshot of the state after batch n.
-func (b *Bucket) Encode(ctx context.Context, s *bucketformat.State, kind SnapshotKind, n int64) (_ *Encoded, err error) {
-	e := &Encoded{Snapshot: Snapshot{Kind: kind, Number: n}}
+// EncodeSnapshot encodes s as the snapshot of batch n. It uploads nothing.
+func (b *Bucket) EncodeSnapshot(ctx context.Context, s *bucketformat.State, kind SnapshotKind, n int64) (_ *EncodedSnapshot, err error) {
+	e := &EncodedSnapshot{Snapshot: Snapshot{Kind: kind, Number: n}}
 	if e.Sum, err = s.WriteSnapshot(ctx, &e.object, b.Identity, n); err != nil {
 		e.Close()
 		return nil, err
@@ -200,19 +203,20 @@ func (b *Bucket) Encode(ctx context.Context, s *bucketformat.State, kind Snapsho
 }
 
 // Body returns the snapshot's bytes.
-func (e *Encoded) Body() objectstore.Body { return objectstore.ReaderAt(&e.object, e.Size) }
+func (e *EncodedSnapshot) Body() objectstore.Body { return objectstore.ReaderAt(&e.object, e.Size) }
 
 // Close frees the snapshot's bytes. e may be nil.
-func (e *Encoded) Close() {
+func (e *EncodedSnapshot) Close() {
 	if e != nil {
 		e.object.Close()
 	}
 }
 
-// PutSnapshot writes a snapshot. Whatever has its name is the same, unless it was forged.
-func (b *Bucket) PutSnapshot(ctx context.Context, e *Encoded) error {
-	// A GC may delete one that no batch names, between the refusal and the comparison.
-	return b.BesideGC(func() error {
+// PutSnapshot uploads a snapshot. An existing object with its name must have the same content unless it was forged,
+// so PutSnapshot then only verifies that object.
+func (b *Bucket) PutSnapshot(ctx context.Context, e *EncodedSnapshot) error {
+	// A GC may delete an unreferenced snapshot between the refused PUT and the verification.
+	return b.RetryOnGCRace(func() error {
 		err := Create(ctx, b.Store, e.Path(), e.Body())
 		if errors.Is(err, objectstore.ErrAlreadyExists) {
 			return b.VerifySnapshot(ctx, e.Snapshot)
@@ -221,7 +225,7 @@ func (b *Bucket) PutSnapshot(ctx context.Context, e *Encoded) error {
 	})
 }
 
-// VerifySnapshot compares a snapshot with its digest.
+// VerifySnapshot downloads a snapshot and checks it against its digest.
 func (b *Bucket) VerifySnapshot(ctx context.Context, s Snapshot) error {
 	return b.withSnapshot(ctx, s, func(object *io.SectionReader) error {
 		return bucketformat.VerifySnapshot(object, s.Sum)

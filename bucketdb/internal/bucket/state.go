@@ -10,25 +10,25 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// State is the state that a log has after some batch.
+// State holds the database's rows as of some batch of the log, and can be advanced by later batches.
 type State struct {
 	*bucketformat.State
-	Last   *batchlog.Batch // nil before the first
+	Last   *batchlog.Batch // the last batch applied; nil before the first batch
 	bucket *Bucket
 }
 
-// Empty returns the state before the first batch.
-func (b *Bucket) Empty() *State { return &State{State: bucketformat.NewState(), bucket: b} }
+// EmptyState returns the state before the first batch.
+func (b *Bucket) EmptyState() *State { return &State{State: bucketformat.NewState(), bucket: b} }
 
-// StateAt returns the state that a base stands for.
+// StateAt returns the state in a base's snapshot, or the empty state for the zero base.
 func (b *Bucket) StateAt(ctx context.Context, base bucketformat.Base) (*State, error) {
 	if base.Number == 0 {
-		return b.Empty(), nil
+		return b.EmptyState(), nil
 	}
 	return b.ReadSnapshot(ctx, SnapshotOf(base))
 }
 
-// Number returns that of the last batch, or zero.
+// Number returns the number of the last batch applied, or zero.
 func (s *State) Number() int64 {
 	if s.Last == nil {
 		return 0
@@ -36,11 +36,11 @@ func (s *State) Number() int64 {
 	return s.Last.Number
 }
 
-// Each calls fn with the batches after the state's and up to head, once they are known to follow.
-// Each becomes Last afterward.
-func (s *State) Each(ctx context.Context, head *batchlog.Batch, fn func(*batchlog.Batch) error) error {
-	visit := func(l *batchlog.Batch) error {
-		err := s.bucket.Follows(s.Last, l)
+// EachLaterBatch calls fn with each batch after s.Last, up to head. It first checks that the batch follows its
+// predecessor, and afterward sets s.Last to it.
+func (s *State) EachLaterBatch(ctx context.Context, head *batchlog.Batch, fn func(*batchlog.Batch) error) error {
+	handle := func(l *batchlog.Batch) error {
+		err := s.bucket.CheckFollows(s.Last, l)
 		if err == nil {
 			err = fn(l)
 		}
@@ -49,7 +49,7 @@ func (s *State) Each(ctx context.Context, head *batchlog.Batch, fn func(*batchlo
 	}
 	for l, err := range s.bucket.Log.Range(ctx, s.Number()+1, head.Number-1) {
 		if err == nil {
-			err = visit(l)
+			err = handle(l)
 		}
 		if err != nil {
 			return err
@@ -58,32 +58,33 @@ func (s *State) Each(ctx context.Context, head *batchlog.Batch, fn func(*batchlo
 	if s.Number() >= head.Number {
 		return nil
 	}
-	return visit(head)
+	return handle(head)
 }
 
-// Take applies the next batch, and its snapshot if it has one.
-func (s *State) Take(ctx context.Context, l *batchlog.Batch) error {
+// ApplyBatch applies the next batch to the state, including the batch's snapshot if it has one.
+func (s *State) ApplyBatch(ctx context.Context, l *batchlog.Batch) error {
 	s.Last = l
 	if err := s.Apply(l.Batch); err != nil || l.Snapshot == (digest.Digest{}) {
-		return s.blame(l, err)
+		return s.asBatchError(l, err)
 	}
 	return s.bucket.withSnapshot(ctx, Snapshot{Number: l.Number, Sum: l.Snapshot}, func(object *io.SectionReader) error {
-		return s.Replace(object, s.bucket.Identity, l.Number, l.Snapshot)
+		return s.ReplaceFromSnapshot(object, s.bucket.Identity, l.Number, l.Snapshot)
 	})
 }
 
-// Verify returns damage if a row refers to what is not there. There must be a last batch.
-func (s *State) Verify(ctx context.Context) error { return s.blame(s.Last, s.Check(ctx)) }
+// Verify returns a damage error if a row refers to a missing pack, chunk or payload. s.Last must not be nil.
+func (s *State) Verify(ctx context.Context) error { return s.asBatchError(s.Last, s.Check(ctx)) }
 
-func (s *State) blame(l *batchlog.Batch, err error) error {
+// asBatchError turns a decoding or consistency error into an error about the object of batch l.
+func (s *State) asBatchError(l *batchlog.Batch, err error) error {
 	return s.bucket.decodeError(batchlog.Path(l.Number), err)
 }
 
-// Load returns the state after the head.
+// Load reads and verifies the state after batch head, starting from its base.
 func (b *Bucket) Load(ctx context.Context, head *batchlog.Batch) (*State, error) {
 	s, err := b.StateAt(ctx, head.Base)
 	if err == nil {
-		err = s.Each(ctx, head, func(l *batchlog.Batch) error { return s.Take(ctx, l) })
+		err = s.EachLaterBatch(ctx, head, func(l *batchlog.Batch) error { return s.ApplyBatch(ctx, l) })
 	}
 	if err == nil {
 		err = s.Verify(ctx)
@@ -94,35 +95,37 @@ func (b *Bucket) Load(ctx context.Context, head *batchlog.Batch) (*State, error)
 	return s, nil
 }
 
-// LoadUpTo returns the rows of the first batch from a base on that has reached a revision and a
-// payload's row, before what was forgotten later, in the places that they have after the head.
+// LoadUpTo returns an earlier state, before later forgets. Starting from base, it applies batches until the state
+// has reached both revision and the payload row id. From the remaining batches up to head it applies only chunk
+// moves, so that the locations are current.
 func (b *Bucket) LoadUpTo(ctx context.Context, base bucketformat.Base, head *batchlog.Batch, revision, payload int64) (*State, error) {
 	s, err := b.StateAt(ctx, base)
 	if err != nil {
 		return nil, err
 	}
-	err = s.Each(ctx, head, func(l *batchlog.Batch) error {
+	err = s.EachLaterBatch(ctx, head, func(l *batchlog.Batch) error {
 		if s.Position.Transaction < revision || s.Position.Payload < payload {
-			return s.Take(ctx, l)
+			return s.ApplyBatch(ctx, l)
 		}
-		s.Abandon(l.Batch) // their numbers are used again
-		// What was forgotten since is not moved, and stays in a retired pack until that is deleted.
-		return s.blame(l, s.ApplyMoves(&bucketformat.Batch{Packs: l.Packs, Moves: l.Moves}))
+		s.DropAbandonedChunks(l.Batch) // later batches reuse the row ids of abandoned chunks
+		// Chunks that were forgotten since are not moved. They remain in their retired pack until a GC deletes it,
+		// so keep retired packs.
+		return s.asBatchError(l, s.ApplyMoves(&bucketformat.Batch{Packs: l.Packs, Moves: l.Moves}))
 	})
 	return s, err
 }
 
-// LoadLocations returns a state with nothing but chunks, in the places that they have after the head.
-// It may lack the chunks up to a row, which saves reading their batches.
+// LoadLocations returns a state that has only chunks, with their locations as of batch head. Chunks with row ids up
+// to after may be omitted, which saves reading their batches.
 func (b *Bucket) LoadLocations(ctx context.Context, head *batchlog.Batch, after int64) (s *State, err error) {
-	skipped := int64(0) // batches
+	skipped := int64(0) // number of leading batches that need not be read
 	if after > 0 {
-		first, err := batchlog.Search(ctx, b.Log.MustGet, head, func(l *batchlog.Batch) (bool, error) { return l.After.Chunk > after, nil })
+		first, err := batchlog.Search(ctx, b.Log.GetRequired, head, func(l *batchlog.Batch) (bool, error) { return l.After.Chunk > after, nil })
 		if err != nil {
 			return nil, err
 		}
 		skipped = first.Number - 1
-		s = b.Empty()
+		s = b.EmptyState()
 		s.Last = &batchlog.Batch{Batch: &bucketformat.Batch{Number: skipped, After: first.Before}}
 	}
 	if skipped == 0 || skipped < head.Base.Number {
@@ -131,25 +134,25 @@ func (b *Bucket) LoadLocations(ctx context.Context, head *batchlog.Batch, after 
 		}
 		s.DropRows()
 	}
-	return s, s.Each(ctx, head, func(l *batchlog.Batch) error { return s.blame(l, s.ApplyLocations(l.Batch)) })
+	return s, s.EachLaterBatch(ctx, head, func(l *batchlog.Batch) error { return s.asBatchError(l, s.ApplyLocations(l.Batch)) })
 }
 
-// TrustedBase returns the newest base whose own batch is a tombstone. Any writer can commit a
-// base, but only GC may overwrite, and it first compares the snapshot with the log.
+// TrustedBase returns the newest base whose own batch is a tombstone. Any writer can commit a base, but only a GC
+// may overwrite a batch, and it first verifies the base's snapshot against the log.
 func (b *Bucket) TrustedBase(ctx context.Context, head *batchlog.Batch) (bucketformat.Base, error) {
 	for l := head; l.Base.Number > 0; {
 		base := l.Base
-		own, err := b.Log.MustGet(ctx, base.Number)
-		if err == nil && own.Trimmed { // the head is out of date, or a writer has forged the trim
+		own, err := b.Log.GetRequired(ctx, base.Number)
+		if err == nil && own.IsTrimmed { // head is out of date, or a writer has forged the trim
 			err = &batchlog.ExpiredError{Number: own.Number}
 		}
 		if err != nil || own.Expired != nil {
 			return base, err
 		}
-		// The batch before the one that brought the base has the base before it.
-		l, err = batchlog.Search(ctx, b.Log.MustGet, l, func(l *batchlog.Batch) (bool, error) { return l.Base.Number >= base.Number, nil })
+		// Find the batch that introduced this base. Its predecessor has the previous base.
+		l, err = batchlog.Search(ctx, b.Log.GetRequired, l, func(l *batchlog.Batch) (bool, error) { return l.Base.Number >= base.Number, nil })
 		if err == nil {
-			l, err = b.Log.MustGet(ctx, l.Number-1)
+			l, err = b.Log.GetRequired(ctx, l.Number-1)
 		}
 		if err == nil && l.Expired != nil {
 			err = &batchlog.ExpiredError{Number: l.Number}
@@ -161,14 +164,14 @@ func (b *Bucket) TrustedBase(ctx context.Context, head *batchlog.Batch) (bucketf
 	return bucketformat.Base{}, nil
 }
 
-// View is the log up to one head, for one goroutine. It reads the state at most once.
+// View is the log up to a fixed head. It loads the state at most once, and is not safe for concurrent use.
 type View struct {
 	bucket *Bucket
 	head   *batchlog.Batch
 	state  *State
 }
 
-// View returns the log up to a head, which is nil if it is empty.
+// View returns a view of the log up to head. head is nil for an empty log.
 func (b *Bucket) View(head *batchlog.Batch) *View { return &View{bucket: b, head: head} }
 
 // Head returns the last batch, or nil.
@@ -176,10 +179,10 @@ func (v *View) Head() *batchlog.Batch { return v.head }
 
 // Get returns a batch or its tombstone.
 func (v *View) Get(ctx context.Context, n int64) (*batchlog.Batch, error) {
-	return v.bucket.Log.MustGet(ctx, n)
+	return v.bucket.Log.GetRequired(ctx, n)
 }
 
-// State returns the state after the head, which must not be nil.
+// State loads and returns the state after the view's head. The head must not be nil.
 func (v *View) State(ctx context.Context) (_ *State, err error) {
 	if v.state == nil {
 		v.state, err = v.bucket.Load(ctx, v.head)
@@ -187,5 +190,5 @@ func (v *View) State(ctx context.Context) (_ *State, err error) {
 	return v.state, err
 }
 
-// Rows is State for a caller that only reads rows.
+// Rows returns the state after the head as a replica.Reader.
 func (v *View) Rows(ctx context.Context) (replica.Reader, error) { return v.State(ctx) }

@@ -7,24 +7,25 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 )
 
-// longestRequest is the size in bytes from which a range is divided, so that several connections share it.
-const longestRequest = 16 << 20
+// maxRequestSize is the size in bytes at which a range is split, so that several connections can read it in
+// parallel.
+const maxRequestSize = 16 << 20
 
-// ThriftyRequests is [RequestsFor] for a reader that may need only a little of each pack. It saves
-// requests by reading across the narrowest gaps, until those add up to as much as the chunks.
-func ThriftyRequests(chunks []bucketformat.Chunk, sizes map[bucketformat.Name]int64) (all Requests) {
-	sortByPlace(chunks)
-	gaps := make([]int64, len(chunks)) // before each chunk
+// PlanSparseReads is like [PlanReads], for a reader that may need only a little of each pack. It saves requests by
+// reading across the narrowest gaps, until the gaps add up to the total size of the chunks.
+func PlanSparseReads(chunks []bucketformat.Chunk, sizes map[bucketformat.PackName]int64) (all PackReads) {
+	sortByLocation(chunks)
+	gaps := make([]int64, len(chunks)) // gaps[i] is the distance in bytes from the previous chunk to chunks[i]
 	var narrow []int
 	var allowance int64
 	for i := range chunks {
-		allowance += chunks[i].Stored
+		allowance += chunks[i].StoredSize
 		if i == 0 || chunks[i].Pack != chunks[i-1].Pack {
 			continue
 		}
-		end := chunks[i-1].Offset + chunks[i-1].Stored
+		end := chunks[i-1].Offset + chunks[i-1].StoredSize
 		gaps[i] = chunks[i].Offset - end
-		if end <= chunks[i].Offset && gaps[i] <= Nearby {
+		if end <= chunks[i].Offset && gaps[i] <= MaxReadGap {
 			narrow = append(narrow, i)
 		}
 	}
@@ -36,22 +37,22 @@ func ThriftyRequests(chunks []bucketformat.Chunk, sizes map[bucketformat.Name]in
 	}
 	begin := 0
 	for i := 1; i <= len(chunks); i++ {
-		if i == len(chunks) || !joined[i] || chunks[i].Offset-chunks[begin].Offset >= longestRequest {
+		if i == len(chunks) || !joined[i] || chunks[i].Offset-chunks[begin].Offset >= maxRequestSize {
 			pack := chunks[begin].Pack
-			all = append(all, Request{Pack: bucketformat.PackRef{Name: pack, Size: sizes[pack]}, Chunks: chunks[begin:i]})
+			all = append(all, PackRead{Pack: bucketformat.PackRef{Name: pack, Size: sizes[pack]}, Chunks: chunks[begin:i]})
 			begin = i
 		}
 	}
 	return all
 }
 
-// IsPartial reports whether a request reads less than two thirds of its pack.
-func (r *Request) IsPartial() bool {
+// IsPartial reports whether the read covers less than two thirds of its pack.
+func (r *PackRead) IsPartial() bool {
 	last := &r.Chunks[len(r.Chunks)-1]
-	return 3*(last.Offset+last.Stored-r.Chunks[0].Offset) < 2*r.Pack.Size
+	return 3*(last.Offset+last.StoredSize-r.Chunks[0].Offset) < 2*r.Pack.Size
 }
 
-func sortByPlace(chunks []bucketformat.Chunk) {
+func sortByLocation(chunks []bucketformat.Chunk) {
 	slices.SortFunc(chunks, func(a, b bucketformat.Chunk) int {
 		return cmp.Or(a.Pack.Compare(b.Pack), cmp.Compare(a.Offset, b.Offset))
 	})

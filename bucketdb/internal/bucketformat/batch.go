@@ -12,153 +12,155 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// MaxSize bounds the bytes of a batch. Writers make batches of a quarter of it.
-const MaxSize = 64 << 20
+// MaxBatchSize is the largest size of an encoded batch, in bytes. Writers aim for a quarter of this size.
+const MaxBatchSize = 64 << 20
 
-// MinSize is the size in bytes of a batch without entries. A tombstone is smaller, also when encrypted.
-const MinSize = fixedSize + sha256.Size
+// MinBatchSize is the size in bytes of a batch without entries. A tombstone is smaller, also when encrypted.
+const MinBatchSize = batchHeaderSize + sha256.Size
 
-// Name is the ULID under which a pack is stored.
-type Name [16]byte
+// PackName is the name under which a pack is stored: a ULID, or the result of EmbeddedPackName.
+type PackName [16]byte
 
-// Nonce tells attempts to write a batch apart.
+// Nonce is a random id. It identifies a writer, or distinguishes attempts to write a batch with equal content.
 type Nonce [16]byte
 
-// Tip identifies the last rows at a position. Zero stands for no row.
+// Tip holds the digests of the last transaction, chunk and payload at a position, and the id of the last forget. A
+// field is zero if there is no such row.
 type Tip struct {
-	Record  digest.Digest // of the transaction's record
+	Record  digest.Digest // digest of the last transaction's record
 	Chunk   digest.Digest
 	Payload digest.Digest
 	Forget  catalog.ForgetID
 }
 
-// Fingerprint identifies the state at a position, and tells nothing about its rows.
+// Fingerprint hashes a position and its tip. The result identifies a database state without revealing its rows.
 func Fingerprint(at replica.Position, tip *Tip) uint64 {
 	b := appendInt(appendPosition(nil, at), at.Forgets)
 	return catalog.ShortSum(sha256.Sum256(slices.Concat(b, tip.Record[:], tip.Chunk[:], tip.Payload[:], tip.Forget[:])))
 }
 
-// Batch is one object of the log.
+// Batch is one object of the bucket's log. It takes the database from position Before to position After.
 type Batch struct {
 	Identity Identity
-	Number   int64         // from 1
-	Previous digest.Digest // of the bytes of the batch before; zero for the first
-	Writer   Nonce         // of one process
+	Number   int64         // position in the log, counted from 1
+	Previous digest.Digest // digest of the previous batch; zero in the first batch
+	Writer   Nonce         // random id of the writing process
 	Nonce    Nonce
-	Time     time.Time // informative: nothing is ordered by it
+	Time     time.Time // informational only: nothing is ordered by this time
 	Before   replica.Position
 	After    replica.Position
-	Tip      Tip // at After
+	Tip      Tip // identifies the last rows at position After
 
-	// Horizon is a pack name timestamp, in milliseconds: no later batch introduces a
-	// pack whose name has this timestamp or an earlier one. It is at least that of the
-	// batch before; zero means that every name is allowed.
+	// Horizon is a pack name timestamp, in milliseconds: no later batch introduces a pack whose name has this
+	// timestamp or an earlier one. It is never below the previous batch's horizon. Zero means that every name is
+	// allowed.
 	Horizon int64
 
-	// Expiring says that the log is of format 3, in which rows go and chunks move. It stays set.
-	// Without it, the fields up to Packs, the removal and the counts of forgets are zero.
-	Expiring bool
-	Base     Base // at least that of the batch before
-	// Abandons says that Before is behind the batch before in its chunks. Those in between are of
-	// a push that did not finish, and go.
-	Abandons bool
-	// Snapshot, if not zero, is the digest of a snapshot with the batch's number. Its rows take
-	// the place of all that were there, the batch's own included.
-	Snapshot digest.Digest
-	Moves    []Move // ascending
-	Retired  []Name // packs that no chunk lies in any more, ascending
+	// IsFormat3 is true if the log uses format 3, in which rows can be removed and chunks moved. Once set, it is
+	// set in all later batches. If it is false, Base, AbandonsChunks, Snapshot, Moves, RetiredPacks, Rows.Removal
+	// and the positions' forget counts are zero.
+	IsFormat3 bool
+	Base      Base // never older than the previous batch's base
+	// AbandonsChunks is true if Before.Chunk is lower than the previous batch's After.Chunk. The chunks in between
+	// belong to a push that did not finish, and are dropped.
+	AbandonsChunks bool
+	// Snapshot, if not zero, is the digest of a snapshot with the batch's number. The snapshot's rows replace all
+	// existing rows, including the batch's own.
+	Snapshot     digest.Digest
+	Moves        []Move     // chunks that get a new location, ascending by row
+	RetiredPacks []PackName // packs that hold no chunk after this batch, ascending
 
 	Packs     []PackRef
-	Locations []Location // of Rows.Chunks, one each
+	Locations []Location // Locations[i] is where Rows.Chunks[i] is stored
 	Rows      replica.Rows
 
-	// Pack is the bytes of the pack that lies in the batch's own object, before the batch,
-	// or nil. The first of Packs names it then, by LogName.
-	Pack []byte
+	// EmbeddedPack holds the bytes of a small pack that is stored in the batch's own object, before the batch, or
+	// is nil. If it is set, Packs[0] refers to it by its EmbeddedPackName.
+	EmbeddedPack []byte
 }
 
-// Base names the snapshot that stands for the log up to a batch, which may become tombstones.
-// The zero value is the log's beginning.
+// Base identifies the snapshot that replaces the log up to batch Number. Those batches may then become tombstones.
+// The zero value means that the log is read from its beginning.
 type Base struct {
-	Number   int64
-	Snapshot digest.Digest
-	Packs    int64 // how many the snapshot lists
-	// Swept is a batch up to which all were tombstones already.
-	Swept int64
+	Number    int64
+	Snapshot  digest.Digest
+	PackCount int64 // number of packs that the snapshot lists
+	// TombstonedUpTo is a batch number up to which all batches were already tombstones when the base was made.
+	TombstonedUpTo int64
 }
 
-// Move gives a chunk a new place, in one of the batch's packs.
+// Move relocates the chunk with row id Row into one of the batch's packs.
 type Move struct {
 	Row int64
 	Location
 }
 
-// Next returns a batch without rows that has all that b passes on.
-func (b *Batch) Next() *Batch {
-	return &Batch{Number: b.Number + 1, Before: b.After, After: b.After, Tip: b.Tip, Horizon: b.Horizon, Expiring: b.Expiring, Base: b.Base}
+// NextEmpty returns an empty batch that follows b. It inherits b's end position, tip, horizon, format and base.
+func (b *Batch) NextEmpty() *Batch {
+	return &Batch{Number: b.Number + 1, Before: b.After, After: b.After, Tip: b.Tip, Horizon: b.Horizon, IsFormat3: b.IsFormat3, Base: b.Base}
 }
 
-// Forgets reports whether the batch may take away history that the log had.
-func (b *Batch) Forgets() bool {
+// ForgetsHistory reports whether the batch may remove history that the log had.
+func (b *Batch) ForgetsHistory() bool {
 	return b.Before.Transaction > 0 && (b.Rows.Removal != nil || b.Snapshot != digest.Digest{}) && !b.OnlyAdds()
 }
 
-// OnlyAdds reports whether the batch takes nothing away. It may still have a snapshot, which then
-// carries rows that no batch can hold.
+// OnlyAdds reports whether the batch removes nothing. It may still name a snapshot, which then carries rows that
+// are too large for a batch.
 func (b *Batch) OnlyAdds() bool {
-	return b.Rows.Removal == nil && !b.Abandons && b.After.Forgets == b.Before.Forgets
+	return b.Rows.Removal == nil && !b.AbandonsChunks && b.After.Forgets == b.Before.Forgets
 }
 
-// Removes reports whether rows that were there before the batch may be gone after it.
-func (b *Batch) Removes() bool {
-	return b.Rows.Removal != nil || b.Abandons || b.Snapshot != digest.Digest{}
+// RemovesRows reports whether rows that existed before the batch may be gone after it.
+func (b *Batch) RemovesRows() bool {
+	return b.Rows.Removal != nil || b.AbandonsChunks || b.Snapshot != digest.Digest{}
 }
 
-// PackRef names a pack that a batch introduces.
+// PackRef is the name and the size in bytes of a pack that a batch introduces.
 type PackRef struct {
-	Name Name
+	Name PackName
 	Size int64
 }
 
-// Location is where a chunk's bytes are.
+// Location is where a chunk's bytes are stored within one of a batch's packs.
 type Location struct {
-	Pack   int // index in Packs
-	Offset int64
-	Stored int64 // bytes in the pack
-	Codec  Codec
+	Pack       int // index in Batch.Packs
+	Offset     int64
+	StoredSize int64 // size in bytes in the pack, after compression
+	Codec      Codec
 }
 
-// LogName returns the name of the pack in the object of a batch. It has no timestamp
-// and never collides with another pack's name.
-func LogName(number int64) (n Name) {
+// EmbeddedPackName returns the name of the pack that is embedded in the batch with that number. The name has no
+// timestamp and never collides with another pack's name.
+func EmbeddedPackName(number int64) (n PackName) {
 	binary.BigEndian.PutUint64(n[8:], uint64(number))
 	return n
 }
 
-// LogNumber returns the number of the batch whose object embeds the named pack, if any.
-func (n Name) LogNumber() (number int64, ok bool) {
+// EmbeddingBatch returns the number of the batch whose object embeds the named pack, if any.
+func (n PackName) EmbeddingBatch() (number int64, ok bool) {
 	number = int64(binary.BigEndian.Uint64(n[8:]))
 	return number, binary.BigEndian.Uint64(n[:]) == 0 && number > 0
 }
 
-// InLog reports whether the pack of that name lies in the object of a batch.
-func (n Name) InLog() bool {
-	_, ok := n.LogNumber()
+// IsEmbedded reports whether the named pack is stored inside a batch's object instead of an object of its own.
+func (n PackName) IsEmbedded() bool {
+	_, ok := n.EmbeddingBatch()
 	return ok
 }
 
-// Sum returns the digest of a batch, given its object, which the next batch carries. It
-// leaves the pack out, whose chunks have digests of their own.
-func Sum(object []byte) digest.Digest {
-	_, b, err := split(object)
+// BatchDigest returns the digest of a batch, given the bytes of its object. The next batch stores this digest as
+// Previous. An embedded pack is not hashed, since its chunks have their own digests.
+func BatchDigest(object []byte) digest.Digest {
+	_, b, err := splitEmbeddedPack(object)
 	if err != nil {
 		b = object
 	}
 	return sha256.Sum256(b)
 }
 
-// split returns the pack in an object of the log, if there is one, and the batch.
-func split(object []byte) (pack, batch []byte, err error) {
+// splitEmbeddedPack splits a log object into its embedded pack, which may be nil, and the encoded batch.
+func splitEmbeddedPack(object []byte) (pack, batch []byte, err error) {
 	if len(object) < 8 || string(object[:3]) != packMagic[:3] {
 		return nil, object, nil
 	}
@@ -168,13 +170,13 @@ func split(object []byte) (pack, batch []byte, err error) {
 	rest := object[:len(object)-4]
 	size := int64(binary.LittleEndian.Uint32(object[len(rest):]))
 	if size < int64(len(packMagic)) || size > int64(len(rest)) {
-		return nil, nil, corrupt("a pack of %d bytes in an object of %d", size, len(object))
+		return nil, nil, corruptErrorf("a pack of %d bytes in an object of %d", size, len(object))
 	}
 	return rest[:size:size], rest[size:], nil
 }
 
-// RecordSum returns a record's sum in a Tip.
-func RecordSum(record []byte) digest.Digest {
+// RecordDigest returns the digest of a transaction record, as stored in Tip.Record. It is zero for a nil record.
+func RecordDigest(record []byte) digest.Digest {
 	if record == nil {
 		return digest.Digest{}
 	}
@@ -184,25 +186,25 @@ func RecordSum(record []byte) digest.Digest {
 // Codec says how a pack encodes a chunk's bytes.
 type Codec byte
 
-// The codecs are in the format: they never change.
+// The codecs' values are stored in buckets, so they must never change.
 const (
-	Raw  Codec = iota // as they are
-	Zstd              // one frame of Zstandard
-	codecs
+	Raw  Codec = iota // uncompressed
+	Zstd              // a single Zstandard frame
+	codecCount
 )
 
-// leasePrefix begins the nonce of a lease. The next two bytes are its term in seconds.
+// leasePrefix begins the nonce of a batch that is a lease. The next two bytes are the lease's term in seconds.
 const leasePrefix = "\xffturn\xff"
 
-// SetLease makes a batch ask other writers to wait for the next one of its Writer, for a term that is
-// rounded up to seconds. That is only advice, which a reader may ignore.
+// SetLease makes the batch a lease: it asks other writers to wait for the next batch from b.Writer, for at most
+// term, rounded up to seconds. A lease is advisory, so a reader may ignore it.
 func (b *Batch) SetLease(term time.Duration) {
 	seconds := min((term+time.Second-1)/time.Second, math.MaxUint16)
 	binary.LittleEndian.PutUint16(b.Nonce[copy(b.Nonce[:], leasePrefix):], uint16(seconds))
 }
 
-// Lease returns that term, or zero.
-func (b *Batch) Lease() time.Duration {
+// LeaseTerm returns the term that SetLease stored, or zero if the batch is not a lease.
+func (b *Batch) LeaseTerm() time.Duration {
 	if string(b.Nonce[:len(leasePrefix)]) != leasePrefix {
 		return 0
 	}
@@ -212,26 +214,28 @@ func (b *Batch) Lease() time.Duration {
 // idlePrefix begins the nonce of a batch whose writer does not expect to write again at once.
 const idlePrefix = "\xffidle\xff"
 
-// SetIdle makes a batch say that nobody should wait for its writer.
+// SetIdle flags the batch's writer as idle, so that other writers do not wait for its next batch.
 func (b *Batch) SetIdle() { copy(b.Nonce[:], idlePrefix) }
 
-// IsIdle reports whether it says so.
+// IsIdle reports whether the batch's writer has flagged itself as idle with SetIdle.
 func (b *Batch) IsIdle() bool { return string(b.Nonce[:len(idlePrefix)]) == idlePrefix }
 
-// presentPrefix begins the nonce of a batch that counts machines. The next two bytes are their number.
-const presentPrefix = "\xffhere\xff"
+// machineCountPrefix begins the nonce of a batch that records a number of running machines. The next two bytes are
+// that number.
+const machineCountPrefix = "\xffhere\xff"
 
-// SetPresent makes a batch say how many machines run with the state after it. Like a lease, that is only advice.
-func (b *Batch) SetPresent(machines int) {
+// SetMachineCount records in the batch how many machines are running with the database state after this batch. Like
+// a lease, the count is advisory.
+func (b *Batch) SetMachineCount(machines int) {
 	if machines > 0 {
-		binary.LittleEndian.PutUint16(b.Nonce[copy(b.Nonce[:], presentPrefix):], uint16(min(machines, math.MaxUint16)))
+		binary.LittleEndian.PutUint16(b.Nonce[copy(b.Nonce[:], machineCountPrefix):], uint16(min(machines, math.MaxUint16)))
 	}
 }
 
-// Present returns that number, or zero.
-func (b *Batch) Present() int {
-	if string(b.Nonce[:len(presentPrefix)]) != presentPrefix {
+// MachineCount returns the number of running machines that SetMachineCount stored, or zero.
+func (b *Batch) MachineCount() int {
+	if string(b.Nonce[:len(machineCountPrefix)]) != machineCountPrefix {
 		return 0
 	}
-	return int(binary.LittleEndian.Uint16(b.Nonce[len(presentPrefix):]))
+	return int(binary.LittleEndian.Uint16(b.Nonce[len(machineCountPrefix):]))
 }

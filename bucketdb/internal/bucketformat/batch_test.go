@@ -30,7 +30,7 @@ func example(t testing.TB) (*Batch, []byte) {
 	t.Helper()
 	text := bytes.Repeat([]byte("stardust "), 100)
 	random := noise.Bytes(1, 300)
-	var pack Pack
+	var pack PackBuilder
 	c := compressor(t)
 	b := &Batch{
 		Identity: Identity{1, 2, 3}, Number: 2, Previous: digest.Of([]byte("one")),
@@ -50,9 +50,9 @@ func example(t testing.TB) (*Batch, []byte) {
 			})}},
 		},
 	}
-	b.Tip = Tip{Record: RecordSum(b.Rows.Records[0].Bytes), Chunk: digest.Of(random), Payload: digest.Of([]byte("both"))}
+	b.Tip = Tip{Record: RecordDigest(b.Rows.Records[0].Bytes), Chunk: digest.Of(random), Payload: digest.Of([]byte("both"))}
 	bytes := pack.Finish()
-	b.Packs = []PackRef{{Name{9}, int64(len(bytes))}}
+	b.Packs = []PackRef{{PackName{9}, int64(len(bytes))}}
 	return b, bytes
 }
 
@@ -93,31 +93,31 @@ func TestTheBytesOfABatchNeverChange(t *testing.T) {
 // and that nothing else is mistaken for such an object.
 func TestABatchCanHaveItsPackWithIt(t *testing.T) {
 	b, _ := example(t)
-	var pack Pack
+	var pack PackBuilder
 	b.Locations = []Location{pack.Add(digest.Of([]byte("abc")), []byte("abc"), compressor(t))}
 	b.Rows.Chunks = []replica.Chunk{{Row: 4, Digest: digest.Of([]byte("abc")), Size: 3}}
 	b.Rows.Payloads = nil
-	b.Pack = pack.Finish()
-	b.Packs = []PackRef{{LogName(b.Number), int64(len(b.Pack))}}
+	b.EmbeddedPack = pack.Finish()
+	b.Packs = []PackRef{{EmbeddedPackName(b.Number), int64(len(b.EmbeddedPack))}}
 	object := b.Encode()
 	golden(t, "batch-with-pack", object)
 	decoded, err := Decode(object)
-	if err != nil || !bytes.Equal(decoded.Pack, b.Pack) || !bytes.Equal(decoded.Encode(), object) {
+	if err != nil || !bytes.Equal(decoded.EmbeddedPack, b.EmbeddedPack) || !bytes.Equal(decoded.Encode(), object) {
 		t.Fatalf("%+v, %v", decoded, err)
 	}
 	alone := *b
-	alone.Pack = nil
-	if Sum(object) != Sum(alone.Encode()) {
+	alone.EmbeddedPack = nil
+	if BatchDigest(object) != BatchDigest(alone.Encode()) {
 		t.Error("the batch has another digest without its pack")
 	}
 	own := b.Packs[0]
 	for name, change := range map[string]func(){
-		"no pack":              func() { b.Pack = nil },
+		"no pack":              func() { b.EmbeddedPack = nil },
 		"another size":         func() { b.Packs[0].Size++ },
-		"another batch's":      func() { b.Packs[0].Name = LogName(b.Number + 1) },
-		"a pack of no name":    func() { b.Packs[0].Name = Name{1} },
-		"the second of packs":  func() { b.Packs = []PackRef{{Name{1}, 100}, own} },
-		"an object of its own": func() { b.Pack, b.Packs[0].Name = nil, LogName(1) },
+		"another batch's":      func() { b.Packs[0].Name = EmbeddedPackName(b.Number + 1) },
+		"a pack of no name":    func() { b.Packs[0].Name = PackName{1} },
+		"the second of packs":  func() { b.Packs = []PackRef{{PackName{1}, 100}, own} },
+		"an object of its own": func() { b.EmbeddedPack, b.Packs[0].Name = nil, EmbeddedPackName(1) },
 	} {
 		before := *b
 		b.Packs = []PackRef{own}
@@ -190,7 +190,7 @@ func TestTheBytesOfAKeyNeverChange(t *testing.T) {
 // TestAPackOfRawChunksNeverChanges omits compression, whose output may differ between
 // library versions.
 func TestAPackOfRawChunksNeverChanges(t *testing.T) {
-	var pack Pack
+	var pack PackBuilder
 	pack.Add(digest.Of([]byte("abc")), []byte("abc"), compressor(t))
 	golden(t, "pack", pack.Finish())
 }
@@ -209,7 +209,7 @@ func TestAPackGivesItsChunksBack(t *testing.T) {
 		if l.Location != b.Locations[i] || l.Digest != b.Rows.Chunks[i].Digest {
 			t.Errorf("chunk %d: the footer says %+v, the batch %+v", i, l.Location, b.Locations[i])
 		}
-		data, err := c.Open(nil, pack[l.Location.Offset:l.Location.Offset+l.Location.Stored], l.Location.Codec, l.Size)
+		data, err := c.Decompress(nil, pack[l.Location.Offset:l.Location.Offset+l.Location.StoredSize], l.Location.Codec, l.Size)
 		if err != nil || digest.Of(data) != l.Digest {
 			t.Errorf("chunk %d: %v", i, err)
 		}
@@ -254,11 +254,11 @@ func other(g Genesis, err error) error {
 func FuzzDecode(f *testing.F) {
 	b, pack := example(f)
 	f.Add(b.Encode())
-	b.Pack, b.Packs[0].Name = pack, LogName(b.Number)
+	b.EmbeddedPack, b.Packs[0].Name = pack, EmbeddedPackName(b.Number)
 	f.Add(b.Encode())
 	f.Fuzz(func(t *testing.T, in []byte) {
 		// A valid checksum lets the fuzzer get further.
-		if _, b, err := split(in); err == nil && len(b) > 32 {
+		if _, b, err := splitEmbeddedPack(in); err == nil && len(b) > 32 {
 			sum := digest.Of(b[:len(b)-32])
 			copy(b[len(b)-32:], sum[:])
 		}
@@ -304,8 +304,8 @@ func TestABundleGivesItsBatchesBack(t *testing.T) {
 			t.Errorf("byte %d altered: nothing is noticed", n)
 		}
 	}
-	golden(t, "bundle", encoded[:bundleHeader]) // the rest varies by library version
-	large := &Bundle{First: 1, Batches: [][]byte{make([]byte, MaxBundle)}}
+	golden(t, "bundle", encoded[:bundleHeaderSize]) // the rest varies by library version
+	large := &Bundle{First: 1, Batches: [][]byte{make([]byte, MaxBundleSize)}}
 	if encoded, err = large.Encode(); err != nil {
 		t.Fatal(err)
 	}
@@ -346,7 +346,7 @@ func FuzzDecodePack(f *testing.F) {
 			return
 		}
 		for _, l := range listed {
-			data, err := c.Open(nil, in[l.Location.Offset:l.Location.Offset+l.Location.Stored], l.Location.Codec, l.Size)
+			data, err := c.Decompress(nil, in[l.Location.Offset:l.Location.Offset+l.Location.StoredSize], l.Location.Codec, l.Size)
 			if err == nil && int64(len(data)) != l.Size {
 				t.Errorf("%+v has %d bytes", l, len(data))
 			}

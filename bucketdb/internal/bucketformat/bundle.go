@@ -8,20 +8,20 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// MaxBundle bounds the bytes of the batches in a bundle.
-const MaxBundle = 32 << 20
+// MaxBundleSize is the largest total size of the batches in a bundle, in bytes, before compression.
+const MaxBundleSize = 32 << 20
 
 const (
-	bundleMagic  = "SDu\x01"
-	bundleHeader = len(bundleMagic) + 16 + 8 + 4
-	// bundleWindow bounds the memory that a frame asks for.
+	bundleMagic      = "SDu\x01"
+	bundleHeaderSize = len(bundleMagic) + 16 + 8 + 4
+	// bundleWindow is the largest Zstandard window that a bundle may use, in bytes. It bounds the decoder's memory.
 	bundleWindow = 8 << 20
 )
 
-// Bundle is adjacent batches of a log in one object, as they are.
+// Bundle is a copy of consecutive batches of a log, byte for byte, in a single object.
 type Bundle struct {
 	Identity Identity
-	First    int64 // number
+	First    int64 // number of the first batch
 	Batches  [][]byte
 }
 
@@ -46,37 +46,37 @@ func (u *Bundle) Encode() ([]byte, error) {
 
 // DecodeBundle decodes a Bundle. It does not validate the batches.
 func DecodeBundle(b []byte) (*Bundle, error) {
-	if len(b) < bundleHeader || string(b[:3]) != bundleMagic[:3] {
-		return nil, corrupt("no bundle")
+	if len(b) < bundleHeaderSize || string(b[:3]) != bundleMagic[:3] {
+		return nil, corruptErrorf("no bundle")
 	}
 	if b[3] != bundleMagic[3] {
 		return nil, ErrNewer
 	}
-	d := decoder{rest: b[len(bundleMagic):bundleHeader]}
+	d := decoder{remaining: b[len(bundleMagic):bundleHeaderSize]}
 	u := new(Bundle)
 	copy(u.Identity[:], d.take(16))
 	u.First = d.int()
 	count := int(binary.LittleEndian.Uint32(d.take(4)))
-	if d.bad || u.First < 1 || count < 1 {
-		return nil, corrupt("malformed bundle")
+	if d.failed || u.First < 1 || count < 1 {
+		return nil, corruptErrorf("malformed bundle")
 	}
-	r, err := zstd.NewReader(bytes.NewReader(b[bundleHeader:]), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(bundleWindow))
+	r, err := zstd.NewReader(bytes.NewReader(b[bundleHeaderSize:]), zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(bundleWindow))
 	if err != nil {
-		return nil, corrupt("bundle: %v", err)
+		return nil, corruptErrorf("bundle: %v", err)
 	}
 	defer r.Close()
-	plain, err := io.ReadAll(io.LimitReader(r, MaxBundle+1))
+	plain, err := io.ReadAll(io.LimitReader(r, MaxBundleSize+1))
 	if err != nil {
-		return nil, corrupt("bundle: %v", err)
+		return nil, corruptErrorf("bundle: %v", err)
 	}
-	if len(plain) > MaxBundle {
-		return nil, corrupt("a bundle of more than %d bytes", MaxBundle)
+	if len(plain) > MaxBundleSize {
+		return nil, corruptErrorf("a bundle of more than %d bytes", MaxBundleSize)
 	}
-	for d = (decoder{rest: plain}); len(d.rest) > 0 && !d.bad; {
+	for d = (decoder{remaining: plain}); len(d.remaining) > 0 && !d.failed; {
 		u.Batches = append(u.Batches, d.take(d.count()))
 	}
-	if d.bad || len(u.Batches) != count {
-		return nil, corrupt("a bundle of %d batches has %d", count, len(u.Batches))
+	if d.failed || len(u.Batches) != count {
+		return nil, corruptErrorf("a bundle of %d batches has %d", count, len(u.Batches))
 	}
 	return u, nil
 }

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	batchMagic = "SDb\x01"
-	fixedSize  = 4 + 1 + 16 + 8 + 32 + 16 + 16 + 8 + 24 + 24 + 96
+	batchMagic      = "SDb\x01"
+	batchHeaderSize = 4 + 1 + 16 + 8 + 32 + 16 + 16 + 8 + 24 + 24 + 96
 )
 
-// The kinds of entries. A batch has them in this order.
+// The types of a batch's entries. Entries must appear in this order.
 const (
 	entryPack = iota + 1
 	entryChunks
@@ -28,20 +28,20 @@ const (
 
 // Encode returns the bytes of the batch's object.
 func (b *Batch) Encode() []byte {
-	out := b.body()
+	out := b.encodeBody()
 	sum := sha256.Sum256(out)
 	out = append(out, sum[:]...)
-	if b.Pack == nil {
+	if b.EmbeddedPack == nil {
 		return out
 	}
-	object := make([]byte, 0, len(b.Pack)+len(out)+4)
-	object = append(append(object, b.Pack...), out...)
-	return binary.LittleEndian.AppendUint32(object, uint32(len(b.Pack)))
+	object := make([]byte, 0, len(b.EmbeddedPack)+len(out)+4)
+	object = append(append(object, b.EmbeddedPack...), out...)
+	return binary.LittleEndian.AppendUint32(object, uint32(len(b.EmbeddedPack)))
 }
 
-// body returns all but the checksum.
-func (b *Batch) body() []byte {
-	out := make([]byte, 0, fixedSize+sha256.Size+48*len(b.Rows.Chunks)+64*len(b.Rows.Payloads)+96*len(b.Rows.Records))
+// encodeBody encodes the batch without its trailing checksum and without its embedded pack.
+func (b *Batch) encodeBody() []byte {
+	out := make([]byte, 0, batchHeaderSize+sha256.Size+48*len(b.Rows.Chunks)+64*len(b.Rows.Payloads)+96*len(b.Rows.Records))
 	out = append(out, batchMagic...)
 	out = append(out, 0) // flags
 	out = append(out, b.Identity[:]...)
@@ -77,8 +77,8 @@ func (b *Batch) body() []byte {
 	if b.Horizon > 0 {
 		out = appendEntry(out, entryHorizon, binary.AppendUvarint(entry[:0], uint64(b.Horizon)))
 	}
-	if b.Expiring {
-		out = b.appendExpiry(out)
+	if b.IsFormat3 {
+		out = b.appendFormat3Entries(out)
 	}
 	return out
 }
@@ -87,27 +87,28 @@ func (b *Batch) appendChunks(out []byte) []byte {
 	out = binary.AppendUvarint(out, uint64(len(b.Rows.Chunks)))
 	row := b.Before.Chunk
 	for i, c := range b.Rows.Chunks {
-		place := b.Locations[i]
+		location := b.Locations[i]
 		out = binary.AppendUvarint(out, uint64(c.Row-row))
 		row = c.Row
 		out = append(out, c.Digest[:]...)
 		out = binary.AppendUvarint(out, uint64(c.Size))
-		out = appendPlace(out, place)
+		out = appendLocation(out, location)
 	}
 	return out
 }
 
-func appendPlace(out []byte, p Location) []byte {
-	return append(appendNumbers(out, int64(p.Pack), p.Offset, p.Stored), byte(p.Codec))
+func appendLocation(out []byte, p Location) []byte {
+	return append(appendUvarints(out, int64(p.Pack), p.Offset, p.StoredSize), byte(p.Codec))
 }
 
-func appendNumbers(out []byte, numbers ...int64) []byte {
+func appendUvarints(out []byte, numbers ...int64) []byte {
 	for _, n := range numbers {
 		out = binary.AppendUvarint(out, uint64(n))
 	}
 	return out
 }
 
+// appendPayload encodes p, with its row id as a delta from row, the id of the previous payload.
 func appendPayload(out []byte, p *replica.Payload, row int64) []byte {
 	out = binary.AppendUvarint(out, uint64(p.Row-row))
 	out = append(out, p.Digest[:]...)
@@ -125,6 +126,7 @@ func appendEntry(out []byte, kind byte, entry []byte) []byte {
 	return append(out, entry...)
 }
 
+// appendPosition encodes p without its count of forgets, which format 3 stores separately.
 func appendPosition(out []byte, p replica.Position) []byte {
 	return appendInt(appendInt(appendInt(out, p.Transaction), p.Chunk), p.Payload)
 }

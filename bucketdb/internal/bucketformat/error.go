@@ -7,12 +7,12 @@ import (
 
 // Errors returned by decoders.
 var (
-	// ErrCorrupt: the bytes are not what was written.
+	// ErrCorrupt means that an object's bytes differ from what was written.
 	ErrCorrupt = errors.New("damaged")
-	// ErrNewer: a newer version wrote them.
+	// ErrNewer means that an object was written by a newer release, in a format that this one cannot read.
 	ErrNewer = errors.New("written by a newer version; upgrade to read it")
 )
 
-func corrupt(format string, args ...any) error {
+func corruptErrorf(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrCorrupt}, args...)...)
 }

@@ -27,16 +27,16 @@ func expiringLog() (first, second *Batch) {
 		return replica.Chunk{Row: id, Digest: d, Size: size}, replica.Payload{Row: id, Digest: d, Size: size, Entries: []replica.ChunkRef{{Chunk: id, Size: size}}},
 			replica.Record{ID: 2 * id, Bytes: catalog.AppendRecord(nil, &catalog.Transaction{ID: 2 * id, Time: time.Unix(id, 0), Facts: facts})}
 	}
-	first = &Batch{Number: 1, Time: time.Unix(1, 0).UTC(), After: replica.Position{Transaction: 4, Chunk: 2, Payload: 2}, Packs: []PackRef{{Name{1}, 100}}}
+	first = &Batch{Number: 1, Time: time.Unix(1, 0).UTC(), After: replica.Position{Transaction: 4, Chunk: 2, Payload: 2}, Packs: []PackRef{{PackName{1}, 100}}}
 	for i, content := range []string{"goes", "stay"} {
 		c, p, r := file(int64(i)+1, content)
 		first.Rows.Chunks, first.Rows.Payloads, first.Rows.Records = append(first.Rows.Chunks, c), append(first.Rows.Payloads, p), append(first.Rows.Records, r)
-		first.Locations = append(first.Locations, Location{Offset: 4 + 4*int64(i), Stored: 4})
+		first.Locations = append(first.Locations, Location{Offset: 4 + 4*int64(i), StoredSize: 4})
 	}
-	second = first.Next()
-	second.Previous, second.Time, second.Expiring, second.After.Forgets, second.Tip.Forget = Sum(first.Encode()), first.Time, true, 1, catalog.ForgetID{7}
-	second.Base = Base{Number: 1, Snapshot: digest.Digest{9}, Packs: 1}
-	second.Packs, second.Moves, second.Retired = []PackRef{{Name{2}, 60}}, []Move{{2, Location{Offset: 4, Stored: 4}}}, []Name{{1}}
+	second = first.NextEmpty()
+	second.Previous, second.Time, second.IsFormat3, second.After.Forgets, second.Tip.Forget = BatchDigest(first.Encode()), first.Time, true, 1, catalog.ForgetID{7}
+	second.Base = Base{Number: 1, Snapshot: digest.Digest{9}, PackCount: 1}
+	second.Packs, second.Moves, second.RetiredPacks = []PackRef{{PackName{2}, 60}}, []Move{{2, Location{Offset: 4, StoredSize: 4}}}, []PackName{{1}}
 	second.Rows.Removal = &replica.Removal{
 		ID: second.Tip.Forget, Purge: true, Payloads: []int64{1}, Chunks: []int64{1}, Edits: []catalog.Edit{{Transaction: 2, Gone: true, Entities: []int64{1}}},
 	}
@@ -65,7 +65,7 @@ func TestTheEntriesOfExpiryComeBack(t *testing.T) {
 func TestTheFormatOfExpiryStays(t *testing.T) {
 	first, second := expiringLog()
 	sum, err := expiredState(t).WriteSnapshot(t.Context(), nil, Identity{1}, 2)
-	got := [...]string{Sum(second.Encode()).String()[:16], digest.Of(first.Tombstone(second.Previous).Encode(Identity{1})).String()[:16], sum.String()[:16]}
+	got := [...]string{BatchDigest(second.Encode()).String()[:16], digest.Of(first.Tombstone(second.Previous).Encode(Identity{1})).String()[:16], sum.String()[:16]}
 	if want := [...]string{"518c6ae86c69b73d", "e8745dc110d7896f", "84c38efa87639849"}; err != nil || got != want {
 		t.Errorf("got %q, %v", got, err)
 	}
@@ -74,8 +74,8 @@ func TestTheFormatOfExpiryStays(t *testing.T) {
 // contentOf returns all that a state has.
 func contentOf(t *testing.T, s *State) []any {
 	t.Helper()
-	payloads, errPayloads := s.Payloads(t.Context(), 0, largest, math.MaxInt)
-	records, errRecords := s.Records(t.Context(), 0, largest, math.MaxInt)
+	payloads, errPayloads := s.Payloads(t.Context(), 0, maxNumber, math.MaxInt)
+	records, errRecords := s.Records(t.Context(), 0, maxNumber, math.MaxInt)
 	if err := errors.Join(errPayloads, errRecords); err != nil {
 		t.Fatal(err)
 	}
@@ -83,12 +83,12 @@ func contentOf(t *testing.T, s *State) []any {
 }
 
 func decodeSnapshot(object []byte, sum digest.Digest) (*State, error) {
-	return DecodeState(io.NewSectionReader(bytes.NewReader(object), 0, int64(len(object))), Identity{1}, 2, sum)
+	return DecodeSnapshot(io.NewSectionReader(bytes.NewReader(object), 0, int64(len(object))), Identity{1}, 2, sum)
 }
 
 func TestASnapshotIsItsState(t *testing.T) {
 	s := expiredState(t)
-	if chunks := slices.Collect(s.AllChunks()); len(chunks) != 1 || chunks[0].Pack != (Name{2}) {
+	if chunks := slices.Collect(s.AllChunks()); len(chunks) != 1 || chunks[0].Pack != (PackName{2}) {
 		t.Errorf("chunks %+v", chunks)
 	}
 	var out bytes.Buffer
@@ -103,7 +103,7 @@ func TestASnapshotIsItsState(t *testing.T) {
 	if packs, err := DecodePackList(object[:PackListSize(1)], Identity{1}, 2); err != nil || !reflect.DeepEqual(packs, s.Packs) {
 		t.Errorf("packs %v, %v", packs, err)
 	}
-	if end, err := DecodeSnapshotEnd(object[:PackListSize(0)], Identity{1}, 2); err != nil || end != s.Position {
+	if end, err := DecodeSnapshotPosition(object[:PackListSize(0)], Identity{1}, 2); err != nil || end != s.Position {
 		t.Errorf("end %v, %v", end, err)
 	}
 	for i := range object {
@@ -129,13 +129,13 @@ func TestALargeStateTakesLittleMemory(t *testing.T) {
 	before, s, name := live(), NewState(), strings.Repeat("n", 200)
 	var edits []catalog.Edit
 	for n := range int64(batches) {
-		b := &Batch{Packs: []PackRef{{Name{1, byte(n)}, 1 << 20}}}
+		b := &Batch{Packs: []PackRef{{PackName{1, byte(n)}, 1 << 20}}}
 		tr := &catalog.Transaction{ID: (n + 1) * (files + 1), Time: time.Unix(0, 0)}
 		for i := range int64(files) {
 			row := n*files + i + 1
 			d := digest.Of(fmt.Append(nil, row))
 			b.Rows.Chunks = append(b.Rows.Chunks, replica.Chunk{Row: row, Digest: d, Size: 1})
-			b.Locations = append(b.Locations, Location{Offset: 4 + i, Stored: 1})
+			b.Locations = append(b.Locations, Location{Offset: 4 + i, StoredSize: 1})
 			b.Rows.Payloads = append(b.Rows.Payloads, replica.Payload{Row: row, Digest: d, Size: 1, Entries: []replica.ChunkRef{{Chunk: row, Size: 1}}})
 			tr.Facts = append(tr.Facts, catalog.String(row+n, catalog.AttributeName, name), catalog.Digest(row+n, catalog.AttributeDigest, d))
 		}
@@ -165,9 +165,9 @@ func TestALargeStateTakesLittleMemory(t *testing.T) {
 func TestARepackedPackHasItsChunksAndItsSize(t *testing.T) {
 	var chunks []Chunk
 	for size := int64(1); size < 1<<17; size *= 3 {
-		chunks = append(chunks, Chunk{Chunk: replica.Chunk{Size: 2 * size}, Stored: size, Codec: Zstd})
+		chunks = append(chunks, Chunk{Chunk: replica.Chunk{Size: 2 * size}, StoredSize: size, Codec: Zstd})
 	}
-	object, places, err := Repack(chunks, func(stored [][]byte) error {
+	object, locations, err := Repack(chunks, func(stored [][]byte) error {
 		for i := range stored {
 			stored[i][0] = byte(i)
 		}
@@ -180,9 +180,9 @@ func TestARepackedPackHasItsChunksAndItsSize(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, place := range places {
-		if listed[i].Location != place || object[place.Offset] != byte(i) {
-			t.Errorf("chunk %d is at %+v, and listed at %+v", i, place, listed[i].Location)
+	for i, location := range locations {
+		if listed[i].Location != location || object[location.Offset] != byte(i) {
+			t.Errorf("chunk %d is at %+v, and listed at %+v", i, location, listed[i].Location)
 		}
 	}
 }
@@ -190,9 +190,9 @@ func TestARepackedPackHasItsChunksAndItsSize(t *testing.T) {
 // FuzzExpiry gives the entries of a batch a right checksum, and applies what decodes.
 func FuzzExpiry(f *testing.F) {
 	first, second := expiringLog()
-	f.Add(second.body()[fixedSize:])
+	f.Add(second.encodeBody()[batchHeaderSize:])
 	f.Fuzz(func(t *testing.T, entries []byte) {
-		body := append(second.body()[:fixedSize], entries...)
+		body := append(second.encodeBody()[:batchHeaderSize], entries...)
 		sum := digest.Of(body)
 		object := append(body, sum[:]...)
 		b, err := Decode(object)
@@ -224,13 +224,13 @@ func FuzzTombstone(f *testing.F) {
 func FuzzStateRows(f *testing.F) {
 	s := expiredState(f)
 	var seed bytes.Buffer
-	if err := s.writeRows(f.Context(), &seed, map[Name]int{{2}: 0}); err != nil {
+	if err := s.writeRows(f.Context(), &seed, map[PackName]int{{2}: 0}); err != nil {
 		f.Fatal(err)
 	}
 	f.Add(seed.Bytes())
 	f.Fuzz(func(t *testing.T, rows []byte) {
-		r := rowReader{state: NewState(), packs: []PackRef{{Name{2}, 60}}, takeChunk: func(_ *State, c Chunk) error {
-			if c.Offset+c.Stored > 60 || c.Row > s.Position.Chunk {
+		r := rowReader{state: NewState(), packs: []PackRef{{PackName{2}, 60}}, onChunk: func(_ *State, c Chunk) error {
+			if c.Offset+c.StoredSize > 60 || c.Row > s.Position.Chunk {
 				t.Errorf("chunk %+v", c)
 			}
 			return nil

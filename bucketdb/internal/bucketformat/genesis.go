@@ -12,10 +12,11 @@ type Identity [16]byte
 // String returns the identity in hexadecimal digits.
 func (i Identity) String() string { return hex.EncodeToString(i[:]) }
 
-// The versions of the format. All other objects of an encrypted database are encrypted.
+// The format versions that a genesis object can state. In an encrypted database, the genesis object itself is not
+// encrypted.
 const (
-	plain     = 1
-	encrypted = 2
+	formatPlain     = 1
+	formatEncrypted = 2
 )
 
 // KeyName identifies the key of an encrypted database.
@@ -24,10 +25,10 @@ type KeyName [16]byte
 // String returns the name in hexadecimal digits.
 func (k KeyName) String() string { return hex.EncodeToString(k[:]) }
 
-// Genesis is the object that makes a prefix a database.
+// Genesis is the first object of a database in a bucket. It makes a prefix a database, and holds its identity.
 type Genesis struct {
 	Identity Identity
-	// Key names the key of an encrypted database; zero means that it is plain.
+	// Key identifies the key of an encrypted database. It is zero if the database is not encrypted.
 	Key KeyName
 }
 
@@ -42,11 +43,11 @@ type genesisJSON struct {
 
 // Encode returns the object's bytes: one line of JSON.
 func (g Genesis) Encode() []byte {
-	all := genesisJSON{Format: plain, Identity: g.Identity.String()}
+	all := genesisJSON{Format: formatPlain, Identity: g.Identity.String()}
 	if g.Encrypted() {
-		all.Format, all.Key = encrypted, g.Key.String()
+		all.Format, all.Key = formatEncrypted, g.Key.String()
 	}
-	b, _ := json.Marshal(all) // plain values
+	b, _ := json.Marshal(all) // strings and numbers cannot fail to marshal
 	return append(b, '\n')
 }
 
@@ -57,30 +58,31 @@ func DecodeGenesis(b []byte) (g Genesis, err error) {
 		Format int `json:"format"`
 	}
 	if err := json.Unmarshal(b, &known); err != nil || known.Format < 1 {
-		return g, corrupt("not a JSON object with a format")
+		return g, corruptErrorf("not a JSON object with a format")
 	}
-	if known.Format > encrypted {
+	if known.Format > formatEncrypted {
 		return g, ErrNewer
 	}
 	var all genesisJSON
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&all); err != nil {
-		return g, corrupt("%v", err)
+		return g, corruptErrorf("%v", err)
 	}
-	if !decodeName(g.Identity[:], all.Identity) {
-		return Genesis{}, corrupt("identity %.40q is not 32 hexadecimal digits", all.Identity)
+	if !decodeHex(g.Identity[:], all.Identity) {
+		return Genesis{}, corruptErrorf("identity %.40q is not 32 hexadecimal digits", all.Identity)
 	}
-	if all.Key != "" && !decodeName(g.Key[:], all.Key) {
-		return Genesis{}, corrupt("key %.40q is not 32 hexadecimal digits", all.Key)
+	if all.Key != "" && !decodeHex(g.Key[:], all.Key) {
+		return Genesis{}, corruptErrorf("key %.40q is not 32 hexadecimal digits", all.Key)
 	}
 	if !bytes.Equal(g.Encode(), b) {
-		return Genesis{}, corrupt("not as it was written")
+		return Genesis{}, corruptErrorf("not as it was written")
 	}
 	return g, nil
 }
 
-func decodeName(to []byte, text string) bool {
+// decodeHex decodes hexadecimal text into to, and reports whether it had exactly len(to) bytes.
+func decodeHex(to []byte, text string) bool {
 	b, err := hex.DecodeString(text)
 	return err == nil && len(b) == len(to) && copy(to, b) == len(to)
 }

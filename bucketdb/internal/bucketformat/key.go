@@ -8,21 +8,21 @@ import (
 
 const keyMagic = "SDk\x01"
 
-// EncodeKey returns the object that opens an encrypted database.
+// EncodeKey returns the bytes of the object that stores a key slot of an encrypted database.
 func EncodeKey(s *seal.Slot) []byte { return append([]byte(keyMagic), s.Encode()...) }
 
-// DecodeKey decodes what EncodeKey made.
+// DecodeKey decodes a key slot that EncodeKey has encoded.
 func DecodeKey(b []byte) (seal.Slot, error) {
 	rest, found := bytes.CutPrefix(b, []byte(keyMagic[:3]))
 	switch {
 	case !found || len(rest) == 0:
-		return seal.Slot{}, corrupt("it has no key header")
+		return seal.Slot{}, corruptErrorf("it has no key header")
 	case rest[0] != keyMagic[3]:
 		return seal.Slot{}, ErrNewer
 	}
 	slot, used, err := seal.DecodeSlot(rest[1:])
 	if err != nil || !used {
-		return seal.Slot{}, corrupt("it contains no key: %v", err)
+		return seal.Slot{}, corruptErrorf("it contains no key: %v", err)
 	}
 	return slot, nil
 }

@@ -13,86 +13,87 @@ import (
 
 const (
 	packMagic = "SDp\x01"
-	// trailer is the footer's size, its CRC32C and the magic.
-	trailer = 4 + 4 + len(packMagic)
+	// packTrailerSize is the size in bytes of a pack's end: the footer's length, the footer's CRC32C, and the
+	// magic.
+	packTrailerSize = 4 + 4 + len(packMagic)
 )
 
-// Pack is an object of chunks' bytes under construction. Its footer names them,
-// so that all chunks can be found again by the packs alone.
-type Pack struct {
+// PackBuilder builds a pack: an object that holds the bytes of many chunks. The pack's footer lists the chunks, so
+// that they can be found even if the log is lost.
+type PackBuilder struct {
 	bytes  []byte
 	footer []byte
 	count  uint64
 }
 
 // Len returns how many bytes the pack has so far.
-func (p *Pack) Len() int { return len(p.bytes) }
+func (p *PackBuilder) Len() int { return len(p.bytes) }
 
-// Grow makes room for n more bytes.
-func (p *Pack) Grow(n int) { p.bytes = slices.Grow(p.bytes, n) }
+// Grow increases the buffer's capacity, so that n more bytes fit without another allocation.
+func (p *PackBuilder) Grow(n int) { p.bytes = slices.Grow(p.bytes, n) }
 
-// Add appends a chunk and returns its place. The caller sets the pack index.
-func (p *Pack) Add(d digest.Digest, data []byte, c *Compressor) Location {
+// Add appends a chunk to the pack and returns its location. The caller sets Location.Pack.
+func (p *PackBuilder) Add(d digest.Digest, data []byte, c *Compressor) Location {
 	if len(p.bytes) == 0 {
 		p.bytes = append(p.bytes, packMagic...)
 	}
-	place := Location{Offset: int64(len(p.bytes)), Codec: Zstd}
-	p.bytes = c.append(p.bytes, data)
-	// Data that barely compresses is stored as it is, which makes reads cheaper.
-	if place.Stored = int64(len(p.bytes)) - place.Offset; place.Stored > int64(len(data))*15/16 {
-		p.bytes = append(p.bytes[:place.Offset], data...)
-		place.Stored, place.Codec = int64(len(data)), Raw
+	location := Location{Offset: int64(len(p.bytes)), Codec: Zstd}
+	p.bytes = c.appendCompressed(p.bytes, data)
+	// Data that barely compresses is stored uncompressed, which makes reads cheaper.
+	if location.StoredSize = int64(len(p.bytes)) - location.Offset; location.StoredSize > int64(len(data))*15/16 {
+		p.bytes = append(p.bytes[:location.Offset], data...)
+		location.StoredSize, location.Codec = int64(len(data)), Raw
 	}
-	return p.list(d, int64(len(data)), place)
+	return p.addToFooter(d, int64(len(data)), location)
 }
 
 // PackSize returns the size in bytes of a pack of these chunks, in this order.
 func PackSize(chunks []Chunk) int64 {
 	offset := int64(len(packMagic))
 	var numbers []byte
-	footer := len(appendNumbers(numbers, int64(len(chunks))))
+	footer := len(appendUvarints(numbers, int64(len(chunks))))
 	for i := range chunks {
-		numbers = appendNumbers(numbers[:0], chunks[i].Size, offset, chunks[i].Stored)
+		numbers = appendUvarints(numbers[:0], chunks[i].Size, offset, chunks[i].StoredSize)
 		footer += len(numbers) + len(digest.Digest{}) + 1 + 4
-		offset += chunks[i].Stored
+		offset += chunks[i].StoredSize
 	}
-	return offset + int64(footer+trailer)
+	return offset + int64(footer+packTrailerSize)
 }
 
-// Repack makes a pack of chunks as other packs store them, and returns their places in it. fill
-// copies each chunk's stored bytes to the slice with its index.
-func Repack(chunks []Chunk, fill func(stored [][]byte) error) (object []byte, places []Location, err error) {
-	p := Pack{bytes: append(make([]byte, 0, PackSize(chunks)), packMagic...)}
+// Repack builds a pack from chunks of other packs without recompressing them, and returns their new locations. fill
+// must copy the stored bytes of chunks[i] into stored[i].
+func Repack(chunks []Chunk, fill func(stored [][]byte) error) (object []byte, locations []Location, err error) {
+	p := PackBuilder{bytes: append(make([]byte, 0, PackSize(chunks)), packMagic...)}
 	stored := make([][]byte, len(chunks))
-	places = make([]Location, len(chunks))
+	locations = make([]Location, len(chunks))
 	for i := range chunks {
-		places[i] = Location{Offset: int64(len(p.bytes)), Stored: chunks[i].Stored, Codec: chunks[i].Codec}
-		p.bytes = p.bytes[:places[i].Offset+places[i].Stored]
-		stored[i] = p.bytes[places[i].Offset:]
+		locations[i] = Location{Offset: int64(len(p.bytes)), StoredSize: chunks[i].StoredSize, Codec: chunks[i].Codec}
+		p.bytes = p.bytes[:locations[i].Offset+locations[i].StoredSize]
+		stored[i] = p.bytes[locations[i].Offset:]
 	}
 	if err := fill(stored); err != nil {
 		return nil, nil, err
 	}
 	for i := range chunks {
-		p.list(chunks[i].Digest, chunks[i].Size, places[i])
+		p.addToFooter(chunks[i].Digest, chunks[i].Size, locations[i])
 	}
-	return p.Finish(), places, nil
+	return p.Finish(), locations, nil
 }
 
-// list adds a chunk that is in place to the footer.
-func (p *Pack) list(d digest.Digest, size int64, place Location) Location {
+// addToFooter lists in the footer a chunk whose bytes are already in the pack.
+func (p *PackBuilder) addToFooter(d digest.Digest, size int64, location Location) Location {
 	p.count++
 	p.footer = append(p.footer, d[:]...)
 	p.footer = binary.AppendUvarint(p.footer, uint64(size))
-	p.footer = binary.AppendUvarint(p.footer, uint64(place.Offset))
-	p.footer = binary.AppendUvarint(p.footer, uint64(place.Stored))
-	p.footer = append(p.footer, byte(place.Codec))
-	p.footer = binary.LittleEndian.AppendUint32(p.footer, crc(p.bytes[place.Offset:][:place.Stored]))
-	return place
+	p.footer = binary.AppendUvarint(p.footer, uint64(location.Offset))
+	p.footer = binary.AppendUvarint(p.footer, uint64(location.StoredSize))
+	p.footer = append(p.footer, byte(location.Codec))
+	p.footer = binary.LittleEndian.AppendUint32(p.footer, crc(p.bytes[location.Offset:][:location.StoredSize]))
+	return location
 }
 
-// Finish returns the pack's bytes.
-func (p *Pack) Finish() []byte {
+// Finish appends the footer and the trailer, and returns the complete pack.
+func (p *PackBuilder) Finish() []byte {
 	footer := append(binary.AppendUvarint(nil, p.count), p.footer...)
 	out := append(p.bytes, footer...)
 	out = binary.LittleEndian.AppendUint32(out, uint32(len(footer)))
@@ -102,62 +103,62 @@ func (p *Pack) Finish() []byte {
 
 func crc(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
 
-// Listed is a chunk that a pack's footer names.
-type Listed struct {
+// FooterEntry describes one chunk in a pack's footer.
+type FooterEntry struct {
 	Digest   digest.Digest
 	Size     int64
-	Location Location // Pack is zero
+	Location Location // Location.Pack is always zero
 	CRC      uint32
 }
 
-// DecodePack lists the chunks in a pack and verifies their stored bytes against their
-// checksums. Digests are checked when the chunks are opened.
-func DecodePack(b []byte) ([]Listed, error) {
-	if len(b) < len(packMagic)+trailer || string(b[:3]) != packMagic[:3] {
-		return nil, corrupt("no pack")
+// DecodePack lists the chunks in a pack and verifies their stored bytes against their checksums. It does not verify
+// their digests.
+func DecodePack(b []byte) ([]FooterEntry, error) {
+	if len(b) < len(packMagic)+packTrailerSize || string(b[:3]) != packMagic[:3] {
+		return nil, corruptErrorf("no pack")
 	}
 	if b[3] != packMagic[3] {
 		return nil, ErrNewer
 	}
-	end := b[len(b)-trailer:]
+	end := b[len(b)-packTrailerSize:]
 	size := int64(binary.LittleEndian.Uint32(end))
-	at := int64(len(b)-trailer) - size
+	at := int64(len(b)-packTrailerSize) - size
 	if string(end[8:]) != packMagic || at < int64(len(packMagic)) {
-		return nil, corrupt("its end is missing")
+		return nil, corruptErrorf("its end is missing")
 	}
-	footer := b[at : len(b)-trailer]
+	footer := b[at : len(b)-packTrailerSize]
 	if crc(footer) != binary.LittleEndian.Uint32(end[4:]) {
-		return nil, corrupt("its footer does not match its checksum")
+		return nil, corruptErrorf("its footer does not match its checksum")
 	}
-	d := decoder{rest: footer}
+	d := decoder{remaining: footer}
 	n := d.count()
 	if n == 0 || n > len(footer)/40 {
-		return nil, corrupt("malformed footer")
+		return nil, corruptErrorf("malformed footer")
 	}
-	out := make([]Listed, 0, n)
+	out := make([]FooterEntry, 0, n)
 	next := int64(len(packMagic))
-	for i := 0; i < n && !d.bad; i++ {
-		var l Listed
+	for i := 0; i < n && !d.failed; i++ {
+		var l FooterEntry
 		d.digest(&l.Digest)
-		l.Size, l.Location.Offset, l.Location.Stored = d.positive(), d.positive(), d.positive()
+		l.Size, l.Location.Offset, l.Location.StoredSize = d.positiveUvarint(), d.positiveUvarint(), d.positiveUvarint()
 		l.Location.Codec = Codec(d.byte())
 		l.CRC = binary.LittleEndian.Uint32(d.take(4))
-		if d.bad || l.Location.Offset != next || l.Location.Stored > at-next || l.Location.Codec >= codecs {
-			return nil, corrupt("malformed footer")
+		if d.failed || l.Location.Offset != next || l.Location.StoredSize > at-next || l.Location.Codec >= codecCount {
+			return nil, corruptErrorf("malformed footer")
 		}
-		next += l.Location.Stored
+		next += l.Location.StoredSize
 		if crc(b[l.Location.Offset:next]) != l.CRC {
-			return nil, corrupt("chunk %v does not match its checksum", l.Digest)
+			return nil, corruptErrorf("chunk %v does not match its checksum", l.Digest)
 		}
 		out = append(out, l)
 	}
-	if d.bad || len(d.rest) > 0 || next != at {
-		return nil, corrupt("malformed footer")
+	if d.failed || len(d.remaining) > 0 || next != at {
+		return nil, corruptErrorf("malformed footer")
 	}
 	return out, nil
 }
 
-// Compressor compresses and restores chunks. It may be used concurrently.
+// Compressor compresses and decompresses chunks. It may be used concurrently.
 type Compressor struct {
 	encoder *zstd.Encoder
 	decoder *zstd.Decoder
@@ -173,30 +174,30 @@ func NewCompressor() (*Compressor, error) {
 	return &Compressor{e, d}, err
 }
 
-// Close frees what it holds.
+// Close releases the Zstandard encoder and decoder.
 func (c *Compressor) Close() {
-	_ = c.encoder.Close() // it was used for whole chunks only
+	_ = c.encoder.Close() // only EncodeAll was used, so there is nothing to flush
 	c.decoder.Close()
 }
 
-func (c *Compressor) append(to, data []byte) []byte { return c.encoder.EncodeAll(data, to) }
+func (c *Compressor) appendCompressed(to, data []byte) []byte { return c.encoder.EncodeAll(data, to) }
 
-// Open decodes a chunk's stored bytes. The result is either the stored slice itself or,
-// if there is room, a slice of to.
-func (c *Compressor) Open(to, stored []byte, codec Codec, size int64) ([]byte, error) {
+// Decompress decodes a chunk's stored bytes, which must yield size bytes. The result is stored itself if the chunk
+// is uncompressed. Otherwise it reuses the capacity of to where possible.
+func (c *Compressor) Decompress(to, stored []byte, codec Codec, size int64) ([]byte, error) {
 	switch codec {
 	case Raw:
 		to = stored
 	case Zstd:
 		var err error
 		if to, err = c.decoder.DecodeAll(stored, to[:0]); err != nil {
-			return nil, corrupt("compressed chunk: %v", err)
+			return nil, corruptErrorf("compressed chunk: %v", err)
 		}
 	default:
 		return nil, ErrNewer
 	}
 	if int64(len(to)) != size {
-		return nil, corrupt("a chunk of %d bytes, want %d", len(to), size)
+		return nil, corruptErrorf("a chunk of %d bytes, want %d", len(to), size)
 	}
 	return to, nil
 }

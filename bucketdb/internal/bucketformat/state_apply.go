@@ -10,11 +10,11 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Apply applies the next batch. If that has a Snapshot, Replace comes next. An error leaves the
-// state unusable, and wraps ErrCorrupt if the batch is at fault.
+// Apply applies the next batch to the state. If the batch has a Snapshot, the caller must then call
+// ReplaceFromSnapshot. An error leaves the state unusable, and wraps ErrCorrupt if the batch is at fault.
 func (s *State) Apply(b *Batch) error {
 	if r := b.Rows.Removal; r != nil {
-		if err := s.remove(r); err != nil {
+		if err := s.applyRemoval(r); err != nil {
 			return err
 		}
 	}
@@ -27,25 +27,26 @@ func (s *State) Apply(b *Batch) error {
 	return s.ApplyLocations(b)
 }
 
-// ApplyLocations is the part of Apply that says where chunks are.
+// ApplyLocations applies only a batch's chunks, packs, moves and end position. It ignores payloads, transactions
+// and removals.
 func (s *State) ApplyLocations(b *Batch) error {
-	s.Abandon(b)
+	s.DropAbandonedChunks(b)
 	for i := range b.Rows.Chunks {
-		s.chunks.add(s.compress(b.Chunk(i)))
+		s.chunks.add(s.toChunkRow(b.Chunk(i)))
 	}
 	s.Position, s.Forget = b.After, b.Tip.Forget
 	return s.ApplyMoves(b)
 }
 
-// Abandon is the part of ApplyLocations that drops the chunks of a push that did not finish.
-func (s *State) Abandon(b *Batch) {
-	if b.Abandons {
-		s.chunks.cutAfter(b.Before.Chunk)
+// DropAbandonedChunks drops the chunks of an unfinished push, if the batch abandons them.
+func (s *State) DropAbandonedChunks(b *Batch) {
+	if b.AbandonsChunks {
+		s.chunks.truncateAfter(b.Before.Chunk)
 		s.Position.Chunk = min(s.Position.Chunk, b.Before.Chunk)
 	}
 }
 
-// ApplyMoves is the part of ApplyLocations that adds no chunk.
+// ApplyMoves applies only a batch's new packs, chunk moves and retired packs. It adds no chunk.
 func (s *State) ApplyMoves(b *Batch) error {
 	for _, p := range b.Packs {
 		s.Packs[p.Name] = p.Size
@@ -53,32 +54,36 @@ func (s *State) ApplyMoves(b *Batch) error {
 	for _, m := range b.Moves {
 		c, found := s.Chunk(m.Row)
 		if !found {
-			continue // it was forgotten before the base
+			continue // the chunk was forgotten before the base, so the state lacks it
 		}
-		if !m.fits(c.Size) {
-			return corrupt("it moves chunk %v to a place of another size", c.Digest)
+		if !m.isValidForSize(c.Size) {
+			return corruptErrorf("it moves chunk %v to a place of another size", c.Digest)
 		}
-		s.SetChunk(c.at(b.Packs, m.Location))
+		s.SetChunk(c.withLocation(b.Packs, m.Location))
 	}
-	for _, name := range b.Retired {
+	for _, name := range b.RetiredPacks {
 		delete(s.Packs, name)
 	}
 	return nil
 }
 
-// Chunk returns one of the batch's chunks, by its index.
-func (b *Batch) Chunk(i int) Chunk { return Chunk{Chunk: b.Rows.Chunks[i]}.at(b.Packs, b.Locations[i]) }
+// Chunk returns the batch's chunk at index i, with its location.
+func (b *Batch) Chunk(i int) Chunk {
+	return Chunk{Chunk: b.Rows.Chunks[i]}.withLocation(b.Packs, b.Locations[i])
+}
 
-// at returns the chunk in a place among some packs.
-func (c Chunk) at(packs []PackRef, p Location) Chunk {
-	c.Pack, c.Offset, c.Stored, c.Codec = packs[p.Pack].Name, p.Offset, p.Stored, p.Codec
+// withLocation returns a copy of the chunk at location p, whose Pack is an index into packs.
+func (c Chunk) withLocation(packs []PackRef, p Location) Chunk {
+	c.Pack, c.Offset, c.StoredSize, c.Codec = packs[p.Pack].Name, p.Offset, p.StoredSize, p.Codec
 	return c
 }
 
-func (s *State) remove(r *replica.Removal) error {
+// applyRemoval applies a forget: it flags the removed chunks as forgotten, drops the removed payloads, and edits or
+// drops transactions.
+func (s *State) applyRemoval(r *replica.Removal) error {
 	for _, row := range r.Chunks {
 		if c := s.chunks.find(row); c != nil {
-			c.forgotten = true
+			c.isForgotten = true
 		}
 	}
 	s.payloads.remove(r.Payloads)
@@ -86,7 +91,7 @@ func (s *State) remove(r *replica.Removal) error {
 	for i := range r.Edits {
 		if e := &r.Edits[i]; e.Gone {
 			gone = append(gone, e.Transaction)
-		} else if err := s.edit(e); err != nil {
+		} else if err := s.applyEdit(e); err != nil {
 			return err
 		}
 	}
@@ -95,10 +100,11 @@ func (s *State) remove(r *replica.Removal) error {
 	return s.records.compact()
 }
 
-func (s *State) edit(e *catalog.Edit) error {
+// applyEdit rewrites the facts of one transaction, as a forget prescribes.
+func (s *State) applyEdit(e *catalog.Edit) error {
 	row := s.records.index.find(e.Transaction)
 	if row == nil {
-		return corrupt("it changes transaction %d, which is not there", e.Transaction)
+		return corruptErrorf("it changes transaction %d, which is not there", e.Transaction)
 	}
 	old, err := s.records.read(row)
 	if err != nil {
@@ -110,29 +116,30 @@ func (s *State) edit(e *catalog.Edit) error {
 	}
 	t.Facts = e.Apply(t.Facts)
 	row.offset = s.records.write(catalog.AppendRecord(make([]byte, 0, len(old)), t))
-	s.records.waste += int64(len(old))
+	s.records.staleBytes += int64(len(old))
 	return nil
 }
 
-// Replace takes the rows of a file's snapshot in place of its own. It must have all their chunks.
-// Errors are those of DecodeState, and leave the state unusable.
-func (s *State) Replace(object *io.SectionReader, of Identity, number int64, sum digest.Digest) error {
+// ReplaceFromSnapshot replaces the state's payloads and transactions with those of a snapshot that a push has
+// written. The state must already have all the snapshot's chunks; its other chunks become forgotten. It returns the
+// errors of DecodeSnapshot, which leave the state unusable.
+func (s *State) ReplaceFromSnapshot(object *io.SectionReader, of Identity, number int64, sum digest.Digest) error {
 	for c := range s.chunks.all() {
-		c.forgotten = true
+		c.isForgotten = true
 	}
-	with, err := decodeState(object, of, number, sum, func(_ *State, c Chunk) error {
+	with, err := decodeSnapshotWith(object, of, number, sum, func(_ *State, c Chunk) error {
 		own := s.chunks.find(c.Row)
-		if own == nil || own.bare() != c.Chunk {
-			return corrupt("it has chunk %v, which the log lacks", c.Digest)
+		if own == nil || own.withoutLocation() != c.Chunk {
+			return corruptErrorf("it has chunk %v, which the log lacks", c.Digest)
 		}
-		own.forgotten = false
+		own.isForgotten = false
 		return nil
 	})
 	if err != nil {
 		return err
 	}
 	if with.Position != s.Position || with.Forget != s.Forget {
-		return corrupt("it ends elsewhere than its batch")
+		return corruptErrorf("it ends elsewhere than its batch")
 	}
 	s.DropRows()
 	s.payloads, s.records, s.Gaps = with.payloads, with.records, with.Gaps
@@ -143,28 +150,28 @@ func (s *State) Replace(object *io.SectionReader, of Identity, number int64, sum
 func (s *State) DropRows() {
 	s.payloads.bytes.Close()
 	s.records.bytes.Close()
-	s.payloads, s.records = newTable(), newTable()
+	s.payloads, s.records = newSpooledTable(), newSpooledTable()
 }
 
-// DropForgotten drops the chunks that are forgotten, and the packs that are left without any.
+// DropForgotten drops the forgotten chunks, and then the packs that hold no chunk.
 func (s *State) DropForgotten() {
-	s.chunks.deleteFunc(func(c *chunkRow) bool { return c.forgotten })
+	s.chunks.deleteFunc(func(c *chunkRow) bool { return c.isForgotten })
 	used := make([]bool, len(s.packNames))
 	for c := range s.chunks.all() {
 		used[c.pack] = true
 	}
-	maps.DeleteFunc(s.Packs, func(name Name, _ int64) bool {
+	maps.DeleteFunc(s.Packs, func(name PackName, _ int64) bool {
 		i, known := s.packIndexes[name]
 		return !known || !used[i]
 	})
 }
 
-// Truncate drops the transactions after a revision, which must be readable. It also drops the
-// content after what the others name, but keeps that up to a position. If it drops no transaction
-// and no payload, the state stays as it is.
+// Truncate drops the transactions after revision, which must not be forgotten. It also drops the payloads and
+// chunks after the last ones that the remaining transactions refer to, but retains those up to position least. If
+// that drops no transaction and no payload, the state is unchanged.
 func (s *State) Truncate(ctx context.Context, revision int64, least replica.Position) error {
 	records := &s.records.index
-	records.cutAfter(revision)
+	records.truncateAfter(revision)
 	named, err := s.LastNamed(ctx)
 	if err != nil {
 		return err
@@ -178,16 +185,16 @@ func (s *State) Truncate(ctx context.Context, revision int64, least replica.Posi
 		return err
 	}
 	if end.Transaction == s.Position.Transaction && len(later) == 0 {
-		return nil // otherwise a clone would reuse the last rows, and seem to have diverged
+		return nil // keep the trailing chunks, or a clone would reuse their row ids and seem to have diverged
 	}
-	s.payloads.index.cutAfter(end.Payload)
+	s.payloads.index.truncateAfter(end.Payload)
 	err = s.EachPayload(ctx, func(p *replica.Payload) error {
 		end.Chunk = max(end.Chunk, p.LastChunk())
 		return nil
 	})
 	end.Chunk = min(end.Chunk, s.Position.Chunk)
 	end.Payload = min(end.Payload, s.Position.Payload)
-	s.chunks.cutAfter(end.Chunk)
+	s.chunks.truncateAfter(end.Chunk)
 	s.Position, s.Gaps = end, s.Gaps.Before(end.Transaction)
 	return err
 }

@@ -12,51 +12,51 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// listPage is how many rows a list allocates at a time.
-const listPage = 1 << 12
+// rowsPerPage is how many rows one page of a pagedList holds.
+const rowsPerPage = 1 << 12
 
-// list is rows in memory, ascending by id. Unlike a slice, it grows without being copied.
-type list[T interface{ id() int64 }] struct {
+// pagedList holds rows in memory, ascending by id. Unlike a slice, it grows without copying all its rows.
+type pagedList[T interface{ id() int64 }] struct {
 	pages [][]T
 	size  int
 }
 
-func (l *list[T]) at(i int) *T { return &l.pages[i/listPage][i%listPage] }
+func (l *pagedList[T]) at(i int) *T { return &l.pages[i/rowsPerPage][i%rowsPerPage] }
 
-// after returns the index of the first row with a greater id.
-func (l *list[T]) after(id int64) int {
+// indexAfter returns the index of the first row whose id is greater than id.
+func (l *pagedList[T]) indexAfter(id int64) int {
 	return sort.Search(l.size, func(i int) bool { return (*l.at(i)).id() > id })
 }
 
 // find returns the row with an id, or nil.
-func (l *list[T]) find(id int64) *T {
-	i := l.after(id - 1)
+func (l *pagedList[T]) find(id int64) *T {
+	i := l.indexAfter(id - 1)
 	if i == l.size || (*l.at(i)).id() != id {
 		return nil
 	}
 	return l.at(i)
 }
 
-// add appends a row. If ids are used again, as after a lost batch, the later row counts.
-func (l *list[T]) add(row T) {
+// add appends a row. If its id was already used, as after a lost batch, the rows from that id on are dropped first.
+func (l *pagedList[T]) add(row T) {
 	if l.size > 0 && (*l.at(l.size - 1)).id() >= row.id() {
-		l.cutAfter(row.id() - 1)
+		l.truncateAfter(row.id() - 1)
 	}
-	page := l.size / listPage
+	page := l.size / rowsPerPage
 	if page == len(l.pages) {
 		l.pages = append(l.pages, nil)
 	}
-	l.pages[page] = append(l.pages[page][:l.size%listPage], row)
+	l.pages[page] = append(l.pages[page][:l.size%rowsPerPage], row)
 	l.size++
 }
 
-// cutAfter drops the rows with greater ids.
-func (l *list[T]) cutAfter(id int64) { l.size = l.after(id) }
+// truncateAfter drops the rows whose ids are greater than id.
+func (l *pagedList[T]) truncateAfter(id int64) { l.size = l.indexAfter(id) }
 
-// between yields the rows after one id and up to another.
-func (l *list[T]) between(after, last int64) iter.Seq[*T] {
+// between yields the rows whose ids are greater than after and at most last.
+func (l *pagedList[T]) between(after, last int64) iter.Seq[*T] {
 	return func(yield func(*T) bool) {
-		for i := l.after(after); i < l.size; i++ {
+		for i := l.indexAfter(after); i < l.size; i++ {
 			if row := l.at(i); (*row).id() > last || !yield(row) {
 				return
 			}
@@ -64,12 +64,12 @@ func (l *list[T]) between(after, last int64) iter.Seq[*T] {
 	}
 }
 
-func (l *list[T]) all() iter.Seq[*T] { return l.between(0, math.MaxInt64) }
+func (l *pagedList[T]) all() iter.Seq[*T] { return l.between(0, math.MaxInt64) }
 
-func (l *list[T]) deleteFunc(goes func(*T) bool) {
+func (l *pagedList[T]) deleteFunc(shouldDelete func(*T) bool) {
 	kept := 0
 	for row := range l.all() {
-		if !goes(row) {
+		if !shouldDelete(row) {
 			*l.at(kept) = *row
 			kept++
 		}
@@ -77,31 +77,33 @@ func (l *list[T]) deleteFunc(goes func(*T) bool) {
 	l.size = kept
 }
 
-// table is encoded rows in a spool. Only their ids and offsets are in memory.
-type table struct {
-	index list[tableRow]
-	bytes *spool.Spool // each row is its length in 4 bytes, and then itself
-	waste int64        // bytes of rows that were replaced
+// spooledTable stores encoded rows in a spool, which spills to a temporary file. Only the rows' ids and offsets are
+// always in memory.
+type spooledTable struct {
+	index      pagedList[tableRow]
+	bytes      *spool.Spool // holds each row as a 4-byte length followed by the row's bytes
+	staleBytes int64        // total size of the rows in the spool that were replaced
 }
 
+// tableRow is a row's id and its offset in a spooledTable's spool.
 type tableRow struct{ row, offset int64 }
 
 func (r tableRow) id() int64 { return r.row }
 
-func newTable() *table { return &table{bytes: new(spool.Spool)} }
+func newSpooledTable() *spooledTable { return &spooledTable{bytes: new(spool.Spool)} }
 
-func (t *table) add(id int64, data []byte) { t.index.add(tableRow{id, t.write(data)}) }
+func (t *spooledTable) add(id int64, data []byte) { t.index.add(tableRow{id, t.write(data)}) }
 
-func (t *table) write(data []byte) (offset int64) {
+func (t *spooledTable) write(data []byte) (offset int64) {
 	offset = t.bytes.Size()
 	var size [4]byte
 	binary.LittleEndian.PutUint32(size[:], uint32(len(data)))
-	_, _ = t.bytes.Write(size[:]) // it never fails
+	_, _ = t.bytes.Write(size[:]) // writing to a spool never fails
 	_, _ = t.bytes.Write(data)
 	return offset
 }
 
-func (t *table) read(r *tableRow) ([]byte, error) {
+func (t *spooledTable) read(r *tableRow) ([]byte, error) {
 	var size [4]byte
 	if _, err := t.bytes.ReadAt(size[:], r.offset); err != nil {
 		return nil, err
@@ -111,8 +113,8 @@ func (t *table) read(r *tableRow) ([]byte, error) {
 	return data, err
 }
 
-// remove drops the rows with some ids, which ascend.
-func (t *table) remove(ids []int64) {
+// remove drops the rows with the given ids, which must be sorted.
+func (t *spooledTable) remove(ids []int64) {
 	if len(ids) == 0 {
 		return
 	}
@@ -122,13 +124,13 @@ func (t *table) remove(ids []int64) {
 	})
 }
 
-// compact copies the rows to a new spool if most of the old one is waste. Otherwise a log with
+// compact copies the current rows to a new spool if more than half of the old spool is stale. Otherwise a log with
 // many forgets would fill the disk.
-func (t *table) compact() error {
-	if t.waste <= t.bytes.Size()/2 {
+func (t *spooledTable) compact() error {
+	if t.staleBytes <= t.bytes.Size()/2 {
 		return nil
 	}
-	fresh := newTable()
+	fresh := newSpooledTable()
 	for r := range t.index.all() {
 		data, err := t.read(r)
 		if err != nil {
@@ -141,12 +143,13 @@ func (t *table) compact() error {
 	return nil
 }
 
-// digestSet is the first 8 bytes of many digests. It serves checks that a file repeats in full.
+// digestSet is a set of digests, each shortened to 8 bytes to save memory. That is enough here, since a database
+// file repeats these checks with whole digests.
 type digestSet []uint64
 
 func (s *digestSet) add(d digest.Digest) { *s = append(*s, catalog.ShortSum(d)) }
 
-// has reports whether the set, which must be sorted, has a digest.
+// has reports whether the set contains d. The set must be sorted.
 func (s digestSet) has(d digest.Digest) bool {
 	_, found := slices.BinarySearch(s, catalog.ShortSum(d))
 	return found

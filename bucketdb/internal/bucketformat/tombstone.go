@@ -12,24 +12,25 @@ import (
 )
 
 const (
-	// An object of the log may begin with a pack. Software that knows only format 2 takes this
-	// for a newer one of those, and says so; with a magic of its own it would report damage.
+	// A tombstone begins like an embedded pack of a newer version. A release that knows only format 2 therefore
+	// asks for an upgrade. With a separate magic, that release would report damage.
 	tombstoneMagic = "SDp\x02"
 	// TombstoneSize is the size of a tombstone in bytes. Every batch is larger.
 	TombstoneSize = 4 + 8 + 32 + 4*8 + 8 + 8 + 8
 )
 
-// Tombstone takes the place of a batch that a base stands for, so that its name is never free.
+// Tombstone overwrites a batch that the base's snapshot has replaced, so that the batch's number never becomes
+// free.
 type Tombstone struct {
 	Number int64
 	// Sum is the batch's digest, which covers its writer and nonce.
-	Sum         digest.Digest
-	After       replica.Position
-	Fingerprint uint64 // of the state after it
-	Record      uint64 // the catalog.ShortSum of the last transaction then
+	Sum           digest.Digest
+	After         replica.Position
+	Fingerprint   uint64 // of the database state after the batch
+	LastRecordSum uint64 // catalog.ShortSum of the last transaction at position After
 }
 
-// Tombstone returns that of a batch with a digest.
+// Tombstone returns the tombstone of the batch, whose digest is sum.
 func (b *Batch) Tombstone(sum digest.Digest) *Tombstone {
 	return &Tombstone{b.Number, sum, b.After, Fingerprint(b.After, &b.Tip), catalog.ShortSum(b.Tip.Record)}
 }
@@ -38,26 +39,26 @@ func (b *Batch) Tombstone(sum digest.Digest) *Tombstone {
 func (t *Tombstone) Encode(of Identity) []byte {
 	out := append(appendInt([]byte(tombstoneMagic), t.Number), t.Sum[:]...)
 	out = appendInt(appendPosition(out, t.After), t.After.Forgets)
-	out = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(out, t.Fingerprint), t.Record)
+	out = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(out, t.Fingerprint), t.LastRecordSum)
 	sum := sha256.Sum256(slices.Concat(of[:], out))
 	return append(out, sum[:8]...)
 }
 
-// IsTombstone reports whether an object of the log claims to be one.
+// IsTombstone reports whether a log object begins with the tombstone magic. It does not validate the rest.
 func IsTombstone(object []byte) bool { return bytes.HasPrefix(object, []byte(tombstoneMagic)) }
 
-// DecodeTombstone is the reverse of Encode. Its error wraps ErrCorrupt.
+// DecodeTombstone decodes and validates a tombstone of the database with identity of. Its error wraps ErrCorrupt.
 func DecodeTombstone(object []byte, of Identity) (*Tombstone, error) {
 	if len(object) != TombstoneSize {
-		return nil, corrupt("a tombstone of %d bytes", len(object))
+		return nil, corruptErrorf("a tombstone of %d bytes", len(object))
 	}
-	d := decoder{rest: object[len(tombstoneMagic):]}
+	d := decoder{remaining: object[len(tombstoneMagic):]}
 	t := &Tombstone{Number: d.int()}
 	d.digest(&t.Sum)
 	t.After = d.position()
-	t.After.Forgets, t.Fingerprint, t.Record = d.int(), binary.LittleEndian.Uint64(d.take(8)), binary.LittleEndian.Uint64(d.take(8))
-	if d.bad || !bytes.Equal(t.Encode(of), object) {
-		return nil, corrupt("a tombstone that does not match its checksum")
+	t.After.Forgets, t.Fingerprint, t.LastRecordSum = d.int(), binary.LittleEndian.Uint64(d.take(8)), binary.LittleEndian.Uint64(d.take(8))
+	if d.failed || !bytes.Equal(t.Encode(of), object) {
+		return nil, corruptErrorf("a tombstone that does not match its checksum")
 	}
 	return t, nil
 }

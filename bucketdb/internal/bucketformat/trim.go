@@ -11,11 +11,11 @@ const (
 	trimSize  = 4 + 8 + 8 + 8
 )
 
-// Trim is the range of a log whose tombstones may have been deleted: the numbers above After, up to
-// and including UpTo. The zero value announces that there will be one.
+// Trim is the range of batch numbers whose tombstones may have been deleted: those above After, up to and including
+// UpTo. The zero value announces that a later GC will set a range.
 type Trim struct{ After, UpTo int64 }
 
-// Covers reports whether the number of a batch is in the range.
+// Covers reports whether batch number n is in the range.
 func (t Trim) Covers(n int64) bool { return t.After < n && n <= t.UpTo }
 
 // Encode returns the object's bytes, which are valid only in the database of that identity.
@@ -25,18 +25,18 @@ func (t Trim) Encode(of Identity) []byte {
 	return append(out, sum[:8]...)
 }
 
-// DecodeTrim is the reverse of Encode. Its error wraps ErrCorrupt.
+// DecodeTrim decodes and validates the trim object of the database with identity of. Its error wraps ErrCorrupt.
 func DecodeTrim(object []byte, of Identity) (Trim, error) {
 	if len(object) != trimSize {
-		return Trim{}, corrupt("a trim of %d bytes", len(object))
+		return Trim{}, corruptErrorf("a trim of %d bytes", len(object))
 	}
-	d := decoder{rest: object[len(trimMagic):]}
+	d := decoder{remaining: object[len(trimMagic):]}
 	t := Trim{After: d.int(), UpTo: d.int()}
-	if d.bad || !bytes.Equal(t.Encode(of), object) {
-		return Trim{}, corrupt("a trim that does not match its checksum")
+	if d.failed || !bytes.Equal(t.Encode(of), object) {
+		return Trim{}, corruptErrorf("a trim that does not match its checksum")
 	}
 	if t.UpTo < t.After || t.After == 0 && t.UpTo > 0 {
-		return Trim{}, corrupt("a trim from %d to %d", t.After, t.UpTo)
+		return Trim{}, corruptErrorf("a trim from %d to %d", t.After, t.UpTo)
 	}
 	return t, nil
 }

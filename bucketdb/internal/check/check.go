@@ -1,29 +1,29 @@
-// Package check finds out what a bucket has lost, and what is left.
+// Package check finds out which objects of a database in a bucket are lost or damaged, and what can still be read.
 //
 // # The problem
 //
-// A clone stops at the first damaged object. Its owner needs to know all of them and the files that
-// they cost, and a repair or a salvage needs the best state that can still be had. Meanwhile others
-// may push, and a GC may remove objects for good reasons.
+// A clone stops at the first damaged object. The bucket's owner needs to know all damaged objects and the files
+// that they affect, and a repair or a salvage needs the best state that can still be read. Meanwhile others may
+// push, and a GC may legitimately remove objects.
 //
 // # Invariants
 //
 //   - Nothing is written.
 //   - Damage never ends a check. Any other error does.
-//   - What a GC has removed since the check began is no damage. The check begins again.
+//   - An object that a GC has removed since the check began is not damage. The check then restarts.
 //
 // # Steps
 //
 // [Run] does this:
 //
-//  1. It finds the database's identity: in the first object, in its spare, or in the log.
-//  2. It lists the snapshots and the log, and takes the base from the last batch that can be read.
-//  3. It applies the batches after the base that can be read. If rows are lost on the way, it goes on
-//     from each snapshot that verifies, once it reaches that one's batch.
-//  4. It looks for every pack of that state, and on request compares every chunk with its digest.
-//  5. It compares the copies with the log: bundles and spares.
+//  1. It finds the database's identity: in the genesis object, in that object's spare copy, or in the log.
+//  2. It lists the snapshots and the log, and takes the base from the last readable batch.
+//  3. It applies the readable batches after the base. If rows are lost on the way, it continues from each valid
+//     snapshot once it reaches that snapshot's batch.
+//  4. It looks for every pack of the resulting state, and on request verifies every chunk against its digest.
+//  5. It verifies the redundant copies: bundles and spare snapshots.
 //
-// [Audit] is the short form that every push runs. It stops at the first damage.
+// [Audit] is the quick check that every push runs. It stops at the first damage.
 package check
 
 import (
@@ -43,24 +43,25 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// maxProblems bounds the problems that a Result keeps.
+// maxProblems is the most problems that Result.Problems retains.
 const maxProblems = 1000
 
-// Options are those of bucketdb.Check, and one more.
+// Options configures Run. The fields other than CheckKeys are documented on bucketdb.CheckOptions.
 type Options struct {
 	Read     bool
 	Workers  int
 	Problem  func(error)
 	Progress func(Counts)
-	// Keys, if not nil, returns what is wrong with the objects that open an encrypted database.
-	Keys func(ctx context.Context) (problems []error, err error)
+	// CheckKeys, if not nil, returns the problems with the key slots of an encrypted database.
+	CheckKeys func(ctx context.Context) (problems []error, err error)
 }
 
-// Counts are those of bucketdb.CheckReport.
+// Counts holds the totals of a check. The fields are documented on bucketdb.CheckReport, where StoredBytes is
+// Stored and UnreferencedPacks is Unnamed.
 type Counts struct {
 	Batches, Packs, Chunks, Payloads, Transactions int64
-	Stored, Bytes                                  int64
-	Unnamed, Bundles, Snapshots                    int64
+	StoredBytes, Bytes                             int64
+	UnreferencedPacks, Bundles, Snapshots          int64
 	Revision, Damaged                              int64
 }
 
@@ -70,57 +71,59 @@ type Result struct {
 	Problems  []error
 	LostFiles []LostFile
 
-	// Bucket is nil if the database's identity is lost. The fields after it are then empty.
+	// Bucket is nil if the database's identity is lost. All later fields of Result are then empty.
 	Bucket *bucket.Bucket
-	// BadGenesis lists the copies of the first object that are missing or wrong.
+	// BadGenesis lists the copies of the genesis object that are missing or wrong.
 	BadGenesis []objectstore.Path
-	// Head is the last batch that can be read, or nil. LastNumber is the largest number in the log.
+	// Head is the last batch that can be read, or nil. LastNumber is the largest batch number in the log's listing.
 	Head       *batchlog.Batch
 	LastNumber int64
-	// Broken lists the batches and tombstones that cannot be read.
-	Broken []int64
-	// BadTrim says that the trim cannot be read, or that the log ends in it. The check has then ignored it.
-	BadTrim bool
-	// BadSpares lists the spare snapshots that are damaged, or of batches that are lost. Beyond is
-	// the furthest position that any of those has.
-	BadSpares []bucket.Snapshot
-	Beyond    replica.Position
+	// BrokenBatches lists the numbers of the batches and tombstones that cannot be read.
+	BrokenBatches []int64
+	// HasBadTrim is true if the trim object cannot be read, or the log ends inside the trim. The check then ignored
+	// the trim.
+	HasBadTrim bool
+	// BadSpareSnapshots lists the spare snapshots that are damaged, or that lie beyond the log's last batch.
+	// LostEnd is the position of the newest readable one beyond that batch, which the log must once have reached.
+	BadSpareSnapshots []bucket.Snapshot
+	LostEnd           replica.Position
 
-	// State is the best that is left. Whole says that the log itself leads there, and Partial that it
-	// lacks the rows of a batch or a snapshot.
-	State          *bucket.State
-	Whole, Partial bool
-	// Gapless says that it has all rows up to its own position, though later ones may be lost.
-	Gapless bool
-	// LostChunks has the rows of its chunks that cannot be read, and Spoiled the packs with wrong bytes.
-	LostChunks map[int64]bool
-	Spoiled    map[bucketformat.Name]bool
-	// Bundled has the packs of lost batches that bundles have, by the batch's number.
-	Bundled map[int64][]byte
+	// State is the most complete state that could be read. IsLogIntact is true if the base and the batches alone
+	// lead to State. LacksRows is true if State lacks the rows of some batch or snapshot.
+	State                  *bucket.State
+	IsLogIntact, LacksRows bool
+	// IsGapless is true if State has all rows up to its own position, though later rows may be lost.
+	IsGapless bool
+	// LostChunks holds the row ids of State's unreadable chunks. DamagedPacks holds the packs that are missing or
+	// have wrong bytes.
+	LostChunks   map[int64]bool
+	DamagedPacks map[bucketformat.PackName]bool
+	// PacksFromBundles holds the embedded packs of lost batches that were recovered from bundles, by batch number.
+	PacksFromBundles map[int64][]byte
 }
 
-// checker is one Run under way.
+// checker holds the state of one attempt of Run.
 type checker struct {
 	*Result
 	options Options
 
-	log        map[int64]int64             // the sizes of its objects, as listed
-	spares     []bucket.Snapshot           // ascending
-	named      []bucket.Snapshot           // the others, except images
-	introduced map[bucketformat.Name]int64 // the batches that name the packs
-	objects    map[int64]digest.Digest     // of batches, which bundles must agree with
+	logSizes         map[int64]int64                 // listed size of each log object, by batch number
+	spareSnapshots   []bucket.Snapshot               // ascending by batch number
+	regularSnapshots []bucket.Snapshot               // the snapshots that batches may refer to
+	batchOfPack      map[bucketformat.PackName]int64 // number of the batch that introduced each pack
+	batchDigests     map[int64]digest.Digest         // digest of each batch's whole object, to verify bundles against
 
 	mu sync.Mutex // guards Result while packs are read
 
-	// uncollected is a later batch, up to which none is of a GC.
-	uncollected atomic.Int64
+	// noGCUpTo is a batch number beyond LastNumber. No batch between the two was written by a GC.
+	noGCUpTo atomic.Int64
 }
 
-// errCollected says that a GC has changed the bucket since the check began.
-var errCollected = errors.New("a GC came in between")
+// errConcurrentGC means that a GC has changed the bucket since the check began, so the check must restart.
+var errConcurrentGC = errors.New("a GC came in between")
 
-// Run checks the database in a store. The error says what ended the check itself. The result is
-// never nil.
+// Run checks the database in a store. Damage is reported in the result; the error is only for a failure of the
+// check itself. The result is never nil.
 func Run(ctx context.Context, store objectstore.Store, options Options) (*Result, error) {
 	if options.Workers <= 0 {
 		options.Workers = min(runtime.GOMAXPROCS(0), maxWorkers)
@@ -128,14 +131,14 @@ func Run(ctx context.Context, store objectstore.Store, options Options) (*Result
 	var restarts batchlog.Restarts
 	for {
 		c := &checker{
-			Result:  &Result{LostChunks: make(map[int64]bool), Spoiled: make(map[bucketformat.Name]bool), Bundled: make(map[int64][]byte)},
-			options: options, introduced: make(map[bucketformat.Name]int64), objects: make(map[int64]digest.Digest),
+			Result:  &Result{LostChunks: make(map[int64]bool), DamagedPacks: make(map[bucketformat.PackName]bool), PacksFromBundles: make(map[int64][]byte)},
+			options: options, batchOfPack: make(map[bucketformat.PackName]int64), batchDigests: make(map[int64]digest.Digest),
 		}
-		if err := c.run(ctx, store); !errors.Is(err, errCollected) {
+		if err := c.run(ctx, store); !errors.Is(err, errConcurrentGC) {
 			return c.Result, err
 		}
 		if !restarts.Allow(c.LastNumber) {
-			return c.Result, restarts.GaveUp(errCollected)
+			return c.Result, restarts.GiveUpError(errConcurrentGC)
 		}
 	}
 }
@@ -144,7 +147,7 @@ func (c *checker) run(ctx context.Context, store objectstore.Store) (err error) 
 	if err := c.open(ctx, store); err != nil || c.Bucket == nil {
 		return err
 	}
-	steps := []func(context.Context) error{c.keys, c.listSnapshots, c.readTrim, c.findHead, c.tombstones, c.batches, c.packs, c.bundles, c.readSpares}
+	steps := []func(context.Context) error{c.checkKeys, c.listSnapshots, c.readTrim, c.findHead, c.checkTombstones, c.applyBatches, c.checkPacks, c.checkBundles, c.verifySpareSnapshots}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
@@ -156,9 +159,9 @@ func (c *checker) run(ctx context.Context, store objectstore.Store) (err error) 
 	return err
 }
 
-// found notes a problem. If the error is not about the bucket's content, found returns it, which
-// ends the check.
-func (c *checker) found(err error) error {
+// recordDamage adds a damage error to the result and returns nil. It returns any other error unchanged, which ends
+// the check.
+func (c *checker) recordDamage(err error) error {
 	if !errors.Is(err, damage.Err) {
 		return err
 	}
@@ -174,37 +177,38 @@ func (c *checker) found(err error) error {
 	return nil
 }
 
-// foundBesideGC is found for an object that a GC may have removed since the check began.
-func (c *checker) foundBesideGC(ctx context.Context, err error) error {
+// recordDamageUnlessGC is like recordDamage, for an object that a GC may have removed. If a GC has moved chunks or
+// the base since the check began, it returns errConcurrentGC instead.
+func (c *checker) recordDamageUnlessGC(ctx context.Context, err error) error {
 	err = c.Bucket.AsDamage(err)
 	if !errors.Is(err, damage.Err) || c.Head == nil {
-		return c.found(err)
+		return c.recordDamage(err)
 	}
-	from := max(c.LastNumber, c.uncollected.Load())
-	if _, other := c.Bucket.Log.MustGet(ctx, from+1); other != nil {
-		return c.found(err)
+	from := max(c.LastNumber, c.noGCUpTo.Load())
+	if _, other := c.Bucket.Log.GetRequired(ctx, from+1); other != nil {
+		return c.recordDamage(err)
 	}
 	head, other := c.Bucket.Log.HeadFrom(ctx, from)
 	if other != nil {
-		return c.found(err)
+		return c.recordDamage(err)
 	}
 	for l, other := range c.Bucket.Log.Scan(ctx, from+1, head.Number) {
 		movesChunks := other == nil && (l.Base != c.Head.Base || len(l.Moves) > 0)
 		if movesChunks || batchlog.IsExpired(other) {
-			return errCollected
+			return errConcurrentGC
 		}
 	}
-	c.uncollected.Store(head.Number)
-	return c.found(err)
+	c.noGCUpTo.Store(head.Number)
+	return c.recordDamage(err)
 }
 
-func (c *checker) keys(ctx context.Context) error {
-	if c.options.Keys == nil {
+func (c *checker) checkKeys(ctx context.Context) error {
+	if c.options.CheckKeys == nil {
 		return nil
 	}
-	problems, err := c.options.Keys(ctx)
+	problems, err := c.options.CheckKeys(ctx)
 	for _, problem := range problems {
-		_ = c.found(problem) // what is no damage is a later version's key
+		_ = c.recordDamage(problem) // an error other than damage is about a newer release's key, and is ignored
 	}
 	return err
 }
@@ -212,78 +216,79 @@ func (c *checker) keys(ctx context.Context) error {
 func (c *checker) listSnapshots(ctx context.Context) error {
 	all, err := c.Bucket.Snapshots(ctx)
 	for _, s := range all {
-		if s.Kind == bucket.Spare {
-			c.spares = append(c.spares, s)
+		if s.Kind == bucket.SnapshotSpare {
+			c.spareSnapshots = append(c.spareSnapshots, s)
 		} else {
 			c.Snapshots++
 		}
-		if s.Kind == bucket.Named {
-			c.named = append(c.named, s)
+		if s.Kind == bucket.SnapshotRegular {
+			c.regularSnapshots = append(c.regularSnapshots, s)
 		}
 	}
 	return err
 }
 
-// readSpares compares the spares with their digests.
-func (c *checker) readSpares(ctx context.Context) error {
-	for _, s := range c.spares {
-		if !c.options.Read || slices.Contains(c.BadSpares, s) {
+// verifySpareSnapshots verifies each spare snapshot against its digest, if Options.Read is set.
+func (c *checker) verifySpareSnapshots(ctx context.Context) error {
+	for _, s := range c.spareSnapshots {
+		if !c.options.Read || slices.Contains(c.BadSpareSnapshots, s) {
 			continue
 		}
-		if err := c.foundInSpare(ctx, s, c.Bucket.VerifySnapshot(ctx, s)); err != nil {
+		if err := c.recordSpareDamage(ctx, s, c.Bucket.VerifySnapshot(ctx, s)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// foundInSpare is found for an error of reading a spare, which a GC may have replaced.
-func (c *checker) foundInSpare(ctx context.Context, s bucket.Snapshot, err error) error {
+// recordSpareDamage is like recordDamage, for an error of reading a spare snapshot. It ignores a snapshot that is
+// gone, since a GC may have replaced it.
+func (c *checker) recordSpareDamage(ctx context.Context, s bucket.Snapshot, err error) error {
 	if !errors.Is(err, damage.Err) {
 		return err
 	}
 	if _, other := objectstore.Head(ctx, c.Bucket.Store, s.Path()); errors.Is(other, objectstore.ErrNotFound) {
 		return nil
 	}
-	c.BadSpares = append(c.BadSpares, s)
-	return c.found(err)
+	c.BadSpareSnapshots = append(c.BadSpareSnapshots, s)
+	return c.recordDamage(err)
 }
 
-// bundles counts the bundles, and compares what is in them with the log.
-func (c *checker) bundles(ctx context.Context) error {
+// checkBundles counts the bundles. With Options.Read, it also compares their batches with the log's.
+func (c *checker) checkBundles(ctx context.Context) error {
 	for meta, err := range c.Bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.BundlePrefix}) {
 		if err != nil {
 			return err
 		}
-		s, ok := batchlog.SpanOf(meta.Path)
+		s, ok := batchlog.ParseBundlePath(meta.Path)
 		if !ok {
-			continue // a later version's
+			continue // an unknown name belongs to a newer release
 		}
 		c.Bundles++
 		if !c.options.Read || s.First <= c.base().Number || s.Last > c.State.Number() {
 			continue
 		}
-		if err := c.foundBesideGC(ctx, c.bundle(ctx, s)); err != nil {
+		if err := c.recordDamageUnlessGC(ctx, c.checkBundle(ctx, s)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *checker) bundle(ctx context.Context, s batchlog.Span) error {
+func (c *checker) checkBundle(ctx context.Context, s batchlog.Span) error {
 	u, err := c.Bucket.Log.GetBundle(ctx, s)
 	if errors.Is(err, objectstore.ErrNotFound) {
 		return nil // deleted by a concurrent GC
 	}
 	if errors.Is(err, bucketformat.ErrNewer) {
-		return nil // no reader uses it
+		return nil // readers skip a bundle in a newer format
 	}
 	if err != nil {
 		return err
 	}
 	for i, data := range u.Batches {
 		n := s.First + int64(i)
-		if sum, known := c.objects[n]; known && sum != digest.Of(data) {
+		if sum, known := c.batchDigests[n]; known && sum != digest.Of(data) {
 			return damage.Errorf("%q in %s disagrees with the log about batch %d", s.Path(), c.Bucket.Store, n)
 		}
 	}

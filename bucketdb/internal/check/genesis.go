@@ -11,7 +11,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// open finds the database's identity, and reports the copies of the first object that lack it.
+// open finds the database's identity and sets c.Bucket. It records damage for each copy of the genesis object that
+// lacks that identity.
 func (c *checker) open(ctx context.Context, store objectstore.Store) (err error) {
 	first, errFirst := bucket.ReadGenesis(ctx, store, bucket.GenesisPath)
 	spare, errSpare := bucket.ReadGenesis(ctx, store, bucket.SpareGenesisPath)
@@ -20,9 +21,9 @@ func (c *checker) open(ctx context.Context, store objectstore.Store) (err error)
 			return err
 		}
 	}
-	noSpare := errors.Is(errSpare, bucket.ErrNoDatabase) // earlier releases write none
+	noSpare := errors.Is(errSpare, bucket.ErrNoDatabase) // not damage, since older releases write no spare copy
 	if errFirst == nil && (noSpare || errSpare == nil && spare == first) {
-		c.Bucket, err = bucket.OpenAs(store, first)
+		c.Bucket, err = bucket.OpenWithGenesis(store, first)
 		return err
 	}
 	identity, inLog, err := identityInLog(ctx, store)
@@ -32,40 +33,43 @@ func (c *checker) open(ctx context.Context, store objectstore.Store) (err error)
 		return err
 	case inLog && (errSpare == nil || !errors.Is(errFirst, bucketformat.ErrNewer)):
 		right = bucketformat.Genesis{Identity: identity}
-	case errFirst != nil && (errSpare != nil || bucket.CheckUnused(ctx, store) == nil):
-		return c.found(errFirst)
+	case errFirst != nil && (errSpare != nil || bucket.CheckNoLog(ctx, store) == nil):
+		return c.recordDamage(errFirst)
 	case errFirst != nil:
 		right = spare
 	}
-	if c.Bucket, err = bucket.OpenAs(store, right); err != nil {
+	if c.Bucket, err = bucket.OpenWithGenesis(store, right); err != nil {
 		return err
 	}
 	if errFirst != nil || first != right {
-		c.foundInGenesis(bucket.GenesisPath, errFirst)
+		c.recordGenesisDamage(bucket.GenesisPath, errFirst)
 	}
 	if !noSpare && (errSpare != nil || spare != right) {
-		c.foundInGenesis(bucket.SpareGenesisPath, errSpare)
+		c.recordGenesisDamage(bucket.SpareGenesisPath, errSpare)
 	}
 	return nil
 }
 
-// IsLostGenesis reports whether an error of reading the first object may be damage to it. One
-// flipped bit can make it look like that of a newer version.
+// IsLostGenesis reports whether an error of reading the genesis object may mean that the object is lost or damaged.
+// That includes ErrNewer, which one flipped bit can cause.
 func IsLostGenesis(err error) bool {
 	return errors.Is(err, bucket.ErrNoDatabase) || errors.Is(err, damage.Err) || errors.Is(err, bucketformat.ErrNewer)
 }
 
-// IsPlain reports whether the spare of the first object, or else the log, shows a database to be unencrypted.
+// IsPlain reports whether the database is unencrypted, judging by the spare copy of the genesis object, or else by
+// the log.
 func IsPlain(ctx context.Context, store objectstore.Store) bool {
 	spare, err := bucket.ReadGenesis(ctx, store, bucket.SpareGenesisPath)
 	if err == nil {
 		return !spare.Encrypted()
 	}
-	_, found, _ := identityInLog(ctx, store) // an error shows nothing
+	_, found, _ := identityInLog(ctx, store) // after an error, found is false
 	return found
 }
 
-func (c *checker) foundInGenesis(path objectstore.Path, cause error) {
+// recordGenesisDamage records that the copy of the genesis object at path is missing or wrong. cause is the error
+// of reading it, or nil.
+func (c *checker) recordGenesisDamage(path objectstore.Path, cause error) {
 	c.BadGenesis = append(c.BadGenesis, path)
 	switch {
 	case errors.Is(cause, bucket.ErrNoDatabase):
@@ -75,18 +79,18 @@ func (c *checker) foundInGenesis(path objectstore.Path, cause error) {
 	case !errors.Is(cause, damage.Err):
 		cause = damage.Errorf("the two copies of the first object differ, and one claims: %w", cause)
 	}
-	_ = c.found(cause) // damage is noted, not returned
+	_ = c.recordDamage(cause) // returns nil for a damage error
 }
 
-// identityInLog returns the identity in the first batch that can be read, if there is one. It
-// finds none in an encrypted log without its key.
+// identityInLog returns the database identity from the first readable batch, if there is one. It finds none in an
+// encrypted log without the key.
 func identityInLog(ctx context.Context, store objectstore.Store) (identity bucketformat.Identity, found bool, err error) {
 	tries := 3
 	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
 		if err != nil || tries == 0 {
 			return identity, false, err
 		}
-		if _, ok := batchlog.Number(meta.Path); !ok || meta.Size < bucketformat.MinSize || meta.Size > bucketformat.MaxSize {
+		if _, ok := batchlog.ParsePath(meta.Path); !ok || meta.Size < bucketformat.MinBatchSize || meta.Size > bucketformat.MaxBatchSize {
 			continue
 		}
 		data, _, err := objectstore.ReadAll(ctx, store, meta.Path)

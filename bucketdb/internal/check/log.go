@@ -16,62 +16,64 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// readTrim reads which tombstones may be missing.
+// readTrim reads the trim, which says which tombstones may be missing without that being damage.
 func (c *checker) readTrim(ctx context.Context) error {
 	_, err := c.Bucket.Log.ReadTrim(ctx)
-	return c.foundInTrim(err)
+	return c.recordTrimDamage(err)
 }
 
-// foundInTrim is found for an error of the trim, which may be nil.
-func (c *checker) foundInTrim(err error) error {
+// recordTrimDamage is like recordDamage, for an error about the trim object. After damage, the rest of the check
+// ignores the trim. err may be nil.
+func (c *checker) recordTrimDamage(err error) error {
 	if errors.Is(err, damage.Err) {
-		c.BadTrim = true
+		c.HasBadTrim = true
 		c.Bucket.Log.IgnoreTrim()
 	}
-	return c.found(err)
+	return c.recordDamage(err)
 }
 
-// findHead lists the log, and reads its last batch, even if there are gaps.
+// findHead lists the log and reads its last readable batch, even if there are gaps.
 func (c *checker) findHead(ctx context.Context) error {
-	sizes, err := c.Bucket.Sizes(ctx, batchlog.Prefix)
+	sizes, err := c.Bucket.ListSizes(ctx, batchlog.Prefix)
 	if err != nil {
 		return err
 	}
-	c.log = make(map[int64]int64, len(sizes))
+	c.logSizes = make(map[int64]int64, len(sizes))
 	for path, size := range sizes {
-		if n, ok := batchlog.Number(path); ok {
-			c.log[n] = size
+		if n, ok := batchlog.ParsePath(path); ok {
+			c.logSizes[n] = size
 			c.LastNumber = max(c.LastNumber, n)
 		}
 	}
-	trim := c.Bucket.Log.SeenTrim()
+	trim := c.Bucket.Log.CachedTrim()
 	if trim.UpTo > c.LastNumber || trim.Covers(c.LastNumber) {
-		_ = c.foundInTrim(c.Bucket.Log.EndsInTrim()) // damage is noted, not returned
+		_ = c.recordTrimDamage(c.Bucket.Log.EndsInTrimError()) // returns nil for a damage error
 	}
-	for _, n := range slices.Backward(slices.Sorted(maps.Keys(c.log))) {
-		l, err := c.Bucket.Log.MustGet(ctx, n)
-		switch err := c.orDamage(n, err); {
+	for _, n := range slices.Backward(slices.Sorted(maps.Keys(c.logSizes))) {
+		l, err := c.Bucket.Log.GetRequired(ctx, n)
+		switch err := c.damageIfFalselyNewer(n, err); {
 		case errors.Is(err, damage.Err):
 		case err != nil:
 			return err
 		case l.Expired == nil:
 			c.Head = l
 			return nil
-		case n == c.LastNumber && l.Trimmed:
-			return errCollected
+		case n == c.LastNumber && l.IsTrimmed:
+			return errConcurrentGC
 		case n == c.LastNumber:
-			if more, err := c.Bucket.Log.GoesOn(ctx, l); err != nil || more {
-				return cmp.Or(err, errCollected)
+			if more, err := c.Bucket.Log.HasBatchAfter(ctx, l); err != nil || more {
+				return cmp.Or(err, errConcurrentGC)
 			}
 		}
 	}
 	return nil
 }
 
-// orDamage returns the error of reading batch n, or damage if the batch cannot be a newer version's
-// as it claims: this version has read the log beyond it, when it wrote a spare.
-func (c *checker) orDamage(n int64, err error) error {
-	if errors.Is(err, bucketformat.ErrNewer) && len(c.spares) > 0 && n <= c.spares[len(c.spares)-1].Number {
+// damageIfFalselyNewer converts ErrNewer from reading batch n into a damage error if a spare snapshot covers that
+// batch. The GC that wrote the snapshot could read the batch, so its format is not really newer. Other errors are
+// returned unchanged.
+func (c *checker) damageIfFalselyNewer(n int64, err error) error {
+	if errors.Is(err, bucketformat.ErrNewer) && len(c.spareSnapshots) > 0 && n <= c.spareSnapshots[len(c.spareSnapshots)-1].Number {
 		return damage.Errorf("%q in %s does not begin as it was written", batchlog.Path(n), c.Bucket.Store)
 	}
 	return err
@@ -84,20 +86,21 @@ func (c *checker) base() bucketformat.Base {
 	return c.Head.Base
 }
 
-// tombstones checks that no name up to the base is free, except in the trim, and with Read what is there.
-func (c *checker) tombstones(ctx context.Context) error {
+// checkTombstones checks that every batch number up to the base has an object, except within the trim. With
+// Options.Read, it also reads and validates those objects.
+func (c *checker) checkTombstones(ctx context.Context) error {
 	for n := int64(1); n <= c.base().Number; n++ {
-		trim := c.Bucket.Log.SeenTrim()
+		trim := c.Bucket.Log.CachedTrim()
 		if trim.Covers(n) {
 			n = trim.UpTo
 			continue
 		}
-		if !c.options.Read && c.log[n] >= bucketformat.TombstoneSize {
+		if !c.options.Read && c.logSizes[n] >= bucketformat.TombstoneSize {
 			continue
 		}
-		if _, err := c.Bucket.Log.MustGet(ctx, n); err != nil {
-			c.Broken = append(c.Broken, n)
-			if err := c.found(c.orDamage(n, err)); err != nil {
+		if _, err := c.Bucket.Log.GetRequired(ctx, n); err != nil {
+			c.BrokenBatches = append(c.BrokenBatches, n)
+			if err := c.recordDamage(c.damageIfFalselyNewer(n, err)); err != nil {
 				return err
 			}
 		}
@@ -105,124 +108,129 @@ func (c *checker) tombstones(ctx context.Context) error {
 	return nil
 }
 
-// batches makes the state from the base and the batches after it that can be read.
-func (c *checker) batches(ctx context.Context) (err error) {
-	c.Whole = true
+// applyBatches builds c.State from the base's snapshot and the readable batches after it.
+func (c *checker) applyBatches(ctx context.Context) (err error) {
+	c.IsLogIntact = true
 	if c.State, err = c.Bucket.StateAt(ctx, c.base()); err != nil {
-		c.State, c.Whole, c.Partial = c.Bucket.Empty(), false, true
-		if err := c.foundBesideGC(ctx, err); err != nil {
+		c.State, c.IsLogIntact, c.LacksRows = c.Bucket.EmptyState(), false, true
+		if err := c.recordDamageUnlessGC(ctx, err); err != nil {
 			return err
 		}
 	}
-	n, hasPrevious, expired := c.base().Number, c.Whole, false
-	c.Batches, c.Gapless = n, c.Whole
+	n, hasPrevious, expired := c.base().Number, c.IsLogIntact, false
+	c.Batches, c.IsGapless = n, c.IsLogIntact
 	for l, err := range c.Bucket.Log.Scan(ctx, n+1, c.LastNumber) {
 		n++
 		if batchlog.IsExpired(err) && expired {
-			// The batch with their base is lost, and that was said.
-			c.Partial = true
-			if err := c.useSnapshot(ctx, n); err != nil {
+			// The batch that introduced the base for these tombstones is lost, which was already reported.
+			c.LacksRows = true
+			if err := c.recoverFromSnapshot(ctx, n); err != nil {
 				return err
 			}
 			continue
 		}
 		expired = expired || batchlog.IsExpired(err)
 		if err != nil {
-			c.Broken = append(c.Broken, n)
-			l, err = c.fromBundle(ctx, n), c.orDamage(n, err)
+			c.BrokenBatches = append(c.BrokenBatches, n)
+			l, err = c.batchFromBundle(ctx, n), c.damageIfFalselyNewer(n, err)
 		} else if hasPrevious {
-			err = c.Bucket.Follows(c.State.Last, l)
-			c.Gapless = c.Gapless && err == nil // equal positions do not join two histories
+			err = c.Bucket.CheckFollows(c.State.Last, l)
+			c.IsGapless = c.IsGapless && err == nil // two different histories can have equal positions
 		}
 		hasPrevious = l != nil
 		if l != nil {
-			err = cmp.Or(c.batch(ctx, l), err)
+			err = cmp.Or(c.applyBatch(ctx, l), err)
 		}
-		c.Partial = c.Partial || l == nil
+		c.LacksRows = c.LacksRows || l == nil
 		if err != nil {
-			c.Whole = false
-			if err := c.foundBesideGC(ctx, err); err != nil {
+			c.IsLogIntact = false
+			if err := c.recordDamageUnlessGC(ctx, err); err != nil {
 				return err
 			}
 		}
-		if err := c.useSnapshot(ctx, n); err != nil {
+		if err := c.recoverFromSnapshot(ctx, n); err != nil {
 			return err
 		}
 	}
-	if err := c.endOfLog(ctx); err != nil {
+	if err := c.checkEndOfLog(ctx); err != nil {
 		return err
 	}
-	c.count()
+	c.countState()
 	return nil
 }
 
-// useSnapshot takes the state from a snapshot of batch n, if there is one and rows are lost.
-func (c *checker) useSnapshot(ctx context.Context, n int64) error {
-	for _, s := range slices.Concat(c.spares, c.named) {
-		if s.Number != n || !c.Partial {
+// recoverFromSnapshot replaces c.State with a snapshot of batch n, if the state lacks rows and such a snapshot
+// exists.
+func (c *checker) recoverFromSnapshot(ctx context.Context, n int64) error {
+	for _, s := range slices.Concat(c.spareSnapshots, c.regularSnapshots) {
+		if s.Number != n || !c.LacksRows {
 			continue
 		}
 		state, err := c.Bucket.ReadSnapshot(ctx, s)
-		if s.Kind == bucket.Spare {
-			err = c.foundInSpare(ctx, s, err)
-		} else if errors.Is(err, damage.Err) || err == nil && !isPlaced(state) {
-			continue // no batch that can be read relies on it
+		if s.Kind == bucket.SnapshotSpare {
+			err = c.recordSpareDamage(ctx, s, err)
+		} else if errors.Is(err, damage.Err) || err == nil && !hasChunkLocations(state) {
+			continue // not recorded as damage, since no readable batch relies on this snapshot
 		}
 		if err != nil {
 			return err
 		}
-		// If the log once lost its end and went on, the snapshot is of another batch of that number.
+		// If the log once lost its end and was then continued, the snapshot may be of a different batch with that
+		// number.
 		if state != nil && (c.State.Number() != n || c.State.Last.After == state.Position) {
-			c.State, c.Partial, c.Gapless = state, false, true
+			c.State, c.LacksRows, c.IsGapless = state, false, true
 		}
 	}
 	return nil
 }
 
-// isPlaced reports whether a state says where its chunks are. That of a push leaves this to the batches.
-func isPlaced(s *bucket.State) bool {
+// hasChunkLocations reports whether a state knows the pack of each chunk. A snapshot written by a push does not:
+// only the batches have the locations.
+func hasChunkLocations(s *bucket.State) bool {
 	for chunk := range s.AllChunks() {
-		if chunk.Pack == (bucketformat.Name{}) {
+		if chunk.Pack == (bucketformat.PackName{}) {
 			return false
 		}
 	}
 	return true
 }
 
-// endOfLog checks the state that the log leads to, and whether a spare shows that the log was longer.
-func (c *checker) endOfLog(ctx context.Context) error {
-	if c.Whole && c.Head != nil {
+// checkEndOfLog verifies the final state, and checks whether a spare snapshot shows that the log once had more
+// batches.
+func (c *checker) checkEndOfLog(ctx context.Context) error {
+	if c.IsLogIntact && c.Head != nil {
 		err := c.State.Verify(ctx)
-		c.Whole = err == nil
-		if err := c.found(err); err != nil {
+		c.IsLogIntact = err == nil
+		if err := c.recordDamage(err); err != nil {
 			return err
 		}
 	}
-	for _, s := range c.spares {
+	for _, s := range c.spareSnapshots {
 		if s.Number <= c.LastNumber {
 			continue
 		}
-		c.BadSpares = append(c.BadSpares, s)
-		_ = c.found(c.Bucket.EndsBefore(s)) // damage is noted, not returned
+		c.BadSpareSnapshots = append(c.BadSpareSnapshots, s)
+		_ = c.recordDamage(c.Bucket.LostEndError(s)) // returns nil for a damage error
 		state, err := c.Bucket.ReadSnapshot(ctx, s)
 		if errors.Is(err, damage.Err) {
-			c.Partial = true
+			c.LacksRows = true
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		c.Beyond = state.Position
+		c.LostEnd = state.Position
 		if state.Position.Reaches(c.State.Position.WithoutChunks()) {
-			c.State, c.Whole, c.Partial = state, false, false
-			c.Gapless = true
+			c.State, c.IsLogIntact, c.LacksRows = state, false, false
+			c.IsGapless = true
 		}
 	}
 	return nil
 }
 
-// fromBundle returns a lost batch from a bundle that has it after the one before, or nil.
-func (c *checker) fromBundle(ctx context.Context, n int64) *batchlog.Batch {
+// batchFromBundle recovers the lost batch n from a bundle. It returns nil if no bundle has it, or the bundle's copy
+// does not follow the previous batch.
+func (c *checker) batchFromBundle(ctx context.Context, n int64) *batchlog.Batch {
 	size := c.Bucket.Log.BundleSizes[0]
 	span := batchlog.Span{First: (n-1)/size*size + 1, Last: (n + size - 1) / size * size}
 	if span.Last > c.LastNumber {
@@ -234,28 +242,28 @@ func (c *checker) fromBundle(ctx context.Context, n int64) *batchlog.Batch {
 	}
 	data := u.Batches[n-span.First]
 	b, err := bucketformat.Decode(data)
-	if err != nil || b.Number != n || c.Bucket.Follows(c.State.Last, batchlog.NewBatch(b, data)) != nil {
+	if err != nil || b.Number != n || c.Bucket.CheckFollows(c.State.Last, batchlog.NewBatch(b, data)) != nil {
 		return nil
 	}
-	c.Bundled[n] = b.Pack
+	c.PacksFromBundles[n] = b.EmbeddedPack
 	return batchlog.NewBatch(b, data)
 }
 
-// batch applies the next batch.
-func (c *checker) batch(ctx context.Context, l *batchlog.Batch) error {
+// applyBatch applies the next batch to c.State, and updates the counts.
+func (c *checker) applyBatch(ctx context.Context, l *batchlog.Batch) error {
 	s := c.State
-	if r := l.Rows.Removal; r != nil && !c.Whole { // what it edits may be lost
+	if r := l.Rows.Removal; r != nil && !c.IsLogIntact { // the transactions that the removal edits may be lost
 		r.Edits = slices.DeleteFunc(r.Edits, func(e catalog.Edit) bool { return !s.HasRecord(e.Transaction) })
 	}
-	follows := s.Position == l.Before || l.Abandons && !c.Partial
-	err := s.Take(ctx, l)
-	c.Gapless = c.Gapless && follows && err == nil
-	c.Partial = c.Partial || err != nil
+	follows := s.Position == l.Before || l.AbandonsChunks && !c.LacksRows
+	err := s.ApplyBatch(ctx, l)
+	c.IsGapless = c.IsGapless && follows && err == nil
+	c.LacksRows = c.LacksRows || err != nil
 	if c.options.Read {
-		c.objects[l.Number] = digest.Of(l.Data)
+		c.batchDigests[l.Number] = digest.Of(l.Data)
 	}
 	for _, p := range l.Packs {
-		c.introduced[p.Name] = l.Number
+		c.batchOfPack[p.Name] = l.Number
 	}
 	c.Batches++
 	c.Transactions += int64(len(l.Rows.Records))
@@ -266,12 +274,12 @@ func (c *checker) batch(ctx context.Context, l *batchlog.Batch) error {
 	if c.options.Progress != nil {
 		c.options.Progress(c.Counts)
 	}
-	return cmp.Or(err, c.manifests(l))
+	return cmp.Or(err, c.checkManifests(l))
 }
 
-// manifests returns an error if a batch's manifest contradicts the chunks. Those of batches that
-// could not be read are given the benefit of the doubt.
-func (c *checker) manifests(l *batchlog.Batch) error {
+// checkManifests returns a damage error if the chunk list of a payload in batch l contradicts the state's chunks.
+// It skips chunks that the state lacks, since their batches may be unreadable.
+func (c *checker) checkManifests(l *batchlog.Batch) error {
 	for _, p := range l.Rows.Payloads {
 		for _, e := range p.Entries {
 			chunk, known := c.State.Chunk(e.Chunk)
@@ -283,12 +291,12 @@ func (c *checker) manifests(l *batchlog.Batch) error {
 	return nil
 }
 
-// count reports what the state has.
-func (c *checker) count() {
-	c.Payloads, c.Transactions = c.State.Count(replica.Position{})
+// countState sets the result's totals from the final state.
+func (c *checker) countState() {
+	c.Payloads, c.Transactions = c.State.CountAfter(replica.Position{})
 	c.Chunks, c.Bytes, c.Revision = 0, 0, c.State.Position.Transaction
 	for chunk := range c.State.AllChunks() {
-		if !chunk.Forgotten {
+		if !chunk.IsForgotten {
 			c.Chunks++
 			c.Bytes += chunk.Size
 		}

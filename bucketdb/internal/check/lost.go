@@ -10,35 +10,35 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// LostFile is bucketdb.LostFile.
+// LostFile is a file version whose content is incomplete. The fields are documented on bucketdb.LostFile.
 type LostFile struct {
 	Path     string
 	Revision int64
 	Current  bool
 }
 
-// IsWhole reports whether all chunks of a payload can be read.
-func (r *Result) IsWhole(p *replica.Payload) bool {
+// IsPayloadReadable reports whether all chunks of a payload can be read.
+func (r *Result) IsPayloadReadable(p *replica.Payload) bool {
 	return !slices.ContainsFunc(p.Entries, func(e catalog.ChunkRef) bool {
 		c, found := r.State.Chunk(e.Chunk)
 		return !found || c.Size != e.Size || r.LostChunks[e.Chunk]
 	})
 }
 
-// node is what the transactions last said of an entity.
+// node is the latest parent, name and content revision of a file or directory, according to the transactions.
 type node struct {
-	parent, content int64 // the revision of its content; zero once it is removed
-	name            string
+	parent, contentRevision int64 // contentRevision is zero once the content is removed
+	name                    string
 }
 
-// lostFiles returns the versions that lack chunks, by path and revision.
+// lostFiles returns the file versions that lack chunks, sorted by path and then revision.
 func (r *Result) lostFiles(ctx context.Context) (files []LostFile, err error) {
-	whole, err := r.State.PayloadsWhere(ctx, func(p *replica.Payload) (bool, error) { return r.IsWhole(p), nil })
+	whole, err := r.State.PayloadSet(ctx, func(p *replica.Payload) (bool, error) { return r.IsPayloadReadable(p), nil })
 	if err != nil {
 		return nil, err
 	}
-	var entities []int64 // of files
-	// wanted has those files and all directories. Other files would take too much memory.
+	var entities []int64 // entities[i] is the entity of files[i]
+	// wanted holds only the damaged files and all directories. Tracking every file would take too much memory.
 	wanted := make(map[int64]*node)
 	err = r.eachFact(ctx, func(revision int64, f *catalog.Fact) {
 		switch {
@@ -61,13 +61,13 @@ func (r *Result) lostFiles(ctx context.Context) (files []LostFile, err error) {
 		case f.Attribute == catalog.AttributeName && f.Value.Kind == catalog.Text:
 			n.name = string(f.Value.Bytes)
 		case f.Attribute == catalog.AttributeDigest && f.Value.Kind == catalog.Retracted:
-			n.content = 0
+			n.contentRevision = 0
 		case f.Attribute == catalog.AttributeDigest:
-			n.content = revision
+			n.contentRevision = revision
 		}
 	})
 	for i, entity := range entities {
-		files[i].Current = wanted[entity].content == files[i].Revision
+		files[i].Current = wanted[entity].contentRevision == files[i].Revision
 		for seen := make(map[int64]bool); entity != catalog.Root && !seen[entity]; entity = wanted[entity].parent {
 			seen[entity] = true
 			files[i].Path = "/" + cmp.Or(wanted[entity].name, fmt.Sprint("?", entity)) + files[i].Path

@@ -13,25 +13,25 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// findMoved looks for the chunks whose pack is gone in the packs that the state does not name. A batch
-// that is lost may have moved them there, and each pack has a list of its own.
-func (c *checker) findMoved(ctx context.Context, listed map[objectstore.Path]int64) error {
-	if c.Whole {
+// findMovedChunks searches the unreferenced packs for chunks whose known pack is gone, and updates their locations.
+// A lost batch may have moved the chunks there, and each pack's footer lists its chunks.
+func (c *checker) findMovedChunks(ctx context.Context, listed map[objectstore.Path]int64) error {
+	if c.IsLogIntact {
 		return nil
 	}
 	missing := make(map[digest.Digest]bucketformat.Chunk)
 	for chunk := range c.State.AllChunks() {
 		_, there := listed[bucket.PackPath(chunk.Pack)]
-		n, inLog := chunk.Pack.LogNumber()
+		n, inLog := chunk.Pack.EmbeddingBatch()
 		if inLog {
-			there = c.log[n] > bucketformat.TombstoneSize || c.Bundled[n] != nil
+			there = c.logSizes[n] > bucketformat.TombstoneSize || c.PacksFromBundles[n] != nil
 		}
-		if !there && !chunk.Forgotten {
+		if !there && !chunk.IsForgotten {
 			missing[chunk.Digest] = chunk
 		}
 	}
-	for _, path := range slices.Backward(slices.Sorted(maps.Keys(listed))) { // the newest first
-		name, isPack := bucket.PackName(path)
+	for _, path := range slices.Backward(slices.Sorted(maps.Keys(listed))) { // newest pack first
+		name, isPack := bucket.ParsePackPath(path)
 		if !isPack || len(missing) == 0 || c.State.Packs[name] > 0 {
 			continue
 		}
@@ -39,11 +39,11 @@ func (c *checker) findMoved(ctx context.Context, listed map[objectstore.Path]int
 		if err != nil && !errors.Is(err, damage.Err) && !errors.Is(err, objectstore.ErrArchived) {
 			return err
 		}
-		entries, _ := bucketformat.DecodePack(data) // a damaged one is of no help
+		entries, _ := bucketformat.DecodePack(data) // a damaged pack yields no entries
 		for _, entry := range entries {
 			chunk, wanted := missing[entry.Digest]
 			if wanted {
-				chunk.Pack, chunk.Offset, chunk.Stored, chunk.Codec = name, entry.Location.Offset, entry.Location.Stored, entry.Location.Codec
+				chunk.Pack, chunk.Offset, chunk.StoredSize, chunk.Codec = name, entry.Location.Offset, entry.Location.StoredSize, entry.Location.Codec
 				c.State.Packs[name] = listed[path]
 				c.State.SetChunk(chunk)
 				delete(missing, entry.Digest)

@@ -16,17 +16,17 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// maxWorkers is how many packs are held in memory at a time, unless the options say so.
+// maxWorkers is the default limit on how many packs are held in memory at a time.
 const maxWorkers = 4
 
-// packs looks for the packs that the state needs. They are listed after the log, so a push that
-// comes in between has its packs among them.
-func (c *checker) packs(ctx context.Context) error {
-	listed, err := c.Bucket.Sizes(ctx, bucket.PackPrefix)
+// checkPacks checks the packs that the state needs. It lists the packs after the log was read, so the listing
+// includes the packs of any concurrent push that the state contains.
+func (c *checker) checkPacks(ctx context.Context) error {
+	listed, err := c.Bucket.ListSizes(ctx, bucket.PackPrefix)
 	if err != nil {
 		return err
 	}
-	if err := c.findMoved(ctx, listed); err != nil {
+	if err := c.findMovedChunks(ctx, listed); err != nil {
 		return err
 	}
 	compressor, err := bucketformat.NewCompressor()
@@ -36,71 +36,72 @@ func (c *checker) packs(ctx context.Context) error {
 	defer compressor.Close()
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(c.options.Workers)
-	for _, p := range c.State.PackUses() {
+	for _, p := range c.State.PackUsages() {
 		if len(p.Rows) == 0 {
 			continue
 		}
 		size, there := listed[bucket.PackPath(p.Name)]
 		delete(listed, bucket.PackPath(p.Name))
-		chunks := slices.DeleteFunc(c.State.ChunksIn(p), func(c bucketformat.Chunk) bool { return c.Forgotten })
+		chunks := slices.DeleteFunc(c.State.ChunksIn(p), func(c bucketformat.Chunk) bool { return c.IsForgotten })
 		if len(chunks) == 0 && !there {
 			continue
 		}
 		group.Go(func() error {
-			missing := c.pack(p.PackRef, size, there)
+			missing := c.checkPackSize(p.PackRef, size, there)
 			lost, err := chunks, missing
-			if c.options.Read { // which may find chunks in a pack that is cut short, or in a broken batch
-				lost, err = c.read(ctx, p.PackRef, chunks, compressor)
+			if c.options.Read { // reading may recover chunks from a truncated pack or a broken batch
+				lost, err = c.verifyPack(ctx, p.PackRef, chunks, compressor)
 			}
 			if err != nil {
-				c.lose(p.Name, lost)
+				c.recordDamagedPack(p.Name, lost)
 			}
 			if err == nil || errors.Is(err, damage.Err) {
 				err = cmp.Or(missing, err)
 			}
-			return c.foundBesideGC(ctx, err)
+			return c.recordDamageUnlessGC(ctx, err)
 		})
 	}
-	c.Unnamed = int64(len(listed))
+	c.UnreferencedPacks = int64(len(listed))
 	return group.Wait()
 }
 
-// pack compares a pack with the listing, and counts it.
-func (c *checker) pack(p bucketformat.PackRef, size int64, there bool) error {
-	if n, inLog := p.Name.LogNumber(); inLog {
-		if c.log[n] > bucketformat.TombstoneSize && slices.Contains(c.Broken, n) && c.Bundled[n] == nil {
+// checkPackSize checks that a pack was listed with the expected size, and if so adds it to the totals. there and
+// size come from the listing.
+func (c *checker) checkPackSize(p bucketformat.PackRef, size int64, there bool) error {
+	if n, inLog := p.Name.EmbeddingBatch(); inLog {
+		if c.logSizes[n] > bucketformat.TombstoneSize && slices.Contains(c.BrokenBatches, n) && c.PacksFromBundles[n] == nil {
 			return damage.Errorf("%q in %s holds content too, and cannot be read", bucket.PackPath(p.Name), c.Bucket.Store)
 		}
-		size, there = p.Size, c.log[n] > p.Size && !slices.Contains(c.Broken, n) || c.Bundled[n] != nil
+		size, there = p.Size, c.logSizes[n] > p.Size && !slices.Contains(c.BrokenBatches, n) || c.PacksFromBundles[n] != nil
 	}
 	switch {
 	case !there:
-		return c.Bucket.MissingPack(p.Name, c.introduced[p.Name])
+		return c.Bucket.MissingPackError(p.Name, c.batchOfPack[p.Name])
 	case size != p.Size:
-		return c.Bucket.WrongSize(bucket.PackPath(p.Name), size, p.Size)
+		return c.Bucket.WrongSizeError(bucket.PackPath(p.Name), size, p.Size)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.Packs++
-	c.Stored += size
+	c.StoredBytes += size
 	return nil
 }
 
-// lose notes that a pack is not as it was written, and which of its chunks that costs.
-func (c *checker) lose(pack bucketformat.Name, chunks []bucketformat.Chunk) {
+// recordDamagedPack records that a pack is missing or damaged, and that the given chunks are therefore lost.
+func (c *checker) recordDamagedPack(pack bucketformat.PackName, chunks []bucketformat.Chunk) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.Spoiled[pack] = true
+	c.DamagedPacks[pack] = true
 	for i := range chunks {
 		c.LostChunks[chunks[i].Row] = true
 	}
 }
 
-// read compares a pack with its own list and with the log, and the chunks in it with their
-// digests. With an error it returns the chunks that cannot be read.
-func (c *checker) read(ctx context.Context, p bucketformat.PackRef, chunks []bucketformat.Chunk, compressor *bucketformat.Compressor) (lost []bucketformat.Chunk, first error) {
+// verifyPack reads a pack, verifies its chunks against their digests, and compares its footer with the log. It
+// returns the unreadable chunks and the first error.
+func (c *checker) verifyPack(ctx context.Context, p bucketformat.PackRef, chunks []bucketformat.Chunk, compressor *bucketformat.Compressor) (lost []bucketformat.Chunk, first error) {
 	data, first := c.readPack(ctx, p)
-	if errors.Is(first, damage.Err) { // an encrypted block fails whole, though most of it may be right
+	if errors.Is(first, damage.Err) { // one bad byte fails a whole encrypted block, so reread without authentication
 		data, _ = c.readPack(damage.Tolerate(ctx), p)
 	} else if first != nil {
 		return chunks, first
@@ -113,29 +114,30 @@ func (c *checker) read(ctx context.Context, p bucketformat.PackRef, chunks []buc
 	for i := range chunks {
 		chunk := &chunks[i]
 		err := errCutShort
-		if chunk.Offset+chunk.Stored <= int64(len(data)) {
-			plain, err = verify(chunk, data[chunk.Offset:][:chunk.Stored], plain, compressor)
+		if chunk.Offset+chunk.StoredSize <= int64(len(data)) {
+			plain, err = verifyChunk(chunk, data[chunk.Offset:][:chunk.StoredSize], plain, compressor)
 		}
 		if err != nil {
 			lost = append(lost, *chunk)
-		} else if !lists(listed, chunk) {
-			err = errOwnList
+		} else if !footerHasChunk(listed, chunk) {
+			err = errFooterMismatch
 		}
 		if first == nil && err != nil {
-			first = c.Bucket.BadChunk(chunk, err)
+			first = c.Bucket.BadChunkError(chunk, err)
 		}
 	}
 	return lost, first
 }
 
 var (
-	errCutShort = errors.New("the pack ends before it")
-	errOwnList  = errors.New("the pack's own list disagrees")
+	errCutShort       = errors.New("the pack ends before it")
+	errFooterMismatch = errors.New("the pack's own list disagrees")
 )
 
-// verify compares a chunk's stored bytes with its digest. It decodes them in a buffer, which it returns.
-func verify(c *bucketformat.Chunk, stored, buffer []byte, compressor *bucketformat.Compressor) ([]byte, error) {
-	data, err := compressor.Open(buffer, stored, c.Codec, c.Size)
+// verifyChunk decompresses a chunk's stored bytes and checks them against its digest. It returns buffer, possibly
+// grown, for reuse.
+func verifyChunk(c *bucketformat.Chunk, stored, buffer []byte, compressor *bucketformat.Compressor) ([]byte, error) {
+	data, err := compressor.Decompress(buffer, stored, c.Codec, c.Size)
 	if err != nil {
 		return buffer, err
 	}
@@ -148,21 +150,22 @@ func verify(c *bucketformat.Chunk, stored, buffer []byte, compressor *bucketform
 	return buffer, nil
 }
 
-// lists reports whether a pack's own list has a chunk in its place.
-func lists(listed []bucketformat.Listed, c *bucketformat.Chunk) bool {
-	i, found := slices.BinarySearchFunc(listed, c.Offset, func(l bucketformat.Listed, offset int64) int { return cmp.Compare(l.Location.Offset, offset) })
-	return found && listed[i].Digest == c.Digest && listed[i].Location.Stored == c.Stored && listed[i].Location.Codec == c.Codec
+// footerHasChunk reports whether a pack's footer lists chunk c with the same digest and location as the log does.
+func footerHasChunk(listed []bucketformat.FooterEntry, c *bucketformat.Chunk) bool {
+	i, found := slices.BinarySearchFunc(listed, c.Offset, func(l bucketformat.FooterEntry, offset int64) int { return cmp.Compare(l.Location.Offset, offset) })
+	return found && listed[i].Digest == c.Digest && listed[i].Location.StoredSize == c.StoredSize && listed[i].Location.Codec == c.Codec
 }
 
-// readPack returns as much of a pack as there is.
+// readPack returns a pack's bytes. If the pack is truncated, it returns the remaining bytes together with a damage
+// error.
 func (c *checker) readPack(ctx context.Context, p bucketformat.PackRef) ([]byte, error) {
-	if n, inLog := p.Name.LogNumber(); inLog && c.Bundled[n] != nil {
-		return c.Bundled[n], nil
+	if n, inLog := p.Name.EmbeddingBatch(); inLog && c.PacksFromBundles[n] != nil {
+		return c.PacksFromBundles[n], nil
 	}
 	path := bucket.PackPath(p.Name)
 	result, err := c.Bucket.Store.Get(ctx, path, nil)
 	if errors.Is(err, objectstore.ErrNotFound) {
-		return nil, c.Bucket.Missing(path)
+		return nil, c.Bucket.MissingError(path)
 	}
 	if err != nil {
 		return nil, err

@@ -13,95 +13,96 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// expiry is what replaying the log finds out about its base.
-type expiry struct {
-	trusted  bucketformat.Base // that the log was read from
-	base     bucketformat.Base // that the GC leaves
-	snapshot *bucket.Encoded   // of a new base, or nil
-	// expiring says that the log is of format 3, or may become so. Only then may it have a base or
-	// moves: otherwise it stays readable for every release.
-	expiring bool
+// basePlan holds what a GC learns from replaying the log, and the base that it chooses.
+type basePlan struct {
+	trustedBase bucketformat.Base       // the verified base from which the replay started
+	base        bucketformat.Base       // the base that the log will have after this GC
+	snapshot    *bucket.EncodedSnapshot // the snapshot of a new base, or nil if there is no new base
+	// allowsFormat3 is true if the log uses format 3, or Options.Merge allows upgrading it. Only then may the GC
+	// write a base or move chunks. Otherwise the log remains readable by every release.
+	allowsFormat3 bool
 
-	// held has the packs that recent batches have emptied, which stay as they are.
-	held map[bucketformat.Name]bool
-	// ever has the packs that the log has named since the trusted base.
-	ever map[bucketformat.Name]bool
-	// purged says that something was purged up to the base.
-	purged bool
-	// replaced has the snapshots of the batches after the trusted base.
-	replaced map[objectstore.Path]bool
+	// retainedPacks holds the packs that batches within the grace period have emptied. They are neither deleted nor
+	// rewritten.
+	retainedPacks map[bucketformat.PackName]bool
+	// everReferenced holds every pack that the log has referred to since the trusted base.
+	everReferenced map[bucketformat.PackName]bool
+	// hasPurge is true if a batch between the trusted base and the chosen base may have purged something.
+	hasPurge bool
+	// batchSnapshots holds the paths of the snapshots that the batches after the trusted base refer to.
+	batchSnapshots map[objectstore.Path]bool
 
-	sweptBefore int64                             // a batch up to which all are known to be tombstones, or trimmed
-	listed      map[int64]objectstore.ObjectMeta  // the objects of the log that may not be tombstones yet
-	tombstones  map[int64]*bucketformat.Tombstone // of the batches that were read
-	batches     []int64                           // that become tombstones, the base's own first
+	tombstonedUpTo int64                             // all batches up to this number are known to be tombstones, or trimmed
+	logObjects     map[int64]objectstore.ObjectMeta  // the listing of the log after tombstonedUpTo, by batch number
+	tombstones     map[int64]*bucketformat.Tombstone // computed for the batches that the replay has read
+	toTombstone    []int64                           // numbers of the batches to overwrite, the base's own first
 }
 
-// replay reads the log up to its head, and chooses the base.
+// replay reads the log up to head into c.state, and chooses the base.
 //
-// Rule 10: any writer can commit a forget, a move or a base. So the replay begins at the last base
-// that a GC has vouched for, the new base is a batch older than the grace period, and the log's own
-// base counts only if the replay makes the same snapshot.
-func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err error) {
-	c.expiry = expiry{
-		expiring: head.Expiring || c.Merge, held: make(map[bucketformat.Name]bool), ever: make(map[bucketformat.Name]bool),
-		replaced: make(map[objectstore.Path]bool), tombstones: make(map[int64]*bucketformat.Tombstone),
+// Rule 10: any writer can commit a forget, a move or a base. So the replay begins at the last base that a GC has
+// verified. A new base must be a batch older than the grace period. And the log's current base is accepted only if
+// the replay produces the same snapshot.
+func (c *gcAttempt) replay(ctx context.Context, head *batchlog.Batch) (err error) {
+	c.basePlan = basePlan{
+		allowsFormat3: head.IsFormat3 || c.Merge, retainedPacks: make(map[bucketformat.PackName]bool), everReferenced: make(map[bucketformat.PackName]bool),
+		batchSnapshots: make(map[objectstore.Path]bool), tombstones: make(map[int64]*bucketformat.Tombstone),
 	}
-	if c.trusted, err = c.bucket.TrustedBase(ctx, head); err != nil {
+	if c.trustedBase, err = c.bucket.TrustedBase(ctx, head); err != nil {
 		return err
 	}
-	c.base = c.trusted
-	c.sweptBefore = c.trusted.Swept
-	trim := c.bucket.Log.SeenTrim()
-	if trim.Covers(trim.UpTo) && trim.UpTo < c.trusted.Number {
-		c.sweptBefore = max(c.sweptBefore, trim.UpTo)
+	c.base = c.trustedBase
+	c.tombstonedUpTo = c.trustedBase.TombstonedUpTo
+	trim := c.bucket.Log.CachedTrim()
+	if trim.Covers(trim.UpTo) && trim.UpTo < c.trustedBase.Number {
+		c.tombstonedUpTo = max(c.tombstonedUpTo, trim.UpTo)
 	}
-	cut, err := c.lastOld(ctx, head)
+	lastOld, err := c.lastBatchPastGrace(ctx, head)
 	if err != nil {
 		return err
 	}
-	if c.state, err = c.firstState(ctx, head, cut); err != nil {
+	if c.state, err = c.initialState(ctx, head, lastOld); err != nil {
 		return err
 	}
 	for name := range c.state.Packs {
-		c.ever[name] = true
+		c.everReferenced[name] = true
 	}
-	removes, purges := false, false // since c.base, and since the trusted one
-	err = c.state.Each(ctx, head, func(l *batchlog.Batch) error {
+	removes, purges := false, false // seen since c.base, and since the trusted base, respectively
+	err = c.state.EachLaterBatch(ctx, head, func(l *batchlog.Batch) error {
 		for _, p := range l.Packs {
-			c.ever[p.Name] = true
+			c.everReferenced[p.Name] = true
 		}
-		if l.Number > cut {
-			c.hold(l)
+		if l.Number > lastOld {
+			c.retainEmptiedPacks(l)
 		} else {
-			c.tombstones[l.Number] = l.Summary()
+			c.tombstones[l.Number] = l.AsTombstone()
 		}
 		hasSnapshot := l.Snapshot != digest.Digest{}
 		if hasSnapshot {
-			c.replaced[bucket.Snapshot{Number: l.Number, Sum: l.Snapshot}.Path()] = true
+			c.batchSnapshots[bucket.Snapshot{Number: l.Number, Sum: l.Snapshot}.Path()] = true
 		}
-		if err := c.state.Take(ctx, l); err != nil || l.Number > cut {
+		if err := c.state.ApplyBatch(ctx, l); err != nil || l.Number > lastOld {
 			return err
 		}
-		if c.Final != nil && l.Forgets() {
-			c.Final(l)
+		if c.OnFinalForget != nil && l.ForgetsHistory() {
+			c.OnFinalForget(l)
 		}
-		removes = removes || l.Removes()
+		removes = removes || l.RemovesRows()
 		purges = purges || hasSnapshot || l.Rows.Removal != nil && l.Rows.Removal.Purge
-		due := l.Number == cut && cut > head.Base.Number && (removes || c.isLong(cut))
+		due := l.Number == lastOld && lastOld > head.Base.Number && (removes || c.isWorthNewBase(lastOld))
 		if l.Number != head.Base.Number && !due {
 			return nil
 		}
-		c.purged, removes = purges, false
-		return c.takeBase(ctx, l.Number, head.Base)
+		c.hasPurge, removes = purges, false
+		return c.adoptBase(ctx, l.Number, head.Base)
 	})
 	if err != nil {
 		return err
 	}
-	// A clone begins with the log's base, which the replay need not have read.
-	if path := bucket.SnapshotOf(head.Base).Path(); head.Base != c.trusted {
+	// A clone starts from the log's current base, so that snapshot must exist even if the replay did not read it.
+	if path := bucket.SnapshotOf(head.Base).Path(); head.Base != c.trustedBase {
 		if _, err := objectstore.Head(ctx, c.bucket.Store, path); errors.Is(err, objectstore.ErrNotFound) {
-			return c.bucket.Missing(path)
+			return c.bucket.MissingError(path)
 		} else if err != nil {
 			return err
 		}
@@ -109,24 +110,24 @@ func (c *collection) replay(ctx context.Context, head *batchlog.Batch) (err erro
 	return c.state.Verify(ctx)
 }
 
-// isLong reports whether the batches from the base up to one are worth a new base.
-func (c *collection) isLong(cut int64) bool {
-	return cut-c.base.Number >= c.bucket.Log.BundleSizes[0]/4+2
+// isWorthNewBase reports whether there are enough batches between the base and batch lastOld to justify a new base.
+func (c *gcAttempt) isWorthNewBase(lastOld int64) bool {
+	return lastOld-c.base.Number >= c.bucket.Log.BundleSizes[0]/4+2
 }
 
-// lastOld returns the last batch that may become the base: all up to it are older than the grace
-// period. It returns zero if the log may have no base.
-func (c *collection) lastOld(ctx context.Context, head *batchlog.Batch) (int64, error) {
-	c.listed = make(map[int64]objectstore.ObjectMeta)
-	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(c.sweptBefore))}) {
+// lastBatchPastGrace lists the log, and returns the last batch that may become the base: all batches up to it are
+// older than the grace period. It returns zero if the log's format does not allow a base.
+func (c *gcAttempt) lastBatchPastGrace(ctx context.Context, head *batchlog.Batch) (int64, error) {
+	c.logObjects = make(map[int64]objectstore.ObjectMeta)
+	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(c.tombstonedUpTo))}) {
 		if err != nil {
 			return 0, err
 		}
-		if n, ok := batchlog.Number(meta.Path); ok {
-			c.listed[n] = meta
+		if n, ok := batchlog.ParsePath(meta.Path); ok {
+			c.logObjects[n] = meta
 		}
 	}
-	if !c.expiring {
+	if !c.allowsFormat3 {
 		return 0, nil
 	}
 	if c.Grace < 0 {
@@ -134,38 +135,39 @@ func (c *collection) lastOld(ctx context.Context, head *batchlog.Batch) (int64, 
 	}
 	now, err := c.now(ctx)
 	isOld := func(t time.Time) bool { return !t.IsZero() && now.Sub(t) >= c.Grace }
-	cut := c.trusted.Number
-	for cut < head.Number && isOld(c.listed[cut+1].LastModified) {
-		cut++
+	lastOld := c.trustedBase.Number
+	for lastOld < head.Number && isOld(c.logObjects[lastOld+1].LastModified) {
+		lastOld++
 	}
-	return cut, err
+	return lastOld, err
 }
 
-// hold keeps the packs that a recent batch is about to empty.
-func (c *collection) hold(l *batchlog.Batch) {
+// retainEmptiedPacks protects the packs that batch l empties or retires, because l is still within the grace
+// period. Call it before l is applied to the state.
+func (c *gcAttempt) retainEmptiedPacks(l *batchlog.Batch) {
 	for _, m := range l.Moves {
 		if chunk, found := c.state.Chunk(m.Row); found {
-			c.held[chunk.Pack] = true
+			c.retainedPacks[chunk.Pack] = true
 		}
 	}
-	for _, name := range l.Retired {
-		c.held[name] = true
+	for _, name := range l.RetiredPacks {
+		c.retainedPacks[name] = true
 	}
-	if l.Abandons {
+	if l.AbandonsChunks {
 		for chunk := range c.state.AllChunks() {
 			if chunk.Row > l.Before.Chunk {
-				c.held[chunk.Pack] = true
+				c.retainedPacks[chunk.Pack] = true
 			}
 		}
 	}
-	if l.Removes() && !l.OnlyAdds() {
+	if l.RemovesRows() && !l.OnlyAdds() {
 		c.plan.Spared++
 	}
 }
 
-// takeBase makes the state, which is that after batch n, the base: the log's own if that is of this
-// batch, and otherwise a new one.
-func (c *collection) takeBase(ctx context.Context, n int64, own bucketformat.Base) (err error) {
+// adoptBase makes batch n the base; c.state must be the state after that batch. If own, the log's current base, is
+// at batch n, adoptBase verifies and reuses it. Otherwise it encodes a new snapshot.
+func (c *gcAttempt) adoptBase(ctx context.Context, n int64, own bucketformat.Base) (err error) {
 	if err := c.state.Verify(ctx); err != nil {
 		return err
 	}
@@ -173,23 +175,23 @@ func (c *collection) takeBase(ctx context.Context, n int64, own bucketformat.Bas
 	if n == own.Number {
 		sum, err := c.state.WriteSnapshot(ctx, nil, c.bucket.Identity, n)
 		if err == nil && sum != own.Snapshot {
-			return damage.Objectf("%q in %s is not the state that the log has at that batch", bucket.SnapshotOf(own).Path(), c.bucket.Store)
+			return damage.ObjectErrorf("%q in %s is not the state that the log has at that batch", bucket.SnapshotOf(own).Path(), c.bucket.Store)
 		}
 		c.base = own
 		return err
 	}
-	if c.snapshot, err = c.bucket.Encode(ctx, c.state.State, bucket.Named, n); err != nil {
+	if c.snapshot, err = c.bucket.EncodeSnapshot(ctx, c.state.State, bucket.SnapshotRegular, n); err != nil {
 		return err
 	}
-	c.base = bucketformat.Base{Number: n, Snapshot: c.snapshot.Sum, Packs: int64(len(c.state.Packs)), Swept: c.swept()}
+	c.base = bucketformat.Base{Number: n, Snapshot: c.snapshot.Sum, PackCount: int64(len(c.state.Packs)), TombstonedUpTo: c.lastTombstoned()}
 	c.plan.Written += c.snapshot.Size
 	return nil
 }
 
-// swept returns a batch up to which all are tombstones.
-func (c *collection) swept() int64 {
-	n := c.sweptBefore
-	for n < c.trusted.Number && c.listed[n+1].Size == bucketformat.TombstoneSize {
+// lastTombstoned returns a batch number up to which all batches are known to be tombstones.
+func (c *gcAttempt) lastTombstoned() int64 {
+	n := c.tombstonedUpTo
+	for n < c.trustedBase.Number && c.logObjects[n+1].Size == bucketformat.TombstoneSize {
 		n++
 	}
 	return n

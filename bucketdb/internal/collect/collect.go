@@ -2,35 +2,36 @@
 //
 // # The problem
 //
-// Others push, pull and collect at the same time. Any of them may stall for a year or be killed, and
-// any request may arrive late. There is no lock, and no clock can be trusted. A writer's key may be
-// stolen, and must not be able to make a GC destroy the backup at once.
+// Other processes push, pull and collect at the same time. Any of them may stall for a year or be killed, and any
+// request may arrive late. There is no lock, and no clock can be trusted. A writer's credentials may be stolen, and
+// must not be enough to make a GC destroy the backup at once.
 //
 // # Invariants
 //
-//   - The log says what is about to go before anything does. A GC that stalls after that can only
-//     remove what no later batch may name.
-//   - Nothing is freed that a batch younger than the grace period has given up.
+//   - The log records what will be deleted before anything is deleted. A GC that stalls after that can only delete
+//     objects that no later batch may refer to.
+//   - Nothing is freed that a batch within the grace period has removed.
 //   - A base is trusted only once its own batch is a tombstone, which only a GC can write.
-//   - Nothing is removed while something that a clone needs is missing.
+//   - Nothing is deleted while an object that a clone needs is missing.
 //
 // # Steps
 //
-//  1. Replay the log from the trusted base. The last batch that is old enough may become the new base.
-//  2. List the packs. Choose those to delete, and those to rewrite. A dry run ends here.
-//  3. Write the new packs and the base's snapshot. Commit the moves, the base and the horizon. If
-//     another GC's batch is in the way, begin again.
+//  1. Replay the log from the trusted base. The last batch that is older than the grace period may become the new
+//     base.
+//  2. List the packs. Choose which to delete, and which to rewrite. A dry run ends here.
+//  3. Write the new packs and the base's snapshot. Commit the moves, the base and the horizon. If another GC has
+//     committed meanwhile, restart.
 //  4. Delete the packs.
-//  5. Write the spare snapshot of the head, and delete the older ones.
+//  5. Write the spare snapshot of the head, and delete the older spare snapshots.
 //  6. Turn the batches up to the base into tombstones, the base's own first.
-//  7. Delete the snapshots and bundles that the base has made useless.
-//  8. If asked to, grow the trim over the old tombstones, and delete them.
+//  7. Delete the snapshots and bundles that the base has made obsolete.
+//  8. On request, grow the trim over the old tombstones, and delete them.
 //
-// A log that never forgot gets no base and no new packs, unless Merge asks for them.
+// A log without any forget gets no base and no new packs, unless Options.Merge is set.
 //
-// The batches hold the small files, so step 1 downloads those. A GC therefore first plans from the
-// spare snapshot and the batches after it. Any writer could have forged that, so such a plan is
-// carried out only if it removes nothing.
+// Small files are embedded in batches, so step 1 has to download them. A GC therefore first plans from the spare
+// snapshot and the batches after it. Any writer could have forged that snapshot, so such a plan is carried out only
+// if it removes nothing.
 package collect
 
 import (
@@ -51,7 +52,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Repack is bucketdb.Repack.
+// Repack selects which packs a GC rewrites. The values are documented on bucketdb.Repack.
 type Repack int
 
 // The choices of packs to rewrite.
@@ -61,7 +62,7 @@ const (
 	RepackNone
 )
 
-// Options are those of bucketdb.GC, without defaults.
+// Options configures Run. Most fields are documented on bucketdb.GCOptions, but here no defaults are applied.
 type Options struct {
 	Grace          time.Duration
 	KeepTombstones time.Duration
@@ -69,17 +70,18 @@ type Options struct {
 	DryRun         bool
 	Workers        int
 	Repack         Repack
-	Planned        func(Report)
-	Final          func(*batchlog.Batch) // is told of each forget that is past the grace period, once for each plan
+	OnPlan         func(Report)
+	OnFinalForget  func(*batchlog.Batch) // called for each forget that is past the grace period, once per plan
 	Progress       func(written int64)
 	Now            func() time.Time
 	Random         io.Reader
 	PackSize       int64 // in bytes
-	// Needed has packs that commits outside the log refer to. Run returns such a pack's error if no batch has ever named it.
-	Needed map[bucketformat.Name]error
+	// NeededPacks holds the packs that a cache's lost commits refer to, each with an error. Run returns that error
+	// instead of deleting such a pack, if no batch has ever referred to the pack.
+	NeededPacks map[bucketformat.PackName]error
 }
 
-// Report is bucketdb.GCReport.
+// Report counts what a GC did. Its fields are documented on bucketdb.GCReport, and must match that type's.
 type Report struct {
 	Packs, Bytes       int64
 	Young              int64
@@ -94,163 +96,167 @@ type Report struct {
 	Tombstones         int64
 }
 
-// errOtherGC says that a plan is out of date.
-var errOtherGC = errors.New("another GC came in between")
+// errConcurrentGC means that another GC has changed the log, so the plan is out of date.
+var errConcurrentGC = errors.New("another GC came in between")
 
-// errReplay says that a plan from the spare snapshot will not do.
-var errReplay = errors.New("the log must be replayed")
+// errNeedsFullReplay means that a plan made from the spare snapshot cannot be used, so the log must be replayed
+// from the trusted base.
+var errNeedsFullReplay = errors.New("the log must be replayed")
 
-// Run collects, and adds what it does to a report.
+// Run garbage-collects bucket b, and adds what it does to report. It restarts if another GC interferes.
 func Run(ctx context.Context, b *bucket.Bucket, options *Options, report *Report) error {
-	attempt := func(maySkip bool) error {
-		c := &collection{Options: options, bucket: b, log: b.NewWriter(options.Now, options.Random), report: report, maySkip: maySkip}
+	attempt := func(mayStartFromSpare bool) error {
+		c := &gcAttempt{Options: options, bucket: b, log: b.NewWriter(options.Now, options.Random), report: report, mayStartFromSpare: mayStartFromSpare}
 		return c.run(ctx)
 	}
 	var restarts batchlog.Restarts
 	for {
-		err := b.BesideGC(func() error {
+		err := b.RetryOnGCRace(func() error {
 			err := attempt(true)
-			if errors.Is(err, errReplay) {
+			if errors.Is(err, errNeedsFullReplay) {
 				err = attempt(false)
 			}
 			return err
 		})
-		if !errors.Is(err, errOtherGC) {
+		if !errors.Is(err, errConcurrentGC) {
 			return err
 		}
-		if !restarts.Allow(b.Known()) {
-			return restarts.GaveUp(err)
+		if !restarts.Allow(b.HeadHint()) {
+			return restarts.GiveUpError(err)
 		}
 	}
 }
 
-// collection is one attempt at a GC.
-type collection struct {
+// gcAttempt holds the state of one attempt to plan and carry out a GC.
+type gcAttempt struct {
 	*Options
-	bucket *bucket.Bucket
-	log    *bucket.Writer
-	plan   Report
-	report *Report
-	time   time.Time // the store's; zero until it is needed
-	lease  *lease.Job
-	// present is how many machines the last batch has counted, other than a lease.
-	present int
-	// maySkip lets it skip the batches up to the spare snapshot, and skipped says that it did.
-	maySkip, skipped bool
+	bucket   *bucket.Bucket
+	log      *bucket.Writer
+	plan     Report
+	report   *Report
+	storeNow time.Time // the store's current time; zero until first needed
+	lease    *lease.Job
+	// machineCount is the number of running machines that the last batch other than a lease recorded. The GC's own
+	// batches repeat it.
+	machineCount int
+	// mayStartFromSpare allows the replay to skip the batches up to the spare snapshot. startedFromSpare is true if
+	// it did.
+	mayStartFromSpare, startedFromSpare bool
 
-	// state is that after the last batch read, with the chunks of every state from the base on.
+	// state is the state after the last batch read. It also retains the forgotten chunks of every state from the
+	// base on.
 	state     *bucket.State
-	snapshots []bucket.Snapshot // as listed before the head was read
-	expiry
-	trim trimming
+	snapshots []bucket.Snapshot // listed before the head was read
+	basePlan
+	trim trimPlan
 
-	named    map[bucketformat.Name]bool  // the packs that stay
-	garbage  map[bucketformat.Name]int64 // sizes of the packs to delete
-	emptied  map[bucketformat.Name]int64 // and of those to delete once they are rewritten
-	steps    []repackStep                // that empty them
-	copies   []objectstore.ObjectMeta    // snapshots and bundles to delete
-	archived bool                        // a pack could not be read, and that was said
+	referencedPacks  map[bucketformat.PackName]bool  // the packs that are kept
+	garbage          map[bucketformat.PackName]int64 // sizes of the unreferenced packs to delete
+	repackedPacks    map[bucketformat.PackName]int64 // sizes of the packs to delete once their chunks are moved
+	repackSteps      []repackStep                    // each step merges some packs into one new pack
+	obsoleteObjects  []objectstore.ObjectMeta        // snapshots and bundles to delete
+	reportedArchived bool                            // the warning about unreadable archived packs was already given
 
-	mu      sync.Mutex // guards report and what follows while objects are removed
-	refusal error      // why the store did not delete an object
-	deleted bool       // it has deleted one
+	mu            sync.Mutex // guards report and the next two fields while objects are deleted
+	deleteRefusal error      // the store's last refusal to delete an object, or nil
+	hasDeletedAny bool       // the store has accepted at least one deletion
 }
 
-func (c *collection) run(ctx context.Context) error {
+func (c *gcAttempt) run(ctx context.Context) error {
 	defer func() { c.snapshot.Close() }()
 	err := c.makePlan(ctx)
-	if c.skipped && (err != nil || c.plan != Report{Named: c.plan.Named, Young: c.plan.Young}) {
-		return errReplay
+	if c.startedFromSpare && (err != nil || c.plan != Report{Named: c.plan.Named, Young: c.plan.Young}) {
+		return errNeedsFullReplay
 	}
 	if err != nil {
 		return err
 	}
-	if c.Planned != nil {
-		c.Planned(c.plan)
+	if c.OnPlan != nil {
+		c.OnPlan(c.plan)
 	}
 	if c.DryRun {
 		*c.report = c.plan
 		return nil
 	}
 	c.report.Young, c.report.Spared = c.plan.Young, c.plan.Spared
-	c.lease = lease.NewJob(c.log, c.take)
+	c.lease = lease.NewJob(c.log, c.applyNewBatch)
 	if c.log.Last != nil {
-		c.present = c.log.Last.Present()
+		c.machineCount = c.log.Last.MachineCount()
 	}
-	// Rule 9: packs are deleted only after the batches that retire them, and that put the others
-	// behind the horizon, are in the log.
-	steps := []func(context.Context) error{c.commitPlan, c.commitHorizon, c.deletePacks, c.writeSpare, c.sweep, c.deleteCopies, c.deleteTombstones}
+	// Rule 9: a pack is deleted only after the log has a batch that retires it, or that moves the horizon past it.
+	steps := []func(context.Context) error{c.commitPlan, c.commitHorizon, c.deletePacks, c.writeSpareSnapshot, c.writeTombstones, c.deleteObsoleteObjects, c.deleteTombstones}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	return c.explainRefusal()
+	return c.reportDeleteRefusal()
 }
 
-// makePlan reads the log, and works out what goes.
-func (c *collection) makePlan(ctx context.Context) (err error) {
+// makePlan reads the log, and decides which objects to delete, rewrite or turn into tombstones.
+func (c *gcAttempt) makePlan(ctx context.Context) (err error) {
 	if c.snapshots, err = c.bucket.Snapshots(ctx); err != nil {
 		return err
 	}
 	if c.log.Last, err = c.bucket.Head(ctx); err != nil {
 		return err
 	}
-	if err := c.bucket.CheckEnd(ctx, c.log.Last, c.snapshots); err != nil {
+	if err := c.bucket.CheckEndNotLost(ctx, c.log.Last, c.snapshots); err != nil {
 		return err
 	}
-	c.state = c.bucket.Empty()
+	c.state = c.bucket.EmptyState()
 	if c.log.Last != nil {
 		if err := c.replay(ctx, c.log.Last); err != nil {
 			return err
 		}
 	}
-	c.named = make(map[bucketformat.Name]bool)
-	maps.Copy(c.named, c.held)
+	c.referencedPacks = make(map[bucketformat.PackName]bool)
+	maps.Copy(c.referencedPacks, c.retainedPacks)
 	for name := range c.state.Packs {
-		c.named[name] = true
+		c.referencedPacks[name] = true
 	}
-	maps.DeleteFunc(c.named, func(name bucketformat.Name, _ bool) bool { return name.InLog() })
+	maps.DeleteFunc(c.referencedPacks, func(name bucketformat.PackName, _ bool) bool { return name.IsEmbedded() })
 	c.planRepack()
 	if err := c.findGarbage(ctx); err != nil {
 		return err
 	}
-	for _, sizes := range []map[bucketformat.Name]int64{c.garbage, c.emptied} {
+	for _, sizes := range []map[bucketformat.PackName]int64{c.garbage, c.repackedPacks} {
 		for _, size := range sizes {
 			c.plan.Packs++
 			c.plan.Bytes += size
 		}
 	}
-	c.plan.Named += int64(len(c.named))
-	c.planSweep()
+	c.plan.Named += int64(len(c.referencedPacks))
+	c.planTombstones()
 	err = c.planTrim(ctx)
 	if err != nil {
 		return err
 	}
-	return c.planCopies(ctx)
+	return c.planObsoleteObjects(ctx)
 }
 
-// lastTime is the largest timestamp accepted in a pack name. It is beyond any real
-// clock, and ensures that a horizon always leaves room for later names.
-const lastTime = 1 << 47
+// maxPackTimestamp bounds the timestamps of the packs that a GC deletes. It is beyond any real clock, and ensures
+// that later pack names always exist beyond the horizon.
+const maxPackTimestamp = 1 << 47
 
-// findGarbage lists the packs, and finds those that no batch names and that are old enough.
-func (c *collection) findGarbage(ctx context.Context) error {
-	c.garbage = make(map[bucketformat.Name]int64)
-	listed, ages := make(map[objectstore.Path]int64), make(map[bucketformat.Name]time.Time)
+// findGarbage lists the packs, and puts those that are unreferenced and past the grace period into c.garbage. It
+// fails if a needed pack is missing.
+func (c *gcAttempt) findGarbage(ctx context.Context) error {
+	c.garbage = make(map[bucketformat.PackName]int64)
+	listed, ages := make(map[objectstore.Path]int64), make(map[bucketformat.PackName]time.Time)
 	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: bucket.PackPrefix}) {
 		if err != nil {
 			return err
 		}
 		listed[meta.Path] = meta.Size
-		name, ok := bucket.PackName(meta.Path)
-		if _, emptied := c.emptied[name]; !ok || c.named[name] || emptied {
-			continue // referenced, or not ours
+		name, ok := bucket.ParsePackPath(meta.Path)
+		if _, emptied := c.repackedPacks[name]; !ok || c.referencedPacks[name] || emptied {
+			continue // not a pack, or a pack that is kept or rewritten
 		}
-		if c.Needed[name] != nil && !c.ever[name] && (c.log.Last == nil || bucket.TimeOf(name) > c.log.Last.Horizon) {
-			return c.Needed[name]
+		if c.NeededPacks[name] != nil && !c.everReferenced[name] && (c.log.Last == nil || bucket.PackTimestamp(name) > c.log.Last.Horizon) {
+			return c.NeededPacks[name]
 		}
-		if bucket.TimeOf(name) >= lastTime {
+		if bucket.PackTimestamp(name) >= maxPackTimestamp {
 			c.plan.Young++
 			continue
 		}
@@ -275,8 +281,8 @@ func (c *collection) findGarbage(ctx context.Context) error {
 	return nil
 }
 
-// commitPlan writes the new packs and the base.
-func (c *collection) commitPlan(ctx context.Context) error {
+// commitPlan uploads the new packs and the base's snapshot, and appends the batches that refer to them.
+func (c *gcAttempt) commitPlan(ctx context.Context) error {
 	if c.snapshot != nil {
 		err := c.announceTrim(ctx)
 		if err != nil {
@@ -288,11 +294,11 @@ func (c *collection) commitPlan(ctx context.Context) error {
 		c.report.Written += c.snapshot.Size
 	}
 	moves := new(bucketformat.Batch)
-	for i, step := range c.steps {
+	for i, step := range c.repackSteps {
 		if err := c.repack(ctx, step, moves); err != nil {
 			return err
 		}
-		if i == len(c.steps)-1 || len(moves.Packs) < batchPacks && len(moves.Moves) < batchMoves {
+		if i == len(c.repackSteps)-1 || len(moves.Packs) < maxPacksPerBatch && len(moves.Moves) < maxMovesPerBatch {
 			continue
 		}
 		if err := c.commit(ctx, moves, false); err != nil {
@@ -300,25 +306,25 @@ func (c *collection) commitPlan(ctx context.Context) error {
 		}
 		moves = new(bucketformat.Batch)
 	}
-	if c.snapshot == nil && len(moves.Retired) == 0 {
+	if c.snapshot == nil && len(moves.RetiredPacks) == 0 {
 		return nil
 	}
 	return c.commit(ctx, moves, true)
 }
 
-// commit writes a batch with the packs, moves and retired packs of another, after whatever others
-// write meanwhile. The last one has the new base, and a horizon for the garbage.
-func (c *collection) commit(ctx context.Context, with *bucketformat.Batch, last bool) error {
+// commit appends a batch with the packs, moves and retired packs of with, and retries if other writers append
+// first. If last is true, the batch also sets the new base and moves the horizon past the garbage.
+func (c *gcAttempt) commit(ctx context.Context, with *bucketformat.Batch, last bool) error {
 	slices.SortFunc(with.Moves, func(a, b bucketformat.Move) int { return cmp.Compare(a.Row, b.Row) })
-	slices.SortFunc(with.Retired, bucketformat.Name.Compare)
+	slices.SortFunc(with.RetiredPacks, bucketformat.PackName.Compare)
 	for {
 		if err := c.lease.Await(ctx); err != nil {
 			return err
 		}
 		b := c.log.Next()
-		b.Packs, b.Moves, b.Retired = with.Packs, with.Moves, with.Retired
-		if slices.ContainsFunc(b.Packs, func(p bucketformat.PackRef) bool { return bucket.TimeOf(p.Name) <= b.Horizon }) {
-			return errOtherGC
+		b.Packs, b.Moves, b.RetiredPacks = with.Packs, with.Moves, with.RetiredPacks
+		if slices.ContainsFunc(b.Packs, func(p bucketformat.PackRef) bool { return bucket.PackTimestamp(p.Name) <= b.Horizon }) {
+			return errConcurrentGC
 		}
 		if last {
 			b.Horizon = c.horizon()
@@ -328,7 +334,7 @@ func (c *collection) commit(ctx context.Context, with *bucketformat.Batch, last 
 		}
 		written, err := c.append(ctx, b)
 		if written {
-			c.report.Repacked += int64(len(b.Retired))
+			c.report.Repacked += int64(len(b.RetiredPacks))
 		}
 		if written || err != nil {
 			return err
@@ -336,8 +342,9 @@ func (c *collection) commit(ctx context.Context, with *bucketformat.Batch, last 
 	}
 }
 
-// commitHorizon makes sure that no later batch references a garbage pack, whatever comes in between.
-func (c *collection) commitHorizon(ctx context.Context) error {
+// commitHorizon moves the log's horizon past all garbage packs, unless it is already there, so that no later batch
+// can refer to them. It retries if other writers append first.
+func (c *gcAttempt) commitHorizon(ctx context.Context) error {
 	for len(c.garbage) > 0 {
 		if c.log.Last != nil && c.horizon() == c.log.Last.Horizon {
 			return nil
@@ -354,43 +361,44 @@ func (c *collection) commitHorizon(ctx context.Context) error {
 	return nil
 }
 
-// horizon returns the one after which no batch can reference a pack that is garbage now.
-func (c *collection) horizon() (horizon int64) {
+// horizon returns the lowest valid horizon that keeps later batches from referring to any pack in c.garbage.
+func (c *gcAttempt) horizon() (horizon int64) {
 	if c.log.Last != nil {
 		horizon = c.log.Last.Horizon
 	}
 	for name := range c.garbage {
-		horizon = max(horizon, bucket.TimeOf(name))
+		horizon = max(horizon, bucket.PackTimestamp(name))
 	}
 	return horizon
 }
 
-// append writes a batch. It returns false if somebody else's came in between.
-func (c *collection) append(ctx context.Context, b *bucketformat.Batch) (written bool, err error) {
+// append appends batch b to the log. It returns false if another writer took the batch's number.
+func (c *gcAttempt) append(ctx context.Context, b *bucketformat.Batch) (written bool, err error) {
 	b.SetIdle()
-	b.SetPresent(c.present)
+	b.SetMachineCount(c.machineCount)
 	err = c.lease.Commit(ctx, b)
-	if errors.Is(err, bucket.ErrTaken) {
+	if errors.Is(err, bucket.ErrNumberTaken) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// take adds a batch that follows the plan to the state.
-func (c *collection) take(ctx context.Context, l *batchlog.Batch) error {
+// applyNewBatch applies to the state a batch that was appended after the plan was made, and keeps that batch's
+// packs. It returns errConcurrentGC if another process has moved chunks or the base.
+func (c *gcAttempt) applyNewBatch(ctx context.Context, l *batchlog.Batch) error {
 	hasNewBase := c.log.Last != nil && l.Base != c.log.Last.Base
-	movesChunks := hasNewBase || l.Abandons || len(l.Moves)+len(l.Retired) > 0
+	movesChunks := hasNewBase || l.AbandonsChunks || len(l.Moves)+len(l.RetiredPacks) > 0
 	if movesChunks && l.Writer != c.log.ID {
-		return errOtherGC
+		return errConcurrentGC
 	}
-	if l.Lease() == 0 {
-		c.present = l.Present()
+	if l.LeaseTerm() == 0 {
+		c.machineCount = l.MachineCount()
 	}
 	for _, p := range l.Packs {
-		if !p.Name.InLog() {
-			c.named[p.Name] = true
+		if !p.Name.IsEmbedded() {
+			c.referencedPacks[p.Name] = true
 			delete(c.garbage, p.Name)
 		}
 	}
-	return c.state.Take(ctx, l)
+	return c.state.ApplyBatch(ctx, l)
 }

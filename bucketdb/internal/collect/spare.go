@@ -12,18 +12,18 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// writeSpare writes the snapshot of the head that stands in for any one lost object, and then
-// deletes the spares that it has outdated.
+// writeSpareSnapshot writes a snapshot of the head, from which the rows can be restored if any one object is lost.
+// It then deletes the older spare snapshots.
 //
-// Rule 12: the base and the log are one copy of the rows, and this is the other. Nothing names it,
-// so it needs no place in the order of the log. It is written before any batch becomes a tombstone,
-// so an older spare can go on by the batches until then.
-func (c *collection) writeSpare(ctx context.Context) error {
+// Rule 12: the base and the log are one copy of the rows, and the spare snapshot is the second. No batch refers to
+// it, so it need not be ordered with the log. It is written before any batch becomes a tombstone, so that until
+// then the older spare snapshot and the batches after it form a complete copy.
+func (c *gcAttempt) writeSpareSnapshot(ctx context.Context) error {
 	if c.log.Last == nil {
 		return nil
 	}
 	c.state.DropForgotten()
-	spare, err := c.bucket.Encode(ctx, c.state.State, bucket.Spare, c.log.Last.Number)
+	spare, err := c.bucket.EncodeSnapshot(ctx, c.state.State, bucket.SnapshotSpare, c.log.Last.Number)
 	if err != nil {
 		return err
 	}
@@ -35,9 +35,9 @@ func (c *collection) writeSpare(ctx context.Context) error {
 			return fmt.Errorf("write the spare snapshot: %w", err)
 		}
 	}
-	// These were listed before the head was read, so none of them is newer.
+	// c.snapshots was listed before the head was read, so none of them is newer than the new spare snapshot.
 	for _, old := range c.snapshots {
-		if old.Kind != bucket.Spare || isOwn(old) {
+		if old.Kind != bucket.SnapshotSpare || isOwn(old) {
 			continue
 		}
 		if _, err := c.delete(ctx, old.Path()); err != nil {
@@ -47,27 +47,28 @@ func (c *collection) writeSpare(ctx context.Context) error {
 	return nil
 }
 
-// firstState returns the state from which the log is replayed: the spare's if that may do, or else the trusted base's.
-func (c *collection) firstState(ctx context.Context, head *batchlog.Batch, cut int64) (*bucket.State, error) {
-	if c.maySkip && head.Base == c.trusted && !c.isLong(cut) {
-		s, err := c.spareState(ctx, head)
-		c.skipped = s != nil || err != nil
-		if c.skipped {
+// initialState returns the state from which the log is replayed: the spare snapshot's if that is allowed and
+// usable, or else the trusted base's.
+func (c *gcAttempt) initialState(ctx context.Context, head *batchlog.Batch, lastOld int64) (*bucket.State, error) {
+	if c.mayStartFromSpare && head.Base == c.trustedBase && !c.isWorthNewBase(lastOld) {
+		s, err := c.readSpareState(ctx, head)
+		c.startedFromSpare = s != nil || err != nil
+		if c.startedFromSpare {
 			return s, err
 		}
 	}
-	return c.bucket.StateAt(ctx, c.trusted)
+	return c.bucket.StateAt(ctx, c.trustedBase)
 }
 
-// spareState returns the state in the newest spare, or nil if the batches up to it have more to tell:
-// one of them is missing, or has forgotten.
-func (c *collection) spareState(ctx context.Context, head *batchlog.Batch) (*bucket.State, error) {
+// readSpareState returns the state in the newest spare snapshot. It returns nil if the batches cannot be skipped:
+// one up to that snapshot is missing, or there was a forget after the trusted base.
+func (c *gcAttempt) readSpareState(ctx context.Context, head *batchlog.Batch) (*bucket.State, error) {
 	spare := bucket.NewestSpare(c.snapshots)
-	if spare.Number <= c.trusted.Number || spare.Number > head.Number {
+	if spare.Number <= c.trustedBase.Number || spare.Number > head.Number {
 		return nil, nil
 	}
-	for n := c.trusted.Number + 1; n <= spare.Number; n++ {
-		if c.listed[n].Size < bucketformat.MinSize {
+	for n := c.trustedBase.Number + 1; n <= spare.Number; n++ {
+		if c.logObjects[n].Size < bucketformat.MinBatchSize {
 			return nil, nil
 		}
 	}
@@ -78,9 +79,10 @@ func (c *collection) spareState(ctx context.Context, head *batchlog.Batch) (*buc
 	return c.bucket.ReadSpare(ctx, spare, head)
 }
 
-// forgetsAtBase returns how many forgets the trusted base has seen. Its snapshot must be whole, since a clone begins with it.
-func (c *collection) forgetsAtBase(ctx context.Context) (int64, error) {
-	s, err := c.bucket.StateAt(ctx, c.trusted)
+// forgetsAtBase returns the number of forgets up to the trusted base. It reads the base's whole snapshot, which
+// also verifies it, since a clone starts from it.
+func (c *gcAttempt) forgetsAtBase(ctx context.Context) (int64, error) {
+	s, err := c.bucket.StateAt(ctx, c.trustedBase)
 	if err != nil {
 		return 0, err
 	}

@@ -13,16 +13,16 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// trimming is the plan to delete old tombstones. batchlog/trim.go has the invariants.
-type trimming struct {
-	stored *batchlog.StoredTrim // nil if the log has none
-	upTo   int64                // where the trim is to end
-	stale  []objectstore.ObjectMeta
+// trimPlan lists the old tombstones to delete. batchlog/trim.go has the invariants that make this safe.
+type trimPlan struct {
+	stored   *batchlog.StoredTrim // the trim as it was read; nil if the log has none
+	upTo     int64                // the last batch number that the new trim will cover
+	toDelete []objectstore.ObjectMeta
 }
 
-// planTrim extends the trim over the tombstones that are old enough, and chooses all that is left
-// in it: also what an interrupted GC or a late request has left there.
-func (c *collection) planTrim(ctx context.Context) (err error) {
+// planTrim plans to extend the trim over the tombstones that are old enough, and to delete every object within it.
+// That includes objects that an interrupted GC or a late request has left there.
+func (c *gcAttempt) planTrim(ctx context.Context) (err error) {
 	if c.KeepTombstones == 0 {
 		return nil
 	}
@@ -36,34 +36,36 @@ func (c *collection) planTrim(ctx context.Context) (err error) {
 		return err
 	}
 	t.upTo = t.stored.UpTo
-	// No later GC looks at the batches before a number that is trimmed.
-	if c.swept() < t.stored.After {
+	// Wait until all batches before the trim are tombstones, because no later GC examines the batches before a
+	// trimmed number.
+	if c.lastTombstoned() < t.stored.After {
 		return nil
 	}
 	for meta, err := range c.bucket.Store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(t.stored.After))}) {
 		if err != nil {
 			return err
 		}
-		n, ok := batchlog.Number(meta.Path)
+		n, ok := batchlog.ParsePath(meta.Path)
 		if !ok || n <= t.stored.After {
 			continue
 		}
 		old := c.KeepTombstones < 0 || !meta.LastModified.IsZero() && now.Sub(meta.LastModified) >= c.KeepTombstones
 		extends := n == t.upTo+1 && meta.Size == bucketformat.TombstoneSize && old
-		// The base's own tombstone stays, since it vouches for the base.
-		if n >= c.trusted.Number || n > t.upTo && !extends {
+		// The base's own tombstone is kept, since it marks the base as trusted.
+		if n >= c.trustedBase.Number || n > t.upTo && !extends {
 			break
 		}
 		t.upTo = max(t.upTo, n)
-		t.stale = append(t.stale, meta)
+		t.toDelete = append(t.toDelete, meta)
 		c.plan.Tombstones++
 		c.plan.LogBytes += meta.Size
 	}
 	return nil
 }
 
-// announceTrim creates the trim's object before this GC commits a base.
-func (c *collection) announceTrim(ctx context.Context) (err error) {
+// announceTrim creates the trim object, if tombstones are to be deleted. That must happen before this GC commits a
+// base.
+func (c *gcAttempt) announceTrim(ctx context.Context) (err error) {
 	if c.KeepTombstones == 0 || c.trim.stored != nil {
 		return nil
 	}
@@ -75,15 +77,15 @@ func (c *collection) announceTrim(ctx context.Context) (err error) {
 	return err
 }
 
-// deleteTombstones grows the trim, and only then deletes what it covers.
-func (c *collection) deleteTombstones(ctx context.Context) error {
+// deleteTombstones grows the trim, and only then deletes the objects that the trim covers.
+func (c *gcAttempt) deleteTombstones(ctx context.Context) error {
 	t := &c.trim
 	if t.stored == nil {
 		return nil
 	}
 	to := bucketformat.Trim{After: t.stored.After, UpTo: max(t.stored.UpTo, t.upTo)}
 	if to.After == 0 && c.snapshot != nil {
-		// Whoever has seen the base that this GC committed finds the trim's object.
+		// Start the trim after this GC's base: any process that has seen that base will find the trim object.
 		to = bucketformat.Trim{After: c.log.Last.Number, UpTo: c.log.Last.Number}
 	}
 	if to != t.stored.Trim {
@@ -91,7 +93,7 @@ func (c *collection) deleteTombstones(ctx context.Context) error {
 		if errors.Is(err, objectstore.ErrPrecondition) {
 			now, other := c.bucket.Log.ReadTrim(ctx)
 			if other != nil || now == nil || now.Trim != t.stored.Trim {
-				return other // another GC is at it
+				return other // another GC has changed the trim, and does the deleting
 			}
 			err = fmt.Errorf("%w: it refuses to update an object that has not changed", objectstore.ErrUnsupported)
 		}
@@ -101,7 +103,7 @@ func (c *collection) deleteTombstones(ctx context.Context) error {
 	}
 	group, deleting := errgroup.WithContext(ctx)
 	group.SetLimit(c.Workers)
-	for _, meta := range t.stale {
+	for _, meta := range t.toDelete {
 		if deleting.Err() == nil {
 			group.Go(func() error { return c.deleteTombstone(deleting, meta) })
 		}
@@ -109,7 +111,7 @@ func (c *collection) deleteTombstones(ctx context.Context) error {
 	return cmp.Or(group.Wait(), ctx.Err())
 }
 
-func (c *collection) deleteTombstone(ctx context.Context, meta objectstore.ObjectMeta) error {
+func (c *gcAttempt) deleteTombstone(ctx context.Context, meta objectstore.ObjectMeta) error {
 	gone, err := c.delete(ctx, meta.Path)
 	if err != nil {
 		return fmt.Errorf("delete an old tombstone: %w", err)

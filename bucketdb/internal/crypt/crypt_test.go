@@ -123,17 +123,17 @@ func TestNoOtherBytesPassForAnObject(t *testing.T) {
 	write(s, path, data)
 	one, other := stored(t, store, path), stored(t, store, "packs/b")
 	flipped := slices.Clone(one)
-	flipped[sealedSize+500] ^= 1
+	flipped[encryptedBlockSize+500] ^= 1
 	for name, sealed := range map[string][]byte{
 		"changed":                    flipped,
-		"cut at the end of a block":  one[:2*sealedSize],
-		"cut within a block":         one[:2*sealedSize+60],
-		"cut within a salt":          one[:2*sealedSize+10],
+		"cut at the end of a block":  one[:2*encryptedBlockSize],
+		"cut within a block":         one[:2*encryptedBlockSize+60],
+		"cut within a salt":          one[:2*encryptedBlockSize+10],
 		"empty":                      nil,
 		"longer":                     slices.Concat(one, make([]byte, 50)),
-		"in another order":           slices.Concat(one[sealedSize:2*sealedSize], one[:sealedSize], one[2*sealedSize:]),
+		"in another order":           slices.Concat(one[encryptedBlockSize:2*encryptedBlockSize], one[:encryptedBlockSize], one[2*encryptedBlockSize:]),
 		"another object":             other,
-		"another object's last part": slices.Concat(one[:2*sealedSize], other[2*sealedSize:]),
+		"another object's last part": slices.Concat(one[:2*encryptedBlockSize], other[2*encryptedBlockSize:]),
 	} {
 		write(store, path, sealed)
 		_, _, err := objectstore.ReadAll(t.Context(), s, path)

@@ -10,30 +10,33 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// exactBelow is the size in bytes from which whole blocks add at most half to a range.
-const exactBelow = 4 * BlockSize
+// maxExactRange is the range size in bytes below which an exact read is used. For longer ranges, rounding to whole
+// blocks adds at most half.
+const maxExactRange = 4 * BlockSize
 
-// exact has the salts that one context of Exactly has read.
-type exact struct {
+// exactReader reads byte ranges without the rest of their blocks. It caches each object's salt for one context of
+// WithExactReads.
+type exactReader struct {
 	mu    sync.Mutex
 	salts map[objectstore.Path]*objectSalt
 }
 
+// objectSalt caches the cipher state that is derived from one object's salt.
 type objectSalt struct {
 	mu   sync.Mutex
-	seal *seal.Seal // nil until it was read
+	seal *seal.Seal // nil until the salt has been read
 }
 
-type exactKey struct{}
+type exactReaderKey struct{}
 
-// Exactly returns a context in which [Store.Get] reads short ranges without the rest of their blocks, and so
-// without authenticating them. It is only for a caller that compares each chunk with its digest before anybody
-// sees it. It takes one more request for the salt of each object.
-func Exactly(ctx context.Context) context.Context {
-	return context.WithValue(ctx, exactKey{}, &exact{salts: make(map[objectstore.Path]*objectSalt)})
+// WithExactReads returns a context in which [Store.Get] reads short ranges without the rest of their blocks, and
+// therefore without authenticating them. It is only for a caller that verifies each chunk against its digest before
+// using it. Each object costs one more request, for its salt.
+func WithExactReads(ctx context.Context) context.Context {
+	return context.WithValue(ctx, exactReaderKey{}, &exactReader{salts: make(map[objectstore.Path]*objectSalt)})
 }
 
-func (e *exact) saltOf(path objectstore.Path) *objectSalt {
+func (e *exactReader) saltOf(path objectstore.Path) *objectSalt {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.salts[path] == nil {
@@ -42,7 +45,8 @@ func (e *exact) saltOf(path objectstore.Path) *objectSalt {
 	return e.salts[path]
 }
 
-func (e *exact) sealOf(ctx context.Context, s *Store, path objectstore.Path) (*seal.Seal, error) {
+// sealOf returns the cipher state of the object at path. It reads the object's salt on first use.
+func (e *exactReader) sealOf(ctx context.Context, s *Store, path objectstore.Path) (*seal.Seal, error) {
 	salt := e.saltOf(path)
 	salt.mu.Lock()
 	defer salt.mu.Unlock()
@@ -56,7 +60,8 @@ func (e *exact) sealOf(ctx context.Context, s *Store, path objectstore.Path) (*s
 	return salt.seal, nil
 }
 
-func (e *exact) get(ctx context.Context, s *Store, path objectstore.Path, start, end int64) (*objectstore.GetResult, error) {
+// get reads and decrypts the plaintext range from start to end, without authenticating it.
+func (e *exactReader) get(ctx context.Context, s *Store, path objectstore.Path, start, end int64) (*objectstore.GetResult, error) {
 	object, err := e.sealOf(ctx, s, path)
 	if err != nil {
 		return nil, err
@@ -77,10 +82,13 @@ func (e *exact) get(ctx context.Context, s *Store, path objectstore.Path, start,
 	return result, nil
 }
 
-// storedOffset returns where a plain byte lies in its encrypted object.
-func storedOffset(at int64) int64 { return at/BlockSize*sealedSize + seal.SaltSize + at%BlockSize }
+// storedOffset converts an offset in the plaintext to the offset in the encrypted object.
+func storedOffset(at int64) int64 {
+	return at/BlockSize*encryptedBlockSize + seal.SaltSize + at%BlockSize
+}
 
-// readStored returns a range of an object as it is stored. An object that ends before that is damaged.
+// readStored returns a range of an object's encrypted bytes. It returns a damage error if the object ends before
+// the range does.
 func (s *Store) readStored(ctx context.Context, path objectstore.Path, start, end int64) (*objectstore.GetResult, []byte, error) {
 	result, err := s.store.Get(ctx, path, &objectstore.GetOptions{Range: objectstore.Bounded(start, end)})
 	if err != nil {
@@ -92,7 +100,7 @@ func (s *Store) readStored(ctx context.Context, path objectstore.Path, start, en
 	}
 	data := make([]byte, end-start)
 	if _, err := io.ReadFull(result.Body, data); err != nil {
-		return nil, nil, s.failed(objectstore.OpGet, path, err)
+		return nil, nil, s.wrapError(objectstore.OpGet, path, err)
 	}
 	return result, data, nil
 }

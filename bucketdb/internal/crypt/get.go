@@ -11,10 +11,12 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Get is objectstore.Store.Get of the plain bytes. A range needs both a start and an end,
-// or it is objectstore.ErrUnsupported. Bytes that Put did not write at that path are
-// damage.Err, from Get or from the body, which yields only authenticated blocks. After
-// [damage.Tolerate] it yields all blocks, so that a flipped bit costs only that bit. See also [Exactly].
+// Get reads and decrypts an object, like objectstore.Store.Get. A range needs both a start and an end, or Get
+// returns objectstore.ErrUnsupported.
+//
+// The body yields only authenticated blocks. Bytes that Put did not write at that path cause damage.Err, from Get
+// or from the body. In a context from [damage.Tolerate], the body yields all blocks, so that a flipped bit corrupts
+// only that bit. [WithExactReads] also skips authentication, for short ranges.
 func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	var o objectstore.GetOptions
 	if options != nil {
@@ -24,23 +26,23 @@ func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objects
 	if asked != nil {
 		start, end, err := asked.Resolve(math.MaxInt64)
 		if err == nil && end == math.MaxInt64 {
-			err = objectstore.ErrUnsupported // where it begins or ends depends on the size
+			err = objectstore.ErrUnsupported // an open-ended range cannot be mapped to blocks without the object's size
 		}
 		if err != nil {
-			return nil, s.failed(objectstore.OpGet, path, err)
+			return nil, s.wrapError(objectstore.OpGet, path, err)
 		}
-		reader, ok := ctx.Value(exactKey{}).(*exact)
-		if ok && end-start < exactBelow {
+		reader, ok := ctx.Value(exactReaderKey{}).(*exactReader)
+		if ok && end-start < maxExactRange {
 			return reader.get(ctx, s, path, start, end)
 		}
-		o.Range = objectstore.Bounded(start/BlockSize*sealedSize, blocks(end, BlockSize)*sealedSize)
+		o.Range = objectstore.Bounded(start/BlockSize*encryptedBlockSize, blockCount(end, BlockSize)*encryptedBlockSize)
 	}
 	result, err := s.store.Get(ctx, path, &o)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.open(result, path, asked, damage.Tolerated(ctx)); err != nil {
-		return nil, errors.Join(s.failed(objectstore.OpGet, path, err), closeBody(result))
+	if err := s.decryptResult(result, path, asked, damage.IsTolerated(ctx)); err != nil {
+		return nil, errors.Join(s.wrapError(objectstore.OpGet, path, err), closeBody(result))
 	}
 	return result, nil
 }
@@ -52,9 +54,9 @@ func closeBody(r *objectstore.GetResult) error {
 	return r.Body.Close()
 }
 
-// open converts the result of a request for whole blocks into the result for the
+// decryptResult converts r, the response with whole encrypted blocks, into a response with the plaintext of the
 // requested range.
-func (s *Store) open(r *objectstore.GetResult, path objectstore.Path, asked *objectstore.Range, tolerant bool) error {
+func (s *Store) decryptResult(r *objectstore.GetResult, path objectstore.Path, asked *objectstore.Range, tolerant bool) error {
 	stored := r.Meta.Size
 	if r.Meta.Size = PlainSize(stored); r.Meta.Size < 0 {
 		return s.authenticationError(path)
@@ -62,64 +64,64 @@ func (s *Store) open(r *objectstore.GetResult, path objectstore.Path, asked *obj
 	if r.Body == nil {
 		return nil
 	}
-	first := r.Start / sealedSize
+	first := r.Start / encryptedBlockSize
 	start, end, err := asked.Resolve(r.Meta.Size)
 	if err != nil {
 		return err
 	}
 	r.Body = &decrypter{
-		Closer: r.Body, sealed: r.Body, store: s, path: path, tolerant: tolerant,
-		next: uint32(first), last: uint32(blocks(stored, sealedSize) - 1), size: stored,
-		skip: int(start - first*BlockSize), left: end - start,
+		Closer: r.Body, sealed: r.Body, store: s, path: path, skipsAuthentication: tolerant,
+		next: uint32(first), last: uint32(blockCount(stored, encryptedBlockSize) - 1), size: stored,
+		skip: int(start - first*BlockSize), remaining: end - start,
 	}
 	r.Start, r.End = start, end
 	return nil
 }
 
 func (s *Store) authenticationError(path objectstore.Path) error {
-	return damage.Objectf("%q in %s failed authentication", path, s.store)
+	return damage.ObjectErrorf("%q in %s failed authentication", path, s.store)
 }
 
-// decrypter decrypts blocks as they come.
+// decrypter is a response body that decrypts one block at a time as it is read.
 type decrypter struct {
 	io.Closer
-	sealed   io.Reader
-	store    *Store
-	path     objectstore.Path
-	seal     *seal.Seal // of the object; nil before the first block
-	tolerant bool       // blocks are not authenticated
+	sealed              io.Reader
+	store               *Store
+	path                objectstore.Path
+	seal                *seal.Seal // the object's cipher state; nil before the first block
+	skipsAuthentication bool       // set in a context from damage.Tolerate
 
-	next, last uint32 // numbers of blocks
-	size       int64  // of the whole object, encrypted
-	skip       int    // bytes of the next block that were not asked for
-	left       int64  // requested bytes not yet read
+	next, last uint32 // indexes of the next block to read and of the object's last block
+	size       int64  // encrypted size of the whole object, in bytes
+	skip       int    // leading bytes of the next block that precede the requested range
+	remaining  int64  // requested bytes not yet read
 
-	buffer []byte // of a block
-	ready  []byte // what is left of it
+	buffer []byte // holds one block
+	unread []byte // the decrypted bytes in buffer that Read has not returned yet
 }
 
 // Read implements io.Reader.
 func (b *decrypter) Read(p []byte) (int, error) {
-	if b.left == 0 {
+	if b.remaining == 0 {
 		return 0, io.EOF
 	}
-	for len(b.ready) == 0 {
-		if err := b.fill(); err != nil {
+	for len(b.unread) == 0 {
+		if err := b.readNextBlock(); err != nil {
 			return 0, err
 		}
 	}
-	n := copy(p, b.ready[:min(int64(len(b.ready)), b.left)])
-	b.ready, b.left = b.ready[n:], b.left-int64(n)
+	n := copy(p, b.unread[:min(int64(len(b.unread)), b.remaining)])
+	b.unread, b.remaining = b.unread[n:], b.remaining-int64(n)
 	return n, nil
 }
 
-func (b *decrypter) fill() error {
+func (b *decrypter) readNextBlock() error {
 	if b.next > b.last {
-		return b.store.failed(objectstore.OpGet, b.path, io.ErrUnexpectedEOF)
+		return b.store.wrapError(objectstore.OpGet, b.path, io.ErrUnexpectedEOF)
 	}
-	size := sealedSize
+	size := encryptedBlockSize
 	if b.next == b.last {
-		size = int(b.size - int64(b.last)*sealedSize)
+		size = int(b.size - int64(b.last)*encryptedBlockSize)
 	}
 	if b.buffer == nil {
 		b.buffer = make([]byte, size)
@@ -129,20 +131,20 @@ func (b *decrypter) fill() error {
 		if err == io.EOF {
 			err = io.ErrUnexpectedEOF
 		}
-		return b.store.failed(objectstore.OpGet, b.path, err)
+		return b.store.wrapError(objectstore.OpGet, b.path, err)
 	}
-	data, err := b.open(block[:seal.SaltSize], block[seal.SaltSize:])
+	data, err := b.decryptBlock(block[:seal.SaltSize], block[seal.SaltSize:])
 	if err != nil {
 		return err
 	}
-	b.ready, b.skip = data[min(b.skip, len(data)):], 0
+	b.unread, b.skip = data[min(b.skip, len(data)):], 0
 	b.next++
 	return nil
 }
 
-// open decrypts the next block in place.
-func (b *decrypter) open(salt, message []byte) ([]byte, error) {
-	if b.tolerant {
+// decryptBlock decrypts the next block in place.
+func (b *decrypter) decryptBlock(salt, message []byte) ([]byte, error) {
+	if b.skipsAuthentication {
 		data := message[:seal.SaltSize+len(message)-seal.Overhead]
 		b.store.cipher.At(salt).Decrypt(data, message, b.next)
 		return data, nil

@@ -1,5 +1,5 @@
-// Package damage has the error that every part of bucketdb returns for an object that is
-// missing or is not what was written.
+// Package damage defines the error that every part of bucketdb returns for a bucket object that is missing or
+// differs from what was written.
 package damage
 
 import (
@@ -8,21 +8,22 @@ import (
 	"fmt"
 )
 
-// Err is bucketdb.ErrDamaged.
+// Err is the sentinel that every damage error wraps. It is exported as bucketdb.ErrDamaged.
 var Err = errors.New("the database in the bucket is damaged")
 
-// Errorf is fmt.Errorf for an error that wraps Err.
+// Errorf formats an error like fmt.Errorf, and makes it wrap Err.
 func Errorf(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{Err}, args...)...)
 }
 
-// Objectf is Errorf for the damage of one object, whose path is the format's first operand.
-func Objectf[Path ~string](format string, object Path, args ...any) error {
+// ObjectErrorf is Errorf for damage to a single object. The object's path is the format's first operand, and
+// ObjectPath can extract it from the error.
+func ObjectErrorf[Path ~string](format string, object Path, args ...any) error {
 	return &objectError{string(object), Errorf(format, append([]any{object}, args...)...)}
 }
 
-// Object returns the path in an error of Objectf, or else the empty string.
-func Object(err error) string {
+// ObjectPath returns the path of the damaged object if err comes from ObjectErrorf, or else the empty string.
+func ObjectPath(err error) string {
 	damaged, ok := errors.AsType[*objectError](err)
 	if !ok {
 		return ""
@@ -30,6 +31,7 @@ func Object(err error) string {
 	return damaged.path
 }
 
+// objectError is a damage error that carries the path of the damaged object.
 type objectError struct {
 	path string
 	err  error
@@ -38,13 +40,15 @@ type objectError struct {
 func (e *objectError) Error() string { return e.err.Error() }
 func (e *objectError) Unwrap() error { return e.err }
 
+// tolerateKey is the context key that Tolerate sets.
 type tolerateKey struct{}
 
-// Tolerate returns a context in which a read returns what is left of a damaged object, and does
-// not fail. It is only for callers that compare all that they read with digests.
+// Tolerate returns a context in which a read of a damaged object returns the remaining bytes instead of failing. It
+// is only for callers that verify everything they read against digests.
 func Tolerate(ctx context.Context) context.Context {
 	return context.WithValue(ctx, tolerateKey{}, true)
 }
 
-// Tolerated reports whether a context comes from Tolerate.
-func Tolerated(ctx context.Context) bool { return ctx.Value(tolerateKey{}) != nil }
+// IsTolerated reports whether ctx comes from Tolerate, so that reads should return damaged bytes instead of
+// failing.
+func IsTolerated(ctx context.Context) bool { return ctx.Value(tolerateKey{}) != nil }

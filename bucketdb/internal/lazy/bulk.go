@@ -17,31 +17,32 @@ import (
 	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
-// Bulk implements payload.BulkUpstream. A file that keeps whole packs reads by packs anyway.
-func (r chunkSource) Bulk() bool { return r.f.keep != All && r.f.keep != Packs }
+// Bulk implements payload.BulkUpstream. It is false for a file that has all content, or fetches whole packs anyway.
+func (r chunkSource) Bulk() bool { return r.f.keep != KeepAll && r.f.keep != KeepPacks }
 
 // ReadAll implements payload.BulkUpstream.
 func (r chunkSource) ReadAll(ctx context.Context, chunks []*payload.Wanted) {
 	f := r.f
-	bulk := &bulkRead{Fetcher: f, left: make(map[int64]*payload.Wanted, len(chunks))}
+	bulk := &bulkRead{Fetcher: f, pending: make(map[int64]*payload.Wanted, len(chunks))}
 	for _, w := range chunks {
-		bulk.left[w.Chunk.ID] = w
+		bulk.pending[w.Chunk.ID] = w
 	}
 	var err error
-	if len(chunks) > 0 && f.enter() {
+	if len(chunks) > 0 && f.beginWork() {
 		defer f.work.Done()
-		err = bulk.all(ctx)
+		err = bulk.fetchAll(ctx)
 	}
 	if errors.Is(err, damage.Err) || ctx.Err() != nil || f.ctx.Err() != nil {
-		err = nil // a read of each chunk tells which of them that concerns
+		err = nil // the caller then reads each chunk singly, which shows which chunks are affected
 	}
-	for _, w := range bulk.left {
-		w.Deliver(nil, f.explain(ctx, err))
+	for _, w := range bulk.pending {
+		w.Deliver(nil, f.toDatabaseError(ctx, err))
 	}
 }
 
-// enter adds to the work that Close waits for, unless that has begun.
-func (f *Fetcher) enter() bool {
+// beginWork adds one task to f.work, which Close waits for. It returns false, and adds nothing, once Close has
+// begun.
+func (f *Fetcher) beginWork() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.closed {
@@ -50,79 +51,83 @@ func (f *Fetcher) enter() bool {
 	return !f.closed
 }
 
-// bulkRead is one ReadAll under way.
+// bulkRead holds the state of one call of ReadAll.
 type bulkRead struct {
 	*Fetcher
-	settling sync.Mutex
-	left     map[int64]*payload.Wanted // by row
+	pendingMu sync.Mutex
+	pending   map[int64]*payload.Wanted // the chunks not yet delivered, by row id; guarded by pendingMu
 }
 
-// all fetches the chunks, and follows those that a GC has moved.
-func (r *bulkRead) all(ctx context.Context) error {
+// fetchAll fetches the pending chunks. After a damage error it reloads their locations and tries once more, since a
+// GC may have moved them.
+func (r *bulkRead) fetchAll(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
-	err := r.round(ctx)
+	err := r.fetchPending(ctx)
 	if !errors.Is(err, damage.Err) {
 		return err
 	}
-	r.metDamage.Store(true)
-	if _, err := r.locate(ctx); err != nil {
+	r.hasSeenDamage.Store(true)
+	if _, err := r.reloadLocations(ctx); err != nil {
 		return err
 	}
-	return r.round(ctx)
+	return r.fetchPending(ctx)
 }
 
-// round asks for the chunks that are left. One request's failure does not end the others.
-func (r *bulkRead) round(ctx context.Context) error {
-	requests, err := r.requests(ctx)
+// fetchPending requests all pending chunks once. One request's failure does not cancel the others.
+func (r *bulkRead) fetchPending(ctx context.Context) error {
+	requests, err := r.planReads(ctx)
 	if err != nil {
 		return err
 	}
 	var group errgroup.Group
-	group.SetLimit(getsTogether)
-	take := func(c *bucketformat.Chunk, _, data []byte) error { return r.take(ctx, c, data) }
-	exactly := r.exactly(ctx)
+	group.SetLimit(maxParallelGets)
+	take := func(c *bucketformat.Chunk, _, data []byte) error { return r.deliverChunk(ctx, c, data) }
+	exactCtx := r.withExactReads(ctx)
 	for i := range requests {
 		ctx := ctx
-		if requests[i].IsPartial() && !r.metDamage.Load() {
-			ctx = exactly
+		if requests[i].IsPartial() && !r.hasSeenDamage.Load() {
+			ctx = exactCtx
 		}
-		group.Go(func() error { return r.run(ctx, &requests[i], take) })
+		group.Go(func() error { return r.readWithRetries(ctx, &requests[i], take) })
 	}
 	return group.Wait()
 }
 
-func (r *bulkRead) requests(ctx context.Context) (bucket.Requests, error) {
-	there := make([]replica.Whereabouts, 0, len(r.left))
-	for _, row := range slices.Sorted(maps.Keys(r.left)) {
-		if !r.coming(row) {
-			there = append(there, replica.Whereabouts{Chunk: r.left[row].Chunk})
+// planReads groups the pending chunks into ranged GETs. It skips chunks that are already being fetched, or whose
+// location is unknown.
+func (r *bulkRead) planReads(ctx context.Context) (bucket.PackReads, error) {
+	there := make([]replica.Whereabouts, 0, len(r.pending))
+	for _, row := range slices.Sorted(maps.Keys(r.pending)) {
+		if !r.isFetchedOrInFlight(row) {
+			there = append(there, replica.Whereabouts{Chunk: r.pending[row].Chunk})
 		}
 	}
-	moved := r.unstored()
+	moved := r.unsavedLocations()
 	if err := r.file.Locate(ctx, there); err != nil {
 		return nil, fileError{err}
 	}
-	moved.correct(there)
-	chunks, sizes := make([]bucketformat.Chunk, 0, len(there)), make(map[bucketformat.Name]int64)
+	moved.updateLocations(there)
+	chunks, sizes := make([]bucketformat.Chunk, 0, len(there)), make(map[bucketformat.PackName]int64)
 	for i, w := range there {
 		if w.Locations != nil {
-			chunks = append(chunks, chunkAt(&there[i]))
+			chunks = append(chunks, toLocatedChunk(&there[i]))
 			sizes[w.Locations.Pack] = w.Locations.Size
 		}
 	}
-	if _, err := r.open(ctx); err != nil { // once, and not for each request
+	if _, err := r.open(ctx); err != nil { // fail once here instead of in each request
 		return nil, err
 	}
-	return bucket.ThriftyRequests(chunks, sizes), nil
+	return bucket.PlanSparseReads(chunks, sizes), nil
 }
 
-// take verifies a chunk, and hands it to the plan and to a file that keeps what it reads.
-func (r *bulkRead) take(ctx context.Context, c *bucketformat.Chunk, data []byte) (err error) {
-	r.settling.Lock()
-	w := r.left[c.Row]
-	r.settling.Unlock()
+// deliverChunk verifies a chunk and hands it to its reader. Unless the file is read-only, it also stores the chunk
+// there.
+func (r *bulkRead) deliverChunk(ctx context.Context, c *bucketformat.Chunk, data []byte) (err error) {
+	r.pendingMu.Lock()
+	w := r.pending[c.Row]
+	r.pendingMu.Unlock()
 	if r.keeper != nil {
 		err = r.file.Add(ctx, r.keeper, &w.Chunk, data)
 	} else {
@@ -132,8 +137,8 @@ func (r *bulkRead) take(ctx context.Context, c *bucketformat.Chunk, data []byte)
 		return err
 	}
 	w.Deliver(bytes.Clone(data), nil)
-	r.settling.Lock()
-	defer r.settling.Unlock()
-	delete(r.left, c.Row)
+	r.pendingMu.Lock()
+	defer r.pendingMu.Unlock()
+	delete(r.pending, c.Row)
 	return nil
 }

@@ -12,26 +12,27 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// confirm implements replica.Confirm.
+// confirmInBucket checks that the bucket still has a chunk at the location that the file has recorded. It returns
+// replica.ErrNotThere if not.
 //
-// Rule 13: no chunk is evicted without this. The protocol deletes nothing that is needed, but people
-// empty buckets and restore them from older copies (docs/design/decisions/bucket-log.md).
-func confirm(ctx context.Context, b *bucket.Bucket, w replica.Whereabouts) error {
-	there, err := holds(ctx, b, &w)
+// Rule 13: no chunk is evicted without this check. The protocol deletes nothing that is needed, but people empty
+// buckets and restore them from older copies (docs/design/decisions/bucket-log.md).
+func confirmInBucket(ctx context.Context, b *bucket.Bucket, w replica.Whereabouts) error {
+	there, err := packMatches(ctx, b, &w)
 	if err == nil && !there || errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, damage.Err) {
 		return fmt.Errorf("%w: %q in %s is missing or changed; see stardust fsck", replica.ErrNotThere, bucket.PackPath(w.Locations.Pack), b.Store)
 	}
 	return err
 }
 
-// holds reports whether the pack of a chunk is what the file knows.
-func holds(ctx context.Context, b *bucket.Bucket, w *replica.Whereabouts) (bool, error) {
-	n, inLog := bucketformat.Name(w.Locations.Pack).LogNumber()
+// packMatches reports whether the bucket's pack for a chunk matches the location that the file has recorded.
+func packMatches(ctx context.Context, b *bucket.Bucket, w *replica.Whereabouts) (bool, error) {
+	n, inLog := bucketformat.PackName(w.Locations.Pack).EmbeddingBatch()
 	if !inLog {
 		meta, err := objectstore.Head(ctx, b.Store, bucket.PackPath(w.Locations.Pack))
 		return meta.Size == w.Locations.Size, err
 	}
-	// Unlike the name of a pack, the number of a batch can be used again.
+	// Unlike a pack's random name, a batch number can be reused, so read the batch and compare the chunk itself.
 	l, err := b.Log.Get(ctx, n)
 	if err != nil {
 		return false, err
@@ -39,7 +40,7 @@ func holds(ctx context.Context, b *bucket.Bucket, w *replica.Whereabouts) (bool,
 	want, _ := w.Locations.Find(w.Chunk.ID)
 	for i, c := range l.Rows.Chunks {
 		if pack := l.Packs[l.Locations[i].Pack]; c.Digest == w.Chunk.Digest {
-			return pack.Name.InLog() && pack.Size == w.Locations.Size && l.Locations[i].Offset == want.Offset, nil
+			return pack.Name.IsEmbedded() && pack.Size == w.Locations.Size && l.Locations[i].Offset == want.Offset, nil
 		}
 	}
 	return false, nil

@@ -17,63 +17,67 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// getsTogether is how many requests for content are under way at a time. Each takes up
-// to 8 MiB of memory beside the database's budget.
-const getsTogether = 8
+// maxParallelGets is the most requests for content that run at a time. Each takes up to 8 MiB of memory outside the
+// database's budget.
+const maxParallelGets = 8
 
-// LastEviction is how long Close waits for the bucket to confirm what is to be evicted.
-const LastEviction = 2 * time.Second
+// CloseEvictionTimeout is how long Close waits for the bucket to confirm the chunks that are to be evicted.
+const CloseEvictionTimeout = 2 * time.Second
 
-// Fetcher is bucketdb.Fetcher. All methods may be called concurrently.
+// Fetcher reads from the bucket the chunks that a partial or damaged file lacks. It implements bucketdb.Fetcher.
+// All methods may be called concurrently.
 type Fetcher struct {
 	file    *replica.DB
 	keep    Keep
-	keeper  *replica.Keeper // nil when read-only
+	keeper  *replica.Keeper // stores and evicts chunks; nil if the file is read-only
 	timeout time.Duration
 
-	open   func(ctx context.Context) (*bucket.Bucket, error)
-	advise func(error) error
+	open      func(ctx context.Context) (*bucket.Bucket, error)
+	addAdvice func(error) error
 
-	ctx  context.Context //nolint:containedctx // of the requests, which serve several reads; ends with Close
+	ctx  context.Context //nolint:containedctx // for requests, which several reads share; Close cancels it
 	stop context.CancelFunc
-	// evicting ends a little later, so that Close can still make room.
-	evicting     context.Context //nolint:containedctx // likewise
-	stopEvicting context.CancelFunc
-	work         sync.WaitGroup
-	gets         chan struct{} // holds a token for each request
+	// evictionCtx ends up to CloseEvictionTimeout after ctx, so that Close can still evict content.
+	evictionCtx    context.Context //nolint:containedctx // for evictions, which belong to no single read
+	cancelEviction context.CancelFunc
+	work           sync.WaitGroup
+	getSlots       chan struct{} // semaphore with one token for each running request
 
-	locating chan struct{} // holds a token while locations are read
-	// moved is what was last read of them, and stored what the file has; both nil at first.
-	moved, stored atomic.Pointer[locations]
+	locateLock chan struct{} // holds a token while chunk locations are read from the log
+	// latestLocations holds the chunk locations last read from the log, and savedLocations those last written to
+	// the file. Both are nil at first.
+	latestLocations, savedLocations atomic.Pointer[locationIndex]
 
 	mu         sync.Mutex
 	compressor *bucketformat.Compressor // nil until it is needed
 	closed     bool
-	flights    map[int64]*flight // by the chunk's row
+	flights    map[int64]*flight // the chunks being fetched, by row id
 
-	exactly func(context.Context) context.Context
-	// metDamage ends the use of exactly, so that a store cannot go on trying what changed bytes do.
-	metDamage atomic.Bool
+	withExactReads func(context.Context) context.Context
+	// hasSeenDamage turns off unauthenticated exact reads after the first damage, so that a malicious store cannot
+	// keep probing the effect of changed bytes.
+	hasSeenDamage atomic.Bool
 }
 
 // Options are the options of Start.
 type Options struct {
-	// Exactly returns a context in which an encrypted store reads small ranges without authenticating them.
-	Exactly func(context.Context) context.Context
+	// WithExactReads returns a context in which an encrypted store reads small ranges without authenticating them.
+	WithExactReads func(context.Context) context.Context
 	// Open returns the bucket. It is called for each request.
 	Open func(ctx context.Context) (*bucket.Bucket, error)
-	// Advise adds to an error of the bucket what the user can do.
-	Advise func(error) error
-	// Timeout and Problem are as in bucketdb.FetchOptions.
+	// AddAdvice wraps an error of the bucket with advice on what the user can do.
+	AddAdvice func(error) error
+	// Timeout limits the wait for the next chunk of a request; zero means a minute. Problem is called for nonfatal
+	// errors.
 	Timeout time.Duration
 	Problem func(error)
-	// BoundWrites keeps the file within its bound also while a live database takes uploads.
+	// BoundWrites enforces the file's size limit also while a live database stores newly written content.
 	BoundWrites bool
 }
 
-// Start sends a file's reads of missing content to its bucket. The caller closes the Fetcher.
+// Start makes a file read its missing content from its bucket. The caller closes the Fetcher.
 func Start(ctx context.Context, file *replica.DB, o Options) (_ *Fetcher, err error) {
-	f := &Fetcher{file: file, open: o.Open, advise: o.Advise, exactly: o.Exactly, timeout: o.Timeout}
+	f := &Fetcher{file: file, open: o.Open, addAdvice: o.AddAdvice, withExactReads: o.WithExactReads, timeout: o.Timeout}
 	if f.keep, err = KeepOf(ctx, file); err != nil {
 		return nil, err
 	}
@@ -81,12 +85,12 @@ func Start(ctx context.Context, file *replica.DB, o Options) (_ *Fetcher, err er
 		f.timeout = time.Minute
 	}
 	f.ctx, f.stop = context.WithCancel(context.WithoutCancel(ctx))
-	f.evicting, f.stopEvicting = context.WithCancel(context.WithoutCancel(ctx))
-	f.gets = make(chan struct{}, getsTogether)
-	f.locating = make(chan struct{}, 1)
+	f.evictionCtx, f.cancelEviction = context.WithCancel(context.WithoutCancel(ctx))
+	f.getSlots = make(chan struct{}, maxParallelGets)
+	f.locateLock = make(chan struct{}, 1)
 	f.flights = make(map[int64]*flight)
 	var mu sync.Mutex
-	f.keeper = f.file.NewKeeper(f.keep.evictsBy(f.confirm), func(err error) {
+	f.keeper = f.file.NewKeeper(f.keep.confirmIfEvicting(f.confirmEviction), func(err error) {
 		if o.Problem != nil {
 			mu.Lock()
 			defer mu.Unlock()
@@ -100,7 +104,8 @@ func Start(ctx context.Context, file *replica.DB, o Options) (_ *Fetcher, err er
 	return f, nil
 }
 
-// Keeper returns what stores and evicts the file's content, or nil if the file is read-only. f may be nil.
+// Keeper returns the replica.Keeper that stores and evicts the file's content, or nil if the file is read-only. f
+// may be nil.
 func (f *Fetcher) Keeper() *replica.Keeper {
 	if f == nil {
 		return nil
@@ -108,12 +113,12 @@ func (f *Fetcher) Keeper() *replica.Keeper {
 	return f.keeper
 }
 
-// IsPartial reports whether the file need not have all content. f may be nil.
-func (f *Fetcher) IsPartial() bool { return f != nil && f.keep != All }
+// IsPartial reports whether the file is allowed to lack content. f may be nil.
+func (f *Fetcher) IsPartial() bool { return f != nil && f.keep != KeepAll }
 
-// Pushed records, from within a transaction, the places of a written batch's chunks, so that they
-// can be evicted. Chunks whose place cannot be recorded stay in the file. f may be nil.
-func (f *Fetcher) Pushed(tx *catalog.Tx, l *batchlog.Batch) {
+// RecordPushedBatch records in tx the locations of the chunks of a batch that was just written, so that they can be
+// evicted. A chunk whose location cannot be recorded is never evicted. f may be nil.
+func (f *Fetcher) RecordPushedBatch(tx *catalog.Tx, l *batchlog.Batch) {
 	if !f.IsPartial() {
 		return
 	}
@@ -125,18 +130,19 @@ func (f *Fetcher) Pushed(tx *catalog.Tx, l *batchlog.Batch) {
 	f.keeper.Wake()
 }
 
-// confirm implements replica.Confirm. It also runs within Close.
-func (f *Fetcher) confirm(ctx context.Context, w replica.Whereabouts) error {
+// confirmEviction implements replica.Confirm. If the chunk's recorded pack is gone, it checks the chunk's new
+// location. It also runs during Close.
+func (f *Fetcher) confirmEviction(ctx context.Context, w replica.Whereabouts) error {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
-	defer context.AfterFunc(f.evicting, cancel)()
+	defer context.AfterFunc(f.evictionCtx, cancel)()
 	b, err := f.open(ctx)
 	if err != nil {
 		return err
 	}
-	if err = confirm(ctx, b, w); errors.Is(err, replica.ErrNotThere) {
-		if w.Locations, err = f.elsewhere(ctx, &w, err); err == nil {
-			err = confirm(ctx, b, w)
+	if err = confirmInBucket(ctx, b, w); errors.Is(err, replica.ErrNotThere) {
+		if w.Locations, err = f.findNewLocation(ctx, &w, err); err == nil {
+			err = confirmInBucket(ctx, b, w)
 		}
 	}
 	return err
@@ -158,10 +164,10 @@ func (f *Fetcher) Close() {
 	f.file.SetUpstream(nil)
 	f.stop()
 	f.work.Wait()
-	impatience := time.AfterFunc(LastEviction, f.stopEvicting)
+	impatience := time.AfterFunc(CloseEvictionTimeout, f.cancelEviction)
 	f.keeper.Close()
 	impatience.Stop()
-	f.stopEvicting()
+	f.cancelEviction()
 	if f.compressor != nil {
 		f.compressor.Close()
 	}
@@ -176,7 +182,7 @@ func (f *Fetcher) decompressor() (c *bucketformat.Compressor, err error) {
 	return f.compressor, err
 }
 
-// chunkSource is a Fetcher as the database sees it.
+// chunkSource adapts a Fetcher to payload.Upstream and payload.BulkUpstream.
 type chunkSource struct{ f *Fetcher }
 
 // Used implements payload.Upstream.
@@ -185,23 +191,23 @@ func (r chunkSource) Used(chunk int64) { r.f.keeper.Used(chunk) }
 // Expect implements payload.Upstream.
 func (r chunkSource) Expect(ctx context.Context, chunks []replica.ChunkRef) {
 	f := r.f
-	if f.keep == All || f.coming(chunks[0].Chunk) {
+	if f.keep == KeepAll || f.isFetchedOrInFlight(chunks[0].Chunk) {
 		return
 	}
-	// Most chunks are local; if the first is, the others can wait until they are
-	// reached.
+	// Most chunks are local. If the first chunk is, skip prefetching: the others are fetched when they are read.
 	first, err := f.file.Whereabouts(ctx, chunks[:1])
 	if err != nil || first[0].Chunk.Local() {
-		return // the read itself will come across the error
+		return // the actual read will report any error
 	}
-	there, err := f.whereabouts(ctx, chunks)
+	there, err := f.lookUpLocations(ctx, chunks)
 	if err == nil {
-		f.start(f.withPack(ctx, there), nil)
+		f.startFetch(f.withRestOfPack(ctx, there), nil)
 	}
 }
 
-// coming reports whether a chunk is being fetched or has arrived.
-func (f *Fetcher) coming(row int64) bool {
+// isFetchedOrInFlight reports whether a chunk is being fetched, or was fetched and is waiting to be recorded in the
+// file.
+func (f *Fetcher) isFetchedOrInFlight(row int64) bool {
 	f.mu.Lock()
 	_, flying := f.flights[row]
 	f.mu.Unlock()
@@ -214,16 +220,16 @@ func (r chunkSource) Read(ctx context.Context, c *catalog.Chunk, data []byte) er
 	for {
 		l, err := r.f.read(ctx, c, moved, data)
 		if l == nil || !errors.Is(err, damage.Err) {
-			return r.f.explain(ctx, err)
+			return r.f.toDatabaseError(ctx, err)
 		}
-		if moved, err = r.f.elsewhere(ctx, &replica.Whereabouts{Chunk: *c, Locations: l.places}, err); err != nil {
-			return r.f.explain(ctx, err)
+		if moved, err = r.f.findNewLocation(ctx, &replica.Whereabouts{Chunk: *c, Locations: l.location}, err); err != nil {
+			return r.f.toDatabaseError(ctx, err)
 		}
 	}
 }
 
-// read reads a chunk from a place or, if that is nil, from where it is known to be. It returns
-// the flight that it waited for, if any.
+// read reads chunk c into data, from the location from or, if that is nil, from the chunk's known location. It
+// returns the flight that it waited for, if any.
 func (f *Fetcher) read(ctx context.Context, c *catalog.Chunk, from *replica.PackLocations, data []byte) (*flight, error) {
 	l, w := f.join(c.ID, data)
 	for l == nil {
@@ -233,45 +239,46 @@ func (f *Fetcher) read(ctx context.Context, c *catalog.Chunk, from *replica.Pack
 		if f.keeper.Read(ctx, c, data) {
 			return nil, nil
 		}
-		there, err := f.whereabouts(ctx, []replica.ChunkRef{{Chunk: c.ID, Size: c.Size}})
+		there, err := f.lookUpLocations(ctx, []replica.ChunkRef{{Chunk: c.ID, Size: c.Size}})
 		if err != nil {
 			return nil, fileError{err}
 		}
 		now := &there[0]
 		if now.Chunk.Local() && now.Chunk.Offset != c.Offset && f.file.ReadRecord(ctx, &now.Chunk, data) == nil {
-			return nil, nil // it came meanwhile
+			return nil, nil // the chunk was stored in the file meanwhile
 		}
 		if now.Chunk.Digest != c.Digest {
-			now.Chunk = *c // forgotten, and still being read
+			now.Chunk = *c // the chunk was forgotten, but a reader still needs it
 		}
 		now.Locations = cmp.Or(from, now.Locations)
 		if now.Locations == nil {
-			if now.Locations, err = f.search(ctx, c); err != nil {
+			if now.Locations, err = f.findInLog(ctx, c); err != nil {
 				return nil, err
 			}
 		}
-		l, w = f.start(f.withPack(ctx, there), data)
+		l, w = f.startFetch(f.withRestOfPack(ctx, there), data)
 	}
 	return l, f.wait(ctx, l, w)
 }
 
-// fileError is an error of the file, not of the bucket.
+// fileError wraps an error of the local file, to distinguish it from errors of the bucket.
 type fileError struct{ error }
 
-// search finds out from the log where a chunk is: only partial files record places.
-func (f *Fetcher) search(ctx context.Context, c *catalog.Chunk) (*replica.PackLocations, error) {
-	l, err := f.locate(ctx)
-	if places := l.places(c); err != nil || places != nil {
-		return places, err
+// findInLog looks up a chunk's location in the bucket's log. That is needed for a complete file, since only partial
+// files record locations.
+func (f *Fetcher) findInLog(ctx context.Context, c *catalog.Chunk) (*replica.PackLocations, error) {
+	l, err := f.reloadLocations(ctx)
+	if location := l.locationOf(c); err != nil || location != nil {
+		return location, err
 	}
-	return nil, errNotThere
+	return nil, errNotInBucket
 }
 
-// errNotThere: neither the file nor the bucket has a chunk.
-var errNotThere = errors.New("the bucket does not have it, either")
+// errNotInBucket means that neither the file nor the bucket has a chunk.
+var errNotInBucket = errors.New("the bucket does not have it, either")
 
-// explain converts a fetch error to a database error.
-func (f *Fetcher) explain(ctx context.Context, err error) error {
+// toDatabaseError converts the error of a fetch into the status error that a read of the database returns.
+func (f *Fetcher) toDatabaseError(ctx context.Context, err error) error {
 	if own, ok := errors.AsType[fileError](err); ok {
 		return own.error
 	}
@@ -280,13 +287,13 @@ func (f *Fetcher) explain(ctx context.Context, err error) error {
 		return err
 	case errors.Is(err, errClosed):
 		return &status.Error{Status: status.Closed, Message: err.Error()}
-	case errors.Is(err, errExpired):
-		return expiredError()
+	case errors.Is(err, errForgotten):
+		return forgottenError()
 	case errors.Is(err, damage.Err):
-		return &status.Error{Status: status.EvaluationFailed, Message: f.advise(err).Error(), Err: err}
+		return &status.Error{Status: status.EvaluationFailed, Message: f.addAdvice(err).Error(), Err: err}
 	}
 	return &status.Error{
 		Status: status.Unavailable, Code: status.CodeNotLocal,
-		Message: "the file does not have this content, and it could not be read from the bucket; try again when the bucket is reachable", Err: f.advise(err),
+		Message: "the file does not have this content, and it could not be read from the bucket; try again when the bucket is reachable", Err: f.addAdvice(err),
 	}
 }

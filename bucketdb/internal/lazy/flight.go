@@ -13,25 +13,25 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// errClosed: the Fetcher was closed while content was on its way.
+// errClosed means that the Fetcher was closed while content was being fetched.
 var errClosed = errors.New("the database is being closed")
 
-// flight is a chunk on its way from the bucket, for everybody who waits for it.
-// The Fetcher's mu guards it until it is done.
+// flight is one chunk that is being fetched from the bucket, shared by all readers who wait for it. Fetcher.mu
+// guards it until it has ended.
 type flight struct {
-	chunk   catalog.Chunk
-	places  *replica.PackLocations // where it is read from
-	waiters map[*waiter]struct{}
-	ended   bool
-	done    chan struct{}
-	err     error
+	chunk    catalog.Chunk
+	location *replica.PackLocations // the pack and offset that the chunk is read from
+	waiters  map[*waiter]struct{}
+	ended    bool
+	done     chan struct{}
+	err      error
 }
 
 // waiter is the buffer of a caller waiting for a chunk.
 type waiter struct{ data []byte }
 
-// join returns the flight of a chunk if there is one, and registers the caller as a
-// waiter.
+// join registers the caller as a waiter for the chunk with that row id, if it is being fetched. Otherwise it
+// returns nil.
 func (f *Fetcher) join(row int64, data []byte) (*flight, *waiter) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -42,14 +42,14 @@ func (f *Fetcher) join(row int64, data []byte) (*flight, *waiter) {
 	return l, l.join(data)
 }
 
-// join registers a waiter. The Fetcher's mu is held.
+// join registers a waiter whose buffer is data. The caller holds Fetcher.mu.
 func (l *flight) join(data []byte) *waiter {
 	w := &waiter{data}
 	l.waiters[w] = struct{}{}
 	return w
 }
 
-// wait returns when the chunk has come, or ctx ends.
+// wait blocks until flight l has delivered its chunk or failed, or until ctx ends.
 func (f *Fetcher) wait(ctx context.Context, l *flight, w *waiter) error {
 	select {
 	case <-l.done:
@@ -58,7 +58,7 @@ func (f *Fetcher) wait(ctx context.Context, l *flight, w *waiter) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if l.ended { // its bytes may be being copied into w's buffer right now
+	if l.ended { // deliver may be copying into w's buffer right now
 		<-l.done
 		return l.err
 	}
@@ -66,47 +66,47 @@ func (f *Fetcher) wait(ctx context.Context, l *flight, w *waiter) error {
 	return ctx.Err()
 }
 
-// start starts one request for the first chunk that is not yet in flight and the given
-// chunks near it. If data is set, it registers a waiter on the very first chunk's
-// flight and returns that flight, or nil if the chunk has just arrived.
-func (f *Fetcher) start(there []replica.Whereabouts, data []byte) (*flight, *waiter) {
+// startFetch starts one request for the first candidate that is not yet in flight, and for the candidates near it.
+// If data is set, it registers a waiter for candidates[0] and returns that chunk's flight, or nil if the chunk has
+// just arrived.
+func (f *Fetcher) startFetch(candidates []replica.Whereabouts, data []byte) (*flight, *waiter) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.startLocked(there)
-	l := f.flights[there[0].Chunk.ID]
+	f.startFetchLocked(candidates)
+	l := f.flights[candidates[0].Chunk.ID]
 	if l == nil || data == nil {
 		return nil, nil
 	}
 	return l, l.join(data)
 }
 
-// startLocked is start without registering a waiter. f.mu is held.
-func (f *Fetcher) startLocked(there []replica.Whereabouts) {
+// startFetchLocked is startFetch without registering a waiter. The caller holds f.mu.
+func (f *Fetcher) startFetchLocked(candidates []replica.Whereabouts) {
 	if f.closed {
 		return
 	}
 	var some []replica.Whereabouts
-	for i := range there {
-		w := &there[i]
+	for i := range candidates {
+		w := &candidates[i]
 		if _, flying := f.flights[w.Chunk.ID]; !flying && (i == 0 || !w.Chunk.Local()) && !f.keeper.Has(w.Chunk.ID) {
 			some = append(some, *w)
 		}
 	}
-	near := together(some)
+	near := chunksForOneRead(some)
 	if len(near) == 0 {
 		return
 	}
 	flights := make([]*flight, len(near))
 	for i := range flights {
-		l := &flight{chunk: near[i].Chunk, places: near[i].Locations, waiters: make(map[*waiter]struct{}), done: make(chan struct{})}
+		l := &flight{chunk: near[i].Chunk, location: near[i].Locations, waiters: make(map[*waiter]struct{}), done: make(chan struct{})}
 		flights[i], f.flights[l.chunk.ID] = l, l
 	}
-	all := request(near)
-	f.work.Go(func() { f.fetch(&all, flights) })
+	request := packReadOf(near)
+	f.work.Go(func() { f.fetch(&request, flights) })
 }
 
-// endAll ends flights with an error. f.mu is held.
-func (f *Fetcher) endAll(flights []*flight, err error) {
+// failFlights ends the unfinished flights with err, and wakes their waiters. The caller holds f.mu.
+func (f *Fetcher) failFlights(flights []*flight, err error) {
 	for _, l := range flights {
 		if !l.ended {
 			delete(f.flights, l.chunk.ID)
@@ -116,33 +116,34 @@ func (f *Fetcher) endAll(flights []*flight, err error) {
 	}
 }
 
-// fetch fetches the chunks of flights.
-func (f *Fetcher) fetch(all *bucket.Request, flights []*flight) {
-	err := f.run(f.ctx, all, func(_ *bucketformat.Chunk, _, data []byte) error {
-		return f.deliver(f.ctx, flights[len(flights)-len(all.Chunks)], data)
+// fetch performs request, and delivers each chunk to its flight. flights must be in the order of request.Chunks.
+func (f *Fetcher) fetch(request *bucket.PackRead, flights []*flight) {
+	err := f.readWithRetries(f.ctx, request, func(_ *bucketformat.Chunk, _, data []byte) error {
+		return f.deliver(f.ctx, flights[len(flights)-len(request.Chunks)], data)
 	})
 	if err != nil && f.ctx.Err() != nil {
 		err = errClosed
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.endAll(flights, err)
+	f.failFlights(flights, err)
 }
 
-// run makes a request. One that breaks off is repeated for the chunks that have not come.
-func (f *Fetcher) run(ctx context.Context, all *bucket.Request, take bucket.TakeFunc) error {
-	err := f.try(ctx, all, take)
-	for attempt := 0; attempt < 4 && objectstore.IsTransient(err) && bucket.Again(ctx, attempt); attempt++ {
-		err = f.try(ctx, all, take)
+// readWithRetries performs a request. After a transient error it retries, up to four times, for the chunks that
+// have not arrived.
+func (f *Fetcher) readWithRetries(ctx context.Context, request *bucket.PackRead, onChunk bucket.ChunkFunc) error {
+	err := f.readOnce(ctx, request, onChunk)
+	for attempt := 0; attempt < 4 && objectstore.IsTransient(err) && bucket.RetryWithBackoff(ctx, attempt); attempt++ {
+		err = f.readOnce(ctx, request, onChunk)
 	}
 	return err
 }
 
-// try fetches the chunks that have not arrived yet.
-func (f *Fetcher) try(ctx context.Context, all *bucket.Request, take bucket.TakeFunc) error {
+// readOnce makes one attempt to fetch the request's remaining chunks. It fails if no chunk arrives for f.timeout.
+func (f *Fetcher) readOnce(ctx context.Context, request *bucket.PackRead, onChunk bucket.ChunkFunc) error {
 	select {
-	case f.gets <- struct{}{}:
-		defer func() { <-f.gets }()
+	case f.getSlots <- struct{}{}:
+		defer func() { <-f.getSlots }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -156,9 +157,9 @@ func (f *Fetcher) try(ctx context.Context, all *bucket.Request, take bucket.Take
 	}
 	limited := silence.WithLimit(ctx, f.timeout)
 	defer limited.Stop()
-	err = b.Read(limited, all, compressor, func(c *bucketformat.Chunk, stored, data []byte) error {
+	err = b.Read(limited, request, compressor, func(c *bucketformat.Chunk, stored, data []byte) error {
 		limited.Reset()
-		return take(c, stored, data)
+		return onChunk(c, stored, data)
 	})
 	if err != nil && ctx.Err() == nil && errors.Is(limited.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("%s sent nothing for %v", b.Store, f.timeout)
@@ -166,7 +167,7 @@ func (f *Fetcher) try(ctx context.Context, all *bucket.Request, take bucket.Take
 	return err
 }
 
-// deliver hands a chunk to the file and to those who wait for it.
+// deliver verifies a fetched chunk, stores it in the file, and copies it to the flight's waiters.
 func (f *Fetcher) deliver(ctx context.Context, l *flight, data []byte) error {
 	if err := f.file.Add(ctx, f.keeper, &l.chunk, data); err != nil {
 		return err
@@ -174,7 +175,7 @@ func (f *Fetcher) deliver(ctx context.Context, l *flight, data []byte) error {
 	f.mu.Lock()
 	l.ended = true
 	delete(f.flights, l.chunk.ID)
-	f.mu.Unlock() // nobody joins or leaves any more
+	f.mu.Unlock() // l.waiters cannot change any more
 	for w := range l.waiters {
 		copy(w.data, data)
 	}

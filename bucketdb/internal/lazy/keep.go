@@ -2,30 +2,29 @@
 //
 // # The problem
 //
-// A partial file has all rows, but not the bytes of all chunks. Reads must find those bytes, though
-// GC moves them and tells no replica. And the file must stay within its bound without ever giving up
-// the only copy of a chunk.
+// A partial file has all rows, but not the bytes of all chunks. Reads must find those bytes, although a GC moves
+// them without notifying any replica. And the file must stay within its size limit without ever evicting the only
+// copy of a chunk.
 //
 // # Invariants
 //
-//   - A chunk that the file lacks has a place in its tables. The place may be out of date.
-//   - A chunk leaves the file only if the bucket has just confirmed its pack.
-//   - One request serves all readers of a chunk, other than those with a plan.
+//   - The file's tables have a location for each chunk that the file lacks. The location may be out of date.
+//   - A chunk is evicted from the file only if the bucket has just confirmed its pack.
+//   - One request serves all readers of a chunk, except bulk readers.
 //
 // # Steps
 //
 // A [Fetcher] reads a chunk like this:
 //
-//  1. It joins the request that is under way for the chunk, or starts one that also covers the
-//     chunks near it.
+//  1. It joins the running request for the chunk, or starts a request that also covers the nearby chunks.
 //  2. The chunks that arrive are verified, handed to their readers, and stored by a replica.Keeper.
-//  3. If the pack is gone, it reads the present places from the log, and tries again.
+//  3. If the pack is gone, it reads the current locations from the log, and tries again.
 //
-// A reader of many files plans ahead, and asks for thousands of chunks at once. Those are sorted by
-// pack, and take steps 2 and 3 together.
+// A bulk reader of many files plans ahead, and asks for thousands of chunks at once. Those chunks are sorted by
+// pack, and go through steps 2 and 3 together.
 //
-// A pull calls [LearnLocations] for the chunks that the file has pushed, and [Fill] or [Trim] to give
-// the file the content that it should have.
+// A pull calls [LearnLocations] for the chunks that the file has pushed. It then calls [Fill] or [EvictToLimit] to
+// give the file the content that it should have.
 package lazy
 
 import (
@@ -43,34 +42,36 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// Keep is bucketdb.Keep. A positive one is Read with a bound in bytes.
+// Keep is how much content a file holds locally, as documented on bucketdb.Keep. A positive value means KeepRead
+// with a limit of that many bytes.
 type Keep int64
 
-// The settings without a bound.
+// The Keep settings without a size limit.
 const (
-	All   Keep = -1
-	Read  Keep = -2
-	Packs Keep = -3
-	// Unfilled is Read for a file that the next start of a service, unless that is live, gives all content.
-	Unfilled Keep = -4
+	KeepAll   Keep = -1
+	KeepRead  Keep = -2
+	KeepPacks Keep = -3
+	// KeepUnfilled is like KeepRead, but the next Replicate without Live fetches all content at its start.
+	KeepUnfilled Keep = -4
 )
 
-// names returns the settings that a file stores by name; others are numbers of bytes. An unknown one means Read.
-func names() map[Keep]string {
-	return map[Keep]string{Read: "read", Packs: "packs", Unfilled: "unfilled"}
+// settingNames returns the names under which a file stores its Keep setting. Size limits are stored as numbers
+// instead. An unknown name means KeepRead.
+func settingNames() map[Keep]string {
+	return map[Keep]string{KeepRead: "read", KeepPacks: "packs", KeepUnfilled: "unfilled"}
 }
 
-// Setting returns what the file stores for it.
+// Setting returns the string that a file stores for this Keep value.
 func (k Keep) Setting() string {
 	if k > 0 {
 		return strconv.FormatInt(int64(k), 10)
 	}
-	return cmp.Or(names()[k], names()[Read])
+	return cmp.Or(settingNames()[k], settingNames()[KeepRead])
 }
 
-// evictsBy returns confirm if content may be evicted, and otherwise nil.
-func (k Keep) evictsBy(confirm replica.Confirm) replica.Confirm {
-	if k != All {
+// confirmIfEvicting returns confirm if content may be evicted, and otherwise nil.
+func (k Keep) confirmIfEvicting(confirm replica.Confirm) replica.Confirm {
+	if k != KeepAll {
 		return confirm
 	}
 	return nil
@@ -80,34 +81,34 @@ func (k Keep) evictsBy(confirm replica.Confirm) replica.Confirm {
 func KeepOf(ctx context.Context, file *replica.DB) (Keep, error) {
 	setting, partial, err := file.Keep(ctx)
 	if err != nil || !partial {
-		return All, err
+		return KeepAll, err
 	}
 	if most, err := strconv.ParseInt(setting, 10, 64); err == nil && most > 0 {
 		return Keep(most), nil
 	}
-	for keep, name := range names() {
+	for keep, name := range settingNames() {
 		if name == setting {
 			return keep, nil
 		}
 	}
-	return Read, nil
+	return KeepRead, nil
 }
 
-// LearnLocations records where the bucket has the file's chunks up to a row, unless that is known. A
-// push cannot do so, since it only reads the file.
+// LearnLocations records in the file the bucket locations of its chunks up to row id upTo, unless they are already
+// recorded. A push cannot record them, since it only reads the file.
 func LearnLocations(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *batchlog.Batch, upTo int64) error {
-	placed, err := lastPlaced(ctx, file, b, head)
-	if err != nil || upTo <= placed {
+	lastLocated, err := lastLocatedChunk(ctx, file, b, head)
+	if err != nil || upTo <= lastLocated {
 		return err
 	}
-	s, err := b.LoadLocations(ctx, head, placed)
+	s, err := b.LoadLocations(ctx, head, lastLocated)
 	if err != nil {
 		return err
 	}
 	var runs []replica.PackLocations
-	err = replica.ChunksOf(ctx, file, placed, upTo).Each(func(own *replica.Chunk) error {
+	err = replica.ChunksOf(ctx, file, lastLocated, upTo).Each(func(own *replica.Chunk) error {
 		if c, found := s.Chunk(own.Row); found && c.Chunk == *own && s.Packs[c.Pack] > 0 {
-			runs = appendPlace(runs, &c, s.Packs[c.Pack])
+			runs = appendLocation(runs, &c, s.Packs[c.Pack])
 		}
 		return nil
 	})
@@ -117,16 +118,17 @@ func LearnLocations(ctx context.Context, file *replica.DB, b *bucket.Bucket, hea
 	return file.PutLocations(ctx, runs)
 }
 
-// lastPlaced returns the last chunk whose place is known. That is none if its pack is gone: the
-// bucket may have been restored from an older copy and been sent the chunks again.
-func lastPlaced(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *batchlog.Batch) (int64, error) {
+// lastLocatedChunk returns the row id of the last chunk whose location the file has recorded. It returns zero if
+// that chunk's pack is gone: the bucket may have been restored from an older copy, and then received the chunks
+// again in other packs.
+func lastLocatedChunk(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *batchlog.Batch) (int64, error) {
 	last, err := file.LastLocated(ctx)
 	if err != nil || last == 0 || last > head.After.Chunk {
 		return last, err
 	}
 	there, err := file.Whereabouts(ctx, []replica.ChunkRef{{Chunk: last}})
 	if err == nil {
-		err = confirm(ctx, b, there[0])
+		err = confirmInBucket(ctx, b, there[0])
 	}
 	if errors.Is(err, replica.ErrNotThere) {
 		return 0, nil
@@ -134,73 +136,75 @@ func lastPlaced(ctx context.Context, file *replica.DB, b *bucket.Bucket, head *b
 	return last, err
 }
 
-// LocationsOf returns the places of the chunks that requests would read. Their rows must ascend.
-func LocationsOf(requests bucket.Requests) (runs []replica.PackLocations) {
+// LocationsOf returns the locations of the chunks in requests. The chunks' row ids must ascend.
+func LocationsOf(requests bucket.PackReads) (runs []replica.PackLocations) {
 	for _, r := range requests {
 		for i := range r.Chunks {
-			runs = appendPlace(runs, &r.Chunks[i], r.Pack.Size)
+			runs = appendLocation(runs, &r.Chunks[i], r.Pack.Size)
 		}
 	}
 	return runs
 }
 
-// LocationsIn returns the places of a batch's chunks.
+// LocationsIn returns the locations of a batch's chunks.
 func LocationsIn(l *batchlog.Batch) []replica.PackLocations {
-	var requests bucket.Requests
+	var requests bucket.PackReads
 	requests.AddBatch(l)
 	return LocationsOf(requests)
 }
 
-func appendPlace(runs []replica.PackLocations, c *bucketformat.Chunk, packSize int64) []replica.PackLocations {
+// appendLocation adds the location of chunk c to the last run, or starts a new run if c is in another pack.
+func appendLocation(runs []replica.PackLocations, c *bucketformat.Chunk, packSize int64) []replica.PackLocations {
 	if len(runs) == 0 || runs[len(runs)-1].Pack != c.Pack {
 		runs = append(runs, replica.PackLocations{Pack: c.Pack, Size: packSize})
 	}
 	run := &runs[len(runs)-1]
-	run.Chunks = append(run.Chunks, placeOf(c))
+	run.Chunks = append(run.Chunks, packEntryOf(c))
 	return runs
 }
 
-func placeOf(c *bucketformat.Chunk) replica.PackEntry {
-	return replica.PackEntry{Chunk: c.Row, Offset: c.Offset, Stored: c.Stored, Codec: byte(c.Codec)}
+func packEntryOf(c *bucketformat.Chunk) replica.PackEntry {
+	return replica.PackEntry{Chunk: c.Row, Offset: c.Offset, Stored: c.StoredSize, Codec: byte(c.Codec)}
 }
 
-// Locator returns where a state has the chunks of a file.
+// Locator returns a function that looks up the location of a file's chunk in state s.
 func Locator(s *bucketformat.State) replica.Locator {
 	return func(own *catalog.Chunk) (catalog.Location, bool) {
 		c, found := s.Chunk(own.ID)
 		size, there := s.Packs[c.Pack]
-		return catalog.Location{Pack: c.Pack, Size: size, PackEntry: placeOf(&c)}, found && there && c.Digest == own.Digest
+		return catalog.Location{Pack: c.Pack, Size: size, PackEntry: packEntryOf(&c)}, found && there && c.Digest == own.Digest
 	}
 }
 
-// Trim evicts content until the file is within its bound.
-func Trim(ctx context.Context, file *replica.DB, b *bucket.Bucket) error {
+// EvictToLimit evicts content until the file is within its size limit.
+func EvictToLimit(ctx context.Context, file *replica.DB, b *bucket.Bucket) error {
 	confirmed := func(asking context.Context, w replica.Whereabouts) error {
 		if err := asking.Err(); err != nil {
 			return err
 		}
-		return confirm(ctx, b, w) // which ends with the caller
+		return confirmInBucket(ctx, b, w) // use ctx, so that the request lasts as long as the caller waits
 	}
 	var problems []error
 	keeper := file.NewKeeper(confirmed, func(err error) {
 		if errors.Is(err, replica.ErrNotThere) {
-			b.Tell(err) // a push may follow, and mend that
+			b.ReportProblem(err) // only a warning, since a later push may restore the pack
 		} else {
 			problems = append(problems, err)
 		}
 	})
-	keeper.Close() // which makes room
+	keeper.Close() // Close performs the eviction
 	return errors.Join(problems...)
 }
 
-// DownloadFunc is bucket.Bucket.Download with the caller's workers and progress.
-type DownloadFunc func(ctx context.Context, requests bucket.Requests, take bucket.TakeFunc) error
+// DownloadFunc downloads chunks like bucket.Bucket.Download, with the caller's own concurrency and progress
+// reporting.
+type DownloadFunc func(ctx context.Context, requests bucket.PackReads, take bucket.ChunkFunc) error
 
-// Fill fetches all that a partial file lacks, and makes it an ordinary one.
+// Fill fetches all content that a partial file lacks, and makes it a complete file.
 func Fill(ctx context.Context, file *replica.DB, b *bucket.Bucket, download DownloadFunc) error {
 	var problems []error
 	keeper := file.NewKeeper(nil, func(err error) { problems = append(problems, err) })
-	err := b.BesideGC(func() error {
+	err := b.RetryOnGCRace(func() error {
 		lost := fetchMissing(ctx, file, keeper, download)
 		if !errors.Is(lost, bucket.ErrPackLost) {
 			return lost
@@ -213,7 +217,7 @@ func Fill(ctx context.Context, file *replica.DB, b *bucket.Bucket, download Down
 		if err != nil {
 			return err
 		}
-		// BesideGC tries again, from where the chunks are now.
+		// Record the chunks' current locations. Returning lost makes RetryOnGCRace try again.
 		return cmp.Or(keeper.Flush(ctx), file.Relocate(ctx, Locator(s.State)), lost)
 	})
 	keeper.Close()
@@ -223,12 +227,13 @@ func Fill(ctx context.Context, file *replica.DB, b *bucket.Bucket, download Down
 	return file.MakeWhole(ctx)
 }
 
-// fillPage is how many missing chunks are asked for at a time.
-const fillPage = 4096
+// chunkPageSize is how many chunks are looked up in the file at a time.
+const chunkPageSize = 4096
 
+// fetchMissing downloads every chunk that the file lacks from its recorded location, and stores it through keeper.
 func fetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper, download DownloadFunc) error {
 	for after := int64(0); ; {
-		missing, err := file.Missing(ctx, after, fillPage)
+		missing, err := file.Missing(ctx, after, chunkPageSize)
 		if err != nil || len(missing) == 0 {
 			return err
 		}
@@ -237,17 +242,17 @@ func fetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper,
 		if err != nil {
 			return err
 		}
-		chunks, rows, sizes := make([]bucketformat.Chunk, len(there)), make(map[int64]*catalog.Chunk), make(map[bucketformat.Name]int64)
+		chunks, rows, sizes := make([]bucketformat.Chunk, len(there)), make(map[int64]*catalog.Chunk), make(map[bucketformat.PackName]int64)
 		for i := range there {
 			w := &there[i]
 			if w.Locations == nil {
 				return damage.Errorf("the location of chunk %v is unknown", w.Chunk.Digest)
 			}
-			chunks[i] = chunkAt(w)
+			chunks[i] = toLocatedChunk(w)
 			rows[w.Chunk.ID] = &w.Chunk
 			sizes[w.Locations.Pack] = w.Locations.Size
 		}
-		err = download(ctx, bucket.RequestsFor(chunks, sizes), func(c *bucketformat.Chunk, _, data []byte) error {
+		err = download(ctx, bucket.PlanReads(chunks, sizes), func(c *bucketformat.Chunk, _, data []byte) error {
 			return file.Add(ctx, keeper, rows[c.Row], data)
 		})
 		if err != nil {
@@ -256,19 +261,19 @@ func fetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper,
 	}
 }
 
-// chunkAt returns a chunk whose place is known.
-func chunkAt(w *replica.Whereabouts) bucketformat.Chunk {
+// toLocatedChunk converts a file's chunk, whose location must be known, to a bucketformat.Chunk.
+func toLocatedChunk(w *replica.Whereabouts) bucketformat.Chunk {
 	at, _ := w.Locations.Find(w.Chunk.ID)
 	return bucketformat.Chunk{
 		Chunk: replica.Chunk{Row: w.Chunk.ID, Digest: w.Chunk.Digest, Size: w.Chunk.Size},
-		Pack:  w.Locations.Pack, Offset: at.Offset, Stored: at.Stored, Codec: bucketformat.Codec(at.Codec),
+		Pack:  w.Locations.Pack, Offset: at.Offset, StoredSize: at.Stored, Codec: bucketformat.Codec(at.Codec),
 	}
 }
 
 // EachPack calls fn with the pack of each chunk of a partial file, perhaps repeatedly.
-func EachPack(ctx context.Context, file *replica.DB, fn func(bucketformat.Name)) error {
+func EachPack(ctx context.Context, file *replica.DB, fn func(bucketformat.PackName)) error {
 	for after := int64(0); ; {
-		chunks, err := file.Chunks(ctx, after, math.MaxInt64, fillPage)
+		chunks, err := file.Chunks(ctx, after, math.MaxInt64, chunkPageSize)
 		if err != nil || len(chunks) == 0 {
 			return err
 		}

@@ -12,84 +12,86 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// GC moves chunks to other packs, and tells no replica. A Fetcher learns of it when a pack is gone.
+// A GC moves chunks to other packs without notifying any replica. A Fetcher notices this when a pack is gone.
 
-// locations is where a log has its chunks after a batch.
-type locations struct {
-	number int64
-	find   replica.Locator
+// locationIndex finds each chunk's location as of one batch of the log.
+type locationIndex struct {
+	batchNumber int64
+	find        replica.Locator
 }
 
-// locate reads where the chunks are now, unless that is known. It returns nil if the log is empty.
-func (f *Fetcher) locate(ctx context.Context) (l *locations, err error) {
+// reloadLocations returns the chunks' current locations. It reads them from the log, unless the head is unchanged
+// since the last call. It returns nil if the log is empty.
+func (f *Fetcher) reloadLocations(ctx context.Context) (l *locationIndex, err error) {
 	b, err := f.open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case f.locating <- struct{}{}:
-		defer func() { <-f.locating }()
+	case f.locateLock <- struct{}{}:
+		defer func() { <-f.locateLock }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	err = b.BesideGC(func() error {
+	err = b.RetryOnGCRace(func() error {
 		head, err := b.Head(ctx)
-		l = f.moved.Load()
-		if err != nil || head == nil || l != nil && l.number == head.Number {
+		l = f.latestLocations.Load()
+		if err != nil || head == nil || l != nil && l.batchNumber == head.Number {
 			return err
 		}
 		s, err := b.LoadLocations(ctx, head, 0)
 		if err == nil {
-			l = &locations{head.Number, Locator(s.State)}
-			f.moved.Store(l)
-			f.remember(l)
+			l = &locationIndex{head.Number, Locator(s.State)}
+			f.latestLocations.Store(l)
+			f.saveLocations(l)
 		}
 		return err
 	})
 	return l, err
 }
 
-// remember writes locations to the file, which then answers for them. It does so in the
-// background, since the commit queue may be what is reading.
-func (f *Fetcher) remember(l *locations) {
+// saveLocations writes the locations to the file's tables, where later reads find them. It does so in the
+// background, since the caller may be the commit queue itself.
+func (f *Fetcher) saveLocations(l *locationIndex) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.closed || f.keeper == nil || f.keep == All {
+	if f.closed || f.keeper == nil || f.keep == KeepAll {
 		return
 	}
 	f.work.Go(func() {
 		if err := f.file.Relocate(context.WithoutCancel(f.ctx), l.find); err == nil {
-			f.stored.Store(l)
+			f.savedLocations.Store(l)
 		}
 	})
 }
 
-// whereabouts returns where chunks are, by the file or by what is known to have moved since.
-func (f *Fetcher) whereabouts(ctx context.Context, chunks []replica.ChunkRef) ([]replica.Whereabouts, error) {
-	moved := f.unstored()
-	there, err := f.file.Whereabouts(ctx, chunks)
-	moved.correct(there)
-	return there, err
+// lookUpLocations returns the chunks' locations from the file's tables, corrected by any newer locations that are not
+// saved yet.
+func (f *Fetcher) lookUpLocations(ctx context.Context, chunks []replica.ChunkRef) ([]replica.Whereabouts, error) {
+	moved := f.unsavedLocations()
+	located, err := f.file.Whereabouts(ctx, chunks)
+	moved.updateLocations(located)
+	return located, err
 }
 
-// unstored returns the locations that the file does not have yet, or nil.
-func (f *Fetcher) unstored() *locations {
-	l := f.moved.Load()
-	if l == f.stored.Load() {
+// unsavedLocations returns the locations last read from the log, or nil if the file's tables already have them.
+func (f *Fetcher) unsavedLocations() *locationIndex {
+	l := f.latestLocations.Load()
+	if l == f.savedLocations.Load() {
 		return nil
 	}
 	return l
 }
 
-// correct gives chunks the places that they have moved to. l may be nil.
-func (l *locations) correct(there []replica.Whereabouts) {
-	for i := range there {
-		there[i].Locations = cmp.Or(l.places(&there[i].Chunk), there[i].Locations)
+// updateLocations replaces each given chunk's location with the one in the index, if any. l may be nil.
+func (l *locationIndex) updateLocations(located []replica.Whereabouts) {
+	for i := range located {
+		located[i].Locations = cmp.Or(l.locationOf(&located[i].Chunk), located[i].Locations)
 	}
 }
 
-// places returns where a chunk is, or nil. l may be nil.
-func (l *locations) places(c *catalog.Chunk) *replica.PackLocations {
+// locationOf returns the location of chunk c, or nil if the index lacks it. l may be nil.
+func (l *locationIndex) locationOf(c *catalog.Chunk) *replica.PackLocations {
 	if l == nil {
 		return nil
 	}
@@ -100,26 +102,26 @@ func (l *locations) places(c *catalog.Chunk) *replica.PackLocations {
 	return &replica.PackLocations{Pack: at.Pack, Size: at.Size, Chunks: []replica.PackEntry{at.PackEntry}}
 }
 
-// elsewhere returns the new place of a chunk that was not found in the one that was tried. If it
-// has none, that is the failure, unless the bucket has let it expire.
-func (f *Fetcher) elsewhere(ctx context.Context, tried *replica.Whereabouts, failure error) (*replica.PackLocations, error) {
-	l, err := f.locate(ctx)
+// findNewLocation returns the current location of a chunk that could not be read from the location in tried. It
+// returns failure if the chunk has not moved, and errForgotten if the log does not have the chunk at all.
+func (f *Fetcher) findNewLocation(ctx context.Context, tried *replica.Whereabouts, failure error) (*replica.PackLocations, error) {
+	l, err := f.reloadLocations(ctx)
 	if err != nil && !errors.Is(err, damage.Err) {
 		return nil, err
 	}
-	places := l.places(&tried.Chunk)
+	location := l.locationOf(&tried.Chunk)
 	switch {
-	case l == nil, places != nil && tried.Locations != nil && places.Pack == tried.Locations.Pack:
+	case l == nil, location != nil && tried.Locations != nil && location.Pack == tried.Locations.Pack:
 		return nil, failure
-	case places == nil:
-		return nil, fmt.Errorf("%w: %w", errExpired, failure)
+	case location == nil:
+		return nil, fmt.Errorf("%w: %w", errForgotten, failure)
 	}
-	return places, nil
+	return location, nil
 }
 
-// errExpired: the log no longer has a chunk.
-var errExpired = errors.New("the bucket has forgotten this content, or never had it; pull brings the file up to date")
+// errForgotten means that the bucket's log does not have a chunk, usually because it was forgotten.
+var errForgotten = errors.New("the bucket has forgotten this content, or never had it; pull brings the file up to date")
 
-func expiredError() error {
-	return &status.Error{Status: status.NotFound, Code: status.CodeForgotten, Message: errExpired.Error()}
+func forgottenError() error {
+	return &status.Error{Status: status.NotFound, Code: status.CodeForgotten, Message: errForgotten.Error()}
 }

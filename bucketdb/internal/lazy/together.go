@@ -10,67 +10,68 @@ import (
 	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
-// maxRequest is how many bytes of a pack are read at once.
-const maxRequest = 32 << 20
+// maxRequestSize is the most bytes of a pack that one request reads.
+const maxRequestSize = 32 << 20
 
-// located is a chunk and where it is.
-type located struct {
+// locatedChunk is a chunk together with its offset and size in its pack.
+type locatedChunk struct {
 	replica.Whereabouts
-	at    replica.PackEntry
-	first bool
+	entry   replica.PackEntry
+	isFirst bool
 }
 
-// together returns the chunks that one request reads: the first, and those close to it in the same
-// pack. It returns none if the place of the first is unknown.
-func together(there []replica.Whereabouts) (near []located) {
-	if len(there) == 0 || there[0].Locations == nil {
+// chunksForOneRead selects the chunks that one request reads: the first candidate, and those close to it in the
+// same pack. It returns nil if the first candidate's location is unknown.
+func chunksForOneRead(candidates []replica.Whereabouts) (near []locatedChunk) {
+	if len(candidates) == 0 || candidates[0].Locations == nil {
 		return nil
 	}
-	for i, w := range there {
-		if w.Locations == nil || w.Locations.Pack != there[0].Locations.Pack {
+	for i, w := range candidates {
+		if w.Locations == nil || w.Locations.Pack != candidates[0].Locations.Pack {
 			continue
 		}
 		at, _ := w.Locations.Find(w.Chunk.ID)
-		near = append(near, located{w, at, i == 0})
+		near = append(near, locatedChunk{w, at, i == 0})
 	}
-	// An upload's chunks are stored in about their order, not exactly.
-	slices.SortStableFunc(near, func(a, b located) int { return cmp.Compare(a.at.Offset, b.at.Offset) })
-	// A file may repeat a chunk, as one of zeros, and a request passes each byte once.
-	near = slices.CompactFunc(near, func(a, b located) bool { return a.Chunk.ID == b.Chunk.ID })
-	begin := slices.IndexFunc(near, func(l located) bool { return l.first })
+	// A pack stores an upload's chunks only approximately in their order, so sort by offset.
+	slices.SortStableFunc(near, func(a, b locatedChunk) int { return cmp.Compare(a.entry.Offset, b.entry.Offset) })
+	// A file may repeat a chunk, such as a chunk of zeros, but a request reads each byte only once.
+	near = slices.CompactFunc(near, func(a, b locatedChunk) bool { return a.Chunk.ID == b.Chunk.ID })
+	begin := slices.IndexFunc(near, func(l locatedChunk) bool { return l.isFirst })
 	end := begin + 1
 	fits := func(from, to int) bool {
-		return near[to].at.Offset+near[to].at.Stored-near[from].at.Offset <= maxRequest
+		return near[to].entry.Offset+near[to].entry.Stored-near[from].entry.Offset <= maxRequestSize
 	}
-	for end < len(near) && near[end].at.Offset-near[end-1].end() <= bucket.Nearby && fits(begin, end) {
+	for end < len(near) && near[end].entry.Offset-near[end-1].end() <= bucket.MaxReadGap && fits(begin, end) {
 		end++
 	}
-	for begin > 0 && near[begin].at.Offset-near[begin-1].end() <= bucket.Nearby && fits(begin-1, end-1) {
+	for begin > 0 && near[begin].entry.Offset-near[begin-1].end() <= bucket.MaxReadGap && fits(begin-1, end-1) {
 		begin--
 	}
 	return near[begin:end]
 }
 
-func (l *located) end() int64 { return l.at.Offset + l.at.Stored }
+func (l *locatedChunk) end() int64 { return l.entry.Offset + l.entry.Stored }
 
-// request returns the GET for what together returned.
-func request(near []located) bucket.Request {
-	r := bucket.Request{Pack: bucketformat.PackRef{Name: near[0].Locations.Pack, Size: near[0].Locations.Size}}
+// packReadOf returns the ranged GET for the chunks that chunksForOneRead selected.
+func packReadOf(near []locatedChunk) bucket.PackRead {
+	r := bucket.PackRead{Pack: bucketformat.PackRef{Name: near[0].Locations.Pack, Size: near[0].Locations.Size}}
 	for i := range near {
-		r.Chunks = append(r.Chunks, chunkAt(&near[i].Whereabouts))
+		r.Chunks = append(r.Chunks, toLocatedChunk(&near[i].Whereabouts))
 	}
 	return r
 }
 
-// withPack returns, if the file keeps whole packs, the first chunk and then all others of its
-// pack. Otherwise, or if they cannot be looked up, it returns the chunks as they are.
-func (f *Fetcher) withPack(ctx context.Context, there []replica.Whereabouts) []replica.Whereabouts {
-	first := there[0]
-	if f.keep != Packs || first.Locations == nil {
-		return there
+// withRestOfPack returns the first candidate followed by all other chunks of its pack, if the file is set to
+// KeepPacks. Otherwise, or if the lookup fails, it returns candidates unchanged.
+func (f *Fetcher) withRestOfPack(ctx context.Context, candidates []replica.Whereabouts) []replica.Whereabouts {
+	first := candidates[0]
+	if f.keep != KeepPacks || first.Locations == nil {
+		return candidates
 	}
 	var others []replica.ChunkRef
-	// The file has a pack's places in runs of consecutive chunks.
+	// The file stores a pack's locations in runs of consecutive chunks, so walk the neighboring runs in both
+	// directions.
 	for _, direction := range []int64{-1, 1} {
 		for run := first.Locations; run != nil && run.Pack == first.Locations.Pack; {
 			for _, at := range run.Chunks {
@@ -84,15 +85,15 @@ func (f *Fetcher) withPack(ctx context.Context, there []replica.Whereabouts) []r
 			}
 			next, err := f.file.Whereabouts(ctx, []replica.ChunkRef{{Chunk: edge.Chunk + direction}})
 			if err != nil {
-				return there
+				return candidates
 			}
 			run = next[0].Locations
 		}
 	}
-	all, err := f.whereabouts(ctx, others)
+	all, err := f.lookUpLocations(ctx, others)
 	if err != nil {
-		return there
+		return candidates
 	}
 	forgotten := func(w replica.Whereabouts) bool { return w.Chunk.Size == 0 }
-	return slices.Concat(there[:1], slices.DeleteFunc(all, forgotten))
+	return slices.Concat(candidates[:1], slices.DeleteFunc(all, forgotten))
 }

@@ -8,30 +8,30 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 )
 
-// Job is a [Writer] for work that has no live file, such as a GC. It is for one goroutine.
+// Job is a [Writer] for a task that has no live database file, such as a GC. It is not safe for concurrent use.
 type Job struct {
 	*Writer
 	log jobLog
 }
 
-// NewJob returns a Job that goes on from to.Last, and keeps that up to date. It calls visit with each
-// later batch, its own too, before that becomes to.Last.
-func NewJob(to *bucket.Writer, visit func(context.Context, *batchlog.Batch) error) *Job {
+// NewJob returns a Job that continues the log from to.Last, and keeps to.Last up to date. It calls onBatch with
+// each later batch, including the Job's own, before that batch becomes to.Last.
+func NewJob(to *bucket.Writer, onBatch func(context.Context, *batchlog.Batch) error) *Job {
 	j := new(Job)
 	j.Writer = NewWriter(&j.log, to)
-	j.log = jobLog{j.Writer, visit}
+	j.log = jobLog{j.Writer, onBatch}
 	return j
 }
 
-// Commit appends a batch that follows the head. It returns the errors of [Writer.Append].
+// Commit appends batch b, which must follow the current head. It returns the errors of [Writer.Append].
 func (j *Job) Commit(ctx context.Context, b *bucketformat.Batch) error {
 	return j.Append(ctx, func(to *bucket.Writer) error { return j.log.Append(ctx, to, b) })
 }
 
-// jobLog implements Log.
+// jobLog implements Log for a Job, by reading the bucket directly.
 type jobLog struct {
-	writer *Writer
-	visit  func(context.Context, *batchlog.Batch) error
+	writer  *Writer
+	onBatch func(context.Context, *batchlog.Batch) error
 }
 
 func (l *jobLog) Read(ctx context.Context, window int) error {
@@ -43,7 +43,7 @@ func (l *jobLog) read(ctx context.Context, window int) (atEnd bool, err error) {
 	b := l.writer.bucket
 	batches, atEnd, err := b.Log.ReadAfter(ctx, b.Last, window)
 	for i := 0; i < len(batches) && err == nil; i++ {
-		err = l.take(ctx, batches[i])
+		err = l.advance(ctx, batches[i])
 	}
 	return atEnd, err
 }
@@ -60,7 +60,7 @@ func (l *jobLog) CatchUp(ctx context.Context) error {
 	}
 	for next, err := range b.Log.Range(ctx, b.Last.Number+1, batchlog.NumberOf(head)) {
 		if err == nil {
-			err = l.take(ctx, next)
+			err = l.advance(ctx, next)
 		}
 		if err != nil {
 			return err
@@ -73,16 +73,17 @@ func (l *jobLog) Append(ctx context.Context, to *bucket.Writer, b *bucketformat.
 	if err := to.Append(ctx, b); err != nil {
 		return err
 	}
-	return l.take(ctx, to.Last)
+	return l.advance(ctx, to.Last)
 }
 
-func (l *jobLog) take(ctx context.Context, next *batchlog.Batch) error {
+// advance checks that next follows the last batch, passes it to onBatch, and makes it the head.
+func (l *jobLog) advance(ctx context.Context, next *batchlog.Batch) error {
 	b := l.writer.bucket
-	b.Near(next.Number)
-	if err := b.Follows(b.Last, next); err != nil {
+	b.RaiseHeadHint(next.Number)
+	if err := b.CheckFollows(b.Last, next); err != nil {
 		return err
 	}
-	if err := l.visit(ctx, next); err != nil {
+	if err := l.onBatch(ctx, next); err != nil {
 		return err
 	}
 	b.Last = next

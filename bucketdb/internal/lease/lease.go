@@ -2,22 +2,24 @@
 //
 // # The problem
 //
-// A writer must read batch N before it can write N+1. Whoever wrote N has a head start, and so wins every
-// race. And a transaction needs a log that stands still between its reads and its commit. Writers can
-// talk only through the bucket, and any of them may die.
+// A writer must read batch N before it can write N+1. Whoever wrote N has a head start, and so would win every
+// race. And a transaction needs the log to remain unchanged between its reads and its commit. Writers can
+// communicate only through the bucket, and any of them may die.
 //
 // # Invariants
 //
-//   - Nothing here is needed for safety. The create-only PUT decides, whoever is next.
-//   - A lease is the head of the log, so there is at most one. Any later batch ends or renews it.
+//   - Nothing in this package is needed for safety. The create-only PUT decides who wins, whoever was meant to be
+//     next.
+//   - A lease is a batch that is the head of the log, so there is at most one. Any later batch ends or renews it.
 //   - No wait is longer than a time that the log states, counted on the waiter's clock.
 //
 // # Steps
 //
-//  1. [Writer.Await] reads the log until no other writer is ahead; order.go says who is.
-//  2. [Writer.Append] tries the PUT. After a lost race, the caller begins again.
-//  3. A writer that keeps losing or waiting leaves a request. Another then appends a lease for it; see request.go.
-//  4. [Writer.Acquire] appends a lease for the writer itself, and [Writer.Renew] keeps it.
+//  1. [Writer.Await] reads the log until no other writer has priority; order.go defines the priority.
+//  2. [Writer.Append] tries the PUT. After a lost race, the caller returns to step 1.
+//  3. A writer that keeps losing or waiting stores a lease request. Another writer then appends a lease on its
+//     behalf (request.go).
+//  4. [Writer.Acquire] appends a lease for the writer itself, and [Writer.Renew] keeps that lease alive.
 package lease
 
 import (
@@ -35,71 +37,73 @@ import (
 )
 
 const (
-	// Term is how long others wait for a lease that is not renewed.
+	// Term is how long other writers wait for a lease that is not renewed.
 	Term = 5 * time.Second
 	// A writer is starved after starvedLosses lost races in a row, or a wait of starvedWait.
 	starvedLosses, starvedWait = 2, 500 * time.Millisecond
-	// maxBroken is how many of its leases others may ignore before a write fails.
-	maxBroken = 5
+	// maxIgnoredLeases is how many races a write may lose while it holds the lease before it fails with ErrIgnored.
+	maxIgnoredLeases = 5
 )
 
-// ErrIgnored fails a write whose leases others do not wait for.
+// ErrIgnored means that a write failed because other writers repeatedly ignored its lease.
 var ErrIgnored = errors.New("other writers came first every time, although they were asked to wait; " +
 	"try again while they are idle, and upgrade those of an earlier release")
 
-// ErrHeld ends a wait that has reached [Writer.MaxWait].
-var ErrHeld = errors.New("another machine's transaction has kept this write waiting for too long")
+// ErrWaitedTooLong means that a write has waited [Writer.MaxWait] for another writer's lease.
+var ErrWaitedTooLong = errors.New("another machine's transaction has kept this write waiting for too long")
 
-// Log is the log as one writer knows it. It passes each batch that it reads or appends to [Writer.Observe].
+// Log is one writer's access to the bucket's log. It must pass each batch that it reads or appends to
+// [Writer.Observe].
 type Log interface {
-	// Read asks once for the next few batches.
+	// Read makes one attempt to read the next window batches.
 	Read(ctx context.Context, window int) error
-	// CatchUp reads up to a head that was current during the call.
+	// CatchUp reads the log up to a batch that was the last at some moment during the call.
 	CatchUp(ctx context.Context) error
-	// Append is [bucket.Writer.Append] for a batch without rows.
+	// Append appends a batch without rows through to, like [bucket.Writer.Append].
 	Append(ctx context.Context, to *bucket.Writer, b *bucketformat.Batch) error
 }
 
-// Writer is one process among those that write to a log. Its methods may be called concurrently.
+// Writer schedules one process's appends to a log that other processes write to as well. Its methods may be called
+// concurrently.
 type Writer struct {
 	// MaxWait is how long a call without a deadline waits for one lease of another writer. Zero means no limit.
 	// Set it before the first call.
 	MaxWait time.Duration
 
 	log    Log
-	bucket *bucket.Writer // has its id; each append gets a copy
-	// awaiting admits one Await or Acquire at a time, and appending one append.
-	awaiting, appending *semaphore.Weighted
+	bucket *bucket.Writer // holds the writer's id; each append works on a copy
+	// awaitLock serializes calls of Await and Acquire. appendLock serializes appends.
+	awaitLock, appendLock *semaphore.Weighted
 
-	mu       sync.Mutex
-	order    order
-	requests requests
-	contest  contest
-	trip     time.Duration // of a PUT, on average
-	// A write that begins before busyUntil makes the writer busy.
-	busy      bool
+	mu         sync.Mutex
+	order      writerOrder
+	requests   requestState
+	contention contention
+	roundTrip  time.Duration // moving average of the duration of an append
+	// isBusy is true if this writer expects to write again at once. A write sets it if it begins before busyUntil.
+	isBusy    bool
 	busyUntil time.Time
 }
 
-// contest is how the present write has fared against other writers. It is zero between two writes.
-type contest struct {
-	began     time.Time
-	attempt   time.Time     // when its last attempt began
-	took      time.Duration // its last attempt that was lost
-	losses    int
-	lostAfter *batchlog.Batch // the head at the last loss
-	broken    int             // losses in spite of a lease
-	restarts  batchlog.Restarts
+// contention records how the current write has fared against other writers. It is zero between writes.
+type contention struct {
+	began           time.Time
+	attemptBegan    time.Time     // when the write's last attempt began
+	lostAttemptTook time.Duration // duration of the last attempt that lost its race
+	losses          int
+	headAtLastLoss  *batchlog.Batch // the log's head at the time of the last lost race
+	ignoredLeases   int             // races lost although this writer held the lease
+	restarts        batchlog.Restarts
 }
 
-// NewWriter returns a Writer that goes on from to.Last, under the id of to.
+// NewWriter returns a Writer that continues the log from to.Last, and writes under the id to.ID.
 func NewWriter(log Log, to *bucket.Writer) *Writer {
-	w := &Writer{log: log, bucket: to, awaiting: semaphore.NewWeighted(1), appending: semaphore.NewWeighted(1)}
+	w := &Writer{log: log, bucket: to, awaitLock: semaphore.NewWeighted(1), appendLock: semaphore.NewWeighted(1)}
 	w.Observe(to.Last)
 	return w
 }
 
-// Observe makes a batch the head. It is nil for an empty log.
+// Observe records that head is now the last batch of the log. head is nil for an empty log.
 func (w *Writer) Observe(head *batchlog.Batch) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -107,21 +111,21 @@ func (w *Writer) Observe(head *batchlog.Batch) {
 	w.order.observe(head)
 }
 
-// Await returns once this writer should try its next batch. It may then own the lease.
+// Await blocks until this writer should try to append its next batch. The writer may hold the lease afterward.
 func (w *Writer) Await(ctx context.Context) error {
 	w.mu.Lock()
-	took := w.contest.took
-	tooSlowToWin := w.contest.losses >= starvedLosses && took > w.slot()
+	took := w.contention.lostAttemptTook
+	tooSlowToWin := w.contention.losses >= starvedLosses && took > w.slotDuration()
 	w.mu.Unlock()
 	if tooSlowToWin {
 		return w.Acquire(ctx, max(Term, 2*took))
 	}
-	return w.exclusively(ctx, func() error { return w.awaitSlot(ctx) })
+	return w.serializeWait(ctx, func() error { return w.awaitSlot(ctx) })
 }
 
-// Acquire returns once the head is a new lease of this writer, for a term.
+// Acquire blocks until this writer has appended a new lease that lasts for term.
 func (w *Writer) Acquire(ctx context.Context, term time.Duration) error {
-	return w.exclusively(ctx, func() error {
+	return w.serializeWait(ctx, func() error {
 		for {
 			if err := w.awaitSlot(ctx); err != nil {
 				return err
@@ -131,50 +135,51 @@ func (w *Writer) Acquire(ctx context.Context, term time.Duration) error {
 				return true
 			})
 			err = w.countLoss(err, false)
-			if !errors.Is(err, bucket.ErrTaken) {
+			if !errors.Is(err, bucket.ErrNumberTaken) {
 				return err
 			}
 		}
 	})
 }
 
-// exclusively runs a wait after those of other goroutines, and keeps the times of its contest.
-func (w *Writer) exclusively(ctx context.Context, wait func() error) error {
-	if err := w.awaiting.Acquire(ctx, 1); err != nil {
+// serializeWait calls wait once no other goroutine is waiting, and records the timing in w.contention.
+func (w *Writer) serializeWait(ctx context.Context, wait func() error) error {
+	if err := w.awaitLock.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer w.awaiting.Release(1)
+	defer w.awaitLock.Release(1)
 	w.mu.Lock()
-	if w.contest.began.IsZero() {
-		w.contest.began = now()
-		w.busy = now().Before(w.busyUntil)
+	if w.contention.began.IsZero() {
+		w.contention.began = now()
+		w.isBusy = now().Before(w.busyUntil)
 	}
 	w.mu.Unlock()
 	err := wait()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.contest.attempt = now()
+	w.contention.attemptBegan = now()
 	if err != nil {
-		w.contest = contest{}
+		w.contention = contention{}
 	}
 	return err
 }
 
-// awaitSlot reads the log until nobody is ahead of this writer. It may grant one request on the way, and one more
-// after each long lease. Its own turn still comes, because it grants only requests that are older than its own.
-// A grant that loses its race is tried again after the next wait, so that two writers cannot keep out a third.
+// awaitSlot reads the log until no other writer has priority over this one. It may grant one lease request on the
+// way, and one more after each long lease. This writer still gets its slot, because it grants only requests that
+// are older than its own. A grant that loses its race is tried again after the next wait, so that two writers
+// cannot keep out a third.
 func (w *Writer) awaitSlot(ctx context.Context) (err error) {
 	began, mayGrant, owesGrant := now(), true, true
 	current := w.expectsNoBatch()
 	_, hasDeadline := ctx.Deadline()
 	for err == nil {
 		w.requestIfStarved(ctx)
-		ahead, pause := w.ahead(now().Sub(began))
+		ahead, pause := w.batchesAhead(now().Sub(began))
 		switch {
-		case !hasDeadline && w.isKeptWaiting(began):
-			return ErrHeld
+		case !hasDeadline && w.hasExceededMaxWait(began):
+			return ErrWaitedTooLong
 		case ahead > 0:
-			if w.waitsInLine() {
+			if w.waitsBehindLongLease() {
 				owesGrant = true
 			}
 			err = clock.Sleep(ctx, pause)
@@ -186,7 +191,7 @@ func (w *Writer) awaitSlot(ctx context.Context) (err error) {
 			err = w.log.CatchUp(ctx)
 			current = true
 		case mayGrant:
-			owesGrant = errors.Is(w.grantRequest(ctx), bucket.ErrTaken)
+			owesGrant = errors.Is(w.grantRequest(ctx), bucket.ErrNumberTaken)
 			current, mayGrant = !owesGrant, false
 		default:
 			return nil
@@ -195,74 +200,79 @@ func (w *Writer) awaitSlot(ctx context.Context) (err error) {
 	return err
 }
 
-// Append calls write with a writer at the head, and returns its error. bucket.ErrTaken means that the caller
-// should call Await again. write passes each of its batches to Mark. It may also append none.
+// Append calls write with a bucket.Writer that is positioned at the head, and returns its error. After
+// bucket.ErrNumberTaken, the caller should call Await again. write should pass each of its batches to
+// SetSchedulingHint. It may also append nothing.
 func (w *Writer) Append(ctx context.Context, write func(*bucket.Writer) error) error {
-	owned := w.Owns()
+	owned := w.OwnsLease()
 	err := w.countLoss(w.append(ctx, write), owned)
-	if !errors.Is(err, bucket.ErrTaken) {
-		w.Finish()
+	if !errors.Is(err, bucket.ErrNumberTaken) {
+		w.FinishWrite()
 		return err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.contest.took = now().Sub(w.contest.attempt)
+	w.contention.lostAttemptTook = now().Sub(w.contention.attemptBegan)
 	return err
 }
 
-// Finish ends a write. The writer counts as busy if the next one begins within twice the time that this one took.
-func (w *Writer) Finish() {
+// FinishWrite ends the current write. The writer counts as busy if its next write begins within twice the time that
+// this one took.
+func (w *Writer) FinishWrite() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.contest.began.IsZero() {
-		w.busyUntil = now().Add(min(2*now().Sub(w.contest.began), time.Second) + minPause)
+	if !w.contention.began.IsZero() {
+		w.busyUntil = now().Add(min(2*now().Sub(w.contention.began), time.Second) + minPause)
 	}
-	w.contest = contest{}
+	w.contention = contention{}
 }
 
-// countLoss returns the error of an append, or another once the write has lost too often.
+// countLoss counts a lost race if err is bucket.ErrNumberTaken. It returns err, or a final error once the write has
+// lost too often. owned is true if this writer held the lease.
 func (w *Writer) countLoss(err error, owned bool) error {
-	if !errors.Is(err, bucket.ErrTaken) {
+	if !errors.Is(err, bucket.ErrNumberTaken) {
 		return err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c := &w.contest
+	c := &w.contention
 	c.losses++
-	c.lostAfter = w.order.head
+	c.headAtLastLoss = w.order.head
 	if owned {
-		c.broken++
+		c.ignoredLeases++
 	}
-	if c.broken == maxBroken {
+	if c.ignoredLeases == maxIgnoredLeases {
 		return ErrIgnored
 	}
 	if !c.restarts.Allow(batchlog.NumberOf(w.order.head)) {
-		return c.restarts.GaveUp(err)
+		return c.restarts.GiveUpError(err)
 	}
 	return err
 }
 
-// NameNextWriter says in a batch who should write after it. With keep, a lease of this writer goes on.
-func (w *Writer) NameNextWriter(b *bucketformat.Batch, keep bool) {
+// SetSchedulingHint records in batch b whether other writers should wait for this one. With keep, b renews this
+// writer's lease, if it holds one. Otherwise b is flagged as idle, unless the writer is busy.
+func (w *Writer) SetSchedulingHint(b *bucketformat.Batch, keep bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
 	case keep && w.order.isOwner(w.bucket.ID):
-		b.SetLease(max(Term, w.order.head.Lease()))
-	case !w.busy:
+		b.SetLease(max(Term, w.order.head.LeaseTerm()))
+	case !w.isBusy:
 		b.SetIdle()
 	}
 }
 
-// Owns reports whether the head is a lease of this writer.
-func (w *Writer) Owns() bool {
+// OwnsLease reports whether the log's head is a lease of this writer.
+func (w *Writer) OwnsLease() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.order.isOwner(w.bucket.ID)
 }
 
-// Renew keeps this writer's lease while wanted returns true. When stop is closed, it ends the lease, unless a
-// batch has done that, and returns. After a failure the lease runs out by itself. Only one call may be under way.
+// Renew renews this writer's lease periodically, whenever wanted returns true. When stop is closed, it ends the
+// lease, unless a batch has already done so, and returns. After a failure the lease expires by itself. Only one
+// call may run at a time.
 func (w *Writer) Renew(stop <-chan struct{}, wanted func() bool) {
 	began := now()
 	for {
@@ -275,56 +285,59 @@ func (w *Writer) Renew(stop <-chan struct{}, wanted func() bool) {
 			w.renewOrEnd(false)
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			w.requests.noteLease(now().Sub(began))
+			w.requests.addLeaseTime(now().Sub(began))
 			return
 		}
 	}
 }
 
-// renewOrEnd renews or ends this writer's lease, if that is the head. It gives up in time for another renewal.
+// renewOrEnd renews this writer's lease if keep is true, and otherwise ends it. It does nothing unless the lease is
+// the head. It times out early enough to allow another renewal.
 func (w *Writer) renewOrEnd(keep bool) {
-	if !w.Owns() {
+	if !w.OwnsLease() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), max(Term/4, tripsInSlot*w.Trip()))
+	ctx, cancel := context.WithTimeout(context.Background(), max(Term/4, roundTripsPerSlot*w.RoundTrip()))
 	defer cancel()
 	_ = w.appendEmpty(ctx, func(b *bucketformat.Batch) bool {
-		w.NameNextWriter(b, keep)
-		return w.Owns() // a commit may have come first
+		w.SetSchedulingHint(b, keep)
+		return w.OwnsLease() // a commit may have ended the lease meanwhile
 	})
 }
 
-// appendEmpty appends a batch without rows, if mark returns true.
-func (w *Writer) appendEmpty(ctx context.Context, mark func(*bucketformat.Batch) bool) error {
+// appendEmpty appends a batch without rows. prepare can modify the batch first, or return false to cancel the
+// append.
+func (w *Writer) appendEmpty(ctx context.Context, prepare func(*bucketformat.Batch) bool) error {
 	return w.append(ctx, func(to *bucket.Writer) error {
 		b := to.Next()
-		if !mark(b) {
+		if !prepare(b) {
 			return nil
 		}
 		return w.log.Append(ctx, to, b)
 	})
 }
 
-// append calls write with a writer at the head. It returns bucket.ErrTaken if that is another's lease.
+// append calls write with a bucket.Writer that is positioned at the head. It returns bucket.ErrNumberTaken instead
+// if the head is another writer's unexpired lease.
 func (w *Writer) append(ctx context.Context, write func(*bucket.Writer) error) error {
-	if err := w.appending.Acquire(ctx, 1); err != nil {
+	if err := w.appendLock.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer w.appending.Release(1)
+	defer w.appendLock.Release(1)
 	w.mu.Lock()
 	to, head := *w.bucket, w.order.head
 	leased := w.order.isLeasedToOther(to.ID)
 	w.mu.Unlock()
 	if leased {
-		return bucket.ErrTaken
+		return bucket.ErrNumberTaken
 	}
 	to.Last = head
 	began := now()
 	err := write(&to)
 	if to.Last != head {
-		w.noteTrip(now().Sub(began))
+		w.recordRoundTrip(now().Sub(began))
 	}
 	return err
 }
 
-func now() time.Time { return time.Now() } //nolint:forbidigo // waits take real time, whatever the batches' clock says
+func now() time.Time { return time.Now() } //nolint:forbidigo // waits use the real clock, not the one that timestamps batches

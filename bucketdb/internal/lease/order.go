@@ -10,90 +10,95 @@ import (
 )
 
 const (
-	// maxTerm bounds the wait for one lease, whatever it asks for.
+	// maxTerm is the longest wait for one lease, whatever term the lease states.
 	maxTerm = time.Minute
-	// A slot is how long a busy writer is waited for. It may be farther from the bucket than the waiter.
-	minSlot, tripsInSlot = 150 * time.Millisecond, 4
-	// maxSlots bounds the wait when many busy writers stop at once.
+	// A slot is how long others wait for a busy writer: roundTripsPerSlot round trips, but at least minSlot. That
+	// writer may be farther from the bucket than the waiter.
+	minSlot, roundTripsPerSlot = 150 * time.Millisecond, 4
+	// maxSlots is the most slots that a writer waits, in case many busy writers stop at once.
 	maxSlots = 3
-	// maxBusy bounds the list of busy writers, which only shrinks when one of them writes again.
-	maxBusy = 64
-	// minPause lies between two reads of the log, for stores that answer at once.
+	// maxBusyWriters limits the list of busy writers, which only shrinks when one of them writes again.
+	maxBusyWriters = 64
+	// minPause is the shortest pause between two reads of the log, for stores that answer instantly.
 	minPause = time.Millisecond
 )
 
-// order is what the log says about the next writer. All writers derive the same from it.
-type order struct {
-	head *batchlog.Batch // nil for an empty log
-	seen time.Time       // when this process got it
-	// leasedSince is when it got the lease that the head renews, or else the head.
+// writerOrder tracks which writer should append next. It is derived from the log, so all writers agree on it.
+type writerOrder struct {
+	head       *batchlog.Batch // nil for an empty log
+	headSeenAt time.Time       // when this process first saw head
+	// leasedSince is when this process first saw the lease that head renews. If head renews none, it equals
+	// headSeenAt.
 	leasedSince time.Time
-	// repeated says that the head's writer also wrote the batch before.
-	repeated bool
-	// busy has the writers that expect to write again at once. The first wrote least recently.
-	busy []bucketformat.Nonce
+	// isSameWriterAgain is true if the head's writer also wrote the previous batch.
+	isSameWriterAgain bool
+	// busyWriters lists the writers that expect to write again at once, with the one that wrote least recently
+	// first.
+	busyWriters []bucketformat.Nonce
 }
 
-func (o *order) observe(head *batchlog.Batch) {
+// observe updates the order for a new head of the log.
+func (o *writerOrder) observe(head *batchlog.Batch) {
 	previous := o.head
-	o.head, o.seen = head, now()
+	o.head, o.headSeenAt = head, now()
 	if head == nil {
 		return
 	}
-	o.repeated = previous == nil || previous.Writer == head.Writer
-	followsOwnLease := o.repeated && previous != nil && previous.Lease() > 0
+	o.isSameWriterAgain = previous == nil || previous.Writer == head.Writer
+	followsOwnLease := o.isSameWriterAgain && previous != nil && previous.LeaseTerm() > 0
 	if !followsOwnLease {
-		o.leasedSince = o.seen
+		o.leasedSince = o.headSeenAt
 	}
-	position := slices.Index(o.busy, head.Writer)
+	position := slices.Index(o.busyWriters, head.Writer)
 	switch {
 	case position < 0:
 	case followsOwnLease:
-		o.busy = slices.Delete(o.busy, position, position+1)
-	default: // those before it have let their slots pass
-		o.busy = slices.Delete(o.busy, 0, position+1)
+		o.busyWriters = slices.Delete(o.busyWriters, position, position+1)
+	default: // the writers before this one have missed their slots
+		o.busyWriters = slices.Delete(o.busyWriters, 0, position+1)
 	}
 	if !head.IsIdle() {
-		o.busy = append(o.busy[max(0, len(o.busy)-maxBusy):], head.Writer)
+		o.busyWriters = append(o.busyWriters[max(0, len(o.busyWriters)-maxBusyWriters):], head.Writer)
 	}
 }
 
-func (o *order) isOwner(writer bucketformat.Nonce) bool {
-	return o.head != nil && o.head.Writer == writer && o.head.Lease() > 0
+func (o *writerOrder) isOwner(writer bucketformat.Nonce) bool {
+	return o.head != nil && o.head.Writer == writer && o.head.LeaseTerm() > 0
 }
 
-func (o *order) isLeasedToOther(writer bucketformat.Nonce) bool {
-	return o.head != nil && o.head.Writer != writer && now().Sub(o.seen) < min(o.head.Lease(), maxTerm)
+func (o *writerOrder) isLeasedToOther(writer bucketformat.Nonce) bool {
+	return o.head != nil && o.head.Writer != writer && now().Sub(o.headSeenAt) < min(o.head.LeaseTerm(), maxTerm)
 }
 
-// isLongLeasedToOther reports whether another writer has a long lease: one that has lasted starvedWait or more.
-func (o *order) isLongLeasedToOther(writer bucketformat.Nonce) bool {
+// isLongLeasedToOther reports whether another writer holds a lease that has lasted at least starvedWait.
+func (o *writerOrder) isLongLeasedToOther(writer bucketformat.Nonce) bool {
 	return o.isLeasedToOther(writer) && now().Sub(o.leasedSince) >= starvedWait
 }
 
-// ahead returns how many batches of others should come before this writer's, and when to ask for them.
-// waited is how long it has waited so far.
-func (w *Writer) ahead(waited time.Duration) (batches int, pause time.Duration) {
+// batchesAhead returns how many batches of other writers should precede this writer's, and how long to pause before
+// reading them. waited is how long this writer has waited so far.
+func (w *Writer) batchesAhead(waited time.Duration) (batches int, pause time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	o, id := &w.order, w.bucket.ID
 	if o.isLeasedToOther(id) {
-		return 1, minPause + min(waited/8, w.slot()/3)
+		return 1, minPause + min(waited/8, w.slotDuration()/3)
 	}
-	position, silence := slices.Index(o.busy, id), now().Sub(o.seen)
-	if position <= 0 || o.isOwner(id) || silence >= time.Duration(min(position, maxSlots))*w.slot() {
+	position, silence := slices.Index(o.busyWriters, id), now().Sub(o.headSeenAt)
+	if position <= 0 || o.isOwner(id) || silence >= time.Duration(min(position, maxSlots))*w.slotDuration() {
 		return 0, 0
 	}
-	// Each earlier writer needs a round trip, so all but the last can be slept through.
-	return position, max(minPause, time.Duration(position-1)*w.trip-silence)
+	// Each earlier writer needs one round trip, so sleep through all but the last of them.
+	return position, max(minPause, time.Duration(position-1)*w.roundTrip-silence)
 }
 
-// isKeptWaiting reports whether another writer has renewed its lease although this one had waited for that for MaxWait.
-func (w *Writer) isKeptWaiting(began time.Time) bool {
+// hasExceededMaxWait reports whether another writer has renewed its lease after this writer, waiting since began,
+// had already waited MaxWait for that lease.
+func (w *Writer) hasExceededMaxWait(began time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	o := &w.order
-	waited := min(o.seen.Sub(began), o.seen.Sub(o.leasedSince))
+	waited := min(o.headSeenAt.Sub(began), o.headSeenAt.Sub(o.leasedSince))
 	return w.MaxWait > 0 && waited >= w.MaxWait && o.isLeasedToOther(w.bucket.ID)
 }
 
@@ -102,33 +107,33 @@ func (w *Writer) expectsNoBatch() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	o, id := &w.order, w.bucket.ID
-	if o.head == nil || w.contest.lostAfter == o.head {
+	if o.head == nil || w.contention.headAtLastLoss == o.head {
 		return false
 	}
-	writesAlone := o.head.Writer == id && o.repeated && now().Sub(o.seen) < w.slot()
+	writesAlone := o.head.Writer == id && o.isSameWriterAgain && now().Sub(o.headSeenAt) < w.slotDuration()
 	return writesAlone || o.isOwner(id)
 }
 
-// IsActive reports whether the log has grown within the last few round trips.
-func (w *Writer) IsActive() bool {
+// IsLogActive reports whether the log has grown within the last few round trips.
+func (w *Writer) IsLogActive() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return now().Sub(w.order.seen) < w.slot()
+	return now().Sub(w.order.headSeenAt) < w.slotDuration()
 }
 
-// Trip returns how long an append takes on average, or zero before the first.
-func (w *Writer) Trip() time.Duration {
+// RoundTrip returns how long an append takes on average, or zero before the first append.
+func (w *Writer) RoundTrip() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.trip
+	return w.roundTrip
 }
 
-func (w *Writer) noteTrip(took time.Duration) {
-	took = min(took, time.Second) // a longer one was retried, or had packs
+func (w *Writer) recordRoundTrip(took time.Duration) {
+	took = min(took, time.Second) // a longer append was retried, or also uploaded packs
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.trip = (3*cmp.Or(w.trip, took) + took) / 4
+	w.roundTrip = (3*cmp.Or(w.roundTrip, took) + took) / 4
 }
 
-// slot needs w.mu.
-func (w *Writer) slot() time.Duration { return max(minSlot, tripsInSlot*w.trip) }
+// slotDuration returns how long to wait for one busy writer. The caller holds w.mu.
+func (w *Writer) slotDuration() time.Duration { return max(minSlot, roundTripsPerSlot*w.roundTrip) }

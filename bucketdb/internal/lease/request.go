@@ -16,77 +16,81 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// A request is an empty object. Its name has a writer's id, and the number of the head that this writer knew.
-// It is open until the log has a later batch with that id. So nobody needs the right to delete it.
+// A lease request is an empty object. Its name has a writer's id, and the number of the last batch that this writer
+// knew. The request is open until the log has a later batch with that id, so nobody needs permission to delete it.
 
 const (
-	// RequestPrefix lies among the probes, which the GC of every release deletes after a day.
+	// RequestPrefix is the path prefix of lease requests. It is under the probe prefix, so that the GC of every
+	// release deletes requests after a day.
 	RequestPrefix = bucket.ProbePrefix + "lease/"
-	// The writer of every listEvery-th batch lists the requests.
-	listEvery = 16
-	// requestBatches is for how many batches a request stays open.
-	requestBatches = 1024
-	// grantTerm is that of a lease for another writer, which may have given up meanwhile.
+	// The writer of every listRequestsEvery-th batch lists the lease requests.
+	listRequestsEvery = 16
+	// requestLifetimeBatches is the number of batches after which an open lease request expires.
+	requestLifetimeBatches = 1024
+	// grantTerm is the term of a lease granted to another writer. It is short, since that writer may have given up.
 	grantTerm = 2 * time.Second
 )
 
-// requests is what a writer knows about its own request, and about those of others.
-type requests struct {
-	sent   time.Time // when it last sent its own open request, or zero
-	stored bool      // that request is in the bucket
+// requestState is what a writer knows about its own lease request and about those of other writers.
+type requestState struct {
+	sentAt   time.Time // when this writer last sent its open request, or zero
+	isStored bool      // this writer's open request is in the bucket
 
-	due    bool          // it should list them before its next batch
-	leased time.Duration // how long it has had leases since it last did
-	// lastBatch has the number of each writer's last batch. It is complete for those after since.
-	lastBatch map[bucketformat.Nonce]int64
-	since     int64
+	isListingDue       bool          // this writer should list the requests before its next batch
+	leasedSinceListing time.Duration // how long this writer has held leases since it last listed the requests
+	// lastBatch maps each writer to the number of its last batch. It is complete for the batches after
+	// trackedAfter.
+	lastBatch    map[bucketformat.Nonce]int64
+	trackedAfter int64
 }
 
-func (r *requests) observe(previous, head *batchlog.Batch, own bucketformat.Nonce) {
+// observe updates the state for a new head of the log. previous is the former head, and own is this writer's id.
+func (r *requestState) observe(previous, head *batchlog.Batch, own bucketformat.Nonce) {
 	n := batchlog.NumberOf(head)
 	if r.lastBatch == nil || n != batchlog.NumberOf(previous)+1 {
-		r.lastBatch, r.since = make(map[bucketformat.Nonce]int64), n
+		r.lastBatch, r.trackedAfter = make(map[bucketformat.Nonce]int64), n
 		return
 	}
 	r.lastBatch[head.Writer] = n
 	if head.Writer == own {
-		r.sent, r.stored = time.Time{}, false
-		r.due = r.due || n%listEvery == 0
+		r.sentAt, r.isStored = time.Time{}, false
+		r.isListingDue = r.isListingDue || n%listRequestsEvery == 0
 	}
-	if n%listEvery == 0 {
-		r.since = max(r.since, n-requestBatches)
-		maps.DeleteFunc(r.lastBatch, func(_ bucketformat.Nonce, last int64) bool { return last <= r.since })
+	if n%listRequestsEvery == 0 {
+		r.trackedAfter = max(r.trackedAfter, n-requestLifetimeBatches)
+		maps.DeleteFunc(r.lastBatch, func(_ bucketformat.Nonce, last int64) bool { return last <= r.trackedAfter })
 	}
 }
 
-// noteLease makes a listing due once this writer has held leases for starvedWait in all.
-// Long leases take few batches, so listEvery alone would come too late.
-func (r *requests) noteLease(held time.Duration) {
-	r.leased += held
-	r.due = r.due || r.leased >= starvedWait
+// addLeaseTime makes a listing of the requests due once this writer has held leases for starvedWait in total. Long
+// leases use few batches, so listRequestsEvery alone would trigger too late.
+func (r *requestState) addLeaseTime(held time.Duration) {
+	r.leasedSinceListing += held
+	r.isListingDue = r.isListingDue || r.leasedSinceListing >= starvedWait
 }
 
-// waitsInLine reports whether this writer has an open request and waits for a long lease to end.
-// If so, it makes a listing due: by racing for the next batch, the writer would overtake older requests.
-func (w *Writer) waitsInLine() bool {
+// waitsBehindLongLease reports whether this writer has an open request and is waiting for a long lease to end. If
+// so, it makes a listing due: by racing for the next batch, the writer would overtake older requests.
+func (w *Writer) waitsBehindLongLease() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	waits := w.requests.stored && w.order.isLongLeasedToOther(w.bucket.ID)
-	w.requests.due = w.requests.due || waits
+	waits := w.requests.isStored && w.order.isLongLeasedToOther(w.bucket.ID)
+	w.requests.isListingDue = w.requests.isListingDue || waits
 	return waits
 }
 
-// requestIfStarved leaves a request, and repeats it now and then. If that fails, the writer can still win a race.
+// requestIfStarved stores a lease request if this writer is starved, at most once per grantTerm. It ignores a
+// failure, since the writer can still win a race.
 func (w *Writer) requestIfStarved(ctx context.Context) {
 	w.mu.Lock()
-	id, c := w.bucket.ID, &w.contest
-	waitsLong := w.order.isLeasedToOther(id) && now().Sub(c.began) >= starvedWait && !slices.Contains(w.order.busy, id)
+	id, c := w.bucket.ID, &w.contention
+	waitsLong := w.order.isLeasedToOther(id) && now().Sub(c.began) >= starvedWait && !slices.Contains(w.order.busyWriters, id)
 	starved := waitsLong || w.order.isLongLeasedToOther(id) || c.losses >= starvedLosses
-	sends := starved && !w.order.isOwner(id) && now().Sub(w.requests.sent) >= grantTerm
+	sends := starved && !w.order.isOwner(id) && now().Sub(w.requests.sentAt) >= grantTerm
 	if sends {
-		w.requests.sent = now()
+		w.requests.sentAt = now()
 	}
-	path := requestsFrom(batchlog.NumberOf(w.order.head)) + "-" + hex.EncodeToString(id[:])
+	path := requestPrefixFor(batchlog.NumberOf(w.order.head)) + "-" + hex.EncodeToString(id[:])
 	w.mu.Unlock()
 	if !sends {
 		return
@@ -97,17 +101,17 @@ func (w *Writer) requestIfStarved(ctx context.Context) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err == nil {
-		w.requests.stored = !w.requests.sent.IsZero() // a grant may have closed it already
+		w.requests.isStored = !w.requests.sentAt.IsZero() // a grant may already have closed the request
 	}
 }
 
-// grantRequest appends a lease for the oldest open request, if it is time to look for one.
-// If that request is this writer's own, it grants none.
+// grantRequest appends a lease on behalf of the oldest open request, if a listing is due. It grants nothing if that
+// request is this writer's own.
 func (w *Writer) grantRequest(ctx context.Context) error {
 	w.mu.Lock()
-	due, since := w.requests.due && !w.order.isOwner(w.bucket.ID), w.requests.since
+	due, since := w.requests.isListingDue && !w.order.isOwner(w.bucket.ID), w.requests.trackedAfter
 	if due {
-		w.requests.due, w.requests.leased = false, 0
+		w.requests.isListingDue, w.requests.leasedSinceListing = false, 0
 	}
 	w.mu.Unlock()
 	if !due {
@@ -115,11 +119,11 @@ func (w *Writer) grantRequest(ctx context.Context) error {
 	}
 	listing, cancel := context.WithTimeout(ctx, grantTerm)
 	defer cancel()
-	for meta, err := range w.bucket.Store.List(listing, &objectstore.ListOptions{Prefix: RequestPrefix, Offset: requestsFrom(since)}) {
+	for meta, err := range w.bucket.Store.List(listing, &objectstore.ListOptions{Prefix: RequestPrefix, Offset: requestPrefixFor(since)}) {
 		if err != nil {
 			return err
 		}
-		writer, open := w.accept(meta.Path)
+		writer, open := w.checkRequest(meta.Path)
 		if open && writer == w.bucket.ID {
 			return nil
 		}
@@ -127,15 +131,16 @@ func (w *Writer) grantRequest(ctx context.Context) error {
 			return w.appendEmpty(ctx, func(b *bucketformat.Batch) bool {
 				b.Writer = writer
 				b.SetLease(grantTerm)
-				return !w.Owns() // its own request may have been granted during the listing
+				return !w.OwnsLease() // this writer's own request may have been granted during the listing
 			})
 		}
 	}
 	return nil
 }
 
-// accept returns the writer of a request, and whether that is open. More may follow, so the next write lists them again.
-func (w *Writer) accept(path objectstore.Path) (writer bucketformat.Nonce, open bool) {
+// checkRequest parses the lease request at path, and returns its writer and whether it is still open. If it is
+// open, more may follow, so the next write lists the requests again.
+func (w *Writer) checkRequest(path objectstore.Path) (writer bucketformat.Nonce, open bool) {
 	digits, name, _ := strings.Cut(strings.TrimPrefix(string(path), RequestPrefix), "-")
 	n, errNumber := strconv.ParseInt(digits, 10, 64)
 	id, errID := hex.DecodeString(name)
@@ -146,9 +151,9 @@ func (w *Writer) accept(path objectstore.Path) (writer bucketformat.Nonce, open 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	open = w.requests.lastBatch[writer] <= n && n <= batchlog.NumberOf(w.order.head)
-	w.requests.due = w.requests.due || open
+	w.requests.isListingDue = w.requests.isListingDue || open
 	return writer, open
 }
 
-// requestsFrom returns how the names of the requests for a head begin.
-func requestsFrom(head int64) string { return fmt.Sprintf("%s%020d", RequestPrefix, head) }
+// requestPrefixFor returns the path prefix of the lease requests whose writers knew batch head as the last one.
+func requestPrefixFor(head int64) string { return fmt.Sprintf("%s%020d", RequestPrefix, head) }

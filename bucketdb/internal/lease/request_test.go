@@ -33,10 +33,10 @@ func newScriptedLog(t *testing.T, requests ...bucketformat.Nonce) *scriptedLog {
 	to.ID = self
 	l := new(scriptedLog)
 	l.writer = NewWriter(l, to)
-	l.writer.requests.noteLease(starvedWait)
+	l.writer.requests.addLeaseTime(starvedWait)
 	for _, id := range requests {
 		l.lease(rival)
-		path := requestsFrom(int64(len(l.owners))) + "-" + hex.EncodeToString(id[:])
+		path := requestPrefixFor(int64(len(l.owners))) + "-" + hex.EncodeToString(id[:])
 		kit.Must(t, bucket.Create(t.Context(), to.Store, objectstore.Path(path), objectstore.Bytes(nil)))
 	}
 	return l
@@ -57,7 +57,7 @@ func (l *scriptedLog) Append(_ context.Context, _ *bucket.Writer, b *bucketforma
 	if l.rivalWins {
 		l.rivalWins = false
 		l.lease(rival)
-		return bucket.ErrTaken
+		return bucket.ErrNumberTaken
 	}
 	l.lease(b.Writer)
 	return nil

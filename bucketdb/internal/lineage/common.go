@@ -16,10 +16,11 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// behindOrDiverged decides the case in which neither side is known to have been in the other's state.
+// behindOrDiverged sets r.Order when neither the file nor the log is known to have been in the other's current
+// state.
 //
-// Rule 7: the file may take the log's state only if the log has had its last commit, and has its
-// content without a name. It then loses nothing but unlisted chunks and forgets of its own.
+// Rule 7: the file may adopt the log's state only if the log has had the file's last commit, and has the file's
+// unreferenced payloads. The file then loses only chunks that no payload lists, and forgets that it has not pushed.
 func (c *comparison) behindOrDiverged(ctx context.Context, r *Relation) error {
 	rows, err := c.log.Rows(ctx)
 	if err != nil {
@@ -29,86 +30,86 @@ func (c *comparison) behindOrDiverged(ctx context.Context, r *Relation) error {
 	if err != nil {
 		return err
 	}
-	r.Order, r.Common, r.Exact = Diverged, common.Transaction, true
-	if err := c.findOwn(ctx, r, rows, common); err != nil {
+	r.Order, r.Common, r.IsCommonExact = Diverged, common.Transaction, true
+	if err := c.findLocalOnlyPayloads(ctx, r, rows, common); err != nil {
 		return err
 	}
-	if common.Transaction < c.local.Transaction {
-		if r.Exact, err = c.isExact(ctx, common.Transaction); err != nil {
+	if common.Transaction < c.filePosition.Transaction {
+		if r.IsCommonExact, err = c.isCommonExact(ctx, common.Transaction); err != nil {
 			return err
 		}
-		if !r.Exact {
+		if !r.IsCommonExact {
 			r.MayBeBehind, err = c.mayBeBehind(ctx, rows, common.Transaction)
 		}
 		if err != nil {
 			return err
 		}
-		r.What, err = c.describe(ctx, rows, common.Transaction)
+		r.Difference, err = c.describeDivergence(ctx, rows, common.Transaction)
 		return err
 	}
-	if len(r.Own) > 0 {
-		r.What = fmt.Sprintf("only the file has payload %v, which has no name", r.Own[0])
+	if len(r.LocalOnlyPayloads) > 0 {
+		r.Difference = fmt.Sprintf("only the file has payload %v, which has no name", r.LocalOnlyPayloads[0])
 		return nil
 	}
-	r.Order, r.Reload = Behind, true
+	r.Order, r.NeedsReload = Behind, true
 	return nil
 }
 
-// lastCommon returns the last transaction that both sides are known to have had, and a payload up
-// to which they are known to have been equal. Each kind of proof may move the answer forward. Where
-// proof is forgotten, the answer is too early. That is safe: it can only turn "behind" into
-// "diverged", which changes nothing.
+// lastCommon returns the last transaction that both the file and the log are known to have had, and a payload row
+// up to which they are known to have been equal. Each kind of proof may move the result forward. If a forget has
+// removed the proof, the result is too early. That is safe: it can only turn "behind" into "diverged", and then
+// neither database is changed.
 func (c *comparison) lastCommon(ctx context.Context, rows replica.Reader) (common replica.Position, err error) {
-	marked, err := c.bookmarked(ctx)
+	bookmarked, err := c.bookmarkedBatch(ctx)
 	if err != nil {
 		return common, err
 	}
-	if marked != nil {
-		common = marked.After
+	if bookmarked != nil {
+		common = bookmarked.After
 	}
-	// visit reports whether the file had a batch's last commit, and takes note if so.
-	visit := func(l *batchlog.Batch) (bool, error) {
+	// recordIfCommon reports whether the file had batch l's last commit. If so, it advances common.Transaction.
+	recordIfCommon := func(l *batchlog.Batch) (bool, error) {
 		had, err := c.hadCommit(ctx, l)
 		if had {
 			common.Transaction = max(common.Transaction, l.After.Transaction)
 		}
 		return had || l.After.Transaction <= common.Transaction, err
 	}
-	// The two may have parted within the first batch that the file has not had.
-	parted, err := batchlog.Search(ctx, c.log.Get, c.head, func(l *batchlog.Batch) (bool, error) {
-		had, err := visit(l)
-		return !had || l.After.Transaction >= c.local.Transaction, err
+	// The file and the log may have diverged within the first batch whose last commit the file has not had.
+	firstUnshared, err := batchlog.Search(ctx, c.log.Get, c.head, func(l *batchlog.Batch) (bool, error) {
+		had, err := recordIfCommon(l)
+		return !had || l.After.Transaction >= c.filePosition.Transaction, err
 	})
 	if err != nil {
 		return common, err
 	}
-	// If the log has had the file's last commit, this batch brought it.
-	level, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction >= c.local.Transaction })
+	// If the log has had the file's last commit, that commit was in this batch.
+	withLastCommit, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction >= c.filePosition.Transaction })
 	if err != nil {
 		return common, err
 	}
-	if _, err := visit(level); err != nil {
+	if _, err := recordIfCommon(withLastCommit); err != nil {
 		return common, err
 	}
-	if was, err := c.contains(ctx, level); err != nil {
+	if was, err := c.fileHadState(ctx, withLastCommit); err != nil {
 		return common, err
 	} else if was {
-		common.Transaction = max(common.Transaction, level.After.Transaction)
-		common.Payload = max(common.Payload, level.After.Payload)
+		common.Transaction = max(common.Transaction, withLastCommit.After.Transaction)
+		common.Payload = max(common.Payload, withLastCommit.After.Payload)
 	}
-	common.Transaction, err = c.lastAlike(ctx, common.Transaction, rows, recordsOf(level), recordsOf(parted))
+	common.Transaction, err = c.lastMatchingCommit(ctx, common.Transaction, rows, recordsOf(withLastCommit), recordsOf(firstUnshared))
 	return common, err
 }
 
-// lastAlike moves a common transaction forward by the records that the file and parts of the log have.
-// It stops where the two are seen to differ. A repair or a replay repeats a commit with its time, and
-// perhaps under its number, so a likeness after that proves nothing.
-func (c *comparison) lastAlike(ctx context.Context, common int64, parts ...replica.Reader) (int64, error) {
+// lastMatchingCommit returns the last transaction, from common on, that matches between the file and any of the
+// parts of the log. It stops where the two are seen to differ. A repair or a replay repeats a commit with its time,
+// and perhaps under its number, so a match after a difference proves nothing.
+func (c *comparison) lastMatchingCommit(ctx context.Context, common int64, parts ...replica.Reader) (int64, error) {
 	alike := []int64{common}
-	last := max(common, c.local.Transaction) // that both can have had
+	last := max(common, c.filePosition.Transaction) // the latest transaction that the file and the log can have in common
 	var errJournal error
 	forgot := func(t *catalog.Transaction) bool {
-		had, err := c.forgotFactsOf(ctx, t)
+		had, err := c.forgotFactsAbout(ctx, t)
 		errJournal = cmp.Or(errJournal, err)
 		return had
 	}
@@ -129,11 +130,11 @@ func (c *comparison) lastAlike(ctx context.Context, common int64, parts ...repli
 	return slices.Max(slices.DeleteFunc(alike, func(id int64) bool { return id > last })), errJournal
 }
 
-// forgotFactsOf reports whether the file's transaction of that id was about all the entities of another, before a
-// forget that its journal lists.
-func (c *comparison) forgotFactsOf(ctx context.Context, t *catalog.Transaction) (_ bool, err error) {
+// forgotFactsAbout reports whether the file's transaction with id t.ID had facts about all the entities in t, until
+// a forget in the file's journal removed those facts.
+func (c *comparison) forgotFactsAbout(ctx context.Context, t *catalog.Transaction) (_ bool, err error) {
 	var edits []catalog.Edit
-	sort.Search(int(c.local.Forgets), func(forgets int) bool { // for the first that it lists
+	sort.Search(int(c.filePosition.Forgets), func(forgets int) bool { // find the oldest forget that the journal still covers
 		removal, failed := c.file.RemovalSince(ctx, replica.Position{Transaction: t.ID, Forgets: int64(forgets)})
 		err = cmp.Or(err, failed)
 		if removal != nil {
@@ -150,7 +151,7 @@ func (c *comparison) forgotFactsOf(ctx context.Context, t *catalog.Transaction) 
 	}), err
 }
 
-// recordsOf returns the transactions of a batch, which a forget may have taken from the state.
+// recordsOf returns the transactions of batch l. A later forget may have removed them from the log's current state.
 func recordsOf(l *batchlog.Batch) replica.Reader {
 	s := bucketformat.NewState()
 	for _, r := range l.Rows.Records {
@@ -159,10 +160,10 @@ func recordsOf(l *batchlog.Batch) replica.Reader {
 	return s
 }
 
-// sameCommit reports whether two records of one id are the same commit, of which either side may
-// have forgotten some facts. They have the same time, and no fact in which they contradict each
-// other. Clocks that stand still exist, so the time alone would not do: they share a fact, or the first
-// side forgot those of the second. What a repair has brought back is another commit than the one that was lost.
+// sameCommit reports whether two records with the same id are the same commit, although a forget may have removed
+// facts from either. They must have the same time, and no contradicting facts. Clocks can stand still, so the time
+// alone is not enough: the records must also share a fact, or one must be empty, or forgot must confirm that a once
+// had facts about the entities of b. A commit that a repair has restored never matches the lost original.
 func sameCommit(a, b []byte, forgot func(*catalog.Transaction) bool) bool {
 	if bytes.Equal(a, b) {
 		return true
@@ -191,15 +192,17 @@ func sameCommit(a, b []byte, forgot func(*catalog.Transaction) bool) bool {
 	return shared || forgot(other)
 }
 
+// isRescued reports whether t is a commit that a repair has restored to a bucket.
 func isRescued(t *catalog.Transaction) bool {
 	return slices.ContainsFunc(t.Facts, func(f catalog.Fact) bool {
 		return f.Entity == catalog.Root && f.Attribute == tree.AttributeRescuing && f.Value.Kind == catalog.JSON
 	})
 }
 
-// isExact reports whether the file is known not to have pushed any commit after a common one. Such
-// a push would have written the next batch with a transaction, and ended it with a commit of the file.
-func (c *comparison) isExact(ctx context.Context, common int64) (bool, error) {
+// isCommonExact reports whether the file is known not to have pushed any commit after transaction common. Such a
+// push would have written the log's next batch with a transaction, and that batch would end with a commit of the
+// file.
+func (c *comparison) isCommonExact(ctx context.Context, common int64) (bool, error) {
 	next, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction > common })
 	if err != nil {
 		return false, err
@@ -209,35 +212,35 @@ func (c *comparison) isExact(ctx context.Context, common int64) (bool, error) {
 	}
 	if next.Number > 1 {
 		before, err := c.log.Get(ctx, next.Number-1)
-		if err != nil || before.Trimmed { // the batch of such a push may be gone
+		if err != nil || before.IsTrimmed { // the trim may have deleted the batch of such a push
 			return false, err
 		}
 	}
 	end := next.After.WithoutChunks()
-	if c.local.Forgets > end.Forgets {
+	if c.filePosition.Forgets > end.Forgets {
 		end.Payload = 0 // a pull that stops at a revision may end before payloads that were forgotten
 	}
-	if !c.local.Reaches(end) {
+	if !c.filePosition.Reaches(end) {
 		return true, nil
 	}
 	if had, err := c.hadCommit(ctx, next); err != nil || had {
 		return false, err
 	}
-	// "Not had" counts only if the journal lists all that the file may have forgotten since.
+	// The file's lack of the commit is proof only if its journal lists every forget since that batch.
 	removal, err := c.file.RemovalSince(ctx, next.After)
 	return removal != nil, err
 }
 
-// mayBeBehind reports whether the trim may have taken a batch that ended with the file's last commit,
-// while no transaction that both sides still have differs.
+// mayBeBehind reports whether the file could be merely behind the log: the trim may have deleted a batch that ended
+// with the file's last commit, and all transactions that both still have match.
 func (c *comparison) mayBeBehind(ctx context.Context, rows replica.Reader, common int64) (bool, error) {
-	last := c.local.Transaction
-	level, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction >= last })
-	if err != nil || level.After.Transaction <= last || level.Number == 1 {
+	last := c.filePosition.Transaction
+	withLastCommit, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction >= last })
+	if err != nil || withLastCommit.After.Transaction <= last || withLastCommit.Number == 1 {
 		return false, err
 	}
-	before, err := c.log.Get(ctx, level.Number-1)
-	if err != nil || !before.Trimmed {
+	before, err := c.log.Get(ctx, withLastCommit.Number-1)
+	if err != nil || !before.IsTrimmed {
 		return false, err
 	}
 	differ := false
@@ -247,21 +250,21 @@ func (c *comparison) mayBeBehind(ctx context.Context, rows replica.Reader, commo
 	return !differ, err
 }
 
-// describe says how the two sides go on after a common transaction.
-func (c *comparison) describe(ctx context.Context, rows replica.Reader, common int64) (string, error) {
-	own, errOwn := c.file.Records(ctx, common, c.local.Transaction, 1)
+// describeDivergence describes, for an error message, how the file and the log continue after transaction common.
+func (c *comparison) describeDivergence(ctx context.Context, rows replica.Reader, common int64) (string, error) {
+	own, errOwn := c.file.Records(ctx, common, c.filePosition.Transaction, 1)
 	theirs, errTheirs := rows.Records(ctx, common, c.head.After.Transaction, 1)
 	if err := cmp.Or(errOwn, errTheirs); err != nil {
 		return "", err
 	}
 	if len(own) == 0 || len(theirs) == 0 {
 		return fmt.Sprintf("the file is at revision %d, the other side at %d, and each has stored or forgotten something that the other is not known to have",
-			c.local.Transaction, c.head.After.Transaction), nil
+			c.filePosition.Transaction, c.head.After.Transaction), nil
 	}
 	return fmt.Sprintf("the file continues with %s, the other side with %s", describeCommit(own[0]), describeCommit(theirs[0])), nil
 }
 
-// describeCommit returns a transaction's number, its time, and the first name in it.
+// describeCommit describes a transaction by its number, its time, and the first node name that it sets.
 func describeCommit(r replica.Record) string {
 	t, err := catalog.DecodeRecord(r.Bytes)
 	if err != nil {
@@ -276,25 +279,26 @@ func describeCommit(r replica.Record) string {
 	return text
 }
 
-// BaseOfFiles improves Relation.Common and Relation.Exact for two files that have diverged. A file
-// has no batches that would say where a push ended. So the answer is exact only if the two are seen
-// to differ right after it, or if it is the revision of a bookmark that one has of the other.
-func BaseOfFiles(ctx context.Context, r *Relation, file, other File, bookmarks ...replica.Bookmark) error {
-	last := min(r.Local.Transaction, r.End.Transaction) // that both can have had
+// RefineCommonOfFiles improves r.Common and r.IsCommonExact for two files that have diverged. A file has no batches
+// that show where a push ended. So the result is exact only if the two files are seen to differ right after it, or
+// if it is the revision in one file's bookmark of the other.
+func RefineCommonOfFiles(ctx context.Context, r *Relation, file, other File, bookmarks ...replica.Bookmark) error {
+	last := min(r.Local.Transaction, r.LogEnd.Transaction) // the latest transaction that both files can have in common
 	err := replica.Join(replica.RecordsOf(ctx, file, r.Common, last), replica.RecordsOf(ctx, other, r.Common, last), func(a, b *replica.Record) {
 		if a != nil && b != nil && !sameTime(a.Bytes, b.Bytes) {
 			last = min(last, a.ID-1)
 		}
 	})
-	r.Exact = r.Common == last
+	r.IsCommonExact = r.Common == last
 	for _, b := range bookmarks {
 		if b.Revision > 0 && r.Common <= b.Revision && b.Revision <= last {
-			r.Common, r.Exact = b.Revision, true
+			r.Common, r.IsCommonExact = b.Revision, true
 		}
 	}
 	return err
 }
 
+// sameTime reports whether two encoded transaction records are valid and have the same commit time.
 func sameTime(a, b []byte) bool {
 	one, errOne := catalog.DecodeRecord(a)
 	other, errOther := catalog.DecodeRecord(b)

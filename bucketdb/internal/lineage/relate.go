@@ -10,68 +10,72 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Order says where a file stands.
+// Order says whether a file is ahead of a log, is behind it, or has diverged from it.
 type Order int
 
-// The orders.
+// The possible results of comparing a file with a log.
 const (
-	Ahead    Order = iota // or level: the file has had all that the log has
-	Behind                // the log has had all that the file has, and has more
-	Diverged              // each has something that the other is not known to have had
+	Ahead    Order = iota // the file has had everything that the log has; the two may be equal
+	Behind                // the log has had everything that the file has, and has more
+	Diverged              // the file and the log each have something that the other is not known to have had
 )
 
-// Relation is how a file stands to a log.
+// Relation is the result of comparing a file with a log.
 type Relation struct {
 	Order Order
 	// Local is the file's position.
 	Local replica.Position
-	// End is the log's. If the file is ahead, it leaves out the chunks of an unfinished push that
-	// are in the way of the file's, and Unfinished says so.
-	End        replica.Position
-	Unfinished bool
+	// LogEnd is the log's position. If AbandonsUnfinishedPush is true, the file is ahead, and LogEnd excludes the
+	// chunks of an unfinished push whose row ids the file needs for its own chunks.
+	LogEnd                 replica.Position
+	AbandonsUnfinishedPush bool
 
-	// If the file is behind, Previous is the batch in whose state it is, or nil.
+	// Previous is set only if the file is behind. It is the batch that ended in the file's state, or nil if there
+	// is none.
 	Previous *batchlog.Batch
-	// Reload says that it must take the log's state. Otherwise the batches after Previous lead on.
-	Reload bool
+	// NeedsReload is true if a file that is behind must adopt the log's whole state. Otherwise the file can apply
+	// the batches after Previous.
+	NeedsReload bool
 
-	// If the two have diverged, Common is the last transaction that both are known to have had.
+	// Common is set only after a divergence. It is the last transaction that both the file and the log are known to
+	// have had.
 	Common int64
-	// Exact says that they are known to have had no later one in common.
-	Exact bool
-	// MayBeBehind says that nothing shows a difference: the log has deleted the tombstone that
-	// would tell whether it had the file's last commit.
+	// IsCommonExact is true if the file and the log are known to share no transaction after Common.
+	IsCommonExact bool
+	// MayBeBehind is true if no difference was found, but the trim has deleted the tombstone that would show
+	// whether the log had the file's last commit.
 	MayBeBehind bool
-	// LeftOut says that the log has had the file's last commit, and only lacks content without a
-	// name from before it.
-	LeftOut bool
-	// Own has the file's payloads that the log lacks, and is not known to have forgotten.
-	Own []digest.Digest
-	// What describes the first difference.
-	What string
+	// LogLacksOnlyUnreferenced is true if the log has had the file's last commit, and only lacks unreferenced
+	// payloads from before that commit.
+	LogLacksOnlyUnreferenced bool
+	// LocalOnlyPayloads lists the file's payloads that the log lacks and is not known to have forgotten.
+	LocalOnlyPayloads []digest.Digest
+	// Difference describes the first difference between the file and the log, for an error message.
+	Difference string
 }
 
-// comparison is one Relate under way.
+// comparison holds the state of one call of Relate.
 type comparison struct {
-	file     File
-	local    replica.Position
-	bookmark replica.Bookmark // the file's, of the log
-	log      Log
-	head     *batchlog.Batch
-	readRows bool // the log's state was needed
+	file         File
+	filePosition replica.Position
+	bookmark     replica.Bookmark // the last state that the file is known to have shared with the log
+	log          Log
+	head         *batchlog.Batch
+	usedLogState bool // a proof needed the log's whole state
 }
 
-// Relate compares a file with the log at a place. If another process lets the file forget
-// meanwhile, the answer may be wrong; Relation.Local then has fewer forgets than the file.
-func Relate(ctx context.Context, file File, log Log, place uint64) (*Relation, error) {
+// Relate compares a file with a log. remote is the id under which the file bookmarks that log. If another process
+// runs a forget on the file meanwhile, the result may be wrong. The caller can detect this: Relation.Local then
+// counts fewer forgets than the file does.
+func Relate(ctx context.Context, file File, log Log, remote uint64) (*Relation, error) {
 	local, err := file.Position(ctx)
-	c := &comparison{file: file, local: local, bookmark: BookmarkOf(file, place), log: log, head: log.Head()}
+	c := &comparison{file: file, filePosition: local, bookmark: BookmarkOf(file, remote), log: log, head: log.Head()}
 	r := &Relation{Local: local}
 	if err != nil || c.head == nil {
 		return r, err
 	}
-	r.End = c.head.After
-	for _, question := range []func(context.Context, *Relation) (bool, error){c.isAhead, c.isAtBatch, c.isAheadOfUnfinished} {
+	r.LogEnd = c.head.After
+	for _, question := range []func(context.Context, *Relation) (bool, error){c.isAhead, c.isAtEarlierBatch, c.isAheadOfUnfinishedPush} {
 		if yes, err := question(ctx, r); err != nil || yes {
 			return r, err
 		}
@@ -80,19 +84,19 @@ func Relate(ctx context.Context, file File, log Log, place uint64) (*Relation, e
 }
 
 func (c *comparison) isAhead(ctx context.Context, _ *Relation) (bool, error) {
-	return c.contains(ctx, c.head)
+	return c.fileHadState(ctx, c.head)
 }
 
-// contains reports whether the file has been in the state after a batch.
+// fileHadState reports whether the file is, or once was, in the state after batch l.
 //
-// Rule 6: only then may it send what follows that state. The proof is its own rows, a bookmark or
-// its journal, and never a row that it lacks.
-func (c *comparison) contains(ctx context.Context, l *batchlog.Batch) (bool, error) {
-	if !c.local.Reaches(l.After) {
+// Rule 6: only then may the file send what follows that state. The proof is the file's own rows, a bookmark or its
+// journal, and never a row that the file lacks.
+func (c *comparison) fileHadState(ctx context.Context, l *batchlog.Batch) (bool, error) {
+	if !c.filePosition.Reaches(l.After) {
 		return false, nil
 	}
-	proved, err := HadTip(ctx, c.file, c.local, l)
-	if err == nil && !proved && c.local.Forgets != l.After.Forgets {
+	proved, err := HadTip(ctx, c.file, c.filePosition, l)
+	if err == nil && !proved && c.filePosition.Forgets != l.After.Forgets {
 		proved, err = c.journalHasTip(ctx, l)
 	}
 	if err != nil || !proved {
@@ -101,13 +105,13 @@ func (c *comparison) contains(ctx context.Context, l *batchlog.Batch) (bool, err
 	return c.hasTail(ctx, l)
 }
 
-// HadTip reports whether a file at a position has the last rows of a batch or, if it has forgotten
-// since, a bookmark with their fingerprint.
+// HadTip reports whether a file at position local has the same last transaction, chunk and payload as batch l. If
+// the file has run a forget since, a bookmark with the batch's fingerprint also counts.
 func HadTip(ctx context.Context, file File, local replica.Position, l *batchlog.Batch) (bool, error) {
 	if !local.Reaches(l.After) {
 		return false, nil
 	}
-	want := l.Summary().Fingerprint
+	want := l.AsTombstone().Fingerprint
 	tip, err := TipOf(ctx, file, l.After)
 	same := bucketformat.Fingerprint(l.After, &tip) == want
 	if err != nil || same || local.Forgets == l.After.Forgets {
@@ -117,9 +121,9 @@ func HadTip(ctx context.Context, file File, local replica.Position, l *batchlog.
 	return slices.ContainsFunc(bookmarks, func(b replica.Bookmark) bool { return b.State == want }), err
 }
 
-// journalHasTip is the proof of a file without a bookmark, as after a push that was killed. Its
-// journal must have the batch's last forget and last transaction. Only the head tells the id of a
-// forget, so the log must have forgotten nothing since the batch.
+// journalHasTip proves from the file's journal of forgets that the file had the tip of batch l. That is needed if
+// there is no bookmark, as after a push that was killed. The journal must have the batch's last forget and last
+// transaction. Only the head reveals the id of a forget, so the log must have had no forget since batch l.
 func (c *comparison) journalHasTip(ctx context.Context, l *batchlog.Batch) (bool, error) {
 	if l.After.Forgets != c.head.After.Forgets {
 		return false, nil
@@ -130,53 +134,54 @@ func (c *comparison) journalHasTip(ctx context.Context, l *batchlog.Batch) (bool
 	return c.hadCommit(ctx, l)
 }
 
-// hadCommit reports whether the file has the last transaction of a batch, or had it before a forget
-// that its journal lists.
+// hadCommit reports whether the file has the last transaction of batch l, or had it before a forget that the file's
+// journal lists.
 func (c *comparison) hadCommit(ctx context.Context, l *batchlog.Batch) (bool, error) {
 	if l.After.Transaction == 0 {
 		return true, nil
 	}
-	return c.file.HadRecord(ctx, l.After.Transaction, l.Summary().Record)
+	return c.file.HadRecord(ctx, l.After.Transaction, l.AsTombstone().LastRecordSum)
 }
 
-// firstBatch returns the first batch for which a condition on its end holds, or else the head.
-func (c *comparison) firstBatch(ctx context.Context, holds func(end replica.Position) bool) (*batchlog.Batch, error) {
-	return batchlog.Search(ctx, c.log.Get, c.head, func(l *batchlog.Batch) (bool, error) { return holds(l.After), nil })
+// firstBatch returns the first batch whose end position satisfies match, or else the head.
+func (c *comparison) firstBatch(ctx context.Context, match func(end replica.Position) bool) (*batchlog.Batch, error) {
+	return batchlog.Search(ctx, c.log.Get, c.head, func(l *batchlog.Batch) (bool, error) { return match(l.After), nil })
 }
 
-// isAtBatch finds out whether a batch before the head ended in the file's state.
-func (c *comparison) isAtBatch(ctx context.Context, r *Relation) (bool, error) {
-	if c.local == (replica.Position{}) {
-		// Taking the state spares a new file the chunks that were forgotten, and the packs that were merged.
-		r.Order, r.Reload = Behind, c.head.After.Forgets > 0 || c.head.Expiring
+// isAtEarlierBatch reports whether a batch before the head ended in the file's current state. If so, it fills in r.
+func (c *comparison) isAtEarlierBatch(ctx context.Context, r *Relation) (bool, error) {
+	if c.filePosition == (replica.Position{}) {
+		// A new file adopts the whole state, so that it need not fetch forgotten chunks or read packs that were
+		// merged.
+		r.Order, r.NeedsReload = Behind, c.head.After.Forgets > 0 || c.head.IsFormat3
 		return true, nil
 	}
-	if !c.head.After.Reaches(c.local) || c.head.After == c.local {
+	if !c.head.After.Reaches(c.filePosition) || c.head.After == c.filePosition {
 		return false, nil
 	}
-	next, err := c.firstBatch(ctx, func(end replica.Position) bool { return !c.local.Reaches(end) })
+	next, err := c.firstBatch(ctx, func(end replica.Position) bool { return !c.filePosition.Reaches(end) })
 	if err != nil || next.Number == 1 {
 		return false, err
 	}
 	previous, err := c.log.Get(ctx, next.Number-1)
-	if err != nil || previous.After != c.local {
+	if err != nil || previous.After != c.filePosition {
 		return false, err
 	}
-	if found, err := c.contains(ctx, previous); err != nil || !found {
+	if found, err := c.fileHadState(ctx, previous); err != nil || !found {
 		return false, err
 	}
-	// A file that needed the log's state as proof may have stopped in the middle of a reload. It then
-	// lacks the chunks that the log forgot later, which the next batches may still refer to.
-	unsure := c.readRows && c.local.Forgets != c.head.After.Forgets
-	r.Order, r.Previous, r.Reload = Behind, previous, next.Number <= c.head.Base.Number || unsure
+	// If the proof needed the log's whole state, the file may have stopped in the middle of a reload. It then lacks
+	// the chunks that the log forgot later, which the next batches may still refer to.
+	unsure := c.usedLogState && c.filePosition.Forgets != c.head.After.Forgets
+	r.Order, r.Previous, r.NeedsReload = Behind, previous, next.Number <= c.head.Base.Number || unsure
 	return true, nil
 }
 
-// isAheadOfUnfinished finds out whether all that the file lacks is the chunks of a push that has
-// not finished, while it has more than chunks of its own.
-func (c *comparison) isAheadOfUnfinished(ctx context.Context, r *Relation) (bool, error) {
+// isAheadOfUnfinishedPush reports whether the file lacks only the chunks of an unfinished push, and has new rows
+// other than chunks. If so, it fills in r.
+func (c *comparison) isAheadOfUnfinishedPush(ctx context.Context, r *Relation) (bool, error) {
 	end := c.head.After.WithoutChunks()
-	if !c.local.Reaches(end) || c.local.WithoutChunks() == end {
+	if !c.filePosition.Reaches(end) || c.filePosition.WithoutChunks() == end {
 		return false, nil
 	}
 	if end != (replica.Position{}) {
@@ -184,42 +189,43 @@ func (c *comparison) isAheadOfUnfinished(ctx context.Context, r *Relation) (bool
 		if err != nil || finished.After.Chunk >= c.head.After.Chunk {
 			return false, err
 		}
-		marked, err := c.bookmarked(ctx)
-		found := marked != nil && marked.Number >= finished.Number
+		bookmarked, err := c.bookmarkedBatch(ctx)
+		found := bookmarked != nil && bookmarked.Number >= finished.Number
 		if err == nil && !found {
-			found, err = c.contains(ctx, finished)
+			found, err = c.fileHadState(ctx, finished)
 		}
 		if err != nil || !found {
 			return false, err
 		}
 		end = finished.After
 	}
-	r.End, r.Unfinished = end, true
+	r.LogEnd, r.AbandonsUnfinishedPush = end, true
 	return true, nil
 }
 
-// bookmarked returns the batch of the file's bookmark, or nil if the log has no such batch.
-func (c *comparison) bookmarked(ctx context.Context) (*batchlog.Batch, error) {
+// bookmarkedBatch returns the batch that the file's bookmark refers to, or nil if the log has no such batch.
+func (c *comparison) bookmarkedBatch(ctx context.Context) (*batchlog.Batch, error) {
 	if c.bookmark.Batch <= 0 || c.bookmark.Batch > c.head.Number {
 		return nil, nil
 	}
 	l, err := c.log.Get(ctx, c.bookmark.Batch)
-	if err != nil || l.Summary().Fingerprint != c.bookmark.State || !c.local.Reaches(l.After.WithoutChunks()) {
+	if err != nil || l.AsTombstone().Fingerprint != c.bookmark.State || !c.filePosition.Reaches(l.After.WithoutChunks()) {
 		return nil, err
 	}
 	return l, nil
 }
 
-// bookmarkReaches reports whether the bookmark shows that both sides have had the same rows up to a revision.
-// It shows nothing of a log that has gone back since, which another replica may have filled again.
-// Another file has no batches that would rule that out, so an ordinary bookmark of a file shows nothing either.
+// bookmarkReaches reports whether the bookmark shows that the file and the log have had the same rows up to
+// revision. It shows nothing if the log was rolled back since, because another replica may have refilled the log.
+// Another file has no batches that could rule out a rollback, so an ordinary bookmark of a file shows nothing
+// either.
 func (c *comparison) bookmarkReaches(ctx context.Context, revision int64) (bool, error) {
 	if c.bookmark.Revision < revision || c.bookmark.Revision > c.head.After.Transaction {
 		return false, nil
 	}
-	if c.bookmark.State == 0 { // a replay hands down only the revision, and carries the unnamed payloads itself
+	if c.bookmark.State == 0 { // a replay passes on only the bookmark's revision, and copies the unreferenced payloads itself
 		return true, nil
 	}
-	marked, err := c.bookmarked(ctx)
-	return marked != nil, err
+	bookmarked, err := c.bookmarkedBatch(ctx)
+	return bookmarked != nil, err
 }

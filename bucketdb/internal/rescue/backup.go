@@ -12,68 +12,71 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// backup is a lost backup on its way back.
-type backup struct {
+// backupRestore holds the state for restoring one lost backup: an import into a directory, or a put of files.
+type backupRestore struct {
 	*rescuer
-	s *state
-	// before and after are the lost side's roots around its run.
-	before, after node
-	ranks         map[string]*rank // by destination
+	commit *commitInfo
+	// rootBefore and rootAfter are the lost replica's root directories before and after the backup's run.
+	rootBefore, rootAfter node
+	precedences           map[string]*precedence // cache for precedenceAt, by destination path
 }
 
-// rank says how a lost backup stands to the bucket's in one destination.
-type rank struct {
-	// overtaken says that one of those is newer, and outdated that the lost one has no say there at all.
-	overtaken, outdated bool
-	// newest is the root after the bucket's own newest.
-	newest node
+// precedence describes how a lost backup compares with the bucket's backups of one destination.
+type precedence struct {
+	// hasNewer is true if the bucket has a newer backup of the destination. isIgnored is true if the lost backup
+	// must not affect the latest tree there at all.
+	hasNewer, isIgnored bool
+	// newestRoot is the root directory after the bucket's own newest backup of the destination.
+	newestRoot node
 }
 
-// bringBackup commits a backup, and then takes back what is newer. It commits nothing if some
-// content is missing, and then returns CodeForgotten.
-func (r *rescuer) bringBackup(ctx context.Context, s *state) error {
+// restoreBackup commits the lost backup s to the bucket's replica. A second commit then reinstates whatever was
+// newer in the bucket. If some content is missing, it commits nothing and returns CodeForgotten.
+func (r *rescuer) restoreBackup(ctx context.Context, s *commitInfo) error {
 	before, after, errLost := r.rootsAround(ctx, s)
-	old, errOld := r.present(ctx)
-	t, errCommit := transactionAt(r.lost, s.revision)
+	old, errOld := r.currentRoot(ctx)
+	t, errCommit := transactionAt(r.lostDB, s.revision)
 	if err := cmp.Or(errLost, errOld, errCommit); err != nil {
 		return err
 	}
-	b := &backup{r, s, before, after, make(map[string]*rank)}
-	first, err := b.rankAt(ctx, s.places[0])
+	b := &backupRestore{r, s, before, after, make(map[string]*precedence)}
+	first, err := b.precedenceAt(ctx, s.destinations[0])
 	if err != nil {
 		return err
 	}
-	mark := s.mark
-	if !mark.Finished && first.overtaken {
-		mark.Destinations = nil // or they would count as cut short
+	runInfo := s.runInfo
+	if !runInfo.Finished && first.hasNewer {
+		runInfo.Destinations = nil // otherwise the destinations' latest import would count as interrupted
 	}
-	revision, err := r.edit(ctx, s.places, whole(after), r.partStamp(s), r.stamp(s, t, mark))
+	revision, err := r.applyGoal(ctx, s.destinations, subtreeGoal(after), r.intermediateStamp(s), r.stamp(s, t, runInfo))
 	if err != nil {
 		return err
 	}
-	now, err := r.present(ctx)
+	now, err := r.currentRoot(ctx)
 	if err != nil {
 		return err
 	}
 	root := now
-	if first.overtaken {
+	if first.hasNewer {
 		root = old
 	}
-	back := &commit.Stamp{Annotations: r.notesOf(tree.RunInfo{ID: "repair", Command: "repair", Stepwise: true})} // never finished, so no rule counts it
+	// This run is never finished, so no retention rule counts it.
+	back := &commit.Stamp{Annotations: r.annotationsOf(tree.RunInfo{ID: "repair", Command: "repair", Stepwise: true})}
 	back.Annotations[tree.AttributeMessage] = []byte(`"what is newer than the backup that a repair brought back"`)
-	_, err = r.edit(ctx, s.places, goal{root, b.inside(ctx, old, now)}, back, nil)
-	r.cameBack(s, revision)
+	_, err = r.applyGoal(ctx, s.destinations, goal{root, b.childGoals(ctx, old, now)}, back, nil)
+	r.recordRestored(s, revision)
 	return err
 }
 
-// inside returns the goals in a directory, of which old is as it was before the backup came, and now with it.
-func (b *backup) inside(ctx context.Context, old, now node) goalsFunc {
-	return func(at string, only []string) (map[string]goal, error) {
-		olds, errOld := old.children(only)
-		nows, errNow := now.children(only)
+// childGoals returns a function that decides the final children of a directory. old is the directory before the
+// backup was restored, and now is the directory afterward.
+func (b *backupRestore) childGoals(ctx context.Context, old, now node) goalsFunc {
+	return func(at string, onlyNames []string) (map[string]goal, error) {
+		olds, errOld := old.children(onlyNames)
+		nows, errNow := now.children(onlyNames)
 		err := cmp.Or(errOld, errNow)
 		goals := make(map[string]goal)
-		for _, name := range namesOf(olds, nows) {
+		for _, name := range sortedKeys(olds, nows) {
 			if err == nil {
 				goals[name], err = b.goalOf(ctx, path.Join(at, name), olds[name], nows[name])
 			}
@@ -82,12 +85,14 @@ func (b *backup) inside(ctx context.Context, old, now node) goalsFunc {
 	}
 }
 
-func (b *backup) goalOf(ctx context.Context, at string, old, now node) (goal, error) {
-	stays, err := alike(old, now)
+// goalOf decides what the latest tree should have at path at: old, the node from before the backup was restored, or
+// now, the restored node.
+func (b *backupRestore) goalOf(ctx context.Context, at string, old, now node) (goal, error) {
+	stays, err := equalNodes(old, now)
 	if err == nil && !stays {
-		stays, err = b.stays(ctx, at, old, now)
+		stays, err = b.keepsBackupChange(ctx, at, old, now)
 	}
-	chosen, other := goal{now, b.inside(ctx, old, now)}, old
+	chosen, other := goal{now, b.childGoals(ctx, old, now)}, old
 	if !stays {
 		chosen.node, other = old, now
 	}
@@ -95,108 +100,112 @@ func (b *backup) goalOf(ctx context.Context, at string, old, now node) (goal, er
 	if err != nil || chosen.isDirectory() || !other.isDirectory() || isOldFile {
 		return chosen, err
 	}
-	// A directory stays as long as something in it does.
-	goals, err := chosen.inside(at, nil)
+	// A directory is kept as long as any of its children is kept.
+	goals, err := chosen.childGoals(at, nil)
 	if slices.ContainsFunc(slices.Collect(maps.Values(goals)), goal.exists) {
 		chosen = goal{other, func(string, []string) (map[string]goal, error) { return goals, nil }}
 	}
 	return chosen, err
 }
 
-// stays reports whether the latest tree keeps what the backup has done to a path.
-func (b *backup) stays(ctx context.Context, at string, old, now node) (bool, error) {
-	if !isWithin(at, b.s.places) { // it is on the way to a destination
-		b.noteConflict(at, old.exists())
+// keepsBackupChange reports whether the latest tree should keep the change that the restored backup made at a path,
+// from node old to node now. It adds any conflict to the report.
+func (b *backupRestore) keepsBackupChange(ctx context.Context, at string, old, now node) (bool, error) {
+	if !isWithin(at, b.commit.destinations) { // the path is only an ancestor of a destination
+		b.reportConflictIf(at, old.exists())
 		return false, nil
 	}
-	rank, errRank := b.rankAt(ctx, at)
-	latest, errLatest := b.latest.find(at)
-	ours, errOurs := b.after.find(at)
+	rank, errRank := b.precedenceAt(ctx, at)
+	latest, errLatest := b.latestRoot.find(at)
+	ours, errOurs := b.rootAfter.find(at)
 	err := cmp.Or(errRank, errLatest, errOurs)
 	purgedHere := false
-	if err == nil && !now.exists() && b.ofLost.took(&latest.Record) {
-		purgedHere, err = b.mayHaveHad(at)
+	if err == nil && !now.exists() && b.lostPurges.removed(&latest.Record) {
+		purgedHere, err = b.mayLackDueToPurge(at)
 	}
 	if err != nil || purgedHere {
 		return false, err
 	}
-	isOldPut := b.s.isPut() && b.isInNewerMirror(at, latest, b.s)
-	if rank.outdated || isOldPut {
-		b.noteConflict(at, b.s.isPut())
+	isOldPut := b.commit.isPut() && b.isInNewerMirror(at, latest, b.commit)
+	if rank.isIgnored || isOldPut {
+		b.reportConflictIf(at, b.commit.isPut())
 		return false, nil
 	}
 	isIn := func(n, root node) bool {
 		there, errFind := root.find(at)
-		same, errSame := alike(n, there)
+		same, errSame := equalNodes(n, there)
 		err = cmp.Or(err, errFind, errSame)
 		return same
 	}
-	untouched := isIn(old, b.before) || isIn(old, b.base)
-	changed := ours.Revision > b.common || !isIn(now, b.before)
-	writer := b.writerOf(latest)
-	wasPut := writer != nil && writer.revision > b.common && !writer.detour
-	byOthers := wasPut || !isIn(latest, rank.newest)
-	edited := !untouched && byOthers && isIn(old, b.latest)
-	if b.s.detour { // it has not seen the commits before it
-		edited = !isIn(old, rank.newest)
+	untouched := isIn(old, b.rootBefore) || isIn(old, b.baseRoot)
+	changed := ours.Revision > b.commonRevision || !isIn(now, b.rootBefore)
+	writer := b.lastNonImportWriter(latest)
+	wasPut := writer != nil && writer.revision > b.commonRevision && !writer.isRescued
+	byOthers := wasPut || !isIn(latest, rank.newestRoot)
+	edited := !untouched && byOthers && isIn(old, b.latestRoot)
+	if b.commit.isRescued { // a backup from an earlier repair was made without the commits that now precede it
+		edited = !isIn(old, rank.newestRoot)
 	}
 	switch {
 	case edited:
-	case b.s.mirrors() && !rank.overtaken:
+	case b.commit.isFullMirror() && !rank.hasNewer:
 		return true, err
-	case !changed || !now.exists(): // it only adds, or a newer one does
+	case !changed || !now.exists(): // the backup only adds files, or a newer backup does
 		return false, err
-	case untouched || !rank.overtaken:
+	case untouched || !rank.hasNewer:
 		return true, err
 	}
 	directories := old.isDirectory() && now.isDirectory()
-	b.noteConflict(at, changed && !directories)
+	b.reportConflictIf(at, changed && !directories)
 	return false, err
 }
 
-// mayHaveHad reports whether the backup may lack a path only because of a lost purge, which is not repeated.
-func (b *backup) mayHaveHad(at string) (bool, error) {
-	for b.ofLost.Covers(path.Dir(at)) {
+// mayLackDueToPurge reports whether the backup may lack a path only because of a lost purge, which a rescue does
+// not repeat.
+func (b *backupRestore) mayLackDueToPurge(at string) (bool, error) {
+	for b.lostPurges.Covers(path.Dir(at)) {
 		at = path.Dir(at)
 	}
-	directory, errFind := b.after.find(path.Dir(at))
-	purge, err := b.lost.LastPurge()
-	return directory.isDirectory() && purge > b.s.revision, cmp.Or(errFind, err)
+	directory, errFind := b.rootAfter.find(path.Dir(at))
+	purge, err := b.lostDB.LastPurge()
+	return directory.isDirectory() && purge > b.commit.revision, cmp.Or(errFind, err)
 }
 
-func (b *backup) noteConflict(at string, isOne bool) {
-	if isOne && !b.conflicts[at] {
-		b.conflicts[at] = true
+// reportConflictIf adds a conflict at path at to the report if isConflict is true, at most once per path.
+func (b *backupRestore) reportConflictIf(at string, isConflict bool) {
+	if isConflict && !b.conflictPaths[at] {
+		b.conflictPaths[at] = true
 		b.report.Conflicts = append(b.report.Conflicts, replay.Conflict{Name: at})
 	}
 }
 
-// rankAt returns the rank in the innermost destination that a path lies in. An import does not record what it has
-// excluded, and a job often excludes the directory of another. So one from further up counts only if it wrote there.
-func (b *backup) rankAt(ctx context.Context, at string) (*rank, error) {
-	isRecentImport := func(s *state) bool { return s.revision > b.common && !s.isPut() }
-	for !slices.Contains(b.s.places, at) && !slices.ContainsFunc(b.backups[at], isRecentImport) {
+// precedenceAt returns the backup's precedence in the innermost destination that contains path at. An import does
+// not record what it excluded, and one job often excludes another job's directory. So an import into an ancestor
+// directory counts only if it changed something in this destination.
+func (b *backupRestore) precedenceAt(ctx context.Context, at string) (*precedence, error) {
+	isRecentImport := func(s *commitInfo) bool { return s.revision > b.commonRevision && !s.isPut() }
+	for !slices.Contains(b.commit.destinations, at) && !slices.ContainsFunc(b.backups[at], isRecentImport) {
 		at = path.Dir(at)
 	}
-	if b.ranks[at] != nil {
-		return b.ranks[at], nil
+	if b.precedences[at] != nil {
+		return b.precedences[at], nil
 	}
-	r := &rank{newest: b.base}
-	var newest *state
-	if b.s.detour {
-		newest = &state{db: b.bucket} // the empty tree
+	r := &precedence{newestRoot: b.baseRoot}
+	var newest *commitInfo
+	if b.commit.isRescued {
+		newest = &commitInfo{db: b.bucketDB} // revision zero, which is the empty tree
 	}
 	unsure := false
 	for _, other := range b.backupsOf(at) {
-		if other.isPut() && !b.s.isPut() {
+		if other.isPut() && !b.commit.isPut() {
 			continue
 		}
-		isOwn := other.db == b.bucket && other.replaces(newest)
-		cameFirst := other.db == b.lost && b.s.detour && !b.isNewer(newest, other)
+		isOwn := other.db == b.bucketDB && other.supersedes(newest)
+		cameFirst := other.db == b.lostDB && b.commit.isRescued && !b.isNewer(newest, other)
 		if isOwn || cameFirst {
 			newest = other
 		}
-		if !b.isNewer(other, b.s) {
+		if !b.isNewer(other, b.commit) {
 			continue
 		}
 		wrote, err := b.wroteTo(ctx, other, at)
@@ -205,44 +214,46 @@ func (b *backup) rankAt(ctx context.Context, at string) (*rank, error) {
 		}
 		unsure = unsure || !wrote
 		if wrote {
-			r.overtaken, r.outdated = true, r.outdated || other.mirrors()
+			r.hasNewer, r.isIgnored = true, r.isIgnored || other.isFullMirror()
 		}
 	}
-	wrote, err := b.wroteTo(ctx, b.s, at)
+	wrote, err := b.wroteTo(ctx, b.commit, at)
 	unsure = unsure || !wrote
-	if unsure && !r.outdated && !b.s.isPut() && !slices.Contains(b.report.Unsure, at) {
-		b.report.Unsure = append(b.report.Unsure, at)
+	if unsure && !r.isIgnored && !b.commit.isPut() && !slices.Contains(b.report.UncertainDestinations, at) {
+		b.report.UncertainDestinations = append(b.report.UncertainDestinations, at)
 	}
-	r.outdated = r.outdated || !wrote
+	r.isIgnored = r.isIgnored || !wrote
 	if err == nil && newest != nil {
-		_, r.newest, err = b.rootsAround(ctx, newest)
+		_, r.newestRoot, err = b.rootsAround(ctx, newest)
 	}
-	b.ranks[at] = r
+	b.precedences[at] = r
 	return r, err
 }
 
-// backupsOf returns the bucket's backups of a path or of a directory above it, by their revisions.
-func (r *rescuer) backupsOf(at string) []*state {
+// backupsOf returns the bucket's backups of path at and of its ancestors, sorted by their revisions in the bucket.
+func (r *rescuer) backupsOf(at string) []*commitInfo {
 	all := slices.Clone(r.backups[at])
 	for at != "/" {
 		at = path.Dir(at)
 		all = append(all, r.backups[at]...)
 	}
-	slices.SortFunc(all, func(a, b *state) int { return cmp.Compare(cmp.Or(a.copy, a.revision), cmp.Or(b.copy, b.revision)) })
+	slices.SortFunc(all, func(a, b *commitInfo) int {
+		return cmp.Compare(cmp.Or(a.bucketRevision, a.revision), cmp.Or(b.bucketRevision, b.revision))
+	})
 	return all
 }
 
-// isNewer reports whether a backup that the bucket has is newer than a lost state.
-func (r *rescuer) isNewer(other, s *state) bool {
-	if other.db == r.lost || other.revision <= r.common {
-		return !s.replaces(other)
+// isNewer reports whether other, a backup that the bucket has, is newer than the lost commit s.
+func (r *rescuer) isNewer(other, s *commitInfo) bool {
+	if other.db == r.lostDB || other.revision <= r.commonRevision {
+		return !s.supersedes(other)
 	}
-	return other.mark.ID != s.mark.ID && !s.time.After(other.time)
+	return other.runInfo.ID != s.runInfo.ID && !s.time.After(other.time)
 }
 
-// wroteTo reports whether a path is the destination of a backup, or one at which it has changed something.
-func (r *rescuer) wroteTo(ctx context.Context, s *state, at string) (bool, error) {
-	if slices.Contains(s.places, at) {
+// wroteTo reports whether path at is a destination of backup s, or the backup changed something under that path.
+func (r *rescuer) wroteTo(ctx context.Context, s *commitInfo, at string) (bool, error) {
+	if slices.Contains(s.destinations, at) {
 		return true, nil
 	}
 	before, after, err := r.rootsAround(ctx, s)
@@ -250,21 +261,23 @@ func (r *rescuer) wroteTo(ctx context.Context, s *state, at string) (bool, error
 		return false, err
 	}
 	for _, err := range after.tree.Compare(before.tree, at) {
-		return err == nil, unlessAbsent(err)
+		return err == nil, ignoreAbsent(err)
 	}
 	return false, nil
 }
 
-// isInNewerMirror reports whether a node of the bucket belongs to a whole import that is newer than a lost state.
-func (r *rescuer) isInNewerMirror(at string, n node, s *state) bool {
-	isOne := func(other *state) bool { return other.mirrors() && !other.isPut() && r.isNewer(other, s) }
-	return n.exists() && r.writerOf(n) == nil && slices.ContainsFunc(r.backupsOf(at), isOne)
+// isInNewerMirror reports whether the bucket's node n at path at belongs to a complete import that is newer than
+// the lost commit s.
+func (r *rescuer) isInNewerMirror(at string, n node, s *commitInfo) bool {
+	isOne := func(other *commitInfo) bool { return other.isFullMirror() && !other.isPut() && r.isNewer(other, s) }
+	return n.exists() && r.lastNonImportWriter(n) == nil && slices.ContainsFunc(r.backupsOf(at), isOne)
 }
 
-// writerOf returns the commit that last changed a node of the bucket, if that is known to be no import.
-func (r *rescuer) writerOf(n node) *state {
-	s := stateAt(r.theirs, n.Revision)
-	if s == nil || s.revision != n.Revision || s.minor || len(s.mark.Destinations) > 0 {
+// lastNonImportWriter returns the bucket's commit that last changed node n, or nil unless that commit is known not
+// to be an import.
+func (r *rescuer) lastNonImportWriter(n node) *commitInfo {
+	s := commitAt(r.bucketCommits, n.Revision)
+	if s == nil || s.revision != n.Revision || s.isMinor || len(s.runInfo.Destinations) > 0 {
 		return nil
 	}
 	return s

@@ -14,72 +14,76 @@ import (
 	"github.com/stardustdb/stardust/internal/db/commit"
 )
 
-// One commit has at most so many edits, and so many bytes of their paths and attributes.
-const commitEdits, commitBytes = 16384, 8 << 20
+// The limits for one commit: the number of edits, and the total bytes of their paths and attributes.
+const maxCommitEdits, maxCommitBytes = 16384, 8 << 20
 
-// goal is what a path is to have.
+// goal is the node that a path should have, with a function that gives the goals of its children.
 type goal struct {
 	node
-	inside goalsFunc
+	childGoals goalsFunc
 }
 
-// goalsFunc returns the goals in the directory at a path: all, or at least those of some names.
-type goalsFunc func(at string, only []string) (map[string]goal, error)
+// goalsFunc returns the goals of the children of the directory at path at. If onlyNames is not nil, the result need
+// only cover those names.
+type goalsFunc func(at string, onlyNames []string) (map[string]goal, error)
 
-// whole returns the goal of having a node with all that is in it.
-func whole(n node) goal {
-	return goal{n, func(_ string, only []string) (map[string]goal, error) {
-		children, err := n.children(only)
+// subtreeGoal returns the goal of having node n with its whole subtree.
+func subtreeGoal(n node) goal {
+	return goal{n, func(_ string, onlyNames []string) (map[string]goal, error) {
+		children, err := n.children(onlyNames)
 		goals := make(map[string]goal, len(children))
 		for name, child := range children {
-			goals[name] = whole(child)
+			goals[name] = subtreeGoal(child)
 		}
 		return goals, err
 	}}
 }
 
-// editor plans the edits that give some places of the bucket another tree, and then commits them.
+// editor plans the edits that make some destinations in the bucket's replica match a goal, and then commits them.
 type editor struct {
 	*rescuer
-	places    []string
-	takesBack bool // the goal is made of the bucket's own trees
-	edits     []edit
-	content   []stardust.Digest // that they need
+	destinations        []string
+	restoresBucketNodes bool // the goal consists of the bucket's own nodes, not the lost replica's
+	edits               []edit
+	content             []stardust.Digest // the payloads that the edits need
 }
 
+// edit is one planned change: a function that adds it to a batch, and its approximate size in bytes.
 type edit struct {
 	add   func(*stardust.Batch) error
 	bytes int
 }
 
-// edit gives some places what the goal of the root has there, and returns the last revision. The last commit has one
-// stamp, and any before it the other. Without a last stamp, it makes no commit that changes nothing.
-func (r *rescuer) edit(ctx context.Context, places []string, want goal, part, last *commit.Stamp) (int64, error) {
-	have, err := r.present(ctx)
+// applyGoal commits the edits that make the destinations match want, the goal of the root, and returns the last
+// revision. The final commit gets the stamp last, and any earlier commits get part. If last is nil, part is used
+// throughout, and nothing is committed when nothing changes.
+func (r *rescuer) applyGoal(ctx context.Context, destinations []string, want goal, part, last *commit.Stamp) (int64, error) {
+	have, err := r.currentRoot(ctx)
 	if err != nil {
 		return 0, err
 	}
-	e := &editor{rescuer: r, places: places, takesBack: want.db == r.bucket}
-	haveRoot, errHave := have.db.Replica().RootMetadata(ctx, have.at)
-	wantRoot, errWant := want.db.Replica().RootMetadata(ctx, want.at)
+	e := &editor{rescuer: r, destinations: destinations, restoresBucketNodes: want.db == r.bucketDB}
+	haveRoot, errHave := have.db.Replica().RootMetadata(ctx, have.revision)
+	wantRoot, errWant := want.db.Replica().RootMetadata(ctx, want.revision)
 	if err := cmp.Or(errHave, errWant, e.walk("/", have, want)); err != nil {
 		return 0, err
 	}
-	if slices.Contains(places, "/") && !slices.Equal(haveRoot, wantRoot) {
+	if slices.Contains(destinations, "/") && !slices.Equal(haveRoot, wantRoot) {
 		last = cmp.Or(last, part)
 		last.Annotations[attributes.NameRoot] = wantRoot
 	}
 	if last == nil && len(e.edits) == 0 {
-		return have.at, nil
+		return have.revision, nil
 	}
 	return e.commit(ctx, part, cmp.Or(last, part))
 }
 
+// walk recursively plans the edits that turn node have at path at into the goal want.
 func (e *editor) walk(at string, have node, want goal) error {
-	only := e.namesOnTheWay(at)
-	// On the way to a place, a backup only makes the directories that it needs.
+	onlyNames := e.namesTowardDestinations(at)
+	// Above its destinations, a backup only creates the directories that it needs.
 	isNeeded := want.isDirectory() && !have.isDirectory()
-	if only == nil || isNeeded || e.takesBack {
+	if onlyNames == nil || isNeeded || e.restoresBucketNodes {
 		if err := e.replace(at, have, want.node); err != nil {
 			return err
 		}
@@ -87,12 +91,12 @@ func (e *editor) walk(at string, have node, want goal) error {
 	if !want.isDirectory() {
 		return nil
 	}
-	haves, errHaves := have.children(only)
-	wants, errWants := want.inside(at, only)
+	haves, errHaves := have.children(onlyNames)
+	wants, errWants := want.childGoals(at, onlyNames)
 	if err := cmp.Or(errHaves, errWants); err != nil {
 		return err
 	}
-	for _, name := range namesOf(haves, wants) {
+	for _, name := range sortedKeys(haves, wants) {
 		if err := e.walk(path.Join(at, name), haves[name], wants[name]); err != nil {
 			return err
 		}
@@ -100,13 +104,14 @@ func (e *editor) walk(at string, have node, want goal) error {
 	return nil
 }
 
-// namesOnTheWay returns those in a directory that lead to the places, or nil if it is within one.
-func (e *editor) namesOnTheWay(at string) (names []string) {
-	if isWithin(at, e.places) {
+// namesTowardDestinations returns the names of the children of directory at that lead to a destination. It returns
+// nil if at is within a destination.
+func (e *editor) namesTowardDestinations(at string) (names []string) {
+	if isWithin(at, e.destinations) {
 		return nil
 	}
-	for _, place := range e.places {
-		rest, beneath := strings.CutPrefix(place, strings.TrimSuffix(at, "/")+"/")
+	for _, destination := range e.destinations {
+		rest, beneath := strings.CutPrefix(destination, strings.TrimSuffix(at, "/")+"/")
 		if beneath {
 			name, _, _ := strings.Cut(rest, "/")
 			names = append(names, name)
@@ -115,9 +120,9 @@ func (e *editor) namesOnTheWay(at string) (names []string) {
 	return names
 }
 
-// replace plans the edits that put one node in the place of another. A directory that stays one keeps its children.
+// replace plans the edits that replace node have with node want. If both are directories, the children are kept.
 func (e *editor) replace(at string, have, want node) error {
-	same, err := alike(have, want)
+	same, err := equalNodes(have, want)
 	if err != nil || same {
 		return err
 	}
@@ -152,7 +157,8 @@ func (e *editor) add(bytes int, add func(*stardust.Batch) error) {
 	e.edits = append(e.edits, edit{add, bytes})
 }
 
-// changedAttributes returns the JSON of the attributes of one node, with null for those that only another has.
+// changedAttributes returns the attributes of the wanted node as JSON, with null for each attribute that only the
+// existing node has.
 func changedAttributes(have, want node) ([]byte, error) {
 	old, errOld := have.attributes()
 	changes, errNew := want.attributes()
@@ -167,10 +173,11 @@ func changedAttributes(have, want node) ([]byte, error) {
 	return json.Marshal(changes)
 }
 
-// commit copies the content, commits the edits, and returns the last revision.
+// commit copies the needed payloads to the bucket's replica, commits the edits, and returns the last revision.
 func (e *editor) commit(ctx context.Context, part, last *commit.Stamp) (revision int64, _ error) {
-	// If some is missing, the rest is still copied: another machine may have that, and can then bring the backup back.
-	missing, err := replay.Payloads(ctx, e.lost, e.bucket, e.content)
+	// If some payloads are missing, the others are still copied: another machine may have the missing ones, and can
+	// then restore the backup.
+	missing, err := replay.Payloads(ctx, e.lostDB, e.bucketDB, e.content)
 	if err == nil && len(missing) > 0 {
 		err = &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten}
 	}
@@ -179,23 +186,23 @@ func (e *editor) commit(ctx context.Context, part, last *commit.Stamp) (revision
 	}
 	first, bytes := 0, 0
 	for i := range e.edits {
-		if i-first == commitEdits || bytes >= commitBytes {
-			if _, err := e.commitSome(ctx, e.edits[first:i], part); err != nil {
+		if i-first == maxCommitEdits || bytes >= maxCommitBytes {
+			if _, err := e.commitEdits(ctx, e.edits[first:i], part); err != nil {
 				return 0, err
 			}
 			first, bytes = i, 0
 		}
 		bytes += e.edits[i].bytes
 	}
-	return e.commitSome(ctx, e.edits[first:], last)
+	return e.commitEdits(ctx, e.edits[first:], last)
 }
 
-func (e *editor) commitSome(ctx context.Context, edits []edit, stamp *commit.Stamp) (int64, error) {
+func (e *editor) commitEdits(ctx context.Context, edits []edit, stamp *commit.Stamp) (int64, error) {
 	ctx = commit.WithStamp(ctx, stamp)
 	if len(edits) == 0 {
-		return e.bucket.Replica().CommitStamp(ctx)
+		return e.bucketDB.Replica().CommitStamp(ctx)
 	}
-	b := e.bucket.Tree().WithContext(ctx).NewBatch(&stardust.BatchOptions{Separable: true})
+	b := e.bucketDB.Tree().WithContext(ctx).NewBatch(&stardust.BatchOptions{Separable: true})
 	defer b.Close()
 	for _, edit := range edits {
 		if err := edit.add(b); err != nil {

@@ -28,11 +28,12 @@ func changedTags(db *stardust.DB, after int64) (map[string]bool, error) {
 	return names, nil
 }
 
-// bringTags sets the lost tags. Where the bucket has the name for another revision, the lost tag gets another name.
-func (r *rescuer) bringTags(ctx context.Context) error {
-	ours, errOurs := changedTags(r.lost, r.common)
-	theirs, errTheirs := changedTags(r.bucket, r.common)
-	tags, errTags := r.lost.Tags()
+// restoreTags sets the lost tags. If the bucket uses a tag's name for another revision, the lost tag gets a
+// conflict suffix.
+func (r *rescuer) restoreTags(ctx context.Context) error {
+	ours, errOurs := changedTags(r.lostDB, r.commonRevision)
+	theirs, errTheirs := changedTags(r.bucketDB, r.commonRevision)
+	tags, errTags := r.lostDB.Tags()
 	if err := cmp.Or(errOurs, errTheirs, errTags); err != nil {
 		return err
 	}
@@ -40,21 +41,23 @@ func (r *rescuer) bringTags(ctx context.Context) error {
 		if !ours[tag.Name] {
 			continue
 		}
-		if err := r.bringTag(ctx, tag, theirs); err != nil {
+		if err := r.restoreTag(ctx, tag, theirs); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (r *rescuer) bringTag(ctx context.Context, tag stardust.Tag, changedThere map[string]bool) error {
-	revision := min(tag.Revision, r.common)
-	for _, s := range r.states {
-		if s.revision <= tag.Revision && !s.minor {
-			revision = s.copy
+// restoreTag sets one lost tag on the revision that its commit has in the bucket. changedThere holds the tags that
+// the bucket has set or removed since the common revision.
+func (r *rescuer) restoreTag(ctx context.Context, tag stardust.Tag, changedThere map[string]bool) error {
+	revision := min(tag.Revision, r.commonRevision)
+	for _, s := range r.lostCommits {
+		if s.revision <= tag.Revision && !s.isMinor {
+			revision = s.bucketRevision
 		}
 	}
-	there, err := r.bucket.TagRevision(tag.Name)
+	there, err := r.bucketDB.TagRevision(tag.Name)
 	taken := err == nil
 	if !taken && !errors.Is(err, stardust.StatusNotFound) {
 		return err
@@ -65,10 +68,10 @@ func (r *rescuer) bringTag(ctx context.Context, tag stardust.Tag, changedThere m
 		name = strings.ToValidUTF8(name[:min(len(name), stardust.MaxTagLength-len(suffix))], "") + suffix
 	}
 	if taken && there == revision || changedThere[name] {
-		return nil // it has come back before, or the bucket has removed it
+		return nil // the tag was already restored, or the bucket has removed it
 	}
 	if revision != 0 {
-		err = r.bucket.SetTag(ctx, name, revision)
+		err = r.bucketDB.SetTag(ctx, name, revision)
 	}
 	switch {
 	case revision == 0, errors.Is(err, stardust.StatusNotFound):
@@ -80,35 +83,36 @@ func (r *rescuer) bringTag(ctx context.Context, tag stardust.Tag, changedThere m
 	return err
 }
 
-// listForgets reports the bucket's runs that the lost side has forgotten, each by its last revision.
+// listForgets reports the bucket's runs that the lost replica had forgotten, each by its last revision.
 func (r *rescuer) listForgets(ctx context.Context) error {
-	gaps, err := r.lost.Replica().Gaps(ctx)
+	gaps, err := r.lostDB.Replica().Gaps(ctx)
 	if err != nil || len(gaps) == 0 {
 		return err
 	}
 	seen := make(map[string]bool)
-	for _, s := range slices.Backward(r.theirs) {
-		if s.minor || s.isForgotten() {
+	for _, s := range slices.Backward(r.bucketCommits) {
+		if s.isMinor || s.isForgotten() {
 			continue
 		}
-		if s.revision <= r.common && !seen[s.mark.ID] && gaps.Has(s.revision) {
+		if s.revision <= r.commonRevision && !seen[s.runInfo.ID] && gaps.Has(s.revision) {
 			r.report.Forgotten = append(r.report.Forgotten, s.revision)
 		}
-		seen[s.mark.ID] = true
+		seen[s.runInfo.ID] = true
 	}
 	slices.Reverse(r.report.Forgotten)
 	return nil
 }
 
-// listPolicies reports the lost changes of policies. Stored again, they would repeat a forget at the next chance.
+// listPolicies reports the lost changes to retention policies. They are not restored, since a restored policy would
+// soon repeat a forget.
 func (r *rescuer) listPolicies(ctx context.Context) error {
-	note, err := r.lost.Replica().Annotation(ctx, tree.AttributePolicy, math.MaxInt64)
-	if err != nil || note.Revision <= r.common {
+	annotation, err := r.lostDB.Replica().Annotation(ctx, tree.AttributePolicy, math.MaxInt64)
+	if err != nil || annotation.Revision <= r.commonRevision {
 		return err
 	}
-	ours, errOurs := byPath(r.lost.Retentions())
-	theirs, errTheirs := byPath(r.bucket.Retentions())
-	for _, in := range namesOf(ours, theirs) {
+	ours, errOurs := policiesByPath(r.lostDB.Retentions())
+	theirs, errTheirs := policiesByPath(r.bucketDB.Retentions())
+	for _, in := range sortedKeys(ours, theirs) {
 		policy := ours[in]
 		if policy != theirs[in] {
 			policy.In = in
@@ -118,7 +122,7 @@ func (r *rescuer) listPolicies(ctx context.Context) error {
 	return cmp.Or(errOurs, errTheirs)
 }
 
-func byPath(policies []stardust.ForgetOptions, err error) (map[string]stardust.ForgetOptions, error) {
+func policiesByPath(policies []stardust.ForgetOptions, err error) (map[string]stardust.ForgetOptions, error) {
 	found := make(map[string]stardust.ForgetOptions)
 	for _, policy := range policies {
 		found[policy.In] = policy
@@ -126,8 +130,8 @@ func byPath(policies []stardust.ForgetOptions, err error) (map[string]stardust.F
 	return found, err
 }
 
-// OnlyAdds reports whether the commits after a revision neither change a tag nor a policy, nor purge.
-// Unless their file has forgotten, a bucket that ends with that revision can then take them as they are.
+// OnlyAdds reports whether the commits after revision after change no tag, change no policy, and purge nothing. If
+// so, and db has had no extra forget, they can be pushed unchanged to a bucket that ends with that revision.
 func OnlyAdds(db *stardust.DB, after int64) (bool, error) {
 	for t, err := range db.Transactions(after + 1) {
 		if err != nil {

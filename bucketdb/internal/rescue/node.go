@@ -13,16 +13,16 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// view is the tree of one revision of either side, without what the bucket has purged.
+// view is the tree at one revision of either replica, without the nodes that the bucket has purged.
 type view struct {
-	db     *stardust.DB
-	at     int64
-	tree   stardust.Tree
-	common int64
-	hidden *tree.Purge
+	db             *stardust.DB
+	revision       int64
+	tree           stardust.Tree
+	commonRevision int64
+	purged         *tree.Purge
 }
 
-// node is what a view has at a path. The zero value stands for nothing.
+// node is a file or directory in a view. The zero value means that the path does not exist.
 type node struct {
 	*view
 	stardust.Record
@@ -31,62 +31,64 @@ type node struct {
 func (n node) exists() bool      { return n.Kind != "" }
 func (n node) isDirectory() bool { return n.Kind == stardust.KindDirectory }
 
-// rootOf returns the root of a revision.
+// rootOf returns the root directory of db at the revision of snapshot then.
 func (r *rescuer) rootOf(ctx context.Context, db *stardust.DB, then *stardust.Snapshot) node {
-	v := &view{db: db, at: then.Revision(), tree: then.Tree().WithContext(ctx), common: r.common, hidden: new(tree.Purge)}
-	if db == r.lost {
-		v.hidden = r.ofBucket.Purge
+	v := &view{db: db, revision: then.Revision(), tree: then.Tree().WithContext(ctx), commonRevision: r.commonRevision, purged: new(tree.Purge)}
+	if db == r.lostDB {
+		v.purged = r.bucketPurges.Purge
 	}
 	return node{v, stardust.Record{Kind: stardust.KindDirectory}}
 }
 
-// present returns the root of the bucket's replica as it is now.
-func (r *rescuer) present(ctx context.Context) (node, error) {
-	now, err := r.bucket.Snapshot()
+// currentRoot returns the root directory of the bucket's replica at its latest revision.
+func (r *rescuer) currentRoot(ctx context.Context) (node, error) {
+	now, err := r.bucketDB.Snapshot()
 	if err != nil {
 		return node{}, err
 	}
-	return r.rootOf(ctx, r.bucket, now), nil
+	return r.rootOf(ctx, r.bucketDB, now), nil
 }
 
-// rootsAround returns the roots before a state's run, and after the state.
-func (r *rescuer) rootsAround(ctx context.Context, s *state) (before, after node, _ error) {
-	first, errFirst := s.db.KeptBefore(s.first)
-	last, errLast := s.db.KeptFrom(s.shown)
+// rootsAround returns the root directories before the run of commit s, and after s.
+func (r *rescuer) rootsAround(ctx context.Context, s *commitInfo) (before, after node, _ error) {
+	first, errFirst := s.db.KeptBefore(s.runStart)
+	last, errLast := s.db.KeptFrom(s.visibleRevision)
 	if err := cmp.Or(errFirst, errLast); err != nil {
 		return before, after, err
 	}
 	return r.rootOf(ctx, s.db, first), r.rootOf(ctx, s.db, last), nil
 }
 
-// nodeOf returns the node of a record, or nothing if that was not found or is purged.
+// nodeOf wraps the result of a lookup as a node. It returns the zero node if the record was not found or is purged.
 func (v *view) nodeOf(record stardust.Record, err error) (node, error) {
-	if err != nil || v.hidden.Takes(record.Entity, record.Revision) {
-		return node{}, unlessAbsent(err)
+	if err != nil || v.purged.Takes(record.Entity, record.Revision) {
+		return node{}, ignoreAbsent(err)
 	}
 	return node{v, record}, nil
 }
 
-func unlessAbsent(err error) error {
-	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) { // or it lies beneath a file
+func ignoreAbsent(err error) error {
+	// An invalid argument means that the path lies beneath a file.
+	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) {
 		return nil
 	}
 	return err
 }
 
-// find returns what a view has at a path.
+// find returns the node at path at, or the zero node.
 func (v *view) find(at string) (node, error) { return v.nodeOf(v.tree.Resolve(at)) }
 
-// children returns those of a node by name: all, or only some. Only a directory has any.
-func (n node) children(only []string) (all map[string]node, err error) {
+// children returns the node's children by name: all of them, or those in onlyNames if that is not nil. A file has
+// no children.
+func (n node) children(onlyNames []string) (all map[string]node, err error) {
 	all = make(map[string]node)
 	if !n.isDirectory() {
 		return all, nil
 	}
-	for i := 0; i < len(only) && err == nil; i++ {
-		all[only[i]], err = n.nodeOf(n.tree.Lookup(n.Entity, only[i]))
+	for i := 0; i < len(onlyNames) && err == nil; i++ {
+		all[onlyNames[i]], err = n.nodeOf(n.tree.Lookup(n.Entity, onlyNames[i]))
 	}
-	if only != nil {
+	if onlyNames != nil {
 		return all, err
 	}
 	for record, err := range n.tree.Children(n.Entity) {
@@ -98,7 +100,7 @@ func (n node) children(only []string) (all map[string]node, err error) {
 	return all, nil
 }
 
-// attributes returns those that were written to a node.
+// attributes returns the node's user-written attributes, without the derived ones under stardust/object/.
 func (n node) attributes() (map[string]json.RawMessage, error) {
 	written := make(map[string]json.RawMessage)
 	if n.Entity == 0 {
@@ -112,13 +114,13 @@ func (n node) attributes() (map[string]json.RawMessage, error) {
 	return written, err
 }
 
-// alike reports whether two nodes have the same kind, content and attributes.
-func alike(a, b node) (bool, error) {
+// equalNodes reports whether two nodes have the same kind, content and attributes.
+func equalNodes(a, b node) (bool, error) {
 	if a.Kind != b.Kind || a.Digest != b.Digest {
 		return false, nil
 	}
-	// After the common revision, the two sides give the same numbers to different things.
-	if !a.exists() || a.Record == b.Record && (a.db == b.db || a.Revision <= a.common) {
+	// After the common revision, the two replicas use the same ids for different things.
+	if !a.exists() || a.Record == b.Record && (a.db == b.db || a.Revision <= a.commonRevision) {
 		return true, nil
 	}
 	one, errOne := a.attributes()
@@ -127,8 +129,8 @@ func alike(a, b node) (bool, error) {
 	return same, cmp.Or(errOne, errOther)
 }
 
-// namesOf returns the keys of two maps, sorted.
-func namesOf[A, B any](a map[string]A, b map[string]B) []string {
+// sortedKeys returns the union of the keys of two maps, sorted.
+func sortedKeys[A, B any](a map[string]A, b map[string]B) []string {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
 	slices.Sort(names)
 	return slices.Compact(names)

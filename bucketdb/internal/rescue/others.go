@@ -11,42 +11,43 @@ import (
 	"github.com/stardustdb/stardust/internal/db/commit"
 )
 
-// The revision of a backup or a tag also has the edits of forgotten commits before it. They may come back before
-// the backup does, or after it. In noteRescued, a suffix of the run's id says which.
+// The revision of a backup or a tag also contains the edits of forgotten commits before it. Those edits may be
+// restored before the backup is, or after it. In annotationRescued, one of these suffixes on the run's id records
+// which.
 const (
-	editsCame = "+" // the edits are restored
-	editsOwed = "-" // they are not restored yet
+	suffixEditsRestored = "+" // the edits are restored
+	suffixEditsPending  = "-" // the edits are not restored yet
 )
 
-// bringEdits replays what has changed between a lost revision and a state, except in the places of
-// the backups between the two. It returns CodeForgotten if some content is missing.
-func (r *rescuer) bringEdits(ctx context.Context, since int64, s *state, places []string) error {
-	cameWithState := s.had && !r.hasHad(s, editsOwed)
-	if cameWithState || r.hasHad(s, editsCame) {
+// restoreEdits replays what changed between the lost revision since and the lost commit s. It skips changes within
+// destinations, which belong to the backups in that range. It returns CodeForgotten if some content is missing.
+func (r *rescuer) restoreEdits(ctx context.Context, since int64, s *commitInfo, destinations []string) error {
+	cameWithState := s.isInBucket && !r.bucketHasRun(s, suffixEditsPending)
+	if cameWithState || r.bucketHasRun(s, suffixEditsRestored) {
 		return nil
 	}
-	t, errCommit := transactionAt(r.lost, s.revision)
-	before, errBefore := r.bucket.Snapshot()
+	t, errCommit := transactionAt(r.lostDB, s.revision)
+	before, errBefore := r.bucketDB.Snapshot()
 	if err := cmp.Or(errCommit, errBefore); err != nil {
 		return err
 	}
-	stamp, own := r.partStamp(s), make(map[int64]bool)
+	stamp, own := r.intermediateStamp(s), make(map[int64]bool)
 	if s.isEdit() {
-		stamp = r.stamp(s, t, s.mark)
+		stamp = r.stamp(s, t, s.runInfo)
 		for _, f := range t.Facts {
 			own[f.Entity] = true
 		}
 	}
-	isBackups := func(at string) bool { return at == "" || isWithin(at, places) }
+	isBackups := func(at string) bool { return at == "" || isWithin(at, destinations) }
 	ctx = commit.WithStamp(ctx, stamp)
 	conflicts, err := r.stepper.Step(ctx, since, t, func(c *replay.Change) error {
 		if !own[cmp.Or(c.Before, c.After).Entity] && isBackups(c.From) && isBackups(c.To) {
 			c.Before, c.After = nil, nil
 			return nil
 		}
-		return r.adjust(c, s)
+		return r.filterChange(c, s)
 	})
-	after, errAfter := r.bucket.Snapshot()
+	after, errAfter := r.bucketDB.Snapshot()
 	if err := cmp.Or(err, errAfter); err != nil {
 		return err
 	}
@@ -54,35 +55,37 @@ func (r *rescuer) bringEdits(ctx context.Context, since int64, s *state, places 
 	revision := after.Revision()
 	if !s.isEdit() {
 		if revision != before.Revision() {
-			r.remember(s, editsCame)
+			r.recordProgress(s, suffixEditsRestored)
 		}
 		return nil
 	}
 	if revision == before.Revision() {
-		revision, err = r.bucket.Replica().CommitStamp(ctx)
+		revision, err = r.bucketDB.Replica().CommitStamp(ctx)
 	}
-	r.cameBack(s, revision)
+	r.recordRestored(s, revision)
 	return err
 }
 
-// adjust leaves out what either side has purged, and protects the files of newer backups.
-func (r *rescuer) adjust(c *replay.Change, s *state) error {
-	if r.ofBucket.took(c.After) {
+// filterChange removes from a change whatever either replica has purged. It flags the change as contested if it
+// could overwrite a file of a newer backup.
+func (r *rescuer) filterChange(c *replay.Change, s *commitInfo) error {
+	if r.bucketPurges.removed(c.After) {
 		c.After = nil
 	}
-	purgedHere := r.ofLost.took(c.Before) && c.Before.Revision <= r.common
-	if purgedHere || r.ofBucket.took(c.Before) {
+	purgedHere := r.lostPurges.removed(c.Before) && c.Before.Revision <= r.commonRevision
+	if purgedHere || r.bucketPurges.removed(c.Before) {
 		c.Before = nil
 	}
 	if c.Before == nil {
 		return nil
 	}
-	theirs, err := r.latest.find(c.From)
-	mayBeUndone := !r.exact && theirs.exists() // the bucket may have had this change
+	theirs, err := r.latestRoot.find(c.From)
+	mayBeUndone := !r.isCommonExact && theirs.exists() // the bucket may have had this change, and undone it
 	c.Contested = mayBeUndone || r.isInNewerMirror(c.From, theirs, s)
 	return err
 }
 
+// isWithin reports whether path at is one of tops, or lies beneath one.
 func isWithin(at string, tops []string) bool {
 	return slices.ContainsFunc(tops, func(top string) bool { return treepath.Within(at, top) })
 }

@@ -11,16 +11,19 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// purges are the paths that one side has purged since the common revision, and what that takes of the other side.
+// purges holds the paths that one replica has purged since the common revision, and the nodes of the other replica
+// that those purges would remove.
 type purges struct {
 	*tree.PurgedPaths
 	*tree.Purge
 }
 
-func (p purges) took(r *stardust.Record) bool { return r != nil && p.Takes(r.Entity, r.Revision) }
+// removed reports whether the purges would remove record r. r may be nil.
+func (p purges) removed(r *stardust.Record) bool { return r != nil && p.Takes(r.Entity, r.Revision) }
 
-// tops returns the paths of what is taken, without those beneath another, sorted.
-func (p purges) tops() []string {
+// topmostPaths returns the sorted paths that the purges would remove, without those whose parent directory is also
+// removed.
+func (p purges) topmostPaths() []string {
 	return slices.DeleteFunc(slices.Clone(p.Paths), func(at string) bool {
 		_, withDirectory := slices.BinarySearch(p.Paths, path.Dir(at))
 		return withDirectory
@@ -28,30 +31,32 @@ func (p purges) tops() []string {
 }
 
 func (r *rescuer) findPurges(ctx context.Context) (err error) {
-	// In doubt nothing comes back that the bucket may have purged, and nobody is told to purge what may have expired.
-	_, err = r.lost.AsOf(r.common)
-	r.ofLost, err = r.purgesOf(ctx, r.lost, r.bucket, err == nil)
+	// When in doubt, restore nothing that the bucket may have purged, and do not advise the user to purge what may
+	// merely have expired.
+	_, err = r.lostDB.AsOf(r.commonRevision)
+	r.lostPurges, err = r.purgesOf(ctx, r.lostDB, r.bucketDB, err == nil)
 	if err == nil {
-		r.ofBucket, err = r.purgesOf(ctx, r.bucket, r.lost, true)
+		r.bucketPurges, err = r.purgesOf(ctx, r.bucketDB, r.lostDB, true)
 	}
 	return err
 }
 
-// purgesOf finds what one side has purged. mayInfer allows it to go by the nodes that the side no longer knows.
-func (r *rescuer) purgesOf(ctx context.Context, side, other *stardust.DB, mayInfer bool) (p purges, err error) {
+// purgesOf finds what db has purged since the common revision, and which nodes of other that covers. mayInfer
+// allows inferring purges from the nodes that db does not know any more.
+func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, mayInfer bool) (p purges, err error) {
 	p.Purge = new(tree.Purge)
-	p.PurgedPaths, err = side.Replica().PurgedSince(ctx, r.common)
+	p.PurgedPaths, err = db.Replica().PurgedSince(ctx, r.commonRevision)
 	if err != nil || !p.Any {
 		return p, err
 	}
-	first, err := other.KeptFrom(r.common)
+	first, err := other.KeptFrom(r.commonRevision)
 	if err != nil {
 		return p, err
 	}
-	// If the other side has forgotten the common revision, it may know a node only under a later name.
-	lacksPaths := p.Unlisted || first.Revision() != r.common
+	// If the other replica has forgotten the common revision, it may know a node only under a later name.
+	lacksPaths := p.Unlisted || first.Revision() != r.commonRevision
 	if mayInfer && lacksPaths {
-		err = p.infer(ctx, side, other, first, r.common)
+		err = p.inferPurgedPaths(ctx, db, other, first, r.commonRevision)
 	}
 	if err == nil {
 		p.Purge, err = other.Replica().FindPurge(ctx, p.Selection())
@@ -59,9 +64,9 @@ func (r *rescuer) purgesOf(ctx context.Context, side, other *stardust.DB, mayInf
 	return p, err
 }
 
-// infer adds the paths of those common nodes in the other side's snapshot of which a side knows nothing,
-// unless its records show that it has not purged them.
-func (p purges) infer(ctx context.Context, side, other *stardust.DB, first *stardust.Snapshot, common int64) error {
+// inferPurgedPaths adds the paths of the nodes in snapshot first that both replicas had, but that are absent from
+// db's history. It skips a node if db's purge records show that it was not purged.
+func (p purges) inferPurgedPaths(ctx context.Context, db, other *stardust.DB, first *stardust.Snapshot, common int64) error {
 	imports, err := other.Replica().Imports(ctx)
 	if err != nil {
 		return err
@@ -75,7 +80,7 @@ func (p purges) infer(ctx context.Context, side, other *stardust.DB, first *star
 		if node.Entity == 0 || node.Entity > common || p.Covers(at) || !p.MayTake(node.Entity, inferred) {
 			continue
 		}
-		_, err = side.Tree().History(node.Entity)
+		_, err = db.Tree().History(node.Entity)
 		if errors.Is(err, stardust.StatusNotFound) {
 			p.Add(at)
 		} else if err != nil {
@@ -85,14 +90,15 @@ func (p purges) infer(ctx context.Context, side, other *stardust.DB, first *star
 	return nil
 }
 
-// listPurges reports what the bucket has purged from the lost commits, and what they had purged from the bucket's.
+// listPurges reports what the bucket has purged from the lost commits, and what the lost commits had purged from
+// the bucket's history.
 func (r *rescuer) listPurges(context.Context) error {
-	r.report.Purged = r.ofLost.tops()
-	if r.report.States == 0 {
+	r.report.Purged = r.lostPurges.topmostPaths()
+	if r.report.RestoredRuns == 0 {
 		return nil
 	}
-	r.report.UnlistedPurge, r.report.PatternPurge = r.ofBucket.Unlisted, r.ofBucket.Pattern
-	for _, at := range r.ofBucket.tops() {
+	r.report.UnlistedPurge, r.report.PatternPurge = r.bucketPurges.Unlisted, r.bucketPurges.Pattern
+	for _, at := range r.bucketPurges.topmostPaths() {
 		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at, Reason: replay.ReasonPurged})
 	}
 	return nil

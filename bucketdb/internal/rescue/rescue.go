@@ -14,67 +14,74 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// The notes that a rescue writes; see docs/design/formats-catalog.md.
+// The annotations, attributes of the root directory, that a rescue writes. docs/design/formats-catalog.md describes
+// them.
 const (
-	noteRescued  = tree.AttributeRescued
-	noteRescuing = tree.AttributeRescuing
+	annotationRescued  = tree.AttributeRescued
+	annotationRescuing = tree.AttributeRescuing
 )
 
 // Report says what a rescue did, and what it left out.
 type Report struct {
-	// States counts the runs that were brought back, and Incomplete the commits whose content is not all there.
-	States, Incomplete int64
-	// Conflicts are the lost changes that the latest revision lacks, and the paths that the bucket has purged.
+	// RestoredRuns counts the runs that were restored. Incomplete counts the lost commits that lack some of their
+	// content.
+	RestoredRuns, Incomplete int64
+	// Conflicts lists the lost changes that the latest revision lacks, and the paths that the bucket has purged.
 	Conflicts []replay.Conflict
-	// Unsure are the destinations in which an import from further up was taken to have excluded something.
-	Unsure []string
-	// UnlistedPurge says that the bucket has a purge whose paths are not all known.
+	// UncertainDestinations lists the destinations that an import into an ancestor directory was assumed to have
+	// excluded.
+	UncertainDestinations []string
+	// UnlistedPurge is true if the bucket has a purge whose paths are not all known.
 	UnlistedPurge bool
-	// PatternPurge says that it has one by a pattern, which new paths of the lost commits may match.
+	// PatternPurge is true if the bucket has a purge by pattern, which new paths of the lost commits may match.
 	PatternPurge bool
-	// Forgotten has the bucket's revisions that the lost commits had forgotten, and Purged the paths that they had purged.
+	// Forgotten lists the bucket's revisions that the lost commits had forgotten. Purged lists the paths that they
+	// had purged.
 	Forgotten []int64
 	Purged    []string
-	// Policies are the retention policies that they had stored. One without rules was removed.
+	// Policies lists the retention policies that the lost commits had stored. A policy without rules was removed.
 	Policies []stardust.ForgetOptions
 }
 
-// rescuer is one rescue under way.
+// rescuer holds the state of one call of RestoreCommits.
 type rescuer struct {
-	lost, bucket *stardust.DB
-	common       int64 // the last revision that both have
-	exact        bool  // they are known to have had no later one in common
-	report       *Report
+	lostDB, bucketDB *stardust.DB
+	commonRevision   int64 // the last revision that both replicas have
+	isCommonExact    bool  // the replicas are known to share no revision after commonRevision
+	report           *Report
 
-	// latest is the bucket's root before the rescue. base is that of the common revision, or else of an earlier one.
-	latest, base node
-	stepper      *replay.Stepper
-	// states are the lost ones, and theirs all of the bucket's.
-	states, theirs []*state
-	// backups has those of the bucket, and those that came back, by destination.
-	backups map[string][]*state
-	had     []hadRun         // the next value of noteRescued
-	reached map[string]int64 // how many commits the bucket has had of each run
-	// brought has the runs that came back, and conflicts the paths that backups have added to the report.
-	brought, conflicts map[string]bool
-	// ofBucket and ofLost are what each side has purged since the common revision.
-	ofBucket, ofLost purges
+	// latestRoot is the bucket's root directory before the rescue. baseRoot is the root at the common revision or, if that
+	// is forgotten, at an earlier one.
+	latestRoot, baseRoot node
+	stepper              *replay.Stepper
+	// lostCommits lists the lost replica's commits after the common revision. bucketCommits lists all of the
+	// bucket's commits.
+	lostCommits, bucketCommits []*commitInfo
+	// backups lists the bucket's own backups and the restored ones, by destination path.
+	backups         map[string][]*commitInfo
+	rescuedRuns     []runProgress    // the next value of annotationRescued
+	commitsInBucket map[string]int64 // how many commits of each run the bucket has had, by run id
+	// restoredRuns holds the ids of the restored runs. conflictPaths holds the paths for which a backup has
+	// reported a conflict.
+	restoredRuns, conflictPaths map[string]bool
+	// bucketPurges and lostPurges are what each replica has purged since the common revision.
+	bucketPurges, lostPurges purges
 }
 
-// Commits adds to a replica of a bucket what another replica has committed after the last revision that both
-// have. Nothing else may write to either. It returns the errors of reads and commits, after which
-// the bucket's replica must be discarded. The report is never nil.
+// RestoreCommits adds to bucket, a replica of a bucket, what the replica lost has committed after common, the last
+// revision that both have. Nothing else may write to either replica. It returns the errors of reads and commits,
+// after which the bucket's replica must be discarded. The report is never nil.
 //
-// exact says that the two are known to have had no later revision in common. Otherwise the bucket may
-// have had some of these commits, and undone them.
-func Commits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool) (*Report, error) {
+// exact is true if the two are known to share no revision after common. Otherwise the bucket may have had some of
+// these commits, and undone them.
+func RestoreCommits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool) (*Report, error) {
 	r := &rescuer{
-		lost: lost, bucket: bucket, common: common, exact: exact, report: new(Report), backups: make(map[string][]*state),
-		reached: make(map[string]int64), brought: make(map[string]bool), conflicts: make(map[string]bool),
+		lostDB: lost, bucketDB: bucket, commonRevision: common, isCommonExact: exact, report: new(Report), backups: make(map[string][]*commitInfo),
+		commitsInBucket: make(map[string]int64), restoredRuns: make(map[string]bool), conflictPaths: make(map[string]bool),
 	}
 	steps := []func(context.Context) error{
-		r.findPurges, r.findRoots, r.findStates, r.findHad, r.bringStates, r.finish,
-		r.bringTags, r.listForgets, r.listPurges, r.listPolicies,
+		r.findPurges, r.findRoots, r.findLostCommits, r.findAlreadyRestored, r.restoreCommits, r.finish,
+		r.restoreTags, r.listForgets, r.listPurges, r.listPolicies,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -84,76 +91,81 @@ func Commits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact
 	return r.report, nil
 }
 
+// findRoots sets r.baseRoot, r.latestRoot and r.stepper.
 func (r *rescuer) findRoots(ctx context.Context) error {
-	side := r.lost
-	base, err := side.AsOf(r.common)
+	db := r.lostDB
+	base, err := db.AsOf(r.commonRevision)
 	if isForgotten(err) {
-		side = r.bucket
-		base, err = side.AsOf(r.common)
+		db = r.bucketDB
+		base, err = db.AsOf(r.commonRevision)
 	}
 	if isForgotten(err) {
-		side = r.lost
-		base, err = side.KeptBefore(r.common)
+		db = r.lostDB
+		base, err = db.KeptBefore(r.commonRevision)
 	}
 	if err != nil {
 		return err
 	}
-	r.base = r.rootOf(ctx, side, base)
-	r.latest, err = r.present(ctx)
+	r.baseRoot = r.rootOf(ctx, db, base)
+	r.latestRoot, err = r.currentRoot(ctx)
 	if err == nil {
-		r.stepper, err = replay.NewStepper(ctx, r.lost, r.bucket, r.common, r.base.tree)
+		r.stepper, err = replay.NewStepper(ctx, r.lostDB, r.bucketDB, r.commonRevision, r.baseRoot.tree)
 	}
 	return err
 }
 
-func (r *rescuer) bringStates(ctx context.Context) error {
-	since := r.common   // the last lost revision whose edits the bucket has
-	var places []string // of the backups since, and of those that a repair may yet take back
-	for _, s := range r.states {
-		places = append(places, s.places...)
+// restoreCommits restores the edits and backups of the lost commits, in order. It counts those that lack content as
+// incomplete.
+func (r *rescuer) restoreCommits(ctx context.Context) error {
+	since := r.commonRevision // the last lost revision whose edits the bucket has
+	var destinations []string // of the backups after since, and of restored backups that a repair may yet override
+	for _, s := range r.lostCommits {
+		destinations = append(destinations, s.destinations...)
 		var errEdits, errBackup error
 		if !s.isForgotten() {
-			errEdits = r.bringEdits(ctx, since, s, places)
+			errEdits = r.restoreEdits(ctx, since, s, destinations)
 		}
-		isDue := len(s.places) > 0 && !s.minor && !s.had
-		if isDue && unlessForgotten(errEdits) == nil {
-			errBackup = r.bringBackup(ctx, s)
+		isDue := len(s.destinations) > 0 && !s.isMinor && !s.isInBucket
+		if isDue && ignoreForgotten(errEdits) == nil {
+			errBackup = r.restoreBackup(ctx, s)
 		}
-		if err := cmp.Or(unlessForgotten(errEdits), unlessForgotten(errBackup)); err != nil {
+		if err := cmp.Or(ignoreForgotten(errEdits), ignoreForgotten(errBackup)); err != nil {
 			return err
 		}
 		if errEdits != nil || errBackup != nil {
 			r.report.Incomplete++
 		}
 		switch {
-		case errEdits != nil && len(s.places) > 0:
-			r.remember(s, editsOwed)
+		case errEdits != nil && len(s.destinations) > 0:
+			r.recordProgress(s, suffixEditsPending)
 		case errEdits != nil, s.isForgotten():
-		case s.detour:
+		case s.isRescued:
 			since = s.revision
 		default:
-			since, places = s.revision, nil
+			since, destinations = s.revision, nil
 		}
 	}
 	return nil
 }
 
-// finish ends a rescue that has committed anything. It marks again each destination whose newest import was cut short.
+// finish makes the final commit of a rescue that has committed anything. For each destination whose newest import
+// was interrupted, it stores that import's run info again.
 func (r *rescuer) finish(ctx context.Context) error {
-	now, err := r.present(ctx)
-	if err != nil || now.at == r.latest.at {
+	now, err := r.currentRoot(ctx)
+	if err != nil || now.revision == r.latestRoot.revision {
 		return err
 	}
-	notes := make(map[string][]byte)
+	annotations := make(map[string][]byte)
 	for _, all := range r.backups {
-		newest := slices.MaxFunc(all, func(a, b *state) int { return a.time.Compare(b.time) })
-		if !newest.mark.Finished && newest.db == r.bucket && all[len(all)-1].db == r.lost {
-			maps.Copy(notes, r.notesOf(newest.mark))
+		newest := slices.MaxFunc(all, func(a, b *commitInfo) int { return a.time.Compare(b.time) })
+		if !newest.runInfo.Finished && newest.db == r.bucketDB && all[len(all)-1].db == r.lostDB {
+			maps.Copy(annotations, r.annotationsOf(newest.runInfo))
 		}
 	}
-	notes[noteRescuing], notes[tree.AttributeMessage] = nil, []byte(`"the latest state, after a repair"`)
-	notes[noteRescued], _ = json.Marshal(r.had[max(0, len(r.had)-maxHad):]) // never fails
-	_, err = r.bucket.Replica().CommitStamp(commit.WithStamp(ctx, &commit.Stamp{Annotations: notes}))
+	annotations[annotationRescuing], annotations[tree.AttributeMessage] = nil, []byte(`"the latest state, after a repair"`)
+	// Strings and numbers cannot fail to marshal.
+	annotations[annotationRescued], _ = json.Marshal(r.rescuedRuns[max(0, len(r.rescuedRuns)-maxRememberedRuns):])
+	_, err = r.bucketDB.Replica().CommitStamp(commit.WithStamp(ctx, &commit.Stamp{Annotations: annotations}))
 	return err
 }
 
@@ -162,7 +174,7 @@ func isForgotten(err error) bool {
 	return ok && e.Code == stardust.CodeForgotten
 }
 
-func unlessForgotten(err error) error {
+func ignoreForgotten(err error) error {
 	if isForgotten(err) {
 		return nil
 	}

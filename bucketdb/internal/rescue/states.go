@@ -15,51 +15,57 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// state is a readable commit of either side, or what a forget has left of an import's.
-type state struct {
-	db       *stardust.DB
-	revision int64
-	first    int64 // the first commit of its run
-	shown    int64 // the revision that shows what it left: its own, unless it is forgotten
-	time     time.Time
-	mark     tree.RunInfo
-	// places are the destinations of a backup.
-	places []string
-	// minor says that it is not worth a revision: it changes no node, ends a repair, or is superseded within its backup.
-	minor bool
-	// detour says that a repair brought it back. It may then be older than the commits before it.
-	detour bool
+// commitInfo describes a readable commit of either replica, or what a forget has left of an import's commit.
+type commitInfo struct {
+	db              *stardust.DB
+	revision        int64
+	runStart        int64 // revision of the first commit of the same run
+	visibleRevision int64 // the revision that shows this commit's result: its own, unless that is forgotten
+	time            time.Time
+	runInfo         tree.RunInfo
+	// destinations lists the paths that a backup wrote to. It is empty for other commits.
+	destinations []string
+	// isMinor is true if the commit is not worth restoring as a revision: it changes no node, ends a repair, or is
+	// superseded by a later commit of its backup.
+	isMinor bool
+	// isRescued is true if a repair restored the commit. It may then be older than the commits before it.
+	isRescued bool
 
-	// had says that the bucket has had this lost state, and copy is its revision there, if that is known.
-	had  bool
-	copy int64
+	// isInBucket is true if the bucket has already received this lost commit. bucketRevision is its revision there,
+	// or zero if unknown.
+	isInBucket     bool
+	bucketRevision int64
 }
 
-func (s *state) isEdit() bool      { return !s.minor && len(s.places) == 0 }
-func (s *state) isPut() bool       { return len(s.mark.Destinations) == 0 }
-func (s *state) isForgotten() bool { return s.shown != s.revision }
+// isEdit reports whether the commit is an ordinary change of nodes, as opposed to a backup.
+func (s *commitInfo) isEdit() bool      { return !s.isMinor && len(s.destinations) == 0 }
+func (s *commitInfo) isPut() bool       { return len(s.runInfo.Destinations) == 0 }
+func (s *commitInfo) isForgotten() bool { return s.visibleRevision != s.revision }
 
-// mirrors reports whether a backup has left nothing in its destination but what its sources had.
-func (s *state) mirrors() bool { return s.mark.Finished && !s.mark.Adds }
+// isFullMirror reports whether the backup finished, and left nothing in its destination but what its sources had.
+func (s *commitInfo) isFullMirror() bool { return s.runInfo.Finished && !s.runInfo.Adds }
 
-// replaces reports whether a backup took the place of one that was committed earlier, or of nil.
-func (s *state) replaces(earlier *state) bool {
-	inOrder := !s.detour && !s.isForgotten()
+// supersedes reports whether this backup replaces earlier, a backup that was committed before it. It is true if
+// earlier is nil.
+func (s *commitInfo) supersedes(earlier *commitInfo) bool {
+	inOrder := !s.isRescued && !s.isForgotten()
 	return earlier == nil || inOrder || s.time.After(earlier.time)
 }
 
-// hadRun says how far a run has come in the bucket.
-type hadRun struct {
+// runProgress records how many commits of a run the bucket has received.
+type runProgress struct {
 	ID      string `json:"id"`
 	Commits int64  `json:"commits"`
 }
 
-// maxHad bounds the runs in noteRescued, which remembers them after their commits are forgotten.
-const maxHad = 4096
+// maxRememberedRuns limits the runs in annotationRescued, which remembers restored runs after their commits are
+// forgotten.
+const maxRememberedRuns = 4096
 
-// stateOf returns the state of a commit. One that stands alone gets a run of its own, whose id every replica derives alike.
-func stateOf(db *stardust.DB, t *stardust.Transaction) (*state, error) {
-	s := &state{db: db, revision: t.ID, first: t.ID, shown: t.ID, time: t.Time}
+// commitInfoOf describes transaction t of db. A commit that is not part of a run gets a run of its own, with an id
+// that every replica derives identically.
+func commitInfoOf(db *stardust.DB, t *stardust.Transaction) (*commitInfo, error) {
+	s := &commitInfo{db: db, revision: t.ID, runStart: t.ID, visibleRevision: t.ID, time: t.Time}
 	var adds, edits, endsRepair bool
 	for _, f := range t.Facts {
 		value, set := f.Value.(*stardust.Document)
@@ -67,26 +73,26 @@ func stateOf(db *stardust.DB, t *stardust.Transaction) (*state, error) {
 		case f.Entity != 0:
 			edits = true
 		case !set:
-		case f.Attribute == noteRescuing:
-			s.detour = true
-		case f.Attribute == noteRescued:
+		case f.Attribute == annotationRescuing:
+			s.isRescued = true
+		case f.Attribute == annotationRescued:
 			endsRepair = true
 		case tree.IsRunAttribute(f.Attribute):
-			if err := decode(value, &s.mark); err != nil {
+			if err := decode(value, &s.runInfo); err != nil {
 				return nil, err
 			}
-			adds = adds || s.mark.Adds // in any of its destinations, each of which has a note
+			adds = adds || s.runInfo.Adds // true if true for any destination; each has its own annotation
 		}
 	}
-	if s.mark.ID == "" || endsRepair {
+	if s.runInfo.ID == "" || endsRepair {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%d %d", t.ID, t.Time.UnixNano()))
-		s.mark = tree.RunInfo{ID: fmt.Sprintf("%.8x", sum), Finished: true, Stepwise: true, RunCounts: tree.RunCounts{Commits: 1}}
-		s.minor = endsRepair || !edits
+		s.runInfo = tree.RunInfo{ID: fmt.Sprintf("%.8x", sum), Finished: true, Stepwise: true, RunCounts: tree.RunCounts{Commits: 1}}
+		s.isMinor = endsRepair || !edits
 		return s, nil
 	}
-	s.mark.Adds, s.places = adds, s.mark.Destinations
-	if s.isPut() && s.mark.Command == "put" && !t.Forgotten {
-		s.places = s.mark.Files
+	s.runInfo.Adds, s.destinations = adds, s.runInfo.Destinations
+	if s.isPut() && s.runInfo.Command == "put" && !t.Forgotten {
+		s.destinations = s.runInfo.Files
 	}
 	return s, nil
 }
@@ -99,36 +105,38 @@ func decode(value *stardust.Document, into any) error {
 	return json.Unmarshal(text, into)
 }
 
-// statesOf returns the states of a database, in order. It calls seen, if that is not nil, with every commit.
-func statesOf(ctx context.Context, db *stardust.DB, seen func(*state)) (all []*state, _ error) {
-	runs := make(map[string]*state)
-	var unshown []*state
+// listCommits returns the commits of db in order, without the forgotten and intermediate commits that are not
+// backups. It calls onCommit, if not nil, with every commit.
+func listCommits(ctx context.Context, db *stardust.DB, onCommit func(*commitInfo)) (all []*commitInfo, _ error) {
+	runs := make(map[string]*commitInfo)
+	var unshown []*commitInfo
 	for t, err := range db.Transactions(0) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
-		s, err := stateOf(db, &t)
+		s, err := commitInfoOf(db, &t)
 		if err != nil {
 			return nil, err
 		}
-		if seen != nil {
-			seen(s)
+		if onCommit != nil {
+			onCommit(s)
 		}
-		isPart := s.detour && !s.mark.Finished // of a repair's work on the next state
+		// An intermediate commit of a repair, leading up to the next restored commit.
+		isPart := s.isRescued && !s.runInfo.Finished
 		passed := t.Forgotten || isPart
-		if passed && len(s.places) == 0 {
+		if passed && len(s.destinations) == 0 {
 			continue
 		}
-		earlier := runs[s.mark.ID]
+		earlier := runs[s.runInfo.ID]
 		if earlier != nil {
-			s.first, earlier.minor = earlier.first, len(earlier.places) > 0 && len(s.places) > 0
+			s.runStart, earlier.isMinor = earlier.runStart, len(earlier.destinations) > 0 && len(s.destinations) > 0
 		}
-		all, runs[s.mark.ID] = append(all, s), s
+		all, runs[s.runInfo.ID] = append(all, s), s
 		if t.Forgotten {
 			unshown = append(unshown, s)
-		} else if !s.detour {
+		} else if !s.isRescued {
 			for _, forgotten := range unshown {
-				forgotten.shown = s.revision
+				forgotten.visibleRevision = s.revision
 			}
 			unshown = nil
 		}
@@ -136,124 +144,128 @@ func statesOf(ctx context.Context, db *stardust.DB, seen func(*state)) (all []*s
 	return all, nil
 }
 
-// stateAt returns the last state up to a revision, or nil.
-func stateAt(states []*state, revision int64) *state {
-	next, _ := slices.BinarySearchFunc(states, revision+1, func(s *state, revision int64) int { return cmp.Compare(s.revision, revision) })
+// commitAt returns the last commit at or before revision, or nil.
+func commitAt(states []*commitInfo, revision int64) *commitInfo {
+	next, _ := slices.BinarySearchFunc(states, revision+1, func(s *commitInfo, revision int64) int { return cmp.Compare(s.revision, revision) })
 	if next == 0 {
 		return nil
 	}
 	return states[next-1]
 }
 
-// findStates lists the lost states. A forgotten import is worth a revision only if it is the newest of a destination.
-func (r *rescuer) findStates(ctx context.Context) error {
-	all, err := statesOf(ctx, r.lost, nil)
-	newest := make(map[string]*state)
+// findLostCommits fills r.lostCommits. A forgotten import is worth restoring only if it is the newest of a
+// destination, or is tagged.
+func (r *rescuer) findLostCommits(ctx context.Context) error {
+	all, err := listCommits(ctx, r.lostDB, nil)
+	newest := make(map[string]*commitInfo)
 	for _, s := range all {
-		if s.revision > r.common {
-			r.states = append(r.states, s)
+		if s.revision > r.commonRevision {
+			r.lostCommits = append(r.lostCommits, s)
 		}
-		for _, at := range s.places {
-			if !s.minor && s.replaces(newest[at]) {
+		for _, at := range s.destinations {
+			if !s.isMinor && s.supersedes(newest[at]) {
 				newest[at] = s
 			}
 		}
-		s.minor = s.minor || s.isForgotten()
+		s.isMinor = s.isMinor || s.isForgotten()
 	}
 	for _, s := range newest {
-		s.minor = false
+		s.isMinor = false
 	}
-	tags, errTags := r.lost.Tags()
+	tags, errTags := r.lostDB.Tags()
 	for _, tag := range tags {
-		s := stateAt(r.states, tag.Revision)
-		if s != nil && len(s.places) > 0 {
-			s.minor = false
+		s := commitAt(r.lostCommits, tag.Revision)
+		if s != nil && len(s.destinations) > 0 {
+			s.isMinor = false
 		}
 	}
 	return cmp.Or(err, errTags)
 }
 
-// findHad lists the bucket's states, and finds the lost ones that it has had from another replica or an earlier attempt.
-func (r *rescuer) findHad(ctx context.Context) error {
-	note, err := r.bucket.Replica().Annotation(ctx, noteRescued, r.latest.at)
-	if err == nil && note.Value != nil {
-		err = json.Unmarshal(note.Value, &r.had)
+// findAlreadyRestored lists the bucket's commits, and flags the lost commits that the bucket has already received
+// from another replica or an earlier attempt.
+func (r *rescuer) findAlreadyRestored(ctx context.Context) error {
+	annotation, err := r.bucketDB.Replica().Annotation(ctx, annotationRescued, r.latestRoot.revision)
+	if err == nil && annotation.Value != nil {
+		err = json.Unmarshal(annotation.Value, &r.rescuedRuns)
 	}
 	if err != nil {
 		return err
 	}
-	for _, run := range r.had {
-		r.reached[run.ID] = max(r.reached[run.ID], run.Commits)
+	for _, run := range r.rescuedRuns {
+		r.commitsInBucket[run.ID] = max(r.commitsInBucket[run.ID], run.Commits)
 	}
-	copies := make(map[hadRun]int64)
-	r.theirs, err = statesOf(ctx, r.bucket, func(s *state) {
-		copies[hadRun{s.mark.ID, s.mark.Commits}] = s.revision
-		r.reached[s.mark.ID] = max(r.reached[s.mark.ID], s.mark.Commits)
+	copies := make(map[runProgress]int64)
+	r.bucketCommits, err = listCommits(ctx, r.bucketDB, func(s *commitInfo) {
+		copies[runProgress{s.runInfo.ID, s.runInfo.Commits}] = s.revision
+		r.commitsInBucket[s.runInfo.ID] = max(r.commitsInBucket[s.runInfo.ID], s.runInfo.Commits)
 	})
-	for _, s := range r.theirs {
+	for _, s := range r.bucketCommits {
 		r.addBackup(s)
 	}
-	for _, s := range r.states {
-		s.had, s.copy = r.hasHad(s, ""), copies[hadRun{s.mark.ID, s.mark.Commits}]
+	for _, s := range r.lostCommits {
+		s.isInBucket, s.bucketRevision = r.bucketHasRun(s, ""), copies[runProgress{s.runInfo.ID, s.runInfo.Commits}]
 	}
 	return err
 }
 
-func (r *rescuer) addBackup(s *state) {
-	for _, at := range s.places {
-		if !s.minor {
+func (r *rescuer) addBackup(s *commitInfo) {
+	for _, at := range s.destinations {
+		if !s.isMinor {
 			r.backups[at] = append(r.backups[at], s)
 		}
 	}
 }
 
-// hasHad reports whether a state's run, with an ending, had come that far before this rescue.
-func (r *rescuer) hasHad(s *state, ending string) bool {
-	return r.reached[s.mark.ID+ending] >= max(s.mark.Commits, 1)
+// bucketHasRun reports whether, before this rescue, the bucket had received the run of s up to commit s. suffix is
+// appended to the run's id.
+func (r *rescuer) bucketHasRun(s *commitInfo, suffix string) bool {
+	return r.commitsInBucket[s.runInfo.ID+suffix] >= max(s.runInfo.Commits, 1)
 }
 
-// remember is the counterpart of hasHad, for later rescues.
-func (r *rescuer) remember(s *state, ending string) {
-	r.had = append(r.had, hadRun{s.mark.ID + ending, s.mark.Commits})
+// recordProgress records that the bucket has the run of s up to commit s, so that bucketHasRun reports it in later
+// rescues. suffix is appended to the run's id.
+func (r *rescuer) recordProgress(s *commitInfo, suffix string) {
+	r.rescuedRuns = append(r.rescuedRuns, runProgress{s.runInfo.ID + suffix, s.runInfo.Commits})
 }
 
-// cameBack notes that a lost state is a revision of the bucket.
-func (r *rescuer) cameBack(s *state, revision int64) {
-	s.copy, r.brought[s.mark.ID] = revision, true
-	r.report.States = int64(len(r.brought))
-	r.remember(s, "")
+// recordRestored records that the lost commit s is now the given revision of the bucket.
+func (r *rescuer) recordRestored(s *commitInfo, revision int64) {
+	s.bucketRevision, r.restoredRuns[s.runInfo.ID] = revision, true
+	r.report.RestoredRuns = int64(len(r.restoredRuns))
+	r.recordProgress(s, "")
 	r.addBackup(s)
 }
 
-// stamp returns that of a state's commit. The mark loses the names that the bucket has purged, and
-// what refers to revisions and forgets that it does not have.
-func (r *rescuer) stamp(s *state, t *stardust.Transaction, mark tree.RunInfo) *commit.Stamp {
-	mark.Owed, mark.Ended, mark.PutBefore = nil, nil, nil
-	if slices.ContainsFunc(slices.Concat(mark.Files, mark.Destinations), r.ofBucket.Covers) {
-		mark.Sources = nil
-		mark.Files = slices.DeleteFunc(slices.Clone(mark.Files), r.ofBucket.Covers)
-		mark.Destinations = slices.DeleteFunc(slices.Clone(mark.Destinations), r.ofBucket.Covers)
+// stamp returns the time and annotations for the commit that restores s. It strips from runInfo the paths that the
+// bucket has purged, and references to revisions and forgets that the bucket does not have.
+func (r *rescuer) stamp(s *commitInfo, t *stardust.Transaction, runInfo tree.RunInfo) *commit.Stamp {
+	runInfo.Owed, runInfo.Ended, runInfo.PutBefore = nil, nil, nil
+	if slices.ContainsFunc(slices.Concat(runInfo.Files, runInfo.Destinations), r.bucketPurges.Covers) {
+		runInfo.Sources = nil
+		runInfo.Files = slices.DeleteFunc(slices.Clone(runInfo.Files), r.bucketPurges.Covers)
+		runInfo.Destinations = slices.DeleteFunc(slices.Clone(runInfo.Destinations), r.bucketPurges.Covers)
 	}
-	notes := r.notesOf(mark)
+	annotations := r.annotationsOf(runInfo)
 	for name, text := range map[string]string{tree.AttributeMessage: t.Message(), tree.AttributeAuthor: t.Author()} {
 		if text != "" {
-			notes[name], _ = json.Marshal(text) // never fails for a string
+			annotations[name], _ = json.Marshal(text) // never fails for a string
 		}
 	}
-	return &commit.Stamp{Time: s.time, Annotations: notes}
+	return &commit.Stamp{Time: s.time, Annotations: annotations}
 }
 
-// partStamp returns that of the commits which lead up to a state's.
-func (r *rescuer) partStamp(s *state) *commit.Stamp {
-	mark := tree.RunInfo{ID: s.mark.ID, Command: s.mark.Command, Host: s.mark.Host, Stepwise: s.mark.Stepwise}
-	return &commit.Stamp{Time: s.time, Annotations: r.notesOf(mark)}
+// intermediateStamp returns the time and annotations for the commits that lead up to the one that restores s.
+func (r *rescuer) intermediateStamp(s *commitInfo) *commit.Stamp {
+	runInfo := tree.RunInfo{ID: s.runInfo.ID, Command: s.runInfo.Command, Host: s.runInfo.Host, Stepwise: s.runInfo.Stepwise}
+	return &commit.Stamp{Time: s.time, Annotations: r.annotationsOf(runInfo)}
 }
 
-// notesOf returns the notes of a rescue's commit with a mark.
-func (r *rescuer) notesOf(mark tree.RunInfo) map[string][]byte {
-	notes := map[string][]byte{noteRescuing: strconv.AppendInt(nil, r.latest.at, 10)}
-	for _, name := range mark.Attributes() {
-		notes[name], _ = json.Marshal(mark) // never fails
+// annotationsOf returns the root attributes that a rescue's commit stores for runInfo.
+func (r *rescuer) annotationsOf(runInfo tree.RunInfo) map[string][]byte {
+	annotations := map[string][]byte{annotationRescuing: strconv.AppendInt(nil, r.latestRoot.revision, 10)}
+	for _, name := range runInfo.Attributes() {
+		annotations[name], _ = json.Marshal(runInfo) // a RunInfo cannot fail to marshal
 	}
-	return notes
+	return annotations
 }
