@@ -269,7 +269,7 @@ func (b *Batch) Commit() (BatchResult, error) {
 		return BatchResult{}, nil // a read-only batch saw one consistent revision, so there is nothing to validate
 	}
 	if b.view != nil {
-		for _, coarse := range b.view.staging.Coarse() {
+		for _, coarse := range b.view.staging.DirectoryChecks() {
 			b.edits, b.labels = append(b.edits, coarse), append(b.labels, editLabel{})
 		}
 	}
@@ -361,7 +361,7 @@ func (b *Batch) Put(path string, from io.Reader, options *PutOptions) error {
 
 // WriteFile is like [Batch.Put], but takes the content as a byte slice. It does not retain data.
 func (b *Batch) WriteFile(path string, data []byte, options *PutOptions) error {
-	if b.tree.checkWritable() == nil && b.tree.db.engine().SendsContent() {
+	if b.tree.checkWritable() == nil && b.tree.db.engine().CanInlineContent() {
 		held, err := b.HoldFile(path, data, options)
 		if held {
 			return err
@@ -387,7 +387,7 @@ func (b *Batch) HoldFile(path string, data []byte, options *PutOptions) (held bo
 	if b.Err() != nil {
 		return true, b.Err()
 	}
-	d := b.tree.db.engine().Payloads.Hold(data)
+	d := b.tree.db.engine().Payloads.NewInlineDraft(data)
 	if d == nil {
 		return false, nil
 	}
@@ -423,8 +423,8 @@ func (s *PluginStream) detachDraft() (d *payload.Draft, err error) {
 // commit request can carry it. takeDraft must be called from within s.withUpload.
 func (s *PluginStream) takeDraft(u *payload.Upload) (*payload.Draft, error) {
 	// The holder would not cut inlined content the way an append needs.
-	if s.db.engine().SendsContent() && !payload.IsAppend(s.ctx) {
-		held := u.Hold()
+	if s.db.engine().CanInlineContent() && !payload.IsAppend(s.ctx) {
+		held := u.DetachInline()
 		if held != nil {
 			return held, nil
 		}
@@ -446,7 +446,7 @@ func (b *Batch) addFile(path string, options *PutOptions, store func() (*payload
 		if payload.IsRewrite(b.tree.context()) {
 			d.OfferRecords(b.tree.context())
 		}
-		engine.Bring(&file, d)
+		engine.AttachDraft(&file, d)
 		return file, d, nil
 	})
 }

@@ -176,7 +176,7 @@ func (b *Batch) readAndTrack(view *catalog.View, read commit.Edit) (commit.Found
 	}
 	v.readCount += 1 + len(found.Children)
 	if v.readCount > MaxReads {
-		v.staging.Coarsen()
+		v.staging.TrackReadsByDirectory()
 		return v.staging.Read(view, b.edits, &read)
 	}
 	v.readsSinceEdit[key] = true

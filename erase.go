@@ -113,7 +113,7 @@ func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*E
 		return nil, err
 	}
 	report := newEraseReport(purged, remotes)
-	for _, aside := range db.engine().Container.SetAside() {
+	for _, aside := range db.engine().Container.SetAsidePaths() {
 		message := fmt.Sprintf("%s was set aside earlier, and may have it too; delete that file once you need nothing from it", aside)
 		report.Stays = append(report.Stays, Stay{Reason: StaySetAside, Message: message})
 	}

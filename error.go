@@ -166,7 +166,7 @@ func asError(err error) error {
 		return &Error{Status: StatusNotFound, Code: CodeForgotten, Message: err.Error()}
 	case errors.As(err, &e):
 		return err
-	case errors.Is(err, container.ErrUnerased):
+	case errors.Is(err, container.ErrFailedCommitRemains):
 		return &Error{
 			Status: StatusIO, Code: CodeUnknownOutcome, Err: err,
 			Message: "the disk has failed; the write that met the failure is not there now, but may be after a crash, until a later write succeeds",
@@ -179,7 +179,7 @@ func asError(err error) error {
 		return conflict("", "%v", exists)
 	case errors.Is(err, engine.ErrPartial):
 		return &Error{Status: StatusUnavailable, Code: CodeNotLocal, Message: "the file " + err.Error()}
-	case errors.Is(err, engine.ErrOvertaken):
+	case errors.Is(err, engine.ErrChunkForgotten):
 		return conflict(CodeForgotten, "%v", err)
 	case errors.Is(err, engine.ErrNothingLeft):
 		return &Error{Status: StatusInvalidArgument, Code: CodeNotDatabase, Message: err.Error()}

@@ -121,7 +121,7 @@ func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport,
 	if err := cmp.Or(errRules, errGuard); err != nil {
 		return new(TransferReport), err
 	}
-	common := transferOptions(v.db.engine().Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
+	common := transferOptions(v.db.engine().Payloads.MaxParallelUploads(), o.Workers, o.Progress, o.Problem)
 	common.DryRun, common.Change = o.DryRun, adaptCallback(o.Change, newTransferChange)
 	source := v.newExportSource()
 	defer source.Close()

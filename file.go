@@ -164,7 +164,7 @@ func (v Tree) finishAsFile(stream *PluginStream, file commit.Edit) (Record, erro
 
 // changeWithContent returns a change that consists of the put edit file, with the draft d as its content.
 func changeWithContent(file commit.Edit, d *payload.Draft) *engine.Change {
-	engine.Bring(&file, d)
+	engine.AttachDraft(&file, d)
 	change := changeOf(file)
 	change.Drafts = []*payload.Draft{d}
 	return change

@@ -50,7 +50,7 @@ func (v Tree) History(entity int64) ([]Version, error) {
 		})
 		if err == nil && len(versions) == 0 {
 			gaps, err := view.Gaps()
-			if err == nil && gaps.After(entity) {
+			if err == nil && gaps.HasAfter(entity) {
 				err = &Error{Status: StatusNotFound, Code: CodeForgotten, Message: fmt.Sprintf("entity %d: not in any retained revision; others were forgotten", entity)}
 			}
 			return err

@@ -159,7 +159,7 @@ func (v Tree) runImport(ctx context.Context, into int64, o *ImportOptions, fn im
 		return new(TransferReport), withOp(opImport, err)
 	}
 	v = v.WithContext(ctx)
-	common := transferOptions(v.db.engine().Payloads.Uploads(), o.Workers, o.Progress, o.Problem)
+	common := transferOptions(v.db.engine().Payloads.MaxParallelUploads(), o.Workers, o.Progress, o.Problem)
 	common.DryRun, common.Change = o.DryRun, adaptCallback(o.Change, newTransferChange)
 	index, cipher := v.indexFile(o, into)
 	inner := &importer.Options{
@@ -202,7 +202,7 @@ func (v Tree) importTarget(options RunOptions, into int64, o *ImportOptions, sin
 		run.AddsTo(func(path string) bool {
 			return !o.Delete && !o.DeleteExcluded || slices.Contains(singleFileDestinations, path)
 		})
-		target.Announces = slices.ContainsFunc(options.Destinations, v.isNonEmptyDirectory)
+		target.AnnouncesRun = slices.ContainsFunc(options.Destinations, v.isNonEmptyDirectory)
 	}
 	return ctx, target, nil
 }

@@ -15,7 +15,9 @@ import (
 // Leaving keeps a suspended holder process from blocking a guest's shutdown. Until stop is called, the guest
 // disconnects from a holder that does not answer, which ends the calls that wait for that holder. Close does the
 // same, so Leaving is for a caller that waits for its own calls before Close. It is for use within this module.
-func (db *DB) Leaving() (stop func()) { return db.currentHandle().initialEngine.Leaving() }
+func (db *DB) Leaving() (stop func()) {
+	return db.currentHandle().initialEngine.DisconnectIfHolderSilent()
+}
 
 // Outlast returns a context for a write that should complete even if ctx ends. The returned context ends only when
 // ctx has ended and, in a guest, the holder does not answer. The caller calls stop after the write. Outlast is for
@@ -36,7 +38,7 @@ func (db *DB) Replica() *replica.DB {
 	e := db.engine()
 	return replica.New(replica.Parts{
 		Catalog: e.Catalog, Heap: e.Heap, Payloads: e.Payloads, Queue: e.Queue,
-		Depart: e.DepartForOthers, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
+		Depart: e.DepartForRemoteForget, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
 		CheckAtPath: e.Container.CheckAtPath, Pushes: e.Container, Consistent: &e.Consistent, BeforeUpdate: e.BeforeUpdate,
 		BeforeDecision: db.beforeDecision, Reopen: db.reopen, Fence: e.Fence, WarnStale: &e.WarnStale,
 		Listen: func() (func(context.Context), error) { return db.listenForGuests(container.RankAny) },

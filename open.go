@@ -166,7 +166,7 @@ func openError(path string, err error) error {
 	case errors.Is(err, container.ErrLocked):
 		e.Status, e.Code = StatusConflict, CodeInUse
 		locked, known := errors.AsType[*container.LockedError](err)
-		if known && !locked.ByReader && locked.Claim == "" && !container.RefusedAtOnce(err) {
+		if known && !locked.ByReader && locked.LockFile == "" && !container.RefusedAtOnce(err) {
 			e.Err = fmt.Errorf("%w; programs can write one file together if each opens it with the option shared (Shared in Go); a command with --upstream admits none", err)
 			if system.Windows {
 				e.Err = fmt.Errorf("%w; %w", err, container.ErrNoGuests)
@@ -179,13 +179,13 @@ func openError(path string, err error) error {
 	case errors.Is(err, container.ErrTruncated):
 		e.Status = StatusEvaluationFailed
 		e.Message = "restore the file from a backup, or save all that it still has with Repair, or with stardust check --repair FILE"
-	case errors.Is(err, container.ErrDamaged), errors.Is(err, container.ErrPage), payload.IsDamage(err):
+	case errors.Is(err, container.ErrDamaged), errors.Is(err, container.ErrDamagedPage), payload.IsDamage(err):
 		e.Status = StatusEvaluationFailed
 	case errors.Is(err, container.ErrLogMissing), errors.Is(err, container.ErrLogDamaged), errors.Is(err, container.ErrTornCopy):
 		e.Status, e.Code = StatusEvaluationFailed, CodeLogMissing
 		e.Message = "the latest commits are not there; if you have the log that belongs to the file, put it back beside it; otherwise keep " +
 			"the commits that are left with Options.AcceptMissingLog, or with stardust check --repair --accept-missing-log FILE"
-	case errors.Is(err, container.ErrOccupied):
+	case errors.Is(err, container.ErrAuxNamesTaken):
 		e.Status = StatusConflict
 	case errors.Is(err, container.ErrReadOnly):
 		e.Status, e.Code = StatusUnavailable, CodeReadOnly
@@ -313,7 +313,7 @@ func (db *DB) listenForGuests(minRank container.Rank) (stop func(context.Context
 	served := func() {}
 	// A command admits only RankShared, and protects fresh uploads only while a guest is connected.
 	if minRank != container.RankShared {
-		served = db.engine().Serve()
+		served = db.engine().ProtectUploads()
 	}
 	done := sync.OnceFunc(func() { served(); db.activeCalls.Done() })
 	end := func(ctx context.Context) { server.Shutdown(ctx); done() }
@@ -426,7 +426,7 @@ func openAsHolder(path string, o Options, lockTimeout time.Duration) (*DB, error
 	}
 	if db.initialEngine.Catalog.IsLive() {
 		if o.Shared {
-			return nil, cmp.Or(db.Close(), commit.NoHolder())
+			return nil, cmp.Or(db.Close(), commit.NoHolderError())
 		}
 		return db, nil // a command has no bucket to commit guests' writes to, so it accepts no guests
 	}
@@ -452,7 +452,7 @@ func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) err
 	if db.Encrypted() {
 		o.Encryption = &Encryption{Like: db}
 	}
-	election := engine.Election{Path: db.initialEngine.Container.Path(), LockTimeout: o.LockTimeout, Holds: db.holderDB != nil}
+	election := engine.Election{Path: db.initialEngine.Container.Path(), LockTimeout: o.LockTimeout, IsHolder: db.holderDB != nil}
 	election.Hold = func(lockTimeout time.Duration) error {
 		held, err := openAsHolder(election.Path, o, lockTimeout)
 		if err != nil {

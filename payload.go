@@ -354,9 +354,9 @@ func (v Tree) payloadInfo(digest Digest) (p catalog.Payload, err error) {
 // which that segment ends.
 func (v Tree) segmentChunks(p *catalog.Payload, at int64) (chunks []Chunk, end int64, err error) {
 	err = v.read(func(view *catalog.View) error {
-		found, ends, err := payload.Run(view, p, at)
+		found, ends, err := payload.SegmentChunks(view, p, at)
 		for _, c := range found {
-			chunks = append(chunks, Chunk{c.Digest, c.Size, c.Kept()})
+			chunks = append(chunks, Chunk{c.Digest, c.Size, c.LocalBytes()})
 		}
 		end = ends
 		return err

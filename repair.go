@@ -240,7 +240,7 @@ func Repair(ctx context.Context, path string, options *RepairOptions) (*RepairRe
 	if err != nil {
 		return nil, withOp(op, err)
 	}
-	return &RepairReport{*newSalvageReport(done.Found, done.Plan), done.Aside, done.StillRead}, nil
+	return &RepairReport{*newSalvageReport(done.Found, done.Plan), done.DamagedPath, done.StillRead}, nil
 }
 
 func newSalvageReport(f *salvage.Found, p *salvage.Plan) *SalvageReport {

@@ -46,7 +46,7 @@ func (db *DB) lastRevision(ctx context.Context) (last int64, err error) {
 		return 0, err
 	}
 	defer db.activeCalls.Done()
-	err = db.engine().Catalog.Look(ctx, catalog.Live, func(l *catalog.Lookup) (err error) {
+	err = db.engine().Catalog.WithLookup(ctx, catalog.Live, func(l *catalog.Lookup) (err error) {
 		last, err = l.LastRevision()
 		return err
 	})
@@ -291,7 +291,7 @@ func checkMessage(text string) error {
 func (s *Snapshot) Pin(ctx context.Context) (unpin func(), err error) {
 	db := s.Tree().db
 	err = db.runTask(ctx, "pin", func(ctx context.Context) (err error) {
-		unpin, err = db.engine().PinSurely(ctx, s.revision)
+		unpin, err = db.engine().PinAndVerify(ctx, s.revision)
 		return err
 	})
 	return unpin, err
@@ -309,7 +309,7 @@ func (v Tree) Pin() (_ Tree, unpin func(), _ error) {
 		if err != nil {
 			return v, func() {}, asError(err)
 		}
-		unpin, err = v.db.engine().PinSurely(v.context(), pinned.revision)
+		unpin, err = v.db.engine().PinAndVerify(v.context(), pinned.revision)
 		v.db.activeCalls.Done()
 		if err == nil {
 			return pinned, unpin, nil

@@ -125,7 +125,7 @@ func (v Tree) lookupRows(fn func(*catalog.Lookup) error) error {
 		return err
 	}
 	defer v.db.activeCalls.Done()
-	return v.db.engine().Catalog.Look(v.context(), v.revision, fn)
+	return v.db.engine().Catalog.WithLookup(v.context(), v.revision, fn)
 }
 
 // apply commits a change through the engine. If an edit is refused, the error is a *commit.EditError.

@@ -460,7 +460,7 @@ func (a *commitAttempt) Append(tx *catalog.Tx, group commit.Group) (appended boo
 		ctx.Reset()
 	}
 	p.appendFunc = func(ctx context.Context, b *bucketformat.Batch) error {
-		a.lease.SetSchedulingHint(b, group.TurnGoesOn || b.After != group.After)
+		a.lease.SetSchedulingHint(b, group.TurnContinues || b.After != group.After)
 		isWhole := b.Before == group.Before && b.After == group.After && !b.RemovesRows()
 		return a.log.append(ctx, p.log, b, isWhole)
 	}
@@ -471,7 +471,7 @@ func (a *commitAttempt) Append(tx *catalog.Tx, group commit.Group) (appended boo
 			return bucket.ErrNumberTaken
 		case group.After != group.Before:
 			return p.send(ctx, group.Before, p.beginBatch)
-		case group.Early && a.hasCaughtUp:
+		case group.WaitedBeforeBegin && a.hasCaughtUp:
 			return nil
 		}
 		return a.confirmLatest(ctx, to.Last)

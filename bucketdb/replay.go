@@ -325,18 +325,18 @@ func (r *replayer) swap(keys *container.Sealing) (aside string, err error) {
 	if keys != nil {
 		with = &seal.Credentials{Key: &keys.Key}
 	}
-	old, err := container.OpenWreck(r.path, with)
+	old, err := container.OpenDamagedFile(r.path, with)
 	if err != nil {
 		return "", fmt.Errorf("the file was left as it is: %w", err)
 	}
 	defer old.Close()
-	replayed, err := container.OpenWreck(r.newPath(), with)
+	replayed, err := container.OpenDamagedFile(r.newPath(), with)
 	if err != nil {
 		return "", err
 	}
 	defer replayed.Close()
 	aside = r.path + ".diverged"
-	for n := 2; old.CheckAside(aside) != nil; n++ {
+	for n := 2; old.CheckBackupPath(aside) != nil; n++ {
 		aside = fmt.Sprintf("%s.diverged-%d", r.path, n)
 	}
 	if err := replayed.Supersede(old, aside); err != nil {

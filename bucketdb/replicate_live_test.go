@@ -385,7 +385,7 @@ func TestEveryProcessOfAConsistentServiceSeesOtherMachinesWrites(t *testing.T) {
 	for i, db := range readers {
 		name := fmt.Sprint(i)
 		kit.Must(t, write(other, name), errOf(db.Tree().ReadFile(name)), errOf(db.Tree().Stat(name)))
-		if errOf(db.Tree().WithContext(catalog.AtOnce(t.Context())).Stat(name)) == nil {
+		if errOf(db.Tree().WithContext(catalog.WithMemoryOnly(t.Context())).Stat(name)) == nil {
 			t.Error("a read was answered from memory")
 		}
 	}

@@ -225,7 +225,7 @@ func (s *sender) readDifference(ctx context.Context, from replica.Position) (*fo
 		}
 		// The forget counts are equal, but the receiver may have stopped at a revision before the forgotten ones.
 		gaps, err := s.db.Gaps(ctx)
-		if err != nil || !gaps.Before(s.goal.Transaction).After(from.Transaction) {
+		if err != nil || !gaps.Before(s.goal.Transaction).HasAfter(from.Transaction) {
 			return nil, err
 		}
 	}

@@ -394,7 +394,7 @@ func (s *session) group(first *ask) {
 	for _, a := range writes {
 		switch {
 		case ofBucket:
-			a.revision, a.err = 0, upstream.Of(a.err)
+			a.revision, a.err = 0, upstream.ForWrite(a.err)
 		case err != nil:
 			a.revision, a.err = 0, err
 		}
@@ -436,7 +436,7 @@ func (s *session) attempt(ctx context.Context, group []*ask) error {
 		return err
 	}
 	if err := attempt.Recover(); err != nil {
-		return &commit.UpstreamError{Err: err, Taken: true}
+		return &commit.UpstreamError{Err: err, IsStored: true}
 	}
 	return nil
 }
@@ -450,7 +450,7 @@ func (s *session) write(attempt commit.Attempt, group []*ask) (appended bool, er
 		judged = judged || a.err != nil
 	}
 	if s.tx.at != s.at || judged {
-		appended, err = attempt.Append(nil, commit.Group{Before: s.at, After: s.tx.at, Early: true})
+		appended, err = attempt.Append(nil, commit.Group{Before: s.at, After: s.tx.at, WaitedBeforeBegin: true})
 		if err != nil {
 			return appended, &commit.UpstreamError{Err: err}
 		}

@@ -48,7 +48,7 @@ func TestMemoryComesBack(t *testing.T) {
 	}
 	check := func(what string) {
 		t.Helper()
-		if held := access.Engine(db).Payloads.Held(); held != 0 {
+		if held := access.Engine(db).Payloads.MemoryInUse(); held != 0 {
 			t.Fatalf("after %s, %d bytes of the budget are still in use", what, held)
 		}
 	}
@@ -176,7 +176,7 @@ func TestACanceledImportLeavesNoSpaceTaken(t *testing.T) {
 	if after := taken(db); after != before {
 		t.Errorf("after a canceled import %d bytes are in use, were %d", after, before)
 	}
-	if held := access.Engine(db).Payloads.Held(); held != 0 {
+	if held := access.Engine(db).Payloads.MemoryInUse(); held != 0 {
 		t.Errorf("after a canceled import %d bytes of the budget are in use", held)
 	}
 }
@@ -218,7 +218,7 @@ func TestNoGoroutineOutlivesClose(t *testing.T) {
 		stacks := make([]byte, 1<<20)
 		t.Errorf("%d goroutines, were %d:\n%s", runtime.NumGoroutine(), before, stacks[:runtime.Stack(stacks, true)])
 	}
-	if held := access.Engine(db).Payloads.Held(); held != 0 {
+	if held := access.Engine(db).Payloads.MemoryInUse(); held != 0 {
 		t.Errorf("after Close %d bytes of the budget are in use", held)
 	}
 }

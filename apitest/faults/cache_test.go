@@ -44,7 +44,7 @@ func TestOnlyAFileThatWasReadTwiceComesFromMemory(t *testing.T) {
 		u.put("once", once)
 		u.put("twice", twice)
 		u.expectFile("once", once)
-		cached := access.Engine(u.DB).Payloads.Cached()
+		cached := access.Engine(u.DB).Payloads.CachedBytes()
 		if cached != 0 {
 			t.Errorf("a first read left %d bytes in the cache", cached)
 		}
@@ -105,7 +105,7 @@ func TestACachedFileIsNotReadAfterItIsForgotten(t *testing.T) {
 	}
 	u.put("f", []byte("new"))
 	u.must(u.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}))
-	cached := access.Engine(u.DB).Payloads.Cached()
+	cached := access.Engine(u.DB).Payloads.CachedBytes()
 	if cached != 0 {
 		t.Errorf("the cache still has %d bytes", cached)
 	}
@@ -142,7 +142,7 @@ func TestNoHandleServesACachedFileThatHasChanged(t *testing.T) {
 			for range 3 {
 				u.expectFile("f", content)
 			}
-			if access.Engine(u.DB).Payloads.Cached() == 0 {
+			if access.Engine(u.DB).Payloads.CachedBytes() == 0 {
 				t.Fatal("the file is not cached")
 			}
 		}
@@ -191,8 +191,8 @@ func TestCachedFilesStayInTheBudgetAndGiveWayToAnUpload(t *testing.T) {
 	}
 	readers.Wait()
 	store := access.Engine(db).Payloads
-	if store.Cached() < budget/2 || store.Cached() > budget || store.Held() != 0 {
-		t.Errorf("%d bytes are cached, and %d held", store.Cached(), store.Held())
+	if store.CachedBytes() < budget/2 || store.CachedBytes() > budget || store.MemoryInUse() != 0 {
+		t.Errorf("%d bytes are cached, and %d held", store.CachedBytes(), store.MemoryInUse())
 	}
 	upload, err := tree.Upload()
 	u.must(nil, err)
@@ -201,8 +201,8 @@ func TestCachedFilesStayInTheBudgetAndGiveWayToAnUpload(t *testing.T) {
 	for i := range 12 {
 		u.expectFile(strconv.Itoa(i/3), content(i/3))
 	}
-	if store.Cached() != 0 {
-		t.Errorf("%d bytes are cached beside the upload", store.Cached())
+	if store.CachedBytes() != 0 {
+		t.Errorf("%d bytes are cached beside the upload", store.CachedBytes())
 	}
 }
 

@@ -128,7 +128,7 @@ func TestContextsEndCopies(t *testing.T) {
 	if reader.Close() != nil || upload.Close() != nil {
 		t.Error("close")
 	}
-	if held := access.Engine(db).Payloads.Held(); held != 0 {
+	if held := access.Engine(db).Payloads.MemoryInUse(); held != 0 {
 		t.Errorf("%d bytes of memory are in use", held)
 	}
 }
@@ -183,7 +183,7 @@ func TestCloseWaitsForNoSourceOrTarget(t *testing.T) {
 			t.Errorf("a copy ended with %v", err)
 		}
 	}
-	if held := access.Engine(db).Payloads.Held(); held != 0 {
+	if held := access.Engine(db).Payloads.MemoryInUse(); held != 0 {
 		t.Errorf("%d bytes of memory are in use", held)
 	}
 }

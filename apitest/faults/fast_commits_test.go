@@ -272,7 +272,7 @@ func TestAnEraseLeavesNoCarriedCopy(t *testing.T) {
 		}
 		u.put("secret", secret)
 		u.put("other", noise.Bytes(1, size))
-		u.must(access.Engine(u.DB).Catalog.WithEmptyLog(t.Context(), func() error { return nil }))
+		u.must(access.Engine(u.DB).Catalog.WithEmptyWAL(t.Context(), func() error { return nil }))
 		if count(secret[:32]) < 2 {
 			t.Fatal("no copy was carried")
 		}

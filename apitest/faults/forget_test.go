@@ -367,10 +367,10 @@ func TestForgottenChunksLeaveTheCache(t *testing.T) {
 	u.must(nil, err)
 	u.must(reader.ReadAt(make([]byte, 10), 5))
 	u.must(nil, reader.Close())
-	before := access.Engine(u.DB).Payloads.Cached()
+	before := access.Engine(u.DB).Payloads.CachedBytes()
 	u.put("f", nil)
 	u.must(u.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}))
-	if after := access.Engine(u.DB).Payloads.Cached(); before == 0 || after != 0 {
+	if after := access.Engine(u.DB).Payloads.CachedBytes(); before == 0 || after != 0 {
 		t.Errorf("the caches had %d bytes, and have %d", before, after)
 	}
 }
@@ -483,7 +483,7 @@ func forgetAfterLostWrite(t *testing.T, page int64, asGuest bool) (report *stard
 	u.must(nil, err)
 	defer u.Close()
 	settle := func() []byte {
-		u.must(access.Engine(u.DB).Catalog.WithEmptyLog(t.Context(), func() error { return nil }))
+		u.must(access.Engine(u.DB).Catalog.WithEmptyWAL(t.Context(), func() error { return nil }))
 		return u.read(u.path)
 	}
 	large, shared := noise.Bytes(1, 1000), noise.Bytes(2, 100)

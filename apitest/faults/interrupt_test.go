@@ -195,7 +195,7 @@ func wantNothingLeft(t *testing.T, holder, caller *stardust.DB) {
 				left = append(left, fmt.Sprintf("pins of kind %d: %v", kind, pins))
 			}
 		}
-		held := access.Engine(holder).Payloads.Held() + access.Engine(caller).Payloads.Held()
+		held := access.Engine(holder).Payloads.MemoryInUse() + access.Engine(caller).Payloads.MemoryInUse()
 		if held != 0 {
 			left = append(left, fmt.Sprint(held, " bytes of memory"))
 		}

@@ -73,7 +73,7 @@ func TestJoiningTakesAllItsBuffersFromTheBudget(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = db.Tree().PutJoined("joined", []stardust.Digest{digestOf(part), digestOf(part)}, nil)
-		if held := access.Engine(db).Payloads.Held(); !errors.Is(err, want) || held != 0 {
+		if held := access.Engine(db).Payloads.MemoryInUse(); !errors.Is(err, want) || held != 0 {
 			t.Errorf("a budget of %d bytes: %v, want %v; %d bytes are still in use", budget, err, want, held)
 		}
 		if err := db.Close(); err != nil {

@@ -218,7 +218,7 @@ func TestACommitElsewhereDropsOnlyTheRowsThatItChanges(t *testing.T) {
 		questions := questionsAbout(readOnly)
 		ok(t, c.commit())
 		wantSameAnswers(t, c.name, readOnly, uncached, questions)
-		_, err := reader.WithContext(catalog.AtOnce(t.Context())).Resolve("/calm")
+		_, err := reader.WithContext(catalog.WithMemoryOnly(t.Context())).Resolve("/calm")
 		if errors.Is(err, catalog.ErrWouldWait) != c.dropsAll {
 			t.Errorf("after %s, a look at another file in memory: %v", c.name, err)
 		}

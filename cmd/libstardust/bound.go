@@ -24,7 +24,7 @@ func stardust_db_bind(handle C.stardust_db, cancel C.stardust_cancel, flags C.st
 		return fail(err)
 	}
 	if flags&C.STARDUST_AT_ONCE != 0 {
-		ctx = catalog.AtOnce(ctx)
+		ctx = catalog.WithMemoryOnly(ctx)
 	}
 	bound := &database{opened: d.opened, bound: true, background: flags&C.STARDUST_BACKGROUND != 0}
 	bound.ctx = bound.knowingOwner(ctx)

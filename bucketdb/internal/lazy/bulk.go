@@ -21,9 +21,9 @@ import (
 func (r chunkSource) Bulk() bool { return r.f.keep != KeepAll && r.f.keep != KeepPacks }
 
 // ReadAll implements payload.BulkUpstream.
-func (r chunkSource) ReadAll(ctx context.Context, chunks []*payload.Wanted) {
+func (r chunkSource) ReadAll(ctx context.Context, chunks []*payload.ChunkRequest) {
 	f := r.f
-	bulk := &bulkRead{Fetcher: f, pending: make(map[int64]*payload.Wanted, len(chunks))}
+	bulk := &bulkRead{Fetcher: f, pending: make(map[int64]*payload.ChunkRequest, len(chunks))}
 	for _, w := range chunks {
 		bulk.pending[w.Chunk.ID] = w
 	}
@@ -55,7 +55,7 @@ func (f *Fetcher) beginWork() bool {
 type bulkRead struct {
 	*Fetcher
 	pendingMu sync.Mutex
-	pending   map[int64]*payload.Wanted // the chunks not yet delivered, by row id; guarded by pendingMu
+	pending   map[int64]*payload.ChunkRequest // the chunks not yet delivered, by row id; guarded by pendingMu
 }
 
 // fetchAll fetches the pending chunks. After a damage error it reloads their locations and tries once more, since a

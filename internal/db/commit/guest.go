@@ -28,10 +28,10 @@ type Proposal struct {
 	At          catalog.Position // the tables' position before the plan; set only for a live file
 }
 
-// IsIn reports whether the proposal was committed: whether the transaction log has a transaction with the
+// IsCommittedIn reports whether the proposal was committed: whether the transaction log has a transaction with the
 // proposal's id, time and facts. p.Time must be set. It returns an error if a forget has made the answer
 // unknowable.
-func (p *Proposal) IsIn(v *catalog.View) (same bool, err error) {
+func (p *Proposal) IsCommittedIn(v *catalog.View) (same bool, err error) {
 	last, err := v.LastRevision()
 	if err != nil || last < p.Next {
 		return false, err

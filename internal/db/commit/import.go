@@ -25,11 +25,11 @@ type Item struct {
 	// Attributes is the node's new value of the attribute attributes.NameFile, as compact JSON. Nil leaves the
 	// attribute unchanged.
 	Attributes []byte
-	// Speaks lists the metadata fields that Attributes replaces. A listed field that Attributes lacks is removed
+	// ReplacedMembers lists the metadata fields that Attributes replaces. A listed field that Attributes lacks is removed
 	// from an existing node.
-	Speaks attributes.Members
-	// Fresh is true if the item's directory has only been planned and not committed, and is therefore empty.
-	Fresh bool
+	ReplacedMembers attributes.Members
+	// HasNewParent is true if the item's directory has only been planned and not committed, and is therefore empty.
+	HasNewParent bool
 	// Replace allows a directory item to replace a file, and a file item to replace an empty directory.
 	Replace bool
 
@@ -51,9 +51,9 @@ type Outcome int
 const (
 	Unchanged Outcome = iota // the node already existed with the same content
 	Created
-	Updated   // the file got new content, or its metadata changed
-	Moved     // the file was moved from another path
-	Described // the node is unchanged, but more metadata is recorded for it
+	Updated       // the file got new content, or its metadata changed
+	Moved         // the file was moved from another path
+	MetadataAdded // the node is unchanged, but more metadata is recorded for it
 )
 
 // Moves configures how an import detects moved files. A file beneath the directory Into can be the source of a move
@@ -120,7 +120,7 @@ func (p *Plan) parentOf(item *Item, items []Item, parents map[int64]error) (pare
 		directory := &items[item.Under-1]
 		return directory.Entity, directory.Outcome == Created, nil
 	}
-	if item.Fresh {
+	if item.HasNewParent {
 		return item.Parent, true, nil
 	}
 	err, known := parents[item.Parent]
@@ -171,7 +171,7 @@ func (p *Plan) updateItem(item *Item, old *catalog.Node) error {
 	item.Entity, item.Revision = old.Entity, old.Revision
 	if item.File && old.Digest != item.Digest {
 		item.Outcome = Updated
-		item.Speaks |= attributes.MemberLink // its hard links were those of the old content
+		item.ReplacedMembers |= attributes.MemberLink // its hard links were those of the old content
 		if err := p.setContent(old.Entity, item.Digest, nil, item.Attributes != nil); err != nil {
 			return err
 		}
@@ -194,13 +194,13 @@ func (p *Plan) removeOtherKind(item *Item, old *catalog.Node) error {
 
 // updateItemMetadata plans the file metadata of an item whose node already exists, and updates the item's Outcome.
 func (p *Plan) updateItemMetadata(item *Item) error {
-	changed, err := p.updateMetadata(item.Entity, item.Attributes, item.Speaks, item.Outcome == Updated)
+	changed, err := p.updateMetadata(item.Entity, item.Attributes, item.ReplacedMembers, item.Outcome == Updated)
 	if !changed || item.Outcome != Unchanged {
 		return err
 	}
 	old, err := p.tx.Attribute(item.Entity, attributes.NameFile)
-	item.Outcome = Described
-	if attributes.Changed(old, attributes.Renew(old, item.Attributes, item.Speaks, false)) {
+	item.Outcome = MetadataAdded
+	if attributes.Changed(old, attributes.Renew(old, item.Attributes, item.ReplacedMembers, false)) {
 		item.Outcome = Updated
 	}
 	return err

@@ -63,8 +63,8 @@ func (p *Plan) state() tree.State {
 	return &p.tx.View
 }
 
-// Changes reports whether the plan has any facts. If so, its commit gets the revision that Next returns.
-func (p *Plan) Changes() bool { return len(p.facts) > 0 }
+// HasFacts reports whether the plan has any facts. If so, its commit gets the revision that Next returns.
+func (p *Plan) HasFacts() bool { return len(p.facts) > 0 }
 
 // Next returns the next id of the sequence shared by entities and transactions.
 func (p *Plan) Next() int64 { return p.nextID }
@@ -190,8 +190,8 @@ type Result struct {
 	Deduplicated bool
 }
 
-// Committed sets the commit's revision in the result, and in each of its nodes that the commit changed.
-func (r *Result) Committed(revision int64) {
+// SetRevision sets the commit's revision in the result, and in each of its nodes that the commit changed.
+func (r *Result) SetRevision(revision int64) {
 	r.Revision = revision
 	for i := range r.Nodes {
 		if r.Nodes[i].Entity != catalog.Root {
@@ -213,7 +213,7 @@ func (e *EditError) Error() string { return e.Err.Error() }
 func (e *EditError) Unwrap() error { return e.Err }
 
 // Apply plans a list of edits. The plan must contain nothing else. The caller must publish the content of edits
-// that have Brings set, and call [Result.Committed] after the commit. If an edit is refused, the error is an
+// that have Brings set, and call [Result.SetRevision] after the commit. If an edit is refused, the error is an
 // [*EditError].
 func (p *Plan) Apply(edits *Edits) (Result, error) {
 	if len(edits.List) == 1 && !edits.Describe && edits.Carried == nil && !edits.isBatch() { // a single edit needs no overlay
@@ -239,13 +239,13 @@ func (p *Plan) Apply(edits *Edits) (Result, error) {
 		p.annotateBatch(r.Nodes, edits.Carried)
 	}
 	if edits.Describe {
-		return r, r.Describe(o)
+		return r, r.LoadAttributes(o)
 	}
 	return r, nil
 }
 
-// Describe sets r.Attributes to the attributes that the last edit's node has in v.
-func (r *Result) Describe(v tree.State) error {
+// LoadAttributes sets r.Attributes to the attributes that the last edit's node has in v.
+func (r *Result) LoadAttributes(v tree.State) error {
 	r.Attributes = make(map[string][]byte)
 	return v.Attributes(r.Nodes[len(r.Nodes)-1].Entity, func(name string, value []byte) bool {
 		r.Attributes[name] = value
@@ -361,24 +361,24 @@ func (p *Plan) applyStamp(ctx context.Context) {
 	}
 }
 
-// Top holds the metadata for an import's destination directory. Its fields have the same meaning as the fields of
+// DestinationMetadata holds the metadata for an import's destination directory. Its fields have the same meaning as the fields of
 // [Item].
-type Top struct {
-	Entity     int64
-	Attributes []byte
-	Speaks     attributes.Members
+type DestinationMetadata struct {
+	Entity          int64
+	Attributes      []byte
+	ReplacedMembers attributes.Members
 }
 
 // Change returns the name and the new value of the directory's metadata attribute. The value is nil if the metadata
 // is unchanged. Unless withTime is set, a different modification time alone is not a change, because files that are
 // not imported also change that time.
-func (t *Top) Change(v *catalog.View, withTime bool) (name string, value []byte, _ error) {
+func (t *DestinationMetadata) Change(v *catalog.View, withTime bool) (name string, value []byte, _ error) {
 	name = attributes.NameFile
 	if t.Entity == catalog.Root {
 		name = attributes.NameRoot
 	}
 	old, err := tree.FileAttribute(v, t.Entity)
-	value = attributes.Renew(old, t.Attributes, t.Speaks, false)
+	value = attributes.Renew(old, t.Attributes, t.ReplacedMembers, false)
 	before, _ := attributes.Decode(old) // an old value that cannot be decoded is replaced
 	now, _ := attributes.Decode(value)
 	if !withTime {
@@ -391,7 +391,7 @@ func (t *Top) Change(v *catalog.View, withTime bool) (name string, value []byte,
 }
 
 // DescribeTop plans the metadata of an import's destination directory. Call it last in a plan. top may be nil.
-func (p *Plan) DescribeTop(top *Top) error {
+func (p *Plan) DescribeTop(top *DestinationMetadata) error {
 	if top == nil {
 		return nil
 	}
@@ -408,16 +408,16 @@ func (p *Plan) DescribeTop(top *Top) error {
 	return err
 }
 
-// Previews runs the successive plans of a dry run, and remembers their effects without committing them. The zero
+// DryRun runs the successive plans of a dry run, and remembers their effects without committing them. The zero
 // value is ready to use.
-type Previews struct {
+type DryRun struct {
 	allocated int64          // the number of entities that earlier plans allocated
 	vacated   map[int64]bool // the nodes that earlier plans removed or moved
 }
 
 // Run runs a plan and discards its facts. The plan must not write to its Tx. It makes the same decisions and
 // refusals as a real write would make after the earlier plans of the dry run.
-func (s *Previews) Run(v *catalog.View, plan func(*Plan) error) error {
+func (s *DryRun) Run(v *catalog.View, plan func(*Plan) error) error {
 	last, err := v.LastRevision()
 	if err != nil {
 		return err

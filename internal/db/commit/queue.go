@@ -98,7 +98,7 @@ type request struct {
 	// waitFlushed blocks until the write's chunks are durable. It is nil if there is nothing to wait for.
 	waitFlushed func() error
 
-	// isEarly is true if the write was already waiting when Upstream.Begin was called; see [Group.Early].
+	// isEarly is true if the write was already waiting when Upstream.Begin was called; see [Group.WaitedBeforeBegin].
 	isEarly bool
 
 	// claimed is set by whoever comes first: the queue when it starts the write, or the caller when it gives up
@@ -294,7 +294,7 @@ func (q *Queue) commitGroup(group []*request) {
 	}
 	if upstream, ok := errors.AsType[*UpstreamError](err); ok {
 		for _, r := range pending {
-			r.fail(upstream.Of(r.err))
+			r.fail(upstream.ForWrite(r.err))
 		}
 		return
 	}

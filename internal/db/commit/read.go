@@ -68,26 +68,26 @@ func (s *Staging) Read(v *catalog.View, edits []Edit, read *Edit) (Found, error)
 	return found, err
 }
 
-// Coarsen resets the staging, and starts to track which directories are accessed. The single edit that
-// [Staging.Coarse] returns then covers all later reads.
-func (s *Staging) Coarsen() {
+// TrackReadsByDirectory resets the staging, and starts to track which directories are accessed. The single edit that
+// [Staging.DirectoryChecks] returns then covers all later reads.
+func (s *Staging) TrackReadsByDirectory() {
 	s.overlay, s.nextID = newOverlay(nil, s.overlay.firstNew), s.overlay.firstNew
 	s.overlay.accessedDirs = make(map[int64]bool)
 }
 
-// Coarse returns one edit that checks all reads since [Staging.Coarsen], by directory. It returns nil if
+// DirectoryChecks returns one edit that checks all reads since [Staging.TrackReadsByDirectory], by directory. It returns nil if
 // that method was not called.
-func (s *Staging) Coarse() []Edit {
+func (s *Staging) DirectoryChecks() []Edit {
 	if s.overlay.accessedDirs == nil {
 		return nil
 	}
-	return []Edit{{Verb: AsBefore, Expected: s.overlay.firstNew - 1, Directories: slices.Sorted(maps.Keys(s.overlay.accessedDirs))}}
+	return []Edit{{Verb: RequireUnchangedDirs, Expected: s.overlay.firstNew - 1, Directories: slices.Sorted(maps.Keys(s.overlay.accessedDirs))}}
 }
 
 // Advance returns a new Staging with the same edits on a later revision, which v must show. It returns the refusal
 // that a commit of the edits would get at that revision.
 func (s *Staging) Advance(v *catalog.View, revision int64, edits []Edit) (*Staging, error) {
-	for _, coarse := range s.Coarse() {
+	for _, coarse := range s.DirectoryChecks() {
 		if err := coarse.requireUnchangedDirs(v); err != nil {
 			return nil, err
 		}
@@ -232,7 +232,7 @@ func (p *Plan) recheck(e *Edit) error {
 	return e.At.refuse(tree.Stale, "another writer has changed it since it was read; run the transaction again")
 }
 
-// requireUnchangedDirs checks an AsBefore edit. It refuses if any entry of e.Directories may have changed since the
+// requireUnchangedDirs checks an RequireUnchangedDirs edit. It refuses if any entry of e.Directories may have changed since the
 // revision e.Expected.
 func (e *Edit) requireUnchangedDirs(v *catalog.View) error {
 	stale := tree.Refuse(tree.Stale, "another writer has changed a directory that the transaction has looked into; run it again")

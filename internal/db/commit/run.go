@@ -88,8 +88,8 @@ func (r *Run) Announce(ctx context.Context) error {
 	return err
 }
 
-// Fail adds n to the run's count of items that could not be imported.
-func (r *Run) Fail(n int64) {
+// AddFailures adds n to the run's count of items that could not be imported.
+func (r *Run) AddFailures(n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.info.Failed += n

@@ -69,9 +69,9 @@ func (q *Queue) FindTurn(id TurnID) *Turn {
 	return t
 }
 
-// Hurry ends the active turn if it belongs to a retried transaction or is abandoned. Call it when a waiting write
+// YieldActiveTurn ends the active turn if it belongs to a retried transaction or is abandoned. Call it when a waiting write
 // is about to give up, at a deadline that its context does not carry.
-func (q *Queue) Hurry() {
+func (q *Queue) YieldActiveTurn() {
 	t, _ := q.line.activeTurn()
 	if t != nil {
 		t.yield()

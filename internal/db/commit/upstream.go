@@ -13,7 +13,7 @@ import (
 )
 
 // Upstream is a remote authority for commits: a group of writes takes effect when the upstream has stored it. An
-// Upstream applies the commits of other machines locally through [Queue.ApplyOthers]. Its methods may be called
+// Upstream applies the commits of other machines locally through [Queue.ApplyRemoteCommits]. Its methods may be called
 // concurrently.
 type Upstream interface {
 	// Begin waits until this machine should try to commit a group. It is not called again before the returned
@@ -62,11 +62,11 @@ type Attempt interface {
 // Group describes the writes that share one SQLite transaction.
 type Group struct {
 	Before, After catalog.Position
-	// Early is true if all the group's writes were already waiting when [Upstream.Begin] was called.
-	Early bool
-	// TurnGoesOn is true if the writes happen during a turn but are not the turn's commit, so the turn continues
+	// WaitedBeforeBegin is true if all the group's writes were already waiting when [Upstream.Begin] was called.
+	WaitedBeforeBegin bool
+	// TurnContinues is true if the writes happen during a turn but are not the turn's commit, so the turn continues
 	// afterwards.
-	TurnGoesOn bool
+	TurnContinues bool
 }
 
 // ErrUpstreamAhead is returned by [Attempt.Append] if another machine has committed first.
@@ -76,15 +76,15 @@ var ErrUpstreamAhead = errors.New("the upstream has commits that are not here")
 // stored the group nevertheless.
 type UpstreamError struct {
 	Err error
-	// Taken is true if the upstream is known to have stored the group.
-	Taken bool
+	// IsStored is true if the upstream is known to have stored the group.
+	IsStored bool
 }
 
-// Of returns the error for one write of the group. refused is that write's own refusal, or nil. The refusal is
+// ForWrite returns the error for one write of the group. refused is that write's own refusal, or nil. The refusal is
 // returned only if the upstream has stored the group, because only then has the upstream the state that the write's
 // plan saw. Otherwise Of returns e.
-func (e *UpstreamError) Of(refused error) error {
-	if e.Taken && refused != nil {
+func (e *UpstreamError) ForWrite(refused error) error {
+	if e.IsStored && refused != nil {
 		return refused
 	}
 	return e
@@ -108,11 +108,11 @@ func (q *Queue) Attach(ctx context.Context, u Upstream) error {
 // HasUpstream reports whether commits go to an upstream.
 func (q *Queue) HasUpstream() bool { return q.upstream.Load() != nil }
 
-// CatchUp calls [Upstream.CatchUp]. It returns the error of NoHolder if there is no upstream, and ErrHeld if new
+// CatchUp calls [Upstream.CatchUp]. It returns the error of NoHolderError if there is no upstream, and ErrHeld if new
 // commits cannot be applied because writes are on hold.
 func (q *Queue) CatchUp(ctx context.Context) error {
 	if !q.HasUpstream() {
-		return NoHolder()
+		return NoHolderError()
 	}
 	return (*q.upstream.Load()).CatchUp(withArrival(ctx, now()))
 }
@@ -124,7 +124,7 @@ func (q *Queue) IsReachable() bool { return q.HasUpstream() && (*q.upstream.Load
 // nothing, except that it fails for a live file.
 func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
 	if !q.HasUpstream() && q.catalog.IsLive() {
-		return NoHolder()
+		return NoHolderError()
 	}
 	if !q.HasUpstream() {
 		return nil
@@ -166,8 +166,8 @@ func (q *Queue) releaseReservation() {
 	}
 }
 
-// NoHolder returns the error for a write to a live file when no holder is connected to the bucket.
-func NoHolder() error {
+// NoHolderError returns the error for a write to a live file when no holder is connected to the bucket.
+func NoHolderError() error {
 	return &status.Error{
 		Status: status.Unavailable, Code: status.CodeNoHolder,
 		Message: "nothing was written: only stardust replicate --live can write to this file, and that does not run or has not reached its bucket",
@@ -181,7 +181,7 @@ func (q *Queue) planWrite(p *Plan, w *Write) error {
 		return p.run(w)
 	}
 	if !w.Local {
-		return NoHolder()
+		return NoHolderError()
 	}
 	before, err := p.tx.Position()
 	if err != nil {
@@ -192,15 +192,15 @@ func (q *Queue) planWrite(p *Plan, w *Write) error {
 	}
 	after, err := p.tx.Position()
 	if err == nil && (after != before || len(p.facts) > 0) {
-		return NoHolder()
+		return NoHolderError()
 	}
 	return err
 }
 
-// Aside commits a change that is local to this file, such as a chunk's offset. The change is not recorded in the
+// WriteLocal commits a change that is local to this file, such as a chunk's offset. The change is not recorded in the
 // transaction log, and bypasses the upstream. If chunks is set, appended chunks are made durable first. It returns
 // ErrHeld while writes are on hold.
-func (q *Queue) Aside(ctx context.Context, chunks bool, write func(*catalog.Tx) error) error {
+func (q *Queue) WriteLocal(ctx context.Context, chunks bool, write func(*catalog.Tx) error) error {
 	return q.runStandalone(ctx, func() error {
 		if chunks {
 			if err := q.syncChunks(); err != nil {
@@ -211,9 +211,9 @@ func (q *Queue) Aside(ctx context.Context, chunks bool, write func(*catalog.Tx) 
 	})
 }
 
-// AsideFreeing commits a change that is local to this file and frees space. On a full disk, the change may use the
+// WriteLocalFreeing commits a change that is local to this file and frees space. On a full disk, the change may use the
 // reserved space; see [Write.Frees].
-func (q *Queue) AsideFreeing(ctx context.Context, write func(*catalog.Tx) error) error {
+func (q *Queue) WriteLocalFreeing(ctx context.Context, write func(*catalog.Tx) error) error {
 	return q.runStandalone(ctx, func() error {
 		return q.WithReserve(func() error { return q.catalog.Write(context.Background(), write) })
 	})
@@ -246,10 +246,10 @@ func (q *Queue) runStandaloneRequests(group []*request) []*request {
 	return writes
 }
 
-// ApplyOthers commits a plan that applies what other machines wrote to the upstream. Their chunks must already have
+// ApplyRemoteCommits commits a plan that applies what other machines wrote to the upstream. Their chunks must already have
 // been appended to the file. It returns ErrHeld while writes are on hold.
-func (q *Queue) ApplyOthers(ctx context.Context, chunks bool, plan func(*Plan) error) error {
-	return q.Aside(ctx, chunks, func(tx *catalog.Tx) error {
+func (q *Queue) ApplyRemoteCommits(ctx context.Context, chunks bool, plan func(*Plan) error) error {
+	return q.WriteLocal(ctx, chunks, func(tx *catalog.Tx) error {
 		p := &Plan{tx: tx, nextID: q.nextID}
 		tx.OnCommit(func() { q.nextID = p.nextID })
 		return plan(p)
@@ -272,7 +272,7 @@ func (q *Queue) writeOrRecover(group []*request) error {
 		return err
 	}
 	if err := q.recoverGroup(); err != nil {
-		return &UpstreamError{Err: err, Taken: true}
+		return &UpstreamError{Err: err, IsStored: true}
 	}
 	return nil
 }
@@ -284,9 +284,9 @@ type priorityWrite struct {
 	done func(error)
 }
 
-// Ahead schedules w to be committed before the next group, or before the current group runs again. done is called
+// CommitBeforeNextGroup schedules w to be committed before the next group, or before the current group runs again. done is called
 // with w's outcome. Only a plan, or a function given to Tx.OnCommit, may call it.
-func (q *Queue) Ahead(w Write, done func(error)) {
+func (q *Queue) CommitBeforeNextGroup(w Write, done func(error)) {
 	q.priorityWrites = append(q.priorityWrites, priorityWrite{w, done})
 }
 
@@ -319,11 +319,11 @@ func (q *Queue) appendUpstream(tx *catalog.Tx, writes []*request, before catalog
 		return false, ErrUpstreamAhead
 	}
 	q.line.mu.Lock()
-	group := Group{Before: before, After: after, Early: true, TurnGoesOn: q.line.turn != nil}
+	group := Group{Before: before, After: after, WaitedBeforeBegin: true, TurnContinues: q.line.turn != nil}
 	q.line.mu.Unlock()
 	for _, r := range writes {
-		group.Early = group.Early && r.isEarly
-		group.TurnGoesOn = group.TurnGoesOn && r.Local
+		group.WaitedBeforeBegin = group.WaitedBeforeBegin && r.isEarly
+		group.TurnContinues = group.TurnContinues && r.Local
 	}
 	appended, err = q.waitlist.attempt.Append(tx, group)
 	if err != nil {

@@ -78,7 +78,7 @@ func (u *fakeUpstream) Append(_ *catalog.Tx, group Group) (bool, error) {
 func (u *fakeUpstream) CatchUp(ctx context.Context) error {
 	u.calls = append(u.calls, "follow")
 	for ; u.followErr == nil && len(u.ahead) > 0; u.ahead = u.ahead[1:] {
-		if err := u.queue.ApplyOthers(ctx, false, func(p *Plan) error { return p.Replay(u.ahead[0]) }); err != nil {
+		if err := u.queue.ApplyRemoteCommits(ctx, false, func(p *Plan) error { return p.Replay(u.ahead[0]) }); err != nil {
 			return err
 		}
 	}

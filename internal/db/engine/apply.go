@@ -62,7 +62,7 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 		return r, err
 	}
 	revision, err := e.Queue.Commit(ctx, write)
-	r.Committed(revision)
+	r.SetRevision(revision)
 	return r, err
 }
 
@@ -81,7 +81,7 @@ func (e *Engine) prepare(ctx context.Context, w *commit.Write, drafts ...*payloa
 // isFromReplacedFile reports whether a draft is stored in a database file that a restore has since replaced. d may
 // be nil.
 func (e *Engine) isFromReplacedFile(d *payload.Draft) bool {
-	if d == nil || d.Held() != nil || d.BelongsTo(e.Payloads) {
+	if d == nil || d.InlineContent() != nil || d.BelongsTo(e.Payloads) {
 		return false
 	}
 	return e.predecessor == nil || !d.BelongsTo(e.predecessor.Payloads)
@@ -103,20 +103,20 @@ func (e *Engine) storeBytesAsDraft(ctx context.Context, c *Change) error {
 		return err
 	}
 	c.Bytes, c.Drafts = nil, []*payload.Draft{d}
-	Bring(&c.List[0], d)
+	AttachDraft(&c.List[0], d)
 	return nil
 }
 
-// Bring makes a draft the content of an edit, by setting the edit's digest and size.
-func Bring(edit *commit.Edit, d *payload.Draft) {
+// AttachDraft makes a draft the content of an edit, by setting the edit's digest and size.
+func AttachDraft(edit *commit.Edit, d *payload.Draft) {
 	edit.Digest, edit.Size, edit.Brings = d.Digest(), d.Size(), true
 }
 
 // adoptDraft makes *d a draft that is stored by this engine. An in-memory draft, or a draft of the guest that this
 // engine took over from, is replaced by a copy.
 func (e *Engine) adoptDraft(ctx context.Context, d **payload.Draft) error {
-	if (*d).Held() != nil {
-		stored, err := e.Payloads.DraftOf(ctx, (*d).Held())
+	if (*d).InlineContent() != nil {
+		stored, err := e.Payloads.DraftOf(ctx, (*d).InlineContent())
 		if err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func (c *Change) plan(p *commit.Plan) (commit.Result, error) {
 		}
 		r.Deduplicated = d.Deduplicated()
 	}
-	if c.receipt != nil && p.Changes() {
+	if c.receipt != nil && p.HasFacts() {
 		err = c.receipt.write(p, &r)
 	}
 	return r, err

@@ -79,7 +79,7 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	}
 	err = whileChecking(ctx, copied, func(ctx context.Context) error {
 		err := copied.Write(ctx, func(tx *catalog.Tx) error {
-			return cmp.Or(tx.DropDepartedExcept(catalog.Departed{}), tx.DiscardCopies())
+			return cmp.Or(tx.DropDepartedExcept(catalog.Departed{}), tx.DiscardRecordCopies())
 		})
 		if err != nil {
 			return err
@@ -188,7 +188,7 @@ func (b *backup) copyChunk(ctx context.Context, c *catalog.Chunk, planned *paylo
 	defer buffer.Release()
 	location, gone, err := b.engine.Payloads.CopyStored(ctx, c, planned, buffer.Data, target.Heap)
 	if gone {
-		err = fmt.Errorf("chunk %v %w", c.Digest, ErrOvertaken)
+		err = fmt.Errorf("chunk %v %w", c.Digest, ErrChunkForgotten)
 	}
 	if err != nil {
 		return heap.Location{}, err

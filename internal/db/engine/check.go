@@ -227,11 +227,11 @@ func (e *Engine) requireSoundTables(ctx context.Context) error {
 	defer release()
 	now := e.options.Now()
 	recent := !e.soundnessCheckedAt.IsZero() && now.Sub(e.soundnessCheckedAt).Abs() < recheckAfter
-	if recent && e.Container.Damage() == nil {
+	if recent && e.Container.LastPageDamage() == nil {
 		return nil
 	}
 	e.soundnessCheckedAt = time.Time{}
-	err = e.Catalog.Sound(ctx)
+	err = e.Catalog.CheckLatest(ctx)
 	if err == nil && !e.Container.ReadOnly() {
 		e.soundnessCheckedAt = now
 	}
@@ -245,7 +245,7 @@ func (e *Engine) verifyDecisionInputs(ctx context.Context, d *decision) error {
 		return err
 	}
 	return e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		err := v.Reread()
+		err := v.DropPageCache()
 		if err == nil {
 			_, _, err = readHistory(v, d.Rules, d.Skim)
 		}

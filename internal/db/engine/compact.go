@@ -90,7 +90,7 @@ func (e *Engine) retryWithReserve(write func() error) error {
 	}
 	defer takeBack()
 	// On failure, the WAL just keeps its size.
-	emptyLog := func() { _, _ = e.Catalog.WithEmptyLog(context.Background(), func() error { return nil }) }
+	emptyLog := func() { _, _ = e.Catalog.WithEmptyWAL(context.Background(), func() error { return nil }) }
 	emptyLog()
 	defer emptyLog()
 	return write()
@@ -128,10 +128,10 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err != nil && !errors.Is(err, catalog.ErrFull) { // on a full disk the rows remain, which the report shows
 		return err
 	}
-	if err = c.engine.Catalog.Shorten(ctx); err != nil {
+	if err = c.engine.Catalog.UpgradeSchema(ctx); err != nil {
 		return err
 	}
-	forgotRows, err := c.engine.Catalog.HoldsForgotten(ctx)
+	forgotRows, err := c.engine.Catalog.HasForgottenBytes(ctx)
 	if err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (c *compaction) rewriteTables(ctx context.Context) (token string, err error
 func (c *compaction) recordErased(ctx context.Context, token string) error {
 	err := c.engine.Catalog.RecordErased(ctx, token)
 	if err == nil {
-		_, err = c.engine.Catalog.WithEmptyLog(ctx, func() error { return nil })
+		_, err = c.engine.Catalog.WithEmptyWAL(ctx, func() error { return nil })
 	}
 	return err
 }
@@ -206,7 +206,7 @@ func (c *compaction) afterCheckpoint(ctx context.Context, fn func() error) (chec
 	if err != nil {
 		return false, err
 	}
-	return c.engine.Catalog.WithEmptyLog(ctx, fn)
+	return c.engine.Catalog.WithEmptyWAL(ctx, fn)
 }
 
 // freeRecords frees the records of deleted chunks that no reader or draft needs. It must run through
@@ -240,7 +240,7 @@ func (c *compaction) freeRecordsAndPages() error {
 	if err != nil {
 		return err
 	}
-	return f.Heap.Shorten(f.Container, append(gone, f.Container.Leftovers()...)...)
+	return f.Heap.Shorten(f.Container, append(gone, f.Container.TakeUnusedRanges()...)...)
 }
 
 // betweenCommits runs fn in the commit queue, so that no other write runs at the same time.
@@ -326,7 +326,7 @@ func (c *compaction) wipe(ctx context.Context) error {
 	}
 	err = e.Catalog.Write(ctx, func(tx *catalog.Tx) error { return tx.EndWipe(pending) })
 	if err == nil {
-		_, err = e.Catalog.WithEmptyLog(ctx, func() error { return nil }) // empty SQLite's WAL again after that write
+		_, err = e.Catalog.WithEmptyWAL(ctx, func() error { return nil }) // empty SQLite's WAL again after that write
 	}
 	return err
 }

@@ -46,7 +46,7 @@ func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []cat
 		e.Payloads.Uncache(chunks)
 		e.isCompacted.Store(false)
 	})
-	return tx.Depart(payloads, chunks)
+	return tx.SaveDepartedRows(payloads, chunks)
 }
 
 // dropInheritedRows drops the departed rows that earlier writers have left, except those that a reader needs. So the
@@ -130,10 +130,10 @@ func recordsOf(chunks []catalog.Chunk) (records []heap.Location) {
 	return records
 }
 
-// DepartForOthers works like Depart, for a forget that another machine has made. That machine could not know which
+// DepartForRemoteForget works like Depart, for a forget that another machine has made. That machine could not know which
 // payloads were just uploaded here, and are not linked to a file yet. Those payloads are published again before the
 // next write, as if they had been uploaded after the forget.
-func (e *Engine) DepartForOthers(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
+func (e *Engine) DepartForRemoteForget(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
 	scratched, err := e.scratchPayloads(&tx.View)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (u *uploadTracker) isAwaitingName(v *catalog.View, p *catalog.Payload, held
 	if since == 0 {
 		return held, true, nil
 	}
-	named, err := v.NamedSince(p.ID, since)
+	named, err := v.IsReferencedSince(p.ID, since)
 	return held || !named, named, err
 }
 
@@ -177,7 +177,7 @@ func (e *Engine) republish(tx *catalog.Tx, p *catalog.Payload, temporary bool) e
 			}
 			return d.Publish(p.Tx())
 		}}
-		e.Queue.Ahead(write, func(err error) { endDraft(d, err) })
+		e.Queue.CommitBeforeNextGroup(write, func(err error) { endDraft(d, err) })
 	})
 	return nil
 }

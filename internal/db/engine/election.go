@@ -41,8 +41,8 @@ type Election struct {
 	// Join opens the file as a guest. Its error wraps holder.ErrNoHolder if the holder does not answer
 	// within patience. Join is nil if the process must not be a guest.
 	Join func(patience time.Duration) error
-	// Holds is true once a call of Hold has succeeded.
-	Holds bool
+	// IsHolder is true once a call of Hold has succeeded.
+	IsHolder bool
 }
 
 // Run returns nil once Hold or Join has succeeded, and otherwise the error of the last try.
@@ -85,13 +85,13 @@ func (el *Election) Run() error {
 func (el *Election) ReplaceHolder(ctx context.Context, guest *Engine, dial func(context.Context) error) error {
 	if guest.Catalog.IsLive() {
 		if dial(ctx) != nil {
-			return commit.NoHolder()
+			return commit.NoHolderError()
 		}
 		return nil
 	}
 	return whileLocked(ctx, max(el.LockTimeout, TakeoverTimeout), func(last bool) error {
 		err := dial(ctx)
-		if err == nil || el.Holds {
+		if err == nil || el.IsHolder {
 			return err
 		}
 		if err := guest.Container.CheckAtPath(); err != nil { // another file may have replaced the database at this path
@@ -112,7 +112,7 @@ func (el *Election) tryToHold(last bool) error {
 		return container.ErrLocked
 	}
 	err := el.Hold(min(el.LockTimeout, holderPoll))
-	el.Holds = err == nil
+	el.IsHolder = err == nil
 	return err
 }
 

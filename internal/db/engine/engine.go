@@ -72,11 +72,11 @@ type Engine struct {
 func Open(c *container.Container, o Options) (*Engine, error) {
 	f := newFile(c)
 	tables, err := catalog.Open(c.DSN(), catalog.Options{
-		ReadOnly: o.ReadOnly,
-		Readers:  max(4, 2*runtime.GOMAXPROCS(0)),
-		Pragmas:  container.Pragmas(),
-		Begin:    c.Begin, Made: setCompression(cmp.Or(o.Compression, defaultCompression)),
-		Damage: c.Damage, CheckAtPath: c.CheckAtPath, Stamp: c.Stamp, EraseFailed: c.EraseFailed, Upgraded: o.Upgraded, Records: heapRecords{f.Heap},
+		ReadOnly:     o.ReadOnly,
+		Readers:      max(4, 2*runtime.GOMAXPROCS(0)),
+		Pragmas:      container.Pragmas(),
+		BeforeCreate: c.Begin, OnCreate: setCompression(cmp.Or(o.Compression, defaultCompression)),
+		LastDamagedPage: c.LastPageDamage, CheckAtPath: c.CheckAtPath, Stamp: c.CommitStamp, EraseFailed: c.EraseFailed, OnUpgrade: o.Upgraded, Records: heapRecords{f.Heap},
 	})
 	if err != nil {
 		return nil, errors.Join(err, f.close())
@@ -131,7 +131,7 @@ func (e *Engine) start(ctx context.Context) error {
 	if err := e.Container.Begin(); err != nil {
 		return err
 	}
-	e.Container.FlushFirstLogPosition(e.Catalog.HasFastCommits())
+	e.Container.SetSyncFirstWALPosition(e.Catalog.HasFastCommits())
 	e.dropFastCommitCopies()
 	if err := e.applyCompression(ctx, compression); err != nil {
 		return err
@@ -185,8 +185,8 @@ var (
 	// ErrPartial means that a repair was refused because some content is only in the database's bucket, and would
 	// be dropped.
 	ErrPartial = errors.New("has only a part of its content, and a repair would drop the rest")
-	// ErrOvertaken means that a forget deleted a chunk before a backup could copy the chunk.
-	ErrOvertaken = errors.New("was forgotten before it was copied; make the backup again")
+	// ErrChunkForgotten means that a forget deleted a chunk before a backup could copy the chunk.
+	ErrChunkForgotten = errors.New("was forgotten before it was copied; make the backup again")
 )
 
 // The values of catalog.SettingCompression.

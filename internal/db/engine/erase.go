@@ -150,13 +150,13 @@ func findRemnants(v *catalog.View, gone *catalog.Forgetting, purge *tree.Purge) 
 		return nil, nil
 	}
 	outside := maps.Clone(purge.Outside)
-	for _, row := range slices.Sorted(maps.Keys(gone.Keepers)) {
+	for _, row := range slices.Sorted(maps.Keys(gone.PurgedChunkUsers)) {
 		p, _, err := v.FindPayload(row)
 		if err != nil {
 			return nil, err
 		}
 		r := Remnant{Digest: p.Digest}
-		for id := range gone.Keepers[row] {
+		for id := range gone.PurgedChunkUsers[row] {
 			c, err := v.Chunk(id)
 			if err != nil {
 				return nil, err
@@ -187,7 +187,7 @@ func findRemnants(v *catalog.View, gone *catalog.Forgetting, purge *tree.Purge) 
 // findName returns the path of a retained file that references a payload, or "" if there is none. revision is a
 // retained revision that has the file at that path, or zero if the latest state has it.
 func findName(v *catalog.View, gone *catalog.Forgetting, payload int64) (path string, revision int64, err error) {
-	version, found, err := v.Namer(gone, payload)
+	version, found, err := v.KeptVersionWith(gone, payload)
 	if err != nil || !found {
 		return "", 0, err
 	}

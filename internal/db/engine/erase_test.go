@@ -41,7 +41,7 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 			explain := func(err error) error { return err }
 			ended, end := context.WithCancel(t.Context())
 			first, err := holder.Listen(host.Container, container.RankAny, messageVersion, nil, func(excuse func()) (holder.Handler[message], func()) {
-				v := &guestSession{engine: host, explain: explain, skipShutdownWait: excuse, unprotectUploads: host.Serve()}
+				v := &guestSession{engine: host, explain: explain, skipShutdownWait: excuse, unprotectUploads: host.ProtectUploads()}
 				return func(ctx context.Context, call *holder.Call[message], m *message) {
 					switch {
 					case m.Op == opHello && kind == "one that knows no erase":

@@ -38,12 +38,12 @@ func (e *Engine) SetFastCommits(ctx context.Context, on bool) error {
 func (e *Engine) switchFastCommits(ctx context.Context, on bool) error {
 	e.fastCommitsMu.Lock()
 	defer e.fastCommitsMu.Unlock()
-	defer e.Container.AdmitEarlier()
-	return e.Queue.Aside(ctx, false, func(tx *catalog.Tx) error {
-		tx.OnCommit(func() { e.Container.FlushFirstLogPosition(on) })
+	defer e.Container.AdmitEarlierReleases()
+	return e.Queue.WriteLocal(ctx, false, func(tx *catalog.Tx) error {
+		tx.OnCommit(func() { e.Container.SetSyncFirstWALPosition(on) })
 		err := e.Catalog.SetFastCommits(tx, on)
 		if err == nil && on {
-			err = e.Container.ExcludeEarlier()
+			err = e.Container.ExcludeEarlierReleases()
 		}
 		return err
 	})
@@ -65,7 +65,7 @@ func (e *Engine) dropFastCommitCopies() {
 	if !e.Catalog.HasFastCommits() {
 		return
 	}
-	if err := e.Catalog.DropCopies(context.Background()); err != nil {
+	if err := e.Catalog.WriteBackRecordCopies(context.Background()); err != nil {
 		e.options.Logger.Warn("recent content stays in the tables for now", "path", e.Container.Path(), "error", err)
 	}
 }
@@ -73,7 +73,7 @@ func (e *Engine) dropFastCommitCopies() {
 // loadCopyEnds fills f.copyEnds from the table of fast-commit copies. Damage to that table is not an error: checkEnd
 // then requires the records themselves.
 func (f *File) loadCopyEnds(v *catalog.View) error {
-	copies, err := v.Copies(0, math.MaxInt64)
+	copies, err := v.RecordCopies(0, math.MaxInt64)
 	f.copyEnds = make(map[int64]int64)
 	for _, c := range copies {
 		f.copyEnds[c.Offset] = c.Offset + int64(len(c.Record))
@@ -110,7 +110,7 @@ func (r heapRecords) Read(c *catalog.Chunk) ([]byte, error) {
 
 func (r heapRecords) Carried(c *catalog.Chunk) { r.heap.Copied(payload.RecordLocation(c)) }
 
-func (r heapRecords) Flush(copies []catalog.Copy) error {
+func (r heapRecords) Flush(copies []catalog.RecordCopy) error {
 	byOffset := make(map[int64][]byte)
 	for _, c := range copies {
 		byOffset[c.Offset] = c.Record

@@ -113,7 +113,7 @@ func (f *File) mayKeepTail(end int64) bool {
 	for _, e := range c.Reserved() {
 		end = max(end, e.End())
 	}
-	return c.Tail()-end <= appendOnlyBytes && c.Accepted() == nil && !c.WithoutLastCommit()
+	return c.Tail()-end <= appendOnlyBytes && c.AcceptedLoss() == nil && !c.WithoutLastCommit()
 }
 
 // liveRecords yields the location of each record that a chunk row references, until ctx ends.
@@ -159,7 +159,7 @@ func (f *File) ownFiles() (own ownFiles) {
 	if main, err := f.Container.Stat(); err == nil {
 		own.existing = append(own.existing, main)
 	}
-	for _, path := range f.Container.Beside() {
+	for _, path := range f.Container.AuxiliaryPaths() {
 		auxiliary, err := system.Stat(path)
 		if err == nil {
 			own.existing = append(own.existing, auxiliary)
@@ -218,15 +218,15 @@ func writeNewFile(path string, log *slog.Logger, sealing *container.Sealing, fil
 func writeTempFile(path string, o container.Options, fill func(*File) error, finish func(*container.Container) error) error {
 	partial := path + ".partial"
 	const advice = "its name is needed for the copy: move it away, or choose another name"
-	switch err := container.RemoveDraft(partial); {
-	case errors.Is(err, container.ErrNotDraft):
+	switch err := container.RemoveTemporary(partial); {
+	case errors.Is(err, container.ErrNotTemporary):
 		return &ExistsError{partial + " is not what an interrupted copy left; " + advice}
 	case errors.Is(err, container.ErrLocked):
 		return &OpenError{partial, err}
 	case err != nil:
 		return &OpenError{partial, fmt.Errorf("%w; %s", err, advice)}
 	}
-	o.Create, o.Draft = true, true
+	o.Create, o.Temporary = true, true
 	c, err := container.Open(partial, o)
 	if err != nil {
 		return &OpenError{partial, err}
@@ -238,7 +238,7 @@ func writeTempFile(path string, o container.Options, fill func(*File) error, fin
 		err = temp.closeComplete(finish)
 	}
 	if err != nil {
-		err = errors.Join(err, container.RemoveDraft(partial))
+		err = errors.Join(err, container.RemoveTemporary(partial))
 	}
 	return err
 }
@@ -265,7 +265,7 @@ const (
 // checkAfterCrash checks a file that was not closed cleanly. It looks for missing chunks of the last commits. If
 // SQLite's WAL is missing, it also checks that the tables do not mix different points in time.
 func (e *Engine) checkAfterCrash(ctx context.Context, v *catalog.View) error {
-	if lacking := e.Container.Accepted(); lacking != nil {
+	if lacking := e.Container.AcceptedLoss(); lacking != nil {
 		if err := v.FirstProblem(ctx); err != nil {
 			return fmt.Errorf("its tables are from different points in time (%w); salvage what is left: %w", lacking, err)
 		}
@@ -274,7 +274,7 @@ func (e *Engine) checkAfterCrash(ctx context.Context, v *catalog.View) error {
 	if e.Container.WithoutLastCommit() {
 		return e.checkWithoutLastCommit(ctx, v)
 	}
-	if !e.Container.Unacknowledged() || e.options.AcceptMissingChunks {
+	if !e.Container.HasUnacknowledgedCommits() || e.options.AcceptMissingChunks {
 		return nil
 	}
 	chunks, bytes := 0, int64(0)
@@ -320,7 +320,7 @@ func (e *Engine) checkWithoutLastCommit(ctx context.Context, v *catalog.View) er
 // lastAcknowledgedChunk returns the id of the newest chunk as of the last commit that the container's control
 // record acknowledges. It returns zero if that is unknown.
 func (f *File) lastAcknowledgedChunk(ctx context.Context) (id int64) {
-	_ = f.Container.Acknowledged(func(dsn string) error { // if the tables are unreadable, id stays zero
+	_ = f.Container.WithAcknowledgedState(func(dsn string) error { // if the tables are unreadable, id stays zero
 		tables, err := catalog.Open(dsn, catalog.Options{ReadOnly: true, Readers: 1})
 		if err != nil {
 			return err

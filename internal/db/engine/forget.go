@@ -125,7 +125,7 @@ type forgetJob struct {
 	toDelete       *catalog.Forgetting
 	keep           []int64 // the revisions to retain; all revisions after the last of these are retained too
 	// also has the versions and annotations to delete or rewrite even though retained revisions show them.
-	also           catalog.Also
+	also           catalog.ExtraRemovals
 	deletesUnnamed bool
 	removesOrigin  bool // the forget also removes the database's origin remote
 	// cutsVersions is true if the forget deletes only some versions of a file, or may meet a file whose history
@@ -293,7 +293,7 @@ func (f *forgetJob) decide(v *catalog.View) (err error) {
 	}
 	f.keep, f.deletesUnnamed = r.kept(), f.options.Unnamed
 	f.removesOrigin = r.detached.includesOrigin()
-	f.also = catalog.Also{Versions: f.options.Versions, Notes: make(map[catalog.AnnotationID][]byte)}
+	f.also = catalog.ExtraRemovals{Versions: f.options.Versions, Notes: make(map[catalog.AnnotationID][]byte)}
 	if f.options.Purge != nil {
 		r.Purge, err = tree.FindPurge(v, f.options.Purge, f.purge)
 		if err != nil {
@@ -326,11 +326,11 @@ func (f *forgetJob) findDeletions(v *catalog.View) error {
 		return err
 	}
 	maps.Copy(protected.awaitingName, f.holderPayloads)
-	except := catalog.Exceptions{Unnamed: f.deletesUnnamed, Loose: f.deletesUnnamed && !protected.isCopying, Keep: protected.has}
+	except := catalog.Exceptions{Unnamed: f.deletesUnnamed, LooseChunks: f.deletesUnnamed && !protected.isCopying, Keep: protected.has}
 	if except.Release, err = f.releaseTemporaries(v); err != nil {
 		return err
 	}
-	f.toDelete, err = v.Forgetting(f.keep, except, f.also)
+	f.toDelete, err = v.PlanForget(f.keep, except, f.also)
 	if err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ type decision struct {
 	// Joined lists the revisions to forget that have the same tree as their predecessor. They must be forgotten in
 	// the same step as the predecessor, since without it they would count as runs of their own.
 	Joined  []int64
-	Also    catalog.Also
+	Also    catalog.ExtraRemovals
 	Unnamed bool
 	Patient bool // see ForgetOptions.Patient
 	// Mark is the forget generation of the snapshot. Another forget changes the generation, and so outdates the
@@ -221,7 +221,7 @@ func (s *steppedForget) run(ctx context.Context) error {
 	if s.decision.Patient {
 		patience = forgetPolls
 	}
-	for polls := 0; s.steps.Left() > 0; {
+	for polls := 0; s.steps.Remaining() > 0; {
 		err := s.step(ctx)
 		if errors.Is(err, errPinned) && polls < patience {
 			polls++
@@ -257,7 +257,7 @@ func (s *steppedForget) plan(v *catalog.View) error {
 	if err != nil {
 		return err
 	}
-	gone, err := v.Forgetting(d.Keep, catalog.Exceptions{Unnamed: d.Unnamed, Loose: s.deletesLooseChunks, Release: release}, d.Also)
+	gone, err := v.PlanForget(d.Keep, catalog.Exceptions{Unnamed: d.Unnamed, LooseChunks: s.deletesLooseChunks, Release: release}, d.Also)
 	if err != nil {
 		return err
 	}
@@ -278,7 +278,7 @@ func (s *steppedForget) plan(v *catalog.View) error {
 	if e.Queue.HasUpstream() || partial {
 		rows = math.MaxInt
 	}
-	s.steps, err = v.Plan(gone, rows, func(revision int64) bool {
+	s.steps, err = v.PlanSteps(gone, rows, func(revision int64) bool {
 		_, joined := slices.BinarySearch(d.Joined, revision)
 		return joined
 	})
@@ -292,7 +292,7 @@ func (s *steppedForget) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	announce, end := e.forgetAnnouncer(s.steps.KeepsFrom())
+	announce, end := e.forgetAnnouncer(s.steps.FirstUnaffectedRevision())
 	defer end()
 	f := forgetJob{engine: e}
 	var generation catalog.ForgetGeneration
@@ -324,7 +324,7 @@ func (s *steppedForget) step(ctx context.Context) error {
 // prepare does the part of a step's work that needs no write transaction, so that others can write meanwhile.
 func (s *steppedForget) prepare(ctx context.Context) error {
 	e := s.engine
-	if len(s.steps.Next()) > 0 {
+	if len(s.steps.NextPayloads()) > 0 {
 		err := e.dropInheritedRowsInSteps(ctx)
 		if err != nil {
 			return err
@@ -358,7 +358,7 @@ func (s *steppedForget) confirm(tx *catalog.Tx, f *forgetJob) error {
 	f.temporaryFlags = make(map[digest.Digest]bool)
 	among := make(map[digest.Digest]bool)
 	adopted := make(map[int64]bool) // temporary payloads that have since been published as permanent
-	for _, p := range s.steps.Next() {
+	for _, p := range s.steps.NextPayloads() {
 		among[p.Digest] = true
 		if !s.released[p.Digest] {
 			continue

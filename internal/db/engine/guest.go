@@ -328,9 +328,9 @@ func (f *forgetJob) runAsGuest(ctx context.Context, announce func()) error {
 // accept no edits.
 var errOldHolder = errors.New("the holder takes no edits")
 
-// SendsContent reports whether this engine is a guest whose holder accepts small content inline in a commit
-// request; see [payload.Store.Hold].
-func (e *Engine) SendsContent() bool {
+// CanInlineContent reports whether this engine is a guest whose holder accepts small content inline in a commit
+// request; see [payload.Store.NewInlineDraft].
+func (e *Engine) CanInlineContent() bool {
 	if e.guest == nil {
 		return false
 	}
@@ -349,8 +349,8 @@ func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err erro
 	for i, d := range c.Drafts {
 		switch {
 		case d == nil:
-		case d.Held() != nil:
-			m.Change.Contents = append(m.Change.Contents, editContent{i, d.Held()})
+		case d.InlineContent() != nil:
+			m.Change.Contents = append(m.Change.Contents, editContent{i, d.InlineContent()})
 		default:
 			m.Change.Drafts = append(m.Change.Drafts, editDraft{i, d.Number()})
 		}

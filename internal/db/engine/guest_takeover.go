@@ -196,9 +196,9 @@ const (
 	silenceTimeout = 2 * time.Second
 )
 
-// Leaving keeps a suspended holder from blocking a guest's Close. Until stop is called, the guest disconnects from
+// DisconnectIfHolderSilent keeps a suspended holder from blocking a guest's Close. Until stop is called, the guest disconnects from
 // a holder that does not answer, which ends the calls that wait for that holder.
-func (e *Engine) Leaving() (stop func()) {
+func (e *Engine) DisconnectIfHolderSilent() (stop func()) {
 	if e.guest == nil {
 		return func() {}
 	}
@@ -270,7 +270,7 @@ func (g *guest) lookUpProposal(ctx context.Context, p *commit.Proposal, unique b
 	}
 	var same bool
 	err := g.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) (err error) {
-		same, err = p.IsIn(v)
+		same, err = p.IsCommittedIn(v)
 		return err
 	})
 	switch {
@@ -376,7 +376,7 @@ func (r *receipt) read(c *catalog.Catalog, describe bool) (result commit.Result,
 			result.Nodes = append(result.Nodes, n)
 		}
 		if describe {
-			return result.Describe(v)
+			return result.LoadAttributes(v)
 		}
 		return nil
 	})

@@ -29,7 +29,7 @@ func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) 
 	}
 	exclusiveTurns := new(sync.RWMutex)
 	server, err := holder.Listen(e.Container, admits, e.protocolVersion(), readers, func(skipShutdownWait func()) (holder.Handler[message], func()) {
-		v := &guestSession{engine: e, explain: explain, exclusiveTurns: exclusiveTurns, skipShutdownWait: skipShutdownWait, unprotectUploads: e.Serve(), drafts: make(map[uint64]*guestDraft)}
+		v := &guestSession{engine: e, explain: explain, exclusiveTurns: exclusiveTurns, skipShutdownWait: skipShutdownWait, unprotectUploads: e.ProtectUploads(), drafts: make(map[uint64]*guestDraft)}
 		return v.handle, v.end
 	})
 	if err == nil {

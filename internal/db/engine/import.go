@@ -24,23 +24,23 @@ import (
 
 // ImportTarget implements [importer.Target]: it writes one import into a directory of the database.
 type ImportTarget struct {
-	// Announces makes a large import first commit a record that its run has begun; see announceBytes. Set it if the
+	// AnnouncesRun makes a large import first commit a record that its run has begun; see announceBytes. Set it if the
 	// destination already has files, which would be mistaken for the import's result if the import were killed
 	// before its first commit.
-	Announces bool
+	AnnouncesRun bool
 	announcement
 
 	engine      *Engine
 	destination int64
 	isDryRun    bool // a dry run, which changes nothing
 	ownFiles    ownFiles
-	topMetadata *commit.Top // the metadata to set on the destination directory, or nil
+	topMetadata *commit.DestinationMetadata // the metadata to set on the destination directory, or nil
 
 	// startRevision is the last revision before the import, and ownCommits counts the import's own revisions since
 	// then. They need no lock, since only one goroutine commits.
 	started                   bool
 	startRevision, ownCommits int64
-	previews                  commit.Previews // the plans of a dry run
+	previews                  commit.DryRun // the plans of a dry run
 
 	run              *commit.Run // nil in a dry run
 	endsRun          bool        // the import is the last part of its run
@@ -72,7 +72,7 @@ func (t *ImportTarget) Found(entity int64) {
 // total number of failures so far.
 func (t *ImportTarget) Ending(failed int64) {
 	if !t.isDryRun {
-		t.run.Fail(failed - t.reportedFailures)
+		t.run.AddFailures(failed - t.reportedFailures)
 	}
 	t.isLastCommit, t.reportedFailures = t.endsRun, failed
 }
@@ -93,7 +93,7 @@ func (t *ImportTarget) Finish(ctx context.Context, failed int64) error {
 // DescribeTop records the metadata for the import's destination directory. A later commit writes the metadata.
 func (t *ImportTarget) DescribeTop(item *importer.Item) {
 	if !t.isDryRun && item.Attributes != nil {
-		t.topMetadata = &commit.Top{Entity: t.destination, Attributes: item.Attributes, Speaks: item.Speaks &^ attributes.MemberParentMode}
+		t.topMetadata = &commit.DestinationMetadata{Entity: t.destination, Attributes: item.Attributes, ReplacedMembers: item.Speaks &^ attributes.MemberParentMode}
 	}
 }
 
@@ -401,7 +401,7 @@ func importNodes(items []*importer.Item) []commit.Item {
 		n := &nodes[i]
 		n.Name, n.Under = item.Name, positions[item.Parent]
 		n.Parent, n.Orphan, n.Attributes = item.Parent.Entity, item.Parent.Failed, item.Attributes
-		n.Fresh, n.Replace, n.Speaks = item.Parent.Unreal, item.Replace, item.Speaks
+		n.HasNewParent, n.Replace, n.ReplacedMembers = item.Parent.Unreal, item.Replace, item.Speaks
 		if c, ok := item.Content.(contentWithDigest); ok {
 			n.File, n.Digest = true, c.Digest()
 		} else {
@@ -464,7 +464,7 @@ func (m *newContentMeter) count(bytes int64) error {
 	more := bytes - m.counted
 	m.counted = bytes
 	total := t.newBytes.Add(more)
-	if !t.Announces || total < announceBytes || total-more >= announceBytes {
+	if !t.AnnouncesRun || total < announceBytes || total-more >= announceBytes {
 		return nil
 	}
 	if err := t.run.Announce(m.ctx); err != nil {

@@ -184,7 +184,7 @@ func (e *Engine) BeforeUpdate(ctx context.Context) error {
 	}
 	err := e.catchUp(ctx, false)
 	if lacksHolder(err) {
-		return commit.NoHolder()
+		return commit.NoHolderError()
 	}
 	return catchUpError(ctx, err, status.IO, status.CodeNotWritten)
 }
@@ -216,7 +216,7 @@ func catchUpError(ctx context.Context, err error, kind status.Status, code strin
 // bucket that is known to be unreachable.
 func (e *Engine) catchUp(ctx context.Context, optional bool) error {
 	switch {
-	case catalog.IsAtOnce(ctx):
+	case catalog.IsMemoryOnly(ctx):
 		return catalog.ErrWouldWait
 	case e.holderUpstream != nil:
 		return e.holderUpstream.catchUp(ctx, optional)
@@ -278,12 +278,12 @@ func (e *Engine) isConsistent(ctx context.Context) (bool, error) {
 	if e.holderUpstream == nil {
 		return e.Consistent.Load(), nil
 	}
-	stamp, known := e.Container.Stamp()
+	stamp, known := e.Container.CommitStamp()
 	setting := e.holderUpstream.consistent.Load()
 	if known && setting != nil && setting.stamp == stamp {
 		return setting.on, nil
 	}
-	if catalog.IsAtOnce(ctx) {
+	if catalog.IsMemoryOnly(ctx) {
 		return false, catalog.ErrWouldWait
 	}
 	setting = &stampedSetting{stamp: stamp}

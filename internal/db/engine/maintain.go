@@ -86,7 +86,7 @@ func (m *Maintenance) Expire(ctx context.Context) error {
 // database open compete for that job through a lock on the file. This process takes the lock through the container
 // file.
 func (m *Maintenance) Run(ctx context.Context, file *container.Container) {
-	defer m.db.Engine().Serve()()
+	defer m.db.Engine().ProtectUploads()()
 	m.logsPolicy = true
 	for pause := time.Duration(0); clock.Sleep(ctx, pause) == nil; {
 		pause = maintainPoll

@@ -117,13 +117,13 @@ type message struct {
 	// LendsTurns means that the holder grants turns to a guest's batches; see NewTurn.
 	LendsTurns bool
 	// TakesContent means that the holder understands guestChange.Contents, and the verbs commit.Glob and
-	// commit.AsBefore.
+	// commit.RequireUnchangedDirs.
 	TakesContent bool
 	TakesPages   bool // the holder understands the verb commit.Page
 	// Erases means that the holder understands opErase, and itself checks that the tables are sound before it
 	// executes a Decision.
 	Erases bool
-	// Cuts means that the holder understands catalog.Also.Cut, and Expired in an opErase.
+	// Cuts means that the holder understands catalog.ExtraRemovals.Cut, and Expired in an opErase.
 	Cuts bool
 	// KnowsFastCommits means that the holder understands opFastCommits.
 	KnowsFastCommits bool
@@ -198,7 +198,7 @@ type editContent struct {
 // guestForget describes a forget that a guest has planned: which revisions to retain, and what else to delete.
 type guestForget struct {
 	Keep    []int64
-	Also    catalog.Also
+	Also    catalog.ExtraRemovals
 	Unnamed bool
 	Detach  bool
 

@@ -35,18 +35,18 @@ const (
 )
 
 // Pin keeps a revision from being forgotten, by any process, until unpin is called. A forget that is already in
-// progress may miss the pin; see PinSurely.
+// progress may miss the pin; see PinAndVerify.
 func (e *Engine) Pin(revision int64) (unpin func()) {
 	return e.Container.Pin(container.PinRevision, revision)
 }
 
-// PinSurely pins a revision like Pin, and also waits for any forget in progress. It returns a
+// PinAndVerify pins a revision like Pin, and also waits for any forget in progress. It returns a
 // *catalog.ForgottenError if the revision has been forgotten by then.
-func (e *Engine) PinSurely(ctx context.Context, revision int64) (unpin func(), err error) {
+func (e *Engine) PinAndVerify(ctx context.Context, revision int64) (unpin func(), err error) {
 	unpin = e.Pin(revision)
 	err = e.awaitForgets(ctx, revision)
 	if err == nil {
-		err = e.Catalog.Look(ctx, revision, func(*catalog.Lookup) error { return nil })
+		err = e.Catalog.WithLookup(ctx, revision, func(*catalog.Lookup) error { return nil })
 	}
 	if err != nil {
 		unpin()
@@ -363,7 +363,7 @@ const (
 type uploadTracker struct {
 	mu             sync.Mutex
 	scratchChanges int64 // incremented whenever a temporary payload may have lost its Scratch
-	// protectors counts the active calls of Engine.Serve. recent and older are two generations of the payloads that
+	// protectors counts the active calls of Engine.ProtectUploads. recent and older are two generations of the payloads that
 	// await a name, each with the first revision that could name it. They are filled while protectors is positive,
 	// and always in a guest or a live database.
 	protectors    int
@@ -371,9 +371,9 @@ type uploadTracker struct {
 	recentSince   time.Time
 }
 
-// Serve declares that the engine has clients that upload content and name it later. Until end is called, forgets
+// ProtectUploads declares that the engine has clients that upload content and name it later. Until end is called, forgets
 // retain the recently uploaded payloads that no file references yet.
-func (e *Engine) Serve() (end func()) {
+func (e *Engine) ProtectUploads() (end func()) {
 	u := e.uploads
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -466,7 +466,7 @@ func (e *Engine) trackUnnamedPayload(p *commit.Plan, d digest.Digest, scratch in
 	u.mu.Lock()
 	if scratch != 0 {
 		u.scratchChanges++ // the Scratch may already have been released
-		// DepartForOthers needs the record if there is an upstream.
+		// DepartForRemoteForget needs the record if there is an upstream.
 	} else if u.protectors > 0 || e.guest != nil || e.Queue.HasUpstream() {
 		u.rotate(e.options.Now())
 		u.recent[d] = p.Next()
@@ -532,7 +532,7 @@ func (e *Engine) pendingPayloads(v *catalog.View, among map[digest.Digest]bool) 
 		p, found, err := v.Payload(d)
 		named := false
 		if found && err == nil {
-			named, err = v.NamedSince(p.ID, revision)
+			named, err = v.IsReferencedSince(p.ID, revision)
 		}
 		switch {
 		case err != nil:

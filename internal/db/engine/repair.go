@@ -30,9 +30,9 @@ type RepairOptions struct {
 
 // Repaired describes what a repair found and saved. Aside is the new path of the damaged file.
 type Repaired struct {
-	Found *salvage.Found
-	Plan  *salvage.Plan
-	Aside string
+	Found       *salvage.Found
+	Plan        *salvage.Plan
+	DamagedPath string
 	// StillRead is true if other processes still have the damaged file open.
 	StillRead bool
 }
@@ -40,16 +40,16 @@ type Repaired struct {
 // Repair replaces a damaged database file with a new file that has all of its verifiable data. The damaged file is
 // kept, with ".damaged" appended to its name. Writers are locked out from the first read to the end.
 func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error) {
-	wreck, err := container.OpenWreck(path, o.Credentials)
+	wreck, err := container.OpenDamagedFile(path, o.Credentials)
 	if err != nil {
 		return nil, &OpenError{path, err}
 	}
 	defer wreck.Close()
-	if !wreck.Recognized() {
+	if !wreck.IsRecognized() {
 		return nil, &OpenError{path, container.ErrNotDatabase}
 	}
 	damagedPath := wreck.Path() + ".damaged"
-	if err := wreck.CheckAside(damagedPath); err != nil {
+	if err := wreck.CheckBackupPath(damagedPath); err != nil {
 		return nil, explainDamagedPathTaken(err)
 	}
 	b, err := planRebuild(ctx, path, wreck, o.Copies, o.Progress)
@@ -63,7 +63,9 @@ func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error
 	}
 	err = writeTempFile(wreck.Path()+".repaired", container.Options{Logger: o.Logger, Seal: wreck.Sealing(), Hook: o.Hook},
 		func(target *File) error { return b.fill(ctx, target) },
-		func(c *container.Container) error { return explainDamagedPathTaken(c.CloseOver(wreck, damagedPath)) })
+		func(c *container.Container) error {
+			return explainDamagedPathTaken(c.CloseAndReplace(wreck, damagedPath))
+		})
 	return &Repaired{b.found, b.plan, damagedPath, wreck.HasReaders()}, err
 }
 
@@ -96,7 +98,7 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 	if err := checkNotExist(to, "a salvage"); err != nil {
 		return nil, nil, err
 	}
-	wreck, err := container.ReadWreck(from, o.Credentials)
+	wreck, err := container.OpenDamagedFileReadOnly(from, o.Credentials)
 	if err != nil {
 		return nil, nil, &OpenError{from, err}
 	}
@@ -107,13 +109,13 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 	}
 	err = writeNewFile(to, o.Logger, cmp.Or(o.Sealing, wreck.Sealing()), func(target *File) error {
 		err := b.fill(ctx, target)
-		return cmp.Or(wreck.Overtaken(), err)
+		return cmp.Or(wreck.CheckNoForeignWrite(), err)
 	})
 	return b.found, b.plan, err
 }
 
 // planRebuild reads a damaged database file, and plans the content of its replacement.
-func planRebuild(ctx context.Context, path string, wreck *container.Wreck, copies salvage.OpenFunc, progress func(SalvageProgress)) (b *rebuild, err error) {
+func planRebuild(ctx context.Context, path string, wreck *container.DamagedFile, copies salvage.OpenFunc, progress func(SalvageProgress)) (b *rebuild, err error) {
 	b = &rebuild{report: progress}
 	b.found, err = salvage.Read(ctx, wreck, func(done, total int64) {
 		b.progress.Read, b.progress.Size = done, total
@@ -175,7 +177,7 @@ func (b *rebuild) fill(ctx context.Context, target *File) error {
 	if err := target.Container.SetPushes(b.pushes); err != nil {
 		return err
 	}
-	c, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: container.Pragmas(), Made: setCompression(defaultCompression)})
+	c, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: container.Pragmas(), OnCreate: setCompression(defaultCompression)})
 	if err != nil {
 		return err
 	}

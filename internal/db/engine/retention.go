@@ -274,7 +274,7 @@ func (c *Choice) updateRunInfos(v *catalog.View, annotations map[catalog.Annotat
 // findDeleted returns a path for each of c.Series. If the series alone retains its newest run, the path is that of
 // a file in the run that has since been deleted. Otherwise the path is empty. The result only informs the user, and
 // affects no decision.
-func (c *Choice) findDeleted(v *catalog.View, also *catalog.Also) ([]string, error) {
+func (c *Choice) findDeleted(v *catalog.View, also *catalog.ExtraRemovals) ([]string, error) {
 	series := c.Series
 	deleted := make([]string, len(series))
 	var waiting []int
@@ -309,7 +309,7 @@ func (c *Choice) findDeleted(v *catalog.View, also *catalog.Also) ([]string, err
 
 // findLostPuts returns the sorted paths of deleted files that were put only once, and whose last version the forget
 // deletes. The result only informs the user.
-func (c *Choice) findLostPuts(v *catalog.View, also *catalog.Also) (lost []string, _ error) {
+func (c *Choice) findLostPuts(v *catalog.View, also *catalog.ExtraRemovals) (lost []string, _ error) {
 	if len(c.LonePuts) == 0 || c.keepsAll() {
 		return nil, nil
 	}
@@ -371,7 +371,7 @@ func deletedPath(v *catalog.View, paths *tree.PastPaths, file *catalog.Version, 
 // past versions.
 func (e *Engine) FindDeleted(ctx context.Context, c *Choice) (deleted []string, err error) {
 	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		deleted, err = c.findDeleted(v, new(catalog.Also))
+		deleted, err = c.findDeleted(v, new(catalog.ExtraRemovals))
 		return err
 	})
 	return deleted, err

@@ -92,12 +92,12 @@ func (e *Engine) reserveTurn(ctx context.Context, t *commit.Turn) error {
 }
 
 // Hurry tells the commit queue of whichever process holds the file that a waiting write is about to give up; see
-// [commit.Queue.Hurry]. It does not wait.
+// [commit.Queue.YieldActiveTurn]. It does not wait.
 func (e *Engine) Hurry() {
 	if e.guest != nil {
 		e.guest.link.sendOneWay(&message{Op: opHurry})
 	} else if e.Queue != nil {
-		e.Queue.Hurry()
+		e.Queue.YieldActiveTurn()
 	}
 }
 

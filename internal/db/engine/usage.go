@@ -119,7 +119,7 @@ func (m *usageMeter) addFile(view *catalog.View, f *meteredFile, only *catalog.C
 	p, _, err := view.FindPayload(f.Node.Payload)
 	for at := int64(0); err == nil && at < p.Size; {
 		var chunks []catalog.Chunk
-		chunks, at, err = payload.Run(view, &p, at)
+		chunks, at, err = payload.SegmentChunks(view, &p, at)
 		for i := range chunks {
 			m.addChunk(&chunks[i], f.directory)
 		}
@@ -131,10 +131,10 @@ func (m *usageMeter) addChunk(c *catalog.Chunk, directory int) {
 	inTotal, inDirectory := m.chunks.count(c.ID, directory)
 	if inTotal {
 		m.total.Unique += c.Size
-		m.total.Stored += c.Kept()
+		m.total.Stored += c.LocalBytes()
 	}
 	if inDirectory {
 		m.directories[directory-1].Unique += c.Size
-		m.directories[directory-1].Stored += c.Kept()
+		m.directories[directory-1].Stored += c.LocalBytes()
 	}
 }

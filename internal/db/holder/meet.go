@@ -38,7 +38,7 @@ type File interface {
 func listen(file File, admits container.Rank) (s socket, address int64, withdraw func(), err error) {
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // rand.Read never fails
-	address = int64(binary.BigEndian.Uint64(random[:]) % uint64(container.Addresses))
+	address = int64(binary.BigEndian.Uint64(random[:]) % uint64(container.AddressCount))
 	s, err = listenAt(socketName(address))
 	if err != nil {
 		return s, 0, nil, err

@@ -201,11 +201,11 @@ func (s *firstReadFilter) isSecondRead(row int64) bool {
 // NewWholeReader opens a payload like NewReader, for a caller that reads the whole payload at once. If the payload
 // has one chunk, the caller must use [Reader.ReadAll], which may serve the bytes from the cache.
 func (s *Store) NewWholeReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error) {
-	b, cached := s.cache.get(c.Only.ID)
+	b, cached := s.cache.get(c.OnlyChunk.ID)
 	if cached && int64(len(b.data)) == c.Size {
 		s.countSmallRead(c.Size)
-		s.reportUse(c.Only.ID)
-		return &Reader{store: s, payload: c.Payload, onlyChunk: &c.Only, cached: b}, nil // a reader of cached bytes needs no pin
+		s.reportUse(c.OnlyChunk.ID)
+		return &Reader{store: s, payload: c.Payload, onlyChunk: &c.OnlyChunk, cached: b}, nil // a reader of cached bytes needs no pin
 	}
 	if cached {
 		s.releaseBuffer(b)

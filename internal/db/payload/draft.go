@@ -35,7 +35,7 @@ type Draft struct {
 	unusedRecords      []heap.Location // the draft's records that the last Publish did not need
 	ended              atomic.Bool
 	number             uint64 // identifies the draft in a guest's messages to the holder
-	content            []byte // the whole payload, if Store.Hold keeps the draft in memory; otherwise nil
+	content            []byte // the whole payload, if Store.NewInlineDraft keeps the draft in memory; otherwise nil
 	hasRecoveredChunks bool   // recoverForgottenChunks has appended records
 
 	releaseUpload func() // nil until Store.Prepare has uploaded the draft to the upstream
@@ -234,7 +234,7 @@ func (d *Draft) publish(tx *catalog.Tx) error {
 	if len(d.order) == 1 { // if the only chunk is new, PutSingle adds the chunk's and the payload's rows together
 		put = func(c *catalog.Chunk) error {
 			hasRow = true
-			return tx.PutSingle(c)
+			return tx.PutSingleChunkPayload(c)
 		}
 	}
 	rows := make([]int64, len(d.chunks))
@@ -441,7 +441,7 @@ func (d *Draft) find(name digest.Digest) (draftChunk, bool) {
 func (s *Store) PrepareRepublish(v *catalog.View, p *catalog.Payload) (func() *Draft, error) {
 	var rows []catalog.Chunk
 	for at := int64(0); at < p.Size; {
-		chunks, _, err := Run(v, p, at)
+		chunks, _, err := SegmentChunks(v, p, at)
 		if err != nil {
 			return nil, err
 		}
@@ -470,7 +470,7 @@ func (d *Draft) healEqualPayload(ctx context.Context, buffer []byte) error {
 	if s.holder != nil {
 		return d.completeAtHolder(ctx)
 	}
-	if d.published.Size <= chunk.MinAppended || s.catalog.Lacks(d.published.Digest) {
+	if d.published.Size <= chunk.MinAppended || s.catalog.LacksDigest(d.published.Digest) {
 		return nil
 	}
 	var equal catalog.Payload // zero if no equal payload is stored
@@ -644,10 +644,10 @@ const (
 	inlineBudgetDivisor = 8
 )
 
-// Hold returns a draft that keeps a copy of data in memory instead of storing it. It returns nil if data exceeds
+// NewInlineDraft returns a draft that keeps a copy of data in memory instead of storing it. It returns nil if data exceeds
 // MaxInlineSize or does not fit in the memory budget, and never waits. An in-memory draft cannot be published:
-// first store the bytes that [Draft.Held] returns.
-func (s *Store) Hold(data []byte) *Draft {
+// first store the bytes that [Draft.InlineContent] returns.
+func (s *Store) NewInlineDraft(data []byte) *Draft {
 	size := int64(len(data))
 	if size > MaxInlineSize || !s.memory.reserveInline(size+entryCost) {
 		return nil
@@ -658,11 +658,11 @@ func (s *Store) Hold(data []byte) *Draft {
 	return d
 }
 
-// Hold ends the upload, and returns its content as an in-memory draft; see [Store.Hold]. If that is not possible, the result is nil and the upload stays open.
-func (u *Upload) Hold() (d *Draft) {
+// DetachInline ends the upload, and returns its content as an in-memory draft; see [Store.NewInlineDraft]. If that is not possible, the result is nil and the upload stays open.
+func (u *Upload) DetachInline() (d *Draft) {
 	all, ok := u.inlineContent()
 	if ok {
-		d = u.store.Hold(all)
+		d = u.store.NewInlineDraft(all)
 	}
 	if d != nil {
 		u.end(errFinished())
@@ -679,9 +679,9 @@ func (u *Upload) inlineContent() (all []byte, ok bool) {
 	return u.spool.Bytes()
 }
 
-// Held returns the content of an in-memory draft from Store.Hold, and nil for any other draft. The caller must not
+// InlineContent returns the content of an in-memory draft from Store.NewInlineDraft, and nil for any other draft. The caller must not
 // modify the bytes.
-func (d *Draft) Held() []byte { return d.content }
+func (d *Draft) InlineContent() []byte { return d.content }
 
 // reserveInline reserves n bytes for an in-memory draft. It reports false if others wait for memory, or if the
 // budget or its share for such drafts is exhausted.

@@ -134,7 +134,7 @@ func TestTheBudgetDoesNotLimitAPayloadsSize(t *testing.T) {
 		i, _ := d.assignPosition(d.reservePosition(), name)
 		d.chunks[i] = draftChunk{digest: name, size: chunkSize, location: heap.Location{Offset: at + 1, Size: chunkSize, Stored: chunkSize}}
 	}
-	if held := p.Held(); held != 0 {
+	if held := p.MemoryInUse(); held != 0 {
 		t.Errorf("the list of chunks takes %d bytes of the budget", held)
 	}
 	if err := p.commit(d); err != nil {

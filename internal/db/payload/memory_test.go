@@ -101,7 +101,7 @@ func TestManyUploadsKeepToTheBudget(t *testing.T) {
 	if watch.peak > budget+slack {
 		t.Errorf("uploads took %d bytes, the budget is %d", watch.peak, budget)
 	}
-	if held := p.Held(); held != 0 {
+	if held := p.MemoryInUse(); held != 0 {
 		t.Errorf("%d bytes are still in use", held)
 	}
 }
@@ -259,7 +259,7 @@ func TestNoBufferIsHeldDuringACommit(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = u.Finish(t.Context(), func(d *Draft) error {
-			if held := p.Held(); held != 0 {
+			if held := p.MemoryInUse(); held != 0 {
 				t.Errorf("an upload of %d bytes holds %d while it is published", size, held)
 			}
 			return p.commit(d)

@@ -42,12 +42,12 @@ const (
 type BulkUpstream interface {
 	// Bulk reports whether this database benefits from bulk reads.
 	Bulk() bool
-	// ReadAll fetches distinct chunks in any order. It returns once it has called [Wanted.Deliver] on each chunk.
-	ReadAll(ctx context.Context, chunks []*Wanted)
+	// ReadAll fetches distinct chunks in any order. It returns once it has called [ChunkRequest.Deliver] on each chunk.
+	ReadAll(ctx context.Context, chunks []*ChunkRequest)
 }
 
-// Wanted is a Plan's request to the upstream for one chunk.
-type Wanted struct {
+// ChunkRequest is a Plan's request to the upstream for one chunk.
+type ChunkRequest struct {
 	Chunk catalog.Chunk
 	done  chan struct{}
 	data  []byte
@@ -57,7 +57,7 @@ type Wanted struct {
 
 // Deliver completes the request with the chunk's verified bytes, or with the error that kept the upstream from
 // being read. If both are nil, the chunk is later read without the plan. Call Deliver exactly once.
-func (w *Wanted) Deliver(data []byte, err error) {
+func (w *ChunkRequest) Deliver(data []byte, err error) {
 	w.data, w.err = data, err
 	close(w.done)
 }
@@ -80,8 +80,8 @@ type Plan struct {
 
 // window is a group of chunks that are fetched from the upstream together.
 type window struct {
-	chunks  map[int64]*Wanted // by row id
-	toFetch []*Wanted         // the chunks to request: those in no other open window and in no local file
+	chunks  map[int64]*ChunkRequest // by row id
+	toFetch []*ChunkRequest         // the chunks to request: those in no other open window and in no local file
 	bytes   int64
 	pieces  int
 	unread  int // number of pieces that are neither read nor released
@@ -89,7 +89,7 @@ type window struct {
 
 // plannedPiece is one occurrence of a chunk in a planned read.
 type plannedPiece struct {
-	*Wanted
+	*ChunkRequest
 	window *window
 }
 
@@ -223,7 +223,7 @@ func (p *Plan) schedulePiece(r *PlannedRead, c *catalog.Chunk, old localCopy) bo
 		return false
 	}
 	if p.fillingWindow == nil {
-		p.fillingWindow = &window{chunks: make(map[int64]*Wanted)}
+		p.fillingWindow = &window{chunks: make(map[int64]*ChunkRequest)}
 		p.openWindows = append(p.openWindows, p.fillingWindow)
 	}
 	w := p.fillingWindow
@@ -244,13 +244,13 @@ func (p *Plan) schedulePiece(r *PlannedRead, c *catalog.Chunk, old localCopy) bo
 
 // findOrRequest returns the request for chunk c from an open window, or else creates one. The window that is being
 // filled fetches a new request, unless the database file or a local file has the chunk. p.mu is held.
-func (p *Plan) findOrRequest(c *catalog.Chunk, old localCopy) *Wanted {
+func (p *Plan) findOrRequest(c *catalog.Chunk, old localCopy) *ChunkRequest {
 	for _, w := range p.openWindows {
 		if w.chunks[c.ID] != nil {
 			return w.chunks[c.ID]
 		}
 	}
-	wanted := &Wanted{Chunk: *c, done: make(chan struct{})}
+	wanted := &ChunkRequest{Chunk: *c, done: make(chan struct{})}
 	if !c.Local() {
 		wanted.local = cmp.Or(old, p.written[c.ID])
 	}
@@ -375,7 +375,7 @@ func (r *PlannedRead) WriteTo(to io.Writer) (total int64, _ error) {
 
 // advance drops the given number of written pieces, waits until the next piece is scheduled, and returns its chunk.
 // It returns nil if no piece is left.
-func (r *PlannedRead) advance(written int) *Wanted {
+func (r *PlannedRead) advance(written int) *ChunkRequest {
 	r.plan.mu.Lock()
 	defer r.plan.mu.Unlock()
 	r.drop(written)
@@ -383,7 +383,7 @@ func (r *PlannedRead) advance(written int) *Wanted {
 	if !r.plan.await(known) || len(r.pieces) == 0 {
 		return nil
 	}
-	return r.pieces[0].Wanted
+	return r.pieces[0].ChunkRequest
 }
 
 // Release discards the unread pieces, so that their windows can close. It may be called again.
@@ -501,7 +501,7 @@ func (o *oldFile) indexChunks() {
 
 // readLocal fills data with a chunk that the plan did not fetch. It tries the local files first, and then
 // Store.ReadChunk.
-func (p *Plan) readLocal(w *Wanted, data []byte) error {
+func (p *Plan) readLocal(w *ChunkRequest, data []byte) error {
 	if w.local.read(&w.Chunk, data) {
 		return nil
 	}
@@ -525,7 +525,7 @@ func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun i
 		return len(payloads)
 	}
 	defer plan.Close()
-	missing, bytes := make(map[int64]*Wanted), int64(0)
+	missing, bytes := make(map[int64]*ChunkRequest), int64(0)
 	for isFull := false; !isFull && begun < len(payloads); begun++ {
 		for c := range plan.NewRead(payloads[begun], nil, Destination{}).chunks {
 			isFull = bytes+c.Size > s.memory.limit/downloadBudgetDivisor
@@ -533,7 +533,7 @@ func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun i
 				break
 			}
 			if !c.Local() && !s.cache.has(c.ID) && missing[c.ID] == nil {
-				missing[c.ID] = &Wanted{Chunk: *c, done: make(chan struct{})}
+				missing[c.ID] = &ChunkRequest{Chunk: *c, done: make(chan struct{})}
 			}
 			bytes += c.Size
 		}
@@ -545,7 +545,7 @@ func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun i
 	plan.upstream.ReadAll(ctx, slices.Collect(maps.Values(missing)))
 	for row, w := range missing {
 		if w.data != nil {
-			s.Offer(row, w.data)
+			s.CacheChunk(row, w.data)
 		}
 	}
 	return begun

@@ -47,8 +47,8 @@ type Reader struct {
 func (s *Store) NewReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error) {
 	r := &Reader{store: s, payload: c.Payload}
 	s.countSmallRead(c.Size)
-	if c.Only.ID != 0 {
-		r.onlyChunk = &c.Only
+	if c.OnlyChunk.ID != 0 {
+		r.onlyChunk = &c.OnlyChunk
 	} else if c.Size > 0 {
 		v, err := l.View()
 		if err == nil {
@@ -266,7 +266,7 @@ func (r *Reader) Close() {
 // zeros.
 func (r *Reader) ReadAll(ctx context.Context, data []byte) (err error) {
 	switch {
-	case r.cached == nil && len(data) > 0 && catalog.IsAtOnce(ctx):
+	case r.cached == nil && len(data) > 0 && catalog.IsMemoryOnly(ctx):
 		return catalog.ErrWouldWait
 	case r.draft != nil:
 		_, err = r.draft.readAt(ctx, data, 0)

@@ -132,8 +132,8 @@ func TestReadsInSequenceAreReadAheadForAndLeaveTheCacheToOthers(t *testing.T) {
 		if next := r.lastChunkStarted.next; r.lastChunkStarted.start > 0 && len(next) > 0 && !p.cache.has(next[0].Chunk) {
 			t.Fatalf("at %d the next chunk was not read ahead", at)
 		}
-		if n := len(p.cache.items); n > readAheadChunks+2 || p.Held() != 0 {
-			t.Fatalf("at %d the cache has %d chunks, and the reader holds %d bytes", at, n, p.Held())
+		if n := len(p.cache.items); n > readAheadChunks+2 || p.MemoryInUse() != 0 {
+			t.Fatalf("at %d the cache has %d chunks, and the reader holds %d bytes", at, n, p.MemoryInUse())
 		}
 	}
 	if n := count.chunks.Load(); n != int64(len(chunks)) {
@@ -171,8 +171,8 @@ func TestDamageAheadIsReportedOnlyWhereItIs(t *testing.T) {
 		if n, err := r.ReadAt(t.Context(), got, 0); int64(n) != good || !IsDamage(err) || !bytes.Equal(got[:n], data[:n]) {
 			t.Errorf("chunk %d: ReadAt gave %d bytes, %v; want %d and damage", damaged, n, err, good)
 		}
-		if r.Close(); p.Held() != 0 {
-			t.Errorf("a closed reader holds %d bytes", p.Held())
+		if r.Close(); p.MemoryInUse() != 0 {
+			t.Errorf("a closed reader holds %d bytes", p.MemoryInUse())
 		}
 		write(data[good+at:][:len("damage")])
 		for p.evictChunk() || p.evictBlockHashes() {

@@ -74,11 +74,11 @@ func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Stor
 	return s
 }
 
-// Uploads returns how many large uploads can run in parallel at full speed within the memory budget.
-func (s *Store) Uploads() int64 { return s.memory.limit / (pipelineBuffers * largeBuffer) }
+// MaxParallelUploads returns how many large uploads can run in parallel at full speed within the memory budget.
+func (s *Store) MaxParallelUploads() int64 { return s.memory.limit / (pipelineBuffers * largeBuffer) }
 
-// Held returns how many bytes of the memory budget are in use, not counting the caches and idle buffers.
-func (s *Store) Held() int64 { return s.memory.inUse() }
+// MemoryInUse returns how many bytes of the memory budget are in use, not counting the caches and idle buffers.
+func (s *Store) MemoryInUse() int64 { return s.memory.inUse() }
 
 // cachedChunk returns the cached bytes of a verified chunk. The caller must pass the buffer to releaseBuffer. The
 // buffer is nil if the chunk is not cached, or is cached only for whole-payload reads.
@@ -153,8 +153,8 @@ func (s *Store) DropCaches() {
 	}
 }
 
-// Cached returns how many bytes of memory the chunk cache and the block hashes use.
-func (s *Store) Cached() int64 { return s.cache.size() + s.blockHashes.size() }
+// CachedBytes returns how many bytes of memory the chunk cache and the block hashes use.
+func (s *Store) CachedBytes() int64 { return s.cache.size() + s.blockHashes.size() }
 
 // releaseEvicted releases the cache's reference to a buffer that was just removed from the cache.
 func (s *Store) releaseEvicted(b *buffer) {
@@ -244,7 +244,7 @@ const (
 // than hashing them. If the chunk has a record in the database file, rely is called before that record can be freed
 // and reused.
 func (s *Store) findExistingChunk(ctx context.Context, d digest.Digest, data []byte, rely func(*catalog.Chunk)) (out existingChunk, err error) {
-	if s.catalog.Lacks(d) {
+	if s.catalog.LacksDigest(d) {
 		return existingChunk{}, nil
 	}
 	found := false
@@ -277,9 +277,9 @@ func (s *Store) findExistingChunk(ctx context.Context, d digest.Digest, data []b
 	return out, nil
 }
 
-// Run returns the chunks of the manifest segment that begins at an offset of payload p. end is the payload offset
+// SegmentChunks returns the chunks of the manifest segment that begins at an offset of payload p. end is the payload offset
 // at which the segment ends.
-func Run(v *catalog.View, p *catalog.Payload, offset int64) (chunks []catalog.Chunk, end int64, err error) {
+func SegmentChunks(v *catalog.View, p *catalog.Payload, offset int64) (chunks []catalog.Chunk, end int64, err error) {
 	segment, err := v.Segment(p, offset)
 	if err != nil {
 		return nil, 0, err
@@ -305,7 +305,7 @@ func (s *Store) eachChunk(ctx context.Context, p *catalog.Payload, fn func(c *ca
 	for at := int64(0); at < p.Size; {
 		var chunks []catalog.Chunk
 		err := s.catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-			chunks, _, err = Run(v, p, at)
+			chunks, _, err = SegmentChunks(v, p, at)
 			return err
 		})
 		for i := 0; i < len(chunks) && err == nil; i++ {

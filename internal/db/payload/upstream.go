@@ -91,8 +91,8 @@ func (s *Store) Expect(ctx context.Context, chunks []catalog.ChunkRef) {
 	}
 }
 
-// Offer copies the verified bytes of a chunk into the cache, unless others need the memory.
-func (s *Store) Offer(chunk int64, data []byte) {
+// CacheChunk copies the verified bytes of a chunk into the cache, unless others need the memory.
+func (s *Store) CacheChunk(chunk int64, data []byte) {
 	b := s.memory.getForBackground(int64(len(data)))
 	if b == nil {
 		return

@@ -177,9 +177,9 @@ func (s *Store) readRecord(ctx context.Context, c *catalog.Chunk, read recordRea
 	if !IsDamage(damage) {
 		return damage
 	}
-	var copies []catalog.Copy
+	var copies []catalog.RecordCopy
 	err := s.catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		copies, err = v.Copies(c.ID, c.ID)
+		copies, err = v.RecordCopies(c.ID, c.ID)
 		return err
 	})
 	switch {

@@ -95,7 +95,7 @@ func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Pages) erro
 	return t.db.queued(ctx, func(ctx context.Context, q *commit.Queue) (err error) {
 		plan := func(p *commit.Plan) error { return t.plan(ctx, p, after, to, rows) }
 		if t.ofUpstream {
-			err = q.ApplyOthers(ctx, len(t.records) > 0, plan)
+			err = q.ApplyRemoteCommits(ctx, len(t.records) > 0, plan)
 		} else {
 			_, err = q.Commit(ctx, commit.Write{Chunks: true, Local: true, Pulled: true, Plan: plan})
 		}
@@ -123,7 +123,7 @@ func (t *Draft) plan(ctx context.Context, p *commit.Plan, after, to Position, ro
 	if err != nil {
 		return err
 	}
-	return tx.Remove(ctx, rows.Removal, to, func() error { return t.replay(ctx, p, to, rows) })
+	return tx.ApplyRemoval(ctx, rows.Removal, to, func() error { return t.replay(ctx, p, to, rows) })
 }
 
 func (t *Draft) replay(ctx context.Context, p *commit.Plan, to Position, rows *Pages) error {

@@ -243,7 +243,7 @@ func (r *evictor) evict(ctx context.Context, victims []Whereabouts) error {
 		}
 		return nil
 	}
-	err := r.db.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.AsideFreeing(ctx, evict) })
+	err := r.db.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.WriteLocalFreeing(ctx, evict) })
 	if err != nil {
 		return err
 	}

@@ -44,9 +44,9 @@ func (d *DB) LastNamed(ctx context.Context) (int64, error) {
 	return ask(ctx, d, (*catalog.View).LastNamed)
 }
 
-// Unnamed is [catalog.View.Unnamed].
+// Unnamed is [catalog.View.UnreferencedPayloads].
 func (d *DB) Unnamed(ctx context.Context, revision int64) (map[digest.Digest]bool, error) {
-	return ask(ctx, d, func(v *catalog.View) (map[digest.Digest]bool, error) { return v.Unnamed(revision) })
+	return ask(ctx, d, func(v *catalog.View) (map[digest.Digest]bool, error) { return v.UnreferencedPayloads(revision) })
 }
 
 // RemoteID returns what stands for a bucket's identity, or for a name, in a bookmark.

@@ -75,7 +75,7 @@ func (d *DB) Add(ctx context.Context, k *Keeper, c *catalog.Chunk, data []byte) 
 		return err
 	}
 	if k == nil || k.WakeIfFull() {
-		d.parts.Payloads.Offer(c.ID, data)
+		d.parts.Payloads.CacheChunk(c.ID, data)
 		return nil
 	}
 	k.adding.RLock()

@@ -92,7 +92,7 @@ func (d *DB) MakeWhole(ctx context.Context) error {
 // LastLocated returns the last chunk of a partial file whose location is known.
 func (d *DB) LastLocated(ctx context.Context) (chunk int64, err error) {
 	err = d.read(ctx, func(v *catalog.View) (err error) {
-		chunk, err = v.LastLocated()
+		chunk, err = v.LastLocatedChunk()
 		return err
 	})
 	return chunk, err
@@ -191,7 +191,7 @@ func (d *DB) ReadRecord(ctx context.Context, c *catalog.Chunk, data []byte) erro
 // SetUpstream sends reads of missing content to r; nil turns that off.
 func (d *DB) SetUpstream(r payload.Upstream) { d.parts.Payloads.SetUpstream(r) }
 
-// aside commits a change that is local to this file; see [commit.Queue.Aside].
+// aside commits a change that is local to this file; see [commit.Queue.WriteLocal].
 func (d *DB) aside(ctx context.Context, chunks bool, write func(*catalog.Tx) error) error {
 	ctx, end, err := d.parts.Begin(ctx)
 	if err != nil {
@@ -200,5 +200,5 @@ func (d *DB) aside(ctx context.Context, chunks bool, write func(*catalog.Tx) err
 	if d.parts.Queue == nil {
 		return end(d.parts.ReadOnly)
 	}
-	return end(d.parts.Queue.Aside(ctx, chunks, write))
+	return end(d.parts.Queue.WriteLocal(ctx, chunks, write))
 }

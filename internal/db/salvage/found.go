@@ -36,8 +36,8 @@ type Found struct {
 
 // Read reads a damaged file. The error is that of the disk or of ctx, or wraps
 // catalog.ErrNewer.
-func Read(ctx context.Context, w *container.Wreck, step func(done, total int64)) (*Found, error) {
-	f := &Found{Remains: catalog.NewRemains(), Stored: make(map[digest.Digest]heap.Location), Doubt: w.Doubt()}
+func Read(ctx context.Context, w *container.DamagedFile, step func(done, total int64)) (*Found, error) {
+	f := &Found{Remains: catalog.NewRemains(), Stored: make(map[digest.Digest]heap.Location), Doubt: w.MissingCommitsError()}
 	if err := f.readPages(ctx, w); err != nil {
 		return nil, err
 	}
@@ -94,21 +94,21 @@ func (f *Found) addCopies(file *heap.Heap, records map[int64]digest.Digest, brok
 // nameBeginnings completes the digest prefixes in the indexes, from the digests of
 // intact chunks and those in the log.
 func (f *Found) nameBeginnings() {
-	if len(f.Beginnings) == 0 {
+	if len(f.DigestPrefixes) == 0 {
 		return
 	}
-	known := make(map[catalog.Beginning]digest.Digest, len(f.Stored))
+	known := make(map[catalog.DigestPrefix]digest.Digest, len(f.Stored))
 	for _, t := range f.Log {
 		for i := range t.Facts {
 			if v := &t.Facts[i].Value; v.Kind == catalog.DigestValue {
-				known[catalog.BeginningOf(v.Digest)] = v.Digest
+				known[catalog.PrefixOf(v.Digest)] = v.Digest
 			}
 		}
 	}
 	for d := range f.Stored {
-		known[catalog.BeginningOf(d)] = d
+		known[catalog.PrefixOf(d)] = d
 	}
-	for id, beginnings := range f.Beginnings {
+	for id, beginnings := range f.DigestPrefixes {
 		for _, b := range beginnings {
 			if d, ok := known[b]; ok {
 				f.Digests[id] = append(f.Digests[id], d)
@@ -119,7 +119,7 @@ func (f *Found) nameBeginnings() {
 
 // pages reads intact pages of a wreck.
 type pages struct {
-	w   *container.Wreck
+	w   *container.DamagedFile
 	err error
 }
 
@@ -133,7 +133,7 @@ func (p *pages) read(number uint32) ([]byte, bool) {
 }
 
 // readPages reads the rows of all pages that are intact and not free.
-func (f *Found) readPages(ctx context.Context, w *container.Wreck) error {
+func (f *Found) readPages(ctx context.Context, w *container.DamagedFile) error {
 	p := &pages{w: w}
 	first, firstWhole := p.read(1)
 	var free map[uint32]bool
@@ -193,7 +193,7 @@ func (f *Found) walkLog(p *pages) {
 // rowsOutrunLog reports whether a row is of a transaction that is neither known nor forgotten. A
 // disk that lost a write leaves an older page of the log, which looks whole.
 func (f *Found) rowsOutrunLog() bool {
-	gaps := f.Gaps.Fit(slices.Sorted(maps.Keys(f.Log)))
+	gaps := f.Gaps.AlignToTransactions(slices.Sorted(maps.Keys(f.Log)))
 	unknown := func(id int64) bool { return f.Log[id] == nil && !gaps.Has(id) }
 	for _, rows := range f.Nodes {
 		if slices.ContainsFunc(rows, func(n catalog.Node) bool { return unknown(n.Revision) }) {

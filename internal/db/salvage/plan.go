@@ -95,7 +95,7 @@ func (plan *Plan) replay(ctx context.Context, e *events, known []*catalog.Transa
 	for i, tr := range known {
 		ids[i] = tr.ID
 	}
-	plan.Gaps = e.found.Gaps.Fit(ids)
+	plan.Gaps = e.found.Gaps.AlignToTransactions(ids)
 	t := newTree(e, known, whole)
 	for _, tr := range known {
 		if err := ctx.Err(); err != nil {

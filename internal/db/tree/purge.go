@@ -68,8 +68,8 @@ func (p *Purge) Takes(entity, revision int64) bool {
 }
 
 // Also returns what a forget is to take for the purge.
-func (p *Purge) Also() catalog.Also {
-	also := catalog.Also{Entities: p.Entities, Cut: p.Cut, Notes: p.Annotations}
+func (p *Purge) Also() catalog.ExtraRemovals {
+	also := catalog.ExtraRemovals{Entities: p.Entities, Cut: p.Cut, Notes: p.Annotations}
 	if len(p.Entities) == 0 { // a holder of any release tells a purge by them, and no node has this one
 		also.Entities = map[int64]bool{p.after + 1: true}
 	}

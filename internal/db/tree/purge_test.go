@@ -137,7 +137,7 @@ func (w *world) commit(times int) {
 			_, found, err := tx.Payload(c.Digest)
 			w.must(err)
 			if !found {
-				w.must(tx.PutSingle(&c))
+				w.must(tx.PutSingleChunkPayload(&c))
 			}
 		}
 		for range times {
@@ -155,7 +155,7 @@ func (w *world) commit(times int) {
 func (w *world) forget() {
 	w.revisions = slices.DeleteFunc(w.revisions, func(id int64) bool { return id != w.next-1 && w.random.IntN(3) == 0 })
 	w.must(w.tables.Write(w.Context(), func(tx *catalog.Tx) error {
-		f, err := tx.Forgetting(w.revisions, catalog.Exceptions{}, catalog.Also{})
+		f, err := tx.PlanForget(w.revisions, catalog.Exceptions{}, catalog.ExtraRemovals{})
 		w.must(err)
 		return tx.Forget(f)
 	}))

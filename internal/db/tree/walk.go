@@ -114,7 +114,7 @@ func (w *walker) lead(in *level, name string) {
 // around reads the rest of a directory that is damaged.
 func (w *walker) around(in *level) error {
 	return w.read(func(view *catalog.View) error {
-		children, lost, err := view.ChildrenAround(in.entity)
+		children, lost, err := view.ReadableChildren(in.entity)
 		if err != nil {
 			return err
 		}

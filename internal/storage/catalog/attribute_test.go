@@ -86,7 +86,7 @@ func TestOwnersStayLongInTablesOfVersion6UntilShorten(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply(t, c, 2, append(node(1, 0, "f"), Raw(1, fileAttributeName, value))...)
-	if err := c.Shorten(t.Context()); err != nil {
+	if err := c.UpgradeSchema(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	apply(t, c, 4, append(node(3, 0, "g"), Raw(3, fileAttributeName, value))...)
@@ -157,7 +157,7 @@ func TestTablesOfEarlierSoftwareStayAsItReadsThem(t *testing.T) {
 	if got, want := kept(), fmt.Sprintf("2-3 %d bytes;3-%d %[1]d bytes;", len(value), forever); got != want {
 		t.Errorf("the rows are %s, want %s", got, want)
 	}
-	if err := c.Shorten(t.Context()); err != nil {
+	if err := c.UpgradeSchema(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	second := publish(t, c, 2)

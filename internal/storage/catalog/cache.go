@@ -140,7 +140,7 @@ type rowCache struct {
 	tableState tableState // the state that the cached rows belong to; used only in a read-only catalog
 }
 
-// SetBudget enables the row cache, with memory from b. Call it before the first [Catalog.Look].
+// SetBudget enables the row cache, with memory from b. Call it before the first [Catalog.WithLookup].
 func (c *Catalog) SetBudget(b Budget) { c.cache.budget = b }
 
 // DropCache frees the cached rows and pages, and returns their memory to the budget. It reports whether any memory
@@ -248,9 +248,9 @@ func (m *rowCache) add(epoch int64, rows []keyedRow) {
 // Content is a payload's row, together with its chunk's row if the payload has exactly one chunk.
 type Content struct {
 	Payload
-	// Only is the payload's only chunk. It is the zero Chunk if the payload has no chunk or several, or if the
+	// OnlyChunk is the payload's only chunk. It is the zero Chunk if the payload has no chunk or several, or if the
 	// chunk's row is damaged.
-	Only Chunk
+	OnlyChunk Chunk
 }
 
 // Summary is the metadata that a stat call reports for one version of a node, beyond the node's row.
@@ -272,24 +272,24 @@ type Lookup struct {
 	newRows  []keyedRow      // the rows read from the tables, which will be cached
 }
 
-// ErrWouldWait is returned by a read that would need the disk, if its context comes from [AtOnce].
+// ErrWouldWait is returned by a read that would need the disk, if its context comes from [WithMemoryOnly].
 var ErrWouldWait = errors.New("the answer is not in memory")
 
 type memoryOnlyKey struct{}
 
-// AtOnce returns a context under which lookups, and reads of whole payloads, never touch the disk. They answer from
+// WithMemoryOnly returns a context under which lookups, and reads of whole payloads, never touch the disk. They answer from
 // memory or return ErrWouldWait.
-func AtOnce(ctx context.Context) context.Context {
+func WithMemoryOnly(ctx context.Context) context.Context {
 	return context.WithValue(ctx, memoryOnlyKey{}, true)
 }
 
-// IsAtOnce reports whether a context comes from AtOnce.
-func IsAtOnce(ctx context.Context) bool { return ctx.Value(memoryOnlyKey{}) != nil }
+// IsMemoryOnly reports whether a context comes from WithMemoryOnly.
+func IsMemoryOnly(ctx context.Context) bool { return ctx.Value(memoryOnlyKey{}) != nil }
 
-// Look calls fn with a Lookup of revision at. It is like [Catalog.ReadFew], but uses the row cache. If a commit
+// WithLookup calls fn with a Lookup of revision at. It is like [Catalog.ReadFew], but uses the row cache. If a commit
 // happens during fn, fn is called a second time, and only the second call counts. On return, the rows that fn saw
 // were either still the latest state after fn, or came from one read transaction.
-func (c *Catalog) Look(ctx context.Context, at int64, fn func(*Lookup) error) error {
+func (c *Catalog) WithLookup(ctx context.Context, at int64, fn func(*Lookup) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -335,7 +335,7 @@ func (l *Lookup) View() (_ *View, err error) {
 	if l.view.conn != nil {
 		return &l.view, nil
 	}
-	if IsAtOnce(l.ctx) {
+	if IsMemoryOnly(l.ctx) {
 		return nil, ErrWouldWait
 	}
 	var early bool
@@ -511,7 +511,7 @@ func (v *View) readContent(d digest.Digest, c *Content) (found bool, err error) 
 func (c *Content) scanOnlyChunk(s *sqlite3.Stmt, i int) {
 	only := Chunk{ID: c.Chunk, Digest: c.Digest, Offset: s.ColumnInt64(i)}
 	if c.Chunks == 1 && only.setSizes(s.ColumnInt64(i+1)) && only.Size == c.Size && only.checksum().sum() == s.ColumnInt64(i+2) {
-		c.Only = only
+		c.OnlyChunk = only
 	}
 }
 
@@ -584,7 +584,7 @@ func (c *Catalog) revalidateCache(ctx context.Context) (current bool) {
 	if known && stamp == from.stamp {
 		return true
 	}
-	if IsAtOnce(ctx) {
+	if IsMemoryOnly(ctx) {
 		return false
 	}
 	to, dropped := tableState{}, invalidation{all: true}

@@ -23,23 +23,23 @@ type Options struct {
 	// Pragmas run on every connection before anything else.
 	Pragmas []string
 	// Made, if not nil, is called inside the transaction that creates the tables of a new file.
-	Made func(*Tx) error
+	OnCreate func(*Tx) error
 	// Damage, if not nil, returns an error that names the page that was last found damaged. SQLite's own errors do
 	// not name the page.
-	Damage func() error
+	LastDamagedPage func() error
 	// CheckAtPath, if not nil, returns an error if the database file is missing from its path. That error explains
 	// a failed write or open better than SQLite's error does.
 	CheckAtPath func() error
 	// Stamp returns the file's current Stamp, and whether it is known. A read-only catalog needs it for
-	// [Catalog.Look], to detect commits by other processes.
+	// [Catalog.WithLookup], to detect commits by other processes.
 	Stamp func() (Stamp, bool)
 	// Begin, if not nil, is called before the tables of a new file are created.
-	Begin func() error
+	BeforeCreate func() error
 	// EraseFailed, if not nil, is called with the write connection after a failed transaction that may have reached
 	// SQLite's WAL. If it returns nil, the failed transaction can never take effect.
 	EraseFailed func(*sqlite3.Conn) error
 	// Upgraded, if not nil, is called after a commit has raised the schema version.
-	Upgraded func(from, to int)
+	OnUpgrade func(from, to int)
 	// Records gives access to the chunk records in the file. It is required to write a file that has fast commits.
 	Records Records
 }
@@ -112,15 +112,15 @@ func (c *Catalog) initSchema() error {
 	case err != nil:
 		return err
 	case version == 0 && tables == 0 && !c.options.ReadOnly:
-		if c.options.Begin != nil {
-			if err := c.options.Begin(); err != nil {
+		if c.options.BeforeCreate != nil {
+			if err := c.options.BeforeCreate(); err != nil {
 				return err
 			}
 		}
 		return c.Write(context.Background(), func(t *Tx) error {
 			err := translate(t.conn.sqlite.Exec(schema + removedTable + digestPrefixIndexes + upgradeToVersion6 + setOwnerFormsVersion))
-			if err == nil && c.options.Made != nil {
-				err = c.options.Made(t)
+			if err == nil && c.options.OnCreate != nil {
+				err = c.options.OnCreate(t)
 			}
 			if err != nil {
 				return err
@@ -184,7 +184,7 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_TRIGGER, false); err != nil {
 		return nil, errors.Join(translate(err), sq.Close())
 	}
-	made := &conn{sqlite: sq, stmts: make(map[string]*sqlite3.Stmt), codec: c.codec, lastDamagedPage: c.options.Damage, checkAtPath: c.options.CheckAtPath}
+	made := &conn{sqlite: sq, stmts: make(map[string]*sqlite3.Stmt), codec: c.codec, lastDamagedPage: c.options.LastDamagedPage, checkAtPath: c.options.CheckAtPath}
 	made.manifestIndex = c.manifestIndex
 	// The write connection sees uncommitted transactions, so it does not share c.logged.
 	made.ownEnded, made.loggedEnded = &c.ownEnded, new(endedVersions)
@@ -297,8 +297,8 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	commits := err == nil && (t.upgradedTo != removedTableVersion || conn.sqlite.TotalChanges() != changes)
 	if commits {
 		err = c.commit(t)
-		if err == nil && t.upgradedTo != 0 && c.options.Upgraded != nil {
-			c.options.Upgraded(int(t.upgradedFrom), int(t.upgradedTo))
+		if err == nil && t.upgradedTo != 0 && c.options.OnUpgrade != nil {
+			c.options.OnUpgrade(int(t.upgradedFrom), int(t.upgradedTo))
 		}
 		for _, fn := range t.commitHooks {
 			if err == nil {

@@ -480,13 +480,13 @@ func TestWrongTotalsAreReportedAndStopNoCommit(t *testing.T) {
 		publish(t, c, 1)
 		write(t, c, harm)
 		publish(t, c, 2)
-		if err := c.Sound(t.Context()); !errors.Is(err, ErrCorrupt) {
+		if err := c.CheckLatest(t.Context()); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: the check says %v", name, err)
 		}
 		if got := totalsOf(t, c); name == "damaged" && got.Payloads != 2 {
 			t.Errorf("%s: got %v", name, got)
 		}
-		if err := errors.Join(c.Recount(t.Context()), c.Sound(t.Context())); err != nil {
+		if err := errors.Join(c.Recount(t.Context()), c.CheckLatest(t.Context())); err != nil {
 			t.Errorf("%s, and counted again: %v", name, err)
 		}
 	}

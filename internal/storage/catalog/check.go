@@ -91,8 +91,8 @@ func (v *View) FirstProblem(ctx context.Context) (first error) {
 	return errors.Join(first, err)
 }
 
-// Sound checks the latest state of the tables, and returns the first defect that it finds, or nil.
-func (c *Catalog) Sound(ctx context.Context) error {
+// CheckLatest checks the latest state of the tables, and returns the first defect that it finds, or nil.
+func (c *Catalog) CheckLatest(ctx context.Context) error {
 	return c.Read(ctx, Live, func(v *View) error { return v.FirstProblem(ctx) })
 }
 

@@ -24,7 +24,7 @@ const (
 )
 
 const (
-	// checkpointTimeout bounds each of the two waits of WithEmptyLog for reads in progress.
+	// checkpointTimeout bounds each of the two waits of WithEmptyWAL for reads in progress.
 	checkpointTimeout      = 500 * time.Millisecond
 	checkpointPollInterval = 2 * time.Millisecond
 )
@@ -78,9 +78,9 @@ func (c *conn) drainWAL(ctx context.Context, mode sqlite3.CheckpointMode, timeou
 	return false, nil
 }
 
-// WithEmptyLog checkpoints all commits into the main database, truncates SQLite's WAL, and calls fn while no write
+// WithEmptyWAL checkpoints all commits into the main database, truncates SQLite's WAL, and calls fn while no write
 // can run. If a reader keeps using the WAL, it reports false and does not call fn.
-func (c *Catalog) WithEmptyLog(ctx context.Context, fn func() error) (done bool, err error) {
+func (c *Catalog) WithEmptyWAL(ctx context.Context, fn func() error) (done bool, err error) {
 	ended, err := c.awaitOldReads(ctx)
 	if err != nil || !ended {
 		return false, err
@@ -104,7 +104,7 @@ func (c *Catalog) awaitOldReads(ctx context.Context) (ended bool, _ error) {
 		err := c.withWriter(ctx, func(got *conn) error {
 			frames, copied, err := got.sqlite.WALCheckpoint("main", sqlite3.CHECKPOINT_PASSIVE)
 			first = cmp.Or(first, frames)
-			// WithEmptyLog reports a checkpoint error; a shorter WAL has been reset.
+			// WithEmptyWAL reports a checkpoint error; a shorter WAL has been reset.
 			ended = err != nil || copied >= first || frames < first
 			return nil
 		})

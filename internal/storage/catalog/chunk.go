@@ -28,8 +28,8 @@ type Chunk struct {
 // offset 0, where no record can be.
 func (c *Chunk) Local() bool { return c.Offset != 0 }
 
-// Kept returns how many bytes the chunk takes in the local file: Stored, or zero if the file lacks the chunk.
-func (c *Chunk) Kept() int64 {
+// LocalBytes returns how many bytes the chunk takes in the local file: Stored, or zero if the file lacks the chunk.
+func (c *Chunk) LocalBytes() int64 {
 	if !c.Local() {
 		return 0
 	}
@@ -158,7 +158,7 @@ func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
 	if len(digestColumn) == len(c.Digest) {
 		t.digests.add(c.Digest)
 	}
-	t.addedBytes += c.Kept()
+	t.addedBytes += c.LocalBytes()
 	if t.unflushed && c.Local() {
 		t.unflushedChunks = append(t.unflushedChunks, *c)
 	}

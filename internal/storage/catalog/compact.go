@@ -15,9 +15,9 @@ import (
 // vacuumFreeDivisor sets when a Vacuum is worthwhile: at least 1/vacuumFreeDivisor of the pages must be free.
 const vacuumFreeDivisor = 8
 
-// Shorten upgrades tables of an older schema version to ownerFormsVersion, which has smaller indexes and rows. It
+// UpgradeSchema upgrades tables of an older schema version to ownerFormsVersion, which has smaller indexes and rows. It
 // leaves newer tables unchanged. Older releases refuse the file afterwards.
-func (c *Catalog) Shorten(ctx context.Context) error {
+func (c *Catalog) UpgradeSchema(ctx context.Context) error {
 	return c.Write(ctx, func(t *Tx) error { return t.conn.interruptible(ctx, t.upgradeToOwnerForms) })
 }
 
@@ -63,8 +63,8 @@ func (c *Catalog) WorthVacuum(ctx context.Context, erase bool) (worth bool, err 
 // temporary disk space of the tables' size. The caller must have checked that the tables are intact: Vacuum would
 // discard the pages that a stale page fails to reference, and a salvage needs those pages.
 //
-// The old pages remain in the file until the next [Catalog.WithEmptyLog]. If they may contain forgotten rows,
-// Vacuum returns a token that is not empty. HoldsForgotten then stays true until the token is passed to
+// The old pages remain in the file until the next [Catalog.WithEmptyWAL]. If they may contain forgotten rows,
+// Vacuum returns a token that is not empty. HasForgottenBytes then stays true until the token is passed to
 // [Catalog.RecordErased].
 func (c *Catalog) Vacuum(ctx context.Context) (token string, err error) {
 	err = c.withWriter(ctx, func(got *conn) (err error) {
@@ -98,8 +98,8 @@ func (c *Catalog) vacuum(ctx context.Context, got *conn) (token string, _ error)
 	return token, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
 }
 
-// HoldsForgotten reports whether unused parts of pages may have bytes of forgotten rows.
-func (c *Catalog) HoldsForgotten(ctx context.Context) (holds bool, err error) {
+// HasForgottenBytes reports whether unused parts of pages may have bytes of forgotten rows.
+func (c *Catalog) HasForgottenBytes(ctx context.Context) (holds bool, err error) {
 	err = c.ReadOne(ctx, Live, func(v *View) error {
 		value, err := v.Setting(settingHasForgottenBytes)
 		holds = value != ""
@@ -109,7 +109,7 @@ func (c *Catalog) HoldsForgotten(ctx context.Context) (holds bool, err error) {
 }
 
 // RecordErased records that the pages written by the Vacuum that returned token have replaced the old pages.
-// HoldsForgotten is false afterwards, unless more was forgotten in the meantime.
+// HasForgottenBytes is false afterwards, unless more was forgotten in the meantime.
 func (c *Catalog) RecordErased(ctx context.Context, token string) error {
 	return c.Write(ctx, func(t *Tx) error {
 		now, err := t.Setting(settingHasForgottenBytes)

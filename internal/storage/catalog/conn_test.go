@@ -94,7 +94,7 @@ func withPayloads(t *testing.T, count int) *Catalog {
 	err := c.Write(t.Context(), func(tx *Tx) error {
 		for i := range int64(count) {
 			chunk := Chunk{Digest: [32]byte{byte(i)}, Offset: 4096 * (i + 1), Size: 10, Stored: 10}
-			err := tx.PutSingle(&chunk)
+			err := tx.PutSingleChunkPayload(&chunk)
 			if err != nil {
 				return err
 			}

@@ -26,9 +26,9 @@ func departedSegmentName(payload, start int64) string {
 	return departedManifestPrefix(payload) + strconv.FormatInt(start, 10)
 }
 
-// Depart saves copies of the manifests and chunk rows that the Tx is about to delete, for readers that still have
+// SaveDepartedRows saves copies of the manifests and chunk rows that the Tx is about to delete, for readers that still have
 // the payloads open.
-func (t *Tx) Depart(payloads []Payload, chunks []Chunk) error {
+func (t *Tx) SaveDepartedRows(payloads []Payload, chunks []Chunk) error {
 	if err := t.createSettingTable(); err != nil {
 		return err
 	}

@@ -37,14 +37,14 @@ const (
 	maxCarriedBytes, copyOverhead = 256 << 10, 256
 )
 
-// Copy is a copy of a chunk's record that a fast commit stores in the tables. Record holds exactly the bytes that
+// RecordCopy is a copy of a chunk's record that a fast commit stores in the tables. Record holds exactly the bytes that
 // belong at Offset in the file.
-type Copy struct {
+type RecordCopy struct {
 	Chunk, Offset int64
 	Record        []byte
 }
 
-func (c *Copy) checksum() int64 {
+func (c *RecordCopy) checksum() int64 {
 	return newRowChecksum('y').ints(c.Chunk, c.Offset).bytes(c.Record).sum()
 }
 
@@ -55,7 +55,7 @@ type Records interface {
 	// Carried is called once a durable commit holds a copy of the chunk's record.
 	Carried(*Chunk)
 	// Flush writes each copy to its offset in the file, and makes all records durable.
-	Flush([]Copy) error
+	Flush([]RecordCopy) error
 }
 
 // HasFastCommits reports whether a schema version means that fast commits are turned on.
@@ -122,7 +122,7 @@ func (c *Catalog) makeDurable(t *Tx) error {
 		if err != nil {
 			return err
 		}
-		row := Copy{chunk.ID, chunk.Offset, record}
+		row := RecordCopy{chunk.ID, chunk.Offset, record}
 		err = t.conn.exec(`INSERT OR REPLACE INTO carried(chunk, offset, record, crc) VALUES(?, ?, ?, ?)`, row.Chunk, row.Offset, record, row.checksum())
 		if err != nil {
 			return err
@@ -135,15 +135,15 @@ func (c *Catalog) makeDurable(t *Tx) error {
 	return nil
 }
 
-// DropCopies writes the record copies of fast commits to their offsets in the file, flushes them, and deletes the
+// WriteBackRecordCopies writes the record copies of fast commits to their offsets in the file, flushes them, and deletes the
 // copies. It writes nothing if there are no copies.
-func (c *Catalog) DropCopies(ctx context.Context) error { return c.Write(ctx, c.dropCopies) }
+func (c *Catalog) WriteBackRecordCopies(ctx context.Context) error { return c.Write(ctx, c.dropCopies) }
 
 func (c *Catalog) dropCopies(t *Tx) (err error) {
 	if !c.fastCommitsOn.Load() && !t.unflushed {
 		return nil
 	}
-	copies, err := t.Copies(0, math.MaxInt64)
+	copies, err := t.RecordCopies(0, math.MaxInt64)
 	needsFlush := copies != nil || t.unflushed
 	if err == nil && needsFlush {
 		err = c.options.Records.Flush(copies)
@@ -152,12 +152,12 @@ func (c *Catalog) dropCopies(t *Tx) (err error) {
 		return err
 	}
 	t.OnCommit(func() { c.carriedBytes = 0 })
-	return t.DiscardCopies()
+	return t.DiscardRecordCopies()
 }
 
-// DiscardCopies deletes the record copies of fast commits without writing them to the file. A backup calls it
+// DiscardRecordCopies deletes the record copies of fast commits without writing them to the file. A backup calls it
 // first, because the backup's records lie at other offsets.
-func (t *Tx) DiscardCopies() error {
+func (t *Tx) DiscardRecordCopies() error {
 	if fast, err := t.FastCommits(); err != nil || !fast {
 		return err
 	}
@@ -169,15 +169,15 @@ func (t *Tx) DiscardCopies() error {
 	return t.conn.exec(`DELETE FROM carried`)
 }
 
-// Copies returns the record copies that fast commits have stored for the chunks with ids from first to last. It
+// RecordCopies returns the record copies that fast commits have stored for the chunks with ids from first to last. It
 // omits a copy that is damaged, or whose chunk has been moved or deleted.
-func (v *View) Copies(first, last int64) (copies []Copy, err error) {
+func (v *View) RecordCopies(first, last int64) (copies []RecordCopy, err error) {
 	if fast, err := v.FastCommits(); err != nil || !fast {
 		return nil, err
 	}
 	err = v.conn.query(`SELECT y.chunk, y.offset, y.record, y.crc FROM carried y CROSS JOIN chunk c ON c.id = y.chunk AND c.offset = y.offset
 		WHERE y.chunk BETWEEN ? AND ?`, func(s *sqlite3.Stmt) (bool, error) {
-		row := Copy{s.ColumnInt64(0), s.ColumnInt64(1), bytes.Clone(s.ColumnRawBlob(2))}
+		row := RecordCopy{s.ColumnInt64(0), s.ColumnInt64(1), bytes.Clone(s.ColumnRawBlob(2))}
 		if row.checksum() == s.ColumnInt64(3) {
 			copies = append(copies, row)
 		}

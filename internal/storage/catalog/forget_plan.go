@@ -41,13 +41,13 @@ type Forgetting struct {
 	ChunkBytes   int64
 	Shared       int64   // the number of payloads of purged files that other files still reference
 	Exempt       []int64 // row ids of the payloads that are kept only because of Exceptions.Keep
-	// Keepers maps the row id of each kept payload that contains chunks of purged files to the set of those chunks.
-	Keepers map[int64]map[int64]bool
+	// PurgedChunkUsers maps the row id of each kept payload that contains chunks of purged files to the set of those chunks.
+	PurgedChunkUsers map[int64]map[int64]bool
 
 	keep          []int64 // the kept revisions, ascending
 	dropped       Gaps    // one range per dropped revision, up to the next readable revision; ascending
 	gaps          Gaps    // all forgotten ranges after the forget
-	extraRemovals Also
+	extraRemovals ExtraRemovals
 	versions      []deletedVersion // the versions to delete, ascending
 	annotations   []annotationChange
 	// By annotation name, the first and last transaction that wrote it, among those that findVersions read.
@@ -66,9 +66,9 @@ type deletedVersion struct {
 
 // Exceptions adjusts which unreferenced content a forget deletes.
 type Exceptions struct {
-	Unnamed bool    // also delete the payloads that no file ever referenced
-	Loose   bool    // also delete the chunks that belong to no payload, as left by unfinished uploads and pushes
-	Release []int64 // row ids of further payloads to delete, unless a file references them
+	Unnamed     bool    // also delete the payloads that no file ever referenced
+	LooseChunks bool    // also delete the chunks that belong to no payload, as left by unfinished uploads and pushes
+	Release     []int64 // row ids of further payloads to delete, unless a file references them
 	// Keep, if not nil, selects payloads by row id that are kept although nothing references them. It does not
 	// protect the payloads of purged files.
 	Keep func(payload int64) bool
@@ -85,8 +85,8 @@ const (
 	keptPurges      = 1024
 )
 
-// Also lists what a forget deletes or changes even in the revisions that it keeps.
-type Also struct {
+// ExtraRemovals lists what a forget deletes or changes even in the revisions that it keeps.
+type ExtraRemovals struct {
 	// Entities are the nodes to delete from all revisions, including the latest. No kept version may have one of
 	// them as its parent. If the set is not empty, the forget is a purge, even if no node has these entities.
 	Entities map[int64]bool
@@ -104,10 +104,12 @@ type Also struct {
 type VersionID struct{ Entity, Revision int64 }
 
 // changesKeptRevisions reports whether the forget changes revisions that it keeps.
-func (a *Also) changesKeptRevisions() bool { return len(a.Entities)+len(a.Versions)+len(a.Notes) > 0 }
+func (a *ExtraRemovals) changesKeptRevisions() bool {
+	return len(a.Entities)+len(a.Versions)+len(a.Notes) > 0
+}
 
 // Purges reports whether the purge deletes the version id.
-func (a *Also) Purges(id VersionID) bool { return a.Entities[id.Entity] || a.Cut[id] }
+func (a *ExtraRemovals) Purges(id VersionID) bool { return a.Entities[id.Entity] || a.Cut[id] }
 
 // keepsVersion reports whether the forget keeps the version of an entity that covers the revisions [from, until).
 func (f *Forgetting) keepsVersion(entity, from, until int64) bool {
@@ -135,10 +137,10 @@ func (f *Forgetting) changesHistory() bool {
 // Empty reports whether the forget changes nothing.
 func (f *Forgetting) Empty() bool { return !f.changesHistory() && len(f.Payloads)+len(f.Chunks) == 0 }
 
-// Forgetting plans a forget that keeps the revisions in keep, and all revisions after the last of them. keep must
+// PlanForget plans a forget that keeps the revisions in keep, and all revisions after the last of them. keep must
 // ascend, and each element must be the id of a readable transaction. If keep is empty, all revisions are kept. It
 // fails if a row that determines what is in use is damaged.
-func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetting, error) {
+func (v *View) PlanForget(keep []int64, except Exceptions, also ExtraRemovals) (*Forgetting, error) {
 	f := &Forgetting{keep: keep, extraRemovals: also, annotationSpans: make(map[string]span), purgedPayloads: make(map[int64]bool)}
 	if err := v.findGaps(f); err != nil {
 		return nil, err
@@ -154,7 +156,7 @@ func (v *View) Forgetting(keep []int64, except Exceptions, also Also) (*Forgetti
 }
 
 // ExpiringFiles calls fn with the last version of each removed file, if a forget would delete that version. keep
-// lists the kept revisions, as for [View.Forgetting]. The cost depends only on the dropped revisions.
+// lists the kept revisions, as for [View.PlanForget]. The cost depends only on the dropped revisions.
 func (v *View) ExpiringFiles(keep []int64, fn func(*Version) error) error {
 	f := &Forgetting{keep: keep, annotationSpans: make(map[string]span)}
 	if err := v.findGaps(f); err != nil {
@@ -185,7 +187,7 @@ func (v *View) findGaps(f *Forgetting) error {
 		return err
 	}
 	last := f.keep[len(f.keep)-1]
-	if old.After(last) {
+	if old.HasAfter(last) {
 		return corrupt("revision %d is later than the last one", old[len(old)-1].first)
 	}
 	next := last // the readable revision that follows the one being visited
@@ -336,7 +338,7 @@ func (v *View) findUnusedContent(f *Forgetting, deleted map[int64]bool, except E
 	if err := v.findPayloads(f, deleted); err != nil {
 		return err
 	}
-	if err := v.findChunks(f, deleted, except.Loose); err != nil {
+	if err := v.findChunks(f, deleted, except.LooseChunks); err != nil {
 		return err
 	}
 	return v.findPurgedChunkUsers(f, deleted)
@@ -352,10 +354,10 @@ func (v *View) findUnreferenced(payloads map[int64]bool) error {
 		})
 }
 
-// Unnamed returns the digests of the payloads that no file references. It omits the payloads that are older than
+// UnreferencedPayloads returns the digests of the payloads that no file references. It omits the payloads that are older than
 // the newest payload that a file got up to revision. A digest maps to false if its payload is temporary, and to
 // true otherwise.
-func (v *View) Unnamed(revision int64) (map[digest.Digest]bool, error) {
+func (v *View) UnreferencedPayloads(revision int64) (map[digest.Digest]bool, error) {
 	rows := make(map[int64]bool)
 	last, err := v.conn.queryInt(`SELECT max(payload) FROM
 		(SELECT payload, revision FROM node UNION ALL SELECT payload, revision FROM version) WHERE revision <= ?`, revision)
@@ -442,7 +444,7 @@ func (v *View) findChunks(f *Forgetting, deleted map[int64]bool, loose bool) err
 			return err
 		}
 		f.Chunks = append(f.Chunks, c)
-		f.ChunkBytes += c.Kept()
+		f.ChunkBytes += c.LocalBytes()
 	}
 	return nil
 }
@@ -469,10 +471,10 @@ func (v *View) findPurgedChunkUsers(f *Forgetting, deleted map[int64]bool) error
 			return err
 		}
 	}
-	f.Keepers = make(map[int64]map[int64]bool)
+	f.PurgedChunkUsers = make(map[int64]map[int64]bool)
 	return v.eachChunkUse(chunks, true, func(payload, chunk int64) {
 		if !deleted[payload] {
-			addToSet(f.Keepers, payload, chunk)
+			addToSet(f.PurgedChunkUsers, payload, chunk)
 		}
 	})
 }
@@ -531,9 +533,9 @@ func (v *View) eachChunkOf(p *Payload, fn func(chunk int64)) error {
 // KeptFrom returns the first revision, at or after the given one, that will be readable after the forget.
 func (f *Forgetting) KeptFrom(revision int64) int64 { return f.gaps.KeptFrom(revision) }
 
-// Namer returns a file version that references a payload and that the forget f keeps, and whether there is one. It
+// KeptVersionWith returns a file version that references a payload and that the forget f keeps, and whether there is one. It
 // prefers the current version of a file.
-func (v *View) Namer(f *Forgetting, payload int64) (id VersionID, found bool, err error) {
+func (v *View) KeptVersionWith(f *Forgetting, payload int64) (id VersionID, found bool, err error) {
 	err = v.conn.query(`SELECT entity, revision, ?2 FROM node WHERE payload = ?1
 		UNION ALL SELECT entity, revision, until FROM version WHERE payload = ?1`,
 		func(s *sqlite3.Stmt) (bool, error) {

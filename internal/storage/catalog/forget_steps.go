@@ -23,7 +23,7 @@ import (
 //
 // Steps:
 //
-//  1. Assign each row to the step that drops the last revision that contains the row (View.Plan).
+//  1. Assign each row to the step that drops the last revision that contains the row (View.PlanSteps).
 //  2. Between two commits, read what other writers have added since the previous read (Steps.CatchUp).
 //  3. Inside the commit, read the remaining additions, and exclude the content that is in use (Steps.Confirm).
 //  4. Carry out the step (Tx.Forget), and record that it is done (Steps.Done).
@@ -62,10 +62,10 @@ type Steps struct {
 	usedSince  contentUses      // the planned content that has been used since the plan was made
 }
 
-// Plan divides f, which was planned on this view, into steps of about rows rows each. A step may have more, because
+// PlanSteps divides f, which was planned on this view, into steps of about rows rows each. A step may have more, because
 // a revision or a payload is never split. A step also never begins with a revision for which joined returns true,
 // which ties the revision to its predecessor. There is always a first step, and it includes all extra removals.
-func (v *View) Plan(f *Forgetting, rows int, joined func(revision int64) bool) (*Steps, error) {
+func (v *View) PlanSteps(f *Forgetting, rows int, joined func(revision int64) bool) (*Steps, error) {
 	s := &Steps{dropped: f.dropped, content: contentOf(f)}
 	var err error
 	s.generation, err = v.ForgetGeneration()
@@ -85,8 +85,8 @@ func (v *View) Plan(f *Forgetting, rows int, joined func(revision int64) bool) (
 	return s, nil
 }
 
-// Left returns the number of steps that are not done.
-func (s *Steps) Left() int { return len(s.remaining) }
+// Remaining returns the number of steps that are not done.
+func (s *Steps) Remaining() int { return len(s.remaining) }
 
 // Drops reports whether a remaining step drops a revision between first and last. If first is not a transaction's
 // id, the revision that first resolves to counts as well.
@@ -342,12 +342,12 @@ func (s *Steps) checkGeneration(v *View) error {
 	return err
 }
 
-// Next returns the payloads that the next step is to remove.
-func (s *Steps) Next() []Payload { return s.remaining[0].Payloads }
+// NextPayloads returns the payloads that the next step is to remove.
+func (s *Steps) NextPayloads() []Payload { return s.remaining[0].Payloads }
 
-// KeepsFrom returns the first revision after all revisions that the next step drops. It returns 1 if the step drops
+// FirstUnaffectedRevision returns the first revision after all revisions that the next step drops. It returns 1 if the step drops
 // none.
-func (s *Steps) KeepsFrom() int64 {
+func (s *Steps) FirstUnaffectedRevision() int64 {
 	dropped := s.remaining[0].dropped
 	if len(dropped) == 0 {
 		return 1
@@ -407,7 +407,7 @@ func (s *Steps) Confirm(t *Tx, isExempt func(payload int64) bool) (*Forgetting, 
 			return nil, err
 		}
 		step.Chunks = append(step.Chunks, c)
-		step.ChunkBytes += c.Kept()
+		step.ChunkBytes += c.LocalBytes()
 	}
 	return step, nil
 }

@@ -172,7 +172,7 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 			}
 			var f *Forgetting
 			write(t, c, func(tx *Tx) (err error) {
-				if f, err = tx.Forgetting(keep, Exceptions{}, Also{}); err == nil {
+				if f, err = tx.PlanForget(keep, Exceptions{}, ExtraRemovals{}); err == nil {
 					err = tx.Forget(f)
 				}
 				return err
@@ -312,7 +312,7 @@ func TestAForgetFindsEveryNoteThatGoes(t *testing.T) {
 			})
 			ids = slices.DeleteFunc(ids, func(id int64) bool { return id != 20*round+20 && random.IntN(2) == 0 })
 			write(t, c, func(tx *Tx) error {
-				f, err := tx.Forgetting(ids, Exceptions{}, Also{})
+				f, err := tx.PlanForget(ids, Exceptions{}, ExtraRemovals{})
 				if err == nil {
 					err = tx.Forget(f)
 				}
@@ -353,7 +353,7 @@ func TestStepsEndWhereOneForgetDoes(t *testing.T) {
 			return id != whole.past.next-1 && whole.past.random.IntN(5) > 0
 		})
 		write(t, whole.Catalog, func(tx *Tx) error {
-			f, err := tx.Forgetting(keep, Exceptions{}, Also{})
+			f, err := tx.PlanForget(keep, Exceptions{}, ExtraRemovals{})
 			if err != nil {
 				return err
 			}
@@ -361,16 +361,16 @@ func TestStepsEndWhereOneForgetDoes(t *testing.T) {
 		})
 		var steps *Steps
 		read(t, stepwise.Catalog, Live, func(v *View) error {
-			f, err := v.Forgetting(keep, Exceptions{}, Also{})
+			f, err := v.PlanForget(keep, Exceptions{}, ExtraRemovals{})
 			if err == nil {
-				steps, err = v.Plan(f, 4+int(seed), func(int64) bool { return false })
+				steps, err = v.PlanSteps(f, 4+int(seed), func(int64) bool { return false })
 			}
 			return err
 		})
-		if steps.Left() < 3 {
-			t.Fatalf("%s: only %d steps", where, steps.Left())
+		if steps.Remaining() < 3 {
+			t.Fatalf("%s: only %d steps", where, steps.Remaining())
 		}
-		for steps.Left() > 0 {
+		for steps.Remaining() > 0 {
 			stepwise.step(t, steps)
 			checkPast(t, stepwise.Catalog, stepwise.past, stepwise.states, where)
 		}
@@ -434,13 +434,13 @@ func TestStepsThatRewriteALongRecordAreFew(t *testing.T) {
 		apply(t, c, files+2+i, Digest(i+1, AttributeDigest, second))
 	}
 	read(t, c, Live, func(v *View) error {
-		f, err := v.Forgetting([]int64{files + 1 + changes}, Exceptions{}, Also{})
+		f, err := v.PlanForget([]int64{files + 1 + changes}, Exceptions{}, ExtraRemovals{})
 		if err != nil {
 			return err
 		}
-		steps, err := v.Plan(f, 2, func(int64) bool { return false })
-		if err == nil && (steps.Left() < 2 || steps.Left() > 5) {
-			t.Errorf("%d steps", steps.Left())
+		steps, err := v.PlanSteps(f, 2, func(int64) bool { return false })
+		if err == nil && (steps.Remaining() < 2 || steps.Remaining() > 5) {
+			t.Errorf("%d steps", steps.Remaining())
 		}
 		return err
 	})

@@ -187,12 +187,12 @@ func (g Gaps) union(others Gaps) (joined Gaps) {
 	return joined
 }
 
-// After reports whether any revision later than id was forgotten. g must be sorted.
-func (g Gaps) After(id int64) bool { return len(g) > 0 && g[len(g)-1].last > id }
+// HasAfter reports whether any revision later than id was forgotten. g must be sorted.
+func (g Gaps) HasAfter(id int64) bool { return len(g) > 0 && g[len(g)-1].last > id }
 
-// Fit extends each range so that it ends just before an existing transaction, and returns the ranges sorted and
+// AlignToTransactions extends each range so that it ends just before an existing transaction, and returns the ranges sorted and
 // merged. transactions lists the existing ids, ascending. A range that no transaction follows is dropped.
-func (g Gaps) Fit(transactions []int64) Gaps {
+func (g Gaps) AlignToTransactions(transactions []int64) Gaps {
 	var fit Gaps
 	for _, one := range g {
 		i, _ := slices.BinarySearch(transactions, one.last+1)

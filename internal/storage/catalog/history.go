@@ -252,7 +252,7 @@ func (c *conn) readRecordHead(id int64) ([]byte, error) {
 // TouchedAfter reports whether any transaction after revision changed a node, as opposed to only annotations. It
 // also reports true if that revision or a later one was forgotten.
 func (v *View) TouchedAfter(revision int64) (touched bool, err error) {
-	if gaps, err := v.Gaps(); err != nil || gaps.After(revision-1) {
+	if gaps, err := v.Gaps(); err != nil || gaps.HasAfter(revision-1) {
 		return true, err
 	}
 	err = v.Transactions(revision+1, func(t *Transaction) bool {

@@ -180,9 +180,9 @@ func (v *View) LocationsOf(chunk int64) (p *PackLocations, err error) {
 	return p, nil
 }
 
-// LastLocated returns the largest row id of a chunk whose location in the bucket is known, or 0. The file must be
+// LastLocatedChunk returns the largest row id of a chunk whose location in the bucket is known, or 0. The file must be
 // partial.
-func (v *View) LastLocated() (chunk int64, err error) {
+func (v *View) LastLocatedChunk() (chunk int64, err error) {
 	err = v.conn.query(`SELECT `+locationColumns+` FROM place ORDER BY first DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			p, err := scanLocations(s)

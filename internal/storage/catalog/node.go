@@ -407,10 +407,10 @@ type LostChild struct {
 	Err  error
 }
 
-// ChildrenAround returns the readable children of a directory, and lists the children on damaged pages in lost. Use
+// ReadableChildren returns the readable children of a directory, and lists the children on damaged pages in lost. Use
 // it after Children has found damage. It is expensive: it loads the whole directory into memory, and may scan other
 // directories too. The error never wraps ErrCorrupt.
-func (v *View) ChildrenAround(parent int64) (children []Node, lost []LostChild, err error) {
+func (v *View) ReadableChildren(parent int64) (children []Node, lost []LostChild, err error) {
 	names := make(map[int64]map[string]bool)
 	var indexErr error // set if an index could not be read to the end
 	collect := func(s *sqlite3.Stmt) (bool, error) {

@@ -120,8 +120,8 @@ const (
 		selectChunks + `WHERE id = (SELECT chunk FROM payload ` + whereDigest + `) AND NOT ` + hasOwnDigestSQL
 )
 
-// PutSingle adds a chunk's row, sets its ID, and publishes the payload that is just this chunk.
-func (t *Tx) PutSingle(c *Chunk) (err error) {
+// PutSingleChunkPayload adds a chunk's row, sets its ID, and publishes the payload that is just this chunk.
+func (t *Tx) PutSingleChunkPayload(c *Chunk) (err error) {
 	p := Payload{Digest: c.Digest, Size: c.Size}
 	if c.ID, err = t.nextRowID(kindChunk); err != nil {
 		return err
@@ -249,9 +249,9 @@ func (f *digestFilter) refill(c *conn) {
 	f.words.Store(&words)
 }
 
-// Lacks returns true only if the latest state has no chunk and no payload with digest d. If it returns false, the
+// LacksDigest returns true only if the latest state has no chunk and no payload with digest d. If it returns false, the
 // digest may or may not exist. It does not read the tables.
-func (c *Catalog) Lacks(d digest.Digest) bool { return c.digests.lacks(d) }
+func (c *Catalog) LacksDigest(d digest.Digest) bool { return c.digests.lacks(d) }
 
 // Payload is like [View.Payload], but skips the query if the Tx's payload cache or the digest filter has the
 // answer.
@@ -304,8 +304,8 @@ func (v *View) Temporaries() (all []digest.Digest, err error) {
 	return all, err
 }
 
-// NamedSince reports whether any file version that references the payload was written at or after revision.
-func (v *View) NamedSince(payload, revision int64) (bool, error) {
+// IsReferencedSince reports whether any file version that references the payload was written at or after revision.
+func (v *View) IsReferencedSince(payload, revision int64) (bool, error) {
 	named := false
 	err := v.conn.query(`SELECT 1 FROM node WHERE payload = ?1 AND revision >= ?2
 		UNION ALL SELECT 1 FROM version WHERE payload = ?1 AND revision >= ?2`,

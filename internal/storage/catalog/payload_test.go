@@ -18,7 +18,7 @@ func TestAChunkOutlivesThePayloadWhoseDigestItBorrows(t *testing.T) {
 	write(t, c, func(tx *Tx) error {
 		return errors.Join(
 			tx.Replay(chunks[:2], []Manifest{{2, chunks[0].Digest, 10, []ChunkRef{{5, 10}}}, {9, digest.Digest{9}, 20, []ChunkRef{{5, 10}, {6, 10}}}}),
-			tx.PutSingle(&chunks[2]))
+			tx.PutSingleChunkPayload(&chunks[2]))
 	})
 	for i, payload := range []int64{2, 10, 9} {
 		read(t, c, Live, func(v *View) error {
@@ -41,7 +41,7 @@ func TestABorrowedDigestIsVerified(t *testing.T) {
 	for _, harm := range []string{`DELETE FROM payload`, `UPDATE payload SET digest = zeroblob(32)`, `UPDATE chunk SET digest = x'31'`} {
 		c := openTest(t)
 		write(t, c, func(tx *Tx) error {
-			return errors.Join(tx.PutSingle(&Chunk{0, digest.Digest{1}, 100, 10, 10}), tx.PutSingle(&Chunk{0, digest.Digest{2}, 200, 10, 10}), tx.conn.exec(harm))
+			return errors.Join(tx.PutSingleChunkPayload(&Chunk{0, digest.Digest{1}, 100, 10, 10}), tx.PutSingleChunkPayload(&Chunk{0, digest.Digest{2}, 200, 10, 10}), tx.conn.exec(harm))
 		})
 		if err := c.Read(t.Context(), Live, func(v *View) error { _, err := v.Chunk(1); return err }); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", harm, err)
@@ -69,7 +69,7 @@ func TestAnOlderPageOfChunksIsNoticedInAnyVersion(t *testing.T) {
 		write(t, c, prepare)
 		publish(t, c, 1)
 		write(t, c, func(tx *Tx) error {
-			return errors.Join(tx.conn.exec(`CREATE TABLE earlier AS SELECT * FROM chunk`), tx.PutSingle(&Chunk{0, digest.Digest{2}, 200, 10, 10}))
+			return errors.Join(tx.conn.exec(`CREATE TABLE earlier AS SELECT * FROM chunk`), tx.PutSingleChunkPayload(&Chunk{0, digest.Digest{2}, 200, 10, 10}))
 		})
 		read(t, c, Live, (*View).CheckNoChunkIsMissing)
 		err := c.Write(t.Context(), func(tx *Tx) error {
@@ -94,7 +94,7 @@ func addNumbered(tx *Tx, from, until int) (err error) {
 		c := Chunk{Digest: numbered(i), Offset: int64(i+1) * 64, Size: 10, Stored: 10}
 		switch i % 3 {
 		case 0:
-			err = tx.PutSingle(&c)
+			err = tx.PutSingleChunkPayload(&c)
 		case 1:
 			err = tx.PutChunk(&c)
 		default:
@@ -109,18 +109,18 @@ func TestTheFilterOfDigestsLacksOnlyWhatTheTablesLack(t *testing.T) {
 	c := openTest(t)
 	write(t, c, func(tx *Tx) error { return addNumbered(tx, 0, before-1) })
 	write(t, c, func(tx *Tx) error { return addNumbered(tx, before-1, before) })
-	if c.Lacks(numbered(-1)) {
+	if c.LacksDigest(numbered(-1)) {
 		t.Error("a small job has made a filter")
 	}
 	write(t, c, func(tx *Tx) error { return addNumbered(tx, before, after) })
 	for i := range after {
-		if c.Lacks(numbered(i)) {
+		if c.LacksDigest(numbered(i)) {
 			t.Fatalf("it lacks digest %d", i)
 		}
 	}
 	passed := 0
 	for i := after; i < after+1000; i++ {
-		if !c.Lacks(numbered(i)) {
+		if !c.LacksDigest(numbered(i)) {
 			passed++
 		}
 	}

@@ -26,7 +26,7 @@ func (b *countedBudget) Return(bytes int64) { b.lent -= bytes }
 func lookInTables(t *testing.T, c *Catalog, fn func(*View) error) {
 	t.Helper()
 	for range lookupConnPeriod {
-		err := c.Look(t.Context(), Live, func(l *Lookup) error {
+		err := c.WithLookup(t.Context(), Live, func(l *Lookup) error {
 			c.warmReadsLeft.Store(0) // as when the last commit was many reads ago
 			v, err := l.View()
 			if err != nil {
@@ -75,7 +75,7 @@ func TestAKeptSnapshotIsTheLatestAndDelaysNoCheckpoint(t *testing.T) {
 		t.Error("it keeps a snapshot that a write has overtaken")
 	}
 	lookInTables(t, c, wantLatest)
-	done, err := c.WithEmptyLog(t.Context(), func() error { return nil })
+	done, err := c.WithEmptyWAL(t.Context(), func() error { return nil })
 	if !done || err != nil {
 		t.Errorf("the log was not emptied: %v", err)
 	}
@@ -129,7 +129,7 @@ func TestAWriterFetchesNoPageThatItHasJustWritten(t *testing.T) {
 	if err := c.ReadFew(t.Context(), 2, find); err != nil {
 		t.Fatal(err)
 	}
-	err := c.Look(t.Context(), Live, func(l *Lookup) error {
+	err := c.WithLookup(t.Context(), Live, func(l *Lookup) error {
 		v, err := l.View()
 		if err != nil {
 			return err

@@ -21,14 +21,14 @@ type Remains struct {
 	Attributes map[int64][]AttributeRow
 	Log        map[int64]*Transaction
 	Gaps       Gaps // in no particular order
-	Copies     []Copy
+	Copies     []RecordCopy
 	// Digests holds the entries found in the digest indexes: for each row id, the digests of the chunk or the
 	// payload with that id. Index entries have no checksum of their own, and are verified only by their page's
 	// checksum.
 	Digests map[int64][]digest.Digest
-	// Beginnings holds the entries found in digest indexes that store only the first 8 bytes of each digest, by row
+	// DigestPrefixes holds the entries found in digest indexes that store only the first 8 bytes of each digest, by row
 	// id.
-	Beginnings map[int64][]Beginning
+	DigestPrefixes map[int64][]DigestPrefix
 
 	borrowingChunks []borrowingChunk
 	codec           *recordCodec
@@ -41,11 +41,11 @@ type borrowingChunk struct {
 	payload, crc int64
 }
 
-// Beginning is the first 8 bytes of a digest, which is the part that the digest indexes store.
-type Beginning [8]byte
+// DigestPrefix is the first 8 bytes of a digest, which is the part that the digest indexes store.
+type DigestPrefix [8]byte
 
-// BeginningOf returns the first 8 bytes of a digest.
-func BeginningOf(d digest.Digest) Beginning { return Beginning(d[:]) }
+// PrefixOf returns the first 8 bytes of a digest.
+func PrefixOf(d digest.Digest) DigestPrefix { return DigestPrefix(d[:]) }
 
 // NewRemains returns an empty Remains.
 func NewRemains() *Remains {
@@ -54,8 +54,8 @@ func NewRemains() *Remains {
 		Manifests: make(map[int64]map[int64]Segment), Nodes: make(map[int64][]Node),
 		Versions: make(map[int64][]Version), Attributes: make(map[int64][]AttributeRow),
 		Log: make(map[int64]*Transaction), Digests: make(map[int64][]digest.Digest),
-		Beginnings: make(map[int64][]Beginning),
-		codec:      newRecordCodec(),
+		DigestPrefixes: make(map[int64][]DigestPrefix),
+		codec:          newRecordCodec(),
 	}
 }
 
@@ -76,7 +76,7 @@ func (r *Remains) Add(kind btree.Kind, c *btree.Cell) {
 		case v.hasTypes("-bi"):
 			r.addLog(c.Row, v)
 		case v.hasTypes("-ibi"):
-			found := Copy{c.Row, v[1].Int, slices.Clone(v[2].Blob)}
+			found := RecordCopy{c.Row, v[1].Int, slices.Clone(v[2].Blob)}
 			if found.checksum() == v.crc() {
 				r.Copies = append(r.Copies, found)
 			}
@@ -94,8 +94,8 @@ func (r *Remains) Add(kind btree.Kind, c *btree.Cell) {
 		switch len(v[0].Blob) {
 		case len(digest.Digest{}):
 			r.Digests[id] = append(r.Digests[id], digest.Digest(v[0].Blob))
-		case len(Beginning{}):
-			r.Beginnings[id] = append(r.Beginnings[id], Beginning(v[0].Blob))
+		case len(DigestPrefix{}):
+			r.DigestPrefixes[id] = append(r.DigestPrefixes[id], DigestPrefix(v[0].Blob))
 		}
 	case v.hasTypes("iibi"):
 		r.addSegment(v)

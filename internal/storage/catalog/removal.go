@@ -217,10 +217,10 @@ func (v *View) Removed(r *Removal) (payloads []Payload, chunks []Chunk, err erro
 	return payloads, chunks, nil
 }
 
-// Remove applies the forgets of another file, and advances the tables to the position to. It calls add to write the
+// ApplyRemoval applies the forgets of another file, and advances the tables to the position to. It calls add to write the
 // new rows that arrived with the removal. The tables are consistent only with those rows. If the tables are
 // inconsistent afterwards, the error wraps ErrCorrupt.
-func (t *Tx) Remove(ctx context.Context, r *Removal, to Position, add func() error) error {
+func (t *Tx) ApplyRemoval(ctx context.Context, r *Removal, to Position, add func() error) error {
 	from, err := t.Position()
 	if err != nil {
 		return err

@@ -6,7 +6,7 @@ package catalog
 //   - to removedTableVersion by the next commit;
 //   - to compressionVersion by the first forget, since older releases would read history that has been deleted, and
 //     by the first compressed chunk, which they could not read;
-//   - to ownerFormsVersion by [Catalog.Shorten].
+//   - to ownerFormsVersion by [Catalog.UpgradeSchema].
 //
 // While a file may lack chunks, partialFileVersion replaces shortFormsVersion. While a file has fast commits,
 // fastCommitsVersion replaces ownerFormsVersion. Only these two upgrades are ever reverted.

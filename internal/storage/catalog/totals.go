@@ -74,7 +74,7 @@ func (t *Totals) countPayload(size, sign int64) {
 func (t *Totals) countChunk(c *Chunk, sign int64) {
 	t.Chunks += sign
 	t.Bytes += sign * c.Size
-	t.Stored += sign * c.Kept()
+	t.Stored += sign * c.LocalBytes()
 	if !c.Local() {
 		t.Missing += sign
 		t.MissingBytes += sign * c.Size

@@ -22,8 +22,8 @@ type View struct {
 // forgotten.
 func (v *View) At(revision int64) *View { return &View{v.conn, revision} }
 
-// Reread empties the connection's page cache, so that later queries read their pages from the file again.
-func (v *View) Reread() error { return v.conn.execAll(`PRAGMA shrink_memory`) }
+// DropPageCache empties the connection's page cache, so that later queries read their pages from the file again.
+func (v *View) DropPageCache() error { return v.conn.execAll(`PRAGMA shrink_memory`) }
 
 // Node returns the node of an entity, and whether there is one.
 func (v *View) Node(entity int64) (n Node, found bool, err error) {

@@ -43,9 +43,9 @@ type auxState struct {
 func (c *Container) walPath() string { return c.path + c.aux.names.walSuffix() }
 func (c *Container) shmPath() string { return c.path + c.aux.names.shmSuffix() }
 
-// Beside returns the paths of the open file's auxiliary files: the WAL, the shared-memory file, and the lock file
+// AuxiliaryPaths returns the paths of the open file's auxiliary files: the WAL, the shared-memory file, and the lock file
 // if one is held.
-func (c *Container) Beside() []string {
+func (c *Container) AuxiliaryPaths() []string {
 	paths := []string{c.walPath(), c.shmPath()}
 	if c.disk.lockFile.isHeld() {
 		paths = append(paths, c.disk.lockFile.path())
@@ -91,7 +91,7 @@ func (c *Container) chooseAuxNames(n *controlRecord, kind controlKind) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: %s, or %s, and %s, or %s, are unrelated files; move them away", ErrOccupied,
+	return fmt.Errorf("%w: %s, or %s, and %s, or %s, are unrelated files; move them away", ErrAuxNamesTaken,
 		c.path+defaultAuxNames.walSuffix(), c.path+defaultAuxNames.shmSuffix(), c.path+alternateAuxNames.walSuffix(), c.path+alternateAuxNames.shmSuffix())
 }
 
@@ -338,9 +338,9 @@ func (c *Container) setAsideUnusableWAL() error {
 // setAsideUnusableWAL kept, or a database file that a replay, a repair or a restore replaced.
 var asideSuffix = regexp.MustCompile(`^((-stardust)?-wal\.(foreign|damaged)-\w+|\.diverged(-\d+)?|\.damaged|\.early-\w+)$`)
 
-// SetAside returns the paths of the older database files and WALs that were set aside in the file's directory. It
+// SetAsidePaths returns the paths of the older database files and WALs that were set aside in the file's directory. It
 // ignores errors from listing the directory.
-func (c *Container) SetAside() (paths []string) {
+func (c *Container) SetAsidePaths() (paths []string) {
 	entries, _ := os.ReadDir(filepath.Dir(c.path))
 	for _, entry := range entries {
 		suffix, ours := strings.CutPrefix(entry.Name(), filepath.Base(c.path))

@@ -158,12 +158,12 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) (err error)
 // padToPage pads an encoded control record with zeros to the size of a page.
 func padToPage(n []byte) []byte { return append(n, make([]byte, PageSize-controlSize)...) }
 
-// Accepted returns an error that describes what is missing, if Options.AcceptMissingLog allowed an incomplete file
+// AcceptedLoss returns an error that describes what is missing, if Options.AcceptMissingLog allowed an incomplete file
 // to be opened. Otherwise it returns nil. The pages of an incomplete file may date from different times.
-func (c *Container) Accepted() error { return c.aux.acceptedErr }
+func (c *Container) AcceptedLoss() error { return c.aux.acceptedErr }
 
-// Recovered reports whether Open found a leftover WAL that belongs to the file. It is false if that WAL is
+// HasRecoveredWAL reports whether Open found a leftover WAL that belongs to the file. It is false if that WAL is
 // truncated or older than the file, which Options.AcceptMissingLog tolerates.
-func (c *Container) Recovered() bool {
+func (c *Container) HasRecoveredWAL() bool {
 	return c.aux.walStatus == walOurs && !errors.Is(c.aux.acceptedErr, ErrLogMissing)
 }

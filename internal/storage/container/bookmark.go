@@ -281,7 +281,7 @@ func decodePushes(p []byte, keys *seal.Keys) (list pushList, ok bool) {
 }
 
 // Pushes returns the remotes that the damaged file was pushed to, or none if the list cannot be read.
-func (w *Wreck) Pushes() []string {
+func (w *DamagedFile) Pushes() []string {
 	list, _ := w.c.Pushes()
 	return slices.DeleteFunc(list, func(remote string) bool { return remote == UnknownRemote })
 }

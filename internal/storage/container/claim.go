@@ -167,7 +167,7 @@ func (k *lockFile) create() error {
 	err := k.write()
 	// SFTP has no error code for an existing file, so sshfs returns EPERM.
 	if errors.Is(err, fs.ErrExist) || errors.Is(err, syscall.EPERM) {
-		return &LockedError{Path: k.self.Path, Claim: k.path()}
+		return &LockedError{Path: k.self.Path, LockFile: k.path()}
 	}
 	return err
 }
@@ -175,7 +175,7 @@ func (k *lockFile) create() error {
 // takeOver replaces an existing lock file with this mount's, if the processes of its owner, other, are known to be
 // dead. Otherwise it returns a *LockedError.
 func (k *lockFile) takeOver(other lockFileOwner) error {
-	refusal := &LockedError{Path: k.self.Path, Holder: other.Holder, Claim: k.path()}
+	refusal := &LockedError{Path: k.self.Path, Holder: other.Holder, LockFile: k.path()}
 	switch {
 	case other == lockFileOwner{}: // the creator died before it wrote anything
 	case other.Mount == k.self.Mount: // this mount's own lock file, and joinOrCreate saw no live user
@@ -267,7 +267,7 @@ func (k *lockFile) checkWriterWithoutLockFile() error {
 	if err != nil || seen || dead || !pathExists(memory) {
 		return err
 	}
-	return &LockedError{Path: k.self.Path, Holder: n.holder, Claim: memory, writerHasNoLockFile: true}
+	return &LockedError{Path: k.self.Path, Holder: n.holder, LockFile: memory, writerHasNoLockFile: true}
 }
 
 func (k *lockFile) isHeld() bool { return k != nil && k.held }
@@ -327,7 +327,7 @@ func (c *Container) checkNoNewLockFile() error {
 	if err != nil || c.locks.checkUnlocked(lockFileUsersByte, 1) != nil {
 		return nil
 	}
-	return &LockedError{Path: c.path, Holder: other.Holder, Claim: c.path + lockFileSuffix}
+	return &LockedError{Path: c.path, Holder: other.Holder, LockFile: c.path + lockFileSuffix}
 }
 
 // lockFileOwner is the content of a lock file, which is stored as JSON.
@@ -363,7 +363,7 @@ func readLockFileOwner(path string) (c lockFileOwner, err error) {
 		return c, err
 	}
 	if !system.IsRegular(info) || info.Size() > lockFileSize {
-		return c, fmt.Errorf("%w: %s is an unrelated file; move it away", ErrOccupied, path)
+		return c, fmt.Errorf("%w: %s is an unrelated file; move it away", ErrAuxNamesTaken, path)
 	}
 	f, err := system.Open(path)
 	if err != nil {

@@ -79,7 +79,7 @@ func TestAWriterStopsOnceItsClaimIsLifted(t *testing.T) {
 
 func TestABystanderTouchesNothingAndNoticesAWriter(t *testing.T) {
 	path := plantClaim(t, ofAnotherMachine)
-	if _, err := OpenWreck(path, nil); !errors.Is(err, ErrLocked) {
+	if _, err := OpenDamagedFile(path, nil); !errors.Is(err, ErrLocked) {
 		t.Errorf("a repair began: %v", err)
 	}
 	var warnings bytes.Buffer

@@ -211,10 +211,10 @@ func (c *Container) recordDurableCommit(m walPosition) {
 	}
 }
 
-// FlushFirstLogPosition sets whether the control record is synced after the first commit of each WAL. It is for a
+// SetSyncFirstWALPosition sets whether the control record is synced after the first commit of each WAL. It is for a
 // writer that seldom syncs the database file. Without that sync, nothing would show after a power cut that a
 // missing WAL had commits.
-func (c *Container) FlushFirstLogPosition(on bool) { c.syncsFirstCommit.Store(on) }
+func (c *Container) SetSyncFirstWALPosition(on bool) { c.syncsFirstCommit.Store(on) }
 
 // beginCheckpoint is called before a checkpoint changes pages in the file. It copies the current WAL position to
 // the trailer's control record, which thereby records how much of the WAL the pages may contain.

@@ -74,7 +74,7 @@ func writeEmpty(d *disk, o *Options) error {
 	if err := d.write(headSize, first); err != nil {
 		return err
 	}
-	slot, rest := signSuper(s.encode(), keys), padToPage(signControlRecord((&controlRecord{sequence: 1, isTemporary: o.Draft}).encode(), keys))
+	slot, rest := signSuper(s.encode(), keys), padToPage(signControlRecord((&controlRecord{sequence: 1, isTemporary: o.Temporary}).encode(), keys))
 	if err := d.write(s.trailer, slot, rest); err != nil {
 		return err
 	}
@@ -174,14 +174,14 @@ func isAbandonedNewFile(path string) bool {
 	return string(head) == magic || len(bytes.Trim(head, "\x00")) == 0
 }
 
-// ErrNotDraft means that the file is a real database, and not an abandoned temporary file; see [Options.Draft].
-var ErrNotDraft = errors.New("it is not an abandoned draft")
+// ErrNotTemporary means that the file is a real database, and not an abandoned temporary file; see [Options.Temporary].
+var ErrNotTemporary = errors.New("it is not an abandoned draft")
 
-// CloseAs closes a completed temporary file (see [Options.Draft]), and renames it to path, which must be in the
+// CloseAs closes a completed temporary file (see [Options.Temporary]), and renames it to path, which must be in the
 // same directory. The error is fs.ErrExist if path exists. After any error, the file is not at path.
 //
 // The temporary flag is cleared only after the rename, and the file stays locked until then. So whatever a killed
-// process leaves under the old name is still flagged, and RemoveDraft can remove it.
+// process leaves under the old name is still flagged, and RemoveTemporary can remove it.
 func (c *Container) CloseAs(path string) error {
 	return c.closeTemporary(func() error { return c.publishTemporary(path) })
 }
@@ -219,10 +219,10 @@ func (c *Container) publishTemporary(path string) error {
 	return nil
 }
 
-// RemoveDraft removes a temporary database file (see [Options.Draft]) that a killed process left, along with its
+// RemoveTemporary removes a temporary database file (see [Options.Temporary]) that a killed process left, along with its
 // auxiliary files. A missing file is not an error. The error is a *LockedError if somebody is still filling the
-// file. If the file is not flagged as temporary, the error wraps ErrNotDraft or describes what the file is.
-func RemoveDraft(path string) error {
+// file. If the file is not flagged as temporary, the error wraps ErrNotTemporary or describes what the file is.
+func RemoveTemporary(path string) error {
 	info, err := os.Lstat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -230,7 +230,7 @@ func RemoveDraft(path string) error {
 	case err != nil:
 		return err
 	case !system.IsRegular(info):
-		return fmt.Errorf("%s: %w", path, ErrNotDraft)
+		return fmt.Errorf("%s: %w", path, ErrNotTemporary)
 	}
 	lock, err := acquireLockFile(path, Options{})
 	if err != nil {
@@ -239,7 +239,7 @@ func RemoveDraft(path string) error {
 	return errors.Join(removeLockedTemporary(path), lock.release())
 }
 
-// removeLockedTemporary implements RemoveDraft. The caller has acquired the lock file, if one is needed.
+// removeLockedTemporary implements RemoveTemporary. The caller has acquired the lock file, if one is needed.
 func removeLockedTemporary(path string) error {
 	f, _, err := openFile(path, false)
 	if err != nil {
@@ -264,7 +264,7 @@ func removeLockedTemporary(path string) error {
 	case c.super.version == oldestVersion && kind == controlV1Open:
 		// Version 1 has no temporary flag, but its abandoned temporary files were never closed.
 	case kind != controlIntact || !n.isTemporary:
-		return fmt.Errorf("%s: %w", path, ErrNotDraft)
+		return fmt.Errorf("%s: %w", path, ErrNotTemporary)
 	}
 	c.aux.names = n.auxNames
 	return errors.Join(removeIfExists(path), removeIfExists(c.walPath()), removeIfExists(c.shmPath()))

@@ -20,7 +20,7 @@ func killLeavesATemporaryOrTheWholeFile(t *testing.T, o Options) {
 	var images []map[string]string
 	var ending bool
 	making := o
-	making.Create, making.Draft = true, true
+	making.Create, making.Temporary = true, true
 	making.Hook = func(_ Op, do func() error) error {
 		if ending {
 			images = append(images, readAll(t, dir))
@@ -35,7 +35,7 @@ func killLeavesATemporaryOrTheWholeFile(t *testing.T, o Options) {
 	if err := errors.Join(conn.Close(), c.CloseAs(filepath.Join(dir, "final"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := RemoveDraft(filepath.Join(dir, "final")); !errors.Is(err, ErrNotDraft) {
+	if err := RemoveTemporary(filepath.Join(dir, "final")); !errors.Is(err, ErrNotTemporary) {
 		t.Errorf("the finished file: %v", err)
 	}
 	for i, image := range images {
@@ -45,7 +45,7 @@ func killLeavesATemporaryOrTheWholeFile(t *testing.T, o Options) {
 				t.Fatal(err)
 			}
 		}
-		err := RemoveDraft(filepath.Join(dir, "draft"))
+		err := RemoveTemporary(filepath.Join(dir, "draft"))
 		left := names(t, dir)
 		if err != nil || left != "" && left != "final" {
 			t.Fatalf("image %d of %d: %v; left: %s", i, len(images), err, left)
@@ -62,12 +62,12 @@ func killLeavesATemporaryOrTheWholeFile(t *testing.T, o Options) {
 
 func TestADraftThatSomebodyWroteToIsTheirs(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "draft")
-	for _, o := range []Options{{Create: true, Draft: true}, {}} {
+	for _, o := range []Options{{Create: true, Temporary: true}, {}} {
 		if err := openTest(t, path, o).Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := RemoveDraft(path); !errors.Is(err, ErrNotDraft) {
+	if err := RemoveTemporary(path); !errors.Is(err, ErrNotTemporary) {
 		t.Errorf("got %v, want it kept", err)
 	}
 }
@@ -88,7 +88,7 @@ func TestADraftOfVersion1IsRemoved(t *testing.T) {
 		if err := c.disk.write(0, old.encode(), old.encode(), first); err != nil || c.Close() != nil {
 			t.Fatal(err)
 		}
-		err := RemoveDraft(path)
+		err := RemoveTemporary(path)
 		if _, there := os.Stat(path); (err == nil) != killed || (there != nil) != killed {
 			t.Errorf("killed %v: %v", killed, err)
 		}

@@ -24,14 +24,14 @@ func TestOnlyAnEarlierReleaseIsTakenForOne(t *testing.T) {
 	conn := connect(t, writer)
 	defer conn.Close()
 	earlier, _, err := vfs.Find("").(vfs.VFSFilename).OpenFilename(conn.Filename("main"), vfs.OPEN_READONLY)
-	kit.Must(t, err, writer.ExcludeEarlier())
+	kit.Must(t, err, writer.ExcludeEarlierReleases())
 	defer earlier.Close()
 	if earlier.Lock(vfs.LOCK_SHARED) == nil {
 		t.Fatal("it was not kept out")
 	}
-	writer.AdmitEarlier()
+	writer.AdmitEarlierReleases()
 	kit.Must(t, earlier.Lock(vfs.LOCK_SHARED))
-	if err := writer.ExcludeEarlier(); !errors.Is(err, ErrEarlierRelease) {
+	if err := writer.ExcludeEarlierReleases(); !errors.Is(err, ErrEarlierRelease) {
 		t.Error(err)
 	}
 }

@@ -30,8 +30,8 @@ var (
 	ErrLogDamaged = errors.New("the write-ahead log is damaged")
 	// ErrTornCopy: the file is an inconsistent copy, made while the original was being written.
 	ErrTornCopy = errors.New("the file was copied while it was written")
-	// ErrOccupied: unrelated files have the names that the database needs for its auxiliary files.
-	ErrOccupied = errors.New("names that the database needs are taken")
+	// ErrAuxNamesTaken: unrelated files have the names that the database needs for its auxiliary files.
+	ErrAuxNamesTaken = errors.New("names that the database needs are taken")
 	// ErrNotRecovered: the file was not closed cleanly, and a reader cannot recover its write-ahead log in this
 	// directory.
 	ErrNotRecovered = errors.New("the file needs recovery")
@@ -41,9 +41,9 @@ var (
 	ErrUnsupported = errors.New("platform not supported")
 )
 
-// ErrPage is wrapped by the error for a page whose checksum does not match. SQLite turns it into SQLITE_IOERR_DATA,
+// ErrDamagedPage is wrapped by the error for a page whose checksum does not match. SQLite turns it into SQLITE_IOERR_DATA,
 // so users of a connection test for that code. The page's number goes to the logger.
-var ErrPage = errors.New("page is damaged")
+var ErrDamagedPage = errors.New("page is damaged")
 
 // ErrClosed is returned by the methods of a closed Container.
 var ErrClosed = errors.New("container is closed")
@@ -52,16 +52,16 @@ var ErrClosed = errors.New("container is closed")
 // have reached the disk, and must be repeated.
 var ErrSyncLost = errors.New("writes may have been lost by an earlier failed sync")
 
-// ErrUnerased is wrapped by the error of a write after the disk has failed twice: during a commit, and during the
+// ErrFailedCommitRemains is wrapped by the error of a write after the disk has failed twice: during a commit, and during the
 // attempt to remove that commit from the write-ahead log. The failed commit may reappear after a crash.
-var ErrUnerased = errors.New("a commit that has failed is still in the write-ahead log")
+var ErrFailedCommitRemains = errors.New("a commit that has failed is still in the write-ahead log")
 
 // LockedError reports that the file is in use, and by whom. It wraps [ErrLocked].
 type LockedError struct {
 	Path   string
 	Holder Holder // the zero value when unknown
-	// Claim is the path of the lock file with which another machine has locked the database, or empty.
-	Claim string
+	// LockFile is the path of the lock file with which another machine has locked the database, or empty.
+	LockFile string
 	// ByReader reports that there is no writer, but a reader has locked writers out.
 	ByReader bool
 
@@ -71,13 +71,13 @@ type LockedError struct {
 
 // Error implements error.
 func (e *LockedError) Error() string {
-	if e.Claim != "" {
+	if e.LockFile != "" {
 		who := "another machine"
 		if e.Holder.Host != "" {
 			who = fmt.Sprintf("host %q (process %d)", e.Holder.Host, e.Holder.PID)
 		}
 		text := fmt.Sprintf("%s: %v: %s has it open, and a network file system serves one machine or mount at a time; close it there or wait longer; "+
-			"if nothing there has it open any more, or if this file is a copy, remove %s", e.Path, ErrLocked, who, e.Claim)
+			"if nothing there has it open any more, or if this file is a copy, remove %s", e.Path, ErrLocked, who, e.LockFile)
 		if e.writerHasNoLockFile {
 			return text
 		}
@@ -161,7 +161,7 @@ func (e *ShortError) Unwrap() error { return ErrTruncated }
 // damage, through checksums and digests. It returns a *LockedError while a writer has the file open, or an error of
 // package fs.
 func Lengthen(path string, size int64) (err error) {
-	w, err := lockWreck(path, true)
+	w, err := lockDamagedFile(path, true)
 	if err != nil {
 		return err
 	}

@@ -45,8 +45,8 @@ func (r Rank) addressLockBase() int64 {
 // prove write permission.
 var ErrNoGuests = errors.New("on Windows only one process at a time can write a database: it has no guests, and the option shared admits no other writer")
 
-// Addresses is the number of socket addresses that a holder can announce. They range from 0 to Addresses-1.
-const Addresses = lockRangeSize
+// AddressCount is the number of socket addresses that a holder can announce. They range from 0 to Addresses-1.
+const AddressCount = lockRangeSize
 
 // Announce publishes, through a byte lock, the address at which this writer accepts guests of rank admits or
 // higher. The announcement lasts until withdraw is called.
@@ -58,7 +58,7 @@ func (c *Container) Announce(address int64, admits Rank) (withdraw func(), err e
 	if err != nil || admits != RankAny {
 		return withdrawFirst, err
 	}
-	// A second lock shows SharesJobs that this writer is newer than release 0.5.
+	// A second lock shows WriterUsesJobLocks that this writer is newer than release 0.5.
 	withdrawSecond, err := c.locks.lockExclusive(RankShared.addressLockBase() + address)
 	if err != nil {
 		withdrawFirst()
@@ -78,7 +78,7 @@ func (c *Container) Announced(rank Rank) (address int64, admits Rank, found bool
 
 func (l *locks) announced(rank Rank) (address int64, admits Rank, found bool) {
 	for admits := range rank + 1 {
-		at, found := l.findExclusiveByte(admits.addressLockBase(), Addresses)
+		at, found := l.findExclusiveByte(admits.addressLockBase(), AddressCount)
 		if found {
 			return at - admits.addressLockBase(), admits, true
 		}
@@ -163,12 +163,12 @@ func TakeJob(path string, job Job) (end func() error, err error) {
 	return l.Close, nil
 }
 
-// SharesJobs reports whether the file at path has a writer that accepts guests and uses job locks. A writer of
+// WriterUsesJobLocks reports whether the file at path has a writer that accepts guests and uses job locks. A writer of
 // release 0.5 or earlier may be a server without holding JobServe. Such a writer announces its address only in the
 // lock range of RankAny.
-func SharesJobs(path string) bool {
+func WriterUsesJobLocks(path string) bool {
 	return !system.Windows && probeLocks(path, func(l *locks) bool {
-		_, found := l.findExclusiveByte(RankCommand.addressLockBase(), 2*Addresses)
+		_, found := l.findExclusiveByte(RankCommand.addressLockBase(), 2*AddressCount)
 		return found
 	})
 }

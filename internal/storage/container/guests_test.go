@@ -13,7 +13,7 @@ func TestAHolderOfAnEarlierReleaseSharesNoJobs(t *testing.T) {
 	c := openTest(t, path, Options{Create: true})
 	for _, rank := range []Rank{RankAny, RankCommand, RankShared} {
 		withdraw, err := c.Announce(7, rank)
-		if err != nil || !SharesJobs(path) {
+		if err != nil || !WriterUsesJobLocks(path) {
 			t.Fatalf("a holder that admits rank %d shares no jobs: %v", rank, err)
 		}
 		withdraw()
@@ -23,7 +23,7 @@ func TestAHolderOfAnEarlierReleaseSharesNoJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer withdraw()
-	if SharesJobs(path) || !AcceptsGuests(path, RankShared) {
+	if WriterUsesJobLocks(path) || !AcceptsGuests(path, RankShared) {
 		t.Error("a holder of release 0.5 must take guests, but no server")
 	}
 }

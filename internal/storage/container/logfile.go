@@ -74,7 +74,7 @@ func (f *walFile) ReadAt(p []byte, off int64) (int, error) {
 		return max(0, read-frameHeaderSize), err
 	}
 	if !checkFrame(f.frame[:], before) || !f.c.ledger.acceptsFrame(f.frame[:]) {
-		return 0, vfs.SystemError(fmt.Errorf("%w: frame %d of the write-ahead log does not match its checksum", ErrPage, n+1), sqlite3.IOERR_DATA)
+		return 0, vfs.SystemError(fmt.Errorf("%w: frame %d of the write-ahead log does not match its checksum", ErrDamagedPage, n+1), sqlite3.IOERR_DATA)
 	}
 	return copy(p, f.frame[frameHeaderSize:]), nil
 }

@@ -122,18 +122,18 @@ func (f *mainFile) locate(off int64) (int64, error) {
 // is its file offset, or -1 if no extent has it. SQLite keeps only the error's code, SQLITE_IOERR_DATA, so the text
 // is saved for Damage.
 func (c *Container) damagedPage(off, at int64) error {
-	err := fmt.Errorf("%w: page %d at offset %d of %s does not match its checksum", ErrPage, off/PageSize+1, at, c.path)
+	err := fmt.Errorf("%w: page %d at offset %d of %s does not match its checksum", ErrDamagedPage, off/PageSize+1, at, c.path)
 	if at < 0 {
-		err = fmt.Errorf("%w: page %d of %s lies in no extent", ErrPage, off/PageSize+1, c.path)
+		err = fmt.Errorf("%w: page %d of %s lies in no extent", ErrDamagedPage, off/PageSize+1, c.path)
 	}
 	c.logger.Error("damaged database page", "error", err)
 	c.lastDamage.Store(&err)
 	return vfs.SystemError(err, sqlite3.IOERR_DATA)
 }
 
-// Damage returns the error for the most recently found damaged page, or nil if there was none. SQLite's own error
+// LastPageDamage returns the error for the most recently found damaged page, or nil if there was none. SQLite's own error
 // does not say which page was damaged.
-func (c *Container) Damage() error {
+func (c *Container) LastPageDamage() error {
 	if err := c.lastDamage.Load(); err != nil {
 		return *err
 	}
@@ -203,7 +203,7 @@ func (f *mainFile) Truncate(size int64) error { return f.grow(size) }
 // page in the WAL, or fails when it reads the page.
 func (f *mainFile) Size() (int64, error) {
 	size, err := f.size()
-	if errors.Is(err, ErrPage) {
+	if errors.Is(err, ErrDamagedPage) {
 		return f.c.pageExtents.Load().capacity(), nil
 	}
 	return size, vfs.SystemError(err, sqlite3.IOERR_READ)
@@ -232,7 +232,7 @@ func (c *Container) databaseSize(p []byte) (int64, error) {
 			return sqliteSize(p)
 		}
 	}
-	return 0, fmt.Errorf("%w: the first one", ErrPage)
+	return 0, fmt.Errorf("%w: the first one", ErrDamagedPage)
 }
 
 // Sync implements vfs.File.

@@ -32,15 +32,15 @@ type Options struct {
 	// everything as it was.
 	Tentative bool
 	// AcceptMissingLog opens a file even if its write-ahead log, or a part of it, is missing. The file then lacks
-	// the missing commits. See [Container.Accepted].
+	// the missing commits. See [Container.AcceptedLoss].
 	AcceptMissingLog bool
 	// WithoutLastCommit opens the file as it was before the WAL's last commit, if [Container.LastCommitInherited]
 	// is true. A writer erases that commit.
 	WithoutLastCommit bool
 	// Draft, with Create, flags a new file as a temporary file that is still being filled. CloseAs clears the flag,
-	// and RemoveDraft removes only flagged files. A writer that opens a flagged file without this option also
+	// and RemoveTemporary removes only flagged files. A writer that opens a flagged file without this option also
 	// clears the flag.
-	Draft bool
+	Temporary bool
 	// Credentials open an encrypted file. An unencrypted file needs none.
 	Credentials *seal.Credentials
 	// Seal, with Create, encrypts a new file.
@@ -200,7 +200,7 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	if err := c.examineWALAsWriter(o); err != nil {
 		return nil, err
 	}
-	c.control.isTemporary = c.control.isTemporary && o.Draft
+	c.control.isTemporary = c.control.isTemporary && o.Temporary
 	c.wasClosedCleanly = c.aux.hasNoWAL && size == c.super.tail
 	return c, c.saveSHM()
 }

@@ -89,7 +89,7 @@ func firstPage(reserved int) []byte {
 func sqliteSize(first []byte) (int64, error) {
 	pages := int64(binary.BigEndian.Uint32(first[28:]))
 	if pages == 0 || string(first[:16]) != "SQLite format 3\x00" {
-		return 0, fmt.Errorf("%w: the first one is not SQLite's", ErrPage)
+		return 0, fmt.Errorf("%w: the first one is not SQLite's", ErrDamagedPage)
 	}
 	return pages * PageSize, nil
 }

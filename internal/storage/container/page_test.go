@@ -40,7 +40,7 @@ func rows(path string, o Options) (text string, err error) {
 
 func isClean(err error) bool {
 	for _, clean := range []error{
-		ErrPage, ErrDamaged, ErrTruncated, ErrNotDatabase, ErrEmpty, ErrNewer,
+		ErrDamagedPage, ErrDamaged, ErrTruncated, ErrNotDatabase, ErrEmpty, ErrNewer,
 		sqlite3.CORRUPT, sqlite3.NOTADB, sqlite3.IOERR_DATA,
 	} {
 		if errors.Is(err, clean) {

@@ -151,7 +151,7 @@ func (c *Container) cutWAL(frames uint64) error {
 // transaction, once that connection is outside any transaction, and before freeing any space that the transaction
 // refers to.
 //
-// An error wraps [ErrUnerased]. Each later change to the file then retries the erase first, and is refused if the
+// An error wraps [ErrFailedCommitRemains]. Each later change to the file then retries the erase first, and is refused if the
 // retry fails.
 func (c *Container) EraseFailed(conn *sqlite3.Conn) error {
 	if !c.changesAllowed.Load() {
@@ -179,7 +179,7 @@ func (c *Container) finishPendingErase() error {
 		return nil
 	}
 	if err := (*erase)(); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnerased, err)
+		return fmt.Errorf("%w: %w", ErrFailedCommitRemains, err)
 	}
 	c.pendingErase.Store(nil)
 	return nil
@@ -241,11 +241,11 @@ func (f *walFile) beforeRecovery(p []byte, off int64) {
 	}
 }
 
-// Unacknowledged reports whether the leftover WAL has commits beyond the position in the head control record. A
+// HasUnacknowledgedCommits reports whether the leftover WAL has commits beyond the position in the head control record. A
 // crash leaves at most a few such commits. A copy of the file that was made during writes may have many, and only
 // their chunk records can be missing from the copy.
-func (c *Container) Unacknowledged() bool {
-	return c.Recovered() && c.control.wal.frames > c.aux.acknowledgedFrames
+func (c *Container) HasUnacknowledgedCommits() bool {
+	return c.HasRecoveredWAL() && c.control.wal.frames > c.aux.acknowledgedFrames
 }
 
 // LastCommitInherited reports whether the WAL's last commit may be in the control records only because a new writer
@@ -257,10 +257,10 @@ func (c *Container) LastCommitInherited() bool { return c.aux.lastCommitInherite
 // discarded.
 func (c *Container) WithoutLastCommit() bool { return c.aux.discardedCommit.frames > 0 }
 
-// Acknowledged calls fn with the URI of a read-only SQLite database that shows the tables as of the last commit in
+// WithAcknowledgedState calls fn with the URI of a read-only SQLite database that shows the tables as of the last commit in
 // the head control record. Reading a page fails if a checkpoint may have replaced the page with a later version.
 // Nothing may be written meanwhile.
-func (c *Container) Acknowledged(fn func(dsn string) error) error {
+func (c *Container) WithAcknowledgedState(fn func(dsn string) error) error {
 	f, err := c.openWAL(os.O_RDONLY)
 	if err != nil {
 		return err
@@ -349,11 +349,11 @@ func (m *acknowledgedImage) ReadAt(p []byte, off int64) (int, error) {
 	number := off/PageSize + 1
 	_, logged := m.frames[number]
 	if _, replaced := m.laterFrames[number]; replaced && !logged {
-		return 0, fmt.Errorf("%w: page %d may be of a later commit", ErrPage, number)
+		return 0, fmt.Errorf("%w: page %d may be of a later commit", ErrDamagedPage, number)
 	}
 	var page [PageSize]byte
 	if intact, err := m.Page(number, page[:]); !intact {
-		return 0, errors.Join(ErrPage, err)
+		return 0, errors.Join(ErrDamagedPage, err)
 	}
 	return copy(p, page[off%PageSize:]), nil
 }

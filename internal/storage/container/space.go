@@ -242,10 +242,10 @@ func (c *Container) addLeftover(from, until int64) {
 	}
 }
 
-// Leftovers hands over the ranges that adding and trimming extents have left unused since the last call: former
+// TakeUnusedRanges hands over the ranges that adding and trimming extents have left unused since the last call: former
 // trailers, and alignment gaps. These ranges lie between the extents, so the file cannot be truncated below them
 // until the caller frees them.
-func (c *Container) Leftovers() []Extent {
+func (c *Container) TakeUnusedRanges() []Extent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	ranges := c.leftovers
@@ -309,7 +309,7 @@ func (c *Container) reloadPages() error {
 		return err
 	}
 	if s.identity != c.identity {
-		return fmt.Errorf("%w: another file took the place of %s", ErrPage, c.path)
+		return fmt.Errorf("%w: another file took the place of %s", ErrDamagedPage, c.path)
 	}
 	if s.generation > c.super.generation {
 		c.super, c.intactSlot = *s, slot

@@ -220,12 +220,12 @@ type stampReader struct {
 	file     *os.File // nil if the shared-memory file cannot be opened
 }
 
-// Stamp returns a value that changes whenever a commit of any process becomes visible, and reports whether the
+// CommitStamp returns a value that changes whenever a commit of any process becomes visible, and reports whether the
 // value could be read. A SQLite connection must be open, so that the shared-memory file is not removed.
 //
 // The value is the first copy of the WAL index header. That header has a commit counter and the WAL's salts, and
 // SQLite writes it as the last step of a commit (https://sqlite.org/walformat.html).
-func (c *Container) Stamp() (stamp [walIndexHeaderSize]byte, known bool) {
+func (c *Container) CommitStamp() (stamp [walIndexHeaderSize]byte, known bool) {
 	if c.immutable {
 		return stamp, true // writers are locked out, so nothing changes
 	}
@@ -250,7 +250,7 @@ func (s *stampReader) close() { _ = s.file.Close() } // the file was only read, 
 // last byte of that range. That is safe, because SQLite's exclusive lock needs the whole range.
 const earlierReleaseByte = sqliteLockOffset + sqliteLockBytes - 1
 
-// earlierReleaseTimeout is how long ExcludeEarlier waits for earlierReleaseByte. A connection of the current
+// earlierReleaseTimeout is how long ExcludeEarlierReleases waits for earlierReleaseByte. A connection of the current
 // release also holds that byte briefly while it opens.
 const earlierReleaseTimeout = 250 * time.Millisecond
 
@@ -264,14 +264,14 @@ func (f *mainFile) Lock(level vfs.LockLevel) error {
 	return err
 }
 
-// ErrEarlierRelease is returned by ExcludeEarlier if a process that may be of release 0.7 or earlier has the file
+// ErrEarlierRelease is returned by ExcludeEarlierReleases if a process that may be of release 0.7 or earlier has the file
 // open.
 var ErrEarlierRelease = errors.New("a process that may be of release 0.7 or earlier has the database open")
 
-// ExcludeEarlier keeps processes of release 0.7 or earlier from opening the file until AdmitEarlier. No SQLite
+// ExcludeEarlierReleases keeps processes of release 0.7 or earlier from opening the file until AdmitEarlierReleases. No SQLite
 // connection can be opened meanwhile. It returns ErrEarlierRelease if such a process already has the file open. On
 // Windows, every other process counts as an earlier release.
-func (c *Container) ExcludeEarlier() error {
+func (c *Container) ExcludeEarlierReleases() error {
 	at := int64(earlierReleaseByte)
 	if system.Windows {
 		at = presenceByte
@@ -283,8 +283,8 @@ func (c *Container) ExcludeEarlier() error {
 	return err
 }
 
-// AdmitEarlier releases the lock that ExcludeEarlier took, if any.
-func (c *Container) AdmitEarlier() {
+// AdmitEarlierReleases releases the lock that ExcludeEarlierReleases took, if any.
+func (c *Container) AdmitEarlierReleases() {
 	c.locks.Release(earlierReleaseByte)
 	_ = c.locks.Set(presenceByte, false) // cannot fail: the Container already holds this byte
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// Wreck is a damaged database file that is opened to salvage its content. The file is not changed, and writers are
+// DamagedFile is a damaged database file that is opened to salvage its content. The file is not changed, and writers are
 // locked out meanwhile. All methods except Close may be called concurrently.
-type Wreck struct {
+type DamagedFile struct {
 	pageImage
 	walFile *os.File // nil unless a WAL belongs to the file
 	// doubt explains why the latest commits may be missing, or is nil.
@@ -23,23 +23,23 @@ type Wreck struct {
 	isRecognized  bool // a superblock, or at least its magic, was found
 }
 
-// OpenWreck opens a damaged file for salvage. The error wraps ErrNotDatabase for a file that has no trace of a
+// OpenDamagedFile opens a damaged file for salvage. The error wraps ErrNotDatabase for a file that has no trace of a
 // database, is a *LockedError while somebody has the file open, or is an error of package fs.
-func OpenWreck(path string, with *seal.Credentials) (*Wreck, error) {
-	return openWreck(path, with, true)
+func OpenDamagedFile(path string, with *seal.Credentials) (*DamagedFile, error) {
+	return openDamagedFile(path, with, true)
 }
 
-// ReadWreck is like [OpenWreck], for a caller that will not replace the file. On a network share it may read
-// without the lock file, so the caller must call [Wreck.Overtaken] after its last read.
-func ReadWreck(path string, with *seal.Credentials) (*Wreck, error) {
-	return openWreck(path, with, false)
+// OpenDamagedFileReadOnly is like [OpenDamagedFile], for a caller that will not replace the file. On a network share it may read
+// without the lock file, so the caller must call [DamagedFile.CheckNoForeignWrite] after its last read.
+func OpenDamagedFileReadOnly(path string, with *seal.Credentials) (*DamagedFile, error) {
+	return openDamagedFile(path, with, false)
 }
 
-// Overtaken returns an error that wraps ErrLocked if another machine has written the file since it was opened.
-func (w *Wreck) Overtaken() error { return w.c.disk.lockFile.checkNoForeignWrite() }
+// CheckNoForeignWrite returns an error that wraps ErrLocked if another machine has written the file since it was opened.
+func (w *DamagedFile) CheckNoForeignWrite() error { return w.c.disk.lockFile.checkNoForeignWrite() }
 
-func openWreck(path string, with *seal.Credentials, replaces bool) (*Wreck, error) {
-	w, err := lockWreck(path, replaces)
+func openDamagedFile(path string, with *seal.Credentials, replaces bool) (*DamagedFile, error) {
+	w, err := lockDamagedFile(path, replaces)
 	if err != nil {
 		return nil, err
 	}
@@ -50,9 +50,9 @@ func openWreck(path string, with *seal.Credentials, replaces bool) (*Wreck, erro
 	return w, nil
 }
 
-// lockWreck opens a file and locks writers out. It reads nothing. replaces means that the caller may replace the
+// lockDamagedFile opens a file and locks writers out. It reads nothing. replaces means that the caller may replace the
 // file.
-func lockWreck(path string, replaces bool) (_ *Wreck, err error) {
+func lockDamagedFile(path string, replaces bool) (_ *DamagedFile, err error) {
 	resolved, err := resolvePath(path)
 	if err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func lockWreck(path string, replaces bool) (_ *Wreck, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, errors.Join(err, lock.release()))
 	}
-	w := &Wreck{pageImage: pageImage{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, zeroesBadSectors: true, lockFile: lock}}}}
+	w := &DamagedFile{pageImage: pageImage{c: &Container{path: resolved, readOnly: true, disk: &disk{file: f, zeroesBadSectors: true, lockFile: lock}}}}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, w.Close())
@@ -85,7 +85,7 @@ func lockWreck(path string, replaces bool) (_ *Wreck, err error) {
 
 // findSuperblockAndWAL looks for an intact superblock, first in the two slots and then in trailers. If it finds
 // one, it unlocks the file's key and reads the WAL.
-func (w *Wreck) findSuperblockAndWAL(with *seal.Credentials) error {
+func (w *DamagedFile) findSuperblockAndWAL(with *seal.Credentials) error {
 	s, _, _, err := readSuperblock(w.c.disk.readAt, nil)
 	w.isRecognized = !errors.Is(err, ErrNotDatabase)
 	if err != nil {
@@ -113,7 +113,7 @@ func (w *Wreck) findSuperblockAndWAL(with *seal.Credentials) error {
 
 // searchTrailer scans every page of the file for a trailer: a copy of the superblock whose trailer offset is its
 // own position. It returns the newest, or nil if there is none.
-func (w *Wreck) searchTrailer() (newest *superblock, err error) {
+func (w *DamagedFile) searchTrailer() (newest *superblock, err error) {
 	const window = 1 << 20
 	buf := make([]byte, window)
 	for from := int64(0); ; from += window {
@@ -134,7 +134,7 @@ func (w *Wreck) searchTrailer() (newest *superblock, err error) {
 }
 
 // readWAL indexes the pages in the file's own WAL, up to the last complete commit.
-func (w *Wreck) readWAL() error {
+func (w *DamagedFile) readWAL() error {
 	if err := w.c.examineWAL(true); err != nil {
 		w.doubt = err
 		return nil
@@ -152,42 +152,42 @@ func (w *Wreck) readWAL() error {
 	return err
 }
 
-// Recognized reports whether the file is known to be a database. It is false for a file that merely contains chunk
+// IsRecognized reports whether the file is known to be a database. It is false for a file that merely contains chunk
 // records, as an archive of a database may.
-func (w *Wreck) Recognized() bool { return w.isRecognized }
+func (w *DamagedFile) IsRecognized() bool { return w.isRecognized }
 
 // Path returns the absolute path of the file, without symbolic links.
-func (w *Wreck) Path() string { return w.c.path }
+func (w *DamagedFile) Path() string { return w.c.path }
 
-// Doubt returns the reason why the latest commits may be missing, or nil if all commits are there.
-func (w *Wreck) Doubt() error { return w.doubt }
+// MissingCommitsError returns the reason why the latest commits may be missing, or nil if all commits are there.
+func (w *DamagedFile) MissingCommitsError() error { return w.doubt }
 
 // ReservedBytes returns the number of bytes at the end of each page that hold the checksum or the encryption
 // overhead.
-func (w *Wreck) ReservedBytes() int { return w.c.reservedBytes }
+func (w *DamagedFile) ReservedBytes() int { return w.c.reservedBytes }
 
 // Sealing returns the key and the key slots of an encrypted file, or nil for an unencrypted file.
-func (w *Wreck) Sealing() *Sealing { return w.c.Sealing() }
+func (w *DamagedFile) Sealing() *Sealing { return w.c.Sealing() }
 
 // Keys returns the ciphers derived from the file's key, or nil for an unencrypted file.
-func (w *Wreck) Keys() *seal.Keys { return w.c.keys }
+func (w *DamagedFile) Keys() *seal.Keys { return w.c.keys }
 
 // Size returns the file's size in bytes.
-func (w *Wreck) Size() (int64, error) { return w.c.disk.size() }
+func (w *DamagedFile) Size() (int64, error) { return w.c.disk.size() }
 
 // ReadAt reads len(p) bytes of the file at off.
-func (w *Wreck) ReadAt(p []byte, off int64) (int, error) { return w.c.disk.readAt(p, off) }
+func (w *DamagedFile) ReadAt(p []byte, off int64) (int, error) { return w.c.disk.readAt(p, off) }
 
 // ReadPieces fills the pieces with the bytes at off, one after the other.
-func (w *Wreck) ReadPieces(off int64, pieces ...[]byte) error {
+func (w *DamagedFile) ReadPieces(off int64, pieces ...[]byte) error {
 	return ReadEach(w, off, pieces)
 }
 
 // Take implements heap.File. It returns ErrReadOnly, since a Wreck is never changed.
-func (w *Wreck) Take(int64) (int64, error) { return 0, ErrReadOnly }
+func (w *DamagedFile) Take(int64) (int64, error) { return 0, ErrReadOnly }
 
 // Tail returns the end of the file.
-func (w *Wreck) Tail() int64 {
+func (w *DamagedFile) Tail() int64 {
 	size, err := w.Size()
 	if err != nil {
 		return 0
@@ -196,28 +196,28 @@ func (w *Wreck) Tail() int64 {
 }
 
 // SetTail implements heap.File. It returns ErrReadOnly.
-func (w *Wreck) SetTail(int64) error { return ErrReadOnly }
+func (w *DamagedFile) SetTail(int64) error { return ErrReadOnly }
 
 // GiveBack implements heap.File. It truncates nothing, and returns end.
-func (w *Wreck) GiveBack(_, end int64, _ bool) (int64, error) { return end, nil }
+func (w *DamagedFile) GiveBack(_, end int64, _ bool) (int64, error) { return end, nil }
 
 // CheckEnd implements heap.File. It returns ErrReadOnly.
-func (w *Wreck) CheckEnd(int64) error { return ErrReadOnly }
+func (w *DamagedFile) CheckEnd(int64) error { return ErrReadOnly }
 
 // Reserved implements heap.File. It returns no ranges, so that the entire file is scanned for chunk records.
-func (w *Wreck) Reserved() []Extent { return nil }
+func (w *DamagedFile) Reserved() []Extent { return nil }
 
 // WriteAt implements heap.File. It returns ErrReadOnly.
-func (w *Wreck) WriteAt(int64, ...[]byte) error { return ErrReadOnly }
+func (w *DamagedFile) WriteAt(int64, ...[]byte) error { return ErrReadOnly }
 
 // Rewrite implements heap.File. It returns ErrReadOnly.
-func (w *Wreck) Rewrite(int64, []byte) error { return ErrReadOnly }
+func (w *DamagedFile) Rewrite(int64, []byte) error { return ErrReadOnly }
 
 // Sync implements heap.File. It returns ErrReadOnly.
-func (w *Wreck) Sync() error { return ErrReadOnly }
+func (w *DamagedFile) Sync() error { return ErrReadOnly }
 
 // Close releases the file.
-func (w *Wreck) Close() error {
+func (w *DamagedFile) Close() error {
 	err := w.c.disk.file.Close()
 	if w.walFile != nil {
 		err = errors.Join(err, w.walFile.Close())
@@ -229,18 +229,18 @@ func (w *Wreck) Close() error {
 }
 
 // Punch implements heap.File. It returns ErrReadOnly.
-func (w *Wreck) Punch(int64, int64) (bool, error) { return false, ErrReadOnly }
+func (w *DamagedFile) Punch(int64, int64) (bool, error) { return false, ErrReadOnly }
 
 // Erase implements heap.File. It returns ErrReadOnly.
-func (w *Wreck) Erase(int64, int64) (bool, error) { return false, ErrReadOnly }
+func (w *DamagedFile) Erase(int64, int64) (bool, error) { return false, ErrReadOnly }
 
 // Dense reports whether the file's chunk records may use the dense layout. It is true if no superblock was found.
-func (w *Wreck) Dense() bool { return !w.hasSuperblock || w.c.Dense() }
+func (w *DamagedFile) Dense() bool { return !w.hasSuperblock || w.c.Dense() }
 
-// CheckAside returns an error that wraps fs.ErrExist if CloseOver could not preserve the damaged file at the path
+// CheckBackupPath returns an error that wraps fs.ErrExist if CloseAndReplace could not preserve the damaged file at the path
 // aside, because that path or its auxiliary names are taken. A link to the damaged file that an interrupted
-// CloseOver left there is accepted.
-func (w *Wreck) CheckAside(aside string) error {
+// CloseAndReplace left there is accepted.
+func (w *DamagedFile) CheckBackupPath(aside string) error {
 	if w.c.isAt(aside) {
 		return nil
 	}
@@ -252,13 +252,13 @@ func (w *Wreck) CheckAside(aside string) error {
 	return nil
 }
 
-// CloseOver closes a completed temporary file (see [Options.Draft]), and renames it over the damaged file w, which
+// CloseAndReplace closes a completed temporary file (see [Options.Temporary]), and renames it over the damaged file w, which
 // is in the same directory. The new file gets w's owner and permissions. The damaged file and its WAL are preserved
 // at the path aside.
 //
 // At every moment the path names one of the two files. Both stay locked against writers until the old auxiliary
 // files are removed.
-func (c *Container) CloseOver(w *Wreck, aside string) error {
+func (c *Container) CloseAndReplace(w *DamagedFile, aside string) error {
 	return c.closeTemporary(func() error {
 		if err := c.copyAccessFrom(w.c.path); err != nil {
 			return err
@@ -291,8 +291,8 @@ func (c *Container) CloseOver(w *Wreck, aside string) error {
 }
 
 // preserveAt durably links or copies the damaged file and its WAL to the path aside.
-func (w *Wreck) preserveAt(aside string, hook Hook) error {
-	if err := w.CheckAside(aside); err != nil {
+func (w *DamagedFile) preserveAt(aside string, hook Hook) error {
+	if err := w.CheckBackupPath(aside); err != nil {
 		return err
 	}
 	if !w.c.isAt(aside) {
@@ -357,8 +357,8 @@ func (c *Container) copyAccessFrom(old string) error {
 }
 
 // Supersede renames the closed database w over the database old, on the same file system, and preserves old at the
-// path aside, as CloseOver does. Neither file need be damaged: opening them as Wrecks just locks writers out.
-func (w *Wreck) Supersede(old *Wreck, aside string) error {
+// path aside, as CloseAndReplace does. Neither file need be damaged: opening them as Wrecks just locks writers out.
+func (w *DamagedFile) Supersede(old *DamagedFile, aside string) error {
 	file, _, err := openFile(w.c.path, false)
 	if err != nil {
 		return err
@@ -384,6 +384,6 @@ func (w *Wreck) Supersede(old *Wreck, aside string) error {
 
 // HasReaders reports whether other Containers have the damaged file open. They keep reading the damaged file after
 // another file replaces it.
-func (w *Wreck) HasReaders() bool {
+func (w *DamagedFile) HasReaders() bool {
 	return errors.Is(w.c.locks.checkUnlocked(presenceByte, 1), errLockTaken)
 }

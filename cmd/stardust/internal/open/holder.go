@@ -77,7 +77,7 @@ func (o *Opener) openForJob(ctx context.Context, file string, job container.Job,
 	defer cancel()
 	options.LockTimeout = min(options.LockTimeout, jobPoll)
 	for {
-		options.Shared = container.SharesJobs(file) && !container.HasJob(file, job)
+		options.Shared = container.WriterUsesJobLocks(file) && !container.HasJob(file, job)
 		db, err = o.openToWrite(ctx, file, options)
 		if err == nil {
 			err = takeJob(db, job)
