@@ -165,7 +165,7 @@ func (r *SalvageReport) Lossless() bool {
 //
 // It returns StatusInvalidArgument with CodeNotDatabase when nothing of a
 // database is left in the file, and with CodeNewerFormat for one of a newer version;
-// StatusConflict when the new path exists, or with CodeInUse when somebody has the file
+// StatusConflict when the new path exists, or with CodeInUse when a writer has the file
 // open; StatusIO when the disk fails or is full; and StatusCanceled when ctx ends first.
 func Salvage(ctx context.Context, from, to string, options *SalvageOptions) (*SalvageReport, error) {
 	const op = "salvage"

@@ -51,7 +51,7 @@ func TestTheSeriesCatchPlantedBugs(t *testing.T) {
 			Wrong: "Files: slices.DeleteFunc(row.Files, func(p string) bool { _, there, _ := tree.FileAt(v, p); return !there }),",
 		},
 		"a series ends at one run": {
-			File: "../internal/db/engine/retention.go", Right: "mark.PutBefore = putBefore", Wrong: "",
+			File: "../internal/db/engine/retention.go", Right: "info.PutBefore = putBefore", Wrong: "",
 		},
 		"puts of different hosts make no series": {
 			File: "../internal/db/retain/series.go", Right: "			if j.puts() {", Wrong: "			if false {",

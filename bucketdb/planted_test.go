@@ -40,7 +40,7 @@ func bugs() []bug {
 		{"GC deletes nothing", ofPushes, collecting, "c.deletePacks, ", ""},
 		{"an unknown outcome is reported as not written", ofLive, "live.go", "CodeUnknownOutcome, message, err)", "CodeNotWritten, message, err)"},
 		{"a write that only the bucket has is reported as not written", ofLive, "live.go", "(CodeNotHere,", "(CodeNotWritten,"},
-		{"a write is refused on stale state", ofLive, "live.go", "case group.Early && a.hasCaughtUp:", "case group.Early:"},
+		{"a write is refused on stale state", ofLive, "live.go", "case group.WaitedBeforeBegin && a.hasCaughtUp:", "case group.WaitedBeforeBegin:"},
 		{"a file that fell behind counts as current", ofLive, "live.go", "case group.Before != to.End():", "case false:"},
 		{"a sync ends after one window", ofLive, "follower.go", "return atEnd, f.withRowsLock(", "return true, f.withRowsLock("},
 		{"a batch names an uploaded pack that GC has passed", ofLive, "uploader.go", "bucket.PackTimestamp(pack.Name) > horizon", "bucket.PackTimestamp(pack.Name) > 0"},

@@ -495,10 +495,10 @@ func TestTheSweepCatchesPlantedBugs(t *testing.T) {
 	need.Long(t)
 	const reconcile = "../../internal/storage/container/reconcile.go"
 	for name, bug := range map[string]plant.Bug{
-		"the notes count what the index lacks": {File: reconcile, Right: "return c.markAt(f, indexed)\n}", Wrong: "return c.log0.log, nil\n}"},
-		"a failed commit stays in the log":     {File: reconcile, Right: "erase = func() error { return c.eraseAfter(indexed) }", Wrong: "erase, _ = func() error { return nil }, indexed"},
-		"a file without a log is not flushed":  {File: reconcile, Right: "c.side.named || !c.side.closed", Wrong: "!c.side.closed"},
-		"recovery trusts the kernel's cache":   {File: reconcile, Right: "_ = c.syncLog(f.file)", Wrong: "_ = f.file"},
+		"the control records count what the index lacks": {File: reconcile, Right: "return c.positionAt(f, indexed)\n}", Wrong: "return c.control.wal, nil\n}"},
+		"a failed commit stays in the log":               {File: reconcile, Right: "erase = func() error { return c.eraseAfter(indexed) }", Wrong: "erase, _ = func() error { return nil }, indexed"},
+		"a file without a log is not flushed":            {File: reconcile, Right: "c.aux.hadUnclosedWriter || !c.aux.hasNoWAL", Wrong: "!c.aux.hasNoWAL"},
+		"recovery trusts the kernel's cache":             {File: reconcile, Right: "_ = c.syncWAL(f.file)", Wrong: "_ = f.file"},
 	} {
 		t.Run(name, func(t *testing.T) { bug.Check(t, "TestNoOrderOfKillsDamagesADatabase") })
 	}

@@ -106,7 +106,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "gateway/server/link.go", Right: "link.At != 0 && !fate.gone", Wrong: "false && !fate.gone",
 		},
 		"the state shared with a replica goes": {
-			File: root + "internal/db/engine/pins.go", Right: "if !detaching.takes(b) {", Wrong: "if false {",
+			File: root + "internal/db/engine/pins.go", Right: "if !detached.includes(b) {", Wrong: "if false {",
 		},
 		"a purge leaves upload parts": {
 			File: root + "internal/db/engine/forget.go", Right: "			rows = append(rows, p.ID)\n", Wrong: "			_ = p\n",

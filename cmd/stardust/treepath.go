@@ -241,7 +241,7 @@ func addNoCreate(e *env, root *cobra.Command) {
 	}
 }
 
-// checkNewPaths calls checkNewPath for what a command line may make, besides a database
+// checkNewPaths calls CheckNewPath for what a command line may make, besides a database
 // that it opens.
 func checkNewPaths(cmd *cobra.Command, args []string) error {
 	var paths []string

@@ -82,7 +82,7 @@ type UpstreamError struct {
 
 // ForWrite returns the error for one write of the group. refused is that write's own refusal, or nil. The refusal is
 // returned only if the upstream has stored the group, because only then has the upstream the state that the write's
-// plan saw. Otherwise Of returns e.
+// plan saw. Otherwise ForWrite returns e.
 func (e *UpstreamError) ForWrite(refused error) error {
 	if e.IsStored && refused != nil {
 		return refused

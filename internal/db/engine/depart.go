@@ -22,7 +22,7 @@ import (
 // Steps:
 //
 //  1. A reader pins its payload within the read transaction that finds the payload. Or the reader finds the payload
-//     in the cache, and then checks that nothing was deleted (payload.NewReader, catalog.Look).
+//     in the cache, and then checks that nothing was deleted (payload.NewReader, Catalog.WithLookup).
 //  2. A commit that deletes payloads keeps departed copies of their rows, on which readers fall back. It copies all
 //     of the rows, because an older transaction may yet pin any of the payloads.
 //  3. A compaction waits for the older transactions, and so sees all pins. It frees the records and drops the

@@ -45,7 +45,7 @@ type ImportTarget struct {
 	run              *commit.Run // nil in a dry run
 	endsRun          bool        // the import is the last part of its run
 	isLastCommit     bool        // the next commit is the run's last
-	reportedFailures int64       // the number of failures already passed to run.Fail
+	reportedFailures int64       // the number of failures already passed to run.AddFailures
 }
 
 var _ importer.Target = (*ImportTarget)(nil)

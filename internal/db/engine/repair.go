@@ -40,19 +40,19 @@ type Repaired struct {
 // Repair replaces a damaged database file with a new file that has all of its verifiable data. The damaged file is
 // kept, with ".damaged" appended to its name. Writers are locked out from the first read to the end.
 func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error) {
-	wreck, err := container.OpenDamagedFile(path, o.Credentials)
+	damaged, err := container.OpenDamagedFile(path, o.Credentials)
 	if err != nil {
 		return nil, &OpenError{path, err}
 	}
-	defer wreck.Close()
-	if !wreck.IsRecognized() {
+	defer damaged.Close()
+	if !damaged.IsRecognized() {
 		return nil, &OpenError{path, container.ErrNotDatabase}
 	}
-	damagedPath := wreck.Path() + ".damaged"
-	if err := wreck.CheckBackupPath(damagedPath); err != nil {
+	damagedPath := damaged.Path() + ".damaged"
+	if err := damaged.CheckBackupPath(damagedPath); err != nil {
 		return nil, explainDamagedPathTaken(err)
 	}
-	b, err := planRebuild(ctx, path, wreck, o.Copies, o.Progress)
+	b, err := planRebuild(ctx, path, damaged, o.Copies, o.Progress)
 	if err != nil {
 		return nil, err
 	}
@@ -61,12 +61,12 @@ func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error
 			return nil, ErrPartial
 		}
 	}
-	err = writeTempFile(wreck.Path()+".repaired", container.Options{Logger: o.Logger, Seal: wreck.Sealing(), Hook: o.Hook},
+	err = writeTempFile(damaged.Path()+".repaired", container.Options{Logger: o.Logger, Seal: damaged.Sealing(), Hook: o.Hook},
 		func(target *File) error { return b.fill(ctx, target) },
 		func(c *container.Container) error {
-			return explainDamagedPathTaken(c.CloseAndReplace(wreck, damagedPath))
+			return explainDamagedPathTaken(c.CloseAndReplace(damaged, damagedPath))
 		})
-	return &Repaired{b.found, b.plan, damagedPath, wreck.HasReaders()}, err
+	return &Repaired{b.found, b.plan, damagedPath, damaged.HasReaders()}, err
 }
 
 // explainDamagedPathTaken turns the error that a file already has the ".damaged" path into an ExistsError with
@@ -98,26 +98,26 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 	if err := checkNotExist(to, "a salvage"); err != nil {
 		return nil, nil, err
 	}
-	wreck, err := container.OpenDamagedFileReadOnly(from, o.Credentials)
+	damaged, err := container.OpenDamagedFileReadOnly(from, o.Credentials)
 	if err != nil {
 		return nil, nil, &OpenError{from, err}
 	}
-	defer wreck.Close()
-	b, err := planRebuild(ctx, from, wreck, nil, o.Progress)
+	defer damaged.Close()
+	b, err := planRebuild(ctx, from, damaged, nil, o.Progress)
 	if err != nil {
 		return nil, nil, err
 	}
-	err = writeNewFile(to, o.Logger, cmp.Or(o.Sealing, wreck.Sealing()), func(target *File) error {
+	err = writeNewFile(to, o.Logger, cmp.Or(o.Sealing, damaged.Sealing()), func(target *File) error {
 		err := b.fill(ctx, target)
-		return cmp.Or(wreck.CheckNoForeignWrite(), err)
+		return cmp.Or(damaged.CheckNoForeignWrite(), err)
 	})
 	return b.found, b.plan, err
 }
 
 // planRebuild reads a damaged database file, and plans the content of its replacement.
-func planRebuild(ctx context.Context, path string, wreck *container.DamagedFile, copies salvage.OpenFunc, progress func(SalvageProgress)) (b *rebuild, err error) {
+func planRebuild(ctx context.Context, path string, damaged *container.DamagedFile, copies salvage.OpenFunc, progress func(SalvageProgress)) (b *rebuild, err error) {
 	b = &rebuild{report: progress}
-	b.found, err = salvage.Read(ctx, wreck, func(done, total int64) {
+	b.found, err = salvage.Read(ctx, damaged, func(done, total int64) {
 		b.progress.Read, b.progress.Size = done, total
 		b.reportProgress()
 	})
@@ -130,12 +130,12 @@ func planRebuild(ctx context.Context, path string, wreck *container.DamagedFile,
 	if f := b.found; len(f.Log)+len(f.Nodes)+len(f.Payloads)+len(f.Stored) == 0 && f.Doubt != nil {
 		return nil, fmt.Errorf("%s: %w", path, ErrNothingLeft)
 	}
-	b.oldContent = salvage.NewContent(b.found, heap.New(wreck), copies)
+	b.oldContent = salvage.NewContent(b.found, heap.New(damaged), copies)
 	if b.plan, err = salvage.NewPlan(ctx, b.found, b.oldContent); err != nil {
 		return nil, err
 	}
 	if b.plan.Rows.Kept {
-		b.pushes = wreck.Pushes()
+		b.pushes = damaged.Pushes()
 	}
 	for _, p := range b.plan.Payloads {
 		b.progress.Total += p.Size

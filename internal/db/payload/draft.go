@@ -231,7 +231,7 @@ func (d *Draft) publish(tx *catalog.Tx) error {
 	}
 	d.published.Deduplicated = found
 	put, hasRow := tx.PutChunk, found
-	if len(d.order) == 1 { // if the only chunk is new, PutSingle adds the chunk's and the payload's rows together
+	if len(d.order) == 1 { // if the only chunk is new, PutSingleChunkPayload adds the chunk's and the payload's rows together
 		put = func(c *catalog.Chunk) error {
 			hasRow = true
 			return tx.PutSingleChunkPayload(c)

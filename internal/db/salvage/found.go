@@ -117,7 +117,7 @@ func (f *Found) nameBeginnings() {
 	}
 }
 
-// pages reads intact pages of a wreck.
+// pages reads intact pages of a damaged file.
 type pages struct {
 	w   *container.DamagedFile
 	err error

@@ -56,7 +56,7 @@ var (
 )
 
 // Compare calls yield with the paths at and beneath the tops that differ in their node or its
-// version, in the order of a walk, until yield returns false. OneLog says that both sides read the same tables.
+// version, in the order of a walk, until yield returns false. oneLog says that both sides read the same tables.
 func Compare(before, after Operand, oneLog bool, yield func(Pair) bool) error {
 	c := comparison{before: before, after: after, yield: yield}
 	top := Pair{"", before.Top, after.Top}

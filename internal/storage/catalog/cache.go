@@ -506,7 +506,7 @@ func (v *View) readContent(d digest.Digest, c *Content) (found bool, err error) 
 	return found, err
 }
 
-// scanOnlyChunk sets c.Only from onlyChunkColumns, which start at column i, if the chunk's row is valid. The row's
+// scanOnlyChunk sets c.OnlyChunk from onlyChunkColumns, which start at column i, if the chunk's row is valid. The row's
 // checksum covers the chunk's digest, which equals the payload's digest when the payload has one chunk.
 func (c *Content) scanOnlyChunk(s *sqlite3.Stmt, i int) {
 	only := Chunk{ID: c.Chunk, Digest: c.Digest, Offset: s.ColumnInt64(i)}

@@ -186,7 +186,7 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	}
 	made := &conn{sqlite: sq, stmts: make(map[string]*sqlite3.Stmt), codec: c.codec, lastDamagedPage: c.options.LastDamagedPage, checkAtPath: c.options.CheckAtPath}
 	made.manifestIndex = c.manifestIndex
-	// The write connection sees uncommitted transactions, so it does not share c.logged.
+	// The write connection sees uncommitted transactions, so it does not share c.loggedEnded.
 	made.ownEnded, made.loggedEnded = &c.ownEnded, new(endedVersions)
 	pragmas := c.options.Pragmas
 	if readOnly {

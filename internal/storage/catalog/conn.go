@@ -21,7 +21,7 @@ type conn struct {
 	// versions that were read from the transaction log.
 	ownEnded, loggedEnded *endedVersions
 	manifestIndex         *manifestIndex // shared with the Catalog
-	// damage, if not nil, returns an error that names the page that was last found damaged.
+	// lastDamagedPage, if not nil, returns an error that names the page that was last found damaged.
 	lastDamagedPage func() error
 	// checkAtPath, if not nil, returns an error if the database file is missing from its path.
 	checkAtPath func() error

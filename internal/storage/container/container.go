@@ -38,7 +38,7 @@ type Container struct {
 	logger        *slog.Logger
 	onUpgrade     func(from, to int)
 
-	infoAtOpen       fs.FileInfo // the file's metadata when it was opened; nil in a Wreck
+	infoAtOpen       fs.FileInfo // the file's metadata when it was opened; nil in a DamagedFile
 	mode             os.FileMode // the file's permissions, which new auxiliary files get too
 	hadDamagedSlot   bool        // one superblock slot was damaged when the file was opened
 	wasClosedCleanly bool        // the result of WasClosedCleanly
@@ -87,7 +87,7 @@ type Container struct {
 	mayHaveStrayTrailer bool       // moving the trailer failed, so a copy may be in a range that is not known to be free
 	closed              bool
 
-	leftovers []Extent // unused ranges that Leftovers has not handed out yet
+	leftovers []Extent // unused ranges that TakeUnusedRanges has not handed out yet
 }
 
 // Path returns the absolute path of the file, without symbolic links.

@@ -19,7 +19,7 @@ type disk struct {
 	hook     Hook
 	lockFile *lockFile
 
-	// zeroesBadSectors makes unreadable pages read as zeros instead of failing. It is set for a Wreck.
+	// zeroesBadSectors makes unreadable pages read as zeros instead of failing. It is set for a DamagedFile.
 	zeroesBadSectors bool
 
 	// expectedPID is the process ID that the head control record must contain, or else the file was overwritten.

@@ -45,7 +45,7 @@ func (r Rank) addressLockBase() int64 {
 // prove write permission.
 var ErrNoGuests = errors.New("on Windows only one process at a time can write a database: it has no guests, and the option shared admits no other writer")
 
-// AddressCount is the number of socket addresses that a holder can announce. They range from 0 to Addresses-1.
+// AddressCount is the number of socket addresses that a holder can announce. They range from 0 to AddressCount-1.
 const AddressCount = lockRangeSize
 
 // Announce publishes, through a byte lock, the address at which this writer accepts guests of rank admits or

@@ -120,7 +120,7 @@ func (f *mainFile) locate(off int64) (int64, error) {
 
 // damagedPage logs and returns the error for a damaged page. off is the page's offset in SQLite's database, and at
 // is its file offset, or -1 if no extent has it. SQLite keeps only the error's code, SQLITE_IOERR_DATA, so the text
-// is saved for Damage.
+// is saved for LastPageDamage.
 func (c *Container) damagedPage(off, at int64) error {
 	err := fmt.Errorf("%w: page %d at offset %d of %s does not match its checksum", ErrDamagedPage, off/PageSize+1, at, c.path)
 	if at < 0 {

@@ -335,7 +335,7 @@ func (m *pageImage) Page(number int64, p []byte) (bool, error) {
 	return m.c.pageSums.check(p, off), nil
 }
 
-// acknowledgedImage is the read-only database file that Acknowledged presents to SQLite.
+// acknowledgedImage is the read-only database file that WithAcknowledgedState presents to SQLite.
 type acknowledgedImage struct {
 	pageImage
 	laterFrames map[int64]int64 // pages of later commits, which a checkpoint may have written to the file

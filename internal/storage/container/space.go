@@ -156,7 +156,7 @@ func (c *Container) Extend(end int64) {
 }
 
 // Reserved returns the ranges that chunk records must not use, sorted by offset: the head of the file, the extents
-// of SQLite's pages, the trailer, and the ranges that Leftovers has not handed out yet.
+// of SQLite's pages, the trailer, and the ranges that TakeUnusedRanges has not handed out yet.
 func (c *Container) Reserved() []Extent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -234,7 +234,7 @@ func (c *Container) growPages(need int64) error {
 	return nil
 }
 
-// addLeftover records the unused range [from, until) for Leftovers. c.mu must be held.
+// addLeftover records the unused range [from, until) for TakeUnusedRanges. c.mu must be held.
 func (c *Container) addLeftover(from, until int64) {
 	from = align(from, c.super.recordUnit())
 	if from < until {

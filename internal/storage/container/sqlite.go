@@ -214,7 +214,7 @@ type polledMemory struct{ vfs.SharedMemory }
 // walIndexHeaderSize is the size of the WAL index header, which is at the start of the shared-memory file.
 const walIndexHeaderSize = 48
 
-// stampReader holds the descriptor through which Stamp reads the shared-memory file.
+// stampReader holds the descriptor through which CommitStamp reads the shared-memory file.
 type stampReader struct {
 	openOnce sync.Once
 	file     *os.File // nil if the shared-memory file cannot be opened

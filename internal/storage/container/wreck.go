@@ -24,7 +24,7 @@ type DamagedFile struct {
 }
 
 // OpenDamagedFile opens a damaged file for salvage. The error wraps ErrNotDatabase for a file that has no trace of a
-// database, is a *LockedError while somebody has the file open, or is an error of package fs.
+// database, is a *LockedError while a writer has the file open, or is an error of package fs.
 func OpenDamagedFile(path string, with *seal.Credentials) (*DamagedFile, error) {
 	return openDamagedFile(path, with, true)
 }
@@ -183,7 +183,7 @@ func (w *DamagedFile) ReadPieces(off int64, pieces ...[]byte) error {
 	return ReadEach(w, off, pieces)
 }
 
-// Take implements heap.File. It returns ErrReadOnly, since a Wreck is never changed.
+// Take implements heap.File. It returns ErrReadOnly, since a DamagedFile is never changed.
 func (w *DamagedFile) Take(int64) (int64, error) { return 0, ErrReadOnly }
 
 // Tail returns the end of the file.
@@ -357,7 +357,7 @@ func (c *Container) copyAccessFrom(old string) error {
 }
 
 // Supersede renames the closed database w over the database old, on the same file system, and preserves old at the
-// path aside, as CloseAndReplace does. Neither file need be damaged: opening them as Wrecks just locks writers out.
+// path aside, as CloseAndReplace does. Neither file need be damaged: opening them as DamagedFiles just locks writers out.
 func (w *DamagedFile) Supersede(old *DamagedFile, aside string) error {
 	file, _, err := openFile(w.c.path, false)
 	if err != nil {

@@ -22,7 +22,7 @@ func StatOf(info fs.FileInfo) Stat {
 	return Stat{Mode: mode, Size: info.Size(), MTime: info.ModTime()}
 }
 
-// StatIn is not called where readNames returns no directory.
+// StatIn is not called where ReadNames returns no directory.
 func StatIn(*os.File, string) (Stat, error) { return Stat{}, errors.ErrUnsupported }
 
 // ReadNames leaves directories to be read by package io/fs.

@@ -65,7 +65,7 @@ func StatIn(dir *os.File, name string) (s Stat, err error) {
 	return s, nil
 }
 
-// ReadNames reads up to n names of a directory, and says that statIn describes
+// ReadNames reads up to n names of a directory, and says that StatIn describes
 // them; otherwise the directory has to be read in another way.
 func ReadNames(f fs.File, n int) (dir *os.File, names []string, err error) {
 	dir, ok := f.(*os.File)

@@ -25,7 +25,7 @@ func ReadXattrs(file *os.File, want func(name string) bool) (map[string][]byte, 
 	return collectXattrs(list, get, want)
 }
 
-// ReadLinkXattrs is readXattrs for a symbolic link in an open directory. On Linux without /proc it finds none.
+// ReadLinkXattrs is ReadXattrs for a symbolic link in an open directory. On Linux without /proc it finds none.
 func ReadLinkXattrs(dir *os.File, link string, want func(name string) bool) (map[string][]byte, error) {
 	path := pathIn(dir, link)
 	list := func(to []byte) (int, error) { return unix.Llistxattr(path, to) }
@@ -99,7 +99,7 @@ func SetXattrs(file *os.File, xattrs map[string][]byte) error {
 	return setEach(xattrs, func(name string, value []byte) error { return unix.Fsetxattr(int(file.Fd()), name, value, 0) })
 }
 
-// setLinkXattrs is setXattrs for a symbolic link.
+// setLinkXattrs is SetXattrs for a symbolic link.
 func setLinkXattrs(root *os.Root, link string, xattrs map[string][]byte) error {
 	if len(xattrs) == 0 {
 		return nil

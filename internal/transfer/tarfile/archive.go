@@ -34,7 +34,7 @@ func Check(from io.Reader) (io.Reader, error) {
 	return io.MultiReader(&begin, from), nil
 }
 
-// maxChecked bounds what CheckTar holds in memory.
+// maxChecked bounds what Check holds in memory.
 const maxChecked = 8 << 20
 
 // Archive reads the entries of a tar archive and notices when it was truncated between

@@ -25,7 +25,7 @@ func CheckNewPath(path string) error {
 	return checkLocal(path)
 }
 
-// checkLocal is checkNewPath, whether or not something has that name.
+// checkLocal is CheckNewPath, whether or not something has that name.
 func checkLocal(path string) error {
 	if err := parse.LocalPath(path); err != nil {
 		return ui.Usagef("%s %w", ui.Quote(Redacted(path)), err)

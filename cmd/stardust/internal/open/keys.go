@@ -21,7 +21,7 @@ type KeySources struct {
 	PassphraseFile string
 	command        string // prints the passphrase
 	IdentityFiles  []string
-	Variable       string // the value of passphraseVariable
+	Variable       string // the value of PassphraseVariable
 	// What follows is for a new database.
 	Encrypt    bool
 	recipients []string

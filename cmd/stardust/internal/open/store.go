@@ -54,7 +54,7 @@ func (o *Opener) WithPrefix(ctx context.Context, rawURL string, write bool, fn f
 	return o.WithPrefixOptions(ctx, rawURL, file.Options{MustExist: !write}, fn)
 }
 
-// WithPrefixOptions is withPrefix with options for a local directory.
+// WithPrefixOptions is WithPrefix with options for a local directory.
 func (o *Opener) WithPrefixOptions(ctx context.Context, rawURL string, files file.Options, fn func(objectstore.Store) error) error {
 	store, end, err := o.openPrefix(ctx, rawURL, files, CommandRetries)
 	if err != nil {
@@ -67,7 +67,7 @@ func (o *Opener) WithPrefixOptions(ctx context.Context, rawURL string, files fil
 	return AboutStore(rawURL, err)
 }
 
-// openPrefix is withPrefixOptions for a store that the caller closes. Failed calls are
+// openPrefix is WithPrefixOptions for a store that the caller closes. Failed calls are
 // repeated up to retries times.
 func (o *Opener) openPrefix(ctx context.Context, rawURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
 	l, err := Locate(rawURL, false)

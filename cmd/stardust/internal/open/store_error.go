@@ -44,7 +44,7 @@ func AboutStore(subject string, err error) error {
 	return &storeError{Redacted(subject), err}
 }
 
-// aboutOpening is aboutStore for a store that does not open. A URL that makes
+// aboutOpening is AboutStore for a store that does not open. A URL that makes
 // no sense is a usage error.
 func aboutOpening(rawURL string, err error) error {
 	named := AboutStore(rawURL, err)

@@ -25,7 +25,7 @@ type Bar struct {
 	shown    atomic.Int64
 }
 
-// NewBar starts a bar; total 0 means that setTotal follows.
+// NewBar starts a bar; total 0 means that SetTotal follows.
 func (t *Terminal) NewBar(label string, total int64) *Bar {
 	b := &Bar{out: t.Err}
 	if !t.ErrTerminal || t.Quiet {
