@@ -462,9 +462,12 @@ func (r *repairer) appendAfterBrokenEnd(ctx context.Context) error {
 	return r.append(ctx, next)
 }
 
-// foreignBatches returns the batches before the head that the file is known not to have had, ascending. They arise
-// when one writer refills a log that was rolled back, while another writer's batch lands beyond the gap. If the new
-// base claimed to cover those batches, their writer would adopt that base and drop its own commits.
+// foreignBatches returns, ascending, the numbers of the batches in the bucket's log that the local file has provably
+// never applied, although they come before the log's head.
+//
+// Such batches arise when a bucket loses its latest batches, and one writer reuses the lost numbers while another
+// writer continues after them. A repair's new base must not claim to contain a foreign batch: that batch's writer
+// would adopt the base, and drop its own commits.
 func (r *repairer) foreignBatches(ctx context.Context) (foreign []int64, _ error) {
 	head := r.check.Head
 	if head == nil {

@@ -47,9 +47,9 @@ const (
 	maxDeadlineMargin = time.Second
 )
 
-// line is the waiting line in front of a Queue. It admits writes and grants turns, in order. Its methods may be
+// waitingLine is the waiting line in front of a Queue. It admits writes and grants turns, in order. Its methods may be
 // called concurrently.
-type line struct {
+type waitingLine struct {
 	stop <-chan struct{} // closed when the queue is closed
 
 	mu           sync.Mutex
@@ -68,15 +68,15 @@ type waiter struct {
 }
 
 // activeTurn returns the active turn, or nil, and a channel that is closed when the next turn begins.
-func (l *line) activeTurn() (*Turn, <-chan struct{}) {
+func (l *waitingLine) activeTurn() (*Turn, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.turn, l.turnBegun
 }
 
-// enterInTurn admits the commit of turn t, and reports false if t has already ended. After true, the caller must
+// admitCommitOfTurn admits the commit of turn t, and reports false if t has already ended. After true, the caller must
 // call leave.
-func (l *line) enterInTurn(t *Turn) bool {
+func (l *waitingLine) admitCommitOfTurn(t *Turn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.turn != t {
@@ -87,7 +87,7 @@ func (l *line) enterInTurn(t *Turn) bool {
 }
 
 // enter waits until a write is admitted to the queue. If it returns nil, the caller must call leave.
-func (l *line) enter(ctx context.Context) error {
+func (l *waitingLine) enter(ctx context.Context) error {
 	l.mu.Lock()
 	if l.turn == nil && len(l.waiting) == 0 {
 		l.activeWrites++
@@ -100,7 +100,7 @@ func (l *line) enter(ctx context.Context) error {
 }
 
 // leave records that an admitted write has finished, which may let a waiting turn begin.
-func (l *line) leave() {
+func (l *waitingLine) leave() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.activeWrites--
@@ -108,7 +108,7 @@ func (l *line) leave() {
 }
 
 // join adds a waiter to the end of the line: a request for the turn t, or a write if t is nil. l.mu is held.
-func (l *line) join(t *Turn) *waiter {
+func (l *waitingLine) join(t *Turn) *waiter {
 	w := &waiter{t, now(), make(chan struct{})}
 	l.waiting = append(l.waiting, w)
 	l.admit(false)
@@ -117,7 +117,7 @@ func (l *line) join(t *Turn) *waiter {
 
 // admit admits the waiters that can proceed now. If afterTurn is set, a turn has just ended, and waiting writes
 // overtake the waiting turns that are not exclusive. l.mu is held.
-func (l *line) admit(afterTurn bool) {
+func (l *waitingLine) admit(afterTurn bool) {
 	if l.turn != nil {
 		return
 	}
@@ -140,7 +140,7 @@ func (l *line) admit(afterTurn bool) {
 }
 
 // beginTurn makes t the active turn, with the given id. l.mu is held.
-func (l *line) beginTurn(t *Turn, id TurnID) {
+func (l *waitingLine) beginTurn(t *Turn, id TurnID) {
 	t.id = id
 	t.Activity.Touch()
 	l.turn, l.lastTurnID = t, id
@@ -149,7 +149,7 @@ func (l *line) beginTurn(t *Turn, id TurnID) {
 }
 
 // await blocks until w is admitted, and then returns nil. If it returns an error, w has left the line.
-func (l *line) await(ctx context.Context, w *waiter) error {
+func (l *waitingLine) await(ctx context.Context, w *waiter) error {
 	for {
 		active, next := l.activeTurn()
 		var expired, urgent <-chan time.Time
@@ -210,7 +210,7 @@ func mayRevoke(ctx context.Context, t *Turn) bool {
 
 // quit removes w from the line, and returns why. It returns nil instead if w has just been admitted. If why is a
 // [*status.Error], quit adds the owner of the active turn to its message.
-func (l *line) quit(w *waiter, why error) error {
+func (l *waitingLine) quit(w *waiter, why error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.Index(l.waiting, w)

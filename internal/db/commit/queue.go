@@ -37,7 +37,7 @@ type Queue struct {
 	// group. Set it before the first write.
 	CheckFence func() error
 
-	line     line
+	line     waitingLine
 	requests chan *request
 	stop     chan struct{}
 	done     chan struct{}

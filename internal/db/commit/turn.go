@@ -121,7 +121,7 @@ func (t *Turn) End() {
 // already ended.
 func (t *Turn) Commit(ctx context.Context, w Write) (int64, error) {
 	q := t.queue
-	if !q.line.enterInTurn(t) {
+	if !q.line.admitCommitOfTurn(t) {
 		return 0, ErrLate
 	}
 	defer q.line.leave()

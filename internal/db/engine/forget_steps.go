@@ -300,7 +300,7 @@ func (s *steppedForget) step(ctx context.Context) error {
 	_, err = e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) (err error) {
 		announce()
 		refusal = nil
-		err = s.confirm(p.Tx(), &f)
+		err = s.selectDeletableRows(p.Tx(), &f)
 		if errors.Is(err, catalog.ErrOutdated) || errors.Is(err, errPinned) {
 			refusal = err
 			return nil
@@ -347,9 +347,9 @@ func (s *steppedForget) prepare(ctx context.Context) error {
 	return e.UpdateNeeds(ctx)
 }
 
-// confirm checks, within the step's transaction, which of the step's rows can still be deleted, and records them in
+// selectDeletableRows checks, within the step's transaction, which of the step's rows can still be deleted, and records them in
 // f. It writes nothing.
-func (s *steppedForget) confirm(tx *catalog.Tx, f *forgetJob) error {
+func (s *steppedForget) selectDeletableRows(tx *catalog.Tx, f *forgetJob) error {
 	v := &tx.View
 	err := s.checkRevisions(v)
 	if err != nil {

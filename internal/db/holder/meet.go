@@ -24,10 +24,10 @@ var ErrNoHolder = errors.New("no holder accepts this process as a guest")
 type File interface {
 	Announce(address int64, admits container.Rank) (withdraw func(), err error)
 	Announced(rank container.Rank) (address int64, admits container.Rank, found bool)
-	Prove(challenge []byte) (end func(), err error)
-	Proved(challenge []byte) bool
-	ProveReading(challenge []byte) (end func(), err error)
-	ProvedReading(challenge []byte) bool
+	ProveWriteAccess(challenge []byte) (end func(), err error)
+	IsWriteAccessProved(challenge []byte) bool
+	ProveReadAccess(challenge []byte) (end func(), err error)
+	IsReadAccessProved(challenge []byte) bool
 	SocketPath() string
 	AskForSocket() (end func(), err error)
 	SocketAsked() bool
@@ -96,9 +96,9 @@ func (m handshake) verifyPeer(roles ...string) (string, error) {
 		return "", err
 	}
 	for _, role := range roles {
-		proved := m.file.Proved
+		proved := m.file.IsWriteAccessProved
 		if role == roleReader {
-			proved = m.file.ProvedReading
+			proved = m.file.IsReadAccessProved
 		}
 		if proved(m.challenge(role, nonce)) {
 			_, err := m.conn.Write([]byte{0})
@@ -115,9 +115,9 @@ func (m handshake) proveToPeer(role string) error {
 	if _, err := io.ReadFull(m.conn, nonce[:]); err != nil {
 		return err
 	}
-	prove := m.file.Prove
+	prove := m.file.ProveWriteAccess
 	if role == roleReader {
-		prove = m.file.ProveReading
+		prove = m.file.ProveReadAccess
 	}
 	end, err := prove(m.challenge(role, nonce))
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // unproven pretends to answer challenges, as a process without the right or the key must.
 type unproven struct{ File }
 
-func (unproven) Prove([]byte) (func(), error) { return func() {}, nil }
+func (unproven) ProveWriteAccess([]byte) (func(), error) { return func() {}, nil }
 
 func TestBothSidesMustProveThemselves(t *testing.T) {
 	need.NotOnWindows(t, need.NoGuests)
@@ -66,7 +66,7 @@ func TestBothSidesMustProveThemselves(t *testing.T) {
 // guessing is a process that may read the file, and lacks its key.
 type guessing struct{ File }
 
-func (guessing) ProveReading([]byte) (func(), error) { return func() {}, nil }
+func (guessing) ProveReadAccess([]byte) (func(), error) { return func() {}, nil }
 
 func TestAProcessThatMayOnlyReadGetsOnlyWhatIsForReaders(t *testing.T) {
 	need.NotOnWindows(t, need.NoGuests)

@@ -526,18 +526,18 @@ func (d *Draft) healChunk(ctx context.Context, c *catalog.Chunk, data []byte, ow
 
 // draftReader reads the bytes of a complete draft, unverified, at ascending offsets.
 type draftReader struct {
-	draft *Draft
-	seq   int   // position of the current chunk in draft.order
-	start int64 // payload offset at which the current chunk begins
+	draft      *Draft
+	chunkIndex int   // position of the current chunk in draft.order
+	start      int64 // payload offset at which the current chunk begins
 }
 
 func (r *draftReader) read(ctx context.Context, p []byte, offset int64) (err error) {
 	d := r.draft
-	for len(p) > 0 && r.seq < len(d.order) && err == nil {
-		c := &d.chunks[d.order[r.seq]]
+	for len(p) > 0 && r.chunkIndex < len(d.order) && err == nil {
+		c := &d.chunks[d.order[r.chunkIndex]]
 		within := offset - r.start
 		if within >= c.size {
-			r.seq, r.start = r.seq+1, r.start+c.size
+			r.chunkIndex, r.start = r.chunkIndex+1, r.start+c.size
 			continue
 		}
 		if c.spilled {

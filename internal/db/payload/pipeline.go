@@ -46,7 +46,7 @@ type pipeline struct {
 	// buffer's uncut bytes.
 	isFlushPending   bool
 	rest             []byte
-	isBufferReleased bool // the current buffer was released, so that it can come back in free
+	isBufferReleased bool // the current buffer was released, so that the channel of free buffers can hand it out again
 	hasLastBuffer    bool // finish has sent the chunks of the last buffer
 
 	mu          sync.Mutex
@@ -62,10 +62,10 @@ type pipeline struct {
 
 // pendingChunk is a chunk on its way through the pipeline. Its data is a slice of its buffer.
 type pendingChunk struct {
-	data   []byte
-	sum    hash.Hash // the hash of data; nil until it is computed
-	seq    int
-	buffer *buffer
+	data       []byte
+	sum        hash.Hash // the hash of data; nil until it is computed
+	chunkIndex int
+	buffer     *buffer
 }
 
 // newPipeline starts a pipeline whose first buffer is the upload's current buffer. The pipeline ignores the
@@ -109,7 +109,7 @@ func (p *pipeline) storeChunks(ctx context.Context) {
 				piece.sum = sha256.New()
 				p.throttle.runInSteps(piece.data, func(part []byte) { piece.sum.Write(part) })
 			}
-			add := func() { err = p.draft.add(ctx, piece.seq, digest.Digest(piece.sum.Sum(nil)), piece.data) }
+			add := func() { err = p.draft.add(ctx, piece.chunkIndex, digest.Digest(piece.sum.Sum(nil)), piece.data) }
 			if p.store.holder != nil { // a guest only waits for the holder, so it must not take a processor from other uploads
 				add()
 			} else {
@@ -187,7 +187,7 @@ func (p *pipeline) add(b *buffer, final bool) (rest []byte) {
 			break
 		}
 		b.refs.Add(1)
-		p.send(p.toHash, pendingChunk{data: rest[:n], seq: p.draft.reservePosition(), buffer: b})
+		p.send(p.toHash, pendingChunk{data: rest[:n], chunkIndex: p.draft.reservePosition(), buffer: b})
 		rest = rest[n:]
 	}
 	return rest

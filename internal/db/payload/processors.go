@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// yieldingBuffers is the number of buffers for which an upload keeps yielding the CPU after a small read. That
-// takes most of a second.
+// yieldingBuffers is how long an upload gives small reads priority on the CPU, once it has noticed such a read. The
+// unit is buffers of the upload's content. Processing that many buffers takes most of a second.
 const yieldingBuffers = 64
 
 // yieldStepBytes is how many bytes a yielding upload copies or hashes at a time. That takes about 0.1 ms.

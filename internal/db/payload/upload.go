@@ -259,7 +259,8 @@ func (u *Upload) complete(ctx context.Context) error {
 	return u.draft.healEqualPayload(ctx, nil)
 }
 
-// waitContext returns withWaiting(ctx) for an upload from NewWaitingUpload, and otherwise ctx.
+// waitContext returns the context for the upload's requests for memory. For an upload from NewWaitingUpload, that
+// context makes a request wait while the memory budget is full, instead of failing.
 func (u *Upload) waitContext(ctx context.Context) context.Context {
 	if u.waitsForMemory {
 		return withWaiting(ctx)

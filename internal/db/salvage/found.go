@@ -15,7 +15,7 @@ import (
 // Found is what was read of a damaged file. It is all in memory: a few hundred
 // bytes for each row and chunk.
 type Found struct {
-	*catalog.Remains
+	*catalog.SalvagedRows
 	// Stored are the records that match their digests.
 	Stored map[digest.Digest]heap.Location
 	// Damaged counts the records that do not, or that a row names and that were not found.
@@ -37,7 +37,7 @@ type Found struct {
 // Read reads a damaged file. The error is that of the disk or of ctx, or wraps
 // catalog.ErrNewer.
 func Read(ctx context.Context, w *container.DamagedFile, step func(done, total int64)) (*Found, error) {
-	f := &Found{Remains: catalog.NewRemains(), Stored: make(map[digest.Digest]heap.Location), Doubt: w.MissingCommitsError()}
+	f := &Found{SalvagedRows: catalog.NewSalvagedRows(), Stored: make(map[digest.Digest]heap.Location), Doubt: w.MissingCommitsError()}
 	if err := f.readPages(ctx, w); err != nil {
 		return nil, err
 	}

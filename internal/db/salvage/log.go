@@ -11,7 +11,7 @@ import (
 // is missing. Nodes stay where they were last known to be, unless their directory is lost. The
 // plan has only Transactions, Gaps and Unsure.
 func PlanOfLog(ctx context.Context, log map[int64]*catalog.Transaction, gaps catalog.Gaps, complete bool, whole func(digest.Digest) bool) (*Plan, error) {
-	f := &Found{Remains: catalog.NewRemains(), LogWhole: complete}
+	f := &Found{SalvagedRows: catalog.NewSalvagedRows(), LogWhole: complete}
 	f.Log, f.Gaps = log, gaps
 	e, plan := newEvents(f, nil), new(Plan)
 	t, err := plan.replay(ctx, e, e.transactions(), whole)

@@ -67,9 +67,9 @@ type Catalog struct {
 	isLive           atomic.Bool    // the file belongs to replicate --live; see Tx.MakeLive
 	openedAtVersion1 bool           // the schema version was 1 when the catalog was opened
 
-	warmReadsLeft atomic.Int64 // how many more reads may share the connection with a warm page cache; see borrowWarm
-	fastCommitsOn atomic.Bool  // the file has fast commits turned on
-	carriedBytes  int64        // total size of the record copies in the carried table; used only by the writer
+	warmReadsLeft   atomic.Int64 // how many more reads may share the connection with a warm page cache; see borrowWarm
+	fastCommitsOn   atomic.Bool  // the file has fast commits turned on
+	recordCopyBytes int64        // total size of the record copies in the carried table; used only by the writer
 }
 
 // Open opens the tables of the SQLite database at the URI dsn. It creates the tables if the database is empty and

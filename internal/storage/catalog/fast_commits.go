@@ -26,7 +26,7 @@ import (
 // The copies are also written back and deleted when there are many, and when a writer opens or closes the file.
 
 const (
-	carriedTable = `CREATE TABLE carried(
+	createRecordCopyTable = `CREATE TABLE carried(
 	chunk  INTEGER PRIMARY KEY,
 	offset INTEGER NOT NULL,
 	record BLOB NOT NULL,
@@ -95,7 +95,7 @@ func (t *Tx) upgradeToFastCommits() error {
 		err = t.upgradeToOwnerForms()
 	}
 	if err == nil {
-		err = t.upgradeSchema(fastCommitsVersion, carriedTable+setFastCommitsVersion)
+		err = t.upgradeSchema(fastCommitsVersion, createRecordCopyTable+setFastCommitsVersion)
 	}
 	if err == nil && !t.hasTotals {
 		err = t.recount()
@@ -113,7 +113,7 @@ func (t *Tx) SkipFlush() { t.unflushed = true }
 // makeDurable ensures that the records of t's new chunks survive a crash: it either stores copies of them in t, or
 // flushes all records. It is the last step before a commit.
 func (c *Catalog) makeDurable(t *Tx) error {
-	mayCarry := c.fastCommitsOn.Load() && !t.changed.all && c.carriedBytes < maxCarriedBytes
+	mayCarry := c.fastCommitsOn.Load() && !t.changed.all && c.recordCopyBytes < maxCarriedBytes
 	if !mayCarry {
 		return c.dropCopies(t)
 	}
@@ -128,7 +128,7 @@ func (c *Catalog) makeDurable(t *Tx) error {
 			return err
 		}
 		t.OnCommit(func() {
-			c.carriedBytes += int64(len(record)) + copyOverhead
+			c.recordCopyBytes += int64(len(record)) + copyOverhead
 			c.options.Records.Carried(&chunk)
 		})
 	}
@@ -151,7 +151,7 @@ func (c *Catalog) dropCopies(t *Tx) (err error) {
 	if err != nil {
 		return err
 	}
-	t.OnCommit(func() { c.carriedBytes = 0 })
+	t.OnCommit(func() { c.recordCopyBytes = 0 })
 	return t.DiscardRecordCopies()
 }
 

@@ -131,7 +131,8 @@ func (d *forgetSchedule) addContent(slots map[int64]int, row int64) {
 	d.weights[slots[row]]++
 }
 
-// buildSchedule assigns each row that f deletes to a slot, and estimates the cost of each slot.
+// buildSchedule puts the rows that the forget f deletes into numbered groups (slots), in the order of their
+// deletion. It also estimates how long each group takes to delete.
 func (v *View) buildSchedule(f *Forgetting) (*forgetSchedule, error) {
 	d := &forgetSchedule{plan: f, payloads: make(map[int64]int), chunks: make(map[int64]int), weights: make([]int, max(len(f.dropped), 1))}
 	passed := 0

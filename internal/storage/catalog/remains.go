@@ -9,10 +9,10 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Remains holds the rows that a salvage has found on individual pages, however it reached the pages. Each row is
+// SalvagedRows holds the rows that a salvage has found on individual pages, however it reached the pages. Each row is
 // verified by its own checksum, which also identifies its table. A row may be stale, from a page that is now free.
 // All rows are held in memory.
-type Remains struct {
+type SalvagedRows struct {
 	Chunks     map[int64]Chunk
 	Payloads   map[int64]Payload
 	Manifests  map[int64]map[int64]Segment // by payload and start
@@ -47,9 +47,9 @@ type DigestPrefix [8]byte
 // PrefixOf returns the first 8 bytes of a digest.
 func PrefixOf(d digest.Digest) DigestPrefix { return DigestPrefix(d[:]) }
 
-// NewRemains returns an empty Remains.
-func NewRemains() *Remains {
-	return &Remains{
+// NewSalvagedRows returns an empty SalvagedRows.
+func NewSalvagedRows() *SalvagedRows {
+	return &SalvagedRows{
 		Chunks: make(map[int64]Chunk), Payloads: make(map[int64]Payload),
 		Manifests: make(map[int64]map[int64]Segment), Nodes: make(map[int64][]Node),
 		Versions: make(map[int64][]Version), Attributes: make(map[int64][]AttributeRow),
@@ -60,7 +60,7 @@ func NewRemains() *Remains {
 }
 
 // Add adds a b-tree cell if it is a valid row or digest index entry of a catalog, and ignores it otherwise.
-func (r *Remains) Add(kind btree.Kind, c *btree.Cell) {
+func (r *SalvagedRows) Add(kind btree.Kind, c *btree.Cell) {
 	v := rawRow(c.Values)
 	if len(v) == 0 {
 		return
@@ -132,7 +132,7 @@ func (r rawRow) hasTypes(types string) bool {
 
 func (r rawRow) crc() int64 { return r[len(r)-1].Int }
 
-func (r *Remains) addChunk(id int64, v rawRow) {
+func (r *SalvagedRows) addChunk(id int64, v rawRow) {
 	c := Chunk{ID: id, Offset: v[2].Int}
 	if !c.setSizes(v[3].Int) {
 		return
@@ -149,7 +149,7 @@ func (r *Remains) addChunk(id int64, v rawRow) {
 // Complete adds the chunks that borrow their payload's digest. Call it after the last Add. records maps the offset
 // of each chunk record in the file to its digest. If a payload's row is lost, the digest is taken from records, and
 // the payload's row is rebuilt.
-func (r *Remains) Complete(records map[int64]digest.Digest) {
+func (r *SalvagedRows) Complete(records map[int64]digest.Digest) {
 	for _, b := range r.borrowingChunks {
 		p, known := r.Payloads[b.payload]
 		if !known {
@@ -167,7 +167,7 @@ func (r *Remains) Complete(records map[int64]digest.Digest) {
 	}
 }
 
-func (r *Remains) addPayload(id int64, v rawRow) {
+func (r *SalvagedRows) addPayload(id int64, v rawRow) {
 	if len(v[1].Blob) != len(digest.Digest{}) {
 		return
 	}
@@ -177,7 +177,7 @@ func (r *Remains) addPayload(id int64, v rawRow) {
 	}
 }
 
-func (r *Remains) addSegment(v rawRow) {
+func (r *SalvagedRows) addSegment(v rawRow) {
 	payload, start, raw := v[0].Int, v[1].Int, v[2].Blob
 	if segmentChecksum(payload, start, raw).sum() != v.crc() {
 		return
@@ -192,7 +192,7 @@ func (r *Remains) addSegment(v rawRow) {
 	r.Manifests[payload][start] = Segment{start, entries}
 }
 
-func (r *Remains) addNode(entity int64, v rawRow) {
+func (r *SalvagedRows) addNode(entity int64, v rawRow) {
 	n := Node{
 		Entity: entity, Parent: v[1].Int, Name: string(v[2].Blob),
 		File: v[3].Type == btree.Int, Payload: v[3].Int, Revision: v[4].Int,
@@ -202,7 +202,7 @@ func (r *Remains) addNode(entity int64, v rawRow) {
 	}
 }
 
-func (r *Remains) addVersion(v rawRow) {
+func (r *SalvagedRows) addVersion(v rawRow) {
 	old := Version{Node: Node{
 		Entity: v[0].Int, Revision: v[1].Int, Parent: v[4].Int, Name: string(v[5].Blob),
 		File: v[6].Type == btree.Int, Payload: v[6].Int,
@@ -212,7 +212,7 @@ func (r *Remains) addVersion(v rawRow) {
 	}
 }
 
-func (r *Remains) addAttribute(v rawRow) {
+func (r *SalvagedRows) addAttribute(v rawRow) {
 	entity := v[0].Int
 	a := AttributeRow{
 		Name: longName(v[1].Blob), Revision: v[2].Int, Until: longUntil(v[3].Int),
@@ -227,7 +227,7 @@ func (r *Remains) addAttribute(v rawRow) {
 	r.Attributes[entity] = append(r.Attributes[entity], a)
 }
 
-func (r *Remains) addLog(id int64, v rawRow) {
+func (r *SalvagedRows) addLog(id int64, v rawRow) {
 	if logChecksum(id, v[1].Blob).sum() != v.crc() {
 		return
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// proofLockBase is the start of the lock range that Prove uses. Only a process with write permission can lock a
+// proofLockBase is the start of the lock range that ProveWriteAccess uses. Only a process with write permission can lock a
 // byte of a file exclusively. So an exclusive lock can prove that a process may write, and can safely announce the
 // address at which a writer accepts guests.
 const proofLockBase = lockBase + 4*lockRangeSize
@@ -24,7 +24,8 @@ type Rank int
 
 // The ranks, from lowest to highest.
 const (
-	// RankAny is the rank of a program that has not opted in. Such a program may rely on having the file to itself.
+	// RankAny is the lowest rank of a guest: that of a program which has not asked to share the file, and so may rely
+	// on having the file to itself.
 	RankAny Rank = iota
 	// RankCommand is the rank of the stardust command-line tool.
 	RankCommand
@@ -208,27 +209,27 @@ func probeLocks(path string, ask func(*locks) bool) bool {
 	return l.Close() == nil && answer
 }
 
-// Prove answers a challenge by exclusively locking a byte derived from it, until end is called. The lock shows
+// ProveWriteAccess answers a challenge by exclusively locking a byte derived from it, until end is called. The lock shows
 // other processes that this process may write the file and has its key.
-func (c *Container) Prove(challenge []byte) (end func(), err error) {
+func (c *Container) ProveWriteAccess(challenge []byte) (end func(), err error) {
 	return c.locks.lockExclusive(c.proofByte(challenge))
 }
 
-// Proved reports whether another Container has answered the challenge with Prove.
-func (c *Container) Proved(challenge []byte) bool {
+// IsWriteAccessProved reports whether another Container has answered the challenge with ProveWriteAccess.
+func (c *Container) IsWriteAccessProved(challenge []byte) bool {
 	_, found := c.locks.findExclusiveByte(c.proofByte(challenge), 1)
 	return found
 }
 
-// ProveReading is like Prove, but takes a shared lock, for a process that may only read the file.
-func (c *Container) ProveReading(challenge []byte) (end func(), err error) {
+// ProveReadAccess is like ProveWriteAccess, but takes a shared lock, for a process that may only read the file.
+func (c *Container) ProveReadAccess(challenge []byte) (end func(), err error) {
 	at := c.proofByte(challenge)
 	return func() { c.locks.Release(at) }, c.locks.Set(at, false)
 }
 
-// ProvedReading reports whether another Container has answered the challenge with ProveReading. It rejects a lock
+// IsReadAccessProved reports whether another Container has answered the challenge with ProveReadAccess. It rejects a lock
 // of more than one byte, which could be a guess.
-func (c *Container) ProvedReading(challenge []byte) bool {
+func (c *Container) IsReadAccessProved(challenge []byte) bool {
 	at := c.proofByte(challenge)
 	locked, found, err := c.locks.Conflict(system.Range{First: at - 1, Last: at + 1}, true)
 	return err == nil && found && locked == system.Range{First: at, Last: at}
