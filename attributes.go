@@ -76,15 +76,15 @@ func attributesAt(view *catalog.View, at commit.Target) (*Document, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newDocument(attributesValue(&n, written)), nil
+	return newDocument(attributesAsObject(&n, written)), nil
 }
 
-// attributesValue returns an object with a node's built-in attributes and its user-written attributes, in name
+// attributesAsObject returns an object with a node's built-in attributes and its user-written attributes, in name
 // order.
-func attributesValue(n *catalog.Node, written []dust.Member) dust.Value {
+func attributesAsObject(n *catalog.Node, written []dust.Member) dust.Value {
 	var own []dust.Member
 	if n.File {
-		own = append(own, dust.Member{Name: catalog.AttributeDigest, Value: documentDigest(n.Digest)})
+		own = append(own, dust.Member{Name: catalog.AttributeDigest, Value: digestToValue(n.Digest)})
 	}
 	own = append(own,
 		dust.Member{Name: catalog.AttributeName, Value: dust.NewString(n.Name)},
@@ -149,7 +149,7 @@ func (v Tree) Patch(path string, patch *Document, options *PatchOptions) (*Docum
 // the error, if any, that the caller found when it validated those arguments.
 func (v Tree) patch(edit commit.Edit, argumentErr error, patch *Document) (*Document, error) {
 	_, closed := patch.value()
-	changes, err := v.db.patchChanges(patch)
+	changes, err := v.db.patchToChanges(patch)
 	if err := cmp.Or(closed, argumentErr, err, v.db.checkWritable()); err != nil {
 		return nil, withOp(opPatch, err)
 	}
@@ -165,24 +165,24 @@ func (v Tree) patch(edit commit.Edit, argumentErr error, patch *Document) (*Docu
 	if err != nil {
 		return nil, singleEditError(opPatch, err)
 	}
-	return newDocument(attributesValue(&r.Nodes[0], written)), nil
+	return newDocument(attributesAsObject(&r.Nodes[0], written)), nil
 }
 
-// patchChanges converts a merge patch document to a list of attribute changes.
-func (db *DB) patchChanges(patch *Document) ([]commit.Change, error) {
+// patchToChanges converts a merge patch document to a list of attribute changes.
+func (db *DB) patchToChanges(patch *Document) ([]commit.Change, error) {
 	value, err := patch.value()
 	if err != nil {
 		return nil, err
 	}
 	if value.Kind() != dust.Object {
-		return nil, invalid("the patch is %v, want an object", value.Kind())
+		return nil, invalidArgumentError("the patch is %v, want an object", value.Kind())
 	}
-	return db.memberChanges(value.Members())
+	return db.patchMembersToChanges(value.Members())
 }
 
-// memberChanges converts the members of a patch to attribute changes. It rejects attributes that a patch may not
+// patchMembersToChanges converts the members of a patch to attribute changes. It rejects attributes that a patch may not
 // write.
-func (db *DB) memberChanges(members []dust.Member) ([]commit.Change, error) {
+func (db *DB) patchMembersToChanges(members []dust.Member) ([]commit.Change, error) {
 	changes := make([]commit.Change, len(members))
 	for i, m := range members {
 		c := commit.Change{Name: m.Name, Value: m.Value}
@@ -208,9 +208,9 @@ func (db *DB) memberChanges(members []dust.Member) ([]commit.Change, error) {
 	return changes, nil
 }
 
-// attributeReplacements converts [PutOptions.Attributes] or [NewNode.Attributes] to attribute changes. given may be
+// attributesToChanges converts [PutOptions.Attributes] or [NewNode.Attributes] to attribute changes. given may be
 // nil. file is the call's File option, which conflicts with an explicit stardust/file attribute.
-func (db *DB) attributeReplacements(given *Document, file *FileAttributes) ([]commit.Change, error) {
+func (db *DB) attributesToChanges(given *Document, file *FileAttributes) ([]commit.Change, error) {
 	if given == nil {
 		return nil, nil
 	}
@@ -219,17 +219,17 @@ func (db *DB) attributeReplacements(given *Document, file *FileAttributes) ([]co
 		return nil, err
 	}
 	if value.Kind() != dust.Object {
-		return nil, invalid("Attributes: %v, want an object", value.Kind())
+		return nil, invalidArgumentError("Attributes: %v, want an object", value.Kind())
 	}
 	for _, m := range value.Members() {
 		switch {
 		case m.Name == catalog.AttributeDigest:
-			return nil, invalid("Attributes: %s is set by the call itself", m.Name)
+			return nil, invalidArgumentError("Attributes: %s is set by the call itself", m.Name)
 		case m.Name == attributes.NameFile && file != nil:
-			return nil, invalid("Attributes: %s conflicts with File; give only one", m.Name)
+			return nil, invalidArgumentError("Attributes: %s conflicts with File; give only one", m.Name)
 		}
 	}
-	changes, err := db.memberChanges(value.Members())
+	changes, err := db.patchMembersToChanges(value.Members())
 	if err != nil {
 		return nil, tree.Within("Attributes", err)
 	}
@@ -282,11 +282,13 @@ type FileOwner struct {
 
 // encode returns the value of the attribute stardust/file (nil if empty), and the set of that attribute's members
 // that the value replaces.
-func (a *FileAttributes) encode() ([]byte, attributes.Members, error) { return a.encodeLinked(nil) }
+func (a *FileAttributes) encode() ([]byte, attributes.Members, error) {
+	return a.encodeWithHardLink(nil)
+}
 
-// encodeLinked is like encode, but also encodes link, the hard link identifier from [PutOptions.HardLink], if not
+// encodeWithHardLink is like encode, but also encodes link, the hard link identifier from [PutOptions.HardLink], if not
 // nil.
-func (a *FileAttributes) encodeLinked(link *string) ([]byte, attributes.Members, error) {
+func (a *FileAttributes) encodeWithHardLink(link *string) ([]byte, attributes.Members, error) {
 	if a == nil {
 		return nil, 0, nil
 	}
@@ -332,7 +334,7 @@ func (v Tree) fileAttributes(entity int64) (f attributes.File, err error) {
 	if entity == catalog.Root {
 		return f, nil
 	}
-	err = v.readOne(func(view *catalog.View) (err error) {
+	err = v.readSingleQuery(func(view *catalog.View) (err error) {
 		f, err = tree.StoredFile(view, entity)
 		return err
 	})

@@ -64,26 +64,26 @@ type BatchOptions struct {
 //
 // The methods may be called concurrently. Edits are ordered by the time at which their calls return.
 type Batch struct {
-	tree      Tree
-	maxEdits  int
-	separable bool
-	turn      *batchTurn // nil if the batch has no turn; set before the caller gets the batch
+	tree        Tree
+	maxEdits    int
+	isSeparable bool
+	turn        *batchTurn // nil if the batch has no turn; set before the caller gets the batch
 
-	mu              sync.Mutex
-	try             *commit.Try // nil unless the batch belongs to a Retry
-	startRevision   int64       // the latest revision when the batch began
-	wasStaleAtStart bool        // the refused edit expected a revision that was already stale at startRevision
+	mu                       sync.Mutex
+	retryAttempt             *commit.TransactionTry // nil unless the batch belongs to a Retry
+	startRevision            int64                  // the latest revision when the batch began
+	expectedRevisionWasStale bool                   // the refused edit expected a revision that was already stale at startRevision
 	// edits, labels and drafts are parallel slices. They have one element for each edit, and one for each read that
 	// the commit validates.
 	edits  []commit.Edit
 	labels []editLabel
 	drafts []*payload.Draft // each edit's staged content, or nil if the edit has none
 
-	draftsByDigest map[Digest]*payload.Draft // the non-nil elements of drafts, indexed by digest
-	view           *batchView                // nil before the first read
-	addedEdits     int                       // number of edits added so far, not counting reads
-	pendingEdits   int                       // number of edits whose calls have not returned yet
-	err            error                     // the error that ended the batch, or nil while it is open
+	draftsByDigest  map[Digest]*payload.Draft // the non-nil elements of drafts, indexed by digest
+	view            *batchView                // nil before the first read
+	editCount       int                       // number of edits added so far, not counting reads
+	editsInProgress int                       // number of edits whose calls have not returned yet
+	err             error                     // the error that ended the batch, or nil while it is open
 }
 
 // editLabel identifies an edit in error messages. A read has the zero label.
@@ -123,12 +123,12 @@ func (l editLabel) wrapError(cause error) error {
 	return &EditError{l.index, l.verb, l.path, inner}
 }
 
-// labelError converts the error of a commit or a read to the batch's error. If an edit was refused, the result is
-// an *EditError that names the edit, and b.wasStaleAtStart is updated. b.mu must be held.
-func (b *Batch) labelError(err error) error {
+// attributeErrorToEdit converts the error of a commit or a read to the batch's error. If an edit was refused, the
+// result is an *EditError that names the edit, and b.expectedRevisionWasStale is updated. b.mu must be held.
+func (b *Batch) attributeErrorToEdit(err error) error {
 	refused, ok := errors.AsType[*commit.EditError](err)
 	if ok && b.labels[refused.Index].verb != "" {
-		b.wasStaleAtStart = tree.ReasonOf(refused) == tree.Stale && b.expectedStaleAtStart(refused.Index)
+		b.expectedRevisionWasStale = tree.ReasonOf(refused) == tree.Stale && b.wasExpectedRevisionStale(refused.Index)
 		return b.labels[refused.Index].wrapError(refused.Err)
 	}
 	return withOp(opBatch, err)
@@ -148,7 +148,7 @@ type BatchResult struct {
 // error.
 func (v Tree) NewBatch(options *BatchOptions) *Batch {
 	o := orZero(options)
-	b := &Batch{tree: v, maxEdits: cmp.Or(o.MaxEdits, MaxEdits), separable: o.Separable}
+	b := &Batch{tree: v, maxEdits: cmp.Or(o.MaxEdits, MaxEdits), isSeparable: o.Separable}
 	b.draftsByDigest = make(map[Digest]*payload.Draft)
 	err := v.checkWritable()
 	switch {
@@ -159,7 +159,7 @@ func (v Tree) NewBatch(options *BatchOptions) *Batch {
 		err = b.recordStartRevision()
 	}
 	if err == nil {
-		err = v.db.track(b)
+		err = v.db.registerResource(b)
 	}
 	if err != nil {
 		b.turn.end()
@@ -177,17 +177,17 @@ func (b *Batch) recordStartRevision() error {
 
 // Err returns the error that ended the batch, or nil while the batch still accepts edits.
 func (b *Batch) Err() error {
-	b.turn.activity().Touch()
+	b.turn.activityTracker().Touch()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.err
 }
 
-// add appends the edit that prepare returns, with the edit's staged content, if any. prepare runs without b.mu,
-// since it may block on a caller's io.Reader.
-func (b *Batch) add(verb, path string, prepare func() (commit.Edit, *payload.Draft, error)) error {
-	b.turn.activity().Touch()
-	defer b.turn.activity().Touch()
+// addEditWithDraft appends the edit that prepare returns, with the edit's staged content, if any. prepare runs without
+// b.mu, since it may block on a caller's io.Reader.
+func (b *Batch) addEditWithDraft(verb, path string, prepare func() (commit.Edit, *payload.Draft, error)) error {
+	b.turn.activityTracker().Touch()
+	defer b.turn.activityTracker().Touch()
 	var edit commit.Edit
 	var draft *payload.Draft
 	err := b.reserveEdit()
@@ -200,20 +200,20 @@ func (b *Batch) add(verb, path string, prepare func() (commit.Edit, *payload.Dra
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.pendingEdits--
+	b.editsInProgress--
 	if closed != nil { // DB.Close will end the batch
 		return cmp.Or(b.err, withOp(opBatch, closed))
 	}
-	label := editLabel{verb, path, b.addedEdits}
+	label := editLabel{verb, path, b.editCount}
 	b.edits, b.labels, b.drafts = append(b.edits, edit), append(b.labels, label), append(b.drafts, draft)
 	if err != nil {
 		err = label.wrapError(err)
 	}
 	if err != nil || b.err != nil {
-		b.abandon(err)
+		b.abortLocked(err)
 		return b.err
 	}
-	b.addedEdits++
+	b.editCount++
 	if draft != nil {
 		b.draftsByDigest[draft.Digest()] = draft
 	}
@@ -224,13 +224,13 @@ func (b *Batch) add(verb, path string, prepare func() (commit.Edit, *payload.Dra
 }
 
 // reserveEdit counts one more edit as pending, and returns an error if the batch cannot accept the edit. The caller
-// decrements b.pendingEdits afterwards, even after an error.
+// decrements b.editsInProgress afterwards, even after an error.
 func (b *Batch) reserveEdit() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.pendingEdits++
-	if b.err == nil && b.addedEdits+b.pendingEdits > b.maxEdits {
-		return invalid("a batch takes at most %d edits", b.maxEdits)
+	b.editsInProgress++
+	if b.err == nil && b.editCount+b.editsInProgress > b.maxEdits {
+		return invalidArgumentError("a batch takes at most %d edits", b.maxEdits)
 	}
 	return cmp.Or(b.err, b.tree.context().Err())
 }
@@ -246,8 +246,8 @@ func (b *Batch) reserveEdit() error {
 // Commit returns StatusInvalidArgument while an edit is still being added, and with CodeTooLarge if the batch
 // changes more than a million names and attributes, or more than 32 MiB of them.
 func (b *Batch) Commit() (BatchResult, error) {
-	b.turn.activity().Begin()
-	defer b.turn.activity().End()
+	b.turn.activityTracker().Begin()
+	defer b.turn.activityTracker().End()
 	db := b.tree.db
 	if err := db.beginCall(); err != nil {
 		return BatchResult{}, withOp(opBatch, err)
@@ -255,17 +255,17 @@ func (b *Batch) Commit() (BatchResult, error) {
 	defer db.activeCalls.Done()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.pendingEdits > 0 {
-		b.abandon(withOp(opBatch, invalid("an edit is still being added; wait for it before the commit")))
+	if b.editsInProgress > 0 {
+		b.abortLocked(withOp(opBatch, invalidArgumentError("an edit is still being added; wait for it before the commit")))
 	}
 	if b.err != nil {
 		return BatchResult{}, b.err
 	}
-	defer b.abandon(errBatchEnded())
-	if err := b.try.Check(b.edits); err != nil {
+	defer b.abortLocked(errBatchEnded())
+	if err := b.retryAttempt.Check(b.edits); err != nil {
 		return BatchResult{}, withOp(opBatch, err)
 	}
-	if b.view != nil && b.addedEdits == 0 {
+	if b.view != nil && b.editCount == 0 {
 		return BatchResult{}, nil // a read-only batch saw one consistent revision, so there is nothing to validate
 	}
 	if b.view != nil {
@@ -273,12 +273,12 @@ func (b *Batch) Commit() (BatchResult, error) {
 			b.edits, b.labels = append(b.edits, coarse), append(b.labels, editLabel{})
 		}
 	}
-	edits := commit.Edits{List: b.edits, Together: !b.separable, Carried: readset.Carried(b.tree.context())}
+	edits := commit.Edits{List: b.edits, Together: !b.isSeparable, Carried: readset.Carried(b.tree.context())}
 	r, err := db.engine().Apply(b.turn.commitContext(b.tree.context()), &engine.Change{Edits: edits, Drafts: b.drafts})
 	if err != nil {
-		return BatchResult{}, b.labelError(err)
+		return BatchResult{}, b.attributeErrorToEdit(err)
 	}
-	result := BatchResult{r.Revision, make([]Record, b.addedEdits)}
+	result := BatchResult{r.Revision, make([]Record, b.editCount)}
 	for i := range r.Nodes {
 		if r.Nodes[i].Entity != catalog.Root {
 			result.Records[b.labels[i].index] = newRecord(&r.Nodes[i])
@@ -302,30 +302,30 @@ func (b *Batch) terminate() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = errBatchEnded()
-	b.abandon(nil)
+	b.abortLocked(nil)
 }
 
-// abandon releases the batch's turn, pinned revision and uncommitted content. It records err as the batch's error,
+// abortLocked releases the batch's turn, pinned revision and uncommitted content. It records err as the batch's error,
 // unless the batch already has one. b.mu must be held.
-func (b *Batch) abandon(err error) {
+func (b *Batch) abortLocked(err error) {
 	b.turn.end()
 	for _, d := range b.drafts {
 		if d != nil {
 			d.Abandon()
 		}
 	}
-	endsTry := b.try != nil && b.draftsByDigest != nil
+	endsTry := b.retryAttempt != nil && b.draftsByDigest != nil
 	switch {
 	case endsTry && b.view != nil:
-		b.try.End(b.edits, b.view.snapshot.revision, b.view.unpin)
+		b.retryAttempt.End(b.edits, b.view.snapshot.revision, b.view.unpin)
 	case endsTry:
-		b.try.End(b.edits, 0, nil)
+		b.retryAttempt.End(b.edits, 0, nil)
 	case b.view != nil:
 		b.view.unpin()
 	}
 	b.edits, b.labels, b.drafts, b.draftsByDigest, b.view = nil, nil, nil, nil, nil
 	b.err = cmp.Or(b.err, err)
-	b.tree.db.untrack(b)
+	b.tree.db.unregisterResource(b)
 }
 
 func errBatchEnded() error {
@@ -351,7 +351,7 @@ func (b *Batch) Put(path string, from io.Reader, options *PutOptions) error {
 			return nil, err
 		}
 		defer func() { _ = stream.Close() }() // Close never fails
-		stream.activity = b.turn.activity()
+		stream.turnActivity = b.turn.activityTracker()
 		if _, err := stream.ReadFrom(from); err != nil {
 			return nil, err
 		}
@@ -404,7 +404,7 @@ func (b *Batch) PutUpload(path string, upload *Upload, options *PutOptions) erro
 	return b.addFile(path, options, func() (*payload.Draft, error) {
 		stream := upload.pluginStream()
 		if stream == nil || stream.db != b.tree.db {
-			return nil, invalid("upload: does not belong to this database")
+			return nil, invalidArgumentError("upload: does not belong to this database")
 		}
 		return stream.detachDraft()
 	})
@@ -434,7 +434,7 @@ func (s *PluginStream) takeDraft(u *payload.Upload) (*payload.Draft, error) {
 
 // addFile adds an edit that puts a file at path. store stages the file's content.
 func (b *Batch) addFile(path string, options *PutOptions, store func() (*payload.Draft, error)) error {
-	return b.add(verbPut, path, func() (commit.Edit, *payload.Draft, error) {
+	return b.addEditWithDraft(verbPut, path, func() (commit.Edit, *payload.Draft, error) {
 		file, err := b.tree.putEdit(path, options)
 		if err != nil {
 			return file, nil, err
@@ -444,16 +444,16 @@ func (b *Batch) addFile(path string, options *PutOptions, store func() (*payload
 			return file, nil, err
 		}
 		if payload.IsRewrite(b.tree.context()) {
-			d.OfferRecords(b.tree.context())
+			d.ShareRecords(b.tree.context())
 		}
 		engine.AttachDraft(&file, d)
 		return file, d, nil
 	})
 }
 
-// addEdit adds an edit that has no file content to stage.
-func (b *Batch) addEdit(verb, path string, prepare func() (commit.Edit, error)) error {
-	return b.add(verb, path, func() (commit.Edit, *payload.Draft, error) {
+// addEditWithoutContent adds an edit that has no file content to stage.
+func (b *Batch) addEditWithoutContent(verb, path string, prepare func() (commit.Edit, error)) error {
+	return b.addEditWithDraft(verb, path, func() (commit.Edit, *payload.Draft, error) {
 		edit, err := prepare()
 		return edit, nil, err
 	})
@@ -462,7 +462,7 @@ func (b *Batch) addEdit(verb, path string, prepare func() (commit.Edit, error)) 
 // PutPublished adds an edit that names an already published payload, as [Tree.PutPublished] does. It copies a file
 // without reading the content. The content of this batch's earlier edits counts as published.
 func (b *Batch) PutPublished(path string, digest Digest, options *PutOptions) error {
-	return b.addEdit(verbPut, path, func() (commit.Edit, error) {
+	return b.addEditWithoutContent(verbPut, path, func() (commit.Edit, error) {
 		file, err := b.tree.putEdit(path, options)
 		file.Digest, file.Copied = digest, true
 		return file, err
@@ -471,24 +471,24 @@ func (b *Batch) PutPublished(path string, digest Digest, options *PutOptions) er
 
 // Mkdir adds an edit that creates a directory, as [Tree.Mkdir] does.
 func (b *Batch) Mkdir(path string, options *MkdirOptions) error {
-	return b.addEdit(verbMkdir, path, func() (commit.Edit, error) { return b.tree.db.mkdirEdit(path, orZero(options)) })
+	return b.addEditWithoutContent(verbMkdir, path, func() (commit.Edit, error) { return b.tree.db.mkdirEdit(path, orZero(options)) })
 }
 
 // Rename adds an edit that moves a file or directory, as [Tree.Rename] does.
 func (b *Batch) Rename(from, to string, options *RenameOptions) error {
-	return b.addEdit(verbRename, from, func() (commit.Edit, error) { return renameEdit(from, to, orZero(options)) })
+	return b.addEditWithoutContent(verbRename, from, func() (commit.Edit, error) { return renameEdit(from, to, orZero(options)) })
 }
 
 // Delete adds an edit that removes a file or directory, as [Tree.Delete] does.
 func (b *Batch) Delete(path string, options *DeleteOptions) error {
-	return b.addEdit(verbDelete, path, func() (commit.Edit, error) { return deleteEdit(path, orZero(options)) })
+	return b.addEditWithoutContent(verbDelete, path, func() (commit.Edit, error) { return deleteEdit(path, orZero(options)) })
 }
 
 // Patch adds an edit that applies a merge patch to the attributes of the node at path, as [DB.Patch] does.
 func (b *Batch) Patch(path string, patch *Document, expectedRevision int64) error {
-	return b.addEdit(verbPatch, path, func() (commit.Edit, error) {
+	return b.addEditWithoutContent(verbPatch, path, func() (commit.Edit, error) {
 		at, badPath := nonRootTarget(path, expectedRevision, "patched")
-		changes, err := b.tree.db.patchChanges(patch)
+		changes, err := b.tree.db.patchToChanges(patch)
 		return commit.Edit{Verb: commit.Patch, At: at, Expected: expectedRevision, Changes: changes}, cmp.Or(badPath, err)
 	})
 }
@@ -497,7 +497,7 @@ func (b *Batch) Patch(path string, patch *Document, expectedRevision int64) erro
 // at path has the given revision. Use it for a file that was read outside the batch. A revision of zero only
 // requires that the node exists.
 func (b *Batch) Require(path string, revision int64) error {
-	return b.addEdit(verbRequire, path, func() (commit.Edit, error) {
+	return b.addEditWithoutContent(verbRequire, path, func() (commit.Edit, error) {
 		at, err := nonRootTarget(path, revision, "required")
 		return commit.Edit{Verb: commit.Require, At: at, Expected: revision}, err
 	})
@@ -505,7 +505,7 @@ func (b *Batch) Require(path string, revision int64) error {
 
 // RequireFree adds the precondition that nothing exists at path. Otherwise the batch is refused with CodeNameTaken.
 func (b *Batch) RequireFree(path string) error {
-	return b.addEdit(verbRequire, path, func() (commit.Edit, error) {
+	return b.addEditWithoutContent(verbRequire, path, func() (commit.Edit, error) {
 		at, err := pathTarget(path)
 		return commit.Edit{Verb: commit.RequireFree, At: at}, err
 	})
@@ -535,7 +535,7 @@ func (b *Batch) takeExclusiveTurn(timeout time.Duration) error {
 // exclusive.
 func (b *Batch) takeTurn(wait context.Context, patience time.Duration) error {
 	db := b.tree.db
-	return db.runTask(wait, opBatch, func(ctx context.Context) error {
+	return db.runCancelableCall(wait, opBatch, func(ctx context.Context) error {
 		turn, err := db.engine().TakeTurn(ctx, patience)
 		if err != nil {
 			return err
@@ -549,8 +549,8 @@ func (b *Batch) takeTurn(wait context.Context, patience time.Duration) error {
 	})
 }
 
-// activity returns the tracker in which the batch records that it is not idle. It returns nil if t is nil.
-func (t *batchTurn) activity() *commit.Activity {
+// activityTracker returns the tracker in which the batch records that it is not idle. It returns nil if t is nil.
+func (t *batchTurn) activityTracker() *commit.Activity {
 	if t == nil {
 		return nil
 	}

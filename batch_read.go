@@ -36,22 +36,22 @@ type readKey struct {
 	limit       int
 }
 
-// uncheckedStat is the verb of a Stat that the commit does not validate. [Batch.Peek] uses it.
-const uncheckedStat commit.Verb = 0
+// verbUnvalidatedStat is the verb of a Stat that the commit does not validate. [Batch.Peek] uses it.
+const verbUnvalidatedStat commit.Verb = 0
 
-// A Stat in a batch with fewer than shortReadEditLimit edits counts as a short read, and uses Catalog.ReadFew. The
+// A Stat in a batch with fewer than shortReadEditLimit edits counts as a short read, and uses Catalog.ReadFewRows. The
 // number of edits matters because the read may have to plan the edits first.
 const shortReadEditLimit = 16
 
 // read performs a read of path, records it for validation at the commit, and calls use with the result. b.mu is
 // held while use runs.
 func (b *Batch) read(verb commit.Verb, path string, use func(*catalog.View, *commit.Found) error) error {
-	return b.readWithEdit(commit.Edit{Verb: verb}, path, use)
+	return b.readWithPaging(commit.Edit{Verb: verb}, path, use)
 }
 
-// readWithEdit is like read, but takes the read as a commit.Edit, so that it can have paging arguments. It sets the
+// readWithPaging is like read, but takes the read as a commit.Edit, so that it can have paging arguments. It sets the
 // edit's target from path.
-func (b *Batch) readWithEdit(read commit.Edit, path string, use func(*catalog.View, *commit.Found) error) (err error) {
+func (b *Batch) readWithPaging(read commit.Edit, path string, use func(*catalog.View, *commit.Found) error) (err error) {
 	read.At, err = pathTarget(path)
 	if err != nil {
 		return withOp(opBatch, err)
@@ -61,14 +61,14 @@ func (b *Batch) readWithEdit(read commit.Edit, path string, use func(*catalog.Vi
 		tables := b.tree.db.engine().Catalog
 		inView := tables.Read
 		if cmp.Or(read.Verb, commit.Stat) == commit.Stat && len(b.edits) < shortReadEditLimit {
-			inView = tables.ReadFew
+			inView = tables.ReadFewRows
 		}
 		return inView(b.tree.context(), b.view.snapshot.revision, func(view *catalog.View) error {
 			err := b.view.staging.CheckPurges(view, b.edits)
 			if err != nil {
 				return err
 			}
-			found, err := b.readAndTrack(view, read)
+			found, err := b.readAndAddToReadSet(view, read)
 			if err == nil && found.Absent == nil {
 				found.Absent = use(view, &found)
 			}
@@ -81,8 +81,8 @@ func (b *Batch) readWithEdit(read commit.Edit, path string, use func(*catalog.Vi
 
 // withView calls fn with b.view initialized and b.mu held. An error from fn ends the batch.
 func (b *Batch) withView(fn func() error) error {
-	b.turn.activity().Begin()
-	defer b.turn.activity().End()
+	b.turn.activityTracker().Begin()
+	defer b.turn.activityTracker().End()
 	if err := b.tree.db.beginCall(); err != nil {
 		return withOp(opBatch, err)
 	}
@@ -97,10 +97,10 @@ func (b *Batch) withView(fn func() error) error {
 		err = fn()
 	}
 	if errors.As(err, new(*catalog.ForgottenError)) {
-		err = conflict(CodeStaleRevision, "the revision that the batch reads has been forgotten; run the transaction again")
+		err = conflictError(CodeStaleRevision, "the revision that the batch reads has been forgotten; run the transaction again")
 	}
 	if err != nil {
-		b.abandon(b.labelError(err))
+		b.abortLocked(b.attributeErrorToEdit(err))
 	}
 	return b.err
 }
@@ -142,9 +142,9 @@ func (b *Batch) ensureView() error {
 }
 
 // pinSnapshot pins the latest revision for the batch's reads. The exception is a rehearsal (a try that is never
-// committed; see commit.StreamGuard), which reads the already pinned revision of an earlier try.
+// committed; see commit.ConsumedStreamDetector), which reads the already pinned revision of an earlier try.
 func (b *Batch) pinSnapshot() (_ Tree, unpin func(), _ error) {
-	revision, pinned := b.try.PinnedRevision()
+	revision, pinned := b.retryAttempt.PinnedRevision()
 	if !pinned {
 		return b.pinLatest()
 	}
@@ -157,7 +157,7 @@ func (b *Batch) pinSnapshot() (_ Tree, unpin func(), _ error) {
 // has a turn, since taking the turn has caught up already.
 func (b *Batch) pinLatest() (_ Tree, unpin func(), err error) {
 	if b.turn == nil {
-		err = b.tree.db.beforeDecision(b.tree.context())
+		err = b.tree.db.catchUpBeforeWriteCheck(b.tree.context())
 	}
 	if err != nil {
 		return b.tree, func() {}, err
@@ -165,13 +165,13 @@ func (b *Batch) pinLatest() (_ Tree, unpin func(), err error) {
 	return b.tree.withoutCatchUp().Pin()
 }
 
-// readAndTrack performs a read, and adds it to the reads that the commit validates. Beyond MaxReads it switches to
-// validation by directory. b.mu must be held.
-func (b *Batch) readAndTrack(view *catalog.View, read commit.Edit) (commit.Found, error) {
+// readAndAddToReadSet performs a read, and adds it to the reads that the commit validates. Beyond MaxReads it switches
+// to validation by directory. b.mu must be held.
+func (b *Batch) readAndAddToReadSet(view *catalog.View, read commit.Edit) (commit.Found, error) {
 	v, key := b.view, readKey{read.Verb, read.At.Path, read.After, read.Limit}
 	read.Verb = cmp.Or(read.Verb, commit.Stat)
 	found, err := v.staging.Read(view, b.edits, &read)
-	if err != nil || key.verb == uncheckedStat || v.readsSinceEdit[key] || v.readCount > MaxReads {
+	if err != nil || key.verb == verbUnvalidatedStat || v.readsSinceEdit[key] || v.readCount > MaxReads {
 		return found, err
 	}
 	v.readCount += 1 + len(found.Children)
@@ -196,10 +196,10 @@ func (v *batchView) recordOf(n *catalog.Node) Record {
 	return r
 }
 
-// describe returns the FileInfo of a node as the batch sees it. If the batch has changed the node, and the node has
+// fileInfoOf returns the FileInfo of a node as the batch sees it. If the batch has changed the node, and the node has
 // no stored modification time, the current time is used.
-func (v *batchView) describe(view *catalog.View, n *catalog.Node) (FileInfo, error) {
-	info := defaultInfo(v.recordOf(n))
+func (v *batchView) fileInfoOf(view *catalog.View, n *catalog.Node) (FileInfo, error) {
+	info := defaultFileInfo(v.recordOf(n))
 	if n.Entity == catalog.Root {
 		return info, nil
 	}
@@ -211,7 +211,7 @@ func (v *batchView) describe(view *catalog.View, n *catalog.Node) (FileInfo, err
 	if v.staging.IsEdited(n.Entity) {
 		stored.MTime = cmp.Or(stored.MTime, v.snapshot.db.options.Now().UTC())
 	}
-	summary, err := summarize(view, &info, &stored)
+	summary, err := modeAndModTime(view, &info, &stored)
 	info.mode, info.modified = summary.Mode, summary.Modified
 	return info, err
 }
@@ -220,7 +220,7 @@ func (v *batchView) describe(view *catalog.View, n *catalog.Node) (FileInfo, err
 // before the batch. A node that the batch has created has revision zero and a negative entity.
 func (b *Batch) Stat(path string) (info FileInfo, err error) {
 	err = b.read(commit.Stat, path, func(view *catalog.View, found *commit.Found) (err error) {
-		info, err = b.view.describe(view, &found.Node)
+		info, err = b.view.fileInfoOf(view, &found.Node)
 		return err
 	})
 	return info, err
@@ -230,11 +230,11 @@ func (b *Batch) Stat(path string) (info FileInfo, err error) {
 func (b *Batch) Attributes(path string) (document *Document, err error) {
 	err = b.read(commit.Stat, path, func(_ *catalog.View, found *commit.Found) error {
 		if found.Node.Entity == catalog.Root {
-			return invalid("path %s: the root has no attributes", tree.Quote(path))
+			return invalidArgumentError("path %s: the root has no attributes", tree.Quote(path))
 		}
 		written, err := tree.Attributes(b.view.staging.Tree(), found.Node.Entity)
 		if err == nil {
-			document = newDocument(attributesValue(&found.Node, written))
+			document = newDocument(attributesAsObject(&found.Node, written))
 		}
 		return err
 	})
@@ -255,7 +255,7 @@ func (b *Batch) ListPage(path, after string, limit int) iter.Seq2[Record, error]
 	}
 	return func(yield func(Record, error) bool) {
 		var records []Record
-		err := b.readWithEdit(read, path, func(_ *catalog.View, found *commit.Found) error {
+		err := b.readWithPaging(read, path, func(_ *catalog.View, found *commit.Found) error {
 			for i := range found.Children {
 				records = append(records, b.view.recordOf(&found.Children[i]))
 			}
@@ -278,7 +278,7 @@ func (b *Batch) ListPage(path, after string, limit int) iter.Seq2[Record, error]
 func (b *Batch) Glob(pattern string) (matches map[string]Record, err error) {
 	for part := range strings.SplitSeq(pattern, "/") {
 		if _, err := path.Match(part, ""); err != nil {
-			return nil, withOp(opBatch, invalid("pattern %s: %v", tree.Quote(pattern), err))
+			return nil, withOp(opBatch, invalidArgumentError("pattern %s: %v", tree.Quote(pattern), err))
 		}
 	}
 	matches = make(map[string]Record)
@@ -298,7 +298,7 @@ func (b *Batch) ReadDir(path string) (children []FileInfo, err error) {
 	err = b.read(commit.List, path, func(view *catalog.View, found *commit.Found) (err error) {
 		children = make([]FileInfo, len(found.Children))
 		for i := 0; i < len(children) && err == nil; i++ {
-			children[i], err = b.view.describe(view, &found.Children[i])
+			children[i], err = b.view.fileInfoOf(view, &found.Children[i])
 		}
 		return err
 	})
@@ -314,14 +314,14 @@ func (b *Batch) OpenFile(path string) (*File, error) { return b.openFile(commit.
 
 // Peek is like [Batch.OpenFile], but the commit does not validate this read. It is for a caller whose edit carries
 // its own condition, such as an ExpectedRevision.
-func (b *Batch) Peek(path string) (*File, error) { return b.openFile(uncheckedStat, path) }
+func (b *Batch) Peek(path string) (*File, error) { return b.openFile(verbUnvalidatedStat, path) }
 
 func (b *Batch) openFile(verb commit.Verb, path string) (*File, error) {
 	reader, info, err := b.openReader(verb, (*payload.Store).NewReader, path)
 	if err != nil {
 		return nil, err
 	}
-	stream, err := b.tree.newStream(opOpen, &PluginStream{reader: reader, activity: b.turn.activity()})
+	stream, err := b.tree.newStream(opOpen, &PluginStream{reader: reader, turnActivity: b.turn.activityTracker()})
 	if err != nil {
 		return nil, err
 	}
@@ -330,8 +330,8 @@ func (b *Batch) openFile(verb commit.Verb, path string) (*File, error) {
 
 // ReadFile returns the content of the file at path as the batch sees it, like [Tree.ReadFile].
 func (b *Batch) ReadFile(path string) (data []byte, err error) {
-	b.turn.activity().Begin()
-	defer b.turn.activity().End()
+	b.turn.activityTracker().Begin()
+	defer b.turn.activityTracker().End()
 	reader, _, err := b.openReader(commit.Stat, (*payload.Store).NewWholeReader, path)
 	if err != nil {
 		return nil, err
@@ -343,11 +343,11 @@ func (b *Batch) ReadFile(path string) (data []byte, err error) {
 }
 
 // openReader returns a reader of the file at path, from the batch's own staged content or from its snapshot. verb
-// is commit.Stat or uncheckedStat.
+// is commit.Stat or verbUnvalidatedStat.
 func (b *Batch) openReader(verb commit.Verb, open newReaderFunc, path string) (reader *payload.Reader, info FileInfo, err error) {
 	var snapshot Tree
 	err = b.read(verb, path, func(view *catalog.View, found *commit.Found) (err error) {
-		info, err = b.view.describe(view, &found.Node)
+		info, err = b.view.fileInfoOf(view, &found.Node)
 		snapshot = b.view.snapshot
 		own := b.draftsByDigest[found.Node.Digest]
 		if own != nil && err == nil {
@@ -355,8 +355,8 @@ func (b *Batch) openReader(verb commit.Verb, open newReaderFunc, path string) (r
 		}
 		return cmp.Or(err, checkFile(path, &info.Record))
 	})
-	if verb != uncheckedStat { // a caller of Peek stores the content again, so Peek must verify digests, not just checksums
-		snapshot = snapshot.forPathRead()
+	if verb != verbUnvalidatedStat { // a caller of Peek stores the content again, so Peek must verify digests, not just checksums
+		snapshot = snapshot.withFileReadOptions()
 	}
 	if err == nil && reader == nil {
 		reader, err = snapshot.newReader(open, func(*catalog.Lookup) (Digest, error) { return info.Record.Digest, nil })

@@ -22,30 +22,30 @@ type DB struct {
 	// temporaryDir is the directory of a temporary database, which Close removes. It is empty for other databases.
 	temporaryDir string
 	// initialEngine is the engine that Open created. If that engine is a guest and later takes over as the holder,
-	// holderDB is the same file opened for writing; see findHolder. latest is holderDB's engine after a takeover,
-	// and initialEngine until then.
-	initialEngine *engine.Engine
-	holderDB      *DB
-	latest        atomic.Pointer[engine.Engine]
-	reopenState   reopenState
+	// dbAfterTakeover is the same file opened for writing; see findHolder. latest is dbAfterTakeover's engine after a
+	// takeover, and initialEngine until then.
+	initialEngine   *engine.Engine
+	dbAfterTakeover *DB
+	currentEngine   atomic.Pointer[engine.Engine]
+	reopenState     reopenState
 
 	// activeCalls counts the calls in progress, so that Close can wait for them. mu guards resources, and writes to
 	// closed.
 	mu          sync.Mutex
 	closed      atomic.Bool
 	activeCalls sync.WaitGroup
-	// resources has the open streams and batches. Close ends any that callers left open.
-	resources map[resource]struct{}
-	ctx       context.Context //nolint:containedctx // owned by the DB; ends when the DB closes
-	cancel    context.CancelCauseFunc
+	// openResources has the open streams and batches. Close ends any that callers left open.
+	openResources map[openResource]struct{}
+	ctx           context.Context //nolint:containedctx // owned by the DB; ends when the DB closes
+	cancel        context.CancelCauseFunc
 }
 
 // engine returns the engine that new calls use. It changes after a takeover or a reopen.
-func (db *DB) engine() *engine.Engine { return db.currentHandle().latest.Load() }
+func (db *DB) engine() *engine.Engine { return db.currentHandle().currentEngine.Load() }
 
 // Tree returns the API for files, directories and payloads. It operates on the latest revision, and takes and
 // returns Go values.
-func (db *DB) Tree() Tree { return Tree{db: db, revision: catalog.Live} }
+func (db *DB) Tree() Tree { return Tree{db: db, revision: catalog.LatestRevision} }
 
 // Objects returns the API for files, directories and payloads that takes and returns documents, as
 // docs/reference/objects.md defines it.
@@ -79,11 +79,11 @@ func (db *DB) Close() error {
 	left()
 	db.closeResources()
 	err := withOp("close", db.initialEngine.Close())
-	if db.holderDB != nil {
-		err = cmp.Or(db.holderDB.Close(), err)
+	if db.dbAfterTakeover != nil {
+		err = cmp.Or(db.dbAfterTakeover.Close(), err)
 	}
 	if db.currentHandle() != db {
-		err = db.reopenState.successor.Load().Close() // errors from closing the replaced file no longer matter
+		err = db.reopenState.reopenedDB.Load().Close() // errors from closing the replaced file no longer matter
 	}
 	if db.temporaryDir != "" {
 		err = cmp.Or(err, withOp("close", os.RemoveAll(db.temporaryDir)))
@@ -139,10 +139,10 @@ func (db *DB) beginCall() error {
 	return nil
 }
 
-// beginTask registers a long call in progress, and returns a context that also ends when the database closes. The
-// caller must call end with the call's error. end returns that error, or StatusClosed if closing the database
-// canceled the call.
-func (db *DB) beginTask(ctx context.Context) (inner context.Context, end func(error) error, err error) {
+// beginCancelableCall registers a long call in progress, and returns a context that also ends when the database
+// closes. The caller must call end with the call's error. end returns that error, or StatusClosed if closing the
+// database canceled the call.
+func (db *DB) beginCancelableCall(ctx context.Context) (inner context.Context, end func(error) error, err error) {
 	if err := db.beginCall(); err != nil {
 		return nil, nil, err
 	}
@@ -152,23 +152,24 @@ func (db *DB) beginTask(ctx context.Context) (inner context.Context, end func(er
 		stop()
 		cancel()
 		db.activeCalls.Done()
-		return db.closedIfCanceledByClose(ctx, err)
+		return db.translateCancelByClose(ctx, err)
 	}
 	return inner, end, nil
 }
 
-// runTask runs fn between beginTask and its end function, and adds the operation's name to the error.
-func (db *DB) runTask(ctx context.Context, op string, fn func(context.Context) error) error {
-	inner, end, err := db.beginTask(ctx)
+// runCancelableCall runs fn between beginCancelableCall and its end function, and adds the operation's name to the
+// error.
+func (db *DB) runCancelableCall(ctx context.Context, op string, fn func(context.Context) error) error {
+	inner, end, err := db.beginCancelableCall(ctx)
 	if err == nil {
 		err = end(fn(inner))
 	}
 	return withOp(op, err)
 }
 
-// closedIfCanceledByClose returns commit.ErrClosed if err is a cancellation caused by closing the database, and not
+// translateCancelByClose returns commit.ErrClosed if err is a cancellation caused by closing the database, and not
 // by the caller's ctx. Otherwise it returns err.
-func (db *DB) closedIfCanceledByClose(ctx context.Context, err error) error {
+func (db *DB) translateCancelByClose(ctx context.Context, err error) error {
 	if errors.Is(asError(err), StatusCanceled) && ctx.Err() == nil && db.ctx.Err() != nil {
 		return commit.ErrClosed
 	}
@@ -185,7 +186,7 @@ func (db *DB) checkWritable() error {
 	if db.engine().Queue == nil {
 		return &Error{Status: StatusUnavailable, Code: CodeReadOnly, Message: "the database is open read-only"}
 	}
-	if db.engine().Queue.Held() {
+	if db.engine().Queue.IsOnHold() {
 		return commit.ErrHeld
 	}
 	return nil
@@ -201,7 +202,7 @@ func (db *DB) view(ctx context.Context, at int64, multiQuery bool, fn func(*cata
 	if multiQuery {
 		return db.engine().Catalog.Read(ctx, at, fn)
 	}
-	return db.engine().Catalog.ReadOne(ctx, at, fn)
+	return db.engine().Catalog.ReadSingleQuery(ctx, at, fn)
 }
 
 // commit queues a write, waits until it is committed, and returns its revision.
@@ -258,8 +259,8 @@ func (db *DB) Info() (Info, error) {
 		}
 		info.Files, info.Directories = totals.Files, totals.Directories
 		info.Payloads, info.PayloadBytes = totals.Payloads, totals.PayloadBytes
-		info.Chunks, info.ChunkBytes, info.StoredBytes = totals.Chunks, totals.Bytes, totals.Stored
-		info.MissingChunks, info.MissingBytes = totals.Missing, totals.MissingBytes
+		info.Chunks, info.ChunkBytes, info.StoredBytes = totals.Chunks, totals.Bytes, totals.StoredBytes
+		info.MissingChunks, info.MissingBytes = totals.MissingChunks, totals.MissingBytes
 		compression, err := engine.Compression(v)
 		if err != nil {
 			return err
@@ -276,35 +277,35 @@ func (db *DB) Info() (Info, error) {
 }
 
 // A live database (one that commits directly to a bucket) may have to catch up with its bucket before a read.
-// [engine.Engine.BeforeRead] and [engine.Engine.BeforeDecision] have the rules.
+// [engine.Engine.CatchUpBeforeRead] and [engine.Engine.CatchUpBeforeWriteCheck] have the rules.
 
-// beforeRead catches up with the database's bucket, if needed, before a read at revision at. Only a read of the
-// latest state (catalog.Live) can need that.
-func (db *DB) beforeRead(ctx context.Context, at int64) error {
-	if at != catalog.Live || !db.mayHaveBucket() {
+// catchUpBeforeRead catches up with the database's bucket, if needed, before a read at revision at. Only a read of the
+// latest state (catalog.LatestRevision) can need that.
+func (db *DB) catchUpBeforeRead(ctx context.Context, at int64) error {
+	if at != catalog.LatestRevision || !db.mayHaveBucket() {
 		return nil
 	}
-	return db.catchUp(ctx, (*engine.Engine).BeforeRead)
+	return db.catchUp(ctx, (*engine.Engine).CatchUpBeforeRead)
 }
 
-// beforeDecision catches up with the database's bucket, if it has one, before reads that decide whether a write is
-// made or refused.
-func (db *DB) beforeDecision(ctx context.Context) error {
+// catchUpBeforeWriteCheck catches up with the database's bucket, if it has one, before reads that decide whether a
+// write is made or refused.
+func (db *DB) catchUpBeforeWriteCheck(ctx context.Context) error {
 	if !db.mayHaveBucket() {
 		return nil
 	}
-	return db.catchUp(ctx, (*engine.Engine).BeforeDecision)
+	return db.catchUp(ctx, (*engine.Engine).CatchUpBeforeWriteCheck)
 }
 
 // mayHaveBucket reports whether the database may have to catch up with a bucket. It is also true for a blank file,
 // because the next call may find that a restore has replaced the file with a live database.
 func (db *DB) mayHaveBucket() bool {
-	return db != nil && (db.reopenState.isBlank.Load() || db.engine().HasBucket())
+	return db != nil && (db.reopenState.isFileBlank.Load() || db.engine().HasBucket())
 }
 
 // catchUp runs rule, which is Engine.BeforeRead or Engine.BeforeDecision, as a task that Close can cancel.
 func (db *DB) catchUp(ctx context.Context, rule func(*engine.Engine, context.Context) error) error {
-	inner, end, err := db.beginTask(ctx)
+	inner, end, err := db.beginCancelableCall(ctx)
 	if err != nil {
 		return err
 	}
@@ -313,10 +314,10 @@ func (db *DB) catchUp(ctx context.Context, rule func(*engine.Engine, context.Con
 
 // viewLatest catches up with the database's bucket if needed, and then calls fn with a view of the latest state.
 func (db *DB) viewLatest(ctx context.Context, multiQuery bool, fn func(*catalog.View) error) error {
-	if err := db.beforeRead(ctx, catalog.Live); err != nil {
+	if err := db.catchUpBeforeRead(ctx, catalog.LatestRevision); err != nil {
 		return err
 	}
-	return db.view(ctx, catalog.Live, multiQuery, fn)
+	return db.view(ctx, catalog.LatestRevision, multiQuery, fn)
 }
 
 // viewCaughtUpTo calls fn with a view of the latest state. If the file does not have revision yet, it first catches
@@ -325,12 +326,12 @@ func (db *DB) viewCaughtUpTo(revision int64, fn func(*catalog.View) error) error
 	ctx := context.Background()
 	last, err := db.lastRevision(ctx)
 	if err == nil && last < revision {
-		err = db.beforeDecision(ctx)
+		err = db.catchUpBeforeWriteCheck(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	return db.view(ctx, catalog.Live, true, fn)
+	return db.view(ctx, catalog.LatestRevision, true, fn)
 }
 
 // withoutCatchUp returns a Tree whose reads use the local file as it is, and never contact the bucket. It is for a
@@ -342,10 +343,10 @@ func (v Tree) withoutCatchUp() Tree {
 
 // prepareRead checks that the tree can be read, and catches up with the database's bucket if needed.
 func (v Tree) prepareRead() error {
-	if err := v.checkEnabled(); err != nil || v.skipsCatchUp {
+	if err := v.checkObjectsPluginEnabled(); err != nil || v.skipsCatchUp {
 		return err
 	}
-	return v.db.beforeRead(v.context(), v.revision)
+	return v.db.catchUpBeforeRead(v.context(), v.revision)
 }
 
 // precheckWrite runs check so that a write can fail before its content is read. If check fails in a database with a
@@ -355,7 +356,7 @@ func (v Tree) precheckWrite(check func(*catalog.Lookup) error) error {
 	if err == nil || !v.db.engine().HasBucket() {
 		return err
 	}
-	if err := v.db.beforeDecision(v.context()); err != nil {
+	if err := v.db.catchUpBeforeWriteCheck(v.context()); err != nil {
 		return err
 	}
 	return v.withoutCatchUp().lookupRows(check)
@@ -369,13 +370,13 @@ func (v Tree) precheckWrite(check func(*catalog.Lookup) error) error {
 //
 // New calls then use the successor, a DB for the new file. The old file stays open for the calls in progress.
 
-// blankCheckInterval is the number of calls between two checks of whether the file is still blank.
-const blankCheckInterval = 16
+// callsPerBlankFileCheck is the number of calls between two checks of whether the file is still blank.
+const callsPerBlankFileCheck = 16
 
 // reopenState tracks a DB's switch to a new file that has replaced the one it opened.
 type reopenState struct {
-	successor atomic.Pointer[DB]
-	isBlank   atomic.Bool // the file had no nodes or content at the last check
+	reopenedDB  atomic.Pointer[DB]
+	isFileBlank atomic.Bool // the file had no nodes or content at the last check
 
 	mu        sync.Mutex // held while a blank file is checked; guards callCount
 	callCount int
@@ -385,7 +386,7 @@ type reopenState struct {
 // reopened.
 func (db *DB) currentHandle() *DB {
 	for {
-		successor := db.reopenState.successor.Load()
+		successor := db.reopenState.reopenedDB.Load()
 		if successor == nil {
 			return db
 		}
@@ -400,7 +401,7 @@ func (db *DB) reopen() error {
 	o.MustExist, o.Maintain = true, false // the original DB keeps running the maintenance
 	successor, err := Open(db.initialEngine.Container.Path(), &o)
 	if err == nil {
-		db.currentHandle().reopenState.successor.Store(successor)
+		db.currentHandle().reopenState.reopenedDB.Store(successor)
 	}
 	return err
 }
@@ -409,7 +410,7 @@ func (db *DB) reopen() error {
 // inside beginCall, so that Close waits.
 func (db *DB) reopenIfRestored() {
 	r := &db.reopenState
-	if !r.isBlank.Load() {
+	if !r.isFileBlank.Load() {
 		return
 	}
 	r.mu.Lock()
@@ -417,28 +418,28 @@ func (db *DB) reopenIfRestored() {
 	r.callCount++
 	file := db.engine().Container
 	replaced := file.IsReplaced()
-	if replaced || r.callCount%blankCheckInterval == 0 {
-		r.isBlank.Store(r.isBlank.Load() && db.isBlank())
+	if replaced || r.callCount%callsPerBlankFileCheck == 0 {
+		r.isFileBlank.Store(r.isFileBlank.Load() && db.isFileBlank())
 	}
-	if !replaced || !r.isBlank.Load() {
+	if !replaced || !r.isFileBlank.Load() {
 		return
 	}
 	err := db.reopen()
 	if err != nil {
 		db.options.Logger.Warn("the empty database was replaced by a file that cannot be opened", "path", file.Path(), "error", err)
 	}
-	r.isBlank.Store(errors.Is(err, container.ErrLocked)) // a lock is temporary, so try again in the next call
+	r.isFileBlank.Store(errors.Is(err, container.ErrLocked)) // a lock is temporary, so try again in the next call
 }
 
-// isBlank reports whether the file has never had a node or content, and is not a live database. A restore from a
+// isFileBlank reports whether the file has never had a node or content, and is not a live database. A restore from a
 // bucket may replace such a file.
-func (db *DB) isBlank() (blank bool) {
+func (db *DB) isFileBlank() (blank bool) {
 	tables := db.engine().Catalog
-	err := tables.Read(context.Background(), catalog.Live, func(v *catalog.View) (err error) {
+	err := tables.Read(context.Background(), catalog.LatestRevision, func(v *catalog.View) (err error) {
 		blank, err = v.IsBlank()
 		return err
 	})
-	return err == nil && blank && !tables.IsLive()
+	return err == nil && blank && !tables.IsLiveReplica()
 }
 
 // SetFastCommits enables or disables fast commits. The setting is stored in the file, and applies to all processes.
@@ -453,7 +454,7 @@ func (db *DB) SetFastCommits(ctx context.Context, on bool) error {
 	if err := db.checkWritable(); err != nil {
 		return withOp(op, err)
 	}
-	return db.runTask(ctx, op, func(ctx context.Context) error { return db.engine().SetFastCommits(ctx, on) })
+	return db.runCancelableCall(ctx, op, func(ctx context.Context) error { return db.engine().SetFastCommits(ctx, on) })
 }
 
 // applyFastCommits enables or disables fast commits as the options of Open request. A failure is only logged.

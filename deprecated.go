@@ -80,15 +80,15 @@ type TransferOptions struct {
 // Deprecated: Use [Tree.Import], which stores links too.
 func (v Objects) Import(ctx context.Context, from fs.FS, into int64, options *TransferOptions) (*TransferReport, error) {
 	o := orZero(options)
-	return v.tree.Import(ctx, withoutLinks{from}, into, &ImportOptions{Workers: o.Workers, Progress: o.Progress, Problem: o.Problem})
+	return v.tree.Import(ctx, noSymlinkFS{from}, into, &ImportOptions{Workers: o.Workers, Progress: o.Progress, Problem: o.Problem})
 }
 
-// withoutLinks wraps a file system so that it does not implement fs.ReadLinkFS. An import then skips symbolic
+// noSymlinkFS wraps a file system so that it does not implement fs.ReadLinkFS. An import then skips symbolic
 // links.
-type withoutLinks struct{ fs.FS }
+type noSymlinkFS struct{ fs.FS }
 
-func (f withoutLinks) ReadDir(name string) ([]fs.DirEntry, error) { return fs.ReadDir(f.FS, name) }
-func (f withoutLinks) Stat(name string) (fs.FileInfo, error)      { return fs.Stat(f.FS, name) }
+func (f noSymlinkFS) ReadDir(name string) ([]fs.DirEntry, error) { return fs.ReadDir(f.FS, name) }
+func (f noSymlinkFS) Stat(name string) (fs.FileInfo, error)      { return fs.Stat(f.FS, name) }
 
 // Export copies a file or directory of the tree to a directory of the operating system.
 //

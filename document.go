@@ -52,18 +52,18 @@ func (d *Document) Close() error {
 // JSON returns the document as JSON without white space. The caller owns the bytes, as with Indent, DUST and
 // Encode.
 func (d *Document) JSON() ([]byte, error) {
-	return d.print("document.json", dust.AppendJSON)
+	return d.serialize("document.json", dust.AppendJSON)
 }
 
 // Indent returns the document as JSON over several lines, two spaces for each
 // level, without a line feed at the end.
 func (d *Document) Indent() ([]byte, error) {
-	return d.print("document.indent", dust.AppendIndented)
+	return d.serialize("document.indent", dust.AppendIndented)
 }
 
 // DUST returns the document on one line in the [DUST] format, a relaxed JSON.
 func (d *Document) DUST() ([]byte, error) {
-	return d.print("document.dust", dust.AppendDUST)
+	return d.serialize("document.dust", dust.AppendDUST)
 }
 
 // Encode returns the document in the given format, as [Document.JSON] and [Document.DUST] do. An unknown format is
@@ -71,11 +71,11 @@ func (d *Document) DUST() ([]byte, error) {
 func (d *Document) Encode(format Format) ([]byte, error) {
 	switch format {
 	case DUST:
-		return d.print("document.encode", dust.AppendDUST)
+		return d.serialize("document.encode", dust.AppendDUST)
 	case JSON:
-		return d.print("document.encode", dust.AppendJSON)
+		return d.serialize("document.encode", dust.AppendJSON)
 	}
-	return nil, withOp("document.encode", invalid("%v is unknown; expected stardust.DUST or stardust.JSON", format))
+	return nil, withOp("document.encode", invalidArgumentError("%v is unknown; expected stardust.DUST or stardust.JSON", format))
 }
 
 // MarshalJSON implements json.Marshaler. It is equivalent to the JSON method.
@@ -97,7 +97,7 @@ func (d *Document) String() string {
 	return "(closed document)"
 }
 
-func (d *Document) print(op string, appendTo func([]byte, dust.Value) []byte) ([]byte, error) {
+func (d *Document) serialize(op string, appendTo func([]byte, dust.Value) []byte) ([]byte, error) {
 	v, err := d.value()
 	if err != nil {
 		return nil, withOp(op, err)

@@ -59,7 +59,7 @@ func (e *Encryption) identities() ([]age.Identity, error) {
 	}
 	list, err := seal.ParseIdentities(strings.Join(e.Identities, "\n"))
 	if err != nil {
-		return nil, invalid("%v", err)
+		return nil, invalidArgumentError("%v", err)
 	}
 	return list, nil
 }
@@ -90,8 +90,8 @@ func (e *Encryption) passphrase(newFile bool) (string, error) {
 	return e.AskPassphrase(newFile)
 }
 
-// newFileSealing returns the encryption key and key slots for a new file, or nil if the file is to be unencrypted.
-func (e *Encryption) newFileSealing(cost seal.Cost) (*container.Sealing, error) {
+// keysForNewFile returns the encryption key and key slots for a new file, or nil if the file is to be unencrypted.
+func (e *Encryption) keysForNewFile(cost seal.Cost) (*container.Sealing, error) {
 	switch {
 	case e == nil || e.Optional:
 		return nil, nil
@@ -107,14 +107,14 @@ func (e *Encryption) newFileSealing(cost seal.Cost) (*container.Sealing, error) 
 	for _, identity := range list {
 		mine, ok := identity.(*age.X25519Identity)
 		if !ok { // silently skipping this identity would lock its owner out
-			return nil, invalid("a post-quantum age identity cannot be the key of a database; use one from age-keygen without -pq, or a passphrase")
+			return nil, invalidArgumentError("a post-quantum age identity cannot be the key of a database; use one from age-keygen without -pq, or a passphrase")
 		}
 		recipients = append(slices.Clip(recipients), mine.Recipient().String())
 	}
 	for _, r := range recipients {
 		slot, err := seal.NewAgeSlot(s.Key, r)
 		if err != nil {
-			return nil, invalid("%v", err)
+			return nil, invalidArgumentError("%v", err)
 		}
 		s.Slots = append(s.Slots, slot)
 	}
@@ -133,9 +133,9 @@ func (e *Encryption) newFileSealing(cost seal.Cost) (*container.Sealing, error) 
 	}
 	switch n := len(s.Slots); {
 	case n == 0:
-		return nil, invalid("Encryption: a new file needs a passphrase or a recipient")
+		return nil, invalidArgumentError("Encryption: a new file needs a passphrase or a recipient")
 	case n > seal.MaxSlots:
-		return nil, invalid("Encryption: %d keys; a file has at most %d", n, seal.MaxSlots)
+		return nil, invalidArgumentError("Encryption: %d keys; a file has at most %d", n, seal.MaxSlots)
 	}
 	for i := range s.Slots {
 		s.Slots[i].Number = byte(i + 1)
@@ -179,7 +179,7 @@ func (db *DB) Encrypted() bool { return db != nil && db.engine().Container.Keys(
 
 // passphraseCost returns the key derivation cost for new passphrases.
 func (o *Options) passphraseCost() seal.Cost {
-	if o.cheapKeys {
+	if o.usesCheapKeyDerivation {
 		return seal.Cost{Passes: 1, Memory: 8, Threads: 1}
 	}
 	return seal.DefaultCost()
@@ -224,7 +224,7 @@ func (db *DB) Keys() ([]Key, error) {
 func (db *DB) AddPassphrase(passphrase, label string) (Key, error) {
 	return db.addKey(func(key seal.Key) (seal.Slot, error) {
 		if passphrase == "" {
-			return seal.Slot{}, invalid("the passphrase is empty")
+			return seal.Slot{}, invalidArgumentError("the passphrase is empty")
 		}
 		return seal.NewPassphraseSlot(key, passphrase, label, db.options.passphraseCost())
 	})
@@ -236,7 +236,7 @@ func (db *DB) AddRecipient(recipient string) (Key, error) {
 	return db.addKey(func(key seal.Key) (seal.Slot, error) {
 		slot, err := seal.NewAgeSlot(key, recipient)
 		if err != nil {
-			err = invalid("%v", err)
+			err = invalidArgumentError("%v", err)
 		}
 		return slot, err
 	})
@@ -298,13 +298,13 @@ func (db *DB) changeKeys(op string, change func(seal.Key, []seal.Slot) ([]seal.S
 			Message: "another process holds the database, and keys cannot be changed through it; stop that process first",
 		})
 	}
-	return db.runTask(context.Background(), op, func(context.Context) error {
+	return db.runCancelableCall(context.Background(), op, func(context.Context) error {
 		if op == opRemoveKey { // erase old copies of the key slots first, so that a crash cannot leave a removed key in the file
 			if err := db.engine().Heap.WithHoles(db.engine().Container.EraseStrayTrailers); err != nil {
 				return err
 			}
 		}
-		return db.engine().Container.SetSlots(change)
+		return db.engine().Container.UpdateKeySlots(change)
 	})
 }
 

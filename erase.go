@@ -15,10 +15,10 @@ import (
 )
 
 // While a reader keeps erased bytes in the file, [DB.Erase] retries the compaction up to eraseRetries times. The
-// pause starts at eraseFirstPause and doubles, which makes about three seconds in all.
+// pause starts at eraseInitialBackoff and doubles, which makes about three seconds in all.
 const (
-	eraseRetries    = 5
-	eraseFirstPause = 100 * time.Millisecond
+	eraseRetries        = 5
+	eraseInitialBackoff = 100 * time.Millisecond
 )
 
 // EraseOptions are the options of [DB.Erase]. A nil pointer means the zero value.
@@ -125,8 +125,8 @@ func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*E
 		return report, nil
 	}
 	var inUse bool
-	err = db.runTask(ctx, op, func(ctx context.Context) (err error) {
-		inUse, err = db.eraseForgotten(ctx)
+	err = db.runCancelableCall(ctx, op, func(ctx context.Context) (err error) {
+		inUse, err = db.wipeForgottenBytes(ctx)
 		return err
 	})
 	if err != nil {
@@ -141,21 +141,21 @@ func (db *DB) Erase(ctx context.Context, path string, options *EraseOptions) (*E
 
 // purgePath purges one literal path. If no revision has the path, it returns an empty result with o.IfExists, and
 // StatusNotFound without.
-func (db *DB) purgePath(ctx context.Context, path string, o EraseOptions) (erased engine.Erased, err error) {
+func (db *DB) purgePath(ctx context.Context, path string, o EraseOptions) (erased engine.EraseResult, err error) {
 	const op = "erase"
 	path, err = canonicalPath("path", path)
 	if err != nil {
 		return erased, withOp(op, err)
 	}
 	if path == "/" {
-		return erased, withOp(op, invalid("the root cannot be erased; to be rid of everything, remove the database's file"))
+		return erased, withOp(op, invalidArgumentError("the root cannot be erased; to be rid of everything, remove the database's file"))
 	}
-	err = db.runTask(ctx, op, func(ctx context.Context) (err error) {
+	err = db.runCancelableCall(ctx, op, func(ctx context.Context) (err error) {
 		if !o.DryRun {
 			err = db.checkWritable()
 		}
 		if err == nil {
-			erased, err = db.engine().Erase(ctx, engine.Erasure{Path: path, Expired: o.IfExists}, o.DryRun)
+			erased, err = db.engine().Erase(ctx, engine.EraseRequest{Path: path, Expired: o.IfExists}, o.DryRun)
 		}
 		return err
 	})
@@ -163,26 +163,26 @@ func (db *DB) purgePath(ctx context.Context, path string, o EraseOptions) (erase
 	case !errors.Is(err, StatusNotFound):
 		return erased, err
 	case o.IfExists:
-		return engine.Erased{}, nil
+		return engine.EraseResult{}, nil
 	}
-	return erased, withOp(op, notFound("no revision has the path %s; if it has expired, or an erase was cut short, repeat this erase with the option that accepts a missing path", tree.Quote(path)))
+	return erased, withOp(op, notFoundError("no revision has the path %s; if it has expired, or an erase was cut short, repeat this erase with the option that accepts a missing path", tree.Quote(path)))
 }
 
-// eraseForgotten compacts the file to erase forgotten bytes, retrying while a reader keeps some of them in use.
+// wipeForgottenBytes compacts the file to erase forgotten bytes, retrying while a reader keeps some of them in use.
 // inUse reports that such bytes are still in the file.
-func (db *DB) eraseForgotten(ctx context.Context) (inUse bool, _ error) {
+func (db *DB) wipeForgottenBytes(ctx context.Context) (inUse bool, _ error) {
 	for retries := 0; ; retries++ {
 		report, err := db.engine().Compact(ctx, false, nil)
 		if err != nil || !report.Unerased || retries == eraseRetries {
 			return report.Unerased, err
 		}
-		if err := clock.Sleep(ctx, eraseFirstPause<<retries); err != nil {
+		if err := clock.Sleep(ctx, eraseInitialBackoff<<retries); err != nil {
 			return true, err
 		}
 	}
 }
 
-func newEraseReport(purged engine.Erased, remotes []Place) *EraseReport {
+func newEraseReport(purged engine.EraseResult, remotes []Place) *EraseReport {
 	r := &EraseReport{
 		Paths: append([]string{}, purged.Paths...), Bytes: purged.ChunkBytes,
 		Stays: []Stay{}, Places: []string{}, Policies: append([]string{}, purged.Policies...),
@@ -191,7 +191,7 @@ func newEraseReport(purged engine.Erased, remotes []Place) *EraseReport {
 		r.Places = append(r.Places, remote.Name)
 	}
 	for _, remnant := range purged.Remnants {
-		r.Stays = append(r.Stays, stayOf(remnant))
+		r.Stays = append(r.Stays, remnantToStay(remnant))
 	}
 	for _, path := range purged.Namesakes {
 		message := fmt.Sprintf("%s; if that is an earlier version, erase this path as well", tree.DescribeNamesake(path, tree.Quote(path)))
@@ -200,8 +200,8 @@ func newEraseReport(purged engine.Erased, remotes []Place) *EraseReport {
 	return r
 }
 
-// stayOf converts a payload or path that survives a purge to a [Stay] with a message for the user.
-func stayOf(r engine.Remnant) Stay {
+// remnantToStay converts a payload or path that survives a purge to a [Stay] with a message for the user.
+func remnantToStay(r engine.Remnant) Stay {
 	stay := Stay{Reason: StayShared, Path: r.Path, Revision: r.Revision, Bytes: r.Bytes}
 	switch {
 	case r.Path == "":
@@ -284,7 +284,7 @@ func (db *DB) PurgeExcept(ctx context.Context, patterns []string, exempt []int64
 	rules := new(ignore.Rules)
 	for _, pattern := range patterns {
 		if err := rules.Add(pattern); err != nil {
-			return nil, withOp(op, invalid("patterns: %v", err))
+			return nil, withOp(op, invalidArgumentError("patterns: %v", err))
 		}
 	}
 	matches := func(path string, directory bool) bool { return rules.Match(localname.Unescape(path), directory) }
@@ -294,7 +294,7 @@ func (db *DB) PurgeExcept(ctx context.Context, patterns []string, exempt []int64
 		return nil, err
 	}
 	if report.Purge == nil {
-		return nil, withOp(op, notFound("the database is empty"))
+		return nil, withOp(op, notFoundError("the database is empty"))
 	}
 	purged := &PurgeReport{
 		ForgetReport: *newForgetReport(report), Paths: report.Purge.Paths, OtherPaths: report.Purge.Others,
@@ -322,7 +322,7 @@ func (t *Transaction) Purged() (nodes int64) {
 // database's content can use it to tell whether a missing node may have been purged, rather than just deleted. It
 // returns StatusClosed after Close.
 func (db *DB) LastPurge() (revision int64, err error) {
-	err = db.view(context.Background(), catalog.Live, false, func(v *catalog.View) error {
+	err = db.view(context.Background(), catalog.LatestRevision, false, func(v *catalog.View) error {
 		annotation, err := v.Annotation(catalog.AttributePurge)
 		revision = annotation.Revision
 		return err

@@ -128,23 +128,23 @@ const (
 // mistake io.EOF for the end of the content.
 type Error = status.Error
 
-// invalid returns an error that asError gives StatusInvalidArgument.
-func invalid(format string, args ...any) error {
+// invalidArgumentError returns an error that asError gives StatusInvalidArgument.
+func invalidArgumentError(format string, args ...any) error {
 	return tree.Refuse(tree.Invalid, format, args...)
 }
 
-// notFound returns an error that asError gives StatusNotFound.
-func notFound(format string, args ...any) error {
+// notFoundError returns an error that asError gives StatusNotFound.
+func notFoundError(format string, args ...any) error {
 	return tree.Refuse(tree.Missing, format, args...)
 }
 
-// conflict returns an *Error of StatusConflict with the given code.
-func conflict(code, format string, args ...any) error {
+// conflictError returns an *Error of StatusConflict with the given code.
+func conflictError(code, format string, args ...any) error {
 	return &Error{Status: StatusConflict, Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// damaged returns an *Error of StatusEvaluationFailed. Its cause err may be nil.
-func damaged(err error, format string, args ...any) error {
+// corruptionError returns an *Error of StatusEvaluationFailed. Its cause err may be nil.
+func corruptionError(err error, format string, args ...any) error {
 	return &Error{Status: StatusEvaluationFailed, Message: fmt.Sprintf(format, args...), Err: err}
 }
 
@@ -176,12 +176,12 @@ func asError(err error) error {
 	case errors.As(err, &open):
 		return openError(open.Path, open.Err)
 	case errors.As(err, &exists):
-		return conflict("", "%v", exists)
-	case errors.Is(err, engine.ErrPartial):
+		return conflictError("", "%v", exists)
+	case errors.Is(err, engine.ErrPartialReplica):
 		return &Error{Status: StatusUnavailable, Code: CodeNotLocal, Message: "the file " + err.Error()}
 	case errors.Is(err, engine.ErrChunkForgotten):
-		return conflict(CodeForgotten, "%v", err)
-	case errors.Is(err, engine.ErrNothingLeft):
+		return conflictError(CodeForgotten, "%v", err)
+	case errors.Is(err, engine.ErrNothingToSalvage):
 		return &Error{Status: StatusInvalidArgument, Code: CodeNotDatabase, Message: err.Error()}
 	case errors.Is(err, digest.ErrMalformed), errors.Is(err, payload.ErrArgument):
 		return &Error{Status: StatusInvalidArgument, Message: err.Error()}
@@ -194,11 +194,11 @@ func asError(err error) error {
 	case errors.Is(err, payload.ErrNoMemory), errors.Is(err, addressspace.ErrExhausted):
 		return &Error{Status: StatusOutOfMemory, Message: err.Error()}
 	case errors.Is(err, payload.ErrGone):
-		return conflict("", "%v", err)
+		return conflictError("", "%v", err)
 	case errors.Is(err, payload.ErrNotLocal):
 		return &Error{Status: StatusUnavailable, Code: CodeNotLocal, Message: err.Error()}
 	case errors.Is(err, payload.ErrDamaged):
-		return damaged(nil, "%v", err)
+		return corruptionError(nil, "%v", err)
 	case payload.IsDamage(err), errors.Is(err, container.ErrTruncated):
 		return &Error{Status: StatusEvaluationFailed, Err: err}
 	case errors.Is(err, catalog.ErrFull), system.IsFull(err):

@@ -93,10 +93,10 @@ type ExportOptions struct {
 // A partial replica fetches the content that it lacks from its bucket, pack by pack. That takes up to 96 MiB of
 // memory in addition to the budget.
 func (v Tree) Export(ctx context.Context, entity int64, to string, options *ExportOptions) (*TransferReport, error) {
-	if err := v.checkEnabled(); err != nil {
+	if err := v.checkObjectsPluginEnabled(); err != nil {
 		return new(TransferReport), withOp(opExport, err)
 	}
-	inner, end, err := v.db.beginTask(ctx)
+	inner, end, err := v.db.beginCancelableCall(ctx)
 	if err != nil {
 		return new(TransferReport), withOp(opExport, err)
 	}
@@ -117,7 +117,7 @@ func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport,
 	var warnings []error
 	ownDirs := v.db.engine().OwnDirectories(v.context(), o.Guards.OwnDirs)
 	rules, errRules := transfer.NewRules(o.Exclude, to, ownDirs)
-	guard, errGuard := v.exportGuard(entity, &o, ownDirs, &warnings)
+	guard, errGuard := v.exportSafetyChecks(entity, &o, ownDirs, &warnings)
 	if err := cmp.Or(errRules, errGuard); err != nil {
 		return new(TransferReport), err
 	}
@@ -143,10 +143,10 @@ func (v Tree) export(entity int64, to string, o ExportOptions) (*TransferReport,
 // StatusEvaluationFailed when a payload is damaged, and the writer's error as it is.
 // After an error the archive is incomplete.
 func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserve *Preserve) error {
-	if err := v.checkEnabled(); err != nil {
+	if err := v.checkObjectsPluginEnabled(); err != nil {
 		return withOp(opExport, err)
 	}
-	inner, end, err := v.db.beginTask(ctx)
+	inner, end, err := v.db.beginCancelableCall(ctx)
 	if err != nil {
 		return withOp(opExport, err)
 	}
@@ -165,7 +165,7 @@ func (v Tree) ExportTar(ctx context.Context, entity int64, to io.Writer, preserv
 // calling Prefetch for the rest. Unknown digests are skipped, and errors surface in the later reads. It is safe for
 // concurrent use.
 func (v Tree) Prefetch(digests []Digest) int {
-	ctx, end, err := v.db.beginTask(v.context())
+	ctx, end, err := v.db.beginCancelableCall(v.context())
 	if err != nil {
 		return len(digests)
 	}
@@ -178,7 +178,7 @@ func (v Tree) Prefetch(digests []Digest) int {
 // Each chunk is verified. WriteReusing returns the errors of [Tree.Open] and [Reader.WriteTo], and is safe for
 // concurrent use.
 func (v Tree) WriteReusing(to io.Writer, digest Digest, old io.ReaderAt) (done int64, err error) {
-	if err := v.checkEnabled(); err != nil {
+	if err := v.checkObjectsPluginEnabled(); err != nil {
 		return 0, withOp(opExport, err)
 	}
 	done, err = v.db.engine().WriteReusing(v.context(), to, digest, old)

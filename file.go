@@ -73,7 +73,7 @@ func (v Tree) Put(path string, from io.Reader, options *PutOptions) (Record, err
 	if _, err := stream.ReadFrom(from); err != nil {
 		return Record{}, err
 	}
-	return v.finishAsFile(stream, file)
+	return v.commitUploadAsFile(stream, file)
 }
 
 // WriteFile is like [Tree.Put], but takes the content as a byte slice. It does not retain data.
@@ -90,11 +90,11 @@ func (v Tree) WriteFile(path string, data []byte, options *PutOptions) (Record, 
 	if data == nil {
 		change.Bytes = []byte{}
 	}
-	return putResult(v.apply(change))
+	return recordFromPutResult(v.apply(change))
 }
 
-// putResult converts the outcome of a put's commit to the file's record or a public error.
-func putResult(r commit.Result, err error) (Record, error) {
+// recordFromPutResult converts the outcome of a put's commit to the file's record or a public error.
+func recordFromPutResult(r commit.Result, err error) (Record, error) {
 	if err != nil {
 		return Record{}, singleEditError(opPut, err)
 	}
@@ -119,7 +119,7 @@ func (v Tree) CheckPut(path string, options *PutOptions) error {
 	file, err := v.putEdit(path, options)
 	hasCondition := file.New || file.Expected != 0
 	if err == nil && hasCondition {
-		err = v.db.beforeDecision(v.context())
+		err = v.db.catchUpBeforeWriteCheck(v.context())
 	}
 	if err == nil {
 		err = v.precheckWrite(file.Check)
@@ -138,13 +138,13 @@ func (v Tree) PutUpload(path string, upload *Upload, options *PutOptions) (Recor
 	}
 	stream := upload.pluginStream()
 	if stream == nil || stream.db != v.db {
-		return Record{}, withOp(opPut, invalid("upload: does not belong to this database"))
+		return Record{}, withOp(opPut, invalidArgumentError("upload: does not belong to this database"))
 	}
-	return v.finishAsFile(stream, file)
+	return v.commitUploadAsFile(stream, file)
 }
 
-// finishAsFile publishes the stream's upload and applies the put edit file, in one commit.
-func (v Tree) finishAsFile(stream *PluginStream, file commit.Edit) (Record, error) {
+// commitUploadAsFile publishes the stream's upload and applies the put edit file, in one commit.
+func (v Tree) commitUploadAsFile(stream *PluginStream, file commit.Edit) (Record, error) {
 	var r commit.Result
 	var refusal error
 	err := stream.withUpload(opPut, func(u *payload.Upload) error {
@@ -153,13 +153,13 @@ func (v Tree) finishAsFile(stream *PluginStream, file commit.Edit) (Record, erro
 			return err
 		}
 		r, err = v.db.engine().Apply(stream.ctx, changeWithContent(file, d))
-		stream.deduplicated.Store(err == nil && r.Deduplicated)
+		stream.wasDeduplicated.Store(err == nil && r.Deduplicated)
 		if tree.Refused(err) {
 			refusal = err
 		}
 		return err
 	})
-	return putResult(r, cmp.Or(refusal, err))
+	return recordFromPutResult(r, cmp.Or(refusal, err))
 }
 
 // changeWithContent returns a change that consists of the put edit file, with the draft d as its content.
@@ -184,19 +184,19 @@ func (v Tree) putEdit(path string, options *PutOptions) (none commit.Edit, _ err
 	case err != nil:
 		return none, err
 	case len(at.Names) == 0 || strings.HasSuffix(path, "/"):
-		return none, invalid("path %s: names a directory; the path of a file ends in its name", tree.Quote(path))
+		return none, invalidArgumentError("path %s: names a directory; the path of a file ends in its name", tree.Quote(path))
 	case options.ExpectedRevision < 0:
-		return none, invalid("ExpectedRevision: %d is negative; 0 skips the check", options.ExpectedRevision)
+		return none, invalidArgumentError("ExpectedRevision: %d is negative; 0 skips the check", options.ExpectedRevision)
 	case options.New && options.ExpectedRevision != 0:
-		return none, invalid("New: conflicts with ExpectedRevision; give only one")
+		return none, invalidArgumentError("New: conflicts with ExpectedRevision; give only one")
 	case options.ExpectedEntity != 0 && options.ExpectedRevision == 0:
 		return none, errEntityWithoutRevision()
 	}
-	value, covered, err := options.File.encodeLinked(options.HardLink)
+	value, covered, err := options.File.encodeWithHardLink(options.HardLink)
 	if err != nil {
 		return none, err
 	}
-	changes, err := v.db.attributeReplacements(options.Attributes, options.File)
+	changes, err := v.db.attributesToChanges(options.Attributes, options.File)
 	if err != nil {
 		return none, err
 	}
@@ -208,7 +208,9 @@ func (v Tree) putEdit(path string, options *PutOptions) (none commit.Edit, _ err
 	return edit, nil
 }
 
-func errEntityWithoutRevision() error { return invalid("ExpectedEntity: give ExpectedRevision too") }
+func errEntityWithoutRevision() error {
+	return invalidArgumentError("ExpectedEntity: give ExpectedRevision too")
+}
 
 // PutPublished creates or replaces the file at a path, as [Tree.Put] does, with a payload that is already
 // published. It returns the errors of Put, and StatusNotFound when the payload does not exist.
@@ -218,7 +220,7 @@ func (v Tree) PutPublished(path string, digest Digest, options *PutOptions) (Rec
 		return Record{}, singleEditError(opPut, err)
 	}
 	file.Digest = digest
-	return putResult(v.apply(changeOf(file)))
+	return recordFromPutResult(v.apply(changeOf(file)))
 }
 
 // PutJoined stores the concatenation of published payloads as the file at a path, as [Tree.Put] does. It reads the
@@ -239,7 +241,7 @@ func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Recor
 	if err != nil {
 		return Record{}, singleEditError(opPut, err)
 	}
-	ctx, end, err := v.db.beginTask(v.context())
+	ctx, end, err := v.db.beginCancelableCall(v.context())
 	if err != nil {
 		return Record{}, singleEditError(opPut, err)
 	}
@@ -248,7 +250,7 @@ func (v Tree) PutJoined(path string, parts []Digest, options *PutOptions) (Recor
 	if err == nil {
 		r, err = v.db.engine().Apply(ctx, changeWithContent(file, d))
 	}
-	return putResult(r, end(err))
+	return recordFromPutResult(r, end(err))
 }
 
 // maxReadPreallocation is the most memory, in bytes, that ReadFile allocates up front on the strength of a file's
@@ -267,7 +269,7 @@ func (v Tree) ReadFile(path string) ([]byte, error) {
 // ReadVersion is like [Tree.ReadFile], but also returns the record of the version that it read. A write that
 // depends on the content should pass that record's revision as its expected revision.
 func (v Tree) ReadVersion(path string) (data []byte, r Record, err error) {
-	r, err = v.readWhole(path, readAllInto(&data))
+	r, err = v.withFileReader(path, readAllInto(&data))
 	if err != nil {
 		return nil, Record{}, err
 	}
@@ -295,7 +297,7 @@ func readAllInto(data *[]byte) func(context.Context, *payload.Reader) error {
 // ReadInto is like [Tree.ReadVersion], but reads the content into the beginning of buffer. If buffer is too short,
 // it reads nothing, and returns the record and an error of StatusInvalidArgument that wraps io.ErrShortBuffer.
 func (v Tree) ReadInto(path string, buffer []byte) (Record, error) {
-	return v.readWhole(path, func(ctx context.Context, reader *payload.Reader) error {
+	return v.withFileReader(path, func(ctx context.Context, reader *payload.Reader) error {
 		if reader.Size() > int64(len(buffer)) {
 			return &Error{Status: StatusInvalidArgument, Err: io.ErrShortBuffer}
 		}
@@ -303,11 +305,11 @@ func (v Tree) ReadInto(path string, buffer []byte) (Record, error) {
 	})
 }
 
-// readWhole calls read with a reader of the file at path, and returns the file's record. The reader does not
+// withFileReader calls read with a reader of the file at path, and returns the file's record. The reader does not
 // outlive the call, so it need not be registered as a PluginStream.
-func (v Tree) readWhole(path string, read func(context.Context, *payload.Reader) error) (r Record, err error) {
-	reader, err := v.forPathRead().newReader((*payload.Store).NewWholeReader, func(view *catalog.Lookup) (_ Digest, err error) {
-		r, err = recordAt(view, path)
+func (v Tree) withFileReader(path string, read func(context.Context, *payload.Reader) error) (r Record, err error) {
+	reader, err := v.withFileReadOptions().newReader((*payload.Store).NewWholeReader, func(view *catalog.Lookup) (_ Digest, err error) {
+		r, err = recordAtPath(view, path)
 		return r.Digest, cmp.Or(err, checkFile(path, &r))
 	})
 	if err != nil {
@@ -324,8 +326,8 @@ func (v Tree) readAndClose(reader *payload.Reader, read func(context.Context, *p
 	}
 	defer v.db.activeCalls.Done()
 	defer reader.Close()
-	if reader.IsQuick() { // a short read needs no cancelable task: DB.Close simply waits for it
+	if reader.NeedsAtMostOneRead() { // a short read needs no cancelable task: DB.Close simply waits for it
 		return withOp(opOpenRead, read(v.context(), reader))
 	}
-	return v.db.runTask(v.context(), opOpenRead, func(ctx context.Context) error { return read(ctx, reader) })
+	return v.db.runCancelableCall(v.context(), opOpenRead, func(ctx context.Context) error { return read(ctx, reader) })
 }

@@ -140,23 +140,23 @@ type dirEntry struct {
 
 func (e *dirEntry) Name() string      { return e.record.Name }
 func (e *dirEntry) IsDir() bool       { return e.record.Kind == KindDirectory }
-func (e *dirEntry) Type() fs.FileMode { return defaultInfo(e.record).mode.Type() }
+func (e *dirEntry) Type() fs.FileMode { return defaultFileInfo(e.record).mode.Type() }
 func (e *dirEntry) String() string    { return fs.FormatDirEntry(e) }
 
 func (e *dirEntry) Info() (fs.FileInfo, error) {
 	var info FileInfo
 	err := e.tree.lookupRows(func(l *catalog.Lookup) error {
-		info = defaultInfo(e.record)
+		info = defaultFileInfo(e.record)
 		n, found, err := l.Node(e.record.Entity)
 		if found && n.Revision == e.record.Revision { // otherwise the node has changed since the listing, so keep the defaults
-			info, err = describe(l, e.record)
+			info, err = loadFileInfo(l, e.record)
 		}
 		return err
 	})
 	err = withOp(opLookup, err)
 	switch {
 	case errors.Is(err, StatusClosed), errors.Is(err, StatusCanceled): // entries stay usable after Close or cancellation
-		return defaultInfo(e.record), nil
+		return defaultFileInfo(e.record), nil
 	case err != nil:
 		return nil, &fs.PathError{Op: "stat", Path: e.record.Name, Err: err}
 	}

@@ -36,7 +36,7 @@ type Version struct {
 // It returns StatusInvalidArgument when the entity is not a user entity, and
 // StatusNotFound when no node ever had it.
 func (v Tree) History(entity int64) ([]Version, error) {
-	if err := v.checkEnabled(); err != nil {
+	if err := v.checkObjectsPluginEnabled(); err != nil {
 		return nil, withOp(opHistory, err)
 	}
 	if err := checkEntity("entity", entity); err != nil {
@@ -58,7 +58,7 @@ func (v Tree) History(entity int64) ([]Version, error) {
 		return err
 	})
 	if err == nil && len(versions) == 0 {
-		err = notFound("entity %d: no file or directory ever had it", entity)
+		err = notFoundError("entity %d: no file or directory ever had it", entity)
 	}
 	if err != nil {
 		return nil, withOp(opHistory, err)
@@ -125,7 +125,7 @@ func (db *DB) Transactions(from int64) iter.Seq2[Transaction, error] {
 		for next := max(from, 1); next <= last.revision; {
 			var got []*catalog.Transaction
 			facts := 0
-			err := db.view(context.Background(), catalog.Live, true, func(v *catalog.View) (err error) {
+			err := db.view(context.Background(), catalog.LatestRevision, true, func(v *catalog.View) (err error) {
 				if gaps, err = v.Gaps(); err != nil {
 					return err
 				}
@@ -180,7 +180,7 @@ func newTransaction(t *catalog.Transaction) (Transaction, error) {
 		case catalog.JSON:
 			v, err := dust.Parse(f.Value.Bytes, dust.JSON)
 			if err != nil {
-				return out, damaged(err, "transaction %d: attribute %s of entity %d", t.ID, tree.Quote(f.Attribute), f.Entity)
+				return out, corruptionError(err, "transaction %d: attribute %s of entity %d", t.ID, tree.Quote(f.Attribute), f.Entity)
 			}
 			out.Facts[i].Value = newDocument(v)
 		}
@@ -261,7 +261,7 @@ func (h PathHistory) Versions() []PathVersion {
 	versions := make([]PathVersion, len(h.versions))
 	for i, one := range h.versions {
 		versions[i] = PathVersion{Record: newRecord(&one.Node), Since: one.Since, Removed: one.Removed}
-		if one.Until != catalog.Live {
+		if one.Until != catalog.LatestRevision {
 			versions[i].Until = one.Until
 		}
 	}
@@ -367,7 +367,7 @@ func (db *DB) Run(ctx context.Context, options *RunOptions, fn func(context.Cont
 	if err := fn(ctx); err != nil || !isNew {
 		return err
 	}
-	return db.runTask(ctx, op, func(ctx context.Context) error {
+	return db.runCancelableCall(ctx, op, func(ctx context.Context) error {
 		_, err := run.Finish(ctx)
 		return err
 	})
@@ -384,7 +384,7 @@ func (db *DB) joinOrBeginRun(ctx context.Context, o RunOptions) (_ context.Conte
 	}
 	if o.Series != "" {
 		if err := retain.CheckName(o.Series); err != nil {
-			return ctx, nil, false, invalid("Series: %v", err)
+			return ctx, nil, false, invalidArgumentError("Series: %v", err)
 		}
 	}
 	info := tree.RunInfo{Command: o.Command, Host: o.Host, Series: o.Series, Stepwise: o.Stepwise}
@@ -401,7 +401,7 @@ func (db *DB) joinOrBeginRun(ctx context.Context, o RunOptions) (_ context.Conte
 		}
 		info.Destinations = append(info.Destinations, path)
 	}
-	info.Destinations = limitDestinations(info.Destinations)
+	info.Destinations = collapseToParentDirs(info.Destinations)
 	for _, path := range o.Files {
 		path, err := canonicalPath("Files", path)
 		if err != nil {
@@ -413,9 +413,9 @@ func (db *DB) joinOrBeginRun(ctx context.Context, o RunOptions) (_ context.Conte
 	return ctx, run, true, nil
 }
 
-// limitDestinations sorts paths and removes duplicates. While there are more than maxRunPaths, it replaces the
+// collapseToParentDirs sorts paths and removes duplicates. While there are more than maxRunPaths, it replaces the
 // deepest paths by their parent directories, so that /etc and a thousand home directories become /etc and /home.
-func limitDestinations(paths []string) []string {
+func collapseToParentDirs(paths []string) []string {
 	for {
 		slices.Sort(paths)
 		paths = slices.Compact(paths)
@@ -477,7 +477,7 @@ func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
 		}
 		for _, row := range rows {
 			if row.Finished && !row.Stepwise && !gaps.Has(row.Revision) {
-				at, _, err := v.Time(row.Revision)
+				at, _, err := v.CommitTime(row.Revision)
 				if err != nil {
 					return err
 				}
@@ -548,7 +548,7 @@ func (t *Transaction) Author() string {
 		f := &t.Facts[i]
 		if d, ok := f.Value.(*Document); ok && f.Entity == catalog.Root && f.Attribute == tree.AttributeAuthor {
 			text, _ := d.JSON() // after an error text is empty, which gives no author
-			return authorOf(text)
+			return decodeAuthor(text)
 		}
 	}
 	return ""
@@ -562,7 +562,7 @@ func (db *DB) RevisionAuthor(revision int64) (name string, err error) {
 		return v.Transactions(revision, func(t *catalog.Transaction) bool {
 			for i := range t.Facts {
 				if f := &t.Facts[i]; t.ID == revision && f.Entity == catalog.Root && f.Attribute == tree.AttributeAuthor {
-					name = authorOf(f.Value.Bytes)
+					name = decodeAuthor(f.Value.Bytes)
 				}
 			}
 			return false
@@ -571,7 +571,7 @@ func (db *DB) RevisionAuthor(revision int64) (name string, err error) {
 	return name, withOp("revision_author", err)
 }
 
-func authorOf(value []byte) (name string) {
+func decodeAuthor(value []byte) (name string) {
 	_ = json.Unmarshal(value, &name) // a value that is not a JSON string gives no author
 	return name
 }
@@ -603,7 +603,7 @@ func (db *DB) MarkVersions(ctx context.Context, marks []VersionMark, message str
 	if err := db.checkWritable(); err != nil {
 		return withOp(op, err)
 	}
-	_, err := db.commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
+	_, err := db.commit(ctx, commit.Write{FreesSpace: true, Plan: func(p *commit.Plan) error {
 		marked := make(map[VersionMark]bool)
 		for _, mark := range marks {
 			n, found, err := p.Tx().At(mark.Revision).Node(mark.Entity)
@@ -628,7 +628,7 @@ func (db *DB) MarkVersions(ctx context.Context, marks []VersionMark, message str
 // MarkedAt returns the last revision, up to the tree's revision, that set the given [VersionMark]. It returns zero
 // if none did.
 func (v Tree) MarkedAt(mark VersionMark) (revision int64, err error) {
-	err = v.readOne(func(view *catalog.View) error {
+	err = v.readSingleQuery(func(view *catalog.View) error {
 		annotation, err := view.Annotation(mark.annotationName())
 		revision = annotation.Revision
 		return err

@@ -130,7 +130,7 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 	}
 	return v.runImport(ctx, into, &o, func(v Tree, inner *importer.Options, guard *importer.Guard) (*transfer.Report, error) {
 		inner.Exclude = rules
-		destination, err := v.transferPath(into)
+		destination, err := v.importExportPath(into)
 		if err == nil && guard != nil {
 			err = guard.Check(from, destination)
 		}
@@ -151,10 +151,10 @@ type importFunc func(Tree, *importer.Options, *importer.Guard) (*transfer.Report
 
 // runImport validates an import's options, and runs fn as a task that DB.Close can cancel.
 func (v Tree) runImport(ctx context.Context, into int64, o *ImportOptions, fn importFunc) (*TransferReport, error) {
-	if err := cmp.Or(checkMessage(o.Message), v.db.beforeDecision(ctx), v.WithContext(ctx).checkImportTarget(into, o.DryRun)); err != nil {
+	if err := cmp.Or(checkMessage(o.Message), v.db.catchUpBeforeWriteCheck(ctx), v.WithContext(ctx).checkImportTarget(into, o.DryRun)); err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
-	ctx, end, err := v.db.beginTask(ctx)
+	ctx, end, err := v.db.beginCancelableCall(ctx)
 	if err != nil {
 		return new(TransferReport), withOp(opImport, err)
 	}
@@ -170,7 +170,7 @@ func (v Tree) runImport(ctx context.Context, into int64, o *ImportOptions, fn im
 	}
 	var warnings []error
 	var report *transfer.Report
-	guard, err := v.importGuard(o, inner, &warnings)
+	guard, err := v.importSafetyChecks(o, inner, &warnings)
 	if err == nil {
 		report, err = fn(v, inner, guard)
 	}
@@ -199,10 +199,10 @@ func (v Tree) importTarget(options RunOptions, into int64, o *ImportOptions, sin
 	}
 	target := v.db.engine().NewImportTarget(into, run, isNew || o.EndsRun)
 	if o.Only == nil {
-		run.AddsTo(func(path string) bool {
+		run.SetAddOnlyDestinations(func(path string) bool {
 			return !o.Delete && !o.DeleteExcluded || slices.Contains(singleFileDestinations, path)
 		})
-		target.AnnouncesRun = slices.ContainsFunc(options.Destinations, v.isNonEmptyDirectory)
+		target.CommitsRunStart = slices.ContainsFunc(options.Destinations, v.isNonEmptyDirectory)
 	}
 	return ctx, target, nil
 }
@@ -237,7 +237,7 @@ func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options
 	}
 	o.DryRun, o.Delete, o.DeleteExcluded, o.Message = false, false, false, ""
 	return v.runImport(ctx, into, &o, func(v Tree, inner *importer.Options, _ *importer.Guard) (*transfer.Report, error) {
-		destination, err := v.transferPath(into)
+		destination, err := v.importExportPath(into)
 		if err != nil {
 			return nil, err
 		}
@@ -249,8 +249,8 @@ func (v Tree) ImportTar(ctx context.Context, from io.Reader, into int64, options
 	})
 }
 
-// indexNameSumKind is the kind argument of [seal.Keys.Sum] for deriving the name of an import's index file.
-const indexNameSumKind = 'i'
+// indexFileNameHashDomain is the kind argument of [seal.Keys.Sum] for deriving the name of an import's index file.
+const indexFileNameHashDomain = 'i'
 
 // indexFile returns the path of the import index for o.Source and the directory into, or "" if no index is used.
 // cipher is nil unless the database is encrypted.
@@ -262,7 +262,7 @@ func (v Tree) indexFile(o *ImportOptions, into int64) (path string, cipher *seal
 	which := sha256.Sum256(about)
 	// Use a keyed hash, or the file name would confirm a guess of the source.
 	if keys := v.db.engine().Container.Keys(); keys != nil {
-		which, cipher = [seal.SumSize]byte(keys.Sum(indexNameSumKind, about)), keys.Index
+		which, cipher = [seal.SumSize]byte(keys.Sum(indexFileNameHashDomain, about)), keys.Index
 	}
 	return filepath.Join(o.IndexDir, fileindex.Name(v.db.engine().Identity(), [8]byte(which[:]))), cipher
 }
@@ -271,7 +271,7 @@ func (v Tree) indexFile(o *ImportOptions, into int64) (path string, cipher *seal
 func (v Tree) checkImportTarget(into int64, dry bool) error {
 	err := v.checkWritable()
 	if dry {
-		err = v.checkEnabled()
+		err = v.checkObjectsPluginEnabled()
 	}
 	if err != nil {
 		return err
@@ -281,7 +281,7 @@ func (v Tree) checkImportTarget(into int64, dry bool) error {
 	}
 	r, err := v.Get(into)
 	if err == nil && r.Kind != KindDirectory {
-		err = invalid("entity %d: is the file %s, not a directory", into, tree.Quote(r.Name))
+		err = invalidArgumentError("entity %d: is the file %s, not a directory", into, tree.Quote(r.Name))
 	}
 	return err
 }
@@ -385,7 +385,7 @@ func (v Tree) pastImports(sources []importer.Source, o *ImportOptions) (past imp
 		return past, nil
 	}
 	var rows []tree.RunRow
-	err := v.db.view(v.context(), catalog.Live, true, func(view *catalog.View) (err error) {
+	err := v.db.view(v.context(), catalog.LatestRevision, true, func(view *catalog.View) (err error) {
 		rows, err = tree.RunRows(view)
 		return err
 	})

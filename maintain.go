@@ -47,7 +47,7 @@ func (db *DB) Expire(ctx context.Context, options *MaintainOptions) error {
 // It returns nil when it ends, and StatusUnavailable at once on a read-only database.
 func (db *DB) Maintain(ctx context.Context, options *MaintainOptions) error {
 	const op = "maintain"
-	ctx, end, err := db.beginTask(ctx)
+	ctx, end, err := db.beginCancelableCall(ctx)
 	if err != nil {
 		return withOp(op, err)
 	}
@@ -60,18 +60,18 @@ func (db *DB) Maintain(ctx context.Context, options *MaintainOptions) error {
 
 func (db *DB) newMaintenance(options *MaintainOptions) *engine.Maintenance {
 	o := orZero(options)
-	return engine.NewMaintenance(maintainedDB{db}, o.Zone, cmp.Or(o.Logger, db.options.Logger))
+	return engine.NewMaintenance(maintenanceAdapter{db}, o.Zone, cmp.Or(o.Logger, db.options.Logger))
 }
 
-// maintainedDB implements [engine.Handle].
-type maintainedDB struct{ db *DB }
+// maintenanceAdapter implements [engine.MaintainedDB].
+type maintenanceAdapter struct{ db *DB }
 
-func (m maintainedDB) Engine() *engine.Engine { return m.db.engine() }
+func (m maintenanceAdapter) Engine() *engine.Engine { return m.db.engine() }
 
-func (m maintainedDB) CheckWritable() error { return m.db.checkWritable() }
+func (m maintenanceAdapter) CheckWritable() error { return m.db.checkWritable() }
 
-func (m maintainedDB) Call(ctx context.Context, op string, fn func(context.Context) error) error {
-	return m.db.runTask(ctx, op, fn)
+func (m maintenanceAdapter) Call(ctx context.Context, op string, fn func(context.Context) error) error {
+	return m.db.runCancelableCall(ctx, op, fn)
 }
 
 // CompactOptions are the options of [DB.Compact]. A nil pointer means the zero
@@ -124,7 +124,7 @@ type CompactReport struct {
 func (db *DB) Compact(ctx context.Context, options *CompactOptions) (*CompactReport, error) {
 	progress := adaptCallback(orZero(options).Progress, func(p engine.CompactProgress) CompactProgress { return CompactProgress(p) })
 	var report engine.CompactReport
-	err := db.runTask(ctx, "compact", func(ctx context.Context) (err error) {
+	err := db.runCancelableCall(ctx, "compact", func(ctx context.Context) (err error) {
 		if err = db.checkWritable(); err == nil {
 			report, err = db.engine().Compact(ctx, orZero(options).Quick, progress)
 		}

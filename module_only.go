@@ -16,20 +16,20 @@ import (
 // disconnects from a holder that does not answer, which ends the calls that wait for that holder. Close does the
 // same, so Leaving is for a caller that waits for its own calls before Close. It is for use within this module.
 func (db *DB) Leaving() (stop func()) {
-	return db.currentHandle().initialEngine.DisconnectIfHolderSilent()
+	return db.currentHandle().initialEngine.DisconnectIfHolderHangs()
 }
 
 // Outlast returns a context for a write that should complete even if ctx ends. The returned context ends only when
 // ctx has ended and, in a guest, the holder does not answer. The caller calls stop after the write. Outlast is for
 // use within this module.
 func (db *DB) Outlast(ctx context.Context) (_ context.Context, stop func()) {
-	return db.engine().Outlast(ctx)
+	return db.engine().ShieldFromCancel(ctx)
 }
 
 // Hurry signals that a waiting write is about to be canceled, at a deadline that the write's context does not
 // carry. A retried or abandoned batch that has the turn (the write lock) then gives the turn up. Hurry is for use
 // within this module.
-func (db *DB) Hurry() { db.engine().Hurry() }
+func (db *DB) Hurry() { db.engine().RequestTurnYield() }
 
 // Replica returns row-level access to the database, for the packages of this module
 // that replicate databases, such as bucketdb.
@@ -38,12 +38,12 @@ func (db *DB) Replica() *replica.DB {
 	e := db.engine()
 	return replica.New(replica.Parts{
 		Catalog: e.Catalog, Heap: e.Heap, Payloads: e.Payloads, Queue: e.Queue,
-		Depart: e.DepartForRemoteForget, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
-		CheckAtPath: e.Container.CheckAtPath, Pushes: e.Container, Consistent: &e.Consistent, BeforeUpdate: e.BeforeUpdate,
-		BeforeDecision: db.beforeDecision, Reopen: db.reopen, Fence: e.Fence, WarnStale: &e.WarnStale,
+		Depart: e.RetainDuringRemoteForget, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
+		CheckAtPath: e.Container.CheckStillAtPath, Pushes: e.Container, Consistent: &e.ConsistentReads, BeforeUpdate: e.CatchUpBeforeUpdate,
+		BeforeDecision: db.catchUpBeforeWriteCheck, Reopen: db.reopen, Fence: e.FenceCommits, WarnStale: &e.OnStaleRead,
 		Listen: func() (func(context.Context), error) { return db.listenForGuests(container.RankAny) },
 		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
-			inner, end, err := db.beginTask(ctx)
+			inner, end, err := db.beginCancelableCall(ctx)
 			if err != nil {
 				return nil, nil, withOp(op, err)
 			}
@@ -60,7 +60,7 @@ func (db *DB) Sealing() *container.Sealing { return db.engine().Container.Sealin
 // NewSealing returns the keys for a new database encrypted according to e, or nil for
 // an unencrypted one. It is for use within this module.
 func (e *Encryption) NewSealing() (*container.Sealing, error) {
-	return e.newFileSealing(seal.DefaultCost())
+	return e.keysForNewFile(seal.DefaultCost())
 }
 
 // Unseal unlocks the key of the named encrypted database, as Open does for a file. It
@@ -94,7 +94,7 @@ func (s Slots) Keys(key seal.Key) []Key {
 // returns StatusConflict if there are already ten.
 func (s Slots) Add(newSlot func() (seal.Slot, error)) (Slots, error) {
 	if len(s) >= seal.MaxSlots {
-		return nil, withOp(opAddKey, conflict("", "there are already %d keys, the maximum; remove one first", len(s)))
+		return nil, withOp(opAddKey, conflictError("", "there are already %d keys, the maximum; remove one first", len(s)))
 	}
 	slot, err := newSlot()
 	if err != nil {
@@ -121,9 +121,9 @@ func (s Slots) Remove(number int) (Slots, error) {
 	}
 	switch len(left) {
 	case len(s):
-		return nil, withOp(opRemoveKey, notFound("there is no key %d", number))
+		return nil, withOp(opRemoveKey, notFoundError("there is no key %d", number))
 	case 0:
-		return nil, withOp(opRemoveKey, conflict("", "key %d is the last one; without it nobody could open the database", number))
+		return nil, withOp(opRemoveKey, conflictError("", "key %d is the last one; without it nobody could open the database", number))
 	}
 	return left, nil
 }

@@ -18,16 +18,16 @@ import (
 // It returns StatusInvalidArgument when the entity is not a user entity, such as
 // the root's, and StatusNotFound when no node has it.
 func (v Tree) Get(entity int64) (Record, error) {
-	n, err := v.node(entity)
+	n, err := v.nodeByEntity(entity)
 	if err != nil {
 		return Record{}, err
 	}
 	return newRecord(&n), nil
 }
 
-// node implements Get, but returns the catalog's row instead of a Record.
-func (v Tree) node(entity int64) (catalog.Node, error) {
-	if err := v.checkEnabled(); err != nil {
+// nodeByEntity implements Get, but returns the catalog's row instead of a Record.
+func (v Tree) nodeByEntity(entity int64) (catalog.Node, error) {
+	if err := v.checkObjectsPluginEnabled(); err != nil {
 		return catalog.Node{}, withOp(opGet, err)
 	}
 	if err := checkEntity("entity", entity); err != nil {
@@ -47,7 +47,7 @@ func (v Tree) node(entity int64) (catalog.Node, error) {
 // the parent is a file, and StatusNotFound when there is no such child or the
 // parent does not exist.
 func (v Tree) Lookup(parent int64, name string) (Record, error) {
-	if err := v.checkEnabled(); err != nil {
+	if err := v.checkObjectsPluginEnabled(); err != nil {
 		return Record{}, withOp(opLookup, err)
 	}
 	if err := checkParent("parent", parent); err != nil {
@@ -63,7 +63,7 @@ func (v Tree) Lookup(parent int64, name string) (Record, error) {
 		if err != nil || found {
 			return err
 		}
-		return cmp.Or(tree.Directory(l, "parent", parent), notFound("directory %d has no child %s", parent, tree.Quote(name)))
+		return cmp.Or(tree.Directory(l, "parent", parent), notFoundError("directory %d has no child %s", parent, tree.Quote(name)))
 	})
 	if err != nil {
 		return Record{}, withOp(opLookup, err)
@@ -154,7 +154,7 @@ func (v Tree) childPages(parent int64, after string, describe func(*catalog.View
 // [Tree.Pin], it does not keep the revision from being forgotten.
 func (v Tree) atFixedRevision() (Tree, error) {
 	err := v.prepareRead()
-	if err == nil && v.revision == catalog.Live {
+	if err == nil && v.revision == catalog.LatestRevision {
 		v.revision, err = v.db.lastRevision(v.context())
 	}
 	return v, err
@@ -165,7 +165,7 @@ func (v Tree) atFixedRevision() (Tree, error) {
 // It returns StatusInvalidArgument when the entity is not a user entity, and
 // StatusNotFound when the node or one of its ancestors does not exist.
 func (v Tree) Path(entity int64) ([]string, error) {
-	if err := v.checkEnabled(); err != nil {
+	if err := v.checkObjectsPluginEnabled(); err != nil {
 		return nil, withOp(opPath, err)
 	}
 	if err := checkParent("entity", entity); err != nil {
@@ -191,7 +191,7 @@ func (v Tree) Files(digest Digest) ([]int64, error) {
 		if err != nil || !found {
 			return err
 		}
-		return view.Files(p.ID, 0, func(entity int64) bool {
+		return view.FilesWithPayload(p.ID, 0, func(entity int64) bool {
 			entities = append(entities, entity)
 			return true
 		})
@@ -206,7 +206,7 @@ func (v Tree) Files(digest Digest) ([]int64, error) {
 // argument in the error.
 func checkEntity(member string, entity int64) error {
 	if entity <= 0 {
-		return invalid("%s: %d is not a user entity; they begin at 1", member, entity)
+		return invalidArgumentError("%s: %d is not a user entity; they begin at 1", member, entity)
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func checkEntity(member string, entity int64) error {
 // error.
 func checkParent(member string, entity int64) error {
 	if entity < 0 {
-		return invalid("%s: %d is not an entity; 0 is the root directory", member, entity)
+		return invalidArgumentError("%s: %d is not an entity; 0 is the root directory", member, entity)
 	}
 	return nil
 }
@@ -296,7 +296,7 @@ func (v Tree) walk(entity int64) iter.Seq2[tree.Step, error] {
 		var start catalog.Node
 		if entity != catalog.Root {
 			var err error
-			if start, err = v.node(entity); err != nil {
+			if start, err = v.nodeByEntity(entity); err != nil {
 				yield(tree.Step{}, err)
 				return
 			}
@@ -392,9 +392,9 @@ func (v Tree) MakeDirectories(path string) (last Record, made bool, err error) {
 func checkNodeCount(nodes int) error {
 	switch {
 	case nodes == 0:
-		return invalid("nodes: the array is empty")
+		return invalidArgumentError("nodes: the array is empty")
 	case nodes > MaxNodes:
-		return invalid("nodes: %d nodes, at most %d fit in one commit", nodes, MaxNodes)
+		return invalidArgumentError("nodes: %d nodes, at most %d fit in one commit", nodes, MaxNodes)
 	}
 	return nil
 }
@@ -407,15 +407,15 @@ func (db *DB) createEdits(nodes []NewNode) ([]commit.Edit, error) {
 	for i := range nodes {
 		n := &nodes[i]
 		if err := n.check(nodes[:i]); err != nil {
-			return nil, invalid("nodes[%d].%v", i, err)
+			return nil, invalidArgumentError("nodes[%d].%v", i, err)
 		}
 		attributes, _, err := n.File.encode()
 		if err != nil {
-			return nil, invalid("nodes[%d].File: %v", i, err)
+			return nil, invalidArgumentError("nodes[%d].File: %v", i, err)
 		}
-		changes, err := db.attributeReplacements(n.Attributes, n.File)
+		changes, err := db.attributesToChanges(n.Attributes, n.File)
 		if err != nil {
-			return nil, invalid("nodes[%d].%v", i, err)
+			return nil, invalidArgumentError("nodes[%d].%v", i, err)
 		}
 		at := commit.Target{Entity: n.Parent, Under: n.Under, Names: []string{n.Name}}
 		edits[i] = commit.Edit{Verb: commit.Mkdir, At: at, New: true, File: attributes, Changes: changes}
@@ -438,11 +438,11 @@ func (n *NewNode) check(before []NewNode) error {
 	case n.Under == 0:
 		return nil
 	case n.Parent != 0:
-		return invalid("under: conflicts with parent; give only one")
+		return invalidArgumentError("under: conflicts with parent; give only one")
 	case n.Under < 0 || n.Under > len(before):
-		return invalid("under: %d is not the position of an earlier node; the first is 1", n.Under)
+		return invalidArgumentError("under: %d is not the position of an earlier node; the first is 1", n.Under)
 	case before[n.Under-1].Digest != nil:
-		return invalid("under: %d is the position of nodes[%d], a file, not a directory", n.Under, n.Under-1)
+		return invalidArgumentError("under: %d is the position of nodes[%d], a file, not a directory", n.Under, n.Under-1)
 	}
 	return nil
 }
@@ -495,7 +495,7 @@ func checkWriteArguments(entity, expected int64) error {
 		return err
 	}
 	if expected < 0 {
-		return invalid("expectedRevision: %d is negative; 0 skips the check", expected)
+		return invalidArgumentError("expectedRevision: %d is negative; 0 skips the check", expected)
 	}
 	return nil
 }
@@ -637,8 +637,8 @@ func (v Tree) Usage(entity int64) (total Usage, directories []Usage, err error) 
 // were interrupted or are still in progress. Repeating an upload reuses its bytes, and [ForgetOptions.Unnamed]
 // frees them. UnfinishedBytes reads the rows of all chunks, and returns the errors of [DB.Info].
 func (db *DB) UnfinishedBytes(ctx context.Context) (size int64, err error) {
-	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
-		size, err = v.LooseBytes()
+	err = db.view(ctx, catalog.LatestRevision, true, func(v *catalog.View) (err error) {
+		size, err = v.OrphanChunkBytes()
 		return err
 	})
 	return size, withOp("info", err)

@@ -49,7 +49,7 @@ func recordDocument(r Record, err error) (*Document, error) {
 // order. It keeps them all in memory; for directories of any size use
 // [Tree.Children], which has the same errors.
 func (v Objects) Children(parent int64) (*Document, error) {
-	if err := v.tree.checkEnabled(); err != nil {
+	if err := v.tree.checkObjectsPluginEnabled(); err != nil {
 		return nil, withOp(opChildren, err)
 	}
 	if err := checkParent("parent", parent); err != nil {
@@ -64,7 +64,7 @@ func (v Objects) Children(parent int64) (*Document, error) {
 			return true
 		})
 	}
-	err := v.tree.readOne(list)
+	err := v.tree.readSingleQuery(list)
 	if err == nil && len(items) == 0 {
 		// The directory may be empty, missing or a file. Check which, and list again in the same snapshot, since
 		// children may have been added meanwhile.
@@ -151,7 +151,7 @@ func (v Objects) Create(nodes *Document) (*Document, error) {
 func parseNodes(v dust.Value) ([]NewNode, error) {
 	items := v.Items()
 	if v.Kind() != dust.Array {
-		return nil, invalid("nodes: %v, want an array", v.Kind())
+		return nil, invalidArgumentError("nodes: %v, want an array", v.Kind())
 	}
 	if err := checkNodeCount(len(items)); err != nil {
 		return nil, err
@@ -170,7 +170,7 @@ func parseNodes(v dust.Value) ([]NewNode, error) {
 // parseNode converts one element of a Create request. label, such as "nodes[2]", names the element in errors.
 func parseNode(label string, v dust.Value) (n NewNode, err error) {
 	if v.Kind() != dust.Object {
-		return n, invalid("%s: %v, want an object", label, v.Kind())
+		return n, invalidArgumentError("%s: %v, want an object", label, v.Kind())
 	}
 	r := request.New(label, v)
 	n.Name = r.NeedText("name")
@@ -235,7 +235,7 @@ func (v Objects) History(entity int64) (*Document, error) {
 
 // parseDigest checks that the objects plugin is usable, and parses the digest argument of the operation op.
 func (v Objects) parseDigest(op, text string) (Digest, error) {
-	if err := v.tree.checkEnabled(); err != nil {
+	if err := v.tree.checkObjectsPluginEnabled(); err != nil {
 		return Digest{}, withOp(op, err)
 	}
 	d, err := digest.Parse(text)
@@ -299,7 +299,7 @@ func (v Objects) call(plugin, operation string, document *Document) (*Document, 
 // full name, such as "objects.get".
 func (v Objects) checkOperation(kind, plugin, operation string) (op string, err error) {
 	op = plugin + "." + operation
-	check := v.tree.checkEnabled
+	check := v.tree.checkObjectsPluginEnabled
 	switch operation {
 	case "create", "update", "move", "remove", "upload":
 		check = v.tree.checkWritable
@@ -308,7 +308,7 @@ func (v Objects) checkOperation(kind, plugin, operation string) (op string, err 
 		return op, withOp(op, err)
 	}
 	if plugin != PluginObjects {
-		return op, withOp(kind, invalid("plugin: %s is unknown; the only plugin is %s", tree.Quote(plugin), PluginObjects))
+		return op, withOp(kind, invalidArgumentError("plugin: %s is unknown; the only plugin is %s", tree.Quote(plugin), PluginObjects))
 	}
 	return op, nil
 }
@@ -317,9 +317,9 @@ func (v Objects) checkOperation(kind, plugin, operation string) (op string, err 
 func errNotCallable(operation string) error {
 	switch operation {
 	case "upload", "open":
-		return invalid("operation: %s opens a stream; use Stream rather than Call", tree.Quote(operation))
+		return invalidArgumentError("operation: %s opens a stream; use Stream rather than Call", tree.Quote(operation))
 	}
-	return invalid("operation: %s is not an objects operation", tree.Quote(operation))
+	return invalidArgumentError("operation: %s is not an objects operation", tree.Quote(operation))
 }
 
 // parseOperation reads an operation's parameters from r, and returns a function that runs the operation. It returns
@@ -409,7 +409,7 @@ func (v Objects) stream(plugin, operation string, document *Document) (*PluginSt
 		digest := r.NeedDigest("digest")
 		run = func() (*PluginStream, error) { return v.tree.open(digest) }
 	default:
-		return nil, withOp("stream", invalid("operation: %s is not an objects stream", tree.Quote(operation)))
+		return nil, withOp("stream", invalidArgumentError("operation: %s is not an objects stream", tree.Quote(operation)))
 	}
 	if r.End(); r.Err() != nil {
 		return nil, withOp(op, r.Err())
@@ -423,7 +423,7 @@ func newRequest(document *Document) (*request.Request, error) {
 		return nil, err
 	}
 	if v.Kind() != dust.Object {
-		return nil, invalid("the request is %v, want an object", v.Kind())
+		return nil, invalidArgumentError("the request is %v, want an object", v.Kind())
 	}
 	return request.New("", v), nil
 }

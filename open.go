@@ -40,16 +40,16 @@ func Open(path string, options *Options) (*DB, error) {
 	const op = "open"
 	o := options.withDefaults()
 	if o.MemoryBudget < 0 {
-		return nil, withOp(op, invalid("MemoryBudget: %d bytes; it cannot be negative", o.MemoryBudget))
+		return nil, withOp(op, invalidArgumentError("MemoryBudget: %d bytes; it cannot be negative", o.MemoryBudget))
 	}
 	if o.LockTimeout < 0 {
-		return nil, withOp(op, invalid("LockTimeout: %v; it cannot be negative", o.LockTimeout))
+		return nil, withOp(op, invalidArgumentError("LockTimeout: %v; it cannot be negative", o.LockTimeout))
 	}
 	if err := o.Compression.check(); err != nil {
 		return nil, withOp(op, err)
 	}
 	if o.Maintain && o.ReadOnly {
-		return nil, withOp(op, invalid("a database that is open read-only cannot be maintained; leave out one of the two options"))
+		return nil, withOp(op, invalidArgumentError("a database that is open read-only cannot be maintained; leave out one of the two options"))
 	}
 	if o.Temporary {
 		return openTemporary(path, o)
@@ -71,7 +71,7 @@ func Open(path string, options *Options) (*DB, error) {
 	}
 	mayBeWorker := o.Shared || o.ReadOnly
 	if err == nil && mayBeWorker {
-		db.reopenState.isBlank.Store(db.isBlank())
+		db.reopenState.isFileBlank.Store(db.isFileBlank())
 	}
 	if err == nil && o.Maintain {
 		db.activeCalls.Go(func() { _ = db.Maintain(db.ctx, &MaintainOptions{Zone: time.Local}) }) // fails only if db is closed already
@@ -101,11 +101,11 @@ func openDatabase(path string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, withOp("open", openError(path, err))
 	}
-	if o.predecessor != nil {
-		e.TakeOver(o.predecessor)
+	if o.formerGuestEngine != nil {
+		e.TakeOver(o.formerGuestEngine)
 	}
-	db := &DB{options: o, initialEngine: e, resources: make(map[resource]struct{})}
-	db.latest.Store(e)
+	db := &DB{options: o, initialEngine: e, openResources: make(map[openResource]struct{})}
+	db.currentEngine.Store(e)
 	db.ctx, db.cancel = context.WithCancelCause(context.Background())
 	return db, nil
 }
@@ -122,7 +122,7 @@ func openEngine(path string, o *Options, withoutLastCommit bool) (e *engine.Engi
 		Logger: o.Logger, Now: o.Now, Upgraded: o.upgradeNotifier(path, "tables"),
 		AcceptMissingChunks: o.AcceptMissingContent || o.AcceptMissingLog,
 	})
-	return e, errors.Is(err, container.ErrTruncated) && c.LastCommitInherited(), err
+	return e, errors.Is(err, container.ErrTruncated) && c.IsLastCommitFromRecovery(), err
 }
 
 func openContainer(path string, o *Options, withoutLastCommit bool) (*container.Container, error) {
@@ -133,16 +133,16 @@ func openContainer(path string, o *Options, withoutLastCommit bool) (*container.
 	create := !o.ReadOnly && !o.MustExist
 	var sealing *container.Sealing
 	if _, statErr := os.Lstat(path); create && errors.Is(statErr, fs.ErrNotExist) {
-		if sealing, err = o.Encryption.newFileSealing(o.passphraseCost()); err != nil {
+		if sealing, err = o.Encryption.keysForNewFile(o.passphraseCost()); err != nil {
 			return nil, err
 		}
 	}
 	c, err := container.Open(path, container.Options{
 		ReadOnly: o.ReadOnly, Create: create,
-		Credentials: credentials, Seal: sealing, Watch: o.watch,
+		Credentials: credentials, Encryption: sealing, NonceObserver: o.nonceObserver,
 		LockTimeout: o.LockTimeout, Logger: o.Logger,
-		Tentative: true, AcceptMissingLog: o.AcceptMissingLog, WithoutLastCommit: withoutLastCommit,
-		Upgraded: o.upgradeNotifier(path, "file"), Hook: o.hook,
+		DeferWrites: true, AcceptMissingLog: o.AcceptMissingLog, DiscardLastCommit: withoutLastCommit,
+		OnUpgrade: o.upgradeNotifier(path, "file"), Hook: o.fileOpHook,
 	})
 	if err != nil {
 		return nil, err
@@ -166,7 +166,7 @@ func openError(path string, err error) error {
 	case errors.Is(err, container.ErrLocked):
 		e.Status, e.Code = StatusConflict, CodeInUse
 		locked, known := errors.AsType[*container.LockedError](err)
-		if known && !locked.ByReader && locked.LockFile == "" && !container.RefusedAtOnce(err) {
+		if known && !locked.ByReader && locked.LockFile == "" && !container.FailedWithoutWaiting(err) {
 			e.Err = fmt.Errorf("%w; programs can write one file together if each opens it with the option shared (Shared in Go); a command with --upstream admits none", err)
 			if system.Windows {
 				e.Err = fmt.Errorf("%w; %w", err, container.ErrNoGuests)
@@ -231,7 +231,7 @@ const (
 func openTemporary(path string, o Options) (*DB, error) {
 	const op = "open"
 	if path != "" || o.ReadOnly || o.MustExist {
-		return nil, withOp(op, invalid("a temporary database is new, so its path must be empty, and it can be neither read-only nor required to exist"))
+		return nil, withOp(op, invalidArgumentError("a temporary database is new, so its path must be empty, and it can be neither read-only nor required to exist"))
 	}
 	dir, err := os.MkdirTemp("", temporaryPrefix)
 	if err != nil {
@@ -289,7 +289,7 @@ func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
 	if db.engine().IsGuest() || db.options.Shared {
 		return func(context.Context) {}, nil
 	}
-	if db.engine().Queue.HasUpstream() || db.engine().Catalog.IsLive() {
+	if db.engine().Queue.HasUpstream() || db.engine().Catalog.IsLiveReplica() {
 		db.options.Logger.Info("a database with an upstream accepts no guests", "path", db.engine().Container.Path())
 		return func(context.Context) {}, nil
 	}
@@ -298,7 +298,7 @@ func (db *DB) AcceptGuests() (stop func(context.Context), err error) {
 }
 
 // listenForGuests accepts guests of at least minRank until stop is called or the database is closed.
-func (db *DB) listenForGuests(minRank container.Rank) (stop func(context.Context), err error) {
+func (db *DB) listenForGuests(minRank container.GuestRank) (stop func(context.Context), err error) {
 	if system.Windows {
 		return nil, &Error{Status: StatusUnavailable, Err: container.ErrNoGuests}
 	}
@@ -359,7 +359,7 @@ func (o *Options) mayJoinAsGuest() bool { return o.Shared || o.Guest && o.Compre
 
 // guestRank returns the rank that a database with these options presents to a holder. The holder uses the rank to
 // decide whether to admit the guest.
-func (o *Options) guestRank() container.Rank {
+func (o *Options) guestRank() container.GuestRank {
 	switch {
 	case o.Shared:
 		return container.RankShared
@@ -370,7 +370,7 @@ func (o *Options) guestRank() container.Rank {
 }
 
 // minAdmittedRank returns the lowest guest rank that a holder with these options admits.
-func (o *Options) minAdmittedRank() container.Rank {
+func (o *Options) minAdmittedRank() container.GuestRank {
 	switch {
 	case !o.SharedOnly:
 		return container.RankAny
@@ -393,7 +393,7 @@ func openShared(path string, o Options) (*DB, error) {
 	if err != nil {
 		return nil, refusal
 	}
-	if !db.initialEngine.Catalog.IsLive() {
+	if !db.initialEngine.Catalog.IsLiveReplica() {
 		return nil, cmp.Or(db.Close(), refusal)
 	}
 	return db.joinHolder(time.Second)
@@ -402,13 +402,13 @@ func openShared(path string, o Options) (*DB, error) {
 // openOrJoin opens a file as a guest if the file has a holder that admits this process. Otherwise it opens the file
 // as the holder.
 func openOrJoin(path string, o Options) (db *DB, _ error) {
-	election := engine.Election{Path: path, Rank: o.guestRank(), LockTimeout: o.LockTimeout}
-	election.Hold = func(lockTimeout time.Duration) (err error) {
+	election := engine.Election{Path: path, GuestRank: o.guestRank(), LockTimeout: o.LockTimeout}
+	election.OpenAsHolder = func(lockTimeout time.Duration) (err error) {
 		db, err = openAsHolder(path, o, lockTimeout)
 		return err
 	}
 	if o.mayJoinAsGuest() {
-		election.Join = func(timeout time.Duration) (err error) {
+		election.OpenAsGuest = func(timeout time.Duration) (err error) {
 			db, err = openAsGuest(path, o, timeout)
 			return err
 		}
@@ -424,7 +424,7 @@ func openAsHolder(path string, o Options, lockTimeout time.Duration) (*DB, error
 	if err != nil || !o.Shared && (!o.SharedOnly || system.Windows) {
 		return db, err
 	}
-	if db.initialEngine.Catalog.IsLive() {
+	if db.initialEngine.Catalog.IsLiveReplica() {
 		if o.Shared {
 			return nil, cmp.Or(db.Close(), commit.NoHolderError())
 		}
@@ -443,24 +443,24 @@ func openAsHolder(path string, o Options, lockTimeout time.Duration) (*DB, error
 
 // findHolder is called when a guest has lost its holder. It connects to a new holder through dial, or opens the
 // file for writing and takes over. It implements engine.FindHolder.
-func (db *DB) findHolder(admitted container.Rank, dial func(context.Context) error) error {
+func (db *DB) findHolder(admitted container.GuestRank, dial func(context.Context) error) error {
 	o := db.options
 	o.Shared, o.MustExist, o.Compression = true, true, ""
 	o.SharedOnly = o.SharedOnly && admitted != container.RankAny
-	o.predecessor = db.initialEngine
+	o.formerGuestEngine = db.initialEngine
 	o.AcceptMissingLog, o.AcceptMissingContent = false, false // these options applied only to the file's state at the first Open
 	if db.Encrypted() {
 		o.Encryption = &Encryption{Like: db}
 	}
-	election := engine.Election{Path: db.initialEngine.Container.Path(), LockTimeout: o.LockTimeout, IsHolder: db.holderDB != nil}
-	election.Hold = func(lockTimeout time.Duration) error {
+	election := engine.Election{Path: db.initialEngine.Container.Path(), LockTimeout: o.LockTimeout, IsHolder: db.dbAfterTakeover != nil}
+	election.OpenAsHolder = func(lockTimeout time.Duration) error {
 		held, err := openAsHolder(election.Path, o, lockTimeout)
 		if err != nil {
 			return err
 		}
 		o.Logger.Debug("took over as the holder", "path", election.Path)
-		db.holderDB = held
-		db.latest.Store(held.initialEngine)
+		db.dbAfterTakeover = held
+		db.currentEngine.Store(held.initialEngine)
 		return nil
 	}
 	return election.ReplaceHolder(db.ctx, db.initialEngine, dial)

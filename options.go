@@ -102,14 +102,14 @@ type Options struct {
 	// disablesFastCommits makes Open turn the stored fast commits setting off. ParseOptions sets it for
 	// "fastCommits false".
 	disablesFastCommits bool
-	// predecessor is set when this open is a takeover: it is the engine of the guest that becomes the holder.
-	predecessor *engine.Engine
-	// hook lets tests observe every file operation before it reaches the disk.
-	hook container.Hook
-	// watch lets tests observe every nonce that is used for encryption.
-	watch seal.Watch
-	// cheapKeys makes key derivation from passphrases cheap, to speed up tests.
-	cheapKeys bool
+	// formerGuestEngine is set when this open is a takeover: it is the engine of the guest that becomes the holder.
+	formerGuestEngine *engine.Engine
+	// fileOpHook lets tests observe every file operation before it reaches the disk.
+	fileOpHook container.Hook
+	// nonceObserver lets tests observe every nonce that is used for encryption.
+	nonceObserver seal.Watch
+	// usesCheapKeyDerivation makes key derivation from passphrases cheap, to speed up tests.
+	usesCheapKeyDerivation bool
 }
 
 // Upgrade reports that one of a file's formats was upgraded to a newer version.
@@ -155,7 +155,7 @@ func (c Compression) check() error {
 	case "", CompressionNone, CompressionZstd:
 		return nil
 	}
-	return invalid("Compression: %q is neither %q nor %q", string(c), CompressionNone, CompressionZstd)
+	return invalidArgumentError("Compression: %q is neither %q nor %q", string(c), CompressionNone, CompressionZstd)
 }
 
 // ParseOptions reads options from a document such as plugins {objects {}}.

@@ -25,8 +25,8 @@ func ParseDigest(s string) (Digest, error) {
 	return d, withOp("digest", err)
 }
 
-// documentDigest returns the digest as documents show it: {#sha256 hex}.
-func documentDigest(d Digest) dust.Value {
+// digestToValue returns the digest as documents show it: {#sha256 hex}.
+func digestToValue(d Digest) dust.Value {
 	return dust.NewObject(dust.Member{Name: digest.Member, Value: dust.NewString(d.String())})
 }
 
@@ -122,7 +122,9 @@ func (u *Upload) Digest() (Digest, error) {
 func (u *Upload) Size() int64 { return u.pluginStream().Size() }
 
 // Deduplicated reports whether [Tree.PutUpload] found that an equal payload was already published.
-func (u *Upload) Deduplicated() bool { return u.pluginStream() != nil && u.stream.deduplicated.Load() }
+func (u *Upload) Deduplicated() bool {
+	return u.pluginStream() != nil && u.stream.wasDeduplicated.Load()
+}
 
 // Close abandons the upload unless it finished: nothing is published and its space is
 // reclaimed. It may be called again, and returns nil.
@@ -138,7 +140,7 @@ type Published struct {
 
 func (p Published) document() *Document {
 	return newDocument(dust.NewObject(
-		dust.Member{Name: "digest", Value: documentDigest(p.Digest)},
+		dust.Member{Name: "digest", Value: digestToValue(p.Digest)},
 		dust.Member{Name: "size", Value: dust.NewInt(p.Size)},
 		dust.Member{Name: "deduplicated", Value: dust.NewBool(p.Deduplicated)}))
 }
@@ -169,12 +171,12 @@ func (v Tree) Open(digest Digest) (*Reader, error) {
 }
 
 func (v Tree) open(digest Digest) (*PluginStream, error) {
-	return v.findAndOpen(func(*catalog.Lookup) (Digest, error) { return digest, nil })
+	return v.openPayloadStream(func(*catalog.Lookup) (Digest, error) { return digest, nil })
 }
 
-// findAndOpen opens a stream on the payload whose digest find returns. The lookup and the open see the same
+// openPayloadStream opens a stream on the payload whose digest find returns. The lookup and the open see the same
 // snapshot.
-func (v Tree) findAndOpen(find func(*catalog.Lookup) (Digest, error)) (*PluginStream, error) {
+func (v Tree) openPayloadStream(find func(*catalog.Lookup) (Digest, error)) (*PluginStream, error) {
 	r, err := v.newReader((*payload.Store).NewReader, find)
 	if err != nil {
 		return nil, withOp(opOpen, err)
@@ -186,7 +188,7 @@ func (v Tree) findAndOpen(find func(*catalog.Lookup) (Digest, error)) (*PluginSt
 type newReaderFunc func(*payload.Store, *catalog.Lookup, *catalog.Content) (*payload.Reader, error)
 
 // newReader uses open to create a reader of the payload whose digest find returns, within one snapshot. Unlike
-// findAndOpen, it does not wrap the reader in a stream.
+// openPayloadStream, it does not wrap the reader in a stream.
 func (v Tree) newReader(open newReaderFunc, find func(*catalog.Lookup) (Digest, error)) (r *payload.Reader, err error) {
 	discard := func() {
 		if r != nil {
@@ -210,8 +212,8 @@ func (v Tree) newReader(open newReaderFunc, find func(*catalog.Lookup) (Digest, 
 	if err != nil {
 		discard()
 	} else if v.waitsForMemory {
-		r.SetWaiting()
-		r.SetByChecksum(v.usesChecksums)
+		r.EnableWaitForMemory()
+		r.SetChecksumsOnly(v.verifiesChecksumsOnly)
 	}
 	return r, err
 }
@@ -228,7 +230,7 @@ func (r *Reader) pluginStream() *PluginStream {
 // content again, because damaged bytes would then get a valid digest of their own.
 func (r *Reader) VerifyDigests() {
 	if r.pluginStream() != nil {
-		r.stream.reader.SetByChecksum(false)
+		r.stream.reader.SetChecksumsOnly(false)
 	}
 }
 
@@ -297,14 +299,14 @@ func (v Tree) Manifest(digest Digest) (Manifest, error) {
 
 func (m *Manifest) value() dust.Value {
 	members := []dust.Member{
-		{Name: "digest", Value: documentDigest(m.Digest)},
+		{Name: "digest", Value: digestToValue(m.Digest)},
 		{Name: "size", Value: dust.NewInt(m.Size)},
 	}
 	if len(m.Chunks) > 0 {
 		chunks := make([]dust.Value, len(m.Chunks))
 		for i, c := range m.Chunks {
 			chunks[i] = dust.NewObject(
-				dust.Member{Name: "digest", Value: documentDigest(c.Digest)},
+				dust.Member{Name: "digest", Value: digestToValue(c.Digest)},
 				dust.Member{Name: "size", Value: dust.NewInt(c.Size)})
 		}
 		members = append(members, dust.Member{Name: "chunks", Value: dust.NewArray(chunks...)})
@@ -336,14 +338,14 @@ func (v Tree) Chunks(digest Digest) iter.Seq2[Chunk, error] {
 			}
 			at, count = end, count+int64(len(chunks))
 		}
-		if count != payload.Chunks {
-			yield(Chunk{}, withOp(opManifest, damaged(nil, "manifest of payload %v lists %d chunks, not %d", digest, count, payload.Chunks)))
+		if count != payload.ChunkCount {
+			yield(Chunk{}, withOp(opManifest, corruptionError(nil, "manifest of payload %v lists %d chunks, not %d", digest, count, payload.ChunkCount)))
 		}
 	}
 }
 
 func (v Tree) payloadInfo(digest Digest) (p catalog.Payload, err error) {
-	err = v.readOne(func(view *catalog.View) (err error) {
+	err = v.readSingleQuery(func(view *catalog.View) (err error) {
 		p, err = tree.Payload(view, "digest", digest)
 		return err
 	})

@@ -16,8 +16,8 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// maxProblems bounds the problems that a report keeps.
-const maxProblems = 1000
+// maxReportedProblems bounds the problems that a report keeps.
+const maxReportedProblems = 1000
 
 // CheckOptions are the options of [DB.Check]. A nil pointer means the zero value.
 type CheckOptions struct {
@@ -66,7 +66,7 @@ func (db *DB) Check(ctx context.Context, options *CheckOptions) (*CheckReport, e
 	o, r := orZero(options), new(CheckReport)
 	problem := func(err error) {
 		err = asError(err)
-		if r.Damaged++; len(r.Problems) < maxProblems {
+		if r.Damaged++; len(r.Problems) < maxReportedProblems {
 			r.Problems = append(r.Problems, err)
 		}
 		if o.Problem != nil {
@@ -74,7 +74,7 @@ func (db *DB) Check(ctx context.Context, options *CheckOptions) (*CheckReport, e
 		}
 	}
 	progress := adaptCallback(o.Progress, func(p engine.ChunkProgress) CheckProgress { return CheckProgress(p) })
-	return r, db.runTask(ctx, "check", func(ctx context.Context) error {
+	return r, db.runCancelableCall(ctx, "check", func(ctx context.Context) error {
 		saw, err := db.engine().Check(ctx, engine.CheckOptions{Progress: progress, Problem: problem})
 		r.CheckProgress, r.Missing = CheckProgress(saw.ChunkProgress), saw.Missing
 		r.Payloads, r.Nodes, r.Versions, r.Transactions = saw.Payloads, saw.Nodes, saw.Versions, saw.Transactions
@@ -201,8 +201,8 @@ type RepairOptions struct {
 	Database  *DB
 	Directory string
 
-	// hook lets tests observe every file operation before it reaches the disk.
-	hook container.Hook
+	// fileOpHook lets tests observe every file operation before it reaches the disk.
+	fileOpHook container.Hook
 }
 
 // RepairReport describes what a repair recovered, and what was lost.
@@ -233,14 +233,14 @@ func Repair(ctx context.Context, path string, options *RepairOptions) (*RepairRe
 		otherDatabase = o.Database.Tree().WithContext(ctx).openContent
 	}
 	done, err := engine.Repair(ctx, path, engine.RepairOptions{
-		Credentials: credentials, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Hook: o.hook,
-		Copies:   engine.FindCopies(ctx, otherDatabase, o.Directory),
-		Progress: adaptCallback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
+		Credentials: credentials, Logger: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)), Hook: o.fileOpHook,
+		OpenIntactCopy: engine.FindCopies(ctx, otherDatabase, o.Directory),
+		Progress:       adaptCallback(o.Progress, func(p engine.SalvageProgress) SalvageProgress { return SalvageProgress(p) }),
 	})
 	if err != nil {
 		return nil, withOp(op, err)
 	}
-	return &RepairReport{*newSalvageReport(done.Found, done.Plan), done.DamagedPath, done.StillRead}, nil
+	return &RepairReport{*newSalvageReport(done.Found, done.Plan), done.DamagedPath, done.IsOpenElsewhere}, nil
 }
 
 func newSalvageReport(f *salvage.Found, p *salvage.Plan) *SalvageReport {
@@ -255,7 +255,7 @@ func newSalvageReport(f *salvage.Found, p *salvage.Plan) *SalvageReport {
 		r.Bytes += payload.Size
 	}
 	for _, c := range f.Chunks {
-		if !c.Local() {
+		if !c.IsLocal() {
 			r.MissingChunks++
 		}
 	}
@@ -299,7 +299,7 @@ func (db *DB) Heal(ctx context.Context, options *HealOptions) (*HealReport, erro
 	const op = "heal"
 	o := orZero(options)
 	if o.Database == nil && o.Directory == "" {
-		return nil, withOp(op, invalid("name a Database or a Directory to heal from"))
+		return nil, withOp(op, invalidArgumentError("name a Database or a Directory to heal from"))
 	}
 	if o.Directory != "" {
 		if _, err := os.Stat(o.Directory); errors.Is(err, fs.ErrNotExist) {
@@ -316,9 +316,9 @@ func (db *DB) Heal(ctx context.Context, options *HealOptions) (*HealReport, erro
 		return report, nil
 	}
 	target := db.Tree().WithContext(ctx)
-	h := engine.Healer{Open: target.openContent, Store: target.reupload, Wanted: make(map[Digest]int64)}
+	h := engine.Healer{OpenDamaged: target.openContent, Upload: target.reupload, DamagedPayloadSizes: make(map[Digest]int64)}
 	for _, p := range before.DamagedPayloads {
-		h.Wanted[p.Digest] = p.Size
+		h.DamagedPayloadSizes[p.Digest] = p.Size
 	}
 	if o.Database != nil {
 		err = h.FromDatabase(o.Database.Tree().WithContext(ctx).openContent)
@@ -334,7 +334,7 @@ func (db *DB) Heal(ctx context.Context, options *HealOptions) (*HealReport, erro
 	}
 	// Payloads share chunks, so one that was not found may have been healed with another.
 	report.NotFound = slices.DeleteFunc(slices.Clone(report.After.DamagedPayloads), func(p DamagedPayload) bool {
-		_, wanted := h.Wanted[p.Digest]
+		_, wanted := h.DamagedPayloadSizes[p.Digest]
 		return !wanted
 	})
 	return report, nil
@@ -388,8 +388,8 @@ type BackupProgress = CheckProgress
 // says that another backup is writing to the same path.
 func (db *DB) Backup(ctx context.Context, path string, options *BackupOptions) error {
 	progress := adaptCallback(orZero(options).Progress, func(p engine.ChunkProgress) BackupProgress { return BackupProgress(p) })
-	return db.runTask(ctx, "backup", func(ctx context.Context) error {
-		if err := db.beforeRead(ctx, catalog.Live); err != nil {
+	return db.runCancelableCall(ctx, "backup", func(ctx context.Context) error {
+		if err := db.catchUpBeforeRead(ctx, catalog.LatestRevision); err != nil {
 			return err
 		}
 		return db.engine().Backup(ctx, path, progress)

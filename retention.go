@@ -144,21 +144,21 @@ func (db *DB) Forget(ctx context.Context, options *ForgetOptions) (*ForgetReport
 // forget implements Forget and its variants. It copies the caller's options o into with, which has the variant's
 // own settings, and runs the engine's forget.
 func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engine.ForgetOptions) (report *engine.ForgetReport, err error) {
-	with.Policy, with.Stored, with.Zone = o.policy(), o.Stored, o.Zone
-	with.Unnamed, with.Grace, with.Detach, with.DryRun = o.Unnamed, o.Grace, o.Detach, o.DryRun
-	with.DetachFrom = o.DetachFrom
+	with.Policy, with.UsesStoredRules, with.Zone = o.policy(), o.Stored, o.Zone
+	with.DeletesUnreferenced, with.GracePeriod, with.DetachAllRemotes, with.DryRun = o.Unnamed, o.Grace, o.Detach, o.DryRun
+	with.DetachRemote = o.DetachFrom
 	if o.Revision != 0 {
 		with.Revisions = []int64{o.Revision}
 	}
 	selects := !with.Policy.Empty() || o.Stored || o.Unnamed || o.Revision != 0 || with.Purge != nil || with.Versions != nil
-	selects = selects || o.Detach || o.DetachFrom != "" || with.EndSeries != nil
+	selects = selects || o.Detach || o.DetachFrom != "" || with.SeriesToEnd != nil
 	if !selects || o.KeepWithin < 0 {
 		return nil, withOp(op, errKeepsNothing())
 	}
-	if with.In, err = o.canonicalIn(); err != nil {
+	if with.ScopePath, err = o.canonicalScopePath(); err != nil {
 		return nil, withOp(op, err)
 	}
-	err = db.runTask(ctx, op, func(ctx context.Context) (err error) {
+	err = db.runCancelableCall(ctx, op, func(ctx context.Context) (err error) {
 		if !o.DryRun {
 			err = db.checkWritable()
 		}
@@ -170,8 +170,8 @@ func (db *DB) forget(ctx context.Context, op string, o ForgetOptions, with engin
 	return report, err
 }
 
-// canonicalIn returns o.In in the canonical form that runs record, or "" if o.In is empty.
-func (o *ForgetOptions) canonicalIn() (string, error) {
+// canonicalScopePath returns o.In in the canonical form that runs record, or "" if o.In is empty.
+func (o *ForgetOptions) canonicalScopePath() (string, error) {
 	if o.In == "" {
 		return "", nil
 	}
@@ -179,18 +179,18 @@ func (o *ForgetOptions) canonicalIn() (string, error) {
 }
 
 func errKeepsNothing() error {
-	return invalid("the options keep nothing; set KeepLast to 1 to keep only the latest revision")
+	return invalidArgumentError("the options keep nothing; set KeepLast to 1 to keep only the latest revision")
 }
 
 func newForgetReport(from *engine.ForgetReport) *ForgetReport {
-	gone := from.Freed
+	gone := from.FreedCounts
 	r := &ForgetReport{
 		Versions: gone.Versions, Payloads: gone.Payloads, PayloadBytes: gone.PayloadBytes,
 		Chunks: gone.Chunks, ChunkBytes: gone.ChunkBytes, ContentBytes: gone.ContentBytes,
-		LeftChunks: from.LeftChunks, LeftBytes: from.LeftBytes, Series: newSeries(from.Series), Overridden: from.Overridden,
+		LeftChunks: from.RemainingChunks, LeftBytes: from.RemainingBytes, Series: newSeries(from.Series), Overridden: from.Overridden,
 		LostPuts: from.LostPuts,
 	}
-	for i, path := range from.Deleted {
+	for i, path := range from.DeletedPathPerSeries {
 		r.Series[i].Deleted = path
 	}
 	for i, commit := range from.Commits {
@@ -221,14 +221,14 @@ func (db *DB) SetRetention(ctx context.Context, options *ForgetOptions) error {
 		return withOp(op, db.storeRules(ctx, func(*catalog.View) (retain.Rules, error) { return retain.Rules{}, nil }))
 	}
 	policy := options.policy()
-	in, err := options.canonicalIn()
+	in, err := options.canonicalScopePath()
 	switch {
 	case err != nil:
 		return withOp(op, err)
 	case policy.Empty() || options.KeepWithin < 0:
 		return withOp(op, errKeepsNothing())
 	case in != "" && options.Unnamed:
-		return withOp(op, invalid("content without a name has no path, so only the general policy can free it"))
+		return withOp(op, invalidArgumentError("content without a name has no path, so only the general policy can free it"))
 	}
 	return withOp(op, db.storeRules(ctx, func(v *catalog.View) (retain.Rules, error) {
 		rules, err := tree.StoredRules(v)
@@ -276,11 +276,11 @@ func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain
 	}
 	// A service stores its policy at every start. So compare with a plain read first: an unchanged policy must not
 	// wait for the write lock, and must work while the bucket is unreachable.
-	if db.engine().Catalog.IsLive() || !db.engine().Queue.HasUpstream() {
-		_ = db.beforeDecision(ctx) // if the bucket is unreachable, compare with the local file's policy
+	if db.engine().Catalog.IsLiveReplica() || !db.engine().Queue.HasUpstream() {
+		_ = db.catchUpBeforeWriteCheck(ctx) // if the bucket is unreachable, compare with the local file's policy
 		differs := true
-		err := db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
-			_, differs, err = changedRules(v, change)
+		err := db.view(ctx, catalog.LatestRevision, true, func(v *catalog.View) (err error) {
+			_, differs, err = encodeUpdatedRules(v, change)
 			return err
 		})
 		if err == nil && !differs {
@@ -288,7 +288,7 @@ func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain
 		}
 	}
 	_, err := db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		value, differs, err := changedRules(&p.Tx().View, change)
+		value, differs, err := encodeUpdatedRules(&p.Tx().View, change)
 		if err == nil && differs {
 			p.Annotate(tree.AttributePolicy, value)
 		}
@@ -297,9 +297,9 @@ func (db *DB) storeRules(ctx context.Context, change func(*catalog.View) (retain
 	return err
 }
 
-// changedRules calls change, and returns the resulting retention rules in their stored encoding (nil if there are
+// encodeUpdatedRules calls change, and returns the resulting retention rules in their stored encoding (nil if there are
 // none). differs reports whether v stores different rules.
-func changedRules(v *catalog.View, change func(*catalog.View) (retain.Rules, error)) (value []byte, differs bool, err error) {
+func encodeUpdatedRules(v *catalog.View, change func(*catalog.View) (retain.Rules, error)) (value []byte, differs bool, err error) {
 	rules, err := change(v)
 	stored, _ := tree.StoredRules(v) // ignore the error, so that unreadable rules can be removed
 	rules.Interrupted = stored.Interrupted
@@ -330,14 +330,14 @@ func (db *DB) Retention() (*ForgetOptions, error) {
 // Retentions returns all stored policies: first the general policy, if there is one, and then the per-path
 // policies, sorted by In. Its errors are those of [DB.Retention].
 func (db *DB) Retentions() (all []ForgetOptions, err error) {
-	if err := db.beforeRead(context.Background(), catalog.Live); err != nil {
+	if err := db.catchUpBeforeRead(context.Background(), catalog.LatestRevision); err != nil {
 		return nil, withOp("retention", err)
 	}
 	rules, err := db.storedRules()
 	if err != nil {
 		return nil, withOp("retention", err)
 	}
-	return retentionsOf(rules), nil
+	return rulesToForgetOptions(rules), nil
 }
 
 // Retentions returns the policies that were stored at the snapshot's revision, like [DB.Retentions].
@@ -345,19 +345,19 @@ func (s *Snapshot) Retentions() (all []ForgetOptions, err error) {
 	at := s.Tree()
 	err = at.db.view(context.Background(), at.revision, true, func(v *catalog.View) error {
 		rules, err := tree.StoredRules(v)
-		all = retentionsOf(rules)
+		all = rulesToForgetOptions(rules)
 		return err
 	})
 	return all, withOp("retention", err)
 }
 
-func retentionsOf(rules retain.Rules) (all []ForgetOptions) {
+func rulesToForgetOptions(rules retain.Rules) (all []ForgetOptions) {
 	if !rules.Policy.Empty() {
-		all = append(all, optionsOf(rules.Policy))
+		all = append(all, policyToForgetOptions(rules.Policy))
 		all[0].Unnamed = rules.Unnamed
 	}
 	for _, in := range slices.Sorted(maps.Keys(rules.In)) {
-		options := optionsOf(rules.In[in])
+		options := policyToForgetOptions(rules.In[in])
 		options.In = in
 		all = append(all, options)
 	}
@@ -365,14 +365,14 @@ func retentionsOf(rules retain.Rules) (all []ForgetOptions) {
 }
 
 func (db *DB) storedRules() (rules retain.Rules, err error) {
-	err = db.view(context.Background(), catalog.Live, false, func(v *catalog.View) (err error) {
+	err = db.view(context.Background(), catalog.LatestRevision, false, func(v *catalog.View) (err error) {
 		rules, err = tree.StoredRules(v)
 		return err
 	})
 	return rules, err
 }
 
-func optionsOf(p retain.Policy) ForgetOptions {
+func policyToForgetOptions(p retain.Policy) ForgetOptions {
 	return ForgetOptions{
 		KeepLast: p.Last, KeepHourly: p.Hourly, KeepDaily: p.Daily, KeepWeekly: p.Weekly,
 		KeepMonthly: p.Monthly, KeepYearly: p.Yearly, KeepWithin: p.Within,
@@ -414,8 +414,8 @@ type Series struct {
 // runs that the stored policies keep. zone defines the start of a day; nil means UTC. Series changes nothing, and
 // returns the errors of [DB.Retention].
 func (db *DB) Series(ctx context.Context, zone *time.Location) (list []Series, err error) {
-	err = db.runTask(ctx, "series", func(ctx context.Context) error {
-		choice, err := db.engine().Choose(ctx, engine.ForgetOptions{Stored: true, Zone: zone})
+	err = db.runCancelableCall(ctx, "series", func(ctx context.Context) error {
+		choice, err := db.engine().ChooseRetainedRevisions(ctx, engine.ForgetOptions{UsesStoredRules: true, Zone: zone})
 		if err == nil {
 			list = newSeries(choice.Series)
 		}
@@ -434,7 +434,7 @@ func (db *DB) EndSeries(ctx context.Context, ids []string, options *ForgetOption
 	if len(ids) == 0 {
 		ids = []string{""}
 	}
-	report, err := db.forget(ctx, "end_series", orZero(options), engine.ForgetOptions{EndSeries: ids})
+	report, err := db.forget(ctx, "end_series", orZero(options), engine.ForgetOptions{SeriesToEnd: ids})
 	if err != nil {
 		return nil, err
 	}
@@ -466,7 +466,7 @@ type Place struct {
 // Places returns the remotes that are recorded in the file. It contacts none of them, and is safe for concurrent
 // use. It returns StatusCanceled and StatusClosed.
 func (db *DB) Places(ctx context.Context) (list []Place, err error) {
-	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) error {
+	err = db.view(ctx, catalog.LatestRevision, true, func(v *catalog.View) error {
 		remotes, err := db.engine().Remotes(v)
 		for _, p := range remotes {
 			list = append(list, Place{Name: p.Name, Origin: p.Origin, Revision: p.Bookmark.Revision})
@@ -495,7 +495,7 @@ func (db *DB) ForgetVersions(ctx context.Context, versions []Record) (*ForgetRep
 // CheckForgetVersions returns the error with which [DB.ForgetVersions] would refuse these versions, or nil. It
 // changes nothing, and reads only the histories of the affected files.
 func (db *DB) CheckForgetVersions(ctx context.Context, versions []Record) error {
-	return withOp("forget_versions", db.view(ctx, catalog.Live, true, func(v *catalog.View) error {
+	return withOp("forget_versions", db.view(ctx, catalog.LatestRevision, true, func(v *catalog.View) error {
 		return tree.CheckDrop(v, versionIDs(versions))
 	}))
 }

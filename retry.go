@@ -15,9 +15,9 @@ import (
 // RetryTimeout is how long [Tree.Atomically] keeps retrying if the tree's context has no deadline.
 const RetryTimeout = 30 * time.Second
 
-// deadlineSkew is how much earlier than the context itself a write may report that the context's deadline has
+// deadlineTolerance is how much earlier than the context itself a write may report that the context's deadline has
 // passed.
-const deadlineSkew = 100 * time.Millisecond
+const deadlineTolerance = 100 * time.Millisecond
 
 // Retry provides the retry loop of [Tree.Atomically] to a caller that cannot pass a function: [Retry.Next] returns
 // the batch for each try. A Retry must be used by one goroutine at a time.
@@ -29,7 +29,7 @@ type Retry struct {
 	lastBatch     *Batch
 	lastConflict  error // the most recent conflict that another writer caused
 	conflictCount int
-	streamGuard   commit.StreamGuard
+	streamGuard   commit.ConsumedStreamDetector
 }
 
 // NewRetry returns the [Retry] for one transaction. The caller must close it.
@@ -47,12 +47,12 @@ func (v Tree) NewRetry() *Retry {
 // Next returns the error that [Tree.Atomically] would.
 func (r *Retry) Next(failure error) (*Batch, error) {
 	if r.lastBatch != nil { // examine failure first, so that no other error can hide CodeUnknownOutcome
-		if err := r.endTry(failure); err != nil {
+		if err := r.endAttempt(failure); err != nil {
 			return nil, err
 		}
 	}
 	b := r.tree.NewBatch(nil)
-	b.try = new(commit.Try)
+	b.retryAttempt = new(commit.TransactionTry)
 	if r.lastBatch != nil && b.Err() == nil {
 		if err := r.prepareRetry(b); err != nil {
 			_ = b.Close() // Close never fails
@@ -66,16 +66,16 @@ func (r *Retry) Next(failure error) (*Batch, error) {
 	return b, nil
 }
 
-// endTry closes the previous try's batch. It returns nil if another try may succeed despite failure, and otherwise
+// endAttempt closes the previous try's batch. It returns nil if another try may succeed despite failure, and otherwise
 // the transaction's final error.
-func (r *Retry) endTry(failure error) error {
+func (r *Retry) endAttempt(failure error) error {
 	last := r.lastBatch
 	_ = last.Close() // Close never fails
 	e, known := errors.AsType[*Error](failure)
 	if !known || e.Code != CodeStaleRevision || !last.Retryable() {
 		return r.finalError(cmp.Or(failure, errBatchEnded()))
 	}
-	if !last.try.AsksForRepeat() {
+	if !last.retryAttempt.NeedsRetry() {
 		r.lastConflict = failure
 		r.conflictCount++
 	}
@@ -85,8 +85,8 @@ func (r *Retry) endTry(failure error) error {
 // prepareRetry sets b up as the next try. It waits for the turn (the write lock), unless the try is a rehearsal,
 // which is never committed. An error is the transaction's final error.
 func (r *Retry) prepareRetry(b *Batch) error {
-	*b.try = r.streamGuard.Next(r.lastBatch.try)
-	if b.try.IsRehearsal() {
+	*b.retryAttempt = r.streamGuard.Next(r.lastBatch.retryAttempt)
+	if b.retryAttempt.IsComparisonRun() {
 		return nil
 	}
 	if err := r.awaitTurn(b); err != nil {
@@ -105,7 +105,7 @@ func (r *Retry) awaitTurn(b *Batch) error {
 	// If the transaction's function writes outside its batch, that write blocks on the batch's own turn until the
 	// turn expires. Limit the turn to half of the remaining time, so that the function can still finish.
 	deadline, _ := r.deadlineCtx.Deadline()
-	patience := min(commit.Patience, time.Until(deadline)/2)
+	patience := min(commit.AutomaticTurnTimeout, time.Until(deadline)/2)
 	if patience <= 0 {
 		return context.DeadlineExceeded
 	}
@@ -115,7 +115,7 @@ func (r *Retry) awaitTurn(b *Batch) error {
 // finalError returns the last conflict if err reports that the retry deadline has passed. Otherwise, or if there
 // was no conflict, it returns err.
 func (r *Retry) finalError(err error) error {
-	if errors.Is(err, context.DeadlineExceeded) && clock.Sleep(r.deadlineCtx, deadlineSkew) != nil {
+	if errors.Is(err, context.DeadlineExceeded) && clock.Sleep(r.deadlineCtx, deadlineTolerance) != nil {
 		return cmp.Or(r.lastConflict, err)
 	}
 	return err
@@ -126,7 +126,7 @@ func (r *Retry) Close() {
 	r.cancel()
 	if r.lastBatch != nil {
 		_ = r.lastBatch.Close() // Close never fails
-		r.streamGuard.Close(r.lastBatch.try)
+		r.streamGuard.Close(r.lastBatch.retryAttempt)
 	}
 }
 
@@ -135,17 +135,17 @@ func (r *Retry) Close() {
 func (b *Batch) Retryable() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.try.AsksForRepeat() {
+	if b.retryAttempt.NeedsRetry() {
 		return true
 	}
 	now, _ := b.tree.withoutCatchUp().atFixedRevision() // the next batch will report any error
-	return now.revision != b.startRevision && !b.wasStaleAtStart
+	return now.revision != b.startRevision && !b.expectedRevisionWasStale
 }
 
-// expectedStaleAtStart reports whether the revision that edit index expects was already stale when the batch began.
+// wasExpectedRevisionStale reports whether the revision that edit index expects was already stale when the batch began.
 // If it was not, the caller may have read that revision outside the batch, and a retry would read the new one. b.mu
 // must be held.
-func (b *Batch) expectedStaleAtStart(index int) bool {
+func (b *Batch) wasExpectedRevisionStale(index int) bool {
 	expected := b.edits[index].Expected
 	if expected == 0 || expected > b.startRevision {
 		return false

@@ -31,7 +31,7 @@ type Snapshot struct {
 // It returns StatusClosed when the database is closed, and
 // StatusEvaluationFailed when stored metadata is damaged.
 func (db *DB) Snapshot() (*Snapshot, error) {
-	if err := db.beforeRead(context.Background(), catalog.Live); err != nil {
+	if err := db.catchUpBeforeRead(context.Background(), catalog.LatestRevision); err != nil {
 		return nil, withOp("snapshot", err)
 	}
 	last, err := db.lastRevision(context.Background())
@@ -46,7 +46,7 @@ func (db *DB) lastRevision(ctx context.Context) (last int64, err error) {
 		return 0, err
 	}
 	defer db.activeCalls.Done()
-	err = db.engine().Catalog.WithLookup(ctx, catalog.Live, func(l *catalog.Lookup) (err error) {
+	err = db.engine().Catalog.WithLookup(ctx, catalog.LatestRevision, func(l *catalog.Lookup) (err error) {
 		last, err = l.LastRevision()
 		return err
 	})
@@ -61,7 +61,7 @@ func (db *DB) lastRevision(ctx context.Context) (last int64, err error) {
 // StatusNotFound when it is later than the last commit, and with CodeForgotten when
 // it was forgotten, and StatusClosed.
 func (db *DB) AsOf(revision int64) (*Snapshot, error) {
-	return db.findSnapshot("as_of", revision, func(v *catalog.View) (int64, error) { return revision, v.Readable(revision) })
+	return db.findSnapshot("as_of", revision, func(v *catalog.View) (int64, error) { return revision, v.CheckRevisionReadable(revision) })
 }
 
 // KeptFrom returns a view of the first revision at or after the given one that was not forgotten. Use it to read a
@@ -69,7 +69,7 @@ func (db *DB) AsOf(revision int64) (*Snapshot, error) {
 //
 // Its errors are those of AsOf, except CodeForgotten.
 func (db *DB) KeptFrom(revision int64) (*Snapshot, error) {
-	return db.findSnapshot("kept_from", revision, func(v *catalog.View) (int64, error) { return v.KeptFrom(revision) })
+	return db.findSnapshot("kept_from", revision, func(v *catalog.View) (int64, error) { return v.FirstKeptAtOrAfter(revision) })
 }
 
 // KeptBefore returns a view of the last revision before the given one that was not forgotten. That is the closest
@@ -77,13 +77,13 @@ func (db *DB) KeptFrom(revision int64) (*Snapshot, error) {
 //
 // Its errors are those of AsOf, except CodeForgotten.
 func (db *DB) KeptBefore(revision int64) (*Snapshot, error) {
-	return db.findSnapshot("kept_before", revision, func(v *catalog.View) (int64, error) { return v.KeptBefore(revision) })
+	return db.findSnapshot("kept_before", revision, func(v *catalog.View) (int64, error) { return v.LastKeptBefore(revision) })
 }
 
 // findSnapshot checks that revision has been committed, and returns a snapshot at the revision that find returns.
 func (db *DB) findSnapshot(op string, revision int64, find func(*catalog.View) (int64, error)) (*Snapshot, error) {
 	if revision < 0 {
-		return nil, withOp(op, invalid("revision: %d is negative", revision))
+		return nil, withOp(op, invalidArgumentError("revision: %d is negative", revision))
 	}
 	s := &Snapshot{db: db}
 	err := db.viewCaughtUpTo(revision, func(v *catalog.View) error {
@@ -103,7 +103,7 @@ func (db *DB) findSnapshot(op string, revision int64, find func(*catalog.View) (
 func checkCommitted(v *catalog.View, revision int64) error {
 	last, err := v.LastRevision()
 	if err == nil && (revision < 0 || revision > last) {
-		err = notFound("revision %d: the last commit is %d", revision, last)
+		err = notFoundError("revision %d: the last commit is %d", revision, last)
 	}
 	return err
 }
@@ -164,7 +164,7 @@ func (db *DB) SetTag(ctx context.Context, name string, revision int64) error {
 	_, err = db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
 		err := checkCommitted(&p.Tx().View, revision)
 		if err == nil {
-			err = p.Tx().Readable(revision)
+			err = p.Tx().CheckRevisionReadable(revision)
 		}
 		if err == nil {
 			p.Annotate(tree.TagPrefix+name, value)
@@ -225,7 +225,7 @@ func (db *DB) RevisionAt(when time.Time) (int64, error) {
 		at, found, err := v.RevisionAt(when)
 		revision = at
 		if err == nil && !found {
-			err = notFound("nothing was committed by %v", when.Format(time.RFC3339))
+			err = notFoundError("nothing was committed by %v", when.Format(time.RFC3339))
 		}
 		return err
 	})
@@ -236,11 +236,11 @@ func (db *DB) RevisionAt(when time.Time) (int64, error) {
 // transaction's facts. It returns StatusNotFound when the transaction log has no such transaction.
 func (db *DB) RevisionTime(revision int64) (at time.Time, err error) {
 	err = db.viewCaughtUpTo(revision, func(v *catalog.View) error {
-		when, found, err := v.Time(revision)
+		when, found, err := v.CommitTime(revision)
 		if found {
 			at = when
 		} else if err == nil {
-			err = notFound("revision %d: the log has no such transaction", revision)
+			err = notFoundError("revision %d: the log has no such transaction", revision)
 		}
 		return err
 	})
@@ -276,7 +276,7 @@ func (t *Transaction) TagNames() []string {
 
 func checkMessage(text string) error {
 	if len(text) > MaxMessageLength || !utf8.ValidString(text) {
-		return invalid("message: has %d bytes; it must be at most %d bytes of valid UTF-8", len(text), MaxMessageLength)
+		return invalidArgumentError("message: has %d bytes; it must be at most %d bytes of valid UTF-8", len(text), MaxMessageLength)
 	}
 	return nil
 }
@@ -290,7 +290,7 @@ func checkMessage(text string) error {
 // and StatusClosed. Calling unpin again does nothing.
 func (s *Snapshot) Pin(ctx context.Context) (unpin func(), err error) {
 	db := s.Tree().db
-	err = db.runTask(ctx, "pin", func(ctx context.Context) (err error) {
+	err = db.runCancelableCall(ctx, "pin", func(ctx context.Context) (err error) {
 		unpin, err = db.engine().PinAndVerify(ctx, s.revision)
 		return err
 	})
@@ -324,7 +324,7 @@ func (v Tree) Pin() (_ Tree, unpin func(), _ error) {
 // PinHistory keeps all revisions from being forgotten, including future ones, until unpin is called. Otherwise it
 // behaves like [Snapshot.Pin].
 func (db *DB) PinHistory(ctx context.Context) (unpin func(), err error) {
-	err = db.runTask(ctx, "pin", func(ctx context.Context) (err error) {
+	err = db.runCancelableCall(ctx, "pin", func(ctx context.Context) (err error) {
 		unpin, err = db.engine().PinHistory(ctx)
 		return err
 	})
@@ -358,7 +358,7 @@ func (db *DB) ReadHistory(ctx context.Context, read func() error) error {
 
 // forgetGeneration returns a value that changes with every forget.
 func (db *DB) forgetGeneration(ctx context.Context) (generation catalog.ForgetGeneration, err error) {
-	err = db.view(ctx, catalog.Live, true, func(v *catalog.View) (err error) {
+	err = db.view(ctx, catalog.LatestRevision, true, func(v *catalog.View) (err error) {
 		generation, err = v.ForgetGeneration()
 		return err
 	})
@@ -372,8 +372,8 @@ type Need struct {
 	Until time.Time
 }
 
-// needsPollInterval is how often KeepNeeded calls its needs function.
-const needsPollInterval = time.Second
+// neededRevisionsPollInterval is how often KeepNeeded calls its needs function.
+const neededRevisionsPollInterval = time.Second
 
 // KeepNeeded keeps the revisions that needs returns from being forgotten, until stop is called or the database is
 // closed. A forget reports reason as the reason for keeping them. KeepNeeded calls needs immediately, then once a
@@ -384,21 +384,21 @@ const needsPollInterval = time.Second
 // the database's logger. KeepNeeded returns StatusClosed after Close.
 func (db *DB) KeepNeeded(reason string, needs func() []Need) (stop func(), err error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	ctx, end, err := db.beginTask(ctx)
+	ctx, end, err := db.beginCancelableCall(ctx)
 	if err != nil {
 		cancel()
 		return nil, withOp("keep_needed", err)
 	}
-	remove := db.engine().AddNeeds(reason, func() (list []engine.Need) {
+	remove := db.engine().RegisterNeededRevisions(reason, func() (list []engine.NeededRevision) {
 		for _, need := range needs() {
-			list = append(list, engine.Need(need))
+			list = append(list, engine.NeededRevision(need))
 		}
 		return list
 	})
 	update := func() {
 		last, stop := db.Outlast(ctx)
 		defer stop()
-		err := db.engine().UpdateNeeds(last)
+		err := db.engine().RefreshNeededRevisions(last)
 		if err != nil {
 			db.options.Logger.Warn("cannot store which revisions are needed", "reason", reason, "error", err)
 		}
@@ -406,7 +406,7 @@ func (db *DB) KeepNeeded(reason string, needs func() []Need) (stop func(), err e
 	update()
 	var work sync.WaitGroup
 	work.Go(func() {
-		for clock.Sleep(ctx, needsPollInterval) == nil {
+		for clock.Sleep(ctx, neededRevisionsPollInterval) == nil {
 			update()
 		}
 		update()

@@ -22,8 +22,8 @@ import (
 // closes, every call but Close returns StatusClosed.
 type PluginStream struct {
 	db *DB
-	// deduplicated is set by a put whose payload was published already.
-	deduplicated atomic.Bool
+	// wasDeduplicated is set by a put whose payload was published already.
+	wasDeduplicated atomic.Bool
 	// ctx ends when the request's context (from Objects.WithContext) ends or the
 	// database closes.
 	ctx    context.Context //nolint:containedctx // io.Reader and io.Writer take no context
@@ -32,9 +32,9 @@ type PluginStream struct {
 	// Finish uses it, so DB.Close waits for a Finish in progress instead of canceling it.
 	requestCtx context.Context //nolint:containedctx // Finish takes no context
 
-	activity *commit.Activity // idle tracker of the batch that opened the stream, or nil
+	turnActivity *commit.Activity // idle tracker of the batch that opened the stream, or nil
 
-	gate callGate
+	callLock streamCallLock
 	// Exactly one of upload and reader is set.
 	upload *payload.Upload
 	reader *payload.Reader
@@ -56,7 +56,7 @@ func (s *PluginStream) beginCall() error {
 	if s == nil {
 		return &Error{Status: StatusClosed, Message: "the stream is nil"}
 	}
-	s.activity.Touch()
+	s.turnActivity.Touch()
 	if err := s.db.beginCall(); err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (s *PluginStream) withUpload(op string, fn func(*payload.Upload) error) err
 	}
 	defer s.endExclusiveCall()
 	if s.upload == nil {
-		return withOp(op, invalid("the stream reads a payload and cannot write one"))
+		return withOp(op, invalidArgumentError("the stream reads a payload and cannot write one"))
 	}
 	return withOp(op, s.asError(fn(s.upload)))
 }
@@ -88,7 +88,7 @@ func (s *PluginStream) withReader(op string, fn func(*payload.Reader) error) err
 	}
 	defer s.endExclusiveCall()
 	if s.reader == nil {
-		return withOp(op, invalid("the stream uploads a payload and cannot read one"))
+		return withOp(op, invalidArgumentError("the stream uploads a payload and cannot read one"))
 	}
 	return s.readError(op, fn(s.reader))
 }
@@ -135,12 +135,12 @@ func (s *PluginStream) Write(p []byte) (n int, err error) {
 // It returns StatusInvalidArgument when r is the database's own file, whose end an upload would never reach.
 func (s *PluginStream) ReadFrom(r io.Reader) (n int64, err error) {
 	if s.isDatabaseFile(r) {
-		return 0, withOp(opUploadWrite, invalid("the reader is the database itself"))
+		return 0, withOp(opUploadWrite, invalidArgumentError("the reader is the database itself"))
 	}
 	var source error
 	err = s.withUpload(opUploadWrite, func(u *payload.Upload) (err error) {
-		n, source, err = u.ReadFrom(s.ctx, callersReader{s, r})
-		if s.gate.isDBClosed {
+		n, source, err = u.ReadFrom(s.ctx, interruptibleReader{s, r})
+		if s.callLock.isDBClosed {
 			return commit.ErrClosed
 		}
 		return err
@@ -170,7 +170,7 @@ func (s *PluginStream) Finish() (*Document, error) {
 
 func (s *PluginStream) finish() (published Published, err error) {
 	err = s.withUpload(opUploadFinish, func(u *payload.Upload) error {
-		if u.Err() == nil && s.db.engine().Queue.Held() {
+		if u.Err() == nil && s.db.engine().Queue.IsOnHold() {
 			return commit.ErrHeld
 		}
 		p, err := u.Finish(s.requestCtx, func(d *payload.Draft) error { return s.db.engine().Publish(s.requestCtx, d) })
@@ -202,8 +202,8 @@ func (s *PluginStream) WriteTo(w io.Writer) (n int64, err error) { return s.writ
 func (s *PluginStream) writeN(w io.Writer, limit int64) (n int64, err error) {
 	var target error
 	err = s.withReader(opOpenRead, func(r *payload.Reader) (err error) {
-		n, target, err = r.WriteN(s.ctx, callersWriter{s, w}, limit)
-		if s.gate.isDBClosed {
+		n, target, err = r.WriteN(s.ctx, interruptibleWriter{s, w}, limit)
+		if s.callLock.isDBClosed {
 			return commit.ErrClosed
 		}
 		return err
@@ -233,7 +233,7 @@ func (s *PluginStream) ReadAt(p []byte, offset int64) (n int, err error) {
 	}
 	defer s.db.activeCalls.Done()
 	if s.reader == nil {
-		return 0, withOp(opOpenRead, invalid("the stream uploads a payload and cannot read one"))
+		return 0, withOp(opOpenRead, invalidArgumentError("the stream uploads a payload and cannot read one"))
 	}
 	n, err = s.reader.ReadAt(s.ctx, p, offset)
 	return n, s.readError(opOpenRead, err)
@@ -258,7 +258,7 @@ func (s *PluginStream) Size() int64 {
 func (s *PluginStream) Close() error {
 	if s != nil && s.db != nil {
 		s.terminate()
-		s.db.untrack(s)
+		s.db.unregisterResource(s)
 	}
 	return nil
 }
@@ -273,10 +273,10 @@ func (s *PluginStream) isDatabaseFile(r io.Reader) bool {
 	return err == nil && s.db.Owns(info)
 }
 
-// callGate serializes the calls on a stream. A call may block forever in its caller's io.Reader or io.Writer, so
+// streamCallLock serializes the calls on a stream. A call may block forever in its caller's io.Reader or io.Writer, so
 // Close must be able to proceed during that time. Close therefore gets exclusive use of the stream in either of two
 // ways: by sending to callToken, or by taking the token out of callerIOToken.
-type callGate struct {
+type streamCallLock struct {
 	// callToken contains a token while a call is in progress. callerIOToken contains a token while that call is
 	// inside its caller's io.Reader or io.Writer.
 	callToken, callerIOToken chan struct{}
@@ -285,8 +285,8 @@ type callGate struct {
 	isDBClosed bool
 }
 
-func newCallGate() callGate {
-	return callGate{callToken: make(chan struct{}, 1), callerIOToken: make(chan struct{}, 1)}
+func newStreamCallLock() streamCallLock {
+	return streamCallLock{callToken: make(chan struct{}, 1), callerIOToken: make(chan struct{}, 1)}
 }
 
 // beginExclusiveCall registers a call in progress, and waits until the stream's previous call has ended. It fails
@@ -297,7 +297,7 @@ func (s *PluginStream) beginExclusiveCall() error {
 		return err
 	}
 	select {
-	case s.gate.callToken <- struct{}{}:
+	case s.callLock.callToken <- struct{}{}:
 		return nil
 	case <-s.ctx.Done():
 		s.db.activeCalls.Done()
@@ -306,9 +306,9 @@ func (s *PluginStream) beginExclusiveCall() error {
 }
 
 func (s *PluginStream) endExclusiveCall() {
-	gone := s.gate.isDBClosed
-	s.gate.isDBClosed = false
-	<-s.gate.callToken
+	gone := s.callLock.isDBClosed
+	s.callLock.isDBClosed = false
+	<-s.callLock.callToken
 	if !gone {
 		s.db.activeCalls.Done()
 	}
@@ -317,17 +317,17 @@ func (s *PluginStream) endExclusiveCall() {
 // beginCallerIO is called before the current call enters its caller's io.Reader or io.Writer. Until endCallerIO,
 // the stream or the database can be closed without waiting for the call.
 func (s *PluginStream) beginCallerIO() {
-	s.gate.callerIOToken <- struct{}{}
+	s.callLock.callerIOToken <- struct{}{}
 	s.db.activeCalls.Done()
 }
 
 // endCallerIO undoes beginCallerIO. It reports false if the database was closed meanwhile; the call must then
 // return without using the database.
 func (s *PluginStream) endCallerIO() bool {
-	s.activity.Touch()
-	<-s.gate.callerIOToken
-	s.gate.isDBClosed = s.db.beginCall() != nil
-	return !s.gate.isDBClosed
+	s.turnActivity.Touch()
+	<-s.callLock.callerIOToken
+	s.callLock.isDBClosed = s.db.beginCall() != nil
+	return !s.callLock.isDBClosed
 }
 
 // terminate cancels the stream's context and frees its upload or reader. It waits for a call in progress, which
@@ -335,16 +335,16 @@ func (s *PluginStream) endCallerIO() bool {
 func (s *PluginStream) terminate() {
 	(*s.cancel)()
 	select {
-	case s.gate.callToken <- struct{}{}:
-		s.free()
-		<-s.gate.callToken
-	case token := <-s.gate.callerIOToken:
-		s.free()
-		s.gate.callerIOToken <- token
+	case s.callLock.callToken <- struct{}{}:
+		s.closeReaderOrUpload()
+		<-s.callLock.callToken
+	case token := <-s.callLock.callerIOToken:
+		s.closeReaderOrUpload()
+		s.callLock.callerIOToken <- token
 	}
 }
 
-func (s *PluginStream) free() {
+func (s *PluginStream) closeReaderOrUpload() {
 	if s.reader != nil {
 		s.reader.Close()
 	} else {
@@ -352,14 +352,14 @@ func (s *PluginStream) free() {
 	}
 }
 
-// callersReader wraps the io.Reader passed to ReadFrom, so that the stream or the database can be closed while a
+// interruptibleReader wraps the io.Reader passed to ReadFrom, so that the stream or the database can be closed while a
 // Read blocks.
-type callersReader struct {
+type interruptibleReader struct {
 	s *PluginStream
 	r io.Reader
 }
 
-func (c callersReader) Read(p []byte) (n int, err error) {
+func (c interruptibleReader) Read(p []byte) (n int, err error) {
 	c.s.beginCallerIO()
 	defer func() {
 		if !c.s.endCallerIO() {
@@ -369,14 +369,14 @@ func (c callersReader) Read(p []byte) (n int, err error) {
 	return c.r.Read(p)
 }
 
-// callersWriter wraps the io.Writer passed to WriteTo, so that the stream or the database can be closed while a
+// interruptibleWriter wraps the io.Writer passed to WriteTo, so that the stream or the database can be closed while a
 // Write blocks.
-type callersWriter struct {
+type interruptibleWriter struct {
 	s *PluginStream
 	w io.Writer
 }
 
-func (c callersWriter) Write(p []byte) (n int, err error) {
+func (c interruptibleWriter) Write(p []byte) (n int, err error) {
 	c.s.beginCallerIO()
 	defer func() {
 		if !c.s.endCallerIO() {
@@ -390,7 +390,7 @@ func (c callersWriter) Write(p []byte) (n int, err error) {
 // can end it. If the database is already closed, newStream frees s and returns an error.
 func (v Tree) newStream(op string, s *PluginStream) (*PluginStream, error) {
 	db := v.db
-	s.db, s.requestCtx, s.gate = db, v.context(), newCallGate()
+	s.db, s.requestCtx, s.callLock = db, v.context(), newStreamCallLock()
 	ctx, cancel := context.WithCancelCause(s.requestCtx)
 	stop := context.AfterFunc(db.ctx, func() { cancel(context.Cause(db.ctx)) })
 	s.ctx = ctx
@@ -398,40 +398,40 @@ func (v Tree) newStream(op string, s *PluginStream) (*PluginStream, error) {
 		stop()
 		cancel(payload.ErrClosed)
 	})
-	if err := db.track(s); err != nil {
+	if err := db.registerResource(s); err != nil {
 		s.terminate()
 		return nil, withOp(op, err)
 	}
 	return s, nil
 }
 
-// resource is a stream or a batch. DB.Close terminates the resources that callers have left open.
-type resource interface{ terminate() }
+// openResource is a stream or a batch. DB.Close terminates the resources that callers have left open.
+type openResource interface{ terminate() }
 
-// track registers a resource for DB.Close to terminate. It returns commit.ErrClosed if the database is already
-// closed.
-func (db *DB) track(s resource) error {
+// registerResource registers a resource for DB.Close to terminate. It returns commit.ErrClosed if the database is
+// already closed.
+func (db *DB) registerResource(s openResource) error {
 	db.mu.Lock()
 	defer db.mu.Unlock()
 	if db.closed.Load() {
 		return commit.ErrClosed
 	}
-	db.resources[s] = struct{}{}
+	db.openResources[s] = struct{}{}
 	return nil
 }
 
-func (db *DB) untrack(s resource) {
+func (db *DB) unregisterResource(s openResource) {
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	delete(db.resources, s)
+	delete(db.openResources, s)
 }
 
 // closeResources terminates the streams and batches that callers left open. By now no call can begin, and the only
 // calls in progress are blocked in their caller's io.Reader or io.Writer.
 func (db *DB) closeResources() {
 	db.mu.Lock()
-	streams := db.resources
-	db.resources = nil
+	streams := db.openResources
+	db.openResources = nil
 	db.mu.Unlock()
 	for s := range streams {
 		s.terminate()

@@ -220,12 +220,12 @@ func AllGuards() []string {
 	return []string{CodeEmptySource, CodeOtherHost, CodeSharedDirectory, CodeUnfinishedRun, CodeOwnDirectory}
 }
 
-// newGuards validates g and converts it to the internal type for the operation op. The returned guards append each
+// newSafetyChecks validates g and converts it to the internal type for the operation op. The returned guards append each
 // warning to *warnings.
-func (v Tree) newGuards(op string, g *Guards, warnings *[]error) (transfer.Guards, error) {
+func (v Tree) newSafetyChecks(op string, g *Guards, warnings *[]error) (transfer.Guards, error) {
 	for _, code := range g.Refuse {
 		if !slices.Contains(AllGuards(), code) {
-			return transfer.Guards{}, invalid("Guards.Refuse: %q is not the code of a guard", code)
+			return transfer.Guards{}, invalidArgumentError("Guards.Refuse: %q is not the code of a guard", code)
 		}
 	}
 	warn := func(objection error) {
@@ -239,18 +239,18 @@ func (v Tree) newGuards(op string, g *Guards, warnings *[]error) (transfer.Guard
 	return transfer.Guards{Op: op, Refuse: g.Refuse, Warn: warn, AllowEmpty: g.AllowEmpty}, nil
 }
 
-// importGuard returns the guard of an import, or nil if it needs none.
-func (v Tree) importGuard(o *ImportOptions, inner *importer.Options, warnings *[]error) (*importer.Guard, error) {
-	guards, err := v.newGuards(opImport, &o.Guards, warnings)
+// importSafetyChecks returns the guard of an import, or nil if it needs none.
+func (v Tree) importSafetyChecks(o *ImportOptions, inner *importer.Options, warnings *[]error) (*importer.Guard, error) {
+	guards, err := v.newSafetyChecks(opImport, &o.Guards, warnings)
 	if err != nil || !o.Delete && !o.DeleteExcluded || o.Only != nil && !slices.Contains(o.Only, ".") {
 		return nil, err
 	}
 	e, ctx := v.db.engine(), v.context()
-	host, series := e.ImportIdentity(ctx, o.Host, o.Series)
+	host, series := e.ImportHostAndSeries(ctx, o.Host, o.Series)
 	g := &importer.Guard{
 		Guards: guards, Options: inner, ProtectOthers: o.Guards.SpareOtherHosts,
 		Host: host, Stored: v.directoryFS, Owns: v.db.Owns,
-		Written: func(path string, after, upTo int64) bool { return e.HasFileWritten(ctx, path, after, upTo) },
+		Written: func(path string, after, upTo int64) bool { return e.HasFileChangedBetween(ctx, path, after, upTo) },
 	}
 	g.Jobs, err = e.ImportJobs(ctx, host, series)
 	if err != nil && (guards.Refuses(CodeOtherHost) || guards.Refuses(CodeSharedDirectory)) {
@@ -259,20 +259,20 @@ func (v Tree) importGuard(o *ImportOptions, inner *importer.Options, warnings *[
 	return g, nil
 }
 
-// exportGuard returns the guard of an export from a pinned tree, or nil if it needs none.
-func (v Tree) exportGuard(entity int64, o *ExportOptions, ownDirs []string, warnings *[]error) (*exporter.Guard, error) {
-	guards, err := v.newGuards(opExport, &o.Guards, warnings)
+// exportSafetyChecks returns the guard of an export from a pinned tree, or nil if it needs none.
+func (v Tree) exportSafetyChecks(entity int64, o *ExportOptions, ownDirs []string, warnings *[]error) (*exporter.Guard, error) {
+	guards, err := v.newSafetyChecks(opExport, &o.Guards, warnings)
 	if err != nil || !o.Delete && !o.DeleteExcluded {
 		return nil, err
 	}
-	path, err := v.transferPath(entity)
+	path, err := v.importExportPath(entity)
 	stored := v.directoryFS(path)
 	if err != nil || stored == nil {
 		return nil, err
 	}
 	g := &exporter.Guard{
 		Guards: guards, Database: cmp.Or(o.Source, v.db.engine().Container.Path()), Path: path,
-		Stored: stored, OwnDirs: ownDirs, Owns: v.db.Owns, Imported: v.db.engine().ImportTimes(v.context()),
+		Stored: stored, OwnDirs: ownDirs, Owns: v.db.Owns, Imported: v.db.engine().LastImportTimes(v.context()),
 	}
 	runs, _ := v.db.UnfinishedRuns(v.revision) // ignore the error: the export itself reports any damage
 	for _, run := range runs {
@@ -281,14 +281,14 @@ func (v Tree) exportGuard(entity int64, o *ExportOptions, ownDirs []string, warn
 	return g, nil
 }
 
-// transferPath returns a node's path in the form that imports and exports use; see transfer.LocalForm.
-func (v Tree) transferPath(entity int64) (string, error) {
+// importExportPath returns a node's path in the form that imports and exports use; see transfer.LocalForm.
+func (v Tree) importExportPath(entity int64) (string, error) {
 	names, err := v.Path(entity)
 	return transfer.LocalForm(strings.Join(names, "/")), err
 }
 
 // directoryFS returns the tree's directory at path as a file system, or nil if there is no such directory. path has
-// the form that transferPath returns.
+// the form that importExportPath returns.
 func (v Tree) directoryFS(path string) fs.FS {
 	r, err := v.Resolve(transfer.StoredForm(path))
 	if err != nil || r.Kind != KindDirectory {

@@ -34,13 +34,13 @@ import (
 // come before any check of the arguments. Each method names its other errors.
 type Tree struct {
 	db *DB
-	// revision is the revision that reads see, or catalog.Live for the latest.
+	// revision is the revision that reads see, or catalog.LatestRevision for the latest.
 	revision int64
 	ctx      context.Context //nolint:containedctx // see WithContext
 	// waitsForMemory makes streams wait for the memory budget instead of failing; see Waiting.
-	waitsForMemory bool
-	skipsCatchUp   bool // reads do not catch up with the bucket; see withoutCatchUp
-	usesChecksums  bool // reads verify block checksums instead of digests; see forPathRead
+	waitsForMemory        bool
+	skipsCatchUp          bool // reads do not catch up with the bucket; see withoutCatchUp
+	verifiesChecksumsOnly bool // reads verify block checksums instead of digests; see withFileReadOptions
 }
 
 // WithContext returns a copy of v that is bound to ctx. When ctx ends, the copy's operations fail with
@@ -63,10 +63,10 @@ func (v Tree) Waiting() Tree {
 	return v
 }
 
-// forPathRead returns a copy of v for reading a file by path. Such a read waits for memory, and follows
+// withFileReadOptions returns a copy of v for reading a file by path. Such a read waits for memory, and follows
 // Options.ChecksumReads. Code that copies content opens it by digest instead, which always verifies digests.
-func (v Tree) forPathRead() Tree {
-	v.usesChecksums = v.db != nil && v.db.options.ChecksumReads
+func (v Tree) withFileReadOptions() Tree {
+	v.verifiesChecksumsOnly = v.db != nil && v.db.options.ChecksumReads
 	return v.Waiting()
 }
 
@@ -77,8 +77,8 @@ func (v Tree) context() context.Context {
 	return v.ctx
 }
 
-// checkEnabled checks that the database is open and has the objects plugin.
-func (v Tree) checkEnabled() error {
+// checkObjectsPluginEnabled checks that the database is open and has the objects plugin.
+func (v Tree) checkObjectsPluginEnabled() error {
 	switch {
 	case v.db == nil || v.db.closed.Load():
 		return commit.ErrClosed
@@ -90,17 +90,18 @@ func (v Tree) checkEnabled() error {
 
 // checkWritable checks that a write can be made through v.
 func (v Tree) checkWritable() error {
-	if err := v.checkEnabled(); err != nil {
+	if err := v.checkObjectsPluginEnabled(); err != nil {
 		return err
 	}
-	if v.revision != catalog.Live {
+	if v.revision != catalog.LatestRevision {
 		return &Error{Status: StatusUnavailable, Code: CodeReadOnly, Message: "a snapshot shows the past and cannot be written"}
 	}
 	return v.db.checkWritable()
 }
 
-// readOne calls fn with a view for a single query, which needs no explicit read transaction. fn runs at most once.
-func (v Tree) readOne(fn func(*catalog.View) error) error {
+// readSingleQuery calls fn with a view for a single query, which needs no explicit read transaction. fn runs at most
+// once.
+func (v Tree) readSingleQuery(fn func(*catalog.View) error) error {
 	if err := v.prepareRead(); err != nil {
 		return err
 	}
@@ -198,7 +199,7 @@ type recordArena struct {
 	members   []dust.Member
 }
 
-func (a *recordArena) take(n int) []dust.Member {
+func (a *recordArena) allocMembers(n int) []dust.Member {
 	if len(a.members) < n {
 		a.members = make([]dust.Member, max(n, a.blockSize))
 	}
@@ -212,14 +213,14 @@ func (a *recordArena) value(r *Record) dust.Value {
 	if r.Kind == KindFile {
 		count = 7
 	}
-	members := a.take(count)
+	members := a.allocMembers(count)
 	members[0] = dust.Member{Name: "entity", Value: dust.NewInt(r.Entity)}
 	members[1] = dust.Member{Name: "parent", Value: dust.NewInt(r.Parent)}
 	members[2] = dust.Member{Name: "revision", Value: dust.NewInt(r.Revision)}
 	members[3] = dust.Member{Name: "name", Value: dust.NewString(r.Name)}
 	members[4] = dust.Member{Name: "kind", Value: dust.NewString(string(r.Kind))}
 	if r.Kind == KindFile {
-		hex := a.take(1)
+		hex := a.allocMembers(1)
 		hex[0] = dust.Member{Name: digest.Member, Value: dust.NewString(r.Digest.String())}
 		members[5] = dust.Member{Name: "size", Value: dust.NewInt(r.Size)}
 		members[6] = dust.Member{Name: "digest", Value: dust.NewObject(hex...)}
@@ -264,27 +265,27 @@ func (i FileInfo) IsDir() bool { return i.Record.Kind == KindDirectory }
 // Sys returns the [Record].
 func (i FileInfo) Sys() any { return i.Record }
 
-// defaultInfo returns the FileInfo of a record, with default permissions and no modification time.
-func defaultInfo(r Record) FileInfo {
+// defaultFileInfo returns the FileInfo of a record, with default permissions and no modification time.
+func defaultFileInfo(r Record) FileInfo {
 	if r.Kind == KindDirectory {
 		return FileInfo{Record: r, name: r.Name, mode: fs.ModeDir | 0o555}
 	}
 	return FileInfo{Record: r, name: r.Name, mode: 0o444}
 }
 
-// describe returns the FileInfo of a node that the lookup l has found, including the stored mode and modification
+// loadFileInfo returns the FileInfo of a node that the lookup l has found, including the stored mode and modification
 // time.
-func describe(l *catalog.Lookup, r Record) (FileInfo, error) {
-	info := defaultInfo(r)
+func loadFileInfo(l *catalog.Lookup, r Record) (FileInfo, error) {
+	info := defaultFileInfo(r)
 	if r.Entity == catalog.Root {
 		return info, nil
 	}
-	summary, err := l.Summary(r.Entity, r.Revision, func(view *catalog.View) (catalog.Summary, error) {
+	summary, err := l.Summary(r.Entity, r.Revision, func(view *catalog.View) (catalog.FileSummary, error) {
 		stored, err := tree.StoredFile(view, r.Entity)
 		if err != nil {
-			return catalog.Summary{}, err
+			return catalog.FileSummary{}, err
 		}
-		return summarize(view, &info, &stored)
+		return modeAndModTime(view, &info, &stored)
 	})
 	if err != nil {
 		return FileInfo{}, err
@@ -293,25 +294,25 @@ func describe(l *catalog.Lookup, r Record) (FileInfo, error) {
 	return info, nil
 }
 
-// summarize returns a node's mode and modification time. It takes them from the stored metadata, and falls back on
+// modeAndModTime returns a node's mode and modification time. It takes them from the stored metadata, and falls back on
 // the mode in info and the commit time of the node's revision.
-func summarize(view *catalog.View, info *FileInfo, stored *attributes.File) (catalog.Summary, error) {
-	summary := catalog.Summary{Mode: info.mode, Modified: stored.MTime}
+func modeAndModTime(view *catalog.View, info *FileInfo, stored *attributes.File) (catalog.FileSummary, error) {
+	summary := catalog.FileSummary{Mode: info.mode, Modified: stored.MTime}
 	if stored.HasMode {
 		summary.Mode = info.mode.Type() | stored.FileMode()
 	}
 	if !stored.MTime.IsZero() {
 		return summary, nil
 	}
-	committed, found, err := view.Time(info.Record.Revision)
+	committed, found, err := view.CommitTime(info.Record.Revision)
 	if found {
 		summary.Modified = committed
 	}
 	return summary, err
 }
 
-// recordAt returns the record of the node at a path.
-func recordAt(view tree.Nodes, path string) (Record, error) {
+// recordAtPath returns the record of the node at a path.
+func recordAtPath(view tree.Nodes, path string) (Record, error) {
 	names, err := tree.SplitPath(path)
 	if err != nil {
 		return Record{}, err
@@ -320,12 +321,12 @@ func recordAt(view tree.Nodes, path string) (Record, error) {
 	return newRecord(&n), err
 }
 
-func infoAt(view *catalog.Lookup, path string) (FileInfo, error) {
-	r, err := recordAt(view, path)
+func fileInfoAtPath(view *catalog.Lookup, path string) (FileInfo, error) {
+	r, err := recordAtPath(view, path)
 	if err != nil {
 		return FileInfo{}, err
 	}
-	return describe(view, r)
+	return loadFileInfo(view, r)
 }
 
 // checkFile returns an error if r is the record of a directory.
@@ -343,7 +344,7 @@ func checkFile(path string, r *Record) error {
 // is not a name, or is a file (CodeNotDirectory).
 func (v Tree) Stat(path string) (info FileInfo, err error) {
 	err = v.lookupRows(func(view *catalog.Lookup) (err error) {
-		info, err = infoAt(view, path)
+		info, err = fileInfoAtPath(view, path)
 		return err
 	})
 	return info, withOp(opLookup, err)
@@ -398,8 +399,8 @@ func (v Tree) OpenFile(path string) (*File, error) {
 
 // openFile implements OpenFile. If path names a directory, it returns the directory's info along with the error.
 func (v Tree) openFile(path string) (_ *Reader, info FileInfo, _ error) {
-	stream, err := v.forPathRead().findAndOpen(func(view *catalog.Lookup) (_ Digest, err error) {
-		info, err = infoAt(view, path)
+	stream, err := v.withFileReadOptions().openPayloadStream(func(view *catalog.Lookup) (_ Digest, err error) {
+		info, err = fileInfoAtPath(view, path)
 		return info.Record.Digest, cmp.Or(err, checkFile(path, &info.Record))
 	})
 	return &Reader{stream}, info, err
@@ -541,16 +542,16 @@ func nonRootTarget(path string, expected int64, verb string) (commit.Target, err
 	switch {
 	case err != nil:
 	case len(at.Names) == 0:
-		err = invalid("path %s: the root cannot be %s", tree.Quote(path), verb)
+		err = invalidArgumentError("path %s: the root cannot be %s", tree.Quote(path), verb)
 	case expected < 0:
-		err = invalid("the expected revision %d is negative; 0 skips the check", expected)
+		err = invalidArgumentError("the expected revision %d is negative; 0 skips the check", expected)
 	}
 	return at, err
 }
 
 func (db *DB) mkdirEdit(path string, o MkdirOptions) (commit.Edit, error) {
 	at, badPath := pathTarget(path)
-	changes, err := db.attributeReplacements(o.Attributes, nil)
+	changes, err := db.attributesToChanges(o.Attributes, nil)
 	edit := commit.Edit{Verb: commit.Mkdir, At: at, New: o.New, Changes: changes}
 	if o.Parents {
 		edit.MaxParents = MaxNodes - 1
@@ -577,7 +578,7 @@ func deleteEdit(path string, o DeleteOptions) (commit.Edit, error) {
 		err = checkFile(path, &Record{Kind: KindDirectory})
 	}
 	if o.Kind != "" && !deletion.OnlyFile && !deletion.OnlyDirectory {
-		err = invalid("Kind: %s is neither %q nor %q", tree.Quote(string(o.Kind)), KindFile, KindDirectory)
+		err = invalidArgumentError("Kind: %s is neither %q nor %q", tree.Quote(string(o.Kind)), KindFile, KindDirectory)
 	}
 	return deletion, err
 }

@@ -328,7 +328,7 @@ func TestALongLogIsReadAheadAndAppliedInGroups(t *testing.T) {
 		}
 	}
 	path := filepath.Join(need.FastDir(t), "clone")
-	if _, err := Clone(t.Context(), store, path, &PullOptions{groupBatches: group}); err != nil {
+	if _, err := Clone(t.Context(), store, path, &PullOptions{maxBatchesPerCommit: group}); err != nil {
 		t.Fatal(err)
 	}
 	mustEqual(t, db, openDB(t, path))
@@ -351,11 +351,11 @@ func TestACloneOfManyFilesInAnyOrder(t *testing.T) {
 	}
 	_, err := db.Tree().Create(copies...)
 	if err == nil {
-		_, err = Push(t.Context(), db, store, &PushOptions{batchChunks: 1000})
+		_, err = Push(t.Context(), db, store, &PushOptions{maxChunksPerBatch: 1000})
 	}
 	path := filepath.Join(need.FastDir(t), "clone")
 	if err == nil {
-		_, err = Clone(t.Context(), store, path, &PullOptions{groupBatches: 1})
+		_, err = Clone(t.Context(), store, path, &PullOptions{maxBatchesPerCommit: 1})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -428,7 +428,7 @@ func TestACloneOfAFileGoesOn(t *testing.T) {
 	fill(t, db)
 	path := filepath.Join(need.FastDir(t), "clone")
 	ctx, cancel := context.WithCancel(t.Context())
-	_, err := CloneFile(ctx, db, path, &PullOptions{stepBytes: 1 << 20, Progress: func(p Progress) {
+	_, err := CloneFile(ctx, db, path, &PullOptions{maxBytesPerCommit: 1 << 20, Progress: func(p Progress) {
 		if p.Batches > 0 {
 			cancel()
 		}

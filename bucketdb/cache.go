@@ -31,8 +31,8 @@ import (
 )
 
 const (
-	// maxCachedContent is the most file content that a cached replica holds, in bytes.
-	maxCachedContent = 64 << 20
+	// maxCachedContentBytes is the most file content that a cached replica holds, in bytes.
+	maxCachedContentBytes = 64 << 20
 	// lockPollInterval is the pause between attempts to get the cache's lock, or to open its replica for writing.
 	lockPollInterval = 50 * time.Millisecond
 )
@@ -65,8 +65,8 @@ func EndpointOf(store objectstore.Store) string {
 	return parameters
 }
 
-// hashName hashes a URL or an endpoint into a string that is safe as a file name.
-func hashName(url string) string {
+// hashToFileName hashes a URL or an endpoint into a string that is safe as a file name.
+func hashToFileName(url string) string {
 	sum := sha256.Sum256([]byte(url))
 	return hex.EncodeToString(sum[:16])
 }
@@ -75,19 +75,23 @@ func hashName(url string) string {
 // alone, which is where older releases look. Each other endpoint has its own directory.
 func (c *Cache) dir() string {
 	owner, err := os.ReadFile(c.endpointOwnerPath())
-	if exists(c.endpointDir()) || err == nil && string(owner) != hashName(c.Endpoint) {
+	if exists(c.endpointDir()) || err == nil && string(owner) != hashToFileName(c.Endpoint) {
 		return c.endpointDir()
 	}
 	return filepath.Dir(c.endpointOwnerPath())
 }
 
-func (c *Cache) endpointDir() string       { return filepath.Join(c.Dir, hashName(c.URL+"\x00"+c.Endpoint)) }
-func (c *Cache) endpointOwnerPath() string { return filepath.Join(c.Dir, hashName(c.URL), "endpoint") }
+func (c *Cache) endpointDir() string {
+	return filepath.Join(c.Dir, hashToFileName(c.URL+"\x00"+c.Endpoint))
+}
+func (c *Cache) endpointOwnerPath() string {
+	return filepath.Join(c.Dir, hashToFileName(c.URL), "endpoint")
+}
 
-// assignDir decides whether this endpoint owns the URL's main directory or gets its own. A replica from an older
-// release is left to the endpoint that has its database. If assignDir fails, endpoints share a directory, which
+// assignEndpointDir decides whether this endpoint owns the URL's main directory or gets its own. A replica from an older
+// release is left to the endpoint that has its database. If assignEndpointDir fails, endpoints share a directory, which
 // only costs time.
-func (c *Cache) assignDir(ctx context.Context, store objectstore.Store) {
+func (c *Cache) assignEndpointDir(ctx context.Context, store objectstore.Store) {
 	if c.dir() == c.endpointDir() || exists(c.endpointOwnerPath()) {
 		return
 	}
@@ -101,7 +105,7 @@ func (c *Cache) assignDir(ctx context.Context, store objectstore.Store) {
 	}
 	temporary := c.endpointOwnerPath() + rand.Text()
 	defer os.Remove(temporary)
-	if os.WriteFile(temporary, []byte(hashName(c.Endpoint)), 0o600) == nil {
+	if os.WriteFile(temporary, []byte(hashToFileName(c.Endpoint)), 0o600) == nil {
 		_ = newfile.Name(temporary, c.endpointOwnerPath()) // fails if another endpoint has claimed the directory first
 	}
 }
@@ -130,9 +134,9 @@ func (c *Cache) makeDir() bool {
 	return c.Dir != "" && os.MkdirAll(c.dir(), 0o700) == nil && os.Chmod(c.dir(), 0o700) == nil
 }
 
-// cachedOptions adapts options for opening a cached replica: the file must exist, uses the keys of store, and its
+// cachedReplicaOptions adapts options for opening a cached replica: the file must exist, uses the keys of store, and its
 // lock is never waited for.
-func cachedOptions(options stardust.Options, store objectstore.Store) *stardust.Options {
+func cachedReplicaOptions(options stardust.Options, store objectstore.Store) *stardust.Options {
 	options.MustExist, options.Guest, options.LockTimeout, options.Encryption = true, false, 0, nil
 	encrypted, ok := store.(*EncryptedStore)
 	if ok {
@@ -141,13 +145,13 @@ func cachedOptions(options stardust.Options, store objectstore.Store) *stardust.
 	return &options
 }
 
-// stampPath returns the path of the stamp: a small file with the size, times and inode that the replica had when it
+// cleanCloseStampPath returns the path of the stamp: a small file with the size, times and inode that the replica had when it
 // was last closed. A replica without a matching stamp, as after a killed writer, is checked in full before it is
 // used.
-func (c *Cache) stampPath() string { return filepath.Join(c.replicaDir(), "checksum") }
+func (c *Cache) cleanCloseStampPath() string { return filepath.Join(c.replicaDir(), "checksum") }
 
-// currentStamp returns the replica's current size, times and inode as text, or the empty string on an error.
-func (c *Cache) currentStamp() string {
+// replicaStatStamp returns the replica's current size, times and inode as text, or the empty string on an error.
+func (c *Cache) replicaStatStamp() string {
 	info, err := os.Stat(replicaPathIn(c.replicaDir()))
 	if err != nil {
 		return ""
@@ -156,15 +160,15 @@ func (c *Cache) currentStamp() string {
 	return fmt.Sprintln(s.Size, s.MTime.UnixNano(), s.CTime, s.Inode)
 }
 
-func (c *Cache) writeStamp() {
-	_ = os.WriteFile(c.stampPath(), []byte(c.currentStamp()), 0o600) // without a stamp, the next user checks the replica in full
+func (c *Cache) writeCleanCloseStamp() {
+	_ = os.WriteFile(c.cleanCloseStampPath(), []byte(c.replicaStatStamp()), 0o600) // without a stamp, the next user checks the replica in full
 }
 
-// consumeStamp deletes the stamp file, and reports whether it showed the replica to be unchanged since it was last
+// consumeCleanCloseStamp deletes the stamp file, and reports whether it showed the replica to be unchanged since it was last
 // closed.
-func (c *Cache) consumeStamp() bool {
-	stamp, err := os.ReadFile(c.stampPath())
-	return err == nil && os.Remove(c.stampPath()) == nil && string(stamp) == c.currentStamp()
+func (c *Cache) consumeCleanCloseStamp() bool {
+	stamp, err := os.ReadFile(c.cleanCloseStampPath())
+	return err == nil && os.Remove(c.cleanCloseStampPath()) == nil && string(stamp) == c.replicaStatStamp()
 }
 
 // recloneReplica replaces the cached replica with a new clone. It keeps the old replica until the clone is
@@ -175,10 +179,10 @@ func (c *Cache) recloneReplica(ctx context.Context, store objectstore.Store, o *
 		return err
 	}
 	defer os.RemoveAll(next)
-	if _, err := Clone(ctx, store, replicaPathIn(next), &PullOptions{URL: c.URL, Keep: maxCachedContent, Problem: o.Problem, isCached: true}); err != nil {
+	if _, err := Clone(ctx, store, replicaPathIn(next), &PullOptions{URL: c.URL, Keep: maxCachedContentBytes, Problem: o.Problem, isCacheReplica: true}); err != nil {
 		return err
 	}
-	if err := c.retireReplica(ctx, store, lostReplicaPrefix, o.Warning); err != nil {
+	if err := c.deleteOrArchiveReplica(ctx, store, lostCommitsDirPrefix, o.Warning); err != nil {
 		return err
 	}
 	return os.Rename(next, c.replicaDir())
@@ -236,15 +240,15 @@ var ErrWasEncrypted = errors.New("this machine knew the database there as encryp
 func (c *Cache) encryptedMarkerPath() string {
 	base, query, _ := strings.Cut(c.URL, "?")
 	base = cmp.Or(localfs.DirOf(base), strings.TrimRight(base, "/"))
-	return filepath.Join(c.Dir, ".encrypted", hashName(base+"?"+query))
+	return filepath.Join(c.Dir, ".encrypted", hashToFileName(base+"?"+query))
 }
 
-// acceptedPlainPath returns the path of the file that lists, one per line, the identities of the unencrypted
+// unencryptedAllowlistPath returns the path of the file that lists, one per line, the identities of the unencrypted
 // databases that the user has accepted at the URL.
-func (c *Cache) acceptedPlainPath() string { return c.encryptedMarkerPath() + ".plain" }
+func (c *Cache) unencryptedAllowlistPath() string { return c.encryptedMarkerPath() + ".plain" }
 
-// linesOf returns the lines of a file, and whether the file could be read.
-func linesOf(path string) ([]string, bool) {
+// readLines returns the lines of a file, and whether the file could be read.
+func readLines(path string) ([]string, bool) {
 	text, err := os.ReadFile(path)
 	return strings.Fields(string(text)), err == nil
 }
@@ -271,12 +275,12 @@ func (c *Cache) Observe(store objectstore.Store) error {
 	if c.Dir == "" {
 		return nil
 	}
-	endpoints, hasMarker := linesOf(c.encryptedMarkerPath())
-	listed := slices.Contains(endpoints, hashName(c.Endpoint))
+	endpoints, hasMarker := readLines(c.encryptedMarkerPath())
+	listed := slices.Contains(endpoints, hashToFileName(c.Endpoint))
 	// Failures to write the marker are ignored, so that a machine with an unwritable cache can still back up.
 	switch {
 	case isEncrypted(store) && !listed:
-		_ = appendLines(c.encryptedMarkerPath(), hashName(c.Endpoint))
+		_ = appendLines(c.encryptedMarkerPath(), hashToFileName(c.Endpoint))
 	case isEncrypted(store):
 	case listed, hasMarker && len(endpoints) == 0:
 		return ErrWasEncrypted
@@ -291,7 +295,7 @@ func (c *Cache) Observe(store objectstore.Store) error {
 // accepted.
 func (c *Cache) Admit(ctx context.Context, store objectstore.Store) error {
 	objection := c.Observe(store)
-	accepted, _ := linesOf(c.acceptedPlainPath())
+	accepted, _ := readLines(c.unencryptedAllowlistPath())
 	if objection == nil || len(accepted) == 0 {
 		return objection
 	}
@@ -313,11 +317,11 @@ func (c *Cache) AcceptPlain(ctx context.Context, store objectstore.Store) error 
 	if err != nil {
 		return err
 	}
-	accepted, _ := linesOf(c.acceptedPlainPath())
+	accepted, _ := readLines(c.unencryptedAllowlistPath())
 	if slices.Contains(accepted, b.Identity.String()) {
 		return nil
 	}
-	return appendLines(c.acceptedPlainPath(), b.Identity.String())
+	return appendLines(c.unencryptedAllowlistPath(), b.Identity.String())
 }
 
 // hasEncryptedFile reports whether the cached replica is encrypted. Some releases write no marker file, so this is
@@ -339,8 +343,8 @@ func (c *Cache) AllowPlain() error {
 	if c.Dir == "" {
 		return nil
 	}
-	endpoints, _ := linesOf(c.encryptedMarkerPath())
-	others := slices.DeleteFunc(endpoints, func(name string) bool { return name == hashName(c.Endpoint) })
+	endpoints, _ := readLines(c.encryptedMarkerPath())
+	others := slices.DeleteFunc(endpoints, func(name string) bool { return name == hashToFileName(c.Endpoint) })
 	if len(others) > 0 {
 		return os.WriteFile(c.encryptedMarkerPath(), []byte(strings.Join(others, "\n")+"\n"), 0o600)
 	}
@@ -366,12 +370,12 @@ var errUnusableReplica = errors.New("the replica in the cache cannot be used")
 // An archived replica is one that the cache has set aside. Its directory's name begins with one of these prefixes,
 // followed by the database's identity.
 const (
-	// lostReplicaPrefix begins the directory name of a replica with commits that the bucket has lost.
-	lostReplicaPrefix = "lost-"
-	// otherCopyPrefix begins the directory name of a replica of another copy of the bucket, as when backup disks
+	// lostCommitsDirPrefix begins the directory name of a replica with commits that the bucket has lost.
+	lostCommitsDirPrefix = "lost-"
+	// otherBucketCopyDirPrefix begins the directory name of a replica of another copy of the bucket, as when backup disks
 	// are rotated at one path. That case looks like lost commits until the bucket matches an archived replica
 	// again.
-	otherCopyPrefix = "copy-"
+	otherBucketCopyDirPrefix = "copy-"
 )
 
 // archivedDirs returns the directories of the archived replicas whose names begin with prefix.
@@ -386,10 +390,12 @@ func (c *Cache) archivedDirs(prefix string) (dirs []string) {
 }
 
 func (c *Cache) allArchivedDirs() []string {
-	return append(c.archivedDirs(lostReplicaPrefix), c.archivedDirs(otherCopyPrefix)...)
+	return append(c.archivedDirs(lostCommitsDirPrefix), c.archivedDirs(otherBucketCopyDirPrefix)...)
 }
 
-func isOtherCopy(dir string) bool { return strings.HasPrefix(filepath.Base(dir), otherCopyPrefix) }
+func isOtherBucketCopyDir(dir string) bool {
+	return strings.HasPrefix(filepath.Base(dir), otherBucketCopyDirPrefix)
+}
 
 // archiveReplica sets the current replica aside by renaming its directory. The caller holds the cache's lock.
 func (c *Cache) archiveReplica(prefix, identity string) error {
@@ -418,14 +424,14 @@ type replicaStatus struct {
 	// isAhead is true if the bucket has nothing that the replica lacks. hasExtraForgets is true if, in addition,
 	// the replica has had more forgets than the bucket.
 	isAhead, hasExtraForgets bool
-	// isCommonInexact and mayBeBehind are copied from the [DivergedError], if the two have diverged.
-	isCommonInexact, mayBeBehind bool
+	// isCommonRevisionInexact and mayBeBehind are copied from the [DivergedError], if the two have diverged.
+	isCommonRevisionInexact, mayBeBehind bool
 	// localOnlyPayloads lists the payloads that the replica has and the bucket lacks.
 	localOnlyPayloads []stardust.Digest
 }
 
-// hasLostData reports whether the replica has commits or payloads that the bucket lacks.
-func (s replicaStatus) hasLostData() bool {
+// hasDataMissingFromBucket reports whether the replica has commits or payloads that the bucket lacks.
+func (s replicaStatus) hasDataMissingFromBucket() bool {
 	return s.commonRevision < s.lastRevision || len(s.localOnlyPayloads) > 0
 }
 
@@ -440,7 +446,7 @@ func (s replicaStatus) lostCommitsError() error {
 // compareCachedReplica opens the replica in dir and compares it with the bucket. It returns ErrOtherDatabase,
 // errUnusableReplica, or the bucket's error.
 func compareCachedReplica(ctx context.Context, store objectstore.Store, dir string) (replicaStatus, error) {
-	db, err := stardust.Open(replicaPathIn(dir), cachedOptions(stardust.Options{ReadOnly: true}, store))
+	db, err := stardust.Open(replicaPathIn(dir), cachedReplicaOptions(stardust.Options{ReadOnly: true}, store))
 	if isKeyError(err) || hasCode(err, stardust.CodeNotEncrypted) {
 		return replicaStatus{}, ErrOtherDatabase
 	}
@@ -448,10 +454,10 @@ func compareCachedReplica(ctx context.Context, store objectstore.Store, dir stri
 		return replicaStatus{}, errUnusableReplica
 	}
 	defer db.Close()
-	s, err := compareLiveReplica(ctx, store, rowsOfFile(db))
+	s, err := compareLiveReplica(ctx, store, newFileDatabase(db))
 	// Deleted tombstones are no evidence of lost commits. But a replica that was archived as lost, while the
 	// tombstones existed, still counts as lost.
-	unproven := s.mayBeBehind && !strings.HasPrefix(filepath.Base(dir), lostReplicaPrefix)
+	unproven := s.mayBeBehind && !strings.HasPrefix(filepath.Base(dir), lostCommitsDirPrefix)
 	if unproven || errors.Is(err, stardust.StatusEvaluationFailed) {
 		return replicaStatus{}, errUnusableReplica
 	}
@@ -476,7 +482,7 @@ func compareLiveReplica(ctx context.Context, store objectstore.Store, file datab
 	if err != nil {
 		return replicaStatus{}, err
 	}
-	var r *relation
+	var r *bucketComparison
 	err = b.RetryOnGCRace(func() (err error) {
 		r, err = compareWithBucket(ctx, file, b)
 		return err
@@ -485,7 +491,7 @@ func compareLiveReplica(ctx context.Context, store objectstore.Store, file datab
 	diverged, isDiverged := errors.AsType[*DivergedError](err)
 	if isDiverged {
 		s.commonRevision = diverged.Revision // equals s.lastRevision if the two differ only in unreferenced payloads
-		s.isCommonInexact, s.mayBeBehind = diverged.isCommonInexact, diverged.mayBeBehind
+		s.isCommonRevisionInexact, s.mayBeBehind = diverged.isCommonRevisionInexact, diverged.mayBeBehind
 		s.localOnlyPayloads = diverged.payloads()
 		return s, nil
 	}
@@ -510,25 +516,25 @@ func isIncomparable(err error) bool {
 	return errors.Is(err, errUnusableReplica) || errors.Is(err, ErrOtherDatabase) || errors.Is(err, ErrDamaged) || errors.Is(err, ErrNoDatabase)
 }
 
-// lostReplica is a replica with commits that the bucket has lost.
-type lostReplica struct {
+// replicaWithLostCommits is a replica with commits that the bucket has lost.
+type replicaWithLostCommits struct {
 	dir string
 	replicaStatus
 }
 
 // findLostReplicas returns the cache's replicas that have commits which the bucket has lost. It skips the replicas
 // of other copies of the bucket. c may be nil.
-func (c *Cache) findLostReplicas(ctx context.Context, store objectstore.Store) (found []lostReplica, _ error) {
+func (c *Cache) findLostReplicas(ctx context.Context, store objectstore.Store) (found []replicaWithLostCommits, _ error) {
 	for _, dir := range c.replicaDirs() {
-		if isOtherCopy(dir) {
+		if isOtherBucketCopyDir(dir) {
 			continue
 		}
 		s, err := compareCachedReplica(ctx, store, dir)
 		if err != nil && !isIncomparable(err) {
 			return nil, err
 		}
-		if s.hasLostData() {
-			found = append(found, lostReplica{dir, s})
+		if s.hasDataMissingFromBucket() {
+			found = append(found, replicaWithLostCommits{dir, s})
 		}
 	}
 	return found, nil
@@ -539,13 +545,13 @@ func (c *Cache) findLostReplicas(ctx context.Context, store objectstore.Store) (
 func (c *Cache) reuseArchivedReplica(ctx context.Context, store objectstore.Store, warn func(error)) (bool, error) {
 	for _, dir := range c.allArchivedDirs() {
 		s, err := compareCachedReplica(ctx, store, dir)
-		if err != nil || s.hasLostData() || s.hasExtraForgets {
+		if err != nil || s.hasDataMissingFromBucket() || s.hasExtraForgets {
 			continue // the clone that follows will report any error of the bucket
 		}
-		if !isOtherCopy(dir) {
+		if !isOtherBucketCopyDir(dir) {
 			warn(errors.New("copies of the bucket seem to take turns at this URL, so this machine now keeps a replica for each"))
 		}
-		if err := c.retireReplica(ctx, store, otherCopyPrefix, warn); err != nil {
+		if err := c.deleteOrArchiveReplica(ctx, store, otherBucketCopyDirPrefix, warn); err != nil {
 			return false, err
 		}
 		return true, os.Rename(dir, c.replicaDir())
@@ -553,12 +559,12 @@ func (c *Cache) reuseArchivedReplica(ctx context.Context, store objectstore.Stor
 	return false, nil
 }
 
-// retireReplica deletes the current replica, or archives it under prefix if it has commits that the bucket lacks.
+// deleteOrArchiveReplica deletes the current replica, or archives it under prefix if it has commits that the bucket lacks.
 // The caller holds the cache's lock.
-func (c *Cache) retireReplica(ctx context.Context, store objectstore.Store, prefix string, warn func(error)) error {
+func (c *Cache) deleteOrArchiveReplica(ctx context.Context, store objectstore.Store, prefix string, warn func(error)) error {
 	s, err := compareCachedReplica(ctx, store, c.replicaDir())
 	switch {
-	case s.hasLostData():
+	case s.hasDataMissingFromBucket():
 		return c.archiveReplica(prefix, s.identity)
 	case errors.Is(err, ErrOtherDatabase):
 		warn(errors.New("the URL holds another database than when this machine last used it"))
@@ -572,9 +578,9 @@ func (c *Cache) retireReplica(ctx context.Context, store objectstore.Store, pref
 // It deletes the archived replicas whose commits the bucket has again, as after another machine's repair. The
 // caller holds the cache's lock.
 func (c *Cache) stillHasLostCommits(ctx context.Context, store objectstore.Store, identity string) (lost bool) {
-	for _, dir := range c.archivedDirs(lostReplicaPrefix + identity) {
+	for _, dir := range c.archivedDirs(lostCommitsDirPrefix + identity) {
 		s, err := compareCachedReplica(ctx, store, dir)
-		if err != nil || s.hasLostData() || os.RemoveAll(dir) != nil {
+		if err != nil || s.hasDataMissingFromBucket() || os.RemoveAll(dir) != nil {
 			lost = true
 		}
 	}
@@ -587,7 +593,7 @@ func (c *Cache) GiveUp(ctx context.Context, store objectstore.Store) error {
 	return c.eachReplica(ctx, func(dir string) error {
 		s, err := compareCachedReplica(ctx, store, dir)
 		switch {
-		case s.hasLostData(), s.hasExtraForgets, dir != c.replicaDir():
+		case s.hasDataMissingFromBucket(), s.hasExtraForgets, dir != c.replicaDir():
 			return os.RemoveAll(dir)
 		case isIncomparable(err):
 			return nil
@@ -668,7 +674,7 @@ type ResendReport struct {
 // report is never nil.
 func (c *Cache) Resend(ctx context.Context, store objectstore.Store) (*ResendReport, error) {
 	r := &resender{cache: c, store: store, report: new(ResendReport)}
-	err := c.eachReplica(ctx, func(dir string) error { return r.resend(ctx, dir) })
+	err := c.eachReplica(ctx, func(dir string) error { return r.resendAndDeleteReplica(ctx, dir) })
 	if err == nil && r.incompleteCount > 0 {
 		err = &stardust.Error{
 			Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "resend",
@@ -686,8 +692,8 @@ type resender struct {
 	incompleteCount int64
 }
 
-// resend sends the lost commits of the replica in dir, and then deletes that replica unless it is still needed.
-func (r *resender) resend(ctx context.Context, dir string) error {
+// resendAndDeleteReplica sends the lost commits of the replica in dir, and then deletes that replica unless it is still needed.
+func (r *resender) resendAndDeleteReplica(ctx context.Context, dir string) error {
 	for attempt := 1; ; attempt++ {
 		began := time.Now() //nolint:forbidigo // measures the attempt's duration, so it needs the real clock
 		s, err := compareCachedReplica(ctx, r.store, dir)
@@ -697,14 +703,14 @@ func (r *resender) resend(ctx context.Context, dir string) error {
 		if err != nil {
 			return err
 		}
-		stays := dir == r.cache.replicaDir() || isOtherCopy(dir) && !s.hasLostData() && !s.hasExtraForgets
-		if s.hasLostData() || s.hasExtraForgets {
-			stays, err = r.send(ctx, dir, s)
+		stays := dir == r.cache.replicaDir() || isOtherBucketCopyDir(dir) && !s.hasDataMissingFromBucket() && !s.hasExtraForgets
+		if s.hasDataMissingFromBucket() || s.hasExtraForgets {
+			stays, err = r.sendLostCommits(ctx, dir, s)
 		}
 		overtaken := errors.Is(err, ErrDiverged) || errors.Is(err, ErrBehind)
 		switch {
 		case overtaken && attempt < maxResendAttempts:
-			_ = leaseForRetry(ctx, r.store, time.Since(began)) // the retry may win even without the lease
+			_ = acquireLeaseForRetry(ctx, r.store, time.Since(began)) // the retry may win even without the lease
 			continue
 		case overtaken:
 			return errors.New("other writers came first every time; repair again while they are idle")
@@ -715,9 +721,9 @@ func (r *resender) resend(ctx context.Context, dir string) error {
 	}
 }
 
-// send pushes or replays the lost commits of the replica in dir. stays is true if that replica must be kept.
-func (r *resender) send(ctx context.Context, dir string, s replicaStatus) (stays bool, _ error) {
-	err := withFetchingDB(ctx, r.store, replicaPathIn(dir), func(lost *stardust.DB) error {
+// sendLostCommits pushes or replays the lost commits of the replica in dir. stays is true if that replica must be kept.
+func (r *resender) sendLostCommits(ctx context.Context, dir string, s replicaStatus) (stays bool, _ error) {
+	err := withPartialReplica(ctx, r.store, replicaPathIn(dir), func(lost *stardust.DB) error {
 		onlyAdds, err := rescue.OnlyAdds(lost, s.commonRevision)
 		if err != nil {
 			return err
@@ -730,9 +736,9 @@ func (r *resender) send(ctx context.Context, dir string, s replicaStatus) (stays
 				return err
 			}
 		}
-		incomplete, err := r.rescue(ctx, lost, s)
+		incomplete, err := r.replayLostCommits(ctx, lost, s)
 		stays = incomplete > 0
-		if !isOtherCopy(dir) { // the content of another copy's replica is still in that copy of the bucket
+		if !isOtherBucketCopyDir(dir) { // the content of another copy's replica is still in that copy of the bucket
 			r.incompleteCount += incomplete
 		}
 		return err
@@ -740,9 +746,9 @@ func (r *resender) send(ctx context.Context, dir string, s replicaStatus) (stays
 	return stays, err
 }
 
-// rescue adds the lost commits to a temporary replica of the bucket, and pushes that replica. It returns how many
+// replayLostCommits adds the lost commits to a temporary replica of the bucket, and pushes that replica. It returns how many
 // commits and payloads lacked content.
-func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s replicaStatus) (incomplete int64, _ error) {
+func (r *resender) replayLostCommits(ctx context.Context, lost *stardust.DB, s replicaStatus) (incomplete int64, _ error) {
 	work := filepath.Join(r.cache.dir(), "rescue")
 	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700)); err != nil {
 		return 0, err
@@ -751,12 +757,12 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s replicaStatu
 	if _, err := Clone(ctx, r.store, replicaPathIn(work), &PullOptions{Keep: KeepRead}); err != nil {
 		return 0, err
 	}
-	db, err := stardust.Open(replicaPathIn(work), cachedOptions(stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}, r.store))
+	db, err := stardust.Open(replicaPathIn(work), cachedReplicaOptions(stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}, r.store))
 	if err != nil {
 		return 0, err
 	}
 	defer db.Close()
-	done, err := rescue.RestoreCommits(ctx, lost, db, s.commonRevision, !s.isCommonInexact)
+	done, err := rescue.RestoreCommits(ctx, lost, db, s.commonRevision, !s.isCommonRevisionInexact)
 	if err != nil {
 		return 0, err
 	}
@@ -785,11 +791,11 @@ func (r *resender) rescue(ctx context.Context, lost *stardust.DB, s replicaStatu
 	return done.Incomplete + int64(len(missing)), nil
 }
 
-// withFetchingDB opens the partial file at path read-only with the bucket's keys, and calls fn with it. Reads fetch
+// withPartialReplica opens the partial file at path read-only with the bucket's keys, and calls fn with it. Reads fetch
 // missing content from the bucket.
-func withFetchingDB(ctx context.Context, store objectstore.Store, path string, fn func(*stardust.DB) error) error {
+func withPartialReplica(ctx context.Context, store objectstore.Store, path string, fn func(*stardust.DB) error) error {
 	options := stardust.Options{ReadOnly: true, Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}
-	db, err := stardust.Open(path, cachedOptions(options, store))
+	db, err := stardust.Open(path, cachedReplicaOptions(options, store))
 	if err != nil {
 		return err
 	}

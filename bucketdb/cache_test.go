@@ -106,7 +106,7 @@ func TestADamagedCacheIsMadeAgain(t *testing.T) {
 	}
 	b.write("cached")
 	damage(contentFor("cached")[:16])
-	b.cache.writeStamp() // as if the disk had done it
+	b.cache.writeCleanCloseStamp() // as if the disk had done it
 	r := b.open(true)
 	if r.Cloned {
 		t.Error("the whole replica was read, although its stamp matched")
@@ -308,7 +308,7 @@ func TestACacheThatSleptThroughATrimHasLostNothing(t *testing.T) {
 func TestALossThatWasSeenBeforeATrimIsStillRepaired(t *testing.T) {
 	s, b := awayFromService(t)
 	s.run(4)
-	must(t, b.cache.archiveReplica(lostReplicaPrefix, strings.Repeat("0", 32))) // as if a loss had been seen before the trim
+	must(t, b.cache.archiveReplica(lostCommitsDirPrefix, strings.Repeat("0", 32))) // as if a loss had been seen before the trim
 	b.mustFind(1)
 	report, err := b.cache.Resend(t.Context(), b.store)
 	if report.Commits == 0 || err != nil && !isCode(err, stardust.CodeForgotten) { // the content of the oldest is gone

@@ -66,7 +66,7 @@ func Check(ctx context.Context, store objectstore.Store, options *CheckOptions) 
 	if err == nil {
 		err = report.addLostCommits(ctx, store, cmp.Or(options, new(CheckOptions)))
 	}
-	return report, withAdvice(err, pullRights)
+	return report, withErrorHint(err, pullPermissionsHint)
 }
 
 // addLostCommits adds a problem to the report for each cached replica with commits that the bucket has lost.

@@ -35,7 +35,7 @@ import (
 // The report is never nil.
 func Clone(ctx context.Context, store objectstore.Store, path string, options *PullOptions) (*Report, error) {
 	p := newPuller(nil, options.normalize())
-	return p.report, withAdvice(p.clone(ctx, store, path), pullRights)
+	return p.report, withErrorHint(p.clone(ctx, store, path), pullPermissionsHint)
 }
 
 func (p *puller) clone(ctx context.Context, store objectstore.Store, path string) (err error) {
@@ -46,7 +46,7 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 	if p.bucket, err = bucket.Open(ctx, store); err != nil {
 		return err
 	}
-	return p.makeFile(path, p.keysOf(store), func(partial string) error {
+	return p.makeFile(path, p.adoptStoreKeys(store), func(partial string) error {
 		if err := p.checkUnfinishedClone(ctx, partial); err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 			return err
 		}
 		// Record the inventory now, or the service's first push would read the log again.
-		if p.options.isServiceRestore && !p.isPartial {
+		if p.options.isServiceRestore && !p.isPartialReplica {
 			inventory, err := check.TakeInventory(ctx, p.bucket)
 			if err != nil {
 				return err
@@ -94,7 +94,7 @@ func (p *puller) restoreFromSpareSnapshot(ctx context.Context, log *bucket.View,
 		err = s.Verify(ctx)
 	}
 	if err == nil {
-		err = p.fetchState(ctx, s)
+		err = p.downloadAndAdoptState(ctx, s)
 	}
 	if err != nil {
 		return false, err
@@ -102,9 +102,9 @@ func (p *puller) restoreFromSpareSnapshot(ctx context.Context, log *bucket.View,
 	return true, p.catchUp(ctx, log)
 }
 
-// keysOf returns the keys of an encrypted store, or nil. It also makes the new file use those keys, unless the
+// adoptStoreKeys returns the keys of an encrypted store, or nil. It also makes the new file use those keys, unless the
 // options say otherwise.
-func (p *puller) keysOf(store objectstore.Store) *container.Sealing {
+func (p *puller) adoptStoreKeys(store objectstore.Store) *container.Sealing {
 	e, ok := store.(*EncryptedStore)
 	if !ok {
 		return nil
@@ -133,9 +133,9 @@ func (p *puller) makeFile(path string, source *container.Sealing, fill func(part
 	if with := p.options.Encryption; source != nil && with.Required() && with.Like == nil && db.Sealing().Key == source.Key {
 		return errors.Join(fmt.Errorf("%s is an interrupted clone with the keys of its source, not with new ones; clone to another name", partial), db.Close())
 	}
-	p.db, p.isCloning = rowsOfFile(db), true
+	p.db, p.isCloning = newFileDatabase(db), true
 	err = fill(partial)
-	if err == nil && p.options.marksLive {
+	if err == nil && p.options.marksFileAsLive {
 		err = db.Replica().MakeLive(context.Background())
 	}
 	empty := p.localPosition == (replica.Position{})
@@ -217,7 +217,7 @@ func Salvage(ctx context.Context, store objectstore.Store, path string, options 
 	report := &SalvageReport{Check: new(CheckReport)}
 	p := newPuller(nil, options.normalize())
 	p.report, p.progress.report = &report.Report, &report.Report
-	return report, withAdvice(p.salvage(ctx, store, path, report), pullRights)
+	return report, withErrorHint(p.salvage(ctx, store, path, report), pullPermissionsHint)
 }
 
 func (p *puller) salvage(ctx context.Context, store objectstore.Store, path string, report *SalvageReport) (err error) {
@@ -242,7 +242,7 @@ func (p *puller) salvage(ctx context.Context, store objectstore.Store, path stri
 			return err
 		}
 	}
-	return p.makeFile(path, p.keysOf(store), func(partial string) error {
+	return p.makeFile(path, p.adoptStoreKeys(store), func(partial string) error {
 		if err := p.checkUnfinishedClone(ctx, partial); err != nil {
 			return err
 		}

@@ -24,7 +24,7 @@ import (
 //
 // The report is never nil.
 func Copy(ctx context.Context, from, to *stardust.DB, options *PullOptions) (*Report, error) {
-	c := &copier{from: rowsOfFile(from), puller: newPuller(rowsOfFile(to), options.normalize()), path: to.Replica().Path()}
+	c := &copier{from: newFileDatabase(from), puller: newPuller(newFileDatabase(to), options.normalize()), path: to.Replica().Path()}
 	if from.Encrypted() && !to.Encrypted() && !c.options.Plain {
 		return c.report, ErrEncrypted
 	}
@@ -33,7 +33,7 @@ func Copy(ctx context.Context, from, to *stardust.DB, options *PullOptions) (*Re
 
 // CloneFile is like [Clone], but copies another open database file instead of a database in a bucket.
 func CloneFile(ctx context.Context, from *stardust.DB, path string, options *PullOptions) (*Report, error) {
-	c := &copier{from: rowsOfFile(from), puller: newPuller(nil, options.normalize()), path: path}
+	c := &copier{from: newFileDatabase(from), puller: newPuller(nil, options.normalize()), path: path}
 	if c.options.Encryption == nil && !c.options.Plain {
 		c.options.Encryption = &stardust.Encryption{Like: from}
 	}
@@ -48,7 +48,7 @@ func CloneFile(ctx context.Context, from *stardust.DB, path string, options *Pul
 // copier holds the state of one call of Copy or CloneFile. The embedded puller writes to the target file.
 type copier struct {
 	*puller
-	from fileRows
+	from fileDatabase
 	path string // the target's final path
 }
 
@@ -86,12 +86,12 @@ func (c *copier) attempt(ctx context.Context, source replica.Position) (err erro
 		return err
 	}
 	c.report.Revision = c.localPosition.Transaction
-	reload, err := c.relate(ctx, source)
+	reload, err := c.compareHistories(ctx, source)
 	if err != nil {
 		return err
 	}
-	s := &sender{db: c.from, revision: c.options.At, maxDifferenceBytes: defaultMaxDifferenceBytes, progress: c.progress}
-	if err := s.setGoal(ctx, "copy", source, c.localPosition, "the other file"); err != nil {
+	s := &sender{db: c.from, revision: c.options.At, maxForgetDeltaBytes: defaultMaxForgetDeltaBytes, progress: c.progress}
+	if err := s.setTargetPosition(ctx, "copy", source, c.localPosition, "the other file"); err != nil {
 		return err
 	}
 	if err := c.recordSourceAsOrigin(ctx); err != nil {
@@ -114,7 +114,7 @@ func (c *copier) attempt(ctx context.Context, source replica.Position) (err erro
 // stateForReload returns the source's rows up to revision options.At, read from the view from. They extend to the
 // target's last payload even if no transaction refers to it, or the target would lose that payload.
 func (c *copier) stateForReload(ctx context.Context, from database) (*bucketformat.State, error) {
-	goal, errGoal := goalPosition(ctx, from, c.options.At, replica.Position{})
+	goal, errGoal := positionForRevision(ctx, from, c.options.At, replica.Position{})
 	end, errEnd := from.Position(ctx)
 	payload, errPayload := lastPayload(ctx, c.db, c.localPosition)
 	err := cmp.Or(errGoal, errEnd, errPayload)
@@ -123,16 +123,16 @@ func (c *copier) stateForReload(ctx context.Context, from database) (*bucketform
 	}
 	named := goal.Payload
 	goal.Payload = max(named, min(payload, end.Payload))
-	goal, err = extendToChunks(ctx, from, named, goal)
+	goal, err = extendToPayloadChunks(ctx, from, named, goal)
 	if err != nil {
 		return nil, err
 	}
 	return readFileState(ctx, from, goal)
 }
 
-// relate returns an error unless the source has had everything that the target has. reload is true if the target
-// must adopt the source's whole state, because the source has never been in exactly the target's state.
-func (c *copier) relate(ctx context.Context, at replica.Position) (reload bool, err error) {
+// compareHistories returns an error unless the source has had everything that the target has. reload is true if the
+// target must adopt the source's whole state, because the source has never been in exactly the target's state.
+func (c *copier) compareHistories(ctx context.Context, at replica.Position) (reload bool, err error) {
 	target, errTarget := lineage.AsLog(ctx, c.db)
 	source, errSource := lineage.AsLog(ctx, c.from)
 	if err := cmp.Or(errTarget, errSource); err != nil {
@@ -176,8 +176,8 @@ func (c *copier) copyChunks(ctx context.Context, chunks []bucketformat.Chunk, to
 	return nil
 }
 
-// fileCommit is the receiverStep of a copy: it collects chunks and rows for one commit of the target file.
-type fileCommit struct {
+// copyStep is the receiverStep of a copy: it collects chunks and rows for one commit of the target file.
+type copyStep struct {
 	*copier
 	draft  draft
 	chunks int
@@ -186,23 +186,25 @@ type fileCommit struct {
 
 // beginCommit is a beginStepFunc that starts a commit of the target file.
 func (c *copier) beginCommit(context.Context, replica.Position) (receiverStep, error) {
-	return &fileCommit{copier: c, draft: c.db.newDraft()}, nil
+	return &copyStep{copier: c, draft: c.db.newDraft()}, nil
 }
 
-func (f *fileCommit) add(ctx context.Context, c replica.Chunk, data []byte) error {
+func (f *copyStep) add(ctx context.Context, c replica.Chunk, data []byte) error {
 	f.chunks++
 	f.bytes += c.Size
 	f.report.Stored += c.Size
 	return f.draft.Add(ctx, c, data)
 }
 
-func (*fileCommit) reuse(replica.Chunk) bool { return false }
+func (*copyStep) reuseChunk(replica.Chunk) bool { return false }
 
-func (f *fileCommit) full() bool { return f.bytes >= f.options.stepBytes || f.chunks >= maxStepChunks }
+func (f *copyStep) isFull() bool {
+	return f.bytes >= f.options.maxBytesPerCommit || f.chunks >= maxStepChunks
+}
 
-func (f *fileCommit) commit(ctx context.Context, u *stepUpdate) error {
-	if u.state == nil {
-		return f.apply(ctx, f.draft, u.to, u.rows.Pages())
+func (f *copyStep) commit(ctx context.Context, u *stepUpdate) error {
+	if u.replacementState == nil {
+		return f.apply(ctx, f.draft, u.endPosition, u.rows.Pages())
 	}
 	if n := len(u.rows.Chunks); n > 0 {
 		to := f.localPosition
@@ -211,10 +213,10 @@ func (f *fileCommit) commit(ctx context.Context, u *stepUpdate) error {
 			return err
 		}
 	}
-	return f.replaceRows(ctx, u.state, f.copyChunks)
+	return f.replaceRows(ctx, u.replacementState, f.copyChunks)
 }
 
-func (f *fileCommit) close() error {
+func (f *copyStep) close() error {
 	f.draft.Close()
 	return nil
 }
@@ -229,10 +231,10 @@ func (c *copier) saveBookmarks(ctx context.Context) {
 	}
 	of := func(path string) replica.Bookmark {
 		head := target.Head()
-		return replica.Bookmark{Remote: replica.RemoteIDOfFile(path), State: head.AsTombstone().Fingerprint, Revision: head.After.Transaction}
+		return replica.Bookmark{RemoteID: replica.RemoteIDOfFile(path), StateHash: head.AsTombstone().Fingerprint, Revision: head.After.Transaction}
 	}
 	_ = c.db.SetBookmark(of(c.from.Path()))
-	remotes, _ := c.from.Pushes().Pushes()
+	remotes, _ := c.from.Pushes().PushedRemotes()
 	if slices.ContainsFunc(remotes, func(remote string) bool { return replica.RemoteIDOfFile(remote) == replica.RemoteIDOfFile(c.path) }) {
 		_ = c.from.SetBookmark(of(c.path))
 	}

@@ -41,20 +41,20 @@ type draft interface {
 	Close()
 }
 
-// fileRows implements database and liveDatabase for an open file.
-type fileRows struct{ *replica.DB }
+// fileDatabase implements database and liveDatabase for an open file.
+type fileDatabase struct{ *replica.DB }
 
-func rowsOfFile(db *stardust.DB) fileRows { return fileRows{db.Replica()} }
+func newFileDatabase(db *stardust.DB) fileDatabase { return fileDatabase{db.Replica()} }
 
-func (f fileRows) file() *replica.DB { return f.DB }
+func (f fileDatabase) file() *replica.DB { return f.DB }
 
-func (f fileRows) newDraft() draft { return f.NewDraft() }
+func (f fileDatabase) newDraft() draft { return f.NewDraft() }
 
-func (f fileRows) view(ctx context.Context, fn func(database) error) error {
-	return f.View(ctx, func(rows *replica.DB) error { return fn(fileRows{rows}) })
+func (f fileDatabase) view(ctx context.Context, fn func(database) error) error {
+	return f.View(ctx, func(rows *replica.DB) error { return fn(fileDatabase{rows}) })
 }
 
-func (f fileRows) readChunk(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {
+func (f fileDatabase) readChunk(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {
 	buffer, err := f.Buffer(ctx, c.Size)
 	if err != nil {
 		return err
@@ -79,15 +79,17 @@ type liveDatabase interface {
 	forFollower() database
 }
 
-func (f fileRows) withinTx(tx *catalog.Tx) database { return txRows{fileRows{f.Within(tx)}} }
+func (f fileDatabase) withinTx(tx *catalog.Tx) database {
+	return txDatabase{fileDatabase{f.Within(tx)}}
+}
 
-func (f fileRows) forFollower() database { return followerRows{f} }
+func (f fileDatabase) forFollower() database { return followerDatabase{f} }
 
-// txRows is a file's rows as an open transaction sees them. Its reads take no memory from the database's budget,
+// txDatabase is a file's rows as an open transaction sees them. Its reads take no memory from the database's budget,
 // since the callers waiting for the commit may hold all of that budget.
-type txRows struct{ fileRows }
+type txDatabase struct{ fileDatabase }
 
-func (r txRows) readChunk(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {
+func (r txDatabase) readChunk(ctx context.Context, c replica.Chunk, use func(data []byte) error) error {
 	data := make([]byte, c.Size)
 	if err := r.ReadChunk(ctx, c.Row, data); err != nil {
 		return err
@@ -95,7 +97,7 @@ func (r txRows) readChunk(ctx context.Context, c replica.Chunk, use func(data []
 	return use(data)
 }
 
-// followerRows is a file whose drafts apply commits that came from the upstream, and so are not sent back to it.
-type followerRows struct{ fileRows }
+// followerDatabase is a file whose drafts apply commits that came from the upstream, and so are not sent back to it.
+type followerDatabase struct{ fileDatabase }
 
-func (r followerRows) newDraft() draft { return r.NewUpstreamDraft() }
+func (r followerDatabase) newDraft() draft { return r.NewUpstreamDraft() }

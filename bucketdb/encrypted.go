@@ -73,7 +73,7 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 		g.Key = s.Key.Name(g.Identity)
 		return &EncryptedStore{store: store, genesis: g, key: s.Key, slots: s.Slots, isNew: true, objects: crypt.New(store, s.Key.Objects(g.Identity))}, nil
 	case err != nil:
-		return nil, withAdvice(err, pullRights)
+		return nil, withErrorHint(err, pullPermissionsHint)
 	case !g.Encrypted() && with.Required():
 		return nil, &stardust.Error{
 			Status: stardust.StatusInvalidArgument, Code: stardust.CodeNotEncrypted,
@@ -111,7 +111,7 @@ func (s *EncryptedStore) unlock(ctx context.Context, with *stardust.Encryption) 
 		s.key, err = with.Unseal(s.store.String(), s.slots)
 	}
 	if err != nil {
-		return nil, withAdvice(err, pullRights)
+		return nil, withErrorHint(err, pullPermissionsHint)
 	}
 	fits := func() bool { return s.key.Name(s.genesis.Identity) == s.genesis.Key }
 	if !fits() && !(s.switchToSpareGenesis(ctx) && fits()) {
@@ -144,9 +144,9 @@ func wrongKeyError(store objectstore.Store) error {
 	}
 }
 
-// withKeysOf wraps store by Encrypt with the keys of db, if db is encrypted. It returns ErrEncrypted if the
+// encryptWithKeysOf wraps store by Encrypt with the keys of db, if db is encrypted. It returns ErrEncrypted if the
 // database in the store is unencrypted, unless plain allows that.
-func withKeysOf(ctx context.Context, store objectstore.Store, db *stardust.DB, plain bool) (objectstore.Store, error) {
+func encryptWithKeysOf(ctx context.Context, store objectstore.Store, db *stardust.DB, plain bool) (objectstore.Store, error) {
 	if !db.Encrypted() {
 		return store, nil
 	}

@@ -54,9 +54,9 @@ type DivergedError struct {
 	// What describes the first difference between the file and the bucket.
 	What string
 
-	// isCommonInexact is true if the file and the bucket may have shared a revision after Revision, but a forget
+	// isCommonRevisionInexact is true if the file and the bucket may have shared a revision after Revision, but a forget
 	// has removed the proof.
-	isCommonInexact bool
+	isCommonRevisionInexact bool
 	// mayBeBehind is true if the file may merely be behind: the bucket may have had the file's last revision.
 	mayBeBehind bool
 	// localOnlyPayloads lists the payloads that only the file has. It is a pointer so that DivergedError remains
@@ -82,7 +82,7 @@ func (d *DivergedError) Error() string {
 		return fmt.Sprintf("%v after revision %d, or the file is only behind: gc has deleted the tombstones that would tell; nothing was changed. %s",
 			ErrDiverged, d.Revision, adviceWithoutReplay)
 	}
-	if d.isCommonInexact { // a replay would refuse such a file
+	if d.isCommonRevisionInexact { // a replay would refuse such a file
 		return fmt.Sprintf("%v after revision %d: %s; nothing was changed. %s", ErrDiverged, d.Revision, d.What, adviceWithoutReplay)
 	}
 	return fmt.Sprintf("%v after revision %d: %s; nothing was changed. Push to another place, or run stardust pull --replay, which puts the file's own commits after the bucket's",
@@ -94,14 +94,14 @@ func (d *DivergedError) Unwrap() error { return ErrDiverged }
 
 // The permissions that each operation needs, for use in access-denied errors.
 const (
-	pushRights = "a push needs the rights to read, list and create objects"
-	pullRights = "this needs the rights to read and list objects"
-	gcRights   = "gc needs the rights to read, list and create objects, to delete them under packs/, snapshots/, bundles/ and probe-*, and to overwrite them under log/"
+	pushPermissionsHint = "a push needs the rights to read, list and create objects"
+	pullPermissionsHint = "this needs the rights to read and list objects"
+	gcPermissionsHint   = "gc needs the rights to read, list and create objects, to delete them under packs/, snapshots/, bundles/ and probe-*, and to overwrite them under log/"
 )
 
-// withAdvice appends to err a hint on how to fix the problem. rights describes the permissions that the operation
+// withErrorHint appends to err a hint on how to fix the problem. rights describes the permissions that the operation
 // needs.
-func withAdvice(err error, rights string) error {
+func withErrorHint(err error, rights string) error {
 	switch {
 	case errors.Is(err, objectstore.ErrLocked), errors.Is(err, objectstore.ErrArchived):
 		return err // more permissions would not help
@@ -113,8 +113,8 @@ func withAdvice(err error, rights string) error {
 	return err
 }
 
-// withReaderAdvice appends a hint on how to fix the problem to the error of an operation that only reads.
-func withReaderAdvice(err error) error { return withAdvice(err, pullRights) }
+// withReadErrorHint appends a hint on how to fix the problem to the error of an operation that only reads.
+func withReadErrorHint(err error) error { return withErrorHint(err, pullPermissionsHint) }
 
 // behindError returns the ErrBehind for a file at position local that was to be pushed to a remote at the later
 // position end.

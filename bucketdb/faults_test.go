@@ -376,7 +376,7 @@ func TestAbandonedChunksGoAfterAGCHasSparedThem(t *testing.T) {
 	put(t, db, "c", noise.Bytes(2, 1000))
 	ctx, kill := context.WithCancel(t.Context())
 	defer kill()
-	_, err := Push(ctx, db, store, &PushOptions{batchChunks: 1, Progress: func(p Progress) {
+	_, err := Push(ctx, db, store, &PushOptions{maxChunksPerBatch: 1, Progress: func(p Progress) {
 		if p.Batches > 0 {
 			kill()
 		}

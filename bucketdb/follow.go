@@ -73,13 +73,13 @@ func (o *FollowOptions) normalize() FollowOptions {
 }
 
 const (
-	// auditEvery is how often Follow checks the bucket for lost objects, which requires listing them all.
-	auditEvery = 24 * time.Hour
-	// resumeWindow is how long after a full push, which compares the bucket's keys and tests the store, Follow's
+	// auditInterval is how often Follow checks the bucket for lost objects, which requires listing them all.
+	auditInterval = 24 * time.Hour
+	// fullPushInterval is how long after a full push, which compares the bucket's keys and tests the store, Follow's
 	// pushes may skip those steps.
-	resumeWindow = time.Hour
-	// lastPushPause is the pause between attempts at the final push before shutdown.
-	lastPushPause = 250 * time.Millisecond
+	fullPushInterval = time.Hour
+	// finalPushRetryDelay is the pause between attempts at the final push before shutdown.
+	finalPushRetryDelay = 250 * time.Millisecond
 )
 
 // pushLoop holds the state of a loop that pushes a file whenever it changes, for Follow and Replicate.
@@ -99,33 +99,33 @@ type pushLoop struct {
 	idleTime          time.Duration // time since the last push, or the last call of detectOtherWriter
 	otherWriterChecks int           // number of calls of detectOtherWriter so far
 
-	pushedPosition replica.Position // the last successful push reached at least this position
-	keys           string           // fingerprints of the file's keys at that push, since a key change is not a commit
-	hasPushed      bool             // at least one push has succeeded
-	behindSince    time.Time        // when unpushed changes were first seen; zero if there are none
-	lastAudit      time.Time        // when a push last checked the bucket for lost objects
-	lastFullPush   time.Time        // when the last push began that did not resume from its predecessor
-	lastErr        error            // result of the last push that was not canceled
-	status         Status
+	pushedPosition        replica.Position // the last successful push reached at least this position
+	pushedKeyFingerprints string           // fingerprints of the file's keys at that push, since a key change is not a commit
+	hasPushed             bool             // at least one push has succeeded
+	behindSince           time.Time        // when unpushed changes were first seen; zero if there are none
+	lastAudit             time.Time        // when a push last checked the bucket for lost objects
+	lastFullPush          time.Time        // when the last push began that did not resume from its predecessor
+	lastErr               error            // result of the last push that was not canceled
+	status                Status
 }
 
 func (f *pushLoop) run(ctx context.Context) error {
 	if f.options.StopTimeout <= 0 {
-		return f.follow(ctx, ctx)
+		return f.pollAndPush(ctx, ctx)
 	}
 	// Let a running push finish after ctx ends, or a large push would have to send its packs again.
 	work, cancel := clock.Linger(ctx, f.options.StopTimeout)
 	defer cancel()
-	err := f.follow(ctx, work)
+	err := f.pollAndPush(ctx, work)
 	if ctx.Err() == nil {
 		return err
 	}
-	return f.pushFinal(work)
+	return f.pushBeforeShutdown(work)
 }
 
-// follow polls and pushes until ctx ends. The pushes themselves use the context work, which may last longer.
-func (f *pushLoop) follow(ctx, work context.Context) error {
-	loop := poller{every: f.options.Every, sleep: f.options.Sleep, hasFixedInterval: true}
+// pollAndPush polls and pushes until ctx ends. The pushes themselves use the context work, which may last longer.
+func (f *pushLoop) pollAndPush(ctx, work context.Context) error {
+	loop := poller{interval: f.options.Every, sleep: f.options.Sleep, hasFixedInterval: true}
 	loop.backoff = func(failures int) time.Duration { return f.options.Backoff.Delay(failures, rand.Float64()) }
 	return loop.run(ctx, func(ctx context.Context) (pollResult, error) {
 		err := f.pushIfChanged(work)
@@ -145,7 +145,7 @@ func (f *pushLoop) follow(ctx, work context.Context) error {
 // checkOtherWriterIfDue checks, at growing intervals, whether another writer has pushed while this file was idle.
 // It stops checking once it has found one.
 func (f *pushLoop) checkOtherWriterIfDue(ctx context.Context) {
-	if f.detectOtherWriter != nil && f.idleTime >= pollWait(max(f.options.Every, time.Second), f.otherWriterChecks) {
+	if f.detectOtherWriter != nil && f.idleTime >= nextPollDelay(max(f.options.Every, time.Second), f.otherWriterChecks) {
 		f.idleTime = 0
 		f.otherWriterChecks++
 		if f.detectOtherWriter(ctx) {
@@ -155,18 +155,18 @@ func (f *pushLoop) checkOtherWriterIfDue(ctx context.Context) {
 	f.idleTime += f.options.Every
 }
 
-// pushFinal makes the final push before shutdown, and retries it until ctx ends.
-func (f *pushLoop) pushFinal(ctx context.Context) error {
+// pushBeforeShutdown makes the final push before shutdown, and retries it until ctx ends.
+func (f *pushLoop) pushBeforeShutdown(ctx context.Context) error {
 	f.retriesAllErrors = false
 	for ctx.Err() == nil {
 		err := f.pushIfChanged(ctx)
 		if err == nil {
-			return f.auditFinal(ctx)
+			return f.auditBeforeShutdown(ctx)
 		}
 		if !f.status.Again && ctx.Err() == nil {
 			return fmt.Errorf("%w: %w", ErrNotPushed, err)
 		}
-		_ = f.options.Sleep(ctx, lastPushPause) // the loop condition checks ctx
+		_ = f.options.Sleep(ctx, finalPushRetryDelay) // the loop condition checks ctx
 	}
 	err := fmt.Errorf("%w within %v", ErrNotPushed, f.options.StopTimeout)
 	if f.lastErr != nil {
@@ -175,9 +175,9 @@ func (f *pushLoop) pushFinal(ctx context.Context) error {
 	return err
 }
 
-// auditFinal checks that the bucket still has everything that was pushed, since the file may soon be gone. If the
+// auditBeforeShutdown checks that the bucket still has everything that was pushed, since the file may soon be gone. If the
 // bucket does not answer, that is only reported to Problem, since nothing is known to be missing.
-func (f *pushLoop) auditFinal(ctx context.Context) error {
+func (f *pushLoop) auditBeforeShutdown(ctx context.Context) error {
 	if !f.auditsAtEnd {
 		return nil
 	}
@@ -215,7 +215,7 @@ func (f *pushLoop) pushIfChanged(ctx context.Context) error {
 		return err
 	}
 	keys := keyFingerprints(f.db)
-	if f.hasPushed && local == f.pushedPosition && keys == f.keys {
+	if f.hasPushed && local == f.pushedPosition && keys == f.pushedKeyFingerprints {
 		if err := f.db.Replica().CheckAtPath(); err != nil {
 			f.status.Again = false
 			return fmt.Errorf("%w, or follow the file that is there now", err)
@@ -229,8 +229,8 @@ func (f *pushLoop) pushIfChanged(ctx context.Context) error {
 	f.status.Local, f.status.Report, f.status.Err, f.status.Again = local.Transaction, nil, nil, false
 	f.reportStatus()
 	options := f.options.PushOptions
-	options.skipsAudit = f.hasPushed && now.Sub(f.lastAudit).Abs() < auditEvery
-	options.mayResume = options.skipsAudit && keys == f.keys && now.Sub(f.lastFullPush).Abs() < resumeWindow
+	options.skipsAudit = f.hasPushed && now.Sub(f.lastAudit).Abs() < auditInterval
+	options.mayResumeSession = options.skipsAudit && keys == f.pushedKeyFingerprints && now.Sub(f.lastFullPush).Abs() < fullPushInterval
 	report, err := f.push(ctx, &options)
 	if err != nil && ctx.Err() != nil {
 		return ctx.Err()
@@ -240,12 +240,12 @@ func (f *pushLoop) pushIfChanged(ctx context.Context) error {
 		f.status.Pushed = report.Revision
 	}
 	if err == nil {
-		f.hasPushed, f.pushedPosition, f.keys, f.behindSince = true, local, keys, time.Time{}
+		f.hasPushed, f.pushedPosition, f.pushedKeyFingerprints, f.behindSince = true, local, keys, time.Time{}
 		f.idleTime = 0
 		if !options.skipsAudit {
 			f.lastAudit = now
 		}
-		if !options.mayResume {
+		if !options.mayResumeSession {
 			f.lastFullPush = now
 		}
 		f.trackChangesDuringPush(ctx, now)
@@ -302,22 +302,22 @@ const (
 
 // poller is the polling loop shared by Follow, Track, Open and Replicate.
 type poller struct {
-	every time.Duration
-	sleep func(context.Context, time.Duration) error
+	interval time.Duration
+	sleep    func(context.Context, time.Duration) error
 	// hasFixedInterval keeps the pause between polls constant while they succeed. Otherwise the pause doubles after
 	// each idle poll, up to ten times the interval.
 	hasFixedInterval bool
 	// backoff, if not nil, returns the pause after a failed poll, given the number of fruitless polls before it.
 	// Otherwise the pause doubles as after idle polls.
 	backoff func(failures int) time.Duration
-	// pauseFirst makes the loop pause before its first poll, for a caller that has just polled.
-	pauseFirst bool
+	// sleepsBeforeFirstPoll makes the loop pause before its first poll, for a caller that has just polled.
+	sleepsBeforeFirstPoll bool
 }
 
 // run calls poll repeatedly until poll or the sleep function returns an error.
 func (p poller) run(ctx context.Context, poll func(context.Context) (pollResult, error)) (err error) {
-	if p.pauseFirst {
-		err = p.sleep(ctx, p.every)
+	if p.sleepsBeforeFirstPoll {
+		err = p.sleep(ctx, p.interval)
 	}
 	for fruitless := 0; err == nil; {
 		var result pollResult
@@ -330,7 +330,7 @@ func (p poller) run(ctx context.Context, poll func(context.Context) (pollResult,
 		if result == pollChanged || staysAlert {
 			fruitless = 0
 		}
-		pause := pollWait(p.every, fruitless)
+		pause := nextPollDelay(p.interval, fruitless)
 		if result == pollFailed && p.backoff != nil {
 			pause = p.backoff(fruitless - 1)
 		}
@@ -339,7 +339,7 @@ func (p poller) run(ctx context.Context, poll func(context.Context) (pollResult,
 	return err
 }
 
-// pollWait returns the pause before the next poll, after fruitless consecutive polls found nothing.
-func pollWait(every time.Duration, fruitless int) time.Duration {
+// nextPollDelay returns the pause before the next poll, after fruitless consecutive polls found nothing.
+func nextPollDelay(every time.Duration, fruitless int) time.Duration {
 	return clock.Backoff{Init: every, Max: 10 * every}.Wait(fruitless)
 }

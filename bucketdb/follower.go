@@ -25,10 +25,10 @@ import (
 // It remembers the last batch that the file has, and requests the next few. If they cannot be applied, or the file
 // is not at that batch's position, it compares the file with the log from scratch, as a pull does.
 type follower struct {
-	db        database
-	bucket    *bucket.Bucket
-	options   PullOptions
-	isPartial bool
+	db               database
+	bucket           *bucket.Bucket
+	options          PullOptions
+	isPartialReplica bool
 	// onBatch, if not nil, is called with each batch that becomes the file's last.
 	onBatch func(*batchlog.Batch)
 
@@ -36,9 +36,9 @@ type follower struct {
 	// batches are requested.
 	rowsLock *semaphore.Weighted
 
-	lastMu    sync.Mutex // held while lastBatch is updated
-	lastBatch atomic.Pointer[batchlog.Batch]
-	window    atomic.Int64 // number of batches that the last catch-up found; sizes the next one's first read
+	lastMu           sync.Mutex // held while lastBatch is updated
+	lastBatch        atomic.Pointer[batchlog.Batch]
+	readAheadBatches atomic.Int64 // number of batches that the last catch-up found; sizes the next one's first read
 
 	// unreportedPosition is the file's position after other writers' latest rows were applied. hasUnreportedForget
 	// is true if a forget was applied. The code that reports each of them resets it.
@@ -49,25 +49,25 @@ type follower struct {
 // newFollower returns a follower that continues from the finished pull p. last is the batch with which the file now
 // ends, or nil.
 func newFollower(p *puller, last *batchlog.Batch) *follower {
-	f := &follower{db: p.db, bucket: p.bucket, options: p.options, isPartial: p.isPartial, rowsLock: semaphore.NewWeighted(1)}
-	f.setLast(last)
+	f := &follower{db: p.db, bucket: p.bucket, options: p.options, isPartialReplica: p.isPartialReplica, rowsLock: semaphore.NewWeighted(1)}
+	f.setLastBatch(last)
 	return f
 }
 
 // catchUp applies the log's batches up to one that was the last at some moment during the call.
 func (f *follower) catchUp(ctx context.Context) error {
-	before := f.lastNumber()
-	atEnd, err := batchlog.ReadToEnd(1+int(f.window.Load()), func(window int) (bool, error) { return f.read(ctx, window) })
-	f.window.Store(min(f.lastNumber()-before, batchlog.ReadAhead))
+	before := f.lastBatchNumber()
+	atEnd, err := batchlog.ReadToEnd(1+int(f.readAheadBatches.Load()), func(window int) (bool, error) { return f.readAndApplyBatches(ctx, window) })
+	f.readAheadBatches.Store(min(f.lastBatchNumber()-before, batchlog.ReadAhead))
 	if atEnd || err != nil {
 		return err
 	}
 	return f.withRowsLock(ctx, f.compareAndPull)
 }
 
-// read makes one attempt to read the next window batches, and applies them. atEnd is true if it reached the end of
-// the log.
-func (f *follower) read(ctx context.Context, window int) (atEnd bool, err error) {
+// readAndApplyBatches makes one attempt to read the next window batches, and applies them. atEnd is true if it reached
+// the end of the log.
+func (f *follower) readAndApplyBatches(ctx context.Context, window int) (atEnd bool, err error) {
 	last := f.lastBatch.Load()
 	batches, atEnd, err := f.requestBatches(ctx, last, window)
 	if batchlog.IsExpired(err) {
@@ -77,20 +77,20 @@ func (f *follower) read(ctx context.Context, window int) (atEnd bool, err error)
 		return false, err
 	}
 	at, err := f.db.Position(ctx)
-	isLevel := len(batches) == 0 && at.Reaches(endOf(last))
+	isLevel := len(batches) == 0 && at.IsAtLeast(batchEndPosition(last))
 	if err != nil || isLevel {
 		return atEnd, err
 	}
 	return atEnd, f.withRowsLock(ctx, func(ctx context.Context) error { return f.apply(ctx, batches) })
 }
 
-// stallLimit is how long a request for batches may receive nothing before it is sent a second time.
-const stallLimit = 2 * time.Second
+// stalledRequestTimeout is how long a request for batches may receive nothing before it is sent a second time.
+const stalledRequestTimeout = 2 * time.Second
 
 // requestBatches calls [batchlog.Log.ReadAfter], and repeats the call once if it stalls, since all of this
 // machine's reads and writes may be waiting for it.
 func (f *follower) requestBatches(ctx context.Context, last *batchlog.Batch, window int) ([]*batchlog.Batch, bool, error) {
-	first := silence.WithLimit(ctx, stallLimit)
+	first := silence.WithLimit(ctx, stalledRequestTimeout)
 	defer first.Stop()
 	batches, atEnd, err := f.bucket.Log.ReadAfter(first, last, window)
 	stalled := err != nil && first.Err() != nil && ctx.Err() == nil
@@ -114,7 +114,7 @@ func (f *follower) apply(ctx context.Context, batches []*batchlog.Batch) error {
 	err := f.pull(ctx, func(p *puller) error {
 		p.lastBatch = f.lastBatch.Load()
 		batches = slices.DeleteFunc(batches, func(b *batchlog.Batch) bool { return b.Number <= batchlog.NumberOf(p.lastBatch) })
-		if p.localPosition != endOf(p.lastBatch) { // a local commit has failed, or a reload was interrupted
+		if p.localPosition != batchEndPosition(p.lastBatch) { // a local commit has failed, or a reload was interrupted
 			return errNeedsReload
 		}
 		return p.applyAll(ctx, func(yield func(*batchlog.Batch, error) bool) {
@@ -129,7 +129,7 @@ func (f *follower) apply(ctx context.Context, batches []*batchlog.Batch) error {
 		return f.compareAndPull(ctx)
 	}
 	if err == nil {
-		f.advance(batches...)
+		f.advanceLastBatch(batches...)
 	}
 	return err
 }
@@ -140,7 +140,7 @@ var errUnbatchedChanges = errors.New("the file has changes that are in no batch"
 // compareAndPull finds the file's position in the log, and brings the file up to the head. The caller holds
 // f.rowsLock.
 func (f *follower) compareAndPull(ctx context.Context) error {
-	f.bucket.RaiseHeadHint(f.lastNumber())
+	f.bucket.RaiseHeadHint(f.lastBatchNumber())
 	attempt := func(p *puller) error {
 		r, err := compareWithBucket(ctx, f.db, f.bucket)
 		if err != nil {
@@ -148,7 +148,7 @@ func (f *follower) compareAndPull(ctx context.Context) error {
 		}
 		p.lastBatch, p.head = r.Previous, r.log.Head()
 		switch {
-		case r.Order == lineage.Ahead && r.Local != endOf(p.head):
+		case r.Order == lineage.Ahead && r.Local != batchEndPosition(p.head):
 			const message = "a write bypassed the bucket; close the database and reopen it"
 			return &stardust.Error{Status: stardust.StatusConflict, Op: "commit", Message: message, Err: errUnbatchedChanges}
 		case r.Order == lineage.Ahead:
@@ -160,7 +160,7 @@ func (f *follower) compareAndPull(ctx context.Context) error {
 		if err == nil {
 			f.lastMu.Lock()
 			defer f.lastMu.Unlock()
-			f.setLast(p.head)
+			f.setLastBatch(p.head)
 		}
 		return err
 	}
@@ -174,7 +174,7 @@ func (f *follower) pull(ctx context.Context, fn func(*puller) error) error {
 		return err
 	}
 	p := newPuller(f.db, f.options)
-	p.bucket, p.localPosition, p.isPartial = f.bucket, before, f.isPartial
+	p.bucket, p.localPosition, p.isPartialReplica = f.bucket, before, f.isPartialReplica
 	err = fn(p)
 	if p.report.Forgot {
 		f.hasUnreportedForget.Store(true)
@@ -185,18 +185,18 @@ func (f *follower) pull(ctx context.Context, fn func(*puller) error) error {
 	return err
 }
 
-// advance moves f.lastBatch over the next batches of the log, which the file has or is about to commit.
-func (f *follower) advance(batches ...*batchlog.Batch) {
+// advanceLastBatch moves f.lastBatch over the next batches of the log, which the file has or is about to commit.
+func (f *follower) advanceLastBatch(batches ...*batchlog.Batch) {
 	f.lastMu.Lock()
 	defer f.lastMu.Unlock()
 	for _, b := range batches {
-		if b.Number > f.lastNumber() { // a poll may already have seen this machine's own lease
-			f.setLast(b)
+		if b.Number > f.lastBatchNumber() { // a poll may already have seen this machine's own lease
+			f.setLastBatch(b)
 		}
 	}
 }
 
-func (f *follower) setLast(b *batchlog.Batch) {
+func (f *follower) setLastBatch(b *batchlog.Batch) {
 	if b != nil {
 		b.Data, b.EmbeddedPack = nil, nil // the batch's bytes are not needed, and would only take memory
 	}
@@ -206,11 +206,11 @@ func (f *follower) setLast(b *batchlog.Batch) {
 	}
 }
 
-// lastNumber returns the number of the last batch that the file has, or zero.
-func (f *follower) lastNumber() int64 { return batchlog.NumberOf(f.lastBatch.Load()) }
+// lastBatchNumber returns the number of the last batch that the file has, or zero.
+func (f *follower) lastBatchNumber() int64 { return batchlog.NumberOf(f.lastBatch.Load()) }
 
-// endOf returns the position after batch b, or the zero position if b is nil.
-func endOf(b *batchlog.Batch) replica.Position {
+// batchEndPosition returns the position after batch b, or the zero position if b is nil.
+func batchEndPosition(b *batchlog.Batch) replica.Position {
 	if b == nil {
 		return replica.Position{}
 	}
@@ -220,39 +220,39 @@ func endOf(b *batchlog.Batch) replica.Position {
 // sharedCatchUp lets concurrent callers share one catch-up with the bucket. The shared catch-up always begins after
 // each of their calls did.
 type sharedCatchUp struct {
-	begunCount atomic.Int64 // number of catch-ups that have begun
-	running    *semaphore.Weighted
-	// lastEnded and err are the number and the result of the last finished catch-up. running guards them.
-	lastEnded int64
-	err       error
+	startedCount atomic.Int64 // number of catch-ups that have begun
+	runLock      *semaphore.Weighted
+	// lastFinishedNumber and err are the number and the result of the last finished catch-up. running guards them.
+	lastFinishedNumber int64
+	err                error
 }
 
 // CatchUp implements commit.Upstream.
-func (l *live) CatchUp(ctx context.Context) error {
+func (l *liveUpstream) CatchUp(ctx context.Context) error {
 	defer l.notifyChanged()
 	// After a rollback, the log has no newer batch although the file is not current.
-	if err := l.rollback.writeRefusal(); err != nil {
+	if err := l.rollbackDetector.errIfRolledBack(); err != nil {
 		return err
 	}
 	s := &l.sharedCatchUp
-	earlier := s.begunCount.Load()
-	if err := s.running.Acquire(ctx, 1); err != nil {
+	earlier := s.startedCount.Load()
+	if err := s.runLock.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer s.running.Release(1)
-	if s.lastEnded > earlier {
+	defer s.runLock.Release(1)
+	if s.lastFinishedNumber > earlier {
 		return s.err
 	}
-	number := s.begunCount.Add(1)
-	err := withAdvice(l.retryRead(ctx, l.follower.catchUp), pullRights)
+	number := s.startedCount.Add(1)
+	err := withErrorHint(l.retryRead(ctx, l.follower.catchUp), pullPermissionsHint)
 	if ctx.Err() == nil { // an error from this caller's canceled context must not be shared
-		s.lastEnded, s.err = number, err
+		s.lastFinishedNumber, s.err = number, err
 	}
 	return err
 }
 
 // readAndNotify reads the log with retries, and then calls LiveOptions.Changed if new rows have arrived.
-func (l *live) readAndNotify(ctx context.Context, read func(context.Context) error) error {
+func (l *liveUpstream) readAndNotify(ctx context.Context, read func(context.Context) error) error {
 	defer l.notifyChanged()
 	return l.retryRead(ctx, read)
 }
@@ -266,10 +266,10 @@ type outage struct {
 // retryRead retries a read of the log after transient errors, until it has made no progress for the timeout. During
 // an outage, the time that the caller has waited behind other calls counts too. Otherwise each queued call would
 // add a whole timeout.
-func (l *live) retryRead(ctx context.Context, read func(context.Context) error) error {
+func (l *liveUpstream) retryRead(ctx context.Context, read func(context.Context) error) error {
 	timeout, down := l.options.Timeout, l.outage.Load()
 	if down != nil {
-		timeout -= min(commit.Waited(ctx), time.Since(down.began))
+		timeout -= min(commit.TimeWaited(ctx), time.Since(down.began))
 	}
 	if down != nil && timeout <= 0 {
 		return down.err
@@ -282,7 +282,7 @@ func (l *live) retryRead(ctx context.Context, read func(context.Context) error) 
 }
 
 // trackOutage calls read. A failure begins an outage, unless one is ongoing, and a success ends it.
-func (l *live) trackOutage(ctx context.Context, read func() error) error {
+func (l *liveUpstream) trackOutage(ctx context.Context, read func() error) error {
 	began := time.Now() //nolint:forbidigo // measures the outage's duration, so it needs the real clock
 	err := read()
 	if err == nil {
@@ -294,16 +294,16 @@ func (l *live) trackOutage(ctx context.Context, read func() error) error {
 }
 
 // IsReachable implements commit.Upstream.
-func (l *live) IsReachable() bool { return l.outage.Load() == nil }
+func (l *liveUpstream) IsReachable() bool { return l.outage.Load() == nil }
 
 // withTimeout returns a context that ends once a request has made no progress for LiveOptions.Timeout.
-func (l *live) withTimeout(ctx context.Context) *silence.Timer {
+func (l *liveUpstream) withTimeout(ctx context.Context) *silence.Timer {
 	return silence.WithLimit(ctx, l.options.Timeout)
 }
 
 // notifyChanged calls LiveOptions.Changed if new rows have arrived. If a call is already running, that goroutine
 // makes the next call too, so Changed may read the database without deadlock.
-func (l *live) notifyChanged() {
+func (l *liveUpstream) notifyChanged() {
 	arrived := &l.follower.unreportedPosition
 	for arrived.Load() != nil && l.notifyMu.TryLock() {
 		at := arrived.Swap(nil)
@@ -316,12 +316,12 @@ func (l *live) notifyChanged() {
 
 // poll applies other writers' commits periodically until ctx ends. While polling fails, reads see the file's last
 // state.
-func (l *live) poll(ctx context.Context) {
-	loop := poller{every: l.options.Every, sleep: l.options.Sleep, hasFixedInterval: l.options.hasFixedInterval, pauseFirst: true}
+func (l *liveUpstream) poll(ctx context.Context) {
+	loop := poller{interval: l.options.Every, sleep: l.options.Sleep, hasFixedInterval: l.options.hasFixedInterval, sleepsBeforeFirstPoll: true}
 	_ = loop.run(ctx, func(ctx context.Context) (pollResult, error) { // returns only once ctx has ended
 		result, err := l.pollOnce(ctx)
 		if err == nil {
-			l.polls.Add(1)
+			l.successfulPolls.Add(1)
 		} else if ctx.Err() == nil {
 			l.bucket.ReportProblem(fmt.Errorf("look for what others wrote: %w", err))
 		}
@@ -331,19 +331,19 @@ func (l *live) poll(ctx context.Context) {
 
 // pollOnce checks for a rollback and catches up with the bucket. It then writes any due bundles, and compacts the
 // file after a forget.
-func (l *live) pollOnce(ctx context.Context) (pollResult, error) {
+func (l *liveUpstream) pollOnce(ctx context.Context) (pollResult, error) {
 	defer l.notifyChanged()
 	limited := l.withTimeout(ctx)
 	defer limited.Stop()
 	l.fetcher.Keeper().WakeIfFull()
 	last := l.follower.lastBatch.Load()
 	err := l.trackOutage(ctx, func() error {
-		if err := l.rollback.poll(limited, last); err != nil {
+		if err := l.rollbackDetector.poll(limited, last); err != nil {
 			return err
 		}
 		return l.follower.catchUp(limited)
 	})
-	err = withAdvice(err, pullRights)
+	err = withErrorHint(err, pullPermissionsHint)
 	if err == nil {
 		err = l.writeDueBundles(ctx)
 	}

@@ -45,7 +45,7 @@ func TestReplicasFollowEveryKindOfForget(t *testing.T) {
 				for range 1 + random.IntN(7) {
 					churn(t, db, random)
 				}
-				options := &PushOptions{batchChunks: 1 + random.IntN(4), maxEmbeddedPack: 2000*random.IntN(2) - 1, maxDifferenceBytes: []int{1, 0, 0, 0}[random.IntN(4)]}
+				options := &PushOptions{maxChunksPerBatch: 1 + random.IntN(4), maxEmbeddedPack: 2000*random.IntN(2) - 1, maxForgetDeltaBytes: []int{1, 0, 0, 0}[random.IntN(4)]}
 				if _, err := Push(t.Context(), db, store, options); err != nil {
 					t.Fatal(err)
 				}
@@ -432,14 +432,14 @@ func purgeBesideAReader(t *testing.T, restarts bool) {
 		return bytes.Contains(file, secret[:64])
 	}
 	put(t, db, "other", nil)
-	r := newReclaimer(db)
+	r := newSpaceReclaimer(db)
 	reader, err := files.Open(put(t, db, "secret", secret).Digest)
 	kit.Must(t, err, errOf(db.Purge(t.Context(), []string{"/secret"}, nil)), r.afterPoll(t.Context(), true))
 	if !isStored() {
 		t.Fatal("the reader has lost its content")
 	}
 	if restarts {
-		r = newReclaimer(db)
+		r = newSpaceReclaimer(db)
 	}
 	kit.Must(t, reader.Close(), r.afterPoll(t.Context(), false))
 	if isStored() || needsWipe(t.Context(), db) {
@@ -531,7 +531,7 @@ func TestAReloadThatStoppedWhereABatchEndsGoesOn(t *testing.T) {
 	for _, name := range []string{"a", "b", "c", "d"} {
 		put(t, db, name, []byte(name))
 	}
-	if _, err := Push(t.Context(), db, store, &PushOptions{batchChunks: 2}); err != nil {
+	if _, err := Push(t.Context(), db, store, &PushOptions{maxChunksPerBatch: 2}); err != nil {
 		t.Fatal(err)
 	}
 	put(t, db, "a", []byte("another"))
@@ -539,7 +539,7 @@ func TestAReloadThatStoppedWhereABatchEndsGoesOn(t *testing.T) {
 	mustPush(t, db, store)
 	ctx, kill := context.WithCancel(t.Context())
 	defer kill()
-	_, err := Pull(ctx, clone, store, &PullOptions{stepBytes: 1, Progress: func(p Progress) {
+	_, err := Pull(ctx, clone, store, &PullOptions{maxBytesPerCommit: 1, Progress: func(p Progress) {
 		if p.Chunks > 1 {
 			kill()
 		}

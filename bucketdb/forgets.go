@@ -28,7 +28,7 @@ type Forget struct {
 
 func newForget(l *batchlog.Batch) Forget {
 	removal := l.Rows.Removal
-	f := Forget{Batch: l.Number, Time: l.Time, Revision: l.After.Transaction, Whole: removal == nil || removal.All}
+	f := Forget{Batch: l.Number, Time: l.Time, Revision: l.After.Transaction, Whole: removal == nil || removal.DeletesAllTransactions}
 	if removal != nil {
 		f.Purge, f.Ranges, f.Payloads = removal.Purge, removal.Ranges(), len(removal.Payloads)
 	}
@@ -67,7 +67,7 @@ func Forgets(ctx context.Context, store objectstore.Store, last int) (list []For
 func UndoPoints(ctx context.Context, store objectstore.Store) (revisions []int64, err error) {
 	b, err := bucket.Open(ctx, store)
 	if err != nil {
-		return nil, withReaderAdvice(err)
+		return nil, withReadErrorHint(err)
 	}
 	err = b.RetryOnGCRace(func() error {
 		revisions = nil
@@ -85,5 +85,5 @@ func UndoPoints(ctx context.Context, store objectstore.Store) (revisions []int64
 		}
 		return nil
 	})
-	return slices.Compact(revisions), withReaderAdvice(err)
+	return slices.Compact(revisions), withReadErrorHint(err)
 }

@@ -144,7 +144,7 @@ type GCReport struct {
 // The report is never nil.
 func GC(ctx context.Context, store objectstore.Store, options *GCOptions) (*GCReport, error) {
 	report := new(GCReport)
-	return report, withAdvice(runGC(ctx, store, cmp.Or(options, new(GCOptions)), report), gcRights)
+	return report, withErrorHint(runGC(ctx, store, cmp.Or(options, new(GCOptions)), report), gcPermissionsHint)
 }
 
 func runGC(ctx context.Context, store objectstore.Store, o *GCOptions, report *GCReport) error {
@@ -187,7 +187,7 @@ func packsOfLostCommits(ctx context.Context, store objectstore.Store, cache *Cac
 		if replica.isAhead {
 			return nil, refusal
 		}
-		err := withFetchingDB(ctx, store, replicaPathIn(replica.dir), func(db *stardust.DB) error {
+		err := withPartialReplica(ctx, store, replicaPathIn(replica.dir), func(db *stardust.DB) error {
 			return lazy.EachPack(ctx, db.Replica(), func(name bucketformat.PackName) { packs[name] = refusal })
 		})
 		if err != nil {

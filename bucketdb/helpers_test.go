@@ -52,7 +52,7 @@ func put(t testing.TB, db *stardust.DB, name string, data []byte) stardust.Recor
 
 // small returns options that split a little data into many batches and packs.
 func small() *PushOptions {
-	return &PushOptions{Workers: 2, batchChunks: 5, packSize: 300 << 10, maxEmbeddedPack: -1}
+	return &PushOptions{Workers: 2, maxChunksPerBatch: 5, packSize: 300 << 10, maxEmbeddedPack: -1}
 }
 
 // fill creates some files, versions and directories, and an unreferenced payload.

@@ -63,7 +63,7 @@ func Fetch(ctx context.Context, db *stardust.DB, from func(context.Context) (obj
 	open := openOnce(func(ctx context.Context) (*bucket.Bucket, error) {
 		store, err := from(ctx)
 		if err == nil {
-			store, err = withKeysOf(ctx, store, db, true)
+			store, err = encryptWithKeysOf(ctx, store, db, true)
 		}
 		if err != nil {
 			return nil, err
@@ -74,7 +74,7 @@ func Fetch(ctx context.Context, db *stardust.DB, from func(context.Context) (obj
 		}
 		return b, err
 	})
-	inner, err := lazy.Start(ctx, db.Replica(), lazy.Options{Open: open, WithExactReads: crypt.WithExactReads, AddAdvice: withReaderAdvice, Timeout: o.Timeout, Problem: o.Problem})
+	inner, err := lazy.Start(ctx, db.Replica(), lazy.Options{Open: open, WithExactReads: crypt.WithExactReads, AddAdvice: withReadErrorHint, Timeout: o.Timeout, Problem: o.Problem})
 	return &Fetcher{inner}, err
 }
 

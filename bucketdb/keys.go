@@ -34,12 +34,12 @@ func removedKeyPrefix(of bucketformat.KeyName) string {
 
 // keyring holds the key slots and related objects that a bucket has under keys/.
 type keyring struct {
-	// misnamedSlots maps the path of each slot that is stored under the wrong number to its fingerprint.
-	misnamedSlots map[objectstore.Path]string
-	slots         stardust.Slots
-	removed       map[string]bool // the fingerprints of the slots whose removal is recorded
-	hasSpareCopy  map[string]bool // the fingerprints of the slots that have a spare copy
-	problems      []error         // errors for the objects that are not valid slots
+	// misnumberedSlots maps the path of each slot that is stored under the wrong number to its fingerprint.
+	misnumberedSlots    map[objectstore.Path]string
+	slots               stardust.Slots
+	removedFingerprints map[string]bool // the fingerprints of the slots whose removal is recorded
+	hasSpareCopy        map[string]bool // the fingerprints of the slots that have a spare copy
+	problems            []error         // errors for the objects that are not valid slots
 }
 
 // readKeys reads the database's key slots. It skips damaged slots, and fails only if none is left.
@@ -65,14 +65,14 @@ func (s *EncryptedStore) noKeysError(ring *keyring) error {
 
 // listKeys reads everything under keys/ for this database. That takes one listing, and one request for each slot.
 func (s *EncryptedStore) listKeys(ctx context.Context) (*keyring, error) {
-	ring := &keyring{removed: make(map[string]bool), hasSpareCopy: make(map[string]bool), misnamedSlots: make(map[objectstore.Path]string)}
+	ring := &keyring{removedFingerprints: make(map[string]bool), hasSpareCopy: make(map[string]bool), misnumberedSlots: make(map[objectstore.Path]string)}
 	prefix := bucket.KeyPrefix + s.genesis.Key.String()
 	for meta, err := range s.store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
 		if err != nil {
 			return nil, err
 		}
 		if fingerprint, ok := strings.CutPrefix(string(meta.Path), removedKeyPrefix(s.genesis.Key)); ok {
-			ring.removed[fingerprint] = true
+			ring.removedFingerprints[fingerprint] = true
 		}
 		if fingerprint, ok := strings.CutPrefix(string(meta.Path), spareKeyPrefix(s.genesis.Key)); ok {
 			ring.hasSpareCopy[fingerprint] = true
@@ -92,7 +92,7 @@ func (s *EncryptedStore) listKeys(ctx context.Context) (*keyring, error) {
 			ring.problems = append(ring.problems, batchlog.DecodeError(s.store, meta.Path, err))
 		case meta.Path != keyPath(s.genesis.Key, slot.Number):
 			ring.problems = append(ring.problems, damage.Errorf("%q in %s is a copy of key %d, which would outlast the key's removal; check --repair mends that", meta.Path, s.store, slot.Number))
-			ring.misnamedSlots[meta.Path] = slot.Fingerprint()
+			ring.misnumberedSlots[meta.Path] = slot.Fingerprint()
 		default:
 			ring.slots = append(ring.slots, slot)
 		}
@@ -269,7 +269,7 @@ func (r *keyring) has(fingerprint string) bool {
 // lostKeys returns the key slots of which only a valid spare copy is left.
 func (s *EncryptedStore) lostKeys(ctx context.Context, ring *keyring) (lost []seal.Slot, err error) {
 	for _, fingerprint := range slices.Sorted(maps.Keys(ring.hasSpareCopy)) {
-		if ring.removed[fingerprint] || ring.has(fingerprint) {
+		if ring.removedFingerprints[fingerprint] || ring.has(fingerprint) {
 			continue
 		}
 		slot, err := s.readSpareKey(ctx, fingerprint)
@@ -315,7 +315,7 @@ func (s *EncryptedStore) checkKeys(ctx context.Context) (problems []error, err e
 	}
 	problems = ring.problems
 	for _, fingerprint := range slices.Sorted(maps.Keys(ring.hasSpareCopy)) {
-		if ring.removed[fingerprint] {
+		if ring.removedFingerprints[fingerprint] {
 			continue
 		}
 		switch slot, err := s.readSpareKey(ctx, fingerprint); {
@@ -351,12 +351,12 @@ func (s *EncryptedStore) restoreKeys(ctx context.Context, ring *keyring, onProbl
 func (s *EncryptedStore) reconcileSpareKeys(ctx context.Context, ring *keyring, onProblem func(error)) {
 	var errs []error
 	for _, slot := range ring.slots {
-		if fingerprint := slot.Fingerprint(); !ring.hasSpareCopy[fingerprint] && !ring.removed[fingerprint] {
+		if fingerprint := slot.Fingerprint(); !ring.hasSpareCopy[fingerprint] && !ring.removedFingerprints[fingerprint] {
 			errs = append(errs, s.writeSpareKey(ctx, &slot))
 		}
 	}
 	for fingerprint := range ring.hasSpareCopy {
-		if ring.removed[fingerprint] && !ring.has(fingerprint) {
+		if ring.removedFingerprints[fingerprint] && !ring.has(fingerprint) {
 			errs = append(errs, s.deleteSpareKey(ctx, fingerprint))
 		}
 	}
@@ -399,14 +399,14 @@ func repairKeys(ctx context.Context, db *stardust.DB, store objectstore.Store) e
 		return err
 	}
 	errs := []error{s.restoreKeys(ctx, ring, func(error) {})}
-	for path, fingerprint := range ring.misnamedSlots {
-		if ring.has(fingerprint) || ring.removed[fingerprint] {
+	for path, fingerprint := range ring.misnumberedSlots {
+		if ring.has(fingerprint) || ring.removedFingerprints[fingerprint] {
 			errs = append(errs, s.store.Delete(ctx, path))
 		}
 	}
 	for _, slot := range ring.slots {
 		_, err := s.readSpareKey(ctx, slot.Fingerprint())
-		if errors.Is(err, ErrDamaged) && !ring.removed[slot.Fingerprint()] {
+		if errors.Is(err, ErrDamaged) && !ring.removedFingerprints[slot.Fingerprint()] {
 			errs = append(errs, s.deleteSpareKey(ctx, slot.Fingerprint()), s.writeSpareKey(ctx, &slot))
 		}
 	}
@@ -417,11 +417,11 @@ func repairKeys(ctx context.Context, db *stardust.DB, store objectstore.Store) e
 // record removals, so it neither removes a key that another machine added, nor adds a key that another machine
 // removed.
 type keySync struct {
-	store     *EncryptedStore
-	bucket    *keyring
-	fileSlots []seal.Slot
-	removed   []string // fingerprints of the slots that were removed from the file
-	onProblem func(error)
+	store               *EncryptedStore
+	bucketKeys          *keyring
+	fileSlots           []seal.Slot
+	removedFingerprints []string // fingerprints of the slots that were removed from the file
+	onProblem           func(error)
 }
 
 // syncKeys adds and removes the bucket's key slots to match the file's changes. It does nothing if the store is
@@ -437,20 +437,20 @@ func syncKeys(ctx context.Context, db *stardust.DB, store objectstore.Store, pro
 	if problem != nil {
 		k.onProblem = problem
 	}
-	if k.removed, err = db.Replica().RemovedKeys(ctx); err != nil {
+	if k.removedFingerprints, err = db.Replica().RemovedKeys(ctx); err != nil {
 		return err
 	}
-	if k.bucket, err = encrypted.listKeys(ctx); err != nil {
+	if k.bucketKeys, err = encrypted.listKeys(ctx); err != nil {
 		return fmt.Errorf("read the bucket's keys: %w", err)
 	}
-	if err := encrypted.restoreKeys(ctx, k.bucket, k.onProblem); err != nil {
+	if err := encrypted.restoreKeys(ctx, k.bucketKeys, k.onProblem); err != nil {
 		return fmt.Errorf("put a lost key of the bucket back: %w", err)
 	}
-	if err := k.add(ctx); err != nil {
+	if err := k.addMissingToBucket(ctx); err != nil {
 		return err
 	}
-	err = k.remove(ctx)
-	encrypted.reconcileSpareKeys(ctx, k.bucket, k.onProblem)
+	err = k.deleteRemovedFromBucket(ctx)
+	encrypted.reconcileSpareKeys(ctx, k.bucketKeys, k.onProblem)
 	return err
 }
 
@@ -460,27 +460,27 @@ func hasSlot(slots []seal.Slot, slot *seal.Slot) bool {
 
 // fileKeyOpensBucket reports whether the bucket has at least one of the file's key slots.
 func (k *keySync) fileKeyOpensBucket() bool {
-	return slices.ContainsFunc(k.fileSlots, func(slot seal.Slot) bool { return hasSlot(k.bucket.slots, &slot) })
+	return slices.ContainsFunc(k.fileSlots, func(slot seal.Slot) bool { return hasSlot(k.bucketKeys.slots, &slot) })
 }
 
 // wasRemovedFromFile reports whether a key slot was removed from the file. A removal is recorded before it happens,
 // so the record does not count while the file still has the slot.
 func (k *keySync) wasRemovedFromFile(slot *seal.Slot) bool {
-	return slices.Contains(k.removed, slot.Fingerprint()) && !hasSlot(k.fileSlots, slot)
+	return slices.Contains(k.removedFingerprints, slot.Fingerprint()) && !hasSlot(k.fileSlots, slot)
 }
 
-// add writes to the bucket the file's key slots that it lacks.
-func (k *keySync) add(ctx context.Context) error {
-	lost := len(k.bucket.slots) == 0
+// addMissingToBucket writes to the bucket the file's key slots that it lacks.
+func (k *keySync) addMissingToBucket(ctx context.Context) error {
+	lost := len(k.bucketKeys.slots) == 0
 	staying := 0
-	for i := range k.bucket.slots {
-		if !k.wasRemovedFromFile(&k.bucket.slots[i]) {
+	for i := range k.bucketKeys.slots {
+		if !k.wasRemovedFromFile(&k.bucketKeys.slots[i]) {
 			staying++
 		}
 	}
 	for _, slot := range k.fileSlots {
 		switch {
-		case hasSlot(k.bucket.slots, &slot), k.bucket.removed[slot.Fingerprint()]:
+		case hasSlot(k.bucketKeys.slots, &slot), k.bucketKeys.removedFingerprints[slot.Fingerprint()]:
 			continue
 		case staying >= seal.MaxSlots && k.fileKeyOpensBucket():
 			k.onProblem(fmt.Errorf("key %d of the file does not open %s, which has %d keys already; remove one there", slot.Number, k.store, staying))
@@ -490,7 +490,7 @@ func (k *keySync) add(ctx context.Context) error {
 		if err := k.store.writeKey(ctx, &slot); err != nil {
 			return fmt.Errorf("key %d of the file does not open the bucket, and could not be added there: %w", number, err)
 		}
-		k.bucket.slots = append(k.bucket.slots, slot)
+		k.bucketKeys.slots = append(k.bucketKeys.slots, slot)
 		staying++
 	}
 	if !k.fileKeyOpensBucket() {
@@ -505,14 +505,14 @@ func (k *keySync) add(ctx context.Context) error {
 	return nil
 }
 
-// remove deletes from the bucket the key slots that were removed from the file.
-func (k *keySync) remove(ctx context.Context) error {
-	for _, slot := range k.bucket.slots {
+// deleteRemovedFromBucket deletes from the bucket the key slots that were removed from the file.
+func (k *keySync) deleteRemovedFromBucket(ctx context.Context) error {
+	for _, slot := range k.bucketKeys.slots {
 		if !k.wasRemovedFromFile(&slot) {
 			continue
 		}
-		err := k.store.removeSlot(ctx, &slot, k.bucket.removed[slot.Fingerprint()])
-		k.bucket.removed[slot.Fingerprint()] = true
+		err := k.store.removeSlot(ctx, &slot, k.bucketKeys.removedFingerprints[slot.Fingerprint()])
+		k.bucketKeys.removedFingerprints[slot.Fingerprint()] = true
 		switch {
 		case errors.Is(err, objectstore.ErrPermissionDenied):
 			k.onProblem(fmt.Errorf("a key that was removed from the file still opens %s, as its key %d: these credentials may not delete it; push with some that may, or remove the key there",

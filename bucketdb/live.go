@@ -74,7 +74,7 @@ type LiveOptions struct {
 	Sleep func(ctx context.Context, d time.Duration) error
 
 	bundleSizes      []int64 // batches per bundle, for tests
-	isCached         bool    // the file is a Cache's replica; sets PullOptions.isCached
+	isCacheReplica   bool    // the file is a Cache's replica; sets PullOptions.isCacheReplica
 	hasFixedInterval bool    // polls slow down only while they fail, not while they are idle
 }
 
@@ -85,7 +85,7 @@ func (o *LiveOptions) pushOptions() PushOptions {
 
 // pullOptions returns the normalized options for the live database's pulls.
 func (o *LiveOptions) pullOptions() PullOptions {
-	return (&PullOptions{URL: o.URL, Keep: o.Keep, Encryption: o.Database.Encryption, Problem: o.Problem, bundleSizes: o.bundleSizes, isCached: o.isCached}).normalize()
+	return (&PullOptions{URL: o.URL, Keep: o.Keep, Encryption: o.Database.Encryption, Problem: o.Problem, bundleSizes: o.bundleSizes, isCacheReplica: o.isCacheReplica}).normalize()
 }
 
 // DB is a database that stores every commit in the bucket before the write returns.
@@ -95,7 +95,7 @@ func (o *LiveOptions) pullOptions() PullOptions {
 // [DB.Sync] and LiveOptions.Consistent. Transactions and conditions see the latest state.
 type DB struct {
 	*stardust.DB
-	live *live
+	live *liveUpstream
 	stop context.CancelFunc
 	work sync.WaitGroup
 }
@@ -129,20 +129,20 @@ func Open(ctx context.Context, store objectstore.Store, path string, options *Li
 	if err != nil {
 		return nil, err
 	}
-	if store, err = withKeysOf(ctx, store, inner, o.Plain); err != nil {
+	if store, err = encryptWithKeysOf(ctx, store, inner, o.Plain); err != nil {
 		return nil, errors.Join(err, inner.Close())
 	}
-	db, err := goLive(ctx, inner, store, &o)
+	db, err := attachToBucket(ctx, inner, store, &o)
 	if err != nil {
 		return nil, errors.Join(err, inner.Close())
 	}
 	return db, nil
 }
 
-// goLive syncs an open file with the bucket, and sends its commits there from now on.
-func goLive(ctx context.Context, inner *stardust.DB, store objectstore.Store, o *LiveOptions) (*DB, error) {
-	db := &DB{DB: inner, live: newLive(rowsOfFile(inner), o)}
-	db.live.reclaimer = newReclaimer(inner)
+// attachToBucket syncs an open file with the bucket, and sends its commits there from now on.
+func attachToBucket(ctx context.Context, inner *stardust.DB, store objectstore.Store, o *LiveOptions) (*DB, error) {
+	db := &DB{DB: inner, live: newLive(newFileDatabase(inner), o)}
+	db.live.reclaimer = newSpaceReclaimer(inner)
 	if err := db.live.attach(ctx, store); err != nil {
 		db.live.fetcher.Close()
 		return nil, err
@@ -217,15 +217,15 @@ func (db *DB) Audit(ctx context.Context) error {
 	if err == nil {
 		l.saveBookmark(ctx, head, inventory)
 	}
-	return withAdvice(err, pullRights)
+	return withErrorHint(err, pullPermissionsHint)
 }
 
 // saveBookmark records in the file that it shares batch last with the bucket. It does nothing if the file lacks
 // that batch, as when a local commit failed after the bucket accepted it. A bookmark would then make the file's
 // next own commits pass for that batch.
-func (l *live) saveBookmark(ctx context.Context, last *batchlog.Batch, inventory check.Inventory) {
+func (l *liveUpstream) saveBookmark(ctx context.Context, last *batchlog.Batch, inventory check.Inventory) {
 	at, err := l.file.Position(ctx)
-	if err == nil && last != nil && at.Reaches(last.After) {
+	if err == nil && last != nil && at.IsAtLeast(last.After) {
 		setBookmark(l.file, l.bucket, last, inventory, "")
 	}
 }
@@ -243,89 +243,89 @@ func (db *DB) Close() error {
 	return err
 }
 
-// live connects an open database to its bucket by implementing [commit.Upstream]. Commits go out through
+// liveUpstream connects an open database to its bucket by implementing [commit.Upstream]. Commits go out through
 // commitAttempt, and other machines' commits come in through follower.
-type live struct {
-	file    liveDatabase
-	options *LiveOptions
-	push    PushOptions
-	pull    PullOptions
-	bucket  *bucket.Bucket
-	writer  *bucket.Writer // holds this machine's writer id, and generates pack names
-	fetcher *lazy.Fetcher
+type liveUpstream struct {
+	file        liveDatabase
+	options     *LiveOptions
+	pushOptions PushOptions
+	pullOptions PullOptions
+	bucket      *bucket.Bucket
+	writer      *bucket.Writer // holds this machine's writer id, and generates pack names
+	fetcher     *lazy.Fetcher
 
-	follower *follower
-	uploader uploader
-	lease    *lease.Writer
-	log      liveLog
-	rollback rollbackCheck
+	follower         *follower
+	uploader         uploader
+	lease            *lease.Writer
+	log              liveLog
+	rollbackDetector rollbackDetector
 
-	// leaseRenewal is held by the transaction or the commit group that is renewing this machine's lease.
-	leaseRenewal  *semaphore.Weighted
-	lostRace      bool // another writer won the last commit attempt
-	sharedCatchUp sharedCatchUp
-	notifyMu      sync.Mutex // held while LiveOptions.Changed runs
+	// leaseRenewalLock is held by the transaction or the commit group that is renewing this machine's lease.
+	leaseRenewalLock   *semaphore.Weighted
+	lostLastAppendRace bool // another writer won the last commit attempt
+	sharedCatchUp      sharedCatchUp
+	notifyMu           sync.Mutex // held while LiveOptions.Changed runs
 
-	polls       atomic.Int64           // number of successful polls
-	outage      atomic.Pointer[outage] // nil if the last read of the log succeeded
-	hasAppended atomic.Bool            // this process has appended at least one batch
-	reclaimer   *reclaimer             // frees the file's space after other writers' forgets; may be nil
-	bundledUpTo int64                  // bundles are written up to this batch; used by poll, then by writeFinalBundles
+	successfulPolls  atomic.Int64           // number of successful polls
+	outage           atomic.Pointer[outage] // nil if the last read of the log succeeded
+	hasAppended      atomic.Bool            // this process has appended at least one batch
+	reclaimer        *spaceReclaimer        // frees the file's space after other writers' forgets; may be nil
+	lastBundledBatch int64                  // bundles are written up to this batch; used by poll, then by writeFinalBundles
 }
 
-func newLive(file liveDatabase, o *LiveOptions) *live {
-	l := &live{file: file, options: o, push: o.pushOptions(), pull: o.pullOptions(), leaseRenewal: semaphore.NewWeighted(1)}
-	l.uploader = uploader{live: l, packs: newUploadedPacks(), borrow: file.Borrow, unbudgetedPacks: semaphore.NewWeighted(maxUnbudgetedPacks)}
-	l.log.live, l.sharedCatchUp.running = l, semaphore.NewWeighted(1)
+func newLive(file liveDatabase, o *LiveOptions) *liveUpstream {
+	l := &liveUpstream{file: file, options: o, pushOptions: o.pushOptions(), pullOptions: o.pullOptions(), leaseRenewalLock: semaphore.NewWeighted(1)}
+	l.uploader = uploader{live: l, packs: newUploadedPacks(), borrowMemory: file.Borrow, unbudgetedPacks: semaphore.NewWeighted(maxUnbudgetedPacks)}
+	l.log.live, l.sharedCatchUp.runLock = l, semaphore.NewWeighted(1)
 	return l
 }
 
 // attach syncs the file and the bucket, and routes commits to the bucket.
-func (l *live) attach(ctx context.Context, store objectstore.Store) error {
+func (l *liveUpstream) attach(ctx context.Context, store objectstore.Store) error {
 	pull, err := l.sync(ctx, store)
-	if err == nil && l.push.compressor == nil {
-		l.push.compressor, err = bucketformat.NewCompressor()
+	if err == nil && l.pushOptions.compressor == nil {
+		l.pushOptions.compressor, err = bucketformat.NewCompressor()
 	}
 	if err != nil {
 		return err
 	}
-	l.bucket, l.writer = pull.bucket, pull.bucket.NewWriter(l.push.Now, l.push.random)
+	l.bucket, l.writer = pull.bucket, pull.bucket.NewWriter(l.pushOptions.Now, l.pushOptions.random)
 	l.bucket.ShouldRetry, l.writer.Last = bucket.RetryWithBackoff, pull.head
 	l.lease = lease.NewWriter(&l.log, l.writer)
 	l.lease.MaxWait = max(commit.MaxWait, l.options.Timeout)
 	l.follower = newFollower(pull, pull.head)
 	l.follower.db, l.follower.onBatch = l.file.forFollower(), l.lease.Observe
 	l.follower.hasUnreportedForget.Store(pull.report.Forgot)
-	l.bundledUpTo = l.follower.lastNumber()
-	l.rollback.bucket, l.rollback.lastPolled = l.bucket, pull.head
-	l.rollback.gaplessUpTo.Store(max(0, l.bundledUpTo-1))
+	l.lastBundledBatch = l.follower.lastBatchNumber()
+	l.rollbackDetector.bucket, l.rollbackDetector.lastPolled = l.bucket, pull.head
+	l.rollbackDetector.gaplessUpTo.Store(max(0, l.lastBundledBatch-1))
 	if err := l.startFetcher(ctx); err != nil {
 		return err
 	}
-	l.follower.isPartial = l.fetcher.IsPartial()
+	l.follower.isPartialReplica = l.fetcher.IsPartial()
 	return l.file.Attach(ctx, l, &l.uploader)
 }
 
 // sync pulls and pushes until the file ends exactly at a batch, which is the head of the returned puller. Other
 // writers may have appended since.
-func (l *live) sync(ctx context.Context, store objectstore.Store) (*puller, error) {
+func (l *liveUpstream) sync(ctx context.Context, store objectstore.Store) (*puller, error) {
 	var restarts batchlog.Restarts
-	pull := newPuller(l.file, l.pull)
+	pull := newPuller(l.file, l.pullOptions)
 	for restarts.Allow(batchlog.NumberOf(pull.head)) {
-		pulled := withAdvice(pull.run(ctx, store), pullRights)
-		if pulled == nil && pull.localPosition == endOf(pull.head) {
-			return pull, withAdvice(pull.bucket.CheckCreateOnly(ctx), pushRights)
+		pulled := withErrorHint(pull.run(ctx, store), pullPermissionsHint)
+		if pulled == nil && pull.localPosition == batchEndPosition(pull.head) {
+			return pull, withErrorHint(pull.bucket.CheckCreateOnly(ctx), pushPermissionsHint)
 		}
 		if err := l.checkMayCreateDatabase(ctx, pulled); err != nil {
 			return nil, err
 		}
-		push := newPusher(l.file, l.push)
-		err := withAdvice(push.run(ctx, store), pushRights)
+		push := newPusher(l.file, l.pushOptions)
+		err := withErrorHint(push.run(ctx, store), pushPermissionsHint)
 		if err != nil && !errors.Is(err, ErrBehind) {
 			return nil, err
 		}
-		needsKeep := pulled != nil && l.pull.Keep != 0 // only a successful pull applies the Keep option
-		if err == nil && push.log.End() == push.goal && !needsKeep {
+		needsKeep := pulled != nil && l.pullOptions.Keep != 0 // only a successful pull applies the Keep option
+		if err == nil && push.log.End() == push.targetPosition && !needsKeep {
 			pull.bucket, pull.head = push.log.Bucket, push.log.Last
 			return pull, nil
 		}
@@ -334,26 +334,26 @@ func (l *live) sync(ctx context.Context, store objectstore.Store) (*puller, erro
 }
 
 // awaitLeaseRelease waits until the last transaction has released this machine's lease.
-func (l *live) awaitLeaseRelease() {
-	_ = l.leaseRenewal.Acquire(context.Background(), 1) // cannot fail with a background context
-	l.leaseRenewal.Release(1)
+func (l *liveUpstream) awaitLeaseRelease() {
+	_ = l.leaseRenewalLock.Acquire(context.Background(), 1) // cannot fail with a background context
+	l.leaseRenewalLock.Release(1)
 }
 
 // startFetcher makes reads of the database fetch missing content from the bucket.
-func (l *live) startFetcher(ctx context.Context) (err error) {
+func (l *liveUpstream) startFetcher(ctx context.Context) (err error) {
 	if l.file.file() == nil {
 		return nil // a simulated in-memory database has all its content
 	}
 	l.fetcher, err = lazy.Start(ctx, l.file.file(), lazy.Options{
 		Open:           func(context.Context) (*bucket.Bucket, error) { return l.bucket, nil },
-		WithExactReads: crypt.WithExactReads, AddAdvice: withReaderAdvice, Timeout: l.options.Timeout, Problem: l.bucket.ReportProblem, BoundWrites: true,
+		WithExactReads: crypt.WithExactReads, AddAdvice: withReadErrorHint, Timeout: l.options.Timeout, Problem: l.bucket.ReportProblem, BoundWrites: true,
 	})
 	return err
 }
 
 // checkMayCreateDatabase returns the pull's error pulled, unless that is ErrNoDatabase and the file may create the
 // database. A replica of another bucket may not: more likely the URL is wrong, or a disk is not mounted.
-func (l *live) checkMayCreateDatabase(ctx context.Context, pulled error) error {
+func (l *liveUpstream) checkMayCreateDatabase(ctx context.Context, pulled error) error {
 	if !errors.Is(pulled, ErrNoDatabase) {
 		return pulled
 	}
@@ -378,17 +378,17 @@ func (l *live) checkMayCreateDatabase(ctx context.Context, pulled error) error {
 
 // Reserve implements commit.Upstream. It acquires the bucket's lease, and renews it in the background until release
 // is called.
-func (l *live) Reserve(ctx context.Context, wanted func() bool) (release func(), err error) {
-	if err := l.leaseRenewal.Acquire(ctx, 1); err != nil {
+func (l *liveUpstream) Reserve(ctx context.Context, wanted func() bool) (release func(), err error) {
+	if err := l.leaseRenewalLock.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
 	if err := l.lease.Acquire(ctx, lease.Term); err != nil {
-		l.leaseRenewal.Release(1)
+		l.leaseRenewalLock.Release(1)
 		return nil, cmp.Or(ctx.Err(), notWrittenError(err))
 	}
 	stop := make(chan struct{})
 	go func() {
-		defer l.leaseRenewal.Release(1) // DB.Close waits for this release
+		defer l.leaseRenewalLock.Release(1) // DB.Close waits for this release
 		l.lease.Renew(stop, wanted)
 	}()
 	return func() {
@@ -399,25 +399,25 @@ func (l *live) Reserve(ctx context.Context, wanted func() bool) (release func(),
 
 // commitAttempt implements commit.Attempt: one try to append a group of writes to the bucket's log.
 type commitAttempt struct {
-	*live
-	hasCaughtUp  bool // Begin has read to the end of the log
-	wasOvertaken bool // another writer took the batch number first
-	stop         chan struct{}
-	renewing     sync.WaitGroup
-	// applyUnconfirmed is set if the PUT has succeeded, but the bucket did not confirm that it still has the
+	*liveUpstream
+	hasCaughtUp      bool // Begin has read to the end of the log
+	lostAppendRace   bool // another writer took the batch number first
+	stopLeaseRenewal chan struct{}
+	leaseRenewalDone sync.WaitGroup
+	// applyUnconfirmedBatch is set if the PUT has succeeded, but the bucket did not confirm that it still has the
 	// previous batch. The function applies the new batch to the file, and returns the error for the batch's writes.
-	applyUnconfirmed func(context.Context) error
+	applyUnconfirmedBatch func(context.Context) error
 }
 
 // Begin implements commit.Upstream. It waits until this machine is next to write, and blocks the follower until the
 // attempt ends.
-func (l *live) Begin(ctx context.Context) (commit.Attempt, error) {
-	if !l.lostRace {
-		_ = clock.Sleep(ctx, l.linger()) // Await reports a canceled ctx
+func (l *liveUpstream) Begin(ctx context.Context) (commit.Attempt, error) {
+	if !l.lostLastAppendRace {
+		_ = clock.Sleep(ctx, l.groupCommitDelay()) // Await reports a canceled ctx
 	}
-	l.lostRace = false
-	catchUps := l.log.catchUps.Load()
-	err := l.rollback.writeRefusal()
+	l.lostLastAppendRace = false
+	catchUps := l.log.catchUpCount.Load()
+	err := l.rollbackDetector.errIfRolledBack()
 	if err == nil {
 		err = l.lease.Await(ctx)
 	}
@@ -427,20 +427,20 @@ func (l *live) Begin(ctx context.Context) (commit.Attempt, error) {
 	if err != nil {
 		return nil, notWrittenError(err)
 	}
-	a := &commitAttempt{live: l, hasCaughtUp: l.log.catchUps.Load() > catchUps, stop: make(chan struct{})}
+	a := &commitAttempt{liveUpstream: l, hasCaughtUp: l.log.catchUpCount.Load() > catchUps, stopLeaseRenewal: make(chan struct{})}
 	// The lease is this group's own, since no transaction is renewing it.
-	if l.lease.OwnsLease() && l.leaseRenewal.TryAcquire(1) {
-		a.renewing.Go(func() {
-			defer l.leaseRenewal.Release(1)
-			l.lease.Renew(a.stop, func() bool { return true })
+	if l.lease.OwnsLease() && l.leaseRenewalLock.TryAcquire(1) {
+		a.leaseRenewalDone.Go(func() {
+			defer l.leaseRenewalLock.Release(1)
+			l.lease.Renew(a.stopLeaseRenewal, func() bool { return true })
 		})
 	}
 	return a, nil
 }
 
-// linger returns how long a write waits for others to share its batch. If several writes shared the last batch,
-// their callers get a moment to write again, since a write that just misses a round trip waits for two.
-func (l *live) linger() time.Duration {
+// groupCommitDelay returns how long a write waits for others to share its batch. If several writes shared the last
+// batch, their callers get a moment to write again, since a write that just misses a round trip waits for two.
+func (l *liveUpstream) groupCommitDelay() time.Duration {
 	last := l.follower.lastBatch.Load()
 	if last == nil || len(last.Rows.Records) < 2 {
 		return l.options.Linger
@@ -453,8 +453,8 @@ func (l *live) linger() time.Duration {
 func (a *commitAttempt) Append(tx *catalog.Tx, group commit.Group) (appended bool, err error) {
 	ctx := a.withTimeout(context.Background()) // not a caller's context, since the group has many callers
 	defer ctx.Stop()
-	p := newPusher(a.file.withinTx(tx), a.push)
-	p.goal, p.uploaded = group.After, a.uploader.packs
+	p := newPusher(a.file.withinTx(tx), a.pushOptions)
+	p.targetPosition, p.uploaded = group.After, a.uploader.packs
 	p.onWritten = func(b *batchlog.Batch) {
 		a.fetcher.RecordPushedBatch(tx, b)
 		ctx.Reset()
@@ -474,21 +474,21 @@ func (a *commitAttempt) Append(tx *catalog.Tx, group commit.Group) (appended boo
 		case group.WaitedBeforeBegin && a.hasCaughtUp:
 			return nil
 		}
-		return a.confirmLatest(ctx, to.Last)
+		return a.checkIsLatestBatch(ctx, to.Last)
 	})
-	a.wasOvertaken = errors.Is(err, bucket.ErrNumberTaken)
-	if errors.As(err, new(unconfirmedError)) {
-		a.applyUnconfirmed = a.saveUnconfirmed(p, err)
+	a.lostAppendRace = errors.Is(err, bucket.ErrNumberTaken)
+	if errors.As(err, new(unconfirmedAppendError)) {
+		a.applyUnconfirmedBatch = a.saveUnconfirmedBatch(p, err)
 		return true, err
 	}
 	return err == nil && group.After != group.Before, appendOutcomeError(err)
 }
 
-// confirmLatest returns bucket.ErrNumberTaken if the log has a batch after last. It also checks that the log still
+// checkIsLatestBatch returns bucket.ErrNumberTaken if the log has a batch after last. It also checks that the log still
 // has last.
-func (a *commitAttempt) confirmLatest(ctx context.Context, last *batchlog.Batch) (err error) {
+func (a *commitAttempt) checkIsLatestBatch(ctx context.Context, last *batchlog.Batch) (err error) {
 	more := false
-	unconfirmed := a.rollback.confirmConcurrently(ctx, last, func() {
+	unconfirmed := a.rollbackDetector.checkBatchConcurrently(ctx, last, func() {
 		err = a.bucket.Retry(ctx, func() (err error) {
 			more, err = a.bucket.Log.HasBatchAfter(ctx, last)
 			return err
@@ -500,10 +500,10 @@ func (a *commitAttempt) confirmLatest(ctx context.Context, last *batchlog.Batch)
 	return cmp.Or(unconfirmed, err)
 }
 
-// saveUnconfirmed copies the chunks of the batch that was just written out of its transaction, which is about to
+// saveUnconfirmedBatch copies the chunks of the batch that was just written out of its transaction, which is about to
 // fail, and returns a function that applies the batch. The file must get the batch anyway, since only a file with
 // all batches can repair the log. The chunks are copied because the bucket may have lost their packs.
-func (a *commitAttempt) saveUnconfirmed(p *pusher, cause error) (apply func(context.Context) error) {
+func (a *commitAttempt) saveUnconfirmedBatch(p *pusher, cause error) (apply func(context.Context) error) {
 	ctx, b, saved := context.Background(), p.log.Last, a.follower.db.newDraft()
 	var err error
 	for _, c := range b.Rows.Chunks {
@@ -511,7 +511,7 @@ func (a *commitAttempt) saveUnconfirmed(p *pusher, cause error) (apply func(cont
 	}
 	return func(ctx context.Context) error {
 		defer saved.Close()
-		if a.follower.isPartial {
+		if a.follower.isPartialReplica {
 			saved.Leave(lazy.LocationsIn(b))
 		}
 		if err == nil {
@@ -519,7 +519,7 @@ func (a *commitAttempt) saveUnconfirmed(p *pusher, cause error) (apply func(cont
 		}
 		const message = "the bucket took the write, but did not confirm the commits before it; " +
 			"if it has lost those, check --repair brings them back with this one"
-		return commitError(CodeUnknownOutcome, message, withAdvice(errors.Join(cause, err), pushRights))
+		return commitError(CodeUnknownOutcome, message, withErrorHint(errors.Join(cause, err), pushPermissionsHint))
 	}
 }
 
@@ -527,27 +527,27 @@ func (a *commitAttempt) saveUnconfirmed(p *pusher, cause error) (apply func(cont
 func (a *commitAttempt) Recover() error {
 	ctx := a.withTimeout(context.Background())
 	defer ctx.Stop()
-	if a.applyUnconfirmed != nil {
-		defer func() { a.applyUnconfirmed = nil }()
-		return a.applyUnconfirmed(ctx)
+	if a.applyUnconfirmedBatch != nil {
+		defer func() { a.applyUnconfirmedBatch = nil }()
+		return a.applyUnconfirmedBatch(ctx)
 	}
 	err := a.bucket.Retry(ctx, func() error { return a.follower.compareAndPull(ctx) })
 	if err == nil {
 		return nil
 	}
 	const message = "the write is in the bucket, but could not be applied to this file yet; check for free space, and do not repeat the write"
-	return commitError(CodeNotHere, message, withAdvice(err, pullRights))
+	return commitError(CodeNotHere, message, withErrorHint(err, pullPermissionsHint))
 }
 
 // End implements commit.Attempt. It unblocks the follower, and ends any lease that the group has left unused.
 func (a *commitAttempt) End() {
-	a.lostRace = a.wasOvertaken
-	if !a.wasOvertaken {
+	a.lostLastAppendRace = a.lostAppendRace
+	if !a.lostAppendRace {
 		a.lease.FinishWrite()
 	}
 	a.follower.rowsLock.Release(1)
-	close(a.stop)
-	a.renewing.Wait()
+	close(a.stopLeaseRenewal)
+	a.leaseRenewalDone.Wait()
 }
 
 // appendOutcomeError converts the result of appending a group into the error for the commit queue: nil,
@@ -569,7 +569,7 @@ func notWrittenError(err error) error {
 	if errors.Is(err, lease.ErrWaitedTooLong) {
 		return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeWritesHeld, Op: "commit", Message: err.Error()}
 	}
-	return commitError(CodeNotWritten, "the bucket did not accept the write", withAdvice(err, pushRights))
+	return commitError(CodeNotWritten, "the bucket did not accept the write", withErrorHint(err, pushPermissionsHint))
 }
 
 func commitError(code, message string, cause error) error {
@@ -579,22 +579,22 @@ func commitError(code, message string, cause error) error {
 const (
 	// rollbackCheckValidity is how long after a rollback check an append may skip its own check.
 	rollbackCheckValidity = 100 * time.Millisecond
-	// precheckedAppends is how many of a process's first appends wait for their rollback check before the PUT. A
-	// short command thus writes nothing to a bucket that was rolled back.
-	precheckedAppends = 3
+	// appendsWithRollbackPrecheck is how many of a process's first appends wait for their rollback check before the
+	// PUT. A short command thus writes nothing to a bucket that was rolled back.
+	appendsWithRollbackPrecheck = 3
 )
 
 // liveLog implements lease.Log for a live database. It reads through the follower, and checks each append for a rollback.
 type liveLog struct {
-	live        *live
-	appends     atomic.Int64              // number of appends attempted
-	catchUps    atomic.Int64              // number of successful catch-ups
-	confirmedAt atomic.Pointer[time.Time] // when the last catch-up's rollback check ended; nil once an append has used it
+	live              *liveUpstream
+	appendCount       atomic.Int64              // number of appends attempted
+	catchUpCount      atomic.Int64              // number of successful catch-ups
+	lastRollbackCheck atomic.Pointer[time.Time] // when the last catch-up's rollback check ended; nil once an append has used it
 }
 
 func (g *liveLog) Read(ctx context.Context, window int) error {
 	return g.live.readAndNotify(ctx, func(ctx context.Context) error {
-		_, err := g.live.follower.read(ctx, window)
+		_, err := g.live.follower.readAndApplyBatches(ctx, window)
 		return err
 	})
 }
@@ -603,12 +603,12 @@ func (g *liveLog) Read(ctx context.Context, window int) error {
 func (g *liveLog) CatchUp(ctx context.Context) error {
 	l := g.live
 	err := l.readAndNotify(ctx, func(ctx context.Context) (err error) {
-		unconfirmed := l.rollback.confirmConcurrently(ctx, l.follower.lastBatch.Load(), func() { err = l.follower.catchUp(ctx) })
+		unconfirmed := l.rollbackDetector.checkBatchConcurrently(ctx, l.follower.lastBatch.Load(), func() { err = l.follower.catchUp(ctx) })
 		return cmp.Or(unconfirmed, err)
 	})
 	if err == nil {
-		g.catchUps.Add(1)
-		g.confirmedAt.Store(new(time.Now())) //nolint:forbidigo // measures elapsed time, so it needs the real clock
+		g.catchUpCount.Add(1)
+		g.lastRollbackCheck.Store(new(time.Now())) //nolint:forbidigo // measures elapsed time, so it needs the real clock
 	}
 	return err
 }
@@ -619,45 +619,45 @@ func (g *liveLog) Append(ctx context.Context, to *bucket.Writer, b *bucketformat
 	return g.append(limited, to, b, true)
 }
 
-// unconfirmedError means that a batch was written, but its predecessor could not be confirmed, so the log may have
-// a gap before it.
-type unconfirmedError struct{ error }
+// unconfirmedAppendError means that a batch was written, but its predecessor could not be confirmed, so the log may
+// have a gap before it.
+type unconfirmedAppendError struct{ error }
 
-func (e unconfirmedError) Unwrap() error { return e.error }
+func (e unconfirmedAppendError) Unwrap() error { return e.error }
 
 // append writes a batch, and succeeds only if the log still has the previous batch.
 //
 // It normally checks the previous batch first, so that a refused write leaves nothing behind. On a busy log, that
 // extra round trip would lose every race. With mayOverlapCheck it then checks during the PUT instead, and may
-// return an unconfirmedError.
+// return an unconfirmedAppendError.
 func (g *liveLog) append(ctx context.Context, to *bucket.Writer, b *bucketformat.Batch, mayOverlapCheck bool) (err error) {
 	l := g.live
-	if err := l.rollback.writeRefusal(); err != nil {
+	if err := l.rollbackDetector.errIfRolledBack(); err != nil {
 		return err
 	}
 	put := func() {
 		err = to.Append(ctx, b)
 		if err == nil {
-			l.follower.advance(to.Last)
+			l.follower.advanceLastBatch(to.Last)
 			l.hasAppended.Store(true)
 		}
 	}
-	confirmed := g.confirmedAt.Swap(nil)
-	overlapsCheck := g.appends.Add(1) > precheckedAppends && mayOverlapCheck && l.lease.IsLogActive()
+	confirmed := g.lastRollbackCheck.Swap(nil)
+	overlapsCheck := g.appendCount.Add(1) > appendsWithRollbackPrecheck && mayOverlapCheck && l.lease.IsLogActive()
 	var unconfirmed error
 	switch {
 	case confirmed != nil && time.Since(*confirmed) < rollbackCheckValidity:
 		put()
 	case overlapsCheck:
-		unconfirmed = l.rollback.confirmConcurrently(ctx, to.Last, put)
+		unconfirmed = l.rollbackDetector.checkBatchConcurrently(ctx, to.Last, put)
 	default:
-		err = l.rollback.confirm(ctx, to.Last)
+		err = l.rollbackDetector.checkBatchStillInLog(ctx, to.Last)
 		if err == nil {
 			put()
 		}
 	}
 	if err == nil && unconfirmed != nil {
-		return unconfirmedError{unconfirmed}
+		return unconfirmedAppendError{unconfirmed}
 	}
 	if errors.Is(err, bucket.ErrNumberTaken) {
 		return cmp.Or(unconfirmed, err)
@@ -667,8 +667,8 @@ func (g *liveLog) append(ctx context.Context, to *bucket.Writer, b *bucketformat
 
 // writeFinalBundles writes the bundles that are due, once polling has ended. Without it, writers that close before
 // their first poll, as commands do, would never write any.
-func (l *live) writeFinalBundles(ctx context.Context) {
-	if !l.hasAppended.Load() || l.rollback.writeRefusal() != nil {
+func (l *liveUpstream) writeFinalBundles(ctx context.Context) {
+	if !l.hasAppended.Load() || l.rollbackDetector.errIfRolledBack() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.options.Timeout)
@@ -681,39 +681,39 @@ func (l *live) writeFinalBundles(ctx context.Context) {
 // maxPollsBetweenCompactions is the most polls that pass before an unfinished compaction is retried.
 const maxPollsBetweenCompactions = 64
 
-// reclaimer compacts a file that remains open, to free the space of what other writers have forgotten. After a
+// spaceReclaimer compacts a file that remains open, to free the space of what other writers have forgotten. After a
 // purge it leaves no byte of the purged content. Only one goroutine may call afterPoll.
-type reclaimer struct {
+type spaceReclaimer struct {
 	db *stardust.DB
-	// retryInterval is the number of polls between two attempts to compact, or zero if nothing is left to do.
+	// pollsBetweenRetries is the number of polls between two attempts to compact, or zero if nothing is left to do.
 	// pollsSinceTry counts those polls.
-	retryInterval, pollsSinceTry int
+	pollsBetweenRetries, pollsSinceTry int
 }
 
-func newReclaimer(db *stardust.DB) *reclaimer {
-	r := &reclaimer{db: db}
+func newSpaceReclaimer(db *stardust.DB) *spaceReclaimer {
+	r := &spaceReclaimer{db: db}
 	if needsWipe(context.Background(), db) { // an earlier process left purged bytes in the file
-		r.retryInterval = 1
+		r.pollsBetweenRetries = 1
 	}
 	return r
 }
 
 // afterPoll compacts the file if forgot is true. If that fails, or a reader still needs purged bytes, later calls
 // retry.
-func (r *reclaimer) afterPoll(ctx context.Context, forgot bool) error {
+func (r *spaceReclaimer) afterPoll(ctx context.Context, forgot bool) error {
 	r.pollsSinceTry++
-	if !forgot && (r.retryInterval == 0 || r.pollsSinceTry < r.retryInterval) {
+	if !forgot && (r.pollsBetweenRetries == 0 || r.pollsSinceTry < r.pollsBetweenRetries) {
 		return nil
 	}
 	r.pollsSinceTry = 0
-	r.retryInterval = min(max(2*r.retryInterval, 1), maxPollsBetweenCompactions)
+	r.pollsBetweenRetries = min(max(2*r.pollsBetweenRetries, 1), maxPollsBetweenCompactions)
 	wipes := needsWipe(ctx, r.db)
 	report, err := r.db.Compact(ctx, &stardust.CompactOptions{Quick: !wipes})
 	if err != nil {
 		return fmt.Errorf("give back the space of what was forgotten: %w", err)
 	}
 	if !wipes || !report.Unerased {
-		r.retryInterval = 0
+		r.pollsBetweenRetries = 0
 	}
 	return nil
 }
@@ -733,14 +733,14 @@ func needsWipe(ctx context.Context, db *stardust.DB) bool {
 }
 
 // writeDueBundles writes the missing bundles once the log's length has passed a multiple of the bundle size.
-func (l *live) writeDueBundles(ctx context.Context) error {
-	n, size := l.follower.lastNumber(), l.bucket.Log.BundleSizes[0]
-	if n/size <= l.bundledUpTo/size {
+func (l *liveUpstream) writeDueBundles(ctx context.Context) error {
+	n, size := l.follower.lastBatchNumber(), l.bucket.Log.BundleSizes[0]
+	if n/size <= l.lastBundledBatch/size {
 		return nil
 	}
-	if err := l.bucket.Log.WriteBundles(ctx, l.follower.lastBatch.Load().Base.Number, l.bundledUpTo, n); err != nil {
+	if err := l.bucket.Log.WriteBundles(ctx, l.follower.lastBatch.Load().Base.Number, l.lastBundledBatch, n); err != nil {
 		return err
 	}
-	l.bundledUpTo = n
+	l.lastBundledBatch = n
 	return nil
 }

@@ -390,7 +390,7 @@ func (d *memoryDB) forget(c *change) bool {
 		entity := slices.Sorted(maps.Keys(versions))[c.forget.purge%len(versions)]
 		f.label, f.purged = "", versions[entity][0].name // its commit has the label
 		delete(versions, entity)
-		d.add(c, []catalog.Fact{catalog.Raw(catalog.Root, catalog.AttributePurge, []byte("1"))})
+		d.add(c, []catalog.Fact{catalog.JSONFact(catalog.Root, catalog.AttributePurge, []byte("1"))})
 	} else {
 		d.gaps = gapsOf(d.at.Transaction, func(revision int64) bool {
 			return !before.gaps.Has(revision) && (c.forget.keep<<1|1)>>((d.at.Transaction-revision)/2)&1 == 1
@@ -450,11 +450,11 @@ func (t *memoryTables) rewrite(versions map[int64][]memoryVersion) (edits []memo
 			switch {
 			case v.removed && last != nil:
 				facts[v.revision] = append(facts[v.revision], retracted(entity)...)
-			case v.removed, i+1 < len(list) && t.gaps.KeptFrom(v.revision) >= list[i+1].revision:
+			case v.removed, i+1 < len(list) && t.gaps.FirstKeptAtOrAfter(v.revision) >= list[i+1].revision:
 			case last == nil:
 				facts[v.revision], last = append(facts[v.revision], created(entity, v.name, v.content)...), &v
 			default:
-				facts[v.revision], last = append(facts[v.revision], catalog.Digest(entity, catalog.AttributeDigest, v.content)), &v
+				facts[v.revision], last = append(facts[v.revision], catalog.DigestFact(entity, catalog.AttributeDigest, v.content)), &v
 			}
 		}
 	}
@@ -536,17 +536,17 @@ func (t *memoryTables) remove(r *replica.Removal, to replica.Position, journalLi
 		}
 		tr := decoded(t.records[i])
 		tr.Facts, e.records = edit.Apply(tr.Facts), append(e.records, memoryEdit{t.records[i], edit.Entities})
-		if edit.Gone && len(tr.Facts) > 0 {
+		if edit.IsDeleted && len(tr.Facts) > 0 {
 			return fmt.Errorf("%w: transaction %d is to be removed, but still has facts", catalog.ErrCorrupt, tr.ID)
 		}
-		if t.records[i].Bytes = catalog.AppendRecord(nil, tr); edit.Gone {
+		if t.records[i].Bytes = catalog.AppendRecord(nil, tr); edit.IsDeleted {
 			t.records = slices.Delete(t.records, i, i+1)
 		}
 	}
-	if r.All {
+	if r.DeletesAllTransactions {
 		t.records = nil
 	}
-	if r.All || e.first == e.last {
+	if r.DeletesAllTransactions || e.first == e.last {
 		t.journal, e = nil, memoryEntry{first: e.last, last: e.last, id: e.id}
 	}
 	t.addJournalEntry(e, journalLimit)
@@ -563,7 +563,7 @@ func (d *memoryDB) ForgetID(_ context.Context, n int64) (id catalog.ForgetID, er
 }
 
 func (d *memoryDB) HadRecord(_ context.Context, id int64, sum uint64) (bool, error) {
-	return d.tables().had(func(r replica.Record) bool { return r.ID == id && catalog.ShortSum(digest.Of(r.Bytes)) == sum }), nil
+	return d.tables().had(func(r replica.Record) bool { return r.ID == id && catalog.ShortHash(digest.Of(r.Bytes)) == sum }), nil
 }
 
 // had reports whether a condition holds for a record, as it is or as the journal remembers it.
@@ -594,9 +594,9 @@ func (d *memoryDB) RemovalSince(ctx context.Context, at replica.Position) (*repl
 	set := func(ids []int64) []int64 { return slices.Compact(slices.Sorted(slices.Values(ids))) }
 	r.Payloads, r.Chunks = set(r.Payloads), set(r.Chunks)
 	for _, id := range slices.Sorted(maps.Keys(edited)) {
-		edit := catalog.Edit{Transaction: id, Gone: true, Entities: set(edited[id])}
+		edit := catalog.TransactionEdit{Transaction: id, IsDeleted: true, Entities: set(edited[id])}
 		if i := slices.IndexFunc(t.records, func(r replica.Record) bool { return r.ID == id }); i >= 0 {
-			edit.Gone, edit.Facts = false, factsAbout(decoded(t.records[i]).Facts, edit.Entities...)
+			edit.IsDeleted, edit.Facts = false, factsAbout(decoded(t.records[i]).Facts, edit.Entities...)
 		}
 		r.Edits = append(r.Edits, edit)
 	}
@@ -663,7 +663,7 @@ func (d *memoryDB) write(c *change) bool {
 	facts := created(entity, "file "+c.label+";", content)
 	if len(files) > 0 && c.overwrite > 0 {
 		entity = files[c.overwrite%len(files)]
-		facts = []catalog.Fact{catalog.Digest(entity, catalog.AttributeDigest, content)}
+		facts = []catalog.Fact{catalog.DigestFact(entity, catalog.AttributeDigest, content)}
 	}
 	if len(files) > 0 && c.removes > 0 && files[c.removes%len(files)] != entity {
 		facts = append(facts, retracted(files[c.removes%len(files)])...)
@@ -674,8 +674,8 @@ func (d *memoryDB) write(c *change) bool {
 
 func created(entity int64, name string, content digest.Digest) []catalog.Fact {
 	return []catalog.Fact{
-		catalog.Int64(entity, catalog.AttributeParent, catalog.Root), catalog.String(entity, catalog.AttributeName, name),
-		catalog.Digest(entity, catalog.AttributeDigest, content),
+		catalog.IntFact(entity, catalog.AttributeParent, catalog.Root), catalog.TextFact(entity, catalog.AttributeName, name),
+		catalog.DigestFact(entity, catalog.AttributeDigest, content),
 	}
 }
 

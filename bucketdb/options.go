@@ -66,17 +66,17 @@ type PushOptions struct {
 	// batches. Nil means time.Now. Nothing is ordered by it.
 	Now func() time.Time
 
-	// batchChunks and packSize, for tests, make batches and packs smaller. maxEmbeddedPack is the maximum size in
+	// maxChunksPerBatch and packSize, for tests, make batches and packs smaller. maxEmbeddedPack is the maximum size in
 	// bytes of a pack embedded in its batch's object; negative means that none is embedded.
-	batchChunks, packSize, maxEmbeddedPack int
-	// maxDifferenceBytes is the size of a forget's removal and new rows at which a snapshot is sent instead.
-	maxDifferenceBytes int
+	maxChunksPerBatch, packSize, maxEmbeddedPack int
+	// maxForgetDeltaBytes is the size of a forget's removal and new rows at which a snapshot is sent instead.
+	maxForgetDeltaBytes int
 	// skipsAudit skips the check of the bucket for lost objects.
 	skipsAudit bool
-	// mayResume lets a push reuse what the previous push learned about the bucket's keys and settings.
-	mayResume bool
-	// presence tracks the other machines that replicate to the bucket. It is nil unless Replicate makes the push.
-	presence *machinePresence
+	// mayResumeSession lets a push reuse what the previous push learned about the bucket's keys and settings.
+	mayResumeSession bool
+	// machineRegistration tracks the other machines that replicate to the bucket. It is nil unless Replicate makes the push.
+	machineRegistration *machineRegistration
 	// isAtomic sends all commits in one batch, so that the bucket gets all of them or none.
 	isAtomic bool
 	// bundleSizes overrides the numbers of batches in a bundle; nil means the defaults.
@@ -87,9 +87,9 @@ type PushOptions struct {
 	random io.Reader
 }
 
-// defaultMaxDifferenceBytes is the size of a forget's removal and new rows at which the whole state is sent
+// defaultMaxForgetDeltaBytes is the size of a forget's removal and new rows at which the whole state is sent
 // instead.
-const defaultMaxDifferenceBytes = 3 * stepRowBytes
+const defaultMaxForgetDeltaBytes = 3 * maxRowBytesPerStep
 
 // defaultMaxEmbeddedPack is the maximum size in bytes of a pack embedded in a batch's object. It is small because
 // 1,024 such batches must fit into a bundle, and because partial files download embedded packs needlessly.
@@ -109,14 +109,14 @@ func (o *PushOptions) normalize() PushOptions {
 	if n.random == nil {
 		n.random = rand.Reader
 	}
-	if n.batchChunks <= 0 {
-		n.batchChunks = 16384
+	if n.maxChunksPerBatch <= 0 {
+		n.maxChunksPerBatch = 16384
 	}
 	if n.packSize <= 0 {
 		n.packSize = 32 << 20
 	}
-	if n.maxDifferenceBytes <= 0 {
-		n.maxDifferenceBytes = defaultMaxDifferenceBytes
+	if n.maxForgetDeltaBytes <= 0 {
+		n.maxForgetDeltaBytes = defaultMaxForgetDeltaBytes
 	}
 	if n.maxEmbeddedPack == 0 {
 		n.maxEmbeddedPack = defaultMaxEmbeddedPack
@@ -153,18 +153,18 @@ type PullOptions struct {
 	localSource database
 	// chownsToDirectoryOwner makes a process that runs as root give a new file to the owner of its directory.
 	chownsToDirectoryOwner bool
-	// marksLive flags a new file as live, so that its commits must go through the bucket.
-	marksLive bool
+	// marksFileAsLive flags a new file as live, so that its commits must go through the bucket.
+	marksFileAsLive bool
 	// isServiceRestore lets a clone start from the spare snapshot, and makes it record an inventory for the service's
 	// first push.
 	isServiceRestore bool
-	// isCached is set for a Cache's replica. The pull then refuses a file that has more than the bucket's log,
+	// isCacheReplica is set for a Cache's replica. The pull then refuses a file that has more than the bucket's log,
 	// before it changes anything.
-	isCached bool
-	// For tests: bundleSizes overrides the numbers of batches in a bundle. groupBatches limits the batches in one
-	// commit, and stepBytes the bytes of chunks in one commit of a reload or a copy.
-	bundleSizes             []int64
-	groupBatches, stepBytes int64
+	isCacheReplica bool
+	// For tests: bundleSizes overrides the numbers of batches in a bundle. maxBatchesPerCommit limits the batches in one
+	// commit, and maxBytesPerCommit the bytes of chunks in one commit of a reload or a copy.
+	bundleSizes                            []int64
+	maxBatchesPerCommit, maxBytesPerCommit int64
 }
 
 func (o *PullOptions) normalize() PullOptions {
@@ -175,11 +175,11 @@ func (o *PullOptions) normalize() PullOptions {
 	if n.Workers <= 0 {
 		n.Workers = max(4, runtime.GOMAXPROCS(0))
 	}
-	if n.groupBatches <= 0 {
-		n.groupBatches = 4096
+	if n.maxBatchesPerCommit <= 0 {
+		n.maxBatchesPerCommit = 4096
 	}
-	if n.stepBytes <= 0 {
-		n.stepBytes = 2 * maxGroupContent
+	if n.maxBytesPerCommit <= 0 {
+		n.maxBytesPerCommit = 2 * maxGroupContentBytes
 	}
 	return n
 }
@@ -204,15 +204,15 @@ func (t *progressTracker) addChunk(size, stored int64) {
 // addCommitted counts the rows of update u, which began at position from and comprised that many batches.
 func (t *progressTracker) addCommitted(from replica.Position, u *stepUpdate, batches int64) {
 	payloads, transactions := int64(len(u.rows.Payloads)), int64(len(u.rows.Records))
-	if u.state != nil {
-		payloads, transactions = u.state.CountAfter(from)
+	if u.replacementState != nil {
+		payloads, transactions = u.replacementState.CountAfter(from)
 	}
 	t.update(func(r *Report) {
 		r.Batches += batches
 		r.Payloads += payloads
 		r.Transactions += transactions
-		r.Revision = u.to.Transaction
-		r.Forgot = r.Forgot || u.to.Forgets > 0 && (u.state != nil || u.rows.Removal != nil)
+		r.Revision = u.endPosition.Transaction
+		r.Forgot = r.Forgot || u.endPosition.Forgets > 0 && (u.replacementState != nil || u.rows.Removal != nil)
 	})
 }
 

@@ -60,7 +60,7 @@ func bugsOfExpiry() []bug {
 		{"snapshots after the base are deleted", ofPushes, removing, "s.Number <= c.base.Number &&", "c.base.Number > 0 &&"},
 		{"a batch whose answer was lost counts as another's", ofLive, appending, "return l.isSentBatch(n, there, data)", "return l.isSentBatch(n, there, nil)"},
 		{"packs are deleted before they are retired", ofPushes, collecting, "{c.commitPlan,", "{c.deletePacks, c.commitPlan,"},
-		{"a writer trusts that the log has its chunks", ofPushes, "internal/lineage/tail.go", "if c.bookmark.State ==", "if true || c.bookmark.State =="},
+		{"a writer trusts that the log has its chunks", ofPushes, "internal/lineage/tail.go", "if c.bookmark.StateHash ==", "if true || c.bookmark.StateHash =="},
 		{"a replica trusts that it has the log's chunks", ofPushes, "pull.go", "theirs != nil && *own == *theirs", "theirs != nil"},
 		{
 			"any snapshot of a number counts as the one that the log names", ofPushes, "internal/bucket/layout.go",

@@ -29,12 +29,12 @@ import (
 //
 // The report is never nil.
 func Pull(ctx context.Context, db *stardust.DB, store objectstore.Store, options *PullOptions) (*Report, error) {
-	p := newPuller(rowsOfFile(db), options.normalize())
-	store, err := withKeysOf(ctx, store, db, true)
+	p := newPuller(newFileDatabase(db), options.normalize())
+	store, err := encryptWithKeysOf(ctx, store, db, true)
 	if err == nil {
 		err = p.run(ctx, store)
 	}
-	return p.report, withAdvice(err, pullRights)
+	return p.report, withErrorHint(err, pullPermissionsHint)
 }
 
 // Origin returns the URL that a clone or pull recorded in the file, from PullOptions.URL. It is empty if none is
@@ -54,16 +54,16 @@ type puller struct {
 	isCloning          bool // the file is new, and needs an origin so that an interrupted clone can resume
 	triedSpareSnapshot bool
 
-	currentKeep Keep // the file's stored Keep setting
-	wantedKeep  Keep // the Keep setting after this pull; never zero while the pull runs
-	isPartial   bool // the file lacks content, or may from now on
+	currentKeepSetting Keep // the file's stored Keep setting
+	wantedKeepSetting  Keep // the Keep setting after this pull; never zero while the pull runs
+	isPartialReplica   bool // the file lacks content, or may from now on
 
 	localPosition replica.Position
 	lastBatch     *batchlog.Batch // the last batch that the file has, or nil
 	head          *batchlog.Batch // the log's last batch when the file was compared with it, or nil
-	// keptOwnState is true if the pull left the file's rows unchanged. They may then differ from the head's state
+	// leftRowsUnchanged is true if the pull left the file's rows unchanged. They may then differ from the head's state
 	// even at the same position.
-	keptOwnState bool
+	leftRowsUnchanged bool
 }
 
 func newPuller(db database, o PullOptions) *puller {
@@ -76,9 +76,9 @@ func (p *puller) run(ctx context.Context, store objectstore.Store) error {
 		return err
 	}
 	switch {
-	case p.isPartial && p.wantedKeep == KeepAll:
+	case p.isPartialReplica && p.wantedKeepSetting == KeepAll:
 		return lazy.Fill(ctx, p.db.file(), p.bucket, p.download)
-	case p.wantedKeep > 0:
+	case p.wantedKeepSetting > 0:
 		return lazy.EvictToLimit(ctx, p.db.file(), p.bucket)
 	}
 	return nil
@@ -96,14 +96,14 @@ func (p *puller) pullRows(ctx context.Context, store objectstore.Store) (err err
 	if err := p.bucket.CheckOrigin(ctx, p.db); err != nil {
 		return err
 	}
-	if err := p.resolveKeep(ctx); err != nil {
+	if err := p.resolveKeepSetting(ctx); err != nil {
 		return err
 	}
 	if err := p.bucket.RetryOnGCRace(func() error { return p.attempt(ctx) }); err != nil {
 		return err
 	}
 	p.report.ForgottenSince = p.options.At != 0 && p.head != nil && p.head.After.Forgets > p.localPosition.Forgets
-	if p.head != nil && p.head.After == p.localPosition && !p.keptOwnState {
+	if p.head != nil && p.head.After == p.localPosition && !p.leftRowsUnchanged {
 		setBookmark(p.db, p.bucket, p.head, check.Inventory{}, "")
 	}
 	return nil
@@ -126,7 +126,7 @@ func (p *puller) attempt(ctx context.Context) (err error) {
 		return err
 	}
 	p.localPosition, p.lastBatch, p.head = r.Local, r.Previous, r.log.Head()
-	if p.options.isCached && r.Order == lineage.Ahead && r.Local != r.LogEnd {
+	if p.options.isCacheReplica && r.Order == lineage.Ahead && r.Local != r.LogEnd {
 		return errUnusableReplica
 	}
 	if p.options.At == 0 {
@@ -140,10 +140,10 @@ func (p *puller) attempt(ctx context.Context) (err error) {
 	if err := p.recordOrigin(ctx, p.bucket.Identity); err != nil {
 		return err
 	}
-	if err := p.setKeep(ctx); err != nil {
+	if err := p.storeKeepSetting(ctx); err != nil {
 		return err
 	}
-	if p.isPartial && p.head != nil && !r.NeedsReload {
+	if p.isPartialReplica && p.head != nil && !r.NeedsReload {
 		if err := lazy.LearnLocations(ctx, p.db.file(), p.bucket, p.head, min(r.Local.Chunk, r.LogEnd.Chunk)); err != nil {
 			return err
 		}
@@ -176,9 +176,9 @@ func (p *puller) catchUp(ctx context.Context, log *bucket.View) error {
 	return err
 }
 
-// resolveKeep reads the file's Keep setting, and determines the setting that applies after this pull.
-func (p *puller) resolveKeep(ctx context.Context) error {
-	p.currentKeep, p.wantedKeep = KeepAll, KeepAll
+// resolveKeepSetting reads the file's Keep setting, and determines the setting that applies after this pull.
+func (p *puller) resolveKeepSetting(ctx context.Context) error {
+	p.currentKeepSetting, p.wantedKeepSetting = KeepAll, KeepAll
 	if p.db.file() == nil {
 		return nil
 	}
@@ -186,20 +186,20 @@ func (p *puller) resolveKeep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.currentKeep = Keep(kept)
-	p.wantedKeep = cmp.Or(p.options.Keep, p.currentKeep)
-	p.isPartial = p.wantedKeep != KeepAll || p.currentKeep != KeepAll
+	p.currentKeepSetting = Keep(kept)
+	p.wantedKeepSetting = cmp.Or(p.options.Keep, p.currentKeepSetting)
+	p.isPartialReplica = p.wantedKeepSetting != KeepAll || p.currentKeepSetting != KeepAll
 	return nil
 }
 
-// setKeep stores the requested Keep setting in the file, unless that is KeepAll, which first needs the missing
+// storeKeepSetting stores the requested Keep setting in the file, unless that is KeepAll, which first needs the missing
 // content.
-func (p *puller) setKeep(ctx context.Context) error {
-	if p.wantedKeep == p.currentKeep || p.wantedKeep == KeepAll {
+func (p *puller) storeKeepSetting(ctx context.Context) error {
+	if p.wantedKeepSetting == p.currentKeepSetting || p.wantedKeepSetting == KeepAll {
 		return nil
 	}
-	p.currentKeep = p.wantedKeep
-	return p.db.file().SetKeep(ctx, lazy.Keep(p.wantedKeep).Setting())
+	p.currentKeepSetting = p.wantedKeepSetting
+	return p.db.file().SetKeep(ctx, lazy.Keep(p.wantedKeepSetting).Setting())
 }
 
 // recordOrigin stores options.URL and the database's identity in the file as its origin. It leaves an existing
@@ -272,9 +272,9 @@ func (p *puller) asLogDamage(err error, last *batchlog.Batch) error {
 	return err
 }
 
-// A batchGroup holds at most about maxGroupContent bytes of chunks, and its rows take at most about maxGroupMemory
-// bytes.
-const maxGroupContent, maxGroupMemory = 64 << 20, 24 << 20
+// A batchGroup holds at most about maxGroupContentBytes bytes of chunks, and its rows take at most about
+// maxGroupMemoryBytes bytes.
+const maxGroupContentBytes, maxGroupMemoryBytes = 64 << 20, 24 << 20
 
 // batchGroup collects consecutive batches that are applied to a file in one commit. Pushes are often small, and a
 // durable commit for each batch would dominate the time.
@@ -298,7 +298,7 @@ func needsReload(err error) bool {
 
 // newGroup returns an empty group that starts at the file's current position.
 func (p *puller) newGroup() *batchGroup {
-	return &batchGroup{stepUpdate: stepUpdate{to: p.localPosition}, lastBatch: p.lastBatch}
+	return &batchGroup{stepUpdate: stepUpdate{endPosition: p.localPosition}, lastBatch: p.lastBatch}
 }
 
 // applyBatches applies the batches after p.lastBatch, up to head or to revision options.At.
@@ -336,7 +336,7 @@ func (p *puller) applyAll(ctx context.Context, batches iter.Seq2[*batchlog.Batch
 
 // isFull reports whether a group should be applied now. For a partial file, the size of the content does not count.
 func (p *puller) isFull(g *batchGroup) bool {
-	return g.rows.Removal != nil || g.batches >= p.options.groupBatches || g.memoryBytes >= maxGroupMemory || !p.isPartial && g.contentBytes >= maxGroupContent
+	return g.rows.Removal != nil || g.batches >= p.options.maxBatchesPerCommit || g.memoryBytes >= maxGroupMemoryBytes || !p.isPartialReplica && g.contentBytes >= maxGroupContentBytes
 }
 
 // addToGroup adds the next batch to a group. It returns errNeedsReload if the batch cannot be applied row by row.
@@ -364,13 +364,13 @@ func (p *puller) addToGroup(g *batchGroup, l *batchlog.Batch) error {
 	to := l.After
 	for _, r := range l.Rows.Records {
 		if p.options.At != 0 && r.ID > p.options.At {
-			to.Transaction = max(g.to.Transaction, lastRecordID(g.rows.Records))
+			to.Transaction = max(g.endPosition.Transaction, lastRecordID(g.rows.Records))
 			break
 		}
 		g.rows.Records = append(g.rows.Records, r)
 		g.memoryBytes += recordBytes + int64(len(r.Bytes))
 	}
-	g.rows.Removal, g.to, g.lastBatch = l.Rows.Removal, to, l
+	g.rows.Removal, g.endPosition, g.lastBatch = l.Rows.Removal, to, l
 	g.batches++
 	return nil
 }
@@ -388,21 +388,21 @@ func (p *puller) applyGroup(ctx context.Context, g *batchGroup) error {
 			return errNeedsReload
 		}
 	}
-	if g.rows.Empty() && g.to == p.localPosition { // for example, a batch that only moves the horizon
+	if g.rows.Empty() && g.endPosition == p.localPosition { // for example, a batch that only moves the horizon
 		p.lastBatch = g.lastBatch
 		return nil
 	}
 	from, draft := p.localPosition, p.db.newDraft()
 	defer draft.Close()
 	wanted := g.requests
-	if p.isPartial {
+	if p.isPartialReplica {
 		draft.Leave(lazy.LocationsOf(g.requests))
 		wanted = p.readsWorthCaching(g.requests)
 	}
 	if err := p.fetch(ctx, wanted, draft); err != nil {
 		return err
 	}
-	if err := p.apply(ctx, draft, g.to, g.rows.Pages()); err != nil {
+	if err := p.apply(ctx, draft, g.endPosition, g.rows.Pages()); err != nil {
 		return p.asLogDamage(err, g.lastBatch)
 	}
 	p.lastBatch = g.lastBatch
@@ -416,7 +416,7 @@ func (p *puller) applyGroup(ctx context.Context, g *batchGroup) error {
 func (p *puller) readsWorthCaching(all bucket.PackReads) (worth bucket.PackReads) {
 	const newest = 1024 // number of batches; they embed at most 30 MiB
 	for _, r := range all {
-		if p.options.isCached && r.Data != nil && (p.head == nil || r.BatchNumber > p.head.Number-newest) {
+		if p.options.isCacheReplica && r.Data != nil && (p.head == nil || r.BatchNumber > p.head.Number-newest) {
 			worth = append(worth, r)
 		}
 	}
@@ -444,14 +444,14 @@ func (p *puller) reload(ctx context.Context, log *bucket.View) error {
 	if err != nil {
 		return err
 	}
-	return p.fetchState(ctx, s)
+	return p.downloadAndAdoptState(ctx, s)
 }
 
 // reloadRevision replaces the file's rows with the state at revision options.At, as it was before later forgets.
 func (p *puller) reloadRevision(ctx context.Context, head *batchlog.Batch) error {
 	at := p.options.At
-	p.keptOwnState = at == p.localPosition.Transaction
-	if p.keptOwnState {
+	p.leftRowsUnchanged = at == p.localPosition.Transaction
+	if p.leftRowsUnchanged {
 		return nil
 	}
 	// The file was compared with the head, not with that revision. A push that stopped at the revision may have
@@ -475,7 +475,7 @@ func (p *puller) reloadRevision(ctx context.Context, head *batchlog.Batch) error
 		if err != nil {
 			return err
 		}
-		return p.fetchState(ctx, s)
+		return p.downloadAndAdoptState(ctx, s)
 	}
 	trusted, err := p.bucket.TrustedBase(ctx, head)
 	if err != nil {
@@ -490,9 +490,9 @@ func (p *puller) reloadRevision(ctx context.Context, head *batchlog.Batch) error
 	return err
 }
 
-// fetchState replaces the file's rows with state s, and downloads the missing chunks. The locations in s must be
-// current as of the head.
-func (p *puller) fetchState(ctx context.Context, s *bucket.State) error {
+// downloadAndAdoptState replaces the file's rows with state s, and downloads the missing chunks. The locations in s
+// must be current as of the head.
+func (p *puller) downloadAndAdoptState(ctx context.Context, s *bucket.State) error {
 	err := p.adoptState(ctx, s.State, func(ctx context.Context, chunks []bucketformat.Chunk, to draft) error {
 		return p.fetch(ctx, bucket.PlanReads(chunks, s.Packs), to)
 	})
@@ -512,7 +512,7 @@ func (p *puller) adoptState(ctx context.Context, s *bucketformat.State, fetchChu
 	if err := p.replaceRows(ctx, s, fetchChunks); err != nil {
 		return err
 	}
-	p.progress.addCommitted(from, &stepUpdate{to: s.Position, state: s}, 1)
+	p.progress.addCommitted(from, &stepUpdate{endPosition: s.Position, replacementState: s}, 1)
 	return nil
 }
 
@@ -522,13 +522,13 @@ func (p *puller) replaceRows(ctx context.Context, s *bucketformat.State, fetchCh
 	if err != nil {
 		return err
 	}
-	undone, err := p.undoesForget(ctx, s, missing)
+	undone, err := p.wouldRestoreForgotten(ctx, s, missing)
 	if err != nil {
 		return err
 	}
 	draft := p.db.newDraft()
 	defer draft.Close()
-	if p.isPartial {
+	if p.isPartialReplica {
 		draft.LeaveAll(lazy.Locator(s))
 	} else if err := p.fetchNewChunks(ctx, s, missing.Chunks, fetchChunks, draft); err != nil {
 		return err
@@ -545,7 +545,7 @@ func (p *puller) replaceRows(ctx context.Context, s *bucketformat.State, fetchCh
 // compareContent compares the chunks and payloads of the file and of state s, up to the file's position. It returns
 // the rows that the file lacks, with a Removal of the rows that only the file has.
 func (p *puller) compareContent(ctx context.Context, s *bucketformat.State) (*replica.Rows, error) {
-	removal := &replica.Removal{ID: s.Forget, All: true, Gaps: s.Gaps}
+	removal := &replica.Removal{ID: s.Forget, DeletesAllTransactions: true, Gaps: s.Gaps}
 	missing := &replica.Rows{Removal: removal}
 	ownChunks, theirChunks := replica.ChunksOf(ctx, p.db, 0, p.localPosition.Chunk), replica.ChunksOf(ctx, s, 0, p.localPosition.Chunk)
 	errChunks := replica.Join(ownChunks, theirChunks, func(own, theirs *replica.Chunk) {
@@ -570,9 +570,9 @@ func (p *puller) compareContent(ctx context.Context, s *bucketformat.State) (*re
 	return missing, cmp.Or(errChunks, errPayloads)
 }
 
-// undoesForget reports whether adopting state s restores something that the file has forgotten. missing is the
+// wouldRestoreForgotten reports whether adopting state s restores something that the file has forgotten. missing is the
 // result of compareContent.
-func (p *puller) undoesForget(ctx context.Context, s *bucketformat.State, missing *replica.Rows) (undone bool, err error) {
+func (p *puller) wouldRestoreForgotten(ctx context.Context, s *bucketformat.State, missing *replica.Rows) (undone bool, err error) {
 	if p.localPosition.Forgets == 0 || len(missing.Payloads) > 0 {
 		return p.localPosition.Forgets > 0, nil
 	}
@@ -609,7 +609,7 @@ func (p *puller) fetchNewChunks(ctx context.Context, s *bucketformat.State, miss
 	}
 	size := int64(0)
 	err := replica.ChunksOf(ctx, s, p.localPosition.Chunk, s.Position.Chunk).Each(func(c *replica.Chunk) error {
-		if size >= p.options.stepBytes || len(step.Chunks) == maxStepChunks {
+		if size >= p.options.maxBytesPerCommit || len(step.Chunks) == maxStepChunks {
 			if err := commitStep(); err != nil {
 				return err
 			}

@@ -51,10 +51,10 @@ type pushSession struct {
 	log   *bucket.Writer // the writer as the last push left it; nil unless that push succeeded
 }
 
-// push implements Push. With the option mayResume it continues from the previous push, if the bucket has not
+// push implements Push. With the option mayResumeSession it continues from the previous push, if the bucket has not
 // changed since.
 func (r *pushSession) push(ctx context.Context, options *PushOptions) (*Report, error) {
-	p := newPusher(rowsOfFile(r.db), options.normalize())
+	p := newPusher(newFileDatabase(r.db), options.normalize())
 	p.needsAudit = !p.options.skipsAudit
 	last := r.log
 	r.log = nil
@@ -64,7 +64,7 @@ func (r *pushSession) push(ctx context.Context, options *PushOptions) (*Report, 
 	}
 	defer unpin()
 	err = errCannotResume
-	if p.options.mayResume && last != nil && last.Last != nil {
+	if p.options.mayResumeSession && last != nil && last.Last != nil {
 		err = p.resume(ctx, last)
 	}
 	if errors.Is(err, errCannotResume) {
@@ -73,12 +73,12 @@ func (r *pushSession) push(ctx context.Context, options *PushOptions) (*Report, 
 	if err == nil {
 		r.log = p.log
 	}
-	return p.report, withAdvice(err, pushRights)
+	return p.report, withErrorHint(err, pushPermissionsHint)
 }
 
 // pushFromScratch makes a full push: it opens the bucket, tests the store, pushes, and syncs the keys.
 func (r *pushSession) pushFromScratch(ctx context.Context, p *pusher) error {
-	store, err := withKeysOf(ctx, r.store, r.db, p.options.Plain)
+	store, err := encryptWithKeysOf(ctx, r.store, r.db, p.options.Plain)
 	if err == nil {
 		err = p.run(ctx, store)
 	}
@@ -104,7 +104,7 @@ type pusher struct {
 	// uploaded holds packs that are already in the bucket, and that no batch refers to yet.
 	uploaded *uploadedPacks
 
-	hasAbandonedChunks bool // this push has discarded the chunks of another writer's unfinished push
+	hasDiscardedUnfinishedPush bool // this push has discarded the chunks of another writer's unfinished push
 
 	needsAudit bool            // the check for lost objects has yet to run
 	auditErr   error           // the damage that the check for lost objects found, or nil
@@ -114,7 +114,7 @@ type pusher struct {
 func newPusher(db database, o PushOptions) *pusher {
 	report := new(Report)
 	return &pusher{
-		sender:  sender{db: db, revision: o.At, maxDifferenceBytes: o.maxDifferenceBytes, isAtomic: o.isAtomic, progress: &progressTracker{report: report, onProgress: o.Progress}},
+		sender:  sender{db: db, revision: o.At, maxForgetDeltaBytes: o.maxForgetDeltaBytes, isAtomic: o.isAtomic, progress: &progressTracker{report: report, onProgress: o.Progress}},
 		options: o, report: report, uploaded: newUploadedPacks(),
 	}
 }
@@ -144,7 +144,7 @@ var errCannotResume = errors.New("the bucket has changed since the last push")
 // back, and the create-only write shows that nobody else has appended.
 func (p *pusher) resume(ctx context.Context, log *bucket.Writer) error {
 	p.log, p.report.Identity = log, log.Identity.String()
-	r := &relation{log: log.View(log.Last)}
+	r := &bucketComparison{log: log.View(log.Last)}
 	err := log.Log.ConfirmStillStored(ctx, log.Last)
 	if err == nil {
 		r.Relation, err = lineage.Relate(ctx, p.db, r.log, remoteIDOf(log.Bucket))
@@ -153,7 +153,7 @@ func (p *pusher) resume(ctx context.Context, log *bucket.Writer) error {
 		err = errCannotResume
 	}
 	if err == nil {
-		err = p.sendAfter(ctx, r)
+		err = p.sendMissingBatches(ctx, r)
 	}
 	switch {
 	case err == nil:
@@ -166,7 +166,7 @@ func (p *pusher) resume(ctx context.Context, log *bucket.Writer) error {
 
 // finish saves the file's bookmark and writes any due bundles, after the last batch of a push.
 func (p *pusher) finish(ctx context.Context) error {
-	if p.goal.Reaches(p.log.End()) {
+	if p.targetPosition.IsAtLeast(p.log.End()) {
 		setBookmark(p.db, p.log.Bucket, p.log.Last, p.inventory, p.options.Place)
 	}
 	return p.writeDueBundles(ctx)
@@ -187,9 +187,9 @@ func retryOnRace(reached func() int64, attempt func() error) error {
 	}
 }
 
-// leaseForRetry acquires a lease, so that other writers wait while a job repeats an attempt that lost its race.
+// acquireLeaseForRetry acquires a lease, so that other writers wait while a job repeats an attempt that lost its race.
 // took is how long that attempt took. The job's next push ends the lease.
-func leaseForRetry(ctx context.Context, store objectstore.Store, took time.Duration) error {
+func acquireLeaseForRetry(ctx context.Context, store objectstore.Store, took time.Duration) error {
 	b, err := bucket.Open(ctx, store)
 	if err != nil {
 		return err
@@ -227,25 +227,25 @@ func (p *pusher) attempt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.sendAfter(ctx, r)
+	return p.sendMissingBatches(ctx, r)
 }
 
-// sendAfter writes the batches that the bucket lacks, given r, the result of comparing the file with the log.
-func (p *pusher) sendAfter(ctx context.Context, r *relation) error {
+// sendMissingBatches writes the batches that the bucket lacks, given r, the result of comparing the file with the log.
+func (p *pusher) sendMissingBatches(ctx context.Context, r *bucketComparison) error {
 	p.log.Last = r.log.Head()
 	switch {
-	case p.options.presence.shouldSkipPush(r):
+	case p.options.machineRegistration.shouldSkipPush(r):
 		p.report.Revision = r.LogEnd.Transaction
 		return nil
 	case r.Order == lineage.Behind && (r.NeedsReload || r.Local.WithoutChunks() != r.LogEnd.WithoutChunks()):
 		return behindError(p.log.Store.String(), r.Local, r.LogEnd)
-	case r.AbandonsUnfinishedPush && p.hasAbandonedChunks: // only once, or two pushes could abandon each other's chunks forever
+	case r.AbandonsUnfinishedPush && p.hasDiscardedUnfinishedPush: // only once, or two pushes could abandon each other's chunks forever
 		return &DivergedError{Revision: r.LogEnd.Transaction, What: "another file is being pushed there"}
 	}
 	// Another push may have sent chunks beyond the goal, but not its commits. The goal must then include those chunks.
-	partlyPassed := !p.goal.Reaches(r.LogEnd) && !r.LogEnd.Reaches(p.goal)
-	if p.goal == (replica.Position{}) || p.goal.Forgets != r.Local.Forgets || partlyPassed {
-		if err := p.setGoal(ctx, "push", r.Local, r.LogEnd, p.log.Store.String()); err != nil {
+	partlyPassed := !p.targetPosition.IsAtLeast(r.LogEnd) && !r.LogEnd.IsAtLeast(p.targetPosition)
+	if p.targetPosition == (replica.Position{}) || p.targetPosition.Forgets != r.Local.Forgets || partlyPassed {
+		if err := p.setTargetPosition(ctx, "push", r.Local, r.LogEnd, p.log.Store.String()); err != nil {
 			return err
 		}
 	}
@@ -253,7 +253,7 @@ func (p *pusher) sendAfter(ctx context.Context, r *relation) error {
 		return err
 	}
 	p.report.Revision = r.LogEnd.Transaction
-	if err := p.options.presence.checkNotLeased(p.log.Last); err != nil && !r.LogEnd.Reaches(p.goal) {
+	if err := p.options.machineRegistration.checkNotLeased(p.log.Last); err != nil && !r.LogEnd.IsAtLeast(p.targetPosition) {
 		return err
 	}
 	return p.send(ctx, r.LogEnd, p.beginBatch)
@@ -307,8 +307,8 @@ type packer struct {
 	pack      bucketformat.PackBuilder
 	openPack  *uploadedPack
 	sentPacks []*uploadedPack // the packs that this step has uploaded
-	// packOf[i] is the pack that holds the chunk at batch.Locations[i].
-	packOf []*uploadedPack
+	// packByLocation[i] is the pack that holds the chunk at batch.Locations[i].
+	packByLocation []*uploadedPack
 }
 
 // beginBatch is a beginStepFunc that starts the next batch. from is before the log's end if an unfinished push's
@@ -317,7 +317,7 @@ func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (receive
 	k := &packer{pusher: p, batch: p.log.Next(), compressor: p.options.compressor, openPack: new(uploadedPack)}
 	k.batch.AbandonsChunks = from.Chunk < k.batch.Before.Chunk
 	k.batch.Before = from
-	if p.options.presence != nil {
+	if p.options.machineRegistration != nil {
 		k.batch.SetMachineCount(1)
 	}
 	k.uploads, k.uploadCtx = errgroup.WithContext(ctx)
@@ -325,7 +325,7 @@ func (p *pusher) beginBatch(ctx context.Context, from replica.Position) (receive
 	return k, nil
 }
 
-func (k *packer) reuse(c replica.Chunk) bool {
+func (k *packer) reuseChunk(c replica.Chunk) bool {
 	pack := k.uploaded.find(c.Digest, k.batch.Horizon)
 	if pack != nil {
 		k.addLocation(c, pack)
@@ -335,7 +335,7 @@ func (k *packer) reuse(c replica.Chunk) bool {
 
 func (k *packer) addLocation(c replica.Chunk, in *uploadedPack) {
 	k.batch.Locations = append(k.batch.Locations, in.locations[c.Digest])
-	k.packOf = append(k.packOf, in)
+	k.packByLocation = append(k.packByLocation, in)
 }
 
 func (k *packer) add(_ context.Context, c replica.Chunk, data []byte) (err error) {
@@ -352,8 +352,8 @@ func (k *packer) add(_ context.Context, c replica.Chunk, data []byte) (err error
 	return k.upload()
 }
 
-func (k *packer) full() bool {
-	return len(k.batch.Locations) >= k.options.batchChunks || len(k.sentPacks) >= k.options.Workers
+func (k *packer) isFull() bool {
+	return len(k.batch.Locations) >= k.options.maxChunksPerBatch || len(k.sentPacks) >= k.options.Workers
 }
 
 // upload starts uploading the open pack in the background, unless that pack is empty.
@@ -384,7 +384,7 @@ func (k *packer) finishPack(name bucketformat.PackName) []byte {
 // It returns the listed packs.
 func (k *packer) listPacks(first []*uploadedPack) (packs []*uploadedPack) {
 	index := make(map[*uploadedPack]int)
-	for _, pack := range slices.Concat(first, k.packOf) {
+	for _, pack := range slices.Concat(first, k.packByLocation) {
 		_, listed := index[pack]
 		if !listed {
 			index[pack] = len(packs)
@@ -392,7 +392,7 @@ func (k *packer) listPacks(first []*uploadedPack) (packs []*uploadedPack) {
 			k.batch.Packs = append(k.batch.Packs, pack.PackRef)
 		}
 	}
-	for i, pack := range k.packOf {
+	for i, pack := range k.packByLocation {
 		k.batch.Locations[i].Pack = index[pack]
 	}
 	return packs
@@ -428,26 +428,26 @@ func (k *packer) commit(ctx context.Context, u *stepUpdate) error {
 // write completes the batch from update u and appends it. Its packs must already be in the bucket.
 func (k *packer) write(ctx context.Context, u *stepUpdate) error {
 	b := k.batch
-	b.After, b.Rows = u.to, u.rows
+	b.After, b.Rows = u.endPosition, u.rows
 	if u.tip != nil {
 		b.Tip = *u.tip
 	} else {
 		b.Tip.Chunk = u.rows.Chunks[len(u.rows.Chunks)-1].Digest
 	}
-	if u.state == nil {
+	if u.replacementState == nil {
 		err := k.append(ctx, b)
 		if !errors.Is(err, bucket.ErrTooLarge) {
 			return err
 		}
 		// A single commit or payload is larger than a batch, and cannot be split. Send a snapshot instead, which
 		// has no size limit.
-		u.state, err = k.stateAt(ctx, u.to)
+		u.replacementState, err = k.stateAt(ctx, u.endPosition)
 		if err != nil {
 			return err
 		}
 		b.Rows = replica.Rows{Chunks: b.Rows.Chunks}
 	}
-	snapshot, err := putSnapshot(ctx, k.log.Bucket, u.state, b.Number)
+	snapshot, err := putSnapshot(ctx, k.log.Bucket, u.replacementState, b.Number)
 	if err != nil {
 		return err
 	}
@@ -484,9 +484,9 @@ func (p *pusher) append(ctx context.Context, b *bucketformat.Batch) (err error) 
 	if err != nil {
 		return err
 	}
-	p.hasAbandonedChunks = p.hasAbandonedChunks || b.AbandonsChunks
-	if p.options.presence != nil {
-		p.options.presence.countedAt = &b.After
+	p.hasDiscardedUnfinishedPush = p.hasDiscardedUnfinishedPush || b.AbandonsChunks
+	if p.options.machineRegistration != nil {
+		p.options.machineRegistration.registeredAt = &b.After
 	}
 	if p.onWritten != nil {
 		p.onWritten(p.log.Last)
@@ -506,12 +506,14 @@ func putSnapshot(ctx context.Context, b *bucket.Bucket, s *bucketformat.State, n
 
 // Pushes returns the last eight remotes that [RecordPush] has recorded for a file. A name of over 400 bytes may be
 // truncated. If the list is damaged, the result has a description instead of the names.
-func Pushes(db *stardust.DB) ([]string, error) { return db.Replica().Pushes().Pushes() }
+func Pushes(db *stardust.DB) ([]string, error) { return db.Replica().Pushes().PushedRemotes() }
 
 // RecordPush durably records in the file that it is pushed to remote, a name that should contain no
 // credential. It makes no commit. It works on a database that is open read-only, even while another process writes
 // it, provided that this process may write the file. It is safe for concurrent use.
-func RecordPush(db *stardust.DB, remote string) error { return db.Replica().Pushes().AddPush(remote) }
+func RecordPush(db *stardust.DB, remote string) error {
+	return db.Replica().Pushes().AddPushedRemote(remote)
+}
 
 // ClearPushes empties the list that [Pushes] returns.
-func ClearPushes(db *stardust.DB) error { return db.Replica().Pushes().SetPushes(nil) }
+func ClearPushes(db *stardust.DB) error { return db.Replica().Pushes().SetPushedRemotes(nil) }

@@ -15,14 +15,15 @@ import (
 	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
-// relation is the result of comparing a file with a bucket, together with the view of the log that was compared.
-type relation struct {
+// bucketComparison is the result of comparing a file with a bucket, together with the view of the log that was
+// compared.
+type bucketComparison struct {
 	*lineage.Relation
 	log *bucket.View
 }
 
 // compareWithBucket compares a file with the bucket. It returns [DivergedError] if they have diverged.
-func compareWithBucket(ctx context.Context, db database, b *bucket.Bucket) (*relation, error) {
+func compareWithBucket(ctx context.Context, db database, b *bucket.Bucket) (*bucketComparison, error) {
 	b.RaiseHeadHint(lineage.BookmarkOf(db, remoteIDOf(b)).Batch)
 	var restarts batchlog.Restarts
 	for {
@@ -30,7 +31,7 @@ func compareWithBucket(ctx context.Context, db database, b *bucket.Bucket) (*rel
 		if err != nil {
 			return nil, err
 		}
-		r := &relation{log: b.View(head)}
+		r := &bucketComparison{log: b.View(head)}
 		r.Relation, err = lineage.Relate(ctx, db, r.log, remoteIDOf(b))
 		if err == nil && r.Order == lineage.Ahead {
 			return r, nil
@@ -50,7 +51,7 @@ func divergenceError(r *lineage.Relation) error {
 	if r.Order != lineage.Diverged {
 		return nil
 	}
-	return &DivergedError{Revision: r.Common, What: r.Difference, isCommonInexact: !r.IsCommonExact, mayBeBehind: r.MayBeBehind, localOnlyPayloads: &r.LocalOnlyPayloads}
+	return &DivergedError{Revision: r.Common, What: r.Difference, isCommonRevisionInexact: !r.IsCommonExact, mayBeBehind: r.MayBeBehind, localOnlyPayloads: &r.LocalOnlyPayloads}
 }
 
 // remoteIDOf returns the id under which a file bookmarks bucket b.
@@ -63,14 +64,14 @@ func setBookmark(db database, b *bucket.Bucket, l *batchlog.Batch, inventory che
 	if l == nil {
 		return
 	}
-	bookmark := replica.Bookmark{Remote: remoteIDOf(b), State: l.AsTombstone().Fingerprint, Batch: l.Number, PackTime: inventory.Time, PackSum: inventory.Sum}
+	bookmark := replica.Bookmark{RemoteID: remoteIDOf(b), StateHash: l.AsTombstone().Fingerprint, Batch: l.Number, PacksCheckedAt: inventory.Time, PacksHash: inventory.Sum}
 	bookmark.Revision = l.After.Transaction // forgets keep this revision, so that a replay can start from it
-	old := lineage.BookmarkOf(db, bookmark.Remote)
-	bookmark.Name = old.Name
+	old := lineage.BookmarkOf(db, bookmark.RemoteID)
+	bookmark.NameHash = old.NameHash
 	if name != "" {
-		bookmark.Name = replica.RemoteID([]byte(name))
+		bookmark.NameHash = replica.RemoteID([]byte(name))
 	}
-	if inventory != (check.Inventory{}) || old.Name != bookmark.Name || old.State != bookmark.State || old.Batch != bookmark.Batch || old.Revision != bookmark.Revision {
+	if inventory != (check.Inventory{}) || old.NameHash != bookmark.NameHash || old.StateHash != bookmark.StateHash || old.Batch != bookmark.Batch || old.Revision != bookmark.Revision {
 		_ = db.SetBookmark(bookmark)
 	}
 }

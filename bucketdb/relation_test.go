@@ -33,7 +33,7 @@ func TestAFileBetweenTwoBatchesGoesOn(t *testing.T) {
 		}
 		copies = append(copies, path)
 	}
-	if report, err := Push(t.Context(), db, store, &PushOptions{batchChunks: 2}); err != nil || report.Batches < 3 {
+	if report, err := Push(t.Context(), db, store, &PushOptions{maxChunksPerBatch: 2}); err != nil || report.Batches < 3 {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	for _, path := range copies {
@@ -111,7 +111,7 @@ func pushTwoChunks(t *testing.T, db *stardust.DB, store objectstore.Store) {
 	t.Helper()
 	ctx, kill := context.WithCancel(t.Context())
 	defer kill()
-	_, err := Push(ctx, db, store, &PushOptions{batchChunks: 2, Progress: func(p Progress) {
+	_, err := Push(ctx, db, store, &PushOptions{maxChunksPerBatch: 2, Progress: func(p Progress) {
 		if p.Batches > 0 {
 			kill()
 		}
@@ -264,7 +264,7 @@ func TestTheLastCommonBatchIsFoundAfterForgottenOnes(t *testing.T) {
 	forget(t, behind, 1)
 	bookmarks, err := behind.Replica().Bookmarks()
 	if err == nil {
-		err = behind.Replica().SetBookmark(replica.Bookmark{Remote: bookmarks[0].Remote})
+		err = behind.Replica().SetBookmark(replica.Bookmark{RemoteID: bookmarks[0].RemoteID})
 	}
 	if err != nil {
 		t.Fatal(err)

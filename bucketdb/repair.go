@@ -53,8 +53,8 @@ func Repair(ctx context.Context, db *stardust.DB, store objectstore.Store, optio
 	r := &repairer{pusher: newPusher(nil, (*PushOptions)(nil).normalize()), repairReport: report}
 	var err error
 	if db != nil {
-		r.db = rowsOfFile(db)
-		store, err = withKeysOf(ctx, store, db, true)
+		r.db = newFileDatabase(db)
+		store, err = encryptWithKeysOf(ctx, store, db, true)
 	}
 	if err == nil {
 		err = r.run(ctx, store, options)
@@ -77,7 +77,7 @@ func Repair(ctx context.Context, db *stardust.DB, store objectstore.Store, optio
 	if errors.Is(err, ErrDamaged) {
 		return report, err
 	}
-	return report, withAdvice(err, gcRights)
+	return report, withErrorHint(err, gcPermissionsHint)
 }
 
 // repairer holds the state of one call of Repair.
@@ -271,9 +271,9 @@ func (r *repairer) appendMoves(ctx context.Context, with *bucketformat.Batch) er
 	}
 }
 
-// rebase replaces a log that cannot be replayed with a snapshot of r.db, which becomes the new base. Lost content
-// is taken from others first, and then from r.db. Elements of others may be nil.
-func (r *repairer) rebase(ctx context.Context, others ...database) error {
+// replaceLogWithSnapshot replaces a log that cannot be replayed with a snapshot of r.db, which becomes the new base.
+// Lost content is taken from others first, and then from r.db. Elements of others may be nil.
+func (r *repairer) replaceLogWithSnapshot(ctx context.Context, others ...database) error {
 	s, err := r.pushFile(ctx)
 	if err != nil {
 		return err
@@ -295,7 +295,7 @@ func (r *repairer) rebase(ctx context.Context, others ...database) error {
 	if r.log.Last == nil {
 		return nil // the database is empty
 	}
-	foreign, err := r.foreignBatches(ctx)
+	foreign, err := r.batchesNeverApplied(ctx)
 	if err != nil {
 		return err
 	}
@@ -320,12 +320,12 @@ func (r *repairer) rebase(ctx context.Context, others ...database) error {
 // pushFile pushes r.db and returns its state. The state has locations only for chunks that are intact and not
 // embedded in a batch.
 func (r *repairer) pushFile(ctx context.Context) (s *bucketformat.State, err error) {
-	if r.goal, err = r.db.Position(ctx); err != nil {
+	if r.targetPosition, err = r.db.Position(ctx); err != nil {
 		return nil, err
 	}
-	hasAll := r.goal.Reaches(r.check.LostEnd.WithoutChunks())
+	hasAll := r.targetPosition.IsAtLeast(r.check.LostEnd.WithoutChunks())
 	if hasAll && r.log.Last != nil {
-		if hasAll, err = lineage.HadTip(ctx, r.db, r.goal, r.log.Last); err != nil {
+		if hasAll, err = lineage.HadTip(ctx, r.db, r.targetPosition, r.log.Last); err != nil {
 			return nil, err
 		}
 	}
@@ -333,7 +333,7 @@ func (r *repairer) pushFile(ctx context.Context) (s *bucketformat.State, err err
 		return nil, fmt.Errorf("%w; only a file that has all up to revision %d, and nothing else in its place, can stand for the damaged log",
 			ErrBehind, max(r.log.End().Transaction, r.check.LostEnd.Transaction))
 	}
-	if err := r.appendAfterBrokenEnd(ctx); err != nil {
+	if err := r.appendAfterDamagedTail(ctx); err != nil {
 		return nil, err
 	}
 	known := r.check.State.State
@@ -379,40 +379,40 @@ func (r *repairer) repairLog(ctx context.Context) error {
 		r.repairReport.Forgot = !c.IsGapless && c.Head != nil && at.Forgets > c.Head.After.Forgets
 	}
 	if fromFile && !(afterHead && c.IsGapless) {
-		err := r.rebase(ctx)
+		err := r.replaceLogWithSnapshot(ctx)
 		if !errors.Is(err, ErrBehind) || !c.IsGapless {
 			return err
 		}
 	}
-	return r.withBestState(ctx, func(best database) error {
+	return r.withSalvagedState(ctx, func(best database) error {
 		if afterHead {
 			if err := r.continueFromState(ctx, best); err != nil {
 				return err
 			}
 		}
 		if afterHead && fromFile {
-			if err := r.rebase(ctx); !errors.Is(err, ErrBehind) {
+			if err := r.replaceLogWithSnapshot(ctx); !errors.Is(err, ErrBehind) {
 				return err
 			}
 		}
 		given := r.db
 		defer func() { r.db = given }()
 		r.db = best
-		return r.rebase(ctx, given)
+		return r.replaceLogWithSnapshot(ctx, given)
 	})
 }
 
-// withBestState calls fn with a temporary partial file that holds the state which the check has found.
-func (r *repairer) withBestState(ctx context.Context, fn func(database) error) error {
+// withSalvagedState calls fn with a temporary partial file that holds the state which the check has found.
+func (r *repairer) withSalvagedState(ctx context.Context, fn func(database) error) error {
 	dir, err := os.MkdirTemp("", "stardust-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
 	p := newPuller(nil, (*PullOptions)(nil).normalize())
-	p.wantedKeep, p.isPartial = KeepRead, true
-	err = p.makeFile(replicaPathIn(dir), p.keysOf(r.log.Store), func(string) error {
-		if err := p.setKeep(ctx); err != nil || r.check.State.Position == p.localPosition {
+	p.wantedKeepSetting, p.isPartialReplica = KeepRead, true
+	err = p.makeFile(replicaPathIn(dir), p.adoptStoreKeys(r.log.Store), func(string) error {
+		if err := p.storeKeepSetting(ctx); err != nil || r.check.State.Position == p.localPosition {
 			return err
 		}
 		return p.adoptState(ctx, r.check.State.State, nil)
@@ -420,7 +420,7 @@ func (r *repairer) withBestState(ctx context.Context, fn func(database) error) e
 	if err != nil {
 		return err
 	}
-	return withFetchingDB(ctx, r.log.Store, replicaPathIn(dir), func(db *stardust.DB) error { return fn(rowsOfFile(db)) })
+	return withPartialReplica(ctx, r.log.Store, replicaPathIn(dir), func(db *stardust.DB) error { return fn(newFileDatabase(db)) })
 }
 
 // continueFromState makes the next batch start at the position of file, by replacing r.log.Last with a synthetic
@@ -437,9 +437,9 @@ func (r *repairer) continueFromState(ctx context.Context, file database) error {
 	return nil
 }
 
-// appendAfterBrokenEnd appends an empty batch after the log's last objects, if those are damaged or tombstones.
+// appendAfterDamagedTail appends an empty batch after the log's last objects, if those are damaged or tombstones.
 // Their numbers remain taken, and the base that follows covers them.
-func (r *repairer) appendAfterBrokenEnd(ctx context.Context) error {
+func (r *repairer) appendAfterDamagedTail(ctx context.Context) error {
 	c, next := r.check, r.log.Next()
 	if next.Number > c.LastNumber {
 		return nil
@@ -450,7 +450,7 @@ func (r *repairer) appendAfterBrokenEnd(ctx context.Context) error {
 		next.Previous = digest.Of(nil) // a dummy: no reader compares Previous with the tombstone of a lost batch
 	case err != nil:
 		return err
-	case !next.Before.Reaches(last.After.WithoutChunks()):
+	case !next.Before.IsAtLeast(last.After.WithoutChunks()):
 		return damage.Errorf("%s had revision %d, and no snapshot of that is left; push a complete file to another place", r.log.Store, last.After.Transaction)
 	default:
 		next.Previous = last.Sum
@@ -462,13 +462,13 @@ func (r *repairer) appendAfterBrokenEnd(ctx context.Context) error {
 	return r.append(ctx, next)
 }
 
-// foreignBatches returns, ascending, the numbers of the batches in the bucket's log that the local file has provably
-// never applied, although they come before the log's head.
+// batchesNeverApplied returns, ascending, the numbers of the batches in the bucket's log that the local file has
+// provably never applied, although they come before the log's head.
 //
 // Such batches arise when a bucket loses its latest batches, and one writer reuses the lost numbers while another
 // writer continues after them. A repair's new base must not claim to contain a foreign batch: that batch's writer
 // would adopt the base, and drop its own commits.
-func (r *repairer) foreignBatches(ctx context.Context) (foreign []int64, _ error) {
+func (r *repairer) batchesNeverApplied(ctx context.Context) (foreign []int64, _ error) {
 	head := r.check.Head
 	if head == nil {
 		return nil, nil
@@ -480,10 +480,10 @@ func (r *repairer) foreignBatches(ctx context.Context) (foreign []int64, _ error
 		if err != nil {
 			return nil, err
 		}
-		if l.After.Forgets != r.goal.Forgets {
+		if l.After.Forgets != r.targetPosition.Forgets {
 			continue // a forget may have removed the file's proof that it had this batch
 		}
-		had, err := lineage.HadTip(ctx, r.db, r.goal, l)
+		had, err := lineage.HadTip(ctx, r.db, r.targetPosition, l)
 		if err != nil {
 			return nil, err
 		}

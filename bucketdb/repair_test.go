@@ -148,7 +148,7 @@ func TestCheckComparesManifestsWithChunks(t *testing.T) {
 	db, store := newDB(t), newStore()
 	put(t, db, "a", []byte("a"))
 	put(t, db, "b", []byte("b"))
-	p := newPusher(misnumbered{rowsOfFile(db)}, small().normalize())
+	p := newPusher(misnumbered{newFileDatabase(db)}, small().normalize())
 	if err := p.run(t.Context(), store); err != nil {
 		t.Fatal(err)
 	}

@@ -80,7 +80,7 @@ func (s storeSource) pull(ctx context.Context, db *stardust.DB, options *PullOpt
 }
 
 func (s storeSource) clone(ctx context.Context, like *stardust.DB, path string, options *PullOptions) (*Report, error) {
-	store, err := withKeysOf(ctx, s.store, like, true)
+	store, err := encryptWithKeysOf(ctx, s.store, like, true)
 	if err != nil {
 		return new(Report), err
 	}
@@ -105,36 +105,36 @@ func (fileSource) startFetcher(context.Context, *stardust.DB) (*Fetcher, error) 
 
 // replayer holds the state of one call of Replay or ReplayFile.
 type replayer struct {
-	source   replaySource
-	path     string // the old file's path, with symbolic links resolved
-	workDir  string // a directory next to the old file, in which the new file is built
-	pull     PullOptions
-	database stardust.Options
-	report   *ReplayReport
+	source          replaySource
+	path            string // the old file's path, with symbolic links resolved
+	workDir         string // a directory next to the old file, in which the new file is built
+	pullOptions     PullOptions
+	databaseOptions stardust.Options
+	report          *ReplayReport
 }
 
 func runReplay(ctx context.Context, path string, source replaySource, options *ReplayOptions) (*ReplayReport, error) {
 	r := &replayer{source: source, path: path, report: new(ReplayReport)}
 	if options != nil {
-		if r.pull = options.PullOptions; options.Database != nil {
-			r.database = *withoutMaintenance(*options.Database)
+		if r.pullOptions = options.PullOptions; options.Database != nil {
+			r.databaseOptions = *withoutMaintenance(*options.Database)
 		}
 	}
 	if resolved, err := system.Resolve(path); err == nil { // on an error, opening the file reports the problem
 		r.path = resolved
 	}
-	r.workDir, r.pull.At = r.path+".replaying", 0
-	r.database.MustExist, r.database.ReadOnly, r.database.Guest, r.database.Shared = true, false, false, false
-	r.database.Plugins.Objects = &stardust.ObjectsPlugin{}
+	r.workDir, r.pullOptions.At = r.path+".replaying", 0
+	r.databaseOptions.MustExist, r.databaseOptions.ReadOnly, r.databaseOptions.Guest, r.databaseOptions.Shared = true, false, false, false
+	r.databaseOptions.Plugins.Objects = &stardust.ObjectsPlugin{}
 	return r.report, r.run(ctx)
 }
 
 func (r *replayer) run(ctx context.Context) error {
-	old, err := stardust.Open(r.path, &r.database)
+	old, err := stardust.Open(r.path, &r.databaseOptions)
 	if err != nil {
 		return err
 	}
-	pulled, err := r.source.pull(ctx, old, &r.pull)
+	pulled, err := r.source.pull(ctx, old, &r.pullOptions)
 	diverged, ok := errors.AsType[*DivergedError](err)
 	if r.report.Report = *pulled; !ok {
 		return errors.Join(err, old.Close())
@@ -142,24 +142,24 @@ func (r *replayer) run(ctx context.Context) error {
 	// Rule 14: a replay from an earlier revision would repeat commits that the remote has already had, and undo
 	// what the remote did since. Package replay refuses a starting revision that it cannot read, and handles
 	// purges.
-	if diverged.isCommonInexact {
-		return errors.Join(noBaseError(fmt.Sprintf("the two sides have forgotten which revision after %d was the last that both had", diverged.Revision)), old.Close())
+	if diverged.isCommonRevisionInexact {
+		return errors.Join(noCommonRevisionError(fmt.Sprintf("the two sides have forgotten which revision after %d was the last that both had", diverged.Revision)), old.Close())
 	}
 	keys := old.Sealing()
 	at, err := old.Replica().Position(ctx)
 	if err == nil {
-		err = r.build(ctx, old, diverged.Revision, diverged.payloads())
+		err = r.buildNewFile(ctx, old, diverged.Revision, diverged.payloads())
 	}
 	if err = errors.Join(err, old.Close()); err == nil {
-		err = r.replace(ctx, keys, at)
+		err = r.swapAndVerify(ctx, keys, at)
 	}
 	r.report.Superseded = r.report.Superseded && err == nil
 	return errors.Join(err, r.removeWorkDir())
 }
 
-// noBaseError returns the error for a replay that has no common revision to start from, and so cannot identify the
-// file's own changes.
-func noBaseError(why string) error {
+// noCommonRevisionError returns the error for a replay that has no common revision to start from, and so cannot
+// identify the file's own changes.
+func noCommonRevisionError(why string) error {
 	return &stardust.Error{
 		Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "replay",
 		Message: why + "; nothing was changed. Make a new clone, and bring this file's changes there with export and import; or push this file to another place",
@@ -182,15 +182,15 @@ func (r *replayer) removeWorkDir() error {
 	return errors.Join(err, os.Remove(r.workDir))
 }
 
-// build makes the new file: a replica of the source, plus the old file's own commits, settings and bookmarks.
-func (r *replayer) build(ctx context.Context, old *stardust.DB, common int64, own []stardust.Digest) (err error) {
-	if r.pull.Keep == 0 {
-		if r.pull.Keep, err = Kept(ctx, old); err != nil {
+// buildNewFile makes the new file: a replica of the source, plus the old file's own commits, settings and bookmarks.
+func (r *replayer) buildNewFile(ctx context.Context, old *stardust.DB, common int64, own []stardust.Digest) (err error) {
+	if r.pullOptions.Keep == 0 {
+		if r.pullOptions.Keep, err = Kept(ctx, old); err != nil {
 			return err
 		}
 	}
-	if r.pull.URL == "" {
-		if r.pull.URL, err = Origin(ctx, old); err != nil {
+	if r.pullOptions.URL == "" {
+		if r.pullOptions.URL, err = Origin(ctx, old); err != nil {
 			return err
 		}
 	}
@@ -198,9 +198,9 @@ func (r *replayer) build(ctx context.Context, old *stardust.DB, common int64, ow
 	if err != nil {
 		return err
 	}
-	r.pull.Encryption = &stardust.Encryption{Like: old}
-	r.database.Encryption, r.database.Compression = r.pull.Encryption, info.Compression
-	r.database.FastCommits = info.FastCommits
+	r.pullOptions.Encryption = &stardust.Encryption{Like: old}
+	r.databaseOptions.Encryption, r.databaseOptions.Compression = r.pullOptions.Encryption, info.Compression
+	r.databaseOptions.FastCommits = info.FastCommits
 	content, err := r.source.startFetcher(ctx, old)
 	if err != nil {
 		return err
@@ -212,7 +212,7 @@ func (r *replayer) build(ctx context.Context, old *stardust.DB, common int64, ow
 	}
 	err = r.replayLocalChanges(ctx, old, db, common, own)
 	if refusal, ok := errors.AsType[*stardust.Error](err); ok && refusal.Op == "replay" {
-		err = noBaseError(refusal.Message)
+		err = noCommonRevisionError(refusal.Message)
 	}
 	if err == nil {
 		err = inheritSettings(ctx, old.Replica(), db.Replica())
@@ -245,7 +245,7 @@ func (r *replayer) makeReplica(ctx context.Context, old *stardust.DB, common int
 	if err := fresh(); err != nil {
 		return nil, err
 	}
-	if kept, err := Kept(ctx, old); err == nil && kept == KeepAll && r.pull.Keep == KeepAll && common > 0 {
+	if kept, err := Kept(ctx, old); err == nil && kept == KeepAll && r.pullOptions.Keep == KeepAll && common > 0 {
 		if db, err := r.copyThenPull(ctx, old, common); err == nil || ctx.Err() != nil || objectstore.IsTransient(err) {
 			return db, err
 		}
@@ -253,11 +253,11 @@ func (r *replayer) makeReplica(ctx context.Context, old *stardust.DB, common int
 			return nil, err
 		}
 	}
-	cloned, err := r.source.clone(ctx, old, r.newPath(), &r.pull)
+	cloned, err := r.source.clone(ctx, old, r.newPath(), &r.pullOptions)
 	if r.report.Report = *cloned; err != nil {
 		return nil, err
 	}
-	return stardust.Open(r.newPath(), &r.database)
+	return stardust.Open(r.newPath(), &r.databaseOptions)
 }
 
 // copyThenPull copies the old file up to revision common, and pulls the rest from the source.
@@ -265,11 +265,11 @@ func (r *replayer) copyThenPull(ctx context.Context, old *stardust.DB, common in
 	if _, err := CloneFile(ctx, old, r.newPath(), &PullOptions{At: common}); err != nil {
 		return nil, err
 	}
-	db, err := stardust.Open(r.newPath(), &r.database)
+	db, err := stardust.Open(r.newPath(), &r.databaseOptions)
 	if err != nil {
 		return nil, err
 	}
-	pulled, err := r.source.pull(ctx, db, &r.pull)
+	pulled, err := r.source.pull(ctx, db, &r.pullOptions)
 	if r.report.Report = *pulled; err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
@@ -278,9 +278,9 @@ func (r *replayer) copyThenPull(ctx context.Context, old *stardust.DB, common in
 
 // inheritSettings copies what a file records outside of its history: its list of remotes, and its removed keys.
 func inheritSettings(ctx context.Context, from, to *replica.DB) error {
-	remotes, err := from.Pushes().Pushes()
+	remotes, err := from.Pushes().PushedRemotes()
 	if err == nil {
-		err = to.Pushes().SetPushes(remotes)
+		err = to.Pushes().SetPushedRemotes(remotes)
 	}
 	if err != nil {
 		return err
@@ -303,14 +303,14 @@ func inheritBookmarks(from, to *replica.DB, common int64) error {
 	itself := replica.RemoteIDOfFile(from.Path())
 	copied := lineage.BookmarkOf(to, itself)
 	for _, b := range bookmarks {
-		pulled := lineage.BookmarkOf(to, b.Remote)
+		pulled := lineage.BookmarkOf(to, b.RemoteID)
 		if pulled != (replica.Bookmark{}) {
-			pulled.Name = b.Name
+			pulled.NameHash = b.NameHash
 			b = pulled
-		} else if b.State != copied.State {
+		} else if b.StateHash != copied.StateHash {
 			// The new file may never have been in the bookmarked state, so keep only the revision, which proves
 			// nothing.
-			b = replica.Bookmark{Remote: b.Remote, Name: b.Name, Revision: min(b.Revision, common)}
+			b = replica.Bookmark{RemoteID: b.RemoteID, NameHash: b.NameHash, Revision: min(b.Revision, common)}
 		}
 		if err := to.SetBookmark(b); err != nil {
 			return err
@@ -319,8 +319,8 @@ func inheritBookmarks(from, to *replica.DB, common int64) error {
 	return to.Pushes().RemoveRemote("", itself)
 }
 
-// swap replaces the old file with the new one, and returns the path to which the old file was moved.
-func (r *replayer) swap(keys *container.Sealing) (aside string, err error) {
+// swapFiles replaces the old file with the new one, and returns the path to which the old file was moved.
+func (r *replayer) swapFiles(keys *container.Sealing) (aside string, err error) {
 	var with *seal.Credentials
 	if keys != nil {
 		with = &seal.Credentials{Key: &keys.Key}
@@ -339,23 +339,23 @@ func (r *replayer) swap(keys *container.Sealing) (aside string, err error) {
 	for n := 2; old.CheckBackupPath(aside) != nil; n++ {
 		aside = fmt.Sprintf("%s.diverged-%d", r.path, n)
 	}
-	if err := replayed.Supersede(old, aside); err != nil {
+	if err := replayed.RenameOver(old, aside); err != nil {
 		return "", err
 	}
 	r.report.StillRead = old.HasReaders()
 	return aside, nil
 }
 
-// replace swaps the files, and then checks that the old file still ends at position at.
-func (r *replayer) replace(ctx context.Context, keys *container.Sealing, at replica.Position) error {
-	aside, err := r.swap(keys)
+// swapAndVerify swaps the files, and then checks that the old file still ends at position at.
+func (r *replayer) swapAndVerify(ctx context.Context, keys *container.Sealing, at replica.Position) error {
+	aside, err := r.swapFiles(keys)
 	if err != nil {
 		return err
 	}
 	r.report.Original, ctx = aside, context.WithoutCancel(ctx)
 	// No lock was held between closing the old file and replacing it, so another process may have written to it.
-	r.database.ReadOnly, r.database.Compression = true, ""
-	old, err := stardust.Open(aside, &r.database)
+	r.databaseOptions.ReadOnly, r.databaseOptions.Compression = true, ""
+	old, err := stardust.Open(aside, &r.databaseOptions)
 	if err != nil {
 		return err
 	}

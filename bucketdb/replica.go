@@ -59,7 +59,7 @@ type Replica struct {
 
 	// The remaining fields apply only to a replica in the cache.
 	hasTemporaryCache bool // the cache is a temporary directory, which Close removes
-	isDistrusted      bool
+	needsFullCheck    bool
 }
 
 // OpenReplica opens the database in a bucket as commands do, through a named file or through the
@@ -133,7 +133,7 @@ func (r *Replica) openCheckedStore(ctx context.Context, file *stardust.DB) (obje
 	writes := !r.options.Database.ReadOnly
 	store, err := r.openStore(ctx, file)
 	if err == nil && writes && file != nil {
-		store, err = withKeysOf(ctx, store, file, false)
+		store, err = encryptWithKeysOf(ctx, store, file, false)
 	}
 	if err != nil {
 		return nil, err
@@ -171,10 +171,10 @@ func (r *Replica) sync(ctx context.Context) error {
 	}
 	o := (&LiveOptions{
 		Database: &r.options.Database, URL: r.options.Cache.URL, Now: r.options.Database.Now,
-		Timeout: r.options.Timeout, Problem: r.options.Problem, isCached: r.isCached(),
+		Timeout: r.options.Timeout, Problem: r.options.Problem, isCacheReplica: r.isCached(),
 	}).normalize()
 	if !o.Database.ReadOnly {
-		r.live, err = goLive(ctx, r.DB, store, &o)
+		r.live, err = attachToBucket(ctx, r.DB, store, &o)
 		return err
 	}
 	pull := o.pullOptions()
@@ -192,7 +192,7 @@ func (r *Replica) Audit(ctx context.Context) error {
 
 // Distrust causes a replica in the cache to be checked in full before its next use. Call it after a failure that
 // damage to the file may have caused.
-func (r *Replica) Distrust() { r.isDistrusted = true }
+func (r *Replica) Distrust() { r.needsFullCheck = true }
 
 // Close closes the database. Every write that returned is in the bucket.
 func (r *Replica) Close() error {
@@ -228,7 +228,7 @@ func (r *Replica) openCached(ctx context.Context) error {
 	}
 	r.openStore = func(context.Context, *stardust.DB) (objectstore.Store, error) { return store, nil }
 	if cache.makeDir() {
-		cache.assignDir(ctx, store)
+		cache.assignEndpointDir(ctx, store)
 	}
 	if !cache.makeDir() {
 		cache.Dir, err = os.MkdirTemp("", "stardust-")
@@ -239,7 +239,7 @@ func (r *Replica) openCached(ctx context.Context) error {
 	}
 	waiting, stop := context.WithTimeout(ctx, o.Database.LockTimeout)
 	defer stop()
-	r.Path, o.Database = replicaPathIn(cache.replicaDir()), *cachedOptions(o.Database, store)
+	r.Path, o.Database = replicaPathIn(cache.replicaDir()), *cachedReplicaOptions(o.Database, store)
 	err = r.lockAndOpen(ctx, store)
 	for hasCode(err, stardust.CodeInUse) && clock.Sleep(waiting, lockPollInterval) == nil {
 		err = r.lockAndOpen(ctx, store)
@@ -273,20 +273,20 @@ func (r *Replica) lockAndOpen(ctx context.Context, store objectstore.Store) erro
 // new clone. The caller holds the cache's lock.
 func (r *Replica) openLocked(ctx context.Context, store objectstore.Store) error {
 	cache, reads := &r.options.Cache, r.options.Database.ReadOnly
-	err := r.update(ctx, cache.consumeStamp())
+	err := r.update(ctx, cache.consumeCleanCloseStamp())
 	if hasCode(err, stardust.CodeInUse) && reads {
 		return r.openAsReader() // the process that is writing the replica keeps it up to date
 	}
-	if err != nil && ctx.Err() == nil && mayBeReplicaFault(err) {
+	if err != nil && ctx.Err() == nil && mayBeCausedByReplica(err) {
 		reused, failed := cache.reuseArchivedReplica(ctx, store, r.options.Warning)
 		if failed != nil {
 			return failed
 		}
 		if reused {
-			err = r.update(ctx, cache.consumeStamp())
+			err = r.update(ctx, cache.consumeCleanCloseStamp())
 		}
 	}
-	if err != nil && ctx.Err() == nil && mayBeReplicaFault(err) {
+	if err != nil && ctx.Err() == nil && mayBeCausedByReplica(err) {
 		err = cache.recloneReplica(ctx, store, &r.options)
 		r.Cloned = err == nil
 		if err == nil && !reads {
@@ -296,7 +296,7 @@ func (r *Replica) openLocked(ctx context.Context, store objectstore.Store) error
 	if err != nil || !reads {
 		return err
 	}
-	cache.writeStamp()
+	cache.writeCleanCloseStamp()
 	return r.openAsReader()
 }
 
@@ -338,7 +338,7 @@ func (r *Replica) refresh(ctx context.Context, store objectstore.Store, report *
 // switchToNewReplica reopens a reader on a cached replica that was cloned again. That is allowed only if the bucket
 // has merely continued the reader's history.
 func (r *Replica) switchToNewReplica(ctx context.Context, other *Replica, b *bucket.Bucket) error {
-	relation, err := compareWithBucket(ctx, rowsOfFile(r.DB), b)
+	relation, err := compareWithBucket(ctx, newFileDatabase(r.DB), b)
 	if err != nil && !errors.Is(err, ErrDiverged) {
 		return err
 	}
@@ -351,9 +351,9 @@ func (r *Replica) switchToNewReplica(ctx context.Context, other *Replica, b *buc
 	return r.startFetcher(ctx)
 }
 
-// mayBeReplicaFault reports whether err may be caused by the cached replica itself, so that a new clone might avoid
+// mayBeCausedByReplica reports whether err may be caused by the cached replica itself, so that a new clone might avoid
 // it.
-func mayBeReplicaFault(err error) bool {
+func mayBeCausedByReplica(err error) bool {
 	_, ofStore := errors.AsType[*objectstore.Error](err)
 	return errors.Is(err, ErrDamaged) || !ofStore && !objectstore.IsTransient(err) && !hasCode(err, stardust.CodeInUse) && !isDiskFull(err)
 }
@@ -395,10 +395,10 @@ func (r *Replica) closeCached() error {
 		}
 	}
 	if r.closeFile() == nil && stamps {
-		cache.writeStamp()
+		cache.writeCleanCloseStamp()
 	}
-	if r.isDistrusted {
-		cache.consumeStamp()
+	if r.needsFullCheck {
+		cache.consumeCleanCloseStamp()
 	}
 	if r.hasTemporaryCache {
 		return os.RemoveAll(cache.Dir)

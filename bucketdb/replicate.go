@@ -99,8 +99,8 @@ func Replicate(ctx context.Context, path string, connect ConnectFunc, service fu
 	if r.options.Consistent || r.options.Keep != 0 {
 		return &stardust.Error{Status: stardust.StatusInvalidArgument, Op: "replicate", Message: "Consistent and Keep need Live"}
 	}
-	r.presence.now = r.options.Follow.Now
-	r.options.Follow.presence = &r.presence
+	r.machineRegistration.now = r.options.Follow.Now
+	r.options.Follow.machineRegistration = &r.machineRegistration
 	db, start, err := r.prepareAndOpen(ctx)
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func Replicate(ctx context.Context, path string, connect ConnectFunc, service fu
 		r.options.Ready(start)
 	}
 	failed, unpushed := r.serve(ctx, db, service)
-	r.options.Follow.presence = nil
+	r.options.Follow.machineRegistration = nil
 	closed := db.Close()
 	if errors.Is(unpushed, ErrDiverged) || errors.Is(unpushed, ErrBehind) {
 		unpushed = r.replayAndPush(context.WithoutCancel(ctx), unpushed)
@@ -130,10 +130,10 @@ type replication struct {
 
 	// pushMu is held during a push. session holds the connection that pushes use, or is nil. disconnect closes that
 	// session's store.
-	pushMu     sync.Mutex
-	session    *pushSession
-	disconnect func() error
-	presence   machinePresence
+	pushMu              sync.Mutex
+	session             *pushSession
+	disconnect          func() error
+	machineRegistration machineRegistration
 }
 
 // serve runs the service, with pushes and GCs in the background. It returns the service's error and the pushes'
@@ -151,7 +151,7 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 	fence := sync.OnceFunc(func() {
 		isRefusing := db.Replica().Fence()
 		work.Go(func() {
-			refused = awaitRefusal(following, isRefusing)
+			refused = awaitRefusedCommit(following, isRefusing)
 			stopService(refused)
 		})
 	})
@@ -185,8 +185,8 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 	return failed, unpushed
 }
 
-// awaitRefusal returns ErrBehind once the fenced file has refused a commit of the service, or nil when ctx ends.
-func awaitRefusal(ctx context.Context, isRefusing func() bool) error {
+// awaitRefusedCommit returns ErrBehind once the fenced file has refused a commit of the service, or nil when ctx ends.
+func awaitRefusedCommit(ctx context.Context, isRefusing func() bool) error {
 	for !isRefusing() {
 		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
 			return nil
@@ -210,7 +210,7 @@ func (r *replication) push(ctx context.Context, db *stardust.DB, options *PushOp
 		}
 		r.session, r.disconnect = &pushSession{db: db, store: store}, end
 	}
-	r.presence.hasPolicy, r.presence.isStopping = hasPolicy(db), isLast
+	r.machineRegistration.hasRetentionPolicy, r.machineRegistration.isStopping = hasRetentionPolicy(db), isLast
 	report, err := r.session.push(ctx, options)
 	if err != nil {
 		r.dropStore()
@@ -224,7 +224,7 @@ func (r *replication) detectOtherWriter(ctx context.Context, fence func()) bool 
 	if r.session == nil {
 		return false
 	}
-	limited := silence.WithLimit(ctx, answerTimeout)
+	limited := silence.WithLimit(ctx, startupResponseTimeout)
 	defer limited.Stop()
 	log := r.session.log
 	head := log.Last
@@ -251,10 +251,10 @@ func (r *replication) detectOtherWriter(ctx context.Context, fence func()) bool 
 // deregisterAndDisconnect removes this machine from the log's count of running machines, if the last push has
 // succeeded. It then closes the store.
 func (r *replication) deregisterAndDisconnect(ctx context.Context) {
-	if r.session != nil && r.session.log != nil && r.presence.hasPolicy {
+	if r.session != nil && r.session.log != nil && r.machineRegistration.hasRetentionPolicy {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deregisterTimeout)
 		defer cancel()
-		_ = r.presence.deregister(ctx, r.session.log) // a failure leaves the machine counted, as a kill would
+		_ = r.machineRegistration.deregister(ctx, r.session.log) // a failure leaves the machine counted, as a kill would
 	}
 	r.dropStore()
 }
@@ -262,8 +262,8 @@ func (r *replication) deregisterAndDisconnect(ctx context.Context) {
 // deregisterTimeout is how long a stopping machine tries to remove itself from the log's count of running machines.
 const deregisterTimeout = 2 * time.Second
 
-// hasPolicy reports whether db has a retention policy, and so may forget revisions by itself.
-func hasPolicy(db *stardust.DB) bool {
+// hasRetentionPolicy reports whether db has a retention policy, and so may forget revisions by itself.
+func hasRetentionPolicy(db *stardust.DB) bool {
 	policies, _ := db.Retentions() // a file that cannot be read cannot be pushed either
 	return len(policies) > 0
 }
@@ -312,7 +312,7 @@ func (r *replication) connect(ctx context.Context, db *stardust.DB, patient bool
 	if err != nil || db == nil {
 		return store, end, err
 	}
-	store, err = withKeysOf(ctx, store, db, r.options.Follow.Plain)
+	store, err = encryptWithKeysOf(ctx, store, db, r.options.Follow.Plain)
 	if err != nil {
 		return nil, nil, errors.Join(err, end())
 	}
@@ -358,9 +358,9 @@ func (r *replication) reportProblem(err error) {
 // the file at any time loses no data.
 
 const (
-	// liveTimeout is how long a call waits for a bucket that does not answer. It is short, since web servers kill a
+	// liveRequestTimeout is how long a call waits for a bucket that does not answer. It is short, since web servers kill a
 	// worker after 30 seconds.
-	liveTimeout = 10 * time.Second
+	liveRequestTimeout = 10 * time.Second
 	// liveFirstGCDelay delays the first GC, so that the early reads of a new machine get the bandwidth.
 	liveFirstGCDelay = time.Minute
 	// liveLockTimeout is the least time to wait for the file's lock. Guests hold that lock briefly to see whether
@@ -368,8 +368,8 @@ const (
 	liveLockTimeout = 5 * time.Second
 )
 
-// liveHolder holds the state of a Replicate with the Live option, which keeps the file open as the primary process.
-type liveHolder struct {
+// liveReplication holds the state of a Replicate with the Live option, which keeps the file open as the primary process.
+type liveReplication struct {
 	*replication
 	file *stardust.DB
 	// db and closeStore are nil until the bucket has answered for the first time.
@@ -388,7 +388,7 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 	if err := r.prepare(ctx, &start); err != nil {
 		return err
 	}
-	h := &liveHolder{replication: r}
+	h := &liveReplication{replication: r}
 	if h.file, err = r.open(false); err != nil {
 		return err
 	}
@@ -412,11 +412,11 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.options.Follow.StopTimeout)
 	defer cancel()
 	dismiss(ending)
-	return errors.Join(failed, h.auditFinal(ending))
+	return errors.Join(failed, h.auditBeforeShutdown(ending))
 }
 
 // attach syncs the file and the bucket, and sends the file's commits there from now on.
-func (h *liveHolder) attach(ctx context.Context) error {
+func (h *liveReplication) attach(ctx context.Context) error {
 	kept, err := lazy.KeepOf(ctx, h.file.Replica())
 	if err != nil {
 		return err
@@ -427,10 +427,10 @@ func (h *liveHolder) attach(ctx context.Context) error {
 	}
 	follow := &h.options.Follow
 	options := (&LiveOptions{
-		URL: follow.Place, Keep: h.wantedKeep(kept), Every: follow.Every, Timeout: liveTimeout,
+		URL: follow.Place, Keep: h.wantedKeepSetting(kept), Every: follow.Every, Timeout: liveRequestTimeout,
 		Problem: follow.Problem, Now: follow.Now, hasFixedInterval: true,
 	}).normalize()
-	db, err := goLive(ctx, h.file, store, &options)
+	db, err := attachToBucket(ctx, h.file, store, &options)
 	if err != nil {
 		return errors.Join(err, end())
 	}
@@ -443,7 +443,7 @@ func (h *liveHolder) attach(ctx context.Context) error {
 }
 
 // serve runs the service, and cancels its context if the file can never accept a write again.
-func (h *liveHolder) serve(ctx context.Context, service func(context.Context) error) error {
+func (h *liveReplication) serve(ctx context.Context, service func(context.Context) error) error {
 	serving, stopService := context.WithCancelCause(ctx)
 	defer stopService(nil)
 	// The service still commits while it shuts down, so the background tasks do not end with ctx.
@@ -451,7 +451,7 @@ func (h *liveHolder) serve(ctx context.Context, service func(context.Context) er
 	defer stop()
 	ended := make(chan error, 2)
 	var work sync.WaitGroup
-	for _, task := range []func(context.Context) error{h.attachAndCollect, h.reportStatusLoop} {
+	for _, task := range []func(context.Context) error{h.attachAndRunGC, h.reportStatusLoop} {
 		work.Go(func() {
 			if err := task(background); err != nil && background.Err() == nil {
 				ended <- err
@@ -466,9 +466,9 @@ func (h *liveHolder) serve(ctx context.Context, service func(context.Context) er
 	return errors.Join(failed, <-ended)
 }
 
-// attachAndCollect attaches the file to the bucket, if the service has started during an outage, retrying until the
+// attachAndRunGC attaches the file to the bucket, if the service has started during an outage, retrying until the
 // outage ends. It then runs the periodic GCs.
-func (h *liveHolder) attachAndCollect(ctx context.Context) error {
+func (h *liveReplication) attachAndRunGC(ctx context.Context) error {
 	if h.db.Load() == nil {
 		errAttached := errors.New("attached")
 		err := h.poller().run(ctx, func(ctx context.Context) (pollResult, error) {
@@ -488,13 +488,13 @@ func (h *liveHolder) attachAndCollect(ctx context.Context) error {
 	return nil
 }
 
-func (h *liveHolder) poller() poller {
-	return poller{every: h.options.Follow.Every, sleep: clock.Sleep, hasFixedInterval: true, pauseFirst: true}
+func (h *liveReplication) poller() poller {
+	return poller{interval: h.options.Follow.Every, sleep: clock.Sleep, hasFixedInterval: true, sleepsBeforeFirstPoll: true}
 }
 
 // reportStatusLoop reports the status periodically, and returns an error if the file is moved or replaced. The bucket counts
 // as behind while it does not answer the polls.
-func (h *liveHolder) reportStatusLoop(ctx context.Context) error {
+func (h *liveReplication) reportStatusLoop(ctx context.Context) error {
 	follow := &h.options.Follow
 	answered, polls := follow.Now(), int64(0)
 	return h.poller().run(ctx, func(ctx context.Context) (pollResult, error) {
@@ -502,11 +502,11 @@ func (h *liveHolder) reportStatusLoop(ctx context.Context) error {
 			return pollFailed, err
 		}
 		at, _ := h.file.Replica().Position(ctx) // the live database's own polls report any error
-		if db := h.db.Load(); db != nil && db.live.polls.Load() != polls {
-			polls, answered = db.live.polls.Load(), follow.Now()
+		if db := h.db.Load(); db != nil && db.live.successfulPolls.Load() != polls {
+			polls, answered = db.live.successfulPolls.Load(), follow.Now()
 		}
 		status := Status{Pushed: at.Transaction, Local: at.Transaction}
-		if follow.Now().Sub(answered) > liveTimeout {
+		if follow.Now().Sub(answered) > liveRequestTimeout {
 			status.Since = answered
 		}
 		if follow.Status != nil {
@@ -516,13 +516,13 @@ func (h *liveHolder) reportStatusLoop(ctx context.Context) error {
 	})
 }
 
-// auditFinal checks that the bucket still has everything that was written, since the file may soon be gone.
-func (h *liveHolder) auditFinal(ctx context.Context) error {
+// auditBeforeShutdown checks that the bucket still has everything that was written, since the file may soon be gone.
+func (h *liveReplication) auditBeforeShutdown(ctx context.Context) error {
 	db := h.db.Load()
 	if db == nil {
 		return nil
 	}
-	err := cmp.Or(db.live.rollback.writeRefusal(), db.Audit(ctx))
+	err := cmp.Or(db.live.rollbackDetector.errIfRolledBack(), db.Audit(ctx))
 	if errors.Is(err, ErrDamaged) {
 		return fmt.Errorf("%w: %w", ErrNotPushed, err)
 	}
@@ -532,7 +532,7 @@ func (h *liveHolder) auditFinal(ctx context.Context) error {
 	return nil
 }
 
-func (h *liveHolder) close() error {
+func (h *liveReplication) close() error {
 	db := h.db.Load()
 	if db == nil {
 		return h.file.Close()
@@ -552,14 +552,14 @@ func (h *liveHolder) close() error {
 //  3. Only then does the new file get its content, from the old file where possible. After a kill, the next start
 //     fetches the content.
 
-// overtakenError means that the service was stopped because another machine pushed, and that the bucket now has
+// otherWriterError means that the service was stopped because another machine pushed, and that the bucket now has
 // both machines' commits.
-type overtakenError struct{ cause error }
+type otherWriterError struct{ cause error }
 
-func (e *overtakenError) Error() string {
+func (e *otherWriterError) Error() string {
 	return "another machine has pushed; the bucket has the commits of both"
 }
-func (e *overtakenError) Unwrap() error { return e.cause }
+func (e *otherWriterError) Unwrap() error { return e.cause }
 
 // replayAndPush gets the file's unpushed commits into the bucket after another machine has pushed, by replaying
 // them. ended is the error of the last push. It gives up once it has made no progress for StopTimeout. A fixed
@@ -588,7 +588,7 @@ func (r *replication) replayAndPush(ctx context.Context, ended error) error {
 		case !objectstore.IsTransient(err) || limited.Err() != nil:
 			return fmt.Errorf("%w: %w; replaying them failed: %w", ErrNotPushed, ended, err)
 		default:
-			_ = r.options.Follow.Sleep(limited, lastPushPause) // if the context has ended, the next attempt fails
+			_ = r.options.Follow.Sleep(limited, finalPushRetryDelay) // if the context has ended, the next attempt fails
 		}
 	}
 }
@@ -610,7 +610,7 @@ func errorAfterReplays(ended error, replays []*ReplayReport) error {
 	case len(replays) > 0 && !errors.Is(ended, ErrDiverged):
 		ended = ErrDiverged // the service has committed while it shut down
 	}
-	return &overtakenError{ended}
+	return &otherWriterError{ended}
 }
 
 // pushOrReplay pushes the file. If the file has diverged, it replays the file instead, and returns the replay's
@@ -629,7 +629,7 @@ func (r *replication) pushOrReplay(ctx context.Context, lost time.Duration) (rep
 			return err
 		}
 		if lost > 0 {
-			r.reportProblem(leaseForRetry(ctx, store, lost))
+			r.reportProblem(acquireLeaseForRetry(ctx, store, lost))
 		}
 		options := ReplayOptions{PullOptions: PullOptions{Keep: Keep(lazy.KeepUnfilled), Problem: push.Problem}, Database: r.options.Open}
 		if err := db.Close(); err != nil {
@@ -670,6 +670,6 @@ func (r *replication) fetchAllContent(ctx context.Context, other string) error {
 		return err
 	}
 	defer near.Close() // nothing is written through this handle
-	_, err = r.pull(ctx, &PullOptions{Keep: KeepAll, Problem: r.options.Follow.Problem, localSource: rowsOfFile(near)})
+	_, err = r.pull(ctx, &PullOptions{Keep: KeepAll, Problem: r.options.Follow.Problem, localSource: newFileDatabase(near)})
 	return err
 }

@@ -284,7 +284,7 @@ func TestAFileThatNeverHadANodeCountsAsMissing(t *testing.T) {
 		d := newDeployment(t, newStore())
 		kit.Must(t, openEarly(d).Close())
 		d.mustServe()
-		if !hasPolicy(mustClone(t, d.store)) {
+		if !hasRetentionPolicy(mustClone(t, d.store)) {
 			t.Error("the policy is gone")
 		}
 	})

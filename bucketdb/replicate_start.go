@@ -45,9 +45,9 @@ type Start struct {
 	Offline error
 }
 
-// answerTimeout is how long a start with an existing file waits for the bucket's first responses before it
+// startupResponseTimeout is how long a start with an existing file waits for the bucket's first responses before it
 // continues offline.
-const answerTimeout = 10 * time.Second
+const startupResponseTimeout = 10 * time.Second
 
 // prepareAndOpen makes the file ready for the service, and opens it read-only for the pushes.
 func (r *replication) prepareAndOpen(ctx context.Context) (db *stardust.DB, start Start, err error) {
@@ -108,7 +108,7 @@ func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 	}
 	switch {
 	case blank && (behind || r.isBlockedByOtherWriter() || err != nil && !isOutage(err)):
-		return r.replaceBlank(ctx, err, start)
+		return r.restoreOverBlankFile(ctx, err, start)
 	case err != nil:
 		return err
 	case !behind && !unfilled:
@@ -147,7 +147,7 @@ func (r *replication) restore(ctx context.Context, store objectstore.Store, star
 		err = r.createDatabase(ctx, store)
 	}
 	if err != nil {
-		return withAdvice(err, pushRights)
+		return withErrorHint(err, pushPermissionsHint)
 	}
 	if err := makeDirectory(filepath.Dir(r.path)); err != nil {
 		return &stardust.Error{Status: stardust.StatusIO, Op: "clone", Err: err}
@@ -232,10 +232,10 @@ func (r *replication) isBehindBucket(ctx context.Context, db *stardust.DB, usabl
 				return err
 			}
 			return b.RetryOnGCRace(func() error {
-				relation, err := compareWithBucket(ctx, rowsOfFile(db), b)
+				relation, err := compareWithBucket(ctx, newFileDatabase(db), b)
 				behind = err == nil && relation.Order == lineage.Behind
 				if err == nil && !r.options.Live {
-					r.reportProblem(olderBucketWarning(r.path, relation, lineage.BookmarkOf(rowsOfFile(db), remoteIDOf(b))))
+					r.reportProblem(bucketRollbackWarning(r.path, relation, lineage.BookmarkOf(newFileDatabase(db), remoteIDOf(b))))
 				}
 				return err
 			})
@@ -245,13 +245,13 @@ func (r *replication) isBehindBucket(ctx context.Context, db *stardust.DB, usabl
 		start.Offline = err
 		return false, nil
 	}
-	return behind, withAdvice(err, pushRights)
+	return behind, withErrorHint(err, pushPermissionsHint)
 }
 
-// olderBucketWarning returns a warning if the file is ahead of a bucket that somebody may have rolled back on
+// bucketRollbackWarning returns a warning if the file is ahead of a bucket that somebody may have rolled back on
 // purpose. That is a bucket that the file has never synced with, or one that had more revisions at the last sync.
 // bookmark is the file's bookmark of that bucket.
-func olderBucketWarning(path string, r *relation, bookmark replica.Bookmark) error {
+func bucketRollbackWarning(path string, r *bucketComparison, bookmark replica.Bookmark) error {
 	end := r.LogEnd.Transaction
 	if end == 0 || r.Local.Transaction <= end || bookmark != (replica.Bookmark{}) && bookmark.Revision <= end {
 		return nil
@@ -264,25 +264,25 @@ func olderBucketWarning(path string, r *relation, bookmark replica.Bookmark) err
 func (r *replication) checkAccessAndRegister(ctx context.Context, db *stardust.DB) error {
 	err := r.withStoreTimeout(ctx, db, func(ctx context.Context, store objectstore.Store) error {
 		b, err := bucket.OpenOrCreate(ctx, store)
-		if err != nil || !hasPolicy(db) {
+		if err != nil || !hasRetentionPolicy(db) {
 			return err
 		}
-		return b.RetryOnGCRace(func() error { return r.presence.register(ctx, rowsOfFile(db), r.newWriter(b)) })
+		return b.RetryOnGCRace(func() error { return r.machineRegistration.register(ctx, newFileDatabase(db), r.newWriter(b)) })
 	})
 	if err == nil || isOutage(err) {
 		return ctx.Err()
 	}
-	return withAdvice(err, pushRights)
+	return withErrorHint(err, pushPermissionsHint)
 }
 
-// withStoreTimeout calls fn with a new connection to the store, and gives up after answerTimeout instead of waiting
+// withStoreTimeout calls fn with a new connection to the store, and gives up after startupResponseTimeout instead of waiting
 // for an outage to end.
 func (r *replication) withStoreTimeout(ctx context.Context, db *stardust.DB, fn func(context.Context, objectstore.Store) error) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	ctx, cancel := context.WithTimeout(ctx, startupResponseTimeout)
 	defer cancel()
 	err := r.withStore(ctx, db, false, func(store objectstore.Store) error { return fn(ctx, store) })
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("no answer within %v", answerTimeout)
+		return fmt.Errorf("no answer within %v", startupResponseTimeout)
 	}
 	return err
 }
@@ -317,14 +317,14 @@ func (r *replication) clearStaleWAL() error {
 // pullOptions returns the options for the clone or pull at the start. kept is the file's current Keep setting.
 func (r *replication) pullOptions(kept lazy.Keep) *PullOptions {
 	return &PullOptions{
-		URL: r.options.Follow.Place, Keep: r.wantedKeep(kept), Progress: r.options.Progress, Problem: r.options.Follow.Problem,
-		chownsToDirectoryOwner: true, isServiceRestore: true, marksLive: r.options.Live,
+		URL: r.options.Follow.Place, Keep: r.wantedKeepSetting(kept), Progress: r.options.Progress, Problem: r.options.Follow.Problem,
+		chownsToDirectoryOwner: true, isServiceRestore: true, marksFileAsLive: r.options.Live,
 	}
 }
 
-// wantedKeep returns the Keep setting that the file should have, given its current setting kept. Live makes a
+// wantedKeepSetting returns the Keep setting that the file should have, given its current setting kept. Live makes a
 // complete file KeepUnfilled, so that a later start without Live fetches all content again.
-func (r *replication) wantedKeep(kept lazy.Keep) Keep {
+func (r *replication) wantedKeepSetting(kept lazy.Keep) Keep {
 	if r.options.Live && kept == lazy.KeepAll {
 		kept = lazy.KeepUnfilled
 	}
@@ -339,9 +339,9 @@ func (r *replication) isBlockedByOtherWriter() bool {
 	return r.options.Live && container.HasWriter(r.path)
 }
 
-// replaceBlank discards a blank file and restores the database over it. If the bucket has nothing to restore, it
+// restoreOverBlankFile discards a blank file and restores the database over it. If the bucket has nothing to restore, it
 // returns unusable: the reason why the file cannot be used, or nil.
-func (r *replication) replaceBlank(ctx context.Context, unusable error, start *Start) error {
+func (r *replication) restoreOverBlankFile(ctx context.Context, unusable error, start *Start) error {
 	return r.withStore(ctx, nil, true, func(store objectstore.Store) error {
 		b, err := openUnlessEmpty(ctx, store)
 		if refusal := cmp.Or(unusable, err); b == nil && (refusal != nil || !r.isBlockedByOtherWriter()) {
@@ -350,16 +350,16 @@ func (r *replication) replaceBlank(ctx context.Context, unusable error, start *S
 		if r.path, err = system.Resolve(r.path); err != nil {
 			return err
 		}
-		if err := r.discardBlank(ctx); err != nil {
+		if err := r.discardBlankFile(ctx); err != nil {
 			return err
 		}
 		return r.restore(ctx, store, start)
 	})
 }
 
-// discardBlank deletes the blank file. It renames the file first, since no write succeeds after that, and keeps the
+// discardBlankFile deletes the blank file. It renames the file first, since no write succeeds after that, and keeps the
 // renamed file if a process may have written to it since it was found blank.
-func (r *replication) discardBlank(ctx context.Context) error {
+func (r *replication) discardBlankFile(ctx context.Context) error {
 	aside, suffixes := r.path+".early-"+rand.Text()[:8], append([]string{""}, container.AuxiliarySuffixes()...)
 	held := container.HasWriter(r.path)
 	for _, suffix := range suffixes {

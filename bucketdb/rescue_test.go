@@ -119,7 +119,7 @@ func TestAWriteDuringALargeRepairRemovesNothing(t *testing.T) {
 	b := lostAndNewer(t, func(db *stardust.DB) {
 		must(t, db.Run(t.Context(), &stardust.RunOptions{Destinations: []string{"/"}}, func(ctx context.Context) error {
 			const each = 32 << 10 // the names follow "newer", so the first commit of the repair removes that
-			for i := range stepRowBytes/each + 8 {
+			for i := range maxRowBytesPerStep/each + 8 {
 				attributes, err := stardust.Parse(fmt.Appendf(nil, `{"a/b": "%x"}`, noise.Bytes(uint64(i), each/2)), stardust.JSON)
 				must(t, err, errOf(db.Tree().WithContext(ctx).Put(fmt.Sprint("z", i), strings.NewReader(""), &stardust.PutOptions{Attributes: attributes})))
 			}
@@ -457,7 +457,7 @@ func (w *rescueWorld) rollBack() {
 func (w *rescueWorld) inCache(host int) (all map[int64][]picture, revisions []picture) {
 	all = make(map[int64][]picture)
 	for _, dir := range w.caches[host].replicaDirs() {
-		must(w, withFetchingDB(w.Context(), w.store, replicaPathIn(dir), func(db *stardust.DB) error {
+		must(w, withPartialReplica(w.Context(), w.store, replicaPathIn(dir), func(db *stardust.DB) error {
 			p := w.pastOf(db)
 			for job, ends := range p.jobs {
 				all[job] = append(all[job], p.revisions[ends[0]])
@@ -479,11 +479,11 @@ func (w *rescueWorld) untraceable(host int) map[int64]bool {
 	must(w, err)
 	for _, dir := range w.caches[host].replicaDirs() {
 		s, err := compareCachedReplica(w.Context(), w.store, dir)
-		must(w, err, withFetchingDB(w.Context(), w.store, replicaPathIn(dir), func(db *stardust.DB) error {
+		must(w, err, withPartialReplica(w.Context(), w.store, replicaPathIn(dir), func(db *stardust.DB) error {
 			for t, err := range db.Transactions(s.commonRevision + 1) {
 				annotation, errAnnotation := db.Replica().Annotation(w.Context(), tree.AttributeRescuing, t.ID)
 				must(w, err, errAnnotation)
-				if annotation.Revision == t.ID || s.isCommonInexact && gaps.Has(t.ID) {
+				if annotation.Revision == t.ID || s.isCommonRevisionInexact && gaps.Has(t.ID) {
 					jobs[int64(t.Time.Sub(rescueEpoch)/time.Minute)] = true
 				}
 			}
@@ -525,7 +525,7 @@ func (w *rescueWorld) repair(host int) {
 	}
 	w.mustAddOnlyWhatExisted(inCache, before, after)
 	// What lacks content stays in the cache, for a later repair.
-	waiting := err != nil || len(w.caches[host].archivedDirs(otherCopyPrefix)) > 0
+	waiting := err != nil || len(w.caches[host].archivedDirs(otherBucketCopyDirPrefix)) > 0
 	for job, pictures := range cached {
 		if untraceable[job] && !w.got[job] && before.jobs[job] == nil && after.jobs[job] != nil {
 			delete(w.had, job)

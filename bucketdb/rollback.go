@@ -22,19 +22,19 @@ import (
 // paused.
 const maxProbedBatches, minListedBatches = 8, 128
 
-// rollbackCheck detects that the bucket of a live database was rolled back, as when somebody restores it from an
+// rollbackDetector detects that the bucket of a live database was rolled back, as when somebody restores it from an
 // older copy. This needs its own check, because a create-only PUT succeeds even if the previous batch is gone
 // (docs/design/decisions/bucket-log.md).
-type rollbackCheck struct {
+type rollbackDetector struct {
 	bucket      *bucket.Bucket
-	lossErr     atomic.Pointer[error] // the detected rollback, for which writes are refused, or nil
+	rollbackErr atomic.Pointer[error] // the detected rollback, for which writes are refused, or nil
 	gaplessUpTo atomic.Int64          // the poll has found no gap in the log up to this batch
 	lastPolled  *batchlog.Batch       // the file's last batch at the previous poll; used only by the poll
 }
 
-// writeRefusal returns the error with which writes are refused after a rollback was detected, or nil.
-func (c *rollbackCheck) writeRefusal() error {
-	lost := c.lossErr.Load()
+// errIfRolledBack returns the error with which writes are refused after a rollback was detected, or nil.
+func (c *rollbackDetector) errIfRolledBack() error {
+	lost := c.rollbackErr.Load()
 	if lost == nil {
 		return nil
 	}
@@ -43,8 +43,8 @@ func (c *rollbackCheck) writeRefusal() error {
 
 // poll checks that the log still has the batch that was the last at the previous poll, and has no gap from there to
 // batch last. It allows writes again once the log is complete.
-func (c *rollbackCheck) poll(ctx context.Context, last *batchlog.Batch) (err error) {
-	lost, log := c.lossErr.Load(), c.bucket.Log
+func (c *rollbackDetector) poll(ctx context.Context, last *batchlog.Batch) (err error) {
+	lost, log := c.rollbackErr.Load(), c.bucket.Log
 	from, to := c.gaplessUpTo.Load(), batchlog.NumberOf(last)
 	if c.lastPolled != nil {
 		err = log.ConfirmStillStored(ctx, c.lastPolled)
@@ -62,18 +62,18 @@ func (c *rollbackCheck) poll(ctx context.Context, last *batchlog.Batch) (err err
 		err = log.ConfirmStillStored(ctx, last)
 	}
 	if err != nil {
-		return c.recordLoss(err)
+		return c.recordRollback(err)
 	}
-	c.lossErr.CompareAndSwap(lost, nil) // unless a write has just detected a new loss
+	c.rollbackErr.CompareAndSwap(lost, nil) // unless a write has just detected a new loss
 	c.gaplessUpTo.Store(to)
 	c.lastPolled = last
 	return nil
 }
 
-// confirm checks that the log still has last, the batch that a write builds on, which may be nil. The bucket may
+// checkBatchStillInLog checks that the log still has last, the batch that a write builds on, which may be nil. The bucket may
 // have been rolled back just before last was written, so confirm also checks the preceding batch, unless the poll
 // has done so.
-func (c *rollbackCheck) confirm(ctx context.Context, last *batchlog.Batch) error {
+func (c *rollbackDetector) checkBatchStillInLog(ctx context.Context, last *batchlog.Batch) error {
 	if last == nil {
 		return nil
 	}
@@ -85,23 +85,23 @@ func (c *rollbackCheck) confirm(ctx context.Context, last *batchlog.Batch) error
 		})
 	}
 	errLast := b.Retry(ctx, func() error { return b.Log.ConfirmStillStored(ctx, last) })
-	errBefore := c.recordLoss(before.Wait())
-	return cmp.Or(c.recordLoss(errLast), errBefore)
+	errBefore := c.recordRollback(before.Wait())
+	return cmp.Or(c.recordRollback(errLast), errBefore)
 }
 
-// confirmConcurrently runs confirm concurrently with fn, which saves a round trip, and returns confirm's result.
-func (c *rollbackCheck) confirmConcurrently(ctx context.Context, last *batchlog.Batch, fn func()) error {
+// checkBatchConcurrently runs confirm concurrently with fn, which saves a round trip, and returns confirm's result.
+func (c *rollbackDetector) checkBatchConcurrently(ctx context.Context, last *batchlog.Batch, fn func()) error {
 	confirmed := make(chan error, 1)
-	go func() { confirmed <- c.confirm(ctx, last) }()
+	go func() { confirmed <- c.checkBatchStillInLog(ctx, last) }()
 	fn()
 	return <-confirmed
 }
 
-// recordLoss makes all further writes fail if err means that a batch is gone. It returns the error to report.
-func (c *rollbackCheck) recordLoss(err error) error {
+// recordRollback makes all further writes fail if err means that a batch is gone. It returns the error to report.
+func (c *rollbackDetector) recordRollback(err error) error {
 	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, ErrDamaged) {
 		err = damage.Errorf("%s was emptied, or restored from an older copy: %s", c.bucket.Store, err.Error())
-		c.lossErr.Store(&err)
+		c.rollbackErr.Store(&err)
 	}
 	return err
 }
@@ -122,22 +122,22 @@ func (c *rollbackCheck) recordLoss(err error) error {
 //
 // A machine that is killed remains counted until the next commit. That only delays forgets.
 
-// machinePresence tracks, for the pushes of one [Replicate], which other machines are running on the same bucket.
-// Other pushes use a nil *machinePresence.
-type machinePresence struct {
+// machineRegistration tracks, for the pushes of one [Replicate], which other machines are running on the same bucket.
+// Other pushes use a nil *machineRegistration.
+type machineRegistration struct {
 	now func() time.Time
-	// hasPolicy is true if the file has a retention policy. isStopping is true once the service has ended.
-	hasPolicy, isStopping bool
-	// countedAt is the end position of the batches whose machine count includes this machine, or nil.
-	countedAt *replica.Position
+	// hasRetentionPolicy is true if the file has a retention policy. isStopping is true once the service has ended.
+	hasRetentionPolicy, isStopping bool
+	// registeredAt is the end position of the batches whose machine count includes this machine, or nil.
+	registeredAt *replica.Position
 
-	leaseNumber int64     // number of the last batch that was found to be a lease
-	leaseSeenAt time.Time // when that lease was first seen
+	leaseBatchNumber int64     // number of the last batch that was found to be a lease
+	leaseSeenAt      time.Time // when that lease was first seen
 }
 
 // otherMachines returns how many machines the head counts as running, not including this one.
-func (p *machinePresence) otherMachines(head *batchlog.Batch) int {
-	if p.countedAt != nil && *p.countedAt == head.After {
+func (p *machineRegistration) otherMachines(head *batchlog.Batch) int {
+	if p.registeredAt != nil && *p.registeredAt == head.After {
 		return max(0, head.MachineCount()-1)
 	}
 	return head.MachineCount()
@@ -145,37 +145,37 @@ func (p *machinePresence) otherMachines(head *batchlog.Batch) int {
 
 // shouldSkipPush reports whether the file and the log differ only by forgets that should not be pushed now, or that
 // only the log has.
-func (p *machinePresence) shouldSkipPush(r *relation) bool {
+func (p *machineRegistration) shouldSkipPush(r *bucketComparison) bool {
 	switch {
 	case p == nil, r.log.Head() == nil, r.Local.Transaction != r.LogEnd.Transaction:
 		return false
 	case r.Order == lineage.Behind:
 		return r.NeedsReload || r.Local.Forgets != r.LogEnd.Forgets
 	}
-	return p.hasPolicy && r.Local.Payload == r.LogEnd.Payload && r.Local.Forgets != r.LogEnd.Forgets && p.otherMachines(r.log.Head()) > 0
+	return p.hasRetentionPolicy && r.Local.Payload == r.LogEnd.Payload && r.Local.Forgets != r.LogEnd.Forgets && p.otherMachines(r.log.Head()) > 0
 }
 
-// errLeased makes a push fail temporarily, while another machine holds a lease.
-var errLeased = errors.New("another machine is about to add its commits")
+// errLeaseHeldElsewhere makes a push fail temporarily, while another machine holds a lease.
+var errLeaseHeldElsewhere = errors.New("another machine is about to add its commits")
 
-// checkNotLeased returns errLeased while the head is an unexpired lease. Without this check, a machine that replays
+// checkNotLeased returns errLeaseHeldElsewhere while the head is an unexpired lease. Without this check, a machine that replays
 // could never get its commits in while another machine pushes constantly.
-func (p *machinePresence) checkNotLeased(head *batchlog.Batch) error {
+func (p *machineRegistration) checkNotLeased(head *batchlog.Batch) error {
 	if p == nil || p.isStopping || head == nil || head.LeaseTerm() == 0 {
 		return nil
 	}
-	if p.leaseNumber != head.Number {
-		p.leaseNumber, p.leaseSeenAt = head.Number, p.now()
+	if p.leaseBatchNumber != head.Number {
+		p.leaseBatchNumber, p.leaseSeenAt = head.Number, p.now()
 	}
 	if p.now().Sub(p.leaseSeenAt).Abs() < head.LeaseTerm() {
-		return errLeased
+		return errLeaseHeldElsewhere
 	}
 	return nil
 }
 
 // register adds this machine to the log's count of running machines. It returns ErrBehind if the log has advanced
 // since the file was made ready.
-func (p *machinePresence) register(ctx context.Context, db database, log *bucket.Writer) error {
+func (p *machineRegistration) register(ctx context.Context, db database, log *bucket.Writer) error {
 	return retryOnRace(log.HeadHint, func() error {
 		r, err := compareWithBucket(ctx, db, log.Bucket)
 		switch {
@@ -185,28 +185,28 @@ func (p *machinePresence) register(ctx context.Context, db database, log *bucket
 			return behindError(log.Store.String(), r.Local, r.LogEnd)
 		}
 		log.Last = r.log.Head()
-		return p.appendCount(ctx, log, p.otherMachines(log.Last)+1)
+		return p.appendMachineCount(ctx, log, p.otherMachines(log.Last)+1)
 	})
 }
 
 // deregister removes this machine from the log's count of running machines, if it is counted.
-func (p *machinePresence) deregister(ctx context.Context, log *bucket.Writer) error {
+func (p *machineRegistration) deregister(ctx context.Context, log *bucket.Writer) error {
 	return retryOnRace(log.HeadHint, func() (err error) {
 		log.Last, err = log.Head(ctx)
 		if err != nil || log.Last == nil || p.otherMachines(log.Last) == log.Last.MachineCount() {
 			return err
 		}
-		return p.appendCount(ctx, log, p.otherMachines(log.Last))
+		return p.appendMachineCount(ctx, log, p.otherMachines(log.Last))
 	})
 }
 
-// appendCount appends an empty batch that records the number of running machines.
-func (p *machinePresence) appendCount(ctx context.Context, log *bucket.Writer, machines int) error {
+// appendMachineCount appends an empty batch that records the number of running machines.
+func (p *machineRegistration) appendMachineCount(ctx context.Context, log *bucket.Writer, machines int) error {
 	b := log.Next()
 	b.SetMachineCount(machines)
 	err := log.Append(ctx, b)
 	if err == nil {
-		p.countedAt = &b.After
+		p.registeredAt = &b.After
 	}
 	return err
 }

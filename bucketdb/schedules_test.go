@@ -103,7 +103,7 @@ func (s *simulation) store() objectstore.Store {
 }
 
 func (s *simulation) options() *PushOptions {
-	return &PushOptions{Workers: 1, batchChunks: 1 + s.random.IntN(6), packSize: 1 + s.random.IntN(2000), maxEmbeddedPack: 700*s.random.IntN(3) - 1}
+	return &PushOptions{Workers: 1, maxChunksPerBatch: 1 + s.random.IntN(6), packSize: 1 + s.random.IntN(2000), maxEmbeddedPack: 700*s.random.IntN(3) - 1}
 }
 
 // step performs one action. Any failure must be one that the simulation caused.
@@ -182,7 +182,7 @@ func (s *simulation) there(at replica.Position) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	if !head.After.Reaches(at) {
+	if !head.After.IsAtLeast(at) {
 		s.t.Fatalf("a push succeeded at %+v, and the bucket is at %+v", at, head.After)
 	}
 }
@@ -240,7 +240,7 @@ func (s *simulation) finish() {
 	mustBeWhole(s.t, final)
 	end, _ := rowsOf(s.t, final)
 	for _, a := range s.acked {
-		if !end.Reaches(a.at) || s.tip(final, a.at) != a.tip {
+		if !end.IsAtLeast(a.at) || s.tip(final, a.at) != a.tip {
 			s.t.Fatalf("a push that succeeded at %+v is not in the bucket, which is at %+v", a.at, end)
 		}
 	}

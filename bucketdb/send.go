@@ -14,8 +14,8 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// stepRowBytes is the approximate size in bytes of the rows that one step sends.
-const stepRowBytes = 8 << 20
+// maxRowBytesPerStep is the approximate size in bytes of the rows that one step sends.
+const maxRowBytesPerStep = 8 << 20
 
 // sender sends a file's rows to a receiver, which is a bucket or another file. The receiver must be in a state that
 // the sending file has been in. The sender works in steps, and the receiver commits each step atomically.
@@ -23,12 +23,12 @@ const stepRowBytes = 8 << 20
 // Rule 4: the chunks are sent first, in as many steps as they need. Payloads and then transactions follow once the
 // last chunk is in a step, so that after every step no row refers to a missing one.
 type sender struct {
-	db   database
-	goal replica.Position
+	db             database
+	targetPosition replica.Position
 	// revision is the last revision to send, or zero for the latest.
 	revision int64
-	// maxDifferenceBytes is the size of a forget's removal and new rows at which the whole state is sent instead.
-	maxDifferenceBytes int
+	// maxForgetDeltaBytes is the size of a forget's removal and new rows at which the whole state is sent instead.
+	maxForgetDeltaBytes int
 	// isAtomic puts all transactions into one step, however large.
 	isAtomic bool
 	progress *progressTracker
@@ -36,13 +36,13 @@ type sender struct {
 
 // receiverStep collects one commit of a receiver: a batch for a bucket, or a transaction for a file.
 type receiverStep interface {
-	// reuse adds chunk c to the step without its bytes, if the receiver already has them. It reports whether it
+	// reuseChunk adds chunk c to the step without its bytes, if the receiver already has them. It reports whether it
 	// did.
-	reuse(c replica.Chunk) bool
+	reuseChunk(c replica.Chunk) bool
 	// add adds a chunk with its bytes, which are valid only during the call.
 	add(ctx context.Context, c replica.Chunk, data []byte) error
-	// full reports whether the step has reached its limit of chunks, and should be committed.
-	full() bool
+	// isFull reports whether the step has reached its limit of chunks, and should be committed.
+	isFull() bool
 	// commit makes the step's chunks durable, and then commits the update.
 	commit(ctx context.Context, u *stepUpdate) error
 	// close releases the step. It returns any error of the step's background work.
@@ -54,23 +54,23 @@ type beginStepFunc func(ctx context.Context, from replica.Position) (receiverSte
 
 // stepUpdate holds the rows that one step adds, and the position that it reaches.
 type stepUpdate struct {
-	to   replica.Position
-	rows replica.Rows
+	endPosition replica.Position
+	rows        replica.Rows
 	// tip identifies the last rows at position to. It is nil if the step has only chunks, and more are to come.
 	tip *bucketformat.Tip
 	// state, if not nil, replaces all of the receiver's rows, once the step's chunks are added.
-	state *bucketformat.State
+	replacementState *bucketformat.State
 }
 
-// setGoal sets s.goal, the position up to which rows are sent. local is the file's position, and at is the
+// setTargetPosition sets s.goal, the position up to which rows are sent. local is the file's position, and at is the
 // receiver's.
-func (s *sender) setGoal(ctx context.Context, op string, local, at replica.Position, receiver string) error {
+func (s *sender) setTargetPosition(ctx context.Context, op string, local, at replica.Position, receiver string) error {
 	err := checkRevision(op, s.revision, local.Transaction, at.Transaction, "the file", receiver)
-	s.goal = local
+	s.targetPosition = local
 	if err == nil && s.revision != 0 {
-		s.goal, err = goalPosition(ctx, s.db, s.revision, at)
+		s.targetPosition, err = positionForRevision(ctx, s.db, s.revision, at)
 	}
-	s.progress.expectChunks(s.goal.Chunk - at.Chunk)
+	s.progress.expectChunks(s.targetPosition.Chunk - at.Chunk)
 	return err
 }
 
@@ -78,14 +78,14 @@ func (s *sender) setGoal(ctx context.Context, op string, local, at replica.Posit
 // becomes the file's current state. It returns errConcurrentForget if a forget removes rows while they are being
 // sent.
 func (s *sender) send(ctx context.Context, at replica.Position, begin beginStepFunc) error {
-	if at.Reaches(s.goal) {
+	if at.IsAtLeast(s.targetPosition) {
 		return nil
 	}
-	d, err := s.readDifference(ctx, at)
+	d, err := s.readForgetDelta(ctx, at)
 	if err != nil {
 		return err
 	}
-	for last := false; !last; last = at.Reaches(s.goal) {
+	for last := false; !last; last = at.IsAtLeast(s.targetPosition) {
 		next, err := begin(ctx, at)
 		if err != nil {
 			return err
@@ -98,40 +98,40 @@ func (s *sender) send(ctx context.Context, at replica.Position, begin beginStepF
 			return err
 		}
 		s.progress.addCommitted(at, u, 1)
-		at = u.to
+		at = u.endPosition
 	}
 	return nil
 }
 
 // fillStep adds the next chunks to a step, and returns the step's update. d is nil unless a forget is being sent.
-func (s *sender) fillStep(ctx context.Context, to receiverStep, at replica.Position, d *forgetDifference) (_ *stepUpdate, err error) {
-	u := &stepUpdate{to: at}
-	chunks := replica.ChunksOf(ctx, s.db, at.Chunk, s.goal.Chunk)
+func (s *sender) fillStep(ctx context.Context, to receiverStep, at replica.Position, d *forgetDelta) (_ *stepUpdate, err error) {
+	u := &stepUpdate{endPosition: at}
+	chunks := replica.ChunksOf(ctx, s.db, at.Chunk, s.targetPosition.Chunk)
 	more, err := s.addChunks(ctx, to, chunks, u)
 	if err != nil {
 		return nil, err
 	}
 	if d != nil {
-		return u, d.complete(u, more)
+		return u, d.finalizeIfLastStep(u, more)
 	}
 	if !more {
-		u.to.Chunk = s.goal.Chunk // the last chunks before the goal may have been removed
+		u.endPosition.Chunk = s.targetPosition.Chunk // the last chunks before the goal may have been removed
 		if err := s.addPayloadsAndRecords(ctx, u); err != nil {
 			return nil, err
 		}
 	}
-	return u, checkNoForgetSince(ctx, s.db, s.goal)
+	return u, checkNoForgetSince(ctx, s.db, s.targetPosition)
 }
 
 // addChunks adds chunks to a step until the step is full, and reports whether more chunks are left.
 func (s *sender) addChunks(ctx context.Context, to receiverStep, chunks *replica.Cursor[replica.Chunk], u *stepUpdate) (more bool, err error) {
 	for {
 		c, err := chunks.Peek()
-		if err != nil || c == nil || to.full() {
+		if err != nil || c == nil || to.isFull() {
 			return c != nil, err
 		}
 		chunks.Skip()
-		if !to.reuse(*c) {
+		if !to.reuseChunk(*c) {
 			err = readUnlessForgotten(ctx, s.db, *c, func(data []byte) error { return to.add(ctx, *c, data) })
 		}
 		if errors.Is(err, errConcurrentForget) {
@@ -141,7 +141,7 @@ func (s *sender) addChunks(ctx context.Context, to receiverStep, chunks *replica
 			return false, err
 		}
 		u.rows.Chunks = append(u.rows.Chunks, *c)
-		u.to.Chunk = c.Row
+		u.endPosition.Chunk = c.Row
 		s.progress.addChunk(c.Size, 0)
 	}
 }
@@ -149,28 +149,28 @@ func (s *sender) addChunks(ctx context.Context, to receiverStep, chunks *replica
 // addPayloadsAndRecords adds the next payloads to an update. Once all payloads are included, it adds the next
 // transactions too.
 func (s *sender) addPayloadsAndRecords(ctx context.Context, u *stepUpdate) (err error) {
-	const maxEntries = stepRowBytes / 64
-	if u.rows.Payloads, err = s.db.Payloads(ctx, u.to.Payload, s.goal.Payload, maxEntries); err != nil {
+	const maxEntries = maxRowBytesPerStep / 64
+	if u.rows.Payloads, err = s.db.Payloads(ctx, u.endPosition.Payload, s.targetPosition.Payload, maxEntries); err != nil {
 		return err
 	}
 	entries := 0
 	for _, p := range u.rows.Payloads {
 		entries += 1 + len(p.Entries)
-		u.to.Payload = p.Row
+		u.endPosition.Payload = p.Row
 	}
-	if entries < maxEntries || u.to.Payload == s.goal.Payload {
-		budget := stepRowBytes
+	if entries < maxEntries || u.endPosition.Payload == s.targetPosition.Payload {
+		budget := maxRowBytesPerStep
 		if s.isAtomic {
 			budget = math.MaxInt
 		}
-		u.rows.Records, err = s.db.Records(ctx, u.to.Transaction, s.goal.Transaction, budget)
+		u.rows.Records, err = s.db.Records(ctx, u.endPosition.Transaction, s.targetPosition.Transaction, budget)
 		if err != nil {
 			return err
 		}
-		u.to.Payload = s.goal.Payload
-		u.to.Transaction = cmp.Or(lastRecordID(u.rows.Records), s.goal.Transaction)
+		u.endPosition.Payload = s.targetPosition.Payload
+		u.endPosition.Transaction = cmp.Or(lastRecordID(u.rows.Records), s.targetPosition.Transaction)
 	}
-	tip, err := lineage.TipOf(ctx, s.db, u.to)
+	tip, err := lineage.TipOf(ctx, s.db, u.endPosition)
 	u.tip = &tip
 	return err
 }
@@ -207,50 +207,50 @@ func checkNoForgetSince(ctx context.Context, db database, at replica.Position) e
 	return err
 }
 
-// forgetDifference holds what a receiver needs to reach the state of a file that has forgotten.
+// forgetDelta holds what a receiver needs to reach the state of a file that has forgotten.
 //
 // Rule 5: a forget rewrites the file's transaction log, whose intermediate states then never existed. So everything
 // except the chunks is read from one consistent view, and sent in one step.
-type forgetDifference struct {
+type forgetDelta struct {
 	finalUpdate  stepUpdate // the final step's update, without its chunks
 	unsentChunks int        // number of chunks still to send
 }
 
-// readDifference returns what a receiver at position from needs, and moves s.goal to the file's current state. It
+// readForgetDelta returns what a receiver at position from needs, and moves s.goal to the file's current state. It
 // returns nil if the file has forgotten nothing that concerns the receiver.
-func (s *sender) readDifference(ctx context.Context, from replica.Position) (*forgetDifference, error) {
-	if from.Forgets == s.goal.Forgets {
+func (s *sender) readForgetDelta(ctx context.Context, from replica.Position) (*forgetDelta, error) {
+	if from.Forgets == s.targetPosition.Forgets {
 		if from.Forgets == 0 {
 			return nil, nil
 		}
 		// The forget counts are equal, but the receiver may have stopped at a revision before the forgotten ones.
 		gaps, err := s.db.Gaps(ctx)
-		if err != nil || !gaps.Before(s.goal.Transaction).HasAfter(from.Transaction) {
+		if err != nil || !gaps.Before(s.targetPosition.Transaction).HasAfter(from.Transaction) {
 			return nil, err
 		}
 	}
-	d := new(forgetDifference)
+	d := new(forgetDelta)
 	err := s.db.view(ctx, func(db database) (err error) {
-		if d.finalUpdate.to, err = goalPosition(ctx, db, s.revision, from); err != nil {
+		if d.finalUpdate.endPosition, err = positionForRevision(ctx, db, s.revision, from); err != nil {
 			return err
 		}
-		return d.read(ctx, db, from, s.maxDifferenceBytes)
+		return d.read(ctx, db, from, s.maxForgetDeltaBytes)
 	})
 	if err == nil {
-		s.goal = d.finalUpdate.to
+		s.targetPosition = d.finalUpdate.endPosition
 	}
 	return d, err
 }
 
 // read fills d with the rows after position from, read from the view db. If they exceed about maxBytes, it reads
 // the whole state instead.
-func (d *forgetDifference) read(ctx context.Context, db database, from replica.Position, maxBytes int) error {
-	tip, err := lineage.TipOf(ctx, db, d.finalUpdate.to)
+func (d *forgetDelta) read(ctx context.Context, db database, from replica.Position, maxBytes int) error {
+	tip, err := lineage.TipOf(ctx, db, d.finalUpdate.endPosition)
 	if err != nil {
 		return err
 	}
 	d.finalUpdate.tip = &tip
-	err = replica.ChunksOf(ctx, db, from.Chunk, d.finalUpdate.to.Chunk).Each(func(*replica.Chunk) error {
+	err = replica.ChunksOf(ctx, db, from.Chunk, d.finalUpdate.endPosition.Chunk).Each(func(*replica.Chunk) error {
 		d.unsentChunks++
 		return nil
 	})
@@ -261,15 +261,15 @@ func (d *forgetDifference) read(ctx context.Context, db database, from replica.P
 		return err
 	}
 	d.finalUpdate.rows = replica.Rows{}
-	d.finalUpdate.state, err = readFileState(ctx, db, d.finalUpdate.to)
+	d.finalUpdate.replacementState, err = readFileState(ctx, db, d.finalUpdate.endPosition)
 	return err
 }
 
 // readRows reads the forget's removal and the new rows. It returns false if they exceed maxBytes, or if the file's
 // journal of forgets does not reach back far enough.
-func (d *forgetDifference) readRows(ctx context.Context, db database, from replica.Position, maxBytes int) (fits bool, err error) {
+func (d *forgetDelta) readRows(ctx context.Context, db database, from replica.Position, maxBytes int) (fits bool, err error) {
 	const payloadBytes, entryBytes = 48, 8
-	to, rows := d.finalUpdate.to, &d.finalUpdate.rows
+	to, rows := d.finalUpdate.endPosition, &d.finalUpdate.rows
 	if from == (replica.Position{}) {
 		rows.Removal = &replica.Removal{ID: d.finalUpdate.tip.Forget}
 		rows.Removal.Gaps, err = db.Gaps(ctx)
@@ -306,9 +306,9 @@ func (d *forgetDifference) readRows(ctx context.Context, db database, from repli
 
 var errRowsTooLarge = errors.New("the rows are too many for one step")
 
-// complete counts the chunks of update u as sent. If they were the last ones, it turns u into the final update,
-// with the removal and the other rows. more is true if chunks are left for later steps.
-func (d *forgetDifference) complete(u *stepUpdate, more bool) error {
+// finalizeIfLastStep counts the chunks of update u as sent. If they were the last ones, it turns u into the final
+// update, with the removal and the other rows. more is true if chunks are left for later steps.
+func (d *forgetDelta) finalizeIfLastStep(u *stepUpdate, more bool) error {
 	chunks := u.rows.Chunks
 	d.unsentChunks -= len(chunks)
 	switch {
@@ -361,12 +361,12 @@ func checkRevision(op string, at, latest, target int64, from, to string) error {
 func extendToRevision(ctx context.Context, db database, at int64, target replica.Position) (replica.Position, error) {
 	goal := target
 	for {
-		records, err := db.Records(ctx, goal.Transaction, at, stepRowBytes)
+		records, err := db.Records(ctx, goal.Transaction, at, maxRowBytesPerStep)
 		if err != nil {
 			return goal, err
 		}
 		if len(records) == 0 {
-			return extendToChunks(ctx, db, target.Payload, goal)
+			return extendToPayloadChunks(ctx, db, target.Payload, goal)
 		}
 		end, err := db.Extent(ctx, records)
 		if err != nil {
@@ -376,9 +376,9 @@ func extendToRevision(ctx context.Context, db database, at int64, target replica
 	}
 }
 
-// extendToChunks extends goal to cover the chunks of all its payloads with row ids above after. An unreferenced
+// extendToPayloadChunks extends goal to cover the chunks of all its payloads with row ids above after. An unreferenced
 // payload may have later chunks than the referenced payloads that follow it.
-func extendToChunks(ctx context.Context, db database, after int64, goal replica.Position) (replica.Position, error) {
+func extendToPayloadChunks(ctx context.Context, db database, after int64, goal replica.Position) (replica.Position, error) {
 	for {
 		payloads, err := db.Payloads(ctx, after, goal.Payload, replica.PageEntries)
 		if err != nil || len(payloads) == 0 {
@@ -391,9 +391,9 @@ func extendToChunks(ctx context.Context, db database, after int64, goal replica.
 	}
 }
 
-// goalPosition returns the position up to which a file's rows must be sent to bring a receiver at position from to
-// revision at. If at is zero, it returns the file's current position.
-func goalPosition(ctx context.Context, db database, at int64, from replica.Position) (replica.Position, error) {
+// positionForRevision returns the position up to which a file's rows must be sent to bring a receiver at position from
+// to revision at. If at is zero, it returns the file's current position.
+func positionForRevision(ctx context.Context, db database, at int64, from replica.Position) (replica.Position, error) {
 	latest, err := db.Position(ctx)
 	if err != nil || at == 0 {
 		return latest, err
@@ -430,7 +430,7 @@ func checkNotForgotten(gaps catalog.Gaps, at int64) error {
 	}
 	return &stardust.Error{
 		Status: stardust.StatusNotFound, Code: stardust.CodeForgotten,
-		Message: fmt.Sprintf("revision %d was forgotten; the next that remains is %d", at, gaps.KeptFrom(at)),
+		Message: fmt.Sprintf("revision %d was forgotten; the next that remains is %d", at, gaps.FirstKeptAtOrAfter(at)),
 	}
 }
 

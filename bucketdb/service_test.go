@@ -275,7 +275,7 @@ func TestCallsInAnOutageDoNotAddUpTheirTimeouts(t *testing.T) {
 			callers.Go(func() {
 				began := time.Now()
 				err := call()
-				if took := time.Since(began); err == nil || took > liveTimeout+2*time.Second {
+				if took := time.Since(began); err == nil || took > liveRequestTimeout+2*time.Second {
 					t.Errorf("call %d after %v: %v", i, took, err)
 				}
 			})
@@ -294,7 +294,7 @@ func TestAConsistentReadOutlastsOneStalledRequest(t *testing.T) {
 		m := c.start(s3Trip, LiveOptions{Consistent: true, Every: time.Hour})
 		must(t, write(m.DB.DB, "f"))
 		m.network.stalls.Store(true)
-		c.within(stallLimit+time.Second, "a read", func() error { return errOf(m.Tree().ReadFile("f")) })
+		c.within(stalledRequestTimeout+time.Second, "a read", func() error { return errOf(m.Tree().ReadFile("f")) })
 	})
 }
 

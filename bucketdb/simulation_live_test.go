@@ -268,7 +268,7 @@ func simulateProgress(c *cluster, h *registerHistory) {
 		c.within(2*time.Second+40*m.network.trip, "a call", func() error { return h.act(m) })
 	}
 	c.within(2*bound, "an erase", func() error { return errOf(m.Erase(c.t.Context(), "upload1", nil)) })
-	perBatch := trip / 2 * time.Duration(m.live.follower.lastNumber()) // it reads and overwrites each, eight at a time
+	perBatch := trip / 2 * time.Duration(m.live.follower.lastBatchNumber()) // it reads and overwrites each, eight at a time
 	c.within(3*bound+perBatch, "a gc", func() error { return errOf(GC(c.t.Context(), c.network(trip), &GCOptions{Grace: -1})) })
 	c.within(3*bound, "a write after the gc", func() error { return m.upload(50_000) })
 }
@@ -402,7 +402,7 @@ func (w *world) inTrim(data []byte) {
 // error must be inexact or concern a payload without a name, and the replica must have no commit that the log got after the trim.
 func (o *oracle) mayLackProof(db *memoryTables, err error) bool {
 	diverged, ok := errors.AsType[*DivergedError](err)
-	admits := ok && (diverged.isCommonInexact || strings.Contains(diverged.What, "has no name"))
+	admits := ok && (diverged.isCommonRevisionInexact || strings.Contains(diverged.What, "has no name"))
 	if !admits || !o.trim.Covers(o.trim.UpTo) {
 		return false
 	}

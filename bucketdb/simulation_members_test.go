@@ -108,14 +108,14 @@ func (w *world) source() io.Reader {
 
 func (w *world) pushOptions(m *member) *PushOptions {
 	return &PushOptions{
-		Workers: 1 + w.draw(2), batchChunks: 1 + w.draw(6), packSize: 1 + w.draw(600), maxEmbeddedPack: 200*w.draw(3) - 1,
-		maxDifferenceBytes: []int{0, 0, 200, 1}[w.draw(4)], random: w.source(), bundleSizes: []int64{3, 9}, Problem: w.problemOf(m), Now: w.clock(m.skew),
+		Workers: 1 + w.draw(2), maxChunksPerBatch: 1 + w.draw(6), packSize: 1 + w.draw(600), maxEmbeddedPack: 200*w.draw(3) - 1,
+		maxForgetDeltaBytes: []int{0, 0, 200, 1}[w.draw(4)], random: w.source(), bundleSizes: []int64{3, 9}, Problem: w.problemOf(m), Now: w.clock(m.skew),
 	}
 }
 
 func (w *world) pullOptions(m *member) *PullOptions {
 	return &PullOptions{
-		Workers: 1 + w.draw(3), groupBatches: int64(w.draw(4)), stepBytes: int64(w.draw(2) * w.draw(200)), bundleSizes: []int64{3, 9}, Problem: w.problemOf(m),
+		Workers: 1 + w.draw(3), maxBatchesPerCommit: int64(w.draw(4)), maxBytesPerCommit: int64(w.draw(2) * w.draw(200)), bundleSizes: []int64{3, 9}, Problem: w.problemOf(m),
 	}
 }
 
@@ -265,7 +265,7 @@ func (w *world) reap() {
 type session struct {
 	*memoryDB
 	p    *process // of a world
-	live *live
+	live *liveUpstream
 
 	asks    chan *ask
 	stop    chan struct{} // ends the goroutine that commits
@@ -308,8 +308,8 @@ func newSession(db *memoryDB, o *LiveOptions) *session {
 func (w *world) open(m *member) {
 	o := (&LiveOptions{Problem: w.problemOf(m), Now: w.clock(m.skew), bundleSizes: []int64{3, 9}}).normalize()
 	s := newSession(m.db, &o)
-	s.live.push, s.live.pull = w.pushOptions(m).normalize(), w.pullOptions(m).normalize()
-	s.live.push.compressor = w.compressor
+	s.live.pushOptions, s.live.pullOptions = w.pushOptions(m).normalize(), w.pullOptions(m).normalize()
+	s.live.pushOptions.compressor = w.compressor
 	w.start("live", m, func(ctx context.Context, store objectstore.Store, p *process) error {
 		s.p = p
 		var queue, polls sync.WaitGroup
@@ -588,7 +588,7 @@ func (c *cluster) start(trip time.Duration, options LiveOptions) server {
 	if options.Keep == 0 {
 		options.Keep = KeepRead
 	}
-	options.Sleep, options.Timeout, options.hasFixedInterval = clock.Sleep, liveTimeout, true
+	options.Sleep, options.Timeout, options.hasFixedInterval = clock.Sleep, liveRequestTimeout, true
 	n := c.network(trip)
 	return server{openLive(c.t, n, &options), n}
 }

@@ -188,7 +188,7 @@ func (w *world) rows(b *bucketformat.Batch) {
 			w.fail("rule: the snapshot of batch %d ends elsewhere, or has a chunk that the log lacks", b.Number)
 		}
 		o.db.chunks, o.db.payloads = nil, nil
-		rows = &replica.Rows{Chunks: s.chunks, Payloads: s.payloads, Records: s.records, Removal: &replica.Removal{ID: b.Tip.Forget, All: true, Gaps: s.gaps}}
+		rows = &replica.Rows{Chunks: s.chunks, Payloads: s.payloads, Records: s.records, Removal: &replica.Removal{ID: b.Tip.Forget, DeletesAllTransactions: true, Gaps: s.gaps}}
 		w.count("forgets sent as snapshots", 1)
 	} else if rows.Removal != nil {
 		w.count("forgets sent as differences", 1)
@@ -637,7 +637,7 @@ func (t *memoryTables) keeps(other *memoryTables) bool {
 // includes reports whether the tables have all that happened to others, but for chunks that no
 // payload lists.
 func (t *memoryTables) includes(other *memoryTables) bool {
-	return t.keeps(other) && t.forgot.follows(other.forgot) && t.at.Reaches(other.at.WithoutChunks())
+	return t.keeps(other) && t.forgot.follows(other.forgot) && t.at.IsAtLeast(other.at.WithoutChunks())
 }
 
 // hasChunksOf reports whether the tables have all chunks of others.

@@ -90,10 +90,10 @@ type tracker struct {
 }
 
 func (t *tracker) run(ctx context.Context, look func(context.Context, *Report) error) error {
-	o, reclaim := &t.options, newReclaimer(t.db)
-	return poller{every: o.Every, sleep: o.Sleep}.run(ctx, func(ctx context.Context) (pollResult, error) {
+	o, reclaim := &t.options, newSpaceReclaimer(t.db)
+	return poller{interval: o.Every, sleep: o.Sleep}.run(ctx, func(ctx context.Context) (pollResult, error) {
 		var report Report
-		err := withAdvice(look(ctx, &report), pullRights)
+		err := withErrorHint(look(ctx, &report), pullPermissionsHint)
 		errReclaim := reclaim.afterPoll(ctx, report.Forgot)
 		if errReclaim != nil && ctx.Err() == nil && o.Problem != nil {
 			o.Problem(errReclaim)
@@ -135,11 +135,11 @@ func (t *tracker) pollOnce(ctx context.Context, report *Report) (err error) {
 			return err
 		}
 	}
-	store, err := withKeysOf(ctx, t.store, t.db, true)
+	store, err := encryptWithKeysOf(ctx, t.store, t.db, true)
 	if err != nil {
 		return err
 	}
-	p := newPuller(rowsOfFile(t.db), (&PullOptions{Problem: t.options.Problem}).normalize())
+	p := newPuller(newFileDatabase(t.db), (&PullOptions{Problem: t.options.Problem}).normalize())
 	p.report, p.progress.report = report, report
 	err = p.pullRows(ctx, store)
 	if err == nil {
@@ -157,7 +157,7 @@ func (t *tracker) follow(ctx context.Context, report *Report) error {
 	arrived := f.unreportedPosition.Swap(nil)
 	if arrived != nil {
 		report.Batches, report.Forgot = 1, f.hasUnreportedForget.Swap(false)
-		report.Revision, report.Transactions = arrived.Transaction, arrived.Transaction-endOf(before).Transaction
+		report.Revision, report.Transactions = arrived.Transaction, arrived.Transaction-batchEndPosition(before).Transaction
 	}
 	return err
 }

@@ -202,7 +202,7 @@ func TestNoReplayRepeatsACommitWhoseBatchIsTrimmed(t *testing.T) {
 	}
 	_, err = Pull(t.Context(), other, s.store, nil)
 	diverged, ok := errors.AsType[*DivergedError](err)
-	if !ok || !diverged.isCommonInexact {
+	if !ok || !diverged.isCommonRevisionInexact {
 		t.Fatalf("%v", err)
 	}
 	if strings.Contains(err.Error(), "--replay") || !strings.Contains(err.Error(), "new clone") {

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// Content of up to maxTinyContent bytes never gets its own pack. If a batch cannot embed all such content, the
+	// Content of up to maxTinyContentBytes bytes never gets its own pack. If a batch cannot embed all such content, the
 	// commit puts it into one pack shared by many writes.
-	maxTinyContent = 4 << 10
+	maxTinyContentBytes = 4 << 10
 	// When the memory budget is used up, up to maxUnbudgetedPacks packs of one chunk each may be held outside the
 	// budget.
 	maxUnbudgetedPacks = 4
@@ -31,19 +31,19 @@ const (
 // Only one batch may refer to a pack. So writes do not share packs, since they might end up in different batches. A
 // pack that no batch ever refers to is garbage, like the packs of an interrupted push.
 type uploader struct {
-	live  *live
+	live  *liveUpstream
 	packs *uploadedPacks
-	// borrow takes bytes from the database's memory budget, like [payload.Store.Borrow]. It returns nil if they are
-	// not available.
-	borrow          func(bytes int64) (giveBack func())
+	// borrowMemory takes bytes from the database's memory budget, like [payload.Store.ReserveForBackground]. It
+	// returns nil if they are not available.
+	borrowMemory    func(bytes int64) (giveBack func())
 	unbudgetedPacks *semaphore.Weighted
 	// embeddedBytes is how many bytes of content are waiting to be embedded in their batch instead of being
 	// uploaded.
 	embeddedBytes atomic.Int64
 }
 
-// MakeWay implements payload.Uploader. It evicts content if the disk is nearly full.
-func (u *uploader) MakeWay() { u.live.fetcher.Keeper().MakeWay() }
+// EvictIfDiskIsFull implements payload.Uploader. It evicts content if the disk is nearly full.
+func (u *uploader) EvictIfDiskIsFull() { u.live.fetcher.Keeper().EvictIfDiskIsFull() }
 
 // Upload implements payload.Uploader. It uploads the chunks as packs, several at a time.
 func (u *uploader) Upload(ctx context.Context, chunks []payload.NewChunk) (release func(), err error) {
@@ -55,7 +55,7 @@ func (u *uploader) Upload(ctx context.Context, chunks []payload.NewChunk) (relea
 		}
 	}
 	sends, sending := errgroup.WithContext(ctx)
-	sends.SetLimit(u.live.push.Workers)
+	sends.SetLimit(u.live.pushOptions.Workers)
 	for rest := chunks; len(rest) > 0 && sending.Err() == nil; {
 		some, giveBack := u.nextPack(sending, rest)
 		if giveBack == nil {
@@ -64,7 +64,7 @@ func (u *uploader) Upload(ctx context.Context, chunks []payload.NewChunk) (relea
 		rest = rest[len(some):]
 		pack := new(uploadedPack)
 		packs = append(packs, pack)
-		name, err := u.newName()
+		name, err := u.newPackName()
 		pack.Name = name
 		sends.Go(func() error {
 			defer giveBack()
@@ -82,7 +82,7 @@ func (u *uploader) Upload(ctx context.Context, chunks []payload.NewChunk) (relea
 	return release, nil
 }
 
-func (u *uploader) newName() (bucketformat.PackName, error) {
+func (u *uploader) newPackName() (bucketformat.PackName, error) {
 	last := u.live.follower.lastBatch.Load()
 	if last == nil {
 		return u.live.writer.NewPackName(0)
@@ -94,12 +94,12 @@ func (u *uploader) newName() (bucketformat.PackName, error) {
 // their memory. It is nil if ctx ended first.
 func (u *uploader) nextPack(ctx context.Context, chunks []payload.NewChunk) (some []payload.NewChunk, giveBack func()) {
 	count := 0
-	for size := int64(0); count < len(chunks) && size < int64(u.live.push.packSize); count++ {
+	for size := int64(0); count < len(chunks) && size < int64(u.live.pushOptions.packSize); count++ {
 		size += chunks[count].Size
 	}
 	for ; count > 0; count /= 2 {
 		packBytes, largest := estimatePackSize(chunks[:count])
-		giveBack = u.borrow(packBytes + largest)
+		giveBack = u.borrowMemory(packBytes + largest)
 		if giveBack != nil {
 			return chunks[:count], giveBack
 		}
@@ -133,9 +133,9 @@ func (u *uploader) send(ctx context.Context, to *uploadedPack, chunks []payload.
 		if err := c.Read(buffer[:c.Size]); err != nil {
 			return err
 		}
-		to.add(c.Digest, pack.Add(c.Digest, buffer[:c.Size], l.push.compressor))
+		to.add(c.Digest, pack.Add(c.Digest, buffer[:c.Size], l.pushOptions.compressor))
 	}
-	if isOnly && u.reserveEmbedding(int64(pack.Len())) {
+	if isOnly && u.reserveSpaceInBatch(int64(pack.Len())) {
 		to.embeddedSize = int64(pack.Len())
 		return nil
 	}
@@ -143,7 +143,7 @@ func (u *uploader) send(ctx context.Context, to *uploadedPack, chunks []payload.
 	defer limited.Stop()
 	data := pack.Finish()
 	to.Size = int64(len(data))
-	err := l.rollback.writeRefusal()
+	err := l.rollbackDetector.errIfRolledBack()
 	if err == nil {
 		err = l.bucket.PutPack(limited, to.Name, data)
 	}
@@ -154,10 +154,10 @@ func (u *uploader) send(ctx context.Context, to *uploadedPack, chunks []payload.
 	return nil
 }
 
-// reserveEmbedding reserves space for a pack of that size inside the next batch, and reports whether it fit.
-func (u *uploader) reserveEmbedding(bytes int64) bool {
-	capacity := int64(u.live.push.maxEmbeddedPack)
-	fits := u.embeddedBytes.Add(bytes) <= capacity || bytes <= min(capacity, maxTinyContent)
+// reserveSpaceInBatch reserves space for a pack of that size inside the next batch, and reports whether it fit.
+func (u *uploader) reserveSpaceInBatch(bytes int64) bool {
+	capacity := int64(u.live.pushOptions.maxEmbeddedPack)
+	fits := u.embeddedBytes.Add(bytes) <= capacity || bytes <= min(capacity, maxTinyContentBytes)
 	if !fits {
 		u.embeddedBytes.Add(-bytes)
 	}

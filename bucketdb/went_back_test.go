@@ -128,7 +128,7 @@ func TestABatchThatIsLostBetweenTwoPollsIsNoticed(t *testing.T) {
 	store := memory.New(nil)
 	db := openLive(t, store, nil)
 	put(t, db.DB, "lost", nil)
-	lost := batchlog.Path(db.live.follower.lastNumber())
+	lost := batchlog.Path(db.live.follower.lastBatchNumber())
 	put(t, db.DB, "after the gap", nil)
 	must(t, store.Delete(t.Context(), lost))
 	if _, err := db.live.pollOnce(t.Context()); !errors.Is(err, ErrDamaged) {

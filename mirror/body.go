@@ -111,14 +111,14 @@ func (b *localBody) Close() error {
 	return b.reader.close()
 }
 
-// uncheckedReader reads the open file of a local copy without verifying checksums.
-type uncheckedReader struct {
+// unverifiedReader reads the open file of a local copy without verifying checksums.
+type unverifiedReader struct {
 	m    *Mirror
 	file *local.OpenFile
 	path objectstore.Path
 }
 
-func (r *uncheckedReader) readAt(p []byte, off int64) error {
+func (r *unverifiedReader) readAt(p []byte, off int64) error {
 	err := r.m.local.Files.Read(r.file, p, off)
 	if err == nil {
 		return nil
@@ -130,18 +130,18 @@ func (r *uncheckedReader) readAt(p []byte, off int64) error {
 	return r.m.wrapError("read", r.path, local.WrapError("read the local copy", r.path, err))
 }
 
-func (r *uncheckedReader) close() error { return r.m.local.Files.Release(r.file) }
+func (r *unverifiedReader) close() error { return r.m.local.Files.Release(r.file) }
 
-// uncheckedBody combines the body and the reader of an unverified read in one allocation. If the file is an
-// *os.File, uncheckedBody serves as an objectstore.FileBody.
-type uncheckedBody struct {
+// unverifiedBody combines the body and the reader of an unverified read in one allocation. If the file is an
+// *os.File, unverifiedBody serves as an objectstore.FileBody.
+type unverifiedBody struct {
 	localBody
 	file   *os.File
-	reader uncheckedReader
+	reader unverifiedReader
 }
 
 // File implements objectstore.FileBody.
-func (b *uncheckedBody) File() *os.File {
+func (b *unverifiedBody) File() *os.File {
 	// Check for truncation here, because the caller that sends the file cannot report an early end to the mirror. A
 	// seek within a regular file cannot fail.
 	if size, _ := b.file.Seek(0, io.SeekEnd); size < b.reader.file.Entry.Size {
@@ -157,7 +157,7 @@ func (m *Mirror) openBody(ctx context.Context, path objectstore.Path, version st
 	if m.options.Verify || m.options.DiskTimeout > 0 {
 		return m.openVerified(ctx, path, version, h, start, end)
 	}
-	b := &uncheckedBody{reader: uncheckedReader{m, h, path}}
+	b := &unverifiedBody{reader: unverifiedReader{m, h, path}}
 	b.localBody.reader, b.start, b.size = &b.reader, start, end-start
 	fillResult(&b.result, path, h.Entry, start, end)
 	if file, ok := h.File.(vfs.OSFile); ok {
@@ -284,18 +284,18 @@ type fallbackReader struct {
 	path   objectstore.Path
 	entry  *local.Entry // the index entry of the damaged copy
 
-	readLock      chan struct{} // a mutex in the form of a channel; guards the fields below
-	newCopy       *local.OpenFile
-	draft         *draft.Reader
-	draftBytes    draft.Span // the byte range that the caller has received from draft
-	draftBytesCRC uint32     // the CRC32C of the bytes in draftBytes
-	isRemoteOnly  bool       // neither a new copy nor a draft could serve the read
-	remote        source.Reader
+	readLock           chan struct{} // a mutex in the form of a channel; guards the fields below
+	newCopy            *local.OpenFile
+	draft              *draft.Reader
+	rangeReadFromDraft draft.Span // the byte range that the caller has received from draft
+	draftRangeCRC      uint32     // the CRC32C of the bytes in rangeReadFromDraft
+	isRemoteOnly       bool       // neither a new copy nor a draft could serve the read
+	remote             source.Reader
 }
 
 func (m *Mirror) newFallbackReader(ctx context.Context, path objectstore.Path, id string, e *local.Entry, end int64, damage error) *fallbackReader {
 	ctx, cancel := context.WithCancel(ctx)
-	version := source.Version{Remote: m.comparingRemote, Object: e.Meta(path), ID: id, StallTimeout: m.options.StallTimeout}
+	version := source.Version{Remote: m.staleCheckingRemote, Object: e.Meta(path), ID: id, StallTimeout: m.options.StallTimeout}
 	return &fallbackReader{
 		m: m, ctx: ctx, cancel: cancel, path: path, entry: e, readLock: make(chan struct{}, 1),
 		remote: source.Reader{Version: version, End: end, Cause: local.WrapError("read the local copy", path, damage)},
@@ -306,21 +306,21 @@ func (r *fallbackReader) readAt(p []byte, off int64) error {
 	r.readLock <- struct{}{}
 	defer func() { <-r.readLock }()
 	if !r.isRemoteOnly && r.ctx.Err() == nil {
-		done, err := r.readShared(p, off)
+		done, err := r.readCopyOrDraft(p, off)
 		if done || err != nil {
 			return err
 		}
 		r.isRemoteOnly = true
-		r.closeShared()
+		r.closeCopyOrDraft()
 	}
 	return r.readRemote(p, off)
 }
 
-// readShared fills p from the new local copy or from the draft. It returns false if the caller must read from the
+// readCopyOrDraft fills p from the new local copy or from the draft. It returns false if the caller must read from the
 // remote instead.
-func (r *fallbackReader) readShared(p []byte, off int64) (done bool, _ error) {
-	if r.newCopy == nil && (r.draft == nil || r.draftBytes.To != off) {
-		r.openShared(off)
+func (r *fallbackReader) readCopyOrDraft(p []byte, off int64) (done bool, _ error) {
+	if r.newCopy == nil && (r.draft == nil || r.rangeReadFromDraft.To != off) {
+		r.openCopyOrDraft(off)
 	}
 	switch {
 	case r.newCopy != nil:
@@ -332,58 +332,58 @@ func (r *fallbackReader) readShared(p []byte, off int64) (done bool, _ error) {
 	case r.draft != nil:
 		_, err := io.ReadFull(r.draft, p)
 		if errors.Is(err, draft.ErrRolledBack) {
-			return false, r.recheckDraftBytes(err)
+			return false, r.verifyDraftRangeWithRemote(err)
 		}
 		if err == nil {
-			r.draftBytes.To += int64(len(p))
-			r.draftBytesCRC = crc32.Update(r.draftBytesCRC, local.Castagnoli(), p)
+			r.rangeReadFromDraft.To += int64(len(p))
+			r.draftRangeCRC = crc32.Update(r.draftRangeCRC, local.Castagnoli(), p)
 		}
 		return err == nil, nil
 	}
 	return false, nil
 }
 
-// recheckDraftBytes is called after the draft has invalidated bytes that the caller may already have received. It
+// verifyDraftRangeWithRemote is called after the draft has invalidated bytes that the caller may already have received. It
 // reads those bytes from the remote, and returns rollbackErr if they differ. Usually they match, because another
 // caller's connection merely broke after its last byte.
-func (r *fallbackReader) recheckDraftBytes(rollbackErr error) error {
+func (r *fallbackReader) verifyDraftRangeWithRemote(rollbackErr error) error {
 	buffer := make([]byte, local.BlockSize)
 	var sum uint32
-	for at := r.draftBytes.From; at < r.draftBytes.To; at += local.BlockSize {
-		p := buffer[:min(local.BlockSize, r.draftBytes.To-at)]
+	for at := r.rangeReadFromDraft.From; at < r.rangeReadFromDraft.To; at += local.BlockSize {
+		p := buffer[:min(local.BlockSize, r.rangeReadFromDraft.To-at)]
 		if err := r.readRemote(p, at); err != nil {
 			return err
 		}
 		sum = crc32.Update(sum, local.Castagnoli(), p)
 	}
-	if sum != r.draftBytesCRC {
+	if sum != r.draftRangeCRC {
 		return rollbackErr
 	}
 	return nil
 }
 
-// openShared opens the path's draft at the offset off, or else a new local copy of the same version. It opens
+// openCopyOrDraft opens the path's draft at the offset off, or else a new local copy of the same version. It opens
 // nothing if neither is available.
-func (r *fallbackReader) openShared(off int64) {
+func (r *fallbackReader) openCopyOrDraft(off int64) {
 	m, object := r.m, r.remote.Object
-	r.closeShared()
-	if m.droppedPaths.has(r.path) && m.canUseDraft(r.path, object) {
+	r.closeCopyOrDraft()
+	if m.staleOrDamagedPaths.has(r.path) && m.canUseDraft(r.path, object) {
 		var rest objectstore.GetResult
 		fillResult(&rest, r.path, r.entry, off, r.remote.End)
 		r.draft = m.drafts.Resume(r.ctx, &rest, r.remote.StallTimeout)
-		r.draftBytes, r.draftBytesCRC = draft.Span{From: off, To: off}, 0
+		r.rangeReadFromDraft, r.draftRangeCRC = draft.Span{From: off, To: off}, 0
 	}
 	if r.draft != nil || m.closed.Load() {
 		return
 	}
 	r.newCopy, _ = m.local.Open(r.ctx, r.path, m.local.Index.Get(r.path)) // on failure, read from the remote
 	if r.newCopy != nil && !source.SameVersion(object, r.newCopy.Entry.Meta(r.path)) {
-		r.closeShared()
+		r.closeCopyOrDraft()
 	}
 }
 
-// closeShared closes the new copy or the draft reader that openShared has opened.
-func (r *fallbackReader) closeShared() {
+// closeCopyOrDraft closes the new copy or the draft reader that openCopyOrDraft has opened.
+func (r *fallbackReader) closeCopyOrDraft() {
 	if r.newCopy != nil {
 		_ = r.m.local.Files.Release(r.newCopy) // the file was only read
 	}
@@ -420,6 +420,6 @@ func (r *fallbackReader) close() {
 	r.cancel()
 	r.readLock <- struct{}{}
 	defer func() { <-r.readLock }()
-	r.closeShared()
+	r.closeCopyOrDraft()
 	r.remote.Close()
 }

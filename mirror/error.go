@@ -129,8 +129,8 @@ func (e *WarmError) Error() string {
 // Unwrap returns the errors of the first objects that failed.
 func (e *WarmError) Unwrap() []error { return e.First }
 
-// ownError is implemented by the error types that the mirror itself produces, as opposed to errors of the remote.
-type ownError interface{ mirrorError() }
+// errorFromMirror is implemented by the error types that the mirror itself produces, as opposed to errors of the remote.
+type errorFromMirror interface{ mirrorError() }
 
 func (*NotLocal) mirrorError()       {}
 func (*WriteCommitted) mirrorError() {}
@@ -144,7 +144,7 @@ func (m *Mirror) wrapError(op string, path objectstore.Path, err error) error {
 	if whole, ok := err.(*objectstore.Error); ok { //nolint:errorlint // only the outermost error counts, not a wrapped one
 		return whole
 	}
-	var mine ownError
+	var mine errorFromMirror
 	if errors.As(err, &mine) || local.IsDiskError(err) {
 		err = objectstore.NonRetryable(err)
 	}

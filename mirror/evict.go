@@ -31,7 +31,7 @@ func (m *Mirror) Evict(ctx context.Context, paths ...objectstore.Path) (removed 
 	}
 	outcomes := make(chan outcome, len(paths))
 	for _, path := range paths {
-		m.droppedPaths.remove(path)
+		m.staleOrDamagedPaths.remove(path)
 		m.evictions.enqueue(path, &eviction{onDone: func(wasRemoved bool, err error) { outcomes <- outcome{wasRemoved, err} }})
 	}
 	var failed error
@@ -57,7 +57,7 @@ func (m *Mirror) evict(paths []objectstore.Path) {
 		return
 	}
 	for _, path := range paths {
-		m.droppedPaths.remove(path)
+		m.staleOrDamagedPaths.remove(path)
 		m.evictions.evict(path)
 	}
 }
@@ -68,7 +68,7 @@ func (m *Mirror) retryFailedRemovals() {
 	var wg sync.WaitGroup
 	for _, path := range m.local.FailedRemovals.All() {
 		wg.Add(1)
-		m.evictions.enqueue(path, &eviction{onlyIfNoEntry: true, onDone: func(bool, error) { wg.Done() }})
+		m.evictions.enqueue(path, &eviction{skipsIfIndexed: true, onDone: func(bool, error) { wg.Done() }})
 	}
 	wg.Wait()
 }
@@ -92,7 +92,7 @@ type evictor struct {
 	local        *local.Dir
 	pathQueues   *order.PathQueues
 	stats        *counters
-	marker       *staleMarker
+	marker       *staleMarkerFile
 	maxCopyDelay time.Duration // how long a call waits for a removal; zero means no limit
 	discard      func(objectstore.Path, discardReason) discardResult
 
@@ -107,15 +107,15 @@ type evictor struct {
 // eviction is a queued request to remove the local copy of one path.
 type eviction struct {
 	ticket *order.Ticket
-	// onlyIfNoEntry skips the removal if the path has an index entry, because such a copy is newer than the
+	// skipsIfIndexed skips the removal if the path has an index entry, because such a copy is newer than the
 	// decision to remove.
-	onlyIfNoEntry bool
-	// isMandatory is set when removing a copy that must not be served. No later operation cancels such an eviction,
-	// and it runs even during Close. Without onlyIfNoEntry, a mandatory eviction follows a write, and retains a
+	skipsIfIndexed bool
+	// isUncancelable is set when removing a copy that must not be served. No later operation cancels such an eviction,
+	// and it runs even during Close. Without skipsIfIndexed, a mandatory eviction follows a write, and retains a
 	// copy whose ETag is keepETag.
-	isMandatory bool
-	keepETag    string
-	onBegin     func() // runs once the eviction holds the path lock; may be nil
+	isUncancelable bool
+	keepETag       string
+	onBegin        func() // runs once the eviction holds the path lock; may be nil
 	// onDone is called when the eviction ends, with whether a copy was removed and any error. It may be nil.
 	onDone func(removed bool, err error)
 }
@@ -128,13 +128,13 @@ func (v *evictor) evict(path objectstore.Path) {
 	v.enqueue(path, &eviction{})
 }
 
-// supersede hides the local copy of path after a write, and queues its removal. It retains a copy with the given
+// evictAfterWrite hides the local copy of path after a write, and queues its removal. It retains a copy with the given
 // etag, which may be empty. An operation that began before the write may still be queued, and could install an
 // outdated copy. So supersede either blocks that installation (with Options.MaxCopyDelay) or waits for the
 // operation.
-func (v *evictor) supersede(ctx context.Context, path objectstore.Path, etag string) {
+func (v *evictor) evictAfterWrite(ctx context.Context, path objectstore.Path, etag string) {
 	done := make(chan struct{})
-	e := &eviction{isMandatory: true, keepETag: etag, onDone: func(bool, error) { close(done) }}
+	e := &eviction{isUncancelable: true, keepETag: etag, onDone: func(bool, error) { close(done) }}
 	if v.local.Disk.IsAsync() {
 		e.onBegin = v.local.Index.BlockWriteInstalls(path)
 	}
@@ -171,29 +171,29 @@ func (v *evictor) isBacklogged() bool {
 // enqueue puts an eviction into the queue of its path.
 func (v *evictor) enqueue(path objectstore.Path, e *eviction) {
 	kind := order.Evict
-	if e.isMandatory {
+	if e.isUncancelable {
 		kind = order.Delete
 	}
 	e.ticket = &order.Ticket{
-		Path: path, Kind: kind, CanMerge: !e.onlyIfNoEntry && !e.isMandatory && e.onDone == nil,
-		OnReady: func() { v.push(e) },
+		Path: path, Kind: kind, CanMerge: !e.skipsIfIndexed && !e.isUncancelable && e.onDone == nil,
+		OnReady: func() { v.handToWorker(e) },
 		OnCanceled: func() {
 			addToCounter(&v.stats.EvictionsCanceled, 1)
 			e.notify(false, nil)
 		},
 	}
-	if e.isMandatory && !e.onlyIfNoEntry {
+	if e.isUncancelable && !e.skipsIfIndexed {
 		// An earlier operation in the queue may install an outdated copy. Hide such a copy as soon as each
 		// operation ends, so that reads do not find it while this eviction waits.
 		e.ticket.OnPredecessorFinished = func() { v.hideUnlessETag(path, e.keepETag) }
-		e.ticket.OnReady = func() { v.hideUnlessETag(path, e.keepETag); v.push(e) }
+		e.ticket.OnReady = func() { v.hideUnlessETag(path, e.keepETag); v.handToWorker(e) }
 	}
 	v.pathQueues.Enqueue(e.ticket)
 }
 
-// push hands an eviction that has reached the head of its path's queue to the background goroutine. After close, it
+// handToWorker hands an eviction that has reached the head of its path's queue to the background goroutine. After close, it
 // runs the eviction directly.
-func (v *evictor) push(e *eviction) {
+func (v *evictor) handToWorker(e *eviction) {
 	v.mu.Lock()
 	if v.closed {
 		v.mu.Unlock()
@@ -205,11 +205,11 @@ func (v *evictor) push(e *eviction) {
 	if !v.isWorking {
 		v.isWorking = true
 		v.workingSince = time.Now() //nolint:forbidigo // measures real elapsed time, not the mirror's clock
-		v.wg.Go(v.work)
+		v.wg.Go(v.workerLoop)
 	}
 }
 
-func (v *evictor) work() {
+func (v *evictor) workerLoop() {
 	for {
 		v.mu.Lock()
 		if len(v.queue) == 0 {
@@ -235,7 +235,7 @@ func (v *evictor) run(e *eviction, closed bool) {
 		}
 		var removed bool
 		var err error
-		if !closed || e.isMandatory {
+		if !closed || e.isUncancelable {
 			removed, err = v.remove(e)
 		}
 		v.pathQueues.Finish(e.ticket)
@@ -255,23 +255,23 @@ func (v *evictor) hideUnlessETag(path objectstore.Path, keep string) {
 // lock.
 func (v *evictor) remove(e *eviction) (bool, error) {
 	path := e.ticket.Path
-	if e.isMandatory && v.local.Disk.IsAsync() && !v.local.Index.HasFiles(path) {
+	if e.isUncancelable && v.local.Disk.IsAsync() && !v.local.Index.HasFiles(path) {
 		// Skip the disk. Otherwise repeated writes of one key could queue removals faster than a slow disk
 		// completes them.
 		return false, nil
 	}
-	if e.onlyIfNoEntry && v.local.Contains(path) {
+	if e.skipsIfIndexed && v.local.Contains(path) {
 		return false, nil
 	}
-	if current := v.local.Index.Get(path); e.isMandatory && current != nil && current.HasETag(e.keepETag) {
+	if current := v.local.Index.Get(path); e.isUncancelable && current != nil && current.HasETag(e.keepETag) {
 		return false, nil
 	}
 	why := discardReason{cause: causeEvicted}
-	if e.isMandatory {
+	if e.isUncancelable {
 		why.cause = causeOutdated
 	}
 	result := v.discard(path, why)
-	return (result.hadCopy || e.onlyIfNoEntry) && result.err == nil, result.err
+	return (result.hadCopy || e.skipsIfIndexed) && result.err == nil, result.err
 }
 
 // notify passes the eviction's result to onDone, if that is set.
@@ -299,9 +299,9 @@ const (
 
 	// With these three causes, the caller cannot wait for the path lock or the disk, so the copy is only hidden
 	// from reads.
-	causeSuperseded // a write has replaced the object, and queues the removal itself
-	causeDisplaced  // another copy needs the space, and its reservation removes the files
-	causeTruncated  // an unverified read found the file too short; the next copy replaces the files
+	causeSuperseded  // a write has replaced the object, and queues the removal itself
+	causeSpaceNeeded // another copy needs the space, and its reservation removes the files
+	causeTruncated   // an unverified read found the file too short; the next copy replaces the files
 
 	// With these three causes, the copy is hidden from reads, and its removal is queued.
 	causeDeletedByOthers
@@ -340,7 +340,7 @@ func (m *Mirror) discard(path objectstore.Path, why discardReason) (result disca
 	switch why.cause {
 	case causeEvicted, causeOutdated:
 		result.hadCopy, result.err = m.local.Remove(path)
-	case causeSuperseded, causeDisplaced:
+	case causeSuperseded, causeSpaceNeeded:
 		result.hadCopy = m.local.Hide(path, why.entry)
 	case causeTruncated:
 		result.hadCopy = m.local.DropEntry(path, why.entry)
@@ -351,7 +351,7 @@ func (m *Mirror) discard(path objectstore.Path, why discardReason) (result disca
 		return result
 	}
 	switch why.cause {
-	case causeEvicted, causeDisplaced:
+	case causeEvicted, causeSpaceNeeded:
 		addToCounter(&m.counters.Evictions, 1)
 	case causeTruncated:
 		m.local.ErrorCounts.DroppedEntries.Add(1)
@@ -369,22 +369,22 @@ func (m *Mirror) discard(path objectstore.Path, why discardReason) (result disca
 }
 
 // hideAndRemove hides a stale or damaged copy that the policy still expects to exist, and queues its removal.
-// Unless the object was deleted, the path stays in droppedPaths until it is local again, and a download starts.
+// Unless the object was deleted, the path stays in staleOrDamagedPaths until it is local again, and a download starts.
 // With Options.StreamMisses, an overwritten object is downloaded only when reads ask for it.
 func (m *Mirror) hideAndRemove(path objectstore.Path, why discardReason) bool {
 	// After Close, another mirror may own the directory, so its files must not be touched.
-	if m.local.Index.Get(path) != why.entry || !m.gate.enter() {
+	if m.local.Index.Get(path) != why.entry || !m.activeCalls.enter() {
 		return false
 	}
-	defer m.gate.leave()
-	idle := m.queues.IsIdle(path) // on a busy path, a download could cancel a waiting eviction
+	defer m.activeCalls.leave()
+	idle := m.pathQueues.IsIdle(path) // on a busy path, a download could cancel a waiting eviction
 	if why.cause != causeDeletedByOthers {
-		m.droppedPaths.add(path)
+		m.staleOrDamagedPaths.add(path)
 	}
 	if !m.local.Hide(path, why.entry) {
 		return false
 	}
-	m.evictions.enqueue(path, &eviction{isMandatory: true, onlyIfNoEntry: true})
+	m.evictions.enqueue(path, &eviction{isUncancelable: true, skipsIfIndexed: true})
 	if why.cause != causeUnreadable {
 		m.ensureStaleMarker(path)
 	}
@@ -438,21 +438,21 @@ func (s *pathSet) has(path objectstore.Path) bool {
 // removed.
 const staleMarkerInterval = time.Second
 
-// staleMarker is the state of this mirror's marker file, whose presence tells the next mirror that the directory
+// staleMarkerFile is the state of this mirror's marker file, whose presence tells the next mirror that the directory
 // may contain stale copies. The zero value means that there is no marker file.
-type staleMarker struct {
-	mu              sync.Mutex
-	name            string
-	isCreated       *atomic.Bool    // the marker file exists
-	waitDone        <-chan struct{} // closed when the creation has ended or has taken MaxCopyDelay
-	wasUsed         bool            // a call has needed the marker since the last updateStaleMarker
-	hasCreateFailed atomic.Bool     // the last attempt to create the file failed
+type staleMarkerFile struct {
+	mu                      sync.Mutex
+	name                    string
+	isCreated               *atomic.Bool    // the marker file exists
+	createdOrTimedOut       <-chan struct{} // closed when the creation has ended or has taken MaxCopyDelay
+	wasNeededSinceLastCheck bool            // a call has needed the marker since the last updateStaleMarker
+	hasCreateFailed         atomic.Bool     // the last attempt to create the file failed
 }
 
 // ensureStaleMarker creates the marker file, if necessary, when the object at path changes and the disk may still
 // hold its old files. It returns true if a marker is needed, but its creation failed or was too slow.
 func (m *Mirror) ensureStaleMarker(path objectstore.Path) (isMarkerMissing bool) {
-	if !m.local.Disk.IsAsync() || !m.needsConfirmation(path) {
+	if !m.local.Disk.IsAsync() || !m.needsFreshnessCheck(path) {
 		return false
 	}
 	if m.hasNoCopyOrOperation(path) && !m.hasUnfinishedRemovals() {
@@ -460,22 +460,22 @@ func (m *Mirror) ensureStaleMarker(path objectstore.Path) (isMarkerMissing bool)
 	}
 	k := &m.staleMarker
 	k.mu.Lock()
-	k.wasUsed = true
+	k.wasNeededSinceLastCheck = true
 	if k.name == "" {
 		m.createStaleMarker()
 	}
-	made, awaited := k.isCreated, k.waitDone
+	made, awaited := k.isCreated, k.createdOrTimedOut
 	k.mu.Unlock()
 	<-awaited
 	return !made.Load()
 }
 
-// createStaleMarker starts creating a new marker file on another goroutine. m.staleMarker.mu is held.
+// createStaleMarker starts creating a new marker file on another goroutine. m.staleMarkerFile.mu is held.
 func (m *Mirror) createStaleMarker() {
 	k := &m.staleMarker
 	name, made := m.local.Join(local.MarkerPrefix+rand.Text()), new(atomic.Bool)
 	awaited, end := context.WithTimeout(context.Background(), m.options.MaxCopyDelay)
-	k.name, k.isCreated, k.waitDone = name, made, awaited.Done()
+	k.name, k.isCreated, k.createdOrTimedOut = name, made, awaited.Done()
 	go func() { // nothing waits for this goroutine, since the disk call may hang
 		defer end()
 		file, err := m.options.VFS.Create(name) // bypass the stall check, to try even during a stall
@@ -502,9 +502,9 @@ func (m *Mirror) hasUnfinishedRemovals() bool {
 func (m *Mirror) updateStaleMarker(closing bool) {
 	k, name := &m.staleMarker, ""
 	k.mu.Lock()
-	_, tickets := m.queues.Counts()
-	inUse := k.wasUsed && !closing
-	k.wasUsed = false
+	_, tickets := m.pathQueues.Counts()
+	inUse := k.wasNeededSinceLastCheck && !closing
+	k.wasNeededSinceLastCheck = false
 	caughtUp := tickets[order.Write]+tickets[order.Delete] == 0 && !m.hasUnfinishedRemovals()
 	if k.name != "" && k.isCreated.Load() && caughtUp && !inUse {
 		name, k.name = k.name, ""
@@ -532,7 +532,7 @@ func (m *Mirror) clearOldStaleMarkers(ctx context.Context, names []string) {
 	m.logger.Warn("the last mirror ended before its disk had caught up, so each copy needs the remote's confirmation")
 	for _, x := range m.local.Index.All() {
 		for try := 0; m.local.Index.TrustOf(x.Path) == local.Suspect; try++ {
-			err := m.confirmWithTimeout(ctx, x.Path, objectstore.Extensions{}, m.options.StallTimeout)
+			err := m.checkFreshnessWithTimeout(ctx, x.Path, objectstore.Extensions{}, m.options.StallTimeout)
 			if err == nil || errors.Is(err, objectstore.ErrNotFound) {
 				break
 			}

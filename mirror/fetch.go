@@ -151,24 +151,24 @@ const maxWarmDownloads = 256
 // local disk fails, ctx ends, or the listing fails. An object that is deleted meanwhile is not an error. While one
 // download is retried, the others continue. Downloads that a read or a Fetch waits for have priority.
 func Warm(ctx context.Context, mirror Handle, prefix string) error {
-	return warm(ctx, mirror, prefix, func(objectstore.Path) bool { return true })
+	return downloadMissing(ctx, mirror, prefix, func(objectstore.Path) bool { return true })
 }
 
 // Warm is like the function [Warm], but downloads the objects whose reads the rules route to a local copy. It lists
 // the whole remote.
 func (r *Rules) Warm(ctx context.Context, mirror Handle) error {
-	return warm(ctx, mirror, "", r.keeps)
+	return downloadMissing(ctx, mirror, "", r.keepsLocalCopy)
 }
 
-// warm lists the remote under prefix, and downloads each object that wanted accepts and that is not local. It
+// downloadMissing lists the remote under prefix, and downloads each object that wanted accepts and that is not local. It
 // implements Warm and Rules.Warm.
-func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objectstore.Path) bool) error {
+func downloadMissing(ctx context.Context, mirror Handle, prefix string, wanted func(objectstore.Path) bool) error {
 	var mu sync.Mutex
 	var failed WarmError
 	waiters, ctx := errgroup.WithContext(ctx)
 	waiters.SetLimit(1 + maxWarmDownloads)
 	wait := func(f *download.Flight) error {
-		switch err := mirror.m.awaitBackground(ctx, f); {
+		switch err := mirror.m.awaitBackgroundDownload(ctx, f); {
 		case isNilOrNotFound(err), isNotLocal(err): // the object was downloaded, was deleted, or is not admitted by the policy
 		case ctx.Err() == nil && errors.Is(err, context.Canceled): // the download yielded to a write or delete
 		case ctx.Err() != nil, local.IsDiskError(err), errors.Is(err, objectstore.ErrClosed):
@@ -200,11 +200,11 @@ func warm(ctx context.Context, mirror Handle, prefix string, wanted func(objects
 	return errors.Join(err, &failed)
 }
 
-// awaitBackground waits for a download that was launched in the background. If ctx ends, it leaves the flight only
+// awaitBackgroundDownload waits for a download that was launched in the background. If ctx ends, it leaves the flight only
 // without Options.DetachDownloads, since a detached background flight does not count its callers.
-func (m *Mirror) awaitBackground(ctx context.Context, f *download.Flight) error {
+func (m *Mirror) awaitBackgroundDownload(ctx context.Context, f *download.Flight) error {
 	if f == nil || !m.options.DetachDownloads {
-		return m.awaitFlight(ctx, f)
+		return m.awaitDownload(ctx, f)
 	}
 	select {
 	case <-f.Done():

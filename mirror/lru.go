@@ -16,27 +16,27 @@ import (
 // [NewLRU]. One LRU serves one Mirror.
 type LRU struct {
 	BasePolicy
-	limit int64
+	maxBytes int64
 
-	mu    sync.Mutex
-	order *list.List // of *lruItem, most recently used first
-	items map[objectstore.Path]*list.Element
-	bytes int64
-	// reserved is the number of bytes reserved for temporary files.
-	reserved int64
+	mu        sync.Mutex
+	byRecency *list.List // of *lruItem, most recently used first
+	items     map[objectstore.Path]*list.Element
+	bytes     int64
+	// reservedBytes is the number of bytes reserved for temporary files.
+	reservedBytes int64
 	// capacity is how many bytes of copies are currently kept. It equals limit, but is lowered when the disk is
 	// full.
 	capacity int64
-	// oversized remembers some of the paths whose objects are larger than limit.
-	oversized map[objectstore.Path]struct{}
+	// oversizedPaths remembers some of the paths whose objects are larger than limit.
+	oversizedPaths map[objectstore.Path]struct{}
 }
 
 // maxOversizedPaths limits how many paths of oversized objects an LRU remembers.
 const maxOversizedPaths = 10_000
 
-// regrowthDivisor sets how fast an LRU's capacity recovers after the disk was full. The capacity grows by one byte
+// capacityRecoveryDivisor sets how fast an LRU's capacity recovers after the disk was full. The capacity grows by one byte
 // for this many bytes installed.
-const regrowthDivisor = 8
+const capacityRecoveryDivisor = 8
 
 type lruItem struct {
 	path objectstore.Path
@@ -50,7 +50,7 @@ func NewLRU(limit int64) (*LRU, error) {
 	if limit <= 0 {
 		return nil, &InvalidConfig{Message: fmt.Sprintf("the limit of an LRU is %d bytes", limit)}
 	}
-	return &LRU{limit: limit, capacity: limit, order: list.New(), items: map[objectstore.Path]*list.Element{}, oversized: map[objectstore.Path]struct{}{}}, nil
+	return &LRU{maxBytes: limit, capacity: limit, byRecency: list.New(), items: map[objectstore.Path]*list.Element{}, oversizedPaths: map[objectstore.Path]struct{}{}}, nil
 }
 
 // ReadRoute implements Policy.
@@ -58,10 +58,10 @@ func (l *LRU) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions) (ReadR
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if element := l.items[path]; element != nil {
-		if element.Value.(*lruItem).size <= l.limit { // promoting an oversized copy would evict all others first
-			l.order.MoveToFront(element)
+		if element.Value.(*lruItem).size <= l.maxBytes { // promoting an oversized copy would evict all others first
+			l.byRecency.MoveToFront(element)
 		}
-	} else if _, large := l.oversized[path]; large {
+	} else if _, large := l.oversizedPaths[path]; large {
 		return ReadRemote, nil
 	}
 	return ReadThrough, nil
@@ -71,13 +71,13 @@ func (l *LRU) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions) (ReadR
 func (l *LRU) Admit(path objectstore.Path, size int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if size <= l.limit {
+	if size <= l.maxBytes {
 		return true
 	}
-	if len(l.oversized) >= maxOversizedPaths {
-		clear(l.oversized)
+	if len(l.oversizedPaths) >= maxOversizedPaths {
+		clear(l.oversizedPaths)
 	}
-	l.oversized[path] = struct{}{}
+	l.oversizedPaths[path] = struct{}{}
 	return false
 }
 
@@ -98,7 +98,7 @@ func (l *LRU) MultipartRoute(path objectstore.Path, _ *objectstore.MultipartOpti
 func (l *LRU) clearOversized(path objectstore.Path) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.oversized, path)
+	delete(l.oversizedPaths, path)
 }
 
 // Installed implements LocalWatcher. It records the new copy, and evicts the least recently used copies that exceed
@@ -107,16 +107,16 @@ func (l *LRU) clearOversized(path objectstore.Path) {
 func (l *LRU) Installed(path objectstore.Path, size int64, mirror Handle) {
 	l.mu.Lock()
 	l.drop(path)
-	if size > l.limit {
+	if size > l.maxBytes {
 		// The copy was made under a larger limit. Put it last, so that only this copy is evicted.
-		l.items[path] = l.order.PushBack(&lruItem{path, size})
+		l.items[path] = l.byRecency.PushBack(&lruItem{path, size})
 	} else {
-		l.items[path] = l.order.PushFront(&lruItem{path, size})
+		l.items[path] = l.byRecency.PushFront(&lruItem{path, size})
 	}
 	l.bytes += size
-	if size <= l.limit {
+	if size <= l.maxBytes {
 		// Grow the capacity a little. Only trying can show whether the disk has free space again.
-		l.capacity = max(size, l.capacity+min(l.limit-l.capacity, size/regrowthDivisor+1))
+		l.capacity = max(size, l.capacity+min(l.maxBytes-l.capacity, size/capacityRecoveryDivisor+1))
 	}
 	surplus := l.copiesOverCapacity()
 	l.mu.Unlock()
@@ -139,7 +139,7 @@ func (l *LRU) MakeSpace(size int64, mirror Handle) {
 // l.mu is held.
 func (l *LRU) copiesOverCapacity() (paths []objectstore.Path) {
 	left := l.bytes
-	for element := l.order.Back(); element != nil && left > l.capacity; element = element.Prev() {
+	for element := l.byRecency.Back(); element != nil && left > l.capacity; element = element.Prev() {
 		item := element.Value.(*lruItem)
 		left -= item.size
 		paths = append(paths, item.path)
@@ -151,18 +151,18 @@ func (l *LRU) copiesOverCapacity() (paths []objectstore.Path) {
 func (l *LRU) Reserve(size int64, evict func(objectstore.Path) bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.reserved+size > l.limit {
+	if l.reservedBytes+size > l.maxBytes {
 		return false
 	}
-	l.reserved += size
+	l.reservedBytes += size
 	tried := map[objectstore.Path]bool{}
-	for l.bytes+l.reserved > l.limit {
-		victim := l.order.Back()
+	for l.bytes+l.reservedBytes > l.maxBytes {
+		victim := l.byRecency.Back()
 		for victim != nil && tried[victim.Value.(*lruItem).path] {
 			victim = victim.Prev()
 		}
 		if victim == nil {
-			l.reserved -= size
+			l.reservedBytes -= size
 			return false
 		}
 		path := victim.Value.(*lruItem).path
@@ -178,7 +178,7 @@ func (l *LRU) Reserve(size int64, evict func(objectstore.Path) bool) bool {
 func (l *LRU) Release(size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.reserved -= size
+	l.reservedBytes -= size
 }
 
 // Removed implements LocalWatcher.
@@ -191,7 +191,7 @@ func (l *LRU) Removed(path objectstore.Path) {
 // drop removes path from the LRU's list and byte count. l.mu is held.
 func (l *LRU) drop(path objectstore.Path) {
 	if element := l.items[path]; element != nil {
-		l.bytes -= l.order.Remove(element).(*lruItem).size
+		l.bytes -= l.byRecency.Remove(element).(*lruItem).size
 		delete(l.items, path)
 	}
 }
@@ -208,10 +208,10 @@ func (l *LRU) Bytes() int64 {
 type reservation struct {
 	m *Mirror
 
-	mu         sync.Mutex
-	bytes      int64
-	isReleased bool
-	hasWaited  bool // reserve has waited for removals, which it does only once
+	mu                   sync.Mutex
+	bytes                int64
+	isReleased           bool
+	hasWaitedForRemovals bool // reserve has waited for removals, which it does only once
 }
 
 // GrowTo raises the reservation to at least the given number of bytes, and reports whether the policy allows that.
@@ -238,13 +238,13 @@ func (r *reservation) reserve(limiter Limiter, bytes int64) bool {
 	}
 	m, hidden := r.m, map[objectstore.Path]func(){} // hidden maps each path to the release of its lock
 	granted := !r.isReleased && limiter.Reserve(bytes-r.bytes, func(path objectstore.Path) bool {
-		release, ok := m.queues.TryLock(path)
+		release, ok := m.pathQueues.TryLock(path)
 		if !ok {
 			return false
 		}
 		if m.local.Disk.IsAsync() {
 			hidden[path] = release
-			return m.discard(path, discardReason{cause: causeDisplaced}).hadCopy
+			return m.discard(path, discardReason{cause: causeSpaceNeeded}).hadCopy
 		}
 		defer release()
 		return m.discard(path, discardReason{cause: causeEvicted}).err == nil
@@ -259,10 +259,10 @@ func (r *reservation) reserve(limiter Limiter, bytes int64) bool {
 				release()
 			}
 		})
-		if !r.hasWaited { // wait for the space, since the disk may be no larger than the limit
+		if !r.hasWaitedForRemovals { // wait for the space, since the disk may be no larger than the limit
 			wait = removed
 		}
-		r.hasWaited = true
+		r.hasWaitedForRemovals = true
 	}
 	return granted
 }

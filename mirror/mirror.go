@@ -28,40 +28,40 @@ import (
 // The methods of objectstore.MultipartStore, BulkDeleter and TagReader work if the remote implements those
 // interfaces. Otherwise they return objectstore.ErrUnsupported.
 type Mirror struct {
-	name            string
-	remote          objectstore.Store
-	comparingRemote comparingRemote // wraps remote for reads, and drops copies that a response shows to be stale
-	policy          Policy
-	options         Options
-	logger          *slog.Logger
+	name                string
+	remote              objectstore.Store
+	staleCheckingRemote staleCheckingRemote // wraps remote for reads, and drops copies that a response shows to be stale
+	policy              Policy
+	options             Options
+	logger              *slog.Logger
 
-	local        *local.Dir
-	queues       *order.PathQueues
-	downloads    *download.Queue
-	evictions    *evictor
-	retry        *source.Retrier
-	scanner      *scanner
-	retention    *retentionWorker // nil without Options.Retention
-	drafts       *draft.Table
-	missedBytes  readCounts
-	droppedPaths pathSet // paths whose copies were dropped as stale or damaged, and are not local again yet
-	staleMarker  staleMarker
-	etagForms    etagFormSet
-	startup      local.StartupResult
-	uploads      uploadRegistry
-	counters     counters
+	local               *local.Dir
+	pathQueues          *order.PathQueues
+	downloads           *download.Queue
+	evictions           *evictor
+	retry               *source.Retrier
+	scanner             *scanner
+	retention           *retentionWorker // nil without Options.Retention
+	drafts              *draft.Table
+	bytesReadOnMiss     missByteCounts
+	staleOrDamagedPaths pathSet // paths whose copies were dropped as stale or damaged, and are not local again yet
+	staleMarker         staleMarkerFile
+	etagFormats         etagFormatSet
+	startup             local.StartupResult
+	uploads             uploadRegistry
+	counters            counters
 
-	lock             vfs.Lock
-	guardedFS        local.GuardedFS
-	savedChangeCount atomic.Uint64 // the index's change count when the startup index was last saved
-	stopBackground   context.CancelFunc
-	backgroundJobs   sync.WaitGroup
+	lock                  vfs.Lock
+	guardedFS             local.GuardedFS
+	changeCountAtLastSave atomic.Uint64 // the index's change count when the startup index was last saved
+	stopBackground        context.CancelFunc
+	backgroundJobs        sync.WaitGroup
 
-	refusesOffsets     atomic.Bool               // the remote has rejected a listing with a start offset
-	confirmPausedUntil atomic.Pointer[time.Time] // until then, reads skip the HEAD for unconfirmed copies
+	remoteRejectsListOffsets   atomic.Bool               // the remote has rejected a listing with a start offset
+	freshnessChecksPausedUntil atomic.Pointer[time.Time] // until then, reads skip the HEAD for unconfirmed copies
 
-	closed atomic.Bool
-	gate   callGate
+	closed      atomic.Bool
+	activeCalls activeCallTracker
 }
 
 var (
@@ -160,7 +160,7 @@ func (m *Mirror) stats() Stats {
 	s.Leftovers = m.local.FailedRemovals.Count()
 	warmth := m.retention.warmth()
 	s.Missing, s.Failing, s.Unmirrorable = warmth.Missing, warmth.Failing, warmth.Unmirrorable
-	paths, counts := m.queues.Counts()
+	paths, counts := m.pathQueues.Counts()
 	s.BusyPaths = paths
 	s.QueuedDownloads = max(0, counts[order.Download]-len(s.Downloads))
 	s.PendingEvictions = counts[order.Evict]
@@ -170,10 +170,10 @@ func (m *Mirror) stats() Stats {
 // beginCall registers a mutating call, which Close will wait for. It fails if the mirror is closed. The caller must
 // call leave when done.
 func (m *Mirror) beginCall(op string, path objectstore.Path) (leave func(), err error) {
-	if !m.gate.enter() {
+	if !m.activeCalls.enter() {
 		return nil, m.wrapError(op, path, objectstore.ErrClosed)
 	}
-	return m.gate.leave, nil
+	return m.activeCalls.leave, nil
 }
 
 // errPathBusy reports that a path lock was not acquired within Options.MaxCopyDelay. The caller continues without
@@ -189,15 +189,15 @@ func (m *Mirror) lockPaths(ctx context.Context, kind order.Kind, paths ...object
 		waiting, cancel = context.WithTimeout(ctx, m.options.MaxCopyDelay)
 		defer cancel()
 	}
-	tickets, err := m.queues.LockAll(waiting, kind, paths...)
+	tickets, err := m.pathQueues.LockAll(waiting, kind, paths...)
 	if err != nil {
 		return nil, cmp.Or(ctx.Err(), errPathBusy)
 	}
 	return func() {
 		for _, t := range tickets {
 			m.drafts.Retire(t.Path)
-			m.droppedPaths.remove(t.Path)
-			m.queues.Finish(t)
+			m.staleOrDamagedPaths.remove(t.Path)
+			m.pathQueues.Finish(t)
 		}
 	}, nil
 }
@@ -215,7 +215,7 @@ func (m *Mirror) Close() error {
 	}
 	m.stopBackground()
 	m.downloads.Close()
-	m.gate.close()
+	m.activeCalls.close()
 	m.backgroundJobs.Wait()
 	m.drafts.Close()
 	m.local.Disk.AwaitBackground()
@@ -277,7 +277,7 @@ func Open(ctx context.Context, dir string, remote objectstore.Store, policy Poli
 	if err != nil {
 		return nil, invalid(local.WrapError("find the directory", "", err))
 	}
-	m := assemble(dir, remote, policy, options.normalize(remote))
+	m := newMirror(dir, remote, policy, options.normalize(remote))
 	if err := m.options.VFS.MkdirAll(dir); err != nil {
 		return nil, invalid(local.WrapError("make the directory", "", err))
 	}
@@ -309,7 +309,7 @@ func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
 	if r.Result.FromIndex == r.Result.Recovered && r.Result.Invalid+r.Result.Unreadable == 0 {
 		// The startup index on disk covers all copies, so it need not be rewritten until something changes.
 		_, _, changes := m.local.Index.Totals()
-		m.savedChangeCount.Store(changes)
+		m.changeCountAtLastSave.Store(changes)
 	}
 	trust := local.Unconfirmed
 	if len(r.Markers) > 0 {
@@ -317,7 +317,7 @@ func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
 	}
 	if m.options.ConfirmRecovered {
 		for _, x := range m.local.Index.All() {
-			if m.needsConfirmation(x.Path) {
+			if m.needsFreshnessCheck(x.Path) {
 				m.local.Index.SetTrust(x.Entry, trust)
 			}
 		}
@@ -367,15 +367,15 @@ func (m *Mirror) startBackgroundWork(rest *local.Recovery) {
 	})
 }
 
-// assemble creates a Mirror and its components, without starting them. It and the functions newDir, newDrafts and
+// newMirror creates a Mirror and its components, without starting them. It and the functions newDir, newDrafts and
 // newDownloads define every callback from the internal packages into the mirror.
-func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *Mirror {
+func newMirror(dir string, remote objectstore.Store, policy Policy, o Options) *Mirror {
 	m := &Mirror{
 		name:   "mirror of " + remote.String(),
 		remote: remote, policy: policy, options: o, logger: o.Logger,
-		queues: order.New(),
+		pathQueues: order.New(),
 	}
-	m.comparingRemote = comparingRemote{remote, m}
+	m.staleCheckingRemote = staleCheckingRemote{remote, m}
 	if o.Retention != nil {
 		m.retention = newRetentionWorker(m, *o.Retention)
 	}
@@ -390,7 +390,7 @@ func assemble(dir string, remote objectstore.Store, policy Policy, o Options) *M
 	m.drafts = m.newDrafts()
 	m.downloads = m.newDownloads()
 	m.evictions = &evictor{
-		local: m.local, pathQueues: m.queues, stats: &m.counters, marker: &m.staleMarker,
+		local: m.local, pathQueues: m.pathQueues, stats: &m.counters, marker: &m.staleMarker,
 		maxCopyDelay: o.MaxCopyDelay, discard: m.discard,
 	}
 	m.scanner = &scanner{m: m}
@@ -405,8 +405,8 @@ func (m *Mirror) newDir(name string) *local.Dir {
 	watcher, watches := m.policy.(LocalWatcher)
 	dir.OnInstalled = func(path objectstore.Path, size int64) {
 		m.retention.untrack(path)
-		m.droppedPaths.remove(path)
-		m.learnETagFormFromCopy(path)
+		m.staleOrDamagedPaths.remove(path)
+		m.recordETagFormatOfCopy(path)
 		if watches {
 			watcher.Installed(path, size, Handle{m})
 		}
@@ -428,8 +428,8 @@ func (m *Mirror) newDrafts() *draft.Table {
 		}
 	}
 	return draft.NewTable(draft.Config{
-		Inspector: m.options.Inspector, PartSize: partSize, ConfirmResponse: m.confirmByListing,
-		Dir: m.local, Queues: m.queues, Remote: m.comparingRemote, Clock: m.options.Clock,
+		Inspector: m.options.Inspector, PartSize: partSize, ConfirmResponse: m.verifyResponseByListing,
+		Dir: m.local, Queues: m.pathQueues, Remote: m.staleCheckingRemote, Clock: m.options.Clock,
 		Stage:          m.stageDraft,
 		NewReservation: func() draft.Reservation { return &reservation{m: m} },
 		WrapReadError:  func(path objectstore.Path, err error) error { return m.wrapError("read", path, err) },
@@ -443,7 +443,7 @@ func (m *Mirror) newDrafts() *draft.Table {
 			f.Leave(nil)
 			return f.Done()
 		},
-		OnReceived: m.counters.received,
+		OnReceived: m.counters.addDownloadedBytes,
 		OnCopyEnded: func(path objectstore.Path, size int64, err error) {
 			if err == nil {
 				addToCounter(&m.counters.Downloads, 1)
@@ -461,7 +461,7 @@ func (m *Mirror) stageDraft(ctx context.Context, path objectstore.Path, size int
 	switch {
 	case selective && !admitter.Admit(path, size):
 		return nil, draft.ErrNotKept
-	case m.options.Verify && m.droppedPaths.has(path):
+	case m.options.Verify && m.staleOrDamagedPaths.has(path):
 		// Do not wait for a file descriptor. Readers of a damaged copy may be waiting, and can use the remote
 		// instead.
 		return m.local.StageWithoutWaiting(ctx, path)
@@ -472,9 +472,9 @@ func (m *Mirror) stageDraft(ctx context.Context, path objectstore.Path, size int
 func (m *Mirror) newDownloads() *download.Queue {
 	o := &m.options
 	return download.NewQueue(download.Config{
-		Remote: m.remote, Dir: m.local, Queues: m.queues, Drafts: m.drafts, Retry: m.retry, Logger: o.Logger,
+		Remote: m.remote, Dir: m.local, Queues: m.pathQueues, Drafts: m.drafts, Retry: m.retry, Logger: o.Logger,
 		MaxConcurrentGets: o.DownloadConcurrency, StallTimeout: o.StallTimeout, DetachAll: o.DetachDownloads,
-		OnRequested: m.retention.trackMissing, OnFailing: m.retention.recordFailure, OnReceived: m.counters.received, OnCopyEnded: m.recordCopyOutcome, OnFlightEnded: m.downloadEnded,
+		OnRequested: m.retention.trackMissing, OnFailing: m.retention.recordFailure, OnReceived: m.counters.addDownloadedBytes, OnCopyEnded: m.recordCopyOutcome, OnFlightEnded: m.downloadEnded,
 		WrapError: func(path objectstore.Path, err error) error {
 			if errors.Is(err, draft.ErrNotKept) {
 				err = &NotLocal{path}
@@ -507,9 +507,9 @@ func (m *Mirror) downloadEnded(o download.Outcome) {
 	}
 }
 
-// callGate counts the calls in progress, and refuses new calls once it is closed. Unlike with a sync.RWMutex, a
+// activeCallTracker counts the calls in progress, and refuses new calls once it is closed. Unlike with a sync.RWMutex, a
 // nested enter during close fails instead of deadlocking. The zero value is open.
-type callGate struct {
+type activeCallTracker struct {
 	mu      sync.Mutex
 	calls   int
 	closed  bool
@@ -517,7 +517,7 @@ type callGate struct {
 }
 
 // enter registers a call and returns true, unless the gate is closed. After true, the caller must call leave.
-func (g *callGate) enter() bool {
+func (g *activeCallTracker) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
@@ -527,7 +527,7 @@ func (g *callGate) enter() bool {
 	return true
 }
 
-func (g *callGate) leave() {
+func (g *activeCallTracker) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.calls--; g.calls == 0 && g.closed {
@@ -536,7 +536,7 @@ func (g *callGate) leave() {
 }
 
 // close closes the gate and waits for the calls in progress. It must be called only once.
-func (g *callGate) close() {
+func (g *activeCallTracker) close() {
 	g.mu.Lock()
 	g.closed = true
 	g.drained = make(chan struct{})
@@ -602,13 +602,13 @@ func (m *Mirror) recreateDir() error {
 // saveIndex writes the startup index if the local copies have changed since the last save.
 func (m *Mirror) saveIndex() error {
 	_, _, changes := m.local.Index.Totals()
-	if m.savedChangeCount.Load() == changes {
+	if m.changeCountAtLastSave.Load() == changes {
 		return nil
 	}
 	if err := local.WriteIndex(m.local, m.local.Index.All()); err != nil {
 		return local.WrapError("write the startup index", "", err)
 	}
-	m.savedChangeCount.Store(changes)
+	m.changeCountAtLastSave.Store(changes)
 	return nil
 }
 

@@ -83,7 +83,7 @@ func (u *mirroredUpload) PutPart(ctx context.Context, number int, body objectsto
 		return "", u.remote.PutPart(ctx, number, body)
 	})
 	if err != nil {
-		err = u.m.failPart(ctx, u.path, u.local, err, func(ctx context.Context) error { return u.remote.Abort(ctx) })
+		err = u.m.handlePartFailure(ctx, u.path, u.local, err, func(ctx context.Context) error { return u.remote.Abort(ctx) })
 		u.m.unregisterUploadIfEnded(uploadKey{upload: u}, u.local, err, false)
 		return err
 	}
@@ -107,9 +107,9 @@ func (u *mirroredUpload) Abort(ctx context.Context) error {
 	return u.remote.Abort(ctx)
 }
 
-// failPart returns the wrapped error of a failed part. If the local disk caused the failure, it first aborts the
+// handlePartFailure returns the wrapped error of a failed part. If the local disk caused the failure, it first aborts the
 // upload.
-func (m *Mirror) failPart(ctx context.Context, path objectstore.Path, p *localUpload, err error, abort func(context.Context) error) error {
+func (m *Mirror) handlePartFailure(ctx context.Context, path objectstore.Path, p *localUpload, err error, abort func(context.Context) error) error {
 	if local.IsDiskError(err) {
 		m.local.ErrorCounts.IOErrors.Add(1)
 		m.abortAfterLocalFailure(ctx, path, p, err, abort)
@@ -178,7 +178,7 @@ func (m *Mirror) completeUpload(
 // installUpload makes the local copy of an upload that the remote has completed, from the local parts or by a
 // download. p may be nil.
 func (m *Mirror) installUpload(ctx context.Context, lock *writePathLock, p *localUpload, chosen []objectstore.Part, result *objectstore.PutResult, addsMetadata bool) error {
-	fetch := func(ctx context.Context) error { return m.downloadWritten(ctx, lock.path) }
+	fetch := func(ctx context.Context) error { return m.downloadAfterWrite(ctx, lock.path) }
 	switch {
 	case p.hasParts(chosen):
 	case m.options.StreamMisses:
@@ -200,9 +200,9 @@ func (m *Mirror) installUpload(ctx context.Context, lock *writePathLock, p *loca
 	})
 }
 
-// downloadWritten downloads an object that was just written, but whose bytes are not available locally. The caller
+// downloadAfterWrite downloads an object that was just written, but whose bytes are not available locally. The caller
 // holds the path lock.
-func (m *Mirror) downloadWritten(ctx context.Context, path objectstore.Path) error {
+func (m *Mirror) downloadAfterWrite(ctx context.Context, path objectstore.Path) error {
 	if m.options.StreamMisses { // reads do not wait for downloads, so the writer need not wait either
 		m.discard(path, discardReason{cause: causeOutdated})
 		m.prefetch([]objectstore.Path{path})
@@ -294,7 +294,7 @@ func (m *Mirror) UploadPart(ctx context.Context, path objectstore.Path, id strin
 		return uploaded.ETag, err
 	})
 	if err != nil {
-		err = m.failPart(ctx, path, p, err, func(ctx context.Context) error { return store.AbortMultipart(ctx, path, id) })
+		err = m.handlePartFailure(ctx, path, p, err, func(ctx context.Context) error { return store.AbortMultipart(ctx, path, id) })
 		m.unregisterUploadIfEnded(uploadKey{path: path, id: id}, p, err, false)
 		return objectstore.Part{}, err
 	}
@@ -469,7 +469,7 @@ func (u *uploadRegistry) all() []keyedUpload {
 	for key, p := range u.byKey {
 		all = append(all, keyedUpload{key, p})
 	}
-	slices.SortFunc(all, func(a, b keyedUpload) int { return cmp.Compare(a.upload.sequence, b.upload.sequence) })
+	slices.SortFunc(all, func(a, b keyedUpload) int { return cmp.Compare(a.upload.creationOrder, b.upload.creationOrder) })
 	return all
 }
 

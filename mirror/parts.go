@@ -25,33 +25,33 @@ import (
 // separate file, and is copied at completion. If a guessed offset was wrong, which does not happen with common
 // clients, all parts are copied to a new file.
 type localUpload struct {
-	dir        *local.Dir
-	path       objectstore.Path
-	sequence   uint64 // orders the uploads by when they began
-	attributes objectstore.Attributes
+	dir           *local.Dir
+	path          objectstore.Path
+	creationOrder uint64 // orders the uploads by when they began
+	attributes    objectstore.Attributes
 
 	completedBytes atomic.Int64 // total size of the completed parts
 	reservation    reservation
 
-	mu                sync.Mutex
-	sharedFile        *local.StagedCopy
-	formerSharedFiles []*local.StagedCopy // shared files that reviseSlotSize has replaced
-	slotSize          int64               // the size that parts are assumed to have
-	totalFileBytes    int64               // bytes reserved so far for temporary files
-	usedSlots         map[int]bool
-	activeWrites      map[int]int // the number of writes in progress, by part number
-	completed         map[int]*localPart
-	// isAmbiguous is true if one part number was uploaded twice concurrently. It is then unknown which bytes the
+	mu               sync.Mutex
+	partsFile        *local.StagedCopy
+	formerPartsFiles []*local.StagedCopy // shared files that reviseAssumedPartSize has replaced
+	assumedPartSize  int64               // the size that parts are assumed to have
+	totalFileBytes   int64               // bytes reserved so far for temporary files
+	usedPartSlots    map[int]bool
+	activeWrites     map[int]int // the number of writes in progress, by part number
+	partsByNumber    map[int]*localPart
+	// hasRacingPartUploads is true if one part number was uploaded twice concurrently. It is then unknown which bytes the
 	// remote has kept, so the object must be downloaded.
-	isAmbiguous         bool
-	diskErr             error // a local disk error that has aborted the upload
-	survivesDiskFailure bool  // Options.KeepUploads: a disk error sets isRemoteOnly, not diskErr
-	isDiscarded         bool
+	hasRacingPartUploads bool
+	diskErr              error // a local disk error that has aborted the upload
+	survivesDiskFailure  bool  // Options.KeepUploads: a disk error sets isRemoteOnly, not diskErr
+	isDiscarded          bool
 	// isRemoteOnly is true once the local files have been discarded while the upload continues in the remote.
-	isRemoteOnly    bool
-	activeCompletes int            // the number of Complete calls in progress
-	lastUsed        time.Time      // when a part last began or ended, or a Complete last ended
-	assembled       *assembledFile // the result of the last Complete, reused if that call is retried
+	isRemoteOnly        bool
+	activeCompleteCalls int            // the number of Complete calls in progress
+	lastUsed            time.Time      // when a part last began or ended, or a Complete last ended
+	assembled           *assembledFile // the result of the last Complete, reused if that call is retried
 }
 
 // localPart is one part of a multipart upload, with its location in a temporary file.
@@ -77,8 +77,8 @@ func (m *Mirror) newLocalUpload(ctx context.Context, path objectstore.Path, attr
 		return nil, err
 	}
 	return &localUpload{
-		dir: d, path: path, sequence: s.TempNumber, sharedFile: s, survivesDiskFailure: keep, attributes: attributes.Clone(), reservation: reservation{m: m},
-		usedSlots: map[int]bool{}, activeWrites: map[int]int{}, completed: map[int]*localPart{}, lastUsed: d.Files.Clock.Now(),
+		dir: d, path: path, creationOrder: s.TempNumber, partsFile: s, survivesDiskFailure: keep, attributes: attributes.Clone(), reservation: reservation{m: m},
+		usedPartSlots: map[int]bool{}, activeWrites: map[int]int{}, partsByNumber: map[int]*localPart{}, lastUsed: d.Files.Clock.Now(),
 	}, nil
 }
 
@@ -118,7 +118,7 @@ func (p *localUpload) beginPart(ctx context.Context, number int, size int64) (*l
 		return nil, objectstore.ErrUploadNotFound
 	}
 	p.lastUsed = p.dir.Files.Clock.Now()
-	if !p.reserveMore(size) {
+	if !p.growReservation(size) {
 		return nil, nil
 	}
 	to := &localPart{number: number, size: size, sums: local.NewSums(size)}
@@ -126,7 +126,7 @@ func (p *localUpload) beginPart(ctx context.Context, number int, size int64) (*l
 		return nil, p.recordDiskFailure(err)
 	}
 	if p.activeWrites[number]++; p.activeWrites[number] > 1 {
-		p.isAmbiguous = true // the remote decides which of the concurrent uploads of this part it keeps
+		p.hasRacingPartUploads = true // the remote decides which of the concurrent uploads of this part it keeps
 	}
 	return to, nil
 }
@@ -134,38 +134,38 @@ func (p *localUpload) beginPart(ctx context.Context, number int, size int64) (*l
 // assignFile sets the file and offset of the part to: its slot in the shared file if possible, or else a separate
 // file. The error is a Local. p.mu is held.
 func (p *localUpload) assignFile(ctx context.Context, to *localPart) (err error) {
-	if p.slotSize == 0 {
-		p.slotSize = to.size
+	if p.assumedPartSize == 0 {
+		p.assumedPartSize = to.size
 	}
-	if err := p.reviseSlotSize(ctx, to); err != nil {
+	if err := p.reviseAssumedPartSize(ctx, to); err != nil {
 		return err
 	}
-	if p.usedSlots[to.number] || to.size > p.slotSize || p.sharedFile.IsFinished {
+	if p.usedPartSlots[to.number] || to.size > p.assumedPartSize || p.partsFile.IsFinished {
 		to.file, err = p.dir.Stage(ctx, p.path)
 		if err == nil {
 			to.file.ReleaseName()
 		}
 		return err
 	}
-	p.usedSlots[to.number] = true
-	to.file, to.off = p.sharedFile, int64(to.number-1)*p.slotSize
+	p.usedPartSlots[to.number] = true
+	to.file, to.off = p.partsFile, int64(to.number-1)*p.assumedPartSize
 	return nil
 }
 
-// reviseSlotSize starts a new shared file with larger slots if the second part to arrive shows that the first was
+// reviseAssumedPartSize starts a new shared file with larger slots if the second part to arrive shows that the first was
 // the upload's short last part. The first part keeps the old file. p.mu is held.
-func (p *localUpload) reviseSlotSize(ctx context.Context, second *localPart) error {
-	if len(p.usedSlots) != 1 || second.size <= p.slotSize || p.sharedFile.IsFinished || slices.Collect(maps.Keys(p.usedSlots))[0] <= second.number {
+func (p *localUpload) reviseAssumedPartSize(ctx context.Context, second *localPart) error {
+	if len(p.usedPartSlots) != 1 || second.size <= p.assumedPartSize || p.partsFile.IsFinished || slices.Collect(maps.Keys(p.usedPartSlots))[0] <= second.number {
 		return nil
 	}
 	s, err := p.dir.Stage(ctx, p.path)
 	if err != nil {
 		return err
 	}
-	p.sharedFile.ReleaseName()
-	p.formerSharedFiles = append(p.formerSharedFiles, p.sharedFile)
-	p.sharedFile, p.slotSize = s, second.size
-	clear(p.usedSlots)
+	p.partsFile.ReleaseName()
+	p.formerPartsFiles = append(p.formerPartsFiles, p.partsFile)
+	p.partsFile, p.assumedPartSize = s, second.size
+	clear(p.usedPartSlots)
 	return nil
 }
 
@@ -190,11 +190,11 @@ func (p *localUpload) endPart(to *localPart, sent, written error) error {
 		}
 		return p.recordDiskFailure(written)
 	}
-	if old := p.completed[to.number]; old != nil {
+	if old := p.partsByNumber[to.number]; old != nil {
 		p.completedBytes.Add(-old.size)
 		p.dropPart(old)
 	}
-	p.completed[to.number] = to
+	p.partsByNumber[to.number] = to
 	p.completedBytes.Add(to.size)
 	return nil
 }
@@ -213,9 +213,9 @@ func (p *localUpload) recordDiskFailure(err error) error {
 	return nil
 }
 
-// reserveMore grows the upload's space reservation by more bytes. If the policy refuses, it discards the local
+// growReservation grows the upload's space reservation by more bytes. If the policy refuses, it discards the local
 // files and returns false, and the upload continues in the remote only. p.mu is held.
-func (p *localUpload) reserveMore(more int64) bool {
+func (p *localUpload) growReservation(more int64) bool {
 	p.totalFileBytes += more
 	if p.reservation.GrowTo(p.totalFileBytes) {
 		return true
@@ -227,7 +227,7 @@ func (p *localUpload) reserveMore(more int64) bool {
 
 // dropPart removes the temporary file of a part, unless the part is in the shared file.
 func (p *localUpload) dropPart(x *localPart) {
-	if x.file != p.sharedFile {
+	if x.file != p.partsFile {
 		x.file.Discard()
 	}
 }
@@ -246,8 +246,8 @@ func (p *localUpload) hasActiveWrites() bool {
 func (p *localUpload) completedParts() []objectstore.Part {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	all := make([]objectstore.Part, 0, len(p.completed))
-	for _, x := range p.completed {
+	all := make([]objectstore.Part, 0, len(p.partsByNumber))
+	for _, x := range p.partsByNumber {
 		all = append(all, objectstore.Part{Number: x.number, ETag: x.etag, Size: x.size})
 	}
 	slices.SortFunc(all, func(a, b objectstore.Part) int { return a.Number - b.Number })
@@ -270,7 +270,7 @@ func (p *localUpload) expire(since time.Time) bool {
 	if !p.mu.TryLock() {
 		return false // the upload is in use
 	}
-	idle := !p.isDiscarded && p.activeCompletes == 0 && !p.hasActiveWrites() && !p.lastUsed.After(since)
+	idle := !p.isDiscarded && p.activeCompleteCalls == 0 && !p.hasActiveWrites() && !p.lastUsed.After(since)
 	if idle {
 		p.isRemoteOnly, p.isDiscarded = true, true
 	}
@@ -285,11 +285,11 @@ func (p *localUpload) expire(since time.Time) bool {
 func (p *localUpload) pin() (unpin func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.activeCompletes++
+	p.activeCompleteCalls++
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.activeCompletes--
+		p.activeCompleteCalls--
 		p.lastUsed = p.dir.Files.Clock.Now()
 	}
 }
@@ -305,16 +305,16 @@ func (p *localUpload) discardLocked() {
 // removeFiles removes the upload's temporary files and releases its reservation. Only the goroutine that set
 // p.isDiscarded calls it, after which no other goroutine uses those files.
 func (p *localUpload) removeFiles() {
-	for _, number := range slices.Sorted(maps.Keys(p.completed)) {
-		p.dropPart(p.completed[number])
+	for _, number := range slices.Sorted(maps.Keys(p.partsByNumber)) {
+		p.dropPart(p.partsByNumber[number])
 	}
 	if p.assembled != nil {
 		p.assembled.file.Discard()
 	}
-	for _, s := range p.formerSharedFiles {
+	for _, s := range p.formerPartsFiles {
 		s.Discard()
 	}
-	p.sharedFile.Discard()
+	p.partsFile.Discard()
 	p.reservation.Release()
 }
 
@@ -339,10 +339,10 @@ func (p *localUpload) hasParts(chosen []objectstore.Part) bool {
 
 func (p *localUpload) hasPartsLocked(chosen []objectstore.Part) bool {
 	lacks := func(want objectstore.Part) bool {
-		have := p.completed[want.Number]
+		have := p.partsByNumber[want.Number]
 		return have == nil || want.ETag != "" && have.etag != want.ETag
 	}
-	return p.diskErr == nil && !p.isDiscarded && !p.isAmbiguous && !slices.ContainsFunc(chosen, lacks)
+	return p.diskErr == nil && !p.isDiscarded && !p.hasRacingPartUploads && !slices.ContainsFunc(chosen, lacks)
 }
 
 // assemble joins the chosen parts, in order, into one finished temporary file. It returns nil if the result could
@@ -356,11 +356,11 @@ func (p *localUpload) assemble(ctx context.Context, chosen []objectstore.Part) (
 	}
 	w := &assembledFile{parts: make([]*localPart, len(chosen))}
 	// Reusing the shared file overwrites and truncates it, so it must hold no other part that is still needed.
-	reuseSharedFile := len(chosen) == len(p.completed) && !p.hasActiveWrites() && !p.sharedFile.IsFinished
+	reuseSharedFile := len(chosen) == len(p.partsByNumber) && !p.hasActiveWrites() && !p.partsFile.IsFinished
 	var reusedBytes int64
 	for i, want := range chosen {
-		have := p.completed[want.Number]
-		if have.file == p.sharedFile {
+		have := p.partsByNumber[want.Number]
+		if have.file == p.partsFile {
 			reuseSharedFile = reuseSharedFile && have.off == w.size
 			reusedBytes += have.size
 		}
@@ -370,14 +370,14 @@ func (p *localUpload) assemble(ctx context.Context, chosen []objectstore.Part) (
 	switch last := p.assembled; {
 	case last != nil && slices.Equal(last.parts, w.parts):
 		return last, nil
-	case last != nil && last.file != p.sharedFile:
+	case last != nil && last.file != p.partsFile:
 		last.file.Discard()
 		p.assembled = nil
 	}
 	if !reuseSharedFile {
 		reusedBytes = 0
 	}
-	if !p.reserveMore(w.size - reusedBytes) {
+	if !p.growReservation(w.size - reusedBytes) {
 		return nil, nil
 	}
 	if err := p.joinParts(ctx, w, reuseSharedFile); err != nil {
@@ -390,14 +390,14 @@ func (p *localUpload) assemble(ctx context.Context, chosen []objectstore.Part) (
 // joinParts builds the file and the checksums of w. It uses the shared file if reuseSharedFile is true, and a new
 // temporary file otherwise. p.mu is held.
 func (p *localUpload) joinParts(ctx context.Context, w *assembledFile, reuseSharedFile bool) (err error) {
-	w.file, w.sums = p.sharedFile, local.NewSums(w.size)
+	w.file, w.sums = p.partsFile, local.NewSums(w.size)
 	if !reuseSharedFile {
 		w.file, err = p.dir.Stage(ctx, p.path)
 		if err != nil {
 			return err
 		}
 	}
-	shared, err := p.openSharedFile(ctx)
+	shared, err := p.openPartsFile(ctx)
 	if err == nil {
 		err = errors.Join(p.addParts(ctx, w, shared), shared.Close())
 	}
@@ -417,14 +417,14 @@ func (p *localUpload) joinParts(ctx context.Context, w *assembledFile, reuseShar
 	return err
 }
 
-// openSharedFile returns a handle for reading the upload's shared temporary file. The caller closes the handle.
+// openPartsFile returns a handle for reading the upload's shared temporary file. The caller closes the handle.
 // p.mu is held.
-func (p *localUpload) openSharedFile(ctx context.Context) (file vfs.File, err error) {
-	if !p.sharedFile.IsFinished {
-		return nopCloserFile{p.sharedFile.Writer}, nil
+func (p *localUpload) openPartsFile(ctx context.Context) (file vfs.File, err error) {
+	if !p.partsFile.IsFinished {
+		return nopCloserFile{p.partsFile.Writer}, nil
 	}
 	err = p.dir.Files.OpenWithRetry(ctx, func() (err error) {
-		file, err = p.dir.FS.Open(p.sharedFile.TempPath)
+		file, err = p.dir.FS.Open(p.partsFile.TempPath)
 		return err
 	})
 	return file, err
@@ -449,7 +449,7 @@ func (p *localUpload) addParts(ctx context.Context, w *assembledFile, shared io.
 			err = stall.ErrTooSlow
 		case x.file == w.file && aligned:
 			w.sums.Add(x.sums.PieceSums(0, x.size), off)
-		case x.file == p.sharedFile:
+		case x.file == p.partsFile:
 			err = w.readPart(x, shared, off)
 		default:
 			err = w.readPart(x, x.file.Writer, off)

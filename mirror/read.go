@@ -42,7 +42,7 @@ func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *object
 	switch route {
 	case ReadRemote:
 		addToCounter(&m.counters.RemoteReads, 1)
-		return m.comparingRemote.Get(ctx, path, options)
+		return m.staleCheckingRemote.Get(ctx, path, options)
 	case ReadObserve:
 		addToCounter(&m.counters.RemoteReads, 1)
 		return m.getObserved(ctx, path, options)
@@ -52,7 +52,7 @@ func (m *Mirror) Get(ctx context.Context, path objectstore.Path, options *object
 		addToCounter(&m.counters.Refetches, 1)
 		return m.getRefetched(ctx, path, options)
 	case ReadThrough:
-		return m.getThrough(ctx, path, options)
+		return m.getReadThrough(ctx, path, options)
 	default:
 		return nil, m.wrapError(objectstore.OpGet, path, &PolicyError{path, fmt.Errorf("%v does not exist", route)})
 	}
@@ -66,8 +66,8 @@ func (m *Mirror) getLocal(ctx context.Context, path objectstore.Path, options *o
 	switch {
 	case err != nil:
 		return nil, m.wrapError(objectstore.OpGet, path, err)
-	case result == nil && beyondRFC && options.Version == "" && (m.droppedPaths.has(path) || m.local.Contains(path)):
-		return m.getThrough(ctx, path, options)
+	case result == nil && beyondRFC && options.Version == "" && (m.staleOrDamagedPaths.has(path) || m.local.Contains(path)):
+		return m.getReadThrough(ctx, path, options)
 	case result == nil:
 		addToCounter(&m.counters.NotLocal, 1)
 		return nil, m.wrapError(objectstore.OpGet, path, &NotLocal{path})
@@ -131,7 +131,7 @@ func (m *Mirror) answerFromMetadata(path objectstore.Path, e *local.Entry, optio
 // getRefetched serves the ReadRefetch route. It downloads the object again, and reads from the new copy.
 func (m *Mirror) getRefetched(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	for range maxReadTries {
-		if err := m.awaitFlight(ctx, m.downloads.Launch(path, download.Request{Force: true})); err != nil {
+		if err := m.awaitDownload(ctx, m.downloads.Launch(path, download.Request{Force: true})); err != nil {
 			return nil, err
 		}
 		result, err := m.serveLocal(ctx, path, options)
@@ -149,20 +149,20 @@ func (m *Mirror) getRefetched(ctx context.Context, path objectstore.Path, option
 	return nil, m.wrapError(objectstore.OpGet, path, &NotLocal{path})
 }
 
-// getThrough serves the ReadThrough route from the local copy, and first downloads the object if there is no copy.
+// getReadThrough serves the ReadThrough route from the local copy, and first downloads the object if there is no copy.
 // If the local disk fails, it reads from the remote, so that a disk failure makes reads slower but does not fail
 // them.
-func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (m *Mirror) getReadThrough(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	_, confirmed := objectstore.ExtensionOf[Confirmed](options.Extensions)
-	if !confirmed && !m.confirmBeforeRead(ctx, path) {
-		return m.comparingRemote.Get(ctx, path, options)
+	if !confirmed && !m.checkFreshnessBeforeRead(ctx, path) {
+		return m.staleCheckingRemote.Get(ctx, path, options)
 	}
 	for try := range maxReadTries {
 		result, err := m.serveLocal(ctx, path, options)
 		if errors.Is(err, objectstore.ErrPrecondition) && options.Version == "" {
 			// The caller's condition may refer to a newer version than the copy, or to the remote's exact
 			// last-modified time. Ask the remote before failing the read.
-			if err := m.confirmWithTimeout(ctx, path, objectstore.Extensions{}, m.options.StallTimeout); err != nil {
+			if err := m.checkFreshnessWithTimeout(ctx, path, objectstore.Extensions{}, m.options.StallTimeout); err != nil {
 				return nil, err
 			}
 			result, err = m.serveLocal(ctx, path, options)
@@ -180,7 +180,7 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 		case options.Head, m.local.Contains(path) && options.Version != "":
 			// A HEAD is not worth a download. A request for another version id cannot be served by a download,
 			// which fetches the latest version.
-			return m.comparingRemote.Get(ctx, path, options)
+			return m.staleCheckingRemote.Get(ctx, path, options)
 		}
 		if err := m.local.CheckCanCopy(path); err != nil && !m.options.StreamMisses {
 			return m.getBypassingDisk(ctx, path, options, err) // avoids waiting for a download slot
@@ -191,12 +191,12 @@ func (m *Mirror) getThrough(ctx context.Context, path objectstore.Path, options 
 		if m.options.StreamMisses {
 			return m.getMiss(ctx, path, options)
 		}
-		if err := m.awaitFlight(ctx, m.downloads.Launch(path, download.Request{})); err != nil {
+		if err := m.awaitDownload(ctx, m.downloads.Launch(path, download.Request{})); err != nil {
 			switch {
 			case isNotLocal(err):
-				return m.comparingRemote.Get(ctx, path, options) // the policy did not admit a copy
+				return m.staleCheckingRemote.Get(ctx, path, options) // the policy did not admit a copy
 			case options.Version != "" && errors.Is(err, objectstore.ErrNotFound):
-				return m.comparingRemote.Get(ctx, path, options) // a deleted object may still have older versions
+				return m.staleCheckingRemote.Get(ctx, path, options) // a deleted object may still have older versions
 			case local.IsDiskError(err):
 				return m.getBypassingDisk(ctx, path, options, err)
 			}
@@ -213,12 +213,12 @@ func (m *Mirror) getBypassingDisk(ctx context.Context, path objectstore.Path, op
 		level = slog.LevelDebug // the failure itself was already logged
 	}
 	m.logger.Log(ctx, level, "local read failed; falling back to the remote", "path", path, "error", cause)
-	return m.comparingRemote.Get(ctx, path, options)
+	return m.staleCheckingRemote.Get(ctx, path, options)
 }
 
-// awaitFlight waits for a download, and returns its error. If ctx ends first, it withdraws the caller from the
+// awaitDownload waits for a download, and returns its error. If ctx ends first, it withdraws the caller from the
 // download. f may be nil.
-func (m *Mirror) awaitFlight(ctx context.Context, f *download.Flight) error {
+func (m *Mirror) awaitDownload(ctx context.Context, f *download.Flight) error {
 	if f == nil {
 		return nil
 	}
@@ -235,13 +235,13 @@ func (m *Mirror) awaitFlight(ctx context.Context, f *download.Flight) error {
 // and then returns the requested range. Observe is not called for a HEAD, or if a condition suppresses the body.
 func (m *Mirror) getObserved(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if options.Head {
-		return m.comparingRemote.Get(ctx, path, options)
+		return m.staleCheckingRemote.Get(ctx, path, options)
 	}
 	whole := *options
 	whole.Range = nil
 	// Make only one attempt. The caller retries the Get, also after a stalled connection.
 	var src source.Get
-	result, err := src.Open(ctx, m.comparingRemote, path, &whole, m.options.StallTimeout)
+	result, err := src.Open(ctx, m.staleCheckingRemote, path, &whole, m.options.StallTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -297,12 +297,12 @@ func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path) ([]byte, 
 }
 
 const (
-	// Streamed misses trigger the download of an object once its size is at most alwaysDownloadSize plus
-	// downloadFactor times the bytes that they have read.
-	alwaysDownloadSize = 1 << 20
-	downloadFactor     = 3
-	// maxReadCounts limits the number of objects for which readCounts tracks the bytes read.
-	maxReadCounts = 10_000
+	// Streamed misses trigger the download of an object once its size is at most downloadThresholdBaseBytes plus
+	// downloadThresholdFactor times the bytes that they have read.
+	downloadThresholdBaseBytes = 1 << 20
+	downloadThresholdFactor    = 3
+	// maxTrackedMissPaths limits the number of objects for which missByteCounts tracks the bytes read.
+	maxTrackedMissPaths = 10_000
 )
 
 // streamedMiss is a read of an object that has no local copy. It is served without waiting for the object's
@@ -362,7 +362,7 @@ func (x *streamedMiss) fromDraft(ctx context.Context) (*objectstore.GetResult, e
 	_, confirmed := objectstore.ExtensionOf[Confirmed](x.options.Extensions)
 	isVersionCurrent := x.options.Range == nil && fresh
 	if !isVersionCurrent && !confirmed && !x.m.isImmutable(x.path) {
-		_, err := x.m.comparingRemote.Get(ctx, x.path, &objectstore.GetOptions{Head: true, Extensions: x.options.Extensions})
+		_, err := x.m.staleCheckingRemote.Get(ctx, x.path, &objectstore.GetOptions{Head: true, Extensions: x.options.Extensions})
 		if err != nil {
 			return nil, err
 		}
@@ -381,7 +381,7 @@ func (x *streamedMiss) fromRemote(ctx context.Context) (*objectstore.GetResult, 
 	m := x.m
 	from, to, err := x.options.Range.Resolve(math.MaxInt64)
 	if err != nil || to-from < draft.MinFeedSize {
-		result, err := m.comparingRemote.Get(ctx, x.path, x.options)
+		result, err := m.staleCheckingRemote.Get(ctx, x.path, x.options)
 		if err != nil {
 			return nil, err
 		}
@@ -433,7 +433,7 @@ func (x *streamedMiss) newBody(r io.Reader, size int64, end func(count func())) 
 	b := &missBody{Reader: m.downloads.PrioritizeReader(r)}
 	b.onClose = sync.OnceFunc(func() {
 		end(func() {
-			if !m.local.Contains(path) && m.missedBytes.addAndCheckThreshold(path, b.bytesRead.Load(), size) {
+			if !m.local.Contains(path) && m.bytesReadOnMiss.addAndCheckThreshold(path, b.bytesRead.Load(), size) {
 				m.downloads.Launch(path, download.Request{Background: true, Detached: true})
 			}
 		})
@@ -459,24 +459,24 @@ func (b *missBody) Close() error {
 	return nil
 }
 
-// readCounts tracks, for each object, how many bytes streamed misses have read. The zero value is empty. It may be
+// missByteCounts tracks, for each object, how many bytes streamed misses have read. The zero value is empty. It may be
 // used concurrently.
-type readCounts struct {
+type missByteCounts struct {
 	mu    sync.Mutex
 	bytes map[objectstore.Path]int64
 }
 
 // addAndCheckThreshold counts a read of length bytes, and reports whether the reads so far justify downloading the
 // whole object of size bytes. If they do, it resets the path's count.
-func (c *readCounts) addAndCheckThreshold(path objectstore.Path, length, size int64) bool {
+func (c *missByteCounts) addAndCheckThreshold(path objectstore.Path, length, size int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	read := c.bytes[path] + length
-	if size <= alwaysDownloadSize+downloadFactor*read {
+	if size <= downloadThresholdBaseBytes+downloadThresholdFactor*read {
 		delete(c.bytes, path)
 		return true
 	}
-	if c.bytes == nil || len(c.bytes) >= maxReadCounts {
+	if c.bytes == nil || len(c.bytes) >= maxTrackedMissPaths {
 		c.bytes = map[objectstore.Path]int64{}
 	}
 	c.bytes[path] = read

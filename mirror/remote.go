@@ -13,16 +13,16 @@ import (
 	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
-// needsOffset is a listing extension. It makes Mirror.list fail if the remote rejects the start offset, instead of
+// requireListOffset is a listing extension. It makes Mirror.list fail if the remote rejects the start offset, instead of
 // listing from the beginning of the prefix.
-type needsOffset struct{}
+type requireListOffset struct{}
 
 // list lists the remote, and resumes after the last listed object following a transient error. A remote that
 // rejects start offsets, as S3's directory buckets do, may list in any order. Such a remote is listed from the
 // beginning on each retry, so an object may be yielded twice.
 func (m *Mirror) list(ctx context.Context, retry *source.Retrier, options objectstore.ListOptions) iter.Seq2[objectstore.ObjectMeta, error] {
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
-		rest, retries, whole := options, 0, m.refusesOffsets.Load()
+		rest, retries, whole := options, 0, m.remoteRejectsListOffsets.Load()
 		visit := func(object objectstore.ObjectMeta) bool {
 			if !whole {
 				rest.Offset, retries = string(object.Path), 0
@@ -35,10 +35,10 @@ func (m *Mirror) list(ctx context.Context, retry *source.Retrier, options object
 			}
 			err := m.listOnce(ctx, rest, visit)
 			if err == nil {
-				m.refusesOffsets.CompareAndSwap(false, whole)
+				m.remoteRejectsListOffsets.CompareAndSwap(false, whole)
 				return
 			}
-			_, needed := objectstore.ExtensionOf[needsOffset](options.Extensions)
+			_, needed := objectstore.ExtensionOf[requireListOffset](options.Extensions)
 			refused := errors.Is(err, objectstore.ErrUnsupported) || errors.Is(err, objectstore.ErrInvalidOption)
 			if rest.Offset != "" && refused && !needed {
 				whole = true
@@ -61,7 +61,7 @@ func (m *Mirror) listOnce(ctx context.Context, options objectstore.ListOptions, 
 			return source.WrapStallError(call, err)
 		}
 		call.Pause()
-		m.etagForms.learn(object.ETag)
+		m.etagFormats.add(object.ETag)
 		if !visit(object) {
 			break
 		}
@@ -93,41 +93,41 @@ func (m *Mirror) headOnce(ctx context.Context, path objectstore.Path, extensions
 // must confirm a response whose ETag looks unlike the remote's ETags, or whose size differs from an earlier
 // listing.
 
-// etagFormSet is the set of forms that the remote's ETags are known to have. The form of an ETag is its length up
+// etagFormatSet is the set of forms that the remote's ETags are known to have. The form of an ETag is its length up
 // to the first dash, so a missing ETag has a form too. The zero value is empty. The set may be used concurrently.
-type etagFormSet struct{ bits atomic.Uint64 }
+type etagFormatSet struct{ bits atomic.Uint64 }
 
-// etagFormBit returns the bit that represents the form of etag in an etagFormSet.
-func etagFormBit(etag string) uint64 {
+// etagFormatBit returns the bit that represents the form of etag in an etagFormatSet.
+func etagFormatBit(etag string) uint64 {
 	first, _, _ := strings.Cut(etag, "-")
 	return 1 << min(len(first), 63)
 }
 
-func (f *etagFormSet) learn(etag string) { f.bits.Or(etagFormBit(etag)) }
+func (f *etagFormatSet) add(etag string) { f.bits.Or(etagFormatBit(etag)) }
 
-func (f *etagFormSet) isEmpty() bool { return f.bits.Load() == 0 }
+func (f *etagFormatSet) isEmpty() bool { return f.bits.Load() == 0 }
 
-// allows reports whether etag has a known form, or no form is known yet.
-func (f *etagFormSet) allows(etag string) bool {
-	return f.isEmpty() || f.bits.Load()&etagFormBit(etag) != 0
+// isPlausible reports whether etag has a known form, or no form is known yet.
+func (f *etagFormatSet) isPlausible(etag string) bool {
+	return f.isEmpty() || f.bits.Load()&etagFormatBit(etag) != 0
 }
 
-// learnETagFormFromCopy records the ETag form of the local copy of path as the remote's form, if no form is known
+// recordETagFormatOfCopy records the ETag form of the local copy of path as the remote's form, if no form is known
 // yet.
-func (m *Mirror) learnETagFormFromCopy(path objectstore.Path) {
-	if !m.etagForms.isEmpty() {
+func (m *Mirror) recordETagFormatOfCopy(path objectstore.Path) {
+	if !m.etagFormats.isEmpty() {
 		return
 	}
 	e := m.local.Index.Get(path)
 	if e != nil {
-		m.etagForms.learn(e.ETag())
+		m.etagFormats.add(e.ETag())
 	}
 }
 
-// confirmByListing returns a transient error if the response to a GET may be a proxy's page. It checks a response
+// verifyResponseByListing returns a transient error if the response to a GET may be a proxy's page. It checks a response
 // with an unusual ETag or an unexpected size against a listing.
-func (m *Mirror) confirmByListing(ctx context.Context, response objectstore.ObjectMeta) error {
-	if m.etagForms.allows(response.ETag) && !m.retention.wasListedWithOtherSize(response) {
+func (m *Mirror) verifyResponseByListing(ctx context.Context, response objectstore.ObjectMeta) error {
+	if m.etagFormats.isPlausible(response.ETag) && !m.retention.wasListedWithOtherSize(response) {
 		return nil
 	}
 	confirmed := false
@@ -143,7 +143,7 @@ func (m *Mirror) confirmByListing(ctx context.Context, response objectstore.Obje
 	case confirmed:
 		return nil
 	case isDefiniteRefusal(err) && !objectstore.IsTransient(err), errors.Is(err, objectstore.ErrNotFound):
-		m.etagForms.learn(response.ETag) // the remote does not allow listing, so trust the response
+		m.etagFormats.add(response.ETag) // the remote does not allow listing, so trust the response
 		return nil
 	case err == nil:
 		err = errors.New("the listing has no such object")

@@ -53,11 +53,11 @@ func (k *KeepAll) Retention() *Retention {
 // Retention returns a value for Options.Retention that selects the objects whose reads the rules route to a local
 // copy.
 func (r *Rules) Retention() *Retention {
-	return &Retention{Keeps: r.keeps, Prefixes: r.prefixes()}
+	return &Retention{Keeps: r.keepsLocalCopy, Prefixes: r.prefixes()}
 }
 
-// keeps reports whether the rules route reads of path to a local copy.
-func (r *Rules) keeps(path objectstore.Path) bool { return r.find(path).Read != ReadRemote }
+// keepsLocalCopy reports whether the rules route reads of path to a local copy.
+func (r *Rules) keepsLocalCopy(path objectstore.Path) bool { return r.find(path).Read != ReadRemote }
 
 // prefixes returns listing prefixes that cover every path that the rules keep. No returned prefix begins with
 // another.
@@ -87,9 +87,9 @@ func (r *Rules) prefixes() (prefixes []string) {
 const (
 	// retentionInterval is how often the retention worker checks for missing objects to download.
 	retentionInterval = time.Second
-	// remoteDamagePause is the wait before retrying an object that is damaged in the remote. It is long because
+	// corruptObjectRetryDelay is the wait before retrying an object that is damaged in the remote. It is long because
 	// each retry must download the whole object to detect the damage.
-	remoteDamagePause = 15 * time.Minute
+	corruptObjectRetryDelay = 15 * time.Minute
 	// retentionLogInterval is the minimum time between warnings about objects that fail to download.
 	retentionLogInterval = time.Minute
 )
@@ -106,12 +106,12 @@ type retentionWorker struct {
 	scanListedSignal chan struct{} // signaled after the scan has listed the prefixes; nil if the worker lists them itself
 	goroutines       sync.WaitGroup
 
-	mu        sync.Mutex
-	missing   map[objectstore.Path]*missingObject
-	failing   failureCount
-	refused   failureCount
-	hasListed bool
-	listErr   error
+	mu               sync.Mutex
+	missing          map[objectstore.Path]*missingObject
+	failingDownloads failureCount
+	refusedDownloads failureCount
+	hasListed        bool
+	listErr          error
 }
 
 // failureCount counts the missing objects whose last download ended in one class of failure, and keeps the latest
@@ -123,24 +123,24 @@ type failureCount struct {
 
 // missingObject is the download state of an object that must be kept but is not local.
 type missingObject struct {
-	countedIn     *failureCount // the count that includes this object; nil until a download fails
-	isDownloading bool          // the retention worker has started a download
-	backoffCount  int           // backoffs so far
-	nextAttempt   time.Time     // the earliest time of the next download
-	wasListed     bool
-	listedSize    int64 // the object's size in the last listing
+	failureCounter *failureCount // the count that includes this object; nil until a download fails
+	isDownloading  bool          // the retention worker has started a download
+	backoffCount   int           // backoffs so far
+	nextAttempt    time.Time     // the earliest time of the next download
+	wasListed      bool
+	listedSize     int64 // the object's size in the last listing
 }
 
 // clearFailure removes the object from the failureCount that includes it, if any.
 func (a *missingObject) clearFailure() {
-	if a.countedIn == nil {
+	if a.failureCounter == nil {
 		return
 	}
-	a.countedIn.count--
-	if a.countedIn.count == 0 {
-		a.countedIn.lastErr = nil
+	a.failureCounter.count--
+	if a.failureCounter.count == 0 {
+		a.failureCounter.lastErr = nil
 	}
-	a.countedIn = nil
+	a.failureCounter = nil
 }
 
 func newRetentionWorker(m *Mirror, retention Retention) *retentionWorker {
@@ -183,19 +183,19 @@ func (k *retentionWorker) recordFailure(path objectstore.Path, err error) {
 	k.update(path, func(a *missingObject) {
 		now := k.m.options.Clock.Now()
 		a.clearFailure()
-		a.countedIn = &k.failing
+		a.failureCounter = &k.failingDownloads
 		switch {
 		case k.isPermanentRefusal(err):
-			a.countedIn = &k.refused
+			a.failureCounter = &k.refusedDownloads
 			a.nextAttempt = now.Add(k.m.options.RemoteScanInterval)
 		case errors.Is(err, download.ErrDamagedRemote):
-			a.nextAttempt = now.Add(remoteDamagePause)
+			a.nextAttempt = now.Add(corruptObjectRetryDelay)
 		case !now.Before(a.nextAttempt):
 			a.nextAttempt = now.Add(retentionBackoff.Bound(a.backoffCount))
 			a.backoffCount++
 		}
-		a.countedIn.count++
-		a.countedIn.lastErr = k.m.wrapError("fetch", path, err)
+		a.failureCounter.count++
+		a.failureCounter.lastErr = k.m.wrapError("fetch", path, err)
 	})
 }
 
@@ -264,9 +264,9 @@ func (k *retentionWorker) warmth() Warmth {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return Warmth{
-		Listed: k.hasListed, Missing: len(k.missing) - k.refused.count,
-		Failing: k.failing.count, Err: cmp.Or(k.listErr, k.failing.lastErr),
-		Unmirrorable: k.refused.count, Refusal: k.refused.lastErr,
+		Listed: k.hasListed, Missing: len(k.missing) - k.refusedDownloads.count,
+		Failing: k.failingDownloads.count, Err: cmp.Or(k.listErr, k.failingDownloads.lastErr),
+		Unmirrorable: k.refusedDownloads.count, Refusal: k.refusedDownloads.lastErr,
 	}
 }
 

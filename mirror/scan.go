@@ -116,7 +116,7 @@ func (s *scanner) scan(ctx context.Context, retry *source.Retrier, listed map[*l
 			errs = errors.Join(errs, err)
 		}
 	}
-	if m.options.ScanAcrossFolders && !m.refusesOffsets.Load() && len(copies) > 0 {
+	if m.options.ScanAcrossFolders && !m.remoteRejectsListOffsets.Load() && len(copies) > 0 {
 		var unconfirmed []scannedCopy
 		unconfirmed, copies = s.compareAcrossFolders(ctx, copies)
 		checkAll(unconfirmed, nil)
@@ -248,7 +248,7 @@ func (s *scanner) checkWithHead(ctx context.Context, x scannedCopy, found *scanF
 	case err == nil && !x.differsFrom(&object):
 		m.local.Index.SetTrust(x.entry, local.Trusted)
 	case err == nil, x.isListedAsOtherVersion && ctx.Err() == nil:
-		idle := m.queues.IsIdle(x.path) // on a busy path, a download could cancel a waiting eviction
+		idle := m.pathQueues.IsIdle(x.path) // on a busy path, a download could cancel a waiting eviction
 		if m.discard(x.path, overwrittenReason(x.entry)).hadCopy && idle {
 			found.addRefetch(m.downloads.Launch(x.path, download.Request{Background: true, Detached: true}))
 		}
@@ -270,7 +270,7 @@ func (s *scanner) remove(paths []objectstore.Path) int {
 	var removed atomic.Int64
 	for _, path := range paths {
 		wg.Add(1)
-		s.m.evictions.enqueue(path, &eviction{onlyIfNoEntry: true, onDone: func(did bool, _ error) {
+		s.m.evictions.enqueue(path, &eviction{skipsIfIndexed: true, onDone: func(did bool, _ error) {
 			defer wg.Done()
 			if did {
 				removed.Add(1)
@@ -296,7 +296,7 @@ func (s *scanner) compareFolder(ctx context.Context, parent string, copies []sca
 	if parent != "" {
 		parent += "/"
 	}
-	unconfirmed, rest, err := s.compare(ctx, objectstore.ListOptions{Prefix: parent}, copies)
+	unconfirmed, rest, err := s.compareWithListing(ctx, objectstore.ListOptions{Prefix: parent}, copies)
 	if errors.Is(err, objectstore.ErrPermissionDenied) {
 		return append(unconfirmed, rest...), nil
 	}
@@ -312,14 +312,14 @@ func (s *scanner) compareAcrossFolders(ctx context.Context, copies []scannedCopy
 		prefix = prefix[:len(prefix)-1]
 	}
 	prefix = prefix[:strings.LastIndexByte(prefix, '/')+1]
-	options := objectstore.ListOptions{Prefix: prefix, Extensions: objectstore.WithExtension(objectstore.Extensions{}, needsOffset{})}
-	unconfirmed, rest, _ = s.compare(ctx, options, copies)
+	options := objectstore.ListOptions{Prefix: prefix, Extensions: objectstore.WithExtension(objectstore.Extensions{}, requireListOffset{})}
+	unconfirmed, rest, _ = s.compareWithListing(ctx, options, copies)
 	return unconfirmed, rest
 }
 
-// compare merges the sorted copies with a listing, and returns the copies that the listing does not confirm. After
+// compareWithListing merges the sorted copies with a listing, and returns the copies that the listing does not confirm. After
 // an error, rest has the copies that were not reached.
-func (s *scanner) compare(ctx context.Context, options objectstore.ListOptions, copies []scannedCopy) (unconfirmed, rest []scannedCopy, err error) {
+func (s *scanner) compareWithListing(ctx context.Context, options objectstore.ListOptions, copies []scannedCopy) (unconfirmed, rest []scannedCopy, err error) {
 	report := func(x scannedCopy, listed *objectstore.ObjectMeta) {
 		x.isListedAsOtherVersion = listed != nil && x.differsFrom(listed)
 		if !s.m.updateTrustFromListing(x, listed) {
@@ -373,7 +373,7 @@ func (s *scanner) listFrom(ctx context.Context, options objectstore.ListOptions,
 			return nil, nil
 		}
 		maySkipAhead := others >= listPageSize
-		if s.m.options.ScanAcrossFolders && !s.m.refusesOffsets.Load() {
+		if s.m.options.ScanAcrossFolders && !s.m.remoteRejectsListOffsets.Load() {
 			maySkipAhead = count%listPageSize == 0 // at a page boundary, a new listing costs the same as the next page
 		}
 		if maySkipAhead && next > 0 && offsetJustBefore(copies[next].path) > string(object.Path) {

@@ -28,37 +28,37 @@ import (
 //   - A copy is unconfirmed if the scan's listing lacks its object. With Options.ConfirmRecovered, every copy that
 //     Open finds starts as unconfirmed.
 //   - A copy is suspect if the scan's listing shows another version, while a failed write may still be applied, or
-//     if Open has found a marker file (see staleMarker).
+//     if Open has found a marker file (see staleMarkerFile).
 
 const (
-	// maxConcurrentConfirms is how many HEADs one call of Mirror.Compare sends at a time.
-	maxConcurrentConfirms = 16
-	// confirmTimeout is how long a read waits for the remote to confirm an unconfirmed copy. After a timeout or
-	// another transient error, reads skip the confirmation for confirmPause, so that copies stay usable during an
+	// maxConcurrentFreshnessChecks is how many HEADs one call of Mirror.Compare sends at a time.
+	maxConcurrentFreshnessChecks = 16
+	// freshnessCheckTimeout is how long a read waits for the remote to confirm an unconfirmed copy. After a timeout or
+	// another transient error, reads skip the confirmation for freshnessCheckPause, so that copies stay usable during an
 	// outage.
-	confirmTimeout = 2 * time.Second
-	confirmPause   = 10 * time.Second
+	freshnessCheckTimeout = 2 * time.Second
+	freshnessCheckPause   = 10 * time.Second
 )
 
 func (m *Mirror) isImmutable(path objectstore.Path) bool {
 	return m.options.Immutable != nil && m.options.Immutable(path)
 }
 
-// needsConfirmation reports whether Options.ConfirmRecovered applies to path: the option is set, and the path is
+// needsFreshnessCheck reports whether Options.ConfirmRecovered applies to path: the option is set, and the path is
 // not immutable.
-func (m *Mirror) needsConfirmation(path objectstore.Path) bool {
+func (m *Mirror) needsFreshnessCheck(path objectstore.Path) bool {
 	return m.options.ConfirmRecovered && !m.isImmutable(path)
 }
 
-// comparingRemote wraps the remote for reads. It compares each response with the path's local copy and draft, and
+// staleCheckingRemote wraps the remote for reads. It compares each response with the path's local copy and draft, and
 // drops them if they are stale.
-type comparingRemote struct {
+type staleCheckingRemote struct {
 	objectstore.Store
 	m *Mirror
 }
 
 // Get implements objectstore.Store.
-func (w comparingRemote) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (w staleCheckingRemote) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	m := w.m
 	before := m.local.Index.Get(path)
 	result, err := w.Store.Get(ctx, path, options)
@@ -81,14 +81,14 @@ func (w comparingRemote) Get(ctx context.Context, path objectstore.Path, options
 	}
 	if d != nil {
 		version, ok := d.Version()
-		if ok && errorRefutesVersion(err, options, version) {
+		if ok && errorProvesVersionStale(err, options, version) {
 			d.Retire()
 		}
 	}
 	// Judge only the copy that existed before the call. A copy installed since then may be newer than the error
 	// response.
 	switch {
-	case before == nil || !errorRefutesVersion(err, options, before.Meta(path)):
+	case before == nil || !errorProvesVersionStale(err, options, before.Meta(path)):
 	case !errors.Is(err, objectstore.ErrNotFound):
 		m.discard(path, overwrittenReason(before))
 	default:
@@ -97,9 +97,9 @@ func (w comparingRemote) Get(ctx context.Context, path objectstore.Path, options
 	return nil, err
 }
 
-// errorRefutesVersion reports whether err, from a Get with these options, proves that version is not the remote's
+// errorProvesVersionStale reports whether err, from a Get with these options, proves that version is not the remote's
 // current version.
-func errorRefutesVersion(err error, options *objectstore.GetOptions, version objectstore.ObjectMeta) bool {
+func errorProvesVersionStale(err error, options *objectstore.GetOptions, version objectstore.ObjectMeta) bool {
 	switch {
 	case errors.Is(err, objectstore.ErrPrecondition):
 		return options.IfMatch != "" && objectstore.MatchETag(options.IfMatch, version.ETag)
@@ -111,26 +111,26 @@ func errorRefutesVersion(err error, options *objectstore.GetOptions, version obj
 
 // headAndCompare sends a HEAD for path, and drops a local copy or draft that differs from the response.
 func (m *Mirror) headAndCompare(ctx context.Context, path objectstore.Path) (*objectstore.GetResult, error) {
-	return source.Head(ctx, m.comparingRemote, path, objectstore.Extensions{}, m.options.StallTimeout)
+	return source.Head(ctx, m.staleCheckingRemote, path, objectstore.Extensions{}, m.options.StallTimeout)
 }
 
-// confirmWithTimeout calls [Mirror.Confirm], and fails if the remote does not respond within limit.
-func (m *Mirror) confirmWithTimeout(ctx context.Context, path objectstore.Path, extensions objectstore.Extensions, limit time.Duration) error {
+// checkFreshnessWithTimeout calls [Mirror.Confirm], and fails if the remote does not respond within limit.
+func (m *Mirror) checkFreshnessWithTimeout(ctx context.Context, path objectstore.Path, extensions objectstore.Extensions, limit time.Duration) error {
 	call := source.WithStallTimeout(ctx, limit)
 	defer call.Stop()
 	_, err := m.Confirm(call, path, &objectstore.GetOptions{Extensions: extensions})
 	return source.WrapStallError(call, err)
 }
 
-// confirmBeforeRead sends a HEAD for a copy that is not trusted, and drops the copy if it is stale. It returns
+// checkFreshnessBeforeRead sends a HEAD for a copy that is not trusted, and drops the copy if it is stale. It returns
 // false if a suspect copy could not be confirmed, so that the read must go to the remote.
-func (m *Mirror) confirmBeforeRead(ctx context.Context, path objectstore.Path) bool {
+func (m *Mirror) checkFreshnessBeforeRead(ctx context.Context, path objectstore.Path) bool {
 	trust, clock := m.local.Index.TrustOf(path), m.options.Clock
-	pausedUntil := m.confirmPausedUntil.Load()
+	pausedUntil := m.freshnessChecksPausedUntil.Load()
 	if trust == local.Unconfirmed && (pausedUntil == nil || !clock.Now().Before(*pausedUntil)) {
-		err := m.confirmWithTimeout(ctx, path, objectstore.Extensions{}, confirmTimeout)
+		err := m.checkFreshnessWithTimeout(ctx, path, objectstore.Extensions{}, freshnessCheckTimeout)
 		if objectstore.IsTransient(err) && ctx.Err() == nil {
-			m.confirmPausedUntil.Store(new(clock.Now().Add(confirmPause)))
+			m.freshnessChecksPausedUntil.Store(new(clock.Now().Add(freshnessCheckPause)))
 		}
 		trust = m.local.Index.TrustOf(path) // the scan may have changed the trust level meanwhile
 	}
@@ -138,7 +138,7 @@ func (m *Mirror) confirmBeforeRead(ctx context.Context, path objectstore.Path) b
 		return true
 	}
 	once := objectstore.WithExtension(objectstore.Extensions{}, retry.Once{}) // the read has its own retries
-	return m.confirmWithTimeout(ctx, path, once, m.options.StallTimeout) == nil
+	return m.checkFreshnessWithTimeout(ctx, path, once, m.options.StallTimeout) == nil
 }
 
 // Compare checks local copies and downloads against object metadata that the caller got from the remote without the
@@ -162,7 +162,7 @@ func (m *Mirror) Compare(ctx context.Context, objects ...objectstore.ObjectMeta)
 		}
 		if heads == nil {
 			heads = new(errgroup.Group)
-			heads.SetLimit(maxConcurrentConfirms)
+			heads.SetLimit(maxConcurrentFreshnessChecks)
 		}
 		heads.Go(func() error {
 			if _, err := m.headAndCompare(ctx, object.Path); !isNilOrNotFound(err) && ctx.Err() == nil {
@@ -222,7 +222,7 @@ func (m *Mirror) Confirm(ctx context.Context, path objectstore.Path, options *ob
 	}
 	options = cmp.Or(options, &objectstore.GetOptions{})
 	e, trust := m.local.Index.Get(path), m.local.Index.TrustOf(path)
-	now, err := m.comparingRemote.Get(ctx, path, &objectstore.GetOptions{
+	now, err := m.staleCheckingRemote.Get(ctx, path, &objectstore.GetOptions{
 		Head: true, Version: options.Version, Extensions: objectstore.WithExtension(options.Extensions, objectstore.AskChecksum{}),
 	})
 	if err == nil && e != nil && options.Version == "" && hasOutdatedMetadata(path, e, trust, now) {
@@ -241,12 +241,12 @@ type Confirmed struct{}
 func (m *Mirror) GetMissing(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	route, err := m.policy.ReadRoute(path, options)
 	streams := err == nil && route == ReadThrough && m.options.StreamMisses && !options.Head && !m.closed.Load()
-	if !streams || !m.isTrackedButCannotServe(path, options) {
+	if !streams || !m.hasOnlyUnusableLocalState(path, options) {
 		return nil, nil
 	}
 	addToCounter(&m.counters.ReadThroughs, 1)
 	if m.local.Contains(path) || options.Version != "" {
-		return m.comparingRemote.Get(ctx, path, options)
+		return m.staleCheckingRemote.Get(ctx, path, options)
 	}
 	x := streamedMiss{m: m, path: path, options: options, draft: m.drafts.Acquire(path)}
 	defer m.drafts.Release(x.draft)
@@ -256,9 +256,9 @@ func (m *Mirror) GetMissing(ctx context.Context, path objectstore.Path, options 
 	return x.fromRemote(ctx)
 }
 
-// isTrackedButCannotServe reports whether path has a copy, a draft or a queued operation, but none that can serve a
+// hasOnlyUnusableLocalState reports whether path has a copy, a draft or a queued operation, but none that can serve a
 // read with these options.
-func (m *Mirror) isTrackedButCannotServe(path objectstore.Path, options *objectstore.GetOptions) bool {
+func (m *Mirror) hasOnlyUnusableLocalState(path objectstore.Path, options *objectstore.GetOptions) bool {
 	d, e := m.drafts.Find(path), m.local.Index.Get(path)
 	switch {
 	case e != nil:
@@ -271,7 +271,7 @@ func (m *Mirror) isTrackedButCannotServe(path objectstore.Path, options *objects
 		available := coming || offered
 		return options.Version != "" || !available
 	}
-	return !m.queues.IsIdle(path)
+	return !m.pathQueues.IsIdle(path)
 }
 
 // hasOutdatedMetadata reports whether the copy e has the object's current bytes, but a different last-modified time
@@ -288,11 +288,11 @@ func hasOutdatedMetadata(path objectstore.Path, e *local.Entry, trust local.Trus
 // tryUpdateMetadata replaces the metadata of the copy e with the metadata in the response now. It does nothing if
 // the path is busy.
 func (m *Mirror) tryUpdateMetadata(ctx context.Context, path objectstore.Path, e *local.Entry, now *objectstore.GetResult) {
-	if !m.gate.enter() {
+	if !m.activeCalls.enter() {
 		return
 	}
-	defer m.gate.leave()
-	release, ok := m.queues.TryLock(path)
+	defer m.activeCalls.leave()
+	release, ok := m.pathQueues.TryLock(path)
 	if ok {
 		// Ignore a write error: the startup index still gets the new metadata.
 		m.updateMetadata(ctx, path, e, now, func(error) { release() })
@@ -325,10 +325,10 @@ func (m *Mirror) Refresh(ctx context.Context, path objectstore.Path) {
 // refreshMetadata updates the metadata of the local copy from a HEAD, under the path lock. It returns false if the
 // copy must be dropped instead.
 func (m *Mirror) refreshMetadata(ctx context.Context, path objectstore.Path) bool {
-	if !m.gate.enter() {
+	if !m.activeCalls.enter() {
 		return false
 	}
-	defer m.gate.leave()
+	defer m.activeCalls.leave()
 	release, err := m.lockPaths(ctx, order.Delete, path)
 	if err != nil {
 		return false

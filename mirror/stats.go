@@ -109,8 +109,8 @@ type counters struct {
 // addToCounter atomically adds n to a field of counters.
 func addToCounter(counter *int64, n int64) { atomic.AddInt64(counter, n) }
 
-// received adds n to the count of downloaded bytes.
-func (c *counters) received(n int64) { addToCounter(&c.DownloadedBytes, n) }
+// addDownloadedBytes adds n to the count of downloaded bytes.
+func (c *counters) addDownloadedBytes(n int64) { addToCounter(&c.DownloadedBytes, n) }
 
 // load returns a copy of the counters. Each field is read atomically, but the copy as a whole is not a consistent
 // snapshot.

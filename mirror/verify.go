@@ -20,11 +20,11 @@ import (
 // nil or an error: a [Local] for a damaged copy, or a [NotLocal] if the copy was removed meanwhile. It repairs
 // nothing. To repair a copy, evict and fetch its path, or read it with Options.Verify.
 func (m *Mirror) Verify(ctx context.Context) iter.Seq2[objectstore.Path, error] {
-	return m.checkEach(ctx, m.verify)
+	return m.checkEachCopy(ctx, m.verify)
 }
 
-// checkEach runs check on each local copy, in path order, and yields the results.
-func (m *Mirror) checkEach(ctx context.Context, check func(context.Context, objectstore.Path) error) iter.Seq2[objectstore.Path, error] {
+// checkEachCopy runs check on each local copy, in path order, and yields the results.
+func (m *Mirror) checkEachCopy(ctx context.Context, check func(context.Context, objectstore.Path) error) iter.Seq2[objectstore.Path, error] {
 	return func(yield func(objectstore.Path, error) bool) {
 		all := m.local.Index.All()
 		slices.SortFunc(all, func(a, b local.PathEntry) int { return strings.Compare(string(a.Path), string(b.Path)) })
@@ -133,14 +133,14 @@ func (m *Mirror) Doubt(path objectstore.Path) bool {
 // It yields a [Local] for a copy that differs. That error matches objectstore.ErrNotFound if the object was
 // deleted. Other errors of the remote do not mean that the copy is bad, and are yielded unchanged.
 func (m *Mirror) VerifyRemote(ctx context.Context) iter.Seq2[objectstore.Path, error] {
-	return m.checkEach(ctx, func(ctx context.Context, path objectstore.Path) error {
+	return m.checkEachCopy(ctx, func(ctx context.Context, path objectstore.Path) error {
 		e := m.local.Index.Get(path)
 		if e == nil {
 			return &NotLocal{path}
 		}
 		err := m.verify(ctx, path)
 		if err == nil {
-			err = m.compareBytes(ctx, path, e)
+			err = m.compareChecksumsWithRemote(ctx, path, e)
 		}
 		if err != nil && m.local.Index.Get(path) != e {
 			return &NotLocal{path}
@@ -149,8 +149,8 @@ func (m *Mirror) VerifyRemote(ctx context.Context) iter.Seq2[objectstore.Path, e
 	})
 }
 
-// compareBytes reads the object from the remote, and compares its block checksums with those of the local copy e.
-func (m *Mirror) compareBytes(ctx context.Context, path objectstore.Path, e *local.Entry) error {
+// compareChecksumsWithRemote reads the object from the remote, and compares its block checksums with those of the local copy e.
+func (m *Mirror) compareChecksumsWithRemote(ctx context.Context, path objectstore.Path, e *local.Entry) error {
 	const op = "compare the local copy"
 	ours, err := m.local.ReadBlockSums(ctx, path, e)
 	if err != nil {

@@ -303,13 +303,13 @@ func (t *writePathLock) release() {
 func (t *writePathLock) finish(ctx context.Context, install func(context.Context) error) error {
 	m, path := t.m, t.path
 	ctx = context.WithoutCancel(ctx) // canceling now would leave the write half done
-	if m.options.MaxCopyDelay == 0 || !m.gate.enter() {
+	if m.options.MaxCopyDelay == 0 || !m.activeCalls.enter() {
 		return install(ctx)
 	}
 	// The write may return before install ends, so hide the old draft and copy now. No later read may get the
 	// replaced version.
 	m.drafts.Retire(path)
-	m.droppedPaths.add(path)
+	m.staleOrDamagedPaths.add(path)
 	m.evictions.hideUnlessETag(path, "")
 
 	rest := &writePathLock{m, path, t.cleanups}
@@ -319,11 +319,11 @@ func (t *writePathLock) finish(ctx context.Context, install func(context.Context
 	done, detached := make(chan struct{}), make(chan struct{})
 	stopCopyTimer := m.local.Disk.StartCopyTimer(func() {
 		m.retention.trackMissing(path)
-		m.queues.OnContention(path, func() { cancelInstall(stall.ErrTooSlow) })
+		m.pathQueues.OnContention(path, func() { cancelInstall(stall.ErrTooSlow) })
 		close(detached)
 	})
 	go func() {
-		defer m.gate.leave()
+		defer m.activeCalls.leave()
 		defer cancelInstall(nil)
 		defer close(done)
 		defer rest.release()
@@ -360,7 +360,7 @@ func (t *writePathLock) dropCopy(ctx context.Context) {
 func (m *Mirror) afterAsyncInstall(ctx context.Context, path objectstore.Path, err error) {
 	// A response may have shown a newer version meanwhile, when there was no copy to drop. So the new copy needs a
 	// confirmation.
-	if m.needsConfirmation(path) {
+	if m.needsFreshnessCheck(path) {
 		m.local.Index.SetTrust(m.local.Index.Get(path), local.Unconfirmed)
 	}
 	if err != nil && ctx.Err() == nil {
@@ -402,26 +402,26 @@ func isDefiniteRefusal(err error) bool {
 	return false // even a failed dial may be a driver's second attempt, after the first was sent
 }
 
-// mayApplyLater reports whether the remote may still apply a write that ended with err, so that reads of path must
+// writeMayStillTakeEffect reports whether the remote may still apply a write that ended with err, so that reads of path must
 // allow for it. It is false for paths to which Options.ConfirmRecovered does not apply.
-func (m *Mirror) mayApplyLater(path objectstore.Path, err error) bool {
+func (m *Mirror) writeMayStillTakeEffect(path objectstore.Path, err error) bool {
 	pending := objectstore.MayTakeEffect(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, retry.ErrAmbiguous)
-	return m.needsConfirmation(path) && pending && !isDefiniteRefusal(err)
+	return m.needsFreshnessCheck(path) && pending && !isDefiniteRefusal(err)
 }
 
-// suspectIfMayApplyLater makes reads of path confirm their copy for lateWriteWindow, if the write or delete that
+// distrustCopyIfWritePending makes reads of path confirm their copy for lateWriteWindow, if the write or delete that
 // ended with err may still be applied.
-func (m *Mirror) suspectIfMayApplyLater(path objectstore.Path, err error) {
-	if m.mayApplyLater(path, err) {
+func (m *Mirror) distrustCopyIfWritePending(path objectstore.Path, err error) {
+	if m.writeMayStillTakeEffect(path, err) {
 		m.local.Index.SuspectUntil(path, m.options.Clock.Now().Add(lateWriteWindow))
 	}
 }
 
-// validETag returns the ETag that a local copy of path must have to be current, after a write ended with result and
+// expectedETagAfterWrite returns the ETag that a local copy of path must have to be current, after a write ended with result and
 // err. It returns "" if no copy can be trusted.
-func (m *Mirror) validETag(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) string {
+func (m *Mirror) expectedETagAfterWrite(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) string {
 	switch {
-	case err == nil && m.hasOlderAttributes(ctx, path, result.ETag):
+	case err == nil && m.mayHaveStaleAttributes(ctx, path, result.ETag):
 		return ""
 	case err == nil:
 		return result.ETag
@@ -436,9 +436,9 @@ func (m *Mirror) validETag(ctx context.Context, path objectstore.Path, result *o
 	return now.Meta.ETag
 }
 
-// hasOlderAttributes reports whether path has a local copy with this etag whose attributes may differ from the
+// mayHaveStaleAttributes reports whether path has a local copy with this etag whose attributes may differ from the
 // remote's. It asks with a HEAD, since the remote adds defaults to the attributes of a write.
-func (m *Mirror) hasOlderAttributes(ctx context.Context, path objectstore.Path, etag string) bool {
+func (m *Mirror) mayHaveStaleAttributes(ctx context.Context, path objectstore.Path, etag string) bool {
 	e := m.local.Index.Get(path)
 	if e == nil || !e.HasETag(etag) {
 		return false
@@ -452,14 +452,14 @@ func (m *Mirror) hasOlderAttributes(ctx context.Context, path objectstore.Path, 
 func (m *Mirror) afterFailedWrite(ctx context.Context, lock *writePathLock, mode objectstore.PutMode, err error) {
 	path := lock.path
 	e := m.local.Index.Get(path)
-	if mode == objectstore.Create && m.mayApplyLater(path, err) {
+	if mode == objectstore.Create && m.writeMayStillTakeEffect(path, err) {
 		// A create-only write cannot replace the object, unless another client has deleted the object first. So one
 		// confirmation is enough.
 		m.local.Index.SetTrust(e, local.Unconfirmed)
 		return
 	}
-	m.suspectIfMayApplyLater(path, err)
-	if e == nil || isDefiniteRefusal(err) || e.HasETag(m.validETag(ctx, path, nil, err)) {
+	m.distrustCopyIfWritePending(path, err)
+	if e == nil || isDefiniteRefusal(err) || e.HasETag(m.expectedETagAfterWrite(ctx, path, nil, err)) {
 		return
 	}
 	m.logger.Warn("dropping local copy after failed write", "path", path, "error", err)
@@ -470,21 +470,21 @@ func (m *Mirror) afterFailedWrite(ctx context.Context, lock *writePathLock, mode
 // path lock, and ended with result and err. Reads that begin after the call do not see such a copy. If ctx ends,
 // the call returns at once, and the removal continues in the background.
 func (m *Mirror) dropSupersededCopy(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) {
-	m.suspectIfMayApplyLater(path, err)
+	m.distrustCopyIfWritePending(path, err)
 	if isDefiniteRefusal(err) || !m.invalidateDraftAndCheckCopy(path) {
 		return
 	}
-	etag := m.validETag(ctx, path, result, err)
+	etag := m.expectedETagAfterWrite(ctx, path, result, err)
 	if e := m.local.Index.Get(path); e != nil && !e.HasETag(etag) {
 		m.logger.Warn("dropping local copy of overwritten object", "path", path, "error", err)
 	}
-	m.evictions.supersede(ctx, path, etag)
+	m.evictions.evictAfterWrite(ctx, path, etag)
 }
 
 // afterUnlockedWrite handles a mirrored write that went to the remote only, because its wait for the path lock
 // timed out. It drops the old copy, and downloads the new object in the background.
 func (m *Mirror) afterUnlockedWrite(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) {
-	m.droppedPaths.add(path)
+	m.staleOrDamagedPaths.add(path)
 	m.dropSupersededCopy(ctx, path, result, err)
 	m.retention.trackMissing(path)
 	if err == nil {
@@ -497,13 +497,13 @@ func (m *Mirror) afterUnlockedWrite(ctx context.Context, path objectstore.Path, 
 // objectstore.ErrPermissionDenied. If ctx ends, Invalidate returns at once, and the removal continues in the
 // background.
 func (m *Mirror) Invalidate(ctx context.Context, path objectstore.Path, err error) {
-	if isDefiniteRefusal(err) || !m.gate.enter() {
+	if isDefiniteRefusal(err) || !m.activeCalls.enter() {
 		return
 	}
-	defer m.gate.leave()
-	m.suspectIfMayApplyLater(path, err)
+	defer m.activeCalls.leave()
+	m.distrustCopyIfWritePending(path, err)
 	if m.invalidateDraftAndCheckCopy(path) {
-		m.evictions.supersede(ctx, path, "")
+		m.evictions.evictAfterWrite(ctx, path, "")
 	}
 	m.retention.trackMissing(path)
 }
@@ -526,7 +526,7 @@ func (m *Mirror) invalidateDraftAndCheckCopy(path objectstore.Path) bool {
 
 // hasNoCopyOrOperation reports whether path has neither a local copy nor a running or queued operation.
 func (m *Mirror) hasNoCopyOrOperation(path objectstore.Path) bool {
-	return m.queues.IsIdleAnd(path, func() bool { return !m.local.Contains(path) })
+	return m.pathQueues.IsIdleAnd(path, func() bool { return !m.local.Contains(path) })
 }
 
 // remoteUpload is a multipart upload that goes to the remote only. Its completion drops any superseded local copy.
@@ -587,10 +587,10 @@ func (m *Mirror) Delete(ctx context.Context, path objectstore.Path) error {
 // afterDelete updates the mirror's state after a remote delete that ended with err. With Options.MaxCopyDelay the
 // delete ran without the path lock, so afterDelete also drops the local copy.
 func (m *Mirror) afterDelete(ctx context.Context, path objectstore.Path, err error) {
-	m.suspectIfMayApplyLater(path, err)
+	m.distrustCopyIfWritePending(path, err)
 	if m.local.Disk.IsAsync() && m.invalidateDraftAndCheckCopy(path) {
-		m.droppedPaths.remove(path)
-		m.evictions.supersede(ctx, path, "")
+		m.staleOrDamagedPaths.remove(path)
+		m.evictions.evictAfterWrite(ctx, path, "")
 	}
 	if isNilOrNotFound(err) {
 		m.retention.recordDeleted(path)
@@ -623,7 +623,7 @@ func (m *Mirror) DeleteAll(ctx context.Context, paths iter.Seq[objectstore.Path]
 
 // deleteBatch deletes distinct paths, and yields the result for each. It returns false if yield does.
 func (m *Mirror) deleteBatch(ctx context.Context, paths []objectstore.Path, yield func(objectstore.Path, error) bool) bool {
-	errs := m.deleteTogether(ctx, paths)
+	errs := m.bulkDelete(ctx, paths)
 	for _, path := range paths {
 		if !yield(path, errs[path]) {
 			return false
@@ -632,9 +632,9 @@ func (m *Mirror) deleteBatch(ctx context.Context, paths []objectstore.Path, yiel
 	return true
 }
 
-// deleteTogether deletes distinct paths, and returns their errors by path. It may hold the locks of all paths, so
+// bulkDelete deletes distinct paths, and returns their errors by path. It may hold the locks of all paths, so
 // it collects the errors instead of yielding them to the caller's loop.
-func (m *Mirror) deleteTogether(ctx context.Context, paths []objectstore.Path) map[objectstore.Path]error {
+func (m *Mirror) bulkDelete(ctx context.Context, paths []objectstore.Path) map[objectstore.Path]error {
 	errs := map[objectstore.Path]error{}
 	failAll := func(err error) map[objectstore.Path]error {
 		for _, path := range paths {

@@ -496,7 +496,7 @@ func TestTheSweepCatchesPlantedBugs(t *testing.T) {
 	const reconcile = "../../internal/storage/container/reconcile.go"
 	for name, bug := range map[string]plant.Bug{
 		"the control records count what the index lacks": {File: reconcile, Right: "return c.positionAt(f, indexed)\n}", Wrong: "return c.control.wal, nil\n}"},
-		"a failed commit stays in the log":               {File: reconcile, Right: "erase = func() error { return c.eraseAfter(indexed) }", Wrong: "erase, _ = func() error { return nil }, indexed"},
+		"a failed commit stays in the log":               {File: reconcile, Right: "erase = func() error { return c.eraseFramesAfter(indexed) }", Wrong: "erase, _ = func() error { return nil }, indexed"},
 		"a file without a log is not flushed":            {File: reconcile, Right: "c.aux.hadUnclosedWriter || !c.aux.hasNoWAL", Wrong: "!c.aux.hasNoWAL"},
 		"recovery trusts the kernel's cache":             {File: reconcile, Right: "_ = c.syncWAL(f.file)", Wrong: "_ = f.file"},
 	} {
@@ -756,7 +756,7 @@ func (w *worker) pin(ctx context.Context) (err error) {
 	}
 	inside := make(chan error, 1)
 	go func() {
-		inside <- access.Engine(w.db).Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+		inside <- access.Engine(w.db).Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 			_, err := v.LastRevision()
 			inside <- err
 			<-ctx.Done()

@@ -275,7 +275,7 @@ func openSession(t *testing.T) *session {
 // chunkOf returns the row of a chunk.
 func chunkOf(t *testing.T, db *stardust.DB, digest stardust.Digest) (c catalog.Chunk) {
 	t.Helper()
-	err := access.Engine(db).Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) (err error) {
+	err := access.Engine(db).Catalog.Read(t.Context(), catalog.LatestRevision, func(v *catalog.View) (err error) {
 		var found bool
 		c, found, err = v.ChunkByDigest(digest)
 		if err == nil && !found {

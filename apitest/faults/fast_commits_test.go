@@ -289,9 +289,9 @@ func TestTheTestsOfFastCommitsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
 	const carried = "../../internal/storage/catalog/fast_commits.go"
 	for test, bug := range map[string]plant.Bug{
-		"TestSmallCommitsSurviveEveryPowerCut": {File: carried, Right: "copies != nil || t.unflushed", Wrong: "t.unflushed"},
+		"TestSmallCommitsSurviveEveryPowerCut": {File: carried, Right: "copies != nil || t.skipsFlush", Wrong: "t.skipsFlush"},
 		"TestAFailedFlushLosesNoFastCommit":    {File: carried, Right: "Flush(copies)", Wrong: "Flush(nil)"},
-		"TestAnEraseLeavesNoCarriedCopy":       {File: carried, Right: " && !t.changed.all", Wrong: ""},
+		"TestAnEraseLeavesNoCarriedCopy":       {File: carried, Right: " && !t.cacheInvalidation.all", Wrong: ""},
 	} {
 		t.Run(test, func(t *testing.T) { bug.Check(t, test) })
 	}

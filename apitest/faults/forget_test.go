@@ -49,11 +49,11 @@ func TestTheStepsCatchPlantedBugs(t *testing.T) {
 	need.Long(t)
 	const steps, confirm = "../../internal/db/engine/forget_steps.go", "../../internal/storage/catalog/forget_steps.go"
 	for name, bug := range map[string]plant.Bug{
-		"a new tag or pin is overlooked": {File: steps, Right: "!s.steps.Drops(pin.First, pin.Last)", Wrong: "true"},
+		"a new tag or pin is overlooked": {File: steps, Right: "!s.steps.DropsRevisionIn(pin.First, pin.Last)", Wrong: "true"},
 		"a new policy is overlooked":     {File: steps, Right: "policy != s.decision.Policy", Wrong: "policy < 0"},
 		"a scratch is overlooked":        {File: steps, Right: "adopted[row] || protected.has(row)", Wrong: "adopted[row]"},
 		"a new name is overlooked":       {File: confirm, Right: "!named && !isExempt(p.ID)", Wrong: "!isExempt(p.ID)"},
-		"a shared chunk is overlooked":   {File: confirm, Right: "s.usedSince.chunks[c.ID] || recent.chunks[c.ID] || ", Wrong: ""},
+		"a shared chunk is overlooked":   {File: confirm, Right: "s.usedSincePlanning.chunks[c.ID] || recent.chunks[c.ID] || ", Wrong: ""},
 		"another forget is overlooked":   {File: confirm, Right: "err == nil && generation != s.generation", Wrong: "generation.Count < 0"},
 	} {
 		t.Run(name, func(t *testing.T) { bug.Check(t, "TestActsBetweenTheStepsOfAForget") })

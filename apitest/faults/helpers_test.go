@@ -36,7 +36,7 @@ func hooked(hook container.Hook) *stardust.Options {
 
 // setPace makes the forgets of a holder take steps of about so many rows, and call a function before each.
 func setPace(db *stardust.DB, rows int, beforeStep func()) {
-	access.Engine(db).Pace = engine.Pace{StepRows: rows, BeforeStep: beforeStep}
+	access.Engine(db).ForgetPacing = engine.ForgetPacing{RowsPerStep: rows, BeforeStep: beforeStep}
 }
 
 // halves returns noise that compresses to about half its size.

@@ -158,7 +158,7 @@ func wantCanceledOrDone(ctx context.Context, t *testing.T, err error) {
 
 // wantWrites makes a write and an exclusive transaction. They fail behind a turn that is left over, and do not take it away.
 func wantWrites(t *testing.T, db *stardust.DB) {
-	tree := db.Tree().WithContext(commit.Unattended(t.Context()))
+	tree := db.Tree().WithContext(commit.WithBackgroundWrite(t.Context()))
 	kit.Must(t, errorOf(tree.WriteFile("after", []byte("a write"), nil)))
 	kit.Must(t, errorOf(tree.Exclusively(func(b *stardust.Batch) error { return b.Delete("after", nil) })))
 }
@@ -334,7 +334,7 @@ var longCalls = map[string]longCall{
 	}},
 	"check, within statements": {holderOnly: true, run: func(ctx context.Context, c caller) error {
 		var problems []error
-		err := access.Engine(c.db).Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+		err := access.Engine(c.db).Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 			return errorOf(v.Check(polled{ctx, c.step}, func(problem error) { problems = append(problems, problem) }))
 		})
 		if problems != nil {

@@ -87,7 +87,7 @@ func newArchive(t *testing.T, count int) *archive {
 		}
 	}
 	a := &archive{files: treeOf(t, db), payloads: make(map[stardust.Digest]bool), spans: make(map[stardust.Digest][]heap.Location)}
-	err = access.Engine(db).Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) error {
+	err = access.Engine(db).Catalog.Read(t.Context(), catalog.LatestRevision, func(v *catalog.View) error {
 		return v.Transactions(0, func(tr *catalog.Transaction) bool {
 			for _, f := range tr.Facts {
 				if f.Value.Kind == catalog.DigestValue {
@@ -109,7 +109,7 @@ func newArchive(t *testing.T, count int) *archive {
 			a.spans[d] = append(a.spans[d], payload.RecordLocation(&row))
 		}
 	}
-	for _, e := range access.Engine(db).Container.Reserved() {
+	for _, e := range access.Engine(db).Container.ReservedRanges() {
 		a.pages = append(a.pages, [2]int64{e.Offset, e.End()})
 	}
 	if err := db.Close(); err != nil {
@@ -123,7 +123,7 @@ func newArchive(t *testing.T, count int) *archive {
 
 func chunkRow(t *testing.T, db *stardust.DB, d stardust.Digest) (c catalog.Chunk) {
 	t.Helper()
-	err := access.Engine(db).Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) (err error) {
+	err := access.Engine(db).Catalog.Read(t.Context(), catalog.LatestRevision, func(v *catalog.View) (err error) {
 		c, _, err = v.ChunkByDigest(d)
 		return err
 	})
@@ -398,8 +398,8 @@ func TestSalvageReattachesWhatTheRootDoesNotReach(t *testing.T) {
 			[]catalog.Fact{catalog.Retract(outer, catalog.AttributeParent), catalog.Retract(outer, catalog.AttributeName)},
 			"lost+found/inner/leaf",
 		},
-		"a file as parent": {[]catalog.Fact{catalog.Int64(inner, catalog.AttributeParent, file)}, "lost+found/inner/leaf"},
-		"a loop":           {[]catalog.Fact{catalog.Int64(outer, catalog.AttributeParent, inner)}, "lost+found/outer/inner/leaf"},
+		"a file as parent": {[]catalog.Fact{catalog.IntFact(inner, catalog.AttributeParent, file)}, "lost+found/inner/leaf"},
+		"a loop":           {[]catalog.Fact{catalog.IntFact(outer, catalog.AttributeParent, inner)}, "lost+found/outer/inner/leaf"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := need.FastDir(t)
@@ -434,7 +434,7 @@ func TestSalvageReattachesWhatTheRootDoesNotReach(t *testing.T) {
 func stepUnchecked(facts []catalog.Fact) step {
 	return step{"unchecked commit", func(s *session) error {
 		_, err := access.Engine(s.db).Queue.Commit(context.Background(), commit.Write{Plan: func(p *commit.Plan) error {
-			return p.Replay(&catalog.Transaction{ID: p.Next(), Time: time.Unix(1, 0), Facts: facts})
+			return p.Replay(&catalog.Transaction{ID: p.NextID(), Time: time.Unix(1, 0), Facts: facts})
 		}})
 		return err
 	}}
@@ -458,7 +458,7 @@ func TestSalvageBringsBackNothingThatWasForgotten(t *testing.T) {
 	want, forgotten := treeOf(t, u.DB), u.atRest()
 	u.open(nil)
 	u.must(u.Compact(t.Context(), nil))
-	extent, compacted := access.Engine(u.DB).Container.Reserved()[1], u.atRest()
+	extent, compacted := access.Engine(u.DB).Container.ReservedRanges()[1], u.atRest()
 	earlier := bytes.Clone(compacted) // as earlier versions left it
 	end := pagesEnd(earlier)
 	copy(earlier[end:extent.End()], unforgotten[end:])
@@ -557,7 +557,7 @@ func TestSimulationOfSalvage(t *testing.T) {
 			wasBefore, earlier := treeOf(t, u.DB), u.atRest()
 			u.open(nil)
 			u.shuffle(random, 40, forgets, past)
-			want, extent, file := treeOf(t, u.DB), access.Engine(u.DB).Container.Reserved()[1], u.atRest()
+			want, extent, file := treeOf(t, u.DB), access.Engine(u.DB).Container.ReservedRanges()[1], u.atRest()
 			pages := min(extent.Size, pagesEnd(file)-firstPage) / container.PageSize
 			for trial := range 20 {
 				damaged, stale := bytes.Clone(file), trial%2 == 1
@@ -641,12 +641,12 @@ func (u *user) replayLog() error {
 		return err
 	}
 	defer to.Close()
-	return access.Engine(u.DB).Catalog.Read(u.Context(), catalog.Live, func(v *catalog.View) error {
+	return access.Engine(u.DB).Catalog.Read(u.Context(), catalog.LatestRevision, func(v *catalog.View) error {
 		return to.Write(u.Context(), func(tx *catalog.Tx) error {
 			var all []error
 			ok := func(err error) bool { all = append(all, err); return err == nil }
 			ok(v.Payloads(0, func(p *catalog.Payload) bool {
-				return ok(tx.Replay(nil, []catalog.Manifest{{Row: p.ID, Digest: p.Digest}}))
+				return ok(tx.InsertReplicatedContent(nil, []catalog.Manifest{{Row: p.ID, Digest: p.Digest}}))
 			}))
 			ok(v.Transactions(0, func(tr *catalog.Transaction) bool { return ok(tx.Apply(tr)) }))
 			return errors.Join(all...)

@@ -119,7 +119,7 @@ func TestTheLogReturnsToItsUsualSize(t *testing.T) {
 		kit.Must(t, err)
 		return info.Size()
 	}
-	err := access.Engine(l.db).Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) error {
+	err := access.Engine(l.db).Catalog.Read(t.Context(), catalog.LatestRevision, func(v *catalog.View) error {
 		_, err := v.LastRevision() // this read keeps the log from starting over
 		for logSize() <= usual {
 			l.overwrite(l.db)

@@ -71,7 +71,7 @@ func (d *database) knowingOwner(ctx context.Context) context.Context {
 	if d.background {
 		return ctx
 	}
-	return queue.WithOwner(ctx, func() bool {
+	return queue.WithTurnOwnerCheck(ctx, func() bool {
 		thread := d.owner.Load()
 		return thread != nil && *thread == thisThread()
 	})

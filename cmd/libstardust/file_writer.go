@@ -102,7 +102,7 @@ func (w *fileWriter) edit(offset int64, length int, call func() error) error {
 func (w *fileWriter) beginRewrite() (err error) {
 	if w.Size() > 0 {
 		name := rand.Text()
-		w.base = w.target.tree().WithContext(payload.Rewriting(w.ctx)).NewBatch(nil)
+		w.base = w.target.tree().WithContext(payload.WithRewrite(w.ctx)).NewBatch(nil)
 		_ = w.base.PutUpload(name, w.upload, nil) // the next call returns its error
 		w.written, err = w.base.OpenFile(name)
 	}

@@ -300,11 +300,11 @@ func makeReadable(ctx context.Context, e *env, file string) error {
 	read := func() error { return e.Read(ctx, file, nil, func(*open.Session) error { return nil }) }
 	err := read()
 	for range 2 { // its head promises one length, and its tables may need more
-		short, ok := errors.AsType[*container.ShortError](err)
+		short, ok := errors.AsType[*container.TruncatedError](err)
 		if !ok {
 			break
 		}
-		err = container.Lengthen(file, short.Want)
+		err = container.PadWithZeros(file, short.MinSize)
 		if err == nil {
 			err = read()
 		}

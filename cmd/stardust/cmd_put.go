@@ -431,7 +431,7 @@ func refuseOwn(s *open.Session, name string, stream io.Reader) io.Reader {
 
 // streamLimit returns how many bytes a stream may have, judging by its beginning.
 func streamLimit(s *open.Session, r *bufio.Reader) (int64, error) {
-	head, err := r.Peek(container.IdentityEnd)
+	head, err := r.Peek(container.IdentityPrefixSize)
 	if err != nil && err != io.EOF {
 		return 0, err
 	}

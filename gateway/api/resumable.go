@@ -42,7 +42,7 @@ func (h *Handler) addUploads() {
 	}
 	options := &staging.Options{Keep: h.options.KeepUploads, Logger: h.options.Logger}
 	if h.db != nil { // a handler without one still describes its routes
-		options.Cipher = h.db.Sealing().Files()
+		options.Cipher = h.db.Sealing().TempFileCipher()
 	}
 	area, err := staging.Open(h.options.Uploads, options)
 	if err == nil {

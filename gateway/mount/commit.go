@@ -123,7 +123,7 @@ func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Rea
 	defer cancel()
 	f.stopCommit = cancel
 	if f.draft.IsAppend() {
-		ctx = payload.Appending(ctx)
+		ctx = payload.WithAppend(ctx)
 	}
 	content := io.NewSectionReader(draftOf{f}, 0, f.draft.Size())
 	f.mu.Unlock()

@@ -263,7 +263,7 @@ func (f *file) truncate(request context.Context, size int64) error {
 // edit makes the draft. The caller holds mu.
 func (f *file) edit() error {
 	if f.draft == nil {
-		d, err := rewrite.New(f.view.drafts, f.view.db.Sealing().Files(), f.stored(), f.meta.size)
+		d, err := rewrite.New(f.view.drafts, f.view.db.Sealing().TempFileCipher(), f.stored(), f.meta.size)
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ const parallelUploads = 4
 // Payloads publishes in one database those of another's payloads that it lacks. It returns the ones that it
 // has left out for [ReasonExpired], and the errors of reads and commits.
 func Payloads(ctx context.Context, from, to *stardust.DB, digests []stardust.Digest) (expired map[stardust.Digest]bool, _ error) {
-	group, failed := errgroup.WithContext(commit.WithStamp(ctx, nil))
+	group, failed := errgroup.WithContext(commit.WithReplayMetadata(ctx, nil))
 	group.SetLimit(parallelUploads)
 	var mu sync.Mutex
 	expired = make(map[stardust.Digest]bool)

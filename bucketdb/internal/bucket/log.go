@@ -66,7 +66,7 @@ func (w *Writer) Next() *bucketformat.Batch {
 // Append writes a batch that was made by Next, and sets w.Last to it. It returns ErrNumberTaken, ErrTooLarge, or
 // the errors of [batchlog.Log.Append].
 func (w *Writer) Append(ctx context.Context, b *bucketformat.Batch) error {
-	if !b.After.Reaches(b.Before) { // every reader would reject such a batch as damaged
+	if !b.After.IsAtLeast(b.Before) { // every reader would reject such a batch as damaged
 		return fmt.Errorf("batch %d would end before it begins, and was not written", b.Number)
 	}
 	// The log keeps the older format, which all releases read, until a batch needs format 3.

@@ -55,7 +55,7 @@ func (b *Bucket) CheckEndNotLost(ctx context.Context, head *batchlog.Batch, snap
 		}
 		if s.Kind == SnapshotSpare { // a push may have sent the lost rows again, in fewer batches
 			end, err := b.snapshotPosition(ctx, s)
-			if err == nil && head.After.Reaches(end) {
+			if err == nil && head.After.IsAtLeast(end) {
 				continue
 			}
 			if err != nil && !errors.Is(err, damage.Err) {

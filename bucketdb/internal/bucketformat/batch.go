@@ -36,7 +36,7 @@ type Tip struct {
 // Fingerprint hashes a position and its tip. The result identifies a database state without revealing its rows.
 func Fingerprint(at replica.Position, tip *Tip) uint64 {
 	b := appendInt(appendPosition(nil, at), at.Forgets)
-	return catalog.ShortSum(sha256.Sum256(slices.Concat(b, tip.Record[:], tip.Chunk[:], tip.Payload[:], tip.Forget[:])))
+	return catalog.ShortHash(sha256.Sum256(slices.Concat(b, tip.Record[:], tip.Chunk[:], tip.Payload[:], tip.Forget[:])))
 }
 
 // Batch is one object of the bucket's log. It takes the database from position Before to position After.

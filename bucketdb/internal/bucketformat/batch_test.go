@@ -46,7 +46,7 @@ func example(t testing.TB) (*Batch, []byte) {
 			},
 			Records: []replica.Record{{ID: 9, Bytes: catalog.AppendRecord(nil, &catalog.Transaction{
 				ID: 9, Time: time.Unix(1_700_000_000, 0).UTC(),
-				Facts: []catalog.Fact{catalog.Int64(8, catalog.AttributeParent, 0), catalog.String(8, catalog.AttributeName, "a")},
+				Facts: []catalog.Fact{catalog.IntFact(8, catalog.AttributeParent, 0), catalog.TextFact(8, catalog.AttributeName, "a")},
 			})}},
 		},
 	}

@@ -23,7 +23,7 @@ import (
 func expiringLog() (first, second *Batch) {
 	file := func(id int64, content string) (replica.Chunk, replica.Payload, replica.Record) {
 		d, size := digest.Of([]byte(content)), int64(len(content))
-		facts := []catalog.Fact{catalog.Int64(2*id-1, catalog.AttributeParent, 0), catalog.Digest(2*id-1, catalog.AttributeDigest, d)}
+		facts := []catalog.Fact{catalog.IntFact(2*id-1, catalog.AttributeParent, 0), catalog.DigestFact(2*id-1, catalog.AttributeDigest, d)}
 		return replica.Chunk{Row: id, Digest: d, Size: size}, replica.Payload{Row: id, Digest: d, Size: size, Entries: []replica.ChunkRef{{Chunk: id, Size: size}}},
 			replica.Record{ID: 2 * id, Bytes: catalog.AppendRecord(nil, &catalog.Transaction{ID: 2 * id, Time: time.Unix(id, 0), Facts: facts})}
 	}
@@ -38,7 +38,7 @@ func expiringLog() (first, second *Batch) {
 	second.Base = Base{Number: 1, Snapshot: digest.Digest{9}, PackCount: 1}
 	second.Packs, second.Moves, second.RetiredPacks = []PackRef{{PackName{2}, 60}}, []Move{{2, Location{Offset: 4, StoredSize: 4}}}, []PackName{{1}}
 	second.Rows.Removal = &replica.Removal{
-		ID: second.Tip.Forget, Purge: true, Payloads: []int64{1}, Chunks: []int64{1}, Edits: []catalog.Edit{{Transaction: 2, Gone: true, Entities: []int64{1}}},
+		ID: second.Tip.Forget, Purge: true, Payloads: []int64{1}, Chunks: []int64{1}, Edits: []catalog.TransactionEdit{{Transaction: 2, IsDeleted: true, Entities: []int64{1}}},
 	}
 	return first, second
 }
@@ -127,7 +127,7 @@ func TestALargeStateTakesLittleMemory(t *testing.T) {
 		return int64(m.HeapAlloc)
 	}
 	before, s, name := live(), NewState(), strings.Repeat("n", 200)
-	var edits []catalog.Edit
+	var edits []catalog.TransactionEdit
 	for n := range int64(batches) {
 		b := &Batch{Packs: []PackRef{{PackName{1, byte(n)}, 1 << 20}}}
 		tr := &catalog.Transaction{ID: (n + 1) * (files + 1), Time: time.Unix(0, 0)}
@@ -137,10 +137,10 @@ func TestALargeStateTakesLittleMemory(t *testing.T) {
 			b.Rows.Chunks = append(b.Rows.Chunks, replica.Chunk{Row: row, Digest: d, Size: 1})
 			b.Locations = append(b.Locations, Location{Offset: 4 + i, StoredSize: 1})
 			b.Rows.Payloads = append(b.Rows.Payloads, replica.Payload{Row: row, Digest: d, Size: 1, Entries: []replica.ChunkRef{{Chunk: row, Size: 1}}})
-			tr.Facts = append(tr.Facts, catalog.String(row+n, catalog.AttributeName, name), catalog.Digest(row+n, catalog.AttributeDigest, d))
+			tr.Facts = append(tr.Facts, catalog.TextFact(row+n, catalog.AttributeName, name), catalog.DigestFact(row+n, catalog.AttributeDigest, d))
 		}
 		b.Rows.Records = []replica.Record{{ID: tr.ID, Bytes: catalog.AppendRecord(nil, tr)}}
-		edits = append(edits, catalog.Edit{Transaction: tr.ID, Entities: []int64{tr.Facts[0].Entity}})
+		edits = append(edits, catalog.TransactionEdit{Transaction: tr.ID, Entities: []int64{tr.Facts[0].Entity}})
 		if err := s.Apply(b); err != nil {
 			t.Fatal(err)
 		}

@@ -89,7 +89,7 @@ func (s *State) applyRemoval(r *replica.Removal) error {
 	s.payloads.remove(r.Payloads)
 	var gone []int64
 	for i := range r.Edits {
-		if e := &r.Edits[i]; e.Gone {
+		if e := &r.Edits[i]; e.IsDeleted {
 			gone = append(gone, e.Transaction)
 		} else if err := s.applyEdit(e); err != nil {
 			return err
@@ -101,7 +101,7 @@ func (s *State) applyRemoval(r *replica.Removal) error {
 }
 
 // applyEdit rewrites the facts of one transaction, as a forget prescribes.
-func (s *State) applyEdit(e *catalog.Edit) error {
+func (s *State) applyEdit(e *catalog.TransactionEdit) error {
 	row := s.records.index.find(e.Transaction)
 	if row == nil {
 		return corruptErrorf("it changes transaction %d, which is not there", e.Transaction)

@@ -147,10 +147,10 @@ func (t *spooledTable) compact() error {
 // file repeats these checks with whole digests.
 type digestSet []uint64
 
-func (s *digestSet) add(d digest.Digest) { *s = append(*s, catalog.ShortSum(d)) }
+func (s *digestSet) add(d digest.Digest) { *s = append(*s, catalog.ShortHash(d)) }
 
 // has reports whether the set contains d. The set must be sorted.
 func (s digestSet) has(d digest.Digest) bool {
-	_, found := slices.BinarySearch(s, catalog.ShortSum(d))
+	_, found := slices.BinarySearch(s, catalog.ShortHash(d))
 	return found
 }

@@ -27,12 +27,12 @@ type Tombstone struct {
 	Sum           digest.Digest
 	After         replica.Position
 	Fingerprint   uint64 // of the database state after the batch
-	LastRecordSum uint64 // catalog.ShortSum of the last transaction at position After
+	LastRecordSum uint64 // catalog.ShortHash of the last transaction at position After
 }
 
 // Tombstone returns the tombstone of the batch, whose digest is sum.
 func (b *Batch) Tombstone(sum digest.Digest) *Tombstone {
-	return &Tombstone{b.Number, sum, b.After, Fingerprint(b.After, &b.Tip), catalog.ShortSum(b.Tip.Record)}
+	return &Tombstone{b.Number, sum, b.After, Fingerprint(b.After, &b.Tip), catalog.ShortHash(b.Tip.Record)}
 }
 
 // Encode returns the object's bytes, which are valid only in the database of that identity.

@@ -28,7 +28,7 @@ func (v *Inventory) add(path objectstore.Path, size int64) {
 	if name, ok := bucket.ParsePackPath(path); ok {
 		v.Time = max(v.Time, bucket.PackTimestamp(name))
 	}
-	v.Sum += catalog.ShortSum(sha256.Sum256(fmt.Appendf(nil, "%s %d", path, size)))
+	v.Sum += catalog.ShortHash(sha256.Sum256(fmt.Appendf(nil, "%s %d", path, size)))
 }
 
 // AddBatch adds to the inventory the packs of a batch that was just written.
@@ -55,9 +55,9 @@ func Audit(ctx context.Context, b *bucket.Bucket, head *batchlog.Batch, bookmark
 	if err != nil {
 		return now, err
 	}
-	now, then := inventoryOf(listed, math.MaxInt64), inventoryOf(listed, bookmark.PackTime)
+	now, then := inventoryOf(listed, math.MaxInt64), inventoryOf(listed, bookmark.PacksCheckedAt)
 	since := head.Base.Number
-	if then == (Inventory{bookmark.PackTime, bookmark.PackSum}) && since < bookmark.Batch && bookmark.Batch <= head.Number {
+	if then == (Inventory{bookmark.PacksCheckedAt, bookmark.PacksHash}) && since < bookmark.Batch && bookmark.Batch <= head.Number {
 		since = bookmark.Batch
 	}
 	if there, err := areNeededObjectsListed(ctx, b, head, since, listed); err != nil || there {

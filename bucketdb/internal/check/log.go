@@ -220,7 +220,7 @@ func (c *checker) checkEndOfLog(ctx context.Context) error {
 			return err
 		}
 		c.LostEnd = state.Position
-		if state.Position.Reaches(c.State.Position.WithoutChunks()) {
+		if state.Position.IsAtLeast(c.State.Position.WithoutChunks()) {
 			c.State, c.IsLogIntact, c.LacksRows = state, false, false
 			c.IsGapless = true
 		}
@@ -253,7 +253,7 @@ func (c *checker) batchFromBundle(ctx context.Context, n int64) *batchlog.Batch 
 func (c *checker) applyBatch(ctx context.Context, l *batchlog.Batch) error {
 	s := c.State
 	if r := l.Rows.Removal; r != nil && !c.IsLogIntact { // the transactions that the removal edits may be lost
-		r.Edits = slices.DeleteFunc(r.Edits, func(e catalog.Edit) bool { return !s.HasRecord(e.Transaction) })
+		r.Edits = slices.DeleteFunc(r.Edits, func(e catalog.TransactionEdit) bool { return !s.HasRecord(e.Transaction) })
 	}
 	follows := s.Position == l.Before || l.AbandonsChunks && !c.LacksRows
 	err := s.ApplyBatch(ctx, l)

@@ -17,8 +17,9 @@ import (
 	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
-// Bulk implements payload.BulkUpstream. It is false for a file that has all content, or fetches whole packs anyway.
-func (r chunkSource) Bulk() bool { return r.f.keep != KeepAll && r.f.keep != KeepPacks }
+// PrefersBulkReads implements payload.BulkUpstream. It is false for a file that has all content, or fetches whole
+// packs anyway.
+func (r chunkSource) PrefersBulkReads() bool { return r.f.keep != KeepAll && r.f.keep != KeepPacks }
 
 // ReadAll implements payload.BulkUpstream.
 func (r chunkSource) ReadAll(ctx context.Context, chunks []*payload.ChunkRequest) {

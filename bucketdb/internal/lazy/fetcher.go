@@ -185,18 +185,18 @@ func (f *Fetcher) decompressor() (c *bucketformat.Compressor, err error) {
 // chunkSource adapts a Fetcher to payload.Upstream and payload.BulkUpstream.
 type chunkSource struct{ f *Fetcher }
 
-// Used implements payload.Upstream.
-func (r chunkSource) Used(chunk int64) { r.f.keeper.Used(chunk) }
+// ReportUse implements payload.Upstream.
+func (r chunkSource) ReportUse(chunk int64) { r.f.keeper.ReportUse(chunk) }
 
-// Expect implements payload.Upstream.
-func (r chunkSource) Expect(ctx context.Context, chunks []replica.ChunkRef) {
+// HintReads implements payload.Upstream.
+func (r chunkSource) HintReads(ctx context.Context, chunks []replica.ChunkRef) {
 	f := r.f
 	if f.keep == KeepAll || f.isFetchedOrInFlight(chunks[0].Chunk) {
 		return
 	}
 	// Most chunks are local. If the first chunk is, skip prefetching: the others are fetched when they are read.
 	first, err := f.file.Whereabouts(ctx, chunks[:1])
-	if err != nil || first[0].Chunk.Local() {
+	if err != nil || first[0].Chunk.IsLocal() {
 		return // the actual read will report any error
 	}
 	there, err := f.lookUpLocations(ctx, chunks)
@@ -244,7 +244,7 @@ func (f *Fetcher) read(ctx context.Context, c *catalog.Chunk, from *replica.Pack
 			return nil, fileError{err}
 		}
 		now := &there[0]
-		if now.Chunk.Local() && now.Chunk.Offset != c.Offset && f.file.ReadRecord(ctx, &now.Chunk, data) == nil {
+		if now.Chunk.IsLocal() && now.Chunk.Offset != c.Offset && f.file.ReadRecord(ctx, &now.Chunk, data) == nil {
 			return nil, nil // the chunk was stored in the file meanwhile
 		}
 		if now.Chunk.Digest != c.Digest {

@@ -88,7 +88,7 @@ func (f *Fetcher) startFetchLocked(candidates []replica.Whereabouts) {
 	var some []replica.Whereabouts
 	for i := range candidates {
 		w := &candidates[i]
-		if _, flying := f.flights[w.Chunk.ID]; !flying && (i == 0 || !w.Chunk.Local()) && !f.keeper.Has(w.Chunk.ID) {
+		if _, flying := f.flights[w.Chunk.ID]; !flying && (i == 0 || !w.Chunk.IsLocal()) && !f.keeper.Has(w.Chunk.ID) {
 			some = append(some, *w)
 		}
 	}

@@ -164,7 +164,7 @@ func appendLocation(runs []replica.PackLocations, c *bucketformat.Chunk, packSiz
 }
 
 func packEntryOf(c *bucketformat.Chunk) replica.PackEntry {
-	return replica.PackEntry{Chunk: c.Row, Offset: c.Offset, Stored: c.StoredSize, Codec: byte(c.Codec)}
+	return replica.PackEntry{Chunk: c.Row, Offset: c.Offset, StoredSize: c.StoredSize, Codec: byte(c.Codec)}
 }
 
 // Locator returns a function that looks up the location of a file's chunk in state s.
@@ -266,7 +266,7 @@ func toLocatedChunk(w *replica.Whereabouts) bucketformat.Chunk {
 	at, _ := w.Locations.Find(w.Chunk.ID)
 	return bucketformat.Chunk{
 		Chunk: replica.Chunk{Row: w.Chunk.ID, Digest: w.Chunk.Digest, Size: w.Chunk.Size},
-		Pack:  w.Locations.Pack, Offset: at.Offset, StoredSize: at.Stored, Codec: bucketformat.Codec(at.Codec),
+		Pack:  w.Locations.Pack, Offset: at.Offset, StoredSize: at.StoredSize, Codec: bucketformat.Codec(at.Codec),
 	}
 }
 

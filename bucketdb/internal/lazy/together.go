@@ -40,7 +40,7 @@ func chunksForOneRead(candidates []replica.Whereabouts) (near []locatedChunk) {
 	begin := slices.IndexFunc(near, func(l locatedChunk) bool { return l.isFirst })
 	end := begin + 1
 	fits := func(from, to int) bool {
-		return near[to].entry.Offset+near[to].entry.Stored-near[from].entry.Offset <= maxRequestSize
+		return near[to].entry.Offset+near[to].entry.StoredSize-near[from].entry.Offset <= maxRequestSize
 	}
 	for end < len(near) && near[end].entry.Offset-near[end-1].end() <= bucket.MaxReadGap && fits(begin, end) {
 		end++
@@ -51,7 +51,7 @@ func chunksForOneRead(candidates []replica.Whereabouts) (near []locatedChunk) {
 	return near[begin:end]
 }
 
-func (l *locatedChunk) end() int64 { return l.entry.Offset + l.entry.Stored }
+func (l *locatedChunk) end() int64 { return l.entry.Offset + l.entry.StoredSize }
 
 // packReadOf returns the ranged GET for the chunks that chunksForOneRead selected.
 func packReadOf(near []locatedChunk) bucket.PackRead {

@@ -133,7 +133,7 @@ func (c *comparison) lastMatchingCommit(ctx context.Context, common int64, parts
 // forgotFactsAbout reports whether the file's transaction with id t.ID had facts about all the entities in t, until
 // a forget in the file's journal removed those facts.
 func (c *comparison) forgotFactsAbout(ctx context.Context, t *catalog.Transaction) (_ bool, err error) {
-	var edits []catalog.Edit
+	var edits []catalog.TransactionEdit
 	sort.Search(int(c.filePosition.Forgets), func(forgets int) bool { // find the oldest forget that the journal still covers
 		removal, failed := c.file.RemovalSince(ctx, replica.Position{Transaction: t.ID, Forgets: int64(forgets)})
 		err = cmp.Or(err, failed)
@@ -220,7 +220,7 @@ func (c *comparison) isCommonExact(ctx context.Context, common int64) (bool, err
 	if c.filePosition.Forgets > end.Forgets {
 		end.Payload = 0 // a pull that stops at a revision may end before payloads that were forgotten
 	}
-	if !c.filePosition.Reaches(end) {
+	if !c.filePosition.IsAtLeast(end) {
 		return true, nil
 	}
 	if had, err := c.hadCommit(ctx, next); err != nil || had {

@@ -98,7 +98,7 @@ func TipOf(ctx context.Context, file File, at replica.Position) (tip bucketforma
 // BookmarkOf returns the file's record of the last state that it shared with a remote, or the zero value.
 func BookmarkOf(file File, remote uint64) replica.Bookmark {
 	all, _ := file.Bookmarks() // on an error, the caller falls back on other proof
-	if i := slices.IndexFunc(all, func(b replica.Bookmark) bool { return b.Remote == remote }); i >= 0 {
+	if i := slices.IndexFunc(all, func(b replica.Bookmark) bool { return b.RemoteID == remote }); i >= 0 {
 		return all[i]
 	}
 	return replica.Bookmark{}

@@ -129,7 +129,7 @@ func (c *comparison) hadReferenceAfter(ctx context.Context, rows replica.Reader,
 	if err := cmp.Or(errPayloads, errRecords); err != nil || last.ID == 0 {
 		return false, err
 	}
-	return c.file.HadRecord(ctx, last.ID, catalog.ShortSum(digest.Of(last.Bytes)))
+	return c.file.HadRecord(ctx, last.ID, catalog.ShortHash(digest.Of(last.Bytes)))
 }
 
 // dropReferenced deletes from rowOf the payloads that the transactions in rows refer to, up to transaction last. It

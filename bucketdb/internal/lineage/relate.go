@@ -92,7 +92,7 @@ func (c *comparison) isAhead(ctx context.Context, _ *Relation) (bool, error) {
 // Rule 6: only then may the file send what follows that state. The proof is the file's own rows, a bookmark or its
 // journal, and never a row that the file lacks.
 func (c *comparison) fileHadState(ctx context.Context, l *batchlog.Batch) (bool, error) {
-	if !c.filePosition.Reaches(l.After) {
+	if !c.filePosition.IsAtLeast(l.After) {
 		return false, nil
 	}
 	proved, err := HadTip(ctx, c.file, c.filePosition, l)
@@ -108,7 +108,7 @@ func (c *comparison) fileHadState(ctx context.Context, l *batchlog.Batch) (bool,
 // HadTip reports whether a file at position local has the same last transaction, chunk and payload as batch l. If
 // the file has run a forget since, a bookmark with the batch's fingerprint also counts.
 func HadTip(ctx context.Context, file File, local replica.Position, l *batchlog.Batch) (bool, error) {
-	if !local.Reaches(l.After) {
+	if !local.IsAtLeast(l.After) {
 		return false, nil
 	}
 	want := l.AsTombstone().Fingerprint
@@ -118,7 +118,7 @@ func HadTip(ctx context.Context, file File, local replica.Position, l *batchlog.
 		return same, err
 	}
 	bookmarks, err := file.Bookmarks()
-	return slices.ContainsFunc(bookmarks, func(b replica.Bookmark) bool { return b.State == want }), err
+	return slices.ContainsFunc(bookmarks, func(b replica.Bookmark) bool { return b.StateHash == want }), err
 }
 
 // journalHasTip proves from the file's journal of forgets that the file had the tip of batch l. That is needed if
@@ -156,10 +156,10 @@ func (c *comparison) isAtEarlierBatch(ctx context.Context, r *Relation) (bool, e
 		r.Order, r.NeedsReload = Behind, c.head.After.Forgets > 0 || c.head.IsFormat3
 		return true, nil
 	}
-	if !c.head.After.Reaches(c.filePosition) || c.head.After == c.filePosition {
+	if !c.head.After.IsAtLeast(c.filePosition) || c.head.After == c.filePosition {
 		return false, nil
 	}
-	next, err := c.firstBatch(ctx, func(end replica.Position) bool { return !c.filePosition.Reaches(end) })
+	next, err := c.firstBatch(ctx, func(end replica.Position) bool { return !c.filePosition.IsAtLeast(end) })
 	if err != nil || next.Number == 1 {
 		return false, err
 	}
@@ -181,11 +181,11 @@ func (c *comparison) isAtEarlierBatch(ctx context.Context, r *Relation) (bool, e
 // other than chunks. If so, it fills in r.
 func (c *comparison) isAheadOfUnfinishedPush(ctx context.Context, r *Relation) (bool, error) {
 	end := c.head.After.WithoutChunks()
-	if !c.filePosition.Reaches(end) || c.filePosition.WithoutChunks() == end {
+	if !c.filePosition.IsAtLeast(end) || c.filePosition.WithoutChunks() == end {
 		return false, nil
 	}
 	if end != (replica.Position{}) {
-		finished, err := c.firstBatch(ctx, func(at replica.Position) bool { return at.Reaches(end) })
+		finished, err := c.firstBatch(ctx, func(at replica.Position) bool { return at.IsAtLeast(end) })
 		if err != nil || finished.After.Chunk >= c.head.After.Chunk {
 			return false, err
 		}
@@ -209,7 +209,7 @@ func (c *comparison) bookmarkedBatch(ctx context.Context) (*batchlog.Batch, erro
 		return nil, nil
 	}
 	l, err := c.log.Get(ctx, c.bookmark.Batch)
-	if err != nil || l.AsTombstone().Fingerprint != c.bookmark.State || !c.filePosition.Reaches(l.After.WithoutChunks()) {
+	if err != nil || l.AsTombstone().Fingerprint != c.bookmark.StateHash || !c.filePosition.IsAtLeast(l.After.WithoutChunks()) {
 		return nil, err
 	}
 	return l, nil
@@ -223,7 +223,7 @@ func (c *comparison) bookmarkReaches(ctx context.Context, revision int64) (bool,
 	if c.bookmark.Revision < revision || c.bookmark.Revision > c.head.After.Transaction {
 		return false, nil
 	}
-	if c.bookmark.State == 0 { // a replay passes on only the bookmark's revision, and copies the unreferenced payloads itself
+	if c.bookmark.StateHash == 0 { // a replay passes on only the bookmark's revision, and copies the unreferenced payloads itself
 		return true, nil
 	}
 	bookmarked, err := c.bookmarkedBatch(ctx)

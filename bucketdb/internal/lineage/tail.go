@@ -18,7 +18,7 @@ import (
 // hasTail reports whether the file has also had the tail of batch l: the content added after the batch's last
 // transaction. The file must be known to have had the batch's tip.
 func (c *comparison) hasTail(ctx context.Context, l *batchlog.Batch) (bool, error) {
-	if c.bookmark.State == l.AsTombstone().Fingerprint && (c.bookmark.Batch >= l.Number || l.Before == l.After) {
+	if c.bookmark.StateHash == l.AsTombstone().Fingerprint && (c.bookmark.Batch >= l.Number || l.Before == l.After) {
 		return true, nil
 	}
 	hasRows := l.Expired == nil && l.Snapshot == digest.Digest{}

@@ -61,7 +61,7 @@ func (r *rescuer) restoreBackup(ctx context.Context, s *commitInfo) error {
 		root = old
 	}
 	// This run is never finished, so no retention rule counts it.
-	back := &commit.Stamp{Annotations: r.annotationsOf(tree.RunInfo{ID: "repair", Command: "repair", Stepwise: true})}
+	back := &commit.ReplayMetadata{Annotations: r.annotationsOf(tree.RunInfo{ID: "repair", Command: "repair", Stepwise: true})}
 	back.Annotations[tree.AttributeMessage] = []byte(`"what is newer than the backup that a repair brought back"`)
 	_, err = r.applyGoal(ctx, s.destinations, goal{root, b.childGoals(ctx, old, now)}, back, nil)
 	r.recordRestored(s, revision)

@@ -57,7 +57,7 @@ type edit struct {
 // applyGoal commits the edits that make the destinations match want, the goal of the root, and returns the last
 // revision. The final commit gets the stamp last, and any earlier commits get part. If last is nil, part is used
 // throughout, and nothing is committed when nothing changes.
-func (r *rescuer) applyGoal(ctx context.Context, destinations []string, want goal, part, last *commit.Stamp) (int64, error) {
+func (r *rescuer) applyGoal(ctx context.Context, destinations []string, want goal, part, last *commit.ReplayMetadata) (int64, error) {
 	have, err := r.currentRoot(ctx)
 	if err != nil {
 		return 0, err
@@ -174,7 +174,7 @@ func changedAttributes(have, want node) ([]byte, error) {
 }
 
 // commit copies the needed payloads to the bucket's replica, commits the edits, and returns the last revision.
-func (e *editor) commit(ctx context.Context, part, last *commit.Stamp) (revision int64, _ error) {
+func (e *editor) commit(ctx context.Context, part, last *commit.ReplayMetadata) (revision int64, _ error) {
 	// If some payloads are missing, the others are still copied: another machine may have the missing ones, and can
 	// then restore the backup.
 	missing, err := replay.Payloads(ctx, e.lostDB, e.bucketDB, e.content)
@@ -197,8 +197,8 @@ func (e *editor) commit(ctx context.Context, part, last *commit.Stamp) (revision
 	return e.commitEdits(ctx, e.edits[first:], last)
 }
 
-func (e *editor) commitEdits(ctx context.Context, edits []edit, stamp *commit.Stamp) (int64, error) {
-	ctx = commit.WithStamp(ctx, stamp)
+func (e *editor) commitEdits(ctx context.Context, edits []edit, stamp *commit.ReplayMetadata) (int64, error) {
+	ctx = commit.WithReplayMetadata(ctx, stamp)
 	if len(edits) == 0 {
 		return e.bucketDB.Replica().CommitStamp(ctx)
 	}

@@ -39,7 +39,7 @@ func (r *rescuer) restoreEdits(ctx context.Context, since int64, s *commitInfo, 
 		}
 	}
 	isBackups := func(at string) bool { return at == "" || isWithin(at, destinations) }
-	ctx = commit.WithStamp(ctx, stamp)
+	ctx = commit.WithReplayMetadata(ctx, stamp)
 	conflicts, err := r.stepper.Step(ctx, since, t, func(c *replay.Change) error {
 		if !own[cmp.Or(c.Before, c.After).Entity] && isBackups(c.From) && isBackups(c.To) {
 			c.Before, c.After = nil, nil

@@ -165,7 +165,7 @@ func (r *rescuer) finish(ctx context.Context) error {
 	annotations[annotationRescuing], annotations[tree.AttributeMessage] = nil, []byte(`"the latest state, after a repair"`)
 	// Strings and numbers cannot fail to marshal.
 	annotations[annotationRescued], _ = json.Marshal(r.rescuedRuns[max(0, len(r.rescuedRuns)-maxRememberedRuns):])
-	_, err = r.bucketDB.Replica().CommitStamp(commit.WithStamp(ctx, &commit.Stamp{Annotations: annotations}))
+	_, err = r.bucketDB.Replica().CommitStamp(commit.WithReplayMetadata(ctx, &commit.ReplayMetadata{Annotations: annotations}))
 	return err
 }
 

@@ -239,7 +239,7 @@ func (r *rescuer) recordRestored(s *commitInfo, revision int64) {
 
 // stamp returns the time and annotations for the commit that restores s. It strips from runInfo the paths that the
 // bucket has purged, and references to revisions and forgets that the bucket does not have.
-func (r *rescuer) stamp(s *commitInfo, t *stardust.Transaction, runInfo tree.RunInfo) *commit.Stamp {
+func (r *rescuer) stamp(s *commitInfo, t *stardust.Transaction, runInfo tree.RunInfo) *commit.ReplayMetadata {
 	runInfo.Owed, runInfo.Ended, runInfo.PutBefore = nil, nil, nil
 	if slices.ContainsFunc(slices.Concat(runInfo.Files, runInfo.Destinations), r.bucketPurges.Covers) {
 		runInfo.Sources = nil
@@ -252,13 +252,13 @@ func (r *rescuer) stamp(s *commitInfo, t *stardust.Transaction, runInfo tree.Run
 			annotations[name], _ = json.Marshal(text) // never fails for a string
 		}
 	}
-	return &commit.Stamp{Time: s.time, Annotations: annotations}
+	return &commit.ReplayMetadata{Time: s.time, Annotations: annotations}
 }
 
 // intermediateStamp returns the time and annotations for the commits that lead up to the one that restores s.
-func (r *rescuer) intermediateStamp(s *commitInfo) *commit.Stamp {
+func (r *rescuer) intermediateStamp(s *commitInfo) *commit.ReplayMetadata {
 	runInfo := tree.RunInfo{ID: s.runInfo.ID, Command: s.runInfo.Command, Host: s.runInfo.Host, Stepwise: s.runInfo.Stepwise}
-	return &commit.Stamp{Time: s.time, Annotations: r.annotationsOf(runInfo)}
+	return &commit.ReplayMetadata{Time: s.time, Annotations: r.annotationsOf(runInfo)}
 }
 
 // annotationsOf returns the root attributes that a rescue's commit stores for runInfo.

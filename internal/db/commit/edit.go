@@ -120,8 +120,8 @@ func (p *Plan) planEdit(e *Edit) (catalog.Node, error) {
 	return catalog.Node{}, tree.Refuse(tree.Invalid, "edits of kind %d are unknown; upgrade the process that holds the database", e.Verb)
 }
 
-// refuse returns a refusal whose message names the target and continues with why.
-func (t *Target) refuse(reason tree.Reason, why string) error {
+// refusalError returns a refusal whose message names the target and continues with why.
+func (t *Target) refusalError(reason tree.Reason, why string) error {
 	switch {
 	case t.ByPath:
 		return tree.Refuse(reason, "path %s: %s", tree.Quote(t.Path), why)
@@ -138,17 +138,17 @@ func (t *Target) name() string { return t.Names[len(t.Names)-1] }
 // required.
 func (t *Target) errWrongKind(n *catalog.Node) error {
 	if n.File {
-		return t.refuse(tree.NotDirectory, "is not a directory")
+		return t.refusalError(tree.NotDirectory, "is not a directory")
 	}
-	return t.refuse(tree.IsDirectory, "is a directory")
+	return t.refusalError(tree.IsDirectory, "is a directory")
 }
 
-// errTaken returns the refusal for a target whose name is already used by the node by.
-func (t *Target) errTaken(by *catalog.Node) error {
+// errNameTaken returns the refusal for a target whose name is already used by the node by.
+func (t *Target) errNameTaken(by *catalog.Node) error {
 	if t.ByPath {
-		return t.refuse(tree.Taken, "already exists")
+		return t.refusalError(tree.Taken, "already exists")
 	}
-	return t.refuse(tree.Taken, fmt.Sprintf("is taken by entity %d", by.Entity))
+	return t.refusalError(tree.Taken, fmt.Sprintf("is taken by entity %d", by.Entity))
 }
 
 // find resolves a target as far as it exists, and reports whether the whole target exists. It fails if the starting
@@ -180,11 +180,11 @@ func (e *Edit) checkExpected(n *catalog.Node, cause error) error {
 	case revision == 0:
 	case tree.Refused(cause) && t.ByPath:
 		why := fmt.Sprintf("had revision %d and is gone; read it again before retrying", revision)
-		return &tree.RefusedError{Reason: tree.Stale, Message: t.refuse(tree.Stale, why).Error(), Gone: tree.ReasonOf(cause)}
+		return &tree.RefusedError{Reason: tree.Stale, Message: t.refusalError(tree.Stale, why).Error(), Gone: tree.ReasonOf(cause)}
 	case cause == nil && n.Revision != revision:
-		return t.refuse(tree.Stale, fmt.Sprintf("has revision %d, not %d; read it again before retrying", n.Revision, revision))
+		return t.refusalError(tree.Stale, fmt.Sprintf("has revision %d, not %d; read it again before retrying", n.Revision, revision))
 	case cause == nil && e.ExpectedEntity != 0 && n.Entity != e.ExpectedEntity:
-		return t.refuse(tree.Stale, "another file or directory has taken its place; read it again before retrying")
+		return t.refusalError(tree.Stale, "another file or directory has taken its place; read it again before retrying")
 	}
 	return cause
 }
@@ -211,5 +211,5 @@ func (p *Plan) requireFree(t *Target) error {
 	if tree.Refused(err) {
 		return nil
 	}
-	return cmp.Or(err, t.errTaken(&n))
+	return cmp.Or(err, t.errNameTaken(&n))
 }

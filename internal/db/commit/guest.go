@@ -13,16 +13,16 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// ErrLate is returned when a write's turn ended before the write could commit, or when a guest's plan is out of
+// ErrTurnEnded is returned when a write's turn ended before the write could commit, or when a guest's plan is out of
 // date.
-var ErrLate = errors.New("the turn has ended")
+var ErrTurnEnded = errors.New("the turn has ended")
 
 // Proposal is the result of a plan that a guest ran. The guest sends it to the holder, which commits it.
 type Proposal struct {
 	First, Next int64 // the next free id before and after the plan
 	Facts       []catalog.Fact
 	Time        time.Time // the commit time; zero means now
-	Chunks      bool      // Chunks, Local and Frees are copied from the Write
+	Chunks      bool      // copied from the Write's PublishesChunks, Local and FreesSpace
 	Local       bool
 	Frees       bool
 	At          catalog.Position // the tables' position before the plan; set only for a live file
@@ -36,7 +36,7 @@ func (p *Proposal) IsCommittedIn(v *catalog.View) (same bool, err error) {
 	if err != nil || last < p.Next {
 		return false, err
 	}
-	if err := v.Readable(p.Next); err != nil {
+	if err := v.CheckRevisionReadable(p.Next); err != nil {
 		return false, err
 	}
 	proposed := &catalog.Transaction{ID: p.Next, Time: clampTime(p.Time), Facts: p.Facts}
@@ -55,7 +55,7 @@ func (p *Proposal) IsCommittedIn(v *catalog.View) (same bool, err error) {
 // Holder commits writes on behalf of a guest, which has the file open for reading only.
 type Holder interface {
 	// Turn takes a [Turn] with the given patience, calls plan, and commits the proposal that plan returns. A local
-	// write needs no turn. It returns the new revision, plan's error, or ErrLate.
+	// write needs no turn. It returns the new revision, plan's error, or ErrTurnEnded.
 	Turn(ctx context.Context, patience time.Duration, local bool, plan func() (*Proposal, error)) (int64, error)
 }
 
@@ -69,7 +69,7 @@ func StartGuest(c *catalog.Catalog, h Holder) *Queue {
 }
 
 // proposeAll is the guest's counterpart of commitGroup. It plans each write in this process and has the holder
-// commit it. After ErrLate it retries with a longer patience.
+// commit it. After ErrTurnEnded it retries with a longer patience.
 func (q *Queue) proposeAll(group []*request) {
 	for _, r := range group {
 		if q.claimOrReject(r) {
@@ -79,9 +79,9 @@ func (q *Queue) proposeAll(group []*request) {
 			r.fail(tree.Refuse(tree.Invalid, "only the process that holds the database can do this"))
 			continue
 		}
-		r.err = ErrLate
-		for late := 0; errors.Is(r.err, ErrLate); late++ {
-			patience := clock.Backoff{Init: Patience, Max: math.MaxInt64}.Wait(late)
+		r.err = ErrTurnEnded
+		for late := 0; errors.Is(r.err, ErrTurnEnded); late++ {
+			patience := clock.Backoff{Init: AutomaticTurnTimeout, Max: math.MaxInt64}.Wait(late)
 			r.revision, r.err = q.holder.Turn(r.ctx, patience, r.Local, func() (*Proposal, error) { return q.propose(r) })
 		}
 		close(r.finished)
@@ -91,10 +91,10 @@ func (q *Queue) proposeAll(group []*request) {
 // propose runs a write's plan on a snapshot in the guest's process, and returns the result for the holder to
 // commit.
 func (q *Queue) propose(r *request) (*Proposal, error) {
-	proposal := &Proposal{Chunks: r.Chunks, Local: r.Local, Frees: r.Frees}
-	return proposal, q.catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
+	proposal := &Proposal{Chunks: r.PublishesChunks, Local: r.Local, Frees: r.FreesSpace}
+	return proposal, q.catalog.Read(context.Background(), catalog.LatestRevision, func(v *catalog.View) error {
 		last, err := v.LastRevision()
-		if err == nil && q.catalog.IsLive() {
+		if err == nil && q.catalog.IsLiveReplica() {
 			proposal.At, err = v.Position()
 		}
 		if err != nil {
@@ -102,7 +102,7 @@ func (q *Queue) propose(r *request) (*Proposal, error) {
 		}
 		p := &Plan{tx: &catalog.Tx{View: *v}, nextID: last + 1}
 		err = p.run(&r.Write)
-		p.applyStamp(r.ctx)
+		p.applyReplayMetadata(r.ctx)
 		if err == nil && r.run != nil {
 			proposal.Time, err = r.run.time, r.run.annotate(r, p, p.tx.AddedBytes())
 		}
@@ -112,20 +112,21 @@ func (q *Queue) propose(r *request) (*Proposal, error) {
 	})
 }
 
-// Adopt makes a guest's proposal the content of the plan, which must plan nothing else. It returns ErrLate if the
-// proposal was made for a different state of the tables, for example because the upstream had newer commits.
-func (p *Plan) Adopt(proposal *Proposal) error {
-	p.isAdopted = true
+// AdoptProposal makes a guest's proposal the content of the plan, which must plan nothing else. It returns
+// ErrTurnEnded if the proposal was made for a different state of the tables, for example because the upstream had
+// newer commits.
+func (p *Plan) AdoptProposal(proposal *Proposal) error {
+	p.isFromProposal = true
 	if proposal.Local && len(proposal.Facts) == 0 {
 		return nil
 	}
 	if proposal.First != p.nextID {
-		return ErrLate
+		return ErrTurnEnded
 	}
-	if p.tx.IsLive() { // another machine's forget takes no id, so compare the forget counts too
+	if p.tx.IsLiveReplica() { // another machine's forget takes no id, so compare the forget counts too
 		at, err := p.tx.Position()
 		if err != nil || at.Forgets != proposal.At.Forgets {
-			return cmp.Or(err, ErrLate)
+			return cmp.Or(err, ErrTurnEnded)
 		}
 	}
 	p.nextID, p.facts, p.time = proposal.Next, proposal.Facts, proposal.Time

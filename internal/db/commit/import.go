@@ -11,17 +11,17 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Item is a file or directory to import, together with the result of importing it.
-type Item struct {
-	// Parent is the entity of the item's directory. If the directory is an item of the same Import call, Under is
-	// that item's one-based position, and Parent is ignored.
-	Parent int64
-	Under  int
-	// Orphan is true if an earlier Import call refused the item's directory.
-	Orphan bool
-	Name   string
-	File   bool
-	Digest digest.Digest // a file's payload, which must already be published
+// ImportItem is a file or directory to import, together with the result of importing it.
+type ImportItem struct {
+	// Parent is the entity of the item's directory. If the directory is an item of the same Import call,
+	// ParentItemIndex is that item's one-based position, and Parent is ignored.
+	Parent          int64
+	ParentItemIndex int
+	// IsParentRefused is true if an earlier Import call refused the item's directory.
+	IsParentRefused bool
+	Name            string
+	File            bool
+	Digest          digest.Digest // a file's payload, which must already be published
 	// Attributes is the node's new value of the attribute attributes.NameFile, as compact JSON. Nil leaves the
 	// attribute unchanged.
 	Attributes []byte
@@ -30,37 +30,38 @@ type Item struct {
 	ReplacedMembers attributes.Members
 	// HasNewParent is true if the item's directory has only been planned and not committed, and is therefore empty.
 	HasNewParent bool
-	// Replace allows a directory item to replace a file, and a file item to replace an empty directory.
-	Replace bool
+	// ReplacesOtherKind allows a directory item to replace a file, and a file item to replace an empty directory.
+	ReplacesOtherKind bool
 
 	// Import sets the remaining fields. Entity is the item's node, and Revision is the revision that the node had
-	// before the import. From is the old path of a moved file, relative to the import's directory. Blocked is the
-	// non-empty directory that prevented a replacement. Err is the reason why the item was refused, if it was.
-	Entity   int64
-	Revision int64
-	Outcome  Outcome
-	From     string
-	Blocked  int64
-	Err      error
+	// before the import. MovedFrom is the old path of a moved file, relative to the import's directory.
+	// BlockingDirectory is the non-empty directory that prevented a replacement. Err is the reason why the item was
+	// refused, if it was.
+	Entity            int64
+	Revision          int64
+	Outcome           ImportOutcome
+	MovedFrom         string
+	BlockingDirectory int64
+	Err               error
 }
 
-// Outcome is what an import does with an item.
-type Outcome int
+// ImportOutcome is what an import does with an item.
+type ImportOutcome int
 
 // The possible results of importing an item.
 const (
-	Unchanged Outcome = iota // the node already existed with the same content
+	Unchanged ImportOutcome = iota // the node already existed with the same content
 	Created
 	Updated       // the file got new content, or its metadata changed
 	Moved         // the file was moved from another path
 	MetadataAdded // the node is unchanged, but more metadata is recorded for it
 )
 
-// Moves configures how an import detects moved files. A file beneath the directory Into can be the source of a move
-// if Gone returns true for its path, which is relative to Into.
-type Moves struct {
-	Into int64
-	Gone func(path string) bool
+// MoveDetection configures how an import detects moved files. A file beneath Directory can be the source of a move
+// if IsGoneFromSource returns true for its path, which is relative to Directory.
+type MoveDetection struct {
+	Directory        int64
+	IsGoneFromSource func(path string) bool
 }
 
 // factsPerFile is how many facts a new file has: its parent, name, digest and metadata.
@@ -70,7 +71,7 @@ const factsPerFile = 4
 // its own error, and does not stop the others. moves may be nil, in which case no moves are detected, and every new
 // file gets a new node. Import then plans the removals in gone as RemoveAll does, but keeps the items and the
 // directories that contain them.
-func (p *Plan) Import(items []Item, moves *Moves, gone []Removal) error {
+func (p *Plan) Import(items []ImportItem, moves *MoveDetection, gone []Removal) error {
 	m := moveDetector{plan: p, moves: moves, touched: make(map[int64]bool)}
 	retained := make(map[int64]bool) // directories that contain an item
 	parents := make(map[int64]error) // for each checked directory, why it cannot take items, or nil
@@ -78,7 +79,7 @@ func (p *Plan) Import(items []Item, moves *Moves, gone []Removal) error {
 	p.facts = slices.Grow(p.facts, factsPerFile*len(items)+len(gone)+factsPerFile)
 	for i := range items {
 		item := &items[i]
-		item.Entity, item.Outcome, item.Blocked, item.From = 0, Unchanged, 0, ""
+		item.Entity, item.Outcome, item.BlockingDirectory, item.MovedFrom = 0, Unchanged, 0, ""
 		parent, fresh, err := p.parentOf(item, items, parents)
 		at := slot{parent, item.Name}
 		switch {
@@ -112,12 +113,12 @@ func (p *Plan) Import(items []Item, moves *Moves, gone []Removal) error {
 
 // parentOf returns the entity of an item's directory. fresh is true if the directory is new, and so has no children
 // yet. An older directory is checked, because it may have been removed since an earlier commit created it.
-func (p *Plan) parentOf(item *Item, items []Item, parents map[int64]error) (parent int64, fresh bool, err error) {
-	if item.Orphan || item.Under > 0 && items[item.Under-1].Err != nil {
+func (p *Plan) parentOf(item *ImportItem, items []ImportItem, parents map[int64]error) (parent int64, fresh bool, err error) {
+	if item.IsParentRefused || item.ParentItemIndex > 0 && items[item.ParentItemIndex-1].Err != nil {
 		return 0, false, tree.Refuse(tree.Invalid, "its directory was not imported")
 	}
-	if item.Under > 0 {
-		directory := &items[item.Under-1]
+	if item.ParentItemIndex > 0 {
+		directory := &items[item.ParentItemIndex-1]
 		return directory.Entity, directory.Outcome == Created, nil
 	}
 	if item.HasNewParent {
@@ -132,7 +133,7 @@ func (p *Plan) parentOf(item *Item, items []Item, parents map[int64]error) (pare
 }
 
 // importItem plans one item. retained holds the directories that contain other items of this plan.
-func (p *Plan) importItem(item *Item, parent int64, fresh bool, m *moveDetector, retained map[int64]bool) error {
+func (p *Plan) importItem(item *ImportItem, parent int64, fresh bool, m *moveDetector, retained map[int64]bool) error {
 	if !fresh {
 		old, found, err := p.tx.Child(parent, item.Name)
 		switch {
@@ -161,13 +162,13 @@ func (p *Plan) importItem(item *Item, parent int64, fresh bool, m *moveDetector,
 	p.makeNode(&n)
 	item.Entity, item.Outcome = n.Entity, Created
 	if item.Attributes != nil {
-		p.add(catalog.Raw(n.Entity, attributes.NameFile, item.Attributes))
+		p.add(catalog.JSONFact(n.Entity, attributes.NameFile, item.Attributes))
 	}
 	return nil
 }
 
 // updateItem plans the new content and metadata of an item whose node already exists.
-func (p *Plan) updateItem(item *Item, old *catalog.Node) error {
+func (p *Plan) updateItem(item *ImportItem, old *catalog.Node) error {
 	item.Entity, item.Revision = old.Entity, old.Revision
 	if item.File && old.Digest != item.Digest {
 		item.Outcome = Updated
@@ -180,20 +181,20 @@ func (p *Plan) updateItem(item *Item, old *catalog.Node) error {
 }
 
 // removeOtherKind plans to remove a file that a directory item replaces, or a directory that a file item replaces.
-// It fails unless item.Replace is set.
-func (p *Plan) removeOtherKind(item *Item, old *catalog.Node) error {
-	if !item.Replace {
+// It fails unless item.ReplacesOtherKind is set.
+func (p *Plan) removeOtherKind(item *ImportItem, old *catalog.Node) error {
+	if !item.ReplacesOtherKind {
 		return errOtherKind(old)
 	}
 	err := p.remove(old)
 	if tree.Refused(err) {
-		item.Blocked = old.Entity
+		item.BlockingDirectory = old.Entity
 	}
 	return err
 }
 
 // updateItemMetadata plans the file metadata of an item whose node already exists, and updates the item's Outcome.
-func (p *Plan) updateItemMetadata(item *Item) error {
+func (p *Plan) updateItemMetadata(item *ImportItem) error {
 	changed, err := p.updateMetadata(item.Entity, item.Attributes, item.ReplacedMembers, item.Outcome == Updated)
 	if !changed || item.Outcome != Unchanged {
 		return err
@@ -220,7 +221,7 @@ func (p *Plan) updateMetadata(entity int64, value []byte, speaks attributes.Memb
 			return false, nil
 		}
 	}
-	p.add(catalog.Raw(entity, attributes.NameFile, value))
+	p.add(catalog.JSONFact(entity, attributes.NameFile, value))
 	return true, nil
 }
 
@@ -238,14 +239,14 @@ const maxMoveCandidates = 16
 // moveDetector recognizes the new files of an import that are existing files under a new path.
 type moveDetector struct {
 	plan     *Plan
-	moves    *Moves
+	moves    *MoveDetection
 	touched  map[int64]bool // the nodes that this plan has already matched or changed
 	replaced []int64        // the nodes that were removed to make way for an item of the other kind
 }
 
 // tryMove plans a new file as the move of a file with the same content whose old path has disappeared, and reports
 // whether it found such a file. All empty files have the same content, so they are never treated as moved.
-func (m *moveDetector) tryMove(item *Item, parent int64) (bool, error) {
+func (m *moveDetector) tryMove(item *ImportItem, parent int64) (bool, error) {
 	if m.moves == nil {
 		return false, nil
 	}
@@ -254,7 +255,7 @@ func (m *moveDetector) tryMove(item *Item, parent int64) (bool, error) {
 		return false, err
 	}
 	var files []int64
-	err = m.plan.tx.Files(payload.ID, 0, func(entity int64) bool {
+	err = m.plan.tx.FilesWithPayload(payload.ID, 0, func(entity int64) bool {
 		files = append(files, entity)
 		return len(files) < maxMoveCandidates
 	})
@@ -262,15 +263,15 @@ func (m *moveDetector) tryMove(item *Item, parent int64) (bool, error) {
 		return false, err
 	}
 	for _, entity := range files {
-		if m.touched[entity] || m.plan.vacated[entity] {
+		if m.touched[entity] || m.plan.movedOrRemoved[entity] {
 			continue
 		}
 		path, inside, err := m.relativePath(entity)
 		if err != nil {
 			return false, err
 		}
-		if inside && m.moves.Gone(path) {
-			item.From = path
+		if inside && m.moves.IsGoneFromSource(path) {
+			item.MovedFrom = path
 			return true, m.planMove(item, entity, parent)
 		}
 	}
@@ -286,12 +287,12 @@ func (m *moveDetector) relativePath(entity int64) (path string, inside bool, err
 	}
 	names := []string{n.Name}
 	err = tree.Climb(&m.plan.tx.View, n.Parent, func(n *catalog.Node) error {
-		if inside = inside || n.Entity == m.moves.Into; !inside {
+		if inside = inside || n.Entity == m.moves.Directory; !inside {
 			names = append(names, n.Name)
 		}
 		return nil
 	})
-	inside = inside || m.moves.Into == catalog.Root
+	inside = inside || m.moves.Directory == catalog.Root
 	for i, j := 0, len(names)-1; i < j; i, j = i+1, j-1 {
 		names[i], names[j] = names[j], names[i]
 	}
@@ -299,17 +300,17 @@ func (m *moveDetector) relativePath(entity int64) (path string, inside bool, err
 }
 
 // planMove plans to move the existing file entity to the item's directory and name.
-func (m *moveDetector) planMove(item *Item, entity, parent int64) error {
+func (m *moveDetector) planMove(item *ImportItem, entity, parent int64) error {
 	n, err := tree.Node(&m.plan.tx.View, entity)
 	if err != nil {
 		return err
 	}
 	m.touched[entity] = true
 	if n.Parent != parent {
-		m.plan.add(catalog.Int64(entity, catalog.AttributeParent, parent))
+		m.plan.add(catalog.IntFact(entity, catalog.AttributeParent, parent))
 	}
 	if n.Name != item.Name {
-		m.plan.add(catalog.String(entity, catalog.AttributeName, item.Name))
+		m.plan.add(catalog.TextFact(entity, catalog.AttributeName, item.Name))
 	}
 	item.Entity, item.Revision, item.Outcome = entity, n.Revision, Moved
 	return m.plan.updateItemMetadata(item)

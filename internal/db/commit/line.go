@@ -27,18 +27,18 @@ import (
 //  1. A write passes at once if no turn is active or waiting. Otherwise the write joins the line, as every turn
 //     does.
 //  2. The line is served in order. Adjacent writes are admitted together, and so share a flush.
-//  3. A turn with a Patience ends once a waiter has waited that long for it. Writes also overtake such turns, so a
+//  3. A turn with a RevokeAfter ends once a waiter has waited that long for it. Writes also overtake such turns, so a
 //     write never waits for two of them in a row.
-//  4. A turn without a Patience is exclusive: it lasts until its owner ends it. A waiter gives up after waiting
+//  4. A turn without a RevokeAfter is exclusive: it lasts until its owner ends it. A waiter gives up after waiting
 //     MaxWait for an exclusive turn, unless the waiter is a transaction that wants a turn and has a deadline.
 //  5. Just before a waiter gives up, two kinds of turn are ended in its favor: the turn of a retried transaction,
 //     and a turn whose owner has been idle for MaxIdle. A canceled waiter fails, but still ends an idle turn, so
 //     that later writes can pass.
 
 const (
-	// Patience is how long other writers wait for a turn that was taken automatically, for a retried transaction or
-	// for a guest's plan.
-	Patience = 2 * time.Second
+	// AutomaticTurnTimeout is how long other writers wait for a turn that was taken automatically, for a retried
+	// transaction or for a guest's plan.
+	AutomaticTurnTimeout = 2 * time.Second
 	// MaxWait is how long a write waits for one exclusive turn.
 	MaxWait = 30 * time.Second
 	// MaxIdle is how long a turn may have no [Activity] before it counts as abandoned.
@@ -163,22 +163,22 @@ func (l *waitingLine) await(ctx context.Context, w *waiter) error {
 			case <-next:
 				same = false
 			case <-urgent:
-				active.yield()
+				active.endIfRevocable()
 			case <-expired:
 				if !active.isExclusive() || mayRevoke(ctx, active) {
 					active.End()
 				}
-				if !active.IsOver() {
-					return l.quit(w, errWaitTimedOut())
+				if !active.HasEnded() {
+					return l.removeWaiter(w, errWaitTimedOut())
 				}
 			case <-ctx.Done():
-				err := l.quit(w, errCanceledWhileWaiting(ctx))
+				err := l.removeWaiter(w, errCanceledWhileWaiting(ctx))
 				if mayRevoke(ctx, active) {
 					active.End()
 				}
 				return err
 			case <-l.stop:
-				return l.quit(w, ErrClosed)
+				return l.removeWaiter(w, ErrClosed)
 			}
 		}
 	}
@@ -188,14 +188,14 @@ func (l *waitingLine) await(ctx context.Context, w *waiter) error {
 // enough for that turn. urgent fires when the waiter's deadline is near. A nil channel never fires.
 func (w *waiter) timers(ctx context.Context, active *Turn) (expired, urgent <-chan time.Time) {
 	deadline, hasDeadline := ctx.Deadline()
-	if hasDeadline && !IsUnattended(ctx) {
+	if hasDeadline && !IsBackgroundWrite(ctx) {
 		margin := min(deadline.Sub(w.arrived)/4, maxDeadlineMargin)
 		urgent = time.After(time.Until(deadline) - margin)
 	}
-	isTransaction := w.turn != nil && !w.turn.options.Plan
+	isTransaction := w.turn != nil && !w.turn.options.IsForGuestPlan
 	switch {
 	case !active.isExclusive():
-		expired = time.After(active.options.Patience)
+		expired = time.After(active.options.RevokeAfter)
 	case !isTransaction || !hasDeadline:
 		expired = time.After(MaxWait)
 	}
@@ -205,12 +205,12 @@ func (w *waiter) timers(ctx context.Context, active *Turn) (expired, urgent <-ch
 // mayRevoke reports whether a waiter that is about to give up may end the turn t, because t is abandoned. t may be
 // nil.
 func mayRevoke(ctx context.Context, t *Turn) bool {
-	return t != nil && t.isAbandoned() && !IsUnattended(ctx)
+	return t != nil && t.isAbandoned() && !IsBackgroundWrite(ctx)
 }
 
-// quit removes w from the line, and returns why. It returns nil instead if w has just been admitted. If why is a
-// [*status.Error], quit adds the owner of the active turn to its message.
-func (l *waitingLine) quit(w *waiter, why error) error {
+// removeWaiter removes w from the line, and returns why. It returns nil instead if w has just been admitted. If why is
+// a [*status.Error], removeWaiter adds the owner of the active turn to its message.
+func (l *waitingLine) removeWaiter(w *waiter, why error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.Index(l.waiting, w)
@@ -237,29 +237,29 @@ func errWaitTimedOut() error {
 	}
 }
 
-type unattendedKey struct{}
+type backgroundWriteKey struct{}
 
-// Unattended returns a context for background writes, whose failure no caller sees. No turn is ended early in favor
-// of such a write that is about to give up.
-func Unattended(ctx context.Context) context.Context {
-	return context.WithValue(ctx, unattendedKey{}, true)
+// WithBackgroundWrite returns a context for background writes, whose failure no caller sees. No turn is ended early in
+// favor of such a write that is about to give up.
+func WithBackgroundWrite(ctx context.Context) context.Context {
+	return context.WithValue(ctx, backgroundWriteKey{}, true)
 }
 
-// IsUnattended reports whether a context comes from [Unattended].
-func IsUnattended(ctx context.Context) bool { return ctx.Value(unattendedKey{}) != nil }
+// IsBackgroundWrite reports whether a context comes from [WithBackgroundWrite].
+func IsBackgroundWrite(ctx context.Context) bool { return ctx.Value(backgroundWriteKey{}) != nil }
 
-type ownerKey struct{}
+type turnOwnerKey struct{}
 
-// WithOwner returns a context that lets [CheckOwner] detect a self-deadlock. owns must report whether the calling
-// thread holds an exclusive turn. It is called on the goroutine of each write.
-func WithOwner(ctx context.Context, owns func() bool) context.Context {
-	return context.WithValue(ctx, ownerKey{}, owns)
+// WithTurnOwnerCheck returns a context that lets [CheckSelfDeadlock] detect a self-deadlock. owns must report whether
+// the calling thread holds an exclusive turn. It is called on the goroutine of each write.
+func WithTurnOwnerCheck(ctx context.Context, owns func() bool) context.Context {
+	return context.WithValue(ctx, turnOwnerKey{}, owns)
 }
 
-// CheckOwner returns an error if the caller holds an exclusive turn, for which its own write would wait; see
-// [WithOwner].
-func CheckOwner(ctx context.Context) error {
-	owns, known := ctx.Value(ownerKey{}).(func() bool)
+// CheckSelfDeadlock returns an error if the caller holds an exclusive turn, for which its own write would wait; see
+// [WithTurnOwnerCheck].
+func CheckSelfDeadlock(ctx context.Context) error {
+	owns, known := ctx.Value(turnOwnerKey{}).(func() bool)
 	if known && owns() {
 		return &status.Error{Status: status.InvalidArgument, Message: "this thread has an exclusive transaction, for which the write would wait; make it in that transaction, or after it"}
 	}

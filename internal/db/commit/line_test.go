@@ -18,7 +18,7 @@ import (
 
 func (q *testQueue) take(patience time.Duration) *Turn {
 	q.t.Helper()
-	turn, err := q.TakeTurn(q.t.Context(), TurnOptions{Patience: patience, Process: 4711})
+	turn, err := q.TakeTurn(q.t.Context(), TurnOptions{RevokeAfter: patience, OwnerPID: 4711})
 	if err != nil {
 		q.t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func (q *testQueue) served(names ...string) (order []string) {
 	for _, name := range names {
 		all.Go(func() {
 			ctx := q.t.Context()
-			patience, takesTurn := map[byte]time.Duration{'x': 0, 'p': Patience}[name[0]]
+			patience, takesTurn := map[byte]time.Duration{'x': 0, 'p': AutomaticTurnTimeout}[name[0]]
 			if takesTurn {
 				ctx = WithTurn(ctx, q.take(patience).ID())
 			}
@@ -64,17 +64,17 @@ func TestTheLineIsServedInOrder(t *testing.T) {
 
 func TestATurnWithAPatienceEndsOnlyWhenSomebodyHasWaited(t *testing.T) {
 	withQueue(t, func(t *testing.T, q *testQueue) {
-		turn := q.take(Patience)
+		turn := q.take(AutomaticTurnTimeout)
 		_ = clock.Sleep(t.Context(), time.Hour)
 		if _, err := turn.Commit(t.Context(), mkdir("a")); err != nil {
 			t.Errorf("alone: %v", err)
 		}
-		turn = q.take(Patience)
+		turn = q.take(AutomaticTurnTimeout)
 		began := time.Now()
-		if _, err := q.Commit(t.Context(), mkdir("b")); err != nil || time.Since(began) != Patience {
+		if _, err := q.Commit(t.Context(), mkdir("b")); err != nil || time.Since(began) != AutomaticTurnTimeout {
 			t.Errorf("a write has waited for %v: %v", time.Since(began), err)
 		}
-		if _, err := turn.Commit(t.Context(), mkdir("late")); !errors.Is(err, ErrLate) {
+		if _, err := turn.Commit(t.Context(), mkdir("late")); !errors.Is(err, ErrTurnEnded) {
 			t.Errorf("a plan of the turn: %v", err)
 		}
 		if _, err := q.Commit(WithTurn(t.Context(), turn.ID()), mkdir("c")); err != nil {
@@ -136,7 +136,7 @@ func TestAWriteOutwaitsAnyNumberOfShorterTurns(t *testing.T) {
 
 func TestATurnYieldsOnlyToAWriteThatWouldFail(t *testing.T) {
 	const second = time.Second
-	retry, plan := TurnOptions{Patience: Patience}, TurnOptions{Patience: Patience, Plan: true}
+	retry, plan := TurnOptions{RevokeAfter: AutomaticTurnTimeout}, TurnOptions{RevokeAfter: AutomaticTurnTimeout, IsForGuestPlan: true}
 	for name, c := range map[string]struct {
 		turn             TurnOptions
 		busy             time.Duration // for how long the owner makes calls
@@ -168,7 +168,7 @@ func TestATurnYieldsOnlyToAWriteThatWouldFail(t *testing.T) {
 			defer cancel()
 			time.AfterFunc(cmp.Or(c.cancel, time.Hour), cancel)
 			if c.unattended {
-				ctx = Unattended(ctx)
+				ctx = WithBackgroundWrite(ctx)
 			}
 			began := time.Now()
 			var writers sync.WaitGroup
@@ -181,8 +181,8 @@ func TestATurnYieldsOnlyToAWriteThatWouldFail(t *testing.T) {
 				})
 			}
 			writers.Wait()
-			if turn.IsOver() != c.ends {
-				t.Errorf("%s: that the turn is over is %v", name, turn.IsOver())
+			if turn.HasEnded() != c.ends {
+				t.Errorf("%s: that the turn is over is %v", name, turn.HasEnded())
 			}
 		})
 	}

@@ -32,13 +32,13 @@ func (p *Plan) move(e *Edit) (catalog.Node, error) {
 	case errIntoItself != nil && !t.ByPath: // the specification ranks this error above a name that is taken
 		return n, errIntoItself
 	case occupied && e.New:
-		return n, t.errTaken(other)
+		return n, t.errNameTaken(other)
 	case occupied && other.File != n.File:
 		return n, t.errWrongKind(other)
 	case n.File && strings.HasSuffix(t.Path, "/"):
-		return n, t.refuse(tree.NotDirectory, "names a directory, and what moves is a file")
+		return n, t.refusalError(tree.NotDirectory, "names a directory, and what moves is a file")
 	case len(t.Names) == 0:
-		return n, t.refuse(tree.Invalid, "the root cannot be replaced")
+		return n, t.refusalError(tree.Invalid, "the root cannot be replaced")
 	case errIntoItself != nil:
 		return n, errIntoItself
 	case to.Depth < len(t.Names)-1:
@@ -77,7 +77,7 @@ func (p *Plan) checkNotIntoItself(n *catalog.Node, parent int64, to *Target) err
 	}
 	return tree.Climb(p.state(), parent, func(above *catalog.Node) error {
 		if above.Entity == n.Entity {
-			return to.refuse(tree.Invalid, "lies inside "+tree.Quote(n.Name)+", which cannot move into itself")
+			return to.refusalError(tree.Invalid, "lies inside "+tree.Quote(n.Name)+", which cannot move into itself")
 		}
 		return nil
 	})

@@ -116,7 +116,7 @@ func (p *Plan) recreate(e *editedNode) error {
 	recreated := e.now
 	p.makeNode(&recreated)
 	for name, value := range e.attributes {
-		p.add(catalog.Raw(recreated.Entity, name, value))
+		p.add(catalog.JSONFact(recreated.Entity, name, value))
 	}
 	var children []catalog.Node
 	err := o.Children(e.now.Entity, "", func(child *catalog.Node) bool {
@@ -124,7 +124,7 @@ func (p *Plan) recreate(e *editedNode) error {
 		return true
 	})
 	for i := 0; i < len(children) && err == nil; i++ {
-		p.add(catalog.Int64(children[i].Entity, catalog.AttributeParent, recreated.Entity))
+		p.add(catalog.IntFact(children[i].Entity, catalog.AttributeParent, recreated.Entity))
 		err = p.preserveModTime(&children[i])
 	}
 	if err := cmp.Or(err, o.applyFacts(p.facts)); err != nil {
@@ -146,7 +146,7 @@ func (p *Plan) preserveModTime(n *catalog.Node) error {
 	if err != nil || value != nil && (bad != nil || !stored.MTime.IsZero()) {
 		return err
 	}
-	at, found, err := p.tx.Time(n.Revision)
+	at, found, err := p.tx.CommitTime(n.Revision)
 	if err != nil || !found {
 		return err
 	}
@@ -174,7 +174,7 @@ func (p *Plan) addDifference(e *editedNode) {
 	}
 	for name, value := range e.attributes {
 		if !bytes.Equal(value, e.attributesBefore[name]) {
-			p.add(catalog.Raw(entity, name, value))
+			p.add(catalog.JSONFact(entity, name, value))
 		}
 	}
 	slices.SortFunc(p.facts[ofNode:], func(a, b catalog.Fact) int { return cmp.Compare(a.Attribute, b.Attribute) })

@@ -99,7 +99,7 @@ func (p *Plan) changeAttributes(entity int64, old []dust.Member, changes []Chang
 		switch {
 		case keep && !(existed && dust.Equal(before, after)):
 			now[c.Name] = after
-			p.add(catalog.Raw(entity, c.Name, dust.AppendJSON(nil, after)))
+			p.add(catalog.JSONFact(entity, c.Name, dust.AppendJSON(nil, after)))
 		case !keep && existed:
 			delete(now, c.Name)
 			p.add(catalog.Retract(entity, c.Name))

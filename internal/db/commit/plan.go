@@ -26,9 +26,9 @@ type Plan struct {
 	tx     *catalog.Tx
 	nextID int64 // the next free id in the sequence that entities and transactions share
 	facts  []catalog.Fact
-	// isAdopted is true if the facts come from a guest's Proposal. time is the commit time, and zero means now.
-	isAdopted bool
-	time      time.Time
+	// isFromProposal is true if the facts come from a guest's Proposal. time is the commit time, and zero means now.
+	isFromProposal bool
+	time           time.Time
 	// overlay holds the effect of a batch's earlier edits. It is nil for any other write.
 	overlay   *overlay
 	isStaging bool // the overlay belongs to a [Staging]
@@ -37,13 +37,13 @@ type Plan struct {
 	traversedDirs []int64
 	// unfinished is set if a recursive removal stopped early; see [Result.Unfinished].
 	unfinished bool
-	// checkSize has measured the first sizedFacts facts, which take sizedBytes bytes in a record.
-	sizedFacts, sizedBytes int
+	// checkSize has measured the first measuredFacts facts, which take measuredBytes bytes in a record.
+	measuredFacts, measuredBytes int
 	// lastReplayedID is the id of the last transaction that Replay wrote, or zero.
 	lastReplayedID int64
-	// vacated holds the nodes that earlier plans of a dry run moved or removed. The tables still show them at their
-	// old paths.
-	vacated map[int64]bool
+	// movedOrRemoved holds the nodes that earlier plans of a dry run moved or removed. The tables still show them at
+	// their old paths.
+	movedOrRemoved map[int64]bool
 	// finishesRun is true if the write is the last of its run. forcesRunInfo makes the write record its run info
 	// even if it has no other facts.
 	finishesRun, forcesRunInfo bool
@@ -63,11 +63,11 @@ func (p *Plan) state() tree.State {
 	return &p.tx.View
 }
 
-// HasFacts reports whether the plan has any facts. If so, its commit gets the revision that Next returns.
+// HasFacts reports whether the plan has any facts. If so, its commit gets the revision that NextID returns.
 func (p *Plan) HasFacts() bool { return len(p.facts) > 0 }
 
-// Next returns the next id of the sequence shared by entities and transactions.
-func (p *Plan) Next() int64 { return p.nextID }
+// NextID returns the next id of the sequence shared by entities and transactions.
+func (p *Plan) NextID() int64 { return p.nextID }
 
 // Replay writes a transaction from another database, keeping the transaction's ids. Those ids must be greater than
 // all ids in use. A plan that calls Replay must plan nothing else.
@@ -119,13 +119,13 @@ const (
 
 // checkSize refuses a plan whose commit would be too large to push to a bucket.
 func (p *Plan) checkSize() error {
-	for ; p.sizedFacts < len(p.facts); p.sizedFacts++ {
-		p.sizedBytes += p.facts[p.sizedFacts].Size()
+	for ; p.measuredFacts < len(p.facts); p.measuredFacts++ {
+		p.measuredBytes += p.facts[p.measuredFacts].Size()
 	}
 	if len(p.facts) > maxCommitFacts {
 		return tree.Refuse(tree.TooLarge, "the write changes more than %d names and attributes, which is all that fits in one commit; split it", maxCommitFacts)
 	}
-	if p.sizedBytes > maxCommitBytes {
+	if p.measuredBytes > maxCommitBytes {
 		return tree.Refuse(tree.TooLarge, "the write changes more than %d bytes of names and attributes, which is all that fits in one commit; split it", maxCommitBytes)
 	}
 	return nil
@@ -134,14 +134,16 @@ func (p *Plan) checkSize() error {
 // run calls a write's Plan function, and then checks the commit's size. Every commit that this release plans passes
 // through this check.
 func (p *Plan) run(w *Write) error {
-	if err := w.Plan(p); err != nil || p.isAdopted {
+	if err := w.Plan(p); err != nil || p.isFromProposal {
 		return err
 	}
 	return p.checkSize()
 }
 
 // truncateFacts drops all but the first keep facts.
-func (p *Plan) truncateFacts(keep int) { p.facts, p.sizedFacts, p.sizedBytes = p.facts[:keep], 0, 0 }
+func (p *Plan) truncateFacts(keep int) {
+	p.facts, p.measuredFacts, p.measuredBytes = p.facts[:keep], 0, 0
+}
 
 // Edits is a list of edits that are committed atomically. Each edit sees the effect of the edits before it.
 type Edits struct {
@@ -160,8 +162,8 @@ func (s *Edits) isBatch() bool {
 	return s.Together && (len(s.List) > 1 || s.Carried != nil || len(s.List) == 1 && s.List[0].Recursive)
 }
 
-// Frees reports whether the edits only remove nodes, and so help to free disk space; see [Write.Frees].
-func (s *Edits) Frees() bool {
+// FreesSpace reports whether the edits only remove nodes, and so help to free disk space; see [Write.FreesSpace].
+func (s *Edits) FreesSpace() bool {
 	removes := false
 	for i := range s.List {
 		verb := s.List[i].Verb
@@ -217,7 +219,7 @@ func (e *EditError) Unwrap() error { return e.Err }
 // [*EditError].
 func (p *Plan) Apply(edits *Edits) (Result, error) {
 	if len(edits.List) == 1 && !edits.Describe && edits.Carried == nil && !edits.isBatch() { // a single edit needs no overlay
-		n, err := p.planAt(0, &edits.List[0])
+		n, err := p.planEditAtIndex(0, &edits.List[0])
 		if len(p.facts) > 0 {
 			n.Revision = 0
 		}
@@ -264,7 +266,7 @@ func (p *Plan) stage(edits []Edit) error {
 			return &EditError{i, tree.Refuse(tree.Missing, "entity %d: no file or directory has it", edit.At.Entity)}
 		}
 		p.truncateFacts(0)
-		n, err := p.planAt(i, &edit)
+		n, err := p.planEditAtIndex(i, &edit)
 		if err != nil {
 			return err
 		}
@@ -280,8 +282,8 @@ func (p *Plan) stage(edits []Edit) error {
 	return nil
 }
 
-// planAt plans one edit, and wraps a refusal in an EditError with the given index.
-func (p *Plan) planAt(index int, e *Edit) (catalog.Node, error) {
+// planEditAtIndex plans one edit, and wraps a refusal in an EditError with the given index.
+func (p *Plan) planEditAtIndex(index int, e *Edit) (catalog.Node, error) {
 	n, err := p.planEdit(e)
 	if tree.Refused(err) {
 		err = &EditError{index, err}
@@ -296,7 +298,7 @@ func (p *Plan) Annotate(name string, json []byte) {
 		p.add(catalog.Retract(catalog.Root, name))
 		return
 	}
-	p.add(catalog.Raw(catalog.Root, name, json))
+	p.add(catalog.JSONFact(catalog.Root, name, json))
 }
 
 type authorKey struct{}
@@ -321,37 +323,38 @@ func (p *Plan) annotateAuthor(ctx context.Context) {
 	}
 }
 
-// Stamp holds the time and the annotations to give a commit that reproduces a commit of another replica.
-type Stamp struct {
+// ReplayMetadata holds the time and the annotations to give a commit that reproduces a commit of another replica.
+type ReplayMetadata struct {
 	// Time is the commit time. Zero means now.
 	Time time.Time
 	// Annotations maps annotation names to JSON values. A nil value removes the annotation, as in [Plan.Annotate].
 	Annotations map[string][]byte
 }
 
-type stampKey struct{}
+type replayMetadataKey struct{}
 
-// WithStamp returns a context whose writes get the time and the annotations in s, unless s is nil. The annotations
-// make each such write create a revision.
-func WithStamp(ctx context.Context, s *Stamp) context.Context {
-	return context.WithValue(ctx, stampKey{}, s)
+// WithReplayMetadata returns a context whose writes get the time and the annotations in s, unless s is nil. The
+// annotations make each such write create a revision.
+func WithReplayMetadata(ctx context.Context, s *ReplayMetadata) context.Context {
+	return context.WithValue(ctx, replayMetadataKey{}, s)
 }
 
-// WithAnnotations returns a context whose writes get the given annotations, in addition to any Stamp that ctx
+// WithAnnotations returns a context whose writes get the given annotations, in addition to any ReplayMetadata that ctx
 // already has. It takes ownership of the map.
 func WithAnnotations(ctx context.Context, annotations map[string][]byte) context.Context {
-	next := &Stamp{Annotations: annotations}
-	s, _ := ctx.Value(stampKey{}).(*Stamp)
+	next := &ReplayMetadata{Annotations: annotations}
+	s, _ := ctx.Value(replayMetadataKey{}).(*ReplayMetadata)
 	if s != nil {
 		next.Time = s.Time
 		maps.Copy(annotations, s.Annotations)
 	}
-	return WithStamp(ctx, next)
+	return WithReplayMetadata(ctx, next)
 }
 
-// applyStamp adds the time and the annotations of the Stamp in ctx to the plan, if ctx has a Stamp.
-func (p *Plan) applyStamp(ctx context.Context) {
-	s, _ := ctx.Value(stampKey{}).(*Stamp)
+// applyReplayMetadata adds the time and the annotations of the ReplayMetadata in ctx to the plan, if ctx has a
+// ReplayMetadata.
+func (p *Plan) applyReplayMetadata(ctx context.Context) {
+	s, _ := ctx.Value(replayMetadataKey{}).(*ReplayMetadata)
 	if s == nil {
 		return
 	}
@@ -362,7 +365,7 @@ func (p *Plan) applyStamp(ctx context.Context) {
 }
 
 // DestinationMetadata holds the metadata for an import's destination directory. Its fields have the same meaning as the fields of
-// [Item].
+// [ImportItem].
 type DestinationMetadata struct {
 	Entity          int64
 	Attributes      []byte
@@ -390,8 +393,9 @@ func (t *DestinationMetadata) Change(v *catalog.View, withTime bool) (name strin
 	return name, value, nil
 }
 
-// DescribeTop plans the metadata of an import's destination directory. Call it last in a plan. top may be nil.
-func (p *Plan) DescribeTop(top *DestinationMetadata) error {
+// SetDestinationMetadata plans the metadata of an import's destination directory. Call it last in a plan. top may be
+// nil.
+func (p *Plan) SetDestinationMetadata(top *DestinationMetadata) error {
 	if top == nil {
 		return nil
 	}
@@ -403,7 +407,7 @@ func (p *Plan) DescribeTop(top *DestinationMetadata) error {
 	}
 	name, value, err := top.Change(view, len(p.facts) > 0)
 	if value != nil {
-		p.add(catalog.Raw(top.Entity, name, value))
+		p.add(catalog.JSONFact(top.Entity, name, value))
 	}
 	return err
 }
@@ -411,8 +415,8 @@ func (p *Plan) DescribeTop(top *DestinationMetadata) error {
 // DryRun runs the successive plans of a dry run, and remembers their effects without committing them. The zero
 // value is ready to use.
 type DryRun struct {
-	allocated int64          // the number of entities that earlier plans allocated
-	vacated   map[int64]bool // the nodes that earlier plans removed or moved
+	allocatedEntities int64          // the number of entities that earlier plans allocated
+	movedOrRemoved    map[int64]bool // the nodes that earlier plans removed or moved
 }
 
 // Run runs a plan and discards its facts. The plan must not write to its Tx. It makes the same decisions and
@@ -422,15 +426,15 @@ func (s *DryRun) Run(v *catalog.View, plan func(*Plan) error) error {
 	if err != nil {
 		return err
 	}
-	if s.vacated == nil {
-		s.vacated = make(map[int64]bool)
+	if s.movedOrRemoved == nil {
+		s.movedOrRemoved = make(map[int64]bool)
 	}
-	p := &Plan{tx: &catalog.Tx{View: *v}, nextID: last + 1 + s.allocated, vacated: s.vacated}
+	p := &Plan{tx: &catalog.Tx{View: *v}, nextID: last + 1 + s.allocatedEntities, movedOrRemoved: s.movedOrRemoved}
 	err = plan(p)
-	s.allocated = p.nextID - last - 1
+	s.allocatedEntities = p.nextID - last - 1
 	for _, f := range p.facts {
 		if f.Entity <= last && (f.Attribute == catalog.AttributeParent || f.Attribute == catalog.AttributeName) {
-			s.vacated[f.Entity] = true
+			s.movedOrRemoved[f.Entity] = true
 		}
 	}
 	return err

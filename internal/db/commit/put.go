@@ -25,7 +25,7 @@ func (e *Edit) resolvePut(v tree.Nodes) (at tree.Prefix, there bool, err error) 
 	switch {
 	case err != nil:
 	case there && e.New && (at.Node.File || !t.ByPath):
-		err = t.errTaken(&at.Node)
+		err = t.errNameTaken(&at.Node)
 	case there && !at.Node.File:
 		err = t.errWrongKind(&at.Node)
 	case !there && e.Expected != 0:
@@ -42,7 +42,7 @@ func (e *Edit) checkParents(at tree.Prefix) error {
 	case missing > 0 && (e.MaxParents == 0 || at.Depth < e.ExistingParents):
 		return tree.Absent(e.At.Path, e.At.Names, at.Depth)
 	case missing > e.MaxParents:
-		return e.At.refuse(tree.Invalid, fmt.Sprintf("%d directories are missing, at most %d fit in one commit", missing, e.MaxParents))
+		return e.At.refusalError(tree.Invalid, fmt.Sprintf("%d directories are missing, at most %d fit in one commit", missing, e.MaxParents))
 	}
 	return nil
 }
@@ -109,11 +109,11 @@ func (p *Plan) mkdir(e *Edit) (catalog.Node, error) {
 		}
 		return p.create(e, at, catalog.Node{})
 	case n.File && t.ByPath:
-		return n, t.refuse(tree.OtherKind, "is a file, not a directory")
+		return n, t.refusalError(tree.OtherKind, "is a file, not a directory")
 	case e.New:
-		return n, t.errTaken(&n)
+		return n, t.errNameTaken(&n)
 	case n.Entity == catalog.Root && len(e.Changes) > 0:
-		return n, t.refuse(tree.Invalid, "the root has no attributes")
+		return n, t.refusalError(tree.Invalid, "the root has no attributes")
 	}
 	return at.Node, p.setAttributes(at.Node.Entity, e.Changes, replaceValue)
 }
@@ -129,7 +129,7 @@ func (p *Plan) create(e *Edit, from tree.Prefix, n catalog.Node) (catalog.Node, 
 	}
 	p.makeNode(&n)
 	if e.File != nil {
-		p.add(catalog.Raw(n.Entity, attributes.NameFile, e.File))
+		p.add(catalog.JSONFact(n.Entity, attributes.NameFile, e.File))
 	}
 	return n, p.changeAttributes(n.Entity, nil, e.Changes, replaceValue)
 }
@@ -144,7 +144,7 @@ func (p *Plan) makeNode(n *catalog.Node) {
 // described the old content, except in the attributes that the same write sets, which given lists. setsMetadata is
 // true if the write sets attributes.NameFile.
 func (p *Plan) setContent(entity int64, d digest.Digest, given []Change, setsMetadata bool) error {
-	p.add(catalog.Digest(entity, catalog.AttributeDigest, d))
+	p.add(catalog.DigestFact(entity, catalog.AttributeDigest, d))
 	hasAttributes := false // most files have no attributes, and can skip the queries below
 	err := p.state().Attributes(entity, func(string, []byte) bool {
 		hasAttributes = true

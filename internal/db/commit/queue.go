@@ -30,9 +30,9 @@ type Queue struct {
 	syncChunks func() error
 	now        func() time.Time
 
-	// WithReserve, if not nil, runs a write that frees space. If the disk is full, it makes reserved space
+	// WithDiskReserve, if not nil, runs a write that frees space. If the disk is full, it makes reserved space
 	// available and runs the write again. Set it before the first write.
-	WithReserve func(write func() error) error
+	WithDiskReserve func(write func() error) error
 	// CheckFence, if not nil, is called before a group of writes that adds a revision commits. An error fails the
 	// group. Set it before the first write.
 	CheckFence func() error
@@ -42,14 +42,14 @@ type Queue struct {
 	stop     chan struct{}
 	done     chan struct{}
 
-	mu    sync.Mutex
-	holds int
+	mu          sync.Mutex
+	activeHolds int
 
 	// upstream, if set, is the remote authority that must accept each commit.
 	upstream atomic.Pointer[Upstream]
 	waitlist waitlist
-	// unreserve, if not nil, releases the upstream's reservation for the active turn. line.mu guards it.
-	unreserve func()
+	// releaseUpstream, if not nil, releases the upstream's reservation for the active turn. line.mu guards it.
+	releaseUpstream func()
 	// priorityWrites holds the writes to commit before the next group. Only the queue's goroutine uses it.
 	priorityWrites []priorityWrite
 	// holder commits the writes of a guest's queue. It is nil in the holder's own queue.
@@ -69,19 +69,19 @@ type Write struct {
 	// writes are retried one by one. Only the last run counts. It may write to the Plan's Tx, but a refusal after
 	// such a write makes the whole group run again.
 	Plan func(*Plan) error
-	// Chunks is true if Plan publishes chunks, which must be durable before the write commits.
-	Chunks bool
+	// PublishesChunks is true if Plan publishes chunks, which must be durable before the write commits.
+	PublishesChunks bool
 	// RecordBytes is the total size of the new chunks' records, or zero if the size is unknown.
 	RecordBytes int64
 	// Local is true if no other writer's changes can conflict with the write, as when it only moves bytes within
 	// the file. A local write does not wait for turns. It bypasses the upstream if it adds no rows.
 	Local bool
-	// Frees is true if the write helps to free disk space, as a removal does. On a full disk, such a write may use
-	// the reserved space; see [Queue.WithReserve].
-	Frees bool
-	// Pulled is true if the rows that Plan adds were pulled from the bucket. A live file accepts such rows even
-	// without an upstream.
-	Pulled bool
+	// FreesSpace is true if the write helps to free disk space, as a removal does. On a full disk, such a write may use
+	// the reserved space; see [Queue.WithDiskReserve].
+	FreesSpace bool
+	// IsPulledFromBucket is true if the rows that Plan adds were pulled from the bucket. A live file accepts such rows
+	// even without an upstream.
+	IsPulledFromBucket bool
 }
 
 // request is a queued write, together with its outcome.
@@ -98,8 +98,9 @@ type request struct {
 	// waitFlushed blocks until the write's chunks are durable. It is nil if there is nothing to wait for.
 	waitFlushed func() error
 
-	// isEarly is true if the write was already waiting when Upstream.Begin was called; see [Group.WaitedBeforeBegin].
-	isEarly bool
+	// waitedBeforeBegin is true if the write was already waiting when Upstream.Begin was called; see
+	// [Group.WaitedBeforeBegin].
+	waitedBeforeBegin bool
 
 	// claimed is set by whoever comes first: the queue when it starts the write, or the caller when it gives up
 	// waiting.
@@ -147,11 +148,11 @@ func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
 	t := q.FindTurn(TurnOf(ctx))
 	if t != nil {
 		revision, err := t.Commit(ctx, w)
-		if !errors.Is(err, ErrLate) {
+		if !errors.Is(err, ErrTurnEnded) {
 			return revision, err
 		}
 	}
-	if err := CheckOwner(ctx); err != nil {
+	if err := CheckSelfDeadlock(ctx); err != nil {
 		return 0, err
 	}
 	if q.HasUpstream() {
@@ -228,9 +229,9 @@ func (q *Queue) run() {
 			// Callers whose write was just committed may submit another right away; let
 			// them share the flush.
 			runtime.Gosched()
-			q.commitGroup(q.divertToWaitlist(q.gather(r)))
+			q.commitGroup(q.divertToWaitlist(q.fillGroup(r)))
 		case begun := <-q.waitlist.beginDone:
-			q.commitGroup(q.divertToWaitlist(q.gather()))
+			q.commitGroup(q.divertToWaitlist(q.fillGroup()))
 			q.runAttempt(begun)
 		case <-q.stop:
 			q.drain()
@@ -241,8 +242,8 @@ func (q *Queue) run() {
 	}
 }
 
-// gather appends queued requests to group without blocking, up to maxGroupSize in total.
-func (q *Queue) gather(group ...*request) []*request {
+// fillGroup appends queued requests to group without blocking, up to maxGroupSize in total.
+func (q *Queue) fillGroup(group ...*request) []*request {
 	for len(group) < maxGroupSize {
 		select {
 		case r := <-q.requests:
@@ -259,7 +260,7 @@ func (q *Queue) drain() {
 	for {
 		select {
 		case r := <-q.requests:
-			q.commitGroup(q.gather(r))
+			q.commitGroup(q.fillGroup(r))
 		default:
 			return
 		}
@@ -298,7 +299,7 @@ func (q *Queue) commitGroup(group []*request) {
 		}
 		return
 	}
-	if len(pending) == 1 && !(pending[0].Frees && errors.Is(err, catalog.ErrFull)) {
+	if len(pending) == 1 && !(pending[0].FreesSpace && errors.Is(err, catalog.ErrFull)) {
 		pending[0].fail(err)
 		return
 	}
@@ -320,8 +321,8 @@ func (q *Queue) commitGroup(group []*request) {
 // applyAlone commits one write in its own transaction. A write that frees space may use the reserved space.
 func (q *Queue) applyAlone(r *request) error {
 	apply := func() error { return q.apply([]*request{r}) }
-	if r.Frees && q.WithReserve != nil {
-		return q.WithReserve(apply)
+	if r.FreesSpace && q.WithDiskReserve != nil {
+		return q.WithDiskReserve(apply)
 	}
 	return apply()
 }
@@ -331,7 +332,7 @@ func (q *Queue) applyAlone(r *request) error {
 func (q *Queue) claimOrReject(r *request) bool {
 	switch err := r.ctx.Err(); {
 	case r.claimed.Swap(true): // the caller has already given up and returned
-	case !r.ignoresHold && q.Held():
+	case !r.ignoresHold && q.IsOnHold():
 		r.fail(ErrHeld)
 	case err != nil:
 		r.fail(err)
@@ -349,7 +350,7 @@ func (q *Queue) beginFlush(group []*request) (wait func()) {
 	}
 	flushed, needed := sync.OnceValue(q.syncChunks), false
 	for _, r := range group {
-		if r.Chunks {
+		if r.PublishesChunks {
 			r.waitFlushed, needed = flushed, true
 		}
 	}
@@ -371,7 +372,7 @@ const maxFastCommitBytes = 16 << 10
 func (q *Queue) usesFastCommit(group []*request) bool {
 	var bytes int64
 	for _, r := range group {
-		if r.Chunks {
+		if r.PublishesChunks {
 			bytes += cmp.Or(r.RecordBytes, maxFastCommitBytes)
 		}
 	}
@@ -402,13 +403,13 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 		now, needsFreshState := q.now(), false
 		for _, r := range group {
 			r.revision, r.err = 0, nil
-			if r.Chunks && r.waitFlushed == nil {
+			if r.PublishesChunks && r.waitFlushed == nil {
 				tx.SkipFlush()
 			}
 			p := &Plan{tx: tx, nextID: next}
-			bytes, changes := tx.AddedBytes(), tx.Changes()
+			bytes, changes := tx.AddedBytes(), tx.RowChangeCount()
 			if err := q.planWrite(p, &r.Write); err != nil {
-				if !tree.Refused(err) || tx.Changes() != changes { // only a rollback can undo the rows that the plan wrote
+				if !tree.Refused(err) || tx.RowChangeCount() != changes { // only a rollback can undo the rows that the plan wrote
 					return err
 				}
 				r.err, needsFreshState = err, needsFreshState || !r.Local
@@ -418,7 +419,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				r.revision, next = p.lastReplayedID, p.nextID
 				continue
 			}
-			p.applyStamp(r.ctx)
+			p.applyReplayMetadata(r.ctx)
 			at := cmp.Or(p.time, now)
 			if r.run != nil {
 				if err := r.run.annotate(r, p, tx.AddedBytes()-bytes); err != nil {
@@ -473,11 +474,11 @@ func finish(group []*request) {
 // finished. Several holds may overlap. release may be called more than once.
 func (q *Queue) Hold(ctx context.Context) (release func(), err error) {
 	q.mu.Lock()
-	q.holds++
+	q.activeHolds++
 	q.mu.Unlock()
 	release = sync.OnceFunc(func() {
 		q.mu.Lock()
-		q.holds--
+		q.activeHolds--
 		q.mu.Unlock()
 	})
 	barrier := &request{ctx: ctx, Write: Write{Local: true, Plan: func(*Plan) error { return nil }}, ignoresHold: true}
@@ -488,9 +489,9 @@ func (q *Queue) Hold(ctx context.Context) (release func(), err error) {
 	return release, nil
 }
 
-// Held reports whether [Queue.Hold] is suspending writes.
-func (q *Queue) Held() bool {
+// IsOnHold reports whether [Queue.Hold] is suspending writes.
+func (q *Queue) IsOnHold() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.holds > 0
+	return q.activeHolds > 0
 }

@@ -75,7 +75,7 @@ func (q *testQueue) together(writes ...Write) ([]int64, []error) {
 func (q *testQueue) mustHave(want string) {
 	q.t.Helper()
 	var names []string
-	err := q.catalog.Read(q.t.Context(), catalog.Live, func(v *catalog.View) error {
+	err := q.catalog.Read(q.t.Context(), catalog.LatestRevision, func(v *catalog.View) error {
 		return v.Children(0, "", func(n *catalog.Node) bool { names = append(names, n.Name); return true })
 	})
 	if got := strings.Join(names, " "); err != nil || got != want {
@@ -115,7 +115,7 @@ func TestWritesAreRefusedWhileHeld(t *testing.T) {
 var errDisk = errors.New("the disk failed")
 
 func publishing(w Write) Write {
-	w.Chunks = true
+	w.PublishesChunks = true
 	return w
 }
 

@@ -119,7 +119,7 @@ func (s *Staging) plan(v *catalog.View) *Plan {
 // batch's snapshot. If a read now has a different result, it returns a refusal with the reason Stale. v must be a
 // view of the staging's revision.
 func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
-	purge, err := v.At(catalog.Live).Annotation(catalog.AttributePurge)
+	purge, err := v.At(catalog.LatestRevision).Annotation(catalog.AttributePurge)
 	if err != nil || purge.Revision <= s.purgesCheckedThrough {
 		return err
 	}
@@ -134,7 +134,7 @@ func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
 			return err
 		}
 		if read.Seen != edits[i].Seen {
-			return read.At.refuse(tree.Stale, "a purge has changed it since it was read; run the transaction again")
+			return read.At.refusalError(tree.Stale, "a purge has changed it since it was read; run the transaction again")
 		}
 	}
 	return nil
@@ -224,12 +224,12 @@ func (p *Plan) recheck(e *Edit) error {
 		return err
 	}
 	if e.Verb == Glob {
-		return e.At.refuse(tree.Stale, "another writer has changed what it matches; run the transaction again")
+		return e.At.refusalError(tree.Stale, "another writer has changed what it matches; run the transaction again")
 	}
 	if e.isListing() {
-		return e.At.refuse(tree.Stale, "another writer has changed what is in it since it was listed; run the transaction again")
+		return e.At.refusalError(tree.Stale, "another writer has changed what is in it since it was listed; run the transaction again")
 	}
-	return e.At.refuse(tree.Stale, "another writer has changed it since it was read; run the transaction again")
+	return e.At.refusalError(tree.Stale, "another writer has changed it since it was read; run the transaction again")
 }
 
 // requireUnchangedDirs checks an RequireUnchangedDirs edit. It refuses if any entry of e.Directories may have changed since the
@@ -237,7 +237,7 @@ func (p *Plan) recheck(e *Edit) error {
 func (e *Edit) requireUnchangedDirs(v *catalog.View) error {
 	stale := tree.Refuse(tree.Stale, "another writer has changed a directory that the transaction has looked into; run it again")
 	purge, err := v.Annotation(catalog.AttributePurge) // a purge leaves no facts about the nodes that it deletes
-	if err == nil && (purge.Revision > e.Expected || v.Readable(e.Expected) != nil) {
+	if err == nil && (purge.Revision > e.Expected || v.CheckRevisionReadable(e.Expected) != nil) {
 		return stale
 	}
 	changed := make(map[int64]bool)

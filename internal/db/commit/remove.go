@@ -18,12 +18,12 @@ func (p *Plan) planRemove(e *Edit) error {
 		return e.At.errWrongKind(&n)
 	case e.Recursive:
 		err := p.removeTree(&n, e.Part)
-		reverseNodes(p.facts) // a commit lists a removed directory before its former contents
+		reverseFactGroups(p.facts) // a commit lists a removed directory before its former contents
 		return err
 	}
 	err = p.remove(&n)
 	if e.At.ByPath && tree.ReasonOf(err) == tree.NotEmpty {
-		return e.At.refuse(tree.NotEmpty, "is a directory that is not empty")
+		return e.At.refusalError(tree.NotEmpty, "is a directory that is not empty")
 	}
 	return err
 }
@@ -90,8 +90,8 @@ func (p *Plan) retract(n *catalog.Node) error {
 	})
 }
 
-// reverseNodes reverses the order of the per-node groups in facts. The order within each group is preserved.
-func reverseNodes(facts []catalog.Fact) {
+// reverseFactGroups reverses the order of the per-node groups in facts. The order within each group is preserved.
+func reverseFactGroups(facts []catalog.Fact) {
 	slices.Reverse(facts)
 	for first, end := 0, 1; first < len(facts); end++ {
 		if end == len(facts) || facts[end].Entity != facts[first].Entity {
@@ -128,7 +128,7 @@ func (p *Plan) removeNodes(nodes []Removal, leaving, retained map[int64]bool) er
 		if err != nil {
 			return err
 		}
-		if !found || n.Parent != r.Parent || n.Name != r.Name || leaving[r.Entity] || p.vacated[r.Entity] {
+		if !found || n.Parent != r.Parent || n.Name != r.Name || leaving[r.Entity] || p.movedOrRemoved[r.Entity] {
 			continue
 		}
 		if retained[r.Entity] {
@@ -156,7 +156,7 @@ func (p *Plan) removeIfEmptied(n *catalog.Node, leaving map[int64]bool) error {
 	if !n.File {
 		var remainingChild string
 		err := p.tx.Children(n.Entity, "", func(child *catalog.Node) bool {
-			if !leaving[child.Entity] && !p.vacated[child.Entity] {
+			if !leaving[child.Entity] && !p.movedOrRemoved[child.Entity] {
 				remainingChild = child.Name
 			}
 			return remainingChild == ""

@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// A StreamGuard detects a retried transaction that stores an empty file because an earlier try consumed the input
-// stream. It cannot detect a retry that stores other wrong content, such as an empty archive. Only an exclusive
+// A ConsumedStreamDetector detects a retried transaction that stores an empty file because an earlier try consumed the
+// input stream. It cannot detect a retry that stores other wrong content, such as an empty archive. Only an exclusive
 // batch is safe for uploads.
 //
 // The problem: a transaction's function may read a stream that the library never sees. The next call of the
@@ -31,19 +31,19 @@ import (
 //     been consumed. Paths and bytes are not compared, since they may contain the current time.
 //  4. Otherwise the function is trusted, and the tries continue without checks.
 
-// StreamGuard compares the tries of one transaction, to detect a retry that reads an already consumed stream. The
-// zero value is ready to use. It is not safe for concurrent use.
-type StreamGuard struct {
+// ConsumedStreamDetector compares the tries of one transaction, to detect a retry that reads an already consumed
+// stream. The zero value is ready to use. It is not safe for concurrent use.
+type ConsumedStreamDetector struct {
 	baseline *putSummary // nil before the first conflict
 }
 
-// Try is the [StreamGuard]'s state for one try of a transaction. The zero value is the first try. A nil *Try means
-// a batch that is never retried. The lock of the try's batch guards a Try.
-type Try struct {
-	baseline    *putSummary // the earlier try to compare with, or nil
-	isRehearsal bool
-	wantsRepeat bool        // Check has asked for another try, although there was no conflict
-	stored      *putSummary // what this try stored; set by End
+// TransactionTry is the [ConsumedStreamDetector]'s state for one try of a transaction. The zero value is the first
+// try. A nil *TransactionTry means a batch that is never retried. The lock of the try's batch guards a TransactionTry.
+type TransactionTry struct {
+	baseline        *putSummary // the earlier try to compare with, or nil
+	isComparisonRun bool
+	needsRetry      bool        // Check has asked for another try, although there was no conflict
+	stored          *putSummary // what this try stored; set by End
 }
 
 // putSummary counts the empty and non-empty files that one try of a transaction has stored.
@@ -90,63 +90,63 @@ func (o *putSummary) firstNewlyEmptyPath(baseline *putSummary) (first string) {
 }
 
 // Check returns nil if the try, which made the given edits, may be committed.
-func (t *Try) Check(edits []Edit) error {
+func (t *TransactionTry) Check(edits []Edit) error {
 	if t == nil || t.baseline == nil {
 		return nil
 	}
 	now := summarizePuts(edits)
 	path := now.firstNewlyEmptyPath(t.baseline)
-	if t.isRehearsal && now.emptyCount > t.baseline.emptyCount {
+	if t.isComparisonRun && now.emptyCount > t.baseline.emptyCount {
 		return &status.Error{Status: status.InvalidArgument, Code: status.CodeUsedUp, Message: fmt.Sprintf(
 			"%s would be empty, since an earlier try has read its stream; read that before the transaction, "+
 				"or use an exclusive transaction, which runs once", tree.Quote(path))}
 	}
-	if !t.isRehearsal && path == "" {
+	if !t.isComparisonRun && path == "" {
 		return nil
 	}
-	t.wantsRepeat = true
+	t.needsRetry = true
 	return tree.Refuse(tree.Stale, "a file has become empty since an earlier try; run the transaction again")
 }
 
 // End records what the try has stored. It takes ownership of the pin on the revision that the try has read, which
 // unpin releases. unpin is nil if the try has read nothing.
-func (t *Try) End(edits []Edit, revision int64, unpin func()) {
+func (t *TransactionTry) End(edits []Edit, revision int64, unpin func()) {
 	t.stored = summarizePuts(edits)
 	t.stored.revision, t.stored.unpin = revision, unpin
 }
 
-// AsksForRepeat reports whether [Try.Check] has asked for another try, although there was no conflict.
-func (t *Try) AsksForRepeat() bool { return t != nil && t.wantsRepeat }
+// NeedsRetry reports whether [TransactionTry.Check] has asked for another try, although there was no conflict.
+func (t *TransactionTry) NeedsRetry() bool { return t != nil && t.needsRetry }
 
-// IsRehearsal reports whether the try is a rehearsal: a try that reruns the function on an earlier revision for
+// IsComparisonRun reports whether the try is a rehearsal: a try that reruns the function on an earlier revision for
 // comparison, and is never committed.
-func (t *Try) IsRehearsal() bool { return t != nil && t.isRehearsal }
+func (t *TransactionTry) IsComparisonRun() bool { return t != nil && t.isComparisonRun }
 
 // PinnedRevision returns the past revision that a rehearsal must read. pinned is false for a try that reads the
 // latest revision.
-func (t *Try) PinnedRevision() (revision int64, pinned bool) {
-	if !t.IsRehearsal() || t.baseline.unpin == nil {
+func (t *TransactionTry) PinnedRevision() (revision int64, pinned bool) {
+	if !t.IsComparisonRun() || t.baseline.unpin == nil {
 		return 0, false
 	}
 	return t.baseline.revision, true
 }
 
 // Next returns the try that follows last, which must have ended.
-func (g *StreamGuard) Next(last *Try) Try {
-	if g.baseline == nil || !last.wantsRepeat && last.stored.nonEmptyCount > g.baseline.nonEmptyCount {
+func (g *ConsumedStreamDetector) Next(last *TransactionTry) TransactionTry {
+	if g.baseline == nil || !last.needsRetry && last.stored.nonEmptyCount > g.baseline.nonEmptyCount {
 		g.baseline.release()
 		g.baseline, last.stored = last.stored, nil
 	}
 	last.stored.release()
-	g.baseline.isTrusted = g.baseline.isTrusted || last.isRehearsal && last.wantsRepeat
+	g.baseline.isTrusted = g.baseline.isTrusted || last.isComparisonRun && last.needsRetry
 	if g.baseline.isTrusted {
-		return Try{}
+		return TransactionTry{}
 	}
-	return Try{baseline: g.baseline, isRehearsal: last.wantsRepeat}
+	return TransactionTry{baseline: g.baseline, isComparisonRun: last.needsRetry}
 }
 
 // Close unpins the revisions that the baseline try and the last try have read. It may be called more than once.
-func (g *StreamGuard) Close(last *Try) {
+func (g *ConsumedStreamDetector) Close(last *TransactionTry) {
 	last.stored.release()
 	g.baseline.release()
 }

@@ -24,10 +24,10 @@ type Run struct {
 	// tree.WithRestored.
 	restoredRunNames []string
 
-	mu            sync.Mutex
-	info          tree.RunInfo                // includes the counts of the run's commits so far
-	pendingCounts map[*request]tree.RunCounts // the counts that the writes in progress will add
-	addsTo        func(string) bool           // the function given to AddsTo, or nil
+	mu                   sync.Mutex
+	info                 tree.RunInfo                // includes the counts of the run's commits so far
+	pendingCounts        map[*request]tree.RunCounts // the counts that the writes in progress will add
+	isAddOnlyDestination func(string) bool           // the function given to SetAddOnlyDestinations, or nil
 	// unchangedPuts lists, in its Files field, the paths to which a stepwise run has put the content that they
 	// already had.
 	unchangedPuts tree.RunInfo
@@ -55,23 +55,23 @@ func (q *Queue) RunOf(ctx context.Context) *Run {
 	return nil
 }
 
-// Job returns the host name and the retention series that the run records.
-func (r *Run) Job() (host, series string) {
+// HostAndSeries returns the host name and the retention series that the run records.
+func (r *Run) HostAndSeries() (host, series string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.info.Host, r.info.Series
 }
 
-// AddsTo declares to which destinations the run only adds files. In a destination for which the function returns
-// true, the run keeps the files that its sources lack.
-func (r *Run) AddsTo(destinations func(path string) bool) {
+// SetAddOnlyDestinations declares to which destinations the run only adds files. In a destination for which the
+// function returns true, the run keeps the files that its sources lack.
+func (r *Run) SetAddOnlyDestinations(destinations func(path string) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.addsTo = destinations
+	r.isAddOnlyDestination = destinations
 }
 
-// Found records that the run's import has found the node with this entity in its sources.
-func (r *Run) Found(entity int64) {
+// RecordFoundEntity records that the run's import has found the node with this entity in its sources.
+func (r *Run) RecordFoundEntity(entity int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.info.Commits == 0 {
@@ -79,8 +79,8 @@ func (r *Run) Found(entity int64) {
 	}
 }
 
-// Announce makes a commit that only records that the run is in progress.
-func (r *Run) Announce(ctx context.Context) error {
+// CommitInProgress makes a commit that only records that the run is in progress.
+func (r *Run) CommitInProgress(ctx context.Context) error {
 	_, err := r.queue.Commit(context.WithValue(ctx, runKey{}, r), Write{Plan: func(p *Plan) error {
 		p.forcesRunInfo = true
 		return nil
@@ -108,7 +108,7 @@ func (r *Run) Finish(ctx context.Context) (int64, error) {
 	}
 	if info.Commits == 0 {
 		needed := false
-		err := r.queue.catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+		err := r.queue.catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 			completes, errCompletes := r.completesInterruptedRun(v)
 			due, errDue := r.seriesNeedsRecord(v)
 			needed = completes || due
@@ -133,7 +133,7 @@ func (r *Run) completesInterruptedRun(v *catalog.View) (bool, error) {
 	info := r.info
 	info.Finished = true
 	for i, name := range info.Attributes() {
-		info.Adds = r.addsToDestination(i)
+		info.Adds = r.isAddOnlyAt(i)
 		completes, err := info.Follow(v, name)
 		if err != nil || completes {
 			return completes, err
@@ -174,9 +174,9 @@ func (r *Run) seriesNeedsRecord(v *catalog.View) (bool, error) {
 	return due, nil
 }
 
-// addsToDestination returns the value of RunInfo.Adds for the run's i-th destination. r.mu is held.
-func (r *Run) addsToDestination(i int) bool {
-	return r.addsTo != nil && i < len(r.info.Destinations) && r.addsTo(r.info.Destinations[i])
+// isAddOnlyAt returns the value of RunInfo.Adds for the run's i-th destination. r.mu is held.
+func (r *Run) isAddOnlyAt(i int) bool {
+	return r.isAddOnlyDestination != nil && i < len(r.info.Destinations) && r.isAddOnlyDestination(r.info.Destinations[i])
 }
 
 // FinishRun declares that this write, if it changes anything, is the last write of its run.
@@ -212,7 +212,7 @@ func (r *Run) annotate(w *request, p *Plan, bytes int64) error {
 	}
 	info.Finished = w.finishesRun
 	for i, name := range info.Attributes() {
-		info.Adds = r.addsToDestination(i)
+		info.Adds = r.isAddOnlyAt(i)
 		if _, err := info.Follow(&p.tx.View, name); err != nil {
 			return err
 		}

@@ -18,13 +18,13 @@ func now() time.Time { return time.Now() } //nolint:forbidigo // waits take real
 
 // TurnOptions configures a turn, the write lock that a transaction holds.
 type TurnOptions struct {
-	// Patience is how long other writers wait before they end the turn. Zero makes the turn exclusive.
-	Patience time.Duration
-	// Plan is true if the turn is for a guest's plan, and not for a caller's transaction. A guest's plan cannot
-	// commit once its turn has ended.
-	Plan bool
-	// Process is the process id of the turn's owner, or zero if it is unknown.
-	Process int
+	// RevokeAfter is how long other writers wait before they end the turn. Zero makes the turn exclusive.
+	RevokeAfter time.Duration
+	// IsForGuestPlan is true if the turn is for a guest's plan, and not for a caller's transaction. A guest's plan
+	// cannot commit once its turn has ended.
+	IsForGuestPlan bool
+	// OwnerPID is the process id of the turn's owner, or zero if it is unknown.
+	OwnerPID int
 }
 
 // Turn is a write lock: the right to make the next commit. Its methods may be called concurrently.
@@ -33,7 +33,7 @@ type Turn struct {
 	Activity Activity
 
 	queue   *Queue
-	options TurnOptions // line.mu guards options.Process
+	options TurnOptions // line.mu guards options.OwnerPID
 	id      TurnID
 	arrived time.Time // when the turn was requested
 }
@@ -74,7 +74,7 @@ func (q *Queue) FindTurn(id TurnID) *Turn {
 func (q *Queue) YieldActiveTurn() {
 	t, _ := q.line.activeTurn()
 	if t != nil {
-		t.yield()
+		t.endIfRevocable()
 	}
 }
 
@@ -95,14 +95,14 @@ func TurnOf(ctx context.Context) TurnID {
 // ID returns the turn's id.
 func (t *Turn) ID() TurnID { return t.id }
 
-// IsOver reports whether the turn has ended.
-func (t *Turn) IsOver() bool { return t.queue.FindTurn(t.id) == nil }
+// HasEnded reports whether the turn has ended.
+func (t *Turn) HasEnded() bool { return t.queue.FindTurn(t.id) == nil }
 
-// SetProcess sets the process id of the owner of an inherited turn.
-func (t *Turn) SetProcess(process int) {
+// SetOwnerPID sets the process id of the owner of an inherited turn.
+func (t *Turn) SetOwnerPID(process int) {
 	t.queue.line.mu.Lock()
 	defer t.queue.line.mu.Unlock()
-	t.options.Process = process
+	t.options.OwnerPID = process
 }
 
 // End ends the turn, and unblocks the next waiters. It may be called more than once.
@@ -117,26 +117,26 @@ func (t *Turn) End() {
 	}
 }
 
-// Commit commits w as the turn's write, like [Queue.Commit], and ends the turn. It returns ErrLate if the turn had
+// Commit commits w as the turn's write, like [Queue.Commit], and ends the turn. It returns ErrTurnEnded if the turn had
 // already ended.
 func (t *Turn) Commit(ctx context.Context, w Write) (int64, error) {
 	q := t.queue
 	if !q.line.admitCommitOfTurn(t) {
-		return 0, ErrLate
+		return 0, ErrTurnEnded
 	}
 	defer q.line.leave()
 	defer t.End()
 	return q.commitAdmitted(ctx, w)
 }
 
-func (t *Turn) isExclusive() bool { return t.options.Patience == 0 }
+func (t *Turn) isExclusive() bool { return t.options.RevokeAfter == 0 }
 
-func (t *Turn) isAbandoned() bool { return t.Activity.Idle() >= max(MaxIdle, t.options.Patience) }
+func (t *Turn) isAbandoned() bool { return t.Activity.Idle() >= max(MaxIdle, t.options.RevokeAfter) }
 
-// yield ends the turn if it belongs to a retried transaction or is abandoned. No other write should fail because of
-// such a turn.
-func (t *Turn) yield() {
-	isRetry := !t.isExclusive() && !t.options.Plan
+// endIfRevocable ends the turn if it belongs to a retried transaction or is abandoned. No other write should fail
+// because of such a turn.
+func (t *Turn) endIfRevocable() {
+	isRetry := !t.isExclusive() && !t.options.IsForGuestPlan
 	if isRetry || t.isAbandoned() {
 		t.End()
 	}
@@ -145,8 +145,8 @@ func (t *Turn) yield() {
 // describe returns the turn's owner and age, for an error message. line.mu is held.
 func (t *Turn) describe() string {
 	owner := "another process"
-	if t.options.Process != 0 {
-		owner = fmt.Sprintf("process %d", t.options.Process)
+	if t.options.OwnerPID != 0 {
+		owner = fmt.Sprintf("process %d", t.options.OwnerPID)
 	}
 	age := max(0, now().Sub(time.UnixMicro(int64(t.id))))
 	return fmt.Sprintf("%s has had its turn for %.1f seconds", owner, age.Seconds())
@@ -155,9 +155,9 @@ func (t *Turn) describe() string {
 // Activity records when the owner of a turn last used the turn. Its methods may be called concurrently. A nil
 // *Activity records nothing.
 type Activity struct {
-	mu    sync.Mutex
-	last  time.Time
-	calls int // the number of calls in progress
+	mu          sync.Mutex
+	lastActive  time.Time
+	activeCalls int // the number of calls in progress
 }
 
 // Touch records activity now, such as a short call or the transfer of some bytes.
@@ -179,16 +179,16 @@ func (a *Activity) record(calls int, ago time.Duration) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.calls += calls
-	a.last = now().Add(-ago)
+	a.activeCalls += calls
+	a.lastActive = now().Add(-ago)
 }
 
 // Idle returns the time since the last recorded activity, or zero while a call is in progress.
 func (a *Activity) Idle() time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.calls > 0 {
+	if a.activeCalls > 0 {
 		return 0
 	}
-	return now().Sub(a.last)
+	return now().Sub(a.lastActive)
 }

@@ -28,17 +28,17 @@ type Upstream interface {
 	IsReachable() bool
 }
 
-// arrivalKey is the context key for the time at which a call began to wait; see Waited.
+// arrivalKey is the context key for the time at which a call began to wait; see TimeWaited.
 type arrivalKey struct{}
 
 func withArrival(ctx context.Context, at time.Time) context.Context {
 	return context.WithValue(ctx, arrivalKey{}, at)
 }
 
-// Waited returns how long the call that an [Upstream] is serving has been waiting, including its wait for turns.
+// TimeWaited returns how long the call that an [Upstream] is serving has been waiting, including its wait for turns.
 // For a group of writes, it measures the most recent write. It returns zero for a context that the queue did not
 // pass to an Upstream.
-func Waited(ctx context.Context) time.Duration {
+func TimeWaited(ctx context.Context) time.Duration {
 	at, known := ctx.Value(arrivalKey{}).(time.Time)
 	if !known {
 		return 0
@@ -120,24 +120,24 @@ func (q *Queue) CatchUp(ctx context.Context) error {
 // IsReachable reports whether the queue has an upstream and the last attempt to catch up with it succeeded.
 func (q *Queue) IsReachable() bool { return q.HasUpstream() && (*q.upstream.Load()).IsReachable() }
 
-// Reserve catches up with the upstream, and extends the turn t to other machines. Without an upstream it does
+// ReserveUpstream catches up with the upstream, and extends the turn t to other machines. Without an upstream it does
 // nothing, except that it fails for a live file.
-func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
-	if !q.HasUpstream() && q.catalog.IsLive() {
+func (q *Queue) ReserveUpstream(ctx context.Context, t *Turn) error {
+	if !q.HasUpstream() && q.catalog.IsLiveReplica() {
 		return NoHolderError()
 	}
 	if !q.HasUpstream() {
 		return nil
 	}
 	q.line.mu.Lock()
-	reserved := q.line.turn == t && q.unreserve != nil // the turn is already reserved, and its owner has merely reconnected
+	reserved := q.line.turn == t && q.releaseUpstream != nil // the turn is already reserved, and its owner has merely reconnected
 	q.line.mu.Unlock()
 	if reserved {
 		return nil
 	}
 	// Waiters on other machines cannot end a turn. So the reservation lapses as soon as a local waiter could end
 	// the turn.
-	patienceEnds := sync.OnceValue(func() time.Time { return now().Add(t.options.Patience) })
+	patienceEnds := sync.OnceValue(func() time.Time { return now().Add(t.options.RevokeAfter) })
 	release, err := (*q.upstream.Load()).Reserve(withArrival(ctx, t.arrived), func() bool {
 		if t.isExclusive() {
 			return !t.isAbandoned()
@@ -151,18 +151,18 @@ func (q *Queue) Reserve(ctx context.Context, t *Turn) error {
 	q.line.mu.Lock()
 	defer q.line.mu.Unlock()
 	if q.line.turn == t {
-		q.unreserve = release
+		q.releaseUpstream = release
 	} else {
 		release()
 	}
 	return nil
 }
 
-// releaseReservation releases the upstream reservation that Reserve made, if any. line.mu is held.
+// releaseReservation releases the upstream reservation that ReserveUpstream made, if any. line.mu is held.
 func (q *Queue) releaseReservation() {
-	if q.unreserve != nil {
-		q.unreserve()
-		q.unreserve = nil
+	if q.releaseUpstream != nil {
+		q.releaseUpstream()
+		q.releaseUpstream = nil
 	}
 }
 
@@ -177,7 +177,7 @@ func NoHolderError() error {
 // planWrite runs a write's Plan function. A live file without an upstream accepts only pulled rows, and local
 // writes that add no rows or facts.
 func (q *Queue) planWrite(p *Plan, w *Write) error {
-	if q.HasUpstream() || w.Pulled || !q.catalog.IsLive() {
+	if q.HasUpstream() || w.IsPulledFromBucket || !q.catalog.IsLiveReplica() {
 		return p.run(w)
 	}
 	if !w.Local {
@@ -212,10 +212,10 @@ func (q *Queue) WriteLocal(ctx context.Context, chunks bool, write func(*catalog
 }
 
 // WriteLocalFreeing commits a change that is local to this file and frees space. On a full disk, the change may use the
-// reserved space; see [Write.Frees].
+// reserved space; see [Write.FreesSpace].
 func (q *Queue) WriteLocalFreeing(ctx context.Context, write func(*catalog.Tx) error) error {
 	return q.runStandalone(ctx, func() error {
-		return q.WithReserve(func() error { return q.catalog.Write(context.Background(), write) })
+		return q.WithDiskReserve(func() error { return q.catalog.Write(context.Background(), write) })
 	})
 }
 
@@ -322,7 +322,7 @@ func (q *Queue) appendUpstream(tx *catalog.Tx, writes []*request, before catalog
 	group := Group{Before: before, After: after, WaitedBeforeBegin: true, TurnContinues: q.line.turn != nil}
 	q.line.mu.Unlock()
 	for _, r := range writes {
-		group.WaitedBeforeBegin = group.WaitedBeforeBegin && r.isEarly
+		group.WaitedBeforeBegin = group.WaitedBeforeBegin && r.waitedBeforeBegin
 		group.TurnContinues = group.TurnContinues && r.Local
 	}
 	appended, err = q.waitlist.attempt.Append(tx, group)
@@ -344,11 +344,11 @@ func (q *Queue) appendUpstream(tx *catalog.Tx, writes []*request, before catalog
 // waitlist holds the writes that wait for the upstream. Only the queue's goroutine uses it.
 type waitlist struct {
 	writes []*request
-	// earlyCount is how many of the writes were already waiting when Upstream.Begin was called. beginDone receives
-	// Begin's result, and is nil while no call is in progress.
-	earlyCount int
-	beginDone  chan beginResult
-	cancel     context.CancelFunc
+	// waitedBeforeBeginCount is how many of the writes were already waiting when Upstream.Begin was called. beginDone
+	// receives Begin's result, and is nil while no call is in progress.
+	waitedBeforeBeginCount int
+	beginDone              chan beginResult
+	cancel                 context.CancelFunc
 	// attempt is the Attempt in which the current group runs, or nil.
 	attempt Attempt
 	// deferred holds the writes that arrived while recoverGroup was running.
@@ -403,9 +403,9 @@ func (q *Queue) beginAttempt() {
 		return
 	}
 	latest := w.writes[len(w.writes)-1]
-	ctx, cancel := context.WithCancel(withArrival(context.Background(), now().Add(-Waited(latest.ctx))))
+	ctx, cancel := context.WithCancel(withArrival(context.Background(), now().Add(-TimeWaited(latest.ctx))))
 	upstream, begun := q.upstream.Load(), make(chan beginResult, 1)
-	w.earlyCount, w.beginDone, w.cancel = len(w.writes), begun, cancel
+	w.waitedBeforeBeginCount, w.beginDone, w.cancel = len(w.writes), begun, cancel
 	go func() {
 		attempt, err := (*upstream).Begin(ctx)
 		begun <- beginResult{attempt, err}
@@ -419,14 +419,14 @@ func (q *Queue) runAttempt(begun beginResult) {
 	w.cancel()
 	w.beginDone = nil
 	if begun.err != nil {
-		q.failAll(w.writes[:w.earlyCount], &UpstreamError{Err: begun.err})
-		w.writes = w.writes[w.earlyCount:]
+		q.failAll(w.writes[:w.waitedBeforeBeginCount], &UpstreamError{Err: begun.err})
+		w.writes = w.writes[w.waitedBeforeBeginCount:]
 		return
 	}
 	count := min(len(w.writes), maxUpstreamGroupSize)
 	group, rest := w.writes[:count], w.writes[count:]
 	for i, r := range group {
-		r.isEarly = i < w.earlyCount
+		r.waitedBeforeBegin = i < w.waitedBeforeBeginCount
 	}
 	w.writes, w.attempt = nil, begun.Attempt
 	q.commitGroup(group)

@@ -45,7 +45,7 @@ func (q *testQueue) attach() *fakeUpstream {
 // otherCreates has another writer make the first commit, of one directory.
 func (u *fakeUpstream) otherCreates(name string) {
 	u.ahead = append(u.ahead, &catalog.Transaction{ID: 2, Time: time.Now(), Facts: []catalog.Fact{
-		catalog.Int64(1, catalog.AttributeParent, 0), catalog.String(1, catalog.AttributeName, name),
+		catalog.IntFact(1, catalog.AttributeParent, 0), catalog.TextFact(1, catalog.AttributeName, name),
 	}})
 }
 
@@ -112,7 +112,7 @@ func TestAResumedTurnHasOneReservationWhichEndsWithTheQueue(t *testing.T) {
 		u = q.attach()
 		turn := q.InheritTurn(1)
 		for range 2 {
-			if err := q.Reserve(t.Context(), turn); err != nil || u.reserved != 1 {
+			if err := q.ReserveUpstream(t.Context(), turn); err != nil || u.reserved != 1 {
 				t.Fatalf("%d reservations: %v", u.reserved, err)
 			}
 		}

@@ -28,7 +28,7 @@ type Change struct {
 func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err error) {
 	defer func() { c.endDrafts(&r, err) }()
 	if slices.ContainsFunc(c.Drafts, e.isFromReplacedFile) {
-		return r, errReplaced()
+		return r, errDatabaseFileReplaced()
 	}
 	if c.Bytes != nil && (e.guest == nil || len(c.Bytes) > payload.MaxInlineSize) {
 		if err := e.storeBytesAsDraft(ctx, c); err != nil {
@@ -37,14 +37,14 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 	}
 	if e.guest != nil && e.Queue.RunOf(ctx) == nil { // the commits of a run must be planned in the process that has the run
 		r, err = e.guest.apply(ctx, c)
-		if !errors.Is(err, errOldHolder) {
+		if !errors.Is(err, errUnsupportedByHolder) {
 			return r, err
 		}
 	}
 	if err := e.storeBytesAsDraft(ctx, c); err != nil {
 		return r, err
 	}
-	write := commit.Write{Frees: c.Frees(), Plan: func(p *commit.Plan) (err error) {
+	write := commit.Write{FreesSpace: c.FreesSpace(), Plan: func(p *commit.Plan) (err error) {
 		r, err = c.plan(p)
 		return err
 	}}
@@ -58,7 +58,7 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 		}
 		drafts = append(drafts, c.Drafts[i])
 	}
-	if err := e.prepare(ctx, &write, drafts...); err != nil {
+	if err := e.prepareDraftsForCommit(ctx, &write, drafts...); err != nil {
 		return r, err
 	}
 	revision, err := e.Queue.Commit(ctx, write)
@@ -66,14 +66,14 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 	return r, err
 }
 
-// prepare calls [payload.Store.Prepare], and records in w whether the drafts have new records that the commit must
-// sync. Chunks that already have a row are durable. A guest does not know which chunks those are, so it always asks
-// for a sync.
-func (e *Engine) prepare(ctx context.Context, w *commit.Write, drafts ...*payload.Draft) error {
-	err := e.Payloads.Prepare(ctx, drafts...)
+// prepareDraftsForCommit calls [payload.Store.PrepareCommit], and records in w whether the drafts have new records
+// that the commit must sync. Chunks that already have a row are durable. A guest does not know which chunks those are,
+// so it always asks for a sync.
+func (e *Engine) prepareDraftsForCommit(ctx context.Context, w *commit.Write, drafts ...*payload.Draft) error {
+	err := e.Payloads.PrepareCommit(ctx, drafts...)
 	for _, d := range drafts {
 		w.RecordBytes += d.RecordBytes()
-		w.Chunks = w.RecordBytes > 0 || e.guest != nil
+		w.PublishesChunks = w.RecordBytes > 0 || e.guest != nil
 	}
 	return err
 }
@@ -84,11 +84,11 @@ func (e *Engine) isFromReplacedFile(d *payload.Draft) bool {
 	if d == nil || d.InlineContent() != nil || d.BelongsTo(e.Payloads) {
 		return false
 	}
-	return e.predecessor == nil || !d.BelongsTo(e.predecessor.Payloads)
+	return e.formerGuestEngine == nil || !d.BelongsTo(e.formerGuestEngine.Payloads)
 }
 
-// errReplaced returns the error for a write whose draft is in a database file that a restore has replaced.
-func errReplaced() error {
+// errDatabaseFileReplaced returns the error for a write whose draft is in a database file that a restore has replaced.
+func errDatabaseFileReplaced() error {
 	return &status.Error{Status: status.Unavailable, Code: status.CodeNotWritten, Message: "the database was restored during this write; make it again"}
 }
 
@@ -127,7 +127,7 @@ func (e *Engine) adoptDraft(ctx context.Context, d **payload.Draft) error {
 		return nil
 	}
 	own := e.Payloads.NewGuestDraft()
-	err := e.predecessor.guest.copies.eachMessage((*d).Number(), func(m *message) error {
+	err := e.formerGuestEngine.guest.sentDrafts.eachMessage((*d).Number(), func(m *message) error {
 		_, err := addToDraft(ctx, own, m)
 		return err
 	})
@@ -188,7 +188,7 @@ func (c *Change) endDrafts(r *commit.Result, err error) {
 // endDraft ends a draft after its commit: as published if err is nil, and otherwise as abandoned.
 func endDraft(d *payload.Draft, err error) {
 	if err == nil {
-		d.EndPublished()
+		d.CloseAfterCommit()
 	} else {
 		d.Abandon()
 	}
@@ -198,18 +198,18 @@ func endDraft(d *payload.Draft, err error) {
 // error the draft may be published again.
 func (e *Engine) Publish(ctx context.Context, d *payload.Draft) error {
 	if e.isFromReplacedFile(d) {
-		return errReplaced()
+		return errDatabaseFileReplaced()
 	}
 	if !d.BelongsTo(e.Payloads) {
-		return e.predecessor.Publish(ctx, d)
+		return e.formerGuestEngine.Publish(ctx, d)
 	}
 	write := commit.Write{Local: true, Plan: func(p *commit.Plan) error {
-		if err := e.trackUnnamedPayload(p, d.Digest(), e.scratchOf(ctx)); err != nil {
+		if err := e.trackUnreferencedPayload(p, d.Digest(), e.scratchLeaseOf(ctx)); err != nil {
 			return err
 		}
 		return d.Publish(p.Tx())
 	}}
-	if err := e.prepare(ctx, &write, d); err != nil {
+	if err := e.prepareDraftsForCommit(ctx, &write, d); err != nil {
 		return err
 	}
 	_, err := e.Queue.Commit(ctx, write)

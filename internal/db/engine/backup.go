@@ -17,10 +17,11 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// A backup makes its chunks durable in batches of at most backupChunks chunks and about backupBytes bytes.
+// A backup makes its chunks durable in batches of at most maxBackupBatchChunks chunks and about maxBackupBatchBytes
+// bytes.
 const (
-	backupChunks = 16_000
-	backupBytes  = 256 << 20
+	maxBackupBatchChunks = 16_000
+	maxBackupBatchBytes  = 256 << 20
 )
 
 // Backup copies the current state of the database to a new file, and verifies every chunk that it copies. progress
@@ -29,14 +30,14 @@ func (e *Engine) Backup(ctx context.Context, path string, progress func(ChunkPro
 	if err := cmp.Or(checkNotExist(path, "a backup"), ctx.Err()); err != nil {
 		return err
 	}
-	b := backup{engine: e, report: progress}
+	b := backup{engine: e, onProgress: progress}
 	return writeNewFile(path, e.options.Logger, e.Container.Sealing(), func(target *File) error { return b.write(ctx, target) })
 }
 
 // backup holds the state of one call of Engine.Backup.
 type backup struct {
-	engine *Engine
-	report func(ChunkProgress)
+	engine     *Engine
+	onProgress func(ChunkProgress)
 
 	mu       sync.Mutex
 	progress ChunkProgress
@@ -61,9 +62,9 @@ func (b *backup) write(ctx context.Context, target *File) error {
 		return err
 	}
 	defer unpin()
-	pushes, err := b.engine.Container.Pushes()
+	pushes, err := b.engine.Container.PushedRemotes()
 	if err == nil {
-		err = target.Container.SetPushes(pushes)
+		err = target.Container.SetPushedRemotes(pushes)
 	}
 	if err == nil {
 		err = target.Container.SetBookmarks(bookmarks...)
@@ -71,15 +72,15 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
-	// So that dropping the departed rows leaves no trace of them.
+	// So that dropping the retained rows leaves no trace of them.
 	pragmas := append(container.Pragmas(), `PRAGMA secure_delete = ON`)
 	copied, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: pragmas})
 	if err != nil {
 		return err
 	}
-	err = whileChecking(ctx, copied, func(ctx context.Context) error {
+	err = runWhileCheckingTables(ctx, copied, func(ctx context.Context) error {
 		err := copied.Write(ctx, func(tx *catalog.Tx) error {
-			return cmp.Or(tx.DropDepartedExcept(catalog.Departed{}), tx.DiscardRecordCopies())
+			return cmp.Or(tx.DropRetainedRowsExcept(catalog.RetainedRows{}), tx.DiscardRecordCopies())
 		})
 		if err != nil {
 			return err
@@ -87,18 +88,18 @@ func (b *backup) write(ctx context.Context, target *File) error {
 		return b.copyChunks(ctx, copied, target)
 	})
 	if err == nil { // the copy has every chunk, since the missing ones were fetched from the bucket
-		err = copied.Write(ctx, (*catalog.Tx).MakeWhole)
+		err = copied.Write(ctx, (*catalog.Tx).MakeComplete)
 	}
 	return errors.Join(err, copied.Close())
 }
 
-// whileChecking runs work, and concurrently checks a snapshot of the tables from before work began. With small
+// runWhileCheckingTables runs work, and concurrently checks a snapshot of the tables from before work began. With small
 // files the two take equally long. If the check finds a problem, work is canceled and the problem is returned.
-func whileChecking(ctx context.Context, tables *catalog.Catalog, work func(context.Context) error) error {
+func runWhileCheckingTables(ctx context.Context, tables *catalog.Catalog, work func(context.Context) error) error {
 	workCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	var working errgroup.Group
-	problem := tables.Read(ctx, catalog.Live, func(v *catalog.View) error {
+	problem := tables.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 		_, err := v.LastRevision() // a read transaction takes its snapshot at the first query
 		if err != nil {
 			return err
@@ -118,11 +119,11 @@ func (b *backup) copyChunks(ctx context.Context, to *catalog.Catalog, target *Fi
 	for after := int64(0); ; {
 		var batch []catalog.Chunk
 		var bytes int64
-		err := to.ReadOne(ctx, catalog.Live, func(v *catalog.View) error {
+		err := to.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 			return v.Chunks(after, func(c *catalog.Chunk) bool {
 				batch = append(batch, *c)
 				bytes += c.Size
-				return len(batch) < backupChunks && bytes < backupBytes
+				return len(batch) < maxBackupBatchChunks && bytes < maxBackupBatchBytes
 			})
 		})
 		if err != nil || len(batch) == 0 {
@@ -151,11 +152,11 @@ func (b *backup) copyChunks(ctx context.Context, to *catalog.Catalog, target *Fi
 // copyBatch copies chunks to target in parallel, syncs target, and returns the location of each copy.
 func (b *backup) copyBatch(ctx context.Context, batch []catalog.Chunk, target *File) ([]heap.Location, error) {
 	group, ctx := errgroup.WithContext(ctx)
-	plan := b.engine.Payloads.NewPlan(ctx)
+	plan := b.engine.Payloads.NewPrefetchPlan(ctx)
 	defer plan.Close()
-	reads := plan.AddMissing(batch)
+	reads := plan.AddMissingChunks(batch)
 	copies := make([]heap.Location, len(batch))
-	var taken atomic.Int64 // the workers take the chunks in order, as payload.Plan requires
+	var taken atomic.Int64 // the workers take the chunks in order, as payload.PrefetchPlan requires
 	for range runtime.GOMAXPROCS(0) {
 		group.Go(func() (err error) {
 			for err == nil {
@@ -195,6 +196,6 @@ func (b *backup) copyChunk(ctx context.Context, c *catalog.Chunk, planned *paylo
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.progress.addChunk(location.Size, b.report)
+	b.progress.addChunk(location.Size, b.onProgress)
 	return location, nil
 }

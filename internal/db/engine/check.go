@@ -39,18 +39,18 @@ func (e *Engine) Check(ctx context.Context, options CheckOptions) (CheckReport, 
 	return c.report, err
 }
 
-// checkQueueRows is how many chunk rows are queued for a check's workers, so that not every small chunk has to wake
+// checkQueueCapacity is how many chunk rows are queued for a check's workers, so that not every small chunk has to wake
 // a worker.
-const checkQueueRows = 256
+const checkQueueCapacity = 256
 
 // checkJob holds the state of one call of Engine.Check.
 type checkJob struct {
 	engine  *Engine
 	options CheckOptions
 
-	mu      sync.Mutex
-	report  CheckReport
-	damaged map[int64]bool // the row ids of the damaged chunks
+	mu               sync.Mutex
+	report           CheckReport
+	damagedChunkRows map[int64]bool // the row ids of the damaged chunks
 }
 
 // run checks the pages, the rows and the chunks concurrently. Damage goes to options.Problem, and is not returned
@@ -58,7 +58,7 @@ type checkJob struct {
 func (c *checkJob) run(ctx context.Context) error {
 	// A check nests one read transaction in another. Running one check at a time leaves enough SQLite connections
 	// for that.
-	release, err := acquire(ctx, c.engine.checkLock)
+	release, err := acquireSemaphore(ctx, c.engine.checkLock)
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (c *checkJob) run(ctx context.Context) error {
 	job := func(check func(context.Context, *catalog.View) error) func(*catalog.View) {
 		return func(v *catalog.View) { c.handleJobError(check(inner, v), end) }
 	}
-	c.handleJobError(c.engine.Catalog.ReadTogether(ctx, job(c.checkPages), job(c.checkRows), job(c.checkChunks)), end)
+	c.handleJobError(c.engine.Catalog.ReadConcurrently(ctx, job(c.checkPages), job(c.checkRows), job(c.checkChunks)), end)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -102,12 +102,12 @@ func (c *checkJob) checkChunks(ctx context.Context, v *catalog.View) error {
 	if err != nil {
 		return err
 	}
-	c.report.Missing = totals.Missing
-	c.report.TotalChunks, c.report.TotalBytes = totals.Chunks-totals.Missing, totals.Bytes-totals.MissingBytes
-	work := make(chan catalog.Chunk, checkQueueRows)
+	c.report.Missing = totals.MissingChunks
+	c.report.TotalChunks, c.report.TotalBytes = totals.Chunks-totals.MissingChunks, totals.Bytes-totals.MissingBytes
+	work := make(chan catalog.Chunk, checkQueueCapacity)
 	group, inner := errgroup.WithContext(ctx) // inner is canceled when group.Wait returns
 	for range runtime.GOMAXPROCS(0) {
-		group.Go(func() error { return c.verify(inner, work) })
+		group.Go(func() error { return c.verifyChunksWorker(inner, work) })
 	}
 	group.Go(func() error {
 		defer close(work)
@@ -123,7 +123,7 @@ func (c *checkJob) checkChunks(ctx context.Context, v *catalog.View) error {
 	if err := group.Wait(); err != nil {
 		return err
 	}
-	if err := ctx.Err(); err != nil || len(c.damaged) == 0 {
+	if err := ctx.Err(); err != nil || len(c.damagedChunkRows) == 0 {
 		return err
 	}
 	return c.findDamagedPayloads(ctx, v)
@@ -148,7 +148,7 @@ func (c *checkJob) findDamagedPayloads(ctx context.Context, v *catalog.View) err
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(segment.Entries, func(e catalog.ChunkRef) bool { return c.damaged[e.Chunk] }) {
+			if slices.ContainsFunc(segment.Entries, func(e catalog.ChunkRef) bool { return c.damagedChunkRows[e.Chunk] }) {
 				c.report.DamagedPayloads = append(c.report.DamagedPayloads, *p)
 				break
 			}
@@ -163,14 +163,14 @@ func (c *checkJob) reportDamagedChunk(row int64, err error) {
 	c.reportProblem(err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.damaged == nil {
-		c.damaged = make(map[int64]bool)
+	if c.damagedChunkRows == nil {
+		c.damagedChunkRows = make(map[int64]bool)
 	}
-	c.damaged[row] = true
+	c.damagedChunkRows[row] = true
 }
 
-// verify is a worker of checkChunks. It verifies each chunk that it receives from work.
-func (c *checkJob) verify(ctx context.Context, work <-chan catalog.Chunk) error {
+// verifyChunksWorker is a worker of checkChunks. It verifies each chunk that it receives from work.
+func (c *checkJob) verifyChunksWorker(ctx context.Context, work <-chan catalog.Chunk) error {
 	buffer, err := c.engine.Payloads.Buffer(ctx, chunk.Max, "the check's reading buffer")
 	if err != nil {
 		return err
@@ -209,42 +209,42 @@ func (c *checkJob) countChunk(size int64) {
 // If one page of the tables is outdated, a tag could seem absent, and content in use could seem unreferenced. So a
 // forget needs tables that have passed the full check, which reads every row.
 //
-// After that check, the holder's container notices any page that reverts to an older version (see container.ledger).
-// So the holder checks before its first forget, and afterwards only to find damage in pages that nobody reads. A
-// guest's container does not track pages. So either the holder rereads the rows on which the guest's decision is
-// based, or the guest checks all tables itself.
+// After that check, the holder's container notices any page that reverts to an older version (see
+// container.lostWriteDetector). So the holder checks before its first forget, and afterwards only to find damage in
+// pages that nobody reads. A guest's container does not track pages. So either the holder rereads the rows on which
+// the guest's decision is based, or the guest checks all tables itself.
 
-// recheckAfter is how long the holder relies on a successful check of the tables.
-const recheckAfter = 24 * time.Hour
+// tableCheckValidity is how long the holder relies on a successful check of the tables.
+const tableCheckValidity = 24 * time.Hour
 
-// requireSoundTables checks all tables for damage, and returns the first problem. It skips the check if the holder
+// checkTableIntegrity checks all tables for damage, and returns the first problem. It skips the check if the holder
 // has a recent successful one. Writes continue during the check.
-func (e *Engine) requireSoundTables(ctx context.Context) error {
-	release, err := acquire(ctx, e.soundnessLock)
+func (e *Engine) checkTableIntegrity(ctx context.Context) error {
+	release, err := acquireSemaphore(ctx, e.integrityCheckLock)
 	if err != nil {
 		return err
 	}
 	defer release()
 	now := e.options.Now()
-	recent := !e.soundnessCheckedAt.IsZero() && now.Sub(e.soundnessCheckedAt).Abs() < recheckAfter
+	recent := !e.lastIntegrityCheck.IsZero() && now.Sub(e.lastIntegrityCheck).Abs() < tableCheckValidity
 	if recent && e.Container.LastPageDamage() == nil {
 		return nil
 	}
-	e.soundnessCheckedAt = time.Time{}
+	e.lastIntegrityCheck = time.Time{}
 	err = e.Catalog.CheckLatest(ctx)
 	if err == nil && !e.Container.ReadOnly() {
-		e.soundnessCheckedAt = now
+		e.lastIntegrityCheck = now
 	}
 	return err
 }
 
-// verifyDecisionInputs checks, in the holder, that a guest made its forget decision from undamaged tables. It
+// verifyForgetDecisionInputs checks, in the holder, that a guest made its forget decision from undamaged tables. It
 // rereads the rows on which the decision is based.
-func (e *Engine) verifyDecisionInputs(ctx context.Context, d *decision) error {
-	if err := e.requireSoundTables(ctx); err != nil {
+func (e *Engine) verifyForgetDecisionInputs(ctx context.Context, d *forgetDecision) error {
+	if err := e.checkTableIntegrity(ctx); err != nil {
 		return err
 	}
-	return e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+	return e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 		err := v.DropPageCache()
 		if err == nil {
 			_, _, err = readHistory(v, d.Rules, d.Skim)
@@ -253,8 +253,8 @@ func (e *Engine) verifyDecisionInputs(ctx context.Context, d *decision) error {
 	})
 }
 
-// acquire locks a channel of capacity one as a mutex, or fails when ctx ends.
-func acquire(ctx context.Context, token chan struct{}) (release func(), _ error) {
+// acquireSemaphore locks a channel of capacity one as a mutex, or fails when ctx ends.
+func acquireSemaphore(ctx context.Context, token chan struct{}) (release func(), _ error) {
 	select {
 	case token <- struct{}{}:
 		return func() { <-token }, nil

@@ -12,17 +12,17 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// holesPerStep limits how many holes a compaction punches in one step, during which writes wait.
-const holesPerStep = 256
+// maxHolePunchesPerStep limits how many holes a compaction punches in one step, during which writes wait.
+const maxHolePunchesPerStep = 256
 
-// maxUnattendedPages is the size, in pages, of the largest tables that a background compaction rewrites, since
+// maxBackgroundVacuumPages is the size, in pages, of the largest tables that a background compaction rewrites, since
 // writes wait during the rewrite. Larger tables keep their free pages, and reuse them.
-const maxUnattendedPages = 256
+const maxBackgroundVacuumPages = 256
 
 // compactOptions limit how much work a compaction does.
 type compactOptions struct {
-	quick      bool // do not erase the remains of deleted content and rows
-	unattended bool // skip any work that would block writes for long
+	skipsErase   bool // do not erase the remains of deleted content and rows
+	isBackground bool // skip any work that would block writes for long
 }
 
 // CompactProgress reports how many bytes of free space a compaction has examined.
@@ -43,7 +43,7 @@ type CompactReport struct {
 // Compact returns the database file's free space to the file system, in steps between other commits. Unless quick
 // is set, it also erases the remains of deleted content and rows. progress may be nil.
 func (e *Engine) Compact(ctx context.Context, quick bool, progress func(CompactProgress)) (CompactReport, error) {
-	return e.compact(ctx, compactOptions{quick: quick}, progress)
+	return e.compact(ctx, compactOptions{skipsErase: quick}, progress)
 }
 
 func (e *Engine) compact(ctx context.Context, o compactOptions, progress func(CompactProgress)) (CompactReport, error) {
@@ -52,39 +52,39 @@ func (e *Engine) compact(ctx context.Context, o compactOptions, progress func(Co
 	}
 	// Run one compaction at a time, so that one rewrite of the tables serves all the erases that have waited for
 	// it.
-	release, err := acquire(ctx, e.compactLock)
+	release, err := acquireSemaphore(ctx, e.compactLock)
 	if err != nil {
 		return CompactReport{}, err
 	}
 	defer release()
-	c := compaction{engine: e, erase: !o.quick, unattended: o.unattended, progress: progress, punched: make(map[container.Extent]bool)}
+	c := compaction{engine: e, erasesDeletedData: !o.skipsErase, isBackground: o.isBackground, progress: progress, punchedHoles: make(map[container.Extent]bool)}
 	run := c.run
-	if c.erase {
+	if c.erasesDeletedData {
 		run = c.wipe
 	}
-	err = e.retryWithReserve(func() error { return run(ctx) })
+	err = e.retryWithDiskReserve(func() error { return run(ctx) })
 	return c.report, err
 }
 
-// KeepReserve makes the file's holder reserve disk space for writes that free space, as far as the volume allows;
-// see retryWithReserve. The reserve lasts until the holder exits or calls DropReserve. Call KeepReserve
+// ReserveDiskSpace makes the file's holder reserve disk space for writes that free space, as far as the volume allows;
+// see retryWithDiskReserve. The reserve lasts until the holder exits or calls DropDiskReserve. Call ReserveDiskSpace
 // periodically to refill the reserve.
-func (e *Engine) KeepReserve() {
+func (e *Engine) ReserveDiskSpace() {
 	if e.guest != nil {
-		e.guest.link.sendOneWay(&message{Op: opKeepReserve})
+		e.guest.link.sendOneWay(&message{Op: opReserveDiskSpace})
 		return
 	}
-	e.Container.KeepReserve()
+	e.Container.ReserveDiskSpace()
 }
 
-// retryWithReserve calls write, which must be a write that frees space. If the disk is full, it releases the disk
+// retryWithDiskReserve calls write, which must be a write that frees space. If the disk is full, it releases the disk
 // reserve, empties SQLite's WAL, and calls write again.
-func (e *Engine) retryWithReserve(write func() error) error {
+func (e *Engine) retryWithDiskReserve(write func() error) error {
 	err := write()
 	if !errors.Is(err, catalog.ErrFull) && !system.IsFull(err) {
 		return err
 	}
-	takeBack, lent := e.Container.LendReserve()
+	takeBack, lent := e.Container.ReleaseDiskReserve()
 	if !lent {
 		return err
 	}
@@ -98,16 +98,16 @@ func (e *Engine) retryWithReserve(write func() error) error {
 
 // compaction holds the state of one compaction.
 type compaction struct {
-	engine          *Engine
-	erase           bool
-	unattended      bool
-	progress        func(CompactProgress)
-	report          CompactReport
-	punched         map[container.Extent]bool
-	examinedBytes   int64    // total size of the extents in punched
-	hasRecordsInUse bool     // some records of deleted chunks are still in use
-	departedRows    []string // the names of all departed rows, the copies of deleted rows kept for open readers
-	unneededRows    []string // the names of the departed rows that no reader needs
+	engine            *Engine
+	erasesDeletedData bool
+	isBackground      bool
+	progress          func(CompactProgress)
+	report            CompactReport
+	punchedHoles      map[container.Extent]bool
+	examinedBytes     int64    // total size of the extents in punched
+	hasRecordsInUse   bool     // some records of deleted chunks are still in use
+	deletedRowCopies  []string // the names of all retained rows, the copies of deleted rows kept for open readers
+	unneededRowCopies []string // the names of the retained rows that no reader needs
 }
 
 func (c *compaction) run(ctx context.Context) (err error) {
@@ -121,10 +121,10 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	c.report.Holes = true
 	// Rewriting the tables needs free disk space. So first return the space that can be freed without a rewrite.
 	_, err = c.afterCheckpoint(ctx, c.freeRecords)
-	if err = cmp.Or(err, c.returnFreeSpace(ctx)); err != nil { // returnFreeSpace runs even if err is not nil
+	if err = cmp.Or(err, c.truncateAndPunchHoles(ctx)); err != nil { // truncateAndPunchHoles runs even if err is not nil
 		return err
 	}
-	err = c.dropUnneededRows(ctx)
+	err = c.dropUnneededRowCopies(ctx)
 	if err != nil && !errors.Is(err, catalog.ErrFull) { // on a full disk the rows remain, which the report shows
 		return err
 	}
@@ -135,7 +135,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	token, err := c.rewriteTables(ctx)
+	token, err := c.vacuumTables(ctx)
 	if err != nil {
 		return err
 	}
@@ -146,14 +146,14 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	c.hasRecordsInUse = c.hasRecordsInUse || len(c.unneededRows) > 0 // their readers closed too late for this compaction
+	c.hasRecordsInUse = c.hasRecordsInUse || len(c.unneededRowCopies) > 0 // their readers closed too late for this compaction
 	c.report.Waiting = !checkpointed || c.hasRecordsInUse
 	c.report.Blocked = !checkpointed && f.Heap.HasRetired()
 	c.report.Unerased = c.hasRecordsInUse || c.report.Blocked || !checkpointed && forgotRows
-	if err := c.lowerTrailer(ctx); err != nil {
+	if err := c.moveTrailerDown(ctx); err != nil {
 		return err
 	}
-	if err := c.returnFreeSpace(ctx); err != nil {
+	if err := c.truncateAndPunchHoles(ctx); err != nil {
 		return err
 	}
 	c.report.FreeBytes = f.Heap.FreeBytes()
@@ -161,23 +161,23 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	return err
 }
 
-// rewriteTables recounts the catalog's totals, and vacuums the tables if that is worth the cost. token comes from
+// vacuumTables recounts the catalog's totals, and vacuums the tables if that is worth the cost. token comes from
 // Catalog.Vacuum, and is passed to recordErased.
-func (c *compaction) rewriteTables(ctx context.Context) (token string, err error) {
+func (c *compaction) vacuumTables(ctx context.Context) (token string, err error) {
 	tables := c.engine.Catalog
 	pages, err := tables.UsedPages(ctx)
-	if err != nil || c.unattended && pages > maxUnattendedPages {
+	if err != nil || c.isBackground && pages > maxBackgroundVacuumPages {
 		return "", err
 	}
 	err = tables.Recount(ctx)
 	if err != nil {
 		return "", err
 	}
-	worth, err := tables.WorthVacuum(ctx, c.erase)
+	worth, err := tables.ShouldVacuum(ctx, c.erasesDeletedData)
 	if err != nil || !worth {
 		return "", err
 	}
-	err = c.engine.requireSoundTables(ctx)
+	err = c.engine.checkTableIntegrity(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -197,10 +197,10 @@ func (c *compaction) recordErased(ctx context.Context, token string) error {
 }
 
 // afterCheckpoint checkpoints SQLite's WAL, and calls fn while nobody can write. It reports false, without calling
-// fn, if a reader prevents the checkpoint. It first lists the departed rows for fn, while writes can still run.
+// fn, if a reader prevents the checkpoint. It first lists the retained rows for fn, while writes can still run.
 func (c *compaction) afterCheckpoint(ctx context.Context, fn func() error) (checkpointed bool, err error) {
-	err = c.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		c.departedRows, err = v.DepartedExcept(catalog.Departed{})
+	err = c.engine.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
+		c.deletedRowCopies, err = v.RetainedRowsExcept(catalog.RetainedRows{})
 		return err
 	})
 	if err != nil {
@@ -213,21 +213,21 @@ func (c *compaction) afterCheckpoint(ctx context.Context, fn func() error) (chec
 // afterCheckpoint, when the WAL is empty and no write is in progress. From then on, a copy of the file that began
 // earlier can be detected as torn, so the free space may be overwritten.
 func (c *compaction) freeRecords() error {
-	return c.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
-		needed, err := c.engine.departedInUse(v)
+	return c.engine.Catalog.Read(context.Background(), catalog.LatestRevision, func(v *catalog.View) error {
+		needed, err := c.engine.deletedRowsInUse(v)
 		if err == nil {
-			c.unneededRows = slices.DeleteFunc(c.departedRows, needed.Has)
+			c.unneededRowCopies = slices.DeleteFunc(c.deletedRowCopies, needed.Has)
 			c.hasRecordsInUse = c.engine.Payloads.FreeForgottenRecords(needed.Chunks)
 		}
 		return err
 	})
 }
 
-// dropUnneededRows deletes the departed rows whose records freeRecords has freed.
-func (c *compaction) dropUnneededRows(ctx context.Context) error {
-	names := c.unneededRows
-	c.unneededRows = nil
-	return c.engine.dropDeparted(ctx, names)
+// dropUnneededRowCopies deletes the retained rows whose records freeRecords has freed.
+func (c *compaction) dropUnneededRowCopies(ctx context.Context) error {
+	names := c.unneededRowCopies
+	c.unneededRowCopies = nil
+	return c.engine.dropDeletedRowCopies(ctx, names)
 }
 
 // freeRecordsAndPages calls freeRecords, and also frees the pages that the tables no longer need.
@@ -249,35 +249,35 @@ func (c *compaction) betweenCommits(ctx context.Context, fn func() error) error 
 	return err
 }
 
-// lowerTrailer moves the container's trailer to the lowest possible offset, since the file cannot be truncated
+// moveTrailerDown moves the container's trailer to the lowest possible offset, since the file cannot be truncated
 // below the trailer.
-func (c *compaction) lowerTrailer(ctx context.Context) error {
+func (c *compaction) moveTrailerDown(ctx context.Context) error {
 	f := c.engine.File
 	return c.betweenCommits(ctx, func() error { return f.Heap.Shorten(f.Container) })
 }
 
-// returnFreeSpace truncates the free space at the end of the file, and punches holes for the other free ranges,
-// holesPerStep at a time. It skips the ranges that are already punched.
-func (c *compaction) returnFreeSpace(ctx context.Context) error {
+// truncateAndPunchHoles truncates the free space at the end of the file, and punches holes for the other free ranges,
+// maxHolePunchesPerStep at a time. It skips the ranges that are already punched.
+func (c *compaction) truncateAndPunchHoles(ctx context.Context) error {
 	if err := c.betweenCommits(ctx, c.engine.Heap.CutEnd); err != nil {
 		return err
 	}
 	list := c.engine.Heap.NewHoles
-	if c.erase { // also revisit old holes, whose edges may still have bytes to erase
+	if c.erasesDeletedData { // also revisit old holes, whose edges may still have bytes to erase
 		list = c.engine.Heap.Holes
 	}
-	holes := slices.DeleteFunc(list(), func(h container.Extent) bool { return c.punched[h] })
+	holes := slices.DeleteFunc(list(), func(h container.Extent) bool { return c.punchedHoles[h] })
 	all := c.examinedBytes + totalSize(holes)
-	for len(holes) > 0 && (c.report.Holes || c.erase) {
-		n := min(holesPerStep, len(holes))
+	for len(holes) > 0 && (c.report.Holes || c.erasesDeletedData) {
+		n := min(maxHolePunchesPerStep, len(holes))
 		err := c.betweenCommits(ctx, func() error {
 			for _, h := range holes[:n] {
-				can, err := c.engine.Heap.Punch(h, c.erase)
+				can, err := c.engine.Heap.Punch(h, c.erasesDeletedData)
 				if err != nil {
 					return err
 				}
 				c.report.Holes = c.report.Holes && can
-				c.punched[h] = true
+				c.punchedHoles[h] = true
 			}
 			return nil
 		})
@@ -305,7 +305,7 @@ func totalSize(holes []container.Extent) (n int64) {
 func (c *compaction) wipe(ctx context.Context) error {
 	e := c.engine
 	var pending catalog.PendingWipe
-	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 		pending, err = v.PendingWipe()
 		return err
 	})

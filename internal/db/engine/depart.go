@@ -14,7 +14,7 @@ import (
 
 // An open payload must stay readable in any process, even if a forget, a purge or a pull deletes the payload. A
 // pull cannot retain the payload's rows, since replicas must have equal tables. Opening a payload must not wait. So
-// a commit keeps copies of the rows that it deletes, called departed rows.
+// a commit keeps copies of the rows that it deletes, called retained rows.
 //
 // Invariant: a deleted chunk can be found for as long as its record is not reused. The record is not reused while
 // any payload with that chunk is pinned.
@@ -23,70 +23,70 @@ import (
 //
 //  1. A reader pins its payload within the read transaction that finds the payload. Or the reader finds the payload
 //     in the cache, and then checks that nothing was deleted (payload.NewReader, Catalog.WithLookup).
-//  2. A commit that deletes payloads keeps departed copies of their rows, on which readers fall back. It copies all
+//  2. A commit that deletes payloads keeps retained copies of their rows, on which readers fall back. It copies all
 //     of the rows, because an older transaction may yet pin any of the payloads.
 //  3. A compaction waits for the older transactions, and so sees all pins. It frees the records and drops the
-//     departed rows that no pin needs.
-//  4. The next writer likewise frees the records and drops the departed rows that it inherits and no pin needs.
+//     retained rows that no pin needs.
+//  4. The next writer likewise frees the records and drops the retained rows that it inherits and no pin needs.
 
-// Depart prepares for transaction tx to delete payloads and chunks. It keeps copies of their rows, so that open
-// readers can continue, and retires their records once tx commits. The records are not reused before the next open
-// or compaction, since other processes, and copies of the file in progress, may still read them.
-func (e *Engine) Depart(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
+// RetainForOpenReaders prepares for transaction tx to delete payloads and chunks. It keeps copies of their rows, so
+// that open readers can continue, and retires their records once tx commits. The records are not reused before the
+// next open or compaction, since other processes, and copies of the file in progress, may still read them.
+func (e *Engine) RetainForOpenReaders(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
 	if len(payloads)+len(chunks) == 0 {
 		return nil
 	}
-	if err := e.dropInheritedRows(tx); err != nil {
+	if err := e.dropLeftoverRowCopies(tx); err != nil {
 		return err
 	}
-	gone := recordsOf(chunks)
+	gone := recordLocations(chunks)
 	e.Heap.Leave(gone)
 	tx.OnCommit(func() {
 		e.Heap.Retire(gone)
 		e.Payloads.Uncache(chunks)
 		e.isCompacted.Store(false)
 	})
-	return tx.SaveDepartedRows(payloads, chunks)
+	return tx.RetainDeletedRows(payloads, chunks)
 }
 
-// dropInheritedRows drops the departed rows that earlier writers have left, except those that a reader needs. So the
-// rows do not accumulate in a file that is never compacted. Only the first call does anything.
-func (e *Engine) dropInheritedRows(tx *catalog.Tx) error {
-	if e.hasDroppedInherited.Swap(true) {
+// dropLeftoverRowCopies drops the retained rows that earlier writers have left, except those that a reader needs. So
+// the rows do not accumulate in a file that is never compacted. Only the first call does anything.
+func (e *Engine) dropLeftoverRowCopies(tx *catalog.Tx) error {
+	if e.hasDroppedLeftoverCopies.Swap(true) {
 		return nil
 	}
-	needed, err := e.departedInUse(&tx.View)
+	needed, err := e.deletedRowsInUse(&tx.View)
 	if err != nil {
 		return err
 	}
-	return tx.DropDepartedExcept(needed)
+	return tx.DropRetainedRowsExcept(needed)
 }
 
-// dropInheritedRowsInSteps drops the departed rows that earlier writers have left, like dropInheritedRows, but in several
-// short commits.
-func (e *Engine) dropInheritedRowsInSteps(ctx context.Context) error {
-	if e.hasDroppedInherited.Load() {
+// dropLeftoverRowCopiesInSteps drops the retained rows that earlier writers have left, like dropLeftoverRowCopies, but
+// in several short commits.
+func (e *Engine) dropLeftoverRowCopiesInSteps(ctx context.Context) error {
+	if e.hasDroppedLeftoverCopies.Load() {
 		return nil
 	}
 	var names []string
-	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		needed, err := e.departedInUse(v)
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
+		needed, err := e.deletedRowsInUse(v)
 		if err == nil {
-			names, err = v.DepartedExcept(needed)
+			names, err = v.RetainedRowsExcept(needed)
 		}
 		return err
 	})
-	if err != nil || e.hasDroppedInherited.Swap(true) { // if Depart ran meanwhile, some of the rows may be this writer's own
+	if err != nil || e.hasDroppedLeftoverCopies.Swap(true) { // if Depart ran meanwhile, some of the rows may be this writer's own
 		return err
 	}
-	return e.retryWithReserve(func() error { return e.dropDeparted(ctx, names) })
+	return e.retryWithDiskReserve(func() error { return e.dropDeletedRowCopies(ctx, names) })
 }
 
-// dropDeparted deletes the departed rows with the given names, in commits of limited size.
-func (e *Engine) dropDeparted(ctx context.Context, names []string) error {
+// dropDeletedRowCopies deletes the retained rows with the given names, in commits of limited size.
+func (e *Engine) dropDeletedRowCopies(ctx context.Context, names []string) error {
 	const rowsAtOnce = 2000
 	for some := range slices.Chunk(names, rowsAtOnce) {
-		err := e.Catalog.Write(ctx, func(tx *catalog.Tx) error { return tx.DropDeparted(some) })
+		err := e.Catalog.Write(ctx, func(tx *catalog.Tx) error { return tx.DropRetainedRows(some) })
 		if err != nil {
 			return err
 		}
@@ -94,22 +94,22 @@ func (e *Engine) dropDeparted(ctx context.Context, names []string) error {
 	return nil
 }
 
-// protectInheritedRecords keeps a new writer from reusing the records of deleted chunks that readers still need.
-func (e *Engine) protectInheritedRecords(v *catalog.View) error {
+// protectRecordsOfOpenReaders keeps a new writer from reusing the records of deleted chunks that readers still need.
+func (e *Engine) protectRecordsOfOpenReaders(v *catalog.View) error {
 	if e.options.ReadOnly {
 		return nil
 	}
-	needed, err := e.departedInUse(v)
-	e.Heap.Withhold(recordsOf(needed.Chunks))
+	needed, err := e.deletedRowsInUse(v)
+	e.Heap.Withhold(recordLocations(needed.Chunks))
 	return err
 }
 
-// departedInUse returns the departed rows (retained copies of deleted rows) of the payloads that any process has
+// deletedRowsInUse returns the retained rows (copies of deleted rows) of the payloads that any process has
 // open.
-func (e *Engine) departedInUse(v *catalog.View) (catalog.Departed, error) {
+func (e *Engine) deletedRowsInUse(v *catalog.View) (catalog.RetainedRows, error) {
 	pins, err := e.Container.Pins(container.PinOpen)
 	if err != nil {
-		return catalog.Departed{}, err
+		return catalog.RetainedRows{}, err
 	}
 	var open []int64
 	for _, pin := range pins {
@@ -117,29 +117,29 @@ func (e *Engine) departedInUse(v *catalog.View) (catalog.Departed, error) {
 			open = append(open, row)
 		}
 	}
-	return v.DepartedOf(open)
+	return v.RetainedRowsOf(open)
 }
 
-// recordsOf returns the record locations of the given chunks, skipping chunks that are not in the database file.
-func recordsOf(chunks []catalog.Chunk) (records []heap.Location) {
+// recordLocations returns the record locations of the given chunks, skipping chunks that are not in the database file.
+func recordLocations(chunks []catalog.Chunk) (records []heap.Location) {
 	for i := range chunks {
-		if chunks[i].Local() {
+		if chunks[i].IsLocal() {
 			records = append(records, payload.RecordLocation(&chunks[i]))
 		}
 	}
 	return records
 }
 
-// DepartForRemoteForget works like Depart, for a forget that another machine has made. That machine could not know which
-// payloads were just uploaded here, and are not linked to a file yet. Those payloads are published again before the
-// next write, as if they had been uploaded after the forget.
-func (e *Engine) DepartForRemoteForget(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
+// RetainDuringRemoteForget works like Depart, for a forget that another machine has made. That machine could not know
+// which payloads were just uploaded here, and are not linked to a file yet. Those payloads are published again before
+// the next write, as if they had been uploaded after the forget.
+func (e *Engine) RetainDuringRemoteForget(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
 	scratched, err := e.scratchPayloads(&tx.View)
 	if err != nil {
 		return err
 	}
 	for i := range payloads {
-		waits, temporary, err := e.uploads.isAwaitingName(&tx.View, &payloads[i], scratched[payloads[i].Digest])
+		waits, temporary, err := e.uploads.isPendingUpload(&tx.View, &payloads[i], scratched[payloads[i].Digest])
 		if err == nil && waits {
 			err = e.republish(tx, &payloads[i], temporary)
 		}
@@ -147,14 +147,14 @@ func (e *Engine) DepartForRemoteForget(tx *catalog.Tx, payloads []catalog.Payloa
 			return err
 		}
 	}
-	return e.Depart(tx, payloads, chunks)
+	return e.RetainForOpenReaders(tx, payloads, chunks)
 }
 
-// isAwaitingName reports in waits whether payload p must be retained: because it was recently uploaded and no file
+// isPendingUpload reports in waits whether payload p must be retained: because it was recently uploaded and no file
 // references it yet, or because a Scratch holds it (held). temporary is true if only the Scratch retains it.
-func (u *uploadTracker) isAwaitingName(v *catalog.View, p *catalog.Payload, held bool) (waits, temporary bool, err error) {
+func (u *uploadTracker) isPendingUpload(v *catalog.View, p *catalog.Payload, held bool) (waits, temporary bool, err error) {
 	u.mu.Lock()
-	since := cmp.Or(u.recent[p.Digest], u.older[p.Digest])
+	since := cmp.Or(u.recentGeneration[p.Digest], u.olderGeneration[p.Digest])
 	u.mu.Unlock()
 	if since == 0 {
 		return held, true, nil
@@ -171,7 +171,7 @@ func (e *Engine) republish(tx *catalog.Tx, p *catalog.Payload, temporary bool) e
 	}
 	tx.OnCommit(func() {
 		d := redraft()
-		write := commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error {
+		write := commit.Write{PublishesChunks: true, Local: true, Plan: func(p *commit.Plan) error {
 			if err := p.Tx().SetTemporary(d.Digest(), temporary); err != nil {
 				return err
 			}

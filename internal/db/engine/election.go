@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// holderPoll is the pause between two attempts to lock the file or to join its holder.
-	holderPoll = 5 * time.Millisecond
+	// electionRetryInterval is the pause between two attempts to lock the file or to join its holder.
+	electionRetryInterval = 5 * time.Millisecond
 	// SharedLockTimeout replaces a lock timeout of zero when a file is shared. Processes that start
 	// together need a moment to agree on their holder.
 	SharedLockTimeout = 5 * time.Second
@@ -30,17 +30,17 @@ const (
 // One goroutine uses an Election at a time.
 type Election struct {
 	Path string
-	// Rank is the rank that the process has as a guest.
-	Rank container.Rank
+	// GuestRank is the rank that the process has as a guest.
+	GuestRank container.GuestRank
 	// LockTimeout is how long to wait for the write lock if the current holder does not accept this process as a
 	// guest.
 	LockTimeout time.Duration
-	// Hold opens the file for writing. Its error wraps container.ErrLocked if another process
+	// OpenAsHolder opens the file for writing. Its error wraps container.ErrLocked if another process
 	// keeps the lock for longer than lockTimeout.
-	Hold func(lockTimeout time.Duration) error
-	// Join opens the file as a guest. Its error wraps holder.ErrNoHolder if the holder does not answer
+	OpenAsHolder func(lockTimeout time.Duration) error
+	// OpenAsGuest opens the file as a guest. Its error wraps holder.ErrNoHolder if the holder does not answer
 	// within patience. Join is nil if the process must not be a guest.
-	Join func(patience time.Duration) error
+	OpenAsGuest func(patience time.Duration) error
 	// IsHolder is true once a call of Hold has succeeded.
 	IsHolder bool
 }
@@ -50,8 +50,8 @@ func (el *Election) Run() error {
 	// The timeout begins after the first attempt, which may spend seconds deriving a key, and then lose the file to
 	// another process.
 	if el.LockTimeout > 0 {
-		err := el.tryToHold(false)
-		if !isWorthWaiting(err) {
+		err := el.tryOpenAsHolder(false)
+		if !isRetryableLockError(err) {
 			return err
 		}
 	}
@@ -60,18 +60,18 @@ func (el *Election) Run() error {
 	joinable, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	var unanswered error // the error of joining a holder that should have accepted this process
-	err := whileLocked(context.Background(), el.LockTimeout, func(last bool) error {
-		if el.Join != nil && joinable.Err() == nil && container.AcceptsGuests(el.Path, el.Rank) {
-			err := el.Join(patience)
+	err := retryWhileLocked(context.Background(), el.LockTimeout, func(last bool) error {
+		if el.OpenAsGuest != nil && joinable.Err() == nil && container.AcceptsGuests(el.Path, el.GuestRank) {
+			err := el.OpenAsGuest(patience)
 			if !errors.Is(err, holder.ErrNoHolder) {
 				return err
 			}
 			unanswered = err
 		}
-		return el.tryToHold(last)
+		return el.tryOpenAsHolder(last)
 	})
 	locked, isLocked := errors.AsType[*container.LockedError](err)
-	if isLocked && unanswered != nil && container.AcceptsGuests(el.Path, el.Rank) {
+	if isLocked && unanswered != nil && container.AcceptsGuests(el.Path, el.GuestRank) {
 		return &status.Error{
 			Status: status.Conflict, Code: status.CodeInUse, Err: fmt.Errorf("%w (%s)", locked, unanswered.Error()),
 			Message: "its holder admits other processes, but has not answered this one; it may be stopped or overloaded",
@@ -83,56 +83,56 @@ func (el *Election) Run() error {
 // ReplaceHolder is the election for a guest whose holder has ended. It returns nil once dial has reached
 // the next holder, which may be this process. No guest takes over a live file.
 func (el *Election) ReplaceHolder(ctx context.Context, guest *Engine, dial func(context.Context) error) error {
-	if guest.Catalog.IsLive() {
+	if guest.Catalog.IsLiveReplica() {
 		if dial(ctx) != nil {
 			return commit.NoHolderError()
 		}
 		return nil
 	}
-	return whileLocked(ctx, max(el.LockTimeout, TakeoverTimeout), func(last bool) error {
+	return retryWhileLocked(ctx, max(el.LockTimeout, TakeoverTimeout), func(last bool) error {
 		err := dial(ctx)
 		if err == nil || el.IsHolder {
 			return err
 		}
-		if err := guest.Container.CheckAtPath(); err != nil { // another file may have replaced the database at this path
+		if err := guest.Container.CheckStillAtPath(); err != nil { // another file may have replaced the database at this path
 			return err
 		}
-		if err := el.tryToHold(last); err != nil {
+		if err := el.tryOpenAsHolder(last); err != nil {
 			return err
 		}
 		return dial(ctx)
 	})
 }
 
-// tryToHold calls Hold with a lock timeout of at most holderPoll. Except on the last attempt, it skips Hold if the
-// file has a writer. Hold would find out who has the file, which needs the file's key, and the key is slow to
-// derive.
-func (el *Election) tryToHold(last bool) error {
+// tryOpenAsHolder calls Hold with a lock timeout of at most electionRetryInterval. Except on the last attempt, it
+// skips Hold if the file has a writer. Hold would find out who has the file, which needs the file's key, and the key
+// is slow to derive.
+func (el *Election) tryOpenAsHolder(last bool) error {
 	if !last && container.HasWriter(el.Path) {
 		return container.ErrLocked
 	}
-	err := el.Hold(min(el.LockTimeout, holderPoll))
+	err := el.OpenAsHolder(min(el.LockTimeout, electionRetryInterval))
 	el.IsHolder = err == nil
 	return err
 }
 
-// isWorthWaiting reports whether an error means that the file is locked, and may be free later.
-func isWorthWaiting(err error) bool {
-	return errors.Is(err, container.ErrLocked) && !container.RefusedAtOnce(err)
+// isRetryableLockError reports whether an error means that the file is locked, and may be free later.
+func isRetryableLockError(err error) bool {
+	return errors.Is(err, container.ErrLocked) && !container.FailedWithoutWaiting(err)
 }
 
-// whileLocked calls try repeatedly while try reports that the file is locked. After the timeout it calls try one
+// retryWhileLocked calls try repeatedly while try reports that the file is locked. After the timeout it calls try one
 // last time.
-func whileLocked(ctx context.Context, timeout time.Duration, try func(last bool) error) error {
+func retryWhileLocked(ctx context.Context, timeout time.Duration, try func(last bool) error) error {
 	patience, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for ctx.Err() == nil {
 		last := patience.Err() != nil
 		err := try(last)
-		if last || !isWorthWaiting(err) {
+		if last || !isRetryableLockError(err) {
 			return err
 		}
-		_ = clock.Sleep(patience, holderPoll) // the next iteration checks both contexts
+		_ = clock.Sleep(patience, electionRetryInterval) // the next iteration checks both contexts
 	}
 	return context.Cause(ctx)
 }

@@ -39,32 +39,32 @@ type Engine struct {
 	Payloads *payload.Store
 	Queue    *commit.Queue // nil when read-only
 
-	// Pace controls how forgets are divided into commits. Tests change it before they call Forget.
-	Pace Pace
-	// Consistent is true if reads first catch up with the bucket that is attached to this engine.
-	Consistent atomic.Bool
-	// WarnStale, if set, allows stale reads while no holder has been reached, and is called for each such read.
+	// ForgetPacing controls how forgets are divided into commits. Tests change it before they call Forget.
+	ForgetPacing ForgetPacing
+	// ConsistentReads is true if reads first catch up with the bucket that is attached to this engine.
+	ConsistentReads atomic.Bool
+	// OnStaleRead, if set, allows stale reads while no holder has been reached, and is called for each such read.
 	// replica.DB.AllowStaleReads sets it.
-	WarnStale atomic.Pointer[func()]
+	OnStaleRead atomic.Pointer[func()]
 
 	options            Options
 	checkLock          chan struct{} // holds a token while Check runs
 	compactLock        chan struct{} // holds a token while a compaction runs
-	soundnessLock      chan struct{} // holds a token while requireSoundTables runs
-	soundnessCheckedAt time.Time     // when the last successful check of the tables began, or zero
+	integrityCheckLock chan struct{} // holds a token while checkTableIntegrity runs
+	lastIntegrityCheck time.Time     // when the last successful check of the tables began, or zero
 	fastCommitsMu      sync.Mutex    // held while fast commits are turned on or off
 
 	guest          *guest          // nil unless this process writes through another process, the holder
 	holderUpstream *holderUpstream // nil unless the database is live and this engine is read-only
-	// predecessor is the guest engine of this process that this engine has taken over from, or nil. The two engines
-	// share uploads and needs.
-	predecessor         *Engine
-	uploads             *uploadTracker
-	needs               *needRegistry
-	lentTurns           lentTurns
-	forgetCommits       atomic.Int64 // counts the commits of forgets; see forgetPinStride
-	isCompacted         atomic.Bool  // no space was freed since Expire last compacted
-	hasDroppedInherited atomic.Bool  // earlier writers' departed rows were dropped, so new ones may be this writer's own
+	// formerGuestEngine is the guest engine of this process that this engine has taken over from, or nil. The two
+	// engines share uploads and needs.
+	formerGuestEngine        *Engine
+	uploads                  *uploadTracker
+	neededRevisions          *neededRevisionRegistry
+	grantedTurns             grantedTurns
+	forgetCommits            atomic.Int64 // counts the commits of forgets; see forgetPinStride
+	isCompacted              atomic.Bool  // no space was freed since Expire last compacted
+	hasDroppedLeftoverCopies atomic.Bool  // earlier writers' retained rows were dropped, so new ones may be this writer's own
 }
 
 // Open opens the database in a container that was opened tentatively, and so is still unmodified. The engine takes
@@ -76,18 +76,18 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Readers:      max(4, 2*runtime.GOMAXPROCS(0)),
 		Pragmas:      container.Pragmas(),
 		BeforeCreate: c.Begin, OnCreate: setCompression(cmp.Or(o.Compression, defaultCompression)),
-		LastDamagedPage: c.LastPageDamage, CheckAtPath: c.CheckAtPath, Stamp: c.CommitStamp, EraseFailed: c.EraseFailed, OnUpgrade: o.Upgraded, Records: heapRecords{f.Heap},
+		LastDamagedPage: c.LastPageDamage, CheckStillAtPath: c.CheckStillAtPath, CommitStamp: c.CommitStamp, EraseFailedCommit: c.EraseFailedCommit, OnUpgrade: o.Upgraded, ChunkRecords: heapRecords{f.Heap},
 	})
 	if err != nil {
 		return nil, errors.Join(err, f.close())
 	}
 	e := &Engine{
 		File: f, Catalog: tables, Payloads: payload.New(tables, f.Heap, o.MemoryBudget, o.Logger),
-		Pace: Pace{StepRows: stepRows}, options: o, uploads: new(uploadTracker), needs: new(needRegistry),
-		checkLock: make(chan struct{}, 1), compactLock: make(chan struct{}, 1), soundnessLock: make(chan struct{}, 1),
+		ForgetPacing: ForgetPacing{RowsPerStep: defaultRowsPerStep}, options: o, uploads: new(uploadTracker), neededRevisions: new(neededRevisionRegistry),
+		checkLock: make(chan struct{}, 1), compactLock: make(chan struct{}, 1), integrityCheckLock: make(chan struct{}, 1),
 	}
-	e.Payloads.SetPinCounter(func(row int64, change int) { c.CountPin(container.PinOpen, row, change) })
-	if o.ReadOnly && tables.IsLive() {
+	e.Payloads.SetPinCounter(func(row int64, change int) { c.AdjustPinCount(container.PinOpen, row, change) })
+	if o.ReadOnly && tables.IsLiveReplica() {
 		e.holderUpstream = newHolderUpstream(c)
 		e.Payloads.SetUpstream(e.holderUpstream)
 	}
@@ -102,7 +102,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 func (e *Engine) start(ctx context.Context) error {
 	var last int64
 	var compression string
-	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 		if last, err = v.LastRevision(); err != nil {
 			return err
 		}
@@ -114,13 +114,13 @@ func (e *Engine) start(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := e.loadCopyEnds(v); err != nil {
+		if err := e.loadFastCommitRecordEnds(v); err != nil {
 			return err
 		}
 		if err := e.checkAfterCrash(ctx, v); err != nil {
 			return err
 		}
-		if err := e.protectInheritedRecords(v); err != nil {
+		if err := e.protectRecordsOfOpenReaders(v); err != nil {
 			return err
 		}
 		return e.initHeap(v, e.Catalog, e.options.ReadOnly)
@@ -137,7 +137,7 @@ func (e *Engine) start(ctx context.Context) error {
 		return err
 	}
 	e.Queue = commit.Start(e.Catalog, e.Heap.Sync, e.options.Now, last)
-	e.Queue.WithReserve, e.Queue.CheckFence = e.retryWithReserve, e.checkFence
+	e.Queue.WithDiskReserve, e.Queue.CheckFence = e.retryWithDiskReserve, e.checkFence
 	e.inheritTurn()
 	return nil
 }
@@ -148,14 +148,14 @@ func (e *Engine) Close() error {
 		e.Queue.Close()
 		e.dropFastCommitCopies()
 	}
-	e.lentTurns.close()
+	e.grantedTurns.close()
 	if e.guest != nil {
 		e.guest.link.close()
 	}
 	if e.holderUpstream != nil {
 		e.holderUpstream.link.close()
 	}
-	e.stopListing()
+	e.cancelRecordScan()
 	e.Heap.Close() // first, since the heap's background work may be reading the tables
 	return errors.Join(e.Catalog.Close(), e.close())
 }
@@ -180,11 +180,11 @@ type ExistsError struct{ Message string }
 func (e *ExistsError) Error() string { return e.Message }
 
 var (
-	// ErrNothingLeft means that a salvage found no trace of a database.
-	ErrNothingLeft = errors.New("nothing of a Stardust database is left in it")
-	// ErrPartial means that a repair was refused because some content is only in the database's bucket, and would
-	// be dropped.
-	ErrPartial = errors.New("has only a part of its content, and a repair would drop the rest")
+	// ErrNothingToSalvage means that a salvage found no trace of a database.
+	ErrNothingToSalvage = errors.New("nothing of a Stardust database is left in it")
+	// ErrPartialReplica means that a repair was refused because some content is only in the database's bucket, and
+	// would be dropped.
+	ErrPartialReplica = errors.New("has only a part of its content, and a repair would drop the rest")
 	// ErrChunkForgotten means that a forget deleted a chunk before a backup could copy the chunk.
 	ErrChunkForgotten = errors.New("was forgotten before it was copied; make the backup again")
 )

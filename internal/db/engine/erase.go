@@ -15,15 +15,15 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Erasure is a request to purge one literal path from all revisions. Its fields have the same meaning as in
+// EraseRequest is a request to purge one literal path from all revisions. Its fields have the same meaning as in
 // [tree.Selection].
-type Erasure struct {
+type EraseRequest struct {
 	Path    string
 	Expired bool
 }
 
-// Erased describes what the purge of one path deleted, or would delete in a dry run.
-type Erased struct {
+// EraseResult describes what the purge of one path deleted, or would delete in a dry run.
+type EraseResult struct {
 	// Paths, Namesakes and Policies are copied from the fields of the same names in the [tree.Purge].
 	Paths, Namesakes, Policies []string
 	Remnants                   []Remnant
@@ -32,11 +32,11 @@ type Erased struct {
 
 // Erase purges one literal path, which begins with a slash, and forgets nothing else. Its cost is proportional to
 // the history of the purged files. The process that holds the database file plans the purge.
-func (e *Engine) Erase(ctx context.Context, of Erasure, dryRun bool) (Erased, error) {
+func (e *Engine) Erase(ctx context.Context, of EraseRequest, dryRun bool) (EraseResult, error) {
 	// The commits of a run must be planned in the process that has the run.
 	if e.guest != nil && !dryRun && e.Queue.RunOf(ctx) == nil {
 		erased, err := e.guest.erase(ctx, of)
-		if !errors.Is(err, errOldHolder) {
+		if !errors.Is(err, errUnsupportedByHolder) {
 			return erased, err
 		}
 	}
@@ -55,32 +55,32 @@ func (e *Engine) Purge(ctx context.Context, of *tree.Selection) error {
 
 // erase plans and commits an erasure from this process. If planned is not nil, it is called with the plan before
 // the commit.
-func (e *Engine) erase(ctx context.Context, of Erasure, dryRun bool, planned func(Erased)) (Erased, error) {
+func (e *Engine) erase(ctx context.Context, of EraseRequest, dryRun bool, planned func(EraseResult)) (EraseResult, error) {
 	f := forgetJob{engine: e, options: ForgetOptions{Purge: &tree.Selection{Path: of.Path, Expired: of.Expired, All: true}, DryRun: dryRun}}
 	f.keepsAll = dryRun || e.guest == nil // a guest must list the revisions, since a holder of an earlier release needs the list
 	if planned != nil {
-		f.onPurgePlanned = func() { planned(f.report.erased()) }
+		f.onPurgePlanned = func() { planned(f.report.eraseResult()) }
 	}
 	if err := f.run(ctx); err != nil {
-		return Erased{}, err
+		return EraseResult{}, err
 	}
-	return f.report.erased(), nil
+	return f.report.eraseResult(), nil
 }
 
-func (r *ForgetReport) erased() Erased {
-	return Erased{r.Purge.Paths, r.Purge.Namesakes, r.Purge.Policies, r.Remnants, r.ChunkBytes}
+func (r *ForgetReport) eraseResult() EraseResult {
+	return EraseResult{r.Purge.Paths, r.Purge.Namesakes, r.Purge.Policies, r.Remnants, r.ChunkBytes}
 }
 
 // erase handles a guest's opErase in the holder. It sends the plan to the guest before it commits.
-func (v *guestSession) erase(ctx context.Context, call *holder.Call[message], m *message) (Erased, error) {
+func (v *guestSession) erase(ctx context.Context, call *holder.Call[message], m *message) (EraseResult, error) {
 	ctx, cancel := withDeadline(commit.WithAuthor(ctx, m.Author), m.Deadline)
 	defer cancel()
-	return v.engine.erase(ctx, Erasure{m.Path, m.Expired}, false, func(plan Erased) { call.Send(&message{Erased: plan}) })
+	return v.engine.erase(ctx, EraseRequest{m.Path, m.Expired}, false, func(plan EraseResult) { call.Send(&message{Erased: plan}) })
 }
 
-// erase asks the holder to erase a path. It returns errOldHolder if the holder's release cannot do that.
-func (g *guest) erase(ctx context.Context, of Erasure) (erased Erased, err error) {
-	if err := commit.CheckOwner(ctx); err != nil {
+// erase asks the holder to erase a path. It returns errUnsupportedByHolder if the holder's release cannot do that.
+func (g *guest) erase(ctx context.Context, of EraseRequest) (erased EraseResult, err error) {
+	if err := commit.CheckSelfDeadlock(ctx); err != nil {
 		return erased, err
 	}
 	m := &message{Op: opErase, Path: of.Path, Expired: of.Expired, Author: commit.AuthorOf(ctx)}
@@ -95,14 +95,14 @@ func (g *guest) erase(ctx context.Context, of Erasure) (erased Erased, err error
 	if holders > 1 && erased.Paths != nil && refused != nil && refused.Reason == tree.Missing {
 		return erased, nil // an earlier holder committed the erasure, but exited before it answered
 	}
-	return erased, sentWriteError(err)
+	return erased, classifySentWriteError(err)
 }
 
 // askToErase sends the opErase message m to one holder. It sets *erased first to the holder's plan, and then to the
 // result.
-func askToErase(ctx context.Context, to *holderConn, m *message, erased *Erased) error {
+func askToErase(ctx context.Context, to *holderConn, m *message, erased *EraseResult) error {
 	if !to.hello.Cuts {
-		return errOldHolder
+		return errUnsupportedByHolder
 	}
 	call, err := to.call(ctx, m)
 	if err != nil {
@@ -121,9 +121,9 @@ func askToErase(ctx context.Context, to *holderConn, m *message, erased *Erased)
 	}
 }
 
-// checkHolderCanCut returns an error if a forget deletes only some versions of a file (cuts), and the holder's
-// release would execute that wrongly.
-func checkHolderCanCut(to *holderConn, cuts bool) error {
+// checkHolderCanDeleteVersions returns an error if a forget deletes only some versions of a file (cuts), and the
+// holder's release would execute that wrongly.
+func checkHolderCanDeleteVersions(to *holderConn, cuts bool) error {
 	if cuts && !to.hello.Cuts {
 		return &status.Error{
 			Status: status.Unavailable, Message: "the process that holds the database is of a release before 0.8, which cannot take only some " +
@@ -145,7 +145,7 @@ type Remnant struct {
 
 // findRemnants lists the payloads that still have chunks of purged files, and the other paths at which versions of
 // those files remain.
-func findRemnants(v *catalog.View, gone *catalog.Forgetting, purge *tree.Purge) (list []Remnant, err error) {
+func findRemnants(v *catalog.View, gone *catalog.ForgetPlan, purge *tree.Purge) (list []Remnant, err error) {
 	if purge == nil {
 		return nil, nil
 	}
@@ -164,7 +164,7 @@ func findRemnants(v *catalog.View, gone *catalog.Forgetting, purge *tree.Purge) 
 			r.Chunks++
 			r.Bytes += c.Size
 		}
-		if r.Path, r.Revision, err = findName(v, gone, row); err != nil {
+		if r.Path, r.Revision, err = findPathOfPayload(v, gone, row); err != nil {
 			return nil, err
 		}
 		_, r.Moved = outside[r.Path]
@@ -174,8 +174,8 @@ func findRemnants(v *catalog.View, gone *catalog.Forgetting, purge *tree.Purge) 
 	for _, path := range slices.Sorted(maps.Keys(outside)) {
 		kept := outside[path]
 		r := Remnant{Digest: kept.Digest, Path: path, Moved: true}
-		if kept.Until != catalog.Live {
-			r.Revision = gone.KeptFrom(kept.Since)
+		if kept.Until != catalog.LatestRevision {
+			r.Revision = gone.FirstKeptAtOrAfter(kept.Since)
 		}
 		if r.Revision < kept.Until { // otherwise the same forget deletes this version
 			list = append(list, r)
@@ -184,9 +184,9 @@ func findRemnants(v *catalog.View, gone *catalog.Forgetting, purge *tree.Purge) 
 	return list, nil
 }
 
-// findName returns the path of a retained file that references a payload, or "" if there is none. revision is a
-// retained revision that has the file at that path, or zero if the latest state has it.
-func findName(v *catalog.View, gone *catalog.Forgetting, payload int64) (path string, revision int64, err error) {
+// findPathOfPayload returns the path of a retained file that references a payload, or "" if there is none. revision is
+// a retained revision that has the file at that path, or zero if the latest state has it.
+func findPathOfPayload(v *catalog.View, gone *catalog.ForgetPlan, payload int64) (path string, revision int64, err error) {
 	version, found, err := v.KeptVersionWith(gone, payload)
 	if err != nil || !found {
 		return "", 0, err
@@ -196,7 +196,7 @@ func findName(v *catalog.View, gone *catalog.Forgetting, payload int64) (path st
 		return "", 0, err
 	}
 	if !exists || now.Revision != version.Revision {
-		revision = gone.KeptFrom(version.Revision)
+		revision = gone.FirstKeptAtOrAfter(version.Revision)
 		v = v.At(revision)
 	}
 	file, err := tree.Node(v, version.Entity)

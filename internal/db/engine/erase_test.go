@@ -19,7 +19,7 @@ import (
 
 func openEngine(t *testing.T, path string, readOnly bool, now func() time.Time) *Engine {
 	t.Helper()
-	c, err := container.Open(path, container.Options{Create: true, ReadOnly: readOnly, Tentative: true})
+	c, err := container.Open(path, container.Options{Create: true, ReadOnly: readOnly, DeferWrites: true})
 	kit.Must(t, err)
 	e, err := Open(c, Options{ReadOnly: readOnly, Shared: true, MemoryBudget: 32 << 20, Logger: slog.New(slog.DiscardHandler), Now: now})
 	kit.Must(t, err)
@@ -41,7 +41,7 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 			explain := func(err error) error { return err }
 			ended, end := context.WithCancel(t.Context())
 			first, err := holder.Listen(host.Container, container.RankAny, messageVersion, nil, func(excuse func()) (holder.Handler[message], func()) {
-				v := &guestSession{engine: host, explain: explain, skipShutdownWait: excuse, unprotectUploads: host.ProtectUploads()}
+				v := &guestSession{engine: host, toStatusError: explain, skipShutdownWait: excuse, unprotectUploads: host.ProtectUploads()}
 				return func(ctx context.Context, call *holder.Call[message], m *message) {
 					switch {
 					case m.Op == opHello && kind == "one that knows no erase":
@@ -59,7 +59,7 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 			context.AfterFunc(ended, func() { first.Shutdown(ended) })
 			defer first.Shutdown(ended)
 			defer end()
-			kit.Must(t, guest.Join(t.Context(), container.RankAny, func(_ container.Rank, dial func(context.Context) error) error {
+			kit.Must(t, guest.Join(t.Context(), container.RankAny, func(_ container.GuestRank, dial func(context.Context) error) error {
 				first.Shutdown(ended)
 				next, err := host.AcceptGuests(container.RankAny, explain)
 				if err != nil {
@@ -70,15 +70,15 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 			}))
 			defer guest.guest.link.close()
 
-			erased, err := guest.Erase(commit.WithAuthor(t.Context(), "ada"), Erasure{Path: "/secret"}, false)
+			erased, err := guest.Erase(commit.WithAuthor(t.Context(), "ada"), EraseRequest{Path: "/secret"}, false)
 			if err != nil || !slices.Equal(erased.Paths, []string{"/secret"}) {
 				t.Errorf("the erase: %+v, %v", erased, err)
 			}
-			_, err = guest.Erase(t.Context(), Erasure{Path: "/secret"}, false)
+			_, err = guest.Erase(t.Context(), EraseRequest{Path: "/secret"}, false)
 			if tree.ReasonOf(err) != tree.Missing {
 				t.Errorf("the second erase: %v", err)
 			}
-			kit.Must(t, host.Catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) error {
+			kit.Must(t, host.Catalog.Read(t.Context(), catalog.LatestRevision, func(v *catalog.View) error {
 				author, err := v.Annotation(catalog.AttributeAuthor)
 				if string(author.Value) != `"ada"` {
 					t.Errorf("its author is %s", author.Value)
@@ -91,7 +91,7 @@ func TestAGuestErasesThroughAnyHolder(t *testing.T) {
 				return nil
 			}})
 			kit.Must(t, err)
-			_, err = guest.Forget(t.Context(), ForgetOptions{Stored: true})
+			_, err = guest.Forget(t.Context(), ForgetOptions{UsesStoredRules: true})
 			if (err != nil) != (kind == "one that knows no erase") {
 				t.Errorf("a forget in an interrupted history: %v", err)
 			}

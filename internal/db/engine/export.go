@@ -36,38 +36,38 @@ type ExportedTree interface {
 
 // ExportSource implements [exporter.Source]. Its methods may be called concurrently.
 type ExportSource struct {
-	ctx    context.Context //nolint:containedctx // the context of the export, which the source does not outlive
-	engine *Engine
-	tree   ExportedTree
-	plan   *payload.Plan // prefetches content from the bucket; nil if there is nothing to prefetch
-	// extraPlanMu is held during a read that needs a payload.Plan of its own. It limits such plans to one, since
-	// each plan takes memory.
-	extraPlanMu sync.Mutex
+	ctx          context.Context //nolint:containedctx // the context of the export, which the source does not outlive
+	engine       *Engine
+	tree         ExportedTree
+	prefetchPlan *payload.PrefetchPlan // prefetches content from the bucket; nil if there is nothing to prefetch
+	// extraPrefetchMu is held during a read that needs a payload.PrefetchPlan of its own. It limits such plans to one,
+	// since each plan takes memory.
+	extraPrefetchMu sync.Mutex
 }
 
 // NewExportSource returns the source for one export, whose reads stop when ctx ends. The caller must close the
 // source.
 func (e *Engine) NewExportSource(ctx context.Context, from ExportedTree) *ExportSource {
-	return &ExportSource{ctx: ctx, engine: e, tree: from, plan: e.Payloads.NewPlan(ctx)}
+	return &ExportSource{ctx: ctx, engine: e, tree: from, prefetchPlan: e.Payloads.NewPrefetchPlan(ctx)}
 }
 
 // Close stops the prefetching, and frees the memory of prefetched content.
-func (s *ExportSource) Close() { s.plan.Close() }
+func (s *ExportSource) Close() { s.prefetchPlan.Close() }
 
 // Expect returns the function through which the exporter announces the files that it will write, so that their
 // content is prefetched. It returns nil if the database does not prefetch.
 func (s *ExportSource) Expect() exporter.ExpectFunc {
-	if s.plan == nil {
+	if s.prefetchPlan == nil {
 		return nil
 	}
 	return func(files []*exporter.Node) {
 		var present, reads []*payload.PlannedRead
 		for _, file := range files {
 			only, _ := file.Hint.(*catalog.Chunk)
-			if only != nil && only.Local() {
+			if only != nil && only.IsLocal() {
 				continue
 			}
-			read := s.plan.NewRead(file.Digest, only, payload.Destination{Old: file.Old, New: file.New, Present: file.Present})
+			read := s.prefetchPlan.NewRead(file.Digest, only, payload.Destination{OldFile: file.Old, NewFile: file.New, IsAlreadyWritten: file.Present})
 			if file.Present {
 				present = append(present, read)
 			} else {
@@ -75,7 +75,7 @@ func (s *ExportSource) Expect() exporter.ExpectFunc {
 				file.Coming = read
 			}
 		}
-		s.plan.Add(append(present, reads...))
+		s.prefetchPlan.Add(append(present, reads...))
 	}
 }
 
@@ -89,24 +89,24 @@ func (s *ExportSource) Walk(entity int64) iter.Seq2[exporter.Node, error] {
 		var steps []tree.Step
 		for step, err := range s.tree.Walk(entity) {
 			if err != nil || len(steps) == nodesPerRead {
-				if !s.describe(steps, yield) {
+				if !s.yieldNodes(steps, yield) {
 					return
 				}
 				steps = steps[:0]
 			}
 			if err == nil {
 				steps = append(steps, step)
-			} else if !yield(exporter.Node{Path: step.Path}, lostIfDamaged(err)) {
+			} else if !yield(exporter.Node{Path: step.Path}, wrapDamageAsLostError(err)) {
 				return
 			}
 		}
-		s.describe(steps, yield)
+		s.yieldNodes(steps, yield)
 	}
 }
 
-// describe yields the node of each step, with its attributes, and returns false if yield has asked to stop. For a
+// yieldNodes yields the node of each step, with its attributes, and returns false if yield has asked to stop. For a
 // file of one chunk, Node.Hint is that chunk's row.
-func (s *ExportSource) describe(steps []tree.Step, yield func(exporter.Node, error) bool) bool {
+func (s *ExportSource) yieldNodes(steps []tree.Step, yield func(exporter.Node, error) bool) bool {
 	nodes, payloads := make([]exporter.Node, len(steps)), make([]int64, len(steps))
 	for i, step := range steps {
 		n := step.Node
@@ -117,7 +117,7 @@ func (s *ExportSource) describe(steps []tree.Step, yield func(exporter.Node, err
 		payloads[i] = n.Payload
 	}
 	failed := s.tree.Read(func(view *catalog.View) error {
-		chunks, err := view.OnlyChunks(payloads)
+		chunks, err := view.SingleChunksOf(payloads)
 		for i := 0; err == nil && i < len(nodes); i++ {
 			if chunks[i].ID != 0 && chunks[i].Digest == nodes[i].Digest {
 				nodes[i].Hint = &chunks[i]
@@ -131,7 +131,7 @@ func (s *ExportSource) describe(steps []tree.Step, yield func(exporter.Node, err
 		if failed != nil { // the error may concern only one node, so read each node separately
 			node.Attributes, err = s.attributesOf(node.Entity)
 		}
-		if !yield(node, lostIfDamaged(err)) {
+		if !yield(node, wrapDamageAsLostError(err)) {
 			return false
 		}
 	}
@@ -150,8 +150,9 @@ func (s *ExportSource) attributesOf(entity int64) (stored attributes.File, err e
 	return stored, err
 }
 
-// lostIfDamaged wraps an error that reports damage in an exporter.LostError. Other errors are returned unchanged.
-func lostIfDamaged(err error) error {
+// wrapDamageAsLostError wraps an error that reports damage in an exporter.LostError. Other errors are returned
+// unchanged.
+func wrapDamageAsLostError(err error) error {
 	if errors.Is(err, status.EvaluationFailed) || payload.IsDamage(err) {
 		return &exporter.LostError{Err: err}
 	}
@@ -186,8 +187,8 @@ func (s *ExportSource) WriteContent(n *exporter.Node, to io.Writer) error {
 
 func (s *ExportSource) writeContent(n *exporter.Node, to io.Writer) (err error) {
 	if n.Present && n.Old != nil { // the local file was expected to have the content but does not, so it is in no plan
-		s.extraPlanMu.Lock()
-		defer s.extraPlanMu.Unlock()
+		s.extraPrefetchMu.Lock()
+		defer s.extraPrefetchMu.Unlock()
 		done, err := s.engine.WriteReusing(s.ctx, to, n.Digest, n.Old)
 		if err == nil {
 			_, err = s.tree.WriteFrom(to, n.Digest, done)
@@ -204,7 +205,7 @@ func (s *ExportSource) writeContent(n *exporter.Node, to io.Writer) (err error) 
 	}
 	c, ok := n.Hint.(*catalog.Chunk)
 	if ok && s.ctx.Err() == nil {
-		written, err := s.engine.Payloads.WriteSmall(c, to)
+		written, err := s.engine.Payloads.WriteSmallChunk(c, to)
 		if written {
 			return err
 		}
@@ -220,12 +221,12 @@ func (e *Engine) WriteReusing(ctx context.Context, to io.Writer, id digest.Diges
 	if old == nil {
 		return 0, nil
 	}
-	plan := e.Payloads.NewPlan(ctx)
+	plan := e.Payloads.NewPrefetchPlan(ctx)
 	if plan == nil {
 		return 0, nil
 	}
 	defer plan.Close()
-	read := plan.NewRead(id, nil, payload.Destination{Old: old})
+	read := plan.NewRead(id, nil, payload.Destination{OldFile: old})
 	plan.Add([]*payload.PlannedRead{read})
 	return read.WriteTo(to)
 }

@@ -18,7 +18,7 @@ import (
 // transaction's turn.
 func (e *Engine) SetFastCommits(ctx context.Context, on bool) error {
 	var was bool
-	err := e.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err := e.Catalog.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 		was, err = v.FastCommits()
 		return err
 	})
@@ -54,7 +54,7 @@ func (g *guest) setFastCommits(ctx context.Context, on bool) error {
 		if !to.hello.KnowsFastCommits {
 			return container.ErrEarlierRelease
 		}
-		_, err := to.ask(ctx, &message{Op: opFastCommits, On: on})
+		_, err := to.ask(ctx, &message{Op: opSetFastCommits, On: on})
 		return err
 	})
 }
@@ -70,13 +70,13 @@ func (e *Engine) dropFastCommitCopies() {
 	}
 }
 
-// loadCopyEnds fills f.copyEnds from the table of fast-commit copies. Damage to that table is not an error: checkEnd
-// then requires the records themselves.
-func (f *File) loadCopyEnds(v *catalog.View) error {
+// loadFastCommitRecordEnds fills f.fastCommitRecordEnds from the table of fast-commit copies. Damage to that table is
+// not an error: checkNotTruncated then requires the records themselves.
+func (f *File) loadFastCommitRecordEnds(v *catalog.View) error {
 	copies, err := v.RecordCopies(0, math.MaxInt64)
-	f.copyEnds = make(map[int64]int64)
+	f.fastCommitRecordEnds = make(map[int64]int64)
 	for _, c := range copies {
-		f.copyEnds[c.Offset] = c.Offset + int64(len(c.Record))
+		f.fastCommitRecordEnds[c.Offset] = c.Offset + int64(len(c.Record))
 	}
 	if payload.IsDamage(err) {
 		return nil
@@ -84,31 +84,31 @@ func (f *File) loadCopyEnds(v *catalog.View) error {
 	return err
 }
 
-// checkEnd refuses a truncated file, unless each missing record has a fast-commit copy in the tables. end is the
-// offset at which the last record ends.
-func (f *File) checkEnd(v *catalog.View, end int64) error {
-	short := f.Container.CheckEnd(end)
-	if short == nil || len(f.copyEnds) == 0 {
+// checkNotTruncated refuses a truncated file, unless each missing record has a fast-commit copy in the tables. end is
+// the offset at which the last record ends.
+func (f *File) checkNotTruncated(v *catalog.View, end int64) error {
+	short := f.Container.CheckMinSize(end)
+	if short == nil || len(f.fastCommitRecordEnds) == 0 {
 		return short
 	}
 	end = 0
 	err := v.Chunks(0, func(c *catalog.Chunk) bool {
-		if c.Local() && f.copyEnds[c.Offset] == 0 {
+		if c.IsLocal() && f.fastCommitRecordEnds[c.Offset] == 0 {
 			end = max(end, f.Heap.End(payload.RecordLocation(c)))
 		}
 		return true
 	})
-	return errors.Join(err, f.Container.CheckEnd(end))
+	return errors.Join(err, f.Container.CheckMinSize(end))
 }
 
-// heapRecords implements catalog.Records, through which fast commits read and restore the heap's records.
+// heapRecords implements catalog.ChunkRecordStore, through which fast commits read and restore the heap's records.
 type heapRecords struct{ heap *heap.Heap }
 
 func (r heapRecords) Read(c *catalog.Chunk) ([]byte, error) {
 	return r.heap.Record(payload.RecordLocation(c), c.Digest)
 }
 
-func (r heapRecords) Carried(c *catalog.Chunk) { r.heap.Copied(payload.RecordLocation(c)) }
+func (r heapRecords) OnCopyCommitted(c *catalog.Chunk) { r.heap.Copied(payload.RecordLocation(c)) }
 
 func (r heapRecords) Flush(copies []catalog.RecordCopy) error {
 	byOffset := make(map[int64][]byte)

@@ -21,11 +21,11 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/heap"
 )
 
-// A process appends its first appendOnlyBytes at the end of the database file, without searching for free space. If
-// the file has at most fewChunks chunks, the search is nearly free, so it is not put off.
+// A process appends its first bytesBeforeFreeSpaceSearch at the end of the database file, without searching for free
+// space. If the file has at most maxChunksForEagerSpaceSearch chunks, the search is nearly free, so it is not put off.
 const (
-	appendOnlyBytes = 4 << 20
-	fewChunks       = 2048
+	bytesBeforeFreeSpaceSearch   = 4 << 20
+	maxChunksForEagerSpaceSearch = 2048
 )
 
 // File is the single file of a database: the container, and the heap of chunks in the container.
@@ -33,14 +33,14 @@ type File struct {
 	Container *container.Container
 	Heap      *heap.Heap
 
-	stopListing context.CancelFunc // cancels the background listing of the records that are in use
-	// copyEnds maps a record's offset to its end, for the records that had a fast-commit copy in the tables when
-	// the file was opened.
-	copyEnds map[int64]int64
+	cancelRecordScan context.CancelFunc // cancels the background listing of the records that are in use
+	// fastCommitRecordEnds maps a record's offset to its end, for the records that had a fast-commit copy in the
+	// tables when the file was opened.
+	fastCommitRecordEnds map[int64]int64
 }
 
 func newFile(c *container.Container) *File {
-	return &File{Container: c, Heap: heap.New(c), stopListing: func() {}}
+	return &File{Container: c, Heap: heap.New(c), cancelRecordScan: func() {}}
 }
 
 // close ends the heap's background work, then closes the file.
@@ -77,43 +77,43 @@ func (f *File) initHeap(v *catalog.View, c *catalog.Catalog, readOnly bool) erro
 	if !closedCleanly {
 		end, err = f.lastRecordEnd(v)
 		if err == nil {
-			err = f.checkEnd(v, end)
+			err = f.checkNotTruncated(v, end)
 		}
 	}
 	if err != nil || readOnly {
 		return err
 	}
-	for _, end := range f.copyEnds {
-		f.Container.Extend(end)
+	for _, end := range f.fastCommitRecordEnds {
+		f.Container.ExtendOnBegin(end)
 	}
-	many, err := v.HasMoreChunks(fewChunks)
+	many, err := v.HasMoreChunksThan(maxChunksForEagerSpaceSearch)
 	if err != nil {
 		return err
 	}
-	if !closedCleanly && (!many || !f.mayKeepTail(end)) {
+	if !closedCleanly && (!many || !f.mayKeepTrailingBytes(end)) {
 		now := func(fn func(*catalog.View) error) error { return fn(v) }
 		return f.Heap.SetLive(liveRecords(context.Background(), now))
 	}
 	patience := int64(0)
 	if many {
-		patience = appendOnlyBytes
+		patience = bytesBeforeFreeSpaceSearch
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	f.stopListing = cancel
-	later := func(fn func(*catalog.View) error) error { return c.Read(ctx, catalog.Live, fn) }
+	f.cancelRecordScan = cancel
+	later := func(fn func(*catalog.View) error) error { return c.Read(ctx, catalog.LatestRevision, fn) }
 	f.Heap.SetLiveLater(liveRecords(ctx, later), patience)
 	return nil
 }
 
-// mayKeepTail reports whether a file that was not closed cleanly may keep the bytes after its last record, which
-// ends at end. Truncating those bytes requires reading all chunk rows, since an outdated page may hide a row. That
-// cost is worth paying after a large interrupted upload, and in a file that has lost commits.
-func (f *File) mayKeepTail(end int64) bool {
+// mayKeepTrailingBytes reports whether a file that was not closed cleanly may keep the bytes after its last record,
+// which ends at end. Truncating those bytes requires reading all chunk rows, since an outdated page may hide a row.
+// That cost is worth paying after a large interrupted upload, and in a file that has lost commits.
+func (f *File) mayKeepTrailingBytes(end int64) bool {
 	c := f.Container
-	for _, e := range c.Reserved() {
+	for _, e := range c.ReservedRanges() {
 		end = max(end, e.End())
 	}
-	return c.Tail()-end <= appendOnlyBytes && c.AcceptedLoss() == nil && !c.WithoutLastCommit()
+	return c.Tail()-end <= bytesBeforeFreeSpaceSearch && c.AcceptedLoss() == nil && !c.HasDiscardedLastCommit()
 }
 
 // liveRecords yields the location of each record that a chunk row references, until ctx ends.
@@ -121,8 +121,8 @@ func liveRecords(ctx context.Context, read tree.Reader) iter.Seq2[heap.Location,
 	return func(yield func(heap.Location, error) bool) {
 		more := true
 		err := read(func(v *catalog.View) error {
-			return v.EveryChunk(ctx, func(c *catalog.Chunk) bool {
-				more = !c.Local() || yield(payload.RecordLocation(c), nil)
+			return v.AllChunksChecked(ctx, func(c *catalog.Chunk) bool {
+				more = !c.IsLocal() || yield(payload.RecordLocation(c), nil)
 				return more
 			})
 		})
@@ -135,7 +135,7 @@ func liveRecords(ctx context.Context, read tree.Reader) iter.Seq2[heap.Location,
 // lastRecordEnd returns the file offset at which the last record that a chunk row references ends.
 func (f *File) lastRecordEnd(v *catalog.View) (int64, error) {
 	last, found, err := v.LastChunk()
-	if err != nil || !found || !last.Local() {
+	if err != nil || !found || !last.IsLocal() {
 		return 0, err
 	}
 	return f.Heap.End(payload.RecordLocation(&last)), nil
@@ -204,7 +204,7 @@ func checkNotExist(path, what string) error {
 // is complete. The temporary file is removed after an error, or by the next call after a crash. The file is
 // encrypted unless sealing is nil.
 func writeNewFile(path string, log *slog.Logger, sealing *container.Sealing, fill func(*File) error) error {
-	return writeTempFile(path, container.Options{Logger: log, Seal: sealing}, fill, func(c *container.Container) error {
+	return writeTempFile(path, container.Options{Logger: log, Encryption: sealing}, fill, func(c *container.Container) error {
 		err := c.CloseAs(path)
 		if errors.Is(err, fs.ErrExist) {
 			err = &ExistsError{path + " appeared while the copy was written, and was not replaced"}
@@ -235,7 +235,7 @@ func writeTempFile(path string, o container.Options, fill func(*File) error, fin
 	if err = fill(temp); err != nil {
 		_ = temp.close() // fill's error is the one to report
 	} else {
-		err = temp.closeComplete(finish)
+		err = temp.finalizeAndClose(finish)
 	}
 	if err != nil {
 		err = errors.Join(err, container.RemoveTemporary(partial))
@@ -243,8 +243,8 @@ func writeTempFile(path string, o container.Options, fill func(*File) error, fin
 	return err
 }
 
-// closeComplete closes a completely written temporary file. It calls finish instead of Container.Close.
-func (f *File) closeComplete(finish func(*container.Container) error) error {
+// finalizeAndClose closes a completely written temporary file. It calls finish instead of Container.Close.
+func (f *File) finalizeAndClose(finish func(*container.Container) error) error {
 	f.Heap.Close()
 	if err := f.Heap.CutEnd(); err != nil {
 		return errors.Join(err, f.Container.Close())
@@ -257,9 +257,9 @@ func (f *File) closeComplete(finish func(*container.Container) error) error {
 const (
 	maxProbedChunks = 20_000
 	maxProbedBytes  = 256 << 20
-	// The first alwaysProbedChunks are probed without finding out which commits were acknowledged, since finding
+	// The first minProbedChunks are probed without finding out which commits were acknowledged, since finding
 	// out takes about as long.
-	alwaysProbedChunks = 256
+	minProbedChunks = 256
 )
 
 // checkAfterCrash checks a file that was not closed cleanly. It looks for missing chunks of the last commits. If
@@ -271,8 +271,8 @@ func (e *Engine) checkAfterCrash(ctx context.Context, v *catalog.View) error {
 		}
 		return nil
 	}
-	if e.Container.WithoutLastCommit() {
-		return e.checkWithoutLastCommit(ctx, v)
+	if e.Container.HasDiscardedLastCommit() {
+		return e.checkLastCommitWasDiscarded(ctx, v)
 	}
 	if !e.Container.HasUnacknowledgedCommits() || e.options.AcceptMissingChunks {
 		return nil
@@ -283,10 +283,10 @@ func (e *Engine) checkAfterCrash(ctx context.Context, v *catalog.View) error {
 	// copy.
 	acknowledged := sync.OnceValue(func() int64 { return e.lastAcknowledgedChunk(ctx) })
 	err := v.NewestChunks(func(c *catalog.Chunk) bool {
-		if !c.Local() || e.copyEnds[c.Offset] != 0 {
+		if !c.IsLocal() || e.fastCommitRecordEnds[c.Offset] != 0 {
 			return true
 		}
-		if chunks >= alwaysProbedChunks && c.ID <= acknowledged() {
+		if chunks >= minProbedChunks && c.ID <= acknowledged() {
 			return false
 		}
 		chunks++
@@ -303,10 +303,10 @@ func (e *Engine) checkAfterCrash(ctx context.Context, v *catalog.View) error {
 	return errors.Join(err, missing)
 }
 
-// checkWithoutLastCommit verifies that an earlier writer has already continued without the last commit in SQLite's
+// checkLastCommitWasDiscarded verifies that an earlier writer has already continued without the last commit in SQLite's
 // WAL. In that case the writer has truncated the file exactly at the end of the previous state, and no checkpoint
 // has mixed the two states.
-func (e *Engine) checkWithoutLastCommit(ctx context.Context, v *catalog.View) error {
+func (e *Engine) checkLastCommitWasDiscarded(ctx context.Context, v *catalog.View) error {
 	end, err := e.lastRecordEnd(v)
 	if err != nil {
 		return err
@@ -326,7 +326,7 @@ func (f *File) lastAcknowledgedChunk(ctx context.Context) (id int64) {
 			return err
 		}
 		defer tables.Close()
-		return tables.ReadOne(ctx, catalog.Live, func(v *catalog.View) error {
+		return tables.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 			return v.NewestChunks(func(c *catalog.Chunk) bool {
 				id = c.ID
 				return false

@@ -32,29 +32,29 @@ import (
 //  1. The caller's process decides on a snapshot, by its own clock and time zone.
 //  2. The file's holder finds the rows to delete on another snapshot, and deletes them step by step.
 //  3. If a reader pins a revision that is to be deleted, the next step waits for the pin to end: for one second, or
-//     for 30 with ForgetOptions.Patient.
+//     for 30 with ForgetOptions.WaitsForPushesAndBackups.
 //  4. If the pin remains, or there is a new tag, policy or forget, the caller decides again.
 //  5. After the third decision, a background pass leaves the rest to the next pass. Any other forget then plans and
 //     deletes in a single commit.
 
 const (
-	stepRows     = 400                  // rows per step; a step takes about as long as twenty small writes
-	stepPause    = 5 * time.Millisecond // between two steps, if others are writing
-	pinPolls     = 100                  // how many times a step waits forgetPoll for a reader's pin to end
-	maxDecisions = 3
+	defaultRowsPerStep = 400                  // rows per step; a step takes about as long as twenty small writes
+	pauseBetweenSteps  = 5 * time.Millisecond // between two steps, if others are writing
+	maxReaderPinPolls  = 100                  // how many times a step waits forgetPollInterval for a reader's pin to end
+	maxForgetAttempts  = 3
 )
 
-// Pace controls how a forget is divided into commits.
-type Pace struct {
-	// StepRows is about how many rows one commit of a forget deletes.
-	StepRows int
+// ForgetPacing controls how a forget is divided into commits.
+type ForgetPacing struct {
+	// RowsPerStep is about how many rows one commit of a forget deletes.
+	RowsPerStep int
 	// BeforeStep, if not nil, is called before each try of a step, outside of any transaction.
 	BeforeStep func()
 }
 
-// decision describes what a forget deletes from the history, as decided on one snapshot. A guest sends it to the
+// forgetDecision describes what a forget deletes from the history, as decided on one snapshot. A guest sends it to the
 // holder.
-type decision struct {
+type forgetDecision struct {
 	// Keep lists the revisions to retain. All revisions after the last of these are retained too.
 	Keep []int64
 	// Joined lists the revisions to forget that have the same tree as their predecessor. They must be forgotten in
@@ -62,7 +62,7 @@ type decision struct {
 	Joined  []int64
 	Also    catalog.ExtraRemovals
 	Unnamed bool
-	Patient bool // see ForgetOptions.Patient
+	Patient bool // see ForgetOptions.WaitsForPushesAndBackups
 	// Mark is the forget generation of the snapshot. Another forget changes the generation, and so outdates the
 	// decision.
 	Mark   catalog.ForgetGeneration
@@ -70,14 +70,14 @@ type decision struct {
 	// Rules and Skim determine which rows were read for the decision, so that the holder can read the same rows
 	// again.
 	Rules retain.Rules
-	Skim  catalog.Skim
+	Skim  catalog.RevisionSampling
 
-	cutsVersions bool // see forgetJob.cutsVersions; not sent
+	deletesSingleVersions bool // see forgetJob.deletesSingleVersions; not sent
 }
 
 // decisionResult describes how much of a forget decision was committed.
 type decisionResult struct {
-	Freed    Freed
+	Freed    FreedCounts
 	Outdated bool // the decision became invalid, or stayed blocked by a pin, before its last step
 }
 
@@ -85,30 +85,30 @@ type decisionResult struct {
 // background pass returns catalog.ErrOutdated if it leaves work to the next pass.
 func (f *forgetJob) runInSteps(ctx context.Context) error {
 	e := f.engine
-	_ = e.BeforeDecision(ctx) // if the bucket is unreachable, the commit reports that
+	_ = e.CatchUpBeforeWriteCheck(ctx) // if the bucket is unreachable, the commit reports that
 	var earlier ForgetReport
 	made := 0
-	for ; made < maxDecisions; made++ {
+	for ; made < maxForgetAttempts; made++ {
 		d, err := f.newDecision(ctx)
 		if err != nil {
 			f.report = earlier
 			return err
 		}
 		result, err := e.executeDecision(ctx, d)
-		if errors.Is(err, errOldHolder) {
+		if errors.Is(err, errUnsupportedByHolder) {
 			break
 		}
-		f.report.Freed = result.Freed
-		f.report.mergeEarlier(&earlier)
+		f.report.FreedCounts = result.Freed
+		f.report.addEarlierAttempt(&earlier)
 		switch {
 		case err != nil:
 			return err
 		case !result.Outdated:
-			return e.Catalog.Read(context.WithoutCancel(ctx), catalog.Live, f.countRemaining)
+			return e.Catalog.Read(context.WithoutCancel(ctx), catalog.LatestRevision, f.countRemaining)
 		}
 		earlier = f.report
 	}
-	if f.options.unattended && made == maxDecisions {
+	if f.options.isBackground && made == maxForgetAttempts {
 		return catalog.ErrOutdated
 	}
 	err := f.runInOneCommit(ctx)
@@ -116,18 +116,18 @@ func (f *forgetJob) runInSteps(ctx context.Context) error {
 		f.report = earlier
 		return err
 	}
-	f.report.mergeEarlier(&earlier)
+	f.report.addEarlierAttempt(&earlier)
 	return nil
 }
 
-func (f *forgetJob) newDecision(ctx context.Context) (d *decision, err error) {
+func (f *forgetJob) newDecision(ctx context.Context) (d *forgetDecision, err error) {
 	f.engine.awaitPushesAndBackups(ctx, &f.options)
-	err = f.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		err = f.decide(v)
+	err = f.engine.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
+		err = f.decideWhatToRetain(v)
 		if err != nil {
 			return err
 		}
-		d = &decision{Keep: f.keep, Also: f.also, Unnamed: f.deletesUnnamed, Patient: f.options.Patient, Rules: f.report.Rules, Skim: f.report.skim, cutsVersions: f.cutsVersions}
+		d = &forgetDecision{Keep: f.keptRevisions, Also: f.extraRemovals, Unnamed: f.deletesUnreferenced, Patient: f.options.WaitsForPushesAndBackups, Rules: f.report.Rules, Skim: f.report.historySampling, deletesSingleVersions: f.deletesSingleVersions}
 		for i, commit := range f.report.Commits {
 			if commit.Same && f.report.Reasons[i] == nil {
 				d.Joined = append(d.Joined, commit.ID)
@@ -150,20 +150,20 @@ func policyRevision(v *catalog.View) (int64, error) {
 }
 
 func (f *forgetJob) countRemaining(v *catalog.View) error {
-	if f.options.unattended {
+	if f.options.isBackground {
 		return nil
 	}
 	totals, err := v.Totals()
-	f.report.LeftChunks, f.report.LeftBytes = totals.Chunks, totals.Stored
+	f.report.RemainingChunks, f.report.RemainingBytes = totals.Chunks, totals.StoredBytes
 	return err
 }
 
-// mergeEarlier adds to report r what an earlier decision of the same forget has already deleted.
-func (r *ForgetReport) mergeEarlier(earlier *ForgetReport) {
-	if earlier.Choice == nil {
+// addEarlierAttempt adds to report r what an earlier decision of the same forget has already deleted.
+func (r *ForgetReport) addEarlierAttempt(earlier *ForgetReport) {
+	if earlier.RetentionChoice == nil {
 		return
 	}
-	r.Freed = earlier.plus(r.Freed)
+	r.FreedCounts = earlier.plus(r.FreedCounts)
 	r.LostPuts = slices.Compact(slices.Sorted(slices.Values(slices.Concat(earlier.LostPuts, r.LostPuts))))
 	var commits []retain.Commit
 	var reasons [][]string
@@ -180,11 +180,11 @@ func (r *ForgetReport) mergeEarlier(earlier *ForgetReport) {
 }
 
 // executeDecision commits a forget decision step by step, in whichever process holds the file.
-func (e *Engine) executeDecision(ctx context.Context, d *decision) (decisionResult, error) {
+func (e *Engine) executeDecision(ctx context.Context, d *forgetDecision) (decisionResult, error) {
 	if e.guest != nil {
 		return e.guest.executeDecision(ctx, d)
 	}
-	s := steppedForget{engine: e, decision: d}
+	s := incrementalForget{engine: e, decision: d}
 	err := s.run(ctx)
 	if errors.Is(err, catalog.ErrOutdated) || errors.Is(err, errPinned) {
 		return decisionResult{s.freed, true}, nil
@@ -198,34 +198,34 @@ func (e *Engine) executeDecision(ctx context.Context, d *decision) (decisionResu
 // errPinned means that a reader is using a revision or chunk that a step of a forget would delete.
 var errPinned = errors.New("a reader uses what is to be forgotten")
 
-// steppedForget holds the holder's state while it commits one forget decision step by step.
-type steppedForget struct {
-	engine             *Engine
-	decision           *decision
-	steps              *catalog.Steps
-	deletesLooseChunks bool // also delete the chunks that belong to no payload
-	// released has the temporary payloads that no Scratch held when the steps were planned. The value is true if
-	// the payload is to be deleted.
-	released     map[digest.Digest]bool
-	hasCommitted bool
-	freed        Freed
+// incrementalForget holds the holder's state while it commits one forget decision step by step.
+type incrementalForget struct {
+	engine              *Engine
+	decision            *forgetDecision
+	steps               *catalog.ForgetSteps
+	deletesOrphanChunks bool // also delete the chunks that belong to no payload
+	// releasedTemporaryPayloads has the temporary payloads that no Scratch held when the steps were planned. The value
+	// is true if the payload is to be deleted.
+	releasedTemporaryPayloads map[digest.Digest]bool
+	hasCommitted              bool
+	freed                     FreedCounts
 }
 
-func (s *steppedForget) run(ctx context.Context) error {
+func (s *incrementalForget) run(ctx context.Context) error {
 	e := s.engine
-	err := e.Catalog.Read(ctx, catalog.Live, s.plan)
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, s.plan)
 	if err != nil {
 		return err
 	}
-	patience := pinPolls
+	patience := maxReaderPinPolls
 	if s.decision.Patient {
-		patience = forgetPolls
+		patience = maxForgetPolls
 	}
 	for polls := 0; s.steps.Remaining() > 0; {
 		err := s.step(ctx)
 		if errors.Is(err, errPinned) && polls < patience {
 			polls++
-			err = clock.Sleep(ctx, forgetPoll)
+			err = clock.Sleep(ctx, forgetPollInterval)
 		} else {
 			polls = 0
 		}
@@ -238,7 +238,7 @@ func (s *steppedForget) run(ctx context.Context) error {
 
 // plan finds the rows to delete, and divides them into steps. It exempts no payload, since each step checks what is
 // in use at that time.
-func (s *steppedForget) plan(v *catalog.View) error {
+func (s *incrementalForget) plan(v *catalog.View) error {
 	e, d := s.engine, s.decision
 	generation, err := v.ForgetGeneration()
 	if err != nil {
@@ -251,28 +251,28 @@ func (s *steppedForget) plan(v *catalog.View) error {
 	if err != nil {
 		return err
 	}
-	s.deletesLooseChunks = d.Unnamed && !copying
+	s.deletesOrphanChunks = d.Unnamed && !copying
 	f := forgetJob{engine: e}
-	release, err := f.releaseTemporaries(v)
+	release, err := f.releaseTemporaryPayloads(v)
 	if err != nil {
 		return err
 	}
-	gone, err := v.PlanForget(d.Keep, catalog.Exceptions{Unnamed: d.Unnamed, LooseChunks: s.deletesLooseChunks, Release: release}, d.Also)
+	gone, err := v.PlanForget(d.Keep, catalog.ForgetContentOptions{DeleteUnreferenced: d.Unnamed, DeleteOrphanChunks: s.deletesOrphanChunks, ReleasedPayloads: release}, d.Also)
 	if err != nil {
 		return err
 	}
-	s.released = f.temporaryFlags
+	s.releasedTemporaryPayloads = f.temporaryFlagChanges
 	for i := range gone.Payloads {
-		_, released := s.released[gone.Payloads[i].Digest]
+		_, released := s.releasedTemporaryPayloads[gone.Payloads[i].Digest]
 		if released {
-			s.released[gone.Payloads[i].Digest] = true
+			s.releasedTemporaryPayloads[gone.Payloads[i].Digest] = true
 		}
 	}
 	partial, err := v.IsPartial()
 	if err != nil {
 		return err
 	}
-	rows := e.Pace.StepRows
+	rows := e.ForgetPacing.RowsPerStep
 	// Use a single step. With a bucket, one batch can be undone as a whole. In a file that has only part of its
 	// content, each commit rewrites all chunk locations.
 	if e.Queue.HasUpstream() || partial {
@@ -286,18 +286,18 @@ func (s *steppedForget) plan(v *catalog.View) error {
 }
 
 // step commits the next step.
-func (s *steppedForget) step(ctx context.Context) error {
+func (s *incrementalForget) step(ctx context.Context) error {
 	e := s.engine
 	err := s.prepare(ctx)
 	if err != nil {
 		return err
 	}
-	announce, end := e.forgetAnnouncer(s.steps.FirstUnaffectedRevision())
+	announce, end := e.forgetPinFuncs(s.steps.FirstUnaffectedRevision())
 	defer end()
 	f := forgetJob{engine: e}
 	var generation catalog.ForgetGeneration
 	var refusal error // kept apart from err, so that it does not fail the other writes in the same group commit
-	_, err = e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) (err error) {
+	_, err = e.Queue.Commit(ctx, commit.Write{FreesSpace: true, Plan: func(p *commit.Plan) (err error) {
 		announce()
 		refusal = nil
 		err = s.selectDeletableRows(p.Tx(), &f)
@@ -306,7 +306,7 @@ func (s *steppedForget) step(ctx context.Context) error {
 			return nil
 		}
 		if err == nil {
-			err = f.remove(p.Tx())
+			err = f.deleteRows(p.Tx())
 		}
 		if err == nil {
 			generation, err = p.Tx().ForgetGeneration()
@@ -316,82 +316,82 @@ func (s *steppedForget) step(ctx context.Context) error {
 	if err != nil || refusal != nil {
 		return errors.Join(err, refusal)
 	}
-	s.steps.Done(f.toDelete, generation)
+	s.steps.MarkStepDone(f.toDelete, generation)
 	s.hasCommitted, s.freed = true, s.freed.plus(countFreed(f.toDelete))
 	return nil
 }
 
 // prepare does the part of a step's work that needs no write transaction, so that others can write meanwhile.
-func (s *steppedForget) prepare(ctx context.Context) error {
+func (s *incrementalForget) prepare(ctx context.Context) error {
 	e := s.engine
 	if len(s.steps.NextPayloads()) > 0 {
-		err := e.dropInheritedRowsInSteps(ctx)
+		err := e.dropLeftoverRowCopiesInSteps(ctx)
 		if err != nil {
 			return err
 		}
 	}
 	busy := false
-	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 		busy, err = s.steps.CatchUp(v)
 		return err
 	})
 	if err == nil && busy && s.hasCommitted {
-		err = clock.Sleep(ctx, stepPause)
+		err = clock.Sleep(ctx, pauseBetweenSteps)
 	}
 	if err != nil {
 		return err
 	}
-	if e.Pace.BeforeStep != nil {
-		e.Pace.BeforeStep()
+	if e.ForgetPacing.BeforeStep != nil {
+		e.ForgetPacing.BeforeStep()
 	}
-	return e.UpdateNeeds(ctx)
+	return e.RefreshNeededRevisions(ctx)
 }
 
 // selectDeletableRows checks, within the step's transaction, which of the step's rows can still be deleted, and records them in
 // f. It writes nothing.
-func (s *steppedForget) selectDeletableRows(tx *catalog.Tx, f *forgetJob) error {
+func (s *incrementalForget) selectDeletableRows(tx *catalog.Tx, f *forgetJob) error {
 	v := &tx.View
-	err := s.checkRevisions(v)
+	err := s.checkDecisionStillValid(v)
 	if err != nil {
 		return err
 	}
-	f.temporaryFlags = make(map[digest.Digest]bool)
+	f.temporaryFlagChanges = make(map[digest.Digest]bool)
 	among := make(map[digest.Digest]bool)
 	adopted := make(map[int64]bool) // temporary payloads that have since been published as permanent
 	for _, p := range s.steps.NextPayloads() {
 		among[p.Digest] = true
-		if !s.released[p.Digest] {
+		if !s.releasedTemporaryPayloads[p.Digest] {
 			continue
 		}
 		temporary, err := v.IsTemporary(p.Digest)
 		if err != nil {
 			return err
 		}
-		f.temporaryFlags[p.Digest], adopted[p.ID] = false, !temporary
+		f.temporaryFlagChanges[p.Digest], adopted[p.ID] = false, !temporary
 	}
-	for d, goes := range s.released {
+	for d, goes := range s.releasedTemporaryPayloads {
 		if !goes && !s.hasCommitted {
-			f.temporaryFlags[d] = false
+			f.temporaryFlagChanges[d] = false
 		}
 	}
-	protected, err := s.engine.findProtected(v, among)
+	protected, err := s.engine.findProtectedPayloads(v, among)
 	if err != nil {
 		return err
 	}
-	if s.deletesLooseChunks && protected.isCopying {
+	if s.deletesOrphanChunks && protected.isBackupOrPushRunning {
 		return errPinned
 	}
-	f.toDelete, err = s.steps.Confirm(tx, func(row int64) bool { return adopted[row] || protected.has(row) })
+	f.toDelete, err = s.steps.PrepareNextStep(tx, func(row int64) bool { return adopted[row] || protected.has(row) })
 	if err != nil {
 		return err
 	}
-	f.toDelete.Exempt = slices.DeleteFunc(f.toDelete.Exempt, func(row int64) bool { return adopted[row] })
-	return f.markProtectedTemporary(v, f.toDelete.Exempt, protected)
+	f.toDelete.ExemptPayloads = slices.DeleteFunc(f.toDelete.ExemptPayloads, func(row int64) bool { return adopted[row] })
+	return f.flagPayloadsAsTemporary(v, f.toDelete.ExemptPayloads, protected)
 }
 
-// checkRevisions returns nil if the rest of the decision is still valid: the policy is unchanged, and no tag or pin
-// needs a revision that is yet to be deleted.
-func (s *steppedForget) checkRevisions(v *catalog.View) error {
+// checkDecisionStillValid returns nil if the rest of the decision is still valid: the policy is unchanged, and no tag
+// or pin needs a revision that is yet to be deleted.
+func (s *incrementalForget) checkDecisionStillValid(v *catalog.View) error {
 	policy, err := policyRevision(v)
 	if err != nil {
 		return err
@@ -405,8 +405,8 @@ func (s *steppedForget) checkRevisions(v *catalog.View) error {
 	}
 	for _, pin := range pins {
 		switch {
-		case !s.steps.Drops(pin.First, pin.Last):
-		case pin.Reason == reasonRead:
+		case !s.steps.DropsRevisionIn(pin.First, pin.Last):
+		case pin.Reason == pinReasonReader:
 			return errPinned
 		default:
 			return catalog.ErrOutdated

@@ -18,12 +18,12 @@ import (
 // give the guards what they need from the database. Most methods ignore damage, which the transfer itself will
 // report.
 
-// ImportIdentity returns the host and the series name that an import records. They come from the run in ctx, if
+// ImportHostAndSeries returns the host and the series name that an import records. They come from the run in ctx, if
 // there is one, and otherwise from the arguments. An empty host means this machine.
-func (e *Engine) ImportIdentity(ctx context.Context, host, series string) (string, string) {
+func (e *Engine) ImportHostAndSeries(ctx context.Context, host, series string) (string, string) {
 	run := e.Queue.RunOf(ctx)
 	if run != nil {
-		return run.Job()
+		return run.HostAndSeries()
 	}
 	own, _ := os.Hostname() // without a host name, the run records none
 	return cmp.Or(host, own), series
@@ -39,7 +39,7 @@ func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []impo
 		job.Path = transfer.LocalForm(path)
 		jobs = append(jobs, job)
 	}
-	choice, err := e.Choose(ctx, ForgetOptions{Stored: true})
+	choice, err := e.ChooseRetainedRevisions(ctx, ForgetOptions{UsesStoredRules: true})
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []impo
 			add(importer.Job{Host: s.Host, Newest: s.Newest, Series: true}, s.Name, s.Destination())
 		}
 	}
-	err = e.Catalog.Read(ctx, catalog.Live, func(view *catalog.View) error {
+	err = e.Catalog.Read(ctx, catalog.LatestRevision, func(view *catalog.View) error {
 		imports, err := tree.LastImports(view)
 		for _, one := range imports {
 			add(importer.Job{Host: one.Host, Newest: one.Revision, Deletes: !one.Adds}, one.Series, one.Path)
@@ -58,11 +58,11 @@ func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []impo
 	return jobs, err
 }
 
-// HasFileWritten reports whether a file at or beneath a path has a revision above after, and
+// HasFileChangedBetween reports whether a file at or beneath a path has a revision above after, and
 // not above upTo. The path is in its local form, as [transfer.LocalForm] returns it.
-func (e *Engine) HasFileWritten(ctx context.Context, path string, after, upTo int64) bool {
+func (e *Engine) HasFileChangedBetween(ctx context.Context, path string, after, upTo int64) bool {
 	inRange := func(n *catalog.Node) bool { return n.File && after < n.Revision && n.Revision <= upTo }
-	read := tree.Reader(func(fn func(*catalog.View) error) error { return e.Catalog.Read(ctx, catalog.Live, fn) })
+	read := tree.Reader(func(fn func(*catalog.View) error) error { return e.Catalog.Read(ctx, catalog.LatestRevision, fn) })
 	var top catalog.Node
 	err := read(func(view *catalog.View) error {
 		names, err := tree.SplitPath(transfer.StoredForm(path))
@@ -82,14 +82,14 @@ func (e *Engine) HasFileWritten(ctx context.Context, path string, after, upTo in
 	return false
 }
 
-// ImportTimes returns when each directory was last imported into, by the local form of its path.
-func (e *Engine) ImportTimes(ctx context.Context) map[string]time.Time {
+// LastImportTimes returns when each directory was last imported into, by the local form of its path.
+func (e *Engine) LastImportTimes(ctx context.Context) map[string]time.Time {
 	times := make(map[string]time.Time)
-	_ = e.Catalog.Read(ctx, catalog.Live, func(view *catalog.View) error {
+	_ = e.Catalog.Read(ctx, catalog.LatestRevision, func(view *catalog.View) error {
 		imports, err := tree.LastImports(view)
 		for _, one := range imports {
 			path := transfer.LocalForm(one.Path)
-			at, _, _ := view.Time(one.Revision)
+			at, _, _ := view.CommitTime(one.Revision)
 			if at.After(times[path]) {
 				times[path] = at
 			}
@@ -103,11 +103,11 @@ func (e *Engine) ImportTimes(ctx context.Context) map[string]time.Time {
 // not exist.
 func (e *Engine) OwnDirectories(ctx context.Context, given []string) (dirs []string) {
 	var origin catalog.Origin
-	_ = e.Catalog.Read(ctx, catalog.Live, func(view *catalog.View) (err error) {
+	_ = e.Catalog.Read(ctx, catalog.LatestRevision, func(view *catalog.View) (err error) {
 		origin, _, err = view.Origin()
 		return err
 	})
-	pushed, _ := e.Container.Pushes()
+	pushed, _ := e.Container.PushedRemotes()
 	for _, location := range slices.Concat(given, pushed, []string{origin.URL}) {
 		dir := localfs.DirOf(location)
 		if dir != "" {

@@ -27,7 +27,7 @@ const maxChunksInFlight = 4
 type guest struct {
 	engine         *Engine
 	link           holderLink
-	copies         *draftCopies     // nil unless the guest reconnects to the next holder
+	sentDrafts     *draftCopies     // nil unless the guest reconnects to the next holder
 	receipts       receiptAllocator // used only if copies is not nil
 	chunksInFlight chan struct{}    // holds a token for each chunk that is being sent
 	activeForgets  atomic.Int32     // number of forgets that runAsGuest is running
@@ -35,20 +35,20 @@ type guest struct {
 	lastTurnMu sync.Mutex
 	lastTurn   commit.TurnID // the last number that was sent in message.NewTurn
 
-	planMu      sync.Mutex // held while a plan runs; guards holderNeeds and write
-	holderNeeds *neededByHolder
-	write       *guestWrite
+	planMu         sync.Mutex // held while a plan runs; guards neededByHolder and write
+	neededByHolder *neededByHolder
+	plannedWrite   *guestWrite
 }
 
 // Join makes a read-only engine a guest: it then writes through the process that holds its file. That holder must
 // accept guests of the given rank. If this engine or the holder has Options.Shared, find is called when the holder
 // has exited; find must return once the engine is about to be closed. Call Join before any other method. Its errors
 // wrap holder.ErrNoHolder. With Options.Shared, Join succeeds for a live database even if there is no holder.
-func (e *Engine) Join(ctx context.Context, rank container.Rank, find FindHolder) error {
+func (e *Engine) Join(ctx context.Context, rank container.GuestRank, find FindHolder) error {
 	g := &guest{engine: e, chunksInFlight: make(chan struct{}, maxChunksInFlight)}
 	g.link.dial = g.dial
 	first, err := g.dial(ctx, rank)
-	if err != nil && e.options.Shared && e.Catalog.IsLive() {
+	if err != nil && e.options.Shared && e.Catalog.IsLiveReplica() {
 		first, err = endedHolderConn(), nil
 	}
 	if err != nil {
@@ -59,23 +59,23 @@ func (e *Engine) Join(ctx context.Context, rank container.Rank, find FindHolder)
 	e.Payloads.SetHolder(g)
 	e.Queue = commit.StartGuest(e.Catalog, g)
 	if e.options.Shared || first.hello.Shared {
-		g.copies = &draftCopies{newSpool: e.NewSpool, drafts: make(map[uint64]*draftCopy)}
+		g.sentDrafts = &draftCopies{newSpool: e.NewSpool, drafts: make(map[uint64]*draftCopy)}
 		g.receipts.lease, _ = e.newLease() // the lease ends when the file is closed
-		g.link.find = find
-		g.link.watch(first)
+		g.link.findNextHolder = find
+		g.link.reconnectOnDisconnect(first)
 	}
 	return nil
 }
 
 // dial connects to the current holder, and exchanges opHello messages to learn the holder's capabilities.
-func (g *guest) dial(ctx context.Context, rank container.Rank) (*holderConn, error) {
+func (g *guest) dial(ctx context.Context, rank container.GuestRank) (*holderConn, error) {
 	e := g.engine
 	conn, err := holder.Dial[message](ctx, e.Container, rank, e.protocolVersion())
 	if err != nil {
 		return nil, err
 	}
 	to := &holderConn{Conn: conn}
-	to.hello, err = to.ask(ctx, &message{Op: opHello, Shared: e.options.Shared, AsksForTurns: true, Awaited: e.uploads.awaitingName(e.options.Now())})
+	to.hello, err = to.ask(ctx, &message{Op: opHello, Shared: e.options.Shared, AsksForTurns: true, Awaited: e.uploads.pendingUploads(e.options.Now())})
 	if errors.Is(err, holder.ErrEnded) || ctx.Err() != nil {
 		conn.Close()
 		return nil, errors.Join(holder.ErrNoHolder, err)
@@ -92,12 +92,12 @@ func (e *Engine) IsGuest() bool { return e.guest != nil }
 // TakeOver makes a newly opened writing engine the successor of a guest engine in the same process. The guest's
 // drafts, runs, scratches and needs stay valid. Call TakeOver before any other method.
 func (e *Engine) TakeOver(guest *Engine) {
-	e.predecessor, e.Queue.Predecessor = guest, guest.Queue
-	e.uploads, e.needs = guest.uploads, guest.needs
+	e.formerGuestEngine, e.Queue.Predecessor = guest, guest.Queue
+	e.uploads, e.neededRevisions = guest.uploads, guest.neededRevisions
 	guest.Payloads.DropCaches()
 }
 
-// addToDraft sends the holder an opStoreChunk or opComplete message, and returns the answer. It waits while
+// addToDraft sends the holder an opStoreChunk or opCompleteDraft message, and returns the answer. It waits while
 // maxChunksInFlight messages are being sent.
 func (g *guest) addToDraft(ctx context.Context, m *message) (answer *message, err error) {
 	select {
@@ -107,7 +107,7 @@ func (g *guest) addToDraft(ctx context.Context, m *message) (answer *message, er
 		return nil, ctx.Err()
 	}
 	err = g.link.withHolder(ctx, func(to *holderConn) (err error) {
-		answer, err = g.copies.send(ctx, to, m)
+		answer, err = g.sentDrafts.send(ctx, to, m)
 		return err
 	})
 	return answer, err
@@ -123,18 +123,18 @@ func (g *guest) StoreChunk(ctx context.Context, draft uint64, name digest.Digest
 }
 
 // Complete implements payload.Holder.
-func (g *guest) Complete(ctx context.Context, draft uint64, o *payload.Outline) error {
-	_, err := g.addToDraft(ctx, &message{Op: opComplete, Draft: draft, Outline: o})
+func (g *guest) Complete(ctx context.Context, draft uint64, o *payload.ChunkList) error {
+	_, err := g.addToDraft(ctx, &message{Op: opCompleteDraft, Draft: draft, Outline: o})
 	return err
 }
 
 // Read implements payload.Holder.
 func (g *guest) Read(ctx context.Context, draft uint64, name digest.Digest) ([]byte, error) {
-	if g.copies != nil {
-		return g.copies.chunk(draft, name)
+	if g.sentDrafts != nil {
+		return g.sentDrafts.chunk(draft, name)
 	}
 	m, err := g.link.ask(ctx, &message{Op: opReadChunk, Draft: draft, Digest: name})
-	if errors.Is(err, errOldHolder) {
+	if errors.Is(err, errUnsupportedByHolder) {
 		err = &status.Error{Status: status.Unavailable, Message: "a batch can read its own content only once the process that holds the database is upgraded"}
 	}
 	if err != nil {
@@ -145,27 +145,27 @@ func (g *guest) Read(ctx context.Context, draft uint64, name digest.Digest) ([]b
 
 // Publish implements payload.Holder.
 func (g *guest) Publish(d *payload.Draft) {
-	g.write.Drafts = append(g.write.Drafts, d.Number())
-	g.write.localDrafts = append(g.write.localDrafts, d)
+	g.plannedWrite.Drafts = append(g.plannedWrite.Drafts, d.Number())
+	g.plannedWrite.localDrafts = append(g.plannedWrite.localDrafts, d)
 }
 
-// OfferRecords implements payload.Holder.
-func (g *guest) OfferRecords(ctx context.Context, draft uint64) {
+// ShareRecords implements payload.Holder.
+func (g *guest) ShareRecords(ctx context.Context, draft uint64) {
 	_, _ = g.link.ask(ctx, &message{Op: opOfferRecords, Draft: draft}) // on failure, the chunks are merely stored twice
 }
 
 // Abandon implements payload.Holder.
-func (g *guest) Abandon(draft uint64) { g.link.sendOneWay(&message{Op: opAbandon, Draft: draft}) }
+func (g *guest) Abandon(draft uint64) { g.link.sendOneWay(&message{Op: opAbandonDraft, Draft: draft}) }
 
 // Release implements payload.Holder.
-func (g *guest) Release(draft uint64) { g.copies.release(draft) }
+func (g *guest) Release(draft uint64) { g.sentDrafts.release(draft) }
 
 // errDraftsUnsent means that a plan publishes drafts that were sent only to an earlier holder.
 var errDraftsUnsent = errors.New("the holder lacks content of the write")
 
 // Turn implements commit.Holder.
 func (g *guest) Turn(ctx context.Context, patience time.Duration, local bool, plan func() (*commit.Proposal, error)) (revision int64, err error) {
-	request := &message{Op: opTurn, Patience: patience, Local: local, InTurn: commit.TurnOf(ctx), Forgets: g.activeForgets.Load() > 0, Process: os.Getpid()}
+	request := &message{Op: opRequestTurn, Patience: patience, Local: local, InTurn: commit.TurnOf(ctx), Forgets: g.activeForgets.Load() > 0, Process: os.Getpid()}
 	request.Deadline, _ = ctx.Deadline()
 	err = g.link.withHolder(ctx, func(to *holderConn) (err error) {
 		for {
@@ -175,7 +175,7 @@ func (g *guest) Turn(ctx context.Context, patience time.Duration, local bool, pl
 				return err
 			}
 			for _, draft := range write.Drafts { // resend between two turns, so that other writers do not wait
-				if err := g.copies.resend(ctx, to, draft); err != nil {
+				if err := g.sentDrafts.resend(ctx, to, draft); err != nil {
 					return err
 				}
 			}
@@ -197,31 +197,31 @@ func (g *guest) commitInTurn(ctx context.Context, to *holderConn, request *messa
 		return 0, err
 	}
 	g.planMu.Lock()
-	g.holderNeeds, g.write = m.Turn, write
+	g.neededByHolder, g.plannedWrite = m.Turn, write
 	proposal, err := plan()
 	g.planMu.Unlock()
 	if err == nil && write.Forget != nil {
-		err = checkHolderCanCut(to, write.Forget.cutsVersions)
+		err = checkHolderCanDeleteVersions(to, write.Forget.deletesSingleVersions)
 	}
-	if err == nil && !g.copies.allSentTo(to, write.Drafts) {
+	if err == nil && !g.sentDrafts.allSentTo(to, write.Drafts) {
 		err = errDraftsUnsent
 	}
 	if err != nil {
-		call.Send(&message{Op: opTurn})
+		call.Send(&message{Op: opRequestTurn})
 		return 0, err
 	}
-	stamped := g.copies != nil && proposal.Time.IsZero()
+	stamped := g.sentDrafts != nil && proposal.Time.IsZero()
 	if stamped { // a unique time lets lookUpProposal recognize the commit in the transaction log
 		proposal.Time = g.engine.options.Now()
 	}
 	write.Proposal = *proposal
-	call.Send(&message{Op: opTurn, Write: write})
+	call.Send(&message{Op: opRequestTurn, Write: write})
 	m, err = receive(ctx, call)
 	switch {
 	case g.canLookUpOutcome(err):
 		return g.lookUpProposal(ctx, proposal, stamped)
 	case err != nil:
-		return 0, sentWriteError(err)
+		return 0, classifySentWriteError(err)
 	}
 	for i, found := range m.Deduplicated {
 		write.localDrafts[i].SetDeduplicated(found)
@@ -238,7 +238,7 @@ func (g *guest) compact(ctx context.Context, o compactOptions, progress func(Com
 }
 
 func askToCompact(ctx context.Context, to *holderConn, o compactOptions, progress func(CompactProgress)) (CompactReport, error) {
-	call, err := to.call(ctx, &message{Op: opCompact, Quick: o.quick, Unattended: o.unattended})
+	call, err := to.call(ctx, &message{Op: opCompact, Quick: o.skipsErase, Unattended: o.isBackground})
 	if err != nil {
 		return CompactReport{}, err
 	}
@@ -255,22 +255,22 @@ func askToCompact(ctx context.Context, to *holderConn, o compactOptions, progres
 	}
 }
 
-// executeDecision asks the holder to commit a forget decision. It returns errOldHolder if the holder's release
-// cannot do that.
-func (g *guest) executeDecision(ctx context.Context, d *decision) (result decisionResult, err error) {
-	if g.engine.Queue.Held() {
+// executeDecision asks the holder to commit a forget decision. It returns errUnsupportedByHolder if the holder's
+// release cannot do that.
+func (g *guest) executeDecision(ctx context.Context, d *forgetDecision) (result decisionResult, err error) {
+	if g.engine.Queue.IsOnHold() {
 		return result, commit.ErrHeld
 	}
 	g.engine.isCompacted.Store(false)
 	err = g.link.withHolder(ctx, func(to *holderConn) error {
 		if !to.hello.TakesDecisions {
-			return errOldHolder
+			return errUnsupportedByHolder
 		}
-		if err := checkHolderCanCut(to, d.cutsVersions); err != nil {
+		if err := checkHolderCanDeleteVersions(to, d.deletesSingleVersions); err != nil {
 			return err
 		}
 		if !to.hello.Erases {
-			if err := g.engine.requireSoundTables(ctx); err != nil {
+			if err := g.engine.checkTableIntegrity(ctx); err != nil {
 				return err
 			}
 		}
@@ -283,23 +283,23 @@ func (g *guest) executeDecision(ctx context.Context, d *decision) (result decisi
 	return result, err
 }
 
-// awaitGrace makes a guest's forget wait until the latest revision is Grace old. The holder's clients always get
+// awaitGracePeriod makes a guest's forget wait until the latest revision is Grace old. The holder's clients always get
 // that grace period. After the wait, the forget retains no more than was asked for, unless those clients are
-// writing. Call awaitGrace before the forget takes its pin, since new readers wait for that pin.
-func (f *forgetJob) awaitGrace(ctx context.Context) error {
+// writing. Call awaitGracePeriod before the forget takes its pin, since new readers wait for that pin.
+func (f *forgetJob) awaitGracePeriod(ctx context.Context) error {
 	e := f.engine
-	if e.guest == nil || f.options.Grace >= Grace {
+	if e.guest == nil || f.options.GracePeriod >= RevisionGracePeriod {
 		return nil
 	}
 	var age time.Duration
-	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		return v.Times(func(_ int64, latest time.Time) bool {
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
+		return v.CommitTimes(func(_ int64, latest time.Time) bool {
 			age = e.options.Now().Sub(latest).Abs()
 			return false
 		})
 	})
-	if err == nil && age < Grace {
-		err = clock.Sleep(ctx, Grace-age)
+	if err == nil && age < RevisionGracePeriod {
+		err = clock.Sleep(ctx, RevisionGracePeriod-age)
 	}
 	return err
 }
@@ -310,23 +310,23 @@ func (f *forgetJob) runAsGuest(ctx context.Context, announce func()) error {
 	e, g := f.engine, f.engine.guest
 	g.activeForgets.Add(1)
 	defer g.activeForgets.Add(-1)
-	_, err := e.Queue.Commit(ctx, commit.Write{Frees: true, Plan: func(p *commit.Plan) error {
+	_, err := e.Queue.Commit(ctx, commit.Write{FreesSpace: true, Plan: func(p *commit.Plan) error {
 		announce()
-		f.holderPayloads, f.options.pins = g.holderNeeds.Payloads, nil
-		for _, revision := range g.holderNeeds.Revisions {
-			f.options.pins = append(f.options.pins, readerPin(revision, revision))
+		f.payloadsNeededByHolder, f.options.extraPins = g.neededByHolder.Payloads, nil
+		for _, revision := range g.neededByHolder.Revisions {
+			f.options.extraPins = append(f.options.extraPins, readerPin(revision, revision))
 		}
 		err := f.plan(p)
 		e.isCompacted.Store(false)
-		g.write.Forget = &guestForget{Keep: f.keep, Also: f.also, Unnamed: f.deletesUnnamed, Detach: f.removesOrigin, cutsVersions: f.cutsVersions}
+		g.plannedWrite.Forget = &guestForget{Keep: f.keptRevisions, Also: f.extraRemovals, Unnamed: f.deletesUnreferenced, Detach: f.removesOrigin, deletesSingleVersions: f.deletesSingleVersions}
 		return err
 	}})
 	return err
 }
 
-// errOldHolder means that the holder's release does not support a request. For example, holders up to release 0.5
-// accept no edits.
-var errOldHolder = errors.New("the holder takes no edits")
+// errUnsupportedByHolder means that the holder's release does not support a request. For example, holders up to
+// release 0.5 accept no edits.
+var errUnsupportedByHolder = errors.New("the holder takes no edits")
 
 // CanInlineContent reports whether this engine is a guest whose holder accepts small content inline in a commit
 // request; see [payload.Store.NewInlineDraft].
@@ -334,16 +334,16 @@ func (e *Engine) CanInlineContent() bool {
 	if e.guest == nil {
 		return false
 	}
-	to, _, _ := e.guest.link.state()
+	to, _, _ := e.guest.link.connOrSearch()
 	return to != nil && to.hello.TakesContent
 }
 
 // apply sends a change to the holder, which plans the change and commits it together with other writes.
 func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err error) {
-	if err := commit.CheckOwner(ctx); err != nil {
+	if err := commit.CheckSelfDeadlock(ctx); err != nil {
 		return r, err
 	}
-	m := &message{Op: opApply, Data: c.Bytes, InTurn: commit.TurnOf(ctx)}
+	m := &message{Op: opApplyChange, Data: c.Bytes, InTurn: commit.TurnOf(ctx)}
 	m.Change = &guestChange{Edits: c.Edits, Author: commit.AuthorOf(ctx), Inline: c.Bytes != nil}
 	m.Change.Deadline, _ = ctx.Deadline()
 	for i, d := range c.Drafts {
@@ -355,12 +355,12 @@ func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err erro
 			m.Change.Drafts = append(m.Change.Drafts, editDraft{i, d.Number()})
 		}
 	}
-	receipted := g.copies != nil && !g.engine.Catalog.IsLive()
+	receipted := g.sentDrafts != nil && !g.engine.Catalog.IsLiveReplica()
 	if receipted {
 		m.Change.Receipt = g.receipts.take()
 	}
 	err = g.link.withHolder(ctx, func(to *holderConn) (err error) {
-		r, err = g.applyAt(ctx, to, m)
+		r, err = g.sendChangeTo(ctx, to, m)
 		return err
 	})
 	if receipted && !isUnknownOutcome(err) {
@@ -384,14 +384,14 @@ func (p *holderConn) supports(c *guestChange) bool {
 	return p.hello.TakesEdits
 }
 
-// applyAt sends a change to one holder. If that holder exits before it answers, applyAt looks up the change's
+// sendChangeTo sends a change to one holder. If that holder exits before it answers, sendChangeTo looks up the change's
 // receipt, and returns holder.ErrEnded if the change was not committed.
-func (g *guest) applyAt(ctx context.Context, to *holderConn, m *message) (commit.Result, error) {
+func (g *guest) sendChangeTo(ctx context.Context, to *holderConn, m *message) (commit.Result, error) {
 	if !to.supports(m.Change) {
-		return commit.Result{}, errOldHolder
+		return commit.Result{}, errUnsupportedByHolder
 	}
 	for _, d := range m.Change.Drafts {
-		if err := g.copies.resend(ctx, to, d.Number); err != nil {
+		if err := g.sentDrafts.resend(ctx, to, d.Number); err != nil {
 			return commit.Result{}, err
 		}
 	}
@@ -405,7 +405,7 @@ func (g *guest) applyAt(ctx context.Context, to *holderConn, m *message) (commit
 		return *answer.Result, nil
 	}
 	if !g.canLookUpOutcome(err) {
-		return commit.Result{}, sentWriteError(err)
+		return commit.Result{}, classifySentWriteError(err)
 	}
 	if _, err := g.link.connect(ctx); err != nil {
 		return commit.Result{}, unknownOutcome(err)
@@ -424,9 +424,9 @@ func (g *guest) applyAt(ctx context.Context, to *holderConn, m *message) (commit
 // done.
 const cancelAnswerTimeout = 250 * time.Millisecond
 
-// errHolderSilent means that a call's context has ended, and the holder has not answered. The holder's process may
-// be suspended.
-var errHolderSilent = errors.New("the process that holds the database does not answer")
+// errHolderUnresponsive means that a call's context has ended, and the holder has not answered. The holder's process
+// may be suspended.
+var errHolderUnresponsive = errors.New("the process that holds the database does not answer")
 
 // holderConn is a guest's connection to one holder process.
 type holderConn struct {
@@ -439,7 +439,7 @@ func endedHolderConn() *holderConn { return &holderConn{holder.Ended[message](),
 
 // call begins a call with message m. The caller must close the call. After an error, nothing was sent.
 func (p *holderConn) call(ctx context.Context, m *message) (*holder.Call[message], error) {
-	m.Unattended = m.Unattended || commit.IsUnattended(ctx)
+	m.Unattended = m.Unattended || commit.IsBackgroundWrite(ctx)
 	call, err := p.Call(ctx, m)
 	if errors.Is(err, holder.ErrEnded) {
 		err = errHolderEnded(holder.ErrUnsent)
@@ -471,9 +471,9 @@ func receive(ctx context.Context, call *holder.Call[message]) (*message, error) 
 	case errors.Is(err, holder.ErrEnded):
 		return nil, errHolderEnded(err)
 	case err != nil:
-		return nil, fmt.Errorf("%w: %w", errHolderSilent, ctx.Err())
+		return nil, fmt.Errorf("%w: %w", errHolderUnresponsive, ctx.Err())
 	case m.Late:
-		return nil, commit.ErrLate
+		return nil, commit.ErrTurnEnded
 	case m.Failure == nil:
 		return m, nil
 	case m.Failure.Status == status.Canceled && ctx.Err() != nil:
@@ -483,7 +483,7 @@ func receive(ctx context.Context, call *holder.Call[message]) (*message, error) 
 }
 
 // err converts a failure that the holder has sent back into an error.
-func (f *failure) err() error {
+func (f *wireError) err() error {
 	switch {
 	case f.Refusal != nil && f.Edit > 0:
 		return &commit.EditError{Index: f.Edit - 1, Err: f.Refusal}
@@ -502,7 +502,7 @@ func (f *failure) err() error {
 
 // canceledBy returns cause, a context's error, together with the holder's message about what the call was waiting
 // for.
-func (f *failure) canceledBy(cause error) error {
+func (f *wireError) canceledBy(cause error) error {
 	if f.Message == "" {
 		return cause
 	}
@@ -513,15 +513,15 @@ func errHolderEnded(cause error) error {
 	return &status.Error{Status: status.Unavailable, Message: "the process that held the database has ended, so run this again", Err: cause}
 }
 
-// sentWriteError converts the error of a write that the holder may have received. If the holder has exited or is
-// silent, the result reports an unknown outcome.
-func sentWriteError(err error) error {
+// classifySentWriteError converts the error of a write that the holder may have received. If the holder has exited or
+// is silent, the result reports an unknown outcome.
+func classifySentWriteError(err error) error {
 	switch {
 	case errors.Is(err, holder.ErrUnsent):
 		return err
 	case errors.Is(err, holder.ErrEnded):
 		return unknownOutcome(errors.New("the process that held the database has ended"))
-	case errors.Is(err, errHolderSilent):
+	case errors.Is(err, errHolderUnresponsive):
 		return unknownOutcome(err)
 	}
 	return err

@@ -24,16 +24,16 @@ const (
 type draftCopies struct {
 	newSpool func() *spool.Spool
 
-	mu      sync.Mutex // guards the fields below, and the spools
-	drafts  map[uint64]*draftCopy
-	current *sharedSpool // the spool that takes new chunks, or nil
-	bytes   int64        // total size of the chunks of all drafts
+	mu           sync.Mutex // guards the fields below, and the spools
+	drafts       map[uint64]*draftCopy
+	currentSpool *sharedSpool // the spool that takes new chunks, or nil
+	bytes        int64        // total size of the chunks of all drafts
 }
 
 // sharedSpool is a spool that holds chunks of several drafts.
 type sharedSpool struct {
 	*spool.Spool
-	chunks int // number of chunks in the spool whose drafts have not ended
+	liveChunkCount int // number of chunks in the spool whose drafts have not ended
 }
 
 // draftCopy has the content of the messages that built one draft.
@@ -41,13 +41,13 @@ type draftCopy struct {
 	mu    sync.Mutex
 	parts []draftPart
 	// The holder to has received the first sent parts.
-	to   *holderConn
-	sent int
+	sentTo        *holderConn
+	sentPartCount int
 }
 
 // draftPart is one message of a draft: either a chunk in a spool, or the outline that completes the draft.
 type draftPart struct {
-	outline *payload.Outline
+	outline *payload.ChunkList
 
 	digest       digest.Digest
 	spool        *sharedSpool
@@ -76,7 +76,7 @@ func (c *draftCopies) send(ctx context.Context, to *holderConn, m *message) (*me
 	d := c.getOrCreate(m.Draft)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.to != to { // another chunk of the draft has meanwhile gone to a newer holder
+	if d.sentTo != to { // another chunk of the draft has meanwhile gone to a newer holder
 		return nil, holder.ErrEnded
 	}
 	part, err := c.store(m)
@@ -84,7 +84,7 @@ func (c *draftCopies) send(ctx context.Context, to *holderConn, m *message) (*me
 		return nil, err
 	}
 	d.parts = append(d.parts, part)
-	d.sent++
+	d.sentPartCount++
 	return answer, nil
 }
 
@@ -99,11 +99,11 @@ func (c *draftCopies) resend(ctx context.Context, to *holderConn, draft uint64) 
 	if to.Ended() {
 		return holder.ErrEnded
 	}
-	if d.to != to {
-		d.to, d.sent = to, 0
+	if d.sentTo != to {
+		d.sentTo, d.sentPartCount = to, 0
 	}
-	for ; d.sent < len(d.parts); d.sent++ {
-		m, err := c.load(draft, &d.parts[d.sent])
+	for ; d.sentPartCount < len(d.parts); d.sentPartCount++ {
+		m, err := c.load(draft, &d.parts[d.sentPartCount])
 		if err == nil {
 			_, err = to.ask(ctx, m)
 		}
@@ -120,7 +120,7 @@ func (c *draftCopies) allSentTo(to *holderConn, drafts []uint64) bool {
 		d := c.getOrCreate(draft)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		return d.to != to || d.sent < len(d.parts)
+		return d.sentTo != to || d.sentPartCount < len(d.parts)
 	})
 }
 
@@ -160,16 +160,16 @@ func (c *draftCopies) store(m *message) (draftPart, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.current == nil || c.current.Size() >= max(minSpoolBytes, c.bytes/spoolSizeDivisor) {
-		c.current = &sharedSpool{Spool: c.newSpool()}
+	if c.currentSpool == nil || c.currentSpool.Size() >= max(minSpoolBytes, c.bytes/spoolSizeDivisor) {
+		c.currentSpool = &sharedSpool{Spool: c.newSpool()}
 	}
-	part := draftPart{digest: m.Digest, spool: c.current, offset: c.current.Size()}
-	part.spool.chunks++
+	part := draftPart{digest: m.Digest, spool: c.currentSpool, offset: c.currentSpool.Size()}
+	part.spool.liveChunkCount++
 	written, err := part.spool.Write(m.Data)
 	part.size = int64(written)
 	c.bytes += part.size
 	if err != nil {
-		c.current = nil
+		c.currentSpool = nil
 		c.free(&part)
 	}
 	return part, err
@@ -177,7 +177,7 @@ func (c *draftCopies) store(m *message) (draftPart, error) {
 
 func (c *draftCopies) load(draft uint64, part *draftPart) (*message, error) {
 	if part.outline != nil {
-		return &message{Op: opComplete, Draft: draft, Outline: part.outline}, nil
+		return &message{Op: opCompleteDraft, Draft: draft, Outline: part.outline}, nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -208,14 +208,14 @@ func (c *draftCopies) free(part *draftPart) {
 	if part.spool == nil {
 		return
 	}
-	part.spool.chunks--
+	part.spool.liveChunkCount--
 	c.bytes -= part.size
-	if part.spool.chunks > 0 {
+	if part.spool.liveChunkCount > 0 {
 		part.spool.Free(part.offset, part.size)
 		return
 	}
 	part.spool.Close()
-	if c.current == part.spool {
-		c.current = nil
+	if c.currentSpool == part.spool {
+		c.currentSpool = nil
 	}
 }

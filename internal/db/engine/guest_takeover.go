@@ -41,14 +41,14 @@ import (
 // FindHolder looks for the next holder after the last one has exited, and returns nil once dial has succeeded. It
 // may first make this process the holder. admitted is the lowest guest rank that the last holder accepted, and that
 // its other guests may therefore have.
-type FindHolder func(admitted container.Rank, dial func(context.Context) error) error
+type FindHolder func(admitted container.GuestRank, dial func(context.Context) error) error
 
 // holderLink is a guest's connection to whichever process currently holds the database file. It may be used
 // concurrently.
 type holderLink struct {
-	dial func(context.Context, container.Rank) (*holderConn, error)
-	find FindHolder // nil if the guest does not reconnect after its holder has exited
-	work sync.WaitGroup
+	dial           func(context.Context, container.GuestRank) (*holderConn, error)
+	findNextHolder FindHolder // nil if the guest does not reconnect after its holder has exited
+	goroutines     sync.WaitGroup
 
 	mu     sync.Mutex
 	holder *holderConn
@@ -64,55 +64,55 @@ type holderSearch struct {
 
 // isHolderLost reports whether err means that the holder has exited, and this link will look for the next holder.
 func (l *holderLink) isHolderLost(err error) bool {
-	return l.find != nil && errors.Is(err, holder.ErrEnded)
+	return l.findNextHolder != nil && errors.Is(err, holder.ErrEnded)
 }
 
 // canLookUpOutcome reports whether err means that a write has lost its holder, and the database file will show
 // whether the write was committed.
 func (g *guest) canLookUpOutcome(err error) bool {
-	return g.link.isHolderLost(err) && !g.engine.Catalog.IsLive()
+	return g.link.isHolderLost(err) && !g.engine.Catalog.IsLiveReplica()
 }
 
 // IsOrphaned reports whether the engine is a guest whose holder has exited, and that does not reconnect. Such a
 // guest can no longer write.
 func (e *Engine) IsOrphaned() bool {
-	if e.guest == nil || e.guest.link.find != nil {
+	if e.guest == nil || e.guest.link.findNextHolder != nil {
 		return false
 	}
-	to, _, _ := e.guest.link.state()
+	to, _, _ := e.guest.link.connOrSearch()
 	return to.Ended()
 }
 
-// watch starts a search for the next holder as soon as a connection ends. So the file gets a new holder, which
-// commands can join, even if this guest does not write.
-func (l *holderLink) watch(to *holderConn) {
-	l.work.Go(func() {
+// reconnectOnDisconnect starts a search for the next holder as soon as a connection ends. So the file gets a new
+// holder, which commands can join, even if this guest does not write.
+func (l *holderLink) reconnectOnDisconnect(to *holderConn) {
+	l.goroutines.Go(func() {
 		<-to.Done()
-		_, _, _ = l.state() // if this search fails, the next write searches again and reports the error
+		_, _, _ = l.connOrSearch() // if this search fails, the next write searches again and reports the error
 	})
 }
 
-// state returns the current connection. If that connection has ended and the link reconnects, state instead returns
-// the search for the next holder, which it starts if necessary.
-func (l *holderLink) state() (*holderConn, *holderSearch, error) {
+// connOrSearch returns the current connection. If that connection has ended and the link reconnects, state instead
+// returns the search for the next holder, which it starts if necessary.
+func (l *holderLink) connOrSearch() (*holderConn, *holderSearch, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.find == nil || !l.holder.Ended():
+	case l.findNextHolder == nil || !l.holder.Ended():
 		return l.holder, nil, nil
 	case l.closed:
 		return nil, nil, commit.ErrClosed
 	case l.search == nil:
 		l.search = &holderSearch{done: make(chan struct{})}
 		admitted := l.holder.Admits
-		l.work.Go(func() { l.reconnect(admitted) })
+		l.goroutines.Go(func() { l.reconnect(admitted) })
 	}
 	return nil, l.search, nil
 }
 
-func (l *holderLink) reconnect(admitted container.Rank) {
+func (l *holderLink) reconnect(admitted container.GuestRank) {
 	var next *holderConn
-	err := l.find(admitted, func(ctx context.Context) (err error) {
+	err := l.findNextHolder(admitted, func(ctx context.Context) (err error) {
 		// This guest was accepted once, so it claims the rank that every holder accepts.
 		next, err = l.dial(ctx, container.RankShared)
 		return err
@@ -129,14 +129,14 @@ func (l *holderLink) reconnect(admitted container.Rank) {
 	default:
 		l.holder.Close()
 		l.holder = next
-		l.watch(next)
+		l.reconnectOnDisconnect(next)
 	}
 }
 
 // connect returns the connection to the current holder, and waits for a holder if there is none.
 func (l *holderLink) connect(ctx context.Context) (*holderConn, error) {
 	for {
-		conn, search, err := l.state()
+		conn, search, err := l.connOrSearch()
 		if search == nil {
 			return conn, err
 		}
@@ -176,12 +176,12 @@ func (l *holderLink) sendOneWay(m *message) {
 	}
 }
 
-// ask sends a request that is safe to repeat with the next holder, and returns the answer. It returns errOldHolder
-// if the holder's release accepts no edits, since such a holder does not know the request.
+// ask sends a request that is safe to repeat with the next holder, and returns the answer. It returns
+// errUnsupportedByHolder if the holder's release accepts no edits, since such a holder does not know the request.
 func (l *holderLink) ask(ctx context.Context, m *message) (answer *message, err error) {
 	err = l.withHolder(ctx, func(to *holderConn) (err error) {
 		if !to.hello.TakesEdits {
-			return errOldHolder
+			return errUnsupportedByHolder
 		}
 		answer, err = to.ask(ctx, m)
 		return err
@@ -189,42 +189,42 @@ func (l *holderLink) ask(ctx context.Context, m *message) (answer *message, err 
 	return answer, err
 }
 
-// While a guest is being stopped, it pings its holder every silencePoll, and gives up if no answer comes within
-// silenceTimeout.
+// While a guest is being stopped, it pings its holder every holderPingInterval, and gives up if no answer comes within
+// holderPingTimeout.
 const (
-	silencePoll    = 100 * time.Millisecond
-	silenceTimeout = 2 * time.Second
+	holderPingInterval = 100 * time.Millisecond
+	holderPingTimeout  = 2 * time.Second
 )
 
-// DisconnectIfHolderSilent keeps a suspended holder from blocking a guest's Close. Until stop is called, the guest disconnects from
-// a holder that does not answer, which ends the calls that wait for that holder.
-func (e *Engine) DisconnectIfHolderSilent() (stop func()) {
+// DisconnectIfHolderHangs keeps a suspended holder from blocking a guest's Close. Until stop is called, the guest
+// disconnects from a holder that does not answer, which ends the calls that wait for that holder.
+func (e *Engine) DisconnectIfHolderHangs() (stop func()) {
 	if e.guest == nil {
 		return func() {}
 	}
 	now := make(chan struct{})
 	close(now)
-	return e.guest.link.watchForSilence(now, e.guest.link.close)
+	return e.guest.link.pingUntilUnresponsive(now, e.guest.link.close)
 }
 
-// Outlast returns a context for a write that must be made even if ctx ends. The new context ends only if ctx has
-// ended and the engine is a guest whose holder does not answer. A slow disk does not end the new context. Call stop
-// after the write.
-func (e *Engine) Outlast(ctx context.Context) (_ context.Context, stop func()) {
+// ShieldFromCancel returns a context for a write that must be made even if ctx ends. The new context ends only if ctx
+// has ended and the engine is a guest whose holder does not answer. A slow disk does not end the new context. Call
+// stop after the write.
+func (e *Engine) ShieldFromCancel(ctx context.Context) (_ context.Context, stop func()) {
 	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	if e.guest == nil {
 		return later, cancel
 	}
-	unwatch := e.guest.link.watchForSilence(ctx.Done(), cancel)
+	unwatch := e.guest.link.pingUntilUnresponsive(ctx.Done(), cancel)
 	return later, func() {
 		unwatch()
 		cancel()
 	}
 }
 
-// watchForSilence pings the holder repeatedly, from the time that begin is closed until stop is called. It calls
-// giveUp if the holder does not answer within silenceTimeout.
-func (l *holderLink) watchForSilence(begin <-chan struct{}, giveUp func()) (stop func()) {
+// pingUntilUnresponsive pings the holder repeatedly, from the time that begin is closed until stop is called. It calls
+// giveUp if the holder does not answer within holderPingTimeout.
+func (l *holderLink) pingUntilUnresponsive(begin <-chan struct{}, giveUp func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	work.Go(func() {
@@ -232,9 +232,9 @@ func (l *holderLink) watchForSilence(begin <-chan struct{}, giveUp func()) (stop
 		case <-begin:
 		case <-ctx.Done():
 		}
-		for clock.Sleep(ctx, silencePoll) == nil {
-			patient, cancel := context.WithTimeout(ctx, silenceTimeout)
-			to, _, _ := l.state()
+		for clock.Sleep(ctx, holderPingInterval) == nil {
+			patient, cancel := context.WithTimeout(ctx, holderPingTimeout)
+			to, _, _ := l.connOrSearch()
 			if to != nil {
 				_, _ = to.ask(patient, &message{Op: opHello}) // only the timeout matters, not the answer
 			}
@@ -256,7 +256,7 @@ func (l *holderLink) close() {
 	l.closed = true
 	l.holder.Close()
 	l.mu.Unlock()
-	l.work.Wait()
+	l.goroutines.Wait()
 }
 
 // lookUpProposal finds out whether a proposal that got no answer was committed. It returns the commit's revision,
@@ -269,7 +269,7 @@ func (g *guest) lookUpProposal(ctx context.Context, p *commit.Proposal, unique b
 		return 0, unknownOutcome(err)
 	}
 	var same bool
-	err := g.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) (err error) {
+	err := g.engine.Catalog.Read(context.Background(), catalog.LatestRevision, func(v *catalog.View) (err error) {
 		same, err = p.IsCommittedIn(v)
 		return err
 	})
@@ -285,18 +285,18 @@ func (g *guest) lookUpProposal(ctx context.Context, p *commit.Proposal, unique b
 }
 
 // newLease returns the id of a new lease, which is active until end is called or this process exits. Values that
-// are stored under the lease expire with it; see [catalog.Tx.SetLeased].
+// are stored under the lease expire with it; see [catalog.Tx.SetLeasedSetting].
 func (e *Engine) newLease() (lease int64, end func()) {
 	// Use crypto/rand: with math/rand, processes that load the C library after a fork all have the same seed.
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // rand.Read never fails
-	lease = 1 + int64(binary.LittleEndian.Uint64(random[:])%uint64(container.LastPin-1))
+	lease = 1 + int64(binary.LittleEndian.Uint64(random[:])%uint64(container.MaxPinNumber-1))
 	return lease, e.Container.Pin(container.PinLease, lease)
 }
 
 // activeLeases returns the ids of the leases that any process currently holds.
 func (e *Engine) activeLeases() (all []int64, err error) {
-	pins, err := e.readPins(container.PinLease)
+	pins, err := e.listPins(container.PinLease)
 	for _, pin := range pins {
 		for lease := pin.First; lease <= pin.Last; lease++ {
 			all = append(all, lease)
@@ -339,20 +339,20 @@ func (r *receipt) write(p *commit.Plan, result *commit.Result) error {
 			return err
 		}
 	}
-	value := receiptValue{r.Serial, p.Next(), make([]int64, len(result.Nodes)), result.Unfinished, result.Deduplicated}
+	value := receiptValue{r.Serial, p.NextID(), make([]int64, len(result.Nodes)), result.Unfinished, result.Deduplicated}
 	for i := range result.Nodes {
 		value.Entities[i] = result.Nodes[i].Entity
 	}
 	text, _ := json.Marshal(value) // marshaling numbers and booleans never fails
-	return p.Tx().SetLeased(r.Lease, r.key(), string(text))
+	return p.Tx().SetLeasedSetting(r.Lease, r.key(), string(text))
 }
 
 var errResultGone = errors.New("the write was committed, but what it made has since been removed and forgotten")
 
 // read looks the receipt up in the catalog. It returns the change's result, and whether the change was committed.
 func (r *receipt) read(c *catalog.Catalog, describe bool) (result commit.Result, made bool, err error) {
-	err = c.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
-		text, err := v.Leased(r.Lease, r.key())
+	err = c.Read(context.Background(), catalog.LatestRevision, func(v *catalog.View) error {
+		text, err := v.LeasedSetting(r.Lease, r.key())
 		if err != nil || text == "" {
 			return err
 		}
@@ -362,7 +362,7 @@ func (r *receipt) read(c *catalog.Catalog, describe bool) (result commit.Result,
 		}
 		made = true
 		result = commit.Result{Revision: value.Revision, Unfinished: value.Unfinished, Deduplicated: value.Deduplicated}
-		if v.Readable(value.Revision) == nil { // if the revision was forgotten, the latest state is the best substitute
+		if v.CheckRevisionReadable(value.Revision) == nil { // if the revision was forgotten, the latest state is the best substitute
 			v = v.At(value.Revision)
 		}
 		for _, entity := range value.Entities {
@@ -387,21 +387,21 @@ func (r *receipt) read(c *catalog.Catalog, describe bool) (result commit.Result,
 type receiptAllocator struct {
 	lease int64
 
-	mu            sync.Mutex
-	free          []int64 // slots that can be reused
-	slots, serial int64
+	mu                sync.Mutex
+	freeSlots         []int64 // slots that can be reused
+	slotCount, serial int64
 }
 
 func (s *receiptAllocator) take() *receipt {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.free) == 0 {
-		s.free = append(s.free, s.slots)
-		s.slots++
+	if len(s.freeSlots) == 0 {
+		s.freeSlots = append(s.freeSlots, s.slotCount)
+		s.slotCount++
 	}
 	s.serial++
-	r := &receipt{Lease: s.lease, Slot: s.free[len(s.free)-1], Serial: s.serial}
-	s.free = s.free[:len(s.free)-1]
+	r := &receipt{Lease: s.lease, Slot: s.freeSlots[len(s.freeSlots)-1], Serial: s.serial}
+	s.freeSlots = s.freeSlots[:len(s.freeSlots)-1]
 	return r
 }
 
@@ -409,5 +409,5 @@ func (s *receiptAllocator) take() *receipt {
 func (s *receiptAllocator) release(r *receipt) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.free = append(s.free, r.Slot)
+	s.freeSlots = append(s.freeSlots, r.Slot)
 }

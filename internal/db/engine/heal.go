@@ -28,25 +28,25 @@ type OpenPayload func(digest.Digest) (PayloadReader, error)
 // Healer looks for intact copies of a database's damaged payloads, and stores them again.
 // One goroutine uses it at a time.
 type Healer struct {
-	// Open reads the damaged database.
-	Open OpenPayload
-	// Store uploads a payload to the damaged database. The upload replaces the payload's damaged chunks.
-	Store func(io.Reader) error
-	// Wanted maps the digest of each damaged payload that has not been healed yet to its size in bytes.
-	Wanted map[digest.Digest]int64
+	// OpenDamaged reads the damaged database.
+	OpenDamaged OpenPayload
+	// Upload uploads a payload to the damaged database. The upload replaces the payload's damaged chunks.
+	Upload func(io.Reader) error
+	// DamagedPayloadSizes maps the digest of each damaged payload that has not been healed yet to its size in bytes.
+	DamagedPayloadSizes map[digest.Digest]int64
 }
 
 // FromDatabase heals the wanted payloads from another database. It skips the payloads that the other database
 // lacks, or has damaged in the same range.
 func (h *Healer) FromDatabase(open OpenPayload) error {
-	for id := range h.Wanted {
+	for id := range h.DamagedPayloadSizes {
 		in, err := open(id)
 		if err == nil {
 			err = errors.Join(h.storeCopy(id, in), in.Close())
 		}
 		switch {
 		case err == nil:
-			delete(h.Wanted, id)
+			delete(h.DamagedPayloadSizes, id)
 		case !errors.Is(err, status.NotFound) && !errors.Is(err, status.EvaluationFailed):
 			return err
 		}
@@ -55,12 +55,12 @@ func (h *Healer) FromDatabase(open OpenPayload) error {
 }
 
 func (h *Healer) storeCopy(id digest.Digest, other PayloadReader) error {
-	own, err := h.Open(id)
+	own, err := h.OpenDamaged(id)
 	if err != nil { // the payload's manifest may be damaged, so use only the other copy
-		return h.Store(other)
+		return h.Upload(other)
 	}
 	defer own.Close()
-	return h.Store(&fallbackReader{first: other, second: own})
+	return h.Upload(&fallbackReader{first: other, second: own})
 }
 
 // fallbackReader reads a payload from its first copy, and from the second copy wherever the first is damaged.
@@ -85,22 +85,22 @@ func (r *fallbackReader) Read(p []byte) (int, error) {
 // with the error of each file or directory that cannot be read.
 func (h *Healer) FromDirectory(ctx context.Context, dir string, skipped func(error)) error {
 	sizes := make(map[int64]bool)
-	for _, size := range h.Wanted {
+	for _, size := range h.DamagedPayloadSizes {
 		sizes[size] = true
 	}
-	return eachFile(ctx, dir, sizes, skipped, func(id digest.Digest, f *os.File, size int64) error {
-		if _, wanted := h.Wanted[id]; !wanted {
+	return hashFilesBelow(ctx, dir, sizes, skipped, func(id digest.Digest, f *os.File, size int64) error {
+		if _, wanted := h.DamagedPayloadSizes[id]; !wanted {
 			return nil
 		}
-		delete(h.Wanted, id)
-		return h.Store(io.NewSectionReader(f, 0, size))
+		delete(h.DamagedPayloadSizes, id)
+		return h.Upload(io.NewSectionReader(f, 0, size))
 	})
 }
 
-// eachFile hashes each regular file below dir whose size is in sizes, or each file if sizes is nil, and calls fn
+// hashFilesBelow hashes each regular file below dir whose size is in sizes, or each file if sizes is nil, and calls fn
 // with the file. It skips unreadable files and directories, since the wanted copies may be elsewhere, and passes
 // their errors to skipped, if not nil.
-func eachFile(ctx context.Context, dir string, sizes map[int64]bool, skipped func(error), fn func(digest.Digest, *os.File, int64) error) error {
+func hashFilesBelow(ctx context.Context, dir string, sizes map[int64]bool, skipped func(error), fn func(digest.Digest, *os.File, int64) error) error {
 	skip := func(err error) error {
 		if err != nil && skipped != nil {
 			skipped(err)
@@ -139,7 +139,7 @@ func FindCopies(ctx context.Context, open OpenPayload, dir string) salvage.OpenF
 	files := sync.OnceValue(func() map[digest.Digest]string {
 		paths := make(map[digest.Digest]string)
 		// After an error, the payloads that were not found are reported as lost.
-		_ = eachFile(ctx, dir, nil, nil, func(id digest.Digest, f *os.File, _ int64) error {
+		_ = hashFilesBelow(ctx, dir, nil, nil, func(id digest.Digest, f *os.File, _ int64) error {
 			paths[id] = f.Name()
 			return nil
 		})

@@ -21,15 +21,15 @@ import (
 
 // AcceptGuests starts a server that commits the writes of other processes whose rank is at least admits. Shut the
 // server down before closing the engine. explain converts an error to a *status.Error, which is sent to the guest.
-func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) (*holder.Server, error) {
+func (e *Engine) AcceptGuests(admits container.GuestRank, explain func(error) error) (*holder.Server, error) {
 	var readers holder.Handler[message]
-	if e.Catalog.IsLive() {
-		e.KeepReserve() // evicting content needs some free space, even on a disk that others have filled
-		readers = (&guestSession{engine: e, explain: explain}).handleReader
+	if e.Catalog.IsLiveReplica() {
+		e.ReserveDiskSpace() // evicting content needs some free space, even on a disk that others have filled
+		readers = (&guestSession{engine: e, toStatusError: explain}).handleReadOnlyRequest
 	}
 	exclusiveTurns := new(sync.RWMutex)
 	server, err := holder.Listen(e.Container, admits, e.protocolVersion(), readers, func(skipShutdownWait func()) (holder.Handler[message], func()) {
-		v := &guestSession{engine: e, explain: explain, exclusiveTurns: exclusiveTurns, skipShutdownWait: skipShutdownWait, unprotectUploads: e.ProtectUploads(), drafts: make(map[uint64]*guestDraft)}
+		v := &guestSession{engine: e, toStatusError: explain, exclusiveTurnDrainLock: exclusiveTurns, skipShutdownWait: skipShutdownWait, unprotectUploads: e.ProtectUploads(), drafts: make(map[uint64]*guestDraft)}
 		return v.handle, v.end
 	})
 	if err == nil {
@@ -43,12 +43,12 @@ func (e *Engine) AcceptGuests(admits container.Rank, explain func(error) error) 
 // database file, so its messages are trusted.
 type guestSession struct {
 	engine                             *Engine
-	explain                            func(error) error
-	exclusiveTurns                     *sync.RWMutex // shared by all sessions; see drainExclusiveTurns
+	toStatusError                      func(error) error
+	exclusiveTurnDrainLock             *sync.RWMutex // shared by all sessions; see drainExclusiveTurns
 	skipShutdownWait, unprotectUploads func()
 	hasUsedReceipt                     atomic.Bool // the guest has already sent a change with a receipt
 	turns                              sync.Map    // maps message.NewTurn to the *commit.Turn of one of the guest's batches
-	retries                            legacyRetryTurns
+	legacyRetryTurns                   legacyRetryTurns
 
 	mu     sync.Mutex
 	drafts map[uint64]*guestDraft
@@ -68,7 +68,7 @@ func (v *guestSession) end() {
 	for _, d := range v.drafts {
 		d.Abandon()
 	}
-	v.retries.stop()
+	v.legacyRetryTurns.stop()
 	v.unprotectUploads()
 }
 
@@ -110,23 +110,23 @@ func (v *guestSession) takeDraft(number uint64) *payload.Draft {
 	return d.Draft
 }
 
-// addToDraft applies an opStoreChunk or opComplete message to a draft.
+// addToDraft applies an opStoreChunk or opCompleteDraft message to a draft.
 func addToDraft(ctx context.Context, d *payload.Draft, m *message) (stored int64, err error) {
-	if m.Op == opComplete {
+	if m.Op == opCompleteDraft {
 		return 0, d.Assemble(ctx, m.Outline)
 	}
-	return d.Receive(ctx, m.Digest, m.Data)
+	return d.ReceiveChunk(ctx, m.Digest, m.Data)
 }
 
 // handle executes the request m, with which the guest has begun a call, and sends the answer.
 func (v *guestSession) handle(ctx context.Context, call *holder.Call[message], m *message) {
 	e, answer := v.engine, &message{Op: m.Op}
 	if m.Unattended {
-		ctx = commit.Unattended(ctx)
+		ctx = commit.WithBackgroundWrite(ctx)
 	}
 	var err error
 	switch m.Op {
-	case opStoreChunk, opComplete:
+	case opStoreChunk, opCompleteDraft:
 		err = v.withDraft(m.Draft, func(d *payload.Draft) (err error) {
 			answer.Number, err = addToDraft(ctx, d, m)
 			return err
@@ -138,56 +138,56 @@ func (v *guestSession) handle(ctx context.Context, call *holder.Call[message], m
 		})
 	case opOfferRecords:
 		err = v.withDraft(m.Draft, func(d *payload.Draft) error {
-			d.OfferRecords(ctx)
+			d.ShareRecords(ctx)
 			return nil
 		})
-	case opAbandon:
+	case opAbandonDraft:
 		v.takeDraft(m.Draft).Abandon()
 		return
-	case opPin:
+	case opPinRevision:
 		defer e.Pin(m.Number)()
 		<-ctx.Done()
 		return
 	case opCompact:
 		answer.Compacted, err = e.compact(ctx, compactOptions{m.Quick, m.Unattended}, func(p CompactProgress) { call.Send(&message{Progress: &p}) })
-	case opTurn:
+	case opRequestTurn:
 		if m.NewTurn != 0 {
-			err = v.lendTurnToBatch(ctx, call, m)
+			err = v.grantTurnToBatch(ctx, call, m)
 		} else {
-			err = v.lendTurnToPlan(ctx, call, m, answer)
+			err = v.grantTurnAndCommit(ctx, call, m, answer)
 		}
 	case opResumeTurn:
 		err = v.resumeTurn(ctx, call, m)
-	case opHurry:
-		e.Hurry()
+	case opYieldTurn:
+		e.RequestTurnYield()
 		return
-	case opApply:
+	case opApplyChange:
 		answer.Result, err = v.apply(ctx, m)
-	case opStoreNeeds:
-		err = e.storeNeeds(ctx, m.Reason, m.Needs)
+	case opStoreNeededRevisions:
+		err = e.storeNeededRevisions(ctx, m.Reason, m.Needs)
 	case opForget:
-		err = e.verifyDecisionInputs(ctx, m.Decision)
+		err = e.verifyForgetDecisionInputs(ctx, m.Decision)
 		if err == nil {
 			answer.Forgot, err = e.executeDecision(ctx, m.Decision)
 		}
 	case opErase:
 		answer.Erased, err = v.erase(ctx, call, m)
-	case opFastCommits:
+	case opSetFastCommits:
 		err = e.SetFastCommits(ctx, m.On)
-	case opKeepReserve:
-		e.KeepReserve()
+	case opReserveDiskSpace:
+		e.ReserveDiskSpace()
 		return
 	case opHello:
 		if m.Shared {
 			v.skipShutdownWait()
 		}
 		if m.AsksForTurns {
-			v.retries.stop()
+			v.legacyRetryTurns.stop()
 		}
-		if m.Shared && !m.AsksForTurns && e.Catalog.IsLive() {
+		if m.Shared && !m.AsksForTurns && e.Catalog.IsLiveReplica() {
 			e.warnOfOldGuest(ctx)
 		}
-		e.uploads.addAwaitingName(m.Awaited, e.options.Now())
+		e.uploads.addPendingUploads(m.Awaited, e.options.Now())
 		answer.KnowsFastCommits = true
 		answer.TakesContent, answer.TakesPages, answer.Erases, answer.Cuts = true, true, true, true
 		answer.Shared, answer.TakesEdits, answer.TakesDecisions, answer.LendsTurns = e.options.Shared, true, true, true
@@ -195,16 +195,16 @@ func (v *guestSession) handle(ctx context.Context, call *holder.Call[message], m
 		err = fmt.Errorf("operation %d is unknown", m.Op)
 	}
 	if err != nil {
-		answer.Late, answer.Failure = errors.Is(err, commit.ErrLate), v.failureOf(err)
+		answer.Late, answer.Failure = errors.Is(err, commit.ErrTurnEnded), v.toWireError(err)
 	}
 	call.Send(answer)
 }
 
-// failureOf converts an error to the form in which it is sent to the guest.
-func (v *guestSession) failureOf(err error) *failure {
-	f := &failure{Status: status.IO, Cause: err.Error()}
-	if e, ok := errors.AsType[*status.Error](v.explain(err)); ok {
-		f = &failure{Status: e.Status, Code: e.Code, Message: e.Message}
+// toWireError converts an error to the form in which it is sent to the guest.
+func (v *guestSession) toWireError(err error) *wireError {
+	f := &wireError{Status: status.IO, Cause: err.Error()}
+	if e, ok := errors.AsType[*status.Error](v.toStatusError(err)); ok {
+		f = &wireError{Status: e.Status, Code: e.Code, Message: e.Message}
 		if e.Err != nil {
 			f.Cause = e.Err.Error()
 		}
@@ -243,13 +243,13 @@ func (v *guestSession) apply(ctx context.Context, m *message) (*commit.Result, e
 	// A holder that was suspended must not commit the change long after its deadline.
 	ctx, cancel := withDeadline(ctx, sent.Deadline)
 	defer cancel()
-	t := cmp.Or(v.findTurn(m.InTurn), v.retries.take(v.engine.options.Now()))
+	t := cmp.Or(v.findTurn(m.InTurn), v.legacyRetryTurns.take(v.engine.options.Now()))
 	if t != nil {
 		ctx = commit.WithTurn(ctx, t.ID())
 	}
 	r, err := v.engine.Apply(commit.WithAuthor(ctx, sent.Author), c)
 	if c.Together && tree.ReasonOf(err) == tree.Stale {
-		v.retries.prepare(ctx, v.engine)
+		v.legacyRetryTurns.prepare(ctx, v.engine)
 	}
 	if err != nil {
 		return nil, err
@@ -257,17 +257,17 @@ func (v *guestSession) apply(ctx context.Context, m *message) (*commit.Result, e
 	return &r, nil
 }
 
-// listNeeded fills t with the revisions that readers have pinned, and the payloads that are not linked to a file
-// but still needed.
-func (e *Engine) listNeeded(ctx context.Context, t *neededByHolder) error {
-	read, err := e.readPins(container.PinRevision)
+// listNeededByClients fills t with the revisions that readers have pinned, and the payloads that are not linked to a
+// file but still needed.
+func (e *Engine) listNeededByClients(ctx context.Context, t *neededByHolder) error {
+	read, err := e.listPins(container.PinRevision)
 	if err != nil {
 		return err
 	}
 	for _, r := range read {
 		t.Revisions = append(t.Revisions, r.First, r.Last)
 	}
-	return e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+	return e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 		held, waiting, err := e.pendingPayloads(v, nil)
 		if err != nil {
 			return err
@@ -290,8 +290,8 @@ func (v *guestSession) commit(ctx context.Context, w *guestWrite, write func(con
 		}
 	}
 	f := forgetJob{engine: v.engine}
-	planned := commit.Write{Chunks: w.Proposal.Chunks, Local: w.Proposal.Local, Frees: w.Proposal.Frees, Plan: func(p *commit.Plan) error {
-		if err := p.Adopt(&w.Proposal); err != nil {
+	planned := commit.Write{PublishesChunks: w.Proposal.Chunks, Local: w.Proposal.Local, FreesSpace: w.Proposal.Frees, Plan: func(p *commit.Plan) error {
+		if err := p.AdoptProposal(&w.Proposal); err != nil {
 			return err
 		}
 		for _, number := range w.Drafts {
@@ -302,14 +302,14 @@ func (v *guestSession) commit(ctx context.Context, w *guestWrite, write func(con
 		if w.Forget == nil {
 			return nil
 		}
-		f.keep, f.also, f.deletesUnnamed = w.Forget.Keep, w.Forget.Also, w.Forget.Unnamed
+		f.keptRevisions, f.extraRemovals, f.deletesUnreferenced = w.Forget.Keep, w.Forget.Also, w.Forget.Unnamed
 		f.removesOrigin = w.Forget.Detach
 		if err := f.findDeletions(&p.Tx().View); err != nil {
 			return err
 		}
-		return f.remove(p.Tx())
+		return f.deleteRows(p.Tx())
 	}}
-	err := v.engine.prepare(ctx, &planned, inOrder...)
+	err := v.engine.prepareDraftsForCommit(ctx, &planned, inOrder...)
 	if err == nil {
 		answer.Number, err = write(ctx, planned)
 	}
@@ -320,7 +320,7 @@ func (v *guestSession) commit(ctx context.Context, w *guestWrite, write func(con
 	defer v.mu.Unlock()
 	for number, d := range drafts {
 		if err == nil {
-			d.EndPublished()
+			d.CloseAfterCommit()
 		} else {
 			v.drafts[number] = &guestDraft{Draft: d}
 		}
@@ -333,7 +333,7 @@ func (v *guestSession) publish(p *commit.Plan, d *payload.Draft, w *guestWrite) 
 		return payload.ErrClosed
 	}
 	if w.Proposal.Local { // the payload is published without a file that references it
-		if err := v.engine.trackUnnamedPayload(p, d.Digest(), w.Scratch); err != nil {
+		if err := v.engine.trackUnreferencedPayload(p, d.Digest(), w.Scratch); err != nil {
 			return err
 		}
 	}

@@ -27,7 +27,7 @@ func holderAndGuest(t *testing.T) (host, guest *Engine) {
 		}
 	}
 	open := func(readOnly bool) *Engine {
-		c, err := container.Open(path, container.Options{Create: true, ReadOnly: readOnly, Tentative: true})
+		c, err := container.Open(path, container.Options{Create: true, ReadOnly: readOnly, DeferWrites: true})
 		must(err)
 		e, err := Open(c, Options{ReadOnly: readOnly, MemoryBudget: 32 << 20, Logger: slog.New(slog.DiscardHandler), Now: time.Now})
 		must(err)
@@ -51,7 +51,7 @@ func TestAStalledGuestLosesItsTurn(t *testing.T) {
 		own, err = host.Queue.Commit(t.Context(), annotate) // waits for the turn's end
 		return new(commit.Proposal), err
 	})
-	if !errors.Is(err, commit.ErrLate) {
+	if !errors.Is(err, commit.ErrTurnEnded) {
 		t.Fatalf("the stalled turn: %v", err)
 	}
 	if revision, err := e.Queue.Commit(t.Context(), annotate); err != nil || revision != own+1 {
@@ -60,7 +60,7 @@ func TestAStalledGuestLosesItsTurn(t *testing.T) {
 }
 
 func TestAReceiptOfANodeThatIsGoneDoesNotNameTheRoot(t *testing.T) {
-	c, err := container.Open(filepath.Join(t.TempDir(), "db"), container.Options{Create: true, Tentative: true})
+	c, err := container.Open(filepath.Join(t.TempDir(), "db"), container.Options{Create: true, DeferWrites: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,12 +88,12 @@ func TestAGuestThatAsksForNoTurnsGetsOneAfterAConflict(t *testing.T) {
 	conn, err := holder.Dial[message](t.Context(), guest.Container, container.RankAny, messageVersion)
 	kit.Must(t, err)
 	defer conn.Close()
-	present, _, _ := guest.guest.link.state()
+	present, _, _ := guest.guest.link.connOrSearch()
 	old := &holderConn{Conn: conn}
 	// apply sends a batch, and reports whether others then have to wait.
 	apply := func(from *holderConn, verb commit.Verb, expected int64) bool {
 		edit := commit.Edit{Verb: verb, At: commit.Target{Names: []string{"d"}, ByPath: true}, Expected: expected}
-		_, err := from.ask(t.Context(), &message{Op: opApply, Change: &guestChange{Edits: commit.Edits{List: []commit.Edit{edit}, Together: true}}})
+		_, err := from.ask(t.Context(), &message{Op: opApplyChange, Change: &guestChange{Edits: commit.Edits{List: []commit.Edit{edit}, Together: true}}})
 		if tree.ReasonOf(err) != tree.Stale {
 			kit.Must(t, err)
 		}

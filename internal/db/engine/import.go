@@ -24,23 +24,23 @@ import (
 
 // ImportTarget implements [importer.Target]: it writes one import into a directory of the database.
 type ImportTarget struct {
-	// AnnouncesRun makes a large import first commit a record that its run has begun; see announceBytes. Set it if the
-	// destination already has files, which would be mistaken for the import's result if the import were killed
-	// before its first commit.
-	AnnouncesRun bool
-	announcement
+	// CommitsRunStart makes a large import first commit a record that its run has begun; see runStartCommitThreshold.
+	// Set it if the destination already has files, which would be mistaken for the import's result if the import were
+	// killed before its first commit.
+	CommitsRunStart bool
+	runStartState
 
-	engine      *Engine
-	destination int64
-	isDryRun    bool // a dry run, which changes nothing
-	ownFiles    ownFiles
-	topMetadata *commit.DestinationMetadata // the metadata to set on the destination directory, or nil
+	engine              *Engine
+	destination         int64
+	isDryRun            bool // a dry run, which changes nothing
+	ownFiles            ownFiles
+	destinationMetadata *commit.DestinationMetadata // the metadata to set on the destination directory, or nil
 
 	// startRevision is the last revision before the import, and ownCommits counts the import's own revisions since
 	// then. They need no lock, since only one goroutine commits.
-	started                   bool
+	hasStartRevision          bool
 	startRevision, ownCommits int64
-	previews                  commit.DryRun // the plans of a dry run
+	dryRunPlans               commit.DryRun // the plans of a dry run
 
 	run              *commit.Run // nil in a dry run
 	endsRun          bool        // the import is the last part of its run
@@ -56,15 +56,15 @@ func (e *Engine) NewImportTarget(into int64, run *commit.Run, endsRun bool) *Imp
 	return &ImportTarget{engine: e, destination: into, isDryRun: run == nil, ownFiles: e.ownFiles(), run: run, endsRun: endsRun && run != nil}
 }
 
-// Outlast returns a context for a commit that must be made even if ctx ends; see [Engine.Outlast].
+// Outlast returns a context for a commit that must be made even if ctx ends; see [Engine.ShieldFromCancel].
 func (t *ImportTarget) Outlast(ctx context.Context) (_ context.Context, stop func()) {
-	return t.engine.Outlast(ctx)
+	return t.engine.ShieldFromCancel(ctx)
 }
 
 // Found records in the run that the import's source has the node with this entity.
 func (t *ImportTarget) Found(entity int64) {
 	if !t.isDryRun {
-		t.run.Found(entity)
+		t.run.RecordFoundEntity(entity)
 	}
 }
 
@@ -80,7 +80,7 @@ func (t *ImportTarget) Ending(failed int64) {
 // Finish marks the run as finished, if the import ends it.
 func (t *ImportTarget) Finish(ctx context.Context, failed int64) error {
 	t.Ending(failed)
-	if err := t.commitTopMetadata(ctx); err != nil || !t.endsRun {
+	if err := t.commitDestinationMetadata(ctx); err != nil || !t.endsRun {
 		return err
 	}
 	revision, err := t.run.Finish(ctx)
@@ -93,18 +93,18 @@ func (t *ImportTarget) Finish(ctx context.Context, failed int64) error {
 // DescribeTop records the metadata for the import's destination directory. A later commit writes the metadata.
 func (t *ImportTarget) DescribeTop(item *importer.Item) {
 	if !t.isDryRun && item.Attributes != nil {
-		t.topMetadata = &commit.DestinationMetadata{Entity: t.destination, Attributes: item.Attributes, ReplacedMembers: item.Speaks &^ attributes.MemberParentMode}
+		t.destinationMetadata = &commit.DestinationMetadata{Entity: t.destination, Attributes: item.Attributes, ReplacedMembers: item.Speaks &^ attributes.MemberParentMode}
 	}
 }
 
-// commitTopMetadata commits the metadata from DescribeTop, unless an earlier commit has already written it.
-func (t *ImportTarget) commitTopMetadata(ctx context.Context) error {
-	if t.topMetadata == nil {
+// commitDestinationMetadata commits the metadata from DescribeTop, unless an earlier commit has already written it.
+func (t *ImportTarget) commitDestinationMetadata(ctx context.Context) error {
+	if t.destinationMetadata == nil {
 		return nil
 	}
 	var value []byte
-	err := t.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		_, value, err = t.topMetadata.Change(v, false)
+	err := t.engine.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
+		_, value, err = t.destinationMetadata.Change(v, false)
 		return err
 	})
 	if err != nil || value == nil {
@@ -124,13 +124,13 @@ func (t *ImportTarget) Owns(info fs.FileInfo) bool { return t.ownFiles.has(info)
 // State returns the state of the database at a revision, or the latest state if revision is negative. The first
 // call comes before the import begins, and so records the starting revision.
 func (t *ImportTarget) State(revision int64) (s importer.State, err error) {
-	err = t.engine.Catalog.Read(context.Background(), catalog.Live, func(v *catalog.View) error {
+	err = t.engine.Catalog.Read(context.Background(), catalog.LatestRevision, func(v *catalog.View) error {
 		last, err := v.LastRevision()
 		if err != nil {
 			return err
 		}
-		if !t.started {
-			t.started, t.startRevision = true, last
+		if !t.hasStartRevision {
+			t.hasStartRevision, t.startRevision = true, last
 		}
 		s = importer.State{Identity: t.engine.Identity(), Last: last}
 		if revision >= 0 {
@@ -148,12 +148,12 @@ func (t *ImportTarget) State(revision int64) (s importer.State, err error) {
 			if err != nil {
 				return err
 			}
-			touched, err := v.TouchedAfter(revision)
+			touched, err := v.HasNodeChangesAfter(revision)
 			s.Exact, s.Forgotten = !touched, gaps.Has(revision)
 			return err
 		}
 		all, err := v.TransactionsAfter(t.startRevision)
-		s.Exact = all == t.ownCommits+t.announced.Load()
+		s.Exact = all == t.ownCommits+t.runStartCommits.Load()
 		return err
 	})
 	return s, err
@@ -163,7 +163,7 @@ func (t *ImportTarget) State(revision int64) (s importer.State, err error) {
 func (t *ImportTarget) Children(ctx context.Context, directory int64) iter.Seq2[importer.Child, error] {
 	return func(yield func(importer.Child, error) bool) {
 		var at int64
-		err := t.engine.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		err := t.engine.Catalog.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 			at, err = v.LastRevision()
 			return err
 		})
@@ -193,7 +193,7 @@ func newChild(n *catalog.Node) importer.Child {
 
 // Child returns the node with a name in a directory, and whether it exists.
 func (t *ImportTarget) Child(ctx context.Context, directory int64, name string) (child importer.Child, found bool, err error) {
-	err = t.engine.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) error {
+	err = t.engine.Catalog.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 		var n catalog.Node
 		if n, found, err = v.Child(directory, name); found {
 			child = newChild(&n)
@@ -205,7 +205,7 @@ func (t *ImportTarget) Child(ctx context.Context, directory int64, name string) 
 
 // Attributes returns a node's stored file metadata.
 func (t *ImportTarget) Attributes(ctx context.Context, entity int64) (value []byte, err error) {
-	err = t.engine.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err = t.engine.Catalog.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 		value, err = v.Attribute(entity, attributes.NameFile)
 		return err
 	})
@@ -257,11 +257,11 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone 
 		return err
 	}
 	brought, removals := importNodes(items), newRemovals(nodes)
-	var moves *commit.Moves
+	var moves *commit.MoveDetection
 	if gone != nil {
-		moves = &commit.Moves{Into: t.destination, Gone: gone}
+		moves = &commit.MoveDetection{Directory: t.destination, IsGoneFromSource: gone}
 	}
-	write := commit.Write{Chunks: true, Plan: func(p *commit.Plan) error {
+	write := commit.Write{PublishesChunks: true, Plan: func(p *commit.Plan) error {
 		for _, item := range items {
 			if c, ok := item.Content.(*storedContent); ok && !c.isEnded {
 				if err := c.Publish(p.Tx()); err != nil {
@@ -270,7 +270,7 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone 
 			}
 		}
 		err := p.Import(brought, moves, removals)
-		if t.isLastCommit && !slices.ContainsFunc(brought, func(item commit.Item) bool { return item.Err != nil }) {
+		if t.isLastCommit && !slices.ContainsFunc(brought, func(item commit.ImportItem) bool { return item.Err != nil }) {
 			p.FinishRun()
 		}
 		return err
@@ -302,7 +302,7 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone 
 	return nil
 }
 
-// prepare calls [payload.Store.Prepare] on the items' drafts. After an error it abandons all of the drafts.
+// prepare calls [payload.Store.PrepareCommit] on the items' drafts. After an error it abandons all of the drafts.
 func (t *ImportTarget) prepare(ctx context.Context, items []*importer.Item) error {
 	var drafts []*payload.Draft
 	for _, item := range items {
@@ -310,7 +310,7 @@ func (t *ImportTarget) prepare(ctx context.Context, items []*importer.Item) erro
 			drafts = append(drafts, c.Draft)
 		}
 	}
-	err := t.engine.Payloads.Prepare(ctx, drafts...)
+	err := t.engine.Payloads.PrepareCommit(ctx, drafts...)
 	if err != nil {
 		for _, c := range drafts {
 			c.Abandon()
@@ -320,8 +320,8 @@ func (t *ImportTarget) prepare(ctx context.Context, items []*importer.Item) erro
 }
 
 // setOutcome copies the result of the committed node n into the importer's item.
-func (t *ImportTarget) setOutcome(item *importer.Item, n *commit.Item, revision int64) {
-	item.Err, item.Outcome, item.Blocked, item.MovedFrom = n.Err, transferOutcome(n.Outcome), n.Blocked, n.From
+func (t *ImportTarget) setOutcome(item *importer.Item, n *commit.ImportItem, revision int64) {
+	item.Err, item.Outcome, item.Blocked, item.MovedFrom = n.Err, transferOutcome(n.Outcome), n.BlockingDirectory, n.MovedFrom
 	item.Entity, item.Revision = n.Entity, n.Revision
 	if n.Outcome != commit.Unchanged {
 		item.Revision = revision
@@ -377,14 +377,14 @@ func (t *ImportTarget) Say(ctx context.Context, message string) error {
 // write commits w, together with any metadata from DescribeTop. A dry run only plans w.
 func (t *ImportTarget) write(ctx context.Context, w commit.Write) (revision int64, err error) {
 	if t.isDryRun {
-		return 0, t.engine.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error { return t.previews.Run(v, w.Plan) })
+		return 0, t.engine.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error { return t.dryRunPlans.Run(v, w.Plan) })
 	}
 	plan := w.Plan
 	w.Plan = func(p *commit.Plan) error {
 		if err := plan(p); err != nil {
 			return err
 		}
-		return p.DescribeTop(t.topMetadata)
+		return p.SetDestinationMetadata(t.destinationMetadata)
 	}
 	revision, err = t.engine.Queue.Commit(ctx, w)
 	if err == nil && revision != 0 {
@@ -394,14 +394,14 @@ func (t *ImportTarget) write(ctx context.Context, w commit.Write) (revision int6
 }
 
 // importNodes converts the importer's items to the items that commit.Plan.Import takes.
-func importNodes(items []*importer.Item) []commit.Item {
-	nodes := make([]commit.Item, len(items))
+func importNodes(items []*importer.Item) []commit.ImportItem {
+	nodes := make([]commit.ImportItem, len(items))
 	positions := make(map[*importer.Directory]int) // each new directory's one-based index in nodes
 	for i, item := range items {
 		n := &nodes[i]
-		n.Name, n.Under = item.Name, positions[item.Parent]
-		n.Parent, n.Orphan, n.Attributes = item.Parent.Entity, item.Parent.Failed, item.Attributes
-		n.HasNewParent, n.Replace, n.ReplacedMembers = item.Parent.Unreal, item.Replace, item.Speaks
+		n.Name, n.ParentItemIndex = item.Name, positions[item.Parent]
+		n.Parent, n.IsParentRefused, n.Attributes = item.Parent.Entity, item.Parent.Failed, item.Attributes
+		n.HasNewParent, n.ReplacesOtherKind, n.ReplacedMembers = item.Parent.Unreal, item.Replace, item.Speaks
 		if c, ok := item.Content.(contentWithDigest); ok {
 			n.File, n.Digest = true, c.Digest()
 		} else {
@@ -411,8 +411,8 @@ func importNodes(items []*importer.Item) []commit.Item {
 	return nodes
 }
 
-// transferOutcome converts a commit.Outcome to a transfer.Outcome.
-func transferOutcome(o commit.Outcome) transfer.Outcome {
+// transferOutcome converts a commit.ImportOutcome to a transfer.Outcome.
+func transferOutcome(o commit.ImportOutcome) transfer.Outcome {
 	switch o {
 	case commit.Created:
 		return transfer.Created
@@ -425,27 +425,28 @@ func transferOutcome(o commit.Outcome) transfer.Outcome {
 	}
 }
 
-// announceBytes is the amount of new content at which an import records, in a commit of its own, that its run has
-// begun. The import's first real commit may be hours away. If the import is killed before that, nothing else would
-// warn a deleting export that some files never arrived. A smaller import remains a single commit, and an import
+// runStartCommitThreshold is the amount of new content at which an import records, in a commit of its own, that its
+// run has begun. The import's first real commit may be hours away. If the import is killed before that, nothing else
+// would warn a deleting export that some files never arrived. A smaller import remains a single commit, and an import
 // without changes makes none.
-const announceBytes = 1 << 20
+const runStartCommitThreshold = 1 << 20
 
-// announcement is the state that an import's workers share to decide when to announce the run; see announceBytes.
-type announcement struct {
-	newBytes  atomic.Int64
-	announced atomic.Int64 // the number of commits made to announce the run: zero or one
+// runStartState is the state that an import's workers share to decide when to announce the run; see
+// runStartCommitThreshold.
+type runStartState struct {
+	newBytes        atomic.Int64
+	runStartCommits atomic.Int64 // the number of commits made to announce the run: zero or one
 }
 
 // newContentMeter wraps the reader of a file that is being imported, and counts the bytes that are new to the
 // database.
 type newContentMeter struct {
-	target  *ImportTarget
-	ctx     context.Context //nolint:containedctx // the upload's context, since Read takes none
-	from    io.Reader
-	upload  *payload.Upload
-	counted int64
-	err     error // the error of the commit that announces the run
+	target       *ImportTarget
+	ctx          context.Context //nolint:containedctx // the upload's context, since Read takes none
+	from         io.Reader
+	upload       *payload.Upload
+	countedBytes int64
+	err          error // the error of the commit that announces the run
 }
 
 // Read implements io.Reader.
@@ -457,20 +458,20 @@ func (m *newContentMeter) Read(p []byte) (int, error) {
 	return m.from.Read(p)
 }
 
-// count records the file's total of new bytes so far. If the import's total thereby reaches announceBytes, count
-// announces the run.
+// count records the file's total of new bytes so far. If the import's total thereby reaches runStartCommitThreshold,
+// count announces the run.
 func (m *newContentMeter) count(bytes int64) error {
 	t := m.target
-	more := bytes - m.counted
-	m.counted = bytes
+	more := bytes - m.countedBytes
+	m.countedBytes = bytes
 	total := t.newBytes.Add(more)
-	if !t.AnnouncesRun || total < announceBytes || total-more >= announceBytes {
+	if !t.CommitsRunStart || total < runStartCommitThreshold || total-more >= runStartCommitThreshold {
 		return nil
 	}
-	if err := t.run.Announce(m.ctx); err != nil {
+	if err := t.run.CommitInProgress(m.ctx); err != nil {
 		return err
 	}
-	t.announced.Add(1)
+	t.runStartCommits.Add(1)
 	return nil
 }
 

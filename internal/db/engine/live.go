@@ -35,14 +35,14 @@ import (
 // Every process that has the file open for reading, guest or not, asks the holder for missing chunks on a separate
 // connection.
 
-// liveVersion replaces messageVersion for a live database, to reject guests that do not know the rules for live
+// liveProtocolVersion replaces messageVersion for a live database, to reject guests that do not know the rules for live
 // databases.
-const liveVersion = messageVersion + 1000
+const liveProtocolVersion = messageVersion + 1000
 
 // protocolVersion returns the message version that this database's holder and guests must agree on.
 func (e *Engine) protocolVersion() int {
-	if e.Catalog.IsLive() {
-		return liveVersion
+	if e.Catalog.IsLiveReplica() {
+		return liveProtocolVersion
 	}
 	return messageVersion
 }
@@ -51,18 +51,18 @@ func (e *Engine) protocolVersion() int {
 // chunks from the holder process.
 type holderUpstream struct {
 	link holderLink
-	// consistent caches the database's setting for consistent reads. hasReachedHolder is true once a holder has
-	// answered a catch-up request.
-	consistent       atomic.Pointer[stampedSetting]
-	hasReachedHolder atomic.Bool
+	// consistentReadsSetting caches the database's setting for consistent reads. hasReachedHolder is true once a
+	// holder has answered a catch-up request.
+	consistentReadsSetting atomic.Pointer[cachedBoolSetting]
+	hasReachedHolder       atomic.Bool
 }
 
 func newHolderUpstream(file *container.Container) *holderUpstream {
 	return &holderUpstream{link: holderLink{
-		holder: endedHolderConn(),
-		find:   func(_ container.Rank, dial func(context.Context) error) error { return dial(context.Background()) },
-		dial: func(ctx context.Context, _ container.Rank) (*holderConn, error) {
-			conn, err := holder.DialAsReader[message](ctx, file, liveVersion)
+		holder:         endedHolderConn(),
+		findNextHolder: func(_ container.GuestRank, dial func(context.Context) error) error { return dial(context.Background()) },
+		dial: func(ctx context.Context, _ container.GuestRank) (*holderConn, error) {
+			conn, err := holder.DialAsReader[message](ctx, file, liveProtocolVersion)
 			return &holderConn{Conn: conn}, err
 		},
 	}}
@@ -71,7 +71,7 @@ func newHolderUpstream(file *container.Container) *holderUpstream {
 // Read implements payload.Upstream.
 func (h *holderUpstream) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
 	err := h.link.withHolder(ctx, func(to *holderConn) error {
-		answer, err := to.ask(ctx, &message{Op: opFetch, Chunks: []catalog.ChunkRef{{Chunk: c.ID, Size: c.Size}}})
+		answer, err := to.ask(ctx, &message{Op: opFetchChunk, Chunks: []catalog.ChunkRef{{Chunk: c.ID, Size: c.Size}}})
 		if err != nil {
 			return err
 		}
@@ -88,17 +88,17 @@ func (h *holderUpstream) Read(ctx context.Context, c *catalog.Chunk, data []byte
 	return err
 }
 
-// Expect implements payload.Upstream. The hint is dropped unless an earlier request, such as for a missing chunk,
+// HintReads implements payload.Upstream. The hint is dropped unless an earlier request, such as for a missing chunk,
 // has connected to the holder.
-func (h *holderUpstream) Expect(_ context.Context, chunks []catalog.ChunkRef) {
-	h.link.sendOneWay(&message{Op: opExpect, Chunks: chunks})
+func (h *holderUpstream) HintReads(_ context.Context, chunks []catalog.ChunkRef) {
+	h.link.sendOneWay(&message{Op: opPrefetchChunks, Chunks: chunks})
 }
 
-// Used implements payload.Upstream.
-func (*holderUpstream) Used(int64) {}
+// ReportUse implements payload.Upstream.
+func (*holderUpstream) ReportUse(int64) {}
 
-// handleReader answers the requests of a process that has proved only that it may read the database file.
-func (v *guestSession) handleReader(ctx context.Context, call *holder.Call[message], m *message) {
+// handleReadOnlyRequest answers the requests of a process that has proved only that it may read the database file.
+func (v *guestSession) handleReadOnlyRequest(ctx context.Context, call *holder.Call[message], m *message) {
 	if len(m.Chunks) == 0 {
 		return
 	}
@@ -106,8 +106,8 @@ func (v *guestSession) handleReader(ctx context.Context, call *holder.Call[messa
 		call.Send(v.catchUp(ctx, m))
 		return
 	}
-	if m.Op == opExpect {
-		v.engine.Payloads.Expect(ctx, m.Chunks)
+	if m.Op == opPrefetchChunks {
+		v.engine.Payloads.HintReads(ctx, m.Chunks)
 		return
 	}
 	answer, wanted := new(message), &catalog.Chunk{ID: m.Chunks[0].Chunk, Size: max(0, m.Chunks[0].Size)}
@@ -117,7 +117,7 @@ func (v *guestSession) handleReader(ctx context.Context, call *holder.Call[messa
 		err = v.engine.Payloads.ReadChunk(ctx, wanted.ID, answer.Data)
 	}
 	if err != nil {
-		answer = &message{Failure: v.failureOf(err)}
+		answer = &message{Failure: v.toWireError(err)}
 	}
 	call.Send(answer)
 }
@@ -126,46 +126,46 @@ func (v *guestSession) handleReader(ctx context.Context, call *holder.Call[messa
 // Whether a read first catches up depends on the read's purpose:
 //
 //	                with consistent reads    other live databases
-//	BeforeRead      catches up, or fails     does nothing
-//	BeforeDecision  catches up, or fails     catches up, unless the bucket is unreachable
-//	BeforeUpdate    catches up, or fails     catches up, or fails
+//	CatchUpBeforeRead      catches up, or fails     does nothing
+//	CatchUpBeforeWriteCheck  catches up, or fails     catches up, unless the bucket is unreachable
+//	CatchUpBeforeUpdate    catches up, or fails     catches up, or fails
 //
 // None of these methods does anything for a database without a bucket.
 
 // optionalCatchUpTimeout limits a catch-up whose failure does not fail the read.
 const optionalCatchUpTimeout = 5 * time.Second
 
-// BeforeRead is called before an ordinary read of the latest state. If the database is set to consistent reads, it
-// catches up with the bucket or fails.
-func (e *Engine) BeforeRead(ctx context.Context) error {
-	consistent, err := e.isConsistent(ctx)
+// CatchUpBeforeRead is called before an ordinary read of the latest state. If the database is set to consistent reads,
+// it catches up with the bucket or fails.
+func (e *Engine) CatchUpBeforeRead(ctx context.Context) error {
+	consistent, err := e.usesConsistentReads(ctx)
 	if err != nil || !consistent {
 		return err
 	}
 	err = e.catchUp(ctx, false)
-	warn := e.WarnStale.Load()
+	warn := e.OnStaleRead.Load()
 	readsStoppedFile := e.holderUpstream != nil && e.guest == nil && !e.holderUpstream.hasReachedHolder.Load() && errors.Is(err, holder.ErrNoHolder)
 	if readsStoppedFile && warn != nil {
 		(*warn)()
 		return nil
 	}
-	if lacksHolder(err) {
+	if isNoHolderError(err) {
 		const message = "a consistent read needs stardust replicate --live, and that does not run or has not reached its bucket"
 		return &status.Error{Status: status.Unavailable, Code: status.CodeNoHolder, Message: message}
 	}
 	return catchUpError(ctx, err, status.Unavailable, status.CodeNotLocal)
 }
 
-// BeforeDecision is called before reads that a commit will validate, and before a write is refused. It catches up
-// with the bucket, if there is one. A failure to catch up is an error only if the database is set to consistent
-// reads.
-func (e *Engine) BeforeDecision(ctx context.Context) error {
+// CatchUpBeforeWriteCheck is called before reads that a commit will validate, and before a write is refused. It
+// catches up with the bucket, if there is one. A failure to catch up is an error only if the database is set to
+// consistent reads.
+func (e *Engine) CatchUpBeforeWriteCheck(ctx context.Context) error {
 	if !e.HasBucket() {
 		return nil
 	}
-	consistent, err := e.isConsistent(ctx)
+	consistent, err := e.usesConsistentReads(ctx)
 	if err != nil || consistent {
-		return e.BeforeRead(ctx)
+		return e.CatchUpBeforeRead(ctx)
 	}
 	limited, cancel := context.WithTimeout(ctx, optionalCatchUpTimeout)
 	defer cancel()
@@ -176,20 +176,20 @@ func (e *Engine) BeforeDecision(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// BeforeUpdate is called before reads whose result is written back without validation. It catches up with the
+// CatchUpBeforeUpdate is called before reads whose result is written back without validation. It catches up with the
 // bucket, if there is one, or fails.
-func (e *Engine) BeforeUpdate(ctx context.Context) error {
+func (e *Engine) CatchUpBeforeUpdate(ctx context.Context) error {
 	if !e.HasBucket() || e.Queue == nil {
 		return nil
 	}
 	err := e.catchUp(ctx, false)
-	if lacksHolder(err) {
+	if isNoHolderError(err) {
 		return commit.NoHolderError()
 	}
 	return catchUpError(ctx, err, status.IO, status.CodeNotWritten)
 }
 
-func lacksHolder(err error) bool {
+func isNoHolderError(err error) bool {
 	return errors.Is(err, holder.ErrNoHolder) || status.HasCause(err, status.CodeNoHolder)
 }
 
@@ -249,7 +249,7 @@ func (h *holderUpstream) catchUp(ctx context.Context, optional bool) error {
 func (v *guestSession) catchUp(ctx context.Context, m *message) *message {
 	answer := &message{Op: opCatchUp}
 	if err := v.engine.catchUp(ctx, m.Optional); err != nil {
-		answer.Failure = v.failureOf(err)
+		answer.Failure = v.toWireError(err)
 	}
 	return answer
 }
@@ -257,8 +257,8 @@ func (v *guestSession) catchUp(ctx context.Context, m *message) *message {
 // warnOfOldGuest logs a warning if the database is set to consistent reads. It is called for a guest of release
 // 0.7, which does not catch up before its reads.
 func (e *Engine) warnOfOldGuest(ctx context.Context) {
-	_ = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error { // on an error, only the warning is lost
-		consistent, err := v.IsConsistent()
+	_ = e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error { // on an error, only the warning is lost
+		consistent, err := v.HasConsistentReads()
 		if consistent {
 			e.options.Logger.Warn("a process of release 0.7 uses this file, and its reads are not consistent; upgrade it", "path", e.Container.Path())
 		}
@@ -266,33 +266,33 @@ func (e *Engine) warnOfOldGuest(ctx context.Context) {
 	})
 }
 
-// stampedSetting caches a boolean setting, with the stamp of the commit at which the setting was read.
-type stampedSetting struct {
-	stamp catalog.Stamp
+// cachedBoolSetting caches a boolean setting, with the stamp of the commit at which the setting was read.
+type cachedBoolSetting struct {
+	stamp catalog.CommitStamp
 	on    bool
 }
 
-// isConsistent reports whether reads must first catch up with the bucket. A process without the bucket rereads the
-// setting after each commit, since the holder may restart with another value.
-func (e *Engine) isConsistent(ctx context.Context) (bool, error) {
+// usesConsistentReads reports whether reads must first catch up with the bucket. A process without the bucket rereads
+// the setting after each commit, since the holder may restart with another value.
+func (e *Engine) usesConsistentReads(ctx context.Context) (bool, error) {
 	if e.holderUpstream == nil {
-		return e.Consistent.Load(), nil
+		return e.ConsistentReads.Load(), nil
 	}
 	stamp, known := e.Container.CommitStamp()
-	setting := e.holderUpstream.consistent.Load()
+	setting := e.holderUpstream.consistentReadsSetting.Load()
 	if known && setting != nil && setting.stamp == stamp {
 		return setting.on, nil
 	}
 	if catalog.IsMemoryOnly(ctx) {
 		return false, catalog.ErrWouldWait
 	}
-	setting = &stampedSetting{stamp: stamp}
-	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		setting.on, err = v.IsConsistent()
+	setting = &cachedBoolSetting{stamp: stamp}
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
+		setting.on, err = v.HasConsistentReads()
 		return err
 	})
 	if err == nil {
-		e.holderUpstream.consistent.Store(setting)
+		e.holderUpstream.consistentReadsSetting.Store(setting)
 	}
 	return setting.on, err
 }
@@ -301,22 +301,22 @@ func (e *Engine) isConsistent(ctx context.Context) (bool, error) {
 // commit on the old state could then assign an id twice, so the pusher fences the file. The pusher has the file
 // open only for reading, so it signals the writing process through these pins (file locks):
 const (
-	fenceRaised  = iota // taken by the pusher: no commit may be made
-	fenceHit            // taken by the writer: it is refusing a commit, so the service needs a restart
-	fenceNoticed        // taken by the pusher in answer to fenceHit; the writer may then exit
+	pinCommitsFenced       = iota // taken by the pusher: no commit may be made
+	pinCommitRefused              // taken by the writer: it is refusing a commit, so the service needs a restart
+	pinRefusalAcknowledged        // taken by the pusher in answer to pinCommitRefused; the writer may then exit
 )
 
-// A fenced writer checks for the fenceNoticed pin every fencePoll, for at most fenceWait.
-const fencePoll, fenceWait = 10 * time.Millisecond, 2 * time.Second
+// A fenced writer checks for the pinRefusalAcknowledged pin every fenceAckPollInterval, for at most fenceAckTimeout.
+const fenceAckPollInterval, fenceAckTimeout = 10 * time.Millisecond, 2 * time.Second
 
-// Fence makes the commits of all processes fail until this engine is closed. refused reports whether a writer is
+// FenceCommits makes the commits of all processes fail until this engine is closed. refused reports whether a writer is
 // refusing a commit now; see replica.DB.Fence.
-func (e *Engine) Fence() (refused func() bool) {
-	e.Container.Pin(container.PinFence, fenceRaised)
+func (e *Engine) FenceCommits() (refused func() bool) {
+	e.Container.Pin(container.PinFence, pinCommitsFenced)
 	return func() bool {
-		hit := e.hasFencePin(fenceHit)
+		hit := e.hasFencePin(pinCommitRefused)
 		if hit {
-			e.Container.Pin(container.PinFence, fenceNoticed)
+			e.Container.Pin(container.PinFence, pinRefusalAcknowledged)
 		}
 		return hit
 	}
@@ -324,14 +324,14 @@ func (e *Engine) Fence() (refused func() bool) {
 
 // checkFence returns an error if another process has called Fence, which forbids commits.
 func (e *Engine) checkFence() error {
-	if !e.hasFencePin(fenceRaised) {
+	if !e.hasFencePin(pinCommitsFenced) {
 		return nil
 	}
-	defer e.Container.Pin(container.PinFence, fenceHit)()
-	ctx, cancel := context.WithTimeout(context.Background(), fenceWait)
+	defer e.Container.Pin(container.PinFence, pinCommitRefused)()
+	ctx, cancel := context.WithTimeout(context.Background(), fenceAckTimeout)
 	defer cancel()
-	for !e.hasFencePin(fenceNoticed) && ctx.Err() == nil {
-		_ = clock.Sleep(ctx, fencePoll) // the loop condition checks ctx
+	for !e.hasFencePin(pinRefusalAcknowledged) && ctx.Err() == nil {
+		_ = clock.Sleep(ctx, fenceAckPollInterval) // the loop condition checks ctx
 	}
 	const message = "nothing was written, since another machine has newer commits; stardust replicate gets them when it starts again"
 	return &status.Error{Status: status.Unavailable, Code: status.CodeNotWritten, Message: message}

@@ -20,7 +20,7 @@ import (
 
 // The timing of a [Maintenance].
 const (
-	maintainPoll = 250 * time.Millisecond // between checks for new commits
+	maintainPollInterval = 250 * time.Millisecond // between checks for new commits
 	// After a pass, the pause is maintainPauseFactor times as long as the pass took.
 	maintainPauseFactor = 400
 	maintainMaxPause    = 10 * time.Minute // limits the pause after a pass, as does the policy's shortest window
@@ -33,8 +33,8 @@ const (
 	maintainWarningInterval  = 10 * time.Minute // between two warnings
 )
 
-// Handle is what a [Maintenance] needs of an open database. Its methods may be called concurrently.
-type Handle interface {
+// MaintainedDB is what a [Maintenance] needs of an open database. Its methods may be called concurrently.
+type MaintainedDB interface {
 	// Engine returns the current engine, which changes when a guest takes over as the holder.
 	Engine() *Engine
 	// CheckWritable returns an error if the database refuses writes.
@@ -47,7 +47,7 @@ type Handle interface {
 // Maintenance schedules the passes that apply a database's stored retention policies, and finishes
 // interrupted erases. One goroutine uses it at a time.
 type Maintenance struct {
-	db           Handle
+	db           MaintainedDB
 	now          func() time.Time
 	zone         *time.Location
 	log          *slog.Logger
@@ -55,23 +55,23 @@ type Maintenance struct {
 	loggedPolicy string // the retention policy that was logged last
 
 	// The results of the last pass:
-	lastCounters *ChangeCounters // as read before the pass; nil until the first pass
-	lastEnd      time.Time
-	lastDiskUse  int64         // the file's disk use after the pass, in bytes
-	pause        time.Duration // the minimum time until the next pass
-	retryAfter   time.Duration // delay until a pass that failed or met data in use is repeated; zero means never
-	expiresAfter time.Duration // time until more revisions expire without any commit; zero means never
+	lastCounters    *ChangeCounters // as read before the pass; nil until the first pass
+	lastPassEnd     time.Time
+	lastDiskUse     int64         // the file's disk use after the pass, in bytes
+	pauseAfterPass  time.Duration // the minimum time until the next pass
+	retryAfter      time.Duration // delay until a pass that failed or met data in use is repeated; zero means never
+	untilNextExpiry time.Duration // time until more revisions expire without any commit; zero means never
 
 	retries       int // number of consecutive passes that failed or met data in use
 	blockedPasses int // number of consecutive passes in which a reader prevented the reuse of space
 	lastWarning   time.Time
 
-	wipe   wipeState
-	series seriesWarning
+	wipe          wipeState
+	seriesWarning seriesWarning
 }
 
 // NewMaintenance returns the Maintenance of a database. zone is the time zone in which days begin; nil means UTC.
-func NewMaintenance(db Handle, zone *time.Location, log *slog.Logger) *Maintenance {
+func NewMaintenance(db MaintainedDB, zone *time.Location, log *slog.Logger) *Maintenance {
 	e := db.Engine()
 	return &Maintenance{db: db, now: e.options.Now, zone: zone, log: log.With("path", e.Container.Path())}
 }
@@ -89,13 +89,13 @@ func (m *Maintenance) Run(ctx context.Context, file *container.Container) {
 	defer m.db.Engine().ProtectUploads()()
 	m.logsPolicy = true
 	for pause := time.Duration(0); clock.Sleep(ctx, pause) == nil; {
-		pause = maintainPoll
+		pause = maintainPollInterval
 		if m.db.Engine().IsOrphaned() { // a guest without a holder must leave the job to the next holder
 			continue
 		}
-		resign, elected := file.TakeJob(container.JobMaintain)
+		resign, elected := file.LockJob(container.JobMaintain)
 		if elected {
-			m.run(commit.Unattended(ctx))
+			m.run(commit.WithBackgroundWrite(ctx))
 			resign()
 		}
 	}
@@ -103,17 +103,17 @@ func (m *Maintenance) Run(ctx context.Context, file *container.Container) {
 
 // run runs passes until ctx ends, or this process can no longer write.
 func (m *Maintenance) run(ctx context.Context) {
-	defer func() { m.db.Engine().Container.DropReserve() }()
+	defer func() { m.db.Engine().Container.DropDiskReserve() }()
 	for pause := time.Duration(0); clock.Sleep(ctx, pause) == nil && !m.db.Engine().IsOrphaned(); {
-		m.db.Engine().KeepReserve()
+		m.db.Engine().ReserveDiskSpace()
 		m.finishWipe(ctx)
-		took := m.passIfDue(ctx) // includes the time spent waiting for pushes to end
-		pause = max(maintainPoll, min(maintainShortPauseFactor*took, maintainMaxShortPause))
+		took := m.runPassIfDue(ctx) // includes the time spent waiting for pushes to end
+		pause = max(maintainPollInterval, min(maintainShortPauseFactor*took, maintainMaxShortPause))
 	}
 }
 
-// passIfDue runs a pass if one is due, and returns how long the pass took, or zero.
-func (m *Maintenance) passIfDue(ctx context.Context) time.Duration {
+// runPassIfDue runs a pass if one is due, and returns how long the pass took, or zero.
+func (m *Maintenance) runPassIfDue(ctx context.Context) time.Duration {
 	began := m.now()
 	counters, err := m.db.Engine().ChangeCounters(ctx)
 	if !m.isDue(counters, began) {
@@ -121,10 +121,10 @@ func (m *Maintenance) passIfDue(ctx context.Context) time.Duration {
 	}
 	var x ExpireResult
 	if err == nil {
-		x, err = m.expire(ctx, ForgetOptions{Grace: Grace, Patient: true})
+		x, err = m.expire(ctx, ForgetOptions{GracePeriod: RevisionGracePeriod, WaitsForPushesAndBackups: true})
 	}
-	m.lastCounters, m.lastEnd, m.lastDiskUse = &counters, m.now(), m.diskUse()
-	took := min(m.lastEnd.Sub(began), time.Hour) // the clock may have jumped
+	m.lastCounters, m.lastPassEnd, m.lastDiskUse = &counters, m.now(), m.diskUse()
+	took := min(m.lastPassEnd.Sub(began), time.Hour) // the clock may have jumped
 	m.scheduleNext(&x, took, err != nil)
 	switch {
 	case err != nil && ctx.Err() == nil:
@@ -140,28 +140,28 @@ func (m *Maintenance) isDue(counters ChangeCounters, now time.Time) bool {
 	if m.lastCounters == nil {
 		return true
 	}
-	waited := now.Sub(m.lastEnd).Abs()
+	waited := now.Sub(m.lastPassEnd).Abs()
 	passed := func(d time.Duration) bool { return d > 0 && waited >= d }
-	if *m.lastCounters == counters && !passed(m.retryAfter) && !passed(m.expiresAfter) {
+	if *m.lastCounters == counters && !passed(m.retryAfter) && !passed(m.untilNextExpiry) {
 		return false
 	}
-	return waited >= m.pause || m.diskUse()-m.lastDiskUse > m.lastDiskUse/maintainGrowthDivisor
+	return waited >= m.pauseAfterPass || m.diskUse()-m.lastDiskUse > m.lastDiskUse/maintainGrowthDivisor
 }
 
 // scheduleNext sets when the next pass is due, from the result and the duration of the last pass.
 func (m *Maintenance) scheduleNext(x *ExpireResult, took time.Duration, failed bool) {
-	m.pause, m.expiresAfter = 0, 0
-	if x.Choice != nil {
-		m.pause = min(maintainPauseFactor*took, maintainMaxPause, x.Rules.ShortestWindow())
-		m.expiresAfter = x.Lasts
+	m.pauseAfterPass, m.untilNextExpiry = 0, 0
+	if x.RetentionChoice != nil {
+		m.pauseAfterPass = min(maintainPauseFactor*took, maintainMaxPause, x.Rules.ShortestWindow())
+		m.untilNextExpiry = x.Lasts
 	}
-	if x.InUse || failed {
-		m.retryAfter = clock.Backoff{Init: Grace, Max: maintainMaxRetryDelay}.Wait(m.retries)
+	if x.RetainedDataInUse || failed {
+		m.retryAfter = clock.Backoff{Init: RevisionGracePeriod, Max: maintainMaxRetryDelay}.Wait(m.retries)
 		m.retries++
 	} else {
 		m.retryAfter, m.retries = 0, 0
 	}
-	if x.Blocked {
+	if x.IsBlockedByReader {
 		m.blockedPasses++
 	} else {
 		m.blockedPasses = 0
@@ -177,7 +177,7 @@ func (m *Maintenance) diskUse() int64 {
 func (m *Maintenance) expire(ctx context.Context, o ForgetOptions) (x ExpireResult, err error) {
 	err = m.db.Call(ctx, "expire", func(ctx context.Context) error {
 		var rules retain.Rules
-		err := m.db.Engine().Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		err := m.db.Engine().Catalog.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 			rules, err = tree.StoredRules(v)
 			return err
 		})
@@ -186,14 +186,14 @@ func (m *Maintenance) expire(ctx context.Context, o ForgetOptions) (x ExpireResu
 			return err
 		}
 		m.logPolicy(rules)
-		o.Zone, o.Unnamed = m.zone, rules.Unnamed
+		o.Zone, o.DeletesUnreferenced = m.zone, rules.Unnamed
 		x, err = m.db.Engine().Expire(ctx, o)
 		if err == nil {
-			m.warnOfSeries(ctx, x.Choice)
+			m.warnOfSeries(ctx, x.RetentionChoice)
 		}
 		return err
 	})
-	m.report(&x)
+	m.logExpireResult(&x)
 	m.warnOfLostPuts(x.LostPuts)
 	return x, err
 }
@@ -206,8 +206,8 @@ func (m *Maintenance) logPolicy(rules retain.Rules) {
 	}
 }
 
-// report logs what a pass forgot, if anything.
-func (m *Maintenance) report(x *ExpireResult) {
+// logExpireResult logs what a pass forgot, if anything.
+func (m *Maintenance) logExpireResult(x *ExpireResult) {
 	gone := x.Forgotten
 	if len(gone) == 0 && x.Freed.Payloads+x.Freed.Chunks == 0 {
 		return
@@ -230,18 +230,18 @@ func (m *Maintenance) warn(message string, args ...any) {
 
 // seriesWarning is the state of the warning about series that retain more than the user may expect.
 type seriesWarning struct {
-	next time.Time // the earliest time for the next search for such series
-	ids  []string  // the ids of the series that the last search found
+	nextCheck       time.Time // the earliest time for the next search for such series
+	warnedSeriesIDs []string  // the ids of the series that the last search found
 }
 
 // warnOfSeries logs a warning about series that retain deleted files, or that are idle and accumulating. The search
 // for deleted files may cost more than a pass, so it has its own pauses.
-func (m *Maintenance) warnOfSeries(ctx context.Context, choice *Choice) {
-	last, began := &m.series, m.now()
-	if began.Before(last.next) {
+func (m *Maintenance) warnOfSeries(ctx context.Context, choice *RetentionChoice) {
+	last, began := &m.seriesWarning, m.now()
+	if began.Before(last.nextCheck) {
 		return
 	}
-	deleted, err := m.db.Engine().FindDeleted(ctx, choice)
+	deleted, err := m.db.Engine().FindDeletedPathPerSeries(ctx, choice)
 	if err != nil { // another forget may have made the choice outdated
 		return
 	}
@@ -259,11 +259,11 @@ func (m *Maintenance) warnOfSeries(ctx context.Context, choice *Choice) {
 		}
 	}
 	pause := min(maintainPauseFactor*m.now().Sub(began), maintainWarningInterval)
-	if ids != nil && !slices.Equal(ids, last.ids) {
+	if ids != nil && !slices.Equal(ids, last.warnedSeriesIDs) {
 		deleted = slices.DeleteFunc(deleted, func(path string) bool { return path == "" })
 		m.log.Warn("the retention policy keeps the last run of each series, with files that were deleted or replaced since; "+
 			"end the series of jobs that have stopped (forget --end-series), and name the series of a job whose host or destination changes",
-			"count", len(ids), "series", firstFew(ids), "deleted", firstFew(deleted))
+			"count", len(ids), "series", joinFirstThree(ids), "deleted", joinFirstThree(deleted))
 		pause = maintainWarningInterval
 	}
 	*last = seriesWarning{began.Add(pause), ids}
@@ -274,11 +274,11 @@ func (m *Maintenance) warnOfSeries(ctx context.Context, choice *Choice) {
 func (m *Maintenance) warnOfLostPuts(paths []string) {
 	if len(paths) > 0 {
 		m.log.Warn("files that were deleted after a single put went for good; one put is no series, so name its series to keep it",
-			"count", len(paths), "files", firstFew(paths))
+			"count", len(paths), "files", joinFirstThree(paths))
 	}
 }
 
-func firstFew(all []string) string { return strings.Join(all[:min(len(all), 3)], ", ") }
+func joinFirstThree(all []string) string { return strings.Join(all[:min(len(all), 3)], ", ") }
 
 // wipeTakeoverDelay is how long a [Maintenance] waits for an erase to finish its own wipe, before it takes the wipe
 // over.
@@ -286,10 +286,10 @@ const wipeTakeoverDelay = 4 * time.Second
 
 // wipeState tracks a purge whose bytes have not been erased from the database file yet.
 type wipeState struct {
-	hasChecked bool
-	revision   int64 // the purge's revision, or zero if no wipe is pending
-	due        time.Time
-	tries      int
+	hasChecked    bool
+	purgeRevision int64 // the purge's revision, or zero if no wipe is pending
+	due           time.Time
+	tries         int
 }
 
 // finishWipe runs an erasing compaction if an earlier process has left purged bytes in the file, or if an erase
@@ -298,7 +298,7 @@ func (m *Maintenance) finishWipe(ctx context.Context) {
 	w, now := &m.wipe, m.now()
 	var pending catalog.PendingWipe
 	err := m.db.Call(ctx, "maintain", func(ctx context.Context) error {
-		return m.db.Engine().Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		return m.db.Engine().Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 			pending, err = v.PendingWipe()
 			return err
 		})
@@ -307,13 +307,13 @@ func (m *Maintenance) finishWipe(ctx context.Context) {
 	case err != nil: // the next pass gets the same error, and logs it
 		return
 	case !w.hasChecked:
-		*w = wipeState{hasChecked: true, revision: pending.Revision}
+		*w = wipeState{hasChecked: true, purgeRevision: pending.Revision}
 	case pending.Revision == 0:
-		w.revision = 0
-	case pending.Begun && pending.Revision != w.revision:
-		*w = wipeState{hasChecked: true, revision: pending.Revision, due: now.Add(wipeTakeoverDelay)}
+		w.purgeRevision = 0
+	case pending.Begun && pending.Revision != w.purgeRevision:
+		*w = wipeState{hasChecked: true, purgeRevision: pending.Revision, due: now.Add(wipeTakeoverDelay)}
 	}
-	if w.revision == 0 || now.Before(w.due) {
+	if w.purgeRevision == 0 || now.Before(w.due) {
 		return
 	}
 	var report CompactReport
@@ -325,7 +325,7 @@ func (m *Maintenance) finishWipe(ctx context.Context) {
 		return err
 	})
 	if err == nil && !report.Unerased {
-		w.revision = 0
+		w.purgeRevision = 0
 	}
 	if err != nil && ctx.Err() == nil {
 		m.warn("cannot erase the bytes of purged files", "error", err)
@@ -343,7 +343,7 @@ func (e *Engine) ChangeCounters(ctx context.Context) (a ChangeCounters, err erro
 	e.uploads.mu.Lock()
 	a.scratchChanges = e.uploads.scratchChanges
 	e.uploads.mu.Unlock()
-	err = e.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err = e.Catalog.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 		a.revision, err = v.LastRevision()
 		return err
 	})
@@ -353,68 +353,69 @@ func (e *Engine) ChangeCounters(ctx context.Context) (a ChangeCounters, err erro
 // ExpireResult describes what one call of [Engine.Expire] did.
 type ExpireResult struct {
 	// Choice is nil if the pass could not read the history.
-	*Choice
+	*RetentionChoice
 	// Forgotten lists the forgotten revisions, and Freed counts what was deleted with them.
 	Forgotten []retain.Commit
-	Freed     Freed
+	Freed     FreedCounts
 	// LostPuts has the paths of deleted files that were put only once, and whose last version was forgotten.
 	LostPuts []string
-	// InUse is true if something was retained only because it is in use, so that a later pass may delete it.
-	InUse bool
-	// Blocked is true if a reader in another process keeps the space of forgotten content from being reused.
-	Blocked bool
+	// RetainedDataInUse is true if something was retained only because it is in use, so that a later pass may delete
+	// it.
+	RetainedDataInUse bool
+	// IsBlockedByReader is true if a reader in another process keeps the space of forgotten content from being reused.
+	IsBlockedByReader bool
 }
 
 // Expire runs a background forget by the stored rules, and then a quick compaction if anything was freed. It uses
 // only the options Zone, Grace, Patient and Unnamed. The result is valid even after an error.
 func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (x ExpireResult, err error) {
-	live := e.Catalog.IsLive() || e.Queue.HasUpstream()
-	o.Unnamed = o.Unnamed && !live // another machine's upload may not be linked to its file yet
-	o.Stored, o.unattended = true, true
+	live := e.Catalog.IsLiveReplica() || e.Queue.HasUpstream()
+	o.DeletesUnreferenced = o.DeletesUnreferenced && !live // another machine's upload may not be linked to its file yet
+	o.UsesStoredRules, o.isBackground = true, true
 	err = x.forget(ctx, e, o)
 	if e.isCompacted.Load() {
 		return x, err
 	}
 	// Compact even after a failure: on a full disk, that frees the space which the next forget needs.
-	report, failed := e.compact(ctx, compactOptions{quick: true, unattended: true}, nil)
+	report, failed := e.compact(ctx, compactOptions{skipsErase: true, isBackground: true}, nil)
 	e.isCompacted.Store(failed == nil && !report.Waiting)
-	x.InUse = x.InUse || report.Waiting
-	x.Blocked = report.Blocked
+	x.RetainedDataInUse = x.RetainedDataInUse || report.Waiting
+	x.IsBlockedByReader = report.Blocked
 	return x, errors.Join(err, failed)
 }
 
 // forget runs Engine.Forget and records the result in x. It first checks on a snapshot whether anything is due, so
 // that an idle pass blocks no write.
 func (x *ExpireResult) forget(ctx context.Context, e *Engine, o ForgetOptions) error {
-	if err := e.UpdateNeeds(ctx); err != nil {
+	if err := e.RefreshNeededRevisions(ctx); err != nil {
 		return err
 	}
 	e.awaitPushesAndBackups(ctx, &o)
 	var released []digest.Digest
-	err := e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
-		if x.Choice, err = e.choose(v, &o); err != nil {
+	err := e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
+		if x.RetentionChoice, err = e.chooseRetainedRevisions(v, &o); err != nil {
 			return err
 		}
-		released, err = e.releasedTemporaries(v)
+		released, err = e.releasedTemporaryPayloads(v)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	x.InUse = x.Held > 0
-	if !o.Unnamed && len(released) == 0 && x.keepsAll() {
+	x.RetainedDataInUse = x.Held > 0
+	if !o.DeletesUnreferenced && len(released) == 0 && x.keepsAll() {
 		return nil
 	}
 	report, err := e.Forget(ctx, o)
-	if report.Choice == nil {
+	if report.RetentionChoice == nil {
 		return err
 	}
-	x.Choice, x.Freed, x.LostPuts = report.Choice, report.Freed, report.LostPuts
-	x.InUse = x.Held > 0 || x.Freed.Spared > 0
+	x.RetentionChoice, x.Freed, x.LostPuts = report.RetentionChoice, report.FreedCounts, report.LostPuts
+	x.RetainedDataInUse = x.Held > 0 || x.Freed.Spared > 0
 	if errors.Is(err, catalog.ErrOutdated) { // the next pass continues the forget
-		x.InUse, err = true, nil
+		x.RetainedDataInUse, err = true, nil
 	}
-	return cmp.Or(err, e.Catalog.Read(context.WithoutCancel(ctx), catalog.Live, x.findForgotten))
+	return cmp.Or(err, e.Catalog.Read(context.WithoutCancel(ctx), catalog.LatestRevision, x.findForgotten))
 }
 
 // findForgotten sets x.Forgotten to the revisions that were really forgotten. It reads the tables, since a pass may

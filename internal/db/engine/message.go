@@ -23,59 +23,59 @@ type operation byte
 const (
 	// opStoreChunk adds the chunk Data, with its Digest, to Draft. The answer has the stored size in Number.
 	opStoreChunk operation = iota + 1
-	// opComplete assembles the chunks of Draft into the payload that Outline describes.
-	opComplete
-	// opAbandon abandons Draft. It gets no answer.
-	opAbandon
-	// opPin pins the revision Number until the call is canceled. Only guests of release 0.3 send it.
-	opPin
+	// opCompleteDraft assembles the chunks of Draft into the payload that Outline describes.
+	opCompleteDraft
+	// opAbandonDraft abandons Draft. It gets no answer.
+	opAbandonDraft
+	// opPinRevision pins the revision Number until the call is canceled. Only guests of release 0.3 send it.
+	opPinRevision
 	// opCompact compacts the file, with the options Quick and Unattended. The answers have Progress, and the last
 	// one has Compacted.
 	opCompact
-	// opTurn asks for a turn (the write lock), with Patience and Forgets. The holder answers with Turn. The guest
-	// then sends Write, which is nil if it has nothing to commit. The last answer has the revision in Number. A
+	// opRequestTurn asks for a turn (the write lock), with Patience and Forgets. The holder answers with Turn. The
+	// guest then sends Write, which is nil if it has nothing to commit. The last answer has the revision in Number. A
 	// holder that sets LendsTurns also understands Local, InTurn, NewTurn and Deadline, and its last answer has
 	// Deduplicated.
-	opTurn
+	opRequestTurn
 	// opHello greets the holder, with Shared, AsksForTurns and Awaited. The answer has Shared and the holder's
 	// capabilities, such as TakesEdits. Holders up to release 0.4 answer with a Failure.
 	opHello
-	// opApply commits Change, with Data and InTurn. The answer has Result. Only a holder that sets TakesEdits knows
-	// this operation and the following ones.
-	opApply
+	// opApplyChange commits Change, with Data and InTurn. The answer has Result. Only a holder that sets TakesEdits
+	// knows this operation and the following ones.
+	opApplyChange
 	// opReadChunk reads the chunk Digest of Draft. The answer has Data.
 	opReadChunk
-	// opStoreNeeds stores Needs, the revisions that must be retained, under Reason.
-	opStoreNeeds
-	// opKeepReserve makes the holder call Engine.KeepReserve. It gets no answer.
-	opKeepReserve
+	// opStoreNeededRevisions stores Needs, the revisions that must be retained, under Reason.
+	opStoreNeededRevisions
+	// opReserveDiskSpace makes the holder call Engine.ReserveDiskSpace. It gets no answer.
+	opReserveDiskSpace
 	// opForget commits the forget in Decision. The answer has Forgot. Only a holder that sets TakesDecisions knows
 	// it.
 	opForget
 	// opHeartbeat shows that a turn's owner is running, and has Idle. It is sent within an opResumeTurn call, or
-	// within an opTurn call that has NewTurn.
+	// within an opRequestTurn call that has NewTurn.
 	opHeartbeat
-	// opFetch reads the first chunk in Chunks. The answer has Data. Readers of a live database send opFetch and
-	// opExpect on a connection of their own.
-	opFetch
-	// opExpect is a hint that Chunks will be read soon. It gets no answer.
-	opExpect
+	// opFetchChunk reads the first chunk in Chunks. The answer has Data. Readers of a live database send opFetchChunk
+	// and opPrefetchChunks on a connection of their own.
+	opFetchChunk
+	// opPrefetchChunks is a hint that Chunks will be read soon. It gets no answer.
+	opPrefetchChunks
 	// opErase purges Path, with Author and Deadline. It gets two answers that have Erased: first the plan, with Op
 	// unset, and then the result.
 	opErase
 	// opResumeTurn continues the turn InTurn with a new holder, and has Process and Idle. It is answered when the
 	// turn has ended. Holders up to release 0.7 answer it with a Failure.
 	opResumeTurn
-	// opHurry makes the holder call Engine.Hurry. It gets no answer, except a Failure from holders up to release
-	// 0.7.
-	opHurry
+	// opYieldTurn makes the holder call Engine.RequestTurnYield. It gets no answer, except a Failure from holders up
+	// to release 0.7.
+	opYieldTurn
 	// opCatchUp makes the holder catch up with its bucket, and has Optional. The answer has the same Op. Readers of
 	// a live database send it on their own connection. It names a dummy chunk, so that a holder of release 0.7
-	// answers it as an opFetch.
+	// answers it as an opFetchChunk.
 	opCatchUp
-	// opFastCommits sets the fast commits option to On.
-	opFastCommits
-	// opOfferRecords makes the holder call OfferRecords on Draft. Holders up to release 0.7 answer it with a
+	// opSetFastCommits sets the fast commits option to On.
+	opSetFastCommits
+	// opOfferRecords makes the holder call ShareRecords on Draft. Holders up to release 0.7 answer it with a
 	// Failure.
 	opOfferRecords
 )
@@ -87,13 +87,13 @@ type message struct {
 	Draft      uint64
 	Digest     digest.Digest
 	Data       []byte
-	Outline    *payload.Outline
+	Outline    *payload.ChunkList
 	Chunks     []catalog.ChunkRef
 	Number     int64
 	Quick      bool
 	Optional   bool
 	On         bool
-	Unattended bool          // in any request: no caller waits for the result; see commit.Unattended
+	Unattended bool          // in any request: no caller waits for the result; see commit.WithBackgroundWrite
 	Patience   time.Duration // how long other writes wait for the turn; zero asks for an exclusive turn
 	// Forgets means that the guest may plan a forget in this turn, and so needs the holder to fill in Turn.
 	Forgets  bool
@@ -109,8 +109,8 @@ type message struct {
 	// Shared, from a holder, means that the holder expects a guest to take over when it exits. From a guest, it
 	// means that the guest is ready to take over.
 	Shared bool
-	// TakesEdits means that the holder understands opApply. Older holders commit only what a guest has planned in a
-	// turn.
+	// TakesEdits means that the holder understands opApplyChange. Older holders commit only what a guest has planned
+	// in a turn.
 	TakesEdits bool
 	// TakesDecisions means that the holder understands opForget.
 	TakesDecisions bool
@@ -125,23 +125,24 @@ type message struct {
 	Erases bool
 	// Cuts means that the holder understands catalog.ExtraRemovals.Cut, and Expired in an opErase.
 	Cuts bool
-	// KnowsFastCommits means that the holder understands opFastCommits.
+	// KnowsFastCommits means that the holder understands opSetFastCommits.
 	KnowsFastCommits bool
-	// Awaited lists the payloads that the guest has published and may yet link to a file; see uploadTracker.recent.
+	// Awaited lists the payloads that the guest has published and may yet link to a file; see
+	// uploadTracker.recentGeneration.
 	Awaited map[digest.Digest]int64
 	Reason  string
-	Needs   []Need
+	Needs   []NeededRevision
 
 	Change *guestChange
 	Result *commit.Result
 
-	Decision *decision
+	Decision *forgetDecision
 	// Forgot is the result of executing Decision.
 	Forgot decisionResult
 
 	Path, Author string
 	Expired      bool
-	Erased       Erased
+	Erased       EraseResult
 
 	Turn      *neededByHolder
 	Write     *guestWrite
@@ -151,8 +152,8 @@ type message struct {
 	// published.
 	Deduplicated []bool
 
-	Late    bool // the turn ended before the guest's write arrived; see commit.ErrLate
-	Failure *failure
+	Late    bool // the turn ended before the guest's write arrived; see commit.ErrTurnEnded
+	Failure *wireError
 }
 
 // neededByHolder lists the revisions and payloads that the holder's clients are using. The holder sends it with a
@@ -202,12 +203,12 @@ type guestForget struct {
 	Unnamed bool
 	Detach  bool
 
-	cutsVersions bool // see forgetJob.cutsVersions; not sent
+	deletesSingleVersions bool // see forgetJob.deletesSingleVersions; not sent
 }
 
-// failure is the form in which the holder sends an error: a status.Error with its cause as text. If a guest's edits
+// wireError is the form in which the holder sends an error: a status.Error with its cause as text. If a guest's edits
 // were refused, it also has the refusal.
-type failure struct {
+type wireError struct {
 	Status               status.Status
 	Code, Message, Cause string
 

@@ -67,8 +67,8 @@ func addWireFields(fields map[string]bool, path string, of reflect.Type, outer [
 
 func TestOperationsKeepTheirNumbers(t *testing.T) {
 	for i, op := range []operation{
-		opStoreChunk, opComplete, opAbandon, opPin, opCompact, opTurn, opHello, opApply, opReadChunk, opStoreNeeds, opKeepReserve,
-		opForget, opHeartbeat, opFetch, opExpect, opErase, opResumeTurn, opHurry, opCatchUp, opFastCommits, opOfferRecords,
+		opStoreChunk, opCompleteDraft, opAbandonDraft, opPinRevision, opCompact, opRequestTurn, opHello, opApplyChange, opReadChunk, opStoreNeededRevisions, opReserveDiskSpace,
+		opForget, opHeartbeat, opFetchChunk, opPrefetchChunks, opErase, opResumeTurn, opYieldTurn, opCatchUp, opSetFastCommits, opOfferRecords,
 	} {
 		if int(op) != i+1 {
 			t.Errorf("operation %d of earlier releases has the number %d", i+1, op)

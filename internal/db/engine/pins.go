@@ -23,15 +23,15 @@ import (
 
 // The values of retain.Pin.Reason, which explain why a revision is retained.
 const (
-	reasonRead   = "being read"
-	reasonShared = "shared with a replica"
+	pinReasonReader  = "being read"
+	pinReasonReplica = "shared with a replica"
 )
 
-// A reader waits for a forget in progress for at most forgetPolls times forgetPoll, since the forgetting process
-// may be suspended.
+// A reader waits for a forget in progress for at most maxForgetPolls times forgetPollInterval, since the forgetting
+// process may be suspended.
 const (
-	forgetPoll  = 10 * time.Millisecond
-	forgetPolls = 3000
+	forgetPollInterval = 10 * time.Millisecond
+	maxForgetPolls     = 3000
 )
 
 // Pin keeps a revision from being forgotten, by any process, until unpin is called. A forget that is already in
@@ -58,7 +58,7 @@ func (e *Engine) PinAndVerify(ctx context.Context, revision int64) (unpin func()
 // PinHistory keeps all revisions, including future ones, from being forgotten until unpin is called. It waits for
 // any forget in progress.
 func (e *Engine) PinHistory(ctx context.Context) (unpin func(), err error) {
-	unpin = e.Container.Pin(container.PinHistory, container.LastPin)
+	unpin = e.Container.Pin(container.PinHistory, container.MaxPinNumber)
 	if err := e.awaitForgets(ctx, 0); err != nil {
 		unpin()
 		return nil, err
@@ -82,10 +82,10 @@ func (e *Engine) pinAllAndRead(ctx context.Context, read func(*catalog.View) err
 			payloads()
 		}
 	}
-	unpin = pin(container.LastPin, container.LastPin) // pin everything until the last revision and payload are known
+	unpin = pin(container.MaxPinNumber, container.MaxPinNumber) // pin everything until the last revision and payload are known
 	err = e.awaitForgets(ctx, 0)
 	if err == nil {
-		err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
+		err = e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 			at, err := v.Position()
 			if err != nil {
 				return err
@@ -106,9 +106,9 @@ func (e *Engine) pinAllAndRead(ctx context.Context, read func(*catalog.View) err
 // awaitPushesAndBackups waits a limited time until no push or backup holds a pin from PinAll, if o.Patient is set. Otherwise
 // pushes in quick succession would keep every background pass from forgetting anything.
 func (e *Engine) awaitPushesAndBackups(ctx context.Context, o *ForgetOptions) {
-	for polls := 0; o.Patient && polls < forgetPolls; polls++ {
+	for polls := 0; o.WaitsForPushesAndBackups && polls < maxForgetPolls; polls++ {
 		copies, _ := e.Container.Pins(container.PinHistory) // on an error, the forget's decision reports it
-		if copies == nil || clock.Sleep(ctx, forgetPoll) != nil {
+		if copies == nil || clock.Sleep(ctx, forgetPollInterval) != nil {
 			return
 		}
 	}
@@ -119,11 +119,11 @@ func (e *Engine) awaitPushesAndBackups(ctx context.Context, o *ForgetOptions) {
 // forgetPinStride, distinguishes successive commits.
 const forgetPinStride = 256
 
-// forgetAnnouncer returns two functions that take and release a forget's pin. Between announce and end, new readers
+// forgetPinFuncs returns two functions that take and release a forget's pin. Between announce and end, new readers
 // of revisions before keepsFrom wait; if keepsFrom is zero, all new readers wait. A forget calls announce in its
 // plan, just before it reads the readers' pins. So no reader waits for a forget that is still queued.
-func (e *Engine) forgetAnnouncer(keepsFrom int64) (announce, end func()) {
-	if keepsFrom >= container.LastPin/forgetPinStride {
+func (e *Engine) forgetPinFuncs(keepsFrom int64) (announce, end func()) {
+	if keepsFrom >= container.MaxPinNumber/forgetPinStride {
 		keepsFrom = 0
 	}
 	unpin := func() {}
@@ -140,8 +140,8 @@ func (e *Engine) awaitForgets(ctx context.Context, revision int64) error {
 	awaited = slices.DeleteFunc(awaited, func(pin container.PinRange) bool {
 		return pin.First >= forgetPinStride && pin.Last/forgetPinStride <= revision
 	})
-	for polls := 0; len(awaited) > 0 && polls < forgetPolls; polls++ {
-		if err := clock.Sleep(ctx, forgetPoll); err != nil {
+	for polls := 0; len(awaited) > 0 && polls < maxForgetPolls; polls++ {
+		if err := clock.Sleep(ctx, forgetPollInterval); err != nil {
 			return err
 		}
 		now, _ := e.Container.Pins(container.PinForget)
@@ -161,7 +161,7 @@ func (e *Engine) awaitForgets(ctx context.Context, revision int64) error {
 // collectPins returns every reason to retain revisions: stored needs, tags, the revisions shared with remotes that
 // are not in detached, and the pins of readers in any process.
 func (e *Engine) collectPins(v *catalog.View, now time.Time, detached *detachedRemotes) ([]retain.Pin, error) {
-	pins, err := storedNeeds(v, now)
+	pins, err := loadNeededRevisionPins(v, now)
 	if err != nil {
 		return nil, err
 	}
@@ -176,19 +176,19 @@ func (e *Engine) collectPins(v *catalog.View, now time.Time, detached *detachedR
 	if err != nil {
 		return nil, err
 	}
-	if e.Catalog.IsLive() { // a live database never has local commits to replay onto a remote
+	if e.Catalog.IsLiveReplica() { // a live database never has local commits to replay onto a remote
 		bookmarks = nil
 	}
 	for _, b := range bookmarks {
 		if !detached.includes(b) {
-			pins = append(pins, retain.Pin{First: b.Revision, Last: b.Revision, Reason: reasonShared})
+			pins = append(pins, retain.Pin{First: b.Revision, Last: b.Revision, Reason: pinReasonReplica})
 		}
 	}
-	read, err := e.readPins(container.PinRevision)
+	read, err := e.listPins(container.PinRevision)
 	if err != nil {
 		return nil, err
 	}
-	copied, err := e.readPins(container.PinHistory)
+	copied, err := e.listPins(container.PinHistory)
 	if err != nil {
 		return nil, err
 	}
@@ -202,12 +202,12 @@ func (e *Engine) collectPins(v *catalog.View, now time.Time, detached *detachedR
 }
 
 func readerPin(first, last int64) retain.Pin {
-	return retain.Pin{First: first, Last: last, Reason: reasonRead, Brief: true}
+	return retain.Pin{First: first, Last: last, Reason: pinReasonReader, Brief: true}
 }
 
-// readPins returns the pins of one kind that any process holds. A read-only engine can make only dry runs, so it
+// listPins returns the pins of one kind that any process holds. A read-only engine can make only dry runs, so it
 // ignores the error of a medium without locks.
-func (e *Engine) readPins(kind container.PinKind) ([]container.PinRange, error) {
+func (e *Engine) listPins(kind container.PinKind) ([]container.PinRange, error) {
 	pins, err := e.Container.Pins(kind)
 	if e.Queue == nil {
 		return pins, nil
@@ -218,45 +218,46 @@ func (e *Engine) readPins(kind container.PinKind) ([]container.PinRange, error) 
 // lastPinnedPayload returns the highest payload row id that a backup or push has pinned for copying, and whether
 // there is such a pin.
 func (e *Engine) lastPinnedPayload() (row int64, pinned bool, err error) {
-	pins, err := e.readPins(container.PinPayloads)
+	pins, err := e.listPins(container.PinPayloads)
 	for _, r := range pins {
 		row = max(row, r.Last)
 	}
 	return row, pins != nil, err
 }
 
-// settingNeeds is the name prefix of the settings that store needs. The rest of a setting's name is the needs'
-// reason.
-const settingNeeds = "needs/"
+// neededRevisionsKeyPrefix is the name prefix of the settings that store needs. The rest of a setting's name is the
+// needs' reason.
+const neededRevisionsKeyPrefix = "needs/"
 
-// Need asks that a revision be retained until a given time, because something outside the database refers to the
-// revision.
-type Need struct {
+// NeededRevision asks that a revision be retained until a given time, because something outside the database refers to
+// the revision.
+type NeededRevision struct {
 	Revision int64     `json:"revision"`
 	Until    time.Time `json:"until"`
 }
 
-// needRegistry has the sources of needs that this process has registered with AddNeeds.
-type needRegistry struct {
+// neededRevisionRegistry has the sources of needs that this process has registered with RegisterNeededRevisions.
+type neededRevisionRegistry struct {
 	mu      sync.Mutex // held while the sources are queried and their needs are stored
-	sources map[*needSource]bool
+	sources map[*neededRevisionSource]bool
 }
 
-// needSource is a function that lists the revisions to retain for one reason.
-type needSource struct {
+// neededRevisionSource is a function that lists the revisions to retain for one reason.
+type neededRevisionSource struct {
 	reason string
-	list   func() []Need
+	list   func() []NeededRevision
 	unpins []func() // release the source's pins, which only an engine that does not hold the file takes
 }
 
-// AddNeeds registers ask, which lists revisions that must be retained. UpdateNeeds, and so every forget, calls ask
-// until remove is called. The last list stays stored in the database, for the forgets of later processes.
-func (e *Engine) AddNeeds(reason string, ask func() []Need) (remove func()) {
-	n, source := e.needs, &needSource{reason: reason, list: ask}
+// RegisterNeededRevisions registers ask, which lists revisions that must be retained. RefreshNeededRevisions, and so
+// every forget, calls ask until remove is called. The last list stays stored in the database, for the forgets of later
+// processes.
+func (e *Engine) RegisterNeededRevisions(reason string, ask func() []NeededRevision) (remove func()) {
+	n, source := e.neededRevisions, &neededRevisionSource{reason: reason, list: ask}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.sources == nil {
-		n.sources = make(map[*needSource]bool)
+		n.sources = make(map[*neededRevisionSource]bool)
 	}
 	n.sources[source] = true
 	return func() {
@@ -267,10 +268,11 @@ func (e *Engine) AddNeeds(reason string, ask func() []Need) (remove func()) {
 	}
 }
 
-// UpdateNeeds queries the sources of needs, and stores the lists that have changed. An engine that does not hold
-// the file also pins the listed revisions, since it may be read-only, or its holder's release may not store needs.
-func (e *Engine) UpdateNeeds(ctx context.Context) error {
-	n := e.needs
+// RefreshNeededRevisions queries the sources of needs, and stores the lists that have changed. An engine that does not
+// hold the file also pins the listed revisions, since it may be read-only, or its holder's release may not store
+// needs.
+func (e *Engine) RefreshNeededRevisions(ctx context.Context) error {
+	n := e.neededRevisions
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for source := range n.sources {
@@ -283,8 +285,8 @@ func (e *Engine) UpdateNeeds(ctx context.Context) error {
 		if e.Queue == nil {
 			continue
 		}
-		err := e.storeNeeds(ctx, source.reason, list)
-		if err != nil && !errors.Is(err, errOldHolder) {
+		err := e.storeNeededRevisions(ctx, source.reason, list)
+		if err != nil && !errors.Is(err, errUnsupportedByHolder) {
 			return err
 		}
 	}
@@ -292,7 +294,7 @@ func (e *Engine) UpdateNeeds(ctx context.Context) error {
 }
 
 // replacePins pins the revisions in list, and then releases the source's previous pins.
-func (s *needSource) replacePins(e *Engine, list []Need) {
+func (s *neededRevisionSource) replacePins(e *Engine, list []NeededRevision) {
 	old := s.unpins
 	s.unpins = nil
 	for _, need := range list {
@@ -303,8 +305,8 @@ func (s *needSource) replacePins(e *Engine, list []Need) {
 	}
 }
 
-func (e *Engine) storeNeeds(ctx context.Context, reason string, list []Need) error {
-	name, value := settingNeeds+reason, ""
+func (e *Engine) storeNeededRevisions(ctx context.Context, reason string, list []NeededRevision) error {
+	name, value := neededRevisionsKeyPrefix+reason, ""
 	if len(list) > 0 {
 		text, err := json.Marshal(list)
 		if err != nil {
@@ -313,7 +315,7 @@ func (e *Engine) storeNeeds(ctx context.Context, reason string, list []Need) err
 		value = string(text)
 	}
 	var old string
-	err := e.Catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err := e.Catalog.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 		old, err = v.Setting(name)
 		return err
 	})
@@ -321,7 +323,7 @@ func (e *Engine) storeNeeds(ctx context.Context, reason string, list []Need) err
 		return err
 	}
 	if e.guest != nil {
-		_, err = e.guest.link.ask(ctx, &message{Op: opStoreNeeds, Reason: reason, Needs: list})
+		_, err = e.guest.link.ask(ctx, &message{Op: opStoreNeededRevisions, Reason: reason, Needs: list})
 		return err
 	}
 	_, err = e.Queue.Commit(ctx, commit.Write{Local: true, Plan: func(p *commit.Plan) error {
@@ -333,12 +335,12 @@ func (e *Engine) storeNeeds(ctx context.Context, reason string, list []Need) err
 	return err
 }
 
-// storedNeeds returns the stored needs that have not expired, as pins.
-func storedNeeds(v *catalog.View, now time.Time) (pins []retain.Pin, err error) {
-	err = v.Settings(settingNeeds, func(reason, value string) error {
-		var list []Need
+// loadNeededRevisionPins returns the stored needs that have not expired, as pins.
+func loadNeededRevisionPins(v *catalog.View, now time.Time) (pins []retain.Pin, err error) {
+	err = v.Settings(neededRevisionsKeyPrefix, func(reason, value string) error {
+		var list []NeededRevision
 		if err := json.Unmarshal([]byte(value), &list); err != nil {
-			return fmt.Errorf("%w: setting %q: %w", catalog.ErrCorrupt, settingNeeds+reason, err)
+			return fmt.Errorf("%w: setting %q: %w", catalog.ErrCorrupt, neededRevisionsKeyPrefix+reason, err)
 		}
 		for _, need := range list {
 			if now.Before(need.Until) {
@@ -351,11 +353,11 @@ func storedNeeds(v *catalog.View, now time.Time) (pins []retain.Pin, err error) 
 }
 
 // A payload that was published without a file is protected while it awaits a name, that is, a file that references
-// it. The protection lasts for at least namingTimeout, or until maxRecentUploads further payloads have been
+// it. The protection lasts for at least pendingUploadTimeout, or until maxRecentUploads further payloads have been
 // published.
 const (
-	namingTimeout    = 30 * time.Minute
-	maxRecentUploads = 1 << 16
+	pendingUploadTimeout = 30 * time.Minute
+	maxRecentUploads     = 1 << 16
 )
 
 // uploadTracker tracks the payloads that were recently published and that no file references yet, so that a forget
@@ -363,12 +365,12 @@ const (
 type uploadTracker struct {
 	mu             sync.Mutex
 	scratchChanges int64 // incremented whenever a temporary payload may have lost its Scratch
-	// protectors counts the active calls of Engine.ProtectUploads. recent and older are two generations of the payloads that
-	// await a name, each with the first revision that could name it. They are filled while protectors is positive,
-	// and always in a guest or a live database.
-	protectors    int
-	recent, older map[digest.Digest]int64
-	recentSince   time.Time
+	// protectCount counts the active calls of Engine.ProtectUploads. recent and older are two generations of the
+	// payloads that await a name, each with the first revision that could name it. They are filled while protectors is
+	// positive, and always in a guest or a live database.
+	protectCount                      int
+	recentGeneration, olderGeneration map[digest.Digest]int64
+	lastRotation                      time.Time
 }
 
 // ProtectUploads declares that the engine has clients that upload content and name it later. Until end is called, forgets
@@ -377,12 +379,12 @@ func (e *Engine) ProtectUploads() (end func()) {
 	u := e.uploads
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.protectors++
+	u.protectCount++
 	return func() {
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		if u.protectors--; u.protectors == 0 {
-			u.recent, u.older = nil, nil
+		if u.protectCount--; u.protectCount == 0 {
+			u.recentGeneration, u.olderGeneration = nil, nil
 		}
 	}
 }
@@ -390,49 +392,49 @@ func (e *Engine) ProtectUploads() (end func()) {
 // rotate starts a new generation if the recent one is too old or too large, and drops the older generation. u.mu is
 // held.
 func (u *uploadTracker) rotate(now time.Time) {
-	if u.recent == nil || len(u.recent) >= maxRecentUploads || now.Sub(u.recentSince) > namingTimeout {
-		u.older, u.recent, u.recentSince = u.recent, make(map[digest.Digest]int64), now
+	if u.recentGeneration == nil || len(u.recentGeneration) >= maxRecentUploads || now.Sub(u.lastRotation) > pendingUploadTimeout {
+		u.olderGeneration, u.recentGeneration, u.lastRotation = u.recentGeneration, make(map[digest.Digest]int64), now
 	}
 }
 
-// awaitingName returns the tracked payloads, each with the first revision that could name it. Some may have been
+// pendingUploads returns the tracked payloads, each with the first revision that could name it. Some may have been
 // named since.
-func (u *uploadTracker) awaitingName(now time.Time) map[digest.Digest]int64 {
+func (u *uploadTracker) pendingUploads(now time.Time) map[digest.Digest]int64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.rotate(now)
 	since := make(map[digest.Digest]int64)
-	maps.Copy(since, u.older)
-	maps.Copy(since, u.recent)
+	maps.Copy(since, u.olderGeneration)
+	maps.Copy(since, u.recentGeneration)
 	return since
 }
 
-// addAwaitingName tracks further payloads, each with the first revision that could name it.
-func (u *uploadTracker) addAwaitingName(since map[digest.Digest]int64, now time.Time) {
+// addPendingUploads tracks further payloads, each with the first revision that could name it.
+func (u *uploadTracker) addPendingUploads(since map[digest.Digest]int64, now time.Time) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.rotate(now)
-	maps.Copy(u.recent, since)
+	maps.Copy(u.recentGeneration, since)
 }
 
 // Scratch protects temporary payloads from the forgets of every process, until Release. It records the payloads in
 // the database under a lease. Its methods may be called concurrently.
 type Scratch struct {
-	uploads *uploadTracker
-	lease   int64
-	end     func()
+	uploads  *uploadTracker
+	lease    int64
+	endLease func()
 }
 
 type scratchKey struct{}
 
-// scratchHeldPrefix begins the key under which a Scratch records a payload in its lease. The payload's digest
+// scratchPayloadKeyPrefix begins the key under which a Scratch records a payload in its lease. The payload's digest
 // follows, in hexadecimal.
-const scratchHeldPrefix = "held/"
+const scratchPayloadKeyPrefix = "held/"
 
 // NewScratch returns a Scratch that protects no payloads yet.
 func (e *Engine) NewScratch() *Scratch {
 	s := &Scratch{uploads: e.uploads}
-	s.lease, s.end = e.newLease()
+	s.lease, s.endLease = e.newLease()
 	return s
 }
 
@@ -443,14 +445,14 @@ func (s *Scratch) Context(ctx context.Context) context.Context {
 
 // Release ends the protection, so that a forget may delete the Scratch's payloads. It may be called again.
 func (s *Scratch) Release() {
-	s.end()
+	s.endLease()
 	s.uploads.mu.Lock()
 	defer s.uploads.mu.Unlock()
 	s.uploads.scratchChanges++
 }
 
-// scratchOf returns the lease of the Scratch in ctx, or zero if ctx has no Scratch of this database.
-func (e *Engine) scratchOf(ctx context.Context) int64 {
+// scratchLeaseOf returns the lease of the Scratch in ctx, or zero if ctx has no Scratch of this database.
+func (e *Engine) scratchLeaseOf(ctx context.Context) int64 {
 	s, ok := ctx.Value(scratchKey{}).(*Scratch)
 	if !ok || s.uploads != e.uploads {
 		return 0
@@ -458,26 +460,26 @@ func (e *Engine) scratchOf(ctx context.Context) int64 {
 	return s.lease
 }
 
-// trackUnnamedPayload records why payload d, which is about to be published without a file, must be retained.
+// trackUnreferencedPayload records why payload d, which is about to be published without a file, must be retained.
 // scratch is the lease of the Scratch that holds the payload, or zero. A payload is flagged as temporary only if it
 // has never been published outside a Scratch.
-func (e *Engine) trackUnnamedPayload(p *commit.Plan, d digest.Digest, scratch int64) error {
+func (e *Engine) trackUnreferencedPayload(p *commit.Plan, d digest.Digest, scratch int64) error {
 	u := e.uploads
 	u.mu.Lock()
 	if scratch != 0 {
 		u.scratchChanges++ // the Scratch may already have been released
-		// DepartForRemoteForget needs the record if there is an upstream.
-	} else if u.protectors > 0 || e.guest != nil || e.Queue.HasUpstream() {
+		// RetainDuringRemoteForget needs the record if there is an upstream.
+	} else if u.protectCount > 0 || e.guest != nil || e.Queue.HasUpstream() {
 		u.rotate(e.options.Now())
-		u.recent[d] = p.Next()
+		u.recentGeneration[d] = p.NextID()
 	}
 	u.mu.Unlock()
 	if e.guest != nil {
-		e.guest.write.Scratch = scratch
+		e.guest.plannedWrite.Scratch = scratch
 		return nil
 	}
 	if scratch != 0 {
-		if err := p.Tx().SetLeased(scratch, scratchHeldPrefix+d.String(), "1"); err != nil {
+		if err := p.Tx().SetLeasedSetting(scratch, scratchPayloadKeyPrefix+d.String(), "1"); err != nil {
 			return err
 		}
 		if _, found, err := p.Tx().Payload(d); err != nil || found {
@@ -493,7 +495,7 @@ func (e *Engine) scratchPayloads(v *catalog.View) (map[digest.Digest]bool, error
 	leases, err := e.activeLeases()
 	for i := 0; i < len(leases) && err == nil; i++ {
 		var keys []string
-		keys, err = v.LeasedKeys(leases[i], scratchHeldPrefix)
+		keys, err = v.LeasedKeys(leases[i], scratchPayloadKeyPrefix)
 		for _, key := range keys {
 			d, _ := digest.Parse(key) // the row's checksum guarantees a valid digest
 			held[d] = true
@@ -510,9 +512,9 @@ func (e *Engine) pendingPayloads(v *catalog.View, among map[digest.Digest]bool) 
 	if err != nil {
 		return nil, nil, err
 	}
-	since := u.awaitingName(e.options.Now())
+	since := u.pendingUploads(e.options.Now())
 	u.mu.Lock()
-	if u.protectors == 0 {
+	if u.protectCount == 0 {
 		since = nil
 	}
 	u.mu.Unlock()
@@ -538,7 +540,7 @@ func (e *Engine) pendingPayloads(v *catalog.View, among map[digest.Digest]bool) 
 		case err != nil:
 			return nil, nil, err
 		case named:
-			u.markNamed(d, revision)
+			u.markReferenced(d, revision)
 		case found:
 			waiting[p.ID] = d
 		}
@@ -546,19 +548,19 @@ func (e *Engine) pendingPayloads(v *catalog.View, among map[digest.Digest]bool) 
 	return held, waiting, nil
 }
 
-// markNamed stops tracking a payload that a file now references, unless the payload was published again after
+// markReferenced stops tracking a payload that a file now references, unless the payload was published again after
 // revision since.
-func (u *uploadTracker) markNamed(d digest.Digest, since int64) {
+func (u *uploadTracker) markReferenced(d digest.Digest, since int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if delete(u.older, d); u.recent[d] == since {
-		delete(u.recent, d)
+	if delete(u.olderGeneration, d); u.recentGeneration[d] == since {
+		delete(u.recentGeneration, d)
 	}
 }
 
-// releasedTemporaries returns the temporary payloads that no Scratch holds.
-func (e *Engine) releasedTemporaries(v *catalog.View) ([]digest.Digest, error) {
-	all, err := v.Temporaries()
+// releasedTemporaryPayloads returns the temporary payloads that no Scratch holds.
+func (e *Engine) releasedTemporaryPayloads(v *catalog.View) ([]digest.Digest, error) {
+	all, err := v.TemporaryPayloads()
 	held, failed := e.scratchPayloads(v)
 	return slices.DeleteFunc(all, func(d digest.Digest) bool { return held[d] }), cmp.Or(err, failed)
 }

@@ -21,25 +21,25 @@ import (
 
 // RepairOptions are the options of [Repair].
 type RepairOptions struct {
-	Credentials *seal.Credentials // needed if the file is encrypted
-	Logger      *slog.Logger
-	Progress    func(SalvageProgress) // may be nil
-	Copies      salvage.OpenFunc      // may be nil
-	Hook        container.Hook        // for tests
+	Credentials    *seal.Credentials // needed if the file is encrypted
+	Logger         *slog.Logger
+	Progress       func(SalvageProgress) // may be nil
+	OpenIntactCopy salvage.OpenFunc      // may be nil
+	Hook           container.Hook        // for tests
 }
 
-// Repaired describes what a repair found and saved. Aside is the new path of the damaged file.
-type Repaired struct {
+// RepairResult describes what a repair found and saved. Aside is the new path of the damaged file.
+type RepairResult struct {
 	Found       *salvage.Found
 	Plan        *salvage.Plan
 	DamagedPath string
-	// StillRead is true if other processes still have the damaged file open.
-	StillRead bool
+	// IsOpenElsewhere is true if other processes still have the damaged file open.
+	IsOpenElsewhere bool
 }
 
 // Repair replaces a damaged database file with a new file that has all of its verifiable data. The damaged file is
 // kept, with ".damaged" appended to its name. Writers are locked out from the first read to the end.
-func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error) {
+func Repair(ctx context.Context, path string, o RepairOptions) (*RepairResult, error) {
 	damaged, err := container.OpenDamagedFile(path, o.Credentials)
 	if err != nil {
 		return nil, &OpenError{path, err}
@@ -50,28 +50,28 @@ func Repair(ctx context.Context, path string, o RepairOptions) (*Repaired, error
 	}
 	damagedPath := damaged.Path() + ".damaged"
 	if err := damaged.CheckBackupPath(damagedPath); err != nil {
-		return nil, explainDamagedPathTaken(err)
+		return nil, explainDamagedFileExists(err)
 	}
-	b, err := planRebuild(ctx, path, damaged, o.Copies, o.Progress)
+	b, err := planRebuild(ctx, path, damaged, o.OpenIntactCopy, o.Progress)
 	if err != nil {
 		return nil, err
 	}
 	for _, c := range b.found.Chunks {
-		if !c.Local() {
-			return nil, ErrPartial
+		if !c.IsLocal() {
+			return nil, ErrPartialReplica
 		}
 	}
-	err = writeTempFile(damaged.Path()+".repaired", container.Options{Logger: o.Logger, Seal: damaged.Sealing(), Hook: o.Hook},
+	err = writeTempFile(damaged.Path()+".repaired", container.Options{Logger: o.Logger, Encryption: damaged.Sealing(), Hook: o.Hook},
 		func(target *File) error { return b.fill(ctx, target) },
 		func(c *container.Container) error {
-			return explainDamagedPathTaken(c.CloseAndReplace(damaged, damagedPath))
+			return explainDamagedFileExists(c.CloseAndReplace(damaged, damagedPath))
 		})
-	return &Repaired{b.found, b.plan, damagedPath, damaged.HasReaders()}, err
+	return &RepairResult{b.found, b.plan, damagedPath, damaged.HasReaders()}, err
 }
 
-// explainDamagedPathTaken turns the error that a file already has the ".damaged" path into an ExistsError with
+// explainDamagedFileExists turns the error that a file already has the ".damaged" path into an ExistsError with
 // advice. Other errors are returned unchanged.
-func explainDamagedPathTaken(err error) error {
+func explainDamagedFileExists(err error) error {
 	if taken, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrExist) {
 		return &ExistsError{taken.Path + " already exists, and that name is needed for the damaged database: move it away"}
 	}
@@ -116,7 +116,7 @@ func Salvage(ctx context.Context, from, to string, o SalvageOptions) (*salvage.F
 
 // planRebuild reads a damaged database file, and plans the content of its replacement.
 func planRebuild(ctx context.Context, path string, damaged *container.DamagedFile, copies salvage.OpenFunc, progress func(SalvageProgress)) (b *rebuild, err error) {
-	b = &rebuild{report: progress}
+	b = &rebuild{onProgress: progress}
 	b.found, err = salvage.Read(ctx, damaged, func(done, total int64) {
 		b.progress.Read, b.progress.Size = done, total
 		b.reportProgress()
@@ -128,14 +128,14 @@ func planRebuild(ctx context.Context, path string, damaged *container.DamagedFil
 		return nil, err
 	}
 	if f := b.found; len(f.Log)+len(f.Nodes)+len(f.Payloads)+len(f.Stored) == 0 && f.Doubt != nil {
-		return nil, fmt.Errorf("%s: %w", path, ErrNothingLeft)
+		return nil, fmt.Errorf("%s: %w", path, ErrNothingToSalvage)
 	}
 	b.oldContent = salvage.NewContent(b.found, heap.New(damaged), copies)
 	if b.plan, err = salvage.NewPlan(ctx, b.found, b.oldContent); err != nil {
 		return nil, err
 	}
 	if b.plan.Rows.Kept {
-		b.pushes = damaged.Pushes()
+		b.pushRemotes = damaged.PushedRemotes()
 	}
 	for _, p := range b.plan.Payloads {
 		b.progress.Total += p.Size
@@ -145,9 +145,9 @@ func planRebuild(ctx context.Context, path string, damaged *container.DamagedFil
 
 // A rebuild writes the new file in commits of at most these sizes.
 const (
-	rebuildPayloads     = 1024
-	rebuildBytes        = 64 << 20
-	rebuildTransactions = 256
+	maxRebuildBatchPayloads     = 1024
+	maxRebuildBatchBytes        = 64 << 20
+	maxRebuildBatchTransactions = 256
 )
 
 // rebuild writes the data that a salvage plan selects to a new database file.
@@ -155,26 +155,26 @@ type rebuild struct {
 	found      *salvage.Found
 	plan       *salvage.Plan
 	oldContent *salvage.Content
-	// pushes lists the remotes that the damaged file was pushed to. It is set only if the new file keeps the old
+	// pushRemotes lists the remotes that the damaged file was pushed to. It is set only if the new file keeps the old
 	// row ids, and so can continue to push there.
-	pushes []string
+	pushRemotes []string
 
-	copied map[digest.Digest]bool // the chunks that are already in the new file
-	buffer []byte
+	copiedChunks map[digest.Digest]bool // the chunks that are already in the new file
+	buffer       []byte
 
-	progress SalvageProgress
-	report   func(SalvageProgress) // may be nil
+	progress   SalvageProgress
+	onProgress func(SalvageProgress) // may be nil
 }
 
 func (b *rebuild) reportProgress() {
-	if b.report != nil {
-		b.report(b.progress)
+	if b.onProgress != nil {
+		b.onProgress(b.progress)
 	}
 }
 
 // fill creates the tables of the new file target, and writes the planned data to it.
 func (b *rebuild) fill(ctx context.Context, target *File) error {
-	if err := target.Container.SetPushes(b.pushes); err != nil {
+	if err := target.Container.SetPushedRemotes(b.pushRemotes); err != nil {
 		return err
 	}
 	c, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: container.Pragmas(), OnCreate: setCompression(defaultCompression)})
@@ -191,10 +191,10 @@ func (b *rebuild) fill(ctx context.Context, target *File) error {
 }
 
 func (b *rebuild) write(ctx context.Context, target *File, to *catalog.Catalog) error {
-	b.copied = make(map[digest.Digest]bool)
+	b.copiedChunks = make(map[digest.Digest]bool)
 	for rest := b.plan.Payloads; len(rest) > 0; {
 		n, bytes := 0, int64(0)
-		for n < len(rest) && n < rebuildPayloads && bytes < rebuildBytes {
+		for n < len(rest) && n < maxRebuildBatchPayloads && bytes < maxRebuildBatchBytes {
 			bytes += rest[n].Size
 			n++
 		}
@@ -208,7 +208,7 @@ func (b *rebuild) write(ctx context.Context, target *File, to *catalog.Catalog) 
 	if err := to.Write(ctx, func(tx *catalog.Tx) error { return tx.AllowEqualNames(true) }); err != nil {
 		return err
 	}
-	for batch := range slices.Chunk(b.plan.Transactions, rebuildTransactions) {
+	for batch := range slices.Chunk(b.plan.Transactions, maxRebuildBatchTransactions) {
 		err := to.Write(ctx, func(tx *catalog.Tx) error {
 			for _, t := range batch {
 				if err := tx.Apply(t); err != nil {
@@ -235,14 +235,14 @@ func (b *rebuild) copyPayloads(ctx context.Context, target *File, to *catalog.Ca
 	var fresh []catalog.Chunk
 	for _, p := range list {
 		for _, d := range p.Chunks {
-			if b.copied[d] {
+			if b.copiedChunks[d] {
 				continue
 			}
 			c, err := b.copyChunk(ctx, target, d)
 			if err != nil {
 				return err
 			}
-			b.copied[d] = true
+			b.copiedChunks[d] = true
 			fresh = append(fresh, c)
 		}
 	}
@@ -257,7 +257,7 @@ func (b *rebuild) copyPayloads(ctx context.Context, target *File, to *catalog.Ca
 		}
 		manifests[i] = catalog.Manifest{Row: b.plan.Rows.Payloads[p.Digest], Digest: p.Digest, Size: p.Size, Entries: entries}
 	}
-	return to.Write(ctx, func(tx *catalog.Tx) error { return tx.Replay(fresh, manifests) })
+	return to.Write(ctx, func(tx *catalog.Tx) error { return tx.InsertReplicatedContent(fresh, manifests) })
 }
 
 // copyChunk verifies a chunk once more, appends it to the new file, and returns its new row.
@@ -274,5 +274,5 @@ func (b *rebuild) copyChunk(ctx context.Context, target *File, d digest.Digest) 
 		return c, err
 	}
 	at, err := target.Heap.Append(d, data)
-	return catalog.Chunk{ID: b.plan.Rows.Chunks[d], Digest: d, Offset: at.Offset, Size: at.Size, Stored: at.Stored}, err
+	return catalog.Chunk{ID: b.plan.Rows.Chunks[d], Digest: d, Offset: at.Offset, Size: at.Size, StoredSize: at.Stored}, err
 }

@@ -16,54 +16,56 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// Choice is a decision about which revisions to retain, together with the commits and rules that it was made from.
-type Choice struct {
+// RetentionChoice is a decision about which revisions to retain, together with the commits and rules that it was made
+// from.
+type RetentionChoice struct {
 	retain.Decision
 	Commits []retain.Commit
 	Rules   retain.Rules
 
-	detached detachedRemotes
-	skim     catalog.Skim
-	// completeUpTo, if not zero, is the revision after which Commits omits some revisions. All revisions after it
-	// are retained.
-	completeUpTo int64
+	detached        detachedRemotes
+	historySampling catalog.RevisionSampling
+	// historyCompleteUpTo, if not zero, is the revision after which Commits omits some revisions. All revisions after
+	// it are retained.
+	historyCompleteUpTo int64
 }
 
 // keepsAll reports whether the choice retains every revision.
-func (c *Choice) keepsAll() bool {
+func (c *RetentionChoice) keepsAll() bool {
 	return !slices.ContainsFunc(c.Reasons, func(reasons []string) bool { return reasons == nil })
 }
 
-// kept returns the retained revisions in ascending order. All revisions after the last one returned are retained
-// too.
-func (c *Choice) kept() (revisions []int64) {
+// keptRevisions returns the retained revisions in ascending order. All revisions after the last one returned are
+// retained too.
+func (c *RetentionChoice) keptRevisions() (revisions []int64) {
 	for i, reasons := range c.Reasons {
-		if reasons != nil && (c.completeUpTo == 0 || c.Commits[i].ID <= c.completeUpTo) {
+		if reasons != nil && (c.historyCompleteUpTo == 0 || c.Commits[i].ID <= c.historyCompleteUpTo) {
 			revisions = append(revisions, c.Commits[i].ID)
 		}
 	}
 	return revisions
 }
 
-// Choose returns which revisions a forget would retain, without computing the space that the forget would free.
-func (e *Engine) Choose(ctx context.Context, o ForgetOptions) (choice *Choice, err error) {
-	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		choice, err = e.choose(v, &o)
+// ChooseRetainedRevisions returns which revisions a forget would retain, without computing the space that the forget
+// would free.
+func (e *Engine) ChooseRetainedRevisions(ctx context.Context, o ForgetOptions) (choice *RetentionChoice, err error) {
+	err = e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
+		choice, err = e.chooseRetainedRevisions(v, &o)
 		return err
 	})
 	return choice, err
 }
 
-// choose reads the rules, the history and the pins from view v, and passes them to retain.Decide.
-func (e *Engine) choose(v *catalog.View, o *ForgetOptions) (*Choice, error) {
+// chooseRetainedRevisions reads the rules, the history and the pins from view v, and passes them to retain.Decide.
+func (e *Engine) chooseRetainedRevisions(v *catalog.View, o *ForgetOptions) (*RetentionChoice, error) {
 	rules, err := o.rules(v)
 	if err != nil {
 		return nil, err
 	}
 	now := e.options.Now()
-	var skim catalog.Skim
-	if o.unattended {
-		skim = skimFor(rules, now)
+	var skim catalog.RevisionSampling
+	if o.isBackground {
+		skim = historySamplingFor(rules, now)
 	}
 	history, completeUpTo, err := readHistory(v, rules, skim)
 	if err != nil {
@@ -78,14 +80,14 @@ func (e *Engine) choose(v *catalog.View, o *ForgetOptions) (*Choice, error) {
 		return nil, err
 	}
 	if completeUpTo != 0 {
-		pins = append(pins, retain.Pin{First: completeUpTo, Last: catalog.Live, Reason: "within"})
+		pins = append(pins, retain.Pin{First: completeUpTo, Last: catalog.LatestRevision, Reason: "within"})
 	}
 	decision, err := retain.Decide(history, retain.Request{
-		Rules: rules, Now: now, Zone: o.Zone, Unattended: o.unattended, Grace: o.Grace,
-		Pins: append(pins, o.pins...), Drop: o.Revisions, End: o.EndSeries,
+		Rules: rules, Now: now, Zone: o.Zone, Unattended: o.isBackground, Grace: o.GracePeriod,
+		Pins: append(pins, o.extraPins...), Drop: o.Revisions, End: o.SeriesToEnd,
 	})
 	if refused, ok := errors.AsType[*retain.RefusedError](err); ok && refused.Missing {
-		return nil, cmp.Or(v.Readable(refused.Revision), tree.Refuse(tree.Missing, "%v", refused))
+		return nil, cmp.Or(v.CheckRevisionReadable(refused.Revision), tree.Refuse(tree.Missing, "%v", refused))
 	}
 	if errors.As(err, new(*retain.UnknownSeriesError)) {
 		return nil, tree.Refuse(tree.Missing, "%v", err)
@@ -93,7 +95,7 @@ func (e *Engine) choose(v *catalog.View, o *ForgetOptions) (*Choice, error) {
 	if err != nil {
 		return nil, tree.Refuse(tree.Invalid, "%v", err)
 	}
-	return &Choice{decision, history.Commits, rules, detached, skim, completeUpTo}, nil
+	return &RetentionChoice{decision, history.Commits, rules, detached, skim, completeUpTo}, nil
 }
 
 // A background pass must not pay for reading the revisions in the retention window, which are all retained. So it
@@ -101,12 +103,12 @@ func (e *Engine) choose(v *catalog.View, o *ForgetOptions) (*Choice, error) {
 // counts, so a decision that skips some can only retain more. It retains hardly more if it still reads the runs,
 // the newest revisions, and one revision of each counted period.
 
-// skimNewest is how many of the newest revisions a background pass always reads, in addition to those that the rule
-// "last" counts.
-const skimNewest = 256
+// minNewestRevisionsRead is how many of the newest revisions a background pass always reads, in addition to those that
+// the rule "last" counts.
+const minNewestRevisionsRead = 256
 
-// skimFor returns which revisions a background pass may skip under the given rules.
-func skimFor(rules retain.Rules, now time.Time) catalog.Skim {
+// historySamplingFor returns which revisions a background pass may skip under the given rules.
+func historySamplingFor(rules retain.Rules, now time.Time) catalog.RevisionSampling {
 	window, last, step := time.Duration(0), 0, 6*time.Hour
 	for _, policy := range append(slices.Collect(maps.Values(rules.In)), rules.Policy) {
 		if !policy.Empty() && (window == 0 || policy.Window(true) < window) {
@@ -117,30 +119,30 @@ func skimFor(rules retain.Rules, now time.Time) catalog.Skim {
 		}
 		last = max(last, policy.Last)
 	}
-	return catalog.Skim{From: now.Add(-window), Until: now, Step: step, Newest: max(last, last+skimNewest)}
+	return catalog.RevisionSampling{From: now.Add(-window), Until: now, Step: step, Newest: max(last, last+minNewestRevisionsRead)}
 }
 
 // rules returns the retention rules that a forget applies. The stored policies for specific paths take precedence
 // over a general o.Policy, so that one job cannot shorten the retention of another job's backups.
 func (o *ForgetOptions) rules(v *catalog.View) (retain.Rules, error) {
-	if o.Policy.Empty() && !o.Stored {
+	if o.Policy.Empty() && !o.UsesStoredRules {
 		return retain.Rules{}, nil
 	}
 	rules, err := tree.StoredRules(v)
 	switch {
 	case err != nil:
 		return retain.Rules{}, err
-	case o.In != "":
-		return rules.Only(o.In, cmp.Or(o.Policy, rules.For(o.In))), nil
+	case o.ScopePath != "":
+		return rules.Only(o.ScopePath, cmp.Or(o.Policy, rules.For(o.ScopePath))), nil
 	case !o.Policy.Empty():
 		return retain.Rules{Policy: o.Policy, In: rules.In}, nil
 	}
 	return rules, nil
 }
 
-// readHistory returns the readable revisions, with their runs. If skim has omitted revisions, completeUpTo is the
-// last revision before the first omitted one; otherwise it is zero.
-func readHistory(v *catalog.View, rules retain.Rules, skim catalog.Skim) (history retain.History, completeUpTo int64, err error) {
+// readHistory returns the readable revisions, with their runs. If skim has omitted revisions, historyCompleteUpTo is
+// the last revision before the first omitted one; otherwise it is zero.
+func readHistory(v *catalog.View, rules retain.Rules, skim catalog.RevisionSampling) (history retain.History, completeUpTo int64, err error) {
 	rows, err := tree.RunRows(v)
 	if err != nil {
 		return history, 0, err
@@ -160,8 +162,8 @@ func readHistory(v *catalog.View, rules retain.Rules, skim catalog.Skim) (histor
 	slices.Reverse(revisions)
 	history.Commits = make([]retain.Commit, len(revisions))
 	for i, r := range revisions {
-		history.Commits[i] = retain.Commit{ID: r.ID, Time: r.Time, Same: r.Same, Emptied: r.Emptied, Run: runs[r.ID]}
-		if completeUpTo == 0 && i > 0 && r.Before != revisions[i-1].ID {
+		history.Commits[i] = retain.Commit{ID: r.ID, Time: r.Time, Same: r.IsSameTree, Emptied: r.IsEmptied, Run: runs[r.ID]}
+		if completeUpTo == 0 && i > 0 && r.Previous != revisions[i-1].ID {
 			completeUpTo = revisions[i-1].ID
 		}
 	}
@@ -183,7 +185,7 @@ func readChangedPaths(v *catalog.View, commits []retain.Commit, revisions []cata
 	for i := range commits {
 		commit := &commits[i]
 		if !commit.Same && !rules.Confines(commit.Run) {
-			err := paths.Changes(revisions[i].Before, commit.ID, func(was, is string) { commit.Changed = rules.AddChange(commit.Changed, was, is) })
+			err := paths.Changes(revisions[i].Previous, commit.ID, func(was, is string) { commit.Changed = rules.AddChange(commit.Changed, was, is) })
 			if err != nil {
 				return err
 			}
@@ -207,7 +209,7 @@ func readReplacedVersions(v *catalog.View, commits []retain.Commit, revisions []
 				continue
 			}
 			seen[path] = true
-			replaced, found, err := forgottenVersion(v, path, revisions[i].Before)
+			replaced, found, err := forgottenVersion(v, path, revisions[i].Previous)
 			if err != nil {
 				return nil, err
 			}
@@ -226,18 +228,18 @@ func forgottenVersion(v *catalog.View, path string, revision int64) (r retain.Re
 	if err != nil || !found {
 		return r, false, err
 	}
-	r.Revision, err = v.KeptFrom(file.Revision)
+	r.Revision, err = v.FirstKeptAtOrAfter(file.Revision)
 	if err != nil || r.Revision == file.Revision {
 		return r, false, err
 	}
-	r.Time, _, err = v.Time(file.Revision)
+	r.Time, _, err = v.CommitTime(file.Revision)
 	return r, true, err
 }
 
 // updateRunInfos adds updated run infos to annotations, the annotations that the forget rewrites. They record what
 // later decisions must know: which runs have left their series, and which jobs have made an earlier put. The list
 // of jobs is stored in the newest run info, which is always retained.
-func (c *Choice) updateRunInfos(v *catalog.View, annotations map[catalog.AnnotationID][]byte) error {
+func (c *RetentionChoice) updateRunInfos(v *catalog.View, annotations map[catalog.AnnotationID][]byte) error {
 	if len(c.Ended) == 0 && c.keepsAll() {
 		return nil
 	}
@@ -271,14 +273,14 @@ func (c *Choice) updateRunInfos(v *catalog.View, annotations map[catalog.Annotat
 	return nil
 }
 
-// findDeleted returns a path for each of c.Series. If the series alone retains its newest run, the path is that of
-// a file in the run that has since been deleted. Otherwise the path is empty. The result only informs the user, and
-// affects no decision.
-func (c *Choice) findDeleted(v *catalog.View, also *catalog.ExtraRemovals) ([]string, error) {
+// findDeletedPathPerSeries returns a path for each of c.Series. If the series alone retains its newest run, the path
+// is that of a file in the run that has since been deleted. Otherwise the path is empty. The result only informs the
+// user, and affects no decision.
+func (c *RetentionChoice) findDeletedPathPerSeries(v *catalog.View, also *catalog.ExtraRemovals) ([]string, error) {
 	series := c.Series
 	deleted := make([]string, len(series))
 	var waiting []int
-	oldest := catalog.Live
+	oldest := catalog.LatestRevision
 	for i := range series {
 		if series[i].Alone {
 			waiting = append(waiting, i)
@@ -288,7 +290,7 @@ func (c *Choice) findDeleted(v *catalog.View, also *catalog.ExtraRemovals) ([]st
 	if waiting == nil {
 		return deleted, nil
 	}
-	paths, others := tree.NewPastPaths(v), c.keptWithoutLoneSeries()
+	paths, others := tree.NewPastPaths(v), c.keptExceptSeriesOnlyRuns()
 	err := v.RemovedFiles(oldest, func(file *catalog.Version) (more bool, err error) {
 		if also.Purges(catalog.VersionID{Entity: file.Entity, Revision: file.Revision}) {
 			return true, nil
@@ -307,18 +309,18 @@ func (c *Choice) findDeleted(v *catalog.View, also *catalog.ExtraRemovals) ([]st
 	return deleted, err
 }
 
-// findLostPuts returns the sorted paths of deleted files that were put only once, and whose last version the forget
-// deletes. The result only informs the user.
-func (c *Choice) findLostPuts(v *catalog.View, also *catalog.ExtraRemovals) (lost []string, _ error) {
+// findLostSinglePutPaths returns the sorted paths of deleted files that were put only once, and whose last version the
+// forget deletes. The result only informs the user.
+func (c *RetentionChoice) findLostSinglePutPaths(v *catalog.View, also *catalog.ExtraRemovals) (lost []string, _ error) {
 	if len(c.LonePuts) == 0 || c.keepsAll() {
 		return nil, nil
 	}
 	paths := tree.NewPastPaths(v)
-	err := v.ExpiringFiles(c.kept(), func(file *catalog.Version) error {
+	err := v.ExpiringFiles(c.keptRevisions(), func(file *catalog.Version) error {
 		if also.Purges(catalog.VersionID{Entity: file.Entity, Revision: file.Revision}) {
 			return nil
 		}
-		last, err := v.KeptBefore(file.Until)
+		last, err := v.LastKeptBefore(file.Until)
 		if err != nil {
 			return err
 		}
@@ -332,9 +334,9 @@ func (c *Choice) findLostPuts(v *catalog.View, also *catalog.ExtraRemovals) (los
 	return slices.Compact(lost), err
 }
 
-// keptWithoutLoneSeries returns the retained revisions in ascending order. It omits the runs of each series with
+// keptExceptSeriesOnlyRuns returns the retained revisions in ascending order. It omits the runs of each series with
 // retain.Series.Alone set, and revisions outside any run that did not change the tree.
-func (c *Choice) keptWithoutLoneSeries() (revisions []int64) {
+func (c *RetentionChoice) keptExceptSeriesOnlyRuns() (revisions []int64) {
 	alone := make(map[int64]bool)
 	for _, s := range c.Series {
 		for _, revision := range s.Kept {
@@ -367,11 +369,11 @@ func deletedPath(v *catalog.View, paths *tree.PastPaths, file *catalog.Version, 
 	return path, err
 }
 
-// FindDeleted computes [ForgetReport].Deleted for a choice whose forget has already been committed. It may read all
-// past versions.
-func (e *Engine) FindDeleted(ctx context.Context, c *Choice) (deleted []string, err error) {
-	err = e.Catalog.Read(ctx, catalog.Live, func(v *catalog.View) error {
-		deleted, err = c.findDeleted(v, new(catalog.ExtraRemovals))
+// FindDeletedPathPerSeries computes [ForgetReport].Deleted for a choice whose forget has already been committed. It
+// may read all past versions.
+func (e *Engine) FindDeletedPathPerSeries(ctx context.Context, c *RetentionChoice) (deleted []string, err error) {
+	err = e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
+		deleted, err = c.findDeletedPathPerSeries(v, new(catalog.ExtraRemovals))
 		return err
 	})
 	return deleted, err
@@ -393,7 +395,7 @@ func (e *Engine) Remotes(v *catalog.View) (remotes []Remote, err error) {
 	if err != nil {
 		return nil, err
 	}
-	names, err := e.Container.Pushes()
+	names, err := e.Container.PushedRemotes()
 	if err != nil {
 		return nil, err
 	}
@@ -407,7 +409,7 @@ func (e *Engine) Remotes(v *catalog.View) (remotes []Remote, err error) {
 	for _, name := range names {
 		remote := Remote{Name: name, Origin: name == origin.URL}
 		i := slices.IndexFunc(bookmarks, func(b container.Bookmark) bool {
-			return b.IsOf(name) || remote.Origin && b.Remote == container.RemoteID(origin.Identity[:])
+			return b.BelongsToRemote(name) || remote.Origin && b.RemoteID == container.RemoteID(origin.Identity[:])
 		})
 		if i >= 0 {
 			remote.Bookmark = bookmarks[i]
@@ -421,14 +423,14 @@ func (e *Engine) Remotes(v *catalog.View) (remotes []Remote, err error) {
 // addNamelessBookmarks adds a remote for each bookmark that matched no remote's name. As an exception, a single
 // nameless bookmark is assigned to the only remote without a bookmark, if there is exactly one.
 func addNamelessBookmarks(remotes []Remote, bookmarks []container.Bookmark) []Remote {
-	lacksOne := func(p Remote) bool { return p.Bookmark.Remote == 0 }
+	lacksOne := func(p Remote) bool { return p.Bookmark.RemoteID == 0 }
 	first := slices.IndexFunc(remotes, lacksOne)
-	if len(bookmarks) == 1 && bookmarks[0].Name == 0 && first >= 0 && !slices.ContainsFunc(remotes[first+1:], lacksOne) {
+	if len(bookmarks) == 1 && bookmarks[0].NameHash == 0 && first >= 0 && !slices.ContainsFunc(remotes[first+1:], lacksOne) {
 		remotes[first].Bookmark = bookmarks[0]
 		return remotes
 	}
 	for _, b := range bookmarks {
-		remotes = append(remotes, Remote{Name: fmt.Sprintf("unnamed-%016x", b.Remote), Bookmark: b})
+		remotes = append(remotes, Remote{Name: fmt.Sprintf("unnamed-%016x", b.RemoteID), Bookmark: b})
 	}
 	return remotes
 }
@@ -436,15 +438,15 @@ func addNamelessBookmarks(remotes []Remote, bookmarks []container.Bookmark) []Re
 // detachedRemotes selects the remotes that a forget removes from the database: all, or one. The zero value selects
 // none.
 type detachedRemotes struct {
-	all bool
-	one Remote
+	all    bool
+	remote Remote
 }
 
-// findDetached returns the remotes that o.Detach or o.DetachFrom selects. It fails if o.DetachFrom names an unknown
+// findDetached returns the remotes that o.Detach or o.DetachRemote selects. It fails if o.DetachRemote names an unknown
 // remote.
 func (e *Engine) findDetached(v *catalog.View, o *ForgetOptions) (detachedRemotes, error) {
-	if o.DetachFrom == "" {
-		return detachedRemotes{all: o.Detach}, nil
+	if o.DetachRemote == "" {
+		return detachedRemotes{all: o.DetachAllRemotes}, nil
 	}
 	remotes, err := e.Remotes(v)
 	if err != nil {
@@ -452,18 +454,18 @@ func (e *Engine) findDetached(v *catalog.View, o *ForgetOptions) (detachedRemote
 	}
 	var names []string
 	for _, remote := range remotes {
-		if remote.Name == o.DetachFrom {
-			return detachedRemotes{one: remote}, nil
+		if remote.Name == o.DetachRemote {
+			return detachedRemotes{remote: remote}, nil
 		}
 		names = append(names, remote.Name)
 	}
 	return detachedRemotes{}, tree.Refuse(tree.Missing, "the file has no such place; its places are %q", names)
 }
 
-func (d *detachedRemotes) includesOrigin() bool { return d.all || d.one.Origin }
+func (d *detachedRemotes) includesOrigin() bool { return d.all || d.remote.Origin }
 
 func (d *detachedRemotes) includes(b container.Bookmark) bool {
-	return d.all || b.Remote == d.one.Bookmark.Remote
+	return d.all || b.RemoteID == d.remote.Bookmark.RemoteID
 }
 
 // clear removes the selected remotes, and their bookmarks, from the container's list of push destinations.
@@ -471,8 +473,8 @@ func (d *detachedRemotes) clear(c *container.Container) error {
 	switch {
 	case d.all:
 		return c.ClearRemotes()
-	case d.one.Name != "":
-		return c.RemoveRemote(d.one.Name, d.one.Bookmark.Remote)
+	case d.remote.Name != "":
+		return c.RemoveRemote(d.remote.Name, d.remote.Bookmark.RemoteID)
 	}
 	return nil
 }

@@ -25,14 +25,14 @@ func writeDays(tx *catalog.Tx, random *rand.Rand, now time.Time, wrongClocks boo
 	err := tx.Apply(&catalog.Transaction{ID: 3, Time: now.Add(-days), Facts: append(directory(1, "a"), directory(2, "b")...)})
 	for id := int64(4); id < commits && err == nil; id += 1 + random.Int64N(2) {
 		t := &catalog.Transaction{ID: id, Time: now.Add(-days + days/commits*time.Duration(id))}
-		t.Facts = []catalog.Fact{catalog.Raw(1+random.Int64N(2), "color", fmt.Append(nil, id))}
+		t.Facts = []catalog.Fact{catalog.JSONFact(1+random.Int64N(2), "color", fmt.Append(nil, id))}
 		switch kind := random.IntN(200); {
 		case kind < 10:
-			t.Facts = []catalog.Fact{catalog.Raw(catalog.Root, tree.AttributeMessage, fmt.Append(nil, id))}
+			t.Facts = []catalog.Fact{catalog.JSONFact(catalog.Root, tree.AttributeMessage, fmt.Append(nil, id))}
 		case kind < 12:
 			info := tree.RunInfo{ID: fmt.Sprint(id), Finished: true, Host: fmt.Sprint(kind), Destinations: []string{"/a"}}
 			value, _ := json.Marshal(info)
-			t.Facts = append(t.Facts, catalog.Raw(catalog.Root, info.Attributes()[0], value))
+			t.Facts = append(t.Facts, catalog.JSONFact(catalog.Root, info.Attributes()[0], value))
 		case kind < 16 && wrongClocks:
 			t.Time = t.Time.Add(time.Duration(random.IntN(3000)-2000) * []time.Duration{time.Minute, 24 * time.Hour}[random.IntN(2)])
 		}
@@ -49,13 +49,13 @@ func forgottenRevisions(t *testing.T, e *Engine, rules retain.Rules) (skimmed, w
 		last, err := tx.LastRevision()
 		kit.Must(t, err)
 		value, _ := json.Marshal(rules)
-		kit.Must(t, tx.Apply(&catalog.Transaction{ID: last + 1, Time: e.options.Now(), Facts: []catalog.Fact{catalog.Raw(catalog.Root, tree.AttributePolicy, value)}}))
-		choice, err := e.choose(&tx.View, &ForgetOptions{Stored: true, unattended: true})
+		kit.Must(t, tx.Apply(&catalog.Transaction{ID: last + 1, Time: e.options.Now(), Facts: []catalog.Fact{catalog.JSONFact(catalog.Root, tree.AttributePolicy, value)}}))
+		choice, err := e.chooseRetainedRevisions(&tx.View, &ForgetOptions{UsesStoredRules: true, isBackground: true})
 		kit.Must(t, err)
-		history, _, err := readHistory(&tx.View, rules, catalog.Skim{})
+		history, _, err := readHistory(&tx.View, rules, catalog.RevisionSampling{})
 		kit.Must(t, err)
 		all, err := retain.Decide(history, retain.Request{Rules: rules, Now: e.options.Now(), Unattended: true})
-		kept := choice.kept()
+		kept := choice.keptRevisions()
 		for i, commit := range history.Commits {
 			_, listed := slices.BinarySearch(kept, commit.ID)
 			if !listed && commit.ID < kept[len(kept)-1] {

@@ -32,7 +32,7 @@ import (
 //  4. The guest resumes its heartbeats with the new holder. The turn ends if the pin is removed, or if the
 //     heartbeats stop.
 //
-// The guest's part begins at guest.borrowTurn, and the holder's at guestSession.lendTurnToBatch and
+// The guest's part begins at guest.requestBatchTurn, and the holder's at guestSession.grantTurnToBatch and
 // Engine.inheritTurn.
 
 // A guest that has an exclusive turn sends a heartbeat every heartbeatPeriod. The guest loses the turn after
@@ -56,14 +56,14 @@ type Turn struct {
 // TakeTurn waits for a turn (the write lock) from whichever process holds the file; see [commit.Queue.TakeTurn]. It
 // returns nil and no error if the holder grants no turns to batches, as holders up to release 0.6 do not.
 func (e *Engine) TakeTurn(ctx context.Context, patience time.Duration) (*Turn, error) {
-	if err := commit.CheckOwner(ctx); err != nil {
+	if err := commit.CheckSelfDeadlock(ctx); err != nil {
 		return nil, err
 	}
 	if e.guest != nil {
-		return e.guest.borrowTurn(ctx, patience)
+		return e.guest.requestBatchTurn(ctx, patience)
 	}
-	e.lentTurns.requests.Add(1)
-	t, err := e.takeLocalTurn(ctx, commit.TurnOptions{Patience: patience, Process: os.Getpid()})
+	e.grantedTurns.requestCount.Add(1)
+	t, err := e.takeLocalTurn(ctx, commit.TurnOptions{RevokeAfter: patience, OwnerPID: os.Getpid()})
 	if err != nil {
 		return nil, err
 	}
@@ -79,34 +79,34 @@ func (e *Engine) takeLocalTurn(ctx context.Context, options commit.TurnOptions) 
 	return t, e.reserveTurn(ctx, t)
 }
 
-// reserveTurn extends a new turn to other machines, if the database has a bucket; see [commit.Queue.Reserve]. An
-// error ends the turn.
+// reserveTurn extends a new turn to other machines, if the database has a bucket; see [commit.Queue.ReserveUpstream].
+// An error ends the turn.
 func (e *Engine) reserveTurn(ctx context.Context, t *commit.Turn) error {
 	t.Activity.Begin()
 	defer t.Activity.End()
-	err := e.Queue.Reserve(ctx, t)
+	err := e.Queue.ReserveUpstream(ctx, t)
 	if err != nil {
 		t.End()
 	}
 	return err
 }
 
-// Hurry tells the commit queue of whichever process holds the file that a waiting write is about to give up; see
-// [commit.Queue.YieldActiveTurn]. It does not wait.
-func (e *Engine) Hurry() {
+// RequestTurnYield tells the commit queue of whichever process holds the file that a waiting write is about to give
+// up; see [commit.Queue.YieldActiveTurn]. It does not wait.
+func (e *Engine) RequestTurnYield() {
 	if e.guest != nil {
-		e.guest.link.sendOneWay(&message{Op: opHurry})
+		e.guest.link.sendOneWay(&message{Op: opYieldTurn})
 	} else if e.Queue != nil {
 		e.Queue.YieldActiveTurn()
 	}
 }
 
-// borrowTurn asks the holder for a turn for a batch. It returns nil and no error if the holder's release grants no
-// such turns.
-func (g *guest) borrowTurn(ctx context.Context, patience time.Duration) (t *Turn, err error) {
+// requestBatchTurn asks the holder for a turn for a batch. It returns nil and no error if the holder's release grants
+// no such turns.
+func (g *guest) requestBatchTurn(ctx context.Context, patience time.Duration) (t *Turn, err error) {
 	g.lastTurnMu.Lock()
 	g.lastTurn = g.lastTurn.Next()
-	m := &message{Op: opTurn, Patience: patience, NewTurn: g.lastTurn, Process: os.Getpid()}
+	m := &message{Op: opRequestTurn, Patience: patience, NewTurn: g.lastTurn, Process: os.Getpid()}
 	g.lastTurnMu.Unlock()
 	m.Deadline, _ = ctx.Deadline()
 	err = g.link.withHolder(ctx, func(to *holderConn) error {
@@ -119,10 +119,10 @@ func (g *guest) borrowTurn(ctx context.Context, patience time.Duration) (t *Turn
 		}
 		answer, err := receive(ctx, call)
 		if err != nil || ctx.Err() != nil { // canceling the call has ended the turn, even if the answer granted it
-			hangUp(call)
+			cancelAndClose(call)
 			return cmp.Or(err, ctx.Err())
 		}
-		t = &Turn{ID: cmp.Or(answer.InTurn, m.NewTurn), End: sync.OnceFunc(func() { hangUp(call) })}
+		t = &Turn{ID: cmp.Or(answer.InTurn, m.NewTurn), End: sync.OnceFunc(func() { cancelAndClose(call) })}
 		if patience != 0 {
 			return nil
 		}
@@ -137,13 +137,13 @@ func (g *guest) borrowTurn(ctx context.Context, patience time.Duration) (t *Turn
 	return t, err
 }
 
-func hangUp(call *holder.Call[message]) {
+func cancelAndClose(call *holder.Call[message]) {
 	call.Cancel()
 	call.Close()
 }
 
 // pinAndHeartbeat pins an exclusive turn. Until the turn ends, it sends heartbeats to the current holder, and to
-// any later one. It takes ownership of call, the turn's opTurn call.
+// any later one. It takes ownership of call, the turn's opRequestTurn call.
 func (g *guest) pinAndHeartbeat(t *Turn, call *holder.Call[message]) {
 	unpin := g.engine.Container.Pin(container.PinTurn, int64(t.ID))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -177,7 +177,7 @@ func (t *Turn) resume(ctx context.Context, to *holderConn) error {
 // sendHeartbeats sends opHeartbeat messages on call until the turn, the connection or ctx ends, and then closes the
 // call. It returns nil if the holder has ended the turn.
 func (t *Turn) sendHeartbeats(ctx context.Context, call *holder.Call[message]) error {
-	defer hangUp(call)
+	defer cancelAndClose(call)
 	for {
 		_, err := receiveWithin(ctx, call, heartbeatPeriod)
 		if !errors.Is(err, context.DeadlineExceeded) {
@@ -201,25 +201,25 @@ func withDeadline(ctx context.Context, deadline time.Time) (context.Context, con
 	return context.WithDeadline(ctx, deadline)
 }
 
-// pinPoll is how often a holder checks the pin of a turn whose owner is not connected.
-const pinPoll = 10 * time.Millisecond
+// turnPinPollInterval is how often a holder checks the pin of a turn whose owner is not connected.
+const turnPinPollInterval = 10 * time.Millisecond
 
-// lentTurns is a holder's state about the turns that it grants to batches.
-type lentTurns struct {
-	requests      atomic.Int64 // counts the turns that batches have asked for
-	awaitingOwner sync.Map     // the keys are each *commit.Turn whose owner is not connected
-	work          sync.WaitGroup
+// grantedTurns is a holder's state about the turns that it grants to batches.
+type grantedTurns struct {
+	requestCount          atomic.Int64 // counts the turns that batches have asked for
+	withDisconnectedOwner sync.Map     // the keys are each *commit.Turn whose owner is not connected
+	goroutines            sync.WaitGroup
 }
 
 // close stops waiting for disconnected owners, without ending their turns. The turns stay pinned for the next
 // holder.
-func (l *lentTurns) close() {
-	l.awaitingOwner.Clear()
-	l.work.Wait()
+func (l *grantedTurns) close() {
+	l.withDisconnectedOwner.Clear()
+	l.goroutines.Wait()
 }
 
 // drainExclusiveTurns makes the holder refuse new exclusive turns, and waits at most commit.MaxWait for the current
-// one to end. Each exclusive turn holds a read lock on exclusiveTurns, so this function takes the write lock.
+// one to end. Each exclusive turn holds a read lock on exclusiveTurnDrainLock, so this function takes the write lock.
 func drainExclusiveTurns(exclusiveTurns *sync.RWMutex) {
 	returned := make(chan struct{})
 	go func() {
@@ -232,15 +232,15 @@ func drainExclusiveTurns(exclusiveTurns *sync.RWMutex) {
 	}
 }
 
-// lendTurnToPlan grants a guest a turn, unless the guest's batch already has one. It then receives the write that
+// grantTurnAndCommit grants a guest a turn, unless the guest's batch already has one. It then receives the write that
 // the guest has planned, and commits the write in that turn.
-func (v *guestSession) lendTurnToPlan(ctx context.Context, call *holder.Call[message], m, answer *message) (err error) {
+func (v *guestSession) grantTurnAndCommit(ctx context.Context, call *holder.Call[message], m, answer *message) (err error) {
 	e := v.engine
 	if m.Forgets {
-		if err := e.requireSoundTables(ctx); err != nil {
+		if err := e.checkTableIntegrity(ctx); err != nil {
 			return err
 		}
-		if err := e.UpdateNeeds(ctx); err != nil {
+		if err := e.RefreshNeededRevisions(ctx); err != nil {
 			return err
 		}
 	}
@@ -258,11 +258,11 @@ func (v *guestSession) lendTurnToPlan(ctx context.Context, call *holder.Call[mes
 	}
 	used := new(neededByHolder) // the content in use, which a forget must retain
 	if m.Forgets {
-		if err := e.listNeeded(ctx, used); err != nil {
+		if err := e.listNeededByClients(ctx, used); err != nil {
 			return err
 		}
 	}
-	call.Send(&message{Op: opTurn, Turn: used})
+	call.Send(&message{Op: opRequestTurn, Turn: used})
 	planned, err := call.Receive(ctx)
 	if err != nil || planned.Write == nil {
 		return err
@@ -270,35 +270,35 @@ func (v *guestSession) lendTurnToPlan(ctx context.Context, call *holder.Call[mes
 	return v.commit(ctx, planned.Write, write, answer)
 }
 
-// lendTurnToBatch grants a turn to a guest's batch, and returns when the turn or the call has ended. The batch
+// grantTurnToBatch grants a turn to a guest's batch, and returns when the turn or the call has ended. The batch
 // sends its edits in a separate call.
-func (v *guestSession) lendTurnToBatch(ctx context.Context, call *holder.Call[message], m *message) error {
-	v.engine.lentTurns.requests.Add(1)
-	v.retries.stop()
+func (v *guestSession) grantTurnToBatch(ctx context.Context, call *holder.Call[message], m *message) error {
+	v.engine.grantedTurns.requestCount.Add(1)
+	v.legacyRetryTurns.stop()
 	t, err := v.takeTurn(ctx, m)
 	if err != nil {
 		return err
 	}
 	if m.Patience == 0 {
-		if !v.exclusiveTurns.TryRLock() { // this holder is closing; after the disconnect, the guest asks the next holder
+		if !v.exclusiveTurnDrainLock.TryRLock() { // this holder is closing; after the disconnect, the guest asks the next holder
 			t.End()
 			<-ctx.Done()
 			return ctx.Err()
 		}
-		defer v.exclusiveTurns.RUnlock()
+		defer v.exclusiveTurnDrainLock.RUnlock()
 	}
 	v.turns.Store(m.NewTurn, t)
 	defer v.turns.Delete(m.NewTurn)
-	call.Send(&message{Op: opTurn, InTurn: t.ID()})
+	call.Send(&message{Op: opRequestTurn, InTurn: t.ID()})
 	v.engine.receiveHeartbeats(ctx, call, t, m.Patience == 0)
 	return nil
 }
 
-// takeTurn waits for the turn that the opTurn message m asks for.
+// takeTurn waits for the turn that the opRequestTurn message m asks for.
 func (v *guestSession) takeTurn(ctx context.Context, m *message) (*commit.Turn, error) {
 	ctx, cancel := withDeadline(ctx, m.Deadline)
 	defer cancel()
-	return v.engine.takeLocalTurn(ctx, commit.TurnOptions{Patience: m.Patience, Plan: m.NewTurn == 0, Process: m.Process})
+	return v.engine.takeLocalTurn(ctx, commit.TurnOptions{RevokeAfter: m.Patience, IsForGuestPlan: m.NewTurn == 0, OwnerPID: m.Process})
 }
 
 // findTurn returns the turn with an id, or nil if that turn is not in progress. id is either the holder's id for
@@ -317,14 +317,14 @@ func (v *guestSession) findTurn(id commit.TurnID) *commit.Turn {
 func (e *Engine) receiveHeartbeats(ctx context.Context, call *holder.Call[message], t *commit.Turn, exclusive bool) {
 	// Count periods instead of reading the clock, so that a pause of this process is not mistaken for the guest's
 	// silence.
-	for silence := time.Duration(0); silence < heartbeatTimeout && !t.IsOver(); {
+	for silence := time.Duration(0); silence < heartbeatTimeout && !t.HasEnded(); {
 		m, err := receiveWithin(ctx, call, heartbeatPeriod)
 		switch {
 		case err == nil:
 			silence = 0
 			t.Activity.SetIdle(m.Idle)
 		case !errors.Is(err, context.DeadlineExceeded):
-			e.awaitOwner(t)
+			e.awaitTurnOwnerReconnect(t)
 			return
 		case exclusive:
 			silence += heartbeatPeriod
@@ -346,23 +346,23 @@ func (e *Engine) pinnedTurn() (latest commit.TurnID) {
 func (e *Engine) inheritTurn() {
 	id := e.pinnedTurn()
 	if id != 0 {
-		e.awaitOwner(e.Queue.InheritTurn(id))
+		e.awaitTurnOwnerReconnect(e.Queue.InheritTurn(id))
 	}
 }
 
-// awaitOwner waits in the background for the disconnected owner of a turn. It ends the turn if the owner removes
-// its pin, or does not resume within heartbeatTimeout.
-func (e *Engine) awaitOwner(t *commit.Turn) {
-	e.lentTurns.awaitingOwner.Store(t, nil)
-	e.lentTurns.work.Go(func() {
-		for range heartbeatTimeout / pinPoll {
-			_, awaited := e.lentTurns.awaitingOwner.Load(t)
-			if !awaited || t.IsOver() || e.pinnedTurn() != t.ID() {
+// awaitTurnOwnerReconnect waits in the background for the disconnected owner of a turn. It ends the turn if the owner
+// removes its pin, or does not resume within heartbeatTimeout.
+func (e *Engine) awaitTurnOwnerReconnect(t *commit.Turn) {
+	e.grantedTurns.withDisconnectedOwner.Store(t, nil)
+	e.grantedTurns.goroutines.Go(func() {
+		for range heartbeatTimeout / turnPinPollInterval {
+			_, awaited := e.grantedTurns.withDisconnectedOwner.Load(t)
+			if !awaited || t.HasEnded() || e.pinnedTurn() != t.ID() {
 				break
 			}
-			<-time.After(pinPoll)
+			<-time.After(turnPinPollInterval)
 		}
-		if e.lentTurns.awaitingOwner.CompareAndDelete(t, nil) {
+		if e.grantedTurns.withDisconnectedOwner.CompareAndDelete(t, nil) {
 			t.End()
 		}
 	})
@@ -373,13 +373,13 @@ func (e *Engine) awaitOwner(t *commit.Turn) {
 func (v *guestSession) resumeTurn(ctx context.Context, call *holder.Call[message], m *message) error {
 	e := v.engine
 	t := e.Queue.FindTurn(m.InTurn)
-	if !e.lentTurns.awaitingOwner.CompareAndDelete(t, nil) {
-		return commit.ErrLate
+	if !e.grantedTurns.withDisconnectedOwner.CompareAndDelete(t, nil) {
+		return commit.ErrTurnEnded
 	}
-	if v.exclusiveTurns.TryRLock() { // if this holder is closing, the next holder inherits the turn instead
-		defer v.exclusiveTurns.RUnlock()
+	if v.exclusiveTurnDrainLock.TryRLock() { // if this holder is closing, the next holder inherits the turn instead
+		defer v.exclusiveTurnDrainLock.RUnlock()
 	}
-	t.SetProcess(m.Process)
+	t.SetOwnerPID(m.Process)
 	if err := e.reserveTurn(ctx, t); err != nil {
 		return err
 	}
@@ -389,31 +389,31 @@ func (v *guestSession) resumeTurn(ctx context.Context, call *holder.Call[message
 }
 
 // legacyTurnBackoff is how long legacyRetryTurns takes no turn for a guest, after the guest has left one unused.
-const legacyTurnBackoff = 10 * commit.Patience
+const legacyTurnBackoff = 10 * commit.AutomaticTurnTimeout
 
 // legacyRetryTurns takes turns on behalf of a guest of release 0.6. Such a guest never asks for a turn, and so
 // would lose every race against batches that do. After a conflict, the holder therefore waits for a turn before it
 // answers the guest. The guest's next write is committed in that turn. The methods may be called concurrently.
 type legacyRetryTurns struct {
-	mu           sync.Mutex
-	turn         *commit.Turn // the turn for the guest's next write, or nil
-	lastRequests int64        // the value of lentTurns.requests at the guest's last conflict
-	backoffUntil time.Time    // no turn is taken before this time; see legacyTurnBackoff
-	stopped      bool
+	mu                   sync.Mutex
+	turn                 *commit.Turn // the turn for the guest's next write, or nil
+	lastTurnRequestCount int64        // the value of grantedTurns.requestCount at the guest's last conflict
+	backoffUntil         time.Time    // no turn is taken before this time; see legacyTurnBackoff
+	stopped              bool
 }
 
 // prepare takes a turn for the guest's next attempt, if other batches have asked for turns since the guest's last
 // conflict.
 func (r *legacyRetryTurns) prepare(ctx context.Context, e *Engine) {
 	r.mu.Lock()
-	before := r.lastRequests
-	r.lastRequests = e.lentTurns.requests.Load()
-	needed := r.lastRequests != before && !r.stopped && e.options.Now().After(r.backoffUntil)
+	before := r.lastTurnRequestCount
+	r.lastTurnRequestCount = e.grantedTurns.requestCount.Load()
+	needed := r.lastTurnRequestCount != before && !r.stopped && e.options.Now().After(r.backoffUntil)
 	r.mu.Unlock()
 	if !needed {
 		return
 	}
-	t, err := e.takeLocalTurn(commit.Unattended(ctx), commit.TurnOptions{Patience: commit.Patience})
+	t, err := e.takeLocalTurn(commit.WithBackgroundWrite(ctx), commit.TurnOptions{RevokeAfter: commit.AutomaticTurnTimeout})
 	if err != nil {
 		return // the guest retries without a turn
 	}
@@ -431,7 +431,7 @@ func (r *legacyRetryTurns) take(now time.Time) *commit.Turn {
 	defer r.mu.Unlock()
 	t := r.turn
 	r.turn = nil
-	if t != nil && t.IsOver() { // the turn expired unused while others waited; this guest may never retry
+	if t != nil && t.HasEnded() { // the turn expired unused while others waited; this guest may never retry
 		r.backoffUntil = now.Add(legacyTurnBackoff)
 	}
 	return t

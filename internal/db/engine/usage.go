@@ -20,7 +20,7 @@ type Usage struct {
 // MeasureUsage adds up the space of the files in a walk: in total, and for each top-level directory of the walk.
 // read must show the same revision as the walk. The first error ends the measurement.
 func MeasureUsage(read tree.Reader, walk iter.Seq2[tree.Step, error]) (total Usage, directories []Usage, err error) {
-	m := usageMeter{read: read, chunks: make(countedRows), payloads: make(countedRows)}
+	m := usageMeter{read: read, chunks: make(lastDirectoryByRow), payloads: make(lastDirectoryByRow)}
 	for step, err := range walk {
 		if err == nil {
 			err = m.add(step)
@@ -46,20 +46,21 @@ type usageMeter struct {
 	// pending has the files that have not been counted yet.
 	pending []meteredFile
 	// chunks and payloads record the rows that have been counted. payloads has only payloads of several chunks.
-	chunks, payloads countedRows
+	chunks, payloads lastDirectoryByRow
 }
 
 type meteredFile struct {
 	tree.Step
-	directory int // one-based index into usageMeter.directories; zero for a top-level file
+	directoryIndex int // one-based index into usageMeter.directories; zero for a top-level file
 }
 
-// countedRows maps a row id to the last directory in which the row was counted, as in meteredFile.directory.
-type countedRows map[int64]int
+// lastDirectoryByRow maps a row id to the last directory in which the row was counted, as in
+// meteredFile.directoryIndex.
+type lastDirectoryByRow map[int64]int
 
 // count records that a row is used in a directory. It reports whether the row is new to the total, and whether it
 // is new to the directory.
-func (c countedRows) count(row int64, directory int) (inTotal, inDirectory bool) {
+func (c lastDirectoryByRow) count(row int64, directory int) (inTotal, inDirectory bool) {
 	last, known := c[row]
 	c[row] = max(last, directory)
 	return !known, directory > last
@@ -90,7 +91,7 @@ func (m *usageMeter) flush() error {
 		rows[i] = files[i].Node.Payload
 	}
 	return m.read(func(view *catalog.View) error {
-		only, err := view.OnlyChunks(rows)
+		only, err := view.SingleChunksOf(rows)
 		for i := 0; err == nil && i < len(files); i++ {
 			err = m.addFile(view, &files[i], &only[i])
 			if payload.IsDamage(err) {
@@ -105,15 +106,15 @@ func (m *usageMeter) flush() error {
 func (m *usageMeter) addFile(view *catalog.View, f *meteredFile, only *catalog.Chunk) error {
 	m.total.Files++
 	m.total.Logical += f.Node.Size
-	if f.directory > 0 {
-		m.directories[f.directory-1].Files++
-		m.directories[f.directory-1].Logical += f.Node.Size
+	if f.directoryIndex > 0 {
+		m.directories[f.directoryIndex-1].Files++
+		m.directories[f.directoryIndex-1].Logical += f.Node.Size
 	}
 	if only.ID != 0 {
-		m.addChunk(only, f.directory)
+		m.addChunk(only, f.directoryIndex)
 		return nil
 	}
-	if inTotal, inDirectory := m.payloads.count(f.Node.Payload, f.directory); !inTotal && !inDirectory {
+	if inTotal, inDirectory := m.payloads.count(f.Node.Payload, f.directoryIndex); !inTotal && !inDirectory {
 		return nil
 	}
 	p, _, err := view.FindPayload(f.Node.Payload)
@@ -121,7 +122,7 @@ func (m *usageMeter) addFile(view *catalog.View, f *meteredFile, only *catalog.C
 		var chunks []catalog.Chunk
 		chunks, at, err = payload.SegmentChunks(view, &p, at)
 		for i := range chunks {
-			m.addChunk(&chunks[i], f.directory)
+			m.addChunk(&chunks[i], f.directoryIndex)
 		}
 	}
 	return err

@@ -29,7 +29,7 @@ type frame[M any] struct {
 // may be called concurrently.
 type Conn[M any] struct {
 	// Admits is the lowest guest rank that the holder accepts. It is set only on the guest's end of the connection.
-	Admits container.Rank
+	Admits container.GuestRank
 
 	address int64 // the holder's announced address; set only on the guest's end
 	conn    net.Conn

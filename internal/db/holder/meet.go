@@ -22,20 +22,20 @@ var ErrNoHolder = errors.New("no holder accepts this process as a guest")
 // File has the methods of [container.Container] that a holder and its guests use to find and authenticate each
 // other.
 type File interface {
-	Announce(address int64, admits container.Rank) (withdraw func(), err error)
-	Announced(rank container.Rank) (address int64, admits container.Rank, found bool)
+	AnnounceAddress(address int64, admits container.GuestRank) (withdraw func(), err error)
+	AnnouncedAddress(rank container.GuestRank) (address int64, admits container.GuestRank, found bool)
 	ProveWriteAccess(challenge []byte) (end func(), err error)
 	IsWriteAccessProved(challenge []byte) bool
 	ProveReadAccess(challenge []byte) (end func(), err error)
 	IsReadAccessProved(challenge []byte) bool
 	SocketPath() string
-	AskForSocket() (end func(), err error)
-	SocketAsked() bool
+	RequestSocket() (end func(), err error)
+	IsSocketRequested() bool
 }
 
 // listen binds a socket at a random address, and announces the address by a lock on the database file. It binds
 // first, so that no other process can take the announced address.
-func listen(file File, admits container.Rank) (s socket, address int64, withdraw func(), err error) {
+func listen(file File, admits container.GuestRank) (s socket, address int64, withdraw func(), err error) {
 	var random [8]byte
 	_, _ = rand.Read(random[:]) // rand.Read never fails
 	address = int64(binary.BigEndian.Uint64(random[:]) % uint64(container.AddressCount))
@@ -43,7 +43,7 @@ func listen(file File, admits container.Rank) (s socket, address int64, withdraw
 	if err != nil {
 		return s, 0, nil, err
 	}
-	withdraw, err = file.Announce(address, admits)
+	withdraw, err = file.AnnounceAddress(address, admits)
 	if err != nil {
 		s.close()
 	}
@@ -133,7 +133,7 @@ func (m handshake) proveToPeer(role string) error {
 
 // Dial connects to the holder of a database file as a guest. The holder must accept guests of the given rank, and
 // must use the same message version. Every error wraps ErrNoHolder.
-func Dial[M any](ctx context.Context, file File, rank container.Rank, version int) (*Conn[M], error) {
+func Dial[M any](ctx context.Context, file File, rank container.GuestRank, version int) (*Conn[M], error) {
 	return dialAs[M](ctx, roleGuest, file, rank, version)
 }
 
@@ -142,8 +142,8 @@ func DialAsReader[M any](ctx context.Context, file File, version int) (*Conn[M],
 	return dialAs[M](ctx, roleReader, file, container.RankAny, version)
 }
 
-func dialAs[M any](ctx context.Context, role string, file File, rank container.Rank, version int) (*Conn[M], error) {
-	address, admits, found := file.Announced(rank)
+func dialAs[M any](ctx context.Context, role string, file File, rank container.GuestRank, version int) (*Conn[M], error) {
+	address, admits, found := file.AnnouncedAddress(rank)
 	if !found {
 		return nil, ErrNoHolder
 	}
@@ -165,6 +165,6 @@ func dialAs[M any](ctx context.Context, role string, file File, rank container.R
 // IsAnnounced reports whether the holder of this guest connection still announces its address. If so, no other
 // process has taken over as the holder yet.
 func (c *Conn[M]) IsAnnounced(file File) bool {
-	address, _, found := file.Announced(c.Admits)
+	address, _, found := file.AnnouncedAddress(c.Admits)
 	return found && address == c.address
 }

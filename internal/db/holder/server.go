@@ -41,7 +41,7 @@ type StartSession[M any] func(skipShutdownWait func()) (_ Handler[M], endSession
 // Listen starts a server for a database file that this process has open for writing. The server accepts guests
 // whose rank is at least admits. readers, if not nil, handles the calls of processes that connect with
 // [DialAsReader]. Shutdown does not wait for those processes.
-func Listen[M any](file File, admits container.Rank, version int, readers Handler[M], startSession StartSession[M]) (*Server, error) {
+func Listen[M any](file File, admits container.GuestRank, version int, readers Handler[M], startSession StartSession[M]) (*Server, error) {
 	first, address, withdraw, err := listen(file, admits)
 	if err != nil {
 		return nil, err

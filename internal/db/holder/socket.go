@@ -89,7 +89,7 @@ func listenAt(name string) (socket, error) {
 // It reports false if ctx ends first, and on systems other than Linux.
 func listenOnRequest(ctx context.Context, file File, address int64) (socket, bool) {
 	for runtime.GOOS == "linux" && clock.Sleep(ctx, socketRequestPoll) == nil {
-		if !file.SocketAsked() {
+		if !file.IsSocketRequested() {
 			continue
 		}
 		for _, path := range socketPaths(file, address) {
@@ -108,12 +108,12 @@ func listenOnRequest(ctx context.Context, file File, address int64) (socket, boo
 
 // connect returns a connection to the holder that has announced address. If the main socket is unreachable on
 // Linux, connect requests and dials the socket next to the database file.
-func connect(ctx context.Context, file File, admits container.Rank, address int64) (net.Conn, error) {
+func connect(ctx context.Context, file File, admits container.GuestRank, address int64) (net.Conn, error) {
 	conn, err := dialAny(ctx, socketName(address))
 	if err == nil || runtime.GOOS != "linux" {
 		return conn, err
 	}
-	end, err := file.AskForSocket()
+	end, err := file.RequestSocket()
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func connect(ctx context.Context, file File, admits container.Rank, address int6
 	defer cancel()
 	for {
 		conn, err := dialAny(ctx, socketPaths(file, address)...)
-		announced, _, found := file.Announced(admits)
+		announced, _, found := file.AnnouncedAddress(admits)
 		if err == nil || !found || announced != address || clock.Sleep(ctx, socketRequestPoll/10) != nil {
 			return conn, err
 		}

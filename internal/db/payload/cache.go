@@ -23,10 +23,10 @@ type cache[V any] struct {
 	cost   func(V) int64 // returns a value's memory use in bytes
 	retain func(V)       // called by get, so that the value's memory is not recycled while it is in use
 
-	mu     sync.Mutex
-	items  map[int64]*list.Element
-	recent *list.List // of cacheEntry[V], the most recently used first
-	bytes  int64
+	mu    sync.Mutex
+	items map[int64]*list.Element
+	lru   *list.List // of cacheEntry[V], the most recently used first
+	bytes int64
 }
 
 type cacheEntry[V any] struct {
@@ -35,7 +35,7 @@ type cacheEntry[V any] struct {
 }
 
 func newCache[V any](cost func(V) int64, retain func(V)) *cache[V] {
-	return &cache[V]{cost: cost, retain: retain, items: make(map[int64]*list.Element), recent: list.New()}
+	return &cache[V]{cost: cost, retain: retain, items: make(map[int64]*list.Element), lru: list.New()}
 }
 
 // get returns the value cached for a row, after calling retain on the value. ok is false if the row is not cached.
@@ -46,7 +46,7 @@ func (c *cache[V]) get(row int64) (v V, ok bool) {
 	if !ok {
 		return v, false
 	}
-	c.recent.MoveToFront(e)
+	c.lru.MoveToFront(e)
 	v = e.Value.(cacheEntry[V]).value
 	c.retain(v)
 	return v, true
@@ -77,7 +77,7 @@ func (c *cache[V]) put(row int64, v V) (old V, replaced bool) {
 	if e, ok := c.items[row]; ok {
 		old, replaced = c.remove(e), true
 	}
-	c.items[row] = c.recent.PushFront(cacheEntry[V]{row, v})
+	c.items[row] = c.lru.PushFront(cacheEntry[V]{row, v})
 	c.bytes += c.cost(v)
 	return old, replaced
 }
@@ -87,7 +87,7 @@ func (c *cache[V]) put(row int64, v V) (old V, replaced bool) {
 func (c *cache[V]) evict() (old V, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	last := c.recent.Back()
+	last := c.lru.Back()
 	if last == nil {
 		return old, false
 	}
@@ -95,7 +95,7 @@ func (c *cache[V]) evict() (old V, ok bool) {
 }
 
 func (c *cache[V]) remove(e *list.Element) V {
-	item := c.recent.Remove(e).(cacheEntry[V])
+	item := c.lru.Remove(e).(cacheEntry[V])
 	delete(c.items, item.row)
 	c.bytes -= c.cost(item.value)
 	return item.value
@@ -114,8 +114,8 @@ type pendingLoads struct {
 	// budget, and evict the cached block hashes.
 	budget *semaphore.Weighted
 
-	mu   sync.Mutex
-	done map[int64]chan struct{} // by row id; closed when the chunk's load ends
+	mu        sync.Mutex
+	doneByRow map[int64]chan struct{} // by row id; closed when the chunk's load ends
 }
 
 // begin returns nil if no other goroutine is loading the chunk. The caller must then load the chunk and call end.
@@ -123,9 +123,9 @@ type pendingLoads struct {
 func (l *pendingLoads) begin(row int64) <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	other := l.done[row]
+	other := l.doneByRow[row]
 	if other == nil {
-		l.done[row] = make(chan struct{})
+		l.doneByRow[row] = make(chan struct{})
 	}
 	return other
 }
@@ -133,14 +133,14 @@ func (l *pendingLoads) begin(row int64) <-chan struct{} {
 func (l *pendingLoads) end(row int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	close(l.done[row])
-	delete(l.done, row)
+	close(l.doneByRow[row])
+	delete(l.doneByRow, row)
 }
 
 // load reads a chunk into the empty buffer b, verifies the chunk, and caches it. The caller must call
 // releaseBuffer, even after an error.
-func (s *Store) load(ctx context.Context, at span, b *buffer) error {
-	row, err := s.readChunk(ctx, at, b.use(at.size))
+func (s *Store) load(ctx context.Context, at chunkSpan, b *buffer) error {
+	row, err := s.readChunk(ctx, at, b.initForUse(at.size))
 	if err == nil {
 		s.cacheVerified(&row, b)
 	}
@@ -150,7 +150,7 @@ func (s *Store) load(ctx context.Context, at span, b *buffer) error {
 // cacheVerified caches a chunk that was just verified. For a chunk in the database file, it also caches the block
 // hashes.
 func (s *Store) cacheVerified(row *catalog.Chunk, b *buffer) {
-	if row.Local() {
+	if row.IsLocal() {
 		s.cacheBlockHashes(row, b.data)
 	}
 	s.addToCache(row.ID, b)
@@ -201,11 +201,11 @@ func (s *firstReadFilter) isSecondRead(row int64) bool {
 // NewWholeReader opens a payload like NewReader, for a caller that reads the whole payload at once. If the payload
 // has one chunk, the caller must use [Reader.ReadAll], which may serve the bytes from the cache.
 func (s *Store) NewWholeReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error) {
-	b, cached := s.cache.get(c.OnlyChunk.ID)
+	b, cached := s.cache.get(c.SingleChunk.ID)
 	if cached && int64(len(b.data)) == c.Size {
 		s.countSmallRead(c.Size)
-		s.reportUse(c.OnlyChunk.ID)
-		return &Reader{store: s, payload: c.Payload, onlyChunk: &c.OnlyChunk, cached: b}, nil // a reader of cached bytes needs no pin
+		s.reportUse(c.SingleChunk.ID)
+		return &Reader{store: s, payload: c.Payload, singleChunk: &c.SingleChunk, cached: b}, nil // a reader of cached bytes needs no pin
 	}
 	if cached {
 		s.releaseBuffer(b)
@@ -218,9 +218,9 @@ func (s *Store) NewWholeReader(l *catalog.Lookup, c *catalog.Content) (*Reader, 
 	return r, nil
 }
 
-// isAppended reports whether the payload would fit in one chunk, but has several because it was written by an
+// isSplitByAppend reports whether the payload would fit in one chunk, but has several because it was written by an
 // append.
-func (r *Reader) isAppended() bool {
+func (r *Reader) isSplitByAppend() bool {
 	if r.payload.Size > chunk.Max || r.segment == nil || len(r.segment.Entries) < 2 {
 		return false
 	}
@@ -228,9 +228,9 @@ func (r *Reader) isAppended() bool {
 	return bits.OnesCount64(uint64(lastButOne.Size)) == 1
 }
 
-// readAppended fills data with a payload for which isAppended is true. Each chunk is cached on its second read,
-// like a payload of one chunk.
-func (r *Reader) readAppended(ctx context.Context, data []byte) error {
+// readSplitByAppend fills data with a payload for which isSplitByAppend is true. Each chunk is cached on its second
+// read, like a payload of one chunk.
+func (r *Reader) readSplitByAppend(ctx context.Context, data []byte) error {
 	for offset := int64(0); offset < r.payload.Size; {
 		at, err := r.locate(ctx, offset)
 		if err != nil {
@@ -248,7 +248,7 @@ func (r *Reader) readAppended(ctx context.Context, data []byte) error {
 
 // readAndCacheIfRepeated fills data with a chunk that is not cached. On the chunk's second whole-payload read, it
 // also caches the chunk.
-func (r *Reader) readAndCacheIfRepeated(ctx context.Context, at span, data []byte) error {
+func (r *Reader) readAndCacheIfRepeated(ctx context.Context, at chunkSpan, data []byte) error {
 	s := r.store
 	s.announceReads(ctx, at)
 	var b *buffer
@@ -256,13 +256,13 @@ func (r *Reader) readAndCacheIfRepeated(ctx context.Context, at span, data []byt
 		b = s.memory.getForCache(at.size)
 	}
 	if b == nil {
-		at.byChecksum = r.byChecksum.Load()
+		at.checksumsOnly = r.checksumsOnly.Load()
 		_, err := s.readChunk(ctx, at, data)
 		return err
 	}
 	defer s.releaseBuffer(b)
 	// Read and verify into the cache's buffer, not into data, since the caller can change data at any time.
-	_, err := s.readChunk(ctx, at, b.use(at.size))
+	_, err := s.readChunk(ctx, at, b.initForUse(at.size))
 	if err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ type Published struct {
 }
 
 // Draft is a staged payload: its chunks are stored, but no commit has published it yet. An upload creates the draft
-// and stores the chunks. A commit then calls Publish. Finally EndPublished or Abandon ends the draft. Only one
+// and stores the chunks. A commit then calls Publish. Finally CloseAfterCommit or Abandon ends the draft. Only one
 // goroutine may use a draft at a time.
 //
 // A draft's list of chunks does not count toward the memory budget, since the budget would then limit the size of a
@@ -35,35 +35,35 @@ type Draft struct {
 	unusedRecords      []heap.Location // the draft's records that the last Publish did not need
 	ended              atomic.Bool
 	number             uint64 // identifies the draft in a guest's messages to the holder
-	content            []byte // the whole payload, if Store.NewInlineDraft keeps the draft in memory; otherwise nil
+	inlineData         []byte // the whole payload, if Store.NewInlineDraft keeps the draft in memory; otherwise nil
 	hasRecoveredChunks bool   // recoverForgottenChunks has appended records
 
-	releaseUpload func() // nil until Store.Prepare has uploaded the draft to the upstream
+	releaseUpload func() // nil until Store.PrepareCommit has uploaded the draft to the upstream
 
 	newBytes atomic.Int64 // total size of the chunks that the database did not have yet
 
-	unspilledBytes atomic.Int64          // the draft's bytes that count toward Spill.Held
+	unspilledBytes atomic.Int64          // the draft's bytes that count toward SpillOptions.MaxUncommittedBytes
 	spillPool      atomic.Pointer[Draft] // the spiller's pool that last took a chunk of this draft, or nil
 
 	mu              sync.Mutex
-	order           []uint32 // the payload's chunks in order, as indexes into chunks
+	chunkOrder      []uint32 // the payload's chunks in order, as indexes into chunks
 	chunks          []draftChunk
 	chunkIndex      map[digest.Digest]uint32 // maps a digest to its index in chunks
 	retainedOffsets []int64                  // offsets of the records that retainRecord protects from reuse
-	sharedRecords   map[int64]*sharedRecord  // the records shared with another draft, by offset; see OfferRecords
+	sharedRecords   map[int64]*sharedRecord  // the records shared with another draft, by offset; see ShareRecords
 }
 
 // draftChunk is one distinct chunk of a draft. The chunk is either stored already, or has a new record in the heap.
 // It is both if the stored record is damaged and the new record will replace it.
 type draftChunk struct {
-	firstPosition     int // the position in Draft.order whose add call stores the chunk
-	digest            digest.Digest
-	existing          existingChunk
-	location          heap.Location // the new record; unset if the existing record is intact
-	size              int64
-	healsEqualPayload bool // the chunk is not part of the draft; it repairs a stored payload with equal content
-	isNew             bool // the catalog had no row for the chunk
-	spilled           bool // the spiller's pool stores the chunk, so location and existing.row are unset
+	firstPosition           int // the position in Draft.chunkOrder whose add call stores the chunk
+	digest                  digest.Digest
+	existing                existingChunk
+	location                heap.Location // the new record; unset if the existing record is intact
+	size                    int64
+	repairsDuplicatePayload bool // the chunk is not part of the draft; it repairs a stored payload with equal content
+	isNew                   bool // the catalog had no row for the chunk
+	spilled                 bool // the spiller's pool stores the chunk, so location and existing.row are unset
 }
 
 // hasOwnRecord reports whether the draft has a new record for the chunk, because no intact record existed.
@@ -117,7 +117,7 @@ func (d *Draft) storeWhole(ctx context.Context, data []byte) error {
 			sum = sha256.New()
 			digest.WriteBoth(whole, rest[:n], sum, rest[:n])
 		}
-		if err := d.add(ctx, d.reservePosition(), digest.Digest(sum.Sum(nil)), rest[:n]); err != nil {
+		if err := d.addChunk(ctx, d.reservePosition(), digest.Digest(sum.Sum(nil)), rest[:n]); err != nil {
 			return err
 		}
 		rest = rest[n:]
@@ -130,13 +130,13 @@ func (d *Draft) storeWhole(ctx context.Context, data []byte) error {
 func (d *Draft) reservePosition() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.order = append(d.order, 0)
-	return len(d.order) - 1
+	d.chunkOrder = append(d.chunkOrder, 0)
+	return len(d.chunkOrder) - 1
 }
 
-// add puts a chunk at position seq of the payload, and stores the chunk unless the draft already has it.
-func (d *Draft) add(ctx context.Context, seq int, name digest.Digest, data []byte) error {
-	i, first := d.assignPosition(seq, name)
+// addChunk puts a chunk at the given position of the payload, and stores the chunk unless the draft already has it.
+func (d *Draft) addChunk(ctx context.Context, position int, name digest.Digest, data []byte) error {
+	i, first := d.assignPosition(position, name)
 	if !first {
 		return nil
 	}
@@ -147,32 +147,32 @@ func (d *Draft) add(ctx context.Context, seq int, name digest.Digest, data []byt
 	if c.isNew {
 		d.newBytes.Add(c.size)
 	}
-	c.firstPosition = seq
+	c.firstPosition = position
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.chunks[i] = c
 	return nil
 }
 
-// addStored appends a chunk that already has a row and was just verified. It must not run concurrently with other
-// additions to the draft.
-func (d *Draft) addStored(row *catalog.Chunk) {
-	seq := d.reservePosition()
-	i, first := d.assignPosition(seq, row.Digest)
+// addExistingChunk appends a chunk that already has a row and was just verified. It must not run concurrently with
+// other additions to the draft.
+func (d *Draft) addExistingChunk(row *catalog.Chunk) {
+	position := d.reservePosition()
+	i, first := d.assignPosition(position, row.Digest)
 	if first {
-		d.chunks[i] = draftChunk{firstPosition: seq, digest: row.Digest, size: row.Size, existing: existingChunk{*row, chunkIntact}}
+		d.chunks[i] = draftChunk{firstPosition: position, digest: row.Digest, size: row.Size, existing: existingChunk{*row, chunkIntact}}
 	}
 }
 
 // storeChunk writes a new record for a chunk, unless the database file has an intact one. In a guest the holder
-// does the storing, and with a Spill the spiller does.
+// does the storing, and with SpillOptions the spiller does.
 func (d *Draft) storeChunk(ctx context.Context, name digest.Digest, data []byte) (draftChunk, error) {
 	if d.store.holder != nil {
 		return d.storeChunkAtHolder(ctx, name, data)
 	}
 	uploader := d.store.uploader.Load()
 	if uploader != nil {
-		(*uploader).MakeWay()
+		(*uploader).EvictIfDiskIsFull()
 	}
 	if p := d.store.spiller.Load(); p != nil {
 		return p.storeChunk(ctx, d, name, data)
@@ -190,19 +190,19 @@ func (d *Draft) storeOwnChunk(ctx context.Context, name digest.Digest, data []by
 	return c, err
 }
 
-// assignPosition puts a chunk at position seq of the payload, and returns the chunk's index in d.chunks. first is
+// assignPosition puts a chunk at the given position of the payload, and returns the chunk's index in d.chunks. first is
 // true if the chunk was first added at this position; the caller must then store the chunk.
-func (d *Draft) assignPosition(seq int, name digest.Digest) (i uint32, first bool) {
+func (d *Draft) assignPosition(position int, name digest.Digest) (i uint32, first bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	i, known := d.chunkIndex[name]
 	if !known {
 		i = uint32(len(d.chunks))
-		d.chunks = append(d.chunks, draftChunk{firstPosition: seq})
+		d.chunks = append(d.chunks, draftChunk{firstPosition: position})
 		d.chunkIndex[name] = i
 	}
-	d.order[seq] = i
-	return i, d.chunks[i].firstPosition == seq
+	d.chunkOrder[position] = i
+	return i, d.chunks[i].firstPosition == position
 }
 
 // Publish writes the rows of the draft's chunks and payload. It may run again when a commit is retried; only the
@@ -231,7 +231,7 @@ func (d *Draft) publish(tx *catalog.Tx) error {
 	}
 	d.published.Deduplicated = found
 	put, hasRow := tx.PutChunk, found
-	if len(d.order) == 1 { // if the only chunk is new, PutSingleChunkPayload adds the chunk's and the payload's rows together
+	if len(d.chunkOrder) == 1 { // if the only chunk is new, PutSingleChunkPayload adds the chunk's and the payload's rows together
 		put = func(c *catalog.Chunk) error {
 			hasRow = true
 			return tx.PutSingleChunkPayload(c)
@@ -253,7 +253,7 @@ func (d *Draft) publish(tx *catalog.Tx) error {
 	}
 	payload := catalog.Payload{Digest: d.published.Digest, Size: d.published.Size}
 	return tx.PutPayload(&payload, func(yield func(catalog.ChunkRef) bool) {
-		for _, i := range d.order {
+		for _, i := range d.chunkOrder {
 			if !yield(catalog.ChunkRef{Chunk: rows[i], Size: d.chunks[i].size}) {
 				return
 			}
@@ -270,12 +270,12 @@ func (c *draftChunk) publish(tx *catalog.Tx, exists bool, put func(*catalog.Chun
 	switch {
 	case err != nil:
 		return 0, false, err
-	case !found && (exists || c.healsEqualPayload):
+	case !found && (exists || c.repairsDuplicatePayload):
 		return 0, false, nil
 	case !found && !c.hasOwnRecord():
 		return 0, false, newError(ErrGone, "chunk %v was already in the file when it was uploaded, but is no longer; upload the payload again", c.digest)
 	case !found:
-		fresh := catalog.Chunk{Digest: c.digest, Offset: c.location.Offset, Size: c.size, Stored: c.location.Stored}
+		fresh := catalog.Chunk{Digest: c.digest, Offset: c.location.Offset, Size: c.size, StoredSize: c.location.Stored}
 		err = put(&fresh)
 		return fresh.ID, true, err
 	case c.hasOwnRecord() && current.Offset == c.location.Offset: // an earlier commit of this draft added the row
@@ -286,14 +286,14 @@ func (c *draftChunk) publish(tx *catalog.Tx, exists bool, put func(*catalog.Chun
 	return current.ID, false, nil
 }
 
-// EndPublished ends a draft after its commit has succeeded. It frees the draft's records that turned out to be
+// CloseAfterCommit ends a draft after its commit has succeeded. It frees the draft's records that turned out to be
 // duplicates.
-func (d *Draft) EndPublished() { d.end(d.unusedRecords) }
+func (d *Draft) CloseAfterCommit() { d.end(d.unusedRecords) }
 
 // Abandon ends a draft that will not be published, and frees the draft's records. It also truncates free space at
 // the end of the database file, since the draft may have filled the disk.
 func (d *Draft) Abandon() {
-	if d.ended.Load() || d.content != nil {
+	if d.ended.Load() || d.inlineData != nil {
 		d.end(nil)
 		return
 	}
@@ -315,7 +315,7 @@ func (d *Draft) end(records []heap.Location) {
 	if d.ended.Swap(true) {
 		return
 	}
-	if d.content != nil {
+	if d.inlineData != nil {
 		d.store.memory.releaseInline(d.Size() + entryCost)
 		return
 	}
@@ -341,18 +341,18 @@ func (d *Draft) end(records []heap.Location) {
 func (d *Draft) NewReader() *Reader {
 	content := &draftContent{draft: d, loadedIndex: -1}
 	var end int64
-	for _, i := range d.order {
+	for _, i := range d.chunkOrder {
 		end += d.chunks[i].size
-		content.chunks, content.ends = append(content.chunks, d.chunks[i].digest), append(content.ends, end)
+		content.chunks, content.chunkEndOffsets = append(content.chunks, d.chunks[i].digest), append(content.chunkEndOffsets, end)
 	}
 	return &Reader{store: d.store, payload: catalog.Payload{Digest: d.Digest(), Size: d.Size()}, waitsForMemory: true, draft: content}
 }
 
 // draftContent reads the verified bytes of a draft for a Reader. It may be used concurrently.
 type draftContent struct {
-	draft  *Draft
-	chunks []digest.Digest
-	ends   []int64 // the payload offset at which each chunk ends
+	draft           *Draft
+	chunks          []digest.Digest
+	chunkEndOffsets []int64 // the payload offset at which each chunk ends
 
 	mu          sync.Mutex
 	loadedIndex int // index of the chunk that data holds, or -1
@@ -364,8 +364,8 @@ func (c *draftContent) readAt(ctx context.Context, p []byte, offset int64) (n in
 	defer c.mu.Unlock()
 	for n < len(p) {
 		at := offset + int64(n)
-		i := sort.Search(len(c.ends), func(i int) bool { return c.ends[i] > at })
-		if i == len(c.ends) {
+		i := sort.Search(len(c.chunkEndOffsets), func(i int) bool { return c.chunkEndOffsets[i] > at })
+		if i == len(c.chunkEndOffsets) {
 			return n, io.EOF
 		}
 		if i != c.loadedIndex {
@@ -376,7 +376,7 @@ func (c *draftContent) readAt(ctx context.Context, p []byte, offset int64) (n in
 			}
 			c.loadedIndex = i
 		}
-		n += copy(p[n:], c.data[int64(len(c.data))-(c.ends[i]-at):])
+		n += copy(p[n:], c.data[int64(len(c.data))-(c.chunkEndOffsets[i]-at):])
 	}
 	return n, nil
 }
@@ -389,8 +389,8 @@ func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 	switch {
 	case !found:
 		return nil, newError(ErrClosed, "the content was not committed when it was opened, and its batch has ended; open the file again")
-	case d.content != nil:
-		return d.content, nil
+	case d.inlineData != nil:
+		return d.inlineData, nil
 	case s.holder != nil:
 		return s.holder.Read(ctx, d.number, name)
 	}
@@ -404,7 +404,7 @@ func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 	var row catalog.Chunk
 	err := d.commitSpilled(ctx)
 	if err == nil {
-		err = s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		err = s.catalog.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 			row, _, err = v.ChunkByDigest(name)
 			return err
 		})
@@ -455,17 +455,17 @@ func (s *Store) PrepareRepublish(v *catalog.View, p *catalog.Payload) (func() *D
 		d.published = Published{Digest: p.Digest, Size: p.Size}
 		for i := range rows {
 			d.retainRecord(&rows[i])
-			d.addStored(&rows[i])
+			d.addExistingChunk(&rows[i])
 		}
 		return d
 	}, nil
 }
 
-// healEqualPayload lets a complete draft repair a stored payload with the same digest but other chunk boundaries.
+// repairDuplicatePayload lets a complete draft repair a stored payload with the same digest but other chunk boundaries.
 // The boundaries differ if one of the two was made by a join or an append. The draft gets a new record for each
 // damaged chunk of the stored payload. Chunks that the two have in common were already compared when they were
 // added to the draft. buffer has chunk.Max bytes; if it is nil, memory is taken from the budget as needed.
-func (d *Draft) healEqualPayload(ctx context.Context, buffer []byte) error {
+func (d *Draft) repairDuplicatePayload(ctx context.Context, buffer []byte) error {
 	s := d.store
 	if s.holder != nil {
 		return d.completeAtHolder(ctx)
@@ -474,11 +474,11 @@ func (d *Draft) healEqualPayload(ctx context.Context, buffer []byte) error {
 		return nil
 	}
 	var equal catalog.Payload // zero if no equal payload is stored
-	err := s.catalog.ReadFew(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err := s.catalog.ReadFewRows(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 		equal, _, err = v.Payload(d.published.Digest)
 		return err
 	})
-	cutAlike := equal.Chunks == 1 && len(d.order) == 1
+	cutAlike := equal.ChunkCount == 1 && len(d.chunkOrder) == 1
 	if err != nil || cutAlike {
 		return err
 	}
@@ -496,7 +496,7 @@ func (d *Draft) healEqualPayload(ctx context.Context, buffer []byte) error {
 			defer s.memory.put(b)
 			data = b.data
 		}
-		return d.healChunk(ctx, c, data[:c.Size], &own, start)
+		return d.repairChunk(ctx, c, data[:c.Size], &own, start)
 	})
 	if IsDamage(err) {
 		return nil // the manifest is damaged or was just deleted, which no new chunk can repair
@@ -504,9 +504,9 @@ func (d *Draft) healEqualPayload(ctx context.Context, buffer []byte) error {
 	return err
 }
 
-// healChunk gives the draft a new record for chunk c of an equal payload, if c's record is damaged or missing. It
+// repairChunk gives the draft a new record for chunk c of an equal payload, if c's record is damaged or missing. It
 // reads the chunk's bytes from offset start of the draft.
-func (d *Draft) healChunk(ctx context.Context, c *catalog.Chunk, data []byte, own *draftReader, start int64) error {
+func (d *Draft) repairChunk(ctx context.Context, c *catalog.Chunk, data []byte, own *draftReader, start int64) error {
 	if err := own.read(ctx, data, start); errors.Is(err, ErrNotLocal) {
 		return nil // the database has a bucket, from which a damaged chunk is read instead
 	} else if err != nil {
@@ -517,7 +517,7 @@ func (d *Draft) healChunk(ctx context.Context, c *catalog.Chunk, data []byte, ow
 	}
 	other, err := d.storeChunk(ctx, c.Digest, data)
 	if err == nil && other.hasOwnRecord() {
-		other.healsEqualPayload = true
+		other.repairsDuplicatePayload = true
 		d.chunkIndex[c.Digest] = uint32(len(d.chunks))
 		d.chunks = append(d.chunks, other)
 	}
@@ -527,14 +527,14 @@ func (d *Draft) healChunk(ctx context.Context, c *catalog.Chunk, data []byte, ow
 // draftReader reads the bytes of a complete draft, unverified, at ascending offsets.
 type draftReader struct {
 	draft      *Draft
-	chunkIndex int   // position of the current chunk in draft.order
+	chunkIndex int   // position of the current chunk in draft.chunkOrder
 	start      int64 // payload offset at which the current chunk begins
 }
 
 func (r *draftReader) read(ctx context.Context, p []byte, offset int64) (err error) {
 	d := r.draft
-	for len(p) > 0 && r.chunkIndex < len(d.order) && err == nil {
-		c := &d.chunks[d.order[r.chunkIndex]]
+	for len(p) > 0 && r.chunkIndex < len(d.chunkOrder) && err == nil {
+		c := &d.chunks[d.chunkOrder[r.chunkIndex]]
 		within := offset - r.start
 		if within >= c.size {
 			r.chunkIndex, r.start = r.chunkIndex+1, r.start+c.size
@@ -547,7 +547,7 @@ func (r *draftReader) read(ctx context.Context, p []byte, offset int64) (err err
 		if c.hasOwnRecord() {
 			err = d.store.heap.ReadRaw(c.location, part, within)
 		} else {
-			_, err = d.store.withChunk(ctx, span{row: c.existing.row.ID, size: c.size}, func(h *heap.Heap, row *catalog.Chunk) error {
+			_, err = d.store.withChunk(ctx, chunkSpan{row: c.existing.row.ID, size: c.size}, func(h *heap.Heap, row *catalog.Chunk) error {
 				return h.ReadRaw(RecordLocation(row), part, within)
 			})
 		}
@@ -592,7 +592,7 @@ func (d *Draft) recoverForgottenChunks(v *catalog.View) error {
 	var data []byte
 	for i := range d.chunks {
 		c := &d.chunks[i]
-		if c.hasOwnRecord() || c.healsEqualPayload || !c.existing.row.Local() {
+		if c.hasOwnRecord() || c.repairsDuplicatePayload || !c.existing.row.IsLocal() {
 			continue
 		}
 		if _, found, err := v.ChunkByDigest(c.digest); err != nil {
@@ -653,8 +653,8 @@ func (s *Store) NewInlineDraft(data []byte) *Draft {
 		return nil
 	}
 	name := digest.Of(data)
-	d := &Draft{store: s, published: Published{Digest: name, Size: size}, content: append([]byte{}, data...)}
-	d.order, d.chunks = []uint32{0}, []draftChunk{{digest: name, size: size}}
+	d := &Draft{store: s, published: Published{Digest: name, Size: size}, inlineData: append([]byte{}, data...)}
+	d.chunkOrder, d.chunks = []uint32{0}, []draftChunk{{digest: name, size: size}}
 	return d
 }
 
@@ -681,11 +681,11 @@ func (u *Upload) inlineContent() (all []byte, ok bool) {
 
 // InlineContent returns the content of an in-memory draft from Store.NewInlineDraft, and nil for any other draft. The caller must not
 // modify the bytes.
-func (d *Draft) InlineContent() []byte { return d.content }
+func (d *Draft) InlineContent() []byte { return d.inlineData }
 
 // reserveInline reserves n bytes for an in-memory draft. It reports false if others wait for memory, or if the
 // budget or its share for such drafts is exhausted.
-func (m *memory) reserveInline(n int64) bool {
+func (m *memoryBudget) reserveInline(n int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.waiters > 0 || m.inlineBytes+n > m.limit/inlineBudgetDivisor || !m.reserveLocked(n) {
@@ -696,7 +696,7 @@ func (m *memory) reserveInline(n int64) bool {
 }
 
 // releaseInline releases n bytes that reserveInline reserved.
-func (m *memory) releaseInline(n int64) {
+func (m *memoryBudget) releaseInline(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.inlineBytes -= n

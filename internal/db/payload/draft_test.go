@@ -28,7 +28,7 @@ func TestPublishingLooksAtTheRowsThatAreThereThen(t *testing.T) {
 	if err := other.catalog.Write(t.Context(), d.Publish); err != nil || !d.chunks[0].hasOwnRecord() || d.chunks[0].location.Offset == old.Offset {
 		t.Errorf("publish without the row: record at %d, %v", d.chunks[0].location.Offset, err)
 	}
-	if err := p.file.WriteAt(old.Offset, make([]byte, old.Stored)); err != nil {
+	if err := p.file.WriteAt(old.Offset, make([]byte, old.StoredSize)); err != nil {
 		t.Fatal(err)
 	}
 	if err := newFixture(t, 64<<20).catalog.Write(t.Context(), late.Publish); !errors.Is(err, ErrGone) {
@@ -84,7 +84,7 @@ func TestADraftPublishedTwiceKeepsItsRecords(t *testing.T) {
 		}
 	}
 	before := p.taken()
-	d.EndPublished()
+	d.CloseAfterCommit()
 	if after := p.taken(); after != before {
 		t.Errorf("%d bytes of a published payload were freed", before-after)
 	}
@@ -101,12 +101,12 @@ func TestOfTwoDraftsOfOneChunkOneRecordStays(t *testing.T) {
 	if err := errors.Join(p.commit(first), p.commit(second)); err != nil {
 		t.Fatal(err)
 	}
-	first.EndPublished()
-	second.EndPublished()
+	first.CloseAfterCommit()
+	second.CloseAfterCommit()
 	if !second.published.Deduplicated || first.published.Deduplicated {
 		t.Error("the second was not deduplicated, or the first was")
 	}
-	err := p.catalog.Read(t.Context(), catalog.Live, func(v *catalog.View) error {
+	err := p.catalog.Read(t.Context(), catalog.LatestRevision, func(v *catalog.View) error {
 		totals, err := v.ChunkTotals()
 		if totals.Chunks != 1 {
 			t.Errorf("%d chunks", totals.Chunks)
@@ -140,7 +140,7 @@ func TestTheBudgetDoesNotLimitAPayloadsSize(t *testing.T) {
 	if err := p.commit(d); err != nil {
 		t.Fatal(err)
 	}
-	d.EndPublished()
+	d.CloseAfterCommit()
 	r := p.open(t, d.published)
 	if last, err := r.locate(t.Context(), size-1); err != nil || last.row != size/chunkSize {
 		t.Errorf("the last byte is in chunk %d: %v", last.row, err)

@@ -10,25 +10,25 @@ import (
 // Holder is how a guest, which has the database file open only for reading, stores its drafts through the holder
 // process. The guest cuts and hashes the chunks. The holder keeps a matching draft under the same number.
 type Holder interface {
-	// StoreChunk sends a chunk to the holder, which calls [Draft.Receive].
+	// StoreChunk sends a chunk to the holder, which calls [Draft.ReceiveChunk].
 	StoreChunk(ctx context.Context, draft uint64, name digest.Digest, data []byte) (stored int64, err error)
 	// Complete sends a draft's outline to the holder, which calls [Draft.Assemble].
-	Complete(ctx context.Context, draft uint64, o *Outline) error
+	Complete(ctx context.Context, draft uint64, o *ChunkList) error
 	// Read returns the bytes of one of a draft's chunks, like [Draft.Chunk].
 	Read(ctx context.Context, draft uint64, name digest.Digest) ([]byte, error)
 	// Publish adds the draft to the write that is being planned. After the commit, the implementation may call
 	// [Draft.SetDeduplicated].
 	Publish(d *Draft)
-	// OfferRecords makes the holder call [Draft.OfferRecords] on its matching draft.
-	OfferRecords(ctx context.Context, draft uint64)
+	// ShareRecords makes the holder call [Draft.ShareRecords] on its matching draft.
+	ShareRecords(ctx context.Context, draft uint64)
 	// Abandon makes the holder call [Draft.Abandon] on its matching draft.
 	Abandon(draft uint64)
 	// Release is called when the draft has ended, whether it was published or abandoned.
 	Release(draft uint64)
 }
 
-// Outline describes a payload by its digest, its size, and the digests of its chunks in order.
-type Outline struct {
+// ChunkList describes a payload by its digest, its size, and the digests of its chunks in order.
+type ChunkList struct {
 	Digest digest.Digest
 	Size   int64
 	Chunks []digest.Digest
@@ -49,9 +49,9 @@ func (d *Draft) storeChunkAtHolder(ctx context.Context, name digest.Digest, data
 // completeAtHolder sends the outline of a guest's draft to the holder, which assembles the payload and heals any
 // equal payload.
 func (d *Draft) completeAtHolder(ctx context.Context) error {
-	o := &Outline{d.Digest(), d.Size(), make([]digest.Digest, len(d.order))}
-	for seq, i := range d.order {
-		o.Chunks[seq] = d.chunks[i].digest
+	o := &ChunkList{d.Digest(), d.Size(), make([]digest.Digest, len(d.chunkOrder))}
+	for position, i := range d.chunkOrder {
+		o.Chunks[position] = d.chunks[i].digest
 	}
 	return d.store.holder.Complete(ctx, d.number, o)
 }
@@ -77,12 +77,12 @@ func (d *Draft) publishAtHolder(tx *catalog.Tx) (err error) {
 func (d *Draft) SetDeduplicated(found bool) { d.published.Deduplicated = found }
 
 // NewGuestDraft returns an empty draft in which the holder collects the chunks of a guest's draft. The caller must
-// either publish the draft and call EndPublished, or call Abandon.
+// either publish the draft and call CloseAfterCommit, or call Abandon.
 func (s *Store) NewGuestDraft() *Draft { return newDraft(s) }
 
-// Receive stores a chunk that a guest has sent, and that the draft does not have yet. It returns how many bytes it
+// ReceiveChunk stores a chunk that a guest has sent, and that the draft does not have yet. It returns how many bytes it
 // added to the database file. It may be called concurrently.
-func (d *Draft) Receive(ctx context.Context, name digest.Digest, data []byte) (stored int64, err error) {
+func (d *Draft) ReceiveChunk(ctx context.Context, name digest.Digest, data []byte) (stored int64, err error) {
 	c, err := d.storeChunk(ctx, name, data)
 	if err != nil {
 		return 0, err
@@ -95,15 +95,15 @@ func (d *Draft) Receive(ctx context.Context, name digest.Digest, data []byte) (s
 }
 
 // Assemble puts the received chunks in the order of the outline, which makes the draft ready to be published.
-func (d *Draft) Assemble(ctx context.Context, o *Outline) error {
+func (d *Draft) Assemble(ctx context.Context, o *ChunkList) error {
 	d.published.Digest, d.published.Size = o.Digest, o.Size
-	d.order = make([]uint32, len(o.Chunks))
-	for seq, name := range o.Chunks {
+	d.chunkOrder = make([]uint32, len(o.Chunks))
+	for position, name := range o.Chunks {
 		i, ok := d.chunkIndex[name]
 		if !ok {
 			return newError(ErrArgument, "chunk %v of payload %v was not sent", name, o.Digest)
 		}
-		d.order[seq] = i
+		d.chunkOrder[position] = i
 	}
-	return d.healEqualPayload(ctx, nil)
+	return d.repairDuplicatePayload(ctx, nil)
 }

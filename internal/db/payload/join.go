@@ -13,10 +13,10 @@ import (
 // Join returns a draft of the concatenation of published payloads. The draft reuses their chunks
 // (docs/design/decisions/chunks.md). Join reads every part, to compute the digest of the whole. It waits for memory
 // that other callers hold, as a waiting upload does. The caller must either publish the draft and call
-// EndPublished, or call Abandon.
+// CloseAfterCommit, or call Abandon.
 func (s *Store) Join(ctx context.Context, parts []catalog.Payload) (*Draft, error) {
 	if err := s.memory.checkWithinLimit(chunk.Max+chunk.Min, "joining payloads"); err == nil {
-		ctx = withWaiting(ctx)
+		ctx = withWaitForMemory(ctx)
 	}
 	if err := s.drainingSlots.take(ctx); err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (j *joiner) join(ctx context.Context, parts []catalog.Payload, buffer []byt
 	if err := j.flush(ctx); err != nil {
 		return err
 	}
-	return j.draft.healEqualPayload(ctx, buffer)
+	return j.draft.repairDuplicatePayload(ctx, buffer)
 }
 
 // add appends a part's chunk to the draft. The chunk is reused unchanged, unless it is shorter than chunk.Min or
@@ -74,9 +74,9 @@ func (j *joiner) add(ctx context.Context, c *catalog.Chunk, data []byte) error {
 	j.payloadHash.Write(data)
 	if len(j.remainder) == 0 && len(data) >= chunk.Min {
 		if j.draft.store.holder != nil { // the holder's draft can use only chunks that were sent to it
-			return j.draft.add(ctx, j.draft.reservePosition(), c.Digest, data)
+			return j.draft.addChunk(ctx, j.draft.reservePosition(), c.Digest, data)
 		}
-		j.draft.addStored(c)
+		j.draft.addExistingChunk(c)
 		return nil
 	}
 	if missing := chunk.Min - len(j.remainder); len(data) >= missing {
@@ -89,7 +89,7 @@ func (j *joiner) add(ctx context.Context, c *catalog.Chunk, data []byte) error {
 		j.remainder = append(j.remainder, data...)
 		return nil
 	}
-	return j.draft.add(ctx, j.draft.reservePosition(), digest.Of(data), data)
+	return j.draft.addChunk(ctx, j.draft.reservePosition(), digest.Of(data), data)
 }
 
 // flush adds j.remainder to the draft as a chunk, unless the remainder is empty.
@@ -99,5 +99,5 @@ func (j *joiner) flush(ctx context.Context) error {
 	}
 	data := j.remainder
 	j.remainder = j.remainder[:0]
-	return j.draft.add(ctx, j.draft.reservePosition(), digest.Of(data), data)
+	return j.draft.addChunk(ctx, j.draft.reservePosition(), digest.Of(data), data)
 }

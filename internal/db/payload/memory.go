@@ -20,10 +20,10 @@ const maxIdleBytes = 16 << 20
 // minReusableSize is the smallest size of a buffer that is retained for reuse.
 const minReusableSize = 64 << 10
 
-// memory enforces a store's memory budget. It counts the bytes used by uploads, chunk reads and the caches, and
+// memoryBudget enforces a store's memory budget. It counts the bytes used by uploads, chunk reads and the caches, and
 // keeps the sum within limit. It also allocates the buffers and pools them for reuse, so the count equals the
 // memory that is really allocated.
-type memory struct {
+type memoryBudget struct {
 	limit          int64
 	permanentBytes int64 // bytes reserved permanently; already subtracted from limit
 	// reclaim evicts one cache entry or read-ahead chunk, and releases its memory through put or releaseCacheBytes.
@@ -33,23 +33,23 @@ type memory struct {
 	mu              sync.Mutex
 	used            int64 // all counted bytes, including idle buffers and the caches
 	idle            idleBuffers
-	medium          slabs // slabs that are divided into buffers of size mediumBuffer
-	small           slabs // slabs that are divided into buffers of size smallBuffer
+	mediumSlabs     slabs // slabs that are divided into buffers of size mediumBufferSize
+	smallSlabs      slabs // slabs that are divided into buffers of size smallBufferSize
 	cacheBytes      int64 // the part of used that the caches hold, and reclaim can free
 	backgroundBytes int64 // the part of used that background work holds, and will soon release
 	inlineBytes     int64 // the part of used that in-memory drafts hold
 	waiters         int   // number of callers blocked in await
 	garbageBytes    int64 // size of discarded buffers that are not in used, and not yet garbage collected
-	changes         int64 // counts the calls of wake
+	wakeCount       int64 // counts the calls of wake
 	changed         chan struct{}
 }
 
-func newMemory(limit int64, reclaim func() bool) *memory {
-	return &memory{limit: limit, reclaim: reclaim, changed: make(chan struct{})}
+func newMemoryBudget(limit int64, reclaim func() bool) *memoryBudget {
+	return &memoryBudget{limit: limit, reclaim: reclaim, changed: make(chan struct{})}
 }
 
 // reservePermanently takes n bytes out of the budget for the life of the store.
-func (m *memory) reservePermanently(n int64) {
+func (m *memoryBudget) reservePermanently(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.limit -= n
@@ -57,7 +57,7 @@ func (m *memory) reservePermanently(n int64) {
 }
 
 // inUse returns how many bytes are in use, not counting the caches and idle buffers.
-func (m *memory) inUse() int64 {
+func (m *memoryBudget) inUse() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.used - m.cacheBytes - m.idle.bytes
@@ -65,10 +65,10 @@ func (m *memory) inUse() int64 {
 
 // reserveLocked reserves n bytes, and reports whether they fit. To free memory it discards idle buffers and calls
 // reclaim. The caller holds m.mu, which is released temporarily.
-func (m *memory) reserveLocked(n int64) bool {
+func (m *memoryBudget) reserveLocked(n int64) bool {
 	for m.used+n > m.limit {
 		if b := m.idle.removeBestFit(m.used + n - m.limit); b != nil {
-			m.drop(b)
+			m.discardBuffer(b)
 			continue
 		}
 		m.mu.Unlock()
@@ -82,8 +82,9 @@ func (m *memory) reserveLocked(n int64) bool {
 	return true
 }
 
-// drop releases a buffer's bytes from the budget, and leaves the buffer to the garbage collector. m.mu is held.
-func (m *memory) drop(b *buffer) {
+// discardBuffer releases a buffer's bytes from the budget, and leaves the buffer to the garbage collector. m.mu is
+// held.
+func (m *memoryBudget) discardBuffer(b *buffer) {
 	m.used -= b.size()
 	if b.size() < minReusableSize {
 		return
@@ -97,17 +98,17 @@ func (m *memory) drop(b *buffer) {
 }
 
 // recycle returns a buffer to its slab or to the idle pool, or drops the buffer if it is small. m.mu is held.
-func (m *memory) recycle(b *buffer) {
-	if b.slab != nil && cap(b.data) == smallBuffer {
-		b = m.small.put(b)
+func (m *memoryBudget) recycle(b *buffer) {
+	if b.slab != nil && cap(b.data) == smallBufferSize {
+		b = m.smallSlabs.put(b)
 	}
 	if b != nil && b.slab != nil {
-		b = m.medium.put(b)
+		b = m.mediumSlabs.put(b)
 	}
 	switch {
 	case b == nil:
 	case b.size() < minReusableSize:
-		m.drop(b)
+		m.discardBuffer(b)
 	default:
 		m.idle.add(b)
 	}
@@ -115,7 +116,7 @@ func (m *memory) recycle(b *buffer) {
 }
 
 // reserve reserves n bytes of the budget, and reports whether they fit. It does not wait.
-func (m *memory) reserve(n int64) bool {
+func (m *memoryBudget) reserve(n int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.reserveLocked(n)
@@ -124,8 +125,8 @@ func (m *memory) reserve(n int64) bool {
 // The catalog's row cache may use 1/catalogBudgetDivisor of the memory budget.
 const catalogBudgetDivisor = 4
 
-// Lend implements catalog.Budget.
-func (m *memory) Lend(has, more int64) bool {
+// TryReserve implements catalog.MemoryBudget.
+func (m *memoryBudget) TryReserve(has, more int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	free := m.limit - (m.used - m.cacheBytes - m.idle.bytes) // counts the caches and idle buffers as free
@@ -136,16 +137,16 @@ func (m *memory) Lend(has, more int64) bool {
 	return true
 }
 
-// Return implements catalog.Budget.
-func (m *memory) Return(bytes int64) { m.releaseCacheBytes(bytes) }
+// Release implements catalog.MemoryBudget.
+func (m *memoryBudget) Release(bytes int64) { m.releaseCacheBytes(bytes) }
 
 // checkAccounting asserts that no more memory was released than was reserved. m.mu is held.
-func (m *memory) checkAccounting() {
+func (m *memoryBudget) checkAccounting() {
 	invariants.Check(m.cacheBytes >= 0 && m.used >= m.cacheBytes, "memory in use is %d bytes, of which the caches have %d", m.used, m.cacheBytes)
 }
 
 // releaseCacheBytes releases n bytes that a cache held.
-func (m *memory) releaseCacheBytes(n int64) {
+func (m *memoryBudget) releaseCacheBytes(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.cacheBytes -= n
@@ -156,7 +157,7 @@ func (m *memory) releaseCacheBytes(n int64) {
 
 // addCacheBytes records that n bytes, which are already reserved, now belong to a cache. n is negative for bytes
 // that leave the cache.
-func (m *memory) addCacheBytes(n int64) {
+func (m *memoryBudget) addCacheBytes(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.cacheBytes += n
@@ -164,15 +165,15 @@ func (m *memory) addCacheBytes(n int64) {
 
 // wake makes the callers that wait for memory try again. If no buffer is in use, it also trims the idle buffers to
 // maxIdleBytes. m.mu is held.
-func (m *memory) wake() {
-	m.changes++
+func (m *memoryBudget) wake() {
+	m.wakeCount++
 	if m.waiters > 0 {
 		close(m.changed)
 		m.changed = make(chan struct{})
 	}
 	if m.used == m.cacheBytes+m.idle.bytes {
 		for m.idle.bytes > maxIdleBytes {
-			m.drop(m.idle.removeBestFit(chunk.Max))
+			m.discardBuffer(m.idle.removeBestFit(chunk.Max))
 		}
 	}
 }
@@ -180,41 +181,41 @@ func (m *memory) wake() {
 // get returns a buffer with capacity for size bytes, at most chunk.Max. If the budget is exhausted but background
 // work holds memory, get waits for that work or until ctx is done. what names the buffer's purpose in the error
 // message.
-func (m *memory) get(ctx context.Context, size int64, what string) (*buffer, error) {
-	return m.await(ctx, what, size, func() *buffer { return m.takeWhole(size) })
+func (m *memoryBudget) get(ctx context.Context, size int64, what string) (*buffer, error) {
+	return m.await(ctx, what, size, func() *buffer { return m.takeUnslicedBuffer(size) })
 }
 
-// getUploadBuffer returns a buffer for an upload, and waits like get. size is smallBuffer, mediumBuffer or
-// largeBuffer. A small or medium buffer is a piece of a slab if the budget allows a slab, and otherwise is
+// getUploadBuffer returns a buffer for an upload, and waits like get. size is smallBufferSize, mediumBufferSize or
+// largeBufferSize. A small or medium buffer is a piece of a slab if the budget allows a slab, and otherwise is
 // allocated alone.
-func (m *memory) getUploadBuffer(ctx context.Context, size int64, what string) (*buffer, error) {
+func (m *memoryBudget) getUploadBuffer(ctx context.Context, size int64, what string) (*buffer, error) {
 	large := func() *buffer {
-		if m.used-m.cacheBytes-m.idle.bytes+largeBuffer > m.limit {
-			return m.idle.take(largeBuffer)
+		if m.used-m.cacheBytes-m.idle.bytes+largeBufferSize > m.limit {
+			return m.idle.take(largeBufferSize)
 		}
-		return m.takeWhole(largeBuffer)
+		return m.takeUnslicedBuffer(largeBufferSize)
 	}
 	medium := func() *buffer {
-		if b := m.takePiece(&m.medium, large); b != nil {
+		if b := m.takeSlabPiece(&m.mediumSlabs, large); b != nil {
 			return b
 		}
-		return m.takeWhole(mediumBuffer)
+		return m.takeUnslicedBuffer(mediumBufferSize)
 	}
 	return m.await(ctx, what, size, func() *buffer {
 		switch size {
-		case smallBuffer:
-			if b := m.takePiece(&m.small, medium); b != nil {
+		case smallBufferSize:
+			if b := m.takeSlabPiece(&m.smallSlabs, medium); b != nil {
 				return b
 			}
-		case mediumBuffer:
+		case mediumBufferSize:
 			return medium()
 		}
-		return m.takeWhole(size)
+		return m.takeUnslicedBuffer(size)
 	})
 }
 
-// takeWhole returns a buffer that is not a piece of a slab, or nil if the budget is exhausted. m.mu is held.
-func (m *memory) takeWhole(size int64) *buffer {
+// takeUnslicedBuffer returns a buffer that is not a piece of a slab, or nil if the budget is exhausted. m.mu is held.
+func (m *memoryBudget) takeUnslicedBuffer(size int64) *buffer {
 	if b := m.reuse(size); b != nil {
 		return b
 	}
@@ -227,7 +228,7 @@ func (m *memory) takeWhole(size int64) *buffer {
 // reuse returns an idle buffer for size bytes, or nil. While the cache fills the budget, reuse evicts a few cached
 // chunks to find a suitable buffer. Otherwise each chunk read would allocate one buffer and leave another to the
 // garbage collector. The caller holds m.mu, which is released temporarily.
-func (m *memory) reuse(size int64) *buffer {
+func (m *memoryBudget) reuse(size int64) *buffer {
 	b := m.idle.take(size)
 	for more := size >= minReusableSize; b == nil && more; b = m.idle.take(size) {
 		if m.used+classSize(size) <= m.limit || m.cacheBytes < m.limit/4 || m.idle.bytes >= min(m.limit/8, maxIdleBytes-chunk.Max) {
@@ -242,9 +243,9 @@ func (m *memory) reuse(size int64) *buffer {
 	return b
 }
 
-// takePiece returns a free piece of an existing slab, or else of a new slab that the function slab supplies. It
+// takeSlabPiece returns a free piece of an existing slab, or else of a new slab that the function slab supplies. It
 // returns nil if neither is available. m.mu is held.
-func (m *memory) takePiece(of *slabs, slab func() *buffer) *buffer {
+func (m *memoryBudget) takeSlabPiece(of *slabs, slab func() *buffer) *buffer {
 	if b := of.take(); b != nil {
 		return b
 	}
@@ -255,25 +256,25 @@ func (m *memory) takePiece(of *slabs, slab func() *buffer) *buffer {
 }
 
 // await calls try until try returns a buffer. It fails with ErrNoMemory once no background work is left that could
-// release memory. With a context from withWaiting, it also waits for memory that other callers hold, for up to
-// LongestWait.
-func (m *memory) await(ctx context.Context, what string, size int64, try func() *buffer) (*buffer, error) {
+// release memory. With a context from withWaitForMemory, it also waits for memory that other callers hold, for up to
+// MaxMemoryWait.
+func (m *memoryBudget) await(ctx context.Context, what string, size int64, try func() *buffer) (*buffer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var deadline <-chan time.Time
 	for expired := false; ; {
-		changes := m.changes
+		changes := m.wakeCount
 		if b := try(); b != nil {
 			return b, nil
 		}
-		waits := !expired && isWaiting(ctx) && classSize(size) <= m.limit
+		waits := !expired && waitsForMemory(ctx) && classSize(size) <= m.limit
 		if m.backgroundBytes == 0 && !waits {
 			return nil, m.outOfMemoryError(size, what)
 		}
 		if waits && deadline == nil {
-			deadline = time.After(LongestWait)
+			deadline = time.After(MaxMemoryWait)
 		}
-		if waits && changes != m.changes { // memory was released while try had unlocked m.mu
+		if waits && changes != m.wakeCount { // memory was released while try had unlocked m.mu
 			continue
 		}
 		changed := m.changed
@@ -294,14 +295,14 @@ func (m *memory) await(ctx context.Context, what string, size int64, try func() 
 }
 
 // outOfMemoryError returns the error for a buffer that does not fit in the budget. m.mu is held.
-func (m *memory) outOfMemoryError(size int64, what string) error {
+func (m *memoryBudget) outOfMemoryError(size int64, what string) error {
 	return newError(ErrNoMemory,
 		"%s of %d bytes does not fit: %d bytes of the memory budget of %d are in use; close streams or raise Options.MemoryBudget",
 		what, size, m.permanentBytes+m.used-m.cacheBytes-m.idle.bytes, m.permanentBytes+m.limit)
 }
 
 // checkWithinLimit returns an ErrNoMemory error if a buffer of size bytes is larger than the whole budget.
-func (m *memory) checkWithinLimit(size int64, what string) error {
+func (m *memoryBudget) checkWithinLimit(size int64, what string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if classSize(size) > m.limit {
@@ -312,26 +313,26 @@ func (m *memory) checkWithinLimit(size int64, what string) error {
 
 // wakeWaiters makes the callers that wait for memory try again. Call it when a cache has gained an entry that they
 // can evict.
-func (m *memory) wakeWaiters() {
+func (m *memoryBudget) wakeWaiters() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.wake()
 }
 
-// extend grows an upload's buffer to its whole slab, without copying. It returns nil if that is not possible.
-func (m *memory) extend(b *buffer) *buffer {
+// growToSlab grows an upload's buffer to its whole slab, without copying. It returns nil if that is not possible.
+func (m *memoryBudget) growToSlab(b *buffer) *buffer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if cap(b.data) == smallBuffer {
-		return m.small.extend(b)
+	if cap(b.data) == smallBufferSize {
+		return m.smallSlabs.growToSlab(b)
 	}
-	return m.medium.extend(b)
+	return m.mediumSlabs.growToSlab(b)
 }
 
 // getForBackground returns a buffer for optional background work, such as read-ahead. The buffer counts toward
 // backgroundBytes until endBackground or putFromBackground. It returns nil if other callers wait for memory, or if
 // the buffer would fit only by discarding other read-ahead.
-func (m *memory) getForBackground(size int64) *buffer {
+func (m *memoryBudget) getForBackground(size int64) *buffer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.waiters > 0 {
@@ -349,9 +350,9 @@ func (m *memory) getForBackground(size int64) *buffer {
 }
 
 // getForCache returns a buffer for a new cache entry, or nil if others need the memory. A buffer below
-// smallestBuffer has exactly the requested size.
-func (m *memory) getForCache(size int64) *buffer {
-	if size >= smallestBuffer {
+// minBufferSize has exactly the requested size.
+func (m *memoryBudget) getForCache(size int64) *buffer {
+	if size >= minBufferSize {
 		b := m.getForBackground(size)
 		if b != nil {
 			m.endBackground(b.size())
@@ -369,7 +370,7 @@ func (m *memory) getForCache(size int64) *buffer {
 
 // endBackground records that the background work on n bytes has finished. The bytes stay reserved, but waiters can
 // no longer expect their release.
-func (m *memory) endBackground(n int64) {
+func (m *memoryBudget) endBackground(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.backgroundBytes -= n
@@ -377,7 +378,7 @@ func (m *memory) endBackground(n int64) {
 }
 
 // putFromBackground releases a buffer that still counts toward backgroundBytes.
-func (m *memory) putFromBackground(b *buffer) {
+func (m *memoryBudget) putFromBackground(b *buffer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.backgroundBytes -= b.size()
@@ -385,7 +386,7 @@ func (m *memory) putFromBackground(b *buffer) {
 }
 
 // put releases a buffer that is no longer in use, so that it can be reused.
-func (m *memory) put(b *buffer) {
+func (m *memoryBudget) put(b *buffer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.recycle(b)
@@ -400,13 +401,13 @@ type buffer struct {
 	// entry.
 	isForWholeReads bool
 
-	slab       *buffer // the slab that this buffer is a piece of, or nil
-	piece      int     // this buffer's index within the slab
-	usedPieces uint16  // if this buffer is a slab, a bit for each piece that is in use
+	slab        *buffer // the slab that this buffer is a piece of, or nil
+	indexInSlab int     // this buffer's index within the slab
+	usedPieces  uint16  // if this buffer is a slab, a bit for each piece that is in use
 }
 
-// use sets an empty buffer's reference count to one, and returns its data resliced to size bytes.
-func (b *buffer) use(size int64) []byte {
+// initForUse sets an empty buffer's reference count to one, and returns its data resliced to size bytes.
+func (b *buffer) initForUse(size int64) []byte {
 	b.refs.Store(1)
 	b.data = b.data[:size]
 	return b.data
@@ -418,36 +419,36 @@ func (b *buffer) size() int64 {
 	if b.slab != nil {
 		return 0
 	}
-	if cap(b.data) < smallestBuffer {
+	if cap(b.data) < minBufferSize {
 		return int64(cap(b.data)) + entryCost
 	}
 	return int64(cap(b.data))
 }
 
-// entryCost is the memory overhead of a cache entry, in bytes. It is counted only for buffers below smallestBuffer,
+// entryCost is the memory overhead of a cache entry, in bytes. It is counted only for buffers below minBufferSize,
 // and for in-memory drafts.
 const entryCost = 256
 
 func newBuffer(size int64) *buffer { return &buffer{data: make([]byte, 0, classSize(size))} }
 
-// Buffers come in size classes, eight for each power of two, from smallestBuffer to chunk.Max.
+// Buffers come in size classes, eight for each power of two, from minBufferSize to chunk.Max.
 const (
-	smallestBuffer = 4 << 10
-	stepBits       = 3
+	minBufferSize     = 4 << 10
+	sizeClassStepBits = 3
 )
 
 // sizeClass returns the index of the smallest size class that holds size bytes. size is at most chunk.Max.
 func sizeClass(size int64) int {
-	n := uint64(max(size, smallestBuffer) - 1)
-	shift := bits.Len64(n) - 1 - stepBits
-	least := bits.Len64(smallestBuffer-1) - 1 - stepBits
-	return (shift-least)<<stepBits + int(n>>shift) - (1<<(stepBits+1) - 1)
+	n := uint64(max(size, minBufferSize) - 1)
+	shift := bits.Len64(n) - 1 - sizeClassStepBits
+	least := bits.Len64(minBufferSize-1) - 1 - sizeClassStepBits
+	return (shift-least)<<sizeClassStepBits + int(n>>shift) - (1<<(sizeClassStepBits+1) - 1)
 }
 
 // classSize rounds size up to the capacity of its size class.
 func classSize(size int64) int64 {
-	n := uint64(max(size, smallestBuffer) - 1)
-	shift := bits.Len64(n) - 1 - stepBits
+	n := uint64(max(size, minBufferSize) - 1)
+	shift := bits.Len64(n) - 1 - sizeClassStepBits
 	return int64((n>>shift + 1) << shift)
 }
 
@@ -541,9 +542,9 @@ func (b *Buffer) Release() {
 // ordinary buffer again when all pieces are free. So no garbage is left when uploads change the sizes that they
 // need.
 const (
-	smallBuffer  = largeBuffer / piecesPerSlab / piecesPerSlab
-	mediumBuffer = largeBuffer / piecesPerSlab
-	largeBuffer  = chunk.Max
+	smallBufferSize  = largeBufferSize / piecesPerSlab / piecesPerSlab
+	mediumBufferSize = largeBufferSize / piecesPerSlab
+	largeBufferSize  = chunk.Max
 
 	piecesPerSlab = 16
 	allPiecesUsed = 1<<piecesPerSlab - 1
@@ -576,14 +577,14 @@ func (b *buffer) takePiece() *buffer {
 	i := bits.TrailingZeros16(^b.usedPieces)
 	b.usedPieces |= 1 << i
 	size := cap(b.data) / piecesPerSlab
-	return &buffer{data: b.data[:cap(b.data)][i*size : i*size : (i+1)*size], slab: b, piece: i}
+	return &buffer{data: b.data[:cap(b.data)][i*size : i*size : (i+1)*size], slab: b, indexInSlab: i}
 }
 
 // put frees the piece b. If that was the last used piece of its slab, put returns the slab; otherwise nil.
 func (s *slabs) put(b *buffer) *buffer {
 	slab := b.slab
 	full := slab.usedPieces == allPiecesUsed
-	slab.usedPieces &^= 1 << b.piece
+	slab.usedPieces &^= 1 << b.indexInSlab
 	switch {
 	case slab.usedPieces == 0:
 		s.remove(slab)
@@ -594,11 +595,11 @@ func (s *slabs) put(b *buffer) *buffer {
 	return nil
 }
 
-// extend turns the piece b into its whole slab, and keeps b's bytes. It returns nil unless b is the slab's first
+// growToSlab turns the piece b into its whole slab, and keeps b's bytes. It returns nil unless b is the slab's first
 // piece and the only one in use.
-func (s *slabs) extend(b *buffer) *buffer {
+func (s *slabs) growToSlab(b *buffer) *buffer {
 	slab := b.slab
-	if slab == nil || slab.usedPieces != 1 || b.piece != 0 {
+	if slab == nil || slab.usedPieces != 1 || b.indexInSlab != 0 {
 		return nil
 	}
 	s.remove(slab)

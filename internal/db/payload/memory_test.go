@@ -29,7 +29,7 @@ func TestBufferClasses(t *testing.T) {
 	last := -1
 	for size := int64(1); size <= chunk.Max; size += 1 + size/97 {
 		got := classSize(size)
-		if got < size || got > smallestBuffer && got > size+size/8+1 {
+		if got < size || got > minBufferSize && got > size+size/8+1 {
 			t.Fatalf("%d bytes get %d", size, got)
 		}
 		c := sizeClass(size)
@@ -151,7 +151,7 @@ func (p *fixture) tryDraft(t *testing.T, data []byte, watch *heapWatch) (*Draft,
 // TestIdleWorkAheadStarvesNobody has as many large uploads under way as the budget
 // has working buffers for, although each may take four while there is room.
 func TestIdleWorkAheadStarvesNobody(t *testing.T) {
-	p := newFixture(t, 4*largeBuffer+mediumBuffer) // one that grows has both buffers for a moment
+	p := newFixture(t, 4*largeBufferSize+mediumBufferSize) // one that grows has both buffers for a moment
 	data := noise.Bytes(1, 12<<20)
 	for i := range 4 {
 		u, err := p.NewUpload(t.Context())
@@ -183,7 +183,7 @@ func TestIdleReadAheadStarvesNobody(t *testing.T) {
 		if _, err := r.Read(t.Context(), make([]byte, 1)); err != nil {
 			t.Fatalf("reader %d, with %d bytes of chunks in use: %v", len(readers), current, err)
 		}
-		current += r.ahead.current.buffer.size()
+		current += r.readAhead.current.buffer.size()
 		readers = append(readers, r)
 	}
 	// What was reclaimed is read again.
@@ -222,18 +222,18 @@ func TestSmallUploadsTakeLittle(t *testing.T) {
 // TestASmallUploadNeedsLittleRoom starts an upload with less memory free than a large
 // upload's buffer needs.
 func TestASmallUploadNeedsLittleRoom(t *testing.T) {
-	p := newFixture(t, 2*largeBuffer+mediumBuffer/2)
+	p := newFixture(t, 2*largeBufferSize+mediumBufferSize/2)
 	for range 2 {
 		large, err := p.NewUpload(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer large.Close()
-		if _, err := large.Write(t.Context(), noise.Bytes(1, largeBuffer)); err != nil {
+		if _, err := large.Write(t.Context(), noise.Bytes(1, largeBufferSize)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for i := range mediumBuffer / 2 / smallBuffer {
+	for i := range mediumBufferSize / 2 / smallBufferSize {
 		u, err := p.NewUpload(t.Context())
 		if err != nil {
 			t.Fatalf("upload %d: %v", i, err)

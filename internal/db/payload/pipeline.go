@@ -31,33 +31,33 @@ const (
 //
 // A chunk that could not be stored keeps its buffer, and is retried by the next call of flush or finish.
 type pipeline struct {
-	store    *Store
-	draft    *Draft
-	throttle *uploadThrottle
-	cut      func(window []byte, final bool) int
-	// interrupt cancels the storing of chunks from now on. It unblocks a guest that is waiting for its holder.
-	interrupt context.CancelFunc
+	store             *Store
+	draft             *Draft
+	throttle          *uploadThrottle
+	findChunkBoundary func(window []byte, final bool) int
+	// cancelStoring cancels the storing of chunks from now on. It unblocks a guest that is waiting for its holder.
+	cancelStoring context.CancelFunc
 
 	toHash  chan pendingChunk // chunks for hashPayload, in payload order
 	toStore chan pendingChunk // chunks for the storeChunks workers
-	work    sync.WaitGroup
+	workers sync.WaitGroup
 
-	// isFlushPending is true if a flush failed after it had sent the current buffer's chunks. rest then has the
-	// buffer's uncut bytes.
+	// isFlushPending is true if a flush failed after it had sent the current buffer's chunks. unchunkedBytes then has
+	// the buffer's uncut bytes.
 	isFlushPending   bool
-	rest             []byte
+	unchunkedBytes   []byte
 	isBufferReleased bool // the current buffer was released, so that the channel of free buffers can hand it out again
 	hasLastBuffer    bool // finish has sent the chunks of the last buffer
 
-	mu          sync.Mutex
-	changed     sync.Cond
-	buffers     int     // number of buffers that the pipeline holds
-	wantsBuffer bool    // the upload is waiting for a buffer
-	free        *buffer // a released buffer that is reserved for the upload, or nil
-	pending     int     // number of chunks that are being hashed or stored
-	failed      []pendingChunk
-	err         error // the error of the first chunk in failed
-	closing     bool  // the upload was abandoned, so the remaining chunks are skipped
+	mu            sync.Mutex
+	changed       sync.Cond
+	heldBuffers   int     // number of buffers that the pipeline holds
+	wantsBuffer   bool    // the upload is waiting for a buffer
+	nextBuffer    *buffer // a released buffer that is reserved for the upload, or nil
+	pendingChunks int     // number of chunks that are being hashed or stored
+	failed        []pendingChunk
+	err           error // the error of the first chunk in failed
+	isAbandoned   bool  // the upload was abandoned, so the remaining chunks are skipped
 }
 
 // pendingChunk is a chunk on its way through the pipeline. Its data is a slice of its buffer.
@@ -72,16 +72,16 @@ type pendingChunk struct {
 // cancellation of ctx, since it continues after the current call has returned.
 func (s *Store) newPipeline(ctx context.Context, first *buffer) *pipeline {
 	p := &pipeline{
-		store: s, draft: newDraft(s), throttle: s.cpuLimiter.newThrottle(), cut: cutFuncFor(ctx), buffers: 1,
+		store: s, draft: newDraft(s), throttle: s.cpuLimiter.newThrottle(), findChunkBoundary: cutFuncFor(ctx), heldBuffers: 1,
 		toHash:  make(chan pendingChunk, 4*pipelineBuffers),
 		toStore: make(chan pendingChunk, 4*pipelineBuffers),
 	}
 	p.changed.L = &p.mu
-	ctx, p.interrupt = context.WithCancel(context.WithoutCancel(ctx))
+	ctx, p.cancelStoring = context.WithCancel(context.WithoutCancel(ctx))
 	first.refs.Store(1)
-	p.work.Go(p.hashPayload)
+	p.workers.Go(p.hashPayload)
 	for range min(pipelineWorkers, max(2, runtime.GOMAXPROCS(0)-1)) {
-		p.work.Go(func() { p.storeChunks(ctx) })
+		p.workers.Go(func() { p.storeChunks(ctx) })
 	}
 	return p
 }
@@ -109,7 +109,7 @@ func (p *pipeline) storeChunks(ctx context.Context) {
 				piece.sum = sha256.New()
 				p.throttle.runInSteps(piece.data, func(part []byte) { piece.sum.Write(part) })
 			}
-			add := func() { err = p.draft.add(ctx, piece.chunkIndex, digest.Digest(piece.sum.Sum(nil)), piece.data) }
+			add := func() { err = p.draft.addChunk(ctx, piece.chunkIndex, digest.Digest(piece.sum.Sum(nil)), piece.data) }
 			if p.store.holder != nil { // a guest only waits for the holder, so it must not take a processor from other uploads
 				add()
 			} else {
@@ -125,7 +125,7 @@ func (p *pipeline) storeChunks(ctx context.Context) {
 func (p *pipeline) stopReason() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closing {
+	if p.isAbandoned {
 		return errFinished()
 	}
 	return p.err
@@ -134,8 +134,8 @@ func (p *pipeline) stopReason() error {
 // finishChunk records the result of storing a chunk. A failed chunk keeps its buffer for a retry.
 func (p *pipeline) finishChunk(chunk pendingChunk, err error) {
 	p.mu.Lock()
-	p.pending--
-	again := err != nil && !p.closing
+	p.pendingChunks--
+	again := err != nil && !p.isAbandoned
 	if again {
 		p.failed = append(p.failed, chunk)
 		if p.err == nil {
@@ -157,8 +157,8 @@ func (p *pipeline) release(b *buffer) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.wantsBuffer && p.free == nil {
-		p.free = b
+	if p.wantsBuffer && p.nextBuffer == nil {
+		p.nextBuffer = b
 		p.changed.Broadcast()
 		return
 	}
@@ -167,8 +167,8 @@ func (p *pipeline) release(b *buffer) {
 
 // freeBuffer returns a buffer to the memory budget. p.mu is held.
 func (p *pipeline) freeBuffer(b *buffer) {
-	p.buffers--
-	if p.buffers > 0 {
+	p.heldBuffers--
+	if p.heldBuffers > 0 {
 		p.store.memory.putFromBackground(b)
 	} else {
 		p.store.memory.put(b)
@@ -182,7 +182,7 @@ func (p *pipeline) add(b *buffer, final bool) (rest []byte) {
 	rest = b.data
 	for final || len(rest) >= chunk.Worthwhile {
 		var n int
-		p.throttle.run(func() { n = p.cut(rest, final) })
+		p.throttle.run(func() { n = p.findChunkBoundary(rest, final) })
 		if n == 0 {
 			break
 		}
@@ -195,7 +195,7 @@ func (p *pipeline) add(b *buffer, final bool) (rest []byte) {
 
 func (p *pipeline) send(to chan<- pendingChunk, chunk pendingChunk) {
 	p.mu.Lock()
-	p.pending++
+	p.pendingChunks++
 	p.mu.Unlock()
 	to <- chunk
 }
@@ -215,11 +215,11 @@ func (p *pipeline) retry() {
 // copy of b's uncut bytes. If no extra buffer is allowed, flush waits until one is released. After an error, call
 // flush again with the same buffer.
 func (p *pipeline) flush(ctx context.Context, b *buffer) (*buffer, error) {
-	defer context.AfterFunc(ctx, p.interrupt)()
+	defer context.AfterFunc(ctx, p.cancelStoring)()
 	if p.isFlushPending {
 		p.retry()
 	} else {
-		p.rest, p.isFlushPending = p.add(b, false), true
+		p.unchunkedBytes, p.isFlushPending = p.add(b, false), true
 	}
 	next := p.tryExtraBuffer()
 	if next == nil {
@@ -228,12 +228,12 @@ func (p *pipeline) flush(ctx context.Context, b *buffer) (*buffer, error) {
 			return nil, cmp.Or(ctx.Err(), err)
 		}
 	}
-	next.data = append(next.data[:0], p.rest...) // also correct if next is b itself
+	next.data = append(next.data[:0], p.unchunkedBytes...) // also correct if next is b itself
 	if !p.isBufferReleased {
 		p.release(b)
 	}
 	next.refs.Store(1)
-	p.rest, p.isFlushPending, p.isBufferReleased = nil, false, false
+	p.unchunkedBytes, p.isFlushPending, p.isBufferReleased = nil, false, false
 	return next, nil
 }
 
@@ -241,15 +241,15 @@ func (p *pipeline) flush(ctx context.Context, b *buffer) (*buffer, error) {
 // the pipeline's only buffer was released and is about to come back.
 func (p *pipeline) tryExtraBuffer() *buffer {
 	p.mu.Lock()
-	may := p.buffers < pipelineBuffers && !p.isBufferReleased && p.err == nil
+	may := p.heldBuffers < pipelineBuffers && !p.isBufferReleased && p.err == nil
 	p.mu.Unlock()
 	if !may {
 		return nil
 	}
-	b := p.store.memory.getForBackground(largeBuffer)
+	b := p.store.memory.getForBackground(largeBufferSize)
 	if b != nil {
 		p.mu.Lock()
-		p.buffers++
+		p.heldBuffers++
 		p.mu.Unlock()
 	}
 	return b
@@ -261,28 +261,28 @@ func (p *pipeline) waitForBuffer(current *buffer) (*buffer, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.wantsBuffer = true
-	if p.buffers == 1 && !p.isBufferReleased {
+	if p.heldBuffers == 1 && !p.isBufferReleased {
 		p.isBufferReleased = true
 		p.mu.Unlock()
 		p.release(current)
 		p.mu.Lock()
 	}
-	for p.free == nil && p.err == nil {
+	for p.nextBuffer == nil && p.err == nil {
 		p.changed.Wait()
 	}
-	if p.free == nil {
+	if p.nextBuffer == nil {
 		p.wantsBuffer = p.isBufferReleased
 		return nil, p.err
 	}
-	b := p.free
-	p.free, p.wantsBuffer = nil, false
+	b := p.nextBuffer
+	p.nextBuffer, p.wantsBuffer = nil, false
 	return b, nil
 }
 
 // finish sends the chunks of the last buffer, waits until all chunks are stored, frees all buffers, and returns the
 // draft. After an error it may be called again.
 func (p *pipeline) finish(ctx context.Context, b *buffer, size int64) (*Draft, error) {
-	defer context.AfterFunc(ctx, p.interrupt)()
+	defer context.AfterFunc(ctx, p.cancelStoring)()
 	if p.hasLastBuffer {
 		p.retry()
 	} else {
@@ -290,7 +290,7 @@ func (p *pipeline) finish(ctx context.Context, b *buffer, size int64) (*Draft, e
 		p.hasLastBuffer = true
 	}
 	p.mu.Lock()
-	for p.pending > 0 {
+	for p.pendingChunks > 0 {
 		p.changed.Wait()
 	}
 	err := p.err
@@ -298,37 +298,37 @@ func (p *pipeline) finish(ctx context.Context, b *buffer, size int64) (*Draft, e
 	if err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
-	p.end(b, false)
+	p.stop(b, false)
 	p.draft.published.Size = size
 	return p.draft, nil
 }
 
-// end stops the goroutines and frees the buffers. If reading is true, a caller's io.Reader is still filling
-// current, so end does not free that buffer.
-func (p *pipeline) end(current *buffer, reading bool) {
-	p.interrupt()
+// stop stops the goroutines and frees the buffers. If reading is true, a caller's io.Reader is still filling
+// current, so stop does not free that buffer.
+func (p *pipeline) stop(current *buffer, reading bool) {
+	p.cancelStoring()
 	close(p.toHash)
-	p.work.Wait()
+	p.workers.Wait()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.free != nil {
-		p.freeBuffer(p.free)
-		p.free = nil
+	if p.nextBuffer != nil {
+		p.freeBuffer(p.nextBuffer)
+		p.nextBuffer = nil
 	} else if !p.isBufferReleased && !reading {
 		p.freeBuffer(current)
 	}
 }
 
-// close stops the pipeline of an abandoned upload, frees its buffers, and abandons its draft.
-func (p *pipeline) close(current *buffer, reading bool) {
+// abandon stops the pipeline of an abandoned upload, frees its buffers, and abandons its draft.
+func (p *pipeline) abandon(current *buffer, reading bool) {
 	p.mu.Lock()
-	p.closing = true
+	p.isAbandoned = true
 	failed := p.failed
 	p.failed = nil
 	p.mu.Unlock()
 	for _, chunk := range failed {
 		p.release(chunk.buffer)
 	}
-	p.end(current, reading)
+	p.stop(current, reading)
 	p.draft.Abandon()
 }

@@ -19,34 +19,36 @@ import (
 // The latency of a request to the upstream equals the transfer time of a megabyte, so small payloads must share
 // requests. But their chunks lie in the order in which they were stored, and are needed in another order.
 //
-// A Plan gets the reads in the order in which they will run. It divides the sequence of their chunks into windows.
-// The upstream gets a whole window at once, and fetches the window's chunks in whatever order suits its packs. A
-// piece is one occurrence of a chunk in one read.
+// A PrefetchPlan gets the reads in the order in which they will run. It divides the sequence of their chunks into
+// windows. The upstream gets a whole window at once, and fetches the window's chunks in whatever order suits its
+// packs. A planned chunk is one occurrence of a chunk in one read.
 //
 // Invariants:
 //
-//   - At most maxOpenWindows windows are in memory. A window closes when all of its pieces are read or released.
+//   - At most maxOpenWindows windows are in memory. A window closes when all of its planned chunks are read or
+//     released.
 //   - Windows open in the order of the reads. So the earliest unreleased read never waits for another window to
 //     close.
 //   - A plan is only an optimization. A chunk that the plan cannot fetch is left to an ordinary Reader, which
 //     reports the error.
 
 const (
-	// A window is full when it has windowBytes bytes of distinct chunks, or windowPieces pieces.
-	windowBytes    = 32 << 20
-	windowPieces   = 1 << 15
-	maxOpenWindows = 3
+	// A window is full when it has maxFetchWindowBytes bytes of distinct chunks, or maxFetchWindowChunks planned
+	// chunks.
+	maxFetchWindowBytes  = 32 << 20
+	maxFetchWindowChunks = 1 << 15
+	maxOpenWindows       = 3
 )
 
 // BulkUpstream is an Upstream that can read many chunks with few requests.
 type BulkUpstream interface {
-	// Bulk reports whether this database benefits from bulk reads.
-	Bulk() bool
+	// PrefersBulkReads reports whether this database benefits from bulk reads.
+	PrefersBulkReads() bool
 	// ReadAll fetches distinct chunks in any order. It returns once it has called [ChunkRequest.Deliver] on each chunk.
 	ReadAll(ctx context.Context, chunks []*ChunkRequest)
 }
 
-// ChunkRequest is a Plan's request to the upstream for one chunk.
+// ChunkRequest is a PrefetchPlan's request to the upstream for one chunk.
 type ChunkRequest struct {
 	Chunk catalog.Chunk
 	done  chan struct{}
@@ -62,8 +64,8 @@ func (w *ChunkRequest) Deliver(data []byte, err error) {
 	close(w.done)
 }
 
-// Plan prefetches the content of a sequence of reads from the upstream. All methods may be called concurrently.
-type Plan struct {
+// PrefetchPlan prefetches the content of a sequence of reads from the upstream. All methods may be called concurrently.
+type PrefetchPlan struct {
 	store    *Store
 	upstream BulkUpstream
 	ctx      context.Context //nolint:containedctx // the context of the background fetches; Close cancels it
@@ -73,24 +75,24 @@ type Plan struct {
 	mu            sync.Mutex
 	changed       sync.Cond
 	unscheduled   [][]*PlannedRead // batches of reads whose chunks are in no window yet
-	openWindows   []*window
-	fillingWindow *window             // the last open window, until its fetch begins; otherwise nil
-	written       map[int64]localCopy // where earlier reads wrote each chunk, by row id
+	openWindows   []*fetchWindow
+	fillingWindow *fetchWindow        // the last open window, until its fetch begins; otherwise nil
+	writtenChunks map[int64]localCopy // where earlier reads wrote each chunk, by row id
 }
 
-// window is a group of chunks that are fetched from the upstream together.
-type window struct {
-	chunks  map[int64]*ChunkRequest // by row id
-	toFetch []*ChunkRequest         // the chunks to request: those in no other open window and in no local file
-	bytes   int64
-	pieces  int
-	unread  int // number of pieces that are neither read nor released
+// fetchWindow is a group of chunks that are fetched from the upstream together.
+type fetchWindow struct {
+	chunks        map[int64]*ChunkRequest // by row id
+	toFetch       []*ChunkRequest         // the chunks to request: those in no other open window and in no local file
+	bytes         int64
+	plannedChunks int
+	unreadChunks  int // number of planned chunks that are neither read nor released
 }
 
-// plannedPiece is one occurrence of a chunk in a planned read.
-type plannedPiece struct {
+// plannedChunk is one occurrence of a chunk in a planned read.
+type plannedChunk struct {
 	*ChunkRequest
-	window *window
+	window *fetchWindow
 }
 
 // bulkUpstream returns the store's upstream if that upstream supports and recommends bulk reads, and nil otherwise.
@@ -100,20 +102,20 @@ func (s *Store) bulkUpstream() BulkUpstream {
 		return nil
 	}
 	upstream, ok := attached.Upstream.(BulkUpstream)
-	if !ok || !upstream.Bulk() {
+	if !ok || !upstream.PrefersBulkReads() {
 		return nil
 	}
 	return upstream
 }
 
-// NewPlan starts a Plan, which the caller must close. It returns nil if the database has no upstream that reads in
-// bulk.
-func (s *Store) NewPlan(ctx context.Context) *Plan {
+// NewPrefetchPlan starts a PrefetchPlan, which the caller must close. It returns nil if the database has no upstream
+// that reads in bulk.
+func (s *Store) NewPrefetchPlan(ctx context.Context) *PrefetchPlan {
 	upstream := s.bulkUpstream()
 	if upstream == nil {
 		return nil
 	}
-	p := &Plan{store: s, upstream: upstream, written: make(map[int64]localCopy)}
+	p := &PrefetchPlan{store: s, upstream: upstream, writtenChunks: make(map[int64]localCopy)}
 	p.changed.L = &p.mu
 	p.ctx, p.stop = context.WithCancel(ctx)
 	p.work.Go(p.run)
@@ -125,7 +127,7 @@ func (s *Store) NewPlan(ctx context.Context) *Plan {
 }
 
 // Close cancels the plan's requests, and waits for them to end. p may be nil.
-func (p *Plan) Close() {
+func (p *PrefetchPlan) Close() {
 	if p != nil {
 		p.stop()
 		p.work.Wait()
@@ -133,20 +135,20 @@ func (p *Plan) Close() {
 }
 
 // Add appends reads to the plan. The caller must start the reads in this order, and must release each read.
-func (p *Plan) Add(reads []*PlannedRead) {
+func (p *PrefetchPlan) Add(reads []*PlannedRead) {
 	p.update(func() { p.unscheduled = append(p.unscheduled, reads) })
 }
 
-// AddMissing adds a read for each of chunks that is not in the database file. The result is parallel to chunks,
+// AddMissingChunks adds a read for each of chunks that is not in the database file. The result is parallel to chunks,
 // with nil for the chunks that are in the file. If p is nil, every element is nil.
-func (p *Plan) AddMissing(chunks []catalog.Chunk) []*PlannedRead {
+func (p *PrefetchPlan) AddMissingChunks(chunks []catalog.Chunk) []*PlannedRead {
 	all := make([]*PlannedRead, len(chunks))
 	if p == nil {
 		return all
 	}
 	var missing []*PlannedRead
 	for i, c := range chunks {
-		if !c.Local() {
+		if !c.IsLocal() {
 			all[i] = p.NewRead(c.Digest, &c, Destination{})
 			missing = append(missing, all[i])
 		}
@@ -156,7 +158,7 @@ func (p *Plan) AddMissing(chunks []catalog.Chunk) []*PlannedRead {
 }
 
 // update calls change with p.mu held, and wakes all waiters.
-func (p *Plan) update(change func()) {
+func (p *PrefetchPlan) update(change func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	change()
@@ -164,7 +166,7 @@ func (p *Plan) update(change func()) {
 }
 
 // await waits until condition returns true. It reports false if the plan has ended. p.mu is held.
-func (p *Plan) await(condition func() bool) bool {
+func (p *PrefetchPlan) await(condition func() bool) bool {
 	for p.ctx.Err() == nil && !condition() {
 		p.changed.Wait()
 	}
@@ -172,28 +174,28 @@ func (p *Plan) await(condition func() bool) bool {
 }
 
 // run assigns the chunks of all added reads to windows, until the plan ends.
-func (p *Plan) run() {
+func (p *PrefetchPlan) run() {
 	for p.ctx.Err() == nil {
 		for _, r := range p.nextReads() {
 			p.scheduleRead(r)
 			p.update(func() { r.isScheduled = true })
 		}
-		p.update(p.fetchWindow) // fetch a partial window too: the caller may add more reads only after these finish
+		p.update(p.startWindowFetch) // fetch a partial window too: the caller may add more reads only after these finish
 	}
 }
 
 // scheduleRead assigns each chunk of a read to a window. If the destination already has the payload, it only
 // records where the chunks lie there.
-func (p *Plan) scheduleRead(r *PlannedRead) {
+func (p *PrefetchPlan) scheduleRead(r *PlannedRead) {
 	var old *oldFile
-	if r.destination.Old != nil && r.onlyChunk == nil {
-		old = &oldFile{file: r.destination.Old}
+	if r.destination.OldFile != nil && r.singleChunk == nil {
+		old = &oldFile{file: r.destination.OldFile}
 	}
 	offset := int64(0)
 	for c := range r.chunks {
-		if r.destination.Present {
+		if r.destination.IsAlreadyWritten {
 			p.update(func() { r.recordWritten(c, offset) })
-		} else if !p.schedulePiece(r, c, old.find(c, offset)) {
+		} else if !p.scheduleChunk(r, c, old.find(c, offset)) {
 			return
 		}
 		offset += c.Size
@@ -202,7 +204,7 @@ func (p *Plan) scheduleRead(r *PlannedRead) {
 
 // nextReads waits for the next batch of added reads, and removes it from p.unscheduled. It returns nil if the plan
 // has ended.
-func (p *Plan) nextReads() (reads []*PlannedRead) {
+func (p *PrefetchPlan) nextReads() (reads []*PlannedRead) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.await(func() bool { return len(p.unscheduled) > 0 }) {
@@ -212,10 +214,10 @@ func (p *Plan) nextReads() (reads []*PlannedRead) {
 	return reads
 }
 
-// schedulePiece adds chunk c of read r to the window that is being filled, and waits if maxOpenWindows are open. It
+// scheduleChunk adds chunk c of read r to the window that is being filled, and waits if maxOpenWindows are open. It
 // reports false if the read was released or the plan has ended. old is the chunk's location in the local file that
 // the read replaces, if any.
-func (p *Plan) schedulePiece(r *PlannedRead, c *catalog.Chunk, old localCopy) bool {
+func (p *PrefetchPlan) scheduleChunk(r *PlannedRead, c *catalog.Chunk, old localCopy) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	hasCapacity := func() bool { return p.fillingWindow != nil || len(p.openWindows) < maxOpenWindows }
@@ -223,7 +225,7 @@ func (p *Plan) schedulePiece(r *PlannedRead, c *catalog.Chunk, old localCopy) bo
 		return false
 	}
 	if p.fillingWindow == nil {
-		p.fillingWindow = &window{chunks: make(map[int64]*ChunkRequest)}
+		p.fillingWindow = &fetchWindow{chunks: make(map[int64]*ChunkRequest)}
 		p.openWindows = append(p.openWindows, p.fillingWindow)
 	}
 	w := p.fillingWindow
@@ -233,28 +235,28 @@ func (p *Plan) schedulePiece(r *PlannedRead, c *catalog.Chunk, old localCopy) bo
 			w.bytes += c.Size
 		}
 	}
-	r.pieces = append(r.pieces, plannedPiece{w.chunks[c.ID], w})
-	w.pieces++
-	w.unread++
-	if w.bytes >= windowBytes || w.pieces >= windowPieces {
-		p.fetchWindow()
+	r.plannedChunks = append(r.plannedChunks, plannedChunk{w.chunks[c.ID], w})
+	w.plannedChunks++
+	w.unreadChunks++
+	if w.bytes >= maxFetchWindowBytes || w.plannedChunks >= maxFetchWindowChunks {
+		p.startWindowFetch()
 	}
 	return true
 }
 
 // findOrRequest returns the request for chunk c from an open window, or else creates one. The window that is being
 // filled fetches a new request, unless the database file or a local file has the chunk. p.mu is held.
-func (p *Plan) findOrRequest(c *catalog.Chunk, old localCopy) *ChunkRequest {
+func (p *PrefetchPlan) findOrRequest(c *catalog.Chunk, old localCopy) *ChunkRequest {
 	for _, w := range p.openWindows {
 		if w.chunks[c.ID] != nil {
 			return w.chunks[c.ID]
 		}
 	}
 	wanted := &ChunkRequest{Chunk: *c, done: make(chan struct{})}
-	if !c.Local() {
-		wanted.local = cmp.Or(old, p.written[c.ID])
+	if !c.IsLocal() {
+		wanted.local = cmp.Or(old, p.writtenChunks[c.ID])
 	}
-	if c.Local() || wanted.local.file != nil {
+	if c.IsLocal() || wanted.local.file != nil {
 		wanted.Deliver(nil, nil)
 	} else {
 		p.fillingWindow.toFetch = append(p.fillingWindow.toFetch, wanted)
@@ -262,8 +264,8 @@ func (p *Plan) findOrRequest(c *catalog.Chunk, old localCopy) *ChunkRequest {
 	return wanted
 }
 
-// fetchWindow starts to fetch the window that is being filled, if any. p.mu is held.
-func (p *Plan) fetchWindow() {
+// startWindowFetch starts to fetch the window that is being filled, if any. p.mu is held.
+func (p *PrefetchPlan) startWindowFetch() {
 	if p.fillingWindow == nil {
 		return
 	}
@@ -273,29 +275,29 @@ func (p *Plan) fetchWindow() {
 	p.closeFinishedWindows()
 }
 
-// closeFinishedWindows closes the windows whose pieces are all read or released. p.mu is held.
-func (p *Plan) closeFinishedWindows() {
-	p.openWindows = slices.DeleteFunc(p.openWindows, func(w *window) bool { return w.unread == 0 && w != p.fillingWindow })
+// closeFinishedWindows closes the windows whose planned chunks are all read or released. p.mu is held.
+func (p *PrefetchPlan) closeFinishedWindows() {
+	p.openWindows = slices.DeleteFunc(p.openWindows, func(w *fetchWindow) bool { return w.unreadChunks == 0 && w != p.fillingWindow })
 	p.changed.Broadcast()
 }
 
-// PlannedRead is one read of a whole payload in a [Plan]. One goroutine uses it at a time.
+// PlannedRead is one read of a whole payload in a [PrefetchPlan]. One goroutine uses it at a time.
 type PlannedRead struct {
-	plan        *Plan
+	plan        *PrefetchPlan
 	digest      digest.Digest
-	onlyChunk   *catalog.Chunk
+	singleChunk *catalog.Chunk
 	destination Destination
 
 	// plan.mu guards the fields below.
-	pieces      []plannedPiece // the scheduled pieces that have not been written yet
-	isScheduled bool           // all pieces of the read have been scheduled
-	released    bool
+	plannedChunks []plannedChunk // the scheduled chunks that have not been written yet
+	isScheduled   bool           // all planned chunks of the read have been scheduled
+	released      bool
 }
 
-// NewRead returns a read of a payload, to pass to [Plan.Add]. only is the payload's single chunk if the caller
+// NewRead returns a read of a payload, to pass to [PrefetchPlan.Add]. only is the payload's single chunk if the caller
 // knows it, and otherwise nil.
-func (p *Plan) NewRead(payload digest.Digest, only *catalog.Chunk, to Destination) *PlannedRead {
-	return &PlannedRead{plan: p, digest: payload, onlyChunk: only, destination: to}
+func (p *PrefetchPlan) NewRead(payload digest.Digest, only *catalog.Chunk, to Destination) *PlannedRead {
+	return &PlannedRead{plan: p, digest: payload, singleChunk: only, destination: to}
 }
 
 // chunks yields the payload's chunks in order. It stops silently if the catalog cannot be read.
@@ -316,11 +318,11 @@ func (r *PlannedRead) chunks(yield func(*catalog.Chunk) bool) {
 
 // segment returns the chunks of the manifest segment that begins at offset, and whether more segments follow.
 func (r *PlannedRead) segment(offset int64) (chunks []catalog.Chunk, more bool) {
-	if r.onlyChunk != nil {
-		return []catalog.Chunk{*r.onlyChunk}, false
+	if r.singleChunk != nil {
+		return []catalog.Chunk{*r.singleChunk}, false
 	}
 	// An error is ignored here. The Reader that reads the rest of the payload reports it.
-	_ = r.plan.store.catalog.Read(r.plan.ctx, catalog.Live, func(v *catalog.View) error {
+	_ = r.plan.store.catalog.Read(r.plan.ctx, catalog.LatestRevision, func(v *catalog.View) error {
 		chunks = nil
 		payload, found, err := v.Payload(r.digest)
 		if err != nil || !found {
@@ -373,55 +375,57 @@ func (r *PlannedRead) WriteTo(to io.Writer) (total int64, _ error) {
 	return total, nil
 }
 
-// advance drops the given number of written pieces, waits until the next piece is scheduled, and returns its chunk.
-// It returns nil if no piece is left.
+// advance drops the given number of written planned chunks, waits until the next planned chunk is scheduled, and
+// returns its chunk. It returns nil if no planned chunk is left.
 func (r *PlannedRead) advance(written int) *ChunkRequest {
 	r.plan.mu.Lock()
 	defer r.plan.mu.Unlock()
-	r.drop(written)
-	known := func() bool { return len(r.pieces) > 0 || r.isScheduled || r.released }
-	if !r.plan.await(known) || len(r.pieces) == 0 {
+	r.dropFirstChunks(written)
+	known := func() bool { return len(r.plannedChunks) > 0 || r.isScheduled || r.released }
+	if !r.plan.await(known) || len(r.plannedChunks) == 0 {
 		return nil
 	}
-	return r.pieces[0].ChunkRequest
+	return r.plannedChunks[0].ChunkRequest
 }
 
-// Release discards the unread pieces, so that their windows can close. It may be called again.
+// Release discards the unread planned chunks, so that their windows can close. It may be called again.
 func (r *PlannedRead) Release() {
 	r.plan.mu.Lock()
 	defer r.plan.mu.Unlock()
-	r.drop(len(r.pieces))
+	r.dropFirstChunks(len(r.plannedChunks))
 	r.released = true
 }
 
-// drop removes the read's first n pieces, and closes the windows that have no unread piece left. plan.mu is held.
-func (r *PlannedRead) drop(n int) {
-	for _, done := range r.pieces[:n] {
-		done.window.unread--
-		if done.window.unread == 0 {
+// dropFirstChunks removes the read's first n planned chunks, and closes the windows that have no unread planned chunk
+// left. plan.mu is held.
+func (r *PlannedRead) dropFirstChunks(n int) {
+	for _, done := range r.plannedChunks[:n] {
+		done.window.unreadChunks--
+		if done.window.unreadChunks == 0 {
 			r.plan.closeFinishedWindows()
 		}
 	}
-	clear(r.pieces[:n])
-	r.pieces = r.pieces[n:]
+	clear(r.plannedChunks[:n])
+	r.plannedChunks = r.plannedChunks[n:]
 }
 
 // A plan does not fetch a chunk that a local file has: either a file that an earlier read has written, or the file
 // that a read replaces. Anybody may change those files, so each chunk is verified when it is read back.
 
-// maxSmallWritten is the size of Plan.written from which small chunks are no longer recorded, to bound memory.
-// Large chunks are always recorded.
-const maxSmallWritten = 1 << 19
+// maxTrackedSmallChunks is the size of PrefetchPlan.writtenChunks from which small chunks are no longer recorded, to
+// bound memory. Large chunks are always recorded.
+const maxTrackedSmallChunks = 1 << 19
 
-// Destination describes the local file that a planned read writes to. Old and New are used concurrently, and their
-// reads may fail.
+// Destination describes the local file that a planned read writes to. OldFile and NewFile are used concurrently, and
+// their reads may fail.
 type Destination struct {
-	// Old reads the file that the read will replace, or is nil.
-	Old io.ReaderAt
-	// New reads what the read has written, or is nil.
-	New io.ReaderAt
-	// Present is true if New already has the payload. The read then writes nothing, and need not be released.
-	Present bool
+	// OldFile reads the file that the read will replace, or is nil.
+	OldFile io.ReaderAt
+	// NewFile reads what the read has written, or is nil.
+	NewFile io.ReaderAt
+	// IsAlreadyWritten is true if NewFile already has the payload. The read then writes nothing, and need not be
+	// released.
+	IsAlreadyWritten bool
 }
 
 // localCopy is the location of a chunk in a local file. The zero value means that no local copy is known.
@@ -442,9 +446,9 @@ func (l localCopy) read(c *catalog.Chunk, data []byte) bool {
 
 // recordWritten records that the read's destination file has chunk c at offset. plan.mu is held.
 func (r *PlannedRead) recordWritten(c *catalog.Chunk, offset int64) {
-	written := r.plan.written
-	if r.destination.New != nil && (c.Size >= chunk.Min || len(written) < maxSmallWritten) {
-		written[c.ID] = localCopy{r.destination.New, offset}
+	written := r.plan.writtenChunks
+	if r.destination.NewFile != nil && (c.Size >= chunk.Min || len(written) < maxTrackedSmallChunks) {
+		written[c.ID] = localCopy{r.destination.NewFile, offset}
 	}
 }
 
@@ -458,7 +462,7 @@ type oldFile struct {
 // find returns the location of chunk c in the old file, or the zero value. offset is c's offset in the new payload.
 // o may be nil.
 func (o *oldFile) find(c *catalog.Chunk, offset int64) localCopy {
-	if o == nil || c.Local() {
+	if o == nil || c.IsLocal() {
 		return localCopy{}
 	}
 	if o.offsets == nil {
@@ -501,26 +505,26 @@ func (o *oldFile) indexChunks() {
 
 // readLocal fills data with a chunk that the plan did not fetch. It tries the local files first, and then
 // Store.ReadChunk.
-func (p *Plan) readLocal(w *ChunkRequest, data []byte) error {
+func (p *PrefetchPlan) readLocal(w *ChunkRequest, data []byte) error {
 	if w.local.read(&w.Chunk, data) {
 		return nil
 	}
 	// If w.local was in an old file, the new file may have replaced that file since.
 	p.mu.Lock()
-	written := p.written[w.Chunk.ID]
+	written := p.writtenChunks[w.Chunk.ID]
 	p.mu.Unlock()
-	if !w.Chunk.Local() && written != w.local && written.read(&w.Chunk, data) {
+	if !w.Chunk.IsLocal() && written != w.local && written.read(&w.Chunk, data) {
 		return nil
 	}
 	return p.store.ReadChunk(p.ctx, w.Chunk.ID, data)
 }
 
 // Prefetch loads the chunks of payloads that the database file lacks into the cache, with few requests. It stops at
-// 1/downloadBudgetDivisor of the memory budget. Unlike a [Plan], it holds no memory afterwards, so it suits a
+// 1/downloadBudgetDivisor of the memory budget. Unlike a [PrefetchPlan], it holds no memory afterwards, so it suits a
 // reader that may stall. It ignores errors, which the later reads report. It returns how many of the payloads it
 // has covered, the last perhaps only in part.
 func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun int) {
-	plan := s.NewPlan(ctx)
+	plan := s.NewPrefetchPlan(ctx)
 	if plan == nil {
 		return len(payloads)
 	}
@@ -532,7 +536,7 @@ func (s *Store) Prefetch(ctx context.Context, payloads []digest.Digest) (begun i
 			if isFull {
 				break
 			}
-			if !c.Local() && !s.cache.has(c.ID) && missing[c.ID] == nil {
+			if !c.IsLocal() && !s.cache.has(c.ID) && missing[c.ID] == nil {
 				missing[c.ID] = &ChunkRequest{Chunk: *c, done: make(chan struct{})}
 			}
 			bytes += c.Size

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 )
 
-// yieldingBuffers is how long an upload gives small reads priority on the CPU, once it has noticed such a read. The
-// unit is buffers of the upload's content. Processing that many buffers takes most of a second.
-const yieldingBuffers = 64
+// yieldDurationBuffers is how long an upload gives small reads priority on the CPU, once it has noticed such a read.
+// The unit is buffers of the upload's content. Processing that many buffers takes most of a second.
+const yieldDurationBuffers = 64
 
 // yieldStepBytes is how many bytes a yielding upload copies or hashes at a time. That takes about 0.1 ms.
 const yieldStepBytes = 128 << 10
@@ -18,11 +18,11 @@ const yieldStepBytes = 128 << 10
 // (docs/design/decisions/memory-and-processors.md).
 type cpuLimiter struct {
 	smallReads atomic.Int64
-	busy       chan struct{} // holds a token for each goroutine that works for a yielding upload
+	tokens     chan struct{} // holds a token for each goroutine that works for a yielding upload
 }
 
 func newCPULimiter() *cpuLimiter {
-	return &cpuLimiter{busy: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-1))}
+	return &cpuLimiter{tokens: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)-1))}
 }
 
 // uploadThrottle applies the cpuLimiter to one upload, for a while after each small read.
@@ -40,7 +40,7 @@ func (p *cpuLimiter) newThrottle() *uploadThrottle {
 func (s *uploadThrottle) nextBuffer() {
 	if reads := s.limiter.smallReads.Load(); reads != s.lastSmallReads {
 		s.lastSmallReads = reads
-		s.buffersToYield.Store(yieldingBuffers)
+		s.buffersToYield.Store(yieldDurationBuffers)
 	} else {
 		s.buffersToYield.Add(-1)
 	}
@@ -50,8 +50,8 @@ func (s *uploadThrottle) nextBuffer() {
 // for another call of run.
 func (s *uploadThrottle) run(work func()) {
 	if s.buffersToYield.Load() > 0 {
-		s.limiter.busy <- struct{}{}
-		defer func() { <-s.limiter.busy }()
+		s.limiter.tokens <- struct{}{}
+		defer func() { <-s.limiter.tokens }()
 		yieldThread()
 	}
 	work()

@@ -11,23 +11,23 @@ import (
 
 func TestAnUploadWaitsForAProcessorOnlyWhileSmallReadsGoOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := &cpuLimiter{busy: make(chan struct{}, 1)}
+		all := &cpuLimiter{tokens: make(chan struct{}, 1)}
 		s := all.newThrottle()
 		waits := func() bool {
 			s.nextBuffer()
-			all.busy <- struct{}{}
+			all.tokens <- struct{}{}
 			ran := make(chan bool, 1)
 			go s.run(func() { ran <- true })
 			synctest.Wait()
-			defer func() { <-all.busy; <-ran }()
+			defer func() { <-all.tokens; <-ran }()
 			return len(ran) == 0
 		}
 		if waits() {
 			t.Fatal("it waits though nobody reads")
 		}
 		all.smallReads.Add(1)
-		for i := range yieldingBuffers + 1 {
-			if got := waits(); got != (i < yieldingBuffers) {
+		for i := range yieldDurationBuffers + 1 {
+			if got := waits(); got != (i < yieldDurationBuffers) {
 				t.Fatalf("buffer %d after the read waits: %v", i, got)
 			}
 		}

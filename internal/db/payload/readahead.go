@@ -14,15 +14,15 @@ const readAheadChunks = 4
 
 // readAhead holds the current chunk of a sequential read, and the following chunks that are read in advance.
 type readAhead struct {
-	current *fetch
-	next    []*fetch    // the chunks that directly follow current, in order
-	planned []chunkRead // reads that prepareFetch has prepared and launch has not started yet
-	work    sync.WaitGroup
+	current      *chunkFetch
+	next         []*chunkFetch // the chunks that directly follow current, in order
+	pendingReads []chunkRead   // reads that prepareFetch has prepared and launch has not started yet
+	work         sync.WaitGroup
 }
 
-// fetch is the read of one chunk for a readAhead, in progress or complete.
-type fetch struct {
-	span   span
+// chunkFetch is the read of one chunk for a readAhead, in progress or complete.
+type chunkFetch struct {
+	span   chunkSpan
 	buffer *buffer // nil after an error, or after the memory was reclaimed
 	done   chan struct{}
 	err    error
@@ -63,7 +63,7 @@ func (a *readAhead) advance(ctx context.Context, r *Reader, offset int64) error 
 	if err != nil {
 		return err
 	}
-	a.launch(ctx, r.store)
+	a.startPendingReads(ctx, r.store)
 	if whole {
 		// A read from offset 0 counts as sequential too, so start reading ahead.
 		a.next = append(a.next, f)
@@ -76,7 +76,7 @@ func (a *readAhead) advance(ctx context.Context, r *Reader, offset int64) error 
 
 // setCurrent makes a completed fetch the current chunk. If the fetch failed, it closes the readAhead and returns
 // the error.
-func (a *readAhead) setCurrent(s *Store, f *fetch) error {
+func (a *readAhead) setCurrent(s *Store, f *chunkFetch) error {
 	if f.err != nil {
 		a.close(s)
 		return f.err
@@ -90,7 +90,7 @@ func (a *readAhead) fill(ctx context.Context, r *Reader) {
 	if len(a.next) == readAheadChunks-1 {
 		return // wait until two chunks can be started as a pair
 	}
-	defer a.launch(ctx, r.store)
+	defer a.startPendingReads(ctx, r.store)
 	for len(a.next) < readAheadChunks {
 		end := a.next[len(a.next)-1].span.end()
 		if end >= r.payload.Size {
@@ -104,20 +104,20 @@ func (a *readAhead) fill(ctx context.Context, r *Reader) {
 	}
 }
 
-// launch starts the reads in a.planned.
-func (a *readAhead) launch(ctx context.Context, s *Store) {
-	if len(a.planned) == 1 && a.planned[0].at.hint != nil { // the payload has only this chunk, so a goroutine would gain nothing
-		only := a.planned[0]
+// startPendingReads starts the reads in a.pendingReads.
+func (a *readAhead) startPendingReads(ctx context.Context, s *Store) {
+	if len(a.pendingReads) == 1 && a.pendingReads[0].at.cachedRow != nil { // the payload has only this chunk, so a goroutine would gain nothing
+		only := a.pendingReads[0]
 		only.done(s.readChunk(ctx, only.at, only.data))
 	} else {
-		s.startReads(ctx, &a.work, a.planned)
+		s.startReads(ctx, &a.work, a.pendingReads)
 	}
-	a.planned = nil
+	a.pendingReads = nil
 }
 
 // prepareFetch prepares the read of the chunk that contains offset. If memory is short, it returns an error if required is
 // set, and otherwise a nil fetch. whole means that the following chunks will be read too.
-func (a *readAhead) prepareFetch(ctx context.Context, r *Reader, offset int64, required, whole bool) (*fetch, error) {
+func (a *readAhead) prepareFetch(ctx context.Context, r *Reader, offset int64, required, whole bool) (*chunkFetch, error) {
 	at, err := r.locate(ctx, offset)
 	if err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func (a *readAhead) prepareFetch(ctx context.Context, r *Reader, offset int64, r
 	if err := at.checkSize(); err != nil {
 		return nil, err
 	}
-	f := &fetch{span: at, done: make(chan struct{})}
+	f := &chunkFetch{span: at, done: make(chan struct{})}
 	if f.buffer, err = r.store.cachedChunk(at); f.buffer != nil || err != nil {
 		close(f.done)
 		return f, err
@@ -140,7 +140,7 @@ func (a *readAhead) prepareFetch(ctx context.Context, r *Reader, offset int64, r
 	if whole {
 		r.store.announceReads(ctx, at)
 	}
-	a.planned = append(a.planned, chunkRead{at, f.buffer.use(at.size), func(_ catalog.Chunk, err error) {
+	a.pendingReads = append(a.pendingReads, chunkRead{at, f.buffer.initForUse(at.size), func(_ catalog.Chunk, err error) {
 		defer close(f.done)
 		f.err = err
 		size := f.buffer.size()
@@ -159,14 +159,14 @@ func (a *readAhead) prepareFetch(ctx context.Context, r *Reader, offset int64, r
 
 // wait blocks until the chunk has been read, and protects its buffer from being reclaimed. It reports false if the
 // buffer was already reclaimed.
-func (f *fetch) wait(s *Store) bool {
+func (f *chunkFetch) wait(s *Store) bool {
 	<-f.done
 	s.reclaimable.remove(f)
 	return f.buffer != nil || f.err != nil
 }
 
 // drop waits for the fetch to end, and releases its buffer.
-func (f *fetch) drop(s *Store) {
+func (f *chunkFetch) drop(s *Store) {
 	<-f.done
 	s.reclaimable.remove(f)
 	if f.buffer != nil {
@@ -200,14 +200,14 @@ type reclaimableFetches struct {
 	ready list.List // of *fetch, the oldest first
 }
 
-func (a *reclaimableFetches) add(f *fetch) {
+func (a *reclaimableFetches) add(f *chunkFetch) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	f.listElement = a.ready.PushBack(f)
 }
 
 // remove takes a fetch off the list, if it is still there, so that its buffer can no longer be reclaimed.
-func (a *reclaimableFetches) remove(f *fetch) {
+func (a *reclaimableFetches) remove(f *chunkFetch) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if f.listElement != nil {
@@ -224,7 +224,7 @@ func (a *reclaimableFetches) reclaim(s *Store) bool {
 		a.mu.Unlock()
 		return false
 	}
-	f := a.ready.Remove(oldest).(*fetch)
+	f := a.ready.Remove(oldest).(*chunkFetch)
 	b := f.buffer
 	f.listElement, f.buffer = nil, nil
 	a.mu.Unlock()

@@ -20,25 +20,25 @@ import (
 // Reader reads a published payload. ReadAt and Size may be called concurrently with any method. Only one goroutine
 // at a time may call the other methods.
 type Reader struct {
-	store      *Store
-	payload    catalog.Payload
-	onlyChunk  *catalog.Chunk // the row of the payload's single chunk as of opening; otherwise nil
-	draft      *draftContent  // set only if the reader reads a draft, which is not published yet
-	readsWhole bool           // NewWholeReader opened the reader, so a repeated read is cached
-	cached     *buffer        // the whole payload from the cache, or nil; if set, the reader holds no pin
+	store       *Store
+	payload     catalog.Payload
+	singleChunk *catalog.Chunk // the row of the payload's single chunk as of opening; otherwise nil
+	draft       *draftContent  // set only if the reader reads a draft, which is not published yet
+	readsWhole  bool           // NewWholeReader opened the reader, so a repeated read is cached
+	cached      *buffer        // the whole payload from the cache, or nil; if set, the reader holds no pin
 
-	waitsForMemory bool        // see SetWaiting
-	isDownload     atomic.Bool // a waiting reader is reading sequentially; see downloadBudgetDivisor
-	byChecksum     atomic.Bool // see SetByChecksum
-	position       int64
-	ahead          readAhead
-	writing        bool // a caller's io.Writer is using the current chunk's buffer
-	closed         atomic.Bool
+	waitsForMemory      bool        // see EnableWaitForMemory
+	isDownload          atomic.Bool // a waiting reader is reading sequentially; see downloadBudgetDivisor
+	checksumsOnly       atomic.Bool // see SetChecksumsOnly
+	position            int64
+	readAhead           readAhead
+	isWriterUsingBuffer bool // a caller's io.Writer is using the current chunk's buffer
+	closed              atomic.Bool
 
 	// mu guards the fields below, which concurrent calls of ReadAt share.
 	mu               sync.Mutex
 	segment          *catalog.Segment // the most recently used segment of the payload's manifest
-	lastChunkStarted span             // the last chunk whose first byte ReadAt read
+	lastChunkStarted chunkSpan        // the last chunk whose first byte ReadAt read
 	prefetches       sync.WaitGroup   // background loads; started only with mu held, while the reader is open
 }
 
@@ -47,8 +47,8 @@ type Reader struct {
 func (s *Store) NewReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error) {
 	r := &Reader{store: s, payload: c.Payload}
 	s.countSmallRead(c.Size)
-	if c.OnlyChunk.ID != 0 {
-		r.onlyChunk = &c.OnlyChunk
+	if c.SingleChunk.ID != 0 {
+		r.singleChunk = &c.SingleChunk
 	} else if c.Size > 0 {
 		v, err := l.View()
 		if err == nil {
@@ -58,7 +58,7 @@ func (s *Store) NewReader(l *catalog.Lookup, c *catalog.Content) (*Reader, error
 			return nil, err
 		}
 	}
-	s.countPin(c.ID, 1)
+	s.adjustPinCount(c.ID, 1)
 	return r, nil
 }
 
@@ -70,29 +70,29 @@ func (s *Store) countSmallRead(size int64) {
 	}
 }
 
-// IsQuick reports whether reading the whole payload takes at most one read of the database file.
-func (r *Reader) IsQuick() bool {
-	return r.payload.Size == 0 || r.cached != nil || r.onlyChunk != nil && r.onlyChunk.Local()
+// NeedsAtMostOneRead reports whether reading the whole payload takes at most one read of the database file.
+func (r *Reader) NeedsAtMostOneRead() bool {
+	return r.payload.Size == 0 || r.cached != nil || r.singleChunk != nil && r.singleChunk.IsLocal()
 }
 
 // Size returns the payload's size in bytes.
 func (r *Reader) Size() int64 { return r.payload.Size }
 
 // locate returns the chunk that holds the byte at offset.
-func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
-	if r.onlyChunk != nil {
-		return r.onlySpan(), nil
+func (r *Reader) locate(ctx context.Context, offset int64) (chunkSpan, error) {
+	if r.singleChunk != nil {
+		return r.singleChunkSpan(), nil
 	}
 	r.mu.Lock()
 	segment := r.segment
 	r.mu.Unlock()
 	if segment == nil || offset < segment.Start || offset >= segment.End() {
-		err := r.store.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		err := r.store.catalog.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 			segment, err = findSegment(v, &r.payload, offset)
 			return err
 		})
 		if err != nil {
-			return span{}, r.store.explainIfForgotten(ctx, &r.payload, err)
+			return chunkSpan{}, r.store.explainIfForgotten(ctx, &r.payload, err)
 		}
 		r.mu.Lock()
 		r.segment = segment
@@ -101,16 +101,16 @@ func (r *Reader) locate(ctx context.Context, offset int64) (span, error) {
 	start := segment.Start
 	for i, e := range segment.Entries {
 		if offset < start+e.Size {
-			return span{row: e.Chunk, start: start, size: e.Size, next: segment.Entries[i+1:]}, nil
+			return chunkSpan{row: e.Chunk, start: start, size: e.Size, next: segment.Entries[i+1:]}, nil
 		}
 		start += e.Size
 	}
-	return span{}, newError(ErrDamaged, "manifest of payload %v: no chunk holds byte %d", r.payload.Digest, offset)
+	return chunkSpan{}, newError(ErrDamaged, "manifest of payload %v: no chunk holds byte %d", r.payload.Digest, offset)
 }
 
-// onlySpan returns the span of a payload that has a single chunk.
-func (r *Reader) onlySpan() span {
-	return span{row: r.onlyChunk.ID, size: r.onlyChunk.Size, hint: r.onlyChunk}
+// singleChunkSpan returns the span of a payload that has a single chunk.
+func (r *Reader) singleChunkSpan() chunkSpan {
+	return chunkSpan{row: r.singleChunk.ID, size: r.singleChunk.Size, cachedRow: r.singleChunk}
 }
 
 // explainIfForgotten turns a damage error into ErrForgotten if the payload no longer exists. That happens when a
@@ -121,7 +121,7 @@ func (s *Store) explainIfForgotten(ctx context.Context, p *catalog.Payload, err 
 		return err
 	}
 	found := true
-	lookupErr := s.catalog.ReadOne(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	lookupErr := s.catalog.ReadSingleQuery(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 		_, found, err = v.FindPayload(p.ID)
 		return err
 	})
@@ -147,10 +147,10 @@ func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 		return 0, nil
 	}
 	if r.position >= r.payload.Size {
-		r.ahead.close(r.store)
+		r.readAhead.close(r.store)
 		return 0, io.EOF
 	}
-	if r.onlyChunk != nil && r.position == 0 && int64(len(p)) >= r.payload.Size {
+	if r.singleChunk != nil && r.position == 0 && int64(len(p)) >= r.payload.Size {
 		if err := r.ReadAll(ctx, p[:r.payload.Size]); err != nil {
 			return 0, err
 		}
@@ -158,9 +158,9 @@ func (r *Reader) Read(ctx context.Context, p []byte) (int, error) {
 		return int(r.position), nil
 	}
 	if r.waitsForMemory {
-		return r.readWaiting(ctx, p)
+		return r.readWaitingForMemory(ctx, p)
 	}
-	data, err := r.ahead.bytesAt(ctx, r, r.position)
+	data, err := r.readAhead.bytesAt(ctx, r, r.position)
 	if err != nil {
 		return 0, r.store.explainIfForgotten(ctx, &r.payload, err)
 	}
@@ -191,16 +191,16 @@ func (r *Reader) WriteN(ctx context.Context, w io.Writer, limit int64) (total in
 		if err != nil {
 			return total, nil, err
 		}
-		r.writing = true
+		r.isWriterUsingBuffer = true
 		n, err := w.Write(data)
-		r.writing = false
+		r.isWriterUsingBuffer = false
 		if n < 0 || n > len(data) {
 			n = 0
 		}
 		r.position += int64(n)
 		total += int64(n)
 		if err := r.checkOpen(); err != nil {
-			r.ahead.close(r.store)
+			r.readAhead.close(r.store)
 			return total, nil, err
 		}
 		if err == nil && n < len(data) {
@@ -252,12 +252,12 @@ func (r *Reader) Close() {
 	r.prefetches.Wait()
 	r.mu.Unlock()
 	if r.draft == nil {
-		r.store.countPin(r.payload.ID, -1)
+		r.store.adjustPinCount(r.payload.ID, -1)
 	}
-	if r.writing {
-		r.ahead.closeNext(r.store)
+	if r.isWriterUsingBuffer {
+		r.readAhead.closeNext(r.store)
 	} else {
-		r.ahead.close(r.store)
+		r.readAhead.close(r.store)
 	}
 }
 
@@ -272,10 +272,10 @@ func (r *Reader) ReadAll(ctx context.Context, data []byte) (err error) {
 		_, err = r.draft.readAt(ctx, data, 0)
 	case r.cached != nil:
 		copy(data, r.cached.data)
-	case r.onlyChunk != nil:
-		err = r.readAndCacheIfRepeated(ctx, r.onlySpan(), data)
-	case r.readsWhole && r.isAppended():
-		err = r.readAppended(ctx, data)
+	case r.singleChunk != nil:
+		err = r.readAndCacheIfRepeated(ctx, r.singleChunkSpan(), data)
+	case r.readsWhole && r.isSplitByAppend():
+		err = r.readSplitByAppend(ctx, data)
 	default:
 		err = r.readChunks(ctx, data)
 	}
@@ -291,13 +291,13 @@ func (r *Reader) readChunks(ctx context.Context, data []byte) error {
 	group.SetLimit(readAheadChunks)
 	var err error
 	for offset := int64(0); offset < r.payload.Size && err == nil && inGroup.Err() == nil; {
-		var spans []span
+		var spans []chunkSpan
 		for len(spans) < 2 && offset < r.payload.Size && err == nil {
-			var at span
+			var at chunkSpan
 			at, err = r.locate(ctx, offset)
 			if err == nil {
 				r.store.announceReads(ctx, at)
-				at.byChecksum = r.byChecksum.Load()
+				at.checksumsOnly = r.checksumsOnly.Load()
 				spans, offset = append(spans, at), at.end()
 			}
 		}
@@ -307,7 +307,7 @@ func (r *Reader) readChunks(ctx context.Context, data []byte) error {
 }
 
 // readSpans reads chunks concurrently into data, each at its offset in the payload.
-func (s *Store) readSpans(ctx context.Context, spans []span, data []byte) error {
+func (s *Store) readSpans(ctx context.Context, spans []chunkSpan, data []byte) error {
 	reads := make([]chunkRead, len(spans))
 	errs := make([]error, len(spans))
 	for i, at := range spans {
@@ -351,7 +351,7 @@ func (r *Reader) ReadAt(ctx context.Context, p []byte, offset int64) (total int,
 }
 
 // readSpan fills p from an offset within one chunk.
-func (r *Reader) readSpan(ctx context.Context, p []byte, at span, offset int64) error {
+func (r *Reader) readSpan(ctx context.Context, p []byte, at chunkSpan, offset int64) error {
 	if offset == 0 {
 		r.trackSequentialRead(ctx, at)
 	}
@@ -360,7 +360,7 @@ func (r *Reader) readSpan(ctx context.Context, p []byte, at span, offset int64) 
 		if done, err := s.readVerified(p, at, offset); done || err != nil {
 			return err
 		}
-		if r.byChecksum.Load() && r.readByChecksum(ctx, p, at, offset) {
+		if r.checksumsOnly.Load() && r.readWithChecksumsOnly(ctx, p, at, offset) {
 			return nil
 		}
 		other := s.loads.begin(at.row)
@@ -377,7 +377,7 @@ func (r *Reader) readSpan(ctx context.Context, p []byte, at span, offset int64) 
 
 // readVerified fills p from a chunk that was verified earlier, through the chunk cache or the block hashes. It
 // reports whether it could.
-func (s *Store) readVerified(p []byte, at span, offset int64) (bool, error) {
+func (s *Store) readVerified(p []byte, at chunkSpan, offset int64) (bool, error) {
 	if b, err := s.cachedChunk(at); b != nil || err != nil {
 		if b != nil {
 			copy(p, b.data[offset:])
@@ -396,7 +396,7 @@ func (s *Store) readVerified(p []byte, at span, offset int64) (bool, error) {
 
 // loadAndRead loads a whole chunk into the cache, and fills p from it. The caller has begun the load in s.loads;
 // loadAndRead ends it.
-func (r *Reader) loadAndRead(ctx context.Context, p []byte, at span, offset int64) error {
+func (r *Reader) loadAndRead(ctx context.Context, p []byte, at chunkSpan, offset int64) error {
 	s := r.store
 	defer s.loads.end(at.row)
 	if err := at.checkSize(); err != nil {
@@ -408,7 +408,7 @@ func (r *Reader) loadAndRead(ctx context.Context, p []byte, at span, offset int6
 	defer s.loads.budget.Release(at.size)
 	r.evictForDownload(at.size)
 	if r.waitsForMemory {
-		ctx = withWaiting(ctx)
+		ctx = withWaitForMemory(ctx)
 	}
 	b, err := s.memory.get(ctx, at.size, "a chunk")
 	if err != nil {
@@ -426,7 +426,7 @@ func (r *Reader) loadAndRead(ctx context.Context, p []byte, at span, offset int6
 // the caller is reading sequentially, as programs on a mount do. The following chunks are then loaded in the
 // background, and the previous chunk is evicted. So a scan reuses a few buffers and evicts nothing else. The reader
 // holds no memory between calls.
-func (r *Reader) trackSequentialRead(ctx context.Context, at span) {
+func (r *Reader) trackSequentialRead(ctx context.Context, at chunkSpan) {
 	s := r.store
 	r.mu.Lock()
 	last := r.lastChunkStarted
@@ -441,7 +441,7 @@ func (r *Reader) trackSequentialRead(ctx context.Context, at span) {
 		}
 	}
 	s.announceReads(ctx, at)
-	if r.byChecksum.Load() {
+	if r.checksumsOnly.Load() {
 		return
 	}
 	// The end of the prefetched range advances by two chunks at every other call, so that the two are hashed as a
@@ -457,7 +457,7 @@ func (r *Reader) prefetch(ctx context.Context, chunks []catalog.ChunkRef) {
 	defer r.mu.Unlock()
 	var reads []chunkRead
 	for _, c := range chunks {
-		at := span{row: c.Chunk, size: c.Size}
+		at := chunkSpan{row: c.Chunk, size: c.Size}
 		if r.closed.Load() || at.checkSize() != nil || s.cache.has(at.row) || s.blockHashes.has(at.row) || s.loads.begin(at.row) != nil {
 			continue
 		}
@@ -467,7 +467,7 @@ func (r *Reader) prefetch(ctx context.Context, chunks []catalog.ChunkRef) {
 			s.loads.end(at.row)
 			break
 		}
-		reads = append(reads, chunkRead{at, b.use(at.size), func(row catalog.Chunk, err error) {
+		reads = append(reads, chunkRead{at, b.initForUse(at.size), func(row catalog.Chunk, err error) {
 			defer s.loads.end(at.row)
 			defer s.memory.endBackground(b.size())
 			defer s.releaseBuffer(b)
@@ -485,17 +485,17 @@ func (r *Reader) prefetch(ctx context.Context, chunks []catalog.ChunkRef) {
 // Invariant: bytes that were checked only by checksum never reach a read that verifies digests. They are cached as
 // single blocks, under keys that no chunk has.
 
-// SetByChecksum sets whether later reads of a waiting reader check only block checksums, instead of each chunk's
+// SetChecksumsOnly sets whether later reads of a waiting reader check only block checksums, instead of each chunk's
 // SHA-256 digest. It may be called at any time.
-func (r *Reader) SetByChecksum(on bool) { r.byChecksum.Store(on) }
+func (r *Reader) SetChecksumsOnly(on bool) { r.checksumsOnly.Store(on) }
 
 // blockKey returns the cache key of the block that begins at offset begin of a chunk. The key is negative, so it
 // differs from every row id.
 func blockKey(row, begin int64) int64 { return -(row*(chunk.Max/blockSize) + begin/blockSize) }
 
-// readByChecksum fills p from an offset of a chunk, and checks only block checksums. If it reports false, the
+// readWithChecksumsOnly fills p from an offset of a chunk, and checks only block checksums. If it reports false, the
 // caller falls back on a verified read, which finds the chunk elsewhere or reports the error.
-func (r *Reader) readByChecksum(ctx context.Context, p []byte, at span, offset int64) bool {
+func (r *Reader) readWithChecksumsOnly(ctx context.Context, p []byte, at chunkSpan, offset int64) bool {
 	err := at.checkSize()
 	for len(p) > 0 && err == nil {
 		begin := offset / blockSize * blockSize
@@ -504,7 +504,7 @@ func (r *Reader) readByChecksum(ctx context.Context, p []byte, at span, offset i
 		if !r.store.readCached(blockKey(at.row, begin), size, part, offset-begin) {
 			var row catalog.Chunk
 			row, err = r.store.withChunk(ctx, at, func(h *heap.Heap, c *catalog.Chunk) error { return r.loadBlock(h, c, part, offset) })
-			at.hint = &row
+			at.cachedRow = &row
 		}
 		p, offset = p[len(part):], offset+int64(len(part))
 	}
@@ -521,7 +521,7 @@ func (r *Reader) loadBlock(h *heap.Heap, c *catalog.Chunk, p []byte, offset int6
 		return h.ReadAt(RecordLocation(c), c.Digest, p, offset)
 	}
 	defer s.releaseBuffer(b)
-	if err := h.ReadAt(RecordLocation(c), c.Digest, b.use(size), begin); err != nil {
+	if err := h.ReadAt(RecordLocation(c), c.Digest, b.initForUse(size), begin); err != nil {
 		return err
 	}
 	copy(p, b.data[offset-begin:])
@@ -531,7 +531,7 @@ func (r *Reader) loadBlock(h *heap.Heap, c *catalog.Chunk, p []byte, offset int6
 
 // chunkRead is a request to read a chunk into data in the background.
 type chunkRead struct {
-	at   span
+	at   chunkSpan
 	data []byte
 	done func(row catalog.Chunk, err error) // called with the results of readChunk
 }
@@ -545,7 +545,7 @@ func (s *Store) startReads(ctx context.Context, work *sync.WaitGroup, reads []ch
 	}
 	for group := range slices.Chunk(reads, together) {
 		work.Go(func() {
-			if len(group) == 2 && !group[0].at.byChecksum && s.readPair(ctx, [2]chunkRead(group)) {
+			if len(group) == 2 && !group[0].at.checksumsOnly && s.readPair(ctx, [2]chunkRead(group)) {
 				return
 			}
 			for _, r := range group {

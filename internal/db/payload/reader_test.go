@@ -114,8 +114,8 @@ type hashed struct {
 	chunks atomic.Int64
 }
 
-func (*hashed) Expect(context.Context, []catalog.ChunkRef) {}
-func (h *hashed) Used(int64)                               { h.chunks.Add(1) }
+func (*hashed) HintReads(context.Context, []catalog.ChunkRef) {}
+func (h *hashed) ReportUse(int64)                             { h.chunks.Add(1) }
 
 func TestReadsInSequenceAreReadAheadForAndLeaveTheCacheToOthers(t *testing.T) {
 	p := newFixture(t, 256<<20)
@@ -152,7 +152,7 @@ func TestDamageAheadIsReportedOnlyWhereItIs(t *testing.T) {
 		for _, c := range chunks[:damaged] {
 			good += c.Size
 		}
-		row, err := p.chunkRow(t.Context(), span{row: chunks[damaged].Chunk, size: chunks[damaged].Size})
+		row, err := p.chunkRow(t.Context(), chunkSpan{row: chunks[damaged].Chunk, size: chunks[damaged].Size})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -203,7 +203,7 @@ type slowFile struct {
 	open chan struct{}
 }
 
-func (s slowFile) Used(int64) { <-s.open }
+func (s slowFile) ReportUse(int64) { <-s.open }
 
 func TestABurstOfFirstReadsQueuesAndKeepsWhatWasVerified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -227,7 +227,7 @@ func TestABurstOfFirstReadsQueuesAndKeepsWhatWasVerified(t *testing.T) {
 		synctest.Wait()
 		close(slow.open)
 		burst.Wait()
-		if !p.blockHashes.has(readers[0].payload.Chunk) {
+		if !p.blockHashes.has(readers[0].payload.SingleChunkID) {
 			t.Error("the chunk that was read before must be hashed again")
 		}
 	})

@@ -19,11 +19,13 @@ type (
 	rewriteKey struct{}
 )
 
-// Appending returns a context for an upload that consists of a file's old content followed by appended bytes. Such
+// WithAppend returns a context for an upload that consists of a file's old content followed by appended bytes. Such
 // an upload is cut by [chunk.CutAppended].
-func Appending(ctx context.Context) context.Context { return context.WithValue(ctx, appendKey{}, true) }
+func WithAppend(ctx context.Context) context.Context {
+	return context.WithValue(ctx, appendKey{}, true)
+}
 
-// IsAppend reports whether a context comes from Appending.
+// IsAppend reports whether a context comes from WithAppend.
 func IsAppend(ctx context.Context) bool { return ctx.Value(appendKey{}) != nil }
 
 // cutFuncFor returns the function that finds the chunk boundaries for an upload with context ctx.
@@ -34,13 +36,13 @@ func cutFuncFor(ctx context.Context) func(window []byte, final bool) int {
 	return chunk.Cut
 }
 
-// Rewriting returns a context for a batch that is never committed, and only stages content that is being edited.
-// Such a batch calls [Draft.OfferRecords] on its drafts.
-func Rewriting(ctx context.Context) context.Context {
+// WithRewrite returns a context for a batch that is never committed, and only stages content that is being edited.
+// Such a batch calls [Draft.ShareRecords] on its drafts.
+func WithRewrite(ctx context.Context) context.Context {
 	return context.WithValue(ctx, rewriteKey{}, true)
 }
 
-// IsRewrite reports whether a context comes from Rewriting.
+// IsRewrite reports whether a context comes from WithRewrite.
 func IsRewrite(ctx context.Context) bool { return ctx.Value(rewriteKey{}) != nil }
 
 // sharedRecord is a heap record with a reference count. Its owners are the draft that offers the record, and at
@@ -52,14 +54,14 @@ type sharedRecord struct {
 	owners   atomic.Int32
 }
 
-// OfferRecords lets other drafts take over the records of this complete draft, instead of writing the same chunks
+// ShareRecords lets other drafts take over the records of this complete draft, instead of writing the same chunks
 // again. This draft must then never be published, but can still be read.
-func (d *Draft) OfferRecords(ctx context.Context) {
-	if d.content != nil {
+func (d *Draft) ShareRecords(ctx context.Context) {
+	if d.inlineData != nil {
 		return
 	}
 	if d.store.holder != nil {
-		d.store.holder.OfferRecords(ctx, d.number)
+		d.store.holder.ShareRecords(ctx, d.number)
 		return
 	}
 	for _, c := range d.chunks {
@@ -69,7 +71,7 @@ func (d *Draft) OfferRecords(ctx context.Context) {
 			d.addSharedRecord(r)
 			// A forget may delete the taker's payload while this draft is still read.
 			d.retainRecord(&catalog.Chunk{Offset: c.location.Offset})
-			d.store.offeredRecords.Store(c.digest, r)
+			d.store.sharedRecords.Store(c.digest, r)
 		}
 	}
 }
@@ -86,7 +88,7 @@ func (d *Draft) addSharedRecord(r *sharedRecord) {
 // newRecord returns a record for a chunk. It takes over a record that another draft has offered, or else appends
 // one to the heap.
 func (d *Draft) newRecord(name digest.Digest, data []byte) (heap.Location, error) {
-	found, _ := d.store.offeredRecords.LoadAndDelete(name)
+	found, _ := d.store.sharedRecords.LoadAndDelete(name)
 	r, offered := found.(*sharedRecord)
 	if !offered || !r.owners.CompareAndSwap(1, 2) {
 		return d.store.heap.Append(name, data)
@@ -99,7 +101,7 @@ func (d *Draft) newRecord(name digest.Digest, data []byte) (heap.Location, error
 func (d *Draft) releaseRecord(record heap.Location) {
 	r := d.sharedRecords[record.Offset]
 	if r != nil {
-		d.store.offeredRecords.CompareAndDelete(r.digest, r)
+		d.store.sharedRecords.CompareAndDelete(r.digest, r)
 	}
 	if r == nil || r.owners.Add(-1) == 0 {
 		d.store.heap.Free(record)

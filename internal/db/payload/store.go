@@ -25,7 +25,7 @@ type Store struct {
 	heap    *heap.Heap
 	log     *slog.Logger
 
-	memory          *memory
+	memory          *memoryBudget
 	cpuLimiter      *cpuLimiter
 	cache           *cache[*buffer] // verified chunks by row id, and single blocks by blockKey
 	blockHashes     *cache[*blockHashes]
@@ -34,7 +34,7 @@ type Store struct {
 	blockBuffers    sync.Pool // of *[blockSize]byte, for reading one block
 	reclaimable     reclaimableFetches
 	loads           pendingLoads
-	countPin        func(payload int64, change int)
+	adjustPinCount  func(payload int64, change int)
 	recordRefs      recordRefs
 	upstream        atomic.Pointer[upstreamRef]
 	spiller         atomic.Pointer[spiller]
@@ -43,13 +43,13 @@ type Store struct {
 	lastDraftNumber atomic.Uint64 // the number of the most recently created draft
 
 	// These fields serve uploads and readers that wait for memory; see waiting.go.
-	streamingSlots, drainingSlots slots
+	streamingSlots, drainingSlots slotSemaphore
 	spoolBuffers                  sync.Pool    // of *[spoolReadSize]byte, for reading into a spool
 	copyBuffers                   sync.Pool    // of *[largeCopySize]byte, for copying to a writer
 	copyBuffersInUse              atomic.Int32 // how many buffers of copyBuffers are in use
 
-	flushers       sync.Map // the keys are the registered Flushers
-	offeredRecords sync.Map // maps a chunk's digest to its *sharedRecord; see Draft.OfferRecords
+	flushers      sync.Map // the keys are the registered Flushers
+	sharedRecords sync.Map // maps a chunk's digest to its *sharedRecord; see Draft.ShareRecords
 }
 
 // New returns a store that keeps its rows in c and its chunk records in h. The caller remains responsible for
@@ -57,17 +57,17 @@ type Store struct {
 func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Store {
 	s := &Store{
 		catalog: c, heap: h, log: log, hashSeed: rand.Uint64(), cpuLimiter: newCPULimiter(),
-		cache:       newCache((*buffer).size, func(b *buffer) { b.refs.Add(1) }),
-		blockHashes: newCache((*blockHashes).cost, func(*blockHashes) {}),
-		countPin:    func(int64, int) {},
-		loads:       pendingLoads{done: make(map[int64]chan struct{})},
+		cache:          newCache((*buffer).size, func(b *buffer) { b.refs.Add(1) }),
+		blockHashes:    newCache((*blockHashes).cost, func(*blockHashes) {}),
+		adjustPinCount: func(int64, int) {},
+		loads:          pendingLoads{doneByRow: make(map[int64]chan struct{})},
 	}
 	s.loads.budget = semaphore.NewWeighted(max(memory/2, chunk.Max))
 	s.blockBuffers.New = func() any { return new([blockSize]byte) }
 	s.spoolBuffers.New = func() any { return new([spoolReadSize]byte) }
 	s.copyBuffers.New = func() any { return new([largeCopySize]byte) }
 	s.streamingSlots, s.drainingSlots = newSlots(memory)
-	s.memory = newMemory(memory, func() bool {
+	s.memory = newMemoryBudget(memory, func() bool {
 		return s.evictChunk() || s.evictBlockHashes() || c.DropCache() || s.reclaimable.reclaim(s)
 	})
 	c.SetBudget(s.memory)
@@ -75,14 +75,16 @@ func New(c *catalog.Catalog, h *heap.Heap, memory int64, log *slog.Logger) *Stor
 }
 
 // MaxParallelUploads returns how many large uploads can run in parallel at full speed within the memory budget.
-func (s *Store) MaxParallelUploads() int64 { return s.memory.limit / (pipelineBuffers * largeBuffer) }
+func (s *Store) MaxParallelUploads() int64 {
+	return s.memory.limit / (pipelineBuffers * largeBufferSize)
+}
 
 // MemoryInUse returns how many bytes of the memory budget are in use, not counting the caches and idle buffers.
 func (s *Store) MemoryInUse() int64 { return s.memory.inUse() }
 
 // cachedChunk returns the cached bytes of a verified chunk. The caller must pass the buffer to releaseBuffer. The
 // buffer is nil if the chunk is not cached, or is cached only for whole-payload reads.
-func (s *Store) cachedChunk(at span) (*buffer, error) {
+func (s *Store) cachedChunk(at chunkSpan) (*buffer, error) {
 	b, ok := s.cache.get(at.row)
 	if !ok {
 		return nil, nil
@@ -249,18 +251,18 @@ func (s *Store) findExistingChunk(ctx context.Context, d digest.Digest, data []b
 	}
 	found := false
 	s.recordRefs.lookupMu.RLock()
-	err = s.catalog.ReadFew(ctx, catalog.Live, func(v *catalog.View) (err error) {
+	err = s.catalog.ReadFewRows(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 		out.row, found, err = v.ChunkByDigest(d)
 		return err
 	})
-	if err == nil && found && out.row.Local() {
+	if err == nil && found && out.row.IsLocal() {
 		rely(&out.row)
 	}
 	s.recordRefs.lookupMu.RUnlock()
 	if err != nil || !found {
 		return existingChunk{}, err
 	}
-	if !out.row.Local() {
+	if !out.row.IsLocal() {
 		out.state = chunkDamaged // storing the uploaded bytes saves a later request to the bucket
 		return out, nil
 	}
@@ -293,7 +295,7 @@ func SegmentChunks(v *catalog.View, p *catalog.Payload, offset int64) (chunks []
 			return nil, 0, err
 		}
 		if chunks[i].Size != e.Size {
-			return nil, 0, span{row: e.Chunk, size: e.Size}.wrongSizeError(chunks[i].Size)
+			return nil, 0, chunkSpan{row: e.Chunk, size: e.Size}.wrongSizeError(chunks[i].Size)
 		}
 	}
 	return chunks, segment.End(), nil
@@ -304,7 +306,7 @@ func SegmentChunks(v *catalog.View, p *catalog.Payload, offset int64) (chunks []
 func (s *Store) eachChunk(ctx context.Context, p *catalog.Payload, fn func(c *catalog.Chunk, start int64) error) error {
 	for at := int64(0); at < p.Size; {
 		var chunks []catalog.Chunk
-		err := s.catalog.Read(ctx, catalog.Live, func(v *catalog.View) (err error) {
+		err := s.catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) (err error) {
 			chunks, _, err = SegmentChunks(v, p, at)
 			return err
 		})
@@ -323,16 +325,16 @@ func (s *Store) eachChunk(ctx context.Context, p *catalog.Payload, fn func(c *ca
 
 // SetPinCounter sets the function that counts a payload's open readers. count gets the payload's row id, with 1
 // when a reader opens and with -1 when a reader closes. Call SetPinCounter before the first reader is opened.
-func (s *Store) SetPinCounter(count func(payload int64, change int)) { s.countPin = count }
+func (s *Store) SetPinCounter(count func(payload int64, change int)) { s.adjustPinCount = count }
 
 // findSegment returns the manifest segment that contains an offset of payload p. If a forget has deleted the
-// payload, findSegment falls back on the departed rows, the copies that are retained for open readers.
+// payload, findSegment falls back on the retained rows, the copies that are kept for open readers.
 func findSegment(v *catalog.View, p *catalog.Payload, offset int64) (*catalog.Segment, error) {
 	segment, missing := v.Segment(p, offset)
 	if !IsDamage(missing) {
 		return segment, missing
 	}
-	departed, err := v.DepartedManifest(p.ID)
+	departed, err := v.RetainedManifest(p.ID)
 	for i := range departed {
 		if departed[i].Start <= offset && offset < departed[i].End() {
 			return &departed[i], nil
@@ -342,13 +344,13 @@ func findSegment(v *catalog.View, p *catalog.Payload, offset int64) (*catalog.Se
 }
 
 // findChunk returns the chunk with a row id. If a forget has deleted the chunk, findChunk falls back on the
-// departed row, the copy that is retained for open readers.
+// retained row, the copy that is kept for open readers.
 func findChunk(v *catalog.View, row int64) (catalog.Chunk, error) {
 	c, missing := v.Chunk(row)
 	if !IsDamage(missing) {
 		return c, missing
 	}
-	c, found, err := v.DepartedChunk(row)
+	c, found, err := v.RetainedChunk(row)
 	if !found {
 		return c, cmp.Or(err, missing)
 	}

@@ -102,7 +102,7 @@ func (p *fixture) draft(t testing.TB, data []byte) *Draft {
 func (p *fixture) open(t testing.TB, published Published) *Reader {
 	t.Helper()
 	var r *Reader
-	err := p.catalog.WithLookup(t.Context(), catalog.Live, func(v *catalog.Lookup) error {
+	err := p.catalog.WithLookup(t.Context(), catalog.LatestRevision, func(v *catalog.Lookup) error {
 		row, err := v.Content(published.Digest)
 		if err != nil {
 			return err

@@ -22,9 +22,9 @@ type Upload struct {
 	store *Store
 	size  atomic.Int64
 
-	buffer  *buffer // nil once the draft is complete, and after the upload has ended
-	reading bool    // a caller's io.Reader is filling the buffer
-	sealed  bool    // Digest has hashed the spool, so no more writes are allowed
+	buffer              *buffer // nil once the draft is complete, and after the upload has ended
+	isReaderUsingBuffer bool    // a caller's io.Reader is filling the buffer
+	isDigestFinal       bool    // Digest has hashed the spool, so no more writes are allowed
 
 	pipeline *pipeline // nil until the first buffer is full
 	draft    *Draft    // set once all chunks are stored
@@ -32,14 +32,14 @@ type Upload struct {
 
 	// These fields are used only by an upload from NewWaitingUpload.
 	waitsForMemory bool
-	spool          *spool.Spool // holds the written bytes until the upload has a buffer
-	slot           slots        // the semaphore in which the upload holds a slot, or nil
+	spool          *spool.Spool  // holds the written bytes until the upload has a buffer
+	heldSemaphore  slotSemaphore // the semaphore in which the upload holds a slot, or nil
 }
 
 // NewUpload begins an upload, and takes a small buffer for it. If the memory budget is exhausted, the error wraps
 // ErrNoMemory.
 func (s *Store) NewUpload(ctx context.Context) (*Upload, error) {
-	b, err := s.memory.getUploadBuffer(ctx, smallBuffer, "the upload's working buffer")
+	b, err := s.memory.getUploadBuffer(ctx, smallBufferSize, "the upload's working buffer")
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (u *Upload) freeSpace(ctx context.Context, more int) ([]byte, error) {
 	if u.err != nil {
 		return nil, u.err
 	}
-	if u.sealed || u.draft != nil || u.pipeline != nil && u.pipeline.hasLastBuffer {
+	if u.isDigestFinal || u.draft != nil || u.pipeline != nil && u.pipeline.hasLastBuffer {
 		return nil, newError(ErrClosed, "cannot write after Finish or Digest; finish the upload, or close it")
 	}
 	if err := ctx.Err(); err != nil {
@@ -75,7 +75,7 @@ func (u *Upload) freeSpace(ctx context.Context, more int) ([]byte, error) {
 	}
 	if len(u.buffer.data) == cap(u.buffer.data) {
 		var err error
-		if cap(u.buffer.data) < largeBuffer {
+		if cap(u.buffer.data) < largeBufferSize {
 			err = u.grow(ctx, more)
 		} else {
 			err = u.flush(ctx)
@@ -90,13 +90,13 @@ func (u *Upload) freeSpace(ctx context.Context, more int) ([]byte, error) {
 // grow replaces the upload's buffer with a larger one that has the same bytes.
 func (u *Upload) grow(ctx context.Context, more int) error {
 	m := u.store.memory
-	if whole := m.extend(u.buffer); whole != nil {
+	if whole := m.growToSlab(u.buffer); whole != nil {
 		u.buffer = whole
 		return nil
 	}
-	size := int64(largeBuffer)
-	if len(u.buffer.data)+more <= mediumBuffer && cap(u.buffer.data) < mediumBuffer {
-		size = mediumBuffer
+	size := int64(largeBufferSize)
+	if len(u.buffer.data)+more <= mediumBufferSize && cap(u.buffer.data) < mediumBufferSize {
+		size = mediumBufferSize
 	}
 	next, err := m.getUploadBuffer(ctx, size, "the upload's working buffer")
 	if err != nil {
@@ -122,7 +122,7 @@ func (u *Upload) Write(ctx context.Context, p []byte) (n int, err error) {
 	if len(p) == 0 {
 		return 0, u.err
 	}
-	if u.spool != nil && !u.sealed {
+	if u.spool != nil && !u.isDigestFinal {
 		return u.writeSpooled(ctx, p)
 	}
 	for n < len(p) {
@@ -167,9 +167,9 @@ func (u *Upload) readOnce(ctx context.Context, r io.Reader) (n int, source, err 
 		return 0, nil, err
 	}
 	lent := u.buffer
-	u.reading = true
+	u.isReaderUsingBuffer = true
 	n, source = readChecked(r, free)
-	u.reading = false
+	u.isReaderUsingBuffer = false
 	if u.err != nil {
 		u.store.memory.put(lent)
 		return 0, nil, u.err
@@ -213,7 +213,7 @@ func (u *Upload) Finish(ctx context.Context, commit func(*Draft) error) (Publish
 		}
 		return Published{}, err
 	}
-	u.draft.EndPublished()
+	u.draft.CloseAfterCommit()
 	published := u.draft.published
 	u.end(errFinished())
 	return published, nil
@@ -222,7 +222,7 @@ func (u *Upload) Finish(ctx context.Context, commit func(*Draft) error) (Publish
 func errFinished() error { return newError(ErrClosed, "the upload has finished") }
 
 // Detach stores the remaining bytes, ends the upload, and returns its draft. The caller must either publish the
-// draft and call EndPublished, or call Abandon.
+// draft and call CloseAfterCommit, or call Abandon.
 func (u *Upload) Detach(ctx context.Context) (*Draft, error) {
 	if err := u.complete(ctx); err != nil {
 		return nil, err
@@ -239,7 +239,7 @@ func (u *Upload) Detach(ctx context.Context) (*Draft, error) {
 func (u *Upload) Digest(ctx context.Context) (digest.Digest, error) {
 	all, ok := u.inlineContent()
 	if ok { // keep the content buffered, so that the commit request can inline it
-		u.sealed = true
+		u.isDigestFinal = true
 		return digest.Of(all), nil
 	}
 	err := u.makeDraft(u.waitContext(ctx))
@@ -256,14 +256,14 @@ func (u *Upload) complete(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return u.draft.healEqualPayload(ctx, nil)
+	return u.draft.repairDuplicatePayload(ctx, nil)
 }
 
 // waitContext returns the context for the upload's requests for memory. For an upload from NewWaitingUpload, that
 // context makes a request wait while the memory budget is full, instead of failing.
 func (u *Upload) waitContext(ctx context.Context) context.Context {
 	if u.waitsForMemory {
-		return withWaiting(ctx)
+		return withWaitForMemory(ctx)
 	}
 	return ctx
 }
@@ -271,7 +271,7 @@ func (u *Upload) waitContext(ctx context.Context) context.Context {
 // makeDraft stores the remaining bytes, which sets u.draft, and releases the upload's slot.
 func (u *Upload) makeDraft(ctx context.Context) error {
 	if err := u.storeRest(ctx); err != nil {
-		if u.slot == u.store.drainingSlots { // other uploads wait for this slot, and the caller may never retry
+		if u.heldSemaphore == u.store.drainingSlots { // other uploads wait for this slot, and the caller may never retry
 			u.end(err)
 		}
 		return err
@@ -340,8 +340,8 @@ func (u *Upload) end(err error) {
 	}
 	u.err = err
 	if u.pipeline != nil {
-		u.pipeline.close(u.buffer, u.reading)
-	} else if u.buffer != nil && !u.reading {
+		u.pipeline.abandon(u.buffer, u.isReaderUsingBuffer)
+	} else if u.buffer != nil && !u.isReaderUsingBuffer {
 		u.store.memory.put(u.buffer)
 	}
 	if u.draft != nil {

@@ -16,10 +16,10 @@ type Upstream interface {
 	// Read fills data with the bytes of a chunk, verified against its digest. The error wraps ErrNotLocal if the
 	// upstream does not have the chunk either.
 	Read(ctx context.Context, c *catalog.Chunk, data []byte) error
-	// Expect is a hint that the chunks will be read soon, in this order. It does not wait for them.
-	Expect(ctx context.Context, chunks []catalog.ChunkRef)
-	// Used reports to the upstream that a chunk was read from the database file.
-	Used(chunk int64)
+	// HintReads is a hint that the chunks will be read soon, in this order. It does not wait for them.
+	HintReads(ctx context.Context, chunks []catalog.ChunkRef)
+	// ReportUse reports to the upstream that a chunk was read from the database file.
+	ReportUse(chunk int64)
 }
 
 // upstreamRef wraps an Upstream, so that an atomic.Pointer can hold it.
@@ -57,7 +57,7 @@ func (s *Store) readUpstream(ctx context.Context, c *catalog.Chunk, data []byte,
 // reportUse tells the upstream, if there is one, that a chunk was read from the database file.
 func (s *Store) reportUse(chunk int64) {
 	if r := s.upstream.Load(); r != nil {
-		r.Used(chunk)
+		r.ReportUse(chunk)
 	}
 }
 
@@ -68,7 +68,7 @@ const (
 )
 
 // announceReads tells the upstream that a chunk, and then the chunks that follow it, are about to be read.
-func (s *Store) announceReads(ctx context.Context, at span) {
+func (s *Store) announceReads(ctx context.Context, at chunkSpan) {
 	r := s.upstream.Load()
 	if r == nil || s.cache.has(at.row) {
 		return
@@ -81,13 +81,13 @@ func (s *Store) announceReads(ctx context.Context, at span) {
 		}
 		chunks = append(chunks, e)
 	}
-	r.Expect(ctx, chunks)
+	r.HintReads(ctx, chunks)
 }
 
-// Expect forwards to the upstream another process's hint that the chunks will be read soon.
-func (s *Store) Expect(ctx context.Context, chunks []catalog.ChunkRef) {
+// HintReads forwards to the upstream another process's hint that the chunks will be read soon.
+func (s *Store) HintReads(ctx context.Context, chunks []catalog.ChunkRef) {
 	if r := s.upstream.Load(); r != nil {
-		r.Expect(ctx, chunks)
+		r.HintReads(ctx, chunks)
 	}
 }
 
@@ -110,9 +110,9 @@ type Uploader interface {
 	// Upload returns once the chunks are ready for their commit. Call release when the commit has ended, or will
 	// not happen.
 	Upload(ctx context.Context, chunks []NewChunk) (release func(), err error)
-	// MakeWay is called before a chunk is stored. If the disk is nearly full, MakeWay evicts content that the
-	// upstream has.
-	MakeWay()
+	// EvictIfDiskIsFull is called before a chunk is stored. If the disk is nearly full, EvictIfDiskIsFull evicts
+	// content that the upstream has.
+	EvictIfDiskIsFull()
 }
 
 // NewChunk is a chunk of a draft that has no row yet.
@@ -123,12 +123,12 @@ type NewChunk struct {
 	Read func(data []byte) error
 }
 
-// SetUploader sets the Uploader through which Prepare sends new chunks to the upstream.
+// SetUploader sets the Uploader through which PrepareCommit sends new chunks to the upstream.
 func (s *Store) SetUploader(u Uploader) { s.uploader.Store(&u) }
 
-// Prepare commits the chunks that the drafts have spilled, and uploads their other new chunks to the upstream. It
+// PrepareCommit commits the chunks that the drafts have spilled, and uploads their other new chunks to the upstream. It
 // must succeed before the commit that publishes the drafts begins. It may be called again.
-func (s *Store) Prepare(ctx context.Context, drafts ...*Draft) error {
+func (s *Store) PrepareCommit(ctx context.Context, drafts ...*Draft) error {
 	for _, d := range drafts {
 		if err := d.commitSpilled(ctx); err != nil {
 			return err
@@ -178,10 +178,10 @@ func (s *Store) newChunks(drafts []*Draft) (chunks []NewChunk, owners []*Draft) 
 	return chunks, owners
 }
 
-// Borrow reserves bytes of the memory budget for background work that ends without waiting for a caller. giveBack
-// releases the bytes. Borrow returns nil if others wait for memory, or would be left with less than half of the
-// budget.
-func (s *Store) Borrow(bytes int64) (giveBack func()) {
+// ReserveForBackground reserves bytes of the memory budget for background work that ends without waiting for a caller.
+// giveBack releases the bytes. ReserveForBackground returns nil if others wait for memory, or would be left with less
+// than half of the budget.
+func (s *Store) ReserveForBackground(bytes int64) (giveBack func()) {
 	m := s.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -222,39 +222,39 @@ func (s *Store) FlushFetched(ctx context.Context) error {
 	return nil
 }
 
-// Spill configures how uploads stay within the limit on the content in a database file. A chunk can be evicted from
-// the file only after a commit has sent it upstream. So the chunks of long uploads are spilled: they are committed
-// ahead of their payloads.
-type Spill struct {
-	// Held is how many bytes all drafts together may keep uncommitted until their own commits. Further chunks are
-	// spilled.
-	Held int64
-	// Step is how many bytes are stored between two calls of Evict.
-	Step int64
+// SpillOptions configures how uploads stay within the limit on the content in a database file. A chunk can be evicted
+// from the file only after a commit has sent it upstream. So the chunks of long uploads are spilled: they are
+// committed ahead of their payloads.
+type SpillOptions struct {
+	// MaxUncommittedBytes is how many bytes all drafts together may keep uncommitted until their own commits. Further
+	// chunks are spilled.
+	MaxUncommittedBytes int64
+	// EvictIntervalBytes is how many bytes are stored between two calls of Evict.
+	EvictIntervalBytes int64
 	// Commit syncs the heap, and then runs write in a commit that is sent upstream.
 	Commit func(ctx context.Context, write func(*catalog.Tx) error) error
-	// Evict evicts content from the database file until Step more bytes fit, as far as possible.
+	// Evict evicts content from the database file until EvictIntervalBytes more bytes fit, as far as possible.
 	Evict func(ctx context.Context)
 }
 
-// SetSpill makes uploads commit their chunks early from now on, as described at [Spill]. Call it at most once.
-func (s *Store) SetSpill(options Spill) {
-	p := &spiller{Spill: options, store: s, pool: newDraft(s)}
-	p.bytesUntilEviction.Store(options.Held)
+// SetSpill makes uploads commit their chunks early from now on, as described at [SpillOptions]. Call it at most once.
+func (s *Store) SetSpill(options SpillOptions) {
+	p := &spiller{SpillOptions: options, store: s, pool: newDraft(s)}
+	p.bytesUntilEviction.Store(options.MaxUncommittedBytes)
 	s.spiller.Store(p)
 }
 
 // spiller stores the chunks of all drafts once SetSpill has been called. It collects the spilled chunks in a pool,
 // and commits the pool in steps.
 type spiller struct {
-	Spill
+	SpillOptions
 	store              *Store
-	unspilledBytes     atomic.Int64 // bytes that all drafts keep for their own commits; at most Held
+	unspilledBytes     atomic.Int64 // bytes that all drafts keep for their own commits; at most MaxUncommittedBytes
 	bytesUntilEviction atomic.Int64 // bytes that may be stored before the next commitAndEvict
 
-	poolMu sync.RWMutex // read-locked while a chunk is added to pool, and locked while pool is replaced
-	pool   *Draft       // owns the records of spilled chunks until they are committed
-	users  atomic.Int64 // number of open drafts that have spilled a chunk
+	poolMu     sync.RWMutex // read-locked while a chunk is added to pool, and locked while pool is replaced
+	pool       *Draft       // owns the records of spilled chunks until they are committed
+	openDrafts atomic.Int64 // number of open drafts that have spilled a chunk
 }
 
 // storeChunk stores a chunk of draft d, either in a record that d owns or in the pool. To d, a chunk in the pool
@@ -264,7 +264,7 @@ func (p *spiller) storeChunk(ctx context.Context, d *Draft, name digest.Digest, 
 	isHeld := p.reserveUnspilled(d, size)
 	// A small write leaves commitAndEvict to a large write in progress, so that it does not wait for the large
 	// write's upload.
-	overtakes := isHeld && p.users.Load() > 0
+	overtakes := isHeld && p.openDrafts.Load() > 0
 	if p.bytesUntilEviction.Add(-size) < 0 && !overtakes {
 		if err := p.commitAndEvict(ctx); err != nil {
 			return draftChunk{}, err
@@ -276,19 +276,19 @@ func (p *spiller) storeChunk(ctx context.Context, d *Draft, name digest.Digest, 
 	p.poolMu.RLock()
 	defer p.poolMu.RUnlock()
 	if d.spillPool.Swap(p.pool) == nil {
-		p.users.Add(1)
+		p.openDrafts.Add(1)
 	}
 	isNew, err := p.pool.addSpilledChunk(ctx, name, data)
 	return draftChunk{digest: name, size: size, existing: existingChunk{state: chunkIntact}, isNew: isNew, spilled: true}, err
 }
 
-// reserveUnspilled counts size bytes of draft d toward Held, and reports whether they fit. One draft gets at most
-// half of Held.
+// reserveUnspilled counts size bytes of draft d toward MaxUncommittedBytes, and reports whether they fit. One draft
+// gets at most half of MaxUncommittedBytes.
 func (p *spiller) reserveUnspilled(d *Draft, size int64) bool {
-	if d.unspilledBytes.Load()+size > p.Held/2 {
+	if d.unspilledBytes.Load()+size > p.MaxUncommittedBytes/2 {
 		return false
 	}
-	if p.unspilledBytes.Add(size) > p.Held {
+	if p.unspilledBytes.Add(size) > p.MaxUncommittedBytes {
 		p.unspilledBytes.Add(-size)
 		return false
 	}
@@ -308,8 +308,8 @@ func (d *Draft) addSpilledChunk(ctx context.Context, name digest.Digest, data []
 	return c.isNew, err
 }
 
-// commitAndEvict commits the pool, and evicts content to free space for Step more bytes. It does nothing if another
-// upload has just done so.
+// commitAndEvict commits the pool, and evicts content to free space for EvictIntervalBytes more bytes. It does nothing
+// if another upload has just done so.
 func (p *spiller) commitAndEvict(ctx context.Context) error {
 	p.poolMu.Lock()
 	defer p.poolMu.Unlock()
@@ -320,7 +320,7 @@ func (p *spiller) commitAndEvict(ctx context.Context) error {
 		return err
 	}
 	p.Evict(ctx)
-	p.bytesUntilEviction.Store(p.Step)
+	p.bytesUntilEviction.Store(p.EvictIntervalBytes)
 	return nil
 }
 
@@ -329,14 +329,14 @@ func (p *spiller) commitAndEvict(ctx context.Context) error {
 func (p *spiller) commit(ctx context.Context) error {
 	pool := p.pool
 	if len(pool.chunks) > 0 {
-		if err := p.store.Prepare(ctx, pool); err != nil {
+		if err := p.store.PrepareCommit(ctx, pool); err != nil {
 			return err
 		}
 		if err := p.Commit(ctx, pool.publishChunks); err != nil {
 			return err
 		}
 	}
-	pool.EndPublished()
+	pool.CloseAfterCommit()
 	p.pool = newDraft(p.store)
 	return nil
 }
@@ -373,12 +373,12 @@ func (d *Draft) commitSpilled(ctx context.Context) error {
 // has only chunks of abandoned drafts.
 func (p *spiller) removeDraft(d *Draft) {
 	p.unspilledBytes.Add(-d.unspilledBytes.Load())
-	if d.spillPool.Load() == nil || p.users.Add(-1) > 0 {
+	if d.spillPool.Load() == nil || p.openDrafts.Add(-1) > 0 {
 		return
 	}
 	p.poolMu.Lock()
 	defer p.poolMu.Unlock()
-	if p.users.Load() == 0 {
+	if p.openDrafts.Load() == 0 {
 		p.pool.Abandon()
 		p.pool = newDraft(p.store)
 	}

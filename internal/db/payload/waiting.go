@@ -31,22 +31,22 @@ import (
 //  3. An upload that still has its spool at the end waits for a draining slot, and then stores the spool in one go.
 //
 // Ordinary uploads and readers ignore these rules, and may hold all memory indefinitely. A waiting call waits for
-// their memory for at most LongestWait.
+// their memory for at most MaxMemoryWait.
 
-// LongestWait is the longest time that one call waits for memory which other callers hold.
-const LongestWait = 30 * time.Second
+// MaxMemoryWait is the longest time that one call waits for memory which other callers hold.
+const MaxMemoryWait = 30 * time.Second
 
-// slots is a counting semaphore. The channel holds a token for each slot that is taken.
-type slots chan struct{}
+// slotSemaphore is a counting semaphore. The channel holds a token for each slot that is taken.
+type slotSemaphore chan struct{}
 
 // newSlots returns the two semaphores for waiting uploads, sized for a memory budget in bytes. streaming limits the
 // uploads that hold a buffer between calls, and draining those that are storing their spool.
-func newSlots(budget int64) (streaming, draining slots) {
-	buffers := min(budget/largeBuffer, 1<<20)
-	return make(slots, max(buffers/5, min(buffers/2, 1))), make(slots, max(buffers/8, 1))
+func newSlots(budget int64) (streaming, draining slotSemaphore) {
+	buffers := min(budget/largeBufferSize, 1<<20)
+	return make(slotSemaphore, max(buffers/5, min(buffers/2, 1))), make(slotSemaphore, max(buffers/8, 1))
 }
 
-func (s slots) take(ctx context.Context) error {
+func (s slotSemaphore) take(ctx context.Context) error {
 	select {
 	case s <- struct{}{}:
 		return nil
@@ -55,7 +55,7 @@ func (s slots) take(ctx context.Context) error {
 	}
 }
 
-func (s slots) tryTake() bool {
+func (s slotSemaphore) tryTake() bool {
 	select {
 	case s <- struct{}{}:
 		return true
@@ -64,14 +64,16 @@ func (s slots) tryTake() bool {
 	}
 }
 
-func (s slots) release() { <-s }
+func (s slotSemaphore) release() { <-s }
 
-type waitKey struct{}
+type waitForMemoryKey struct{}
 
-// withWaiting returns a context under which a call waits for memory that others hold.
-func withWaiting(ctx context.Context) context.Context { return context.WithValue(ctx, waitKey{}, true) }
+// withWaitForMemory returns a context under which a call waits for memory that others hold.
+func withWaitForMemory(ctx context.Context) context.Context {
+	return context.WithValue(ctx, waitForMemoryKey{}, true)
+}
 
-func isWaiting(ctx context.Context) bool { return ctx.Value(waitKey{}) != nil }
+func waitsForMemory(ctx context.Context) bool { return ctx.Value(waitForMemoryKey{}) != nil }
 
 // NewWaitingUpload begins an upload that waits for memory that others hold, instead of failing. Until it gets
 // memory, the upload buffers its bytes in the given empty spool, which it closes later. Unlike an ordinary upload,
@@ -91,7 +93,7 @@ func (u *Upload) writeSpooled(ctx context.Context, p []byte) (int, error) {
 		if u.beginStreaming(ctx) {
 			return u.Write(ctx, p)
 		}
-		if err := u.store.memory.checkWithinLimit(min(size, largeBuffer), "the upload's working buffer"); err != nil {
+		if err := u.store.memory.checkWithinLimit(min(size, largeBufferSize), "the upload's working buffer"); err != nil {
 			return 0, err
 		}
 	}
@@ -110,7 +112,7 @@ func (u *Upload) beginStreaming(ctx context.Context) bool {
 	if !s.streamingSlots.tryTake() {
 		return false
 	}
-	b, err := s.memory.get(ctx, largeBuffer, "the upload's working buffer")
+	b, err := s.memory.get(ctx, largeBufferSize, "the upload's working buffer")
 	if err != nil {
 		s.streamingSlots.release()
 		return false
@@ -126,7 +128,7 @@ func (u *Upload) drain(ctx context.Context) error {
 		return err
 	}
 	// Ask for one extra byte. Otherwise the full buffer would be grown before the spool's EOF is read.
-	b, err := s.memory.get(ctx, min(u.Size()+1, largeBuffer), "the upload's working buffer")
+	b, err := s.memory.get(ctx, min(u.Size()+1, largeBufferSize), "the upload's working buffer")
 	if err != nil {
 		s.drainingSlots.release()
 		return err
@@ -137,10 +139,10 @@ func (u *Upload) drain(ctx context.Context) error {
 
 // leaveSpool turns the upload into an ordinary upload with the given slot and buffer, and replays the spooled
 // bytes. An error ends the upload.
-func (u *Upload) leaveSpool(ctx context.Context, slot slots, b *buffer) {
+func (u *Upload) leaveSpool(ctx context.Context, slot slotSemaphore, b *buffer) {
 	spooled := u.spool
 	defer spooled.Close()
-	u.spool, u.slot, u.buffer = nil, slot, b
+	u.spool, u.heldSemaphore, u.buffer = nil, slot, b
 	u.size.Store(0)
 	_, source, err := u.ReadFrom(ctx, spooled.Reader())
 	if err := cmp.Or(err, source); err != nil {
@@ -150,13 +152,13 @@ func (u *Upload) leaveSpool(ctx context.Context, slot slots, b *buffer) {
 
 // releaseSlot releases the upload's slot and closes its spool, if it has them.
 func (u *Upload) releaseSlot() {
-	if u.slot != nil {
-		u.slot.release()
+	if u.heldSemaphore != nil {
+		u.heldSemaphore.release()
 	}
 	if u.spool != nil {
 		u.spool.Close()
 	}
-	u.slot, u.spool = nil, nil
+	u.heldSemaphore, u.spool = nil, nil
 }
 
 // spoolReadSize is how many bytes are read into a spool at a time. Each slow client holds one buffer of this size.
@@ -188,7 +190,7 @@ func (u *Upload) errorAfterCancel(ctx context.Context, source error) error {
 }
 
 // DraftOf stores a payload that is entirely in memory, without taking a buffer, and returns its draft. The caller
-// must either publish the draft and call EndPublished, or call Abandon.
+// must either publish the draft and call CloseAfterCommit, or call Abandon.
 func (s *Store) DraftOf(ctx context.Context, data []byte) (*Draft, error) {
 	u := &Upload{store: s, waitsForMemory: true}
 	defer u.Close()
@@ -210,11 +212,12 @@ const (
 // reads sequentially, and so needs each chunk only once.
 const downloadBudgetDivisor = 8
 
-// SetWaiting makes the reader wait for memory, and hold none between calls. Call it before any read.
-func (r *Reader) SetWaiting() { r.waitsForMemory = true }
+// EnableWaitForMemory makes the reader wait for memory, and hold none between calls. Call it before any read.
+func (r *Reader) EnableWaitForMemory() { r.waitsForMemory = true }
 
-// readWaiting implements Read for a waiting reader. It uses ReadAt, so the reader holds no chunk between two calls.
-func (r *Reader) readWaiting(ctx context.Context, p []byte) (int, error) {
+// readWaitingForMemory implements Read for a waiting reader. It uses ReadAt, so the reader holds no chunk between two
+// calls.
+func (r *Reader) readWaitingForMemory(ctx context.Context, p []byte) (int, error) {
 	r.isDownload.Store(true)
 	p = p[:min(int64(len(p)), r.payload.Size-r.position)]
 	n, err := r.ReadAt(ctx, p, r.position)
@@ -227,20 +230,20 @@ func (r *Reader) readWaiting(ctx context.Context, p []byte) (int, error) {
 func (r *Reader) next(ctx context.Context, buffer []byte, limit int64) ([]byte, error) {
 	if r.waitsForMemory {
 		r.isDownload.Store(true)
-		size := min(r.toBlockEnd(ctx, int64(len(buffer))), limit)
+		size := min(r.trimToBlockBoundary(ctx, int64(len(buffer))), limit)
 		n, err := r.ReadAt(ctx, buffer[:size], r.position)
 		if n > 0 {
 			return buffer[:n], nil // if ReadAt also failed, the next call gets the error again
 		}
 		return nil, err
 	}
-	data, err := r.ahead.bytesAt(ctx, r, r.position)
+	data, err := r.readAhead.bytesAt(ctx, r, r.position)
 	return data[:min(int64(len(data)), limit)], r.store.explainIfForgotten(ctx, &r.payload, err)
 }
 
-// toBlockEnd shortens the size of the next read so that the read ends at a block boundary, if it contains one. A
-// block that two reads share would be read from the database file, and checked, twice.
-func (r *Reader) toBlockEnd(ctx context.Context, size int64) int64 {
+// trimToBlockBoundary shortens the size of the next read so that the read ends at a block boundary, if it contains
+// one. A block that two reads share would be read from the database file, and checked, twice.
+func (r *Reader) trimToBlockBoundary(ctx context.Context, size int64) int64 {
 	end := r.position + size
 	if r.draft != nil || end >= r.payload.Size {
 		return size

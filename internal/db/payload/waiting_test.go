@@ -24,7 +24,7 @@ func TestADownloadSplitsNoBlock(t *testing.T) {
 	published := p.upload(t, data)
 	for _, start := range []int64{0, 1, blockSize - 1, 5<<20 + 7} {
 		r := p.open(t, published)
-		r.SetWaiting()
+		r.EnableWaitForMemory()
 		r.position = start
 		var got recorder
 		_, _, err := r.WriteTo(t.Context(), &got)
@@ -45,7 +45,7 @@ func TestADownloadThroughASmallBufferIsWhole(t *testing.T) {
 	p.copyBuffersInUse.Store(maxLargeCopyBuffers)
 	data := noise.Bytes(1, 8<<20)
 	r := p.open(t, p.upload(t, data))
-	r.SetWaiting()
+	r.EnableWaitForMemory()
 	var got bytes.Buffer
 	_, _, err := r.WriteTo(t.Context(), &got)
 	if err != nil || !bytes.Equal(got.Bytes(), data) {

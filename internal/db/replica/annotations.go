@@ -12,7 +12,7 @@ func (d *DB) Annotation(ctx context.Context, name string, revision int64) (catal
 	return ask(ctx, d, func(v *catalog.View) (catalog.AttributeRow, error) { return v.At(revision).Annotation(name) })
 }
 
-// CommitStamp makes a commit with nothing but the [commit.Stamp] of a context, and returns its revision.
+// CommitStamp makes a commit with nothing but the [commit.ReplayMetadata] of a context, and returns its revision.
 func (d *DB) CommitStamp(ctx context.Context) (revision int64, err error) {
 	err = d.queued(ctx, func(ctx context.Context, q *commit.Queue) (err error) {
 		revision, err = q.Commit(ctx, commit.Write{Plan: func(*commit.Plan) error { return nil }})

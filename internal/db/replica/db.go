@@ -64,9 +64,9 @@ func (d *DB) CheckAtPath() error { return d.parts.CheckAtPath() }
 
 // PushList lists the remotes that a file was pushed to. The list is stored outside of the file's tables.
 type PushList interface {
-	Pushes() ([]string, error)
-	AddPush(remote string) error
-	SetPushes(remotes []string) error
+	PushedRemotes() ([]string, error)
+	AddPushedRemote(remote string) error
+	SetPushedRemotes(remotes []string) error
 	Bookmarks() ([]Bookmark, error)
 	SetBookmarks(bookmarks ...Bookmark) error
 	RemoveRemote(name string, remoteID uint64) error
@@ -118,8 +118,10 @@ func (d *DB) CatchUp(ctx context.Context) error {
 	return d.queued(ctx, func(ctx context.Context, q *commit.Queue) error { return q.CatchUp(ctx) })
 }
 
-// Borrow is [payload.Store.Borrow].
-func (d *DB) Borrow(bytes int64) (giveBack func()) { return d.parts.Payloads.Borrow(bytes) }
+// Borrow is [payload.Store.ReserveForBackground].
+func (d *DB) Borrow(bytes int64) (giveBack func()) {
+	return d.parts.Payloads.ReserveForBackground(bytes)
+}
 
 func (d *DB) queued(ctx context.Context, do func(context.Context, *commit.Queue) error) error {
 	ctx, end, err := d.parts.Begin(ctx)
@@ -230,7 +232,7 @@ func (d *DB) Payloads(ctx context.Context, after, last int64, limit int) (payloa
 			if p.ID > last || entries >= limit {
 				return false
 			}
-			entries += 1 + int(p.Chunks)
+			entries += 1 + int(p.ChunkCount)
 			payloads = append(payloads, Payload{Row: p.ID, Digest: p.Digest, Size: p.Size})
 			return true
 		})
@@ -335,7 +337,7 @@ func (d *DB) read(ctx context.Context, fn func(*catalog.View) error) error {
 	if err != nil {
 		return err
 	}
-	return end(d.parts.Catalog.Read(ctx, catalog.Live, fn))
+	return end(d.parts.Catalog.Read(ctx, catalog.LatestRevision, fn))
 }
 
 func (d *DB) write(ctx context.Context, plan func(*commit.Plan) error) error {

@@ -97,7 +97,7 @@ func (t *Draft) Apply(ctx context.Context, after, to Position, rows *Pages) erro
 		if t.ofUpstream {
 			err = q.ApplyRemoteCommits(ctx, len(t.records) > 0, plan)
 		} else {
-			_, err = q.Commit(ctx, commit.Write{Chunks: true, Local: true, Pulled: true, Plan: plan})
+			_, err = q.Commit(ctx, commit.Write{PublishesChunks: true, Local: true, IsPulledFromBucket: true, Plan: plan})
 		}
 		t.applied = err == nil
 		return err
@@ -116,7 +116,7 @@ func (t *Draft) plan(ctx context.Context, p *commit.Plan, after, to Position, ro
 	if rows.Removal == nil {
 		return t.replay(ctx, p, to, rows)
 	}
-	payloads, chunks, err := tx.Removed(rows.Removal)
+	payloads, chunks, err := tx.RowsDeletedBy(rows.Removal)
 	if err == nil {
 		err = t.db.parts.Depart(tx, payloads, chunks)
 	}
@@ -142,7 +142,7 @@ func (t *Draft) replay(ctx context.Context, p *commit.Plan, to Position, rows *P
 			return err
 		}
 	}
-	return tx.SkipTo(to)
+	return tx.AdvanceRowIDsTo(to)
 }
 
 func (t *Draft) replayPage(p *commit.Plan, rows *Rows) error {
@@ -163,9 +163,9 @@ func (t *Draft) replayPage(p *commit.Plan, rows *Rows) error {
 		if !ok {
 			location = heap.Location{Stored: c.Size}
 		}
-		chunks[i] = catalog.Chunk{ID: c.Row, Digest: c.Digest, Offset: location.Offset, Size: c.Size, Stored: location.Stored}
+		chunks[i] = catalog.Chunk{ID: c.Row, Digest: c.Digest, Offset: location.Offset, Size: c.Size, StoredSize: location.Stored}
 	}
-	if err := p.Tx().Replay(chunks, rows.Payloads); err != nil {
+	if err := p.Tx().InsertReplicatedContent(chunks, rows.Payloads); err != nil {
 		return err
 	}
 	for i := range rows.Records {

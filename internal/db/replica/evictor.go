@@ -210,7 +210,7 @@ func (r *evictor) choose(ctx context.Context, bytes int64, lost map[int64]bool) 
 				if !chosen[c.ID] && !lost[known.Chunks[0].Chunk] && !getsSecondChance(c.ID) {
 					chosen[c.ID] = true
 					victims = append(victims, Whereabouts{*c, known})
-					bytes -= c.Stored
+					bytes -= c.StoredSize
 					r.hand = c.ID
 				}
 				return bytes > 0
@@ -233,7 +233,7 @@ func (r *evictor) evict(ctx context.Context, victims []Whereabouts) error {
 	evict := func(tx *catalog.Tx) error {
 		gone = gone[:0]
 		for i := range victims {
-			left, err := tx.Evict(victims[i].Chunk.ID, victims[i].Chunk.Offset)
+			left, err := tx.EvictChunk(victims[i].Chunk.ID, victims[i].Chunk.Offset)
 			if err != nil {
 				return err
 			}

@@ -22,10 +22,10 @@ func (d *DB) ForgetID(ctx context.Context, n int64) (catalog.ForgetID, error) {
 	return ask(ctx, d, func(v *catalog.View) (catalog.ForgetID, error) { return v.ForgetID(n) })
 }
 
-// HadRecord reports whether a transaction has a [catalog.ShortSum], or had it before a recent
+// HadRecord reports whether a transaction has a [catalog.ShortHash], or had it before a recent
 // forget.
 func (d *DB) HadRecord(ctx context.Context, id int64, sum uint64) (bool, error) {
-	return ask(ctx, d, func(v *catalog.View) (bool, error) { return v.HadRecord(id, sum) })
+	return ask(ctx, d, func(v *catalog.View) (bool, error) { return v.HadRecordWithHash(id, sum) })
 }
 
 // RemovalSince returns what was forgotten since the file was at a position, or nil if that is no
@@ -41,7 +41,7 @@ func (d *DB) Gaps(ctx context.Context) (catalog.Gaps, error) {
 
 // LastNamed returns the row of the last payload that a version of a file has, or zero.
 func (d *DB) LastNamed(ctx context.Context) (int64, error) {
-	return ask(ctx, d, (*catalog.View).LastNamed)
+	return ask(ctx, d, (*catalog.View).LastReferencedPayload)
 }
 
 // Unnamed is [catalog.View.UnreferencedPayloads].

@@ -177,9 +177,9 @@ func (k *Keeper) WakeIfFull() bool {
 	return exceeded
 }
 
-// MakeWay evicts content from a disk that is nearly full, or waits for the eviction that is under way. The
+// EvictIfDiskIsFull evicts content from a disk that is nearly full, or waits for the eviction that is under way. The
 // commit queue must not call it. k may be nil.
-func (k *Keeper) MakeWay() {
+func (k *Keeper) EvictIfDiskIsFull() {
 	if k == nil || k.evictor == nil {
 		return
 	}
@@ -220,8 +220,8 @@ func (k *Keeper) Trim(ctx context.Context) error {
 	return k.evictor.trim(ctx, 0)
 }
 
-// Used says that a chunk in the file was read.
-func (k *Keeper) Used(row int64) {
+// ReportUse says that a chunk in the file was read.
+func (k *Keeper) ReportUse(row int64) {
 	if k != nil && k.evictor != nil {
 		k.evictor.touch(row)
 	}

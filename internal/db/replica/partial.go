@@ -18,7 +18,7 @@ type PackEntry = catalog.PackEntry
 func (d *DB) Keep(ctx context.Context) (keep string, partial bool, err error) {
 	err = d.read(ctx, func(v *catalog.View) (err error) {
 		if partial, err = v.IsPartial(); err == nil && partial {
-			keep, err = v.Setting(catalog.SettingKeep)
+			keep, err = v.Setting(catalog.SettingKeepLocal)
 		}
 		return err
 	})
@@ -32,11 +32,11 @@ func (d *DB) SetKeep(ctx context.Context, keep string) error {
 
 // MakeLive has a partial file refuse every commit that no upstream takes. MakeWhole ends that.
 func (d *DB) MakeLive(ctx context.Context) error {
-	return d.aside(ctx, false, (*catalog.Tx).MakeLive)
+	return d.aside(ctx, false, (*catalog.Tx).MakeLiveReplica)
 }
 
 // IsLive reports whether it does.
-func (d *DB) IsLive() bool { return d.parts.Catalog.IsLive() }
+func (d *DB) IsLive() bool { return d.parts.Catalog.IsLiveReplica() }
 
 // SetConsistent says whether each read of the latest state in this process catches up with the upstream first.
 func (d *DB) SetConsistent(on bool) { d.parts.Consistent.Store(on) }
@@ -53,7 +53,7 @@ func (d *DB) MayHaveCommitsAfter(ctx context.Context, revision int64) bool {
 
 // SetGuestsConsistent stores the same for the other processes of a live file.
 func (d *DB) SetGuestsConsistent(ctx context.Context, on bool) error {
-	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.SetConsistent(on) })
+	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.SetConsistentReads(on) })
 }
 
 // GuestsAreConsistent reports what a live file has stored by that. It is false if the file cannot be read.
@@ -62,7 +62,7 @@ func (d *DB) GuestsAreConsistent(ctx context.Context) (on bool) {
 		return false
 	}
 	err := d.read(ctx, func(v *catalog.View) (err error) {
-		on, err = v.IsConsistent()
+		on, err = v.HasConsistentReads()
 		return err
 	})
 	return err == nil && on
@@ -86,7 +86,7 @@ func (d *DB) AcceptGuests() (stop func(context.Context), err error) { return d.p
 
 // MakeWhole turns a partial file that lacks nothing into an ordinary one.
 func (d *DB) MakeWhole(ctx context.Context) error {
-	return d.aside(ctx, false, (*catalog.Tx).MakeWhole)
+	return d.aside(ctx, false, (*catalog.Tx).MakeComplete)
 }
 
 // LastLocated returns the last chunk of a partial file whose location is known.

@@ -16,17 +16,17 @@ const (
 )
 
 // BoundWrites keeps the content of a file whose commits go upstream within about limit bytes
-// also while uploads are under way; see [payload.Spill]. It does nothing if the Keeper evicts
+// also while uploads are under way; see [payload.SpillOptions]. It does nothing if the Keeper evicts
 // nothing, and is called at most once.
 func (k *Keeper) BoundWrites(limit int64) {
 	if k == nil || k.evictor == nil || limit <= 0 {
 		return
 	}
 	step := min(max(limit/2, leastStep), mostStep)
-	k.db.parts.Payloads.SetSpill(payload.Spill{
-		Held: max(limit/8, leastStep), Step: step,
+	k.db.parts.Payloads.SetSpill(payload.SpillOptions{
+		MaxUncommittedBytes: max(limit/8, leastStep), EvictIntervalBytes: step,
 		Commit: func(ctx context.Context, write func(*catalog.Tx) error) error {
-			_, err := k.db.parts.Queue.Commit(ctx, commit.Write{Chunks: true, Local: true, Plan: func(p *commit.Plan) error { return write(p.Tx()) }})
+			_, err := k.db.parts.Queue.Commit(ctx, commit.Write{PublishesChunks: true, Local: true, Plan: func(p *commit.Plan) error { return write(p.Tx()) }})
 			return err
 		},
 		Evict: func(ctx context.Context) {

@@ -165,11 +165,11 @@ func (e *events) state(byID map[int64]*catalog.Transaction, n *catalog.Node) {
 	if e.said[at] = n; t == nil {
 		return
 	}
-	t.Facts = append(t.Facts, catalog.Int64(n.Entity, catalog.AttributeParent, n.Parent),
-		catalog.String(n.Entity, catalog.AttributeName, n.Name))
+	t.Facts = append(t.Facts, catalog.IntFact(n.Entity, catalog.AttributeParent, n.Parent),
+		catalog.TextFact(n.Entity, catalog.AttributeName, n.Name))
 	if n.File {
 		// The zero digest matches no payload: such a file is listed as lost.
-		t.Facts = append(t.Facts, catalog.Digest(n.Entity, catalog.AttributeDigest, e.byID[n.Payload]))
+		t.Facts = append(t.Facts, catalog.DigestFact(n.Entity, catalog.AttributeDigest, e.byID[n.Payload]))
 	}
 }
 
@@ -193,7 +193,7 @@ func (e *events) fromAttributes(byID map[int64]*catalog.Transaction) {
 		for i := range rows {
 			a := &rows[i]
 			if t := e.lacking(byID, a.Revision); t != nil {
-				t.Facts = append(t.Facts, catalog.Raw(entity, a.Name, a.Value))
+				t.Facts = append(t.Facts, catalog.JSONFact(entity, a.Name, a.Value))
 			}
 			again := func(b catalog.AttributeRow) bool { return b.Name == a.Name && b.Revision == a.Until }
 			if a.Until == 0 || slices.ContainsFunc(rows, again) {

@@ -63,9 +63,9 @@ func Read(ctx context.Context, w *container.DamagedFile, step func(done, total i
 		}
 	}
 	f.addCopies(file, records, broken)
-	f.Complete(records)
+	f.ResolveSharedDigests(records)
 	for _, c := range f.Chunks {
-		if _, found := records[c.Offset]; c.Local() && (!found || broken[c.Offset]) {
+		if _, found := records[c.Offset]; c.IsLocal() && (!found || broken[c.Offset]) {
 			f.Damaged++
 			delete(broken, c.Offset)
 		}
@@ -81,7 +81,7 @@ func Read(ctx context.Context, w *container.DamagedFile, step func(done, total i
 // addCopies lets intact copies stand in for their records. The file may have anything in their places, even an older record.
 func (f *Found) addCopies(file *heap.Heap, records map[int64]digest.Digest, broken map[int64]bool) {
 	f.carried = make(map[digest.Digest]*heap.Heap)
-	for _, c := range f.Copies {
+	for _, c := range f.RecordCopies {
 		found := file.ScanCopy(c.Offset, c.Record)
 		if found != nil && found.Whole {
 			f.Stored[found.Digest], f.carried[found.Digest] = found.Location, file.InCopy(c.Offset, c.Record)
@@ -219,7 +219,7 @@ func (f *Found) logRoot(p *pages, number uint32) uint32 {
 		return 0
 	}
 	for cell := range page.Cells(p.read) {
-		if root, ok := catalog.LogTable(&cell); ok {
+		if root, ok := catalog.LogTableRootPage(&cell); ok {
 			return uint32(root)
 		}
 	}

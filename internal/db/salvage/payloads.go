@@ -168,7 +168,7 @@ func (p *payloads) assemble(ctx context.Context, d digest.Digest, id int64) (*Pa
 		found.Size = s.End()
 	}
 	if proved {
-		if found.Size != row.Size || int64(len(found.Chunks)) != row.Chunks {
+		if found.Size != row.Size || int64(len(found.Chunks)) != row.ChunkCount {
 			return nil, nil
 		}
 		return found, nil
@@ -184,7 +184,7 @@ func (p *payloads) assemble(ctx context.Context, d digest.Digest, id int64) (*Pa
 func (p *payloads) guess(ctx context.Context, d digest.Digest) (*Payload, error) {
 	for _, id := range p.ids[d] {
 		row, ok := p.Payloads[id]
-		if !ok || row.Chunks < 2 || row.Chunks > int64(len(p.Chunks)) {
+		if !ok || row.ChunkCount < 2 || row.ChunkCount > int64(len(p.Chunks)) {
 			continue
 		}
 		for first := range p.Chunks {
@@ -203,7 +203,7 @@ func (p *payloads) guess(ctx context.Context, d digest.Digest) (*Payload, error)
 // run returns the chunks from a row id on if they have a payload's size.
 func (p *payloads) run(first int64, row *catalog.Payload) *Payload {
 	size := int64(0)
-	for i := range row.Chunks {
+	for i := range row.ChunkCount {
 		c, ok := p.Chunks[first+i]
 		if size += c.Size; !ok || size > row.Size {
 			return nil
@@ -213,7 +213,7 @@ func (p *payloads) run(first int64, row *catalog.Payload) *Payload {
 		return nil
 	}
 	found := &Payload{Digest: row.Digest, Size: row.Size}
-	for i := range row.Chunks {
+	for i := range row.ChunkCount {
 		c := p.Chunks[first+i]
 		if loc, ok := p.Stored[c.Digest]; !ok || loc.Size != c.Size {
 			return nil

@@ -189,9 +189,9 @@ func (plan *Plan) finish(t *tree) {
 	add()
 	for batch := range slices.Chunk(plan.Orphans, orphansTogether) {
 		for _, d := range batch {
-			t.say(next, catalog.Int64(next, catalog.AttributeParent, t.attic),
-				catalog.String(next, catalog.AttributeName, t.free(slot{t.attic, d.String()}, next).name),
-				catalog.Digest(next, catalog.AttributeDigest, d))
+			t.say(next, catalog.IntFact(next, catalog.AttributeParent, t.attic),
+				catalog.TextFact(next, catalog.AttributeName, t.free(slot{t.attic, d.String()}, next).name),
+				catalog.DigestFact(next, catalog.AttributeDigest, d))
 			next++
 		}
 		add()

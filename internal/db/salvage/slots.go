@@ -92,7 +92,7 @@ func (t *tree) toLostAndFound(entity int64) {
 	t.vacate(entity, n.slot)
 	n.slot, t.children[to] = to, entity
 	n.since.parent, n.since.name = 0, 0
-	t.say(entity, catalog.Int64(entity, catalog.AttributeParent, to.parent), catalog.String(entity, catalog.AttributeName, to.name))
+	t.say(entity, catalog.IntFact(entity, catalog.AttributeParent, to.parent), catalog.TextFact(entity, catalog.AttributeName, to.name))
 }
 
 // detached returns the topmost nodes that the root does not reach: those whose parent is

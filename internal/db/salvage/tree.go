@@ -230,14 +230,14 @@ func (t *tree) vacate(entity int64, at slot) {
 // facts returns all the facts that define a node.
 func (n *node) facts(entity int64) []catalog.Fact {
 	facts := []catalog.Fact{
-		catalog.Int64(entity, catalog.AttributeParent, n.parent),
-		catalog.String(entity, catalog.AttributeName, n.name),
+		catalog.IntFact(entity, catalog.AttributeParent, n.parent),
+		catalog.TextFact(entity, catalog.AttributeName, n.name),
 	}
 	if n.file {
-		facts = append(facts, catalog.Digest(entity, catalog.AttributeDigest, n.digest))
+		facts = append(facts, catalog.DigestFact(entity, catalog.AttributeDigest, n.digest))
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.others)) {
-		facts = append(facts, catalog.Raw(entity, name, n.others[name]))
+		facts = append(facts, catalog.JSONFact(entity, name, n.others[name]))
 	}
 	return facts
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // PathVersion is a version of a node during the revisions in which it had a certain path:
-// from Since up to, but not including, Until, which is catalog.Live while it lasts.
+// from Since up to, but not including, Until, which is catalog.LatestRevision while it lasts.
 type PathVersion struct {
 	catalog.Node
 	Since, Until int64
@@ -25,7 +25,7 @@ type PathHistory []PathVersion
 
 // Top returns the history of a directory's own place, wherever that was.
 func Top(directory int64) PathHistory {
-	return PathHistory{{Node: catalog.Node{Entity: directory}, Until: catalog.Live}}
+	return PathHistory{{Node: catalog.Node{Entity: directory}, Until: catalog.LatestRevision}}
 }
 
 // Child returns the history of the path with one more name.
@@ -94,10 +94,10 @@ func (c *collector) collect(v *catalog.View, in PathHistory, from string) error 
 			one := PathVersion{
 				Node:    child.Node,
 				Since:   max(child.Revision, directory.Since),
-				Until:   min(cmp.Or(child.Until, catalog.Live), directory.Until),
+				Until:   min(cmp.Or(child.Until, catalog.LatestRevision), directory.Until),
 				Removed: child.Removed && (child.Until <= directory.Until || directory.Removed),
 			}
-			if gaps.KeptFrom(one.Since) < one.Until {
+			if gaps.FirstKeptAtOrAfter(one.Since) < one.Until {
 				c.versions = append(c.versions, one)
 			}
 			if len(c.versions) > 2*max(c.trimmed, historyPage/2) {

@@ -168,7 +168,7 @@ func (p *Purge) findPaths(all map[int64][]occupant, of *Selection) (map[string]b
 				if o.Since > p.Outside[at].Since {
 					p.Outside[at] = *o.PathVersion
 				}
-			case o.Until == catalog.Live && !o.matches && !of.Force:
+			case o.Until == catalog.LatestRevision && !o.matches && !of.Force:
 				return nil, Refuse(Invalid, "%s had such a path, or was in a directory that had; purge its present path too, or remove it first", Quote(at))
 			default:
 				paths[at] = paths[at] || o.matches
@@ -185,7 +185,7 @@ func checkExpired(v *catalog.View, of *Selection, gaps catalog.Gaps) error {
 	if !of.Expired {
 		return refusal
 	}
-	forgot, err := v.ForgotSincePurge()
+	forgot, err := v.HasForgetSinceLastPurge()
 	if err != nil || forgot {
 		return err
 	}

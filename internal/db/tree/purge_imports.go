@@ -22,7 +22,7 @@ func FindImports(v *catalog.View, runs []RunRow) (Imports, error) {
 	gaps, errGaps := v.Gaps()
 	imports := make(Imports)
 	add := func(revision int64, key string) {
-		shown := gaps.KeptFrom(revision)
+		shown := gaps.FirstKeptAtOrAfter(revision)
 		if imports[shown] == nil {
 			imports[shown] = make(pathSet)
 		}

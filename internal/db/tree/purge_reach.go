@@ -150,6 +150,6 @@ func (r *reach) isInferredCrossing(from, to occupant) bool {
 	if from.Parent == to.Parent || r.isInside(from) == r.isInside(to) {
 		return false
 	}
-	destinations := r.imports[r.gaps.KeptFrom(to.Since)]
+	destinations := r.imports[r.gaps.FirstKeptAtOrAfter(to.Since)]
 	return destinations.Covers("/"+from.path) || destinations.Covers("/"+to.path)
 }

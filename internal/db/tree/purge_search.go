@@ -119,7 +119,7 @@ func (s *search) visitAbove(entities []int64) error {
 			continue
 		}
 		seen[waiting[0]] = true
-		if err := s.visitPaths(waiting[0], 1, catalog.Live, "", 0); err != nil {
+		if err := s.visitPaths(waiting[0], 1, catalog.LatestRevision, "", 0); err != nil {
 			return err
 		}
 		for _, o := range s.all[waiting[0]] {
@@ -131,7 +131,7 @@ func (s *search) visitAbove(entities []int64) error {
 
 // reach takes steps 2 and 3.
 func (s *search) reach(entity int64) error {
-	if err := s.visitPaths(entity, 1, catalog.Live, "", 0); err != nil {
+	if err := s.visitPaths(entity, 1, catalog.LatestRevision, "", 0); err != nil {
 		return err
 	}
 	s.waiting = append(append(s.waiting, s.swaps.met[entity]...), s.remade[entity]...)
@@ -156,8 +156,8 @@ func (s *search) visitPaths(entity, since, until int64, rest string, names int) 
 	}
 	for i := 0; err == nil && i < len(locations); i++ {
 		at := &locations[i]
-		from, to := max(since, at.Revision), min(until, cmp.Or(at.Until, catalog.Live))
-		if s.gaps.KeptFrom(from) < to {
+		from, to := max(since, at.Revision), min(until, cmp.Or(at.Until, catalog.LatestRevision))
+		if s.gaps.FirstKeptAtOrAfter(from) < to {
 			err = s.visitPaths(at.Parent, from, to, "/"+at.Name+rest, names+1)
 		}
 	}

@@ -107,7 +107,7 @@ func (w *world) rotate() (facts []catalog.Fact) {
 	last := ring[len(ring)-1]
 	facts = append(facts, w.putAt(catalog.Node{File: true, Digest: ring[0].Digest}, last.Parent, last.Name)...)
 	if w.random.IntN(3) == 0 {
-		facts = append(facts, catalog.Raw(catalog.Root, RemadeAnnotation(w.next-1), fmt.Append(nil, ring[0].Entity)))
+		facts = append(facts, catalog.JSONFact(catalog.Root, RemadeAnnotation(w.next-1), fmt.Append(nil, ring[0].Entity)))
 	}
 	return facts
 }
@@ -125,7 +125,7 @@ func (w *world) change() []catalog.Fact {
 	case kind < 9:
 		return w.remove(n.Entity)
 	case kind < 10:
-		return []catalog.Fact{catalog.Raw(n.Entity, "color", fmt.Append(nil, w.next))}
+		return []catalog.Fact{catalog.JSONFact(n.Entity, "color", fmt.Append(nil, w.next))}
 	}
 	return w.rotate()
 }
@@ -133,7 +133,7 @@ func (w *world) change() []catalog.Fact {
 func (w *world) commit(times int) {
 	w.must(w.tables.Write(w.Context(), func(tx *catalog.Tx) error {
 		for i := range byte(contents) {
-			c := catalog.Chunk{Digest: digest.Digest{1 + i}, Offset: 64, Size: 1, Stored: 1}
+			c := catalog.Chunk{Digest: digest.Digest{1 + i}, Offset: 64, Size: 1, StoredSize: 1}
 			_, found, err := tx.Payload(c.Digest)
 			w.must(err)
 			if !found {
@@ -155,14 +155,14 @@ func (w *world) commit(times int) {
 func (w *world) forget() {
 	w.revisions = slices.DeleteFunc(w.revisions, func(id int64) bool { return id != w.next-1 && w.random.IntN(3) == 0 })
 	w.must(w.tables.Write(w.Context(), func(tx *catalog.Tx) error {
-		f, err := tx.PlanForget(w.revisions, catalog.Exceptions{}, catalog.ExtraRemovals{})
+		f, err := tx.PlanForget(w.revisions, catalog.ForgetContentOptions{}, catalog.ExtraRemovals{})
 		w.must(err)
 		return tx.Forget(f)
 	}))
 }
 
 func (w *world) find(of *Selection, earlier *Purge) (p *Purge, refusal Reason) {
-	w.must(w.tables.Read(w.Context(), catalog.Live, func(v *catalog.View) (err error) {
+	w.must(w.tables.Read(w.Context(), catalog.LatestRevision, func(v *catalog.View) (err error) {
 		p, err = FindPurge(v, of, earlier)
 		refusal = ReasonOf(err)
 		if refusal != 0 {

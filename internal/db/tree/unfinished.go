@@ -183,7 +183,7 @@ func isWithinAny(path string, tops []string) bool {
 
 // movedPath returns where the directory that had a path at one revision is at the view's, or nothing.
 func movedPath(v *catalog.View, path string, then, now int64) (string, error) {
-	kept, err := v.KeptFrom(then)
+	kept, err := v.FirstKeptAtOrAfter(then)
 	if err != nil {
 		return "", err
 	}
@@ -246,5 +246,5 @@ func lastFinished(v *catalog.View, before catalog.AnnotationID) (last int64, err
 	if err := cmp.Or(err, bad, errRestored); err != nil || last == 0 {
 		return 0, err
 	}
-	return v.KeptFrom(last) // an annotation is retained only while a kept revision shows it
+	return v.FirstKeptAtOrAfter(last) // an annotation is retained only while a kept revision shows it
 }

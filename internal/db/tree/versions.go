@@ -47,7 +47,7 @@ type drop struct{ one, before catalog.Version }
 
 func (d *drop) check(v *catalog.View, tags []Tag) error {
 	one, before := &d.one, &d.before
-	moved, err := directoryMoved(v, one.Parent, cmp.Or(before.Revision, one.Revision), cmp.Or(one.Until, catalog.Live))
+	moved, err := directoryMoved(v, one.Parent, cmp.Or(before.Revision, one.Revision), cmp.Or(one.Until, catalog.LatestRevision))
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (v *View) Annotation(name string) (AttributeRow, error) {
 }
 
 // lastAnnotationRow returns the last row of an annotation that begins at or before revision, or the zero row. name
-// must be in its stored form; see shortName.
+// must be in its stored form; see encodeAttributeName.
 func (v *View) lastAnnotationRow(name string, revision int64) (row AttributeRow, err error) {
 	err = v.conn.query(`SELECT `+attributeColumns+` FROM attribute WHERE entity = 0 AND name = ? AND revision <= ? ORDER BY revision DESC LIMIT 1`,
 		func(s *sqlite3.Stmt) (_ bool, err error) {

@@ -19,14 +19,14 @@ type AttributeRow struct {
 }
 
 // attributeColumns are the columns that scanAttribute reads. Every imported file has an attribute row, so the
-// tables abbreviate some columns: until and value from shortFormsVersion on, and name from borrowedDigestVersion
+// tables abbreviate some columns: until and value from compactAttributesVersion on, and name from sharedDigestVersion
 // on. The row's checksum covers the expanded values.
 const attributeColumns = `name, revision, until, value, crc`
 
 func scanAttribute(s *sqlite3.Stmt, entity int64) (a AttributeRow, err error) {
 	a = AttributeRow{
-		Name: longName(s.ColumnRawBlob(0)), Revision: s.ColumnInt64(1), Until: longUntil(s.ColumnInt64(2)),
-		Value: appendLongValue(nil, s.ColumnRawBlob(3)),
+		Name: decodeAttributeName(s.ColumnRawBlob(0)), Revision: s.ColumnInt64(1), Until: decodeUntil(s.ColumnInt64(2)),
+		Value: appendDecodedValue(nil, s.ColumnRawBlob(3)),
 	}
 	if attributeChecksum(entity, a.Revision, a.Until, a.Name, a.Value).sum() != s.ColumnInt64(4) {
 		err = corrupt("attribute %q of entity %d: row checksum differs", a.Name, entity)
@@ -72,13 +72,13 @@ func (t *Tx) setAttributeRange(entity int64, a, to *AttributeRow) error {
 // storedAttribute converts a row to its stored form, with the abbreviations that the schema version allows.
 func (t *Tx) storedAttribute(a AttributeRow) (AttributeRow, error) {
 	version, err := t.version()
-	if version >= ownerFormsVersion {
-		a.Value = shortOwnerValue(a.Value)
+	if version >= compactOwnersVersion {
+		a.Value = encodeValueWithOwner(a.Value)
 	}
-	if version >= shortFormsVersion {
-		a.Until, a.Value = shortUntil(a.Until), shortValue(a.Value)
+	if version >= compactAttributesVersion {
+		a.Until, a.Value = encodeUntil(a.Until), encodeAttributeValue(a.Value)
 	}
-	a.Name = shortName(a.Name, version)
+	a.Name = encodeAttributeName(a.Name, version)
 	return a, err
 }
 
@@ -89,28 +89,28 @@ const (
 	shortenNamesSQL   = `UPDATE main.attribute SET name = x'' WHERE name = CAST('` + fileAttributeName + `' AS BLOB);`
 )
 
-// shortName returns the stored form of an attribute name in tables of the given schema version.
-func shortName(name string, version int64) string {
-	if version >= borrowedDigestVersion && name == fileAttributeName {
+// encodeAttributeName returns the stored form of an attribute name in tables of the given schema version.
+func encodeAttributeName(name string, version int64) string {
+	if version >= sharedDigestVersion && name == fileAttributeName {
 		return ""
 	}
 	return name
 }
 
-// longName expands a stored name column to the attribute's full name.
-func longName(column []byte) string { return cmp.Or(string(column), fileAttributeName) }
+// decodeAttributeName expands a stored name column to the attribute's full name.
+func decodeAttributeName(column []byte) string { return cmp.Or(string(column), fileAttributeName) }
 
-// shortUntil returns the stored form of the revision at which an attribute value ends. A current value is stored as
+// encodeUntil returns the stored form of the revision at which an attribute value ends. A current value is stored as
 // 0, which takes no space in SQLite.
-func shortUntil(until int64) int64 {
+func encodeUntil(until int64) int64 {
 	if until == forever {
 		return 0
 	}
 	return until
 }
 
-// longUntil is the reverse of shortUntil.
-func longUntil(column int64) int64 {
+// decodeUntil is the reverse of encodeUntil.
+func decodeUntil(column int64) int64 {
 	if column == 0 {
 		return forever
 	}
@@ -129,9 +129,9 @@ const (
 	jsonAfterTime  = `"}`
 )
 
-// shortValue returns the short form of file metadata that has only a mode and a time. It returns any other value
-// unchanged.
-func shortValue(value []byte) []byte {
+// encodeAttributeValue returns the short form of file metadata that has only a mode and a time. It returns any other
+// value unchanged.
+func encodeAttributeValue(value []byte) []byte {
 	const digits, least = 4, len(jsonBeforeMode) + 4 + len(jsonBeforeTime)
 	if len(value) <= least+len(jsonAfterTime) || string(value[:len(jsonBeforeMode)]) != jsonBeforeMode {
 		return value
@@ -149,15 +149,15 @@ func shortValue(value []byte) []byte {
 	short = binary.LittleEndian.AppendUint16(short, mode)
 	short = binary.LittleEndian.AppendUint64(short, uint64(at.UnixNano()))
 	var again [64]byte
-	if string(appendLongValue(again[:0], short)) != string(value) {
+	if string(appendDecodedValue(again[:0], short)) != string(value) {
 		return value // the short form would not expand to the same bytes
 	}
 	return short
 }
 
-// appendLongValue expands a stored value column to the attribute's JSON text, and appends the text to b.
-func appendLongValue(b, column []byte) []byte {
-	if long, ok := appendLongOwnerValue(b, column); ok {
+// appendDecodedValue expands a stored value column to the attribute's JSON text, and appends the text to b.
+func appendDecodedValue(b, column []byte) []byte {
+	if long, ok := appendDecodedValueWithOwner(b, column); ok {
 		return long
 	}
 	if len(column) != modeAndTimeSize || column[0] != tagModeAndTime {
@@ -188,7 +188,7 @@ func (v *View) AttributeRows(entity int64, prefix string, fn func(*AttributeRow)
 		}, entity, []byte(prefix), []byte(prefix+"\xff"))
 }
 
-// From ownerFormsVersion on, file metadata with an owner has two more short forms. Both begin with a tag byte, the
+// From compactOwnersVersion on, file metadata with an owner has two more short forms. Both begin with a tag byte, the
 // permission bits and the time. The user and group names are stored in every row, so that salvage can decode a row
 // without any other row.
 const (
@@ -202,13 +202,13 @@ const (
 	jsonAfterOwner  = `}}`
 )
 
-// shortOwnerValue returns the short form of file metadata that has an owner. It returns any other value unchanged.
-func shortOwnerValue(value []byte) []byte {
+// encodeValueWithOwner returns the short form of file metadata that has an owner. It returns any other value unchanged.
+func encodeValueWithOwner(value []byte) []byte {
 	basic, owner, found := bytes.Cut(value, []byte(jsonBeforeUID))
 	if !found {
 		return value
 	}
-	short := shortValue(append(bytes.Clone(basic), '}'))
+	short := encodeAttributeValue(append(bytes.Clone(basic), '}'))
 	if len(short) != modeAndTimeSize || short[0] != tagModeAndTime {
 		return value
 	}
@@ -229,7 +229,7 @@ func shortOwnerValue(value []byte) []byte {
 	}
 	short = append(short, group...)
 	var again [160]byte
-	if long, _ := appendLongOwnerValue(again[:0], short); !bytes.Equal(long, value) {
+	if long, _ := appendDecodedValueWithOwner(again[:0], short); !bytes.Equal(long, value) {
 		return value // the short form would not expand to the same bytes
 	}
 	return short
@@ -243,9 +243,9 @@ func cutStringMember(text []byte, member string) (rest, name []byte) {
 	return rest, name
 }
 
-// appendLongOwnerValue expands a short form with an owner to JSON text, and appends the text to b. ok is false if
-// column holds anything else.
-func appendLongOwnerValue(b, column []byte) (long []byte, ok bool) {
+// appendDecodedValueWithOwner expands a short form with an owner to JSON text, and appends the text to b. ok is false
+// if column holds anything else.
+func appendDecodedValueWithOwner(b, column []byte) (long []byte, ok bool) {
 	if len(column) <= modeAndTimeSize || column[0] != tagOwner && column[0] != tagOwnerWithSameGroup {
 		return nil, false
 	}
@@ -277,9 +277,9 @@ func appendStringMember(b []byte, member string, name []byte) []byte {
 	return append(b, '"')
 }
 
-// maxSkippedRows is how many rows of other revisions visibleAttributes skips in a scan. After that many, seeking
-// each visible row is cheaper.
-const maxSkippedRows = 8
+// maxRowsScannedBeforeSeek is how many rows of other revisions visibleAttributes skips in a scan. After that many,
+// seeking each visible row is cheaper.
+const maxRowsScannedBeforeSeek = 8
 
 const selectEntityAttributes = `SELECT ` + attributeColumns + ` FROM attribute WHERE entity = ? `
 
@@ -292,7 +292,7 @@ func (v *View) visibleAttributes(entity int64, fn func(*sqlite3.Stmt) (bool, err
 			return fn(s)
 		}
 		passed++
-		if passed < maxSkippedRows {
+		if passed < maxRowsScannedBeforeSeek {
 			return true, nil
 		}
 		from := string(s.ColumnRawBlob(0))
@@ -331,5 +331,5 @@ func (v *View) seekAttributes(entity int64, name string, fn func(*sqlite3.Stmt) 
 
 func (v *View) isAttributeVisible(row *sqlite3.Stmt) bool {
 	at := min(v.at, forever-1)
-	return row.ColumnInt64(1) <= at && at < longUntil(row.ColumnInt64(2))
+	return row.ColumnInt64(1) <= at && at < decodeUntil(row.ColumnInt64(2))
 }

@@ -28,11 +28,11 @@ func TestValuesOfThisFormAreStoredShort(t *testing.T) {
 		`{"mode":"0644","mtime":"2026-12-02T10:15:30.123456789Z"}`: "01a40115e13e8b5268ed18",
 		`{"mode":"7777","mtime":"1969-12-31T23:59:59Z"}`:           "01ff0f003665c4ffffffff",
 	} {
-		short := shortValue([]byte(value))
+		short := encodeAttributeValue([]byte(value))
 		if got := fmt.Sprintf("%x", short); got != want {
 			t.Errorf("%s is stored as %s, want %s", value, got, want)
 		}
-		if got := appendLongValue(nil, short); string(got) != value {
+		if got := appendDecodedValue(nil, short); string(got) != value {
 			t.Errorf("%x is read as %s, want %s", short, got, value)
 		}
 	}
@@ -41,7 +41,7 @@ func TestValuesOfThisFormAreStoredShort(t *testing.T) {
 		`{"mode":"0644","mtime":"2026-12-02T10:15:30.10Z"}`, `{"mode":"0644","mtime":"2026-12-02T10:15:30+01:00"}`,
 		`{"mode":"0644","mtime":"9999-12-02T10:15:30Z"}`, `{"mode":"0644","mtime":"2026-12-02T10:15:30Z","sparse":true}`,
 	} {
-		if got := shortValue([]byte(value)); string(got) != value {
+		if got := encodeAttributeValue([]byte(value)); string(got) != value {
 			t.Errorf("%s is stored as %x", value, got)
 		}
 	}
@@ -64,14 +64,14 @@ func TestOwnersAreStoredShort(t *testing.T) {
 		`{"uid":1,"gid":1,"user":"u","group":"g"},"link":""`: "",
 	} {
 		value := []byte(basic + owner + "}")
-		short := shortOwnerValue(value)
+		short := encodeValueWithOwner(value)
 		if want == "" {
 			want = fmt.Sprintf("%x", value)
 		}
 		if got := fmt.Sprintf("%x", short); got != want {
 			t.Errorf("%s is stored as %s, want %s", owner, got, want)
 		}
-		if got := appendLongValue(nil, short); !bytes.Equal(got, value) {
+		if got := appendDecodedValue(nil, short); !bytes.Equal(got, value) {
 			t.Errorf("%x is read as %s, want %s", short, got, value)
 		}
 	}
@@ -79,18 +79,18 @@ func TestOwnersAreStoredShort(t *testing.T) {
 
 func TestOwnersStayLongInTablesOfVersion6UntilShorten(t *testing.T) {
 	c := openTest(t)
-	write(t, c, func(tx *Tx) error { return tx.conn.execAll(setBorrowedDigestVersion) })
+	write(t, c, func(tx *Tx) error { return tx.conn.execAll(setSharedDigestVersion) })
 	file := attributes.File{HasMode: true, MTime: time.Unix(1, 0), Owner: &attributes.Owner{User: "root", Group: "root"}}
 	value, err := file.Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
-	apply(t, c, 2, append(node(1, 0, "f"), Raw(1, fileAttributeName, value))...)
+	apply(t, c, 2, append(node(1, 0, "f"), JSONFact(1, fileAttributeName, value))...)
 	if err := c.UpgradeSchema(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	apply(t, c, 4, append(node(3, 0, "g"), Raw(3, fileAttributeName, value))...)
-	read(t, c, Live, func(v *View) error {
+	apply(t, c, 4, append(node(3, 0, "g"), JSONFact(3, fileAttributeName, value))...)
+	read(t, c, LatestRevision, func(v *View) error {
 		for entity, want := range map[int64]int{1: len(value), 3: 16} {
 			size, sizeErr := v.conn.queryInt(fmt.Sprint(`SELECT length(value) FROM attribute WHERE entity = `, entity))
 			got, err := v.Attribute(entity, fileAttributeName)
@@ -110,10 +110,10 @@ func FuzzValuesAreReadAsTheyWere(f *testing.F) {
 	f.Add([]byte("\x020123456789\x01\x02\x7fa"))
 	f.Fuzz(func(t *testing.T, value []byte) {
 		if len(value) > 0 && value[0] >= tagModeAndTime && value[0] <= tagOwnerWithSameGroup {
-			appendLongValue(nil, value) // not JSON, but a damaged row may hold it
+			appendDecodedValue(nil, value) // not JSON, but a damaged row may hold it
 			return
 		}
-		if got := appendLongValue(nil, shortValue(shortOwnerValue(value))); !bytes.Equal(got, value) {
+		if got := appendDecodedValue(nil, encodeAttributeValue(encodeValueWithOwner(value))); !bytes.Equal(got, value) {
 			t.Errorf("%q became %q", value, got)
 		}
 	})
@@ -126,10 +126,10 @@ func TestTablesOfEarlierSoftwareStayAsItReadsThem(t *testing.T) {
 	write(t, c, older)
 	const value = `{"mode":"0600","mtime":"2026-12-02T10:15:30Z"}`
 	attribute := func(id int64) {
-		apply(t, c, id, Int64(1, AttributeParent, 0), String(1, AttributeName, "f"), Raw(1, "stardust/file", []byte(value)))
+		apply(t, c, id, IntFact(1, AttributeParent, 0), TextFact(1, AttributeName, "f"), JSONFact(1, "stardust/file", []byte(value)))
 	}
 	kept := func() (text string) {
-		read(t, c, Live, func(v *View) error {
+		read(t, c, LatestRevision, func(v *View) error {
 			return v.conn.query(`SELECT revision, until, value FROM attribute ORDER BY revision`, func(s *sqlite3.Stmt) (bool, error) {
 				text += fmt.Sprintf("%d-%d %d bytes;", s.ColumnInt64(0), s.ColumnInt64(1), len(s.ColumnRawBlob(2)))
 				return true, nil
@@ -139,7 +139,7 @@ func TestTablesOfEarlierSoftwareStayAsItReadsThem(t *testing.T) {
 	}
 	found := func(d digest.Digest, want bool) {
 		t.Helper()
-		read(t, c, Live, func(v *View) error {
+		read(t, c, LatestRevision, func(v *View) error {
 			_, chunk, err := v.ChunkByDigest(d)
 			if err != nil {
 				return err
@@ -165,7 +165,7 @@ func TestTablesOfEarlierSoftwareStayAsItReadsThem(t *testing.T) {
 	if got, want := kept(), fmt.Sprintf("2-3 %d bytes;3-4 %[1]d bytes;4-0 11 bytes;", len(value)); got != want {
 		t.Errorf("the rows are %s, want %s", got, want)
 	}
-	for _, at := range []int64{2, 3, 4, Live} {
+	for _, at := range []int64{2, 3, 4, LatestRevision} {
 		read(t, c, at, func(v *View) error {
 			got, err := v.Attribute(1, "stardust/file")
 			if string(got) != value {
@@ -186,12 +186,12 @@ func TestAttributesComeInTheOrderOfTheirLongNames(t *testing.T) {
 		entity := int64(2*i + 1)
 		facts := node(entity, 0, fmt.Sprint(i))
 		for _, name := range names {
-			facts = append(facts, Raw(entity, name, []byte("1")))
+			facts = append(facts, JSONFact(entity, name, []byte("1")))
 		}
 		apply(t, c, entity+1, facts...)
 		for last := range names {
 			var got []string
-			read(t, c, Live, func(v *View) error {
+			read(t, c, LatestRevision, func(v *View) error {
 				return v.Attributes(entity, func(name string, _ []byte) bool { got = append(got, name); return len(got) <= last })
 			})
 			if !slices.Equal(got, names[:last+1]) {
@@ -204,11 +204,11 @@ func TestAttributesComeInTheOrderOfTheirLongNames(t *testing.T) {
 func TestAnAttributeFromAnOlderImageCanBeReplaced(t *testing.T) {
 	to := openTest(t)
 	write(t, to, older)
-	apply(t, to, 2, append(node(1, 0, "f"), Raw(1, fileAttributeName, []byte("1")))...)
+	apply(t, to, 2, append(node(1, 0, "f"), JSONFact(1, fileAttributeName, []byte("1")))...)
 	// A clone from an image snapshot shortened the names, and left the rest in the long form.
-	write(t, to, func(tx *Tx) error { return tx.conn.execAll(shortenNamesSQL, setBorrowedDigestVersion) })
-	apply(t, to, 3, Raw(1, fileAttributeName, []byte("2")))
-	read(t, to, Live, func(v *View) error {
+	write(t, to, func(tx *Tx) error { return tx.conn.execAll(shortenNamesSQL, setSharedDigestVersion) })
+	apply(t, to, 3, JSONFact(1, fileAttributeName, []byte("2")))
+	read(t, to, LatestRevision, func(v *View) error {
 		got, err := v.Attribute(1, fileAttributeName)
 		if string(got) != "2" {
 			t.Errorf("it is %s", got)
@@ -220,10 +220,10 @@ func TestAnAttributeFromAnOlderImageCanBeReplaced(t *testing.T) {
 func TestALargeAttributeIsNotReadForEachOfItsNeighbors(t *testing.T) {
 	pagesRead := func(size int) (pages int64) {
 		c := openTest(t)
-		apply(t, c, 2, append(node(1, 0, "d"), Raw(1, "a", fmt.Appendf(nil, "%q", strings.Repeat("x", size))))...)
+		apply(t, c, 2, append(node(1, 0, "d"), JSONFact(1, "a", fmt.Appendf(nil, "%q", strings.Repeat("x", size))))...)
 		var facts []Fact
 		for i := range 5000 {
-			facts = append(facts, Raw(1, fmt.Sprintf("%04d", i), []byte("1")))
+			facts = append(facts, JSONFact(1, fmt.Sprintf("%04d", i), []byte("1")))
 		}
 		write(t, c, func(tx *Tx) error {
 			before, _, errBefore := tx.conn.sqlite.Status(sqlite3.DBSTATUS_CACHE_HIT, false)

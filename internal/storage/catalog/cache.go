@@ -24,27 +24,27 @@ import (
 //     anything but apply transactions and add content, it evicts everything. SQLite counts the changed rows, so a
 //     new kind of write cannot be overlooked. The rows are evicted before the commit becomes visible, and cannot be
 //     cached again until it is visible.
-//   - A commit by another process is detected as a change of [Options.Stamp], and evicts the same rows; see
+//   - A commit by another process is detected as a change of [Options.CommitStamp], and evicts the same rows; see
 //     Catalog.revalidateCache.
 //
 // The absence of a row is never cached, so inserts invalidate nothing. Each invalidation begins a new epoch. A
 // [Lookup] that begins and ends in the same epoch has seen one snapshot. Any other lookup is repeated without the
 // cache.
 
-// Stamp is a value that every commit changes.
-type Stamp = [48]byte
+// CommitStamp is a value that every commit changes.
+type CommitStamp = [48]byte
 
-// Budget grants memory to the row cache, in bytes. The cache never calls a Budget while it holds a lock.
-type Budget interface {
-	// Lend reports whether a borrower that already holds has bytes may take more bytes in addition.
-	Lend(has, more int64) bool
-	Return(bytes int64)
+// MemoryBudget grants memory to the row cache, in bytes. The cache never calls a MemoryBudget while it holds a lock.
+type MemoryBudget interface {
+	// TryReserve reports whether a borrower that already holds has bytes may take more bytes in addition.
+	TryReserve(has, more int64) bool
+	Release(bytes int64)
 }
 
 const (
-	// rowCost is the memory in bytes of one cached row and its map entry, not counting the node's name.
-	rowCost = 400
-	// cacheGrowthStep is how many bytes the row cache borrows from its Budget at a time.
+	// cachedRowOverheadBytes is the memory in bytes of one cached row and its map entry, not counting the node's name.
+	cachedRowOverheadBytes = 400
+	// cacheGrowthStep is how many bytes the row cache borrows from its MemoryBudget at a time.
 	cacheGrowthStep = 64 << 10
 	// maxInvalidatedKeys is how many cache keys a commit evicts individually. A commit that changes more empties
 	// the cache.
@@ -53,37 +53,37 @@ const (
 
 // cacheKey identifies a cached row. The meaning of a, b and name depends on kind.
 type cacheKey struct {
-	kind cacheKeyKind
-	a, b int64
-	name string
+	kind         cacheKeyKind
+	id, revision int64
+	name         string
 }
 
 type cacheKeyKind int64
 
 const (
-	keyChild            cacheKeyKind = iota // a node, by its parent (a) and name
-	keyNode                                 // a node, by its entity (a)
+	keyChild            cacheKeyKind = iota // a node, by its parent (id) and name
+	keyNode                                 // a node, by its entity (id)
 	keyDigest                               // a payload, by its digest's bytes (name)
-	keySummary                              // a Summary, by entity (a) and revision (b)
-	keyReadableRevision                     // present if the revision (a) is readable
+	keySummary                              // a FileSummary, by entity (id) and revision (revision)
+	keyReadableRevision                     // present if the revision (id) is readable
 	keyLastRevision                         // the latest revision, which every transaction changes
 )
 
 func childKey(parent int64, name string) cacheKey {
-	return cacheKey{kind: keyChild, a: parent, name: name}
+	return cacheKey{kind: keyChild, id: parent, name: name}
 }
-func nodeKey(entity int64) cacheKey { return cacheKey{kind: keyNode, a: entity} }
+func nodeKey(entity int64) cacheKey { return cacheKey{kind: keyNode, id: entity} }
 
 // cachedRow is the value of a cache entry. The key's kind determines which fields are set. It is immutable once
 // cached.
 type cachedRow struct {
 	node         Node
 	content      Content
-	summary      Summary
+	summary      FileSummary
 	lastRevision int64
 }
 
-func (r *cachedRow) cost() int64 { return rowCost + int64(len(r.node.Name)) }
+func (r *cachedRow) cost() int64 { return cachedRowOverheadBytes + int64(len(r.node.Name)) }
 
 // keyedRow is a row that a Lookup has read from the tables and will add to the cache.
 type keyedRow struct {
@@ -95,16 +95,16 @@ type keyedRow struct {
 type invalidation struct {
 	keys map[cacheKey]bool
 	all  bool
-	// accounted counts the Tx's row changes that are known to affect no cached row outside keys. If SQLite counts
-	// more changes, the whole cache is invalidated.
-	accounted int64
+	// accountedRowChanges counts the Tx's row changes that are known to affect no cached row outside keys. If SQLite
+	// counts more changes, the whole cache is invalidated.
+	accountedRowChanges int64
 }
 
-func (c *invalidation) any() bool { return c.all || len(c.keys) > 0 }
+func (c *invalidation) hasEntries() bool { return c.all || len(c.keys) > 0 }
 
 // invalidateNode schedules the eviction of a node's cached rows. Call it before the node's row is changed or
 // deleted.
-func (t *Tx) invalidateNode(n *Node) { t.changed.addNode(n) }
+func (t *Tx) invalidateNode(n *Node) { t.cacheInvalidation.addNode(n) }
 
 func (c *invalidation) addNode(n *Node) {
 	c.add(childKey(n.Parent, n.Name))
@@ -122,26 +122,28 @@ func (c *invalidation) add(k cacheKey) {
 	c.keys[k] = true
 }
 
-// accountChanges declares that the recent row changes affect no cached row, except for nodes passed to
+// markChangesAccounted declares that the recent row changes affect no cached row, except for nodes passed to
 // invalidateNode. since is the value of SQLite's change counter before those changes.
-func (t *Tx) accountChanges(since int64) { t.changed.accounted += t.conn.sqlite.TotalChanges() - since }
+func (t *Tx) markChangesAccounted(since int64) {
+	t.cacheInvalidation.accountedRowChanges += t.conn.sqlite.TotalChanges() - since
+}
 
 // rowCache caches verified rows of the latest state. It is safe for concurrent use. Without a budget it stores
 // nothing.
 type rowCache struct {
-	budget Budget
+	budget MemoryBudget
 	epoch  atomic.Int64 // changes only while mu is held
 
 	mu                       sync.RWMutex
 	rows                     map[cacheKey]*cachedRow
 	usedBytes, borrowedBytes int64
-	// committing lists the rows that the commit in progress changes, which must not be cached.
-	committing invalidation
-	tableState tableState // the state that the cached rows belong to; used only in a read-only catalog
+	// pendingInvalidation lists the rows that the commit in progress changes, which must not be cached.
+	pendingInvalidation invalidation
+	tableState          tableState // the state that the cached rows belong to; used only in a read-only catalog
 }
 
 // SetBudget enables the row cache, with memory from b. Call it before the first [Catalog.WithLookup].
-func (c *Catalog) SetBudget(b Budget) { c.cache.budget = b }
+func (c *Catalog) SetBudget(b MemoryBudget) { c.cache.budget = b }
 
 // DropCache frees the cached rows and pages, and returns their memory to the budget. It reports whether any memory
 // was returned.
@@ -153,7 +155,7 @@ func (c *Catalog) DropCache() bool {
 	m.rows, m.usedBytes, m.borrowedBytes = nil, 0, 0
 	m.mu.Unlock()
 	if lent > 0 {
-		m.budget.Return(lent)
+		m.budget.Release(lent)
 	}
 	return lent > 0
 }
@@ -173,17 +175,17 @@ func (m *rowCache) remove(k cacheKey) {
 	}
 }
 
-// setCommitting evicts the rows that a commit in progress changes. Those rows cannot be cached again until the next
-// call of setCommitting.
-func (m *rowCache) setCommitting(c invalidation) {
+// setPendingInvalidation evicts the rows that a commit in progress changes. Those rows cannot be cached again until
+// the next call of setPendingInvalidation.
+func (m *rowCache) setPendingInvalidation(c invalidation) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.committing = c
-	m.drop(c)
+	m.pendingInvalidation = c
+	m.invalidate(c)
 }
 
-// drop evicts the rows that c lists, and begins a new epoch. m.mu is held.
-func (m *rowCache) drop(c invalidation) {
+// invalidate evicts the rows that c lists, and begins a new epoch. m.mu is held.
+func (m *rowCache) invalidate(c invalidation) {
 	m.epoch.Add(1)
 	if c.all {
 		m.rows, m.usedBytes = nil, 0
@@ -199,14 +201,14 @@ func (m *rowCache) state() tableState {
 	return m.tableState
 }
 
-// advance moves the cache from the state from to the state to, and evicts the rows that c lists. It does nothing if
-// the cache is no longer in the state from.
-func (m *rowCache) advance(from, to *tableState, c invalidation) {
+// advanceState moves the cache from the state from to the state to, and evicts the rows that c lists. It does nothing
+// if the cache is no longer in the state from.
+func (m *rowCache) advanceState(from, to *tableState, c invalidation) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.tableState == *from {
 		m.tableState = *to
-		m.drop(c)
+		m.invalidate(c)
 	}
 }
 
@@ -219,20 +221,20 @@ func (m *rowCache) add(epoch int64, rows []keyedRow) {
 	m.mu.RLock()
 	lent, nearlyFull := m.borrowedBytes, m.borrowedBytes-m.usedBytes < cacheGrowthStep/4
 	m.mu.RUnlock()
-	more := nearlyFull && m.budget.Lend(lent, cacheGrowthStep)
+	more := nearlyFull && m.budget.TryReserve(lent, cacheGrowthStep)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if more {
 		m.borrowedBytes += cacheGrowthStep
 	}
-	if m.epoch.Load() != epoch || m.committing.all {
+	if m.epoch.Load() != epoch || m.pendingInvalidation.all {
 		return
 	}
 	if m.rows == nil {
 		m.rows = make(map[cacheKey]*cachedRow)
 	}
 	for _, r := range rows {
-		if !m.committing.keys[r.key] && m.rows[r.key] == nil {
+		if !m.pendingInvalidation.keys[r.key] && m.rows[r.key] == nil {
 			m.rows[r.key] = r.row
 			m.usedBytes += r.row.cost()
 		}
@@ -248,13 +250,13 @@ func (m *rowCache) add(epoch int64, rows []keyedRow) {
 // Content is a payload's row, together with its chunk's row if the payload has exactly one chunk.
 type Content struct {
 	Payload
-	// OnlyChunk is the payload's only chunk. It is the zero Chunk if the payload has no chunk or several, or if the
+	// SingleChunk is the payload's only chunk. It is the zero Chunk if the payload has no chunk or several, or if the
 	// chunk's row is damaged.
-	OnlyChunk Chunk
+	SingleChunk Chunk
 }
 
-// Summary is the metadata that a stat call reports for one version of a node, beyond the node's row.
-type Summary struct {
+// FileSummary is the metadata that a stat call reports for one version of a node, beyond the node's row.
+type FileSummary struct {
 	Mode     fs.FileMode
 	Modified time.Time
 }
@@ -286,9 +288,9 @@ func WithMemoryOnly(ctx context.Context) context.Context {
 // IsMemoryOnly reports whether a context comes from WithMemoryOnly.
 func IsMemoryOnly(ctx context.Context) bool { return ctx.Value(memoryOnlyKey{}) != nil }
 
-// WithLookup calls fn with a Lookup of revision at. It is like [Catalog.ReadFew], but uses the row cache. If a commit
-// happens during fn, fn is called a second time, and only the second call counts. On return, the rows that fn saw
-// were either still the latest state after fn, or came from one read transaction.
+// WithLookup calls fn with a Lookup of revision at. It is like [Catalog.ReadFewRows], but uses the row cache. If a
+// commit happens during fn, fn is called a second time, and only the second call counts. On return, the rows that fn
+// saw were either still the latest state after fn, or came from one read transaction.
 func (c *Catalog) WithLookup(ctx context.Context, at int64, fn func(*Lookup) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -321,8 +323,8 @@ func (l *Lookup) run(fn func(*Lookup) error) (err error) {
 		}
 		l.pool.giveBack(l.pooled)
 	}()
-	if l.view.at != Live {
-		_, err = l.row(cacheKey{kind: keyReadableRevision, a: l.view.at}, func(v *View, _ *cachedRow) (bool, error) { return true, v.checkReadable() })
+	if l.view.at != LatestRevision {
+		_, err = l.row(cacheKey{kind: keyReadableRevision, id: l.view.at}, func(v *View, _ *cachedRow) (bool, error) { return true, v.checkReadable() })
 	}
 	if err != nil {
 		return err
@@ -339,7 +341,7 @@ func (l *Lookup) View() (_ *View, err error) {
 		return nil, ErrWouldWait
 	}
 	var early bool
-	l.pooled, l.pool, early, err = l.catalog.borrowWarm(l.ctx)
+	l.pooled, l.pool, early, err = l.catalog.borrowWarmCacheConn(l.ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -406,7 +408,7 @@ func (l *Lookup) nodeAtRevision(latest *cachedRow, earlier func(*View) (Node, bo
 		l.lastNode = latest
 		return latest.node, true, nil
 	}
-	if l.view.at == Live {
+	if l.view.at == LatestRevision {
 		return Node{}, false, nil
 	}
 	v, err := l.View()
@@ -432,9 +434,9 @@ func (l *Lookup) Content(d digest.Digest) (*Content, error) {
 // LastRevision returns the database's latest revision, even if the lookup is of a past revision.
 func (l *Lookup) LastRevision() (int64, error) {
 	r, err := l.row(cacheKey{kind: keyLastRevision}, func(v *View, r *cachedRow) (_ bool, err error) {
-		r.lastRevision, err = v.At(Live).LastRevision()
+		r.lastRevision, err = v.At(LatestRevision).LastRevision()
 		if err == nil && r.lastRevision != 0 { // the latest revision is never forgotten, so it is readable
-			l.newRows = append(l.newRows, keyedRow{cacheKey{kind: keyReadableRevision, a: r.lastRevision}, r})
+			l.newRows = append(l.newRows, keyedRow{cacheKey{kind: keyReadableRevision, id: r.lastRevision}, r})
 		}
 		return true, err
 	})
@@ -444,31 +446,31 @@ func (l *Lookup) LastRevision() (int64, error) {
 	return r.lastRevision, nil
 }
 
-// Summary returns the Summary of a node version that this lookup has found. On a cache miss, it calls read to
-// compute the Summary.
-func (l *Lookup) Summary(entity, revision int64, read func(*View) (Summary, error)) (Summary, error) {
-	r, err := l.row(cacheKey{kind: keySummary, a: entity, b: revision}, func(v *View, r *cachedRow) (_ bool, err error) {
+// Summary returns the FileSummary of a node version that this lookup has found. On a cache miss, it calls read to
+// compute the FileSummary.
+func (l *Lookup) Summary(entity, revision int64, read func(*View) (FileSummary, error)) (FileSummary, error) {
+	r, err := l.row(cacheKey{kind: keySummary, id: entity, revision: revision}, func(v *View, r *cachedRow) (_ bool, err error) {
 		r.summary, err = read(v)
 		return true, err
 	})
 	if err != nil {
-		return Summary{}, err
+		return FileSummary{}, err
 	}
 	return r.summary, nil
 }
 
 const (
-	onlyChunkColumns       = `, c.offset, c.size, c.crc`
-	onlyChunkJoin          = ` LEFT JOIN chunk c ON c.id = p.chunk `
+	singleChunkColumns     = `, c.offset, c.size, c.crc`
+	singleChunkJoin        = ` LEFT JOIN chunk c ON c.id = p.chunk `
 	whereChild             = `WHERE n.parent = ? AND n.name = ?`
 	whereEntity            = `WHERE n.entity = ?`
 	selectChild            = `SELECT ` + nodeColumns + nodeJoin + whereChild
 	selectNode             = `SELECT ` + nodeColumns + nodeJoin + whereEntity
-	selectChildWithContent = `SELECT ` + nodeColumns + onlyChunkColumns + nodeJoin + onlyChunkJoin + whereChild
-	selectNodeWithContent  = `SELECT ` + nodeColumns + onlyChunkColumns + nodeJoin + onlyChunkJoin + whereEntity
+	selectChildWithContent = `SELECT ` + nodeColumns + singleChunkColumns + nodeJoin + singleChunkJoin + whereChild
+	selectNodeWithContent  = `SELECT ` + nodeColumns + singleChunkColumns + nodeJoin + singleChunkJoin + whereEntity
 )
 
-// readRow loads a node and its content into r, with a query that includes onlyChunkColumns. A damaged page of the
+// readRow loads a node and its content into r, with a query that includes singleChunkColumns. A damaged page of the
 // chunk table must not hide the node. So on corruption it runs without, the same query minus those columns.
 func (v *View) readRow(r *cachedRow, query, without string, args ...any) (found bool, err error) {
 	scan := func(s *sqlite3.Stmt) (bool, error) {
@@ -477,10 +479,10 @@ func (v *View) readRow(r *cachedRow, query, without string, args ...any) (found 
 		if err := scanNode(s, n); err != nil || !n.File {
 			return false, err
 		}
-		r.content.Payload = Payload{ID: n.Payload, Digest: n.Digest, Size: n.Size, Chunks: s.ColumnInt64(8), Chunk: s.ColumnInt64(9)}
+		r.content.Payload = Payload{ID: n.Payload, Digest: n.Digest, Size: n.Size, ChunkCount: s.ColumnInt64(8), SingleChunkID: s.ColumnInt64(9)}
 		const afterNode = 11 // the number of nodeColumns
 		if s.ColumnCount() > afterNode {
-			r.content.scanOnlyChunk(s, afterNode)
+			r.content.scanSingleChunk(s, afterNode)
 		}
 		return false, nil
 	}
@@ -493,11 +495,11 @@ func (v *View) readRow(r *cachedRow, query, without string, args ...any) (found 
 
 // readContent loads the payload with digest d into c, along with its chunk if it has exactly one.
 func (v *View) readContent(d digest.Digest, c *Content) (found bool, err error) {
-	err = v.conn.query(`SELECT p.*`+onlyChunkColumns+` FROM (SELECT `+payloadColumns+` FROM payload `+whereDigest+`) p`+onlyChunkJoin,
+	err = v.conn.query(`SELECT p.*`+singleChunkColumns+` FROM (SELECT `+payloadColumns+` FROM payload `+whereDigest+`) p`+singleChunkJoin,
 		func(s *sqlite3.Stmt) (bool, error) {
 			found, c.ID = true, s.ColumnInt64(5)
 			err := scanPayload(s, &c.Payload, 0)
-			c.scanOnlyChunk(s, 6)
+			c.scanSingleChunk(s, 6)
 			return false, err
 		}, d[:])
 	if found && err == nil && c.Digest != d {
@@ -506,12 +508,12 @@ func (v *View) readContent(d digest.Digest, c *Content) (found bool, err error) 
 	return found, err
 }
 
-// scanOnlyChunk sets c.OnlyChunk from onlyChunkColumns, which start at column i, if the chunk's row is valid. The row's
-// checksum covers the chunk's digest, which equals the payload's digest when the payload has one chunk.
-func (c *Content) scanOnlyChunk(s *sqlite3.Stmt, i int) {
-	only := Chunk{ID: c.Chunk, Digest: c.Digest, Offset: s.ColumnInt64(i)}
-	if c.Chunks == 1 && only.setSizes(s.ColumnInt64(i+1)) && only.Size == c.Size && only.checksum().sum() == s.ColumnInt64(i+2) {
-		c.OnlyChunk = only
+// scanSingleChunk sets c.SingleChunk from singleChunkColumns, which start at column i, if the chunk's row is valid.
+// The row's checksum covers the chunk's digest, which equals the payload's digest when the payload has one chunk.
+func (c *Content) scanSingleChunk(s *sqlite3.Stmt, i int) {
+	only := Chunk{ID: c.SingleChunkID, Digest: c.Digest, Offset: s.ColumnInt64(i)}
+	if c.ChunkCount == 1 && only.setSizes(s.ColumnInt64(i+1)) && only.Size == c.Size && only.checksum().sum() == s.ColumnInt64(i+2) {
+		c.SingleChunk = only
 	}
 }
 
@@ -520,14 +522,14 @@ func (c *Content) scanOnlyChunk(s *sqlite3.Stmt, i int) {
 // the transaction log does not list.
 //
 // A commit is called log-only if it invalidates no cached rows except the nodes that its transactions list. A
-// setting counts the log-only commits, and SQLite counts all commits in the Stamp.
+// setting counts the log-only commits, and SQLite counts all commits in the CommitStamp.
 //
 // Invariant: all cached rows belong to one state of the tables, and are used only while the file has that state's
-// Stamp.
+// CommitStamp.
 //
-// Steps, when the Stamp has changed:
+// Steps, when the CommitStamp has changed:
 //
-//  1. Read the new state in a snapshot. Give up if the Stamp changes meanwhile: the next lookup tries again.
+//  1. Read the new state in a snapshot. Give up if the CommitStamp changes meanwhile: the next lookup tries again.
 //  2. If both counts have grown by the same amount, evict the nodes that the transaction log lists.
 //  3. Otherwise evict everything. This includes every commit by release 0.6 or earlier, which does not update the
 //     setting.
@@ -542,21 +544,21 @@ const maxInvalidationRecords = 256
 
 // tableState identifies the state of the tables after one commit. It is comparable with ==.
 type tableState struct {
-	stamp Stamp
+	stamp CommitStamp
 	// hasCounts is true if the fields other than stamp were read successfully.
 	hasCounts                bool
 	logOnlyCommits, revision int64
 	forgetGeneration         ForgetGeneration
 }
 
-// commits returns SQLite's count of commits, from the WAL index header (https://sqlite.org/walformat.html).
-func (s *tableState) commits() uint32 { return binary.LittleEndian.Uint32(s.stamp[8:]) }
+// commitCount returns SQLite's count of commits, from the WAL index header (https://sqlite.org/walformat.html).
+func (s *tableState) commitCount() uint32 { return binary.LittleEndian.Uint32(s.stamp[8:]) }
 
 // isLogOnlySince reports whether the transaction log describes every change of cached rows between earlier and s.
 // SQLite restarts its commit count after some crashes, so the forget generations are compared too.
 func (s *tableState) isLogOnlySince(earlier *tableState) bool {
 	return earlier.hasCounts && s.forgetGeneration == earlier.forgetGeneration &&
-		s.logOnlyCommits-earlier.logOnlyCommits == int64(s.commits()-earlier.commits())
+		s.logOnlyCommits-earlier.logOnlyCommits == int64(s.commitCount()-earlier.commitCount())
 }
 
 func (v *View) logOnlyCommits() (int64, error) {
@@ -580,7 +582,7 @@ func (t *Tx) countLogOnlyCommit() (err error) {
 // to update the cache for later lookups.
 func (c *Catalog) revalidateCache(ctx context.Context) (current bool) {
 	from := c.cache.state()
-	stamp, known := c.options.Stamp()
+	stamp, known := c.options.CommitStamp()
 	if known && stamp == from.stamp {
 		return true
 	}
@@ -590,13 +592,13 @@ func (c *Catalog) revalidateCache(ctx context.Context) (current bool) {
 	to, dropped := tableState{}, invalidation{all: true}
 	if known {
 		to.stamp = stamp
-		err := c.Read(ctx, Live, func(v *View) error { return c.readState(v, &from, &to, &dropped) })
+		err := c.Read(ctx, LatestRevision, func(v *View) error { return c.readState(v, &from, &to, &dropped) })
 		if err != nil { // a lookup that needs the same rows reports the error
 			to.hasCounts = false
 		}
 	}
-	c.warmReadsLeft.Store(warmReads)
-	c.cache.advance(&from, &to, dropped)
+	c.warmCacheReadsLeft.Store(maxWarmCacheReads)
+	c.cache.advanceState(&from, &to, dropped)
 	return false
 }
 
@@ -607,7 +609,7 @@ func (c *Catalog) readState(v *View, from, to *tableState, dropped *invalidation
 	if err != nil {
 		return err
 	}
-	stamp, _ := c.options.Stamp()
+	stamp, _ := c.options.CommitStamp()
 	if stamp != to.stamp { // the snapshot may belong to either stamp
 		*to, *dropped = *from, invalidation{}
 		return nil

@@ -22,26 +22,26 @@ type Options struct {
 	Readers int
 	// Pragmas run on every connection before anything else.
 	Pragmas []string
-	// Made, if not nil, is called inside the transaction that creates the tables of a new file.
+	// OnCreate, if not nil, is called inside the transaction that creates the tables of a new file.
 	OnCreate func(*Tx) error
-	// Damage, if not nil, returns an error that names the page that was last found damaged. SQLite's own errors do
-	// not name the page.
+	// LastDamagedPage, if not nil, returns an error that names the page that was last found damaged. SQLite's own
+	// errors do not name the page.
 	LastDamagedPage func() error
-	// CheckAtPath, if not nil, returns an error if the database file is missing from its path. That error explains
+	// CheckStillAtPath, if not nil, returns an error if the database file is missing from its path. That error explains
 	// a failed write or open better than SQLite's error does.
-	CheckAtPath func() error
-	// Stamp returns the file's current Stamp, and whether it is known. A read-only catalog needs it for
+	CheckStillAtPath func() error
+	// CommitStamp returns the file's current CommitStamp, and whether it is known. A read-only catalog needs it for
 	// [Catalog.WithLookup], to detect commits by other processes.
-	Stamp func() (Stamp, bool)
-	// Begin, if not nil, is called before the tables of a new file are created.
+	CommitStamp func() (CommitStamp, bool)
+	// BeforeCreate, if not nil, is called before the tables of a new file are created.
 	BeforeCreate func() error
-	// EraseFailed, if not nil, is called with the write connection after a failed transaction that may have reached
-	// SQLite's WAL. If it returns nil, the failed transaction can never take effect.
-	EraseFailed func(*sqlite3.Conn) error
-	// Upgraded, if not nil, is called after a commit has raised the schema version.
+	// EraseFailedCommit, if not nil, is called with the write connection after a failed transaction that may have
+	// reached SQLite's WAL. If it returns nil, the failed transaction can never take effect.
+	EraseFailedCommit func(*sqlite3.Conn) error
+	// OnUpgrade, if not nil, is called after a commit has raised the schema version.
 	OnUpgrade func(from, to int)
-	// Records gives access to the chunk records in the file. It is required to write a file that has fast commits.
-	Records Records
+	// ChunkRecords gives access to the chunk records in the file. It is required to write a file that has fast commits.
+	ChunkRecords ChunkRecordStore
 }
 
 // busyTimeout bounds the wait for locks that other processes hold briefly.
@@ -59,17 +59,17 @@ type Catalog struct {
 	walLimiter walLimiter
 	cache      rowCache
 	lookupConn lookupConn
-	// ownEnded tracks the node versions that this catalog's own commits ended.
-	ownEnded endedVersions
-	// loggedEnded tracks the ended node versions that were read from the transaction log.
-	loggedEnded      endedVersions
-	manifestIndex    *manifestIndex // nil in a read-only catalog
-	isLive           atomic.Bool    // the file belongs to replicate --live; see Tx.MakeLive
-	openedAtVersion1 bool           // the schema version was 1 when the catalog was opened
+	// versionsEndedByWriter tracks the node versions that this catalog's own commits ended.
+	versionsEndedByWriter endedVersions
+	// versionsEndedInLog tracks the ended node versions that were read from the transaction log.
+	versionsEndedInLog endedVersions
+	manifestIndex      *manifestIndex // nil in a read-only catalog
+	isLiveReplica      atomic.Bool    // the file belongs to replicate --live; see Tx.MakeLiveReplica
+	openedAtVersion1   bool           // the schema version was 1 when the catalog was opened
 
-	warmReadsLeft   atomic.Int64 // how many more reads may share the connection with a warm page cache; see borrowWarm
-	fastCommitsOn   atomic.Bool  // the file has fast commits turned on
-	recordCopyBytes int64        // total size of the record copies in the carried table; used only by the writer
+	warmCacheReadsLeft atomic.Int64 // how many more reads may share the connection with a warm page cache; see borrowWarmCacheConn
+	fastCommitsOn      atomic.Bool  // the file has fast commits turned on
+	recordCopyBytes    int64        // total size of the record copies in the carried table; used only by the writer
 }
 
 // Open opens the tables of the SQLite database at the URI dsn. It creates the tables if the database is empty and
@@ -79,9 +79,9 @@ func Open(dsn string, options Options) (*Catalog, error) {
 		options.Readers = 4
 	}
 	c := &Catalog{dsn: dsn, options: options, codec: newRecordCodec()}
-	c.ownEnded.restart(Live)
+	c.versionsEndedByWriter.restart(LatestRevision)
 	if !options.ReadOnly {
-		c.manifestIndex = &manifestIndex{blocks: make(map[int64]rowRange)}
+		c.manifestIndex = &manifestIndex{payloadRangeByBlock: make(map[int64]rowRange)}
 	}
 	c.readers = newPool(options.Readers, func() (*conn, error) { return c.connect(true) })
 	c.writer = newPool(1, func() (*conn, error) { return c.connect(false) })
@@ -94,17 +94,17 @@ func Open(dsn string, options Options) (*Catalog, error) {
 // initSchema checks the schema's version and creates the tables of a new file.
 func (c *Catalog) initSchema() error {
 	var version, tables int64
-	err := c.Read(context.Background(), Live, func(v *View) (err error) {
-		live, err := v.isLive()
+	err := c.Read(context.Background(), LatestRevision, func(v *View) (err error) {
+		live, err := v.queryIsLiveReplica()
 		if err != nil {
 			return err
 		}
-		c.isLive.Store(live)
+		c.isLiveReplica.Store(live)
 		version, tables, err = schemaOf(v.conn)
 		last, errLast := v.LastRevision()
 		// This catalog makes all later commits, so it sees every version that they end.
 		if !c.options.ReadOnly && (errLast == nil || tables == 0) {
-			c.ownEnded.restart(last)
+			c.versionsEndedByWriter.restart(last)
 		}
 		return err
 	})
@@ -118,7 +118,7 @@ func (c *Catalog) initSchema() error {
 			}
 		}
 		return c.Write(context.Background(), func(t *Tx) error {
-			err := translate(t.conn.sqlite.Exec(schema + removedTable + digestPrefixIndexes + upgradeToVersion6 + setOwnerFormsVersion))
+			err := translateError(t.conn.sqlite.Exec(schema + removedTable + digestPrefixIndexes + upgradeToVersion6 + setCompactOwnersVersion))
 			if err == nil && c.options.OnCreate != nil {
 				err = c.options.OnCreate(t)
 			}
@@ -165,55 +165,55 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	}
 	sq, err := addressspace.OpenSQLite(c.dsn, flags)
 	if err != nil {
-		if c.options.CheckAtPath != nil {
-			err = cmp.Or(c.options.CheckAtPath(), err)
+		if c.options.CheckStillAtPath != nil {
+			err = cmp.Or(c.options.CheckStillAtPath(), err)
 		}
-		return nil, translate(fmt.Errorf("open the catalog: %w", err))
+		return nil, translateError(fmt.Errorf("open the catalog: %w", err))
 	}
 	// Another process holds SQLite's locks briefly while it opens, closes or recovers the file. No other process
 	// writes, so the wait for a lock always ends.
 	if err := sq.BusyTimeout(busyTimeout); err != nil {
-		return nil, errors.Join(translate(err), sq.Close())
+		return nil, errors.Join(translateError(err), sq.Close())
 	}
 	// Enable SQLite's query planner stability guarantee. Without it, the planner inspects bound values, and
 	// recompiles a statement whenever a value is 0 or 1. That happens at every lookup in the root directory.
 	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_QPSG, true); err != nil {
-		return nil, errors.Join(translate(err), sq.Close())
+		return nil, errors.Join(translateError(err), sq.Close())
 	}
-	// Triggers only lock older releases out; see liveTriggers.
+	// Triggers only lock older releases out; see liveReplicaTriggerSQL.
 	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_TRIGGER, false); err != nil {
-		return nil, errors.Join(translate(err), sq.Close())
+		return nil, errors.Join(translateError(err), sq.Close())
 	}
-	made := &conn{sqlite: sq, stmts: make(map[string]*sqlite3.Stmt), codec: c.codec, lastDamagedPage: c.options.LastDamagedPage, checkAtPath: c.options.CheckAtPath}
+	made := &conn{sqlite: sq, stmts: make(map[string]*sqlite3.Stmt), codec: c.codec, lastDamagedPage: c.options.LastDamagedPage, checkStillAtPath: c.options.CheckStillAtPath}
 	made.manifestIndex = c.manifestIndex
-	// The write connection sees uncommitted transactions, so it does not share c.loggedEnded.
-	made.ownEnded, made.loggedEnded = &c.ownEnded, new(endedVersions)
+	// The write connection sees uncommitted transactions, so it does not share c.versionsEndedInLog.
+	made.versionsEndedByWriter, made.versionsEndedInLog = &c.versionsEndedByWriter, new(endedVersions)
 	pragmas := c.options.Pragmas
 	if readOnly {
-		made.loggedEnded = &c.loggedEnded
+		made.versionsEndedInLog = &c.versionsEndedInLog
 		pragmas = append(slices.Clip(pragmas), `PRAGMA query_only = ON`)
 	}
 	for _, pragma := range pragmas {
 		err := retryWhileWALIndexChanges(func() error { return sq.Exec(pragma) })
 		if err != nil {
-			return nil, errors.Join(made.translate(fmt.Errorf("%s: %w", pragma, err)), sq.Close())
+			return nil, errors.Join(made.translateError(fmt.Errorf("%s: %w", pragma, err)), sq.Close())
 		}
 	}
 	return made, nil
 }
 
-// ReadOne calls fn with a view for a single query. One query sees one snapshot without a read transaction, so
-// ReadOne is cheaper than Read. For a past revision, ReadOne just calls Read, which first checks that the revision
-// is readable.
-func (c *Catalog) ReadOne(ctx context.Context, at int64, fn func(*View) error) error {
-	if at != Live {
+// ReadSingleQuery calls fn with a view for a single query. One query sees one snapshot without a read transaction, so
+// ReadSingleQuery is cheaper than Read. For a past revision, ReadSingleQuery just calls Read, which first checks that
+// the revision is readable.
+func (c *Catalog) ReadSingleQuery(ctx context.Context, at int64, fn func(*View) error) error {
+	if at != LatestRevision {
 		return c.Read(ctx, at, fn)
 	}
-	return c.readOne(ctx, at, fn)
+	return c.readWithoutTransaction(ctx, at, fn)
 }
 
-// readOne calls fn with a view on a pooled connection, without beginning a read transaction.
-func (c *Catalog) readOne(ctx context.Context, at int64, fn func(*View) error) error {
+// readWithoutTransaction calls fn with a view on a pooled connection, without beginning a read transaction.
+func (c *Catalog) readWithoutTransaction(ctx context.Context, at int64, fn func(*View) error) error {
 	got, err := c.readers.borrow(ctx)
 	if err != nil {
 		return err
@@ -225,7 +225,7 @@ func (c *Catalog) readOne(ctx context.Context, at int64, fn func(*View) error) e
 // Read calls fn with a view of revision at, whose queries all see one snapshot. If that revision was forgotten,
 // Read returns a [*ForgottenError] and does not call fn.
 func (c *Catalog) Read(ctx context.Context, at int64, fn func(*View) error) error {
-	return c.readOne(ctx, at, func(v *View) error { return v.inSnapshot(fn) })
+	return c.readWithoutTransaction(ctx, at, func(v *View) error { return v.inSnapshot(fn) })
 }
 
 // inSnapshot calls fn within a read transaction.
@@ -249,7 +249,7 @@ func (v *View) endSnapshot(err error) error {
 	// Nothing was written, so a failed COMMIT loses nothing. But the connection must not return to the pool with an
 	// open transaction.
 	if end := v.conn.exec(`COMMIT`); end != nil {
-		err = errors.Join(err, end, translate(v.conn.sqlite.Exec(`ROLLBACK`)))
+		err = errors.Join(err, end, translateError(v.conn.sqlite.Exec(`ROLLBACK`)))
 	}
 	return err
 }
@@ -258,7 +258,7 @@ func (v *View) endSnapshot(err error) error {
 // Otherwise nothing is written.
 func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
 	return c.withWriter(ctx, func(got *conn) error {
-		c.walLimiter.limit(ctx, got)
+		c.walLimiter.pauseIfWALIsLong(ctx, got)
 		return c.transact(got, fn)
 	})
 }
@@ -267,7 +267,7 @@ func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
 // 1 are upgraded only if fn changes a row.
 func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	c.digests.refill(conn)
-	t := &Tx{View: View{conn, Live}, digests: &c.digests, isLiveFile: &c.isLive}
+	t := &Tx{View: View{conn, LatestRevision}, digests: &c.digests, isLiveReplica: &c.isLiveReplica}
 	if err := t.loadCounters(); err != nil {
 		return err
 	}
@@ -287,8 +287,8 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	if err == nil {
 		err = t.commitTotals()
 	}
-	t.changed.all = t.changed.all || conn.sqlite.TotalChanges()-changes != t.changed.accounted
-	if err == nil && !t.changed.all && t.changed.accounted > 0 {
+	t.cacheInvalidation.all = t.cacheInvalidation.all || conn.sqlite.TotalChanges()-changes != t.cacheInvalidation.accountedRowChanges
+	if err == nil && !t.cacheInvalidation.all && t.cacheInvalidation.accountedRowChanges > 0 {
 		err = t.countLogOnlyCommit()
 	}
 	if err == nil {
@@ -308,22 +308,22 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	}
 	if !conn.sqlite.GetAutocommit() {
 		if undo := conn.sqlite.Exec(`ROLLBACK`); undo != nil {
-			err = errors.Join(err, translate(undo))
+			err = errors.Join(err, translateError(undo))
 		}
 	}
 	if err != nil && (commits || errors.Is(err, ErrFull)) {
-		return c.eraseFailed(conn, err)
+		return c.eraseFailedCommit(conn, err)
 	}
 	return err
 }
 
-// eraseFailed removes a failed transaction from SQLite's WAL. It returns cause, joined with any error from the
+// eraseFailedCommit removes a failed transaction from SQLite's WAL. It returns cause, joined with any error from the
 // removal.
-func (c *Catalog) eraseFailed(conn *conn, cause error) error {
-	if c.options.EraseFailed == nil {
+func (c *Catalog) eraseFailedCommit(conn *conn, cause error) error {
+	if c.options.EraseFailedCommit == nil {
 		return cause
 	}
-	if err := c.options.EraseFailed(conn.sqlite); err != nil {
+	if err := c.options.EraseFailedCommit(conn.sqlite); err != nil {
 		return fmt.Errorf("%w; %w", cause, err)
 	}
 	return cause
@@ -331,15 +331,15 @@ func (c *Catalog) eraseFailed(conn *conn, cause error) error {
 
 // commit commits t, and invalidates the cached rows that t has changed.
 func (c *Catalog) commit(t *Tx) error {
-	if t.changed.any() {
-		c.cache.setCommitting(t.changed)
-		defer c.cache.setCommitting(invalidation{})
+	if t.cacheInvalidation.hasEntries() {
+		c.cache.setPendingInvalidation(t.cacheInvalidation)
+		defer c.cache.setPendingInvalidation(invalidation{})
 	}
 	err := t.conn.exec(`COMMIT`)
-	if err == nil && t.hasTotals && !t.changed.all {
+	if err == nil && t.hasTotals && !t.cacheInvalidation.all {
 		t.conn.lastCounters = new(t.counters)
 	}
-	c.warmReadsLeft.Store(warmReads)
+	c.warmCacheReadsLeft.Store(maxWarmCacheReads)
 	return err
 }
 
@@ -349,7 +349,7 @@ func (c *Catalog) Close() error {
 	c.lookupConn.drop()
 	var errs []error
 	for i, got := range conns {
-		if i == len(conns)-1 && !c.options.ReadOnly && c.options.CheckAtPath != nil {
+		if i == len(conns)-1 && !c.options.ReadOnly && c.options.CheckStillAtPath != nil {
 			got.truncateWAL()
 		}
 		errs = append(errs, got.close())
@@ -371,9 +371,9 @@ func corrupt(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrCorrupt, fmt.Sprintf(format, args...))
 }
 
-// translate wraps a SQLite error in ErrCorrupt if it means damage, and in ErrFull if it means a full disk. An error
-// caused by another process that is still opening the file becomes a conflict.
-func translate(err error) error {
+// translateError wraps a SQLite error in ErrCorrupt if it means damage, and in ErrFull if it means a full disk. An
+// error caused by another process that is still opening the file becomes a conflict.
+func translateError(err error) error {
 	switch {
 	case err == nil, errors.Is(err, ErrCorrupt), errors.Is(err, ErrFull):
 		return err

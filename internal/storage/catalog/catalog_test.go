@@ -54,7 +54,7 @@ func publish(t *testing.T, c *Catalog, n byte) digest.Digest {
 	t.Helper()
 	digest := digest.Digest{n}
 	write(t, c, func(tx *Tx) error {
-		chunk := Chunk{Digest: digest, Offset: int64(n) * 64, Size: 10, Stored: 10}
+		chunk := Chunk{Digest: digest, Offset: int64(n) * 64, Size: 10, StoredSize: 10}
 		if err := tx.PutChunk(&chunk); err != nil {
 			return err
 		}
@@ -66,7 +66,7 @@ func publish(t *testing.T, c *Catalog, n byte) digest.Digest {
 }
 
 func node(entity, parent int64, name string) []Fact {
-	return []Fact{Int64(entity, AttributeParent, parent), String(entity, AttributeName, name)}
+	return []Fact{IntFact(entity, AttributeParent, parent), TextFact(entity, AttributeName, name)}
 }
 
 // TestAViewOfThePastPagesThroughWhatWasThere lists a directory page by page as
@@ -77,17 +77,17 @@ func TestAViewOfThePastPagesThroughWhatWasThere(t *testing.T) {
 	want := map[int64][]string{0: nil}
 	apply(t, c, 4, append(append(node(1, 0, "a"), node(2, 0, "b")...), node(3, 0, "c")...)...)
 	want[4] = []string{"1a", "2b", "3c"}
-	apply(t, c, 5, String(2, AttributeName, "d"))
+	apply(t, c, 5, TextFact(2, AttributeName, "d"))
 	want[5] = []string{"1a", "3c", "2d"}
 	apply(t, c, 6, Retract(1, AttributeParent), Retract(1, AttributeName))
 	want[6] = []string{"3c", "2d"}
 	apply(t, c, 8, node(7, 0, "a")...)
 	want[8] = []string{"7a", "3c", "2d"}
-	apply(t, c, 9, Int64(3, AttributeParent, 7))
+	apply(t, c, 9, IntFact(3, AttributeParent, 7))
 	want[9] = []string{"7a", "2d"}
-	apply(t, c, 10, Retract(2, AttributeParent), Retract(2, AttributeName), String(3, AttributeName, "d"), Int64(3, AttributeParent, 0))
+	apply(t, c, 10, Retract(2, AttributeParent), Retract(2, AttributeName), TextFact(3, AttributeName, "d"), IntFact(3, AttributeParent, 0))
 	want[10] = []string{"7a", "3d"}
-	want[7], want[Live] = want[6], want[10] // a node's id shows the state before its commit
+	want[7], want[LatestRevision] = want[6], want[10] // a node's id shows the state before its commit
 	for at, names := range want {
 		read(t, c, at, func(v *View) error {
 			var got []string
@@ -125,11 +125,11 @@ func TestAViewOfThePastPagesThroughWhatWasThere(t *testing.T) {
 func TestHistoryEndsAtTheView(t *testing.T) {
 	c := openTest(t)
 	one, two := publish(t, c, 1), publish(t, c, 2)
-	apply(t, c, 2, append(node(1, 0, "f"), Digest(1, AttributeDigest, one))...)
-	apply(t, c, 3, Digest(1, AttributeDigest, two))
+	apply(t, c, 2, append(node(1, 0, "f"), DigestFact(1, AttributeDigest, one))...)
+	apply(t, c, 3, DigestFact(1, AttributeDigest, two))
 	apply(t, c, 4, Retract(1, AttributeParent), Retract(1, AttributeName), Retract(1, AttributeDigest))
 	for at, want := range map[int64]string{
-		1: "[]", 2: "[2-0 false 1]", 3: "[2-3 false 1 3-0 false 2]", 4: "[2-3 false 1 3-4 true 2]", Live: "[2-3 false 1 3-4 true 2]",
+		1: "[]", 2: "[2-0 false 1]", 3: "[2-3 false 1 3-0 false 2]", 4: "[2-3 false 1 3-4 true 2]", LatestRevision: "[2-3 false 1 3-4 true 2]",
 	} {
 		read(t, c, at, func(v *View) error {
 			got := []string{}
@@ -153,10 +153,10 @@ func TestHistoryEndsAtTheView(t *testing.T) {
 func TestAttributesHaveVersionsAndGoWithTheirNode(t *testing.T) {
 	c := openTest(t)
 	apply(t, c, 2, node(1, 0, "d")...)
-	apply(t, c, 3, Raw(1, "b", []byte(`1`)), Raw(1, "a", []byte(`"x"`)))
-	apply(t, c, 4, Raw(1, "b", []byte(`2`)))
+	apply(t, c, 3, JSONFact(1, "b", []byte(`1`)), JSONFact(1, "a", []byte(`"x"`)))
+	apply(t, c, 4, JSONFact(1, "b", []byte(`2`)))
 	apply(t, c, 5, Retract(1, "b"))
-	for at, want := range map[int64]string{2: "", 3: `a="x" b=1 `, 4: `a="x" b=2 `, 5: `a="x" `, Live: `a="x" `} {
+	for at, want := range map[int64]string{2: "", 3: `a="x" b=1 `, 4: `a="x" b=2 `, 5: `a="x" `, LatestRevision: `a="x" `} {
 		read(t, c, at, func(v *View) error {
 			got := ""
 			err := v.Attributes(1, func(name string, value []byte) bool {
@@ -167,7 +167,7 @@ func TestAttributesHaveVersionsAndGoWithTheirNode(t *testing.T) {
 				t.Errorf("as of %d: %s, want %s", at, got, want)
 			}
 			n, _, err2 := v.Node(1)
-			if at != Live && n.Revision != at {
+			if at != LatestRevision && n.Revision != at {
 				t.Errorf("as of %d the node's revision is %d", at, n.Revision)
 			}
 			return errors.Join(err, err2)
@@ -191,7 +191,7 @@ func TestLongManifestsAreReadInRuns(t *testing.T) {
 			}
 		})
 	})
-	read(t, c, Live, func(v *View) error {
+	read(t, c, LatestRevision, func(v *View) error {
 		next := int64(1)
 		for at := int64(0); at < p.Size; {
 			s, err := v.Segment(&p, at)
@@ -225,7 +225,7 @@ func TestARefusedWriteWritesNothing(t *testing.T) {
 	if !errors.Is(err, refused) {
 		t.Errorf("%v", err)
 	}
-	read(t, c, Live, func(v *View) error {
+	read(t, c, LatestRevision, func(v *View) error {
 		if _, found, err := v.Node(1); found || err != nil {
 			t.Errorf("found %v, %v", found, err)
 		}
@@ -245,11 +245,11 @@ func TestARefusedWriteWritesNothing(t *testing.T) {
 func TestFactsThatContradictTheTablesAreRefused(t *testing.T) {
 	c := openTest(t)
 	for what, fact := range map[string]Fact{
-		"a parent that is text":          String(1, AttributeParent, "0"),
-		"a name that is a number":        Int64(1, AttributeName, 5),
-		"a payload that is not there":    Digest(1, AttributeDigest, digest.Digest{9}),
+		"a parent that is text":          TextFact(1, AttributeParent, "0"),
+		"a name that is a number":        IntFact(1, AttributeName, 5),
+		"a payload that is not there":    DigestFact(1, AttributeDigest, digest.Digest{9}),
 		"a removal of what is not there": Retract(7, AttributeParent),
-		"an attribute that is a number":  Int64(1, "color", 5),
+		"an attribute that is a number":  IntFact(1, "color", 5),
 	} {
 		err := c.Write(t.Context(), func(tx *Tx) error {
 			return tx.Apply(&Transaction{ID: 2, Facts: []Fact{fact}})
@@ -297,9 +297,9 @@ func TestEveryRowIsCheckedAgainstItsChecksum(t *testing.T) {
 					}
 				})
 			})
-			apply(t, c, 4, append(append(append(node(1, 0, "d"), node(2, 0, "f")...), Digest(2, AttributeDigest, one)), node(3, 1, "in")...)...)
-			apply(t, c, 5, String(2, AttributeName, "g"))
-			apply(t, c, 6, Raw(1, "color", []byte(`1`)))
+			apply(t, c, 4, append(append(append(node(1, 0, "d"), node(2, 0, "f")...), DigestFact(2, AttributeDigest, one)), node(3, 1, "in")...)...)
+			apply(t, c, 5, TextFact(2, AttributeName, "g"))
+			apply(t, c, 6, JSONFact(1, "color", []byte(`1`)))
 			problems := check(t, c)
 			if len(problems) != 0 {
 				t.Fatalf("before the damage: %v", problems)
@@ -326,7 +326,7 @@ func TestEveryRowIsCheckedAgainstItsChecksum(t *testing.T) {
 
 func check(t *testing.T, c *Catalog) (problems []error) {
 	t.Helper()
-	read(t, c, Live, func(v *View) error {
+	read(t, c, LatestRevision, func(v *View) error {
 		_, err := v.Check(t.Context(), func(err error) { problems = append(problems, err) })
 		return err
 	})
@@ -358,13 +358,13 @@ func TestSoftwareThatRunsTriggersCannotWriteToALiveFile(t *testing.T) {
 	kit.Must(t, err)
 	defer earlier.Close()
 	const insert = `INSERT INTO log(record, crc) VALUES(x'', 0)`
-	kit.Must(t, c.Write(t.Context(), func(tx *Tx) error { return tx.MakePartial("read") }), c.Write(t.Context(), (*Tx).MakeLive))
-	if err := earlier.Exec(insert); err == nil || !strings.Contains(err.Error(), "replicate --live") || !c.IsLive() {
-		t.Errorf("live: %v; the insert: %v", c.IsLive(), err)
+	kit.Must(t, c.Write(t.Context(), func(tx *Tx) error { return tx.MakePartial("read") }), c.Write(t.Context(), (*Tx).MakeLiveReplica))
+	if err := earlier.Exec(insert); err == nil || !strings.Contains(err.Error(), "replicate --live") || !c.IsLiveReplica() {
+		t.Errorf("live: %v; the insert: %v", c.IsLiveReplica(), err)
 	}
-	kit.Must(t, c.Write(t.Context(), (*Tx).MakeWhole))
-	if err := earlier.Exec(insert); err != nil || c.IsLive() {
-		t.Errorf("live: %v; the insert: %v", c.IsLive(), err)
+	kit.Must(t, c.Write(t.Context(), (*Tx).MakeComplete))
+	if err := earlier.Exec(insert); err != nil || c.IsLiveReplica() {
+		t.Errorf("live: %v; the insert: %v", c.IsLiveReplica(), err)
 	}
 }
 
@@ -374,7 +374,7 @@ func TestIDsOfRemovedRowsAreNotUsedAgain(t *testing.T) {
 	put := func(name string) (chunk Chunk, payload Payload) {
 		t.Helper()
 		err := c.Write(context.Background(), func(tx *Tx) error {
-			chunk = Chunk{Digest: sha256.Sum256([]byte(name)), Offset: 64, Size: 5, Stored: 5}
+			chunk = Chunk{Digest: sha256.Sum256([]byte(name)), Offset: 64, Size: 5, StoredSize: 5}
 			if err := tx.PutChunk(&chunk); err != nil {
 				return err
 			}
@@ -425,7 +425,7 @@ func TestTablesOfVersion1AreUpgraded(t *testing.T) {
 	}
 	c = openDSN(t, dsn, Options{})
 	err = c.Write(context.Background(), func(tx *Tx) error {
-		return tx.PutChunk(&Chunk{Digest: sha256.Sum256([]byte("x")), Offset: 64, Size: 1, Stored: 1})
+		return tx.PutChunk(&Chunk{Digest: sha256.Sum256([]byte("x")), Offset: 64, Size: 1, StoredSize: 1})
 	})
 	if err := errors.Join(err, c.Close()); err != nil {
 		t.Error(err)
@@ -443,7 +443,7 @@ func openDSN(t *testing.T, dsn string, o Options) *Catalog {
 
 func totalsOf(t *testing.T, c *Catalog) (totals Totals) {
 	t.Helper()
-	read(t, c, Live, func(v *View) (err error) {
+	read(t, c, LatestRevision, func(v *View) (err error) {
 		totals, err = v.Totals()
 		return err
 	})
@@ -455,9 +455,9 @@ func TestTheTotalsFollowCommitsOnly(t *testing.T) {
 	c := openTest(t)
 	d := publish(t, c, 1)
 	publish(t, c, 2)
-	apply(t, c, 3, append(append(node(1, 0, "d"), node(2, 1, "f")...), Digest(2, AttributeDigest, d))...)
+	apply(t, c, 3, append(append(node(1, 0, "d"), node(2, 1, "f")...), DigestFact(2, AttributeDigest, d))...)
 	write(t, c, func(tx *Tx) error { return tx.MoveChunk(2, 0, 10) })
-	want := Totals{1, 1, 2, 20, ChunkTotals{Chunks: 2, Bytes: 20, Stored: 10, Missing: 1, MissingBytes: 10}}
+	want := Totals{1, 1, 2, 20, ChunkTotals{Chunks: 2, Bytes: 20, StoredBytes: 10, MissingChunks: 1, MissingBytes: 10}}
 	_ = c.Write(t.Context(), func(tx *Tx) error {
 		err := tx.DropPayload(2)
 		if got, _ := tx.Totals(); err != nil || got.Payloads != 1 {
@@ -465,7 +465,7 @@ func TestTheTotalsFollowCommitsOnly(t *testing.T) {
 		}
 		return errors.New("rolled back")
 	})
-	apply(t, c, 4, String(2, AttributeName, "g"))
+	apply(t, c, 4, TextFact(2, AttributeName, "g"))
 	if got := totalsOf(t, c); got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -73,7 +73,7 @@ func (v *View) CheckNoChunkIsMissing() error {
 		return err
 	}
 	query := `SELECT (` + rows + `) = (` + entries + `)`
-	if version >= borrowedDigestVersion { // the first CASE branch is fast, and holds if every single-chunk payload lends its digest
+	if version >= sharedDigestVersion { // the first CASE branch is fast, and holds if every single-chunk payload lends its digest
 		query = `SELECT CASE WHEN (` + rows + `) = (` + entries + own + `) + (` + singles + `) THEN 1
 			ELSE (` + rows + own + `) = (` + entries + own + `)
 			AND (SELECT count(p.chunk) = count(c.id) FROM payload p LEFT JOIN chunk c ON c.id = p.chunk) END`
@@ -93,7 +93,7 @@ func (v *View) FirstProblem(ctx context.Context) (first error) {
 
 // CheckLatest checks the latest state of the tables, and returns the first defect that it finds, or nil.
 func (c *Catalog) CheckLatest(ctx context.Context) error {
-	return c.Read(ctx, Live, func(v *View) error { return v.FirstProblem(ctx) })
+	return c.Read(ctx, LatestRevision, func(v *View) error { return v.FirstProblem(ctx) })
 }
 
 // run runs the given checks in order. It reports corruption as a problem and continues, and stops at any other
@@ -166,12 +166,12 @@ func (c *checker) checkPayloads() error {
 		for i := range all {
 			rows[i] = all[i].ID
 		}
-		only, err := c.view.OnlyChunks(rows)
+		only, err := c.view.SingleChunksOf(rows)
 		if err != nil {
 			return err
 		}
 		for i := range all {
-			if all[i].Chunks == 1 && only[i].ID != 0 && only[i].Size == all[i].Size {
+			if all[i].ChunkCount == 1 && only[i].ID != 0 && only[i].Size == all[i].Size {
 				continue
 			}
 			if err := c.checkPayload(&all[i]); err != nil {
@@ -211,8 +211,8 @@ func (c *checker) checkPayload(p *Payload) error {
 		chunks += int64(len(segment.Entries))
 		at = segment.End()
 	}
-	if chunks != p.Chunks {
-		return corrupt("%d chunks, not %d", chunks, p.Chunks)
+	if chunks != p.ChunkCount {
+		return corrupt("%d chunks, not %d", chunks, p.ChunkCount)
 	}
 	return nil
 }

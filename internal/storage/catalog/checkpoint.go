@@ -20,7 +20,7 @@ import (
 const (
 	autoCheckpointFrames = 1000 // the WAL length at which SQLite makes an automatic checkpoint
 	framesBetweenChecks  = 250  // frames between two checks of a WAL that is longer than usual
-	pauseTimeout         = time.Second
+	writerPauseTimeout   = time.Second
 )
 
 const (
@@ -32,29 +32,29 @@ const (
 // walLimiter tracks the checkpoint progress of a WAL that is longer than usual, so that the writer can decide when
 // to pause.
 type walLimiter struct {
-	checkpointed int // the frames that had been checkpointed at the previous check
-	nextCheck    int // the WAL length, in frames, at which the next check is due; zero before the first check
+	checkpointedFrames int // the frames that had been checkpointed at the previous check
+	nextCheckFrames    int // the WAL length, in frames, at which the next check is due; zero before the first check
 }
 
-// limit pauses the writer to let SQLite reset its WAL, if overlapping reads have made the WAL long. It is called
-// before each Tx. It ignores errors, and leaves it to the Tx to report them.
-func (w *walLimiter) limit(ctx context.Context, c *conn) {
+// pauseIfWALIsLong pauses the writer to let SQLite reset its WAL, if overlapping reads have made the WAL long. It is
+// called before each Tx. It ignores errors, and leaves it to the Tx to report them.
+func (w *walLimiter) pauseIfWALIsLong(ctx context.Context, c *conn) {
 	frames, copied, err := c.sqlite.WALCheckpoint("main", sqlite3.CHECKPOINT_NOOP)
-	if err != nil || frames < autoCheckpointFrames || copied < w.checkpointed {
+	if err != nil || frames < autoCheckpointFrames || copied < w.checkpointedFrames {
 		*w = walLimiter{}
 		return
 	}
-	if frames < w.nextCheck {
+	if frames < w.nextCheckFrames {
 		return
 	}
-	readsEnd := w.nextCheck != 0 && copied > w.checkpointed
+	readsEnd := w.nextCheckFrames != 0 && copied > w.checkpointedFrames
 	*w = walLimiter{copied, frames + framesBetweenChecks}
 	if !readsEnd {
 		return
 	}
-	done, _ := c.drainWAL(ctx, sqlite3.CHECKPOINT_RESTART, pauseTimeout)
+	done, _ := c.drainWAL(ctx, sqlite3.CHECKPOINT_RESTART, writerPauseTimeout)
 	if !done {
-		w.nextCheck = 2 * frames // back off, so that slow reads cause few pauses
+		w.nextCheckFrames = 2 * frames // back off, so that slow reads cause few pauses
 	}
 }
 
@@ -63,13 +63,13 @@ func (w *walLimiter) limit(ctx context.Context, c *conn) {
 // can share forever.
 func (c *conn) drainWAL(ctx context.Context, mode sqlite3.CheckpointMode, timeout time.Duration) (done bool, err error) {
 	if err := c.sqlite.BusyTimeout(0); err != nil {
-		return false, translate(err)
+		return false, translateError(err)
 	}
-	defer func() { err = errors.Join(err, translate(c.sqlite.BusyTimeout(busyTimeout))) }()
+	defer func() { err = errors.Join(err, translateError(c.sqlite.BusyTimeout(busyTimeout))) }()
 	for range timeout / checkpointPollInterval {
 		_, _, err := c.sqlite.WALCheckpoint("main", mode)
 		if !errors.Is(err, sqlite3.BUSY) {
-			return err == nil, translate(err)
+			return err == nil, translateError(err)
 		}
 		if err := clock.Sleep(ctx, checkpointPollInterval); err != nil {
 			return false, err

@@ -19,46 +19,46 @@ type Chunk struct {
 	Digest digest.Digest
 	Offset int64 // where the chunk's record starts in the file
 	Size   int64 // in bytes
-	// Stored is the number of bytes that the chunk's data takes in its record. It equals Size, or is smaller if the
+	// StoredSize is the number of bytes that the chunk's data takes in its record. It equals Size, or is smaller if the
 	// data is compressed.
-	Stored int64
+	StoredSize int64
 }
 
-// Local reports whether the file has the chunk. A chunk missing from a partial file has
+// IsLocal reports whether the file has the chunk. A chunk missing from a partial file has
 // offset 0, where no record can be.
-func (c *Chunk) Local() bool { return c.Offset != 0 }
+func (c *Chunk) IsLocal() bool { return c.Offset != 0 }
 
-// LocalBytes returns how many bytes the chunk takes in the local file: Stored, or zero if the file lacks the chunk.
+// LocalBytes returns how many bytes the chunk takes in the local file: StoredSize, or zero if the file lacks the chunk.
 func (c *Chunk) LocalBytes() int64 {
-	if !c.Local() {
+	if !c.IsLocal() {
 		return 0
 	}
-	return c.Stored
+	return c.StoredSize
 }
 
-// sizeBits is the number of low bits of the size column that hold the chunk's size. The bits above them hold Stored
+// sizeBits is the number of low bits of the size column that hold the chunk's size. The bits above them hold StoredSize
 // for a compressed chunk. They are zero otherwise, as in all rows before schema version 3.
 const (
 	sizeBits = 32
 	sizeMask = 1<<sizeBits - 1
 )
 
-// sizeColumn packs Size and Stored into the value of the size column.
+// sizeColumn packs Size and StoredSize into the value of the size column.
 func (c *Chunk) sizeColumn() int64 {
-	if c.Stored == c.Size {
+	if c.StoredSize == c.Size {
 		return c.Size
 	}
-	return c.Stored<<sizeBits | c.Size
+	return c.StoredSize<<sizeBits | c.Size
 }
 
-// setSizes sets Size and Stored from the value of the size column, and reports whether they are valid.
+// setSizes sets Size and StoredSize from the value of the size column, and reports whether they are valid.
 func (c *Chunk) setSizes(column int64) bool {
-	c.Size, c.Stored = column&sizeMask, column>>sizeBits
-	if c.Stored == 0 {
-		c.Stored = c.Size
+	c.Size, c.StoredSize = column&sizeMask, column>>sizeBits
+	if c.StoredSize == 0 {
+		c.StoredSize = c.Size
 		return c.Size > 0
 	}
-	return column > 0 && c.Stored < c.Size
+	return column > 0 && c.StoredSize < c.Size
 }
 
 func (c *Chunk) checksum() *rowChecksum {
@@ -80,10 +80,10 @@ func scanChunk(s *sqlite3.Stmt, c *Chunk) error {
 	return nil
 }
 
-// OnlyChunks returns the only chunk of each of the payloads with the given row ids. The result is the zero Chunk
+// SingleChunksOf returns the only chunk of each of the payloads with the given row ids. The result is the zero Chunk
 // for a payload with no chunk or several, and for a damaged row. Reading such a payload reports the damage. One
 // query serves many payloads.
-func (v *View) OnlyChunks(payloads []int64) ([]Chunk, error) {
+func (v *View) SingleChunksOf(payloads []int64) ([]Chunk, error) {
 	const (
 		eight = `?, ?, ?, ?, ?, ?, ?, ?`
 		width = 32
@@ -119,11 +119,11 @@ func (v *View) OnlyChunks(payloads []int64) ([]Chunk, error) {
 
 // ChunkTotals are sums over all stored chunks.
 type ChunkTotals struct {
-	Chunks int64
-	Bytes  int64 // the chunks' total uncompressed size
-	Stored int64 // the chunks' total size as stored
-	// Missing and MissingBytes count the chunks that the file lacks.
-	Missing, MissingBytes int64
+	Chunks      int64
+	Bytes       int64 // the chunks' total uncompressed size
+	StoredBytes int64 // the chunks' total size as stored
+	// MissingChunks and MissingBytes count the chunks that the file lacks.
+	MissingChunks, MissingBytes int64
 }
 
 // ChunkTotals adds up the rows of all stored chunks; see also [View.Totals].
@@ -149,7 +149,7 @@ func (t *Tx) PutChunk(c *Chunk) (err error) {
 // putChunk inserts a chunk's row, using c.ID as the row id. digestColumn is the chunk's digest, or a reference to
 // the payload whose digest the chunk borrows.
 func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
-	defer t.accountChanges(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
 	if err := t.prepareForChunk(c); err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
 		t.digests.add(c.Digest)
 	}
 	t.addedBytes += c.LocalBytes()
-	if t.unflushed && c.Local() {
+	if t.skipsFlush && c.IsLocal() {
 		t.unflushedChunks = append(t.unflushedChunks, *c)
 	}
 	t.conn.uncommittedTotals.countChunk(c, 1)
@@ -181,7 +181,7 @@ func (t *Tx) MoveChunk(id, offset, stored int64) error {
 // since the caller read it.
 func (t *Tx) MoveKnownChunk(old *Chunk, offset, stored int64) error {
 	c := *old
-	c.Offset, c.Stored = offset, stored
+	c.Offset, c.StoredSize = offset, stored
 	if err := t.prepareForChunk(&c); err != nil {
 		return err
 	}
@@ -193,10 +193,10 @@ func (t *Tx) MoveKnownChunk(old *Chunk, offset, stored int64) error {
 // prepareForChunk validates a chunk's sizes before its row is written. For a compressed chunk, it upgrades the
 // schema to compressionVersion, so that older releases refuse the file.
 func (t *Tx) prepareForChunk(c *Chunk) error {
-	if c.Size < 0 || c.Size > sizeMask || c.Stored <= 0 || c.Stored > c.Size {
-		return corrupt("chunk %v of %d bytes cannot have %d stored", c.Digest, c.Size, c.Stored)
+	if c.Size < 0 || c.Size > sizeMask || c.StoredSize <= 0 || c.StoredSize > c.Size {
+		return corrupt("chunk %v of %d bytes cannot have %d stored", c.Digest, c.Size, c.StoredSize)
 	}
-	if c.Stored == c.Size {
+	if c.StoredSize == c.Size {
 		return nil
 	}
 	return t.upgradeForCompression()
@@ -207,9 +207,9 @@ func (t *Tx) upgradeForCompression() error {
 	return t.upgradeSchema(compressionVersion, setCompressionVersion)
 }
 
-// HasMoreChunks reports whether there are more than n chunks. It reads at most n+1 rows, and reports true if it
+// HasMoreChunksThan reports whether there are more than n chunks. It reads at most n+1 rows, and reports true if it
 // meets damage among them.
-func (v *View) HasMoreChunks(n int64) (more bool, err error) {
+func (v *View) HasMoreChunksThan(n int64) (more bool, err error) {
 	newest, err := v.conn.queryInt(`SELECT max(id) FROM chunk`)
 	if err != nil || newest <= n {
 		return false, err
@@ -224,9 +224,9 @@ func (v *View) HasMoreChunks(n int64) (more bool, err error) {
 	return more, err
 }
 
-// EveryChunk calls fn with every chunk, like [View.Chunks], but first runs [View.CheckNoChunkIsMissing]. It is for
-// callers that treat all space outside the chunks as free. It fails soon after ctx ends.
-func (v *View) EveryChunk(ctx context.Context, fn func(*Chunk) bool) error {
+// AllChunksChecked calls fn with every chunk, like [View.Chunks], but first runs [View.CheckNoChunkIsMissing]. It is
+// for callers that treat all space outside the chunks as free. It fails soon after ctx ends.
+func (v *View) AllChunksChecked(ctx context.Context, fn func(*Chunk) bool) error {
 	return v.conn.interruptible(ctx, func() error {
 		if err := v.CheckNoChunkIsMissing(); err != nil {
 			return err
@@ -262,9 +262,9 @@ func (v *View) LastChunk() (c Chunk, found bool, err error) {
 // added to the index before it is inserted, and the existing manifests are scanned once. Nothing is ever removed
 // from the index, so a range may be too wide but never too narrow.
 
-// chunksInBlock is how many consecutive chunk ids share one entry of a manifestIndex. The index then takes less
+// chunksPerIndexBlock is how many consecutive chunk ids share one entry of a manifestIndex. The index then takes less
 // than a byte per chunk.
-const chunksInBlock = 64
+const chunksPerIndexBlock = 64
 
 // rowRange is a range of row ids, from first to last inclusive.
 type rowRange struct{ first, last int64 }
@@ -272,9 +272,9 @@ type rowRange struct{ first, last int64 }
 // manifestIndex maps each block of chunk ids to the range of payloads whose manifests may contain those chunks. It
 // is safe for concurrent use. A nil *manifestIndex is valid, and is never complete.
 type manifestIndex struct {
-	mu       sync.Mutex
-	blocks   map[int64]rowRange
-	complete bool // the index also covers the manifests that were written before the catalog was opened
+	mu                  sync.Mutex
+	payloadRangeByBlock map[int64]rowRange
+	complete            bool // the index also covers the manifests that were written before the catalog was opened
 }
 
 // add records that a payload's manifest contains the chunks in entries.
@@ -285,8 +285,8 @@ func (s *manifestIndex) add(payload int64, entries []ChunkRef) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range entries {
-		r := s.blocks[e.Chunk/chunksInBlock]
-		s.blocks[e.Chunk/chunksInBlock] = rowRange{min(cmp.Or(r.first, payload), payload), max(r.last, payload)}
+		r := s.payloadRangeByBlock[e.Chunk/chunksPerIndexBlock]
+		s.payloadRangeByBlock[e.Chunk/chunksPerIndexBlock] = rowRange{min(cmp.Or(r.first, payload), payload), max(r.last, payload)}
 	}
 }
 
@@ -299,7 +299,7 @@ func (s *manifestIndex) payloadRanges(chunks map[int64]bool) (joined []rowRange,
 	found := make(map[rowRange]bool)
 	s.mu.Lock()
 	for chunk := range chunks {
-		found[s.blocks[chunk/chunksInBlock]] = true
+		found[s.payloadRangeByBlock[chunk/chunksPerIndexBlock]] = true
 	}
 	known = s.complete
 	s.mu.Unlock()
@@ -328,7 +328,7 @@ func (v *View) eachManifestUse(chunks map[int64]bool, fn func(payload, chunk int
 	index := v.conn.manifestIndex
 	ranges, known := index.payloadRanges(chunks)
 	if !known {
-		ranges = []rowRange{{0, Live}}
+		ranges = []rowRange{{0, LatestRevision}}
 	}
 	row := func(s *sqlite3.Stmt) (bool, error) {
 		payload, start, encoded := s.ColumnInt64(0), s.ColumnInt64(1), s.ColumnRawBlob(2)

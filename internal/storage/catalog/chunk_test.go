@@ -21,7 +21,7 @@ func TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks(t *testing.T) {
 	write(t, c, older)
 	version := func() (version int64) {
 		t.Helper()
-		err := c.Read(t.Context(), Live, func(v *View) (err error) {
+		err := c.Read(t.Context(), LatestRevision, func(v *View) (err error) {
 			version, err = v.conn.version()
 			return err
 		})
@@ -30,8 +30,8 @@ func TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks(t *testing.T) {
 		}
 		return version
 	}
-	plain := Chunk{Digest: sha256.Sum256([]byte("plain")), Offset: 64, Size: 4 << 20, Stored: 4 << 20}
-	packed := Chunk{Digest: sha256.Sum256([]byte("packed")), Offset: 128, Size: 4 << 20, Stored: 100}
+	plain := Chunk{Digest: sha256.Sum256([]byte("plain")), Offset: 64, Size: 4 << 20, StoredSize: 4 << 20}
+	packed := Chunk{Digest: sha256.Sum256([]byte("packed")), Offset: 128, Size: 4 << 20, StoredSize: 100}
 	put := func(fn func(*Tx) error) error { return c.Write(context.Background(), fn) }
 	if err := put(func(tx *Tx) error { return tx.PutChunk(&plain) }); err != nil || version() != removedTableVersion {
 		t.Fatalf("version %d with a chunk that is as it is, %v", version(), err)
@@ -47,8 +47,8 @@ func TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks(t *testing.T) {
 	if err := put(func(tx *Tx) error { return tx.PutChunk(&packed) }); err != nil {
 		t.Fatal(err)
 	}
-	plain.Offset, plain.Stored = 192, 7
-	err = c.Read(t.Context(), Live, func(v *View) error {
+	plain.Offset, plain.StoredSize = 192, 7
+	err = c.Read(t.Context(), LatestRevision, func(v *View) error {
 		for _, want := range []Chunk{plain, packed} {
 			got, err := v.Chunk(want.ID)
 			if err != nil || got != want {
@@ -56,7 +56,7 @@ func TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks(t *testing.T) {
 			}
 		}
 		totals, err := v.ChunkTotals()
-		if want := (ChunkTotals{Chunks: 2, Bytes: 8 << 20, Stored: 107}); totals != want {
+		if want := (ChunkTotals{Chunks: 2, Bytes: 8 << 20, StoredBytes: 107}); totals != want {
 			t.Errorf("totals %+v, want %+v", totals, want)
 		}
 		return err
@@ -64,7 +64,7 @@ func TestOlderSoftwareRefusesOnlyTablesWithCompressedChunks(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	for _, wrong := range []Chunk{{Size: 5}, {Size: 5, Stored: 6}, {Size: 5, Stored: -1}, {Size: 1 << 33, Stored: 1 << 33}} {
+	for _, wrong := range []Chunk{{Size: 5}, {Size: 5, StoredSize: 6}, {Size: 5, StoredSize: -1}, {Size: 1 << 33, StoredSize: 1 << 33}} {
 		wrong.Offset = 64
 		if err := put(func(tx *Tx) error { return tx.PutChunk(&wrong) }); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%+v: %v", wrong, err)
@@ -77,7 +77,7 @@ func TestSizesThatCannotBeAreDamage(t *testing.T) {
 	for _, column := range []int64{0, -1, 5 << 32, 5<<32 | 5, 6<<32 | 5, -5<<32 | 7} {
 		var c Chunk
 		if c.setSizes(column) {
-			t.Errorf("%#x: %d bytes, %d stored", column, c.Size, c.Stored)
+			t.Errorf("%#x: %d bytes, %d stored", column, c.Size, c.StoredSize)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestSettingsAreOfTheFile(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		err := c.Read(t.Context(), Live, func(v *View) error {
+		err := c.Read(t.Context(), LatestRevision, func(v *View) error {
 			got, err := v.Setting(SettingCompression)
 			if got != want {
 				t.Errorf("%q, want %q", got, want)
@@ -108,7 +108,7 @@ func TestSettingsAreOfTheFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = c.Read(t.Context(), Live, func(v *View) error {
+	err = c.Read(t.Context(), LatestRevision, func(v *View) error {
 		_, err := v.Setting(SettingCompression)
 		return err
 	})
@@ -116,7 +116,7 @@ func TestSettingsAreOfTheFile(t *testing.T) {
 		t.Errorf("a changed setting: %v", err)
 	}
 	problems := 0
-	err = c.Read(t.Context(), Live, func(v *View) error {
+	err = c.Read(t.Context(), LatestRevision, func(v *View) error {
 		_, err := v.Check(t.Context(), func(error) { problems++ })
 		return err
 	})
@@ -146,7 +146,7 @@ func TestTheSharersOfAChunkAreFoundAmongFewManifests(t *testing.T) {
 	}
 	// cost checks the sharers of a chunk, and returns SQLite's instructions for them.
 	cost := func(chunk int64) (steps int) {
-		read(t, c, Live, func(v *View) error {
+		read(t, c, LatestRevision, func(v *View) error {
 			var got []int64
 			err := v.eachManifestUse(map[int64]bool{chunk: true}, func(payload, _ int64) { got = append(got, payload) })
 			if !slices.Equal(got, want[chunk]) {
@@ -160,7 +160,7 @@ func TestTheSharersOfAChunkAreFoundAmongFewManifests(t *testing.T) {
 		return steps
 	}
 	add(1)
-	clear(c.manifestIndex.blocks) // those were of an earlier writer
+	clear(c.manifestIndex.payloadRangeByBlock) // those were of an earlier writer
 	all := cost(20)
 	add(1 + payloads/2)
 	cost(10)

@@ -15,39 +15,39 @@ import (
 // vacuumFreeDivisor sets when a Vacuum is worthwhile: at least 1/vacuumFreeDivisor of the pages must be free.
 const vacuumFreeDivisor = 8
 
-// UpgradeSchema upgrades tables of an older schema version to ownerFormsVersion, which has smaller indexes and rows. It
-// leaves newer tables unchanged. Older releases refuse the file afterwards.
+// UpgradeSchema upgrades tables of an older schema version to compactOwnersVersion, which has smaller indexes and
+// rows. It leaves newer tables unchanged. Older releases refuse the file afterwards.
 func (c *Catalog) UpgradeSchema(ctx context.Context) error {
-	return c.Write(ctx, func(t *Tx) error { return t.conn.interruptible(ctx, t.upgradeToOwnerForms) })
+	return c.Write(ctx, func(t *Tx) error { return t.conn.interruptible(ctx, t.upgradeToCompactOwners) })
 }
 
-func (t *Tx) upgradeToOwnerForms() error {
-	if err := t.upgradeToShortForms(); err != nil {
+func (t *Tx) upgradeToCompactOwners() error {
+	if err := t.upgradeToCompactAttributes(); err != nil {
 		return err
 	}
-	if err := t.upgradeSchema(borrowedDigestVersion, upgradeToVersion6+setBorrowedDigestVersion); err != nil {
+	if err := t.upgradeSchema(sharedDigestVersion, upgradeToVersion6+setSharedDigestVersion); err != nil {
 		return err
 	}
-	return t.upgradeSchema(ownerFormsVersion, setOwnerFormsVersion)
+	return t.upgradeSchema(compactOwnersVersion, setCompactOwnersVersion)
 }
 
-func (t *Tx) upgradeToShortForms() error {
-	return t.upgradeSchema(shortFormsVersion, `DROP INDEX chunk_digest; DROP INDEX payload_digest;`+digestPrefixIndexes+setShortFormsVersion)
+func (t *Tx) upgradeToCompactAttributes() error {
+	return t.upgradeSchema(compactAttributesVersion, `DROP INDEX chunk_digest; DROP INDEX payload_digest;`+digestPrefixIndexes+setCompactAttributesVersion)
 }
 
 // UsedPages returns the number of SQLite pages that are in use.
 func (c *Catalog) UsedPages(ctx context.Context) (pages int64, err error) {
-	err = c.Read(ctx, Live, func(v *View) (err error) {
+	err = c.Read(ctx, LatestRevision, func(v *View) (err error) {
 		pages, err = v.conn.queryInt(`SELECT page_count - freelist_count FROM pragma_page_count, pragma_freelist_count`)
 		return err
 	})
 	return pages, err
 }
 
-// WorthVacuum reports whether a Vacuum is worthwhile. It is if many pages are free, or if erase is set and pages
+// ShouldVacuum reports whether a Vacuum is worthwhile. It is if many pages are free, or if erase is set and pages
 // may still contain bytes of forgotten rows.
-func (c *Catalog) WorthVacuum(ctx context.Context, erase bool) (worth bool, err error) {
-	err = c.Read(ctx, Live, func(v *View) error {
+func (c *Catalog) ShouldVacuum(ctx context.Context, erase bool) (worth bool, err error) {
+	err = c.Read(ctx, LatestRevision, func(v *View) error {
 		sparse, err := v.conn.queryInt(`SELECT freelist_count * ? >= page_count FROM pragma_page_count, pragma_freelist_count`, int64(vacuumFreeDivisor))
 		if err != nil {
 			return err
@@ -75,16 +75,16 @@ func (c *Catalog) Vacuum(ctx context.Context) (token string, err error) {
 }
 
 func (c *Catalog) vacuum(ctx context.Context, got *conn) (token string, _ error) {
-	forgot, err := (&View{got, Live}).Setting(settingHasForgottenBytes)
+	forgot, err := (&View{got, LatestRevision}).Setting(settingHasForgottenBytes)
 	if err != nil {
 		return "", err
 	}
 	if err := got.exec(`PRAGMA temp_store = FILE`); err != nil { // otherwise temporary tables are in memory
 		return "", err
 	}
-	err = got.interruptible(ctx, func() error { return got.translate(got.sqlite.Exec(`VACUUM`)) })
+	err = got.interruptible(ctx, func() error { return got.translateError(got.sqlite.Exec(`VACUUM`)) })
 	if err != nil {
-		err = c.eraseFailed(got, err)
+		err = c.eraseFailedCommit(got, err)
 	}
 	if errors.Is(err, sqlite3.IOERR_GETTEMPPATH) || errors.Is(err, sqlite3.IOERR_WRITE) || errors.Is(err, ErrFull) {
 		// SQLite does not say which of the two files it could not write.
@@ -100,7 +100,7 @@ func (c *Catalog) vacuum(ctx context.Context, got *conn) (token string, _ error)
 
 // HasForgottenBytes reports whether unused parts of pages may have bytes of forgotten rows.
 func (c *Catalog) HasForgottenBytes(ctx context.Context) (holds bool, err error) {
-	err = c.ReadOne(ctx, Live, func(v *View) error {
+	err = c.ReadSingleQuery(ctx, LatestRevision, func(v *View) error {
 		value, err := v.Setting(settingHasForgottenBytes)
 		holds = value != ""
 		return err
@@ -162,9 +162,9 @@ func (t *Tx) EndWipe(w PendingWipe) error {
 	return t.SetSetting(settingWiped, strconv.FormatInt(w.Revision, 10))
 }
 
-// ForgotSincePurge reports whether the latest forget was an ordinary forget and not a purge. In that case nothing
-// instructs a replica or a bucket to overwrite the data that the forget deleted.
-func (v *View) ForgotSincePurge() (bool, error) {
+// HasForgetSinceLastPurge reports whether the latest forget was an ordinary forget and not a purge. In that case
+// nothing instructs a replica or a bucket to overwrite the data that the forget deleted.
+func (v *View) HasForgetSinceLastPurge() (bool, error) {
 	last, listed, err := v.lastForget()
 	if err != nil || !listed || last.last == 0 {
 		return !listed, err

@@ -17,14 +17,14 @@ type conn struct {
 	sqlite *sqlite3.Conn
 	stmts  map[string]*sqlite3.Stmt
 	codec  *recordCodec // shared with the Catalog
-	// ownEnded tracks the node versions that this catalog's own commits ended. loggedEnded tracks the ended
-	// versions that were read from the transaction log.
-	ownEnded, loggedEnded *endedVersions
-	manifestIndex         *manifestIndex // shared with the Catalog
+	// versionsEndedByWriter tracks the node versions that this catalog's own commits ended. versionsEndedInLog tracks
+	// the ended versions that were read from the transaction log.
+	versionsEndedByWriter, versionsEndedInLog *endedVersions
+	manifestIndex                             *manifestIndex // shared with the Catalog
 	// lastDamagedPage, if not nil, returns an error that names the page that was last found damaged.
 	lastDamagedPage func() error
-	// checkAtPath, if not nil, returns an error if the database file is missing from its path.
-	checkAtPath func() error
+	// checkStillAtPath, if not nil, returns an error if the database file is missing from its path.
+	checkStillAtPath func() error
 	// uncommittedTotals is the change that the connection's open Tx has made to the totals.
 	uncommittedTotals Totals
 	// lastCounters holds the counters of the connection's previous Tx, for the next Tx to reuse. It is nil unless
@@ -32,11 +32,11 @@ type conn struct {
 	lastCounters *counters
 }
 
-// translate classifies a SQLite error like the package-level translate. Where SQLite reports only an I/O error or a
-// missing table, it names the damaged page or the moved file instead.
-func (c *conn) translate(err error) error {
-	if (errors.Is(err, sqlite3.IOERR) || errors.Is(err, sqlite3.ERROR)) && c.checkAtPath != nil {
-		if moved := c.checkAtPath(); moved != nil {
+// translateError classifies a SQLite error like the package-level translateError. Where SQLite reports only an I/O
+// error or a missing table, it names the damaged page or the moved file instead.
+func (c *conn) translateError(err error) error {
+	if (errors.Is(err, sqlite3.IOERR) || errors.Is(err, sqlite3.ERROR)) && c.checkStillAtPath != nil {
+		if moved := c.checkStillAtPath(); moved != nil {
 			return moved
 		}
 	}
@@ -45,7 +45,7 @@ func (c *conn) translate(err error) error {
 			return fmt.Errorf("%w: %w", ErrCorrupt, page)
 		}
 	}
-	return translate(err)
+	return translateError(err)
 }
 
 // stmt returns the prepared statement of a query, reset and ready to bind. The
@@ -60,7 +60,7 @@ func (c *conn) stmt(query string) (*sqlite3.Stmt, error) {
 		return err
 	})
 	if err != nil {
-		return nil, c.translate(fmt.Errorf("prepare %q: %w", query, err))
+		return nil, c.translateError(fmt.Errorf("prepare %q: %w", query, err))
 	}
 	c.stmts[query] = s
 	return s, nil
@@ -77,7 +77,7 @@ func (c *conn) exec(query string, args ...any) error {
 		return err
 	}
 	s.Step()
-	return c.translate(resetStmt(s))
+	return c.translateError(resetStmt(s))
 }
 
 // query runs a query and calls row for every row until it returns false or an
@@ -102,7 +102,7 @@ func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args
 		return resetStmt(s)
 	})
 	if !found {
-		return c.translate(err)
+		return c.translateError(err)
 	}
 	for ; found; found = s.Step() {
 		more, err := row(s)
@@ -111,7 +111,7 @@ func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args
 			return err
 		}
 	}
-	return c.translate(resetStmt(s))
+	return c.translateError(resetStmt(s))
 }
 
 // resetStmt resets a statement whose Step returned false, and returns the error that ended it, if any. Reset alone
@@ -158,7 +158,7 @@ func bind(s *sqlite3.Stmt, args []any) error {
 			err = fmt.Errorf("cannot bind a %T", arg)
 		}
 		if err != nil {
-			return translate(err)
+			return translateError(err)
 		}
 	}
 	return nil
@@ -177,13 +177,13 @@ func (c *conn) close() error {
 	for _, s := range c.stmts {
 		_ = s.Close()
 	}
-	return translate(c.sqlite.Close())
+	return translateError(c.sqlite.Close())
 }
 
 func (c *conn) execAll(statements ...string) error {
 	for _, s := range statements {
 		if err := c.sqlite.Exec(s); err != nil {
-			return c.translate(err)
+			return c.translateError(err)
 		}
 	}
 	return nil

@@ -16,9 +16,9 @@ import (
 // SQLite's planner may look at the values that are bound, and then compiles the statement
 // again for each call, which takes ten times as long as running it.
 func TestLookupsAreCompiledOnce(t *testing.T) {
-	err := openTest(t).Read(t.Context(), Live, func(v *View) error {
+	err := openTest(t).Read(t.Context(), LatestRevision, func(v *View) error {
 		for parent := range int64(4) {
-			for _, at := range []int64{Live, 1} {
+			for _, at := range []int64{LatestRevision, 1} {
 				if _, _, err := (&View{v.conn, at}).Child(parent, "name"); err != nil {
 					return err
 				}
@@ -46,7 +46,7 @@ func TestAReadWaitsForAnIndexThatItCannotWrite(t *testing.T) {
 		ctx.ResultError(refusals[0])
 		refusals = refusals[1:]
 	}
-	read(t, openTest(t), Live, func(v *View) error {
+	read(t, openTest(t), LatestRevision, func(v *View) error {
 		if err := v.conn.sqlite.CreateFunction("refuse", 1, 0, refuse); err != nil {
 			return err
 		}
@@ -77,7 +77,7 @@ func atEveryInterruption(t *testing.T, c *Catalog, read func(context.Context, *V
 	t.Helper()
 	for moment := 0; ; moment++ {
 		ctx := &endsLater{t.Context(), moment}
-		err := c.Read(t.Context(), Live, func(v *View) error { return read(ctx, v) })
+		err := c.Read(t.Context(), LatestRevision, func(v *View) error { return read(ctx, v) })
 		if ctx.left >= 0 {
 			if err != nil {
 				t.Error(err)
@@ -93,7 +93,7 @@ func withPayloads(t *testing.T, count int) *Catalog {
 	c := openTest(t)
 	err := c.Write(t.Context(), func(tx *Tx) error {
 		for i := range int64(count) {
-			chunk := Chunk{Digest: [32]byte{byte(i)}, Offset: 4096 * (i + 1), Size: 10, Stored: 10}
+			chunk := Chunk{Digest: [32]byte{byte(i)}, Offset: 4096 * (i + 1), Size: 10, StoredSize: 10}
 			err := tx.PutSingleChunkPayload(&chunk)
 			if err != nil {
 				return err
@@ -127,7 +127,7 @@ func TestAnInterruptedListOfChunksIsAnError(t *testing.T) {
 	c := withPayloads(t, chunks)
 	atEveryInterruption(t, c, func(ctx context.Context, v *View) error {
 		listed := 0
-		err := v.EveryChunk(ctx, func(*Chunk) bool {
+		err := v.AllChunksChecked(ctx, func(*Chunk) bool {
 			listed++
 			return true
 		})
@@ -150,7 +150,7 @@ func writeConcurrently(t *testing.T, lasting time.Duration) (longest, waits int)
 	for range 2 {
 		readers.Go(func() {
 			for more := true; more; {
-				err := c.Read(t.Context(), Live, func(v *View) error {
+				err := c.Read(t.Context(), LatestRevision, func(v *View) error {
 					_, err := v.LastRevision()
 					select {
 					case <-done:

@@ -32,9 +32,9 @@ const (
 	record BLOB NOT NULL,
 	crc    INTEGER NOT NULL
 ) STRICT;`
-	// The record copies are written back and deleted once they add up to maxCarriedBytes. Each copy counts as its
-	// size plus copyOverhead.
-	maxCarriedBytes, copyOverhead = 256 << 10, 256
+	// The record copies are written back and deleted once they add up to maxRecordCopyBytes. Each copy counts as its
+	// size plus recordCopyOverhead.
+	maxRecordCopyBytes, recordCopyOverhead = 256 << 10, 256
 )
 
 // RecordCopy is a copy of a chunk's record that a fast commit stores in the tables. Record holds exactly the bytes that
@@ -48,12 +48,12 @@ func (c *RecordCopy) checksum() int64 {
 	return newRowChecksum('y').ints(c.Chunk, c.Offset).bytes(c.Record).sum()
 }
 
-// Records is the access to the file's chunk records that a writer with fast commits needs.
-type Records interface {
+// ChunkRecordStore is the access to the file's chunk records that a writer with fast commits needs.
+type ChunkRecordStore interface {
 	// Read returns the record of a chunk, verified.
 	Read(*Chunk) ([]byte, error)
-	// Carried is called once a durable commit holds a copy of the chunk's record.
-	Carried(*Chunk)
+	// OnCopyCommitted is called once a durable commit holds a copy of the chunk's record.
+	OnCopyCommitted(*Chunk)
 	// Flush writes each copy to its offset in the file, and makes all records durable.
 	Flush([]RecordCopy) error
 }
@@ -77,22 +77,22 @@ func (c *Catalog) SetFastCommits(t *Tx, on bool) error {
 	if err != nil || was == on {
 		return err
 	}
-	t.changed.all = true
+	t.cacheInvalidation.all = true
 	t.OnCommit(func() { c.fastCommitsOn.Store(on) })
 	if on {
 		return t.upgradeToFastCommits()
 	}
-	if err := c.dropCopies(t); err != nil {
+	if err := c.writeBackAndDropCopies(t); err != nil {
 		return err
 	}
 	t.schemaVersion = 0
-	return t.conn.execAll(`DROP TABLE carried`, setOwnerFormsVersion)
+	return t.conn.execAll(`DROP TABLE carried`, setCompactOwnersVersion)
 }
 
 func (t *Tx) upgradeToFastCommits() error {
 	last, err := t.LastRevision()
 	if err == nil {
-		err = t.upgradeToOwnerForms()
+		err = t.upgradeToCompactOwners()
 	}
 	if err == nil {
 		err = t.upgradeSchema(fastCommitsVersion, createRecordCopyTable+setFastCommitsVersion)
@@ -108,17 +108,17 @@ func (t *Tx) upgradeToFastCommits() error {
 
 // SkipFlush allows the Tx to add chunks whose records are not flushed yet. The commit then stores copies of those
 // records, or flushes them.
-func (t *Tx) SkipFlush() { t.unflushed = true }
+func (t *Tx) SkipFlush() { t.skipsFlush = true }
 
 // makeDurable ensures that the records of t's new chunks survive a crash: it either stores copies of them in t, or
 // flushes all records. It is the last step before a commit.
 func (c *Catalog) makeDurable(t *Tx) error {
-	mayCarry := c.fastCommitsOn.Load() && !t.changed.all && c.recordCopyBytes < maxCarriedBytes
+	mayCarry := c.fastCommitsOn.Load() && !t.cacheInvalidation.all && c.recordCopyBytes < maxRecordCopyBytes
 	if !mayCarry {
-		return c.dropCopies(t)
+		return c.writeBackAndDropCopies(t)
 	}
 	for _, chunk := range t.unflushedChunks {
-		record, err := c.options.Records.Read(&chunk)
+		record, err := c.options.ChunkRecords.Read(&chunk)
 		if err != nil {
 			return err
 		}
@@ -128,8 +128,8 @@ func (c *Catalog) makeDurable(t *Tx) error {
 			return err
 		}
 		t.OnCommit(func() {
-			c.recordCopyBytes += int64(len(record)) + copyOverhead
-			c.options.Records.Carried(&chunk)
+			c.recordCopyBytes += int64(len(record)) + recordCopyOverhead
+			c.options.ChunkRecords.OnCopyCommitted(&chunk)
 		})
 	}
 	return nil
@@ -137,16 +137,18 @@ func (c *Catalog) makeDurable(t *Tx) error {
 
 // WriteBackRecordCopies writes the record copies of fast commits to their offsets in the file, flushes them, and deletes the
 // copies. It writes nothing if there are no copies.
-func (c *Catalog) WriteBackRecordCopies(ctx context.Context) error { return c.Write(ctx, c.dropCopies) }
+func (c *Catalog) WriteBackRecordCopies(ctx context.Context) error {
+	return c.Write(ctx, c.writeBackAndDropCopies)
+}
 
-func (c *Catalog) dropCopies(t *Tx) (err error) {
-	if !c.fastCommitsOn.Load() && !t.unflushed {
+func (c *Catalog) writeBackAndDropCopies(t *Tx) (err error) {
+	if !c.fastCommitsOn.Load() && !t.skipsFlush {
 		return nil
 	}
 	copies, err := t.RecordCopies(0, math.MaxInt64)
-	needsFlush := copies != nil || t.unflushed
+	needsFlush := copies != nil || t.skipsFlush
 	if err == nil && needsFlush {
-		err = c.options.Records.Flush(copies)
+		err = c.options.ChunkRecords.Flush(copies)
 	}
 	if err != nil {
 		return err
@@ -161,7 +163,7 @@ func (t *Tx) DiscardRecordCopies() error {
 	if fast, err := t.FastCommits(); err != nil || !fast {
 		return err
 	}
-	defer t.accountChanges(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
 	some, err := t.conn.queryInt(`SELECT EXISTS(SELECT 1 FROM carried)`)
 	if err != nil || some == 0 { // a DELETE would write the table's page even if the table is empty
 		return err

@@ -10,11 +10,11 @@ import (
 	"github.com/ncruces/go-sqlite3"
 )
 
-// Forget carries out f, which must have been planned in this Tx, or confirmed in it by [Steps.Confirm]. It upgrades
-// the schema to compressionVersion. The remaining history reads as if the deleted history had never happened: each
-// version extends to the next kept version, and a transaction's record has the facts that lead from one to the
-// other.
-func (t *Tx) Forget(f *Forgetting) error {
+// Forget carries out f, which must have been planned in this Tx, or confirmed in it by [ForgetSteps.PrepareNextStep].
+// It upgrades the schema to compressionVersion. The remaining history reads as if the deleted history had never
+// happened: each version extends to the next kept version, and a transaction's record has the facts that lead from one
+// to the other.
+func (t *Tx) Forget(f *ForgetPlan) error {
 	if f.Empty() {
 		return nil
 	}
@@ -40,8 +40,8 @@ func (t *Tx) Forget(f *Forgetting) error {
 }
 
 // forget deletes and rewrites the rows that f lists, and records the changed transactions in c.
-func (t *Tx) forget(f *Forgetting, c *forgetChanges) error {
-	if f.extraRemovals.changesKeptRevisions() || f.dropped == nil { // no range of forgotten revisions records such a forget
+func (t *Tx) forget(f *ForgetPlan, c *forgetChanges) error {
+	if f.extraRemovals.changesKeptRevisions() || f.droppedRevisions == nil { // no range of forgotten revisions records such a forget
 		if err := t.retireRowID(kindUnlistedForget, 1); err != nil {
 			return err
 		}
@@ -66,32 +66,33 @@ func (t *Tx) forget(f *Forgetting, c *forgetChanges) error {
 		return err
 	}
 	err = t.dropContent(f)
-	if err != nil || f.dropped == nil {
+	if err != nil || f.droppedRevisions == nil {
 		return err
 	}
 	return t.SetGaps(f.gaps)
 }
 
-// forgetter carries out a Forgetting within a Tx.
+// forgetter carries out a ForgetPlan within a Tx.
 type forgetter struct {
 	*Tx
-	plan *Forgetting
-	// spans holds, for each entity, the range of revisions in which its history changes.
-	spans map[int64]span
-	// edited holds, for each transaction, the entities whose facts may change.
-	edited map[int64]map[int64]bool
-	// facts caches the results of attributeFacts, by entity and then by transaction. It holds only entities with
-	// many attribute rows.
-	facts map[int64]map[int64][]Fact
+	plan *ForgetPlan
+	// changedRanges holds, for each entity, the range of revisions in which its history changes.
+	changedRanges map[int64]revisionRange
+	// editedEntities holds, for each transaction, the entities whose facts may change.
+	editedEntities map[int64]map[int64]bool
+	// attributeFactCache caches the results of attributeFacts, by entity and then by transaction. It holds only
+	// entities with many attribute rows.
+	attributeFactCache map[int64]map[int64][]Fact
 }
 
-// span is a range of revisions, from the beginning of one version to the end of the same version or a later one.
-type span struct{ from, until int64 }
+// revisionRange is a range of revisions, from the beginning of one version to the end of the same version or a later
+// one.
+type revisionRange struct{ from, until int64 }
 
-func newForgetter(t *Tx, f *Forgetting) *forgetter {
-	r := &forgetter{Tx: t, plan: f, spans: make(map[int64]span), edited: make(map[int64]map[int64]bool), facts: make(map[int64]map[int64][]Fact)}
+func newForgetter(t *Tx, f *ForgetPlan) *forgetter {
+	r := &forgetter{Tx: t, plan: f, changedRanges: make(map[int64]revisionRange), editedEntities: make(map[int64]map[int64]bool), attributeFactCache: make(map[int64]map[int64][]Fact)}
 	for _, v := range f.versions {
-		r.spans[v.Entity] = span{cmp.Or(r.spans[v.Entity].from, v.Revision), cmp.Or(v.until, forever)}
+		r.changedRanges[v.Entity] = revisionRange{cmp.Or(r.changedRanges[v.Entity].from, v.Revision), cmp.Or(v.until, forever)}
 		r.markEdited(v.Entity, v.Revision, v.until)
 	}
 	return r
@@ -99,10 +100,10 @@ func newForgetter(t *Tx, f *Forgetting) *forgetter {
 
 // forgetNodes deletes the versions that the plan lists, with their attributes.
 func (r *forgetter) forgetNodes() (err error) {
-	uncut := make(map[int64]span)
+	uncut := make(map[int64]revisionRange)
 	for _, v := range r.plan.versions {
 		if !r.plan.extraRemovals.Cut[v.VersionID] {
-			uncut[v.Entity] = span{cmp.Or(uncut[v.Entity].from, v.Revision), v.until}
+			uncut[v.Entity] = revisionRange{cmp.Or(uncut[v.Entity].from, v.Revision), v.until}
 		} else if err := r.cutVersion(v); err != nil {
 			return err
 		}
@@ -136,7 +137,7 @@ func (t *Tx) purgeEntity(entity int64) error {
 // SetGaps records which revisions were forgotten, and raises the tables to
 // compressionVersion.
 func (t *Tx) SetGaps(gaps Gaps) error {
-	if err := translate(t.conn.sqlite.Exec(forgottenTable)); err != nil {
+	if err := translateError(t.conn.sqlite.Exec(forgottenTable)); err != nil {
 		return err
 	}
 	if err := t.upgradeForCompression(); err != nil {
@@ -167,14 +168,14 @@ func (t *Tx) SetGaps(gaps Gaps) error {
 
 // without returns the ranges of g that others does not contain exactly. others must be sorted.
 func (g Gaps) without(others Gaps) Gaps {
-	return slices.DeleteFunc(slices.Clone(g), func(one gap) bool {
-		i, found := slices.BinarySearchFunc(others, one.first, func(g gap, first int64) int { return cmp.Compare(g.first, first) })
+	return slices.DeleteFunc(slices.Clone(g), func(one revisionGap) bool {
+		i, found := slices.BinarySearchFunc(others, one.first, func(g revisionGap, first int64) int { return cmp.Compare(g.first, first) })
 		return found && others[i].last == one.last && others[i].time.Equal(one.time)
 	})
 }
 
 // dropContent deletes the rows of the forgotten payloads and chunks.
-func (t *Tx) dropContent(f *Forgetting) error {
+func (t *Tx) dropContent(f *ForgetPlan) error {
 	// Delete the largest id first, so that the removed table is written only once. Delete chunks before payloads.
 	// Otherwise each payload would first copy its digest to the chunk that borrows it.
 	for _, c := range slices.Backward(f.Chunks) {
@@ -211,7 +212,7 @@ func (v *View) versionBefore(entity, revision int64) (last Version, err error) {
 
 // forgetVersions deletes a node's forgotten versions, and extends each kept version up to the next kept version or
 // the node's removal. It reads only the versions in the span within, and the version before them.
-func (r *forgetter) forgetVersions(entity int64, within span) error {
+func (r *forgetter) forgetVersions(entity int64, within revisionRange) error {
 	var all []Version // newest first
 	err := r.versionsBefore(entity, within.until, func(old *Version) bool {
 		all = append(all, *old)
@@ -266,7 +267,7 @@ func (t *Tx) setVersionEnd(v *Version, until int64, removed bool) error {
 
 // attributesIn returns the rows of an entity's attributes that overlap or touch the span within, ordered by name
 // and then by revision. The cost does not grow with the number of values outside the span.
-func (v *View) attributesIn(entity int64, within span) (all []AttributeRow, _ error) {
+func (v *View) attributesIn(entity int64, within revisionRange) (all []AttributeRow, _ error) {
 	for name := ""; ; name += "\x00" {
 		found := false
 		err := v.conn.query(`SELECT name FROM attribute WHERE entity = ? AND name >= ? ORDER BY name LIMIT 1`, func(s *sqlite3.Stmt) (bool, error) {
@@ -294,7 +295,7 @@ func (v *View) attributesIn(entity int64, within span) (all []AttributeRow, _ er
 // forgetAttributes aligns a node's attribute rows with its kept versions: each row is moved to begin and end where
 // a kept version does, or is deleted. starts lists, ascending, the revisions where a kept version begins or the
 // node is removed. Its last element is the end of the span. removals holds the revisions that remove the node.
-func (r *forgetter) forgetAttributes(entity int64, within span, starts []int64, removals map[int64]bool) error {
+func (r *forgetter) forgetAttributes(entity int64, within revisionRange, starts []int64, removals map[int64]bool) error {
 	all, err := r.attributesIn(entity, within)
 	if err != nil {
 		return err
@@ -325,7 +326,7 @@ func (r *forgetter) forgetAttributes(entity int64, within span, starts []int64, 
 func (r *forgetter) markEdited(entity int64, transactions ...int64) {
 	for _, id := range transactions {
 		if id != 0 && id != forever { // 0 and forever mean "still current", and are not transactions
-			addToSet(r.edited, id, entity)
+			addToSet(r.editedEntities, id, entity)
 		}
 	}
 }
@@ -333,9 +334,9 @@ func (r *forgetter) markEdited(entity int64, transactions ...int64) {
 // rewriteLog reduces the affected transactions to the facts that led to a kept version. The node, version and
 // attribute rows must already be in their final state.
 func (r *forgetter) rewriteLog(c *forgetChanges) error {
-	ids := slices.Collect(maps.Keys(r.edited))
-	for _, g := range r.plan.dropped {
-		if r.edited[g.first] != nil {
+	ids := slices.Collect(maps.Keys(r.editedEntities))
+	for _, g := range r.plan.droppedRevisions {
+		if r.editedEntities[g.first] != nil {
 			continue
 		}
 		// The facts of this transaction do not change, and there may be very many. Its record is deleted only if it
@@ -396,7 +397,7 @@ func (r *forgetter) rewriteTransaction(tr *Transaction, c *forgetChanges) error 
 	var edited []int64
 	for group := range ByEntity(tr.Facts) {
 		entity := group[0].Entity
-		if r.edited[tr.ID][entity] {
+		if r.editedEntities[tr.ID][entity] {
 			left, err := r.remainingFacts(group, tr.ID)
 			if err != nil {
 				return err
@@ -411,7 +412,7 @@ func (r *forgetter) rewriteTransaction(tr *Transaction, c *forgetChanges) error 
 	if !gone && edited == nil {
 		return nil
 	}
-	c.records = append(c.records, changedRecord{tr.ID, ShortSum(sha256.Sum256(AppendRecord(nil, tr))), sortedSet(edited)})
+	c.records = append(c.records, changedRecord{tr.ID, ShortHash(sha256.Sum256(AppendRecord(nil, tr))), sortedSet(edited)})
 	return r.replaceRecord(&Transaction{ID: tr.ID, Time: tr.Time, Facts: facts}, gone)
 }
 
@@ -443,7 +444,7 @@ func (r *forgetter) remainingFacts(group []Fact, transaction int64) ([]Fact, err
 	changes, err := r.attributeFacts(entity)
 	facts = append(facts, changes[transaction]...)
 	if len(facts) == 0 { // unchanged except for its revision
-		facts = append(facts, String(entity, AttributeName, name))
+		facts = append(facts, TextFact(entity, AttributeName, name))
 	}
 	return facts, err
 }
@@ -454,20 +455,20 @@ const maxUncachedRows = 8
 // attributeFacts returns, by transaction, the facts that produce an entity's attribute rows within the span that
 // the forget changes.
 func (r *forgetter) attributeFacts(entity int64) (map[int64][]Fact, error) {
-	known, ok := r.facts[entity]
+	known, ok := r.attributeFactCache[entity]
 	if ok {
 		return known, nil
 	}
-	all, err := r.attributesIn(entity, r.spans[entity])
+	all, err := r.attributesIn(entity, r.changedRanges[entity])
 	facts := make(map[int64][]Fact, len(all))
 	for i, a := range all {
-		facts[a.Revision] = append(facts[a.Revision], Raw(entity, a.Name, a.Value))
+		facts[a.Revision] = append(facts[a.Revision], JSONFact(entity, a.Name, a.Value))
 		if again := i+1 < len(all) && all[i+1].Name == a.Name && all[i+1].Revision == a.Until; !again && a.Until != forever {
 			facts[a.Until] = append(facts[a.Until], Retract(entity, a.Name))
 		}
 	}
 	if len(all) > maxUncachedRows {
-		r.facts[entity] = facts
+		r.attributeFactCache[entity] = facts
 	}
 	return facts, err
 }
@@ -526,12 +527,12 @@ func (r *forgetter) cutVersion(v deletedVersion) error {
 	if err != nil {
 		return err
 	}
-	return r.cutAttributes(v.Entity, span{v.Revision, cmp.Or(v.until, forever)})
+	return r.cutAttributes(v.Entity, revisionRange{v.Revision, cmp.Or(v.until, forever)})
 }
 
 // cutAttributes removes the span cut from an entity's attribute rows. The parts of the rows before and after the
 // span are kept.
-func (r *forgetter) cutAttributes(entity int64, cut span) error {
+func (r *forgetter) cutAttributes(entity int64, cut revisionRange) error {
 	all, err := r.attributesIn(entity, cut)
 	if err != nil {
 		return err

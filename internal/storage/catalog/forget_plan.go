@@ -15,7 +15,7 @@ import (
 //
 // Invariants:
 //
-//   - Every kept revision reads the same afterwards, except for Forgetting.extraRemovals.
+//   - Every kept revision reads the same afterwards, except for ForgetPlan.extraRemovals.
 //   - A payload is kept while a node or a kept version references it. A chunk is kept while a payload contains it.
 //
 // Steps:
@@ -28,33 +28,33 @@ import (
 //  5. Delete the rows, and rewrite the transactions that wrote them (Tx.Forget).
 //
 // The first four steps only read. So a forget can be planned on a snapshot, and carried out in short commits; see
-// [Steps]. Each step reads only the rows near the deleted rows, except for the search for unreferenced content. A
+// [ForgetSteps]. Each step reads only the rows near the deleted rows, except for the search for unreferenced content. A
 // stale page could therefore mislead the plan, so the caller must first check that the tables are intact.
 
-// Forgetting is the plan of a forget. It lists the versions that no kept revision contains, the payloads that only
+// ForgetPlan is the plan of a forget. It lists the versions that no kept revision contains, the payloads that only
 // those versions reference, and the chunks that only those payloads contain.
-type Forgetting struct {
-	Versions     int64 // the number of node versions to delete
-	Payloads     []Payload
-	PayloadBytes int64
-	Chunks       []Chunk
-	ChunkBytes   int64
-	Shared       int64   // the number of payloads of purged files that other files still reference
-	Exempt       []int64 // row ids of the payloads that are kept only because of Exceptions.Keep
+type ForgetPlan struct {
+	Versions       int64 // the number of node versions to delete
+	Payloads       []Payload
+	PayloadBytes   int64
+	Chunks         []Chunk
+	ChunkBytes     int64
+	SharedPayloads int64   // the number of payloads of purged files that other files still reference
+	ExemptPayloads []int64 // row ids of the payloads that are kept only because of ForgetContentOptions.IsExempt
 	// PurgedChunkUsers maps the row id of each kept payload that contains chunks of purged files to the set of those chunks.
 	PurgedChunkUsers map[int64]map[int64]bool
 
-	keep          []int64 // the kept revisions, ascending
-	dropped       Gaps    // one range per dropped revision, up to the next readable revision; ascending
-	gaps          Gaps    // all forgotten ranges after the forget
-	extraRemovals ExtraRemovals
-	versions      []deletedVersion // the versions to delete, ascending
-	annotations   []annotationChange
+	keptRevisions    []int64 // the kept revisions, ascending
+	droppedRevisions Gaps    // one range per dropped revision, up to the next readable revision; ascending
+	gaps             Gaps    // all forgotten ranges after the forget
+	extraRemovals    ExtraRemovals
+	versions         []deletedVersion // the versions to delete, ascending
+	annotations      []annotationChange
 	// By annotation name, the first and last transaction that wrote it, among those that findVersions read.
-	annotationSpans map[string]span
-	purgedPayloads  map[int64]bool // row ids of the payloads of purged files
-	isLaterStep     bool           // this is a step of a forget, and not the first step
-	retained        contentSet     // content that this step or a later step was to delete, but that must be kept
+	annotationRanges map[string]revisionRange
+	purgedPayloads   map[int64]bool // row ids of the payloads of purged files
+	isLaterStep      bool           // this is a step of a forget, and not the first step
+	retainedContent  contentSet     // content that this step or a later step was to delete, but that must be kept
 }
 
 // deletedVersion is a node version that a forget deletes.
@@ -64,14 +64,14 @@ type deletedVersion struct {
 	payload int64 // zero for a directory
 }
 
-// Exceptions adjusts which unreferenced content a forget deletes.
-type Exceptions struct {
-	Unnamed     bool    // also delete the payloads that no file ever referenced
-	LooseChunks bool    // also delete the chunks that belong to no payload, as left by unfinished uploads and pushes
-	Release     []int64 // row ids of further payloads to delete, unless a file references them
-	// Keep, if not nil, selects payloads by row id that are kept although nothing references them. It does not
+// ForgetContentOptions adjusts which unreferenced content a forget deletes.
+type ForgetContentOptions struct {
+	DeleteUnreferenced bool    // also delete the payloads that no file ever referenced
+	DeleteOrphanChunks bool    // also delete the chunks that belong to no payload, as left by unfinished uploads and pushes
+	ReleasedPayloads   []int64 // row ids of further payloads to delete, unless a file references them
+	// IsExempt, if not nil, selects payloads by row id that are kept although nothing references them. It does not
 	// protect the payloads of purged files.
-	Keep func(payload int64) bool
+	IsExempt func(payload int64) bool
 }
 
 // AttributePurge is the annotation that identifies the commit of a purge. A purge changes the tree without any fact
@@ -112,13 +112,13 @@ func (a *ExtraRemovals) changesKeptRevisions() bool {
 func (a *ExtraRemovals) Purges(id VersionID) bool { return a.Entities[id.Entity] || a.Cut[id] }
 
 // keepsVersion reports whether the forget keeps the version of an entity that covers the revisions [from, until).
-func (f *Forgetting) keepsVersion(entity, from, until int64) bool {
+func (f *ForgetPlan) keepsVersion(entity, from, until int64) bool {
 	id := VersionID{entity, from}
 	return !f.extraRemovals.Purges(id) && !f.extraRemovals.Versions[id] && f.keepsRevisionIn(from, until)
 }
 
 // deletesVersion reports whether the forget deletes the version id.
-func (f *Forgetting) deletesVersion(id VersionID) bool {
+func (f *ForgetPlan) deletesVersion(id VersionID) bool {
 	_, found := slices.BinarySearchFunc(f.versions, id, func(a deletedVersion, b VersionID) int {
 		return cmp.Or(cmp.Compare(a.Entity, b.Entity), cmp.Compare(a.Revision, b.Revision))
 	})
@@ -127,21 +127,23 @@ func (f *Forgetting) deletesVersion(id VersionID) bool {
 
 // keepsRevisionIn reports whether the range [from, until) contains a kept revision. from must be a transaction's
 // id.
-func (f *Forgetting) keepsRevisionIn(from, until int64) bool { return f.gaps.KeptFrom(from) < until }
+func (f *ForgetPlan) keepsRevisionIn(from, until int64) bool {
+	return f.gaps.FirstKeptAtOrAfter(from) < until
+}
 
 // changesHistory reports whether the forget changes anything besides payloads and chunks.
-func (f *Forgetting) changesHistory() bool {
-	return len(f.dropped)+len(f.versions)+len(f.annotations) > 0 || f.extraRemovals.changesKeptRevisions()
+func (f *ForgetPlan) changesHistory() bool {
+	return len(f.droppedRevisions)+len(f.versions)+len(f.annotations) > 0 || f.extraRemovals.changesKeptRevisions()
 }
 
 // Empty reports whether the forget changes nothing.
-func (f *Forgetting) Empty() bool { return !f.changesHistory() && len(f.Payloads)+len(f.Chunks) == 0 }
+func (f *ForgetPlan) Empty() bool { return !f.changesHistory() && len(f.Payloads)+len(f.Chunks) == 0 }
 
 // PlanForget plans a forget that keeps the revisions in keep, and all revisions after the last of them. keep must
 // ascend, and each element must be the id of a readable transaction. If keep is empty, all revisions are kept. It
 // fails if a row that determines what is in use is damaged.
-func (v *View) PlanForget(keep []int64, except Exceptions, also ExtraRemovals) (*Forgetting, error) {
-	f := &Forgetting{keep: keep, extraRemovals: also, annotationSpans: make(map[string]span), purgedPayloads: make(map[int64]bool)}
+func (v *View) PlanForget(keep []int64, except ForgetContentOptions, also ExtraRemovals) (*ForgetPlan, error) {
+	f := &ForgetPlan{keptRevisions: keep, extraRemovals: also, annotationRanges: make(map[string]revisionRange), purgedPayloads: make(map[int64]bool)}
 	if err := v.findGaps(f); err != nil {
 		return nil, err
 	}
@@ -158,16 +160,16 @@ func (v *View) PlanForget(keep []int64, except Exceptions, also ExtraRemovals) (
 // ExpiringFiles calls fn with the last version of each removed file, if a forget would delete that version. keep
 // lists the kept revisions, as for [View.PlanForget]. The cost depends only on the dropped revisions.
 func (v *View) ExpiringFiles(keep []int64, fn func(*Version) error) error {
-	f := &Forgetting{keep: keep, annotationSpans: make(map[string]span)}
+	f := &ForgetPlan{keptRevisions: keep, annotationRanges: make(map[string]revisionRange)}
 	if err := v.findGaps(f); err != nil {
 		return err
 	}
-	entities, err := v.changedAfterDropped(f)
+	entities, err := v.nodesChangedInDroppedRanges(f)
 	if err != nil {
 		return err
 	}
 	for entity := range entities {
-		last, err := v.versionBefore(entity, Live)
+		last, err := v.versionBefore(entity, LatestRevision)
 		if err == nil && last.File && last.Removed && !f.keepsRevisionIn(last.Revision, last.Until) {
 			err = fn(&last)
 		}
@@ -178,24 +180,24 @@ func (v *View) ExpiringFiles(keep []int64, fn func(*Version) error) error {
 	return nil
 }
 
-// findGaps sets f.dropped to the readable revisions that are not kept, and f.gaps to their union with the existing
-// gaps.
-func (v *View) findGaps(f *Forgetting) error {
+// findGaps sets f.droppedRevisions to the readable revisions that are not kept, and f.gaps to their union with the
+// existing gaps.
+func (v *View) findGaps(f *ForgetPlan) error {
 	old, err := v.Gaps()
-	if err != nil || len(f.keep) == 0 {
+	if err != nil || len(f.keptRevisions) == 0 {
 		f.gaps = old
 		return err
 	}
-	last := f.keep[len(f.keep)-1]
+	last := f.keptRevisions[len(f.keptRevisions)-1]
 	if old.HasAfter(last) {
 		return corrupt("revision %d is later than the last one", old[len(old)-1].first)
 	}
 	next := last // the readable revision that follows the one being visited
 	seen := false
-	err = v.At(last).readableHeads(old, func(h *recordHead) {
-		_, kept := slices.BinarySearch(f.keep, h.id)
+	err = v.At(last).readableRecordHeaders(old, func(h *recordHeader) {
+		_, kept := slices.BinarySearch(f.keptRevisions, h.id)
 		if !kept {
-			f.dropped = append(f.dropped, gap{h.id, next - 1, h.at})
+			f.droppedRevisions = append(f.droppedRevisions, revisionGap{h.id, next - 1, h.at})
 		}
 		next, seen = h.id, seen || h.id == last
 	})
@@ -205,18 +207,18 @@ func (v *View) findGaps(f *Forgetting) error {
 	if last != 0 && !seen {
 		return corrupt("revision %d is to be kept, but is not in the log", last)
 	}
-	slices.Reverse(f.dropped)
-	f.gaps = old.union(f.dropped)
+	slices.Reverse(f.droppedRevisions)
+	f.gaps = old.union(f.droppedRevisions)
 	return nil
 }
 
 // findVersions lists the versions to delete in f, and adds the payloads that they reference to payloads.
-func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
+func (v *View) findVersions(f *ForgetPlan, payloads map[int64]bool) error {
 	last, err := v.LastRevision()
 	if err != nil {
 		return err
 	}
-	entities, err := v.changedAfterDropped(f)
+	entities, err := v.nodesChangedInDroppedRanges(f)
 	if err != nil {
 		return err
 	}
@@ -227,9 +229,9 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 	for id := range f.extraRemovals.Cut {
 		entities[id.Entity] = true
 	}
-	through := Live // all versions after this revision are kept
-	if len(f.keep) > 0 && len(f.extraRemovals.Entities)+len(f.extraRemovals.Versions) == 0 {
-		through = f.keep[len(f.keep)-1]
+	through := LatestRevision // all versions after this revision are kept
+	if len(f.keptRevisions) > 0 && len(f.extraRemovals.Entities)+len(f.extraRemovals.Versions) == 0 {
+		through = f.keptRevisions[len(f.keptRevisions)-1]
 	}
 	for _, entity := range slices.Sorted(maps.Keys(entities)) {
 		all, err := v.historyThrough(entity, through, last)
@@ -237,7 +239,7 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 			return err
 		}
 		for _, one := range all {
-			if f.keepsVersion(entity, one.Revision, cmp.Or(one.Until, Live)) {
+			if f.keepsVersion(entity, one.Revision, cmp.Or(one.Until, LatestRevision)) {
 				continue
 			}
 			f.versions = append(f.versions, deletedVersion{VersionID{entity, one.Revision}, one.Until, one.Payload})
@@ -253,23 +255,23 @@ func (v *View) findVersions(f *Forgetting, payloads map[int64]bool) error {
 	return nil
 }
 
-// changedAfterDropped returns the nodes that were changed or removed between a dropped revision and the next kept
-// revision. It also fills f.annotationSpans.
-func (v *View) changedAfterDropped(f *Forgetting) (map[int64]bool, error) {
+// nodesChangedInDroppedRanges returns the nodes that were changed or removed between a dropped revision and the next
+// kept revision. It also fills f.annotationRanges.
+func (v *View) nodesChangedInDroppedRanges(f *ForgetPlan) (map[int64]bool, error) {
 	entities := make(map[int64]bool)
 	read := int64(0) // the last transaction that was read
-	for _, g := range f.dropped {
+	for _, g := range f.droppedRevisions {
 		dropped := g.first
 		if dropped < read {
 			continue
 		}
 		read = dropped
-		next := f.gaps.KeptFrom(dropped)
+		next := f.gaps.FirstKeptAtOrAfter(dropped)
 		err := v.Transactions(dropped+1, func(t *Transaction) bool {
 			for i := range t.Facts {
 				entity, name := t.Facts[i].Entity, t.Facts[i].Attribute
 				if entity == Root {
-					f.annotationSpans[name] = span{cmp.Or(f.annotationSpans[name].from, t.ID), t.ID}
+					f.annotationRanges[name] = revisionRange{cmp.Or(f.annotationRanges[name].from, t.ID), t.ID}
 				} else if entity < read { // a higher entity was created by this transaction, so it had no version to end
 					entities[entity] = true
 				}
@@ -310,11 +312,11 @@ func (v *View) historyThrough(entity, through, last int64) (all []Version, err e
 
 // findUnusedContent lists in f the candidate payloads that nothing references after the forget, and the chunks that
 // only those payloads contain. It removes the payloads that are kept from deleted, the set of candidates.
-func (v *View) findUnusedContent(f *Forgetting, deleted map[int64]bool, except Exceptions) error {
-	for _, id := range except.Release {
+func (v *View) findUnusedContent(f *ForgetPlan, deleted map[int64]bool, except ForgetContentOptions) error {
+	for _, id := range except.ReleasedPayloads {
 		deleted[id] = true
 	}
-	if except.Unnamed {
+	if except.DeleteUnreferenced {
 		if err := v.findUnreferenced(deleted); err != nil {
 			return err
 		}
@@ -326,19 +328,19 @@ func (v *View) findUnusedContent(f *Forgetting, deleted map[int64]bool, except E
 		}
 		switch {
 		case named && f.purgedPayloads[id]:
-			f.Shared++
+			f.SharedPayloads++
 			delete(deleted, id)
 		case named:
 			delete(deleted, id)
-		case !f.purgedPayloads[id] && except.Keep != nil && except.Keep(id):
-			f.Exempt = append(f.Exempt, id)
+		case !f.purgedPayloads[id] && except.IsExempt != nil && except.IsExempt(id):
+			f.ExemptPayloads = append(f.ExemptPayloads, id)
 			delete(deleted, id)
 		}
 	}
 	if err := v.findPayloads(f, deleted); err != nil {
 		return err
 	}
-	if err := v.findChunks(f, deleted, except.LooseChunks); err != nil {
+	if err := v.findChunks(f, deleted, except.DeleteOrphanChunks); err != nil {
 		return err
 	}
 	return v.findPurgedChunkUsers(f, deleted)
@@ -378,7 +380,7 @@ func (v *View) UnreferencedPayloads(revision int64) (map[digest.Digest]bool, err
 }
 
 // isStillReferenced reports whether a node or a version that f keeps references a payload.
-func (v *View) isStillReferenced(f *Forgetting, payload int64) (named bool, err error) {
+func (v *View) isStillReferenced(f *ForgetPlan, payload int64) (named bool, err error) {
 	err = v.conn.query(`SELECT entity, revision FROM node WHERE payload = ?`, func(s *sqlite3.Stmt) (bool, error) {
 		named = !f.extraRemovals.Purges(VersionID{s.ColumnInt64(0), s.ColumnInt64(1)})
 		return !named, nil
@@ -394,7 +396,7 @@ func (v *View) isStillReferenced(f *Forgetting, payload int64) (named bool, err 
 }
 
 // findPayloads loads the rows of the payloads in deleted into f.Payloads.
-func (v *View) findPayloads(f *Forgetting, deleted map[int64]bool) error {
+func (v *View) findPayloads(f *ForgetPlan, deleted map[int64]bool) error {
 	for _, id := range slices.Sorted(maps.Keys(deleted)) {
 		p, found, err := v.FindPayload(id)
 		if err != nil || !found {
@@ -408,7 +410,7 @@ func (v *View) findPayloads(f *Forgetting, deleted map[int64]bool) error {
 
 // findChunks lists in f the chunks that only the payloads in deleted contain. If loose is set, it also lists the
 // chunks that belong to no payload.
-func (v *View) findChunks(f *Forgetting, deleted map[int64]bool, loose bool) error {
+func (v *View) findChunks(f *ForgetPlan, deleted map[int64]bool, loose bool) error {
 	chunks := make(map[int64]bool)
 	if loose {
 		// Most chunks are the only chunk of a payload, so rule those out first.
@@ -425,7 +427,7 @@ func (v *View) findChunks(f *Forgetting, deleted map[int64]bool, loose bool) err
 	withSingles := false
 	for i := range f.Payloads {
 		p := &f.Payloads[i]
-		withSingles = withSingles || p.Chunk == 0 && p.Size > 0
+		withSingles = withSingles || p.SingleChunkID == 0 && p.Size > 0
 		if err := v.eachChunkOf(p, func(chunk int64) { chunks[chunk] = true }); err != nil {
 			return err
 		}
@@ -449,9 +451,9 @@ func (v *View) findChunks(f *Forgetting, deleted map[int64]bool, loose bool) err
 	return nil
 }
 
-// LooseBytes returns the total size of the chunks that belong to no payload.
-func (v *View) LooseBytes() (size int64, _ error) {
-	var f Forgetting
+// OrphanChunkBytes returns the total size of the chunks that belong to no payload.
+func (v *View) OrphanChunkBytes() (size int64, _ error) {
+	var f ForgetPlan
 	err := v.findChunks(&f, nil, true)
 	for i := range f.Chunks {
 		size += f.Chunks[i].Size
@@ -460,7 +462,7 @@ func (v *View) LooseBytes() (size int64, _ error) {
 }
 
 // findPurgedChunkUsers finds the kept payloads that contain chunks of purged files, and records them in f.
-func (v *View) findPurgedChunkUsers(f *Forgetting, deleted map[int64]bool) error {
+func (v *View) findPurgedChunkUsers(f *ForgetPlan, deleted map[int64]bool) error {
 	chunks := make(map[int64]bool)
 	for id := range f.purgedPayloads {
 		p, found, err := v.FindPayload(id)
@@ -530,19 +532,21 @@ func (v *View) eachChunkOf(p *Payload, fn func(chunk int64)) error {
 	return nil
 }
 
-// KeptFrom returns the first revision, at or after the given one, that will be readable after the forget.
-func (f *Forgetting) KeptFrom(revision int64) int64 { return f.gaps.KeptFrom(revision) }
+// FirstKeptAtOrAfter returns the first revision, at or after the given one, that will be readable after the forget.
+func (f *ForgetPlan) FirstKeptAtOrAfter(revision int64) int64 {
+	return f.gaps.FirstKeptAtOrAfter(revision)
+}
 
 // KeptVersionWith returns a file version that references a payload and that the forget f keeps, and whether there is one. It
 // prefers the current version of a file.
-func (v *View) KeptVersionWith(f *Forgetting, payload int64) (id VersionID, found bool, err error) {
+func (v *View) KeptVersionWith(f *ForgetPlan, payload int64) (id VersionID, found bool, err error) {
 	err = v.conn.query(`SELECT entity, revision, ?2 FROM node WHERE payload = ?1
 		UNION ALL SELECT entity, revision, until FROM version WHERE payload = ?1`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			id = VersionID{s.ColumnInt64(0), s.ColumnInt64(1)}
 			found = f.keepsVersion(id.Entity, id.Revision, s.ColumnInt64(2))
 			return !found, nil
-		}, payload, Live)
+		}, payload, LatestRevision)
 	return id, found, err
 }
 
@@ -555,15 +559,15 @@ type annotationChange struct {
 
 // findAnnotationChanges lists in f the annotation values that no kept revision contains. Each kept value is
 // extended up to the next kept value, if no kept revision lies between them. Annotations about deleted versions are
-// left to forgetVersionAnnotations. Only the annotations in f.annotationSpans are examined: the transaction that
+// left to forgetVersionAnnotations. Only the annotations in f.annotationRanges are examined: the transaction that
 // ended a deleted value, or began the next kept value, is among those that findVersions read.
-func (v *View) findAnnotationChanges(f *Forgetting) error {
-	for _, name := range slices.Sorted(maps.Keys(f.annotationSpans)) {
+func (v *View) findAnnotationChanges(f *ForgetPlan) error {
+	for _, name := range slices.Sorted(maps.Keys(f.annotationRanges)) {
 		version, ofVersion := VersionOfAnnotation(name)
 		if ofVersion && f.deletesVersion(version) {
 			continue
 		}
-		err := v.findChangesOfAnnotation(f, name, f.annotationSpans[name])
+		err := v.findChangesOfAnnotation(f, name, f.annotationRanges[name])
 		if err != nil {
 			return err
 		}
@@ -573,7 +577,7 @@ func (v *View) findAnnotationChanges(f *Forgetting) error {
 
 // findChangesOfAnnotation does the work of findAnnotationChanges for one annotation. It examines the values that
 // begin in the span within, and earlier values back to the first one that is kept.
-func (v *View) findChangesOfAnnotation(f *Forgetting, name string, within span) error {
+func (v *View) findChangesOfAnnotation(f *ForgetPlan, name string, within revisionRange) error {
 	version, err := v.conn.version()
 	if err != nil {
 		return err
@@ -600,7 +604,7 @@ func (v *View) findChangesOfAnnotation(f *Forgetting, name string, within span) 
 		}
 		next = a.Revision
 		return a.Revision >= within.from, nil
-	}, Root, []byte(shortName(name, version)), within.until)
+	}, Root, []byte(encodeAttributeName(name, version)), within.until)
 }
 
 // forgetAnnotations replaces, extends and deletes annotation values as the plan specifies.
@@ -717,7 +721,7 @@ func (r *forgetter) remainingAnnotationFacts(group []Fact, transaction int64) (f
 		case err != nil:
 			return nil, err
 		case row.Revision == transaction:
-			facts = append(facts, Raw(Root, name, row.Value))
+			facts = append(facts, JSONFact(Root, name, row.Value))
 		case row.Until == transaction:
 			facts = append(facts, Retract(Root, name))
 		}

@@ -24,9 +24,10 @@ import (
 // Steps:
 //
 //  1. Assign each row to the step that drops the last revision that contains the row (View.PlanSteps).
-//  2. Between two commits, read what other writers have added since the previous read (Steps.CatchUp).
-//  3. Inside the commit, read the remaining additions, and exclude the content that is in use (Steps.Confirm).
-//  4. Carry out the step (Tx.Forget), and record that it is done (Steps.Done).
+//  2. Between two commits, read what other writers have added since the previous read (ForgetSteps.CatchUp).
+//  3. Inside the commit, read the remaining additions, and exclude the content that is in use
+//     (ForgetSteps.PrepareNextStep).
+//  4. Carry out the step (Tx.Forget), and record that it is done (ForgetSteps.MarkStepDone).
 
 // A step rewrites the record of each transaction that began or ended one of the step's rows, and the record of an
 // import is long. If no later step rewrites a long record, its size counts toward the step's rows. Otherwise the
@@ -52,21 +53,21 @@ func (v *View) ForgetGeneration() (ForgetGeneration, error) {
 	return ForgetGeneration{last.last, last.id}, err
 }
 
-// Steps holds the remaining steps of a forget that is carried out in several commits. It is not safe for concurrent
-// use.
-type Steps struct {
-	remaining  []*Forgetting
-	dropped    Gaps             // the revisions that the remaining steps drop
-	generation ForgetGeneration // the forget generation after the last committed step
-	content    contentSet       // the content that the plan deletes
-	usedSince  contentUses      // the planned content that has been used since the plan was made
+// ForgetSteps holds the remaining steps of a forget that is carried out in several commits. It is not safe for
+// concurrent use.
+type ForgetSteps struct {
+	remaining         []*ForgetPlan
+	droppedRevisions  Gaps             // the revisions that the remaining steps drop
+	generation        ForgetGeneration // the forget generation after the last committed step
+	content           contentSet       // the content that the plan deletes
+	usedSincePlanning contentUses      // the planned content that has been used since the plan was made
 }
 
 // PlanSteps divides f, which was planned on this view, into steps of about rows rows each. A step may have more, because
 // a revision or a payload is never split. A step also never begins with a revision for which joined returns true,
 // which ties the revision to its predecessor. There is always a first step, and it includes all extra removals.
-func (v *View) PlanSteps(f *Forgetting, rows int, joined func(revision int64) bool) (*Steps, error) {
-	s := &Steps{dropped: f.dropped, content: contentOf(f)}
+func (v *View) PlanSteps(f *ForgetPlan, rows int, joined func(revision int64) bool) (*ForgetSteps, error) {
+	s := &ForgetSteps{droppedRevisions: f.droppedRevisions, content: contentOf(f)}
 	var err error
 	s.generation, err = v.ForgetGeneration()
 	if err != nil {
@@ -76,39 +77,39 @@ func (v *View) PlanSteps(f *Forgetting, rows int, joined func(revision int64) bo
 	if err != nil {
 		return nil, err
 	}
-	s.usedSince = newContentUses(at.Transaction, at.Payload)
+	s.usedSincePlanning = newContentUses(at.Transaction, at.Payload)
 	d, err := v.buildSchedule(f)
 	if err != nil {
 		return nil, err
 	}
-	s.remaining = d.divide(rows, joined)
+	s.remaining = d.splitIntoSteps(rows, joined)
 	return s, nil
 }
 
 // Remaining returns the number of steps that are not done.
-func (s *Steps) Remaining() int { return len(s.remaining) }
+func (s *ForgetSteps) Remaining() int { return len(s.remaining) }
 
-// Drops reports whether a remaining step drops a revision between first and last. If first is not a transaction's
-// id, the revision that first resolves to counts as well.
-func (s *Steps) Drops(first, last int64) bool {
-	i, _ := slices.BinarySearchFunc(s.dropped, first, func(g gap, id int64) int { return cmp.Compare(g.last, id) })
-	return i < len(s.dropped) && s.dropped[i].first <= last
+// DropsRevisionIn reports whether a remaining step drops a revision between first and last. If first is not a
+// transaction's id, the revision that first resolves to counts as well.
+func (s *ForgetSteps) DropsRevisionIn(first, last int64) bool {
+	i, _ := slices.BinarySearchFunc(s.droppedRevisions, first, func(g revisionGap, id int64) int { return cmp.Compare(g.last, id) })
+	return i < len(s.droppedRevisions) && s.droppedRevisions[i].first <= last
 }
 
-// Done records that the step returned by Confirm has been committed. generation is the forget generation after that
-// commit.
-func (s *Steps) Done(step *Forgetting, generation ForgetGeneration) {
-	s.usedSince.add(step.retained)
-	s.remaining, s.dropped, s.generation = s.remaining[1:], s.dropped[len(step.dropped):], generation
+// MarkStepDone records that the step returned by PrepareNextStep has been committed. generation is the forget
+// generation after that commit.
+func (s *ForgetSteps) MarkStepDone(step *ForgetPlan, generation ForgetGeneration) {
+	s.usedSincePlanning.add(step.retainedContent)
+	s.remaining, s.droppedRevisions, s.generation = s.remaining[1:], s.droppedRevisions[len(step.droppedRevisions):], generation
 }
 
-// forgetSchedule assigns each row that a Forgetting deletes to a slot. Consecutive slots are later grouped into steps.
+// forgetSchedule assigns each row that a ForgetPlan deletes to a slot. Consecutive slots are later grouped into steps.
 // The first slots correspond to the dropped revisions. After them, each payload and chunk that belongs to no
 // revision has its own slot.
 type forgetSchedule struct {
-	plan             *Forgetting
-	payloads, chunks map[int64]int // the slot of each row id
-	weights          []int         // the cost of each slot, in rows
+	plan                     *ForgetPlan
+	payloadSlots, chunkSlots map[int64]int // the slot of each row id
+	slotCosts                []int         // the cost of each slot, in rows
 	// longRecords holds, for each slot, the long transaction records that both this slot and a later slot rewrite.
 	// The inner map gives each record's size by transaction id.
 	longRecords map[int]map[int64]int
@@ -117,7 +118,7 @@ type forgetSchedule struct {
 // slotFor returns the slot of a row that ends at revision until. It is the slot of the last dropped revision before
 // until.
 func (d *forgetSchedule) slotFor(until int64) int {
-	n, _ := slices.BinarySearchFunc(d.plan.dropped, until, func(g gap, id int64) int { return cmp.Compare(g.first, id) })
+	n, _ := slices.BinarySearchFunc(d.plan.droppedRevisions, until, func(g revisionGap, id int64) int { return cmp.Compare(g.first, id) })
 	return max(n-1, 0)
 }
 
@@ -125,43 +126,43 @@ func (d *forgetSchedule) slotFor(until int64) int {
 func (d *forgetSchedule) addContent(slots map[int64]int, row int64) {
 	_, has := slots[row]
 	if !has {
-		slots[row] = len(d.weights)
-		d.weights = append(d.weights, 0)
+		slots[row] = len(d.slotCosts)
+		d.slotCosts = append(d.slotCosts, 0)
 	}
-	d.weights[slots[row]]++
+	d.slotCosts[slots[row]]++
 }
 
 // buildSchedule puts the rows that the forget f deletes into numbered groups (slots), in the order of their
 // deletion. It also estimates how long each group takes to delete.
-func (v *View) buildSchedule(f *Forgetting) (*forgetSchedule, error) {
-	d := &forgetSchedule{plan: f, payloads: make(map[int64]int), chunks: make(map[int64]int), weights: make([]int, max(len(f.dropped), 1))}
+func (v *View) buildSchedule(f *ForgetPlan) (*forgetSchedule, error) {
+	d := &forgetSchedule{plan: f, payloadSlots: make(map[int64]int), chunkSlots: make(map[int64]int), slotCosts: make([]int, max(len(f.droppedRevisions), 1))}
 	passed := 0
-	for i, g := range f.dropped {
+	for i, g := range f.droppedRevisions {
 		// A step also reads the kept versions between the deleted versions. Reading a version costs less than
 		// deleting one.
 		const keptVersionsPerRow = 8
-		kept, _ := slices.BinarySearch(f.keep, g.first)
-		d.weights[i] = 1 + (kept-passed)/keptVersionsPerRow
+		kept, _ := slices.BinarySearch(f.keptRevisions, g.first)
+		d.slotCosts[i] = 1 + (kept-passed)/keptVersionsPerRow
 		passed = kept
 	}
 	for _, version := range f.versions {
 		slot := d.slotFor(version.until)
-		d.weights[slot]++
-		d.payloads[version.payload] = max(d.payloads[version.payload], slot)
+		d.slotCosts[slot]++
+		d.payloadSlots[version.payload] = max(d.payloadSlots[version.payload], slot)
 	}
 	for _, annotation := range f.annotations {
-		d.weights[d.slotFor(annotation.until)]++
+		d.slotCosts[d.slotFor(annotation.until)]++
 	}
 	for i := range f.Payloads {
 		p := &f.Payloads[i]
-		d.addContent(d.payloads, p.ID)
-		err := v.eachChunkOf(p, func(chunk int64) { d.chunks[chunk] = max(d.chunks[chunk], d.payloads[p.ID]) })
+		d.addContent(d.payloadSlots, p.ID)
+		err := v.eachChunkOf(p, func(chunk int64) { d.chunkSlots[chunk] = max(d.chunkSlots[chunk], d.payloadSlots[p.ID]) })
 		if err != nil {
 			return nil, err
 		}
 	}
 	for i := range f.Chunks {
-		d.addContent(d.chunks, f.Chunks[i].ID)
+		d.addContent(d.chunkSlots, f.Chunks[i].ID)
 	}
 	return d, d.addLongRecords(v)
 }
@@ -190,7 +191,7 @@ func (d *forgetSchedule) addLongRecords(v *View) error {
 			continue
 		}
 		last := slices.Max(all)
-		d.weights[last] += size / recordBytesPerRow
+		d.slotCosts[last] += size / recordBytesPerRow
 		for _, slot := range all {
 			if slot == last {
 				continue
@@ -210,18 +211,18 @@ func (v *View) recordSize(id int64) (int, error) {
 	return int(size), err
 }
 
-// divide groups consecutive slots into steps of about rows rows each.
-func (d *forgetSchedule) divide(rows int, joined func(revision int64) bool) []*Forgetting {
+// splitIntoSteps groups consecutive slots into steps of about rows rows each.
+func (d *forgetSchedule) splitIntoSteps(rows int, joined func(revision int64) bool) []*ForgetPlan {
 	f := d.plan
-	steps := []*Forgetting{{extraRemovals: f.extraRemovals}}
-	stepOf := make([]*Forgetting, len(d.weights))
+	steps := []*ForgetPlan{{extraRemovals: f.extraRemovals}}
+	stepOf := make([]*ForgetPlan, len(d.slotCosts))
 	weight, longBytes := 0, 0
 	met := make(map[int64]bool) // the long records that the current step rewrites
-	for slot, more := range d.weights {
-		isRevision := slot < len(f.dropped)
+	for slot, more := range d.slotCosts {
+		isRevision := slot < len(f.droppedRevisions)
 		full := weight > 0 && more > max(rows, longBytes/repeatedBytesPerRow)-weight
-		if full && !(isRevision && joined(f.dropped[slot].first)) {
-			steps = append(steps, &Forgetting{isLaterStep: true})
+		if full && !(isRevision && joined(f.droppedRevisions[slot].first)) {
+			steps = append(steps, &ForgetPlan{isLaterStep: true})
 			weight, longBytes = 0, 0
 			clear(met)
 		}
@@ -235,7 +236,7 @@ func (d *forgetSchedule) divide(rows int, joined func(revision int64) bool) []*F
 		stepOf[slot] = step
 		weight += more
 		if isRevision {
-			step.dropped = append(step.dropped, f.dropped[slot])
+			step.droppedRevisions = append(step.droppedRevisions, f.droppedRevisions[slot])
 		}
 	}
 	for _, version := range f.versions {
@@ -247,11 +248,11 @@ func (d *forgetSchedule) divide(rows int, joined func(revision int64) bool) []*F
 		step.annotations = append(step.annotations, annotation)
 	}
 	for _, p := range f.Payloads {
-		step := stepOf[d.payloads[p.ID]]
+		step := stepOf[d.payloadSlots[p.ID]]
 		step.Payloads = append(step.Payloads, p)
 	}
 	for _, c := range f.Chunks {
-		step := stepOf[d.chunks[c.ID]]
+		step := stepOf[d.chunkSlots[c.ID]]
 		step.Chunks = append(step.Chunks, c)
 	}
 	return steps
@@ -267,7 +268,7 @@ func newContentSet() contentSet {
 	return contentSet{make(map[digest.Digest]bool), make(map[int64]bool)}
 }
 
-func contentOf(f *Forgetting) contentSet {
+func contentOf(f *ForgetPlan) contentSet {
 	c := newContentSet()
 	for i := range f.Payloads {
 		c.payloads[f.Payloads[i].Digest] = true
@@ -322,20 +323,20 @@ func (u *contentUses) read(v *View, planned contentSet) error {
 	return cmp.Or(err, failed)
 }
 
-// CatchUp reads what has been committed since its previous call, so that Confirm has little left to read. It
+// CatchUp reads what has been committed since its previous call, so that PrepareNextStep has little left to read. It
 // reports whether it found a new transaction. It returns ErrOutdated if a different forget has committed.
-func (s *Steps) CatchUp(v *View) (busy bool, _ error) {
+func (s *ForgetSteps) CatchUp(v *View) (busy bool, _ error) {
 	err := s.checkGeneration(v)
 	if err != nil {
 		return false, err
 	}
-	before := s.usedSince.lastTransaction
-	err = s.usedSince.read(v, s.content)
-	return s.usedSince.lastTransaction > before, err
+	before := s.usedSincePlanning.lastTransaction
+	err = s.usedSincePlanning.read(v, s.content)
+	return s.usedSincePlanning.lastTransaction > before, err
 }
 
 // checkGeneration returns ErrOutdated if a different forget has committed since the plan or the last step.
-func (s *Steps) checkGeneration(v *View) error {
+func (s *ForgetSteps) checkGeneration(v *View) error {
 	generation, err := v.ForgetGeneration()
 	if err == nil && generation != s.generation {
 		return ErrOutdated
@@ -344,28 +345,28 @@ func (s *Steps) checkGeneration(v *View) error {
 }
 
 // NextPayloads returns the payloads that the next step is to remove.
-func (s *Steps) NextPayloads() []Payload { return s.remaining[0].Payloads }
+func (s *ForgetSteps) NextPayloads() []Payload { return s.remaining[0].Payloads }
 
 // FirstUnaffectedRevision returns the first revision after all revisions that the next step drops. It returns 1 if the step drops
 // none.
-func (s *Steps) FirstUnaffectedRevision() int64 {
-	dropped := s.remaining[0].dropped
+func (s *ForgetSteps) FirstUnaffectedRevision() int64 {
+	dropped := s.remaining[0].droppedRevisions
 	if len(dropped) == 0 {
 		return 1
 	}
 	return dropped[len(dropped)-1].last + 1
 }
 
-// Confirm returns the next step, to be passed to [Tx.Forget] in the same transaction. The step omits the content
-// that is in use, and the payloads for which isExempt returns true. Confirm changes nothing, so it may be called
-// again if the transaction fails. It returns ErrOutdated if a different forget has committed.
-func (s *Steps) Confirm(t *Tx, isExempt func(payload int64) bool) (*Forgetting, error) {
+// PrepareNextStep returns the next step, to be passed to [Tx.Forget] in the same transaction. The step omits the
+// content that is in use, and the payloads for which isExempt returns true. PrepareNextStep changes nothing, so it may
+// be called again if the transaction fails. It returns ErrOutdated if a different forget has committed.
+func (s *ForgetSteps) PrepareNextStep(t *Tx, isExempt func(payload int64) bool) (*ForgetPlan, error) {
 	err := s.checkGeneration(&t.View)
 	if err != nil {
 		return nil, err
 	}
 	// Collect these uses separately: the Tx's own rows may still be rolled back, and their ids reused.
-	recent := newContentUses(s.usedSince.lastTransaction, s.usedSince.lastPayload)
+	recent := newContentUses(s.usedSincePlanning.lastTransaction, s.usedSincePlanning.lastPayload)
 	err = recent.read(&t.View, s.content)
 	if err != nil {
 		return nil, err
@@ -375,32 +376,32 @@ func (s *Steps) Confirm(t *Tx, isExempt func(payload int64) bool) (*Forgetting, 
 		return nil, err
 	}
 	planned := s.remaining[0]
-	step := &Forgetting{
-		Versions: int64(len(planned.versions)), dropped: planned.dropped, gaps: old.union(planned.dropped),
+	step := &ForgetPlan{
+		Versions: int64(len(planned.versions)), droppedRevisions: planned.droppedRevisions, gaps: old.union(planned.droppedRevisions),
 		extraRemovals: planned.extraRemovals, versions: planned.versions, annotations: planned.annotations,
-		isLaterStep: planned.isLaterStep, retained: newContentSet(),
+		isLaterStep: planned.isLaterStep, retainedContent: newContentSet(),
 	}
 	for _, p := range planned.Payloads {
 		named, err := t.isStillReferenced(step, p.ID)
 		if err != nil {
 			return nil, err
 		}
-		named = named || s.usedSince.payloads[p.Digest] || recent.payloads[p.Digest]
+		named = named || s.usedSincePlanning.payloads[p.Digest] || recent.payloads[p.Digest]
 		if !named && !isExempt(p.ID) {
 			step.Payloads = append(step.Payloads, p)
 			step.PayloadBytes += p.Size
 			continue
 		}
 		if !named {
-			step.Exempt = append(step.Exempt, p.ID)
+			step.ExemptPayloads = append(step.ExemptPayloads, p.ID)
 		}
-		err = t.eachChunkOf(&p, func(chunk int64) { step.retained.chunks[chunk] = true })
+		err = t.eachChunkOf(&p, func(chunk int64) { step.retainedContent.chunks[chunk] = true })
 		if err != nil {
 			return nil, err
 		}
 	}
 	for _, c := range planned.Chunks {
-		if s.usedSince.chunks[c.ID] || recent.chunks[c.ID] || step.retained.chunks[c.ID] {
+		if s.usedSincePlanning.chunks[c.ID] || recent.chunks[c.ID] || step.retainedContent.chunks[c.ID] {
 			continue
 		}
 		c, err = t.Chunk(c.ID)

@@ -39,14 +39,14 @@ func (p *past) step(t *testing.T, c *Catalog, digests []digest.Digest) {
 	}
 	switch n := p.random.IntN(10); {
 	case n < 3 || len(p.nodes) == 0:
-		facts = append(node(p.next, 0, fmt.Sprint("n", p.next)), Digest(p.next, AttributeDigest, digests[p.random.IntN(len(digests))]))
+		facts = append(node(p.next, 0, fmt.Sprint("n", p.next)), DigestFact(p.next, AttributeDigest, digests[p.random.IntN(len(digests))]))
 		p.nodes[p.next] = map[string]bool{}
 		p.next++
 	case n < 5:
-		facts = []Fact{Digest(any(), AttributeDigest, digests[p.random.IntN(len(digests))])}
+		facts = []Fact{DigestFact(any(), AttributeDigest, digests[p.random.IntN(len(digests))])}
 	case n < 6:
 		e := any()
-		facts = []Fact{String(e, AttributeName, fmt.Sprint("m", e, p.random.IntN(2)))}
+		facts = []Fact{TextFact(e, AttributeName, fmt.Sprint("m", e, p.random.IntN(2)))}
 	case n < 7:
 		e := any()
 		facts = []Fact{Retract(e, AttributeParent), Retract(e, AttributeName), Retract(e, AttributeDigest)}
@@ -61,7 +61,7 @@ func (p *past) step(t *testing.T, c *Catalog, digests []digest.Digest) {
 			facts = []Fact{Retract(e, name)}
 			delete(p.nodes[e], name)
 		} else {
-			facts = []Fact{Raw(e, name, fmt.Append(nil, p.random.IntN(9)))}
+			facts = []Fact{JSONFact(e, name, fmt.Append(nil, p.random.IntN(9)))}
 			p.nodes[e][name] = true
 		}
 	default:
@@ -70,7 +70,7 @@ func (p *past) step(t *testing.T, c *Catalog, digests []digest.Digest) {
 			facts = []Fact{Retract(Root, name)}
 			delete(p.annotations, name)
 		} else {
-			facts = []Fact{Raw(Root, name, fmt.Append(nil, p.random.IntN(9)))}
+			facts = []Fact{JSONFact(Root, name, fmt.Append(nil, p.random.IntN(9)))}
 			p.annotations[name] = true
 		}
 	}
@@ -110,7 +110,7 @@ func stateAt(t *testing.T, c *Catalog, at int64) string {
 func tables(t *testing.T, c *Catalog) string {
 	t.Helper()
 	var b strings.Builder
-	read(t, c, Live, func(v *View) error {
+	read(t, c, LatestRevision, func(v *View) error {
 		for _, q := range []string{
 			`SELECT entity, revision, until, removed, hex(name), payload FROM version ORDER BY entity, revision`,
 			`SELECT entity, revision, parent, hex(name), payload, 0 FROM node ORDER BY entity`,
@@ -138,7 +138,7 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 	need.SlowUnderWine(t)
 	for seed := range uint64(15) {
 		c := openTest(t)
-		made, forgets := int64(ownerFormsVersion), int64(ownerFormsVersion)
+		made, forgets := int64(compactOwnersVersion), int64(compactOwnersVersion)
 		if seed%2 == 1 {
 			write(t, c, older)
 			made, forgets = removedTableVersion, compressionVersion
@@ -150,7 +150,7 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 		}
 		unnamed := publish(t, c, 99)
 		version := func() (n int64) {
-			read(t, c, Live, func(v *View) (err error) { n, _, err = schemaOf(v.conn); return err })
+			read(t, c, LatestRevision, func(v *View) (err error) { n, _, err = schemaOf(v.conn); return err })
 			return n
 		}
 		if got := version(); got != made {
@@ -170,9 +170,9 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 					delete(want, id)
 				}
 			}
-			var f *Forgetting
+			var f *ForgetPlan
 			write(t, c, func(tx *Tx) (err error) {
-				if f, err = tx.PlanForget(keep, Exceptions{}, ExtraRemovals{}); err == nil {
+				if f, err = tx.PlanForget(keep, ForgetContentOptions{}, ExtraRemovals{}); err == nil {
 					err = tx.Forget(f)
 				}
 				return err
@@ -185,9 +185,9 @@ func TestWhatIsKeptStaysAsItWas(t *testing.T) {
 				t.Fatalf("tables that forgot have version %d", got)
 			}
 			checkPast(t, c, p, want, fmt.Sprintf("seed %d, round %d", seed, round))
-			read(t, c, Live, func(v *View) error { checkAnnotationRanges(t, v, fmt.Sprint("seed ", seed)); return nil })
+			read(t, c, LatestRevision, func(v *View) error { checkAnnotationRanges(t, v, fmt.Sprint("seed ", seed)); return nil })
 		}
-		read(t, c, Live, func(v *View) error {
+		read(t, c, LatestRevision, func(v *View) error {
 			if _, found, err := v.Payload(unnamed); !found {
 				t.Errorf("a payload that was never named is gone: %v", err)
 			}
@@ -207,7 +207,7 @@ func checkAnnotationRanges(t *testing.T, v *View, where string) {
 	}
 	var last AttributeRow
 	err = v.AttributeRows(Root, "", func(a *AttributeRow) bool {
-		if gaps.KeptFrom(a.Revision) >= a.Until || last.Name == a.Name && last.Until != a.Revision && gaps.KeptFrom(last.Until) >= a.Revision {
+		if gaps.FirstKeptAtOrAfter(a.Revision) >= a.Until || last.Name == a.Name && last.Until != a.Revision && gaps.FirstKeptAtOrAfter(last.Until) >= a.Revision {
 			t.Errorf("%s: the note %+v is left after %+v", where, a, last)
 		}
 		last = *a
@@ -244,7 +244,7 @@ func checkPast(t *testing.T, c *Catalog, p *past, want map[int64]string, where s
 			t.Fatalf("%s: revision %d was forgotten, and can be read", where, id)
 		}
 	}
-	read(t, c, Live, func(v *View) error {
+	read(t, c, LatestRevision, func(v *View) error {
 		if _, err := v.Check(t.Context(), func(err error) { t.Errorf("%s: %v", where, err) }); err != nil {
 			return err
 		}
@@ -264,19 +264,19 @@ func replayed(t *testing.T, c *Catalog, where string) {
 	t.Helper()
 	to := openTest(t)
 	var version int64
-	read(t, c, Live, func(v *View) (err error) { version, err = v.conn.version(); return err })
-	if version < shortFormsVersion {
+	read(t, c, LatestRevision, func(v *View) (err error) { version, err = v.conn.version(); return err })
+	if version < compactAttributesVersion {
 		write(t, to, older)
 	}
 	var log []*Transaction
-	read(t, c, Live, func(v *View) error {
+	read(t, c, LatestRevision, func(v *View) error {
 		var payloads []Payload
 		if err := v.Payloads(0, func(p *Payload) bool { payloads = append(payloads, *p); return true }); err != nil {
 			return err
 		}
 		write(t, to, func(tx *Tx) error {
 			for i := range payloads {
-				if err := tx.Replay(nil, []Manifest{{payloads[i].ID, payloads[i].Digest, 10, []ChunkRef{{1, 10}}}}); err != nil {
+				if err := tx.InsertReplicatedContent(nil, []Manifest{{payloads[i].ID, payloads[i].Digest, 10, []ChunkRef{{1, 10}}}}); err != nil {
 					return err
 				}
 			}
@@ -301,7 +301,7 @@ func TestAForgetFindsEveryNoteThatGoes(t *testing.T) {
 			write(t, c, func(tx *Tx) (err error) {
 				for id := 20*round + 1; id <= 20*round+20 && err == nil; id++ {
 					name := []string{"a", "b", fileAttributeName}[random.IntN(3)]
-					fact := Raw(Root, name, fmt.Append(nil, id))
+					fact := JSONFact(Root, name, fmt.Append(nil, id))
 					set[name] = !set[name] || random.IntN(2) == 0
 					if !set[name] {
 						fact = Retract(Root, name)
@@ -312,7 +312,7 @@ func TestAForgetFindsEveryNoteThatGoes(t *testing.T) {
 			})
 			ids = slices.DeleteFunc(ids, func(id int64) bool { return id != 20*round+20 && random.IntN(2) == 0 })
 			write(t, c, func(tx *Tx) error {
-				f, err := tx.PlanForget(ids, Exceptions{}, ExtraRemovals{})
+				f, err := tx.PlanForget(ids, ForgetContentOptions{}, ExtraRemovals{})
 				if err == nil {
 					err = tx.Forget(f)
 				}
@@ -353,15 +353,15 @@ func TestStepsEndWhereOneForgetDoes(t *testing.T) {
 			return id != whole.past.next-1 && whole.past.random.IntN(5) > 0
 		})
 		write(t, whole.Catalog, func(tx *Tx) error {
-			f, err := tx.PlanForget(keep, Exceptions{}, ExtraRemovals{})
+			f, err := tx.PlanForget(keep, ForgetContentOptions{}, ExtraRemovals{})
 			if err != nil {
 				return err
 			}
 			return tx.Forget(f)
 		})
-		var steps *Steps
-		read(t, stepwise.Catalog, Live, func(v *View) error {
-			f, err := v.PlanForget(keep, Exceptions{}, ExtraRemovals{})
+		var steps *ForgetSteps
+		read(t, stepwise.Catalog, LatestRevision, func(v *View) error {
+			f, err := v.PlanForget(keep, ForgetContentOptions{}, ExtraRemovals{})
 			if err == nil {
 				steps, err = v.PlanSteps(f, 4+int(seed), func(int64) bool { return false })
 			}
@@ -382,11 +382,11 @@ func TestStepsEndWhereOneForgetDoes(t *testing.T) {
 	}
 }
 
-func (w *twin) step(t *testing.T, steps *Steps) {
-	var step *Forgetting
+func (w *twin) step(t *testing.T, steps *ForgetSteps) {
+	var step *ForgetPlan
 	var generation ForgetGeneration
 	write(t, w.Catalog, func(tx *Tx) (err error) {
-		step, err = steps.Confirm(tx, func(int64) bool { return false })
+		step, err = steps.PrepareNextStep(tx, func(int64) bool { return false })
 		if err == nil {
 			err = tx.Forget(step)
 		}
@@ -395,14 +395,14 @@ func (w *twin) step(t *testing.T, steps *Steps) {
 		}
 		return err
 	})
-	steps.Done(step, generation)
-	maps.DeleteFunc(w.states, func(id int64, _ string) bool { return step.dropped.Has(id) })
+	steps.MarkStepDone(step, generation)
+	maps.DeleteFunc(w.states, func(id int64, _ string) bool { return step.droppedRevisions.Has(id) })
 }
 
 // everything describes the rows, the log, the gaps and the payloads.
 func (w *twin) everything(t *testing.T) string {
 	all := tables(t, w.Catalog)
-	read(t, w.Catalog, Live, func(v *View) error {
+	read(t, w.Catalog, LatestRevision, func(v *View) error {
 		gaps, err := v.Gaps()
 		all += fmt.Sprintln(gaps, err)
 		err = v.Transactions(1, func(tr *Transaction) bool {
@@ -427,14 +427,14 @@ func TestStepsThatRewriteALongRecordAreFew(t *testing.T) {
 	var facts []Fact
 	for entity := range int64(files) {
 		name := fmt.Sprintf("%x", noise.Bytes(uint64(entity), 32))
-		facts = append(append(facts, node(entity+1, 0, name)...), Digest(entity+1, AttributeDigest, first))
+		facts = append(append(facts, node(entity+1, 0, name)...), DigestFact(entity+1, AttributeDigest, first))
 	}
 	apply(t, c, files+1, facts...)
 	for i := range int64(changes) {
-		apply(t, c, files+2+i, Digest(i+1, AttributeDigest, second))
+		apply(t, c, files+2+i, DigestFact(i+1, AttributeDigest, second))
 	}
-	read(t, c, Live, func(v *View) error {
-		f, err := v.PlanForget([]int64{files + 1 + changes}, Exceptions{}, ExtraRemovals{})
+	read(t, c, LatestRevision, func(v *View) error {
+		f, err := v.PlanForget([]int64{files + 1 + changes}, ForgetContentOptions{}, ExtraRemovals{})
 		if err != nil {
 			return err
 		}
@@ -449,7 +449,7 @@ func TestStepsThatRewriteALongRecordAreFew(t *testing.T) {
 func FuzzRemoval(f *testing.F) {
 	f.Add(AppendRemoval(nil, &Removal{
 		Purge: true, Payloads: []int64{1, 5}, Chunks: []int64{2}, Gaps: Gaps{{2, 3, time.Unix(5, 0)}},
-		Edits: []Edit{{Transaction: 2, Gone: true, Entities: []int64{0, 1}}, {Transaction: 4, Entities: []int64{1}, Facts: []Fact{String(1, AttributeName, "a")}}},
+		Edits: []TransactionEdit{{Transaction: 2, IsDeleted: true, Entities: []int64{0, 1}}, {Transaction: 4, Entities: []int64{1}, Facts: []Fact{TextFact(1, AttributeName, "a")}}},
 	}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if r, err := DecodeRemoval(data); err == nil && !bytes.Equal(AppendRemoval(nil, r), data) {

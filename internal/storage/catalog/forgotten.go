@@ -25,48 +25,48 @@ func (e *ForgottenError) Error() string {
 	return fmt.Sprintf("revision %d was forgotten; the nearest remaining are %d and %d", e.Revision, e.Before, e.After)
 }
 
-// gap is a range of forgotten revisions, from first to last inclusive. The revisions outside all gaps are kept. The
-// entity ids that directly follow a kept revision resolve to that revision, and belong to no gap.
-type gap struct {
+// revisionGap is a range of forgotten revisions, from first to last inclusive. The revisions outside all gaps are
+// kept. The entity ids that directly follow a kept revision resolve to that revision, and belong to no gap.
+type revisionGap struct {
 	first, last int64
 	time        time.Time // the commit time of the first revision
 }
 
-func (g *gap) checksum() *rowChecksum {
+func (g *revisionGap) checksum() *rowChecksum {
 	return newRowChecksum('f').ints(g.first, g.last, g.time.UnixNano())
 }
 
 // checkReadable returns a *ForgottenError when the view's revision was forgotten.
 func (v *View) checkReadable() error {
-	if v.at == Live {
+	if v.at == LatestRevision {
 		return nil
 	}
 	g, found, err := v.gapAt(v.at)
 	if err != nil || !found {
 		return err
 	}
-	before, err := v.KeptBefore(g.first)
+	before, err := v.LastKeptBefore(g.first)
 	if err != nil {
 		return err
 	}
 	return &ForgottenError{Revision: v.at, Before: before, After: g.last + 1}
 }
 
-// Readable returns a *ForgottenError when a revision was forgotten.
-func (v *View) Readable(revision int64) error {
+// CheckRevisionReadable returns a *ForgottenError when a revision was forgotten.
+func (v *View) CheckRevisionReadable(revision int64) error {
 	past := View{v.conn, revision}
 	return past.checkReadable()
 }
 
 // isValid reports whether the gap's row has the checksum crc and a well-formed range.
-func (g *gap) isValid(crc int64) bool {
+func (g *revisionGap) isValid(crc int64) bool {
 	return g.checksum().sum() == crc && 0 < g.first && g.first <= g.last
 }
 
 const gapColumns = `first, last, time, crc`
 
-func scanGap(s *sqlite3.Stmt, g *gap) error {
-	*g = gap{s.ColumnInt64(0), s.ColumnInt64(1), time.Unix(0, s.ColumnInt64(2)).UTC()}
+func scanGap(s *sqlite3.Stmt, g *revisionGap) error {
+	*g = revisionGap{s.ColumnInt64(0), s.ColumnInt64(1), time.Unix(0, s.ColumnInt64(2)).UTC()}
 	if !g.isValid(s.ColumnInt64(3)) {
 		return corrupt("forgotten revisions from %d: row checksum differs", g.first)
 	}
@@ -74,7 +74,7 @@ func scanGap(s *sqlite3.Stmt, g *gap) error {
 }
 
 // gapAt returns the gap that contains a revision, and whether there is one.
-func (v *View) gapAt(revision int64) (g gap, found bool, err error) {
+func (v *View) gapAt(revision int64) (g revisionGap, found bool, err error) {
 	if there, err := v.hasTable(`forgotten`); err != nil || !there {
 		return g, false, err
 	}
@@ -88,7 +88,7 @@ func (v *View) gapAt(revision int64) (g gap, found bool, err error) {
 }
 
 // Gaps are ranges of forgotten revisions.
-type Gaps []gap
+type Gaps []revisionGap
 
 // Gaps returns all ranges of forgotten revisions, in order.
 func (v *View) Gaps() (all Gaps, err error) {
@@ -96,7 +96,7 @@ func (v *View) Gaps() (all Gaps, err error) {
 		return nil, err
 	}
 	err = v.conn.query(`SELECT `+gapColumns+` FROM forgotten ORDER BY first`, func(s *sqlite3.Stmt) (bool, error) {
-		var g gap
+		var g revisionGap
 		err := scanGap(s, &g)
 		all = append(all, g)
 		return true, err
@@ -116,9 +116,9 @@ func (v *View) HasForgotten() (bool, error) {
 	return last != 0, err
 }
 
-// KeptBefore returns the last readable revision before id. If there is none, it returns zero, which is the revision
+// LastKeptBefore returns the last readable revision before id. If there is none, it returns zero, which is the revision
 // of the empty tree. Revisions between two gaps are readable.
-func (v *View) KeptBefore(id int64) (int64, error) {
+func (v *View) LastKeptBefore(id int64) (int64, error) {
 	for {
 		kept, err := v.conn.queryInt(`SELECT id FROM log WHERE id < ? ORDER BY id DESC LIMIT 1`, id)
 		if err != nil || kept == 0 {
@@ -132,9 +132,9 @@ func (v *View) KeptBefore(id int64) (int64, error) {
 	}
 }
 
-// KeptFrom returns the first readable revision at or after the given one. A kept version that began at the given
-// revision can be read, unchanged, at the returned revision.
-func (v *View) KeptFrom(revision int64) (int64, error) {
+// FirstKeptAtOrAfter returns the first readable revision at or after the given one. A kept version that began at the
+// given revision can be read, unchanged, at the returned revision.
+func (v *View) FirstKeptAtOrAfter(revision int64) (int64, error) {
 	g, found, err := v.gapAt(revision)
 	if found {
 		revision = g.last + 1
@@ -142,30 +142,30 @@ func (v *View) KeptFrom(revision int64) (int64, error) {
 	return revision, err
 }
 
-// readableHeads calls fn with the record heads of the transactions outside the gaps, the newest first. It does not
-// read the transactions inside the gaps.
-func (v *View) readableHeads(gaps Gaps, fn func(*recordHead)) error {
-	yield := func(h *recordHead) bool {
+// readableRecordHeaders calls fn with the record heads of the transactions outside the gaps, the newest first. It does
+// not read the transactions inside the gaps.
+func (v *View) readableRecordHeaders(gaps Gaps, fn func(*recordHeader)) error {
+	yield := func(h *recordHeader) bool {
 		fn(h)
 		return true
 	}
 	last := v.at
 	for _, g := range slices.Backward(gaps) {
-		if err := v.headsBetween(g.last+1, last, yield); err != nil {
+		if err := v.recordHeadersBetween(g.last+1, last, yield); err != nil {
 			return err
 		}
 		last = min(last, g.first-1)
 	}
-	return v.headsBetween(0, last, yield)
+	return v.recordHeadersBetween(0, last, yield)
 }
 
 // Has reports whether a revision lies in one of the forgotten ranges. g must be sorted.
-func (g Gaps) Has(revision int64) bool { return g.KeptFrom(revision) != revision }
+func (g Gaps) Has(revision int64) bool { return g.FirstKeptAtOrAfter(revision) != revision }
 
-// KeptFrom returns the first revision, at or after the given one, that lies in no forgotten range. g must be
+// FirstKeptAtOrAfter returns the first revision, at or after the given one, that lies in no forgotten range. g must be
 // sorted.
-func (g Gaps) KeptFrom(revision int64) int64 {
-	i, _ := slices.BinarySearchFunc(g, revision, func(g gap, r int64) int { return cmp.Compare(g.last, r) })
+func (g Gaps) FirstKeptAtOrAfter(revision int64) int64 {
+	i, _ := slices.BinarySearchFunc(g, revision, func(g revisionGap, r int64) int { return cmp.Compare(g.last, r) })
 	if i < len(g) && g[i].first <= revision {
 		return g[i].last + 1
 	}
@@ -175,7 +175,7 @@ func (g Gaps) KeptFrom(revision int64) int64 {
 // union returns the ranges of g and others, sorted, with overlapping and adjacent ranges merged.
 func (g Gaps) union(others Gaps) (joined Gaps) {
 	all := slices.Concat(g, others)
-	slices.SortFunc(all, func(a, b gap) int { return cmp.Compare(a.first, b.first) })
+	slices.SortFunc(all, func(a, b revisionGap) int { return cmp.Compare(a.first, b.first) })
 	for _, one := range all {
 		n := len(joined)
 		if n == 0 || joined[n-1].last+1 < one.first {
@@ -222,8 +222,8 @@ func (v *View) RevisionAt(when time.Time) (revision int64, found bool, err error
 	for _, g := range gaps { // the first transaction of a gap may have been deleted from the transaction log
 		consider(g.first, g.time)
 	}
-	if err := v.Times(consider); err != nil || revision == 0 {
+	if err := v.CommitTimes(consider); err != nil || revision == 0 {
 		return 0, false, err
 	}
-	return revision, true, v.Readable(revision)
+	return revision, true, v.CheckRevisionReadable(revision)
 }

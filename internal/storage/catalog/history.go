@@ -17,7 +17,7 @@ import (
 // LastRevision returns the id of the newest transaction, zero when there is
 // none. A view of the past returns its own revision.
 func (v *View) LastRevision() (int64, error) {
-	if v.at != Live {
+	if v.at != LatestRevision {
 		return v.at, nil
 	}
 	return v.conn.queryInt(`SELECT id FROM log ORDER BY id DESC LIMIT 1`)
@@ -186,41 +186,43 @@ func (v *View) TransactionsAfter(revision int64) (int64, error) {
 	return v.conn.queryInt(`SELECT count(*) FROM log WHERE id > ?1 AND id <= ?2`, revision, v.at)
 }
 
-// Times calls fn with the id and commit time of each transaction, the newest first, until fn returns false.
-func (v *View) Times(fn func(id int64, at time.Time) bool) error {
-	return v.heads(func(h *recordHead) bool { return fn(h.id, h.at) })
+// CommitTimes calls fn with the id and commit time of each transaction, the newest first, until fn returns false.
+func (v *View) CommitTimes(fn func(id int64, at time.Time) bool) error {
+	return v.recordHeaders(func(h *recordHeader) bool { return fn(h.id, h.at) })
 }
 
-// Time returns when a transaction was committed, and whether there is one of that id.
-func (v *View) Time(id int64) (at time.Time, found bool, err error) {
+// CommitTime returns when a transaction was committed, and whether there is one of that id.
+func (v *View) CommitTime(id int64) (at time.Time, found bool, err error) {
 	past := View{v.conn, min(id, v.at)}
-	err = past.heads(func(h *recordHead) bool {
+	err = past.recordHeaders(func(h *recordHeader) bool {
 		at, found = h.at, h.id == id
 		return false
 	})
 	return at, found, err
 }
 
-// recordHead holds the fields decoded from the beginning of a transaction's record.
-type recordHead struct {
+// recordHeader holds the fields decoded from the beginning of a transaction's record.
+type recordHeader struct {
 	id int64
 	at time.Time
 	// mayOnlyAnnotate is false if the transaction's first fact is known to be about a node.
 	mayOnlyAnnotate bool
 }
 
-// heads calls fn with the head of each record in the transaction log, the newest first, until fn returns false.
-func (v *View) heads(fn func(*recordHead) bool) error { return v.headsBetween(0, v.at, fn) }
+// recordHeaders calls fn with the head of each record in the transaction log, the newest first, until fn returns false.
+func (v *View) recordHeaders(fn func(*recordHeader) bool) error {
+	return v.recordHeadersBetween(0, v.at, fn)
+}
 
-// headsBetween calls fn with the record heads of the transactions from first to last, the newest first, until fn
-// returns false.
-func (v *View) headsBetween(first, last int64, fn func(*recordHead) bool) error {
+// recordHeadersBetween calls fn with the record heads of the transactions from first to last, the newest first, until
+// fn returns false.
+func (v *View) recordHeadersBetween(first, last int64, fn func(*recordHeader) bool) error {
 	return v.conn.query(`SELECT id, iif(length(record) < ?1, substr(record, 1, ?2), NULL) FROM log WHERE id BETWEEN ?3 AND ?4 ORDER BY id DESC`,
 		func(s *sqlite3.Stmt) (bool, error) {
 			d := recordDecoder{b: append([]byte(nil), s.ColumnRawBlob(1)...)}
 			if s.ColumnType(1) == sqlite3.NULL {
 				var err error
-				if d.b, err = v.conn.readRecordHead(s.ColumnInt64(0)); err != nil {
+				if d.b, err = v.conn.readRecordHeader(s.ColumnInt64(0)); err != nil {
 					return false, err
 				}
 			}
@@ -230,28 +232,28 @@ func (v *View) headsBetween(first, last int64, fn func(*recordHead) bool) error 
 				return false, corrupt("transaction %d: its record is malformed", s.ColumnInt64(0))
 			}
 			mayOnlyAnnotate := isCompressedFormat(version) || d.uvarint() == 0 || d.uvarint() == uint64(Root)
-			return fn(&recordHead{id, time.Unix(0, at), mayOnlyAnnotate}), nil
-		}, int64(minCompressedSize), int64(headSize), first, last)
+			return fn(&recordHeader{id, time.Unix(0, at), mayOnlyAnnotate}), nil
+		}, int64(minCompressedSize), int64(maxRecordHeaderSize), first, last)
 }
 
-// headSize is an upper bound, in bytes, on the part of a record that precedes the first fact's attribute.
-const headSize = 48
+// maxRecordHeaderSize is an upper bound, in bytes, on the part of a record that precedes the first fact's attribute.
+const maxRecordHeaderSize = 48
 
-// readRecordHead returns the first headSize bytes of a record that overflows its page. It uses blob I/O, because a
-// query would read the whole record.
-func (c *conn) readRecordHead(id int64) ([]byte, error) {
+// readRecordHeader returns the first maxRecordHeaderSize bytes of a record that overflows its page. It uses blob I/O,
+// because a query would read the whole record.
+func (c *conn) readRecordHeader(id int64) ([]byte, error) {
 	blob, err := c.sqlite.OpenBlob("main", "log", "record", id, false)
 	if err != nil {
-		return nil, c.translate(err)
+		return nil, c.translateError(err)
 	}
-	head := make([]byte, headSize)
+	head := make([]byte, maxRecordHeaderSize)
 	_, err = io.ReadFull(blob, head)
-	return head, c.translate(errors.Join(err, blob.Close()))
+	return head, c.translateError(errors.Join(err, blob.Close()))
 }
 
-// TouchedAfter reports whether any transaction after revision changed a node, as opposed to only annotations. It
+// HasNodeChangesAfter reports whether any transaction after revision changed a node, as opposed to only annotations. It
 // also reports true if that revision or a later one was forgotten.
-func (v *View) TouchedAfter(revision int64) (touched bool, err error) {
+func (v *View) HasNodeChangesAfter(revision int64) (touched bool, err error) {
 	if gaps, err := v.Gaps(); err != nil || gaps.HasAfter(revision-1) {
 		return true, err
 	}
@@ -271,19 +273,19 @@ func (t *Transaction) changesNodes() bool {
 type Revision struct {
 	ID   int64
 	Time time.Time
-	// Before is the previous readable revision, or zero.
-	Before int64
-	// Same is true if the tree is the same as in the revision Before, because the transactions since then only
+	// Previous is the previous readable revision, or zero.
+	Previous int64
+	// IsSameTree is true if the tree is the same as in the revision Previous, because the transactions since then only
 	// wrote annotations, such as a tag. It is false for the oldest revision.
-	Same bool
-	// Emptied is true if Same is true and nothing remains of what the transaction did, as after a purge.
-	Emptied bool
+	IsSameTree bool
+	// IsEmptied is true if IsSameTree is true and nothing remains of what the transaction did, as after a purge.
+	IsEmptied bool
 }
 
-// Skim lets [View.Revisions] thin out its list. The revisions between two listed revisions may be omitted if the
-// times of those two lie in [From, Until] and are at most Step apart. Nothing is omitted before the last forgotten
-// revision, or before a listed revision that is older than From. The zero value omits nothing.
-type Skim struct {
+// RevisionSampling lets [View.Revisions] thin out its list. The revisions between two listed revisions may be omitted
+// if the times of those two lie in [From, Until] and are at most Step apart. Nothing is omitted before the last
+// forgotten revision, or before a listed revision that is older than From. The zero value omits nothing.
+type RevisionSampling struct {
 	From, Until time.Time
 	Step        time.Duration
 	// Newest is how many of the latest revisions are always listed.
@@ -291,18 +293,18 @@ type Skim struct {
 }
 
 // canSkipBetween reports whether the revisions between two revisions with the given commit times may be omitted.
-func (s *Skim) canSkipBetween(earlier, later time.Time) bool {
+func (s *RevisionSampling) canSkipBetween(earlier, later time.Time) bool {
 	return s.Step > 0 && !earlier.Before(s.From) && !later.After(s.Until) && later.Sub(earlier).Abs() <= s.Step
 }
 
 // Revisions returns the readable revisions, the newest first. It omits the revisions that skim allows it to, but
 // never a revision in wanted. wanted must ascend.
-func (v *View) Revisions(skim Skim, wanted []int64) ([]Revision, error) {
+func (v *View) Revisions(skim RevisionSampling, wanted []int64) ([]Revision, error) {
 	gaps, err := v.Gaps()
 	if err != nil {
 		return nil, err
 	}
-	list, err := v.skimRevisions(&skim, gaps, wanted)
+	list, err := v.sampleRevisions(&skim, gaps, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -310,25 +312,25 @@ func (v *View) Revisions(skim Skim, wanted []int64) ([]Revision, error) {
 	if len(list) > 0 {
 		rest = v.At(list[len(list)-1].ID - 1)
 	}
-	err = rest.readableHeads(gaps, func(h *recordHead) { list = appendHead(list, h) })
+	err = rest.readableRecordHeaders(gaps, func(h *recordHeader) { list = appendRevision(list, h) })
 	for i := 0; i < len(list) && err == nil; i++ {
-		err = v.resolveSame(&list[i])
+		err = v.resolveSameTree(&list[i])
 	}
 	return list, err
 }
 
-// appendHead appends the revision with head h to list, which is ordered newest first. The new element's Same is
-// provisional: it only means that the first fact is not known to change a node.
-func appendHead(list []Revision, h *recordHead) []Revision {
-	if len(list) > 0 && list[len(list)-1].Before == 0 {
-		list[len(list)-1].Before = h.id
+// appendRevision appends the revision with head h to list, which is ordered newest first. The new element's IsSameTree
+// is provisional: it only means that the first fact is not known to change a node.
+func appendRevision(list []Revision, h *recordHeader) []Revision {
+	if len(list) > 0 && list[len(list)-1].Previous == 0 {
+		list[len(list)-1].Previous = h.id
 	}
-	return append(list, Revision{ID: h.id, Time: h.at, Same: h.mayOnlyAnnotate})
+	return append(list, Revision{ID: h.id, Time: h.at, IsSameTree: h.mayOnlyAnnotate})
 }
 
-// skimRevisions returns the first part of the result of Revisions, which covers revisions after the last gap. It
+// sampleRevisions returns the first part of the result of Revisions, which covers revisions after the last gap. It
 // doubles its stride while skim allows skipping, and halves the stride where skim does not.
-func (v *View) skimRevisions(skim *Skim, gaps Gaps, wanted []int64) (list []Revision, err error) {
+func (v *View) sampleRevisions(skim *RevisionSampling, gaps Gaps, wanted []int64) (list []Revision, err error) {
 	floor := int64(0)
 	if len(gaps) > 0 {
 		floor = gaps[len(gaps)-1].last + 1
@@ -338,8 +340,8 @@ func (v *View) skimRevisions(skim *Skim, gaps Gaps, wanted []int64) (list []Revi
 		if later, _ := slices.BinarySearch(wanted, min(next, forever)+1); later > 0 {
 			target = max(target, wanted[later-1])
 		}
-		var head *recordHead
-		err = v.headsBetween(floor, target, func(h *recordHead) bool {
+		var head *recordHeader
+		err = v.recordHeadersBetween(floor, target, func(h *recordHeader) bool {
 			head = h
 			return false
 		})
@@ -352,12 +354,12 @@ func (v *View) skimRevisions(skim *Skim, gaps Gaps, wanted []int64) (list []Revi
 				stride /= 2
 				continue
 			}
-			last.Before, err = v.KeptBefore(last.ID)
+			last.Previous, err = v.LastKeptBefore(last.ID)
 			if err != nil {
 				return nil, err
 			}
 		}
-		list, next = appendHead(list, head), head.id-1
+		list, next = appendRevision(list, head), head.id-1
 		if head.at.Before(skim.From) {
 			break
 		}
@@ -368,26 +370,26 @@ func (v *View) skimRevisions(skim *Skim, gaps Gaps, wanted []int64) (list []Revi
 	return list, nil
 }
 
-// resolveSame computes the final values of r.Same and r.Emptied.
-func (v *View) resolveSame(r *Revision) error {
-	r.Same = r.Same && r.Before != 0
-	if !r.Same {
+// resolveSameTree computes the final values of r.IsSameTree and r.IsEmptied.
+func (v *View) resolveSameTree(r *Revision) error {
+	r.IsSameTree = r.IsSameTree && r.Previous != 0
+	if !r.IsSameTree {
 		return nil
 	}
 	// A transaction takes its id right after the ids of its new nodes. Checking for such a node avoids reading the
 	// long record of an import.
 	made, _, err := v.At(r.ID).Node(r.ID - 1)
 	if err != nil || made.Revision == r.ID {
-		r.Same = false
+		r.IsSameTree = false
 		return err
 	}
 	// The revision's own facts are not enough. A forget may have left it none, while the forgotten transactions
 	// before it hold changes that first become visible in this revision.
-	return v.Transactions(r.Before+1, func(t *Transaction) bool {
-		r.Same = !t.changesNodes()
-		r.Emptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool {
+	return v.Transactions(r.Previous+1, func(t *Transaction) bool {
+		r.IsSameTree = !t.changesNodes()
+		r.IsEmptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool {
 			return f.Entity != Root || f.Attribute != AttributeAuthor && f.Attribute != readset.NodesAnnotation && f.Attribute != readset.Annotation
 		})
-		return r.Same && t.ID < r.ID
+		return r.IsSameTree && t.ID < r.ID
 	})
 }

@@ -33,16 +33,16 @@ CREATE TABLE IF NOT EXISTS journal(
 // journalEntry is a row of the journal. It describes the forgets that raised the forget count from first to last.
 // If first equals last, what the forgets changed is unknown.
 type journalEntry struct {
-	first, last  int64
-	id           ForgetID
-	gapsChecksum int64 // the result of gapsChecksum after the forgets
-	through      int64 // changes to transactions after this id are not listed
-	changes      []byte
-	isLaterStep  bool // the entry is for a step of a forget other than the first; not stored
+	first, last           int64
+	id                    ForgetID
+	gapsChecksum          int64 // the result of gapsChecksum after the forgets
+	lastListedTransaction int64 // changes to transactions after this id are not listed
+	changes               []byte
+	isLaterStep           bool // the entry is for a step of a forget other than the first; not stored
 }
 
 func (e *journalEntry) checksum() *rowChecksum {
-	return newRowChecksum('j').ints(e.first, e.last, e.gapsChecksum, e.through).bytes(e.id[:]).bytes(e.changes)
+	return newRowChecksum('j').ints(e.first, e.last, e.gapsChecksum, e.lastListedTransaction).bytes(e.id[:]).bytes(e.changes)
 }
 
 // forgetChanges lists the rows that a forget changed or deleted.
@@ -54,13 +54,13 @@ type forgetChanges struct {
 
 // changedRecord describes a transaction that a forget deleted, or whose facts about some entities it changed.
 type changedRecord struct {
-	id       int64
-	oldSum   uint64 // the ShortSum of the record before the forget
-	entities []int64
+	id           int64
+	oldShortHash uint64 // the ShortHash of the record before the forget
+	entities     []int64
 }
 
-// ShortSum returns the first eight bytes of a record's SHA-256, as an integer.
-func ShortSum(sum [sha256.Size]byte) uint64 { return binary.LittleEndian.Uint64(sum[:]) }
+// ShortHash returns the first eight bytes of a record's SHA-256, as an integer.
+func ShortHash(sum [sha256.Size]byte) uint64 { return binary.LittleEndian.Uint64(sum[:]) }
 
 func (c *forgetChanges) encode() []byte {
 	out := []byte{0}
@@ -69,7 +69,7 @@ func (c *forgetChanges) encode() []byte {
 	}
 	out = binary.AppendUvarint(AppendIDs(AppendIDs(out, c.payloads), c.chunks), uint64(len(c.records)))
 	for _, r := range c.records {
-		out = binary.LittleEndian.AppendUint64(binary.AppendUvarint(out, uint64(r.id)), r.oldSum)
+		out = binary.LittleEndian.AppendUint64(binary.AppendUvarint(out, uint64(r.id)), r.oldShortHash)
 		out = AppendIDs(out, r.entities)
 	}
 	return out
@@ -123,7 +123,7 @@ func (v *View) eachJournalEntry(fn func(*journalEntry) (bool, error)) error {
 		return err
 	}
 	return v.conn.query(`SELECT first, last, id, gaps, through, changes, crc FROM journal ORDER BY last DESC`, func(s *sqlite3.Stmt) (bool, error) {
-		e := journalEntry{first: s.ColumnInt64(0), last: s.ColumnInt64(1), gapsChecksum: s.ColumnInt64(3), through: s.ColumnInt64(4)}
+		e := journalEntry{first: s.ColumnInt64(0), last: s.ColumnInt64(1), gapsChecksum: s.ColumnInt64(3), lastListedTransaction: s.ColumnInt64(4)}
 		copy(e.id[:], s.ColumnRawBlob(2))
 		if e.changes = s.ColumnRawBlob(5); e.checksum().sum() != s.ColumnInt64(6) {
 			return false, corrupt("forget %d in the journal: row checksum differs", e.last)
@@ -185,11 +185,11 @@ func (v *View) ForgetID(n int64) (id ForgetID, err error) {
 	return id, err
 }
 
-// HadRecord reports whether the record of transaction id has the ShortSum sum, or had that sum before a forget that
-// the journal lists.
-func (v *View) HadRecord(id int64, sum uint64) (had bool, err error) {
+// HadRecordWithHash reports whether the record of transaction id has the ShortHash sum, or had that sum before a
+// forget that the journal lists.
+func (v *View) HadRecordWithHash(id int64, sum uint64) (had bool, err error) {
 	err = v.Records(id, func(found int64, record []byte) bool {
-		had = found == id && ShortSum(sha256.Sum256(record)) == sum
+		had = found == id && ShortHash(sha256.Sum256(record)) == sum
 		return false
 	})
 	if err != nil || had {
@@ -197,7 +197,7 @@ func (v *View) HadRecord(id int64, sum uint64) (had bool, err error) {
 	}
 	err = v.eachJournalEntry(func(e *journalEntry) (bool, error) {
 		c, err := decodeChanges(e.changes)
-		had = err == nil && slices.ContainsFunc(c.records, func(r changedRecord) bool { return r.id == id && r.oldSum == sum })
+		had = err == nil && slices.ContainsFunc(c.records, func(r changedRecord) bool { return r.id == id && r.oldShortHash == sum })
 		return !had, err
 	})
 	return had, err
@@ -210,7 +210,7 @@ func (t *Tx) beginForget() (*journalEntry, error) {
 		last.changes = new(forgetChanges).encode()
 		err = t.putJournal(&last)
 	}
-	e := &journalEntry{first: last.last, last: last.last + 1, through: forever}
+	e := &journalEntry{first: last.last, last: last.last + 1, lastListedTransaction: forever}
 	_, _ = rand.Read(e.id[:]) // rand.Read never fails
 	return e, err
 }
@@ -241,7 +241,7 @@ func (t *Tx) putJournal(e *journalEntry) error {
 		return err
 	}
 	return t.conn.exec(`INSERT OR REPLACE INTO journal(last, first, id, gaps, through, changes, crc) VALUES(?, ?, ?, ?, ?, ?, ?)`,
-		e.last, e.first, e.id[:], e.gapsChecksum, e.through, e.changes, e.checksum().sum())
+		e.last, e.first, e.id[:], e.gapsChecksum, e.lastListedTransaction, e.changes, e.checksum().sum())
 }
 
 // settingJournaled names a setting that is set once a forget is journaled in tables that releases without a journal
@@ -250,7 +250,7 @@ const settingJournaled = "journaled"
 
 func (t *Tx) setJournaledFlag() error {
 	version, err := t.conn.version()
-	if err != nil || version < ownerFormsVersion {
+	if err != nil || version < compactOwnersVersion {
 		return err
 	}
 	return t.SetSetting(settingJournaled, "yes")

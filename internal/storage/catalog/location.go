@@ -12,15 +12,15 @@ import (
 // replicates. To find them, the file records the location of every chunk in the bucket. The table of locations is
 // named "place".
 
-// SettingKeep names the setting that controls how much content a partial file retains locally.
-const SettingKeep = "keep"
+// SettingKeepLocal names the setting that controls how much content a partial file retains locally.
+const SettingKeepLocal = "keep"
 
 // PackEntry is the location of a chunk's bytes within a pack.
 type PackEntry struct {
-	Chunk  int64 // row id
-	Offset int64 // in the pack
-	Stored int64 // size as stored in the pack
-	Codec  byte
+	Chunk      int64 // row id
+	Offset     int64 // in the pack
+	StoredSize int64 // size as stored in the pack
+	Codec      byte
 }
 
 // PackLocations are the locations of some chunks in one pack.
@@ -61,7 +61,7 @@ func encodeLocations(locations []PackEntry) (b []byte) {
 	for _, p := range locations {
 		b = binary.AppendUvarint(b, uint64(p.Chunk-last))
 		b = binary.AppendUvarint(b, uint64(p.Offset))
-		b = binary.AppendUvarint(b, uint64(p.Stored))
+		b = binary.AppendUvarint(b, uint64(p.StoredSize))
 		b = append(b, p.Codec)
 		last = p.Chunk
 	}
@@ -89,43 +89,43 @@ func decodeLocations(b []byte, first, size int64) ([]PackEntry, error) {
 }
 
 // MakePartial turns the file into a partial file, which may lack chunks. It stores keep as the value of
-// SettingKeep. Older releases refuse the file afterwards.
+// SettingKeepLocal. Older releases refuse the file afterwards.
 func (t *Tx) MakePartial(keep string) error {
-	if err := t.upgradeToShortForms(); err != nil {
+	if err := t.upgradeToCompactAttributes(); err != nil {
 		return err
 	}
-	if err := translate(t.conn.sqlite.Exec(locationTable)); err != nil {
+	if err := translateError(t.conn.sqlite.Exec(locationTable)); err != nil {
 		return err
 	}
-	if err := t.SetSetting(SettingKeep, keep); err != nil {
+	if err := t.SetSetting(SettingKeepLocal, keep); err != nil {
 		return err
 	}
 	return t.upgradeSchema(partialFileVersion, setPartialFileVersion)
 }
 
-// MakeWhole turns a partial file back into an ordinary file. It fails if the file lacks any chunk.
-func (t *Tx) MakeWhole() error {
+// MakeComplete turns a partial file back into an ordinary file. It fails if the file lacks any chunk.
+func (t *Tx) MakeComplete() error {
 	if partial, err := t.IsPartial(); err != nil || !partial {
 		return err
 	}
 	totals, err := t.ChunkTotals()
-	if err == nil && totals.Missing > 0 {
-		err = corrupt("%d chunks are missing from tables that should be complete", totals.Missing)
+	if err == nil && totals.MissingChunks > 0 {
+		err = corrupt("%d chunks are missing from tables that should be complete", totals.MissingChunks)
 	}
 	if err != nil {
 		return err
 	}
-	if err := t.conn.exec(`DELETE FROM setting WHERE name = ?`, []byte(SettingKeep)); err != nil {
+	if err := t.conn.exec(`DELETE FROM setting WHERE name = ?`, []byte(SettingKeepLocal)); err != nil {
 		return err
 	}
-	if err := cmp.Or(t.conn.execAll(`DROP TABLE place`), t.endLive()); err != nil {
+	if err := cmp.Or(t.conn.execAll(`DROP TABLE place`), t.dropLiveReplicaTriggers()); err != nil {
 		return err
 	}
 	if version, err := t.version(); err != nil || version != partialFileVersion {
 		return err
 	}
 	t.schemaVersion = 0
-	return t.conn.execAll(setShortFormsVersion)
+	return t.conn.execAll(setCompactAttributesVersion)
 }
 
 // IsPartial reports whether the file may lack chunks.
@@ -214,9 +214,9 @@ func (v *View) queryChunks(query string, after int64, fn func(*Chunk) bool) erro
 	}, after)
 }
 
-// Evict marks a chunk as missing from the file, and reports whether it did. It does so only if the chunk's record
+// EvictChunk marks a chunk as missing from the file, and reports whether it did. It does so only if the chunk's record
 // is still at offset, and the chunk's location in the bucket is known.
-func (t *Tx) Evict(id, offset int64) (bool, error) {
+func (t *Tx) EvictChunk(id, offset int64) (bool, error) {
 	c, found, err := t.FindChunk(id)
 	if err != nil || !found || c.Offset != offset {
 		return false, err

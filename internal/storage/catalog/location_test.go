@@ -13,10 +13,10 @@ import (
 // TestOnlyWhatHasAPlaceLeavesAFile also checks that older tables have a distinct version
 // until the file has all its content again.
 func TestOnlyWhatHasAPlaceLeavesAFile(t *testing.T) {
-	checkOnlyLocatedChunksAreEvicted(t, openTest(t), ownerFormsVersion, ownerFormsVersion)
+	checkOnlyLocatedChunksAreEvicted(t, openTest(t), compactOwnersVersion, compactOwnersVersion)
 	c := openTest(t)
 	write(t, c, older)
-	checkOnlyLocatedChunksAreEvicted(t, c, partialFileVersion, shortFormsVersion)
+	checkOnlyLocatedChunksAreEvicted(t, c, partialFileVersion, compactAttributesVersion)
 }
 
 func checkOnlyLocatedChunksAreEvicted(t *testing.T, c *Catalog, whilePartial, afterward int64) {
@@ -28,7 +28,7 @@ func checkOnlyLocatedChunksAreEvicted(t *testing.T, c *Catalog, whilePartial, af
 	}
 	version := func() (n int64) {
 		t.Helper()
-		err := c.Read(t.Context(), Live, func(v *View) (err error) {
+		err := c.Read(t.Context(), LatestRevision, func(v *View) (err error) {
 			n, err = v.conn.version()
 			return err
 		})
@@ -40,7 +40,7 @@ func checkOnlyLocatedChunksAreEvicted(t *testing.T, c *Catalog, whilePartial, af
 	chunks := make([]Chunk, 3)
 	write(func(tx *Tx) error {
 		for i := range chunks {
-			chunks[i] = Chunk{Digest: sha256.Sum256([]byte{byte(i)}), Offset: int64(64 * (i + 1)), Size: 10, Stored: 10}
+			chunks[i] = Chunk{Digest: sha256.Sum256([]byte{byte(i)}), Offset: int64(64 * (i + 1)), Size: 10, StoredSize: 10}
 			if err := tx.PutChunk(&chunks[i]); err != nil {
 				return err
 			}
@@ -56,19 +56,19 @@ func checkOnlyLocatedChunksAreEvicted(t *testing.T, c *Catalog, whilePartial, af
 			return err
 		}
 		for i, want := range []bool{true, false, true} {
-			left, err := tx.Evict(chunks[i].ID, chunks[i].Offset)
+			left, err := tx.EvictChunk(chunks[i].ID, chunks[i].Offset)
 			if err != nil || left != want {
 				t.Errorf("chunk %d has left: %v, %v", i, left, err)
 			}
 		}
-		if left, err := tx.Evict(chunks[1].ID, 64); left || err != nil {
+		if left, err := tx.EvictChunk(chunks[1].ID, 64); left || err != nil {
 			t.Errorf("a chunk that lies elsewhere by now has left, %v", err)
 		}
 		return nil
 	})
-	err := c.Read(t.Context(), Live, func(v *View) error {
+	err := c.Read(t.Context(), LatestRevision, func(v *View) error {
 		totals, err := v.ChunkTotals()
-		if want := (ChunkTotals{Chunks: 3, Bytes: 30, Stored: 10, Missing: 2, MissingBytes: 20}); totals != want {
+		if want := (ChunkTotals{Chunks: 3, Bytes: 30, StoredBytes: 10, MissingChunks: 2, MissingBytes: 20}); totals != want {
 			t.Errorf("totals %+v, want %+v", totals, want)
 		}
 		if problems := problemsOf(t, v); len(problems) != 0 {
@@ -79,11 +79,11 @@ func checkOnlyLocatedChunksAreEvicted(t *testing.T, c *Catalog, whilePartial, af
 	if err != nil {
 		t.Error(err)
 	}
-	if err := c.Write(context.Background(), (*Tx).MakeWhole); err == nil {
+	if err := c.Write(context.Background(), (*Tx).MakeComplete); err == nil {
 		t.Error("a file that lacks chunks became a whole one")
 	}
 	write(func(tx *Tx) error { return tx.conn.sqlite.Exec(`DELETE FROM place`) })
-	err = c.Read(t.Context(), Live, func(v *View) error {
+	err = c.Read(t.Context(), LatestRevision, func(v *View) error {
 		if problems := problemsOf(t, v); len(problems) != 2 || !strings.Contains(problems[0].Error(), "neither in the file") {
 			t.Errorf("of chunks that are nowhere: %v", problems)
 		}
@@ -98,7 +98,7 @@ func checkOnlyLocatedChunksAreEvicted(t *testing.T, c *Catalog, whilePartial, af
 				return err
 			}
 		}
-		return tx.MakeWhole()
+		return tx.MakeComplete()
 	})
 	if version() != afterward {
 		t.Errorf("a whole file has tables of version %d", version())
@@ -142,7 +142,7 @@ func FuzzDecodePlaces(f *testing.F) {
 			return
 		}
 		for i, p := range locations {
-			if p.Offset < 0 || p.Stored <= 0 || p.Offset+p.Stored > size || i > 0 && p.Chunk <= locations[i-1].Chunk {
+			if p.Offset < 0 || p.StoredSize <= 0 || p.Offset+p.StoredSize > size || i > 0 && p.Chunk <= locations[i-1].Chunk {
 				t.Errorf("place %d: %+v in a pack of %d bytes", i, p, size)
 			}
 		}

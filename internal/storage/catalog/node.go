@@ -142,9 +142,9 @@ func scanNodeOrVersion(s *sqlite3.Stmt, v *Version) error {
 // would have to read.
 
 const (
-	// fewVersions is the number of versions that take about as long to scan as a short transaction log takes to
+	// cheapScanVersions is the number of versions that take about as long to scan as a short transaction log takes to
 	// read.
-	fewVersions = 16
+	cheapScanVersions = 16
 	// maxRecordsPerListing bounds how many transaction records a listing reads at a time. The next listing
 	// continues where the previous one stopped.
 	maxRecordsPerListing = 1024
@@ -153,10 +153,10 @@ const (
 // Children calls fn with the children of a directory whose names sort after
 // the given one, in name order, until fn returns false.
 func (v *View) Children(parent int64, after string, fn func(*Node) bool) error {
-	if v.at == Live {
+	if v.at == LatestRevision {
 		return v.mergeChildren(parent, after, nil, fn)
 	}
-	for versions := int64(fewVersions); versions <= maxRecordsPerListing; versions *= 4 {
+	for versions := int64(cheapScanVersions); versions <= maxRecordsPerListing; versions *= 4 {
 		has, err := v.conn.queryInt(`SELECT 1 FROM version WHERE parent = ? AND name > ? LIMIT 1 OFFSET ?`, parent, []byte(after), versions)
 		if err != nil {
 			return err
@@ -164,7 +164,7 @@ func (v *View) Children(parent int64, after string, fn func(*Node) bool) error {
 		if has == 0 {
 			break
 		}
-		ended, known, err := v.endedChildren(parent, after, versions)
+		ended, known, err := v.supersededChildren(parent, after, versions)
 		if errors.Is(err, ErrCorrupt) { // damage elsewhere must not hide this directory
 			break
 		}
@@ -230,10 +230,10 @@ func (v *View) scanChildren(parent int64, after string, fn func(*Node) bool) err
 		}, parent, []byte(after), v.at)
 }
 
-// endedChildren returns, in name order, the children at the view's revision that have since been changed or
+// supersededChildren returns, in name order, the children at the view's revision that have since been changed or
 // removed. It reads at most records transaction records. known is false if that was not enough.
-func (v *View) endedChildren(parent int64, after string, records int64) (ended []Node, known bool, err error) {
-	entities, known, err := v.endedEntities(parent, records)
+func (v *View) supersededChildren(parent int64, after string, records int64) (ended []Node, known bool, err error) {
+	entities, known, err := v.supersededEntities(parent, records)
 	if err != nil || !known {
 		return nil, false, err
 	}
@@ -250,17 +250,17 @@ func (v *View) endedChildren(parent int64, after string, records int64) (ended [
 	return ended, true, nil
 }
 
-// endedEntities returns the entities that had a version in the directory parent ended after the view's revision. It
-// reads at most records transaction records. known is false if that was not enough.
-func (v *View) endedEntities(parent, records int64) (entities []int64, known bool, err error) {
-	written, logged := v.conn.ownEnded, v.conn.loggedEnded
+// supersededEntities returns the entities that had a version in the directory parent ended after the view's revision.
+// It reads at most records transaction records. known is false if that was not enough.
+func (v *View) supersededEntities(parent, records int64) (entities []int64, known bool, err error) {
+	written, logged := v.conn.versionsEndedByWriter, v.conn.versionsEndedInLog
 	written.mu.Lock()
 	entities, known = written.endedAfter(v.at, parent)
 	written.mu.Unlock()
 	if known {
 		return entities, true, nil
 	}
-	last, err := v.At(Live).LastRevision()
+	last, err := v.At(LatestRevision).LastRevision()
 	if err != nil || last <= v.at {
 		return nil, true, err
 	}
@@ -280,63 +280,63 @@ const (
 // endedVersions tracks, by directory, the nodes that had a version ended (by a change or a removal) after some
 // revision. It may list extra nodes, so a commit that fails does no harm. Callers must hold mu.
 type endedVersions struct {
-	mu          sync.Mutex
-	from        int64 // versions that ended after this revision are tracked
-	latest      int64 // the latest end revision that was added
-	byDirectory map[int64]*directoryEndedVersions
-	count       int
+	mu           sync.Mutex
+	trackedAfter int64 // versions that ended after this revision are tracked
+	latestEnd    int64 // the latest end revision that was added
+	byDirectory  map[int64]*directoryEndedVersions
+	count        int
 
 	// These fields are used when the tracker is filled from the transaction log. It has read the transactions in
-	// (start, through], as they were at the given forget generation.
-	start, through int64
-	generation     ForgetGeneration
+	// (logReadAfter, logReadThrough], as they were at the given forget generation.
+	logReadAfter, logReadThrough int64
+	generation                   ForgetGeneration
 }
 
 // directoryEndedVersions is the part of an endedVersions for one directory. If a busy directory overflows, its
 // entries are cleared, and its own from is advanced.
 type directoryEndedVersions struct {
-	from, latest int64
-	lastEnd      map[int64]int64 // for each entity, the last revision that ended one of its versions
+	trackedAfter, latestEnd int64
+	lastEndByEntity         map[int64]int64 // for each entity, the last revision that ended one of its versions
 }
 
 // restart clears the tracker, which afterwards covers only the versions that end after revision from.
 func (e *endedVersions) restart(from int64) {
-	e.from, e.latest, e.byDirectory, e.count = from, from, make(map[int64]*directoryEndedVersions), 0
+	e.trackedAfter, e.latestEnd, e.byDirectory, e.count = from, from, make(map[int64]*directoryEndedVersions), 0
 }
 
 // add records that the transaction until has ended the version n.
 func (e *endedVersions) add(n *Node, until int64) {
 	if e.count >= maxEndedVersions {
-		e.restart(e.latest)
+		e.restart(e.latestEnd)
 	}
 	d := e.byDirectory[n.Parent]
 	if d == nil {
-		d = &directoryEndedVersions{lastEnd: make(map[int64]int64)}
+		d = &directoryEndedVersions{lastEndByEntity: make(map[int64]int64)}
 		e.byDirectory[n.Parent] = d
 	}
-	e.count -= len(d.lastEnd)
-	if len(d.lastEnd) >= maxEndedPerDirectory {
-		d.from = d.latest
-		clear(d.lastEnd)
+	e.count -= len(d.lastEndByEntity)
+	if len(d.lastEndByEntity) >= maxEndedPerDirectory {
+		d.trackedAfter = d.latestEnd
+		clear(d.lastEndByEntity)
 	}
-	d.lastEnd[n.Entity] = max(d.lastEnd[n.Entity], until)
-	d.latest, e.latest = max(d.latest, until), max(e.latest, until)
-	e.count += len(d.lastEnd)
+	d.lastEndByEntity[n.Entity] = max(d.lastEndByEntity[n.Entity], until)
+	d.latestEnd, e.latestEnd = max(d.latestEnd, until), max(e.latestEnd, until)
+	e.count += len(d.lastEndByEntity)
 }
 
 // endedAfter returns the entities that had a version in the directory parent ended after revision. known is false
 // if the tracker does not reach back that far.
 func (e *endedVersions) endedAfter(revision, parent int64) (entities []int64, known bool) {
 	d := e.byDirectory[parent]
-	if revision < e.from || d == nil {
-		return nil, revision >= e.from
+	if revision < e.trackedAfter || d == nil {
+		return nil, revision >= e.trackedAfter
 	}
-	for entity, until := range d.lastEnd {
+	for entity, until := range d.lastEndByEntity {
 		if until > revision {
 			entities = append(entities, entity)
 		}
 	}
-	return entities, revision >= d.from
+	return entities, revision >= d.trackedAfter
 }
 
 // shortRecordBytes is the number of stored bytes in the transaction log that take about as long to read as one
@@ -350,15 +350,15 @@ func (e *endedVersions) catchUp(v *View, records int64) (all bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	if e.byDirectory == nil || generation != e.generation || v.at < e.start || v.at > e.through+maxEndedVersions {
+	if e.byDirectory == nil || generation != e.generation || v.at < e.logReadAfter || v.at > e.logReadThrough+maxEndedVersions {
 		e.restart(v.at)
-		e.start, e.through, e.generation = v.at, v.at, generation
+		e.logReadAfter, e.logReadThrough, e.generation = v.at, v.at, generation
 	}
-	if v.at < e.from { // the tracker has overflowed since the view's revision
+	if v.at < e.trackedAfter { // the tracker has overflowed since the view's revision
 		return false, nil
 	}
 	// Read the record lengths first, so that no large record is loaded.
-	last, all := e.through, true
+	last, all := e.logReadThrough, true
 	err = v.conn.query(`SELECT id, length(record) FROM log WHERE id > ?`, func(s *sqlite3.Stmt) (bool, error) {
 		records -= 1 + s.ColumnInt64(1)/shortRecordBytes
 		all = records >= 0
@@ -366,12 +366,12 @@ func (e *endedVersions) catchUp(v *View, records int64) (all bool, _ error) {
 			last = s.ColumnInt64(0)
 		}
 		return all, nil
-	}, e.through)
+	}, e.logReadThrough)
 	if err != nil {
 		return false, err
 	}
 	var failed error
-	err = v.At(last).Transactions(e.through+1, func(t *Transaction) bool {
+	err = v.At(last).Transactions(e.logReadThrough+1, func(t *Transaction) bool {
 		failed = e.addTransaction(v, t)
 		return failed == nil
 	})
@@ -385,7 +385,7 @@ func (e *endedVersions) catchUp(v *View, records int64) (all bool, _ error) {
 func (e *endedVersions) addTransaction(v *View, t *Transaction) error {
 	for facts := range ByEntity(t.Facts) {
 		entity := facts[0].Entity
-		if entity == Root || entity > e.through { // a greater entity was created by t, so it had no version to end
+		if entity == Root || entity > e.logReadThrough { // a greater entity was created by t, so it had no version to end
 			continue
 		}
 		n, found, err := v.At(t.ID - 1).pastNode(entity)
@@ -396,7 +396,7 @@ func (e *endedVersions) addTransaction(v *View, t *Transaction) error {
 			e.add(&n, t.ID)
 		}
 	}
-	e.through = t.ID
+	e.logReadThrough = t.ID
 	return nil
 }
 

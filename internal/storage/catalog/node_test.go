@@ -26,10 +26,10 @@ func collect(t *testing.T, most int, list func(func(*Node) bool) error) (nodes [
 // lists by the endings where Children would not, and reports whether they are known.
 func checkAgainstScan(t *testing.T, v *View, parent int64, after string) bool {
 	t.Helper()
-	if v.at == Live {
+	if v.at == LatestRevision {
 		return false
 	}
-	ended, recent, err := v.endedChildren(parent, after, 256)
+	ended, recent, err := v.supersededChildren(parent, after, 256)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestEveryRevisionListsWhatAScanFinds(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 57))
 		c := openTest(t)
 		apply(t, c, 2, node(1, Root, "dir")...)
-		content := []Fact{Digest(0, AttributeDigest, publish(t, c, 1)), Digest(0, AttributeDigest, publish(t, c, 2))}
+		content := []Fact{DigestFact(0, AttributeDigest, publish(t, c, 1)), DigestFact(0, AttributeDigest, publish(t, c, 2))}
 		files := make(map[slot]int64)
 		next := int64(3)
 		for range 400 {
@@ -73,7 +73,7 @@ func TestEveryRevisionListsWhatAScanFinds(t *testing.T) {
 				facts = NodeRemoval(&Node{Entity: entity, File: true})
 				delete(files, from)
 			case kind == 1:
-				facts = []Fact{Raw(entity, "color", fmt.Append(nil, next))}
+				facts = []Fact{JSONFact(entity, "color", fmt.Append(nil, next))}
 			case kind == 2 && from != to: // a move, which may replace a file
 				facts = nil
 				if files[to] != 0 {
@@ -87,7 +87,7 @@ func TestEveryRevisionListsWhatAScanFinds(t *testing.T) {
 			next++
 		}
 		ways := make(map[bool]bool)
-		c.ownEnded.from = []int64{0, next - 50, Live}[seed] // as if it was opened then, or by a reader
+		c.versionsEndedByWriter.trackedAfter = []int64{0, next - 50, LatestRevision}[seed] // as if it was opened then, or by a reader
 		for at := next - 1; at > 0; at -= 1 + random.Int64N(8) {
 			read(t, c, at, func(v *View) error {
 				after := []string{"", "", "3"}[random.IntN(3)]
@@ -135,7 +135,7 @@ func withHistory(t *testing.T, rounds int) (c *Catalog, last int64) {
 	apply(t, c, last, facts...)
 	write(t, c, func(tx *Tx) error {
 		for range rounds {
-			made := append(node(last+1, Root, fmt.Sprint("gone", last)), Raw(1, "count", fmt.Append(nil, last)))
+			made := append(node(last+1, Root, fmt.Sprint("gone", last)), JSONFact(1, "count", fmt.Append(nil, last)))
 			for i, facts := range [][]Fact{made, NodeRemoval(&Node{Entity: last + 1})} {
 				err := tx.Apply(&Transaction{ID: last + 2 + int64(i), Facts: facts})
 				if err != nil {
@@ -165,19 +165,19 @@ func TestWritesElsewhereCostAListingNothing(t *testing.T) {
 	fresh, first := withHistory(t, 0)
 	usual := steps(t, fresh, first, 10)
 	c, at := withHistory(t, 1100)
-	apply(t, c, at+2, Raw(2, "count", []byte("1")))
+	apply(t, c, at+2, JSONFact(2, "count", []byte("1")))
 	elsewhere := at + 3
 	write(t, c, func(tx *Tx) error {
 		err := tx.Apply(&Transaction{ID: elsewhere + 1, Facts: node(elsewhere, 1, "elsewhere")})
 		for id := elsewhere + 2; id < elsewhere+2000 && err == nil; id++ {
-			err = tx.Apply(&Transaction{ID: id, Facts: []Fact{Raw(elsewhere, "count", fmt.Append(nil, id))}})
+			err = tx.Apply(&Transaction{ID: id, Facts: []Fact{JSONFact(elsewhere, "count", fmt.Append(nil, id))}})
 		}
 		return err
 	})
 	if got := steps(t, c, at, 10); got > 2*usual {
 		t.Errorf("%d steps in the writer, and %d without history", got, usual)
 	}
-	c.ownEnded.restart(Live) // as in another process, whose first two listings read those commits
+	c.versionsEndedByWriter.restart(LatestRevision) // as in another process, whose first two listings read those commits
 	steps(t, c, at, 10)
 	steps(t, c, at, 10)
 	if got := steps(t, c, at, 10); got > 3*usual {
@@ -207,7 +207,7 @@ func TestEndingsAreBoundedAndSayWhatTheyHaveLost(t *testing.T) {
 
 func TestADamagedLogHidesNoDirectory(t *testing.T) {
 	c, last := withHistory(t, 20)
-	c.ownEnded.restart(Live)
+	c.versionsEndedByWriter.restart(LatestRevision)
 	write(t, c, func(tx *Tx) error { return tx.conn.exec(`UPDATE log SET crc = crc + 1 WHERE id = ?`, last) })
 	steps(t, c, last-1, 11)
 }

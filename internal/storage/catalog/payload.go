@@ -14,16 +14,16 @@ import (
 
 // Payload is a published byte sequence.
 type Payload struct {
-	ID     int64 // row id
-	Digest digest.Digest
-	Size   int64 // in bytes
-	Chunks int64
-	// Chunk is the row id of the payload's only chunk. It is zero unless the payload has exactly one chunk.
-	Chunk int64
+	ID         int64 // row id
+	Digest     digest.Digest
+	Size       int64 // in bytes
+	ChunkCount int64
+	// SingleChunkID is the row id of the payload's only chunk. It is zero unless the payload has exactly one chunk.
+	SingleChunkID int64
 }
 
 func (p *Payload) checksum() *rowChecksum {
-	return newRowChecksum('p').ints(p.ID, p.Size, p.Chunks, p.Chunk).bytes(p.Digest[:])
+	return newRowChecksum('p').ints(p.ID, p.Size, p.ChunkCount, p.SingleChunkID).bytes(p.Digest[:])
 }
 
 const payloadColumns = `digest, size, chunks, chunk, crc, id`
@@ -37,8 +37,8 @@ func scanPayload(s *sqlite3.Stmt, p *Payload, i int) error {
 	}
 	copy(p.Digest[:], digest)
 	p.Size = s.ColumnInt64(i + 1)
-	p.Chunks = s.ColumnInt64(i + 2)
-	p.Chunk = s.ColumnInt64(i + 3)
+	p.ChunkCount = s.ColumnInt64(i + 2)
+	p.SingleChunkID = s.ColumnInt64(i + 3)
 	if p.checksum().sum() != s.ColumnInt64(i+4) {
 		return corrupt("payload row %d: row checksum differs", p.ID)
 	}
@@ -107,7 +107,7 @@ func decodeEntries(b []byte, start int64) ([]ChunkRef, error) {
 	return entries, nil
 }
 
-// Most payloads consist of one chunk, and so have the same digest as that chunk. From borrowedDigestVersion on, a
+// Most payloads consist of one chunk, and so have the same digest as that chunk. From sharedDigestVersion on, a
 // chunk that is inserted together with such a payload borrows the payload's digest and index entry. The chunk's
 // digest column then holds the payload's row id minus the chunk's, in decimal. The checksum of the chunk's row
 // still covers the digest.
@@ -129,28 +129,28 @@ func (t *Tx) PutSingleChunkPayload(c *Chunk) (err error) {
 	if p.ID, err = t.nextRowID(kindPayload); err != nil {
 		return err
 	}
-	if err := t.putOnlyChunk(c, p.ID); err != nil {
+	if err := t.putSingleChunk(c, p.ID); err != nil {
 		return err
 	}
 	return t.putPayload(&p, slices.Values([]ChunkRef{{c.ID, c.Size}}))
 }
 
-// putOnlyChunk inserts the only chunk of a payload that this Tx is about to publish. If the schema allows it, the
+// putSingleChunk inserts the only chunk of a payload that this Tx is about to publish. If the schema allows it, the
 // chunk borrows the payload's digest instead of storing its own.
-func (t *Tx) putOnlyChunk(c *Chunk, payload int64) error {
+func (t *Tx) putSingleChunk(c *Chunk, payload int64) error {
 	version, err := t.version()
 	switch {
 	case err != nil:
 		return err
-	case version < borrowedDigestVersion:
+	case version < sharedDigestVersion:
 		return t.putChunk(c, c.Digest[:])
 	}
 	return t.putChunk(c, strconv.AppendInt(nil, payload-c.ID, 10))
 }
 
-// handOverDigest copies the digest of a payload that is about to be deleted into the row of the chunk that borrows
+// copyDigestToChunk copies the digest of a payload that is about to be deleted into the row of the chunk that borrows
 // the digest, if there is one.
-func (t *Tx) handOverDigest(payload int64) error {
+func (t *Tx) copyDigestToChunk(payload int64) error {
 	return t.conn.exec(`UPDATE chunk SET digest = (SELECT digest FROM payload WHERE id = ?1)
 		WHERE id = (SELECT chunk FROM payload WHERE id = ?1) AND NOT `+hasOwnDigestSQL, payload)
 }
@@ -167,9 +167,9 @@ const (
 	// is built once this process has added that fraction of the rows, and at least minDigestsForFilter.
 	filterBuildDivisor  = 32
 	minDigestsForFilter = 512
-	// digestsInWord is the number of digests per 64-bit word of the filter. At 16 bits per digest, about one in 200
-	// absent digests is a false positive.
-	digestsInWord = 4
+	// digestsPerFilterWord is the number of digests per 64-bit word of the filter. At 16 bits per digest, about one in
+	// 200 absent digests is a false positive.
+	digestsPerFilterWord = 4
 	// maxFilterWords limits the filter to 32 MiB. Beyond 16 million digests, false positives become more frequent.
 	maxFilterWords = 4 << 20
 )
@@ -186,9 +186,9 @@ type digestFilter struct {
 // memory access.
 type filterWords []atomic.Uint64
 
-// bits returns the word and the bit mask for a digest. It uses only the digest's first eight bytes, which the SQL
-// indexes store.
-func (w filterWords) bits(prefix []byte) (*atomic.Uint64, uint64) {
+// wordAndMask returns the word and the bit mask for a digest. It uses only the digest's first eight bytes, which the
+// SQL indexes store.
+func (w filterWords) wordAndMask(prefix []byte) (*atomic.Uint64, uint64) {
 	key := binary.LittleEndian.Uint64(prefix)
 	mask := uint64(0)
 	for shift := 0; shift < 30; shift += 6 {
@@ -198,7 +198,7 @@ func (w filterWords) bits(prefix []byte) (*atomic.Uint64, uint64) {
 }
 
 func (w filterWords) add(prefix []byte) {
-	word, mask := w.bits(prefix)
+	word, mask := w.wordAndMask(prefix)
 	word.Or(mask)
 }
 
@@ -217,7 +217,7 @@ func (f *digestFilter) lacks(d digest.Digest) bool {
 	if w == nil {
 		return false
 	}
-	word, mask := w.bits(d[:])
+	word, mask := w.wordAndMask(d[:])
 	return word.Load()&mask != mask
 }
 
@@ -234,7 +234,7 @@ func (f *digestFilter) refill(c *conn) {
 	}
 	f.added = 0
 	f.capacity = max(2*rows, 64<<10)
-	words := make(filterWords, min((rows+f.capacity)/digestsInWord, maxFilterWords))
+	words := make(filterWords, min((rows+f.capacity)/digestsPerFilterWord, maxFilterWords))
 	err = c.query(`SELECT substr(digest, 1, 8) FROM payload UNION ALL SELECT substr(digest, 1, 8) FROM chunk WHERE `+hasOwnDigestSQL,
 		func(s *sqlite3.Stmt) (bool, error) {
 			if prefix := s.ColumnRawBlob(0); len(prefix) == 8 {
@@ -291,8 +291,8 @@ func (v *View) IsTemporary(d digest.Digest) (bool, error) {
 	return value != "", err
 }
 
-// Temporaries returns the digests that are marked as temporary.
-func (v *View) Temporaries() (all []digest.Digest, err error) {
+// TemporaryPayloads returns the digests that are marked as temporary.
+func (v *View) TemporaryPayloads() (all []digest.Digest, err error) {
 	err = v.Settings(settingTemporary, func(name, _ string) error {
 		d, err := hex.DecodeString(name)
 		if err != nil || len(d) != len(digest.Digest{}) {

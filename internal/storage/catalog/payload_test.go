@@ -17,11 +17,11 @@ func TestAChunkOutlivesThePayloadWhoseDigestItBorrows(t *testing.T) {
 	chunks := []Chunk{{5, digest.Digest{1}, 100, 10, 10}, {6, digest.Digest{2}, 200, 10, 10}, {0, digest.Digest{3}, 300, 10, 10}}
 	write(t, c, func(tx *Tx) error {
 		return errors.Join(
-			tx.Replay(chunks[:2], []Manifest{{2, chunks[0].Digest, 10, []ChunkRef{{5, 10}}}, {9, digest.Digest{9}, 20, []ChunkRef{{5, 10}, {6, 10}}}}),
+			tx.InsertReplicatedContent(chunks[:2], []Manifest{{2, chunks[0].Digest, 10, []ChunkRef{{5, 10}}}, {9, digest.Digest{9}, 20, []ChunkRef{{5, 10}, {6, 10}}}}),
 			tx.PutSingleChunkPayload(&chunks[2]))
 	})
 	for i, payload := range []int64{2, 10, 9} {
-		read(t, c, Live, func(v *View) error {
+		read(t, c, LatestRevision, func(v *View) error {
 			for _, want := range chunks {
 				if got, _, err := v.ChunkByDigest(want.Digest); got != want || err != nil {
 					t.Errorf("got %v, %v; want %v", got, err, want)
@@ -43,7 +43,7 @@ func TestABorrowedDigestIsVerified(t *testing.T) {
 		write(t, c, func(tx *Tx) error {
 			return errors.Join(tx.PutSingleChunkPayload(&Chunk{0, digest.Digest{1}, 100, 10, 10}), tx.PutSingleChunkPayload(&Chunk{0, digest.Digest{2}, 200, 10, 10}), tx.conn.exec(harm))
 		})
-		if err := c.Read(t.Context(), Live, func(v *View) error { _, err := v.Chunk(1); return err }); !errors.Is(err, ErrCorrupt) {
+		if err := c.Read(t.Context(), LatestRevision, func(v *View) error { _, err := v.Chunk(1); return err }); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", harm, err)
 		}
 	}
@@ -51,7 +51,7 @@ func TestABorrowedDigestIsVerified(t *testing.T) {
 
 func TestFindingAChunkScansNoTableInAnyVersion(t *testing.T) {
 	c := openTest(t)
-	for _, change := range []func(*Tx) error{func(*Tx) error { return nil }, older, (*Tx).upgradeToShortForms} {
+	for _, change := range []func(*Tx) error{func(*Tx) error { return nil }, older, (*Tx).upgradeToCompactAttributes} {
 		write(t, c, func(tx *Tx) error {
 			return errors.Join(change(tx), tx.conn.query(`EXPLAIN QUERY PLAN `+chunkByDigest, func(s *sqlite3.Stmt) (bool, error) {
 				if step := s.ColumnText(3); strings.HasPrefix(step, "SCAN") {
@@ -64,14 +64,14 @@ func TestFindingAChunkScansNoTableInAnyVersion(t *testing.T) {
 }
 
 func TestAnOlderPageOfChunksIsNoticedInAnyVersion(t *testing.T) {
-	for _, prepare := range []func(*Tx) error{func(*Tx) error { return nil }, older, func(tx *Tx) error { return errors.Join(older(tx), tx.upgradeToShortForms()) }} {
+	for _, prepare := range []func(*Tx) error{func(*Tx) error { return nil }, older, func(tx *Tx) error { return errors.Join(older(tx), tx.upgradeToCompactAttributes()) }} {
 		c := openTest(t)
 		write(t, c, prepare)
 		publish(t, c, 1)
 		write(t, c, func(tx *Tx) error {
 			return errors.Join(tx.conn.exec(`CREATE TABLE earlier AS SELECT * FROM chunk`), tx.PutSingleChunkPayload(&Chunk{0, digest.Digest{2}, 200, 10, 10}))
 		})
-		read(t, c, Live, (*View).CheckNoChunkIsMissing)
+		read(t, c, LatestRevision, (*View).CheckNoChunkIsMissing)
 		err := c.Write(t.Context(), func(tx *Tx) error {
 			if err := tx.conn.execAll(`PRAGMA writable_schema = ON`,
 				`UPDATE sqlite_schema SET rootpage = (SELECT rootpage FROM sqlite_schema WHERE name = 'earlier') WHERE name = 'chunk'`,
@@ -91,7 +91,7 @@ func numbered(i int) digest.Digest { return sha256.Sum256([]byte(strconv.Itoa(i)
 // addNumbered adds, by turns, a payload with its chunk, a chunk alone, and a payload alone.
 func addNumbered(tx *Tx, from, until int) (err error) {
 	for i := from; i < until && err == nil; i++ {
-		c := Chunk{Digest: numbered(i), Offset: int64(i+1) * 64, Size: 10, Stored: 10}
+		c := Chunk{Digest: numbered(i), Offset: int64(i+1) * 64, Size: 10, StoredSize: 10}
 		switch i % 3 {
 		case 0:
 			err = tx.PutSingleChunkPayload(&c)

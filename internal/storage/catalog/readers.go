@@ -14,17 +14,17 @@ import (
 //
 // Invariants:
 //
-//   - All memory of the lookup connection is borrowed from the Budget. The connection is closed when the Budget
-//     needs the memory back.
+//   - All memory of the lookup connection is borrowed from the MemoryBudget. The connection is closed when the
+//     MemoryBudget needs the memory back.
 //   - The connection keeps its snapshot open between two lookups only in the process that writes the file, and only
 //     until the write connection is borrowed. So an open snapshot is always of the latest state, and never delays a
 //     checkpoint.
 //   - Nobody waits for the lookup connection. While it is in use, other lookups use a pooled connection.
 
 const (
-	// lookupConnPeriod is the number of lookups after which the lookup connection is opened, or may get more
+	// lookupsPerConnCheck is the number of lookups after which the lookup connection is opened, or may get more
 	// memory.
-	lookupConnPeriod = 128
+	lookupsPerConnCheck = 128
 	// The memory of the lookup connection, in bytes: its overhead beyond the page cache, the amount that it borrows
 	// at a time, and the most that it borrows.
 	lookupConnOverhead, lookupConnGrowthStep, lookupConnMaxBytes = 1 << 20, 4 << 20, 64 << 20
@@ -37,7 +37,7 @@ type lookupConn struct {
 	conn          *conn // nil if not open; owned by the borrower while inUse is set
 	inUse         bool
 	lookups       int64
-	borrowedBytes int64 // bytes borrowed from the Budget
+	borrowedBytes int64 // bytes borrowed from the MemoryBudget
 	writing       bool  // the write connection is borrowed
 	// These actions are pending until the connection is not in use: ending its read transaction, and closing it.
 	mustEndSnapshot, mustClose bool
@@ -49,7 +49,7 @@ func (c *Catalog) borrowLookupConn() *conn {
 	x := &c.lookupConn
 	x.mu.Lock()
 	x.lookups++
-	due := x.lookups%lookupConnPeriod == 0 && c.cache.budget != nil
+	due := x.lookups%lookupsPerConnCheck == 0 && c.cache.budget != nil
 	if x.inUse || x.conn == nil && !due {
 		x.mu.Unlock()
 		return nil
@@ -76,7 +76,7 @@ func (c *Catalog) growLookupConn(lent int64) {
 		used, _, _ = x.conn.sqlite.Status(sqlite3.DBSTATUS_CACHE_USED, false)
 	}
 	if used+2*lookupConnOverhead > lent {
-		if lent >= lookupConnMaxBytes || !c.cache.budget.Lend(lent, lookupConnGrowthStep) {
+		if lent >= lookupConnMaxBytes || !c.cache.budget.TryReserve(lent, lookupConnGrowthStep) {
 			return
 		}
 		x.mu.Lock()
@@ -107,7 +107,7 @@ func (x *lookupConn) applyPending() {
 	if x.inUse {
 		return
 	}
-	if x.conn != nil && x.mustEndSnapshot && (&View{x.conn, Live}).endSnapshot(nil) != nil {
+	if x.conn != nil && x.mustEndSnapshot && (&View{x.conn, LatestRevision}).endSnapshot(nil) != nil {
 		x.mustClose = true
 	}
 	if x.conn != nil && x.mustClose {
@@ -154,15 +154,15 @@ func (c *Catalog) withWriter(ctx context.Context, fn func(*conn) error) error {
 // connection if that is idle, since its page cache is still valid. Other processes use the first connection of
 // their pool.
 
-// warmReads is how many reads after a commit share the connection with a warm page cache. Later reads leave the
+// maxWarmCacheReads is how many reads after a commit share the connection with a warm page cache. Later reads leave the
 // write connection free for the next write.
-const warmReads = 16
+const maxWarmCacheReads = 16
 
-// borrowWarm takes a connection for reading a few single rows, preferably one with a warm page cache. It also
+// borrowWarmCacheConn takes a connection for reading a few single rows, preferably one with a warm page cache. It also
 // returns the pool to give the connection back to. It never waits for a write. early is true if the read is among
 // the first after a commit.
-func (c *Catalog) borrowWarm(ctx context.Context) (got *conn, from *pool, early bool, err error) {
-	early = c.warmReadsLeft.Load() > 0 && c.warmReadsLeft.Add(-1) >= 0
+func (c *Catalog) borrowWarmCacheConn(ctx context.Context) (got *conn, from *pool, early bool, err error) {
+	early = c.warmCacheReadsLeft.Load() > 0 && c.warmCacheReadsLeft.Add(-1) >= 0
 	if early && ctx.Err() == nil {
 		got = c.writer.borrowIdle()
 	}
@@ -176,26 +176,26 @@ func (c *Catalog) borrowWarm(ctx context.Context) (got *conn, from *pool, early 
 	return got, c.readers, early, err
 }
 
-// ReadFew is like [Catalog.ReadOne], for reading a few single rows. It may use the write connection. The next write
-// may therefore wait for fn, so fn must not block.
-func (c *Catalog) ReadFew(ctx context.Context, at int64, fn func(*View) error) error {
-	got, from, _, err := c.borrowWarm(ctx)
+// ReadFewRows is like [Catalog.ReadSingleQuery], for reading a few single rows. It may use the write connection. The
+// next write may therefore wait for fn, so fn must not block.
+func (c *Catalog) ReadFewRows(ctx context.Context, at int64, fn func(*View) error) error {
+	got, from, _, err := c.borrowWarmCacheConn(ctx)
 	if err != nil {
 		return err
 	}
 	defer from.giveBack(got)
 	v := &View{got, at}
-	if at == Live {
+	if at == LatestRevision {
 		return fn(v)
 	}
 	return v.inSnapshot(fn)
 }
 
-// ReadTogether runs several long read jobs on one snapshot of the latest state. Each job has its own connection, so
+// ReadConcurrently runs several long read jobs on one snapshot of the latest state. Each job has its own connection, so
 // the jobs run concurrently. If a commit happens while the connections begin their reads, the jobs run one after
 // the other instead.
-func (c *Catalog) ReadTogether(ctx context.Context, jobs ...func(*View)) error {
-	return c.readOne(ctx, Live, func(first *View) error {
+func (c *Catalog) ReadConcurrently(ctx context.Context, jobs ...func(*View)) error {
+	return c.readWithoutTransaction(ctx, LatestRevision, func(first *View) error {
 		followers := c.openFollowers(len(jobs) - 1)
 		defer func() {
 			for _, f := range followers {
@@ -211,7 +211,7 @@ func (c *Catalog) ReadTogether(ctx context.Context, jobs ...func(*View)) error {
 			var left []func(*View)
 			for i, job := range jobs {
 				if i < len(followers) && followers[i].joinSnapshot() {
-					running.Go(func() { job(&View{followers[i].conn, Live}) })
+					running.Go(func() { job(&View{followers[i].conn, LatestRevision}) })
 				} else {
 					left = append(left, job)
 				}
@@ -224,17 +224,17 @@ func (c *Catalog) ReadTogether(ctx context.Context, jobs ...func(*View)) error {
 	})
 }
 
-// follower is an extra connection that tries to read the same snapshot as a leading connection. SQLite's
+// snapshotFollower is an extra connection that tries to read the same snapshot as a leading connection. SQLite's
 // data_version reveals whether anything was committed between two reads of a connection. The follower reads once
 // before and once after the leader takes its snapshot. If nothing was committed in between, both connections have
 // the same snapshot.
-type follower struct {
+type snapshotFollower struct {
 	conn        *conn
 	dataVersion int64 // read before the leading connection took its snapshot
 }
 
 // openFollowers opens up to n followers. They do not come from the pool, because long jobs would exhaust it.
-func (c *Catalog) openFollowers(n int) (followers []follower) {
+func (c *Catalog) openFollowers(n int) (followers []snapshotFollower) {
 	for range n {
 		got, err := c.connect(true)
 		if err != nil {
@@ -245,13 +245,13 @@ func (c *Catalog) openFollowers(n int) (followers []follower) {
 			_ = got.close()
 			break
 		}
-		followers = append(followers, follower{got, seen})
+		followers = append(followers, snapshotFollower{got, seen})
 	}
 	return followers
 }
 
 // joinSnapshot begins a read transaction, and reports whether its snapshot is the same as the leading connection's.
-func (f follower) joinSnapshot() bool {
+func (f snapshotFollower) joinSnapshot() bool {
 	began := f.conn.exec(`BEGIN`)
 	now, err := f.conn.queryInt(`PRAGMA data_version`)
 	if errors.Join(began, err) == nil && now == f.dataVersion {

@@ -12,7 +12,7 @@ import (
 // countedBudget lends up to a limit.
 type countedBudget struct{ lent, limit int64 }
 
-func (b *countedBudget) Lend(_, more int64) bool {
+func (b *countedBudget) TryReserve(_, more int64) bool {
 	fits := b.lent+more <= b.limit
 	if fits {
 		b.lent += more
@@ -20,14 +20,14 @@ func (b *countedBudget) Lend(_, more int64) bool {
 	return fits
 }
 
-func (b *countedBudget) Return(bytes int64) { b.lent -= bytes }
+func (b *countedBudget) Release(bytes int64) { b.lent -= bytes }
 
 // lookInTables calls fn within each of enough lookups to open the lookup connection.
 func lookInTables(t *testing.T, c *Catalog, fn func(*View) error) {
 	t.Helper()
-	for range lookupConnPeriod {
-		err := c.WithLookup(t.Context(), Live, func(l *Lookup) error {
-			c.warmReadsLeft.Store(0) // as when the last commit was many reads ago
+	for range lookupsPerConnCheck {
+		err := c.WithLookup(t.Context(), LatestRevision, func(l *Lookup) error {
+			c.warmCacheReadsLeft.Store(0) // as when the last commit was many reads ago
 			v, err := l.View()
 			if err != nil {
 				return err
@@ -46,7 +46,7 @@ func TestAKeptSnapshotIsTheLatestAndDelaysNoCheckpoint(t *testing.T) {
 	last := int64(0)
 	commit := func() {
 		last += 2
-		apply(t, c, last, Raw(Root, "note", fmt.Append(nil, last)))
+		apply(t, c, last, JSONFact(Root, "note", fmt.Append(nil, last)))
 	}
 	wantLatest := func(v *View) error {
 		got, err := v.LastRevision()
@@ -126,10 +126,10 @@ func TestAWriterFetchesNoPageThatItHasJustWritten(t *testing.T) {
 		}
 		return err
 	}
-	if err := c.ReadFew(t.Context(), 2, find); err != nil {
+	if err := c.ReadFewRows(t.Context(), 2, find); err != nil {
 		t.Fatal(err)
 	}
-	err := c.WithLookup(t.Context(), Live, func(l *Lookup) error {
+	err := c.WithLookup(t.Context(), LatestRevision, func(l *Lookup) error {
 		v, err := l.View()
 		if err != nil {
 			return err
@@ -147,7 +147,7 @@ func TestAShortReadNeitherAwaitsNorSeesAWriteUnderWay(t *testing.T) {
 		if err := tx.Apply(&Transaction{ID: 2, Facts: node(1, Root, "a")}); err != nil {
 			return err
 		}
-		return c.ReadFew(t.Context(), Live, func(v *View) error {
+		return c.ReadFewRows(t.Context(), LatestRevision, func(v *View) error {
 			_, found, err := v.Child(Root, "a")
 			if found {
 				t.Error("it sees what is not committed")
@@ -171,7 +171,7 @@ func TestJobsThatReadTogetherRunAtOnce(t *testing.T) {
 		}
 	}
 	ended := make(chan error)
-	go func() { ended <- c.ReadTogether(t.Context(), job, job, job) }()
+	go func() { ended <- c.ReadConcurrently(t.Context(), job, job, job) }()
 	began.Wait()
 	apply(t, c, 4, node(3, 0, "b")...)
 	close(committed)

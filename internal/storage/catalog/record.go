@@ -64,23 +64,23 @@ type Transaction struct {
 	Facts []Fact
 }
 
-// Int64 makes a fact with an integer value.
-func Int64(entity int64, attribute string, v int64) Fact {
+// IntFact makes a fact with an integer value.
+func IntFact(entity int64, attribute string, v int64) Fact {
 	return Fact{entity, attribute, Value{Kind: Int, Int: v}}
 }
 
-// String makes a fact with a text value.
-func String(entity int64, attribute, v string) Fact {
+// TextFact makes a fact with a text value.
+func TextFact(entity int64, attribute, v string) Fact {
 	return Fact{entity, attribute, Value{Kind: Text, Bytes: []byte(v)}}
 }
 
-// Digest makes a fact with a digest value.
-func Digest(entity int64, attribute string, v digest.Digest) Fact {
+// DigestFact makes a fact with a digest value.
+func DigestFact(entity int64, attribute string, v digest.Digest) Fact {
 	return Fact{entity, attribute, Value{Kind: DigestValue, Digest: v}}
 }
 
-// Raw makes a fact whose value is compact JSON.
-func Raw(entity int64, attribute string, json []byte) Fact {
+// JSONFact makes a fact whose value is compact JSON.
+func JSONFact(entity int64, attribute string, json []byte) Fact {
 	return Fact{entity, attribute, Value{Kind: JSON, Bytes: json}}
 }
 
@@ -94,13 +94,13 @@ func Retract(entity int64, attribute string) Fact {
 func AppendNodeChange(facts []Fact, before, now *Node) []Fact {
 	fresh := before.Entity == 0
 	if fresh || before.Parent != now.Parent {
-		facts = append(facts, Int64(now.Entity, AttributeParent, now.Parent))
+		facts = append(facts, IntFact(now.Entity, AttributeParent, now.Parent))
 	}
 	if fresh || before.Name != now.Name {
-		facts = append(facts, String(now.Entity, AttributeName, now.Name))
+		facts = append(facts, TextFact(now.Entity, AttributeName, now.Name))
 	}
 	if now.File && (fresh || before.Digest != now.Digest) {
-		facts = append(facts, Digest(now.Entity, AttributeDigest, now.Digest))
+		facts = append(facts, DigestFact(now.Entity, AttributeDigest, now.Digest))
 	}
 	return facts
 }
@@ -311,9 +311,9 @@ func (d *recordDecoder) fact() Fact {
 const (
 	// recordFormatCompressed is the first byte of a compressed record in the transaction log.
 	recordFormatCompressed = 2
-	// recordFormatSeparated is the first byte of a compressed record whose digests were separated from its facts before
-	// compression.
-	recordFormatSeparated = 3
+	// recordFormatSeparateDigests is the first byte of a compressed record whose digests were separated from its facts
+	// before compression.
+	recordFormatSeparateDigests = 3
 	// minCompressedSize is the size in bytes from which a record is compressed. Shorter records do not overflow
 	// their page.
 	minCompressedSize = 4 << 10
@@ -352,7 +352,7 @@ func (p *recordCodec) compress(record []byte, separated bool) ([]byte, error) {
 	out := append([]byte{recordFormatCompressed}, head[1:]...)
 	var digests []byte
 	if separated {
-		out[0] = recordFormatSeparated
+		out[0] = recordFormatSeparateDigests
 		rest, digests = separateDigests(rest)
 	}
 	out = encoder.EncodeAll(rest, binary.AppendUvarint(out, uint64(len(rest)+len(digests))))
@@ -386,14 +386,14 @@ func (p *recordCodec) decompress(stored []byte) ([]byte, error) {
 	if err != nil || len(out)-len(head) != int(size) {
 		return nil, corrupt("compressed transaction record: %d bytes of %d, %v", len(out)-len(head), size, err)
 	}
-	if stored[0] == recordFormatSeparated {
-		return appendRejoined(slices.Clip(out[:len(head)]), out[len(head):])
+	if stored[0] == recordFormatSeparateDigests {
+		return appendWithDigestsMerged(slices.Clip(out[:len(head)]), out[len(head):])
 	}
 	return out, nil
 }
 
 func isCompressedFormat(version byte) bool {
-	return version == recordFormatCompressed || version == recordFormatSeparated
+	return version == recordFormatCompressed || version == recordFormatSeparateDigests
 }
 
 // splitRecord splits a record into its head (format version, id and time) and the rest. The rest is empty for a
@@ -424,9 +424,9 @@ func separateDigests(rest []byte) (facts, digests []byte) {
 	return facts, digests
 }
 
-// appendRejoined reverses separateDigests, and appends the result to out. separated holds the facts followed by the
-// digests.
-func appendRejoined(out, separated []byte) ([]byte, error) {
+// appendWithDigestsMerged reverses separateDigests, and appends the result to out. separated holds the facts followed
+// by the digests.
+func appendWithDigestsMerged(out, separated []byte) ([]byte, error) {
 	facts := recordDecoder{b: separated}
 	count := facts.uvarint()
 	digests := facts

@@ -28,15 +28,15 @@ func goldenRecords() map[string]*Transaction {
 		"empty":  {ID: 1, Time: time.Unix(0, 0).UTC()},
 		"before": {ID: 2, Time: time.Unix(-1, 5).UTC()},
 		"create": {ID: 3, Time: time.Date(2026, 5, 4, 3, 2, 1, 987654321, time.UTC), Facts: []Fact{
-			Int64(1, AttributeParent, 0), String(1, AttributeName, "notes"),
-			Int64(2, AttributeParent, 1), String(2, AttributeName, "déjà\nvu"), Digest(2, AttributeDigest, digest),
+			IntFact(1, AttributeParent, 0), TextFact(1, AttributeName, "notes"),
+			IntFact(2, AttributeParent, 1), TextFact(2, AttributeName, "déjà\nvu"), DigestFact(2, AttributeDigest, digest),
 		}},
 		"remove": {ID: 300, Time: time.Unix(1, 0).UTC(), Facts: []Fact{
 			Retract(2, AttributeParent), Retract(2, AttributeName), Retract(2, AttributeDigest), Retract(2, "color"),
 		}},
 		"patch": {ID: 1 << 61, Time: time.Unix(1<<32, 0).UTC(), Facts: []Fact{
-			Raw(1<<60, "color", []byte(`"red"`)), Raw(1<<60, strings.Repeat("n", 200), []byte(`{"a":[1,2.50,null]}`)),
-			Int64(1<<60, AttributeParent, -1),
+			JSONFact(1<<60, "color", []byte(`"red"`)), JSONFact(1<<60, strings.Repeat("n", 200), []byte(`{"a":[1,2.50,null]}`)),
+			IntFact(1<<60, AttributeParent, -1),
 		}},
 	}
 }
@@ -175,12 +175,12 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 		facts = append(facts, node(i+1, 0, fmt.Sprintf("file-%06d.txt", i))...)
 	}
 	large := &Transaction{ID: 2001, Time: time.Unix(77, 5).UTC(), Facts: facts}
-	small := &Transaction{ID: 2002, Time: time.Unix(78, 0).UTC(), Facts: []Fact{String(1, AttributeName, "x")}}
+	small := &Transaction{ID: 2002, Time: time.Unix(78, 0).UTC(), Facts: []Fact{TextFact(1, AttributeName, "x")}}
 	for _, tr := range []*Transaction{large, small} {
 		write(t, c, func(tx *Tx) error { return tx.Apply(tr) })
 	}
 	want := AppendRecord(nil, large)
-	read(t, c, Live, func(v *View) error {
+	read(t, c, LatestRevision, func(v *View) error {
 		var kept []byte
 		if err := v.conn.query(`SELECT record FROM log WHERE id = 2001`, func(s *sqlite3.Stmt) (bool, error) {
 			kept = bytes.Clone(s.ColumnRawBlob(0))
@@ -188,10 +188,10 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 		}); err != nil {
 			return err
 		}
-		if len(kept) > len(want)/3 || kept[0] != recordFormatSeparated {
+		if len(kept) > len(want)/3 || kept[0] != recordFormatSeparateDigests {
 			t.Errorf("the log has %d bytes for a record of %d", len(kept), len(want))
 		}
-		if version, err := v.conn.version(); version != ownerFormsVersion || err != nil {
+		if version, err := v.conn.version(); version != compactOwnersVersion || err != nil {
 			t.Errorf("tables of version %d, %v", version, err)
 		}
 		var got []*Transaction
@@ -222,7 +222,7 @@ func TestLargeRecordsAreCompressedAndReadAsTheyWere(t *testing.T) {
 // TestThePackerIsMadeByManyAtOnce runs concurrent callers, some compressing and some
 // decompressing.
 func TestThePackerIsMadeByManyAtOnce(t *testing.T) {
-	record := AppendRecord(nil, &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{Raw(1, "a", bytes.Repeat([]byte("1"), 9000))}})
+	record := AppendRecord(nil, &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{JSONFact(1, "a", bytes.Repeat([]byte("1"), 9000))}})
 	kept, err := newRecordCodec().compress(record, true)
 	if err != nil {
 		t.Fatal(err)
@@ -247,7 +247,7 @@ func TestThePackerIsMadeByManyAtOnce(t *testing.T) {
 // FuzzKeptRecord restores arbitrary log records.
 func FuzzKeptRecord(f *testing.F) {
 	p := newRecordCodec()
-	tr := &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{Raw(1, "a", bytes.Repeat([]byte("1"), 9000))}}
+	tr := &Transaction{ID: 9, Time: time.Unix(1, 0), Facts: []Fact{JSONFact(1, "a", bytes.Repeat([]byte("1"), 9000))}}
 	record := AppendRecord(nil, tr)
 	kept, err := p.compress(record, true)
 	if err != nil || len(kept) >= len(record) {
@@ -277,7 +277,7 @@ func FuzzKeptRecord(f *testing.F) {
 // These bytes are in files and must never change.
 func TestSeparatedFactsStayAsTheyAre(t *testing.T) {
 	_, rest := splitRecord(AppendRecord(nil, &Transaction{ID: 9, Facts: []Fact{
-		Int64(7, AttributeParent, 1), Digest(7, AttributeDigest, digest.Digest{0xab}), Raw(5, "a", []byte("1")), Retract(6, AttributeName),
+		IntFact(7, AttributeParent, 1), DigestFact(7, AttributeDigest, digest.Digest{0xab}), JSONFact(5, "a", []byte("1")), Retract(6, AttributeName),
 	}}))
 	facts, digests := separateDigests(rest)
 	if got, want := fmt.Sprintf("%x %x", facts, digests), "04"+"0e010102"+"000303"+"03000161040131"+"020200"+" ab"+strings.Repeat("00", 31); got != want {
@@ -286,14 +286,14 @@ func TestSeparatedFactsStayAsTheyAre(t *testing.T) {
 }
 
 func FuzzBothCompressedFormsRestoreTheRecord(f *testing.F) {
-	facts := []Fact{Raw(Root, "a", bytes.Repeat([]byte("1"), 300))}
+	facts := []Fact{JSONFact(Root, "a", bytes.Repeat([]byte("1"), 300))}
 	for _, entity := range []int64{forever - 1, 1, 300} {
-		facts = append(append(facts, node(entity, 0, "n")...), Digest(entity, AttributeDigest, digest.Digest{byte(entity)}), Retract(entity, "b"))
+		facts = append(append(facts, node(entity, 0, "n")...), DigestFact(entity, AttributeDigest, digest.Digest{byte(entity)}), Retract(entity, "b"))
 		f.Add(AppendRecord(nil, &Transaction{ID: 9, Facts: facts}))
 	}
 	p := newRecordCodec()
 	f.Fuzz(func(t *testing.T, record []byte) {
-		if _, err := appendRejoined(nil, record); err != nil && !errors.Is(err, ErrCorrupt) {
+		if _, err := appendWithDigestsMerged(nil, record); err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Error(err)
 		}
 		if _, err := DecodeRecord(record); err != nil {
@@ -313,11 +313,11 @@ func FuzzBothCompressedFormsRestoreTheRecord(f *testing.F) {
 func TestALongMessageIsNoNewTree(t *testing.T) {
 	c := openTest(t)
 	apply(t, c, 2, node(1, 0, "a")...)
-	apply(t, c, 3, Raw(Root, "stardust/message", bytes.Repeat([]byte("1"), 2*minCompressedSize)))
-	apply(t, c, 4, Raw(1, "note", bytes.Repeat([]byte("1"), 2*minCompressedSize)))
-	read(t, c, Live, func(v *View) error {
-		all, err := v.Revisions(Skim{}, nil)
-		if len(all) != 3 || all[0].Same || !all[1].Same {
+	apply(t, c, 3, JSONFact(Root, "stardust/message", bytes.Repeat([]byte("1"), 2*minCompressedSize)))
+	apply(t, c, 4, JSONFact(1, "note", bytes.Repeat([]byte("1"), 2*minCompressedSize)))
+	read(t, c, LatestRevision, func(v *View) error {
+		all, err := v.Revisions(RevisionSampling{}, nil)
+		if len(all) != 3 || all[0].IsSameTree || !all[1].IsSameTree {
 			t.Errorf("%+v", all)
 		}
 		return err

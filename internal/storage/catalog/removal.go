@@ -18,9 +18,9 @@ type Removal struct {
 	ID ForgetID // the id of the last forget that the removal covers
 	// Purge is true if paths were purged, so that no byte of the deleted data should remain anywhere.
 	Purge bool
-	// All deletes every transaction, and is used instead of Edits. It is never encoded.
-	All   bool
-	Edits []Edit // ascending by transaction
+	// DeletesAllTransactions deletes every transaction, and is used instead of Edits. It is never encoded.
+	DeletesAllTransactions bool
+	Edits                  []TransactionEdit // ascending by transaction
 	// Payloads and Chunks are the row ids to delete, ascending. A replica may never have had some of these rows.
 	Payloads, Chunks []int64
 	Gaps             Gaps // all forgotten ranges after the removal
@@ -29,7 +29,7 @@ type Removal struct {
 // Ranges returns the first and the last revision of each gap in which a transaction was edited.
 func (r *Removal) Ranges() (ranges [][2]int64) {
 	for _, g := range r.Gaps {
-		i, _ := slices.BinarySearchFunc(r.Edits, g.first, func(e Edit, id int64) int { return cmp.Compare(e.Transaction, id) })
+		i, _ := slices.BinarySearchFunc(r.Edits, g.first, func(e TransactionEdit, id int64) int { return cmp.Compare(e.Transaction, id) })
 		if i < len(r.Edits) && r.Edits[i].Transaction <= g.last {
 			ranges = append(ranges, [2]int64{g.first, g.last})
 		}
@@ -37,16 +37,16 @@ func (r *Removal) Ranges() (ranges [][2]int64) {
 	return ranges
 }
 
-// Edit replaces a transaction's facts about some entities.
-type Edit struct {
+// TransactionEdit replaces a transaction's facts about some entities.
+type TransactionEdit struct {
 	Transaction int64
-	Gone        bool    // the whole transaction is deleted
+	IsDeleted   bool    // the whole transaction is deleted
 	Entities    []int64 // ascending
 	Facts       []Fact  // the transaction's new facts about Entities
 }
 
 // Apply returns a transaction's facts after the edit.
-func (e *Edit) Apply(facts []Fact) (out []Fact) {
+func (e *TransactionEdit) Apply(facts []Fact) (out []Fact) {
 	now := make(map[int64][]Fact)
 	for group := range ByEntity(e.Facts) {
 		now[group[0].Entity] = group
@@ -85,7 +85,7 @@ func (v *View) RemovalSince(at Position) (*Removal, error) {
 	}
 	r, edited, reached := &Removal{ID: last.id}, make(map[int64][]int64), last.last
 	err = v.eachJournalEntry(func(e *journalEntry) (bool, error) {
-		if reached <= at.Forgets || e.last != reached || e.first == e.last || e.through < at.Transaction {
+		if reached <= at.Forgets || e.last != reached || e.first == e.last || e.lastListedTransaction < at.Transaction {
 			return false, nil
 		}
 		c, err := decodeChanges(e.changes)
@@ -121,12 +121,12 @@ func sortedSet(ids []int64) []int64 {
 	return slices.Compact(ids)
 }
 
-// currentEdit returns an Edit that holds the current facts of transaction id about the given entities.
-func (v *View) currentEdit(id int64, entities []int64) (Edit, error) {
-	e := Edit{Transaction: id, Gone: true, Entities: entities}
+// currentEdit returns a TransactionEdit that holds the current facts of transaction id about the given entities.
+func (v *View) currentEdit(id int64, entities []int64) (TransactionEdit, error) {
+	e := TransactionEdit{Transaction: id, IsDeleted: true, Entities: entities}
 	past := View{v.conn, id}
 	err := past.Transactions(id, func(t *Transaction) bool {
-		e.Gone = false
+		e.IsDeleted = false
 		for _, f := range t.Facts {
 			if _, edited := slices.BinarySearch(entities, f.Entity); edited {
 				e.Facts = append(e.Facts, f)
@@ -139,7 +139,7 @@ func (v *View) currentEdit(id int64, entities []int64) (Edit, error) {
 
 // Before returns the gaps that end before a revision.
 func (g Gaps) Before(revision int64) Gaps {
-	n, _ := slices.BinarySearchFunc(g, revision, func(g gap, r int64) int { return cmp.Compare(g.last, r) })
+	n, _ := slices.BinarySearchFunc(g, revision, func(g revisionGap, r int64) int { return cmp.Compare(g.last, r) })
 	return g[:n:n]
 }
 
@@ -152,7 +152,7 @@ func AppendRemoval(out []byte, r *Removal) []byte {
 	}
 	for i := range r.Edits {
 		e := &r.Edits[i]
-		out = AppendIDs(append(out, flagByte(e.Gone)), e.Entities)
+		out = AppendIDs(append(out, flagByte(e.IsDeleted)), e.Entities)
 		out = appendBytes(out, AppendRecord(nil, &Transaction{ID: e.Transaction, Time: time.Unix(0, 0), Facts: e.Facts}))
 	}
 	return out
@@ -177,14 +177,14 @@ func DecodeRemoval(b []byte) (*Removal, error) {
 	copy(r.ID[:], d.take(uint64(len(r.ID))))
 	r.Purge, r.Payloads, r.Chunks = d.flag(), d.ids(), d.ids()
 	for n, last := d.uvarint(), int64(0); n > 0 && !d.failed; n-- {
-		g := gap{d.id(), d.id(), time.Unix(0, d.varint()).UTC()}
+		g := revisionGap{d.id(), d.id(), time.Unix(0, d.varint()).UTC()}
 		d.failed = d.failed || g.first <= last || g.last < g.first
 		r.Gaps, last = append(r.Gaps, g), g.last+1
 	}
 	for last := int64(0); len(d.b) > 0 && !d.failed; {
-		e := Edit{Gone: d.flag(), Entities: d.ids()}
+		e := TransactionEdit{IsDeleted: d.flag(), Entities: d.ids()}
 		t, err := DecodeRecord(d.take(d.uvarint()))
-		if d.failed = d.failed || err != nil || t.ID <= last || t.Time.UnixNano() != 0 || e.Gone && len(t.Facts) > 0; d.failed {
+		if d.failed = d.failed || err != nil || t.ID <= last || t.Time.UnixNano() != 0 || e.IsDeleted && len(t.Facts) > 0; d.failed {
 			break
 		}
 		if e.Transaction, last = t.ID, t.ID; len(t.Facts) > 0 {
@@ -198,8 +198,8 @@ func DecodeRemoval(b []byte) (*Removal, error) {
 	return r, nil
 }
 
-// Removed returns the payloads and chunks that r deletes and that exist in these tables.
-func (v *View) Removed(r *Removal) (payloads []Payload, chunks []Chunk, err error) {
+// RowsDeletedBy returns the payloads and chunks that r deletes and that exist in these tables.
+func (v *View) RowsDeletedBy(r *Removal) (payloads []Payload, chunks []Chunk, err error) {
 	for _, id := range r.Payloads {
 		if p, found, err := v.FindPayload(id); err != nil {
 			return nil, nil, err
@@ -229,17 +229,17 @@ func (t *Tx) ApplyRemoval(ctx context.Context, r *Removal, to Position, add func
 	if err != nil {
 		return err
 	}
-	payloads, chunks, err := t.Removed(r)
+	payloads, chunks, err := t.RowsDeletedBy(r)
 	if err != nil {
 		return err
 	}
 	c := &forgetChanges{payloads: r.Payloads, chunks: r.Chunks, purge: r.Purge}
-	entry.last, entry.id, entry.through = to.Forgets, r.ID, from.Transaction
+	entry.last, entry.id, entry.lastListedTransaction = to.Forgets, r.ID, from.Transaction
 	for _, step := range []func() error{
 		func() error { return t.SetSetting(settingHasForgottenBytes, "yes") },
 		func() error { return t.AllowEqualNames(true) },
 		func() error { return t.editLog(r, c) },
-		func() error { return t.dropContent(&Forgetting{Payloads: payloads, Chunks: chunks}) },
+		func() error { return t.dropContent(&ForgetPlan{Payloads: payloads, Chunks: chunks}) },
 		func() error { return t.rewindChunkIDs(to.Chunk) },
 		add,
 		func() error { return t.enforceUniqueNames() },
@@ -265,7 +265,7 @@ func (t *Tx) ApplyRemoval(ctx context.Context, r *Removal, to Position, add func
 // editLog applies r's edits to the transaction log, and rebuilds the rows of the affected entities from the log.
 func (t *Tx) editLog(r *Removal, c *forgetChanges) error {
 	t.lastID = 0 // disable the isNew shortcut, since the rebuilt entities are not new
-	if r.All {
+	if r.DeletesAllTransactions {
 		t.conn.uncommittedTotals.Files, t.conn.uncommittedTotals.Directories = -t.totals.Files, -t.totals.Directories
 		return t.conn.execAll(`DELETE FROM log`, `DELETE FROM node`, `DELETE FROM version`, `DELETE FROM attribute`)
 	}
@@ -284,13 +284,13 @@ func (t *Tx) editLog(r *Removal, c *forgetChanges) error {
 		return nil
 	}
 	return t.eachTransaction(func(tr *Transaction) error {
-		if i, found := slices.BinarySearchFunc(edits, tr.ID, func(e Edit, id int64) int { return cmp.Compare(e.Transaction, id) }); found {
-			c.records = append(c.records, changedRecord{tr.ID, ShortSum(sha256.Sum256(AppendRecord(nil, tr))), edits[i].Entities})
+		if i, found := slices.BinarySearchFunc(edits, tr.ID, func(e TransactionEdit, id int64) int { return cmp.Compare(e.Transaction, id) }); found {
+			c.records = append(c.records, changedRecord{tr.ID, ShortHash(sha256.Sum256(AppendRecord(nil, tr))), edits[i].Entities})
 			tr.Facts = edits[i].Apply(tr.Facts)
-			if edits[i].Gone && len(tr.Facts) > 0 {
+			if edits[i].IsDeleted && len(tr.Facts) > 0 {
 				return corrupt("transaction %d is to be removed, but still has facts", tr.ID)
 			}
-			if err := t.replaceRecord(tr, edits[i].Gone); err != nil {
+			if err := t.replaceRecord(tr, edits[i].IsDeleted); err != nil {
 				return err
 			}
 		}
@@ -331,7 +331,7 @@ func (t *Tx) enforceUniqueNames() error {
 // journalRemoval adds a removal to the journal of forgets, so that this file can pass the removal on to other
 // replicas.
 func (t *Tx) journalRemoval(r *Removal, e *journalEntry, c *forgetChanges) error {
-	if !r.All && e.first != e.last {
+	if !r.DeletesAllTransactions && e.first != e.last {
 		return t.endForget(e, c)
 	}
 	if err := t.conn.execAll(`DROP TABLE IF EXISTS journal`); err != nil {

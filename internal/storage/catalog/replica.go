@@ -18,8 +18,8 @@ type Position struct {
 	Forgets int64
 }
 
-// Reaches reports whether every field of p is at least as large as the same field of other.
-func (p Position) Reaches(other Position) bool {
+// IsAtLeast reports whether every field of p is at least as large as the same field of other.
+func (p Position) IsAtLeast(other Position) bool {
 	return p.Transaction >= other.Transaction && p.Chunk >= other.Chunk && p.Payload >= other.Payload && p.Forgets >= other.Forgets
 }
 
@@ -93,8 +93,8 @@ func (v *View) FindPayload(id int64) (p Payload, found bool, err error) {
 	return p, found, err
 }
 
-// LastNamed returns the largest row id of a payload that a node or a past version references, or zero.
-func (v *View) LastNamed() (int64, error) {
+// LastReferencedPayload returns the largest row id of a payload that a node or a past version references, or zero.
+func (v *View) LastReferencedPayload() (int64, error) {
 	return v.conn.queryInt(`SELECT max(
 		coalesce((SELECT max(payload) FROM node WHERE payload IS NOT NULL), 0),
 		coalesce((SELECT max(payload) FROM version WHERE payload IS NOT NULL), 0))`)
@@ -121,9 +121,9 @@ func (m *Manifest) LastChunk() (row int64) {
 	return row
 }
 
-// Replay inserts chunks and publishes payloads from another replica, under the row ids that they have in that
-// replica.
-func (t *Tx) Replay(chunks []Chunk, payloads []Manifest) (err error) {
+// InsertReplicatedContent inserts chunks and publishes payloads from another replica, under the row ids that they have
+// in that replica.
+func (t *Tx) InsertReplicatedContent(chunks []Chunk, payloads []Manifest) (err error) {
 	single := make(map[int64]*Manifest) // the single-chunk payloads, by their chunk's row id
 	for i, m := range payloads {
 		if len(m.Entries) == 1 {
@@ -132,7 +132,7 @@ func (t *Tx) Replay(chunks []Chunk, payloads []Manifest) (err error) {
 	}
 	for _, c := range chunks {
 		if m := single[c.ID]; m != nil && m.Digest == c.Digest {
-			err = t.putOnlyChunk(&c, m.Row)
+			err = t.putSingleChunk(&c, m.Row)
 		} else {
 			err = t.putChunk(&c, c.Digest[:])
 		}
@@ -148,9 +148,9 @@ func (t *Tx) Replay(chunks []Chunk, payloads []Manifest) (err error) {
 	return nil
 }
 
-// SkipTo makes the ids of the next chunks and payloads start beyond a position, as if
+// AdvanceRowIDsTo makes the ids of the next chunks and payloads start beyond a position, as if
 // rows up to it had existed and been removed.
-func (t *Tx) SkipTo(to Position) error {
+func (t *Tx) AdvanceRowIDsTo(to Position) error {
 	at, err := t.Position()
 	if err == nil && at.Chunk < to.Chunk {
 		err = t.retireRowID(kindChunk, to.Chunk)
@@ -194,7 +194,7 @@ func (t *Tx) SetOrigin(o Origin) error {
 		crc      INTEGER NOT NULL
 	) STRICT`)
 	if err != nil {
-		return translate(err)
+		return translateError(err)
 	}
 	return t.conn.exec(`INSERT OR REPLACE INTO origin(id, url, identity, crc) VALUES(1, ?, ?, ?)`,
 		[]byte(o.URL), o.Identity[:], o.checksum().sum())
@@ -238,57 +238,58 @@ func (v *View) IsBlank() (bool, error) {
 // off, and lets the commit queue enforce the rule. Release 0.6 and earlier run the triggers, and so cannot write to
 // the file.
 
-// liveTriggers formats one SQL statement for each table that has a trigger in a live file. format receives the
+// liveReplicaTriggerSQL formats one SQL statement for each table that has a trigger in a live file. format receives the
 // table's name.
-func liveTriggers(format string) (statements string) {
+func liveReplicaTriggerSQL(format string) (statements string) {
 	for _, table := range []string{"log", "payload", "removed"} {
 		statements += fmt.Sprintf(format, table)
 	}
 	return statements
 }
 
-// MakeLive marks a partial file as live: it then accepts only commits that its bucket has. MakeWhole reverts this.
-func (t *Tx) MakeLive() error {
-	t.OnCommit(func() { t.isLiveFile.Store(true) })
-	return translate(t.conn.sqlite.Exec(liveTriggers(`CREATE TRIGGER IF NOT EXISTS live_%[1]s BEFORE INSERT ON %[1]s BEGIN
+// MakeLiveReplica marks a partial file as live: it then accepts only commits that its bucket has. MakeComplete reverts
+// this.
+func (t *Tx) MakeLiveReplica() error {
+	t.OnCommit(func() { t.isLiveReplica.Store(true) })
+	return translateError(t.conn.sqlite.Exec(liveReplicaTriggerSQL(`CREATE TRIGGER IF NOT EXISTS live_%[1]s BEFORE INSERT ON %[1]s BEGIN
 		SELECT RAISE(ABORT, 'this file belongs to stardust replicate --live, and only release 0.7 or later can write to it'); END;`)))
 }
 
-// endLive drops the triggers that mark the file as belonging to replicate --live.
-func (t *Tx) endLive() error {
-	t.OnCommit(func() { t.isLiveFile.Store(false) })
-	return translate(t.conn.sqlite.Exec(liveTriggers(`DROP TRIGGER IF EXISTS live_%s;`)))
+// dropLiveReplicaTriggers drops the triggers that mark the file as belonging to replicate --live.
+func (t *Tx) dropLiveReplicaTriggers() error {
+	t.OnCommit(func() { t.isLiveReplica.Store(false) })
+	return translateError(t.conn.sqlite.Exec(liveReplicaTriggerSQL(`DROP TRIGGER IF EXISTS live_%s;`)))
 }
 
-// IsLive reports whether the file belongs to replicate --live. A read-only catalog reports the state at the time
+// IsLiveReplica reports whether the file belongs to replicate --live. A read-only catalog reports the state at the time
 // when it was opened.
-func (c *Catalog) IsLive() bool { return c.isLive.Load() }
+func (c *Catalog) IsLiveReplica() bool { return c.isLiveReplica.Load() }
 
-// IsLive reports whether the file belongs to replicate --live, as [Catalog.IsLive] does.
-func (t *Tx) IsLive() bool { return t.isLiveFile.Load() }
+// IsLiveReplica reports whether the file belongs to replicate --live, as [Catalog.IsLiveReplica] does.
+func (t *Tx) IsLiveReplica() bool { return t.isLiveReplica.Load() }
 
-// isLive reports whether the file is partial and has the triggers of a live file. Both are needed, because a backup
-// made by an older release has the triggers but is not partial.
-func (v *View) isLive() (bool, error) {
+// queryIsLiveReplica reports whether the file is partial and has the triggers of a live file. Both are needed, because
+// a backup made by an older release has the triggers but is not partial.
+func (v *View) queryIsLiveReplica() (bool, error) {
 	found, err := v.conn.queryInt(`SELECT count(*) FROM sqlite_schema WHERE name IN ('live_log', 'place')`)
 	return found == 2, err
 }
 
-// settingConsistent names a setting that is "true" if reads of a live file must see every commit that its bucket
+// settingConsistentReads names a setting that is "true" if reads of a live file must see every commit that its bucket
 // has.
-const settingConsistent = "consistent"
+const settingConsistentReads = "consistent"
 
-// IsConsistent reports whether reads of a live file must see every commit that its bucket has.
-func (v *View) IsConsistent() (bool, error) {
-	value, err := v.Setting(settingConsistent)
+// HasConsistentReads reports whether reads of a live file must see every commit that its bucket has.
+func (v *View) HasConsistentReads() (bool, error) {
+	value, err := v.Setting(settingConsistentReads)
 	return value == "true", err
 }
 
-// SetConsistent sets whether reads of a live file must see every commit that its bucket has.
-func (t *Tx) SetConsistent(on bool) error {
-	was, err := t.IsConsistent()
+// SetConsistentReads sets whether reads of a live file must see every commit that its bucket has.
+func (t *Tx) SetConsistentReads(on bool) error {
+	was, err := t.HasConsistentReads()
 	if err != nil || was == on {
 		return err
 	}
-	return t.SetSetting(settingConsistent, strconv.FormatBool(on))
+	return t.SetSetting(settingConsistentReads, strconv.FormatBool(on))
 }

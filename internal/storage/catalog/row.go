@@ -101,7 +101,7 @@ func (t *Tx) DropPayload(id int64) error {
 	if err := t.retireRowID(kindPayload, id); err != nil {
 		return err
 	}
-	if err := t.handOverDigest(id); err != nil {
+	if err := t.copyDigestToChunk(id); err != nil {
 		return err
 	}
 	if err := t.conn.exec(`DELETE FROM manifest WHERE payload = ?`, id); err != nil {

@@ -13,15 +13,15 @@ import (
 // verified by its own checksum, which also identifies its table. A row may be stale, from a page that is now free.
 // All rows are held in memory.
 type SalvagedRows struct {
-	Chunks     map[int64]Chunk
-	Payloads   map[int64]Payload
-	Manifests  map[int64]map[int64]Segment // by payload and start
-	Nodes      map[int64][]Node
-	Versions   map[int64][]Version
-	Attributes map[int64][]AttributeRow
-	Log        map[int64]*Transaction
-	Gaps       Gaps // in no particular order
-	Copies     []RecordCopy
+	Chunks       map[int64]Chunk
+	Payloads     map[int64]Payload
+	Manifests    map[int64]map[int64]Segment // by payload and start
+	Nodes        map[int64][]Node
+	Versions     map[int64][]Version
+	Attributes   map[int64][]AttributeRow
+	Log          map[int64]*Transaction
+	Gaps         Gaps // in no particular order
+	RecordCopies []RecordCopy
 	// Digests holds the entries found in the digest indexes: for each row id, the digests of the chunk or the
 	// payload with that id. Index entries have no checksum of their own, and are verified only by their page's
 	// checksum.
@@ -30,13 +30,13 @@ type SalvagedRows struct {
 	// id.
 	DigestPrefixes map[int64][]DigestPrefix
 
-	borrowingChunks []borrowingChunk
-	codec           *recordCodec
+	chunksWithoutDigest []chunkWithoutDigest
+	codec               *recordCodec
 }
 
-// borrowingChunk is the row of a chunk that borrows its payload's digest. The row's checksum cannot be verified
+// chunkWithoutDigest is the row of a chunk that borrows its payload's digest. The row's checksum cannot be verified
 // until that digest is known.
-type borrowingChunk struct {
+type chunkWithoutDigest struct {
 	Chunk
 	payload, crc int64
 }
@@ -78,10 +78,10 @@ func (r *SalvagedRows) Add(kind btree.Kind, c *btree.Cell) {
 		case v.hasTypes("-ibi"):
 			found := RecordCopy{c.Row, v[1].Int, slices.Clone(v[2].Blob)}
 			if found.checksum() == v.crc() {
-				r.Copies = append(r.Copies, found)
+				r.RecordCopies = append(r.RecordCopies, found)
 			}
 		case v.hasTypes("-iii"):
-			g := gap{c.Row, v[1].Int, time.Unix(0, v[2].Int).UTC()}
+			g := revisionGap{c.Row, v[1].Int, time.Unix(0, v[2].Int).UTC()}
 			if g.isValid(v.crc()) {
 				r.Gaps = append(r.Gaps, g)
 			}
@@ -142,27 +142,27 @@ func (r *SalvagedRows) addChunk(id int64, v rawRow) {
 			r.Chunks[id] = c
 		}
 	} else if difference, err := strconv.ParseInt(string(v[1].Blob), 10, 64); err == nil {
-		r.borrowingChunks = append(r.borrowingChunks, borrowingChunk{c, id + difference, v.crc()})
+		r.chunksWithoutDigest = append(r.chunksWithoutDigest, chunkWithoutDigest{c, id + difference, v.crc()})
 	}
 }
 
-// Complete adds the chunks that borrow their payload's digest. Call it after the last Add. records maps the offset
-// of each chunk record in the file to its digest. If a payload's row is lost, the digest is taken from records, and
-// the payload's row is rebuilt.
-func (r *SalvagedRows) Complete(records map[int64]digest.Digest) {
-	for _, b := range r.borrowingChunks {
+// ResolveSharedDigests adds the chunks that borrow their payload's digest. Call it after the last Add. records maps
+// the offset of each chunk record in the file to its digest. If a payload's row is lost, the digest is taken from
+// records, and the payload's row is rebuilt.
+func (r *SalvagedRows) ResolveSharedDigests(records map[int64]digest.Digest) {
+	for _, b := range r.chunksWithoutDigest {
 		p, known := r.Payloads[b.payload]
 		if !known {
-			p = Payload{ID: b.payload, Digest: records[b.Offset], Size: b.Size, Chunks: 1, Chunk: b.ID}
+			p = Payload{ID: b.payload, Digest: records[b.Offset], Size: b.Size, ChunkCount: 1, SingleChunkID: b.ID}
 		}
 		if b.Digest = p.Digest; b.checksum().sum() == b.crc {
 			r.Chunks[b.ID], r.Payloads[p.ID] = b.Chunk, p
 		}
 	}
-	r.borrowingChunks = nil
+	r.chunksWithoutDigest = nil
 	for _, p := range r.Payloads { // a lost chunk that borrowed its digest has no index entry, so use its payload's digest
-		if _, known := r.Chunks[p.Chunk]; p.Chunks == 1 && !known {
-			r.Digests[p.Chunk] = slices.Insert(r.Digests[p.Chunk], 0, p.Digest)
+		if _, known := r.Chunks[p.SingleChunkID]; p.ChunkCount == 1 && !known {
+			r.Digests[p.SingleChunkID] = slices.Insert(r.Digests[p.SingleChunkID], 0, p.Digest)
 		}
 	}
 }
@@ -171,7 +171,7 @@ func (r *SalvagedRows) addPayload(id int64, v rawRow) {
 	if len(v[1].Blob) != len(digest.Digest{}) {
 		return
 	}
-	p := Payload{ID: id, Digest: digest.Digest(v[1].Blob), Size: v[2].Int, Chunks: v[3].Int, Chunk: v[4].Int}
+	p := Payload{ID: id, Digest: digest.Digest(v[1].Blob), Size: v[2].Int, ChunkCount: v[3].Int, SingleChunkID: v[4].Int}
 	if p.checksum().sum() == v.crc() {
 		r.Payloads[id] = p
 	}
@@ -215,8 +215,8 @@ func (r *SalvagedRows) addVersion(v rawRow) {
 func (r *SalvagedRows) addAttribute(v rawRow) {
 	entity := v[0].Int
 	a := AttributeRow{
-		Name: longName(v[1].Blob), Revision: v[2].Int, Until: longUntil(v[3].Int),
-		Value: appendLongValue(nil, v[4].Blob),
+		Name: decodeAttributeName(v[1].Blob), Revision: v[2].Int, Until: decodeUntil(v[3].Int),
+		Value: appendDecodedValue(nil, v[4].Blob),
 	}
 	if attributeChecksum(entity, a.Revision, a.Until, a.Name, a.Value).sum() != v.crc() {
 		return
@@ -240,9 +240,9 @@ func (r *SalvagedRows) addLog(id int64, v rawRow) {
 	}
 }
 
-// LogTable returns the root page of the transaction log's table, if c is the cell of sqlite_schema that describes
-// that table.
-func LogTable(c *btree.Cell) (page int64, found bool) {
+// LogTableRootPage returns the root page of the transaction log's table, if c is the cell of sqlite_schema that
+// describes that table.
+func LogTableRootPage(c *btree.Cell) (page int64, found bool) {
 	// The columns of sqlite_schema are type, name, tbl_name, rootpage and sql.
 	v := c.Values
 	if len(v) != 5 || v[3].Type != btree.Int || string(v[0].Blob) != "table" || string(v[1].Blob) != "log" {

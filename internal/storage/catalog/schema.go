@@ -1,32 +1,32 @@
 package catalog
 
-// The schema version is stored in SQLite's user_version. New tables have ownerFormsVersion. Older tables are
+// The schema version is stored in SQLite's user_version. New tables have compactOwnersVersion. Older tables are
 // upgraded:
 //
 //   - to removedTableVersion by the next commit;
 //   - to compressionVersion by the first forget, since older releases would read history that has been deleted, and
 //     by the first compressed chunk, which they could not read;
-//   - to ownerFormsVersion by [Catalog.UpgradeSchema].
+//   - to compactOwnersVersion by [Catalog.UpgradeSchema].
 //
-// While a file may lack chunks, partialFileVersion replaces shortFormsVersion. While a file has fast commits,
-// fastCommitsVersion replaces ownerFormsVersion. Only these two upgrades are ever reverted.
+// While a file may lack chunks, partialFileVersion replaces compactAttributesVersion. While a file has fast commits,
+// fastCommitsVersion replaces compactOwnersVersion. Only these two upgrades are ever reverted.
 const (
-	removedTableVersion   = 2 // adds the table of the largest deleted row ids
-	compressionVersion    = 3 // allows forgotten revisions, and compressed chunks and records
-	shortFormsVersion     = 4 // indexes digest prefixes, and abbreviates attribute values
-	partialFileVersion    = 5 // the file may lack chunks that its bucket has
-	borrowedDigestVersion = 6 // a chunk may borrow its payload's digest; abbreviates one attribute name
-	ownerFormsVersion     = 7 // abbreviates file metadata with an owner, and stores the totals
-	fastCommitsVersion    = 8 // adds the table of record copies for fast commits
-	newestVersion         = fastCommitsVersion
+	removedTableVersion      = 2 // adds the table of the largest deleted row ids
+	compressionVersion       = 3 // allows forgotten revisions, and compressed chunks and records
+	compactAttributesVersion = 4 // indexes digest prefixes, and abbreviates attribute values
+	partialFileVersion       = 5 // the file may lack chunks that its bucket has
+	sharedDigestVersion      = 6 // a chunk may borrow its payload's digest; abbreviates one attribute name
+	compactOwnersVersion     = 7 // abbreviates file metadata with an owner, and stores the totals
+	fastCommitsVersion       = 8 // adds the table of record copies for fast commits
+	newestVersion            = fastCommitsVersion
 
-	setRemovedTableVersion   = `PRAGMA user_version = 2;`
-	setCompressionVersion    = `PRAGMA user_version = 3;`
-	setShortFormsVersion     = `PRAGMA user_version = 4;`
-	setPartialFileVersion    = `PRAGMA user_version = 5;`
-	setBorrowedDigestVersion = `PRAGMA user_version = 6;`
-	setOwnerFormsVersion     = `PRAGMA user_version = 7;`
-	setFastCommitsVersion    = `PRAGMA user_version = 8;`
+	setRemovedTableVersion      = `PRAGMA user_version = 2;`
+	setCompressionVersion       = `PRAGMA user_version = 3;`
+	setCompactAttributesVersion = `PRAGMA user_version = 4;`
+	setPartialFileVersion       = `PRAGMA user_version = 5;`
+	setSharedDigestVersion      = `PRAGMA user_version = 6;`
+	setCompactOwnersVersion     = `PRAGMA user_version = 7;`
+	setFastCommitsVersion       = `PRAGMA user_version = 8;`
 )
 
 // forgottenTable creates the table of forgotten revision ranges, which schema version 2 lacks.

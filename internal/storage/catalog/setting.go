@@ -64,7 +64,7 @@ func (t *Tx) createSettingTable() error {
 		value BLOB NOT NULL,
 		crc   INTEGER NOT NULL
 	) STRICT, WITHOUT ROWID`)
-	return translate(err)
+	return translateError(err)
 }
 
 // putSetting stores a setting. Unlike SetSetting, it requires that the setting table exists.
@@ -106,17 +106,17 @@ const settingLease = "lease/"
 
 func leasePrefix(lease int64) string { return fmt.Sprintf("%s%014x/", settingLease, lease) }
 
-// SetLeased stores a setting under a lease and a key, which must be ASCII.
-func (t *Tx) SetLeased(lease int64, key, value string) error {
-	defer t.accountChanges(t.conn.sqlite.TotalChanges()) // no cached row depends on a leased setting
-	if t.hasTotals {                                     // the totals are a setting, so the setting table exists
+// SetLeasedSetting stores a setting under a lease and a key, which must be ASCII.
+func (t *Tx) SetLeasedSetting(lease int64, key, value string) error {
+	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges()) // no cached row depends on a leased setting
+	if t.hasTotals {                                           // the totals are a setting, so the setting table exists
 		return t.putSetting(leasePrefix(lease)+key, value)
 	}
 	return t.SetSetting(leasePrefix(lease)+key, value)
 }
 
-// Leased returns the value that SetLeased stored under a lease and a key, or "".
-func (v *View) Leased(lease int64, key string) (string, error) {
+// LeasedSetting returns the value that SetLeasedSetting stored under a lease and a key, or "".
+func (v *View) LeasedSetting(lease int64, key string) (string, error) {
 	return v.Setting(leasePrefix(lease) + key)
 }
 
@@ -131,7 +131,7 @@ func (v *View) LeasedKeys(lease int64, prefix string) (keys []string, err error)
 
 // EndLeases deletes the settings of every lease that is not listed in except.
 func (t *Tx) EndLeases(except []int64) error {
-	defer t.accountChanges(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
 	living := make(map[string]bool)
 	for _, lease := range except {
 		living[leasePrefix(lease)] = true

@@ -12,8 +12,8 @@ import (
 
 // settingTotals names the setting that stores the Totals, since adding up all rows is slow in a large database.
 // Every statement that inserts, changes or deletes a node, a payload or a chunk records the difference in
-// conn.uncommittedTotals, and the commit adds the difference to the setting. Tables before ownerFormsVersion cannot have
-// the setting, because older releases would change their rows without updating it.
+// conn.uncommittedTotals, and the commit adds the difference to the setting. Tables before compactOwnersVersion cannot
+// have the setting, because older releases would change their rows without updating it.
 //
 // The totals are for information only. No decision that could lose data may rely on them.
 const settingTotals = "totals"
@@ -25,29 +25,29 @@ type Totals struct {
 	ChunkTotals
 }
 
-// numbers returns pointers to the totals, in the order in which the setting stores them as space-separated
+// fieldPointers returns pointers to the totals, in the order in which the setting stores them as space-separated
 // decimals.
-func (t *Totals) numbers() []*int64 {
-	return []*int64{&t.Files, &t.Directories, &t.Payloads, &t.PayloadBytes, &t.Chunks, &t.Bytes, &t.Stored, &t.Missing, &t.MissingBytes}
+func (t *Totals) fieldPointers() []*int64 {
+	return []*int64{&t.Files, &t.Directories, &t.Payloads, &t.PayloadBytes, &t.Chunks, &t.Bytes, &t.StoredBytes, &t.MissingChunks, &t.MissingBytes}
 }
 
 func (t *Totals) add(other Totals) {
-	more := other.numbers()
-	for i, n := range t.numbers() {
+	more := other.fieldPointers()
+	for i, n := range t.fieldPointers() {
 		*n += *more[i]
 	}
 }
 
 func (t *Totals) text() string {
 	var words []string
-	for _, n := range t.numbers() {
+	for _, n := range t.fieldPointers() {
 		words = append(words, strconv.FormatInt(*n, 10))
 	}
 	return strings.Join(words, " ")
 }
 
 func parseTotals(text string) (t Totals, err error) {
-	words, numbers := strings.Split(text, " "), t.numbers()
+	words, numbers := strings.Split(text, " "), t.fieldPointers()
 	for i := 0; err == nil && i < min(len(words), len(numbers)); i++ {
 		*numbers[i], err = strconv.ParseInt(words[i], 10, 64)
 	}
@@ -74,9 +74,9 @@ func (t *Totals) countPayload(size, sign int64) {
 func (t *Totals) countChunk(c *Chunk, sign int64) {
 	t.Chunks += sign
 	t.Bytes += sign * c.Size
-	t.Stored += sign * c.LocalBytes()
-	if !c.Local() {
-		t.Missing += sign
+	t.StoredBytes += sign * c.LocalBytes()
+	if !c.IsLocal() {
+		t.MissingChunks += sign
 		t.MissingBytes += sign * c.Size
 	}
 }
@@ -137,7 +137,7 @@ func (t *Tx) commitTotals() error {
 	if !t.hasTotals || t.conn.uncommittedTotals == (Totals{}) {
 		return nil
 	}
-	defer t.accountChanges(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
 	t.totals.add(t.conn.uncommittedTotals)
 	return t.putSetting(settingTotals, t.totals.text())
 }
@@ -146,7 +146,7 @@ func (t *Tx) commitTotals() error {
 // damaged count of log-only commits. It blocks other writes only if one of the two needs repair.
 func (c *Catalog) Recount(ctx context.Context) error {
 	right := false
-	err := c.Read(ctx, Live, func(v *View) error {
+	err := c.Read(ctx, LatestRevision, func(v *View) error {
 		stored, found, _ := v.storedTotals() // damaged totals count as not found
 		_, damage := v.Setting(settingLogOnlyCommits)
 		counted, err := v.computeTotals()
@@ -162,7 +162,7 @@ func (c *Catalog) Recount(ctx context.Context) error {
 // recount stores freshly computed totals and resets the count of log-only commits, if the schema version allows
 // stored totals.
 func (t *Tx) recount() error {
-	if version, err := t.version(); err != nil || version <= borrowedDigestVersion {
+	if version, err := t.version(); err != nil || version <= sharedDigestVersion {
 		return err
 	}
 	totals, err := t.computeTotals()

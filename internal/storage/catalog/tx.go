@@ -16,7 +16,7 @@ import (
 type Tx struct {
 	View
 	counters
-	isLiveFile *atomic.Bool // points to the Catalog's flag
+	isLiveReplica *atomic.Bool // points to the Catalog's flag
 	// upgradedFrom and upgradedTo are the schema versions before and after this Tx, if it upgraded the schema.
 	upgradedFrom, upgradedTo int64
 	// addedBytes is the stored size of the chunks that this Tx inserted.
@@ -25,15 +25,15 @@ type Tx struct {
 	countedChunks map[digest.Digest]bool
 	// payloadCache holds some of the payloads that this Tx has inserted or read ahead. readAheadThrough is the row id up
 	// to which payloads have been read ahead.
-	payloadCache     map[digest.Digest]Payload
-	readAheadThrough int64
-	expectedRows     int // the rows announced through ExpectRows
-	commitHooks      []func()
-	changed          invalidation
-	digests          *digestFilter // nil in a Tx that only plans
-	// unflushed is set by SkipFlush. unflushedChunks lists the chunks that were added after that call, whose records may
-	// not be durable.
-	unflushed       bool
+	payloadCache      map[digest.Digest]Payload
+	readAheadThrough  int64
+	expectedRows      int // the rows announced through ExpectRows
+	commitHooks       []func()
+	cacheInvalidation invalidation
+	digests           *digestFilter // nil in a Tx that only plans
+	// skipsFlush is set by SkipFlush. unflushedChunks lists the chunks that were added after that call, whose records
+	// may not be durable.
+	skipsFlush      bool
 	unflushedChunks []Chunk
 }
 
@@ -64,8 +64,8 @@ func (t *Tx) version() (version int64, err error) {
 	return t.schemaVersion, err
 }
 
-// Changes returns a number that grows whenever a row is changed.
-func (t *Tx) Changes() int64 { return t.conn.sqlite.TotalChanges() }
+// RowChangeCount returns a number that grows whenever a row is changed.
+func (t *Tx) RowChangeCount() int64 { return t.conn.sqlite.TotalChanges() }
 
 // AddedBytes returns the stored size of the chunks that this Tx has inserted so far.
 func (t *Tx) AddedBytes() int64 { return t.addedBytes }
@@ -94,11 +94,11 @@ func (t *Tx) upgradeSchema(to int64, set string) error {
 		return err
 	}
 	t.schemaVersion, t.upgradedFrom, t.upgradedTo = 0, cmp.Or(t.upgradedFrom, version), to
-	return translate(t.conn.sqlite.Exec(set))
+	return translateError(t.conn.sqlite.Exec(set))
 }
 
 // PutPayload publishes a payload whose manifest has the given entries, and
-// sets its ID, Chunks and Chunk.
+// sets its ID, ChunkCount and SingleChunkID.
 func (t *Tx) PutPayload(p *Payload, entries func(yield func(ChunkRef) bool)) error {
 	id, err := t.nextRowID(kindPayload)
 	if err != nil {
@@ -110,8 +110,8 @@ func (t *Tx) PutPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 
 // putPayload inserts a payload's row and manifest, using p.ID as the row id.
 func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) error {
-	defer t.accountChanges(t.conn.sqlite.TotalChanges())
-	p.Chunks, p.Chunk = 0, 0
+	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
+	p.ChunkCount, p.SingleChunkID = 0, 0
 	segment := Segment{Entries: make([]ChunkRef, 0, 16)}
 	var only ChunkRef
 	for e := range entries {
@@ -122,17 +122,17 @@ func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 			segment.Start, segment.Entries = segment.End(), segment.Entries[:0]
 		}
 		segment.Entries = append(segment.Entries, e)
-		p.Chunks++
+		p.ChunkCount++
 		only = e
 	}
 	var chunk any
-	if p.Chunks == 1 {
-		p.Chunk, chunk = only.Chunk, only.Chunk
+	if p.ChunkCount == 1 {
+		p.SingleChunkID, chunk = only.Chunk, only.Chunk
 	} else if err := t.putSegment(p.ID, &segment); err != nil {
 		return err
 	}
 	err := t.conn.exec(`INSERT INTO payload(id, digest, size, chunks, chunk, crc) VALUES(?, ?, ?, ?, ?, ?)`,
-		p.ID, p.Digest[:], p.Size, p.Chunks, chunk, p.checksum().sum())
+		p.ID, p.Digest[:], p.Size, p.ChunkCount, chunk, p.checksum().sum())
 	if err != nil {
 		return err
 	}
@@ -156,8 +156,8 @@ func (t *Tx) putSegment(payload int64, s *Segment) error {
 // Apply writes a transaction to the tables: the transaction log, the tree and the tree's history. The caller must
 // have checked, in this Tx, that the facts obey the tree's rules. A fact that contradicts the tables is an error.
 func (t *Tx) Apply(tr *Transaction) error {
-	defer t.accountChanges(t.conn.sqlite.TotalChanges())
-	t.changed.add(cacheKey{kind: keyLastRevision})
+	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
+	t.cacheInvalidation.add(cacheKey{kind: keyLastRevision})
 	record, err := t.storedRecord(AppendRecord(nil, tr))
 	if err != nil {
 		return err
@@ -174,17 +174,17 @@ func (t *Tx) Apply(tr *Transaction) error {
 	}
 	defer func() { t.lastID = max(t.lastID, tr.ID) }()
 	for facts := range ByEntity(tr.Facts) {
-		if err := t.applyEntity(tr.ID, facts[0].Entity, scatterFacts(facts)); err != nil {
+		if err := t.applyEntity(tr.ID, facts[0].Entity, sortFactsByNameHash(facts)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// scatterFacts reorders the facts of one entity by a hash of their attribute names, if there are many. SQLite reads
-// a whole row to compare its key. If thousands of new attributes were inserted in name order, each could be
+// sortFactsByNameHash reorders the facts of one entity by a hash of their attribute names, if there are many. SQLite
+// reads a whole row to compare its key. If thousands of new attributes were inserted in name order, each could be
 // compared with the same large row. Facts with the same name keep their order.
-func scatterFacts(facts []Fact) []Fact {
+func sortFactsByNameHash(facts []Fact) []Fact {
 	const few = 64
 	if len(facts) <= few {
 		return facts
@@ -227,7 +227,7 @@ func (t *Tx) storedRecord(record []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	stored, err := t.conn.codec.compress(record, version >= borrowedDigestVersion)
+	stored, err := t.conn.codec.compress(record, version >= sharedDigestVersion)
 	if err == nil && stored[0] == recordFormatCompressed {
 		err = t.upgradeForCompression()
 	}
@@ -343,9 +343,9 @@ func (t *Tx) bumpRevision(id, entity int64) error {
 // archiveVersion copies a node's current state into the version table, as a past version that ends at until.
 func (t *Tx) archiveVersion(n *Node, until int64, removed bool) error {
 	t.invalidateNode(n)
-	t.conn.ownEnded.mu.Lock()
-	t.conn.ownEnded.add(n, until)
-	t.conn.ownEnded.mu.Unlock()
+	t.conn.versionsEndedByWriter.mu.Lock()
+	t.conn.versionsEndedByWriter.add(n, until)
+	t.conn.versionsEndedByWriter.mu.Unlock()
 	v := Version{*n, until, removed}
 	flag := int64(0)
 	if removed {

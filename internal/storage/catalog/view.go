@@ -8,11 +8,11 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
-// Live is the revision of a View that shows the latest state.
-const Live int64 = math.MaxInt64
+// LatestRevision is the revision of a View that shows the latest state.
+const LatestRevision int64 = math.MaxInt64
 
-// View reads the tables as of a revision, or as of [Live]. It must be used by one goroutine, and only within the
-// callback that received it.
+// View reads the tables as of a revision, or as of [LatestRevision]. It must be used by one goroutine, and only within
+// the callback that received it.
 type View struct {
 	conn *conn
 	at   int64
@@ -32,7 +32,7 @@ func (v *View) Node(entity int64) (n Node, found bool, err error) {
 		return false, scanNode(s, &n)
 	}
 	err = v.conn.query(selectNode, scan, entity)
-	if err != nil || v.at == Live || found && n.Revision <= v.at {
+	if err != nil || v.at == LatestRevision || found && n.Revision <= v.at {
 		return n, found, err
 	}
 	return v.pastNode(entity)
@@ -59,7 +59,7 @@ func (v *View) Child(parent int64, name string) (n Node, found bool, err error) 
 			found = true
 			return false, scanNode(s, &n)
 		}, parent, []byte(name))
-	if err != nil || v.at == Live || found && n.Revision <= v.at {
+	if err != nil || v.at == LatestRevision || found && n.Revision <= v.at {
 		return n, found, err
 	}
 	found = false
@@ -74,11 +74,11 @@ func (v *View) Child(parent int64, name string) (n Node, found bool, err error) 
 	return old.Node, found, err
 }
 
-// Files calls fn with the entity of each file whose content is the payload with the given row id, until fn returns
-// false. The entities ascend, and are greater than after.
-func (v *View) Files(payload, after int64, fn func(entity int64) bool) error {
+// FilesWithPayload calls fn with the entity of each file whose content is the payload with the given row id, until fn
+// returns false. The entities ascend, and are greater than after.
+func (v *View) FilesWithPayload(payload, after int64, fn func(entity int64) bool) error {
 	row := func(s *sqlite3.Stmt) (bool, error) { return fn(s.ColumnInt64(0)), nil }
-	if v.at == Live {
+	if v.at == LatestRevision {
 		return v.conn.query(`SELECT entity FROM node WHERE payload = ? AND entity > ? ORDER BY entity`,
 			row, payload, after)
 	}
@@ -120,8 +120,8 @@ func (v *View) Payloads(after int64, fn func(*Payload) bool) error {
 // Segment returns the segment of a payload's manifest that contains the byte at offset. If there is no such
 // segment, the error wraps ErrCorrupt.
 func (v *View) Segment(p *Payload, offset int64) (*Segment, error) {
-	if p.Chunks == 1 && p.Chunk != 0 {
-		return &Segment{Entries: []ChunkRef{{p.Chunk, p.Size}}}, nil
+	if p.ChunkCount == 1 && p.SingleChunkID != 0 {
+		return &Segment{Entries: []ChunkRef{{p.SingleChunkID, p.Size}}}, nil
 	}
 	var segment *Segment
 	err := v.conn.query(`SELECT start, entries, crc FROM manifest
@@ -192,5 +192,5 @@ func (v *View) NewestChunks(fn func(*Chunk) bool) error {
 
 // CopyTo copies all tables in the view's snapshot to the SQLite database at dsn, replacing that database's content.
 func (v *View) CopyTo(dsn string) error {
-	return translate(v.conn.sqlite.Backup("main", dsn))
+	return translateError(v.conn.sqlite.Backup("main", dsn))
 }

@@ -16,10 +16,10 @@ import (
 // those auxiliary files only while its file is still at its path. It also does not begin writing while a process of
 // a replaced file still uses them.
 
-// CheckAtPath returns ErrMoved if later writes would be lost: the open file is no longer at its path, a writer's
+// CheckStillAtPath returns ErrMoved if later writes would be lost: the open file is no longer at its path, a writer's
 // WAL or shared-memory file was removed or replaced, or another file was copied over the open file. Other failures,
 // such as a directory that is no longer searchable, are ignored.
-func (c *Container) CheckAtPath() error {
+func (c *Container) CheckStillAtPath() error {
 	if err := c.checkMainFileAtPath(); err != nil {
 		return err
 	}
@@ -90,11 +90,11 @@ func isNoLongerAt(file fs.FileInfo, path string) bool {
 	return errors.Is(err, fs.ErrNotExist) || err == nil && !system.MayBeSame(file, at)
 }
 
-// openWAL opens the WAL by its path. A writer remembers the first WAL file that it opens, so that CheckAtPath can
+// openWAL opens the WAL by its path. A writer remembers the first WAL file that it opens, so that CheckStillAtPath can
 // detect a replacement.
 func (c *Container) openWAL(flag int) (*os.File, error) {
 	if flag&os.O_CREATE != 0 {
-		if err := c.CheckAtPath(); err != nil {
+		if err := c.CheckStillAtPath(); err != nil {
 			return nil, err
 		}
 	}
@@ -104,7 +104,7 @@ func (c *Container) openWAL(flag int) (*os.File, error) {
 	}
 	info, err := f.Stat()
 	if err == nil {
-		err = c.CheckAtPath()
+		err = c.CheckStillAtPath()
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())

@@ -22,21 +22,21 @@ import (
 // auxState is what Open found out about the database's auxiliary files: the write-ahead log (WAL) and the
 // shared-memory file.
 type auxState struct {
-	names             auxNaming
-	walStatus         walStatus
-	hidesWAL          bool   // SQLite must not see the existing WAL
-	skipsRetiredWAL   bool   // the WAL is fully checkpointed, so a reader treats it as empty; see beforeRecovery
-	hasNoWAL          bool   // according to the control records, the file has no WAL
-	hadUnclosedWriter bool   // the control record names a writer, so that writer did not close the file
-	acceptedErr       error  // describes the missing commits, if the caller accepted the older state
-	savedSHM          []byte // the shared-memory file's content at open; nil if there was no such file
-	hasSavedSHM       bool   // savedSHM is valid
+	names                auxNaming
+	walStatus            walStatus
+	hidesWAL             bool   // SQLite must not see the existing WAL
+	skipsCheckpointedWAL bool   // the WAL is fully checkpointed, so a reader treats it as empty; see interceptRecoveryRead
+	hasNoWAL             bool   // according to the control records, the file has no WAL
+	hadUnclosedWriter    bool   // the control record names a writer, so that writer did not close the file
+	acceptedLossErr      error  // describes the missing commits, if the caller accepted the older state
+	savedSHM             []byte // the shared-memory file's content at open; nil if there was no such file
+	hasSavedSHM          bool   // savedSHM is valid
 
 	// acknowledgedFrames and checkpointedFrames are the numbers of frames of the file's own WAL that the head and
 	// the trailer control record store, respectively.
 	acknowledgedFrames, checkpointedFrames uint64
 	framesBeforeLastCommit                 uint64      // number of WAL frames that precede the last commit
-	lastCommitInherited                    bool        // the result of LastCommitInherited
+	isLastCommitFromRecovery               bool        // the result of IsLastCommitFromRecovery
 	discardedCommit                        walPosition // end of the commit that SQLite's recovery must not see; zero if there is none
 }
 
@@ -144,7 +144,7 @@ func (c *Container) examineWAL(accept bool) error {
 	if e.head, e.headKind, err = c.readControlRecord(headControlOff); err != nil {
 		return err
 	}
-	at := c.super.trailerControlOffset()
+	at := c.superblock.trailerControlOffset()
 	if e.hasNoTrailer = at == 0; !e.hasNoTrailer {
 		if e.trailer, e.trailerKind, err = c.readControlRecord(at); err != nil {
 			return err
@@ -164,11 +164,11 @@ func (c *Container) examineWAL(accept bool) error {
 	if err != nil && !accept {
 		return err
 	}
-	if c.aux.acceptedErr = err; err != nil && c.aux.walStatus == walForeign && !e.wal.hasValidHeader {
+	if c.aux.acceptedLossErr = err; err != nil && c.aux.walStatus == walForeign && !e.wal.hasValidHeader {
 		c.aux.walStatus = walAbsent
 	}
 	c.aux.hidesWAL = c.aux.walStatus != walOurs
-	c.aux.skipsRetiredWAL = c.aux.walStatus == walRetired && e.headKind == controlIntact && e.head.isRetiredWAL(e.wal.salts)
+	c.aux.skipsCheckpointedWAL = c.aux.walStatus == walCheckpointed && e.headKind == controlIntact && e.head.isCheckpointedWAL(e.wal.salts)
 	c.aux.hasNoWAL = err == nil && c.aux.walStatus == walAbsent && kind == controlIntact && !known.wal.exists()
 	c.aux.hadUnclosedWriter = known.holder.PID != 0
 	c.control = controlRecord{isTemporary: known.isTemporary, sequence: max(e.head.sequence, e.trailer.sequence), auxNames: c.aux.names}
@@ -178,17 +178,17 @@ func (c *Container) examineWAL(accept bool) error {
 	if c.aux.walStatus == walOurs {
 		c.control.wal = walPosition{e.wal.salts, e.wal.committedFrames, e.wal.checksum}
 		c.aux.acknowledgedFrames, c.aux.checkpointedFrames = e.recordedFrames(&e.head), e.recordedFrames(&e.trailer)
-		c.aux.framesBeforeLastCommit, c.aux.lastCommitInherited = e.wal.framesBeforeLastCommit, err == nil && e.isInherited(c.control.wal)
-		if c.aux.lastCommitInherited && c.discardsLastCommit {
+		c.aux.framesBeforeLastCommit, c.aux.isLastCommitFromRecovery = e.wal.framesBeforeLastCommit, err == nil && e.isFromRecovery(c.control.wal)
+		if c.aux.isLastCommitFromRecovery && c.discardsLastCommit {
 			c.aux.discardedCommit = c.control.wal
 		}
 	}
-	if known.wal.exists() && c.aux.walStatus == walRetired {
+	if known.wal.exists() && c.aux.walStatus == walCheckpointed {
 		known.wal = walPosition{} // the recorded WAL never began: nothing was written to it
 	}
-	for _, m := range []walPosition{known.wal, known.retiredWAL} {
+	for _, m := range []walPosition{known.wal, known.checkpointedWAL} {
 		if m.exists() && m.salts != c.control.wal.salts {
-			c.control.retiredWAL = m
+			c.control.checkpointedWAL = m
 			break
 		}
 	}
@@ -213,7 +213,7 @@ func (c *Container) scanWALFile(e *walEvidence) (*walScan, error) {
 	if !e.head.wal.exists() {
 		salts = e.trailer.wal.salts
 	}
-	other, err := c.scanIfOtherKey(f)
+	other, err := c.detectWALWithOtherKey(f)
 	if other != nil || err != nil {
 		return other, err
 	}
@@ -222,7 +222,7 @@ func (c *Container) scanWALFile(e *walEvidence) (*walScan, error) {
 		read, size = &sealedWALReader{f, c.keys}, plainWALSize(size)
 	}
 	s, err := scanWAL(read, size, salts,
-		e.head.wal.frames, e.head.retiredWAL.frames, e.trailer.wal.frames, e.trailer.retiredWAL.frames)
+		e.head.wal.frames, e.head.checkpointedWAL.frames, e.trailer.wal.frames, e.trailer.checkpointedWAL.frames)
 	if err != nil {
 		return nil, err
 	}
@@ -233,10 +233,10 @@ func (c *Container) scanWALFile(e *walEvidence) (*walScan, error) {
 	return s, nil
 }
 
-// scanIfOtherKey detects a WAL that cannot belong to the database because it is encrypted with another key, or
+// detectWALWithOtherKey detects a WAL that cannot belong to the database because it is encrypted with another key, or
 // because only one of the two files is encrypted. It returns a scan result that classifies as foreign. For any
 // other WAL it returns nil.
-func (c *Container) scanIfOtherKey(f *os.File) (*walScan, error) {
+func (c *Container) detectWALWithOtherKey(f *os.File) (*walScan, error) {
 	p := make([]byte, sealedWALHeaderSize)
 	n, err := f.ReadAt(p, 0)
 	if err != nil && !isEOF(err) {
@@ -288,7 +288,7 @@ func (c *Container) saveSHM() error {
 // restoreSHM resets the shared-memory file to the state that saveSHM saw, unless somebody else has the database
 // open.
 func (c *Container) restoreSHM() error {
-	if !c.aux.hasSavedSHM || c.CheckAtPath() != nil || c.checkNoNewLockFile() != nil || c.locks.Set(presenceByte, true) != nil {
+	if !c.aux.hasSavedSHM || c.CheckStillAtPath() != nil || c.checkNoNewLockFile() != nil || c.locks.Set(fileOpenLockByte, true) != nil {
 		return nil // nothing was saved, or somebody else may be using the file
 	}
 	if c.aux.savedSHM == nil {
@@ -320,11 +320,11 @@ func (c *Container) setAsideUnusableWAL() error {
 		to := c.walPath() + ".foreign-" + randomHex()
 		c.logger.Warn("setting aside write-ahead log that does not belong to this database", "path", c.path, "log", to)
 		return c.removeWAL(func(path string) error { return newfile.Name(path, to) })
-	case c.aux.walStatus == walOurs && c.aux.acceptedErr != nil:
+	case c.aux.walStatus == walOurs && c.aux.acceptedLossErr != nil:
 		to := c.walPath() + ".damaged-" + randomHex()
 		c.logger.Warn("write-ahead log is damaged; setting aside a copy", "path", c.path, "log", to)
 		return copyToNewFile(c.walPath(), to)
-	case c.aux.walStatus == walRetired, c.aux.walStatus == walAbsent:
+	case c.aux.walStatus == walCheckpointed, c.aux.walStatus == walAbsent:
 		f, err := c.openWAL(os.O_RDWR)
 		if err != nil {
 			return err
@@ -334,9 +334,9 @@ func (c *Container) setAsideUnusableWAL() error {
 	return nil
 }
 
-// asideSuffix matches the suffix, after the database's name, of files that were set aside: a WAL that
+// setAsideSuffixPattern matches the suffix, after the database's name, of files that were set aside: a WAL that
 // setAsideUnusableWAL kept, or a database file that a replay, a repair or a restore replaced.
-var asideSuffix = regexp.MustCompile(`^((-stardust)?-wal\.(foreign|damaged)-\w+|\.diverged(-\d+)?|\.damaged|\.early-\w+)$`)
+var setAsideSuffixPattern = regexp.MustCompile(`^((-stardust)?-wal\.(foreign|damaged)-\w+|\.diverged(-\d+)?|\.damaged|\.early-\w+)$`)
 
 // SetAsidePaths returns the paths of the older database files and WALs that were set aside in the file's directory. It
 // ignores errors from listing the directory.
@@ -344,7 +344,7 @@ func (c *Container) SetAsidePaths() (paths []string) {
 	entries, _ := os.ReadDir(filepath.Dir(c.path))
 	for _, entry := range entries {
 		suffix, ours := strings.CutPrefix(entry.Name(), filepath.Base(c.path))
-		if ours && asideSuffix.MatchString(suffix) {
+		if ours && setAsideSuffixPattern.MatchString(suffix) {
 			paths = append(paths, c.path+suffix)
 		}
 	}
@@ -416,14 +416,14 @@ type bufferedWAL struct {
 	file          *os.File
 	isNameDurable bool // the file's directory entry has been synced
 
-	// pending buffers adjacent writes, starting at the file offset pendingAt. SQLite writes each frame's header and
+	// pending buffers adjacent writes, starting at the file offset pendingOffset. SQLite writes each frame's header and
 	// page separately, so this saves system calls.
-	pending   []byte
-	pendingAt int64
-	// lastWrite buffers the most recent write, at the file offset lastWriteAt. It is kept apart from pending
+	pending       []byte
+	pendingOffset int64
+	// lastWrite buffers the most recent write, at the file offset lastWriteOffset. It is kept apart from pending
 	// because SQLite may write a page before the frame header that precedes the page.
-	lastWrite   []byte
-	lastWriteAt int64
+	lastWrite       []byte
+	lastWriteOffset int64
 }
 
 // maxPendingBytes is the size at which buffered WAL writes are written to the file.
@@ -478,35 +478,35 @@ func (l *bufferedWAL) WriteAt(p []byte, off int64) (int, error) {
 		return 0, ErrReadOnly
 	}
 	if l.c.keys != nil {
-		return l.writeSealed(f, p, off)
+		return l.writeEncrypted(f, p, off)
 	}
 	return l.write(p, off)
 }
 
 // write buffers p for the file offset off. The bytes reach the file at the next flush, or earlier.
 func (l *bufferedWAL) write(p []byte, off int64) (int, error) {
-	precedes := len(l.lastWrite) > 0 && off+int64(len(p)) == l.lastWriteAt
+	precedes := len(l.lastWrite) > 0 && off+int64(len(p)) == l.lastWriteOffset
 	if precedes {
-		l.lastWrite, l.lastWriteAt = slices.Insert(l.lastWrite, 0, p...), off
+		l.lastWrite, l.lastWriteOffset = slices.Insert(l.lastWrite, 0, p...), off
 		return len(p), nil
 	}
-	if err := l.queueLast(); err != nil {
+	if err := l.queueLastWrite(); err != nil {
 		return 0, err
 	}
-	l.lastWrite, l.lastWriteAt = append(l.lastWrite, p...), off
+	l.lastWrite, l.lastWriteOffset = append(l.lastWrite, p...), off
 	return len(p), nil
 }
 
-// queueLast moves lastWrite to the pending buffer. It first writes the pending bytes to the file if they are not
+// queueLastWrite moves lastWrite to the pending buffer. It first writes the pending bytes to the file if they are not
 // adjacent to lastWrite, or if the buffer is full.
-func (l *bufferedWAL) queueLast() error {
+func (l *bufferedWAL) queueLastWrite() error {
 	p := l.lastWrite
 	l.lastWrite = l.lastWrite[:0]
-	if l.lastWriteAt != l.pendingAt+int64(len(l.pending)) || len(l.pending) >= maxPendingBytes {
+	if l.lastWriteOffset != l.pendingOffset+int64(len(l.pending)) || len(l.pending) >= maxPendingBytes {
 		if err := l.writePending(); err != nil {
 			return err
 		}
-		l.pendingAt = l.lastWriteAt
+		l.pendingOffset = l.lastWriteOffset
 	}
 	l.pending = append(l.pending, p...)
 	return nil
@@ -515,7 +515,7 @@ func (l *bufferedWAL) queueLast() error {
 // flush writes all buffered bytes to the file. If that fails, the bytes are dropped, since SQLite then abandons its
 // transaction.
 func (l *bufferedWAL) flush() error {
-	if err := l.queueLast(); err != nil {
+	if err := l.queueLastWrite(); err != nil {
 		return err
 	}
 	return l.writePending()
@@ -527,14 +527,14 @@ func (l *bufferedWAL) writePending() error {
 	}
 	p := l.pending
 	l.pending = l.pending[:0]
-	return l.c.writeWAL(l.file, p, l.pendingAt)
+	return l.c.writeWAL(l.file, p, l.pendingOffset)
 }
 
-// writeSealed encrypts p and writes it to the WAL of an encrypted database. SQLite writes whole units (see
-// walUnit), except at the end of some syncs; a partial unit is read, merged and encrypted again.
-func (l *bufferedWAL) writeSealed(f *os.File, p []byte, off int64) (n int, err error) {
+// writeEncrypted encrypts p and writes it to the WAL of an encrypted database. SQLite writes whole units (see
+// walCipherBlock), except at the end of some syncs; a partial unit is read, merged and encrypted again.
+func (l *bufferedWAL) writeEncrypted(f *os.File, p []byte, off int64) (n int, err error) {
 	for n < len(p) {
-		u := unitAt(off + int64(n))
+		u := walCipherBlockAt(off + int64(n))
 		begin := off + int64(n) - u.plainOff
 		plain := p[n:min(int64(len(p)), int64(n)+u.size-begin)]
 		m := len(plain)
@@ -581,7 +581,7 @@ func (l *bufferedWAL) Sync(vfs.SyncFlag) error {
 	if f == nil || err != nil {
 		return err
 	}
-	if err := syncFile(f); err != nil || l.isNameDurable || l.c.CheckAtPath() != nil {
+	if err := syncFile(f); err != nil || l.isNameDurable || l.c.CheckStillAtPath() != nil {
 		return err
 	}
 	err = syncDir(l.c.dir(), nil)

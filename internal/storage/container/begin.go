@@ -11,7 +11,7 @@ const newFileMode = 0o600
 
 // Begin allows changes to the file. Call it once the file is known to be good. It keeps or erases a commit that the
 // previous writer left unfinished, cleans up the auxiliary files, rewrites a damaged superblock slot, and stores
-// this process in the control records. Open calls Begin unless Options.Tentative is set.
+// this process in the control records. Open calls Begin unless Options.DeferWrites is set.
 func (c *Container) Begin() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -23,7 +23,7 @@ func (c *Container) Begin() error {
 	case c.changesAllowed.Load():
 		return nil
 	}
-	if err := cmp.Or(c.CheckAtPath(), c.checkSameIdentity(), c.checkNoNewLockFile()); err != nil {
+	if err := cmp.Or(c.CheckStillAtPath(), c.checkSameIdentity(), c.checkNoNewLockFile()); err != nil {
 		return err
 	}
 	last, err := c.reconcileInheritedWAL()
@@ -35,7 +35,7 @@ func (c *Container) Begin() error {
 	}
 	if c.hadDamagedSlot {
 		c.logger.Warn("rewriting damaged copy of the superblock", "path", c.path)
-		if err := c.writeSuper(c.super.extents, c.super.tail); err != nil {
+		if err := c.writeSuperblock(c.superblock.extents, c.superblock.tail); err != nil {
 			return err
 		}
 	}
@@ -49,13 +49,13 @@ func (c *Container) Begin() error {
 		return err
 	}
 	if c.aux.walStatus == walOurs {
-		if err := c.cutWAL(last.frames); err != nil {
+		if err := c.truncateWALToFrames(last.frames); err != nil {
 			return err
 		}
 	}
 	if size, err := c.disk.size(); err != nil {
 		return err
-	} else if c.tail < size || size < c.extendTo {
+	} else if c.tail < size || size < c.extendToSize {
 		if err := c.truncateTo(c.tail); err != nil {
 			return err
 		}
@@ -68,7 +68,7 @@ func (c *Container) Begin() error {
 	if err := c.finishKeySlotChange(); err != nil {
 		return err
 	}
-	c.extendTo = 0
+	c.extendToSize = 0
 	c.changesAllowed.Store(true)
 	return c.locks.Set(writerReadyByte, true)
 }
@@ -88,7 +88,7 @@ func (c *Container) writeInitialControlRecords(last walPosition) error {
 		c.disk.expectedPID.Store(c.control.holder.PID)
 	}
 	if err == nil && !c.aux.hasNoWAL {
-		err = c.disk.sync(SyncReconciled) // the WAL position may have decreased; see writeControlRecordsInOrder
+		err = c.disk.sync(SyncRewoundControlRecord) // the WAL position may have decreased; see writeControlRecordsInOrder
 	}
 	if err != nil {
 		return err
@@ -110,8 +110,8 @@ func (c *Container) createWAL() error {
 // before the superblock is written, so that the caller can release the new range. c.mu must be held.
 func (c *Container) moveTrailer(list extents, at int64, undo func()) (err error) {
 	defer func() { c.mayHaveStrayTrailer = c.mayHaveStrayTrailer || err != nil }()
-	next := c.super
-	next.trailer = at
+	next := c.superblock
+	next.trailerOffset = at
 	next.version = max(next.version, paddedVersion)
 	next.extents, next.tail = list, c.tail
 	c.controlMu.Lock()
@@ -123,7 +123,7 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) (err error)
 	}
 	if err == nil {
 		c.control.sequence++
-		err = c.disk.write(at, c.encodeSuper(&copied), padToPage(c.encodeControlRecord(&c.control)))
+		err = c.disk.write(at, c.encodeSuperblock(&copied), padToPage(c.encodeControlRecord(&c.control)))
 	}
 	if err == nil {
 		err = c.disk.sync(SyncExtent)
@@ -135,8 +135,8 @@ func (c *Container) moveTrailer(list extents, at int64, undo func()) (err error)
 	c.slotIsDurable = true
 	// From here on the new range stays allocated even after an error, because a superblock slot that refers to the
 	// range may have reached the disk.
-	err = c.replaceSuper(next)
-	if c.super.trailer != at { // otherwise the new superblock is in effect, even if writing its second slot failed
+	err = c.replaceSuperblock(next)
+	if c.superblock.trailerOffset != at { // otherwise the new superblock is in effect, even if writing its second slot failed
 		return err
 	}
 	c.trailerWALPosition = c.control.wal
@@ -160,10 +160,10 @@ func padToPage(n []byte) []byte { return append(n, make([]byte, PageSize-control
 
 // AcceptedLoss returns an error that describes what is missing, if Options.AcceptMissingLog allowed an incomplete file
 // to be opened. Otherwise it returns nil. The pages of an incomplete file may date from different times.
-func (c *Container) AcceptedLoss() error { return c.aux.acceptedErr }
+func (c *Container) AcceptedLoss() error { return c.aux.acceptedLossErr }
 
 // HasRecoveredWAL reports whether Open found a leftover WAL that belongs to the file. It is false if that WAL is
 // truncated or older than the file, which Options.AcceptMissingLog tolerates.
 func (c *Container) HasRecoveredWAL() bool {
-	return c.aux.walStatus == walOurs && !errors.Is(c.aux.acceptedErr, ErrLogMissing)
+	return c.aux.walStatus == walOurs && !errors.Is(c.aux.acceptedLossErr, ErrLogMissing)
 }

@@ -18,17 +18,17 @@ import (
 // Bookmark records the last state that the file is known to have shared with a remote (a bucket or file that it
 // pushes to). It remains valid after the rows of that state are forgotten.
 type Bookmark struct {
-	Remote uint64 // hash that identifies the remote; see RemoteID
-	Name   uint64 // hash of the remote's name in the list of pushes, or zero
-	State  uint64 // hash of the shared state's position and last rows
+	RemoteID  uint64 // hash that identifies the remote; see RemoteID
+	NameHash  uint64 // hash of the remote's name in the list of remotes, or zero
+	StateHash uint64 // hash of the shared state's position and last rows
 	// Batch is the number of the last batch in the bucket's batch log at the shared state.
 	Batch int64
 	// Revision is the last revision of the shared state, which a forget keeps. It is zero if it is not known.
 	Revision int64
-	// PackSum is a hash of the packs that the bucket had up to the time PackTime, in milliseconds, at a moment when
-	// no pack was missing. Both are zero if the packs were not checked.
-	PackTime int64
-	PackSum  uint64
+	// PacksHash is a hash of the packs that the bucket had up to the time PacksCheckedAt, in milliseconds, at a moment
+	// when no pack was missing. Both are zero if the packs were not checked.
+	PacksCheckedAt int64
+	PacksHash      uint64
 }
 
 // RemoteID returns the hash of name that identifies a remote in a [Bookmark].
@@ -51,27 +51,28 @@ func RemoteIDOfFile(path string) uint64 {
 	return RemoteID([]byte(path))
 }
 
-// IsOf reports whether the bookmark is known to belong to the remote that has this name in the list of pushes.
-func (b Bookmark) IsOf(name string) bool {
-	return b.Name == RemoteID([]byte(name)) || filepath.IsAbs(name) && b.Remote == RemoteIDOfFile(name)
+// BelongsToRemote reports whether the bookmark is known to belong to the remote that has this name in the list of
+// remotes.
+func (b Bookmark) BelongsToRemote(name string) bool {
+	return b.NameHash == RemoteID([]byte(name)) || filepath.IsAbs(name) && b.RemoteID == RemoteIDOfFile(name)
 }
 
 // Bookmarks returns the file's bookmarks, with the most recently set one last.
 func (c *Container) Bookmarks() ([]Bookmark, error) {
-	list, err := c.readPushes()
+	list, err := c.readRemoteList()
 	return list.bookmarks, err
 }
 
 // SetBookmarks durably stores the bookmarks, replacing any earlier bookmarks of the same remotes. Like
-// [Container.AddPush], it works beside a writer and in a read-only Container.
+// [Container.AddPushedRemote], it works beside a writer and in a read-only Container.
 func (c *Container) SetBookmarks(bookmarks ...Bookmark) error {
 	old, err := c.Bookmarks()
 	if err != nil || !slices.ContainsFunc(bookmarks, func(b Bookmark) bool { return !slices.Contains(old, b) }) {
 		return err
 	}
-	return c.changePushes(func(list *pushList) {
+	return c.updateRemoteList(func(list *remoteList) {
 		for _, b := range bookmarks {
-			others := slices.DeleteFunc(list.bookmarks, func(old Bookmark) bool { return old.Remote == b.Remote })
+			others := slices.DeleteFunc(list.bookmarks, func(old Bookmark) bool { return old.RemoteID == b.RemoteID })
 			list.bookmarks = append(others[max(0, len(others)+1-maxRemotes):], b)
 		}
 	})
@@ -79,53 +80,53 @@ func (c *Container) SetBookmarks(bookmarks ...Bookmark) error {
 
 // ClearRemotes empties the list of remotes that the file was pushed to, and removes all bookmarks.
 func (c *Container) ClearRemotes() error {
-	old, err := c.readPushes()
+	old, err := c.readRemoteList()
 	if err != nil || len(old.remotes)+len(old.bookmarks) == 0 {
 		return err
 	}
-	return c.changePushes(func(list *pushList) { *list = pushList{} })
+	return c.updateRemoteList(func(list *remoteList) { *list = remoteList{} })
 }
 
-// RemoveRemote removes name from the list of pushes, and removes the bookmark whose Remote field is remoteID.
+// RemoveRemote removes name from the list of remotes, and removes the bookmark whose RemoteID field is remoteID.
 func (c *Container) RemoveRemote(name string, remoteID uint64) error {
-	return c.changePushes(func(list *pushList) {
+	return c.updateRemoteList(func(list *remoteList) {
 		list.remotes = slices.DeleteFunc(list.remotes, func(other string) bool { return other == name })
-		list.bookmarks = slices.DeleteFunc(list.bookmarks, func(b Bookmark) bool { return b.Remote == remoteID })
+		list.bookmarks = slices.DeleteFunc(list.bookmarks, func(b Bookmark) bool { return b.RemoteID == remoteID })
 	})
 }
 
 // storedBookmark is the on-disk form of a bookmark. Release 0.3 reads records of exactly this size, so a bookmark's
-// Revision and Name go in a second record. The second record has the bits of Remote inverted, the same State, the
-// revision in Batch, and the name in PackSum.
+// Revision and NameHash go in a second record. The second record has the bits of RemoteID inverted, the same
+// StateHash, the revision in Batch, and the name in PacksHash.
 type storedBookmark struct {
-	Remote, State   uint64
-	Batch, PackTime int64
-	PackSum         uint64
+	RemoteID, StateHash   uint64
+	Batch, PacksCheckedAt int64
+	PacksHash             uint64
 }
 
 func storeBookmarks(bookmarks []Bookmark) (stored []storedBookmark) {
 	for _, b := range bookmarks {
-		stored = append(stored, storedBookmark{b.Remote, b.State, b.Batch, b.PackTime, b.PackSum})
+		stored = append(stored, storedBookmark{b.RemoteID, b.StateHash, b.Batch, b.PacksCheckedAt, b.PacksHash})
 		if b.Revision != 0 {
-			stored = append(stored, storedBookmark{Remote: ^b.Remote, State: b.State, Batch: b.Revision, PackTime: revisionRecordTag, PackSum: b.Name})
+			stored = append(stored, storedBookmark{RemoteID: ^b.RemoteID, StateHash: b.StateHash, Batch: b.Revision, PacksCheckedAt: revisionRecordTag, PacksHash: b.NameHash})
 		}
 	}
 	return stored
 }
 
-// revisionRecordTag, as the PackTime of a storedBookmark, identifies the second record of a bookmark, which has the
-// revision.
+// revisionRecordTag, as the PacksCheckedAt of a storedBookmark, identifies the second record of a bookmark, which has
+// the revision.
 const revisionRecordTag = -1
 
 func loadBookmarks(stored []storedBookmark) (bookmarks []Bookmark) {
 	for _, s := range stored {
-		if s.PackTime == revisionRecordTag {
+		if s.PacksCheckedAt == revisionRecordTag {
 			continue
 		}
-		b := Bookmark{Remote: s.Remote, State: s.State, Batch: s.Batch, PackTime: s.PackTime, PackSum: s.PackSum}
+		b := Bookmark{RemoteID: s.RemoteID, StateHash: s.StateHash, Batch: s.Batch, PacksCheckedAt: s.PacksCheckedAt, PacksHash: s.PacksHash}
 		for _, second := range stored {
-			if second.PackTime == revisionRecordTag && second.Remote == ^s.Remote && second.State == s.State {
-				b.Revision, b.Name = second.Batch, second.PackSum
+			if second.PacksCheckedAt == revisionRecordTag && second.RemoteID == ^s.RemoteID && second.StateHash == s.StateHash {
+				b.Revision, b.NameHash = second.Batch, second.PacksHash
 			}
 		}
 		bookmarks = append(bookmarks, b)
@@ -133,77 +134,77 @@ func loadBookmarks(stored []storedBookmark) (bookmarks []Bookmark) {
 	return bookmarks
 }
 
-// The list of pushes names the remotes that the file was pushed to. It is stored after the head control record, and
+// The list of remotes names the remotes that the file was pushed to. It is stored after the head control record, and
 // not in the tables, because a push only reads the tables. A push must also work beside a writer, and must not
 // upgrade the file's format.
 const (
-	pushesOff  = headControlOff + controlSize
-	pushesSize = PageSize - controlSize
-	// pushesHeader is the size of the list's header: a 4-byte checksum and the 4-byte length of the body.
-	pushesHeader = 8
+	remoteListOff  = headControlOff + controlSize
+	remoteListSize = PageSize - controlSize
+	// remoteListHeaderSize is the size of the list's header: a 4-byte checksum and the 4-byte length of the body.
+	remoteListHeaderSize = 8
 	// maxRemoteLen is the maximum length of a remote's name, in bytes. maxRemotes is the maximum number of remotes,
 	// and of bookmarks, that are kept.
 	maxRemoteLen, maxRemotes = 440, 8
 
-	pushesContext = "pushes"
-	endOfRemotes  = "\x00\x00" // separates the remotes' names from the bookmarks
+	remoteListCipherContext = "pushes"
+	endOfRemotes            = "\x00\x00" // separates the remotes' names from the bookmarks
 )
 
-// UnknownRemote is the only name that Pushes returns when the stored list is damaged.
+// UnknownRemote is the only name that PushedRemotes returns when the stored list is damaged.
 const UnknownRemote = "an unknown place"
 
-// pushList is the decoded list of pushes: the names of the remotes that the file was pushed to, and the bookmarks.
-type pushList struct {
+// remoteList is the decoded list of remotes: the names of the remotes that the file was pushed to, and the bookmarks.
+type remoteList struct {
 	remotes   []string
 	bookmarks []Bookmark
 }
 
-// Pushes returns the names of the remotes that the file was pushed to, in the order in which they were added.
-func (c *Container) Pushes() ([]string, error) {
-	list, err := c.readPushes()
+// PushedRemotes returns the names of the remotes that the file was pushed to, in the order in which they were added.
+func (c *Container) PushedRemotes() ([]string, error) {
+	list, err := c.readRemoteList()
 	return list.remotes, err
 }
 
-func (c *Container) readPushes() (pushList, error) {
-	p := make([]byte, pushesSize)
-	if n, err := c.disk.readAt(p, pushesOff); n < len(p) && !isEOF(err) {
-		return pushList{}, err
+func (c *Container) readRemoteList() (remoteList, error) {
+	p := make([]byte, remoteListSize)
+	if n, err := c.disk.readAt(p, remoteListOff); n < len(p) && !isEOF(err) {
+		return remoteList{}, err
 	}
 	if len(bytes.Trim(p, "\x00")) == 0 {
-		return pushList{}, nil
+		return remoteList{}, nil
 	}
-	list, ok := decodePushes(p, c.keys)
+	list, ok := decodeRemoteList(p, c.keys)
 	if !ok {
-		return pushList{remotes: []string{UnknownRemote}}, nil
+		return remoteList{remotes: []string{UnknownRemote}}, nil
 	}
 	return list, nil
 }
 
-// AddPush durably records that the file is pushed to a remote. It works beside a writer and in a read-only
+// AddPushedRemote durably records that the file is pushed to a remote. It works beside a writer and in a read-only
 // Container, and returns ErrReadOnly when the file cannot be written. A long name is truncated. If the list is
 // full, the oldest remote is dropped.
-func (c *Container) AddPush(remote string) error {
+func (c *Container) AddPushedRemote(remote string) error {
 	remote = strings.ToValidUTF8(strings.ReplaceAll(remote[:min(len(remote), maxRemoteLen)], "\x00", ""), "")
-	list, err := c.Pushes()
+	list, err := c.PushedRemotes()
 	if err != nil || remote == "" || slices.Contains(list, remote) {
 		return err
 	}
-	return c.changePushes(func(list *pushList) {
+	return c.updateRemoteList(func(list *remoteList) {
 		list.remotes = append(list.remotes[max(0, len(list.remotes)+1-maxRemotes):], remote)
 	})
 }
 
-// SetPushes replaces the list of remotes. The argument must be a result of Pushes, or empty.
-func (c *Container) SetPushes(remotes []string) error {
-	list, err := c.Pushes()
+// SetPushedRemotes replaces the list of remotes. The argument must be a result of PushedRemotes, or empty.
+func (c *Container) SetPushedRemotes(remotes []string) error {
+	list, err := c.PushedRemotes()
 	if err != nil || slices.Equal(list, remotes) {
 		return err
 	}
-	return c.changePushes(func(list *pushList) { list.remotes = remotes })
+	return c.updateRemoteList(func(list *remoteList) { list.remotes = remotes })
 }
 
-// changePushes applies change to the list of pushes, and syncs the result. It holds pushesByte meanwhile.
-func (c *Container) changePushes(change func(*pushList)) error {
+// updateRemoteList applies change to the list of remotes, and syncs the result. It holds remoteListLockByte meanwhile.
+func (c *Container) updateRemoteList(change func(*remoteList)) error {
 	if c.disk.lockFile.mayHaveForeignWriter() {
 		return fmt.Errorf("%w: a writer on another machine has locked it", ErrReadOnly)
 	}
@@ -213,28 +214,28 @@ func (c *Container) changePushes(change func(*pushList)) error {
 	}
 	own := newLocks(f) // a separate descriptor, so that two calls in one process exclude each other too
 	defer own.Close()
-	if err := c.CheckAtPath(); err != nil {
+	if err := c.CheckStillAtPath(); err != nil {
 		return err
 	}
-	if err := own.acquire(pushesByte, true, writerReadyTimeout, nil); errors.Is(err, errLockTaken) {
+	if err := own.acquire(remoteListLockByte, true, writerReadyTimeout, nil); errors.Is(err, errLockTaken) {
 		return fmt.Errorf("%w: another process is noting a push", ErrLocked)
 	} else if err != nil {
 		return err
 	}
-	list, err := c.readPushes()
+	list, err := c.readRemoteList()
 	if err != nil {
 		return err
 	}
 	change(&list)
 	d := &disk{file: f, hook: c.hook}
-	if err := d.write(pushesOff, encodePushes(list, c.keys)); err != nil {
+	if err := d.write(remoteListOff, encodeRemoteList(list, c.keys)); err != nil {
 		return err
 	}
-	return d.sync(SyncPushes)
+	return d.sync(SyncRemoteList)
 }
 
-func encodePushes(list pushList, keys *seal.Keys) []byte {
-	p := make([]byte, pushesSize)
+func encodeRemoteList(list remoteList, keys *seal.Keys) []byte {
+	p := make([]byte, remoteListSize)
 	body := []byte(strings.Join(list.remotes, "\x00"))
 	if len(list.bookmarks) > 0 {
 		// Cannot fail: the records have a fixed size.
@@ -243,30 +244,30 @@ func encodePushes(list pushList, keys *seal.Keys) []byte {
 	if len(body) == 0 {
 		return p
 	}
-	if len(body) > pushesSize-pushesHeader-seal.Overhead {
-		return encodePushes(pushList{list.remotes[1:], list.bookmarks}, keys)
+	if len(body) > remoteListSize-remoteListHeaderSize-seal.Overhead {
+		return encodeRemoteList(remoteList{list.remotes[1:], list.bookmarks}, keys)
 	}
 	if keys != nil {
 		salted := keys.Pages.New()
-		body = salted.Seal(slices.Clone(salted.Salt()), body, 0, []byte(pushesContext))
+		body = salted.Seal(slices.Clone(salted.Salt()), body, 0, []byte(remoteListCipherContext))
 	}
-	binary.LittleEndian.PutUint32(p[4:], uint32(copy(p[pushesHeader:], body)))
+	binary.LittleEndian.PutUint32(p[4:], uint32(copy(p[remoteListHeaderSize:], body)))
 	binary.LittleEndian.PutUint32(p, crc32.Checksum(p[4:], castagnoli()))
 	return p
 }
 
-func decodePushes(p []byte, keys *seal.Keys) (list pushList, ok bool) {
+func decodeRemoteList(p []byte, keys *seal.Keys) (list remoteList, ok bool) {
 	size := binary.LittleEndian.Uint32(p[4:])
-	if crc32.Checksum(p[4:], castagnoli()) != binary.LittleEndian.Uint32(p) || size > pushesSize-pushesHeader {
+	if crc32.Checksum(p[4:], castagnoli()) != binary.LittleEndian.Uint32(p) || size > remoteListSize-remoteListHeaderSize {
 		return list, false
 	}
-	body := p[pushesHeader:][:size]
+	body := p[remoteListHeaderSize:][:size]
 	if keys != nil {
 		if len(body) < seal.Overhead {
 			return list, false
 		}
 		var err error
-		if body, err = keys.Pages.At(body[:seal.SaltSize]).Open(nil, body[seal.SaltSize:], 0, []byte(pushesContext)); err != nil {
+		if body, err = keys.Pages.At(body[:seal.SaltSize]).Open(nil, body[seal.SaltSize:], 0, []byte(remoteListCipherContext)); err != nil {
 			return list, false
 		}
 	}
@@ -280,8 +281,8 @@ func decodePushes(p []byte, keys *seal.Keys) (list pushList, ok bool) {
 	return list, err == nil
 }
 
-// Pushes returns the remotes that the damaged file was pushed to, or none if the list cannot be read.
-func (w *DamagedFile) Pushes() []string {
-	list, _ := w.c.Pushes()
+// PushedRemotes returns the remotes that the damaged file was pushed to, or none if the list cannot be read.
+func (w *DamagedFile) PushedRemotes() []string {
+	list, _ := w.c.PushedRemotes()
 	return slices.DeleteFunc(list, func(remote string) bool { return remote == UnknownRemote })
 }

@@ -96,13 +96,13 @@ func TestAFileThatGrowsIsNotTruncated(t *testing.T) {
 	conn := connect(t, openTest(t, path, Options{}))
 	defer conn.Close()
 	reader := openTest(t, path, Options{ReadOnly: true})
-	before := reader.super.tail
+	before := reader.superblock.tail
 	grow := sync.OnceFunc(func() { run(t, conn, `INSERT INTO t (b) VALUES (zeroblob(1000000)); PRAGMA wal_checkpoint`) })
 	_, size, err := reader.loadSuperblockWith(func(p []byte, off int64) (int, error) {
 		grow()
 		return reader.disk.readAt(p, off)
 	})
-	if err != nil || reader.super.tail <= before || size < reader.super.tail {
-		t.Fatalf("it has %d bytes and promises %d, after %d: %v", size, reader.super.tail, before, err)
+	if err != nil || reader.superblock.tail <= before || size < reader.superblock.tail {
+		t.Fatalf("it has %d bytes and promises %d, after %d: %v", size, reader.superblock.tail, before, err)
 	}
 }

@@ -18,33 +18,33 @@ import (
 // Container is an open database file. All methods may be called concurrently. Close it only after every SQLite
 // connection that was opened through it.
 type Container struct {
-	path          string
-	vfsName       string
-	readOnly      bool
-	immutable     bool        // a reader that locks writers out, and uses none of SQLite's locks, WAL or shared memory
-	overlay       *walOverlay // the WAL's pages for an immutable reader; nil if there are none
-	disk          *disk
-	locks         *locks
-	pins          pins
-	stampReader   stampReader
-	reserve       diskReserve
-	pageSums      pageSums
-	ledger        *pageLedger // nil in a read-only Container
-	reservedBytes int         // bytes at the end of each page that hold our checksum or encryption overhead
-	identity      [16]byte
-	key           seal.Key   // the file key; zero if the file is not encrypted
-	keys          *seal.Keys // keys derived from key; nil if the file is not encrypted
-	hook          Hook
-	logger        *slog.Logger
-	onUpgrade     func(from, to int)
+	path              string
+	vfsName           string
+	readOnly          bool
+	immutable         bool        // a reader that locks writers out, and uses none of SQLite's locks, WAL or shared memory
+	overlay           *walOverlay // the WAL's pages for an immutable reader; nil if there are none
+	disk              *disk
+	locks             *locks
+	pins              pins
+	stampReader       stampReader
+	diskReserve       diskReserve
+	pageChecksummer   pageChecksummer
+	lostWriteDetector *lostWriteDetector // nil in a read-only Container
+	reservedBytes     int                // bytes at the end of each page that hold our checksum or encryption overhead
+	identity          [16]byte
+	key               seal.Key   // the file key; zero if the file is not encrypted
+	keys              *seal.Keys // keys derived from key; nil if the file is not encrypted
+	hook              Hook
+	logger            *slog.Logger
+	onUpgrade         func(from, to int)
 
 	infoAtOpen       fs.FileInfo // the file's metadata when it was opened; nil in a DamagedFile
 	mode             os.FileMode // the file's permissions, which new auxiliary files get too
 	hadDamagedSlot   bool        // one superblock slot was damaged when the file was opened
 	wasClosedCleanly bool        // the result of WasClosedCleanly
-	// discardsLastCommit is Options.WithoutLastCommit: open the file without an inherited last commit.
+	// discardsLastCommit is Options.DiscardLastCommit: open the file without an inherited last commit.
 	discardsLastCommit bool
-	extendTo           int64 // size in bytes to which Begin must lengthen the file; see Extend
+	extendToSize       int64 // size in bytes to which Begin must lengthen the file; see ExtendOnBegin
 
 	// aux describes the auxiliary files. It is set when the file is opened, and does not change afterwards.
 	aux auxState
@@ -80,14 +80,14 @@ type Container struct {
 	closeOnce sync.Once
 
 	mu                  sync.Mutex // guards the fields below
-	super               superblock // the current superblock, as stored on disk
+	superblock          superblock // the current superblock, as stored on disk
 	intactSlot          int        // index of the superblock slot that is known to be intact
 	slotIsDurable       bool       // the intact slot is known to be synced to disk
 	tail                int64      // file offset at which the next range is allocated
 	mayHaveStrayTrailer bool       // moving the trailer failed, so a copy may be in a range that is not known to be free
 	closed              bool
 
-	leftovers []Extent // unused ranges that TakeUnusedRanges has not handed out yet
+	unusedRanges []Extent // unused ranges that TakeUnusedRanges has not handed out yet
 }
 
 // Path returns the absolute path of the file, without symbolic links.
@@ -103,7 +103,7 @@ func (c *Container) Identity() [16]byte { return c.identity }
 func (c *Container) Format() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return int(c.super.version)
+	return int(c.superblock.version)
 }
 
 // WasClosedCleanly reports whether the file was in a cleanly closed state when it was opened: it had no WAL, and
@@ -138,7 +138,7 @@ func (c *Container) close(beforeUnlock func() error) error {
 	c.closed = true
 	vfs.Unregister(c.vfsName)
 	c.stampReader.close()
-	c.DropReserve()
+	c.DropDiskReserve()
 	if begun || c.readOnly {
 		err = errors.Join(err, c.removeAuxFilesIfLast())
 	} else {
@@ -160,8 +160,8 @@ func (c *Container) finalizeFile() error {
 	}
 	if size != c.tail {
 		// The superblock records a minimum size, so lower that size before truncating the file.
-		if c.super.tail > c.tail {
-			if err := c.writeSuper(c.super.extents, c.tail); err != nil {
+		if c.superblock.tail > c.tail {
+			if err := c.writeSuperblock(c.superblock.extents, c.tail); err != nil {
 				return err
 			}
 		}
@@ -169,12 +169,12 @@ func (c *Container) finalizeFile() error {
 			return err
 		}
 	}
-	if c.super.tail != c.tail {
+	if c.superblock.tail != c.tail {
 		if err := c.disk.sync(SyncSize); err != nil {
 			return err
 		}
 		c.slotIsDurable = true
-		if err := c.writeSuper(c.super.extents, c.tail); err != nil {
+		if err := c.writeSuperblock(c.superblock.extents, c.tail); err != nil {
 			return err
 		}
 	}
@@ -191,10 +191,10 @@ func (c *Container) finalizeFile() error {
 // removeAuxFilesIfLast removes an empty WAL, the shared-memory file and a stale guest socket, if nobody else has
 // the database open.
 func (c *Container) removeAuxFilesIfLast() error {
-	if c.immutable || c.CheckAtPath() != nil || c.checkNoNewLockFile() != nil {
+	if c.immutable || c.CheckStillAtPath() != nil || c.checkNoNewLockFile() != nil {
 		return nil
 	}
-	if err := c.locks.Set(presenceByte, true); err != nil {
+	if err := c.locks.Set(fileOpenLockByte, true); err != nil {
 		return nil // the file is open elsewhere, or this process may not write: leave the removal to others
 	}
 	c.removeSocket()
@@ -208,7 +208,7 @@ func (c *Container) removeAuxFilesIfLast() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
-	if c.CheckAtPath() != nil {
+	if c.CheckStillAtPath() != nil {
 		return err
 	}
 	return errors.Join(err, removeIfExists(c.shmPath()))
@@ -218,7 +218,7 @@ func (c *Container) removeAuxFilesIfLast() error {
 // path may then belong to another file.
 func (c *Container) removeWAL(remove func(path string) error) error {
 	return c.hook.run(Op{Kind: OpRemove, WAL: true}, func() error {
-		if c.CheckAtPath() != nil {
+		if c.CheckStillAtPath() != nil {
 			return nil
 		}
 		err := remove(c.walPath())

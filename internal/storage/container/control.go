@@ -16,20 +16,20 @@ import (
 // So if the file is copied front to back during writes, the head record is no newer than the copied pages, and the
 // trailer record is no older. Comparing the two records detects such a torn copy.
 type controlRecord struct {
-	holder       Holder
-	sequence     uint64      // incremented for every control record that is written
-	wal          walPosition // the current WAL, up to the last acknowledged commit
-	retiredWAL   walPosition // the previous WAL, whose pages are all checkpointed into the file
-	auxNames     auxNaming
-	isTemporary  bool // the file is still being filled, or its creator died before finishing it
-	hasLockFile  bool // the holder uses a lock file
-	trailerMoved bool // the trailer has moved elsewhere, so this record is out of date
+	holder          Holder
+	sequence        uint64      // incremented for every control record that is written
+	wal             walPosition // the current WAL, up to the last acknowledged commit
+	checkpointedWAL walPosition // the previous WAL, whose pages are all checkpointed into the file
+	auxNames        auxNaming
+	isTemporary     bool // the file is still being filled, or its creator died before finishing it
+	hasLockFile     bool // the holder uses a lock file
+	trailerMoved    bool // the trailer has moved elsewhere, so this record is out of date
 }
 
-// isRetiredWAL reports whether the WAL with these salts has been fully checkpointed and ended, and no later WAL has
-// a commit.
-func (n *controlRecord) isRetiredWAL(salts [8]byte) bool {
-	return n.wal.frames == 0 && n.retiredWAL.salts == salts
+// isCheckpointedWAL reports whether the WAL with these salts has been fully checkpointed and ended, and no later WAL
+// has a commit.
+func (n *controlRecord) isCheckpointedWAL(salts [8]byte) bool {
+	return n.wal.frames == 0 && n.checkpointedWAL.salts == salts
 }
 
 // walPosition identifies a write-ahead log, by its salts, and a position in that log. Zero salts mean that there is
@@ -53,20 +53,20 @@ func laterPosition(a, b walPosition) walPosition {
 // The byte offsets of a control record's fields, and the record's size. Format version 1 had only the first four
 // fields.
 const (
-	controlChecksumOff   = 0
-	controlPIDOff        = 4
-	controlHostLenOff    = 12
-	controlHostOff       = 16
-	controlMagicOff      = 384
-	controlSequenceOff   = 392
-	controlAuxNamesOff   = 400
-	controlMovedOff      = 401
-	controlTemporaryOff  = 402
-	controlLockFileOff   = 403
-	controlWALOff        = 408
-	controlRetiredWALOff = 432
-	controlKeyedSumOff   = 456 // keyed hash; only in an encrypted file
-	controlSize          = 512
+	controlChecksumOff        = 0
+	controlPIDOff             = 4
+	controlHostLenOff         = 12
+	controlHostOff            = 16
+	controlMagicOff           = 384
+	controlSequenceOff        = 392
+	controlAuxNamesOff        = 400
+	controlMovedOff           = 401
+	controlTemporaryOff       = 402
+	controlLockFileOff        = 403
+	controlWALOff             = 408
+	controlCheckpointedWALOff = 432
+	controlKeyedSumOff        = 456 // keyed hash; only in an encrypted file
+	controlSize               = 512
 
 	walPositionSize = 24
 	controlMagic    = "SDnote\x00\x02"
@@ -92,7 +92,7 @@ func (n *controlRecord) encode() []byte {
 		p[controlTemporaryOff] = 1
 	}
 	n.wal.encode(p[controlWALOff:])
-	n.retiredWAL.encode(p[controlRetiredWALOff:])
+	n.checkpointedWAL.encode(p[controlCheckpointedWALOff:])
 	binary.LittleEndian.PutUint32(p[controlChecksumOff:], crc32.Checksum(p[controlPIDOff:], castagnoli()))
 	return p
 }
@@ -154,7 +154,7 @@ func decodeControlRecord(p []byte) (controlRecord, controlKind) {
 	n.sequence = binary.LittleEndian.Uint64(p[controlSequenceOff:])
 	n.auxNames, n.trailerMoved = auxNaming(p[controlAuxNamesOff]), p[controlMovedOff] != 0
 	n.isTemporary, n.hasLockFile = p[controlTemporaryOff] != 0, p[controlLockFileOff] != 0
-	n.wal, n.retiredWAL = decodeWALPosition(p[controlWALOff:]), decodeWALPosition(p[controlRetiredWALOff:])
+	n.wal, n.checkpointedWAL = decodeWALPosition(p[controlWALOff:]), decodeWALPosition(p[controlCheckpointedWALOff:])
 	return n, controlIntact
 }
 
@@ -166,11 +166,11 @@ func (c *Container) beginWAL(header []byte) error {
 	c.controlMu.Lock()
 	defer c.controlMu.Unlock()
 	if c.control.wal.exists() && c.control.wal.salts != salts {
-		c.control.retiredWAL = c.control.wal
+		c.control.checkpointedWAL = c.control.wal
 	}
 	c.control.wal = walPosition{salts: salts}
-	c.ledger.beginWAL(salts)
-	return c.writeBothControlRecords(SyncLog)
+	c.lostWriteDetector.beginWAL(salts)
+	return c.writeBothControlRecords(SyncWALStart)
 }
 
 // endWAL records in both control records that the file has no WAL. It is called before removing or emptying a WAL
@@ -179,11 +179,11 @@ func (c *Container) endWAL() error {
 	c.controlMu.Lock()
 	defer c.controlMu.Unlock()
 	if c.control.wal.exists() {
-		c.control.retiredWAL, c.control.wal = c.control.wal, walPosition{}
+		c.control.checkpointedWAL, c.control.wal = c.control.wal, walPosition{}
 	} else if !c.controlNeedsWrite {
 		return nil
 	}
-	if err := c.writeBothControlRecords(SyncLogEnd); err != nil {
+	if err := c.writeBothControlRecords(SyncWALEnd); err != nil {
 		return err
 	}
 	c.lastCommitFrames.Store(0)
@@ -204,7 +204,7 @@ func (c *Container) recordDurableCommit(m walPosition) {
 	c.control.wal.frames, c.control.wal.checksum = m.frames, m.checksum
 	err := c.writeControlAt(headControlOff)
 	if err == nil && first && c.syncsFirstCommit.Load() {
-		err = c.disk.sync(SyncLog)
+		err = c.disk.sync(SyncWALStart)
 	}
 	if err != nil {
 		c.logger.Warn("cannot record last commit marker", "path", c.path, "error", err)
@@ -247,7 +247,7 @@ func (c *Container) writeControlRecordsInOrder() error {
 	if err := c.writeControlAt(headControlOff); err != nil {
 		return err
 	}
-	if err := c.disk.sync(SyncReconciled); err != nil {
+	if err := c.disk.sync(SyncRewoundControlRecord); err != nil {
 		return err
 	}
 	return c.writeTrailerControl()

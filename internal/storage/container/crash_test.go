@@ -199,7 +199,7 @@ func workload(t *testing.T, commits int, r *recorder) (before []byte) {
 		}
 		r.commits = n
 	}
-	if _, err := s.c.Take(100); err != nil { // never written, so Close extends the file
+	if _, err := s.c.Allocate(100); err != nil { // never written, so Close extends the file
 		t.Fatal(err)
 	}
 	if err := s.close(); err != nil {
@@ -321,7 +321,7 @@ func crashEverywhere(t *testing.T, before []byte, r *recorder, enough int, pick 
 			}
 			if err := reopen(path, r, i); err != nil {
 				wrong = append(wrong, fmt.Errorf("after operation %d of %d (%v, log %v, %s), crash %q: %w",
-					i, len(r.ops), op.Kind, op.WAL, op.Why, crash.name, err))
+					i, len(r.ops), op.Kind, op.WAL, op.SyncReason, crash.name, err))
 				if len(wrong) == enough {
 					return images, wrong
 				}
@@ -382,7 +382,7 @@ func encrypted(t *testing.T) container.Options {
 	}
 	slot.Number = 1
 	return container.Options{
-		Seal:        &container.Sealing{Key: key, Slots: []seal.Slot{slot}},
+		Encryption:  &container.Sealing{Key: key, Slots: []seal.Slot{slot}},
 		Credentials: &seal.Credentials{Passphrase: func() (string, error) { return "x", nil }},
 	}
 }
@@ -408,16 +408,16 @@ func TestLeavingOutASyncIsNoticed(t *testing.T) {
 	need.SlowUnderWine(t)
 	for _, why := range []container.SyncReason{
 		container.SyncRecords, container.SyncExtent, container.SyncSuperblock, container.SyncSize, "",
-		container.SyncLog, container.SyncLogEnd, // each makes pages durable, too, so SyncPages alone can be left out
+		container.SyncWALStart, container.SyncWALEnd, // each makes pages durable, too, so SyncPages alone can be left out
 	} {
 		t.Run(string(why), func(t *testing.T) {
 			r := &recorder{omit: func(op container.Op) bool {
-				return op.Kind == container.OpSync && op.WAL == (why == "") && op.Why == why
+				return op.Kind == container.OpSync && op.WAL == (why == "") && op.SyncReason == why
 			}}
 			before := workload(t, 26, r)
 			// Damage shows up after operations on the file, or else on the log.
 			images, wrong := crashEverywhere(t, before, r, 1, func(i int) bool {
-				return r.ops[i].WAL == (why == "" || why == container.SyncLog || why == container.SyncLogEnd) && (why == container.SyncRecords || r.ops[i].Offset < 1<<14 || i%8 == 0)
+				return r.ops[i].WAL == (why == "" || why == container.SyncWALStart || why == container.SyncWALEnd) && (why == container.SyncRecords || r.ops[i].Offset < 1<<14 || i%8 == 0)
 			})
 			if len(wrong) == 0 {
 				t.Fatalf("none of %d crash images shows it", images)

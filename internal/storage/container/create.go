@@ -25,8 +25,8 @@ func create(path string, o *Options) (err error) {
 	if err := system.CheckName(filepath.Base(path)); err != nil {
 		return fmt.Errorf("%w: %w", fs.ErrInvalid, err)
 	}
-	removeUnfinished(path)
-	temp := unfinishedPrefix(path) + randomHex() + unfinishedSuffix
+	removeAbandonedTempFiles(path)
+	temp := tempFilePrefix(path) + randomHex() + tempFileSuffix
 	f, err := system.OpenFile(temp, os.O_RDWR|os.O_CREATE|os.O_EXCL, newFileMode)
 	if err != nil {
 		if system.IsReadOnly(err) {
@@ -57,45 +57,45 @@ func create(path string, o *Options) (err error) {
 
 // writeEmpty writes a database without tables and makes it durable.
 func writeEmpty(d *disk, o *Options) error {
-	s := &superblock{version: plainVersion, generation: 1, tail: headSize + minExtent + trailerSize, trailer: headSize + minExtent}
+	s := &superblock{version: plainVersion, generation: 1, tail: headSize + minExtent + trailerSize, trailerOffset: headSize + minExtent}
 	s.extents = s.extents.appended(Extent{headSize, minExtent})
 	_, _ = rand.Read(s.identity[:]) // rand.Read never fails
 	var keys *seal.Keys
-	if o.Seal != nil {
-		s.version, s.keySlots = encryptedVersion, o.Seal.Slots
-		keys = o.Seal.Key.Of(s.identity, o.Watch)
+	if o.Encryption != nil {
+		s.version, s.keySlots = encryptedVersion, o.Encryption.Slots
+		keys = o.Encryption.Key.Of(s.identity, o.NonceObserver)
 	}
-	sums := newPageSums(s.identity, keys)
+	sums := newPageChecksummer(s.identity, keys)
 	if err := writeBlankPages(d, sums, s.extents[0], 0); err != nil {
 		return err
 	}
 	first := firstPage(s.reservedBytes())
-	sums.protect(first, 0)
+	sums.checksumOrEncrypt(first, 0)
 	if err := d.write(headSize, first); err != nil {
 		return err
 	}
-	slot, rest := signSuper(s.encode(), keys), padToPage(signControlRecord((&controlRecord{sequence: 1, isTemporary: o.Temporary}).encode(), keys))
-	if err := d.write(s.trailer, slot, rest); err != nil {
+	slot, rest := signSuperblock(s.encode(), keys), padToPage(signControlRecord((&controlRecord{sequence: 1, isTemporary: o.Temporary}).encode(), keys))
+	if err := d.write(s.trailerOffset, slot, rest); err != nil {
 		return err
 	}
 	if err := d.write(0, slot, slot, rest); err != nil {
 		return err
 	}
-	return d.sync(SyncNew)
+	return d.sync(SyncNewFile)
 }
 
 // writeBlankPages fills an extent with zeroed pages that have valid checksums. off is the extent's offset in
 // SQLite's database. Writing the pages allocates their space, so a full disk shows up here and not in the middle of
 // a checkpoint. The checksums also distinguish a page that SQLite never wrote from a page that a power cut left all
 // zeros.
-func writeBlankPages(d *disk, sums pageSums, e Extent, off int64) error {
+func writeBlankPages(d *disk, sums pageChecksummer, e Extent, off int64) error {
 	const batch = 256 << 10
 	buf := make([]byte, min(batch, e.Size))
 	for done := int64(0); done < e.Size; {
 		piece := buf[:min(int64(len(buf)), e.Size-done)]
 		clear(piece)
 		for at := 0; at < len(piece); at += PageSize {
-			sums.protect(piece[at:at+PageSize], off+done+int64(at))
+			sums.checksumOrEncrypt(piece[at:at+PageSize], off+done+int64(at))
 		}
 		if err := d.write(e.Offset+done, piece); err != nil {
 			return err
@@ -117,17 +117,17 @@ func randomHex() string {
 }
 
 const (
-	unfinishedSuffix = ".tmp"
+	tempFileSuffix = ".tmp"
 	// maxTempBaseLen limits the part of a temporary name that comes from the database's name, so that the whole
 	// name fits in 255 bytes.
 	maxTempBaseLen = 200
-	// unfinishedAge is how long a temporary file must be unmodified to count as left by a killed process. Creating
-	// a database takes only milliseconds.
-	unfinishedAge = time.Hour
+	// abandonedTempFileAge is how long a temporary file must be unmodified to count as left by a killed process.
+	// Creating a database takes only milliseconds.
+	abandonedTempFileAge = time.Hour
 )
 
-// unfinishedPrefix returns the beginning of the temporary path under which the database at path is created.
-func unfinishedPrefix(path string) string {
+// tempFilePrefix returns the beginning of the temporary path under which the database at path is created.
+func tempFilePrefix(path string) string {
 	base := filepath.Base(path)
 	if len(base) > maxTempBaseLen {
 		base = strings.ToValidUTF8(base[:maxTempBaseLen], "")
@@ -135,17 +135,17 @@ func unfinishedPrefix(path string) string {
 	return filepath.Join(filepath.Dir(path), "."+base+".")
 }
 
-// removeUnfinished removes the temporary files of processes that were killed while creating the database at path. A
-// failure to remove them is harmless.
-func removeUnfinished(path string) {
-	prefix := unfinishedPrefix(path)
+// removeAbandonedTempFiles removes the temporary files of processes that were killed while creating the database at
+// path. A failure to remove them is harmless.
+func removeAbandonedTempFiles(path string) {
+	prefix := tempFilePrefix(path)
 	entries, err := os.ReadDir(filepath.Dir(path))
 	if err != nil {
 		return
 	}
 	for _, entry := range entries {
 		name, ours := strings.CutPrefix(entry.Name(), filepath.Base(prefix))
-		random, complete := strings.CutSuffix(name, unfinishedSuffix)
+		random, complete := strings.CutSuffix(name, tempFileSuffix)
 		if !ours || !complete || len(random) != 16 || !system.IsRegularEntry(entry) {
 			continue
 		}
@@ -156,7 +156,8 @@ func removeUnfinished(path string) {
 }
 
 // isAbandonedNewFile reports whether path looks like a database whose creation was interrupted. The file must be
-// older than unfinishedAge and no larger than a new database, and must be empty or begin with zeros or the magic.
+// older than abandonedTempFileAge and no larger than a new database, and must be empty or begin with zeros or the
+// magic.
 func isAbandonedNewFile(path string) bool {
 	f, err := system.Open(path)
 	if err != nil {
@@ -164,7 +165,7 @@ func isAbandonedNewFile(path string) bool {
 	}
 	defer f.Close()
 	info, err := f.Stat()
-	if err != nil || info.Size() > headSize+minExtent+trailerSize || time.Since(info.ModTime()) < unfinishedAge {
+	if err != nil || info.Size() > headSize+minExtent+trailerSize || time.Since(info.ModTime()) < abandonedTempFileAge {
 		return false
 	}
 	head := make([]byte, len(magic))
@@ -198,12 +199,12 @@ func (c *Container) clearTemporaryFlag() error {
 	c.controlMu.Lock()
 	defer c.controlMu.Unlock()
 	c.control.isTemporary = false
-	return c.writeBothControlRecords(SyncFinished)
+	return c.writeBothControlRecords(SyncTemporaryFlagCleared)
 }
 
 // publishTemporary syncs a completed temporary file, renames it to path, and clears its temporary flag.
 func (c *Container) publishTemporary(path string) error {
-	if err := c.disk.sync(SyncNew); err != nil {
+	if err := c.disk.sync(SyncNewFile); err != nil {
 		return err
 	}
 	if err := c.hook.run(Op{Kind: OpCreate}, func() error { return newfile.Name(c.path, path) }); err != nil {
@@ -261,7 +262,7 @@ func removeLockedTemporary(path string) error {
 	switch {
 	case err != nil:
 		return err
-	case c.super.version == oldestVersion && kind == controlV1Open:
+	case c.superblock.version == oldestVersion && kind == controlV1Open:
 		// Version 1 has no temporary flag, but its abandoned temporary files were never closed.
 	case kind != controlIntact || !n.isTemporary:
 		return fmt.Errorf("%s: %w", path, ErrNotTemporary)

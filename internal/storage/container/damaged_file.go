@@ -17,10 +17,10 @@ import (
 type DamagedFile struct {
 	pageImage
 	walFile *os.File // nil unless a WAL belongs to the file
-	// doubt explains why the latest commits may be missing, or is nil.
-	doubt         error
-	hasSuperblock bool // a copy of the superblock was found
-	isRecognized  bool // a superblock, or at least its magic, was found
+	// missingCommitsErr explains why the latest commits may be missing, or is nil.
+	missingCommitsErr error
+	hasSuperblock     bool // a copy of the superblock was found
+	isRecognized      bool // a superblock, or at least its magic, was found
 }
 
 // OpenDamagedFile opens a damaged file for salvage. The error wraps ErrNotDatabase for a file that has no trace of a
@@ -75,7 +75,7 @@ func lockDamagedFile(path string, replaces bool) (_ *DamagedFile, err error) {
 	if w.c.locks, err = openLocks(resolved); err != nil {
 		return nil, err
 	}
-	for _, at := range []int64{presenceByte, writerExclusionByte} {
+	for _, at := range []int64{fileOpenLockByte, writerExclusionByte} {
 		if err := w.c.locks.Set(at, false); err != nil {
 			return nil, &noWaitError{w.c.lockError(err)}
 		}
@@ -97,15 +97,15 @@ func (w *DamagedFile) findSuperblockAndWAL(with *seal.Credentials) error {
 		}
 	}
 	if s == nil {
-		w.doubt = errors.New("no copy of the superblock is left: names are lost")
+		w.missingCommitsErr = errors.New("no copy of the superblock is left: names are lost")
 		return nil
 	}
 	w.hasSuperblock, w.isRecognized = true, true
-	w.c.super, w.c.identity = *s, s.identity
+	w.c.superblock, w.c.identity = *s, s.identity
 	if err := w.c.unlockKey(with, nil); err != nil {
 		return err
 	}
-	w.c.pageSums, w.c.reservedBytes = newPageSums(s.identity, w.c.keys), s.reservedBytes()
+	w.c.pageChecksummer, w.c.reservedBytes = newPageChecksummer(s.identity, w.c.keys), s.reservedBytes()
 	w.c.pageExtents.Store(&s.extents)
 	w.c.trailerControlOff.Store(s.trailerControlOffset())
 	return w.readWAL()
@@ -123,7 +123,7 @@ func (w *DamagedFile) searchTrailer() (newest *superblock, err error) {
 		}
 		for i := 0; i+PageSize <= n; i += PageSize {
 			s, err := decodeSuperblock(buf[i : i+PageSize])
-			if err == nil && s.trailer == from+int64(i) && (newest == nil || s.generation > newest.generation) {
+			if err == nil && s.trailerOffset == from+int64(i) && (newest == nil || s.generation > newest.generation) {
 				newest = s
 			}
 		}
@@ -136,10 +136,10 @@ func (w *DamagedFile) searchTrailer() (newest *superblock, err error) {
 // readWAL indexes the pages in the file's own WAL, up to the last complete commit.
 func (w *DamagedFile) readWAL() error {
 	if err := w.c.examineWAL(true); err != nil {
-		w.doubt = err
+		w.missingCommitsErr = err
 		return nil
 	}
-	w.doubt = w.c.aux.acceptedErr
+	w.missingCommitsErr = w.c.aux.acceptedLossErr
 	if w.c.aux.walStatus != walOurs {
 		return nil
 	}
@@ -160,7 +160,7 @@ func (w *DamagedFile) IsRecognized() bool { return w.isRecognized }
 func (w *DamagedFile) Path() string { return w.c.path }
 
 // MissingCommitsError returns the reason why the latest commits may be missing, or nil if all commits are there.
-func (w *DamagedFile) MissingCommitsError() error { return w.doubt }
+func (w *DamagedFile) MissingCommitsError() error { return w.missingCommitsErr }
 
 // ReservedBytes returns the number of bytes at the end of each page that hold the checksum or the encryption
 // overhead.
@@ -180,11 +180,11 @@ func (w *DamagedFile) ReadAt(p []byte, off int64) (int, error) { return w.c.disk
 
 // ReadPieces fills the pieces with the bytes at off, one after the other.
 func (w *DamagedFile) ReadPieces(off int64, pieces ...[]byte) error {
-	return ReadEach(w, off, pieces)
+	return ReadIntoBuffers(w, off, pieces)
 }
 
-// Take implements heap.File. It returns ErrReadOnly, since a DamagedFile is never changed.
-func (w *DamagedFile) Take(int64) (int64, error) { return 0, ErrReadOnly }
+// Allocate implements heap.File. It returns ErrReadOnly, since a DamagedFile is never changed.
+func (w *DamagedFile) Allocate(int64) (int64, error) { return 0, ErrReadOnly }
 
 // Tail returns the end of the file.
 func (w *DamagedFile) Tail() int64 {
@@ -198,14 +198,14 @@ func (w *DamagedFile) Tail() int64 {
 // SetTail implements heap.File. It returns ErrReadOnly.
 func (w *DamagedFile) SetTail(int64) error { return ErrReadOnly }
 
-// GiveBack implements heap.File. It truncates nothing, and returns end.
-func (w *DamagedFile) GiveBack(_, end int64, _ bool) (int64, error) { return end, nil }
+// ReleaseTail implements heap.File. It truncates nothing, and returns end.
+func (w *DamagedFile) ReleaseTail(_, end int64, _ bool) (int64, error) { return end, nil }
 
-// CheckEnd implements heap.File. It returns ErrReadOnly.
-func (w *DamagedFile) CheckEnd(int64) error { return ErrReadOnly }
+// CheckMinSize implements heap.File. It returns ErrReadOnly.
+func (w *DamagedFile) CheckMinSize(int64) error { return ErrReadOnly }
 
-// Reserved implements heap.File. It returns no ranges, so that the entire file is scanned for chunk records.
-func (w *DamagedFile) Reserved() []Extent { return nil }
+// ReservedRanges implements heap.File. It returns no ranges, so that the entire file is scanned for chunk records.
+func (w *DamagedFile) ReservedRanges() []Extent { return nil }
 
 // WriteAt implements heap.File. It returns ErrReadOnly.
 func (w *DamagedFile) WriteAt(int64, ...[]byte) error { return ErrReadOnly }
@@ -228,14 +228,15 @@ func (w *DamagedFile) Close() error {
 	return errors.Join(err, w.c.disk.lockFile.release())
 }
 
-// Punch implements heap.File. It returns ErrReadOnly.
-func (w *DamagedFile) Punch(int64, int64) (bool, error) { return false, ErrReadOnly }
+// PunchHole implements heap.File. It returns ErrReadOnly.
+func (w *DamagedFile) PunchHole(int64, int64) (bool, error) { return false, ErrReadOnly }
 
 // Erase implements heap.File. It returns ErrReadOnly.
 func (w *DamagedFile) Erase(int64, int64) (bool, error) { return false, ErrReadOnly }
 
-// Dense reports whether the file's chunk records may use the dense layout. It is true if no superblock was found.
-func (w *DamagedFile) Dense() bool { return !w.hasSuperblock || w.c.Dense() }
+// HasUnpaddedRecords reports whether the file's chunk records may use the dense layout. It is true if no superblock
+// was found.
+func (w *DamagedFile) HasUnpaddedRecords() bool { return !w.hasSuperblock || w.c.HasUnpaddedRecords() }
 
 // CheckBackupPath returns an error that wraps fs.ErrExist if CloseAndReplace could not preserve the damaged file at the path
 // aside, because that path or its auxiliary names are taken. A link to the damaged file that an interrupted
@@ -263,14 +264,14 @@ func (c *Container) CloseAndReplace(w *DamagedFile, aside string) error {
 		if err := c.copyAccessFrom(w.c.path); err != nil {
 			return err
 		}
-		if err := c.disk.sync(SyncNew); err != nil {
+		if err := c.disk.sync(SyncNewFile); err != nil {
 			return err
 		}
 		if err := w.preserveAt(aside, c.hook); err != nil {
 			return err
 		}
 		err := c.hook.run(Op{Kind: OpCreate}, func() error {
-			if err := w.c.CheckAtPath(); err != nil {
+			if err := w.c.CheckStillAtPath(); err != nil {
 				return err
 			}
 			return system.Displace(c.path, w.c.path)
@@ -356,9 +357,9 @@ func (c *Container) copyAccessFrom(old string) error {
 	return err
 }
 
-// Supersede renames the closed database w over the database old, on the same file system, and preserves old at the
+// RenameOver renames the closed database w over the database old, on the same file system, and preserves old at the
 // path aside, as CloseAndReplace does. Neither file need be damaged: opening them as DamagedFiles just locks writers out.
-func (w *DamagedFile) Supersede(old *DamagedFile, aside string) error {
+func (w *DamagedFile) RenameOver(old *DamagedFile, aside string) error {
 	file, _, err := openFile(w.c.path, false)
 	if err != nil {
 		return err
@@ -370,7 +371,7 @@ func (w *DamagedFile) Supersede(old *DamagedFile, aside string) error {
 	if err := old.preserveAt(aside, nil); err != nil {
 		return err
 	}
-	if err := old.c.CheckAtPath(); err != nil {
+	if err := old.c.CheckStillAtPath(); err != nil {
 		return err
 	}
 	if err := system.Displace(w.c.path, old.c.path); err != nil {
@@ -385,5 +386,5 @@ func (w *DamagedFile) Supersede(old *DamagedFile, aside string) error {
 // HasReaders reports whether other Containers have the damaged file open. They keep reading the damaged file after
 // another file replaces it.
 func (w *DamagedFile) HasReaders() bool {
-	return errors.Is(w.c.locks.checkUnlocked(presenceByte, 1), errLockTaken)
+	return errors.Is(w.c.locks.checkUnlocked(fileOpenLockByte, 1), errLockTaken)
 }

@@ -44,9 +44,9 @@ func (d *disk) readAt(p []byte, off int64) (int, error) {
 	return d.file.ReadAt(p, off)
 }
 
-// ReadEach fills the buffers in pieces from consecutive bytes of file, starting at off, with one read for each
+// ReadIntoBuffers fills the buffers in pieces from consecutive bytes of file, starting at off, with one read for each
 // buffer.
-func ReadEach(file io.ReaderAt, off int64, pieces [][]byte) error {
+func ReadIntoBuffers(file io.ReaderAt, off int64, pieces [][]byte) error {
 	for _, p := range pieces {
 		if _, err := file.ReadAt(p, off); err != nil {
 			return err
@@ -112,7 +112,7 @@ func (d *disk) sync(why SyncReason) error {
 	d.syncMu.Lock()
 	defer d.syncMu.Unlock()
 	begun := d.pageWrites.Load()
-	err := d.hook.run(Op{Kind: OpSync, Why: why}, func() error { return syncFile(d.file) })
+	err := d.hook.run(Op{Kind: OpSync, SyncReason: why}, func() error { return syncFile(d.file) })
 	if err == nil {
 		d.durablePageWrites = begun
 	} else {
@@ -136,7 +136,7 @@ func (d *disk) truncate(size int64) error {
 	return d.modify(Op{Kind: OpTruncate, Offset: size}, func() error { return d.file.Truncate(size) })
 }
 
-func (d *disk) punch(off, n int64) (done bool, err error) {
+func (d *disk) punchHole(off, n int64) (done bool, err error) {
 	err = d.modify(Op{Kind: OpPunch, Offset: off, Size: n}, func() (err error) {
 		done, err = system.Punch(d.file, off, n)
 		return err
@@ -198,19 +198,19 @@ type SyncReason string
 
 // The reasons to sync the file.
 const (
-	SyncNew        SyncReason = "a new file, before it gets its name"
-	SyncRecords    SyncReason = "records, before a catalog names them"
-	SyncPages      SyncReason = "pages, before SQLite's log begins again"
-	SyncExtent     SyncReason = "an extent, before the superblock names it"
-	SyncSuperblock SyncReason = "a superblock, before it is used or the other slot is written"
-	SyncLog        SyncReason = "the notes of a log, before it begins"
-	SyncLogEnd     SyncReason = "the notes that a log has ended, before it is removed"
-	SyncErased     SyncReason = "the zeros over old copies of the key slots, before a key is removed"
-	SyncFinished   SyncReason = "the notes that a draft is one no more, before it is reported as made"
-	SyncPushes     SyncReason = "the list of places, before the file is pushed to a new one"
-	SyncInherited  SyncReason = "what a writer that died has left, before its successor builds on it"
-	SyncReconciled SyncReason = "the first note, before the second or the log follow it back"
-	SyncSize       SyncReason = "the file's size, before the superblock promises it"
+	SyncNewFile              SyncReason = "a new file, before it gets its name"
+	SyncRecords              SyncReason = "records, before a catalog names them"
+	SyncPages                SyncReason = "pages, before SQLite's log begins again"
+	SyncExtent               SyncReason = "an extent, before the superblock names it"
+	SyncSuperblock           SyncReason = "a superblock, before it is used or the other slot is written"
+	SyncWALStart             SyncReason = "the notes of a log, before it begins"
+	SyncWALEnd               SyncReason = "the notes that a log has ended, before it is removed"
+	SyncErasedKeySlots       SyncReason = "the zeros over old copies of the key slots, before a key is removed"
+	SyncTemporaryFlagCleared SyncReason = "the notes that a draft is one no more, before it is reported as made"
+	SyncRemoteList           SyncReason = "the list of places, before the file is pushed to a new one"
+	SyncAfterCrash           SyncReason = "what a writer that died has left, before its successor builds on it"
+	SyncRewoundControlRecord SyncReason = "the first note, before the second or the log follow it back"
+	SyncSize                 SyncReason = "the file's size, before the superblock promises it"
 )
 
 // Op is one operation on the database's file or its write-ahead log.
@@ -224,8 +224,8 @@ type Op struct {
 	Size int64
 	// Data are the pieces of a write. They are valid during the call only.
 	Data [][]byte
-	// Why is the reason for a sync of the database's file.
-	Why SyncReason
+	// SyncReason is the reason for a sync of the database's file.
+	SyncReason SyncReason
 }
 
 // Hook intercepts a Container's file operations. It is called for every operation, calls do to perform the

@@ -15,5 +15,5 @@ func writePieces(f *os.File, off int64, pieces [][]byte) error {
 }
 
 func readPieces(f *os.File, off int64, pieces [][]byte) error {
-	return ReadEach(f, off, pieces)
+	return ReadIntoBuffers(f, off, pieces)
 }

@@ -108,9 +108,9 @@ type noWaitError struct{ error }
 
 func (e *noWaitError) Unwrap() error { return e.error }
 
-// RefusedAtOnce reports whether an error that wraps [ErrLocked] was returned without waiting, so that a longer
+// FailedWithoutWaiting reports whether an error that wraps [ErrLocked] was returned without waiting, so that a longer
 // Options.LockTimeout would not help.
-func RefusedAtOnce(err error) bool {
+func FailedWithoutWaiting(err error) bool {
 	_, ok := errors.AsType[*noWaitError](err)
 	return ok
 }
@@ -145,22 +145,22 @@ func moreSpecificError(a, b error) error {
 
 func isNewer(err error) bool { return errors.Is(err, ErrNewer) }
 
-// ShortError is an [ErrTruncated] for a file whose required length is known.
-type ShortError struct {
-	// Want is the minimum length that the file should have, in bytes.
-	Want   int64
-	detail string
+// TruncatedError is an [ErrTruncated] for a file whose required length is known.
+type TruncatedError struct {
+	// MinSize is the minimum length that the file should have, in bytes.
+	MinSize int64
+	detail  string
 }
 
-func (e *ShortError) Error() string { return fmt.Sprintf("%v: %s", ErrTruncated, e.detail) }
+func (e *TruncatedError) Error() string { return fmt.Sprintf("%v: %s", ErrTruncated, e.detail) }
 
 // Unwrap returns ErrTruncated.
-func (e *ShortError) Unwrap() error { return ErrTruncated }
+func (e *TruncatedError) Unwrap() error { return ErrTruncated }
 
-// Lengthen appends zeros to a file until it has size bytes, and never shortens it. Later reads detect the zeros as
+// PadWithZeros appends zeros to a file until it has size bytes, and never shortens it. Later reads detect the zeros as
 // damage, through checksums and digests. It returns a *LockedError while a writer has the file open, or an error of
 // package fs.
-func Lengthen(path string, size int64) (err error) {
+func PadWithZeros(path string, size int64) (err error) {
 	w, err := lockDamagedFile(path, true)
 	if err != nil {
 		return err

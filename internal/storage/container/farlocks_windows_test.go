@@ -39,7 +39,7 @@ func TestNoLockedByteIsReadOrWritten(t *testing.T) {
 	run(t, writing, `BEGIN IMMEDIATE; CREATE TABLE later(x)`)
 	content := bytes.Repeat([]byte("x"), 2*PageSize)
 	got := make([]byte, len(content))
-	_, err := c.Take(sqliteLockOffset + PageSize)
+	_, err := c.Allocate(sqliteLockOffset + PageSize)
 	err = errors.Join(err, c.WriteAt(sqliteLockOffset-PageSize, content), c.ReadPieces(sqliteLockOffset-PageSize, got))
 	if err != nil || !bytes.Equal(got, content) {
 		t.Errorf("content around 1 GiB: %v", err)

@@ -13,20 +13,20 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// proofLockBase is the start of the lock range that ProveWriteAccess uses. Only a process with write permission can lock a
-// byte of a file exclusively. So an exclusive lock can prove that a process may write, and can safely announce the
-// address at which a writer accepts guests.
-const proofLockBase = lockBase + 4*lockRangeSize
+// accessProofLockBase is the start of the lock range that ProveWriteAccess uses. Only a process with write permission
+// can lock a byte of a file exclusively. So an exclusive lock can prove that a process may write, and can safely
+// announce the address at which a writer accepts guests.
+const accessProofLockBase = lockBase + 4*lockRangeSize
 
-// Rank expresses how explicitly a process has opted in to sharing a file. A holder admits the guests at or above
+// GuestRank expresses how explicitly a process has opted in to sharing a file. A holder admits the guests at or above
 // some rank.
-type Rank int
+type GuestRank int
 
 // The ranks, from lowest to highest.
 const (
 	// RankAny is the lowest rank of a guest: that of a program which has not asked to share the file, and so may rely
 	// on having the file to itself.
-	RankAny Rank = iota
+	RankAny GuestRank = iota
 	// RankCommand is the rank of the stardust command-line tool.
 	RankCommand
 	// RankShared is the rank of a program that sets the option Shared.
@@ -35,23 +35,23 @@ const (
 
 // addressLockBase returns the start of the lock range in which a holder announces its address, if r is the lowest
 // rank that it admits. Releases up to 0.5 know only the range of RankAny.
-func (r Rank) addressLockBase() int64 {
+func (r GuestRank) addressLockBase() int64 {
 	if r == RankAny {
 		return lockBase + 3*lockRangeSize
 	}
 	return lockBase + (16+int64(r))*lockRangeSize
 }
 
-// ErrNoGuests is the error of Announce on Windows. There a reader can also take exclusive locks, so a lock cannot
-// prove write permission.
+// ErrNoGuests is the error of AnnounceAddress on Windows. There a reader can also take exclusive locks, so a lock
+// cannot prove write permission.
 var ErrNoGuests = errors.New("on Windows only one process at a time can write a database: it has no guests, and the option shared admits no other writer")
 
 // AddressCount is the number of socket addresses that a holder can announce. They range from 0 to AddressCount-1.
 const AddressCount = lockRangeSize
 
-// Announce publishes, through a byte lock, the address at which this writer accepts guests of rank admits or
+// AnnounceAddress publishes, through a byte lock, the address at which this writer accepts guests of rank admits or
 // higher. The announcement lasts until withdraw is called.
-func (c *Container) Announce(address int64, admits Rank) (withdraw func(), err error) {
+func (c *Container) AnnounceAddress(address int64, admits GuestRank) (withdraw func(), err error) {
 	if system.Windows {
 		return nil, ErrNoGuests
 	}
@@ -71,13 +71,13 @@ func (c *Container) Announce(address int64, admits Rank) (withdraw func(), err e
 	}, nil
 }
 
-// Announced returns the address at which the file's writer accepts guests of the given rank, and the lowest rank
+// AnnouncedAddress returns the address at which the file's writer accepts guests of the given rank, and the lowest rank
 // that the writer admits. found is false if no writer accepts that rank.
-func (c *Container) Announced(rank Rank) (address int64, admits Rank, found bool) {
-	return c.locks.announced(rank)
+func (c *Container) AnnouncedAddress(rank GuestRank) (address int64, admits GuestRank, found bool) {
+	return c.locks.announcedAddress(rank)
 }
 
-func (l *locks) announced(rank Rank) (address int64, admits Rank, found bool) {
+func (l *locks) announcedAddress(rank GuestRank) (address int64, admits GuestRank, found bool) {
 	for admits := range rank + 1 {
 		at, found := l.findExclusiveByte(admits.addressLockBase(), AddressCount)
 		if found {
@@ -88,9 +88,9 @@ func (l *locks) announced(rank Rank) (address int64, admits Rank, found bool) {
 }
 
 // AcceptsGuests reports whether the file at path has a writer that accepts guests of a rank.
-func AcceptsGuests(path string, rank Rank) bool {
+func AcceptsGuests(path string, rank GuestRank) bool {
 	return !system.Windows && probeLocks(path, func(l *locks) bool {
-		_, _, found := l.announced(rank)
+		_, _, found := l.announcedAddress(rank)
 		return found
 	})
 }
@@ -109,13 +109,13 @@ func (c *Container) SocketPath() string {
 // socketRequestByte is locked, shared, by each guest that waits for the writer to listen at SocketPath.
 const socketRequestByte = jobLockBase
 
-// AskForSocket asks the writer to listen at SocketPath. The request lasts until end is called.
-func (c *Container) AskForSocket() (end func(), err error) {
+// RequestSocket asks the writer to listen at SocketPath. The request lasts until end is called.
+func (c *Container) RequestSocket() (end func(), err error) {
 	return func() { c.locks.Release(socketRequestByte) }, c.locks.Set(socketRequestByte, false)
 }
 
-// SocketAsked reports whether another Container has called AskForSocket and is still waiting.
-func (c *Container) SocketAsked() bool {
+// IsSocketRequested reports whether another Container has called RequestSocket and is still waiting.
+func (c *Container) IsSocketRequested() bool {
 	return errors.Is(c.locks.checkUnlocked(socketRequestByte, 1), errLockTaken)
 }
 
@@ -141,15 +141,15 @@ const (
 // jobLockBase is the start of the lock range that has one byte for each Job.
 const jobLockBase = lockBase + 16*lockRangeSize
 
-// TakeJob acquires a job for this process until end is called. It returns false if another process has the job.
-func (c *Container) TakeJob(job Job) (end func(), ok bool) {
+// LockJob acquires a job for this process until end is called. It returns false if another process has the job.
+func (c *Container) LockJob(job Job) (end func(), ok bool) {
 	end, err := c.locks.lockExclusive(jobLockBase + int64(job))
 	return end, err == nil
 }
 
-// TakeJob acquires a job for the file at path, like [Container.TakeJob], without opening the database. The error is
+// LockJob acquires a job for the file at path, like [Container.LockJob], without opening the database. The error is
 // a *LockedError if another process has the job.
-func TakeJob(path string, job Job) (end func() error, err error) {
+func LockJob(path string, job Job) (end func() error, err error) {
 	l, err := openLocks(path)
 	if err != nil {
 		return nil, err
@@ -174,8 +174,8 @@ func WriterUsesJobLocks(path string) bool {
 	})
 }
 
-// HasJob reports whether some process has a job for the file at a path.
-func HasJob(path string, job Job) bool { return isByteLocked(path, jobLockBase+int64(job)) }
+// IsJobLocked reports whether some process has a job for the file at a path.
+func IsJobLocked(path string, job Job) bool { return isByteLocked(path, jobLockBase+int64(job)) }
 
 // HasWriter reports whether somebody has the file at path open for writing.
 func HasWriter(path string) bool { return isByteLocked(path, writerByte) }
@@ -212,39 +212,39 @@ func probeLocks(path string, ask func(*locks) bool) bool {
 // ProveWriteAccess answers a challenge by exclusively locking a byte derived from it, until end is called. The lock shows
 // other processes that this process may write the file and has its key.
 func (c *Container) ProveWriteAccess(challenge []byte) (end func(), err error) {
-	return c.locks.lockExclusive(c.proofByte(challenge))
+	return c.locks.lockExclusive(c.accessProofByte(challenge))
 }
 
 // IsWriteAccessProved reports whether another Container has answered the challenge with ProveWriteAccess.
 func (c *Container) IsWriteAccessProved(challenge []byte) bool {
-	_, found := c.locks.findExclusiveByte(c.proofByte(challenge), 1)
+	_, found := c.locks.findExclusiveByte(c.accessProofByte(challenge), 1)
 	return found
 }
 
 // ProveReadAccess is like ProveWriteAccess, but takes a shared lock, for a process that may only read the file.
 func (c *Container) ProveReadAccess(challenge []byte) (end func(), err error) {
-	at := c.proofByte(challenge)
+	at := c.accessProofByte(challenge)
 	return func() { c.locks.Release(at) }, c.locks.Set(at, false)
 }
 
 // IsReadAccessProved reports whether another Container has answered the challenge with ProveReadAccess. It rejects a lock
 // of more than one byte, which could be a guess.
 func (c *Container) IsReadAccessProved(challenge []byte) bool {
-	at := c.proofByte(challenge)
+	at := c.accessProofByte(challenge)
 	locked, found, err := c.locks.Conflict(system.Range{First: at - 1, Last: at + 1}, true)
 	return err == nil && found && locked == system.Range{First: at, Last: at}
 }
 
-// proofByte returns the byte whose lock answers a challenge. In an encrypted file the byte depends on the file's
+// accessProofByte returns the byte whose lock answers a challenge. In an encrypted file the byte depends on the file's
 // key.
-func (c *Container) proofByte(challenge []byte) int64 {
+func (c *Container) accessProofByte(challenge []byte) int64 {
 	var key []byte
 	if c.keys != nil {
 		key = c.key.Proofs(c.identity)
 	}
 	mac := hmac.New(sha256.New, key)
 	mac.Write(challenge)
-	return proofLockBase + int64(binary.BigEndian.Uint64(mac.Sum(nil))%uint64(lockRangeSize))
+	return accessProofLockBase + int64(binary.BigEndian.Uint64(mac.Sum(nil))%uint64(lockRangeSize))
 }
 
 // lockExclusive takes an exclusive lock on one byte, without waiting, until release is called.

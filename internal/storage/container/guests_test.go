@@ -11,8 +11,8 @@ func TestAHolderOfAnEarlierReleaseSharesNoJobs(t *testing.T) {
 	need.NotOnWindows(t, need.NoGuests)
 	path := filepath.Join(t.TempDir(), "db")
 	c := openTest(t, path, Options{Create: true})
-	for _, rank := range []Rank{RankAny, RankCommand, RankShared} {
-		withdraw, err := c.Announce(7, rank)
+	for _, rank := range []GuestRank{RankAny, RankCommand, RankShared} {
+		withdraw, err := c.AnnounceAddress(7, rank)
 		if err != nil || !WriterUsesJobLocks(path) {
 			t.Fatalf("a holder that admits rank %d shares no jobs: %v", rank, err)
 		}

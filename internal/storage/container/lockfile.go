@@ -45,17 +45,17 @@ const lockFileCheckInterval = 100 * time.Millisecond
 // lockFile is one Container's reference to its mount's lock file, which keeps other machines from using a database
 // on a network share. A nil *lockFile means that the database needs no lock file.
 type lockFile struct {
-	self    lockFileOwner
-	onShare bool
-	locks   *locks
-	held    bool
+	self             lockFileOwner
+	isOnNetworkShare bool
+	locks            *locks
+	held             bool
 
-	// lockless is set for a reader that proceeds without holding the lock file.
-	lockless        bool
-	ownerMayWrite   bool   // the lock file that this lockless reader ignores may belong to a live writer
-	seenSequence    uint64 // control record sequence at the first attempt; later, when lockless reading began
-	hasSeenSequence bool   // seenSequence is set
-	timedOut        bool   // the lock timeout has expired
+	// readsWithoutLock is set for a reader that proceeds without holding the lock file.
+	readsWithoutLock bool
+	ownerMayWrite    bool   // the lock file that this lockless reader ignores may belong to a live writer
+	seenSequence     uint64 // control record sequence at the first attempt; later, when lockless reading began
+	hasSeenSequence  bool   // seenSequence is set
+	timedOut         bool   // the lock timeout has expired
 
 	lastCheckTick atomic.Int64 // time of the last check, in units of lockFileCheckInterval
 	wasRemoved    atomic.Bool
@@ -64,9 +64,9 @@ type lockFile struct {
 // acquireLockFile waits until this mount may use the database at path. It returns nil if the database needs no lock
 // file. After o.LockTimeout, the error is a *LockedError.
 func acquireLockFile(path string, o Options) (*lockFile, error) {
-	k := &lockFile{onShare: system.IsShare(path)}
+	k := &lockFile{isOnNetworkShare: system.IsShare(path)}
 	_, statErr := os.Lstat(path + lockFileSuffix)
-	if !k.onShare && statErr != nil || !isRegular(path) {
+	if !k.isOnNetworkShare && statErr != nil || !isRegular(path) {
 		return nil, nil
 	}
 	site, err := system.SiteOf(filepath.Dir(path))
@@ -181,7 +181,7 @@ func (k *lockFile) takeOver(other lockFileOwner) error {
 	case other.Mount == k.self.Mount: // this mount's own lock file, and joinOrCreate saw no live user
 	case other.Machine == k.self.Machine && other.Boot != k.self.Boot: // this machine has restarted
 	case other.Paths != k.self.Paths:
-		if !k.replacesMachineOf(other) {
+		if !k.hasSameMachineNameAs(other) {
 			return refusal
 		}
 		defer time.Sleep(2 * lockFileCheckInterval) //nolint:forbidigo // should it live after all, it notices meanwhile
@@ -206,9 +206,9 @@ func (k *lockFile) takeOver(other lockFileOwner) error {
 	return k.create()
 }
 
-// replacesMachineOf reports whether this machine was configured with the same name as the machine that created the
+// hasSameMachineNameAs reports whether this machine was configured with the same name as the machine that created the
 // lock file, and sees no byte lock of that machine's processes.
-func (k *lockFile) replacesMachineOf(other lockFileOwner) bool {
+func (k *lockFile) hasSameMachineNameAs(other lockFileOwner) bool {
 	name := system.MachineName()
 	same := other.Name == k.self.Name || other.Name == "" && other.Holder.Host == name // release 0.5 records no Name
 	return name != "" && same && k.locks.checkUnlocked(lockFileUsersByte, 1) == nil
@@ -237,9 +237,9 @@ func (k *lockFile) write() error {
 	return nil
 }
 
-// freshControlRecord reads the head control record from the file server, bypassing this machine's cache. It returns
-// the zero value if the record cannot be read.
-func (k *lockFile) freshControlRecord() controlRecord {
+// readControlRecordUncached reads the head control record from the file server, bypassing this machine's cache. It
+// returns the zero value if the record cannot be read.
+func (k *lockFile) readControlRecordUncached() controlRecord {
 	system.Refresh(k.self.Path)
 	return peekControlRecord(k.locks.File())
 }
@@ -256,8 +256,8 @@ func peekControlRecord(f *os.File) controlRecord {
 // checkWriterWithoutLockFile returns a *LockedError if the database has a writer that uses no lock file, such as a
 // process on the file server itself. That writer's shared-memory file is treated as its lock file.
 func (k *lockFile) checkWriterWithoutLockFile() error {
-	n := k.freshControlRecord()
-	if !k.onShare || n.holder.PID == 0 || n.hasLockFile {
+	n := k.readControlRecordUncached()
+	if !k.isOnNetworkShare || n.holder.PID == 0 || n.hasLockFile {
 		return nil
 	}
 	memory := k.self.Path + n.auxNames.shmSuffix()
@@ -391,7 +391,7 @@ func awaitLockFileOwner(path string) (c lockFileOwner, err error) {
 }
 
 // allowLocklessRead decides whether a reader that failed to get the lock file may proceed without it. If so, it
-// sets k.lockless and returns nil. Otherwise it returns cause, the error of the failed attempt.
+// sets k.readsWithoutLock and returns nil. Otherwise it returns cause, the error of the failed attempt.
 //
 // A lockless reader reads the database and its WAL as they are, changes no auxiliary file, and fails once it
 // detects a write. So it can harm nobody, and the only reason to refuse it is that it would probably fail.
@@ -408,7 +408,7 @@ func (k *lockFile) allowLocklessRead(cause error) error {
 	if !refused && !system.IsReadOnly(cause) && !system.IsFull(cause) {
 		return cause
 	}
-	n := k.freshControlRecord()
+	n := k.readControlRecordUncached()
 	if !k.hasSeenSequence {
 		k.hasSeenSequence = true
 		k.seenSequence = n.sequence
@@ -416,10 +416,10 @@ func (k *lockFile) allowLocklessRead(cause error) error {
 	other, err := readLockFileOwner(k.path())
 	known := err == nil && other != lockFileOwner{}
 	ofReaders := known && !other.Writes && n.holder.PID == 0
-	if refused && !ofReaders && (!known || !k.isCopy(other)) && !k.isIdleAfterTimeout(n) {
+	if refused && !ofReaders && (!known || !k.isForAnotherDatabase(other)) && !k.isIdleAfterTimeout(n) {
 		return cause
 	}
-	k.lockless = true
+	k.readsWithoutLock = true
 	k.ownerMayWrite = refused && !ofReaders
 	k.seenSequence = n.sequence
 	return nil
@@ -429,12 +429,12 @@ func (k *lockFile) allowLocklessRead(cause error) error {
 // idle copy. The timeout must have expired with no change to the control record n, and the database must be on a
 // local disk or in a read-only directory.
 func (k *lockFile) isIdleAfterTimeout(n controlRecord) bool {
-	return k.timedOut && n.sequence == k.seenSequence && (!k.onShare || !isWritableDir(filepath.Dir(k.self.Path)))
+	return k.timedOut && n.sequence == k.seenSequence && (!k.isOnNetworkShare || !isWritableDir(filepath.Dir(k.self.Path)))
 }
 
-// isCopy reports whether the lock file was created for a different database file: one with another name, or another
-// file on the same disk or mount.
-func (k *lockFile) isCopy(other lockFileOwner) bool {
+// isForAnotherDatabase reports whether the lock file was created for a different database file: one with another name,
+// or another file on the same disk or mount.
+func (k *lockFile) isForAnotherDatabase(other lockFileOwner) bool {
 	if !strings.EqualFold(other.Path[strings.LastIndexAny(other.Path, `/\`)+1:], filepath.Base(k.self.Path)) {
 		return true
 	}
@@ -447,7 +447,7 @@ func (k *lockFile) isCopy(other lockFileOwner) bool {
 }
 
 // isLocklessReader reports whether this Container reads without holding the lock file. k may be nil.
-func (k *lockFile) isLocklessReader() bool { return k != nil && k.lockless }
+func (k *lockFile) isLocklessReader() bool { return k != nil && k.readsWithoutLock }
 
 // mayHaveForeignWriter reports whether this Container reads despite a lock file that may belong to a live writer on
 // another machine. k may be nil.

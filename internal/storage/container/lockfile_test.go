@@ -67,7 +67,7 @@ func TestTheLastOfAMountRemovesItsClaim(t *testing.T) {
 func TestAWriterStopsOnceItsClaimIsLifted(t *testing.T) {
 	path := plantClaim(t, func(*lockFileOwner) {})
 	c := openTest(t, path, Options{})
-	at, err := c.Take(1)
+	at, err := c.Allocate(1)
 	if err := errors.Join(err, os.Remove(path+lockFileSuffix)); err != nil {
 		t.Fatal(err)
 	}

@@ -14,17 +14,17 @@ const (
 	lockBase = int64(1) << 62
 	// writerByte is held exclusively by the one writer.
 	writerByte = lockBase
-	// presenceByte is locked, shared, by every Container that has the file open. A process that can lock it
+	// fileOpenLockByte is locked, shared, by every Container that has the file open. A process that can lock it
 	// exclusively is the file's only user.
-	presenceByte = lockBase + 1
+	fileOpenLockByte = lockBase + 1
 	// writerExclusionByte is held exclusively by the writer. Readers that read the file without SQLite's locks hold
 	// it shared, which keeps writers out.
 	writerExclusionByte = lockBase + 2
 	// writerReadyByte is held exclusively by a writer once it has determined which WAL belongs to the file. Readers
 	// wait for that.
 	writerReadyByte = lockBase + 3
-	// pushesByte is held exclusively by whoever changes the list of pushes.
-	pushesByte = lockBase + 4
+	// remoteListLockByte is held exclusively by whoever changes the list of remotes.
+	remoteListLockByte = lockBase + 4
 	// connectionByte replaces SQLite's own lock bytes on Windows; see windowsLockShim.
 	connectionByte = lockBase + 5
 	// lockFileUsersByte is locked, shared, by every process that relies on its mount's lock file.

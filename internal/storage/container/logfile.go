@@ -25,11 +25,11 @@ type walFile struct {
 	c    *Container
 	hook Hook
 
-	// firstUnchecksummed is the first frame whose checksum is not valid yet, or math.MaxInt64 if there is none.
+	// firstFrameWithoutChecksum is the first frame whose checksum is not valid yet, or math.MaxInt64 if there is none.
 	// When SQLite overwrites a page that the current transaction has already written, it recomputes the checksums
 	// from that frame on only at the commit. Only this connection reads such frames.
-	firstUnchecksummed int64
-	lastHeaderFrame    int64 // the frame whose header was written last, or -1
+	firstFrameWithoutChecksum int64
+	lastHeaderFrame           int64 // the frame whose header was written last, or -1
 
 	unsyncedCommit walPosition // end of the last commit that was written but not synced; its salts are not set
 	wasSeenAtPath  bool        // the database file was seen at its path since the last sync
@@ -41,7 +41,7 @@ func newWALFile(c *Container) *walFile {
 	if !c.readOnly {
 		c.shmWatcher.check(c.shmPath())
 	}
-	return &walFile{bufferedWAL: &bufferedWAL{c: c}, c: c, hook: c.hook, firstUnchecksummed: math.MaxInt64, lastHeaderFrame: -1}
+	return &walFile{bufferedWAL: &bufferedWAL{c: c}, c: c, hook: c.hook, firstFrameWithoutChecksum: math.MaxInt64, lastHeaderFrame: -1}
 }
 
 // Close implements vfs.File.
@@ -53,14 +53,14 @@ func (f *walFile) Close() error {
 // ReadAt implements vfs.File.
 func (f *walFile) ReadAt(p []byte, off int64) (int, error) {
 	n, ok := frameOfPageOffset(off)
-	if !ok || len(p) != PageSize || n >= f.firstUnchecksummed {
+	if !ok || len(p) != PageSize || n >= f.firstFrameWithoutChecksum {
 		read, err := f.bufferedWAL.ReadAt(p, off)
-		if off == 0 && isEOF(err) && f.c.readOnly && f.c.aux.skipsRetiredWAL {
+		if off == 0 && isEOF(err) && f.c.readOnly && f.c.aux.skipsCheckpointedWAL {
 			clear(p) // a new writer has emptied the checkpointed WAL since SQLite asked for its size
 			return len(p), nil
 		}
 		if read == len(p) {
-			f.beforeRecovery(p, off)
+			f.interceptRecoveryRead(p, off)
 		}
 		return read, err
 	}
@@ -73,7 +73,7 @@ func (f *walFile) ReadAt(p []byte, off int64) (int, error) {
 	if read < frameSize {
 		return max(0, read-frameHeaderSize), err
 	}
-	if !checkFrame(f.frame[:], before) || !f.c.ledger.acceptsFrame(f.frame[:]) {
+	if !checkFrame(f.frame[:], before) || !f.c.lostWriteDetector.verifyFrame(f.frame[:]) {
 		return 0, vfs.SystemError(fmt.Errorf("%w: frame %d of the write-ahead log does not match its checksum", ErrDamagedPage, n+1), sqlite3.IOERR_DATA)
 	}
 	return copy(p, f.frame[frameHeaderSize:]), nil
@@ -112,7 +112,7 @@ func (f *walFile) prepareWrite(p []byte, off int64) error {
 	}
 	if !f.wasSeenAtPath {
 		f.c.shmWatcher.check(f.c.shmPath())
-		if err := f.c.CheckAtPath(); err != nil {
+		if err := f.c.CheckStillAtPath(); err != nil {
 			return writeError(err)
 		}
 		if err := f.c.Upgrade(); err != nil {
@@ -126,24 +126,24 @@ func (f *walFile) prepareWrite(p []byte, off int64) error {
 	return nil
 }
 
-// trackWrite updates firstUnchecksummed and unsyncedCommit for a write to the WAL. A page that is written without
-// its frame header has no valid checksum until that header is written, and neither do the frames after it. After
-// overwriting a page, SQLite writes those headers again.
+// trackWrite updates firstFrameWithoutChecksum and unsyncedCommit for a write to the WAL. A page that is written
+// without its frame header has no valid checksum until that header is written, and neither do the frames after it.
+// After overwriting a page, SQLite writes those headers again.
 func (f *walFile) trackWrite(p []byte, off int64) {
 	page, isPage := frameOfPageOffset(off)
 	header, isHeader := frameOfPageOffset(off + frameHeaderSize)
 	switch {
 	case off == 0:
-		f.firstUnchecksummed, f.lastHeaderFrame = math.MaxInt64, -1 // the WAL restarts
+		f.firstFrameWithoutChecksum, f.lastHeaderFrame = math.MaxInt64, -1 // the WAL restarts
 		f.unsyncedCommit = walPosition{}
 	case isHeader:
 		f.lastHeaderFrame = header
 		f.trackCommit(p, header)
-		if f.firstUnchecksummed != math.MaxInt64 && header <= f.firstUnchecksummed {
-			f.firstUnchecksummed = header + 1
+		if f.firstFrameWithoutChecksum != math.MaxInt64 && header <= f.firstFrameWithoutChecksum {
+			f.firstFrameWithoutChecksum = header + 1
 		}
 	case isPage && f.lastHeaderFrame != page && len(p) == PageSize:
-		f.firstUnchecksummed = min(f.firstUnchecksummed, page)
+		f.firstFrameWithoutChecksum = min(f.firstFrameWithoutChecksum, page)
 	}
 }
 
@@ -371,23 +371,23 @@ const (
 	sealedFrameSize       = frameSize + 2*seal.Overhead
 )
 
-// walUnit is a range of the WAL that is encrypted as a whole: the WAL header, a frame header or a page.
-type walUnit struct {
+// walCipherBlock is a range of the WAL that is encrypted as a whole: the WAL header, a frame header or a page.
+type walCipherBlock struct {
 	number   int64
 	plainOff int64 // offset in the WAL as SQLite sees it
 	size     int64
 	fileOff  int64 // offset in the encrypted WAL file
 }
 
-// unitAt returns the unit that contains the offset off of the WAL as SQLite sees it.
-func unitAt(off int64) walUnit {
+// walCipherBlockAt returns the unit that contains the offset off of the WAL as SQLite sees it.
+func walCipherBlockAt(off int64) walCipherBlock {
 	if off < walHeaderSize {
-		return walUnit{0, 0, walHeaderSize, int64(len(sealedWALMagic))}
+		return walCipherBlock{0, 0, walHeaderSize, int64(len(sealedWALMagic))}
 	}
 	frame := (off - walHeaderSize) / frameSize
-	u := walUnit{1 + 2*frame, walHeaderSize + frame*frameSize, frameHeaderSize, sealedWALHeaderSize + frame*sealedFrameSize}
+	u := walCipherBlock{1 + 2*frame, walHeaderSize + frame*frameSize, frameHeaderSize, sealedWALHeaderSize + frame*sealedFrameSize}
 	if off >= u.plainOff+frameHeaderSize {
-		return walUnit{u.number + 1, u.plainOff + frameHeaderSize, PageSize, u.fileOff + sealedFrameHeaderSize}
+		return walCipherBlock{u.number + 1, u.plainOff + frameHeaderSize, PageSize, u.fileOff + sealedFrameHeaderSize}
 	}
 	return u
 }
@@ -411,7 +411,7 @@ func sealedWALSize(size int64) int64 {
 	if size == 0 {
 		return 0
 	}
-	last := unitAt(size - 1)
+	last := walCipherBlockAt(size - 1)
 	return last.fileOff + last.size + seal.Overhead
 }
 
@@ -427,7 +427,7 @@ type sealedWALReader struct {
 func (r *sealedWALReader) ReadAt(p []byte, off int64) (n int, err error) {
 	var buffer [sealedFrameSize]byte
 	for n < len(p) {
-		u := unitAt(off + int64(n))
+		u := walCipherBlockAt(off + int64(n))
 		// A frame's header and page are read at once when both are wanted.
 		raw := buffer[:u.size+seal.Overhead]
 		if u.size == frameHeaderSize && int64(len(p)-n) > u.plainOff+u.size-off-int64(n) {
@@ -444,7 +444,7 @@ func (r *sealedWALReader) ReadAt(p []byte, off int64) (n int, err error) {
 			}
 			n += copy(p[n:], r.open(u, rest[:sealed])[off+int64(n)-u.plainOff:])
 			rest = rest[sealed:]
-			u = unitAt(u.plainOff + u.size)
+			u = walCipherBlockAt(u.plainOff + u.size)
 		}
 		if got < len(raw) && n < len(p) {
 			return n, io.EOF
@@ -454,9 +454,9 @@ func (r *sealedWALReader) ReadAt(p []byte, off int64) (n int, err error) {
 }
 
 // open decrypts a unit in place and returns the plaintext, or zeros if authentication fails.
-func (r *sealedWALReader) open(u walUnit, sealed []byte) []byte {
+func (r *sealedWALReader) open(u walCipherBlock, sealed []byte) []byte {
 	message := sealed[seal.SaltSize:]
-	plain, err := r.keys.Log.At(sealed[:seal.SaltSize]).Open(message[:0], message, 0, u.context())
+	plain, err := r.keys.Log.At(sealed[:seal.SaltSize]).Open(message[:0], message, 0, u.additionalData())
 	if err != nil {
 		clear(message)
 		return message[:u.size]
@@ -464,14 +464,14 @@ func (r *sealedWALReader) open(u walUnit, sealed []byte) []byte {
 	return plain
 }
 
-// context returns the additional data with which the unit is authenticated: its number.
-func (u walUnit) context() []byte {
+// additionalData returns the additional data with which the unit is authenticated: its number.
+func (u walCipherBlock) additionalData() []byte {
 	return binary.LittleEndian.AppendUint64(nil, uint64(u.number))
 }
 
 // seal returns the encrypted bytes stored for a unit.
-func (u walUnit) seal(keys *seal.Keys, plain []byte) []byte {
+func (u walCipherBlock) seal(keys *seal.Keys, plain []byte) []byte {
 	s := keys.Log.New()
 	p := make([]byte, 0, int64(len(sealedWALMagic))+u.size+seal.Overhead)
-	return s.Seal(append(p, s.Salt()...), plain, 0, u.context())
+	return s.Seal(append(p, s.Salt()...), plain, 0, u.additionalData())
 }

@@ -77,10 +77,10 @@ func damagedLogIsNotRead(t *testing.T, o Options) {
 
 // logPages returns the offset of the first page in a log and the distance to the next.
 func logPages(o Options) (first, step int) {
-	if o.Seal == nil {
+	if o.Encryption == nil {
 		return walHeaderSize + frameHeaderSize, frameSize
 	}
-	u := unitAt(walHeaderSize + frameHeaderSize)
+	u := walCipherBlockAt(walHeaderSize + frameHeaderSize)
 	return int(u.fileOff) + seal.SaltSize, sealedFrameSize
 }
 

@@ -28,9 +28,9 @@ var (
 	_ vfs.FileSizeHint           = (*mainFile)(nil)
 )
 
-// readTries is how many times a page is read before it counts as damaged. A read, such as Size's read of the first
-// page, may race with a checkpoint that is writing the page.
-const readTries = 3
+// maxReadAttempts is how many times a page is read before it counts as damaged. A read, such as Size's read of the
+// first page, may race with a checkpoint that is writing the page.
+const maxReadAttempts = 3
 
 // sqliteHeaderSize is how many bytes of the first page SQLite reads when it opens a database. They hold settings
 // that are the same in all our files.
@@ -73,7 +73,7 @@ func (f *mainFile) readPage(p []byte, off int64) error {
 	if err != nil {
 		return err
 	}
-	for range readTries {
+	for range maxReadAttempts {
 		n, err := f.c.disk.readAt(p, at)
 		if n < PageSize && !isEOF(err) {
 			return vfs.SystemError(fmt.Errorf("read page %d at offset %d of %s: %w", off/PageSize+1, at, f.c.path, err), sqlite3.IOERR_READ)
@@ -81,7 +81,7 @@ func (f *mainFile) readPage(p []byte, off int64) error {
 		if err := f.c.disk.lockFile.checkNoForeignWrite(); err != nil {
 			return vfs.SystemError(err, sqlite3.IOERR_READ)
 		}
-		if n == PageSize && f.c.pageSums.check(p, off) && f.c.ledger.accepts(p, off) {
+		if n == PageSize && f.c.pageChecksummer.check(p, off) && f.c.lostWriteDetector.verifyPage(p, off) {
 			return nil
 		}
 		// The writer may have released the page's extent and added another one, so reload the list.
@@ -174,8 +174,8 @@ func (f *mainFile) writePage(off int64) error {
 	if err != nil {
 		return err
 	}
-	return f.c.ledger.write(f.page[:], off, func() error {
-		f.c.pageSums.protect(f.page[:], off)
+	return f.c.lostWriteDetector.write(f.page[:], off, func() error {
+		f.c.pageChecksummer.checksumOrEncrypt(f.page[:], off)
 		return writeError(f.c.disk.writePage(at, f.page[:]))
 	})
 }
@@ -224,11 +224,11 @@ func (c *Container) databaseSize(p []byte) (int64, error) {
 		return sqliteSize(p)
 	}
 	at, _ := c.pageExtents.Load().locate(0) // there is always an extent
-	for range readTries {
+	for range maxReadAttempts {
 		if n, err := c.disk.readAt(p, at); n < PageSize && !isEOF(err) {
 			return 0, fmt.Errorf("read the first page of %s: %w", c.path, err)
 		}
-		if c.pageSums.check(p, 0) && c.ledger.accepts(p, 0) {
+		if c.pageChecksummer.check(p, 0) && c.lostWriteDetector.verifyPage(p, 0) {
 			return sqliteSize(p)
 		}
 	}
@@ -279,7 +279,7 @@ func (f *mainFile) Close() error {
 }
 
 // HasMoved implements vfs.FileHasMoved. If the file has moved, SQLite leaves the WAL alone when it closes.
-func (f *mainFile) HasMoved() (bool, error) { return f.c.CheckAtPath() != nil, nil }
+func (f *mainFile) HasMoved() (bool, error) { return f.c.CheckStillAtPath() != nil, nil }
 
 // LockState implements vfs.FileLockState.
 func (f *mainFile) LockState() vfs.LockLevel { return vfsutil.WrapLockState(f.File) }
@@ -287,7 +287,7 @@ func (f *mainFile) LockState() vfs.LockLevel { return vfsutil.WrapLockState(f.Fi
 // PersistWAL implements vfs.FilePersistWAL. SQLite calls it just before removing the auxiliary files by name. It
 // returns true if the database has moved, since those names may then belong to another file.
 func (f *mainFile) PersistWAL() bool {
-	return f.c.CheckAtPath() != nil || vfsutil.WrapPersistWAL(f.File)
+	return f.c.CheckStillAtPath() != nil || vfsutil.WrapPersistWAL(f.File)
 }
 
 // SetPersistWAL implements vfs.FilePersistWAL.

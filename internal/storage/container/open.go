@@ -28,39 +28,39 @@ type Options struct {
 	// Create creates the file if it does not exist. The file is built under a temporary name, so it appears
 	// atomically.
 	Create bool
-	// Tentative opens a file for writing, but changes nothing until Begin is called. A Close before Begin leaves
+	// DeferWrites opens a file for writing, but changes nothing until Begin is called. A Close before Begin leaves
 	// everything as it was.
-	Tentative bool
+	DeferWrites bool
 	// AcceptMissingLog opens a file even if its write-ahead log, or a part of it, is missing. The file then lacks
 	// the missing commits. See [Container.AcceptedLoss].
 	AcceptMissingLog bool
-	// WithoutLastCommit opens the file as it was before the WAL's last commit, if [Container.LastCommitInherited]
+	// DiscardLastCommit opens the file as it was before the WAL's last commit, if [Container.IsLastCommitFromRecovery]
 	// is true. A writer erases that commit.
-	WithoutLastCommit bool
+	DiscardLastCommit bool
 	// Draft, with Create, flags a new file as a temporary file that is still being filled. CloseAs clears the flag,
 	// and RemoveTemporary removes only flagged files. A writer that opens a flagged file without this option also
 	// clears the flag.
 	Temporary bool
 	// Credentials open an encrypted file. An unencrypted file needs none.
 	Credentials *seal.Credentials
-	// Seal, with Create, encrypts a new file.
-	Seal *Sealing
-	// Watch lets tests observe every nonce that is used for encryption.
-	Watch seal.Watch
+	// Encryption, with Create, encrypts a new file.
+	Encryption *Sealing
+	// NonceObserver lets tests observe every nonce that is used for encryption.
+	NonceObserver seal.Watch
 	// LockTimeout is how long to wait for another writer to close the file.
 	LockTimeout time.Duration
 	// Logger receives informational messages; nil discards them.
 	Logger *slog.Logger
-	// Upgraded, if not nil, is called when the file is upgraded to a newer format version. It must not call the
+	// OnUpgrade, if not nil, is called when the file is upgraded to a newer format version. It must not call the
 	// Container.
-	Upgraded func(from, to int)
+	OnUpgrade func(from, to int)
 	// Hook lets tests observe every file operation before it reaches the disk.
 	Hook Hook
 }
 
 func (o Options) notifyUpgrade(from, to int) {
-	if o.Upgraded != nil {
-		o.Upgraded(from, to)
+	if o.OnUpgrade != nil {
+		o.OnUpgrade(from, to)
 	}
 }
 
@@ -86,8 +86,8 @@ func Open(path string, o Options) (*Container, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.Seal != nil {
-		if err := o.Seal.check(); err != nil {
+	if o.Encryption != nil {
+		if err := o.Encryption.check(); err != nil {
 			return nil, fmt.Errorf("create %s: %w", path, err)
 		}
 	}
@@ -109,7 +109,7 @@ func Open(path string, o Options) (*Container, error) {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
 	vfs.Register(c.vfsName, &containerVFS{c})
-	if !o.Tentative && !o.ReadOnly {
+	if !o.DeferWrites && !o.ReadOnly {
 		if err := c.Begin(); err != nil {
 			return nil, fmt.Errorf("open %s: %w", path, errors.Join(err, c.Close()))
 		}
@@ -159,7 +159,7 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	}
 	c := &Container{
 		path: path, vfsName: "stardust-" + randomHex(), readOnly: o.ReadOnly,
-		disk: &disk{file: f, hook: o.Hook, lockFile: lock}, hook: o.Hook, discardsLastCommit: o.WithoutLastCommit, logger: o.logger(), onUpgrade: o.notifyUpgrade,
+		disk: &disk{file: f, hook: o.Hook, lockFile: lock}, hook: o.Hook, discardsLastCommit: o.DiscardLastCommit, logger: o.logger(), onUpgrade: o.notifyUpgrade,
 		infoAtOpen: info, mode: info.Mode().Perm(),
 	}
 	defer func() {
@@ -174,9 +174,9 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	if _, _, err := c.loadSuperblock(); err != nil {
 		return nil, err
 	}
-	if made && o.Seal != nil {
-		c.setKey(o.Seal.Key, o.Watch)
-	} else if err := c.unlockKey(o.Credentials, o.Watch); err != nil {
+	if made && o.Encryption != nil {
+		c.setKey(o.Encryption.Key, o.NonceObserver)
+	} else if err := c.unlockKey(o.Credentials, o.NonceObserver); err != nil {
 		return nil, err
 	}
 	if c.locks, err = openLocks(path); err != nil {
@@ -185,23 +185,23 @@ func open(path string, o Options, made bool) (_ *Container, err error) {
 	if err := c.acquireLocks(o); err != nil {
 		return nil, err
 	}
-	if err := c.CheckAtPath(); err != nil {
+	if err := c.CheckStillAtPath(); err != nil {
 		return nil, err
 	}
 	var size int64
 	if c.hadDamagedSlot, size, err = c.loadSuperblock(); err != nil {
 		return nil, err
 	}
-	c.tail = max(size, c.super.tail)
+	c.tail = max(size, c.superblock.tail)
 	if c.readOnly {
-		c.wasClosedCleanly = c.aux.hasNoWAL && size == c.super.tail
+		c.wasClosedCleanly = c.aux.hasNoWAL && size == c.superblock.tail
 		return c, nil
 	}
 	if err := c.examineWALAsWriter(o); err != nil {
 		return nil, err
 	}
 	c.control.isTemporary = c.control.isTemporary && o.Temporary
-	c.wasClosedCleanly = c.aux.hasNoWAL && size == c.super.tail
+	c.wasClosedCleanly = c.aux.hasNoWAL && size == c.superblock.tail
 	return c, c.saveSHM()
 }
 
@@ -270,12 +270,12 @@ func (c *Container) loadSuperblockWith(read slotReader) (damaged bool, size int6
 		if now > size { // a writer extended the file and raised the tail since the size was read
 			return c.loadSuperblockWith(read)
 		}
-		return false, 0, &ShortError{s.tail, fmt.Sprintf("it has %d bytes, and at least %d are missing", size, s.tail-size)}
+		return false, 0, &TruncatedError{s.tail, fmt.Sprintf("it has %d bytes, and at least %d are missing", size, s.tail-size)}
 	}
-	c.super, c.intactSlot = *s, slot
-	c.identity, c.pageSums, c.reservedBytes = s.identity, newPageSums(s.identity, c.keys), s.reservedBytes()
+	c.superblock, c.intactSlot = *s, slot
+	c.identity, c.pageChecksummer, c.reservedBytes = s.identity, newPageChecksummer(s.identity, c.keys), s.reservedBytes()
 	if !c.readOnly {
-		c.ledger = &pageLedger{contentSize: PageSize - c.reservedBytes}
+		c.lostWriteDetector = &lostWriteDetector{contentSize: PageSize - c.reservedBytes}
 	}
 	c.trailerControlOff.Store(s.trailerControlOffset())
 	c.pageExtents.Store(&s.extents)
@@ -292,7 +292,7 @@ func (c *Container) acquireLocks(o Options) error {
 		return c.acquireWriterLocks(o.LockTimeout)
 	}
 	// If the medium has no locks, no writer can open the file either.
-	if err := c.locks.acquire(presenceByte, false, o.LockTimeout, nil); err != nil {
+	if err := c.locks.acquire(fileOpenLockByte, false, o.LockTimeout, nil); err != nil {
 		return c.lockError(err)
 	}
 	// Do not wait: a waiting reader would keep the next writer out meanwhile.
@@ -323,7 +323,7 @@ func (c *Container) acquireWriterLocks(timeout time.Duration) error {
 	if err := c.lockOpenedName(timeout); err != nil {
 		return err
 	}
-	if err := c.locks.acquire(presenceByte, false, timeout, nil); err != nil {
+	if err := c.locks.acquire(fileOpenLockByte, false, timeout, nil); err != nil {
 		return c.lockError(err)
 	}
 	return c.waitForSHMInit(timeout)
@@ -381,10 +381,10 @@ func (c *Container) chooseReadMode(o Options) error {
 			return cmp.Or(c.disk.lockFile.checkNoForeignWrite(), err)
 		}
 		status := c.aux.walStatus
-		if c.aux.skipsRetiredWAL {
+		if c.aux.skipsCheckpointedWAL {
 			status = walAbsent
 		}
-		readsImmutable := status == walForeign || status == walRetired || status == walAbsent && c.aux.names != defaultAuxNames
+		readsImmutable := status == walForeign || status == walCheckpointed || status == walAbsent && c.aux.names != defaultAuxNames
 		if c.disk.lockFile.isLocklessReader() {
 			readsImmutable = true
 		}
@@ -455,7 +455,7 @@ func (c *Container) waitForActiveWriter(deadline time.Time) (bool, error) {
 			c.aux.names = n.auxNames
 			_, _, err := c.loadSuperblock()
 			return true, err
-		case c.super.version == oldestVersion && kind == controlV1Open:
+		case c.superblock.version == oldestVersion && kind == controlV1Open:
 			return true, nil // a version 1 writer never signals that it is ready
 		case time.Now().After(deadline): //nolint:forbidigo // waits for another process
 			return false, c.lockError(errLockTaken)

@@ -10,17 +10,17 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
 
-// pageSums computes the checksums of a file's pages. Each checksum also covers the file's identity and the page's
-// number, so a page that was copied over another page, or from another database, does not match.
+// pageChecksummer computes the checksums of a file's pages. Each checksum also covers the file's identity and the
+// page's number, so a page that was copied over another page, or from another database, does not match.
 //
 // In an encrypted file the pages are encrypted instead, and authenticated together with their numbers.
-type pageSums struct {
+type pageChecksummer struct {
 	seed   uint32
 	cipher *seal.Cipher // nil in an unencrypted file
 }
 
-func newPageSums(identity [16]byte, keys *seal.Keys) pageSums {
-	s := pageSums{seed: crc32.Checksum(identity[:], castagnoli())}
+func newPageChecksummer(identity [16]byte, keys *seal.Keys) pageChecksummer {
+	s := pageChecksummer{seed: crc32.Checksum(identity[:], castagnoli())}
 	if keys != nil {
 		s.cipher = keys.Pages
 	}
@@ -28,19 +28,19 @@ func newPageSums(identity [16]byte, keys *seal.Keys) pageSums {
 }
 
 // sum returns the checksum of a page; off is its offset in SQLite's database.
-func (s pageSums) sum(page []byte, off int64) uint32 {
+func (s pageChecksummer) sum(page []byte, off int64) uint32 {
 	var number [8]byte
 	binary.LittleEndian.PutUint64(number[:], uint64(off/PageSize+1))
 	sum := crc32.Update(s.seed, castagnoli(), number[:])
 	return crc32.Update(sum, castagnoli(), page[:PageSize-ReservedBytes])
 }
 
-// protect prepares a page for writing. It stores the checksum in the page's reserved bytes, or encrypts the page in
-// place.
-func (s pageSums) protect(page []byte, off int64) {
+// checksumOrEncrypt prepares a page for writing. It stores the checksum in the page's reserved bytes, or encrypts the
+// page in place.
+func (s pageChecksummer) checksumOrEncrypt(page []byte, off int64) {
 	if s.cipher != nil {
 		salted := s.cipher.New()
-		sealed := salted.Seal(page[:0], page[:PageSize-EncryptedReserved], 0, pageContext(off))
+		sealed := salted.Seal(page[:0], page[:PageSize-EncryptedReservedBytes], 0, pageAdditionalData(off))
 		copy(page[len(sealed):], salted.Salt())
 		return
 	}
@@ -49,19 +49,19 @@ func (s pageSums) protect(page []byte, off int64) {
 
 // check reports whether page is intact and belongs at the offset off of SQLite's database. An encrypted page is
 // decrypted in place; its content is destroyed if decryption fails.
-func (s pageSums) check(page []byte, off int64) bool {
+func (s pageChecksummer) check(page []byte, off int64) bool {
 	if s.cipher != nil {
 		const end = PageSize - seal.SaltSize
 		salted := s.cipher.At(page[end:PageSize])
-		_, err := salted.Open(page[:0], page[:end], 0, pageContext(off))
-		clear(page[PageSize-EncryptedReserved : PageSize])
+		_, err := salted.Open(page[:0], page[:end], 0, pageAdditionalData(off))
+		clear(page[PageSize-EncryptedReservedBytes : PageSize])
 		return err == nil
 	}
 	return binary.LittleEndian.Uint32(page[PageSize-ReservedBytes:]) == s.sum(page, off)
 }
 
-// pageContext returns the additional data with which an encrypted page is authenticated: its page number.
-func pageContext(off int64) []byte {
+// pageAdditionalData returns the additional data with which an encrypted page is authenticated: its page number.
+func pageAdditionalData(off int64) []byte {
 	return binary.LittleEndian.AppendUint64(nil, uint64(off/PageSize+1))
 }
 
@@ -94,8 +94,8 @@ func sqliteSize(first []byte) (int64, error) {
 	return pages * PageSize, nil
 }
 
-// pageLedger detects lost writes by remembering a 4-byte checksum of each page. A nil *pageLedger, which readers
-// have, accepts every page.
+// lostWriteDetector detects lost writes by remembering a 4-byte checksum of each page. A nil *lostWriteDetector, which
+// readers have, accepts every page.
 //
 // A disk that loses a write leaves an older page with a valid checksum, and the kernel's cache may hide the loss
 // for a long time. Only a check of all tables finds such a page, and only if the page is stale when the check reads
@@ -104,18 +104,18 @@ func sqliteSize(first []byte) (int64, error) {
 // But nobody else changes a file while a writer has it open. So the writer remembers each page's content as first
 // read or last written, and treats any other content as damage. Tables that have passed one check then cannot
 // revert unnoticed while the writer stays open.
-type pageLedger struct {
+type lostWriteDetector struct {
 	contentSize int // bytes of each page that hold SQLite's data, excluding the reserved bytes
 
-	mu   sync.Mutex
-	sums []uint32 // checksums by page index; zero if not known
+	mu        sync.Mutex
+	checksums []uint32 // checksums by page index; zero if not known
 
 	salts atomic.Uint64 // the current WAL's salts, or zero if not known
 }
 
-// accepts reports whether a page that was just read matches its remembered checksum. A page that was not known yet
+// verifyPage reports whether a page that was just read matches its remembered checksum. A page that was not known yet
 // is remembered and accepted.
-func (l *pageLedger) accepts(page []byte, off int64) bool {
+func (l *lostWriteDetector) verifyPage(page []byte, off int64) bool {
 	if l == nil {
 		return true
 	}
@@ -131,7 +131,7 @@ func (l *pageLedger) accepts(page []byte, off int64) bool {
 
 // write remembers a page's checksum and calls put, which writes the page and may change its bytes. After an error
 // the page counts as not known.
-func (l *pageLedger) write(page []byte, off int64, put func() error) error {
+func (l *lostWriteDetector) write(page []byte, off int64, put func() error) error {
 	sum := l.sum(page)
 	l.set(off, 0)
 	err := put()
@@ -141,38 +141,38 @@ func (l *pageLedger) write(page []byte, off int64, put func() error) error {
 	return err
 }
 
-func (l *pageLedger) sum(page []byte) uint32 {
+func (l *lostWriteDetector) sum(page []byte) uint32 {
 	return max(1, crc32.Checksum(page[:l.contentSize], castagnoli()))
 }
 
-func (l *pageLedger) set(off int64, sum uint32) {
+func (l *lostWriteDetector) set(off int64, sum uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	*l.entry(off) = sum
 }
 
-// entry returns a pointer to the checksum of the page at off, growing l.sums if needed. l.mu must be held.
-func (l *pageLedger) entry(off int64) *uint32 {
+// entry returns a pointer to the checksum of the page at off, growing l.checksums if needed. l.mu must be held.
+func (l *lostWriteDetector) entry(off int64) *uint32 {
 	page := int(off / PageSize)
-	l.sums = append(l.sums, make([]uint32, max(0, page+1-len(l.sums)))...)
-	return &l.sums[page]
+	l.checksums = append(l.checksums, make([]uint32, max(0, page+1-len(l.checksums)))...)
+	return &l.checksums[page]
 }
 
 // truncate drops the checksums of the pages beyond size bytes.
-func (l *pageLedger) truncate(size int64) {
+func (l *lostWriteDetector) truncate(size int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.sums = l.sums[:min(len(l.sums), int(size/PageSize))]
+	l.checksums = l.checksums[:min(len(l.checksums), int(size/PageSize))]
 }
 
-// beginWAL records the salts of a new WAL, for acceptsFrame.
-func (l *pageLedger) beginWAL(salts [8]byte) {
+// beginWAL records the salts of a new WAL, for verifyFrame.
+func (l *lostWriteDetector) beginWAL(salts [8]byte) {
 	l.salts.Store(binary.BigEndian.Uint64(salts[:]))
 }
 
-// acceptsFrame reports whether a frame has the current WAL's salts. The frame's checksum is not enough, since stale
+// verifyFrame reports whether a frame has the current WAL's salts. The frame's checksum is not enough, since stale
 // frames of an earlier WAL still match each other's checksums.
-func (l *pageLedger) acceptsFrame(frame []byte) bool {
+func (l *lostWriteDetector) verifyFrame(frame []byte) bool {
 	if l == nil {
 		return true
 	}

@@ -158,14 +158,14 @@ func TestAMissingExtentIsDamage(t *testing.T) {
 	if err := errors.Join(conn.Close(), c.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if len(c.super.extents) < 1 || c.super.extents.capacity() <= minExtent {
+	if len(c.superblock.extents) < 1 || c.superblock.extents.capacity() <= minExtent {
 		t.Fatal("the file did not grow")
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	short := c.super
+	short := c.superblock
 	short.extents = extents{{headSize, minExtent}}
 	for i := range superblockSlots {
 		copy(data[i*PageSize:], short.encode())

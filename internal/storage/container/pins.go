@@ -32,14 +32,14 @@ const (
 	// PinTurn pins the ID of a guest's exclusive turn (write lock), so that the next holder can continue that turn.
 	PinTurn
 	// PinFence is a signal between processes that makes all of their commits fail, because the file has fallen
-	// behind its bucket. The number is the stage of that handshake; see engine.Engine.Fence.
+	// behind its bucket. The number is the stage of that handshake; see engine.Engine.FenceCommits.
 	PinFence
 )
 
 const pinLockBase = lockBase + 5*lockRangeSize
 
-// LastPin is the greatest number that a pin can have. Greater numbers are clamped to it.
-const LastPin = lockRangeSize - 1
+// MaxPinNumber is the greatest number that a pin can have. Greater numbers are clamped to it.
+const MaxPinNumber = lockRangeSize - 1
 
 // PinRange is an inclusive range of pinned numbers.
 type PinRange struct{ First, Last int64 }
@@ -56,13 +56,13 @@ func (k PinKind) firstByte() int64 { return pinLockBase + int64(k)*lockRangeSize
 
 // Pin pins a non-negative number until unpin is called. Calling unpin again does nothing.
 func (c *Container) Pin(kind PinKind, number int64) (unpin func()) {
-	c.CountPin(kind, number, 1)
-	return sync.OnceFunc(func() { c.CountPin(kind, number, -1) })
+	c.AdjustPinCount(kind, number, 1)
+	return sync.OnceFunc(func() { c.AdjustPinCount(kind, number, -1) })
 }
 
-// CountPin adds a pin of a number if change is 1, and removes one if it is -1.
-func (c *Container) CountPin(kind PinKind, number int64, change int) {
-	at := kind.firstByte() + min(number, LastPin)
+// AdjustPinCount adds a pin of a number if change is 1, and removes one if it is -1.
+func (c *Container) AdjustPinCount(kind PinKind, number int64, change int) {
+	at := kind.firstByte() + min(number, MaxPinNumber)
 	// Only the writer asks which payloads are open, so the writer's own PinOpen pins need no lock.
 	locked := kind != PinOpen || c.readOnly
 	p := &c.pins
@@ -96,12 +96,12 @@ func (c *Container) Pins(kind PinKind) (all []PinRange, err error) {
 	}
 	base := kind.firstByte()
 	for at := range p.counts {
-		if number := at - base; 0 <= number && number <= LastPin {
+		if number := at - base; 0 <= number && number <= MaxPinNumber {
 			all = append(all, PinRange{number, number})
 		}
 	}
 	// The kernel reports one conflicting lock at a time, so continue the search below and above each lock found.
-	for left := []PinRange{{0, LastPin}}; len(left) > 0; left = left[1:] {
+	for left := []PinRange{{0, MaxPinNumber}}; len(left) > 0; left = left[1:] {
 		r := left[0]
 		if r.First > r.Last {
 			continue

@@ -21,26 +21,26 @@ func TestPushesAreNotedBesideAWriter(t *testing.T) {
 	for i := range maxRemotes + 2 {
 		remote := fmt.Sprint(i, strings.Repeat("ä", maxRemoteLen))
 		for range 2 {
-			if err := reader.AddPush(remote); err != nil {
+			if err := reader.AddPushedRemote(remote); err != nil {
 				t.Fatal(err)
 			}
 		}
 		want = append(want, remote[:maxRemoteLen-1]) // no half character
 		run(t, conn, `INSERT INTO t (b) VALUES (1)`)
 	}
-	if got, err := writer.Pushes(); err != nil || !slices.Equal(got, want[2:]) {
+	if got, err := writer.PushedRemotes(); err != nil || !slices.Equal(got, want[2:]) {
 		t.Errorf("%d places, %v", len(got), err)
 	}
-	if err := writer.WriteAt(pushesOff+pushesHeader, []byte("x")); err != nil {
+	if err := writer.WriteAt(remoteListOff+remoteListHeaderSize, []byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := writer.Pushes(); err != nil || !slices.Equal(got, []string{UnknownRemote}) {
+	if got, err := writer.PushedRemotes(); err != nil || !slices.Equal(got, []string{UnknownRemote}) {
 		t.Errorf("a damaged list: %q, %v", got, err)
 	}
-	if err := writer.SetPushes(nil); err != nil {
+	if err := writer.SetPushedRemotes(nil); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := reader.Pushes(); err != nil || got != nil {
+	if got, err := reader.PushedRemotes(); err != nil || got != nil {
 		t.Errorf("an empty list: %q, %v", got, err)
 	}
 }
@@ -48,22 +48,22 @@ func TestPushesAreNotedBesideAWriter(t *testing.T) {
 func TestTheLongestListOfPushesIsEncrypted(t *testing.T) {
 	keys := seal.NewKey().Of([16]byte{}, nil)
 	list := slices.Repeat([]string{strings.Repeat("s", maxRemoteLen)}, maxRemotes)
-	p := encodePushes(pushList{remotes: list}, keys)
-	if got, ok := decodePushes(p, keys); !ok || !slices.Equal(got.remotes, list) || bytes.Contains(p, []byte("ssssssss")) {
+	p := encodeRemoteList(remoteList{remotes: list}, keys)
+	if got, ok := decodeRemoteList(p, keys); !ok || !slices.Equal(got.remotes, list) || bytes.Contains(p, []byte("ssssssss")) {
 		t.Errorf("%d places, %v", len(got.remotes), ok)
 	}
-	bookmarks := slices.Repeat([]Bookmark{{Remote: 1}}, maxRemotes)
-	if got, ok := decodePushes(encodePushes(pushList{list, bookmarks}, keys), keys); !ok || len(got.remotes) != maxRemotes-1 || !slices.Equal(got.bookmarks, bookmarks) {
+	bookmarks := slices.Repeat([]Bookmark{{RemoteID: 1}}, maxRemotes)
+	if got, ok := decodeRemoteList(encodeRemoteList(remoteList{list, bookmarks}, keys), keys); !ok || len(got.remotes) != maxRemotes-1 || !slices.Equal(got.bookmarks, bookmarks) {
 		t.Errorf("with bookmarks: %d places, %v, %v", len(got.remotes), got.bookmarks, ok)
 	}
 }
 
 func FuzzPushes(f *testing.F) {
-	f.Add(encodePushes(pushList{[]string{"a", "b"}, []Bookmark{{Remote: 1, Batch: 2}}}, nil))
+	f.Add(encodeRemoteList(remoteList{[]string{"a", "b"}, []Bookmark{{RemoteID: 1, Batch: 2}}}, nil))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		p := append(data, make([]byte, pushesSize)...)[:pushesSize]
-		if list, ok := decodePushes(p, nil); ok {
-			if again, ok := decodePushes(encodePushes(list, nil), nil); !ok || !slices.Equal(again.remotes, list.remotes) || !slices.Equal(again.bookmarks, list.bookmarks) {
+		p := append(data, make([]byte, remoteListSize)...)[:remoteListSize]
+		if list, ok := decodeRemoteList(p, nil); ok {
+			if again, ok := decodeRemoteList(encodeRemoteList(list, nil), nil); !ok || !slices.Equal(again.remotes, list.remotes) || !slices.Equal(again.bookmarks, list.bookmarks) {
 				t.Errorf("%v came back as %v", list, again)
 			}
 		}

@@ -58,7 +58,7 @@ var errStaleWALIndex = fmt.Errorf("%w: another process opened it before its log 
 // top of this file.
 func (c *Container) reconcileInheritedWAL() (walPosition, error) {
 	if c.aux.hadUnclosedWriter || !c.aux.hasNoWAL { // sync even without a WAL: a compaction ends the WAL and then changes the superblock
-		if err := c.disk.sync(SyncInherited); err != nil {
+		if err := c.disk.sync(SyncAfterCrash); err != nil {
 			return walPosition{}, err
 		}
 	}
@@ -123,9 +123,9 @@ func (c *Container) positionAt(log *os.File, frames uint64) (walPosition, error)
 	return m, nil
 }
 
-// cutWAL truncates the WAL to the given number of frames, and syncs it. The control records must not require more
-// frames than that.
-func (c *Container) cutWAL(frames uint64) error {
+// truncateWALToFrames truncates the WAL to the given number of frames, and syncs it. The control records must not
+// require more frames than that.
+func (c *Container) truncateWALToFrames(frames uint64) error {
 	f, err := c.openWAL(os.O_RDWR)
 	if err != nil {
 		return err
@@ -147,20 +147,20 @@ func (c *Container) cutWAL(frames uint64) error {
 	return nil
 }
 
-// EraseFailed removes a failed transaction's frames from the WAL. Call it with the connection that wrote the
+// EraseFailedCommit removes a failed transaction's frames from the WAL. Call it with the connection that wrote the
 // transaction, once that connection is outside any transaction, and before freeing any space that the transaction
 // refers to.
 //
 // An error wraps [ErrFailedCommitRemains]. Each later change to the file then retries the erase first, and is refused if the
 // retry fails.
-func (c *Container) EraseFailed(conn *sqlite3.Conn) error {
+func (c *Container) EraseFailedCommit(conn *sqlite3.Conn) error {
 	if !c.changesAllowed.Load() {
 		return nil
 	}
 	indexed, err := indexedFrames(conn)
 	erase := func() error { return err }
 	if err == nil {
-		erase = func() error { return c.eraseAfter(indexed) }
+		erase = func() error { return c.eraseFramesAfter(indexed) }
 	}
 	c.pendingErase.Store(&erase)
 	return c.finishPendingErase()
@@ -185,12 +185,12 @@ func (c *Container) finishPendingErase() error {
 	return nil
 }
 
-// eraseAfter lowers the WAL position in the control records to indexed frames, and truncates the WAL there.
+// eraseFramesAfter lowers the WAL position in the control records to indexed frames, and truncates the WAL there.
 // c.controlMu must be held.
-func (c *Container) eraseAfter(indexed uint64) error {
+func (c *Container) eraseFramesAfter(indexed uint64) error {
 	err := c.rewindControlRecords(indexed)
 	if err == nil {
-		err = c.cutWAL(indexed)
+		err = c.truncateWALToFrames(indexed)
 	}
 	if c.lastCommitFrames.Load() <= indexed {
 		return nil // the extra frames contain no commit, so they only waste space
@@ -218,17 +218,17 @@ func (c *Container) rewindControlRecords(frames uint64) error {
 	return c.writeControlRecordsInOrder()
 }
 
-// beforeRecovery intercepts the WAL reads of SQLite's recovery; p has the bytes just read at off. It syncs the WAL
-// before the first frame is used, and zeroes p to hide a fully checkpointed WAL or a discarded commit. Only
+// interceptRecoveryRead intercepts the WAL reads of SQLite's recovery; p has the bytes just read at off. It syncs the
+// WAL before the first frame is used, and zeroes p to hide a fully checkpointed WAL or a discarded commit. Only
 // recovery reads the WAL header, or a whole frame at once, which is how these reads are recognized.
-func (f *walFile) beforeRecovery(p []byte, off int64) {
+func (f *walFile) interceptRecoveryRead(p []byte, off int64) {
 	c := f.c
 	frame, isFrame := frameOfPageOffset(off + frameHeaderSize)
 	switch {
 	case off == 0 && len(p) == walHeaderSize && c.readOnly:
 		// A writer may have ended the WAL in the control record, and died before removing the WAL.
 		n, kind, _ := c.readControlRecord(headControlOff) // ignore the error: Open has already read this record
-		if kind == controlIntact && n.isRetiredWAL([8]byte(p[walSaltsOff:])) {
+		if kind == controlIntact && n.isCheckpointedWAL([8]byte(p[walSaltsOff:])) {
 			clear(p)
 		}
 	case isFrame && len(p) == frameSize:
@@ -248,14 +248,14 @@ func (c *Container) HasUnacknowledgedCommits() bool {
 	return c.HasRecoveredWAL() && c.control.wal.frames > c.aux.acknowledgedFrames
 }
 
-// LastCommitInherited reports whether the WAL's last commit may be in the control records only because a new writer
-// found it in the WAL at startup. Writers up to release 0.5 record such a commit even if the WAL index lacks it,
-// and then truncate the commit's chunk records.
-func (c *Container) LastCommitInherited() bool { return c.aux.lastCommitInherited }
+// IsLastCommitFromRecovery reports whether the WAL's last commit may be in the control records only because a new
+// writer found it in the WAL at startup. Writers up to release 0.5 record such a commit even if the WAL index lacks
+// it, and then truncate the commit's chunk records.
+func (c *Container) IsLastCommitFromRecovery() bool { return c.aux.isLastCommitFromRecovery }
 
-// WithoutLastCommit reports whether [Options.WithoutLastCommit] took effect, so that the WAL's last commit is
+// HasDiscardedLastCommit reports whether [Options.DiscardLastCommit] took effect, so that the WAL's last commit is
 // discarded.
-func (c *Container) WithoutLastCommit() bool { return c.aux.discardedCommit.frames > 0 }
+func (c *Container) HasDiscardedLastCommit() bool { return c.aux.discardedCommit.frames > 0 }
 
 // WithAcknowledgedState calls fn with the URI of a read-only SQLite database that shows the tables as of the last commit in
 // the head control record. Reading a page fails if a checkpoint may have replaced the page with a later version.
@@ -306,7 +306,7 @@ func (m *pageImage) newestFrames(from, to uint64) (map[int64]int64, error) {
 
 // Pages returns an upper bound on the number of pages in the file and its WAL.
 func (m *pageImage) Pages() int64 {
-	n := m.c.super.extents.capacity() / PageSize
+	n := m.c.superblock.extents.capacity() / PageSize
 	for page := range m.frames {
 		n = max(n, page)
 	}
@@ -321,7 +321,7 @@ func (m *pageImage) Page(number int64, p []byte) (bool, error) {
 		return err == nil, err
 	}
 	off := (number - 1) * PageSize
-	at, ok := m.c.super.extents.locate(off)
+	at, ok := m.c.superblock.extents.locate(off)
 	if !ok {
 		return false, nil
 	}
@@ -332,7 +332,7 @@ func (m *pageImage) Page(number int64, p []byte) (bool, error) {
 		}
 		return false, err
 	}
-	return m.c.pageSums.check(p, off), nil
+	return m.c.pageChecksummer.check(p, off), nil
 }
 
 // acknowledgedImage is the read-only database file that WithAcknowledgedState presents to SQLite.
@@ -362,10 +362,10 @@ func (m *acknowledgedImage) ReadAt(p []byte, off int64) (int, error) {
 type walStatus int
 
 const (
-	walAbsent  walStatus = iota // there is no WAL, or nothing was ever written to it
-	walOurs                     // the WAL belongs to the file, and must be applied
-	walRetired                  // the WAL belonged to the file, and is fully checkpointed
-	walForeign                  // the WAL belongs to another file, or to another state of this file
+	walAbsent       walStatus = iota // there is no WAL, or nothing was ever written to it
+	walOurs                          // the WAL belongs to the file, and must be applied
+	walCheckpointed                  // the WAL belonged to the file, and is fully checkpointed
+	walForeign                       // the WAL belongs to another file, or to another state of this file
 )
 
 // walEvidence has the inputs for classifying a file's WAL: both control records and a scan of the WAL. They are
@@ -415,7 +415,7 @@ func (e *walEvidence) classify() (walStatus, error) {
 
 // recordedFrames returns how many of the scanned WAL's committed frames the control record n covers.
 func (e *walEvidence) recordedFrames(n *controlRecord) uint64 {
-	for _, m := range []walPosition{n.wal, n.retiredWAL} {
+	for _, m := range []walPosition{n.wal, n.checkpointedWAL} {
 		if m.salts == e.wal.salts {
 			return min(m.frames, e.wal.committedFrames)
 		}
@@ -423,9 +423,9 @@ func (e *walEvidence) recordedFrames(n *controlRecord) uint64 {
 	return 0
 }
 
-// isInherited reports whether both control records were last written together, with the commit last as their WAL
+// isFromRecovery reports whether both control records were last written together, with the commit last as their WAL
 // position. A writer does that at startup. After its own commits it writes only the head record.
-func (e *walEvidence) isInherited(last walPosition) bool {
+func (e *walEvidence) isFromRecovery(last walPosition) bool {
 	return last.frames > 0 && e.head.wal == last && e.trailer.wal == last && e.trailer.sequence == e.head.sequence+1
 }
 
@@ -459,7 +459,7 @@ func (e *walEvidence) requiredPosition() (walPosition, error) {
 	switch {
 	case tail.trailerMoved:
 		return torn("the file grew meanwhile")
-	case !head.wal.exists() && tail.sequence > head.sequence && tail.retiredWAL.salts != head.retiredWAL.salts:
+	case !head.wal.exists() && tail.sequence > head.sequence && tail.checkpointedWAL.salts != head.checkpointedWAL.salts:
 		return torn("a log began and ended meanwhile")
 	case tail.wal.salts == head.wal.salts && head.sequence > tail.sequence:
 		return head.wal, nil // the trailer record may still refer to a commit that was erased
@@ -472,10 +472,10 @@ func (e *walEvidence) requiredPosition() (walPosition, error) {
 		if !head.wal.exists() {
 			return walPosition{}, nil
 		}
-		if tail.retiredWAL.salts != head.wal.salts {
+		if tail.checkpointedWAL.salts != head.wal.salts {
 			return torn("more than one log began or ended meanwhile")
 		}
-		return laterPosition(head.wal, tail.retiredWAL), nil
+		return laterPosition(head.wal, tail.checkpointedWAL), nil
 	case head.wal.exists() && e.wal.hasValidHeader && e.wal.salts == head.wal.salts, head.wal.frames > 0:
 		return torn("its end is older than its head")
 	}
@@ -489,8 +489,8 @@ func (e *walEvidence) classifyAgainst(head controlRecord, need walPosition, unsu
 	switch {
 	case !need.exists() && !l.hasValidHeader:
 		return walAbsent, nil
-	case l.hasValidHeader && head.retiredWAL.exists() && l.salts == head.retiredWAL.salts && need.frames == 0:
-		return walRetired, nil
+	case l.hasValidHeader && head.checkpointedWAL.exists() && l.salts == head.checkpointedWAL.salts && need.frames == 0:
+		return walCheckpointed, nil
 	case !need.exists():
 		return walForeign, nil
 	case need.frames == 0 && !unsure && !l.hasValidHeader && !l.isCorrupt:

@@ -255,7 +255,7 @@ func FuzzSlot(f *testing.F) {
 func FuzzNote(f *testing.F) {
 	n := controlRecord{
 		holder: Holder{1234, "host"}, sequence: 7, auxNames: alternateAuxNames,
-		wal: walPosition{salts: [8]byte{1}, frames: 3, checksum: [8]byte{2}}, retiredWAL: walPosition{salts: [8]byte{3}},
+		wal: walPosition{salts: [8]byte{1}, frames: 3, checksum: [8]byte{2}}, checkpointedWAL: walPosition{salts: [8]byte{3}},
 	}
 	f.Add(n.encode())
 	f.Add(make([]byte, controlSize))

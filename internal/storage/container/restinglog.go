@@ -26,7 +26,7 @@ func (c *Container) openWALOverlay() (*walOverlay, error) {
 		return nil, err
 	}
 	end := c.control.wal.frames
-	if c.WithoutLastCommit() {
+	if c.HasDiscardedLastCommit() {
 		end = c.aux.framesBeforeLastCommit
 	}
 	l := &walOverlay{pageImage: c.newPageImage(f), file: f}

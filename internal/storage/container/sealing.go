@@ -15,9 +15,9 @@ type Sealing struct {
 	Slots []seal.Slot
 }
 
-// Files returns the cipher for temporary files next to the database, such as unfinished uploads. It returns nil if
-// s is nil.
-func (s *Sealing) Files() *seal.Cipher {
+// TempFileCipher returns the cipher for temporary files next to the database, such as unfinished uploads. It returns
+// nil if s is nil.
+func (s *Sealing) TempFileCipher() *seal.Cipher {
 	if s == nil {
 		return nil
 	}
@@ -42,13 +42,13 @@ const (
 	sumKindWALPosition = 'm'
 )
 
-// unlockKey uses the credentials to recover an encrypted file's key from the key slots in c.super. It does nothing
+// unlockKey uses the credentials to recover an encrypted file's key from the key slots in c.superblock. It does nothing
 // for an unencrypted file.
 func (c *Container) unlockKey(with *seal.Credentials, watch seal.Watch) error {
-	if !c.super.encrypted() || c.keys != nil {
+	if !c.superblock.encrypted() || c.keys != nil {
 		return nil
 	}
-	key, err := with.Open(c.super.keySlots)
+	key, err := with.Open(c.superblock.keySlots)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (c *Container) unlockKey(with *seal.Credentials, watch seal.Watch) error {
 }
 
 func (c *Container) setKey(key seal.Key, watch seal.Watch) {
-	c.key, c.keys = key, key.Of(c.super.identity, watch)
+	c.key, c.keys = key, key.Of(c.superblock.identity, watch)
 }
 
 // Sealing returns an encrypted file's key and key slots, for creating a copy with the same keys. It returns nil for
@@ -71,16 +71,16 @@ func (c *Container) Sealing() *Sealing {
 	if c.keys == nil {
 		return nil
 	}
-	return &Sealing{Key: c.key, Slots: c.super.keySlots}
+	return &Sealing{Key: c.key, Slots: c.superblock.keySlots}
 }
 
 // Keys returns the ciphers derived from the file's key, or nil for an unencrypted file.
 func (c *Container) Keys() *seal.Keys { return c.keys }
 
-// SetSlots replaces the key slots of an encrypted file with the result of change. If EraseStrayTrailers was called
-// first, no old key slot is left in the file when SetSlots returns, although the disk itself may retain old blocks.
-// After a crash the file has either all of the old slots or all of the new ones.
-func (c *Container) SetSlots(change func(key seal.Key, slots []seal.Slot) ([]seal.Slot, error)) error {
+// UpdateKeySlots replaces the key slots of an encrypted file with the result of change. If EraseStrayTrailers was
+// called first, no old key slot is left in the file when UpdateKeySlots returns, although the disk itself may retain
+// old blocks. After a crash the file has either all of the old slots or all of the new ones.
+func (c *Container) UpdateKeySlots(change func(key seal.Key, slots []seal.Slot) ([]seal.Slot, error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.checkMayChange(); err != nil {
@@ -89,16 +89,16 @@ func (c *Container) SetSlots(change func(key seal.Key, slots []seal.Slot) ([]sea
 	if c.keys == nil {
 		return errors.New("the file is not encrypted")
 	}
-	slots, err := change(c.key, c.super.keySlots)
+	slots, err := change(c.key, c.superblock.keySlots)
 	if err != nil {
 		return err
 	}
 	if err := (&Sealing{Slots: slots}).check(); err != nil {
 		return err
 	}
-	next := c.super
+	next := c.superblock
 	next.keySlots = slots
-	if err := c.replaceSuper(next); err != nil {
+	if err := c.replaceSuperblock(next); err != nil {
 		return err
 	}
 	return c.refreshTrailer()
@@ -107,7 +107,7 @@ func (c *Container) SetSlots(change func(key seal.Key, slots []seal.Slot) ([]sea
 // refreshTrailer overwrites the trailer's copy of the superblock with the current superblock. A torn write is
 // acceptable, since that copy is used only when the head of the file is lost. c.mu must be held.
 func (c *Container) refreshTrailer() error {
-	if err := c.disk.write(c.super.trailer, c.encodeSuper(&c.super)); err != nil {
+	if err := c.disk.write(c.superblock.trailerOffset, c.encodeSuperblock(&c.superblock)); err != nil {
 		return err
 	}
 	return c.disk.sync(SyncSuperblock)
@@ -121,26 +121,26 @@ func (c *Container) finishKeySlotChange() error {
 	}
 	same := true
 	p := make([]byte, PageSize)
-	for _, at := range []int64{0, PageSize, c.super.trailer} {
+	for _, at := range []int64{0, PageSize, c.superblock.trailerOffset} {
 		if n, err := c.disk.readAt(p, at); n < PageSize && !isEOF(err) {
 			return err
 		}
 		s, err := decodeSuperblock(p)
-		same = same && err == nil && string(encodeKeySlots(s.keySlots)) == string(encodeKeySlots(c.super.keySlots))
+		same = same && err == nil && string(encodeKeySlots(s.keySlots)) == string(encodeKeySlots(c.superblock.keySlots))
 	}
 	if same {
 		return nil
 	}
-	if err := c.writeSuper(c.super.extents, c.super.tail); err != nil {
+	if err := c.writeSuperblock(c.superblock.extents, c.superblock.tail); err != nil {
 		return err
 	}
 	return c.refreshTrailer()
 }
 
-// encodeSuper returns the encoded superblock, including the keyed hash if the file is encrypted.
-func (c *Container) encodeSuper(s *superblock) []byte { return signSuper(s.encode(), c.keys) }
+// encodeSuperblock returns the encoded superblock, including the keyed hash if the file is encrypted.
+func (c *Container) encodeSuperblock(s *superblock) []byte { return signSuperblock(s.encode(), c.keys) }
 
-func signSuper(p []byte, keys *seal.Keys) []byte {
+func signSuperblock(p []byte, keys *seal.Keys) []byte {
 	if keys != nil {
 		copy(p[sbKeyedSum:], keys.Sum(sumKindSuperblock, p[:sbKeyedSum]))
 		binary.LittleEndian.PutUint32(p[sbChecksum:], crc32.Checksum(p[:sbChecksum], castagnoli()))
@@ -148,8 +148,8 @@ func signSuper(p []byte, keys *seal.Keys) []byte {
 	return p
 }
 
-// checkSuper verifies the keyed hash of an encoded superblock. It does nothing if keys is nil.
-func checkSuper(p []byte, keys *seal.Keys) error {
+// authenticateSuperblock verifies the keyed hash of an encoded superblock. It does nothing if keys is nil.
+func authenticateSuperblock(p []byte, keys *seal.Keys) error {
 	if keys != nil && !seal.Same(keys.Sum(sumKindSuperblock, p[:sbKeyedSum]), p[sbKeyedSum:sbKeyedSum+seal.SumSize]) {
 		return fmt.Errorf("%w: %w", ErrDamaged, errAuthFailed)
 	}

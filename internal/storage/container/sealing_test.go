@@ -31,7 +31,7 @@ func with(passphrase string) *seal.Credentials {
 func encrypted(t testing.TB) Options {
 	t.Helper()
 	key := seal.NewKey()
-	return Options{Seal: &Sealing{Key: key, Slots: []seal.Slot{passphraseSlot(t, key, 1, "x")}}, Credentials: with("x")}
+	return Options{Encryption: &Sealing{Key: key, Slots: []seal.Slot{passphraseSlot(t, key, 1, "x")}}, Credentials: with("x")}
 }
 
 // readAll returns the files of a directory.
@@ -218,7 +218,7 @@ func TestWhoLacksTheKeyCannotForge(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	for name, data := range map[string][]byte{
 		"superblock": edit(good, func(p []byte) {
-			for _, at := range []int64{0, PageSize, s.trailer} {
+			for _, at := range []int64{0, PageSize, s.trailerOffset} {
 				p[at+sbGeneration]++
 				resum(p[at : at+PageSize])
 			}
@@ -226,7 +226,7 @@ func TestWhoLacksTheKeyCannotForge(t *testing.T) {
 		"notes": edit(good, func(p []byte) {
 			for _, at := range []int64{headControlOff, s.trailerControlOffset()} {
 				n, _ := decodeControlRecord(p[at : at+controlSize])
-				n.retiredWAL = walPosition{}
+				n.checkpointedWAL = walPosition{}
 				copy(p[at:], n.encode())
 			}
 		}),
@@ -252,7 +252,7 @@ func TestSlotsSurviveACrash(t *testing.T) {
 	if err := os.WriteFile(path, sampleOf(t, o), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	old, added := o.Seal.Slots[0], passphraseSlot(t, o.Seal.Key, 2, "new")
+	old, added := o.Encryption.Slots[0], passphraseSlot(t, o.Encryption.Key, 2, "new")
 	images := make(map[string]int) // completed step, keyed by content
 	step := 0
 	record := o
@@ -269,12 +269,12 @@ func TestSlotsSurviveACrash(t *testing.T) {
 	c := openTest(t, path, record)
 	for i, slots := range [][]seal.Slot{{old, added}, {added}} {
 		step = i + 1
-		err := c.SetSlots(func(seal.Key, []seal.Slot) ([]seal.Slot, error) { return slots, nil })
+		err := c.UpdateKeySlots(func(seal.Key, []seal.Slot) ([]seal.Slot, error) { return slots, nil })
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := c.SetSlots(func(seal.Key, []seal.Slot) ([]seal.Slot, error) { return nil, nil }); err == nil {
+	if err := c.UpdateKeySlots(func(seal.Key, []seal.Slot) ([]seal.Slot, error) { return nil, nil }); err == nil {
 		t.Error("all slots could be removed")
 	}
 	if err := c.Close(); err != nil {
@@ -320,7 +320,7 @@ func FuzzLogReader(f *testing.F) {
 	f.Add([]byte(log[:3*sealedFrameSize]), int64(0), 5000)
 	f.Add([]byte(log[:sealedWALHeaderSize+100]), int64(walHeaderSize), frameSize)
 	f.Add([]byte{}, int64(1<<40), 1)
-	keys := o.Seal.Key.Of([16]byte{}, nil)
+	keys := o.Encryption.Key.Of([16]byte{}, nil)
 	f.Fuzz(func(t *testing.T, data []byte, off int64, n int) {
 		if off < 0 || off > 1<<50 || n < 0 || n > 1<<16 {
 			return

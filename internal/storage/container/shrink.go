@@ -8,10 +8,10 @@ import (
 	"slices"
 )
 
-// Punch turns the whole pages within an unreferenced range into a hole, which returns their space to the file
+// PunchHole turns the whole pages within an unreferenced range into a hole, which returns their space to the file
 // system. It reports false if the file system cannot do that. Until the range is written again, it reads as zeros
 // or as its old content.
-func (c *Container) Punch(off, n int64) (bool, error) {
+func (c *Container) PunchHole(off, n int64) (bool, error) {
 	if err := c.checkMayReuseSpace(); err != nil {
 		return false, err
 	}
@@ -19,12 +19,12 @@ func (c *Container) Punch(off, n int64) (bool, error) {
 	if begin >= end {
 		return true, nil
 	}
-	return c.disk.punch(begin, end-begin)
+	return c.disk.punchHole(begin, end-begin)
 }
 
-// Erase is like Punch, but also writes zeros over the parts of the range that did not become a hole.
+// Erase is like PunchHole, but also writes zeros over the parts of the range that did not become a hole.
 func (c *Container) Erase(off, n int64) (punched bool, err error) {
-	if punched, err = c.Punch(off, n); err != nil {
+	if punched, err = c.PunchHole(off, n); err != nil {
 		return false, err
 	}
 	begin, end := align(off, PageSize), (off+n)/PageSize*PageSize
@@ -78,7 +78,7 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	if err := c.upgrade(); err != nil {
 		return nil, err
 	}
-	list := c.super.extents
+	list := c.superblock.extents
 	size, err := c.databaseSize(make([]byte, PageSize))
 	if err != nil {
 		return nil, err
@@ -87,19 +87,19 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	for n < len(list) && list[:n].capacity() < size {
 		n++
 	}
-	c.ledger.truncate(size)
+	c.lostWriteDetector.truncate(size)
 	// Blank the unused pages of the last extent, so that a salvage cannot find old rows there if the first page is
 	// lost.
 	unused := max(0, list[:n].capacity()-size)
-	if err := writeBlankPages(c.disk, c.pageSums, Extent{list[n-1].End() - unused, unused}, size); err != nil {
+	if err := writeBlankPages(c.disk, c.pageChecksummer, Extent{list[n-1].End() - unused, unused}, size); err != nil {
 		return nil, err
 	}
 	if n == len(list) {
 		return nil, nil
 	}
-	gone := append(slices.Clone(list[n:]), Extent{c.super.trailer, trailerSize})
+	gone := append(slices.Clone(list[n:]), Extent{c.superblock.trailerOffset, trailerSize})
 	from := c.tail
-	at, err := c.allocate(trailerSize, PageSize)
+	at, err := c.allocateAligned(trailerSize, PageSize)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.addLeftover(from, at)
+	c.addUnusedRange(from, at)
 	c.logger.Debug("released space for SQLite pages", "path", c.path, "extents", len(gone)-1)
 	return gone, nil
 }
@@ -115,33 +115,33 @@ func (c *Container) TrimPages() ([]Extent, error) {
 // TrailerSize is the size of the file's trailer, in bytes.
 const TrailerSize = trailerSize
 
-// LowestTrailer returns the lowest offset to which the trailer could move, which is the end of the last extent, and
+// TrailerOffsets returns the lowest offset to which the trailer could move, which is the end of the last extent, and
 // the trailer's current offset.
-func (c *Container) LowestTrailer() (earliest, now int64) {
+func (c *Container) TrailerOffsets() (earliest, now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	earliest = headSize
-	for _, e := range c.super.extents {
+	for _, e := range c.superblock.extents {
 		earliest = max(earliest, e.End())
 	}
-	return earliest, c.super.trailer
+	return earliest, c.superblock.trailerOffset
 }
 
-// LowerTrailer moves the trailer to an unused range of TrailerSize bytes and returns
+// MoveTrailerDown moves the trailer to an unused range of TrailerSize bytes and returns
 // the range that this frees.
-func (c *Container) LowerTrailer(at int64) (Extent, error) {
+func (c *Container) MoveTrailerDown(at int64) (Extent, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	old := Extent{c.super.trailer, trailerSize}
+	old := Extent{c.superblock.trailerOffset, trailerSize}
 	if err := c.checkMayChange(); err != nil {
 		return old, err
 	}
-	for _, e := range c.super.extents {
+	for _, e := range c.superblock.extents {
 		if c.isVersion1() || at%PageSize != 0 || at < e.End() || at+trailerSize > c.tail {
 			return old, fmt.Errorf("%s: invalid trailer offset %d", c.path, at)
 		}
 	}
-	return old, c.moveTrailer(c.super.extents, at, func() {})
+	return old, c.moveTrailer(c.superblock.extents, at, func() {})
 }
 
 // EraseStrayTrailers durably overwrites the stray copies of the superblock, with their key slots, that interrupted
@@ -174,5 +174,5 @@ func (c *Container) EraseStrayTrailers(free []Extent) error {
 			}
 		}
 	}
-	return c.disk.sync(SyncErased) // also syncs the zeros that completed trailer moves have written
+	return c.disk.sync(SyncErasedKeySlots) // also syncs the zeros that completed trailer moves have written
 }

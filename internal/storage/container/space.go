@@ -14,24 +14,24 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// Dense reports whether the file's chunk records use the dense layout: no padding, and short headers for small
-// chunks. The layout of a file never changes.
-func (c *Container) Dense() bool {
+// HasUnpaddedRecords reports whether the file's chunk records use the dense layout: no padding, and short headers for
+// small chunks. The layout of a file never changes.
+func (c *Container) HasUnpaddedRecords() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.super.isDense()
+	return c.superblock.hasUnpaddedRecords()
 }
 
-// Take allocates n bytes at the tail of the file and returns their offset, aligned for a chunk record. Nothing is
+// Allocate allocates n bytes at the tail of the file and returns their offset, aligned for a chunk record. Nothing is
 // written: the caller fills the range. After a crash, unreferenced ranges are free again.
-func (c *Container) Take(n int64) (int64, error) {
+func (c *Container) Allocate(n int64) (int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.allocate(n, c.super.recordUnit())
+	return c.allocateAligned(n, c.superblock.recordAlignment())
 }
 
-// allocate reserves n bytes at the tail, aligned to unit, and returns their offset. c.mu must be held.
-func (c *Container) allocate(n, unit int64) (int64, error) {
+// allocateAligned reserves n bytes at the tail, aligned to unit, and returns their offset. c.mu must be held.
+func (c *Container) allocateAligned(n, unit int64) (int64, error) {
 	if err := c.checkMayChange(); err != nil {
 		return 0, err
 	}
@@ -59,8 +59,8 @@ func (c *Container) SetTail(end int64) error {
 	if c.closed {
 		return ErrClosed
 	}
-	end = max(end, c.super.fixedEnd())
-	if end-c.tail > 0 && end-c.tail < c.super.recordUnit() && !c.readOnly {
+	end = max(end, c.superblock.reservedRangesEnd())
+	if end-c.tail > 0 && end-c.tail < c.superblock.recordAlignment() && !c.readOnly {
 		c.tail = end // the last record's padding may extend beyond the end of the file
 	}
 	if end > c.tail && !c.readOnly {
@@ -80,20 +80,20 @@ func (c *Container) SetTail(end int64) error {
 func (c *Container) EndsAt(end int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.tail == max(align(end, c.super.recordUnit()), c.super.fixedEnd())
+	return c.tail == max(align(end, c.superblock.recordAlignment()), c.superblock.reservedRangesEnd())
 }
 
-// GiveBack truncates the file to from, given that the range [from, end) is unused. It does nothing if the tail is
+// ReleaseTail truncates the file to from, given that the range [from, end) is unused. It does nothing if the tail is
 // no longer at end, because space was allocated meanwhile. Unless all is set, it keeps the minimum size that the
 // superblock records for other processes. It returns the new end, or end if nothing was truncated.
-func (c *Container) GiveBack(from, end int64, all bool) (int64, error) {
+func (c *Container) ReleaseTail(from, end int64, all bool) (int64, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.checkMayChange(); err != nil {
 		return end, err
 	}
-	if from = max(from, c.super.fixedEnd()); !all {
-		from = max(from, c.super.tail)
+	if from = max(from, c.superblock.reservedRangesEnd()); !all {
+		from = max(from, c.superblock.tail)
 	}
 	if c.tail != end || from >= end {
 		return end, nil
@@ -123,8 +123,8 @@ func (c *Container) checkMayReuseSpace() error {
 
 // truncateTo sets the file's size, and the tail, to end. c.mu must be held.
 func (c *Container) truncateTo(end int64) error {
-	if end < c.super.tail { // lower the superblock's minimum size before truncating
-		if err := c.writeSuper(c.super.extents, end); err != nil {
+	if end < c.superblock.tail { // lower the superblock's minimum size before truncating
+		if err := c.writeSuperblock(c.superblock.extents, end); err != nil {
 			return err
 		}
 	}
@@ -135,32 +135,32 @@ func (c *Container) truncateTo(end int64) error {
 	return nil
 }
 
-// CheckEnd returns ErrTruncated when the file is shorter than end. Call it with the end
+// CheckMinSize returns ErrTruncated when the file is shorter than end. Call it with the end
 // of the last record that the catalog references before anything is written.
-func (c *Container) CheckEnd(end int64) error {
+func (c *Container) CheckMinSize(end int64) error {
 	size, err := c.disk.size()
 	if err != nil {
 		return err
 	}
-	if max(size, c.extendTo) < end {
-		return &ShortError{end, fmt.Sprintf("%s has %d bytes, its records reach to %d", c.path, size, end)}
+	if max(size, c.extendToSize) < end {
+		return &TruncatedError{end, fmt.Sprintf("%s has %d bytes, its records reach to %d", c.path, size, end)}
 	}
 	return nil
 }
 
-// Extend makes Begin lengthen the file to end, if the file is shorter. Until Begin, the file is treated as having
-// that length. Call Extend before the Container is used concurrently.
-func (c *Container) Extend(end int64) {
-	c.extendTo = max(c.extendTo, end)
+// ExtendOnBegin makes Begin lengthen the file to end, if the file is shorter. Until Begin, the file is treated as
+// having that length. Call ExtendOnBegin before the Container is used concurrently.
+func (c *Container) ExtendOnBegin(end int64) {
+	c.extendToSize = max(c.extendToSize, end)
 	c.tail = max(c.tail, end)
 }
 
-// Reserved returns the ranges that chunk records must not use, sorted by offset: the head of the file, the extents
-// of SQLite's pages, the trailer, and the ranges that TakeUnusedRanges has not handed out yet.
-func (c *Container) Reserved() []Extent {
+// ReservedRanges returns the ranges that chunk records must not use, sorted by offset: the head of the file, the
+// extents of SQLite's pages, the trailer, and the ranges that TakeUnusedRanges has not handed out yet.
+func (c *Container) ReservedRanges() []Extent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ranges := append(c.super.reservedRanges(), c.leftovers...)
+	ranges := append(c.superblock.reservedRanges(), c.unusedRanges...)
 	slices.SortFunc(ranges, func(a, b Extent) int { return cmp.Compare(a.Offset, b.Offset) })
 	return ranges
 }
@@ -168,14 +168,14 @@ func (c *Container) Reserved() []Extent {
 // WriteAt writes the pieces consecutively, starting at off, with one vectored system call where the platform has
 // one. The range must have been allocated. A failed write may have written a part of the data.
 func (c *Container) WriteAt(off int64, pieces ...[]byte) error {
-	if err := cmp.Or(c.checkMayReuseSpace(), c.reserve.check()); err != nil {
+	if err := cmp.Or(c.checkMayReuseSpace(), c.diskReserve.check()); err != nil {
 		return err
 	}
 	return c.disk.write(off, pieces...)
 }
 
 // Rewrite writes an existing chunk record again at its current offset. Unlike WriteAt, it works while the disk
-// reserve is lent; see LendReserve.
+// reserve is released; see ReleaseDiskReserve.
 func (c *Container) Rewrite(off int64, record []byte) error {
 	if err := c.checkMayReuseSpace(); err != nil {
 		return err
@@ -203,42 +203,42 @@ func (c *Container) Sync() error { return c.disk.sync(SyncRecords) }
 func (c *Container) growPages(need int64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	have := c.super.extents.capacity()
+	have := c.superblock.extents.capacity()
 	if need <= have {
 		return nil
 	}
-	size := c.super.nextExtentSize(need)
+	size := c.superblock.nextExtentSize(need)
 	from := c.tail
-	off, err := c.allocate(size+trailerSize, PageSize)
+	off, err := c.allocateAligned(size+trailerSize, PageSize)
 	if err != nil {
 		return err
 	}
 	e, taken := Extent{off, size}, Extent{off, size + trailerSize}
-	longer := c.super.extents.appended(e)
-	if len(longer) > c.super.maxExtents() {
+	longer := c.superblock.extents.appended(e)
+	if len(longer) > c.superblock.maxExtents() {
 		return fmt.Errorf("%s: SQLite's database needs %d bytes, more than the file's list of extents can name", c.path, need)
 	}
-	if err := writeBlankPages(c.disk, c.pageSums, e, have); err != nil {
+	if err := writeBlankPages(c.disk, c.pageChecksummer, e, have); err != nil {
 		c.undoAllocate(from, taken)
 		return err
 	}
-	old := c.super.trailer
+	old := c.superblock.trailerOffset
 	if err := c.moveTrailer(longer, e.End(), func() { c.undoAllocate(from, taken) }); err != nil {
 		return err
 	}
 	if old != 0 {
-		c.addLeftover(old, old+trailerSize)
+		c.addUnusedRange(old, old+trailerSize)
 	}
-	c.addLeftover(from, off)
+	c.addUnusedRange(from, off)
 	c.logger.Debug("added space for SQLite pages", "path", c.path, "offset", off, "size", size)
 	return nil
 }
 
-// addLeftover records the unused range [from, until) for TakeUnusedRanges. c.mu must be held.
-func (c *Container) addLeftover(from, until int64) {
-	from = align(from, c.super.recordUnit())
+// addUnusedRange records the unused range [from, until) for TakeUnusedRanges. c.mu must be held.
+func (c *Container) addUnusedRange(from, until int64) {
+	from = align(from, c.superblock.recordAlignment())
 	if from < until {
-		c.leftovers = append(c.leftovers, Extent{from, until - from})
+		c.unusedRanges = append(c.unusedRanges, Extent{from, until - from})
 	}
 }
 
@@ -248,8 +248,8 @@ func (c *Container) addLeftover(from, until int64) {
 func (c *Container) TakeUnusedRanges() []Extent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ranges := c.leftovers
-	c.leftovers = nil
+	ranges := c.unusedRanges
+	c.unusedRanges = nil
 	return ranges
 }
 
@@ -260,18 +260,18 @@ func (c *Container) undoAllocate(from int64, e Extent) {
 	}
 }
 
-// writeSuper durably writes a superblock with the given extents and tail, and makes it current. c.mu must be held,
+// writeSuperblock durably writes a superblock with the given extents and tail, and makes it current. c.mu must be held,
 // unless nobody else has the Container yet.
-func (c *Container) writeSuper(list extents, tail int64) error {
-	next := c.super
+func (c *Container) writeSuperblock(list extents, tail int64) error {
+	next := c.superblock
 	next.extents, next.tail = list, tail
-	return c.replaceSuper(next)
+	return c.replaceSuperblock(next)
 }
 
-// replaceSuper durably writes next as the new superblock, and makes it current. The slot that is known to be intact
-// is overwritten last, once the other slot is synced.
-func (c *Container) replaceSuper(next superblock) error {
-	next.generation = c.super.generation + 1
+// replaceSuperblock durably writes next as the new superblock, and makes it current. The slot that is known to be
+// intact is overwritten last, once the other slot is synced.
+func (c *Container) replaceSuperblock(next superblock) error {
+	next.generation = c.superblock.generation + 1
 	if !c.slotIsDurable {
 		// A slot found at open may have been written by a process just before it died,
 		// and exist only in the kernel's cache.
@@ -280,9 +280,9 @@ func (c *Container) replaceSuper(next superblock) error {
 		}
 		c.slotIsDurable = true
 	}
-	p := c.encodeSuper(&next)
+	p := c.encodeSuperblock(&next)
 	other := superblockSlots - 1 - c.intactSlot
-	c.super.generation++ // never reuse a generation, even if this write fails partway
+	c.superblock.generation++ // never reuse a generation, even if this write fails partway
 	if err := c.disk.write(int64(other)*PageSize, p); err != nil {
 		return err
 	}
@@ -290,7 +290,7 @@ func (c *Container) replaceSuper(next superblock) error {
 		return err
 	}
 	whole := c.intactSlot
-	c.super, c.intactSlot = next, other
+	c.superblock, c.intactSlot = next, other
 	c.pageExtents.Store(&next.extents)
 	// The second slot becomes durable with the next sync. Until then the slot just synced is enough.
 	return c.disk.write(int64(whole)*PageSize, p)
@@ -311,8 +311,8 @@ func (c *Container) reloadPages() error {
 	if s.identity != c.identity {
 		return fmt.Errorf("%w: another file took the place of %s", ErrDamagedPage, c.path)
 	}
-	if s.generation > c.super.generation {
-		c.super, c.intactSlot = *s, slot
+	if s.generation > c.superblock.generation {
+		c.superblock, c.intactSlot = *s, slot
 		c.pageExtents.Store(&s.extents)
 	}
 	return nil
@@ -386,8 +386,8 @@ func (x extents) check(tail int64) error {
 	return nil
 }
 
-// reserveBytes is the size of the disk reserve. It is enough for the WAL frames of a few hundred removals.
-const reserveBytes = 4 << 20
+// diskReserveBytes is the size of the disk reserve. It is enough for the WAL frames of a few hundred removals.
+const diskReserveBytes = 4 << 20
 
 // diskReserve is disk space that a holder sets aside, as an unnamed file next to the database.
 //
@@ -395,19 +395,20 @@ const reserveBytes = 4 << 20
 // clients have filled its volume has nobody to free that space. So the server releases its reserve for the duration
 // of such a commit.
 type diskReserve struct {
-	mu        sync.Mutex
-	file      *os.File // nil while no reserve is kept
-	size      int64
-	borrowers int // number of active LendReserve calls; the file is empty meanwhile
-	// isLent is set while there are borrowers. New chunk records are refused meanwhile, so that uploads cannot use
+	mu             sync.Mutex
+	file           *os.File // nil while no reserve is kept
+	size           int64
+	activeReleases int // number of active ReleaseDiskReserve calls; the file is empty meanwhile
+	// isReleased is set while there are borrowers. New chunk records are refused meanwhile, so that uploads cannot use
 	// up the released space.
-	isLent atomic.Bool
+	isReleased atomic.Bool
 }
 
-// KeepReserve sets aside reserveBytes of disk space until DropReserve or Close. If the volume is too full, it takes
-// what it can, and a later call tops the reserve up. If the reserve's file cannot be created, there is no reserve.
-func (c *Container) KeepReserve() {
-	r := &c.reserve
+// ReserveDiskSpace sets aside diskReserveBytes of disk space until DropDiskReserve or Close. If the volume is too
+// full, it takes what it can, and a later call tops the reserve up. If the reserve's file cannot be created, there is
+// no reserve.
+func (c *Container) ReserveDiskSpace() {
+	r := &c.diskReserve
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.file == nil {
@@ -416,9 +417,9 @@ func (c *Container) KeepReserve() {
 	r.fill()
 }
 
-// DropReserve releases the reserved disk space, if there is any.
-func (c *Container) DropReserve() {
-	r := &c.reserve
+// DropDiskReserve releases the reserved disk space, if there is any.
+func (c *Container) DropDiskReserve() {
+	r := &c.diskReserve
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.file != nil {
@@ -428,11 +429,11 @@ func (c *Container) DropReserve() {
 }
 
 func (r *diskReserve) fill() {
-	if r.file == nil || r.borrowers > 0 || r.size >= reserveBytes {
+	if r.file == nil || r.activeReleases > 0 || r.size >= diskReserveBytes {
 		return
 	}
 	piece := make([]byte, 64<<10)
-	for r.size < reserveBytes {
+	for r.size < diskReserveBytes {
 		_, _ = rand.Read(piece) // random bytes, since a file system may compress zeros
 		n, err := r.file.WriteAt(piece, r.size)
 		r.size += int64(n)
@@ -442,32 +443,32 @@ func (r *diskReserve) fill() {
 	}
 }
 
-// LendReserve releases the reserved disk space until takeBack is called, and reports whether there is a reserve.
+// ReleaseDiskReserve releases the reserved disk space until takeBack is called, and reports whether there is a reserve.
 // Meanwhile no new chunk record can be written.
-func (c *Container) LendReserve() (takeBack func(), ok bool) {
-	r := &c.reserve
+func (c *Container) ReleaseDiskReserve() (takeBack func(), ok bool) {
+	r := &c.diskReserve
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.file == nil {
 		return nil, false
 	}
-	r.borrowers++
-	r.isLent.Store(true)
+	r.activeReleases++
+	r.isReleased.Store(true)
 	if r.file.Truncate(0) == nil {
 		r.size = 0
 	}
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.borrowers--
+		r.activeReleases--
 		r.fill()
-		r.isLent.Store(r.borrowers > 0)
+		r.isReleased.Store(r.activeReleases > 0)
 	}, true
 }
 
-// check returns ENOSPC while the reserve is lent, so that no new chunk record is written.
+// check returns ENOSPC while the reserve is released, so that no new chunk record is written.
 func (r *diskReserve) check() error {
-	if r.isLent.Load() {
+	if r.isReleased.Load() {
 		return fmt.Errorf("the last room is being used to free space: %w", syscall.ENOSPC)
 	}
 	return nil

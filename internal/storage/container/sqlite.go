@@ -70,7 +70,7 @@ func (c *Container) connect() (*sqlite3.Conn, error) {
 // checkpoint writes a leftover WAL back into the file. SQLite does that itself only if the last connection to close
 // may write and no other process is reading.
 func (c *Container) checkpoint() error {
-	if moved := c.CheckAtPath(); moved != nil {
+	if moved := c.CheckStillAtPath(); moved != nil {
 		c.controlMu.Lock()
 		defer c.controlMu.Unlock()
 		if c.control.wal.frames == 0 {
@@ -179,7 +179,7 @@ func (d *containerVFS) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.Fil
 	}
 	// If the database has moved, SQLite has just opened another file, and would use that file's locks and auxiliary
 	// files.
-	if err := d.c.CheckAtPath(); err != nil {
+	if err := d.c.CheckStillAtPath(); err != nil {
 		return nil, flags, vfs.SystemError(errors.Join(err, file.Close()), sqlite3.CANTOPEN)
 	}
 	m := &mainFile{File: file, c: d.c, shm: vfsutil.WrapSharedMemory(file)}
@@ -202,14 +202,14 @@ func (d *containerVFS) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.Fil
 		m.shm = vfs.NewSharedMemory(d.c.shmPath(), flags)
 	}
 	if system.Windows && m.shm != nil {
-		m.shm = polledMemory{m.shm}
+		m.shm = pollingSharedMemory{m.shm}
 	}
 	return m, flags, nil
 }
 
-// polledMemory hides the driver's timed wait for a lock, which never ends under Wine.
+// pollingSharedMemory hides the driver's timed wait for a lock, which never ends under Wine.
 // SQLite then sleeps and tries again, as it does in its default build.
-type polledMemory struct{ vfs.SharedMemory }
+type pollingSharedMemory struct{ vfs.SharedMemory }
 
 // walIndexHeaderSize is the size of the WAL index header, which is at the start of the shared-memory file.
 const walIndexHeaderSize = 48
@@ -274,7 +274,7 @@ var ErrEarlierRelease = errors.New("a process that may be of release 0.7 or earl
 func (c *Container) ExcludeEarlierReleases() error {
 	at := int64(earlierReleaseByte)
 	if system.Windows {
-		at = presenceByte
+		at = fileOpenLockByte
 	}
 	err := c.locks.acquire(at, true, earlierReleaseTimeout, nil)
 	if errors.Is(err, errLockTaken) {
@@ -286,5 +286,5 @@ func (c *Container) ExcludeEarlierReleases() error {
 // AdmitEarlierReleases releases the lock that ExcludeEarlierReleases took, if any.
 func (c *Container) AdmitEarlierReleases() {
 	c.locks.Release(earlierReleaseByte)
-	_ = c.locks.Set(presenceByte, false) // cannot fail: the Container already holds this byte
+	_ = c.locks.Set(fileOpenLockByte, false) // cannot fail: the Container already holds this byte
 }

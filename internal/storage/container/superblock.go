@@ -29,14 +29,14 @@ const (
 	// record. Extents are aligned to it.
 	PageSize = 4096
 
-	// RecordUnit is the alignment, in bytes, of chunk records in a file that is not dense.
-	RecordUnit = 64
+	// RecordAlignment is the alignment, in bytes, of chunk records in a file whose records are padded.
+	RecordAlignment = 64
 
 	// ReservedBytes is the number of bytes at the end of each page that SQLite leaves for our checksum. An
-	// encrypted file reserves EncryptedReserved bytes instead. The number must not be 8: the driver would use those
-	// bytes for its own checksum.
-	ReservedBytes     = 4
-	EncryptedReserved = seal.Overhead
+	// encrypted file reserves EncryptedReservedBytes bytes instead. The number must not be 8: the driver would use
+	// those bytes for its own checksum.
+	ReservedBytes          = 4
+	EncryptedReservedBytes = seal.Overhead
 
 	superblockSlots = 2
 	headControlOff  = superblockSlots * PageSize
@@ -65,13 +65,13 @@ func align(n, unit int64) int64 {
 
 // superblock describes a file's identity and layout. It fits in one page-sized slot.
 type superblock struct {
-	version    uint32
-	generation uint64   // incremented by every change
-	identity   [16]byte // random bytes that are unique to this file
-	tail       int64    // the file is at least this long
-	extents    extents
-	trailer    int64       // offset of the trailer; 0 in version 1, which has none
-	keySlots   []seal.Slot // empty unless the file is encrypted
+	version       uint32
+	generation    uint64   // incremented by every change
+	identity      [16]byte // random bytes that are unique to this file
+	tail          int64    // the file is at least this long
+	extents       extents
+	trailerOffset int64       // offset of the trailer; 0 in version 1, which has none
+	keySlots      []seal.Slot // empty unless the file is encrypted
 }
 
 // encrypted reports whether the file is encrypted.
@@ -79,14 +79,14 @@ func (s *superblock) encrypted() bool {
 	return s.version == encryptedVersion || s.version == paddedEncryptedVersion
 }
 
-// isDense reports whether the file's chunk records use the dense layout, which has no padding.
-func (s *superblock) isDense() bool { return s.version >= plainVersion }
+// hasUnpaddedRecords reports whether the file's chunk records use the dense layout, which has no padding.
+func (s *superblock) hasUnpaddedRecords() bool { return s.version >= plainVersion }
 
 // reservedBytes returns the number of bytes at the end of each page that SQLite leaves for the checksum or the
 // encryption overhead.
 func (s *superblock) reservedBytes() int {
 	if s.encrypted() {
-		return EncryptedReserved
+		return EncryptedReservedBytes
 	}
 	return ReservedBytes
 }
@@ -108,24 +108,24 @@ func (s *superblock) nextExtentSize(need int64) int64 {
 	return align(max(minExtent, have/part, need-have), PageSize)
 }
 
-// recordUnit returns the alignment of chunk records, in bytes.
-func (s *superblock) recordUnit() int64 {
-	if s.isDense() {
+// recordAlignment returns the alignment of chunk records, in bytes.
+func (s *superblock) recordAlignment() int64 {
+	if s.hasUnpaddedRecords() {
 		return 1
 	}
-	return RecordUnit
+	return RecordAlignment
 }
 
 // trailerControlOffset returns the file offset of the trailer's control record, or 0 if the file has no trailer.
 func (s *superblock) trailerControlOffset() int64 {
-	if s.trailer == 0 {
+	if s.trailerOffset == 0 {
 		return 0
 	}
-	return s.trailer + PageSize
+	return s.trailerOffset + PageSize
 }
 
-// fixedEnd returns the end of the last reserved range: the head, an extent or the trailer.
-func (s *superblock) fixedEnd() int64 {
+// reservedRangesEnd returns the end of the last reserved range: the head, an extent or the trailer.
+func (s *superblock) reservedRangesEnd() int64 {
 	end := int64(headSize)
 	for _, e := range s.reservedRanges() {
 		end = max(end, e.End())
@@ -137,8 +137,8 @@ func (s *superblock) fixedEnd() int64 {
 // particular order.
 func (s *superblock) reservedRanges() []Extent {
 	ranges := append([]Extent{{0, headSize}}, s.extents...)
-	if s.trailer > 0 {
-		ranges = append(ranges, Extent{s.trailer, trailerSize})
+	if s.trailerOffset > 0 {
+		ranges = append(ranges, Extent{s.trailerOffset, trailerSize})
 	}
 	return ranges
 }
@@ -166,16 +166,16 @@ const (
 	maxExtents = (sbTrailer - sbExtentList) / extentSize
 )
 
-// IdentityEnd is the number of leading bytes of a file that [IdentityOf] needs.
-const IdentityEnd = sbTail
+// IdentityPrefixSize is the number of leading bytes of a file that [IdentityOf] needs.
+const IdentityPrefixSize = sbTail
 
 // IdentityOf returns the identity of the database whose first bytes are head, or nil if head is not the start of a
 // database.
 func IdentityOf(head []byte) []byte {
-	if len(head) < IdentityEnd || string(head[:len(magic)]) != magic {
+	if len(head) < IdentityPrefixSize || string(head[:len(magic)]) != magic {
 		return nil
 	}
-	return head[sbIdentity:IdentityEnd]
+	return head[sbIdentity:IdentityPrefixSize]
 }
 
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
@@ -196,7 +196,7 @@ func (s *superblock) encode() []byte {
 		binary.LittleEndian.PutUint64(p[sbExtentList+i*extentSize+8:], uint64(e.Size))
 	}
 	copy(p[sbKeySlots:], encodeKeySlots(s.keySlots))
-	binary.LittleEndian.PutUint64(p[sbTrailer:], uint64(s.trailer))
+	binary.LittleEndian.PutUint64(p[sbTrailer:], uint64(s.trailerOffset))
 	binary.LittleEndian.PutUint32(p[sbChecksum:], crc32.Checksum(p[:sbChecksum], castagnoli()))
 	return p
 }
@@ -262,7 +262,7 @@ func decodeSuperblock(p []byte) (*superblock, error) {
 		}
 	}
 	if v > 1 {
-		s.trailer = int64(binary.LittleEndian.Uint64(p[sbTrailer:]))
+		s.trailerOffset = int64(binary.LittleEndian.Uint64(p[sbTrailer:]))
 	}
 	n := binary.LittleEndian.Uint32(p[sbExtentCount:])
 	if n == 0 || int64(n) > int64(s.maxExtents()) {
@@ -286,14 +286,14 @@ func decodeSuperblock(p []byte) (*superblock, error) {
 // checkTrailer validates the trailer's offset.
 func (s *superblock) checkTrailer() error {
 	switch {
-	case s.trailer == 0:
+	case s.trailerOffset == 0:
 		return nil
-	case s.trailer%PageSize != 0 || s.trailer > s.tail-trailerSize:
-		return fmt.Errorf("invalid trailer offset %d", s.trailer)
+	case s.trailerOffset%PageSize != 0 || s.trailerOffset > s.tail-trailerSize:
+		return fmt.Errorf("invalid trailer offset %d", s.trailerOffset)
 	}
 	for _, e := range s.extents {
-		if s.trailer < e.End() {
-			return fmt.Errorf("the trailer at %d lies before the end of an extent", s.trailer)
+		if s.trailerOffset < e.End() {
+			return fmt.Errorf("the trailer at %d lies before the end of an extent", s.trailerOffset)
 		}
 	}
 	return nil
@@ -315,7 +315,7 @@ func readSuperblock(read slotReader, keys *seal.Keys) (s *superblock, slot int, 
 		}
 		found, slotErr := decodeSuperblock(p[:n])
 		if slotErr == nil {
-			slotErr = checkSuper(p, keys)
+			slotErr = authenticateSuperblock(p, keys)
 		}
 		switch {
 		case slotErr != nil:
@@ -371,7 +371,7 @@ func (c *Container) upgrade() error {
 	from := c.tail
 	at := align(c.tail, PageSize)
 	c.tail = at + trailerSize
-	return c.moveTrailer(c.super.extents, at, func() { c.tail = from })
+	return c.moveTrailer(c.superblock.extents, at, func() { c.tail = from })
 }
 
 // upgradeControlRecord rewrites the head control record in the format of version 2. c.controlMu must be held.

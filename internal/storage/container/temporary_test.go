@@ -76,9 +76,9 @@ func TestADraftThatSomebodyWroteToIsTheirs(t *testing.T) {
 func TestADraftOfVersion1IsRemoved(t *testing.T) {
 	for _, killed := range []bool{true, false} {
 		path := filepath.Join(t.TempDir(), "db.partial")
-		c := openTest(t, path, Options{Create: true, Tentative: true})
-		old := c.super
-		old.version, old.trailer = oldestVersion, 0
+		c := openTest(t, path, Options{Create: true, DeferWrites: true})
+		old := c.superblock
+		old.version, old.trailerOffset = oldestVersion, 0
 		first := make([]byte, controlSize)
 		if killed {
 			first = (&controlRecord{holder: thisProcess()}).encode()

@@ -72,5 +72,5 @@ func (f *copyFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f *copyFile) ReadPieces(off int64, pieces ...[]byte) error {
-	return container.ReadEach(f, off, pieces)
+	return container.ReadIntoBuffers(f, off, pieces)
 }

@@ -214,9 +214,9 @@ func TestRecordsOutliveAFailedSyncOfSomethingElse(t *testing.T) {
 	h := heap.New(c)
 	for _, want := range []error{nil, heap.ErrLost} {
 		loc := appendTo(t, h, noise.Bytes(1, 2000))
-		_, trailer := c.LowestTrailer()
+		_, trailer := c.TrailerOffsets()
 		broken = true
-		if _, err := c.LowerTrailer(trailer); !errors.Is(err, syscall.EIO) {
+		if _, err := c.MoveTrailerDown(trailer); !errors.Is(err, syscall.EIO) {
 			t.Fatal(err)
 		}
 		broken = false
@@ -244,7 +244,7 @@ func TestASlowAppendIsWrittenAgainAfterAFailedSync(t *testing.T) {
 				close(wrote)
 				<-resume
 			}
-		case op.Why == container.SyncRecords:
+		case op.SyncReason == container.SyncRecords:
 			if syncs++; syncs == 1 {
 				return syscall.EIO
 			} else if syncs == 2 {

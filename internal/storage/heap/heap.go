@@ -14,28 +14,28 @@ import (
 
 // File is what the heap needs of its file. *container.Container is one.
 type File interface {
-	// Dense reports whether records begin at any offset, and those of small chunks are short.
-	// Otherwise they begin at multiples of container.RecordUnit.
-	Dense() bool
-	// Take takes n bytes from the end of what is in use, where a record may begin.
-	Take(n int64) (int64, error)
+	// HasUnpaddedRecords reports whether records begin at any offset, and those of small chunks are short.
+	// Otherwise they begin at multiples of container.RecordAlignment.
+	HasUnpaddedRecords() bool
+	// Allocate takes n bytes from the end of what is in use, where a record may begin.
+	Allocate(n int64) (int64, error)
 	// Tail returns the end of what is in use.
 	Tail() int64
 	// SetTail says that nothing follows end, and cuts the file there.
 	SetTail(end int64) error
-	// GiveBack truncates the file to from, after which nothing is in use, unless space
+	// ReleaseTail truncates the file to from, after which nothing is in use, unless space
 	// was taken since the file ended at end; it returns the new end. The size promised
 	// to other processes is kept unless all is set.
-	GiveBack(from, end int64, all bool) (int64, error)
-	// CheckEnd fails when the file is shorter than end.
-	CheckEnd(end int64) error
-	// Punch gives the whole pages of a range back to the file system, and reports
+	ReleaseTail(from, end int64, all bool) (int64, error)
+	// CheckMinSize fails when the file is shorter than end.
+	CheckMinSize(end int64) error
+	// PunchHole gives the whole pages of a range back to the file system, and reports
 	// whether that can be done.
-	Punch(off, n int64) (bool, error)
-	// Erase is Punch, and writes zeros over what is left of the range.
+	PunchHole(off, n int64) (bool, error)
+	// Erase is PunchHole, and writes zeros over what is left of the range.
 	Erase(off, n int64) (bool, error)
-	// Reserved returns the ranges in use by others.
-	Reserved() []container.Extent
+	// ReservedRanges returns the ranges in use by others.
+	ReservedRanges() []container.Extent
 	// WriteAt writes the pieces one after the other.
 	WriteAt(off int64, pieces ...[]byte) error
 	// Rewrite writes a record again at the place that it has.
@@ -107,7 +107,7 @@ type record struct {
 // end is used for new records.
 func New(file File) *Heap {
 	return &Heap{
-		file: file, dense: file.Dense(), unpacker: newUnpacker(), sealer: newSealer(file.Keys()), free: newFree(),
+		file: file, dense: file.HasUnpaddedRecords(), unpacker: newUnpacker(), sealer: newSealer(file.Keys()), free: newFree(),
 		fresh: make(map[int64]record), suspect: make(map[int64]record), leaving: make(map[int64]span),
 	}
 }
@@ -223,7 +223,7 @@ func (h *Heap) reserve(n int64) (off int64, failed uint64, err error) {
 	defer h.mu.Unlock()
 	off, ok := h.free.take(n)
 	if !ok {
-		off, err = h.file.Take(n)
+		off, err = h.file.Allocate(n)
 	}
 	return off, h.failed, err
 }

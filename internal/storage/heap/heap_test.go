@@ -45,7 +45,7 @@ func padded(t testing.TB, hook container.Hook) *container.Container {
 // sealedFile returns an empty encrypted file.
 func sealedFile(t testing.TB, hook container.Hook) *container.Container {
 	t.Helper()
-	return fileOf(t, container.Options{Create: true, Hook: hook, Seal: encrypted(t)})
+	return fileOf(t, container.Options{Create: true, Hook: hook, Encryption: encrypted(t)})
 }
 
 // paddedSealed returns an empty file of version 3.
@@ -74,7 +74,7 @@ func asVersion(t testing.TB, version byte, made *container.Container, o containe
 		t.Fatal(err)
 	}
 	c, err := container.Open(made.Path(), o)
-	if err != nil || c.Dense() {
+	if err != nil || c.HasUnpaddedRecords() {
 		t.Fatalf("no file of version %d: %v", version, err)
 	}
 	t.Cleanup(func() { _ = c.Close() })
@@ -119,7 +119,7 @@ func chunksOfAllSizesComeBack(t *testing.T, file func(testing.TB, container.Hook
 		data := noise.Bytes(uint64(size), size)
 		digest := sha256.Sum256(data)
 		loc := appendTo(t, h, data)
-		if loc.Size != int64(size) || !c.Dense() && loc.Offset%64 != 0 {
+		if loc.Size != int64(size) || !c.HasUnpaddedRecords() && loc.Offset%64 != 0 {
 			t.Errorf("%d bytes: %+v", size, loc)
 		}
 		got := make([]byte, size)
@@ -262,14 +262,14 @@ func TestShrinkGivesTheFilesEndBack(t *testing.T) {
 		t.Errorf("with a record behind what is free: %v, the end is %d, not %d", err, c.Tail(), grown)
 	}
 	h.Free(last)
-	taken, err := c.Take(64) // as SQLite's pages are
+	taken, err := c.Allocate(64) // as SQLite's pages are
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := h.Shrink(); err != nil || c.Tail() != taken+64 {
 		t.Errorf("with a range behind that is not a record: %v, the end is %d", err, c.Tail())
 	}
-	if cut, err := c.GiveBack(taken, c.Tail(), false); err != nil || cut != taken {
+	if cut, err := c.ReleaseTail(taken, c.Tail(), false); err != nil || cut != taken {
 		t.Fatalf("%d, %v", cut, err)
 	}
 	if err := h.Shrink(); err != nil || c.Tail() != end {

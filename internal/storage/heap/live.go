@@ -163,7 +163,7 @@ func (h *Heap) Retire(gone []Location) {
 func (h *Heap) usedSpans(live iter.Seq2[Location, error]) ([]span, error) {
 	var used []span
 	last := int64(0)
-	for _, e := range h.file.Reserved() {
+	for _, e := range h.file.ReservedRanges() {
 		used = append(used, span{e.Offset, e.End()})
 	}
 	for loc, err := range live {
@@ -176,7 +176,7 @@ func (h *Heap) usedSpans(live iter.Seq2[Location, error]) ([]span, error) {
 		last = max(last, h.End(loc))
 		used = append(used, span{loc.Offset, loc.Offset + h.span(loc)})
 	}
-	if err := h.file.CheckEnd(last); err != nil {
+	if err := h.file.CheckMinSize(last); err != nil {
 		return nil, err
 	}
 	used = h.withLeaving(used)

@@ -246,7 +246,7 @@ func writePacked(t testing.TB, c *container.Container, digest [32]byte, size int
 	}
 	record = binary.LittleEndian.AppendUint32(record, crc(record))
 	record = append(record, bytes.Join(stored, nil)...)
-	at, err := c.Take(int64(len(record)))
+	at, err := c.Allocate(int64(len(record)))
 	if err != nil {
 		t.Fatal(err)
 	}

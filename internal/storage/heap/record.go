@@ -96,7 +96,7 @@ func (h *Heap) aligned(n int64) int64 {
 	if h.dense {
 		return n
 	}
-	return (n + container.RecordUnit - 1) / container.RecordUnit * container.RecordUnit
+	return (n + container.RecordAlignment - 1) / container.RecordAlignment * container.RecordAlignment
 }
 
 func blocks(size int64) int64 { return (size + BlockSize - 1) / BlockSize }

@@ -23,7 +23,7 @@ func TestShortRecordsStayAsTheyAre(t *testing.T) {
 		string(bytes.Repeat([]byte("file 100 1\n"), 7)): "5344734db0015151a7d028b52ffd204d9500005866696c652031303020310a01540b032777",
 	} {
 		record, _ := hex.DecodeString(want)
-		off, err := c.Take(int64(len(record)))
+		off, err := c.Allocate(int64(len(record)))
 		if err := errors.Join(err, c.WriteAt(off, record)); err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +92,7 @@ func TestScanFindsEncryptedRecordsAtAnyOffset(t *testing.T) {
 			if i == 0 {
 				gap = 1<<20 - c.Tail() - shift
 			}
-			if _, err := c.Take(gap); err != nil {
+			if _, err := c.Allocate(gap); err != nil {
 				t.Fatal(err)
 			}
 			want = append(want, heap.Found{Location: appendTo(t, h, data), Digest: sha256.Sum256(data), Whole: true})
@@ -138,7 +138,7 @@ func FuzzSealedShortRecord(f *testing.F) {
 // headless is a file whose superblocks are lost, so that it may be dense or not.
 type headless struct{ *container.Container }
 
-func (headless) Dense() bool { return true }
+func (headless) HasUnpaddedRecords() bool { return true }
 
 // A scan reads 1 MiB at a time: the records lie across that border in every way.
 func TestScanFindsRecordsAtAnyOffsetInAFileOfUnknownVersion(t *testing.T) {
@@ -147,7 +147,7 @@ func TestScanFindsRecordsAtAnyOffsetInAFileOfUnknownVersion(t *testing.T) {
 		if shift == 0 {
 			c = padded(t, nil)
 		}
-		if _, err := c.Take(1<<20 - c.Tail() - shift); err != nil {
+		if _, err := c.Allocate(1<<20 - c.Tail() - shift); err != nil {
 			t.Fatal(err)
 		}
 		var want, got []heap.Found

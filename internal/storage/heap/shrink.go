@@ -32,10 +32,10 @@ func (h *Heap) HasRetired() bool {
 
 // Trailer is what must come after the other parts of a file. *container.Container has one.
 type Trailer interface {
-	// LowestTrailer returns its lowest possible offset, and its present one.
-	LowestTrailer() (earliest, now int64)
-	// LowerTrailer moves it to an unused range, and returns the range that this frees.
-	LowerTrailer(at int64) (container.Extent, error)
+	// TrailerOffsets returns its lowest possible offset, and its present one.
+	TrailerOffsets() (earliest, now int64)
+	// MoveTrailerDown moves it to an unused range, and returns the range that this frees.
+	MoveTrailerDown(at int64) (container.Extent, error)
 }
 
 // Shorten frees ranges that held something other than records, moves the trailer as far forward as it
@@ -47,10 +47,10 @@ func (h *Heap) Shorten(t Trailer, unused ...container.Extent) error {
 	for _, e := range unused {
 		h.free.add(e.Offset, e.Size)
 	}
-	earliest, now := t.LowestTrailer()
+	earliest, now := t.TrailerOffsets()
 	at, ok := h.takeLowest(container.TrailerSize, container.PageSize, earliest, now)
 	if ok {
-		old, err := t.LowerTrailer(at)
+		old, err := t.MoveTrailerDown(at)
 		if err != nil {
 			return err // a slot may reference the allocated space; it is free at the next open
 		}
@@ -100,7 +100,7 @@ func (h *Heap) cutEnd(all bool) error {
 	if !ok {
 		return nil
 	}
-	cut, err := h.file.GiveBack(from, end, all)
+	cut, err := h.file.ReleaseTail(from, end, all)
 	h.free.add(from, cut-from)
 	return err
 }
@@ -144,7 +144,7 @@ func (h *Heap) holes() []container.Extent {
 func (h *Heap) Punch(hole container.Extent, erase bool) (bool, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	punch := h.file.Punch
+	punch := h.file.PunchHole
 	if erase {
 		punch = h.file.Erase
 	}

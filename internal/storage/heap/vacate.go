@@ -10,7 +10,7 @@ func (h *Heap) Vacate(gone []Location) error {
 		h.release(loc)
 	}
 	for _, loc := range gone {
-		if can, err := h.file.Punch(loc.Offset, h.span(loc)); err != nil || !can {
+		if can, err := h.file.PunchHole(loc.Offset, h.span(loc)); err != nil || !can {
 			return err
 		}
 	}
@@ -26,7 +26,7 @@ func (h *Heap) Used() (int64, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	used := h.file.Tail() - h.free.total
-	for _, e := range h.file.Reserved() {
+	for _, e := range h.file.ReservedRanges() {
 		used -= e.Size
 	}
 	for _, loc := range h.retired {

@@ -17,19 +17,21 @@ import (
 
 // Engine returns the engine that the database's new calls use.
 func Engine(db *stardust.DB) *engine.Engine {
-	return field[atomic.Pointer[engine.Engine]](db, "latest").Load()
+	return field[atomic.Pointer[engine.Engine]](db, "currentEngine").Load()
 }
 
 // SetHook shows every change to the hook on its way to the disk. Nil removes the hook.
 func SetHook[Options stardust.Options | stardust.RepairOptions](o *Options, hook container.Hook) {
-	*field[container.Hook](o, "hook") = hook
+	*field[container.Hook](o, "fileOpHook") = hook
 }
 
 // WatchNonces shows every nonce that something is encrypted with.
-func WatchNonces(o *stardust.Options, watch seal.Watch) { *field[seal.Watch](o, "watch") = watch }
+func WatchNonces(o *stardust.Options, watch seal.Watch) {
+	*field[seal.Watch](o, "nonceObserver") = watch
+}
 
 // CheapenKeys makes new passphrases quick to try.
-func CheapenKeys(o *stardust.Options) { *field[bool](o, "cheapKeys") = true }
+func CheapenKeys(o *stardust.Options) { *field[bool](o, "usesCheapKeyDerivation") = true }
 
 // field returns the address of a struct's field. It panics unless there is one of that name and type.
 func field[Field, Struct any](of *Struct, name string) *Field {

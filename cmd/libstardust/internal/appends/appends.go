@@ -37,7 +37,7 @@ func New(tree stardust.Tree) *Appender {
 // If the options have a condition, it tries once. It returns the errors of [stardust.Tree.OpenFile]
 // and [stardust.Tree.Put].
 func (a *Appender) Append(ctx context.Context, name string, more *io.SectionReader, options stardust.PutOptions) (stardust.Record, error) {
-	if err := commit.CheckOwner(ctx); err != nil { // the append before this one may wait for the same batch
+	if err := commit.CheckSelfDeadlock(ctx); err != nil { // the append before this one may wait for the same batch
 		return stardust.Record{}, err
 	}
 	turn := a.turns[maphash.String(a.seed, path.Clean("/"+name))%uint64(len(a.turns))]
@@ -62,7 +62,7 @@ func try(ctx context.Context, tree stardust.Tree, name string, content io.Reader
 	if err == nil {
 		defer file.Close()
 		file.VerifyDigests()
-		tree = tree.WithContext(payload.Appending(ctx))
+		tree = tree.WithContext(payload.WithAppend(ctx))
 		old, content = file.Info.Record, io.MultiReader(file, content)
 	} else if !errors.Is(err, stardust.StatusNotFound) {
 		return old, false, err

@@ -77,12 +77,12 @@ func (o *Opener) openForJob(ctx context.Context, file string, job container.Job,
 	defer cancel()
 	options.LockTimeout = min(options.LockTimeout, jobPoll)
 	for {
-		options.Shared = container.WriterUsesJobLocks(file) && !container.HasJob(file, job)
+		options.Shared = container.WriterUsesJobLocks(file) && !container.IsJobLocked(file, job)
 		db, err = o.openToWrite(ctx, file, options)
 		if err == nil {
 			err = takeJob(db, job)
 		}
-		if !errors.Is(err, container.ErrLocked) || container.RefusedAtOnce(err) || clock.Sleep(patience, jobPoll) != nil {
+		if !errors.Is(err, container.ErrLocked) || container.FailedWithoutWaiting(err) || clock.Sleep(patience, jobPoll) != nil {
 			return db, err
 		}
 	}
@@ -90,7 +90,7 @@ func (o *Opener) openForJob(ctx context.Context, file string, job container.Job,
 
 // takeJob closes the database if another process has the job.
 func takeJob(db *Database, job container.Job) error {
-	end, err := container.TakeJob(db.File, job)
+	end, err := container.LockJob(db.File, job)
 	if err != nil {
 		return errors.Join(&stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeInUse, Err: err}, db.Close())
 	}

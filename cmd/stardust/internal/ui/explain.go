@@ -116,7 +116,7 @@ func hint(e *stardust.Error) string {
 		return "give each machine a PATH of its own, or the same --host if they are one"
 	case e.Code == stardust.CodeOtherKind:
 		return "import --delete replaces it, stardust rm -r removes it; its history stays either way"
-	case e.Code == stardust.CodeInUse && !container.RefusedAtOnce(e.Err):
+	case e.Code == stardust.CodeInUse && !container.FailedWithoutWaiting(e.Err):
 		return "--lock-timeout says how long to wait for it"
 	case e.Code == stardust.CodeNotDatabase, e.Code == stardust.CodeNewerFormat:
 		return "the file was left as it is"
