@@ -180,8 +180,8 @@ func (db *DB) patchToChanges(patch *Document) ([]commit.Change, error) {
 	return db.patchMembersToChanges(value.Members())
 }
 
-// patchMembersToChanges converts the members of a patch to attribute changes. It rejects attributes that a patch may not
-// write.
+// patchMembersToChanges converts the members of a patch to attribute changes. It rejects attributes that a patch may
+// not write.
 func (db *DB) patchMembersToChanges(members []dust.Member) ([]commit.Change, error) {
 	changes := make([]commit.Change, len(members))
 	for i, m := range members {

@@ -22,8 +22,8 @@ type DB struct {
 	// temporaryDir is the directory of a temporary database, which Close removes. It is empty for other databases.
 	temporaryDir string
 	// initialEngine is the engine that Open created. If that engine is a guest and later takes over as the holder,
-	// dbAfterTakeover is the same file opened for writing; see findHolder. latest is dbAfterTakeover's engine after a
-	// takeover, and initialEngine until then.
+	// dbAfterTakeover is the same file opened for writing; see findHolder. currentEngine is dbAfterTakeover's engine
+	// after a takeover, and initialEngine until then.
 	initialEngine   *engine.Engine
 	dbAfterTakeover *DB
 	currentEngine   atomic.Pointer[engine.Engine]
@@ -303,7 +303,8 @@ func (db *DB) mayHaveBucket() bool {
 	return db != nil && (db.reopenState.isFileBlank.Load() || db.engine().HasBucket())
 }
 
-// catchUp runs rule, which is Engine.BeforeRead or Engine.BeforeDecision, as a task that Close can cancel.
+// catchUp runs rule, which is Engine.CatchUpBeforeRead or Engine.CatchUpBeforeWriteCheck, as a task that Close can
+// cancel.
 func (db *DB) catchUp(ctx context.Context, rule func(*engine.Engine, context.Context) error) error {
 	inner, end, err := db.beginCancelableCall(ctx)
 	if err != nil {

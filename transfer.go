@@ -220,8 +220,8 @@ func AllGuards() []string {
 	return []string{CodeEmptySource, CodeOtherHost, CodeSharedDirectory, CodeUnfinishedRun, CodeOwnDirectory}
 }
 
-// newSafetyChecks validates g and converts it to the internal type for the operation op. The returned guards append each
-// warning to *warnings.
+// newSafetyChecks validates g and converts it to the internal type for the operation op. The returned guards append
+// each warning to *warnings.
 func (v Tree) newSafetyChecks(op string, g *Guards, warnings *[]error) (transfer.Guards, error) {
 	for _, code := range g.Refuse {
 		if !slices.Contains(AllGuards(), code) {

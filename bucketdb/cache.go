@@ -88,9 +88,9 @@ func (c *Cache) endpointOwnerPath() string {
 	return filepath.Join(c.Dir, hashToFileName(c.URL), "endpoint")
 }
 
-// assignEndpointDir decides whether this endpoint owns the URL's main directory or gets its own. A replica from an older
-// release is left to the endpoint that has its database. If assignEndpointDir fails, endpoints share a directory, which
-// only costs time.
+// assignEndpointDir decides whether this endpoint owns the URL's main directory or gets its own. A replica from an
+// older release is left to the endpoint that has its database. If assignEndpointDir fails, endpoints share a
+// directory, which only costs time.
 func (c *Cache) assignEndpointDir(ctx context.Context, store objectstore.Store) {
 	if c.dir() == c.endpointDir() || exists(c.endpointOwnerPath()) {
 		return
@@ -134,8 +134,8 @@ func (c *Cache) makeDir() bool {
 	return c.Dir != "" && os.MkdirAll(c.dir(), 0o700) == nil && os.Chmod(c.dir(), 0o700) == nil
 }
 
-// cachedReplicaOptions adapts options for opening a cached replica: the file must exist, uses the keys of store, and its
-// lock is never waited for.
+// cachedReplicaOptions adapts options for opening a cached replica: the file must exist, uses the keys of store, and
+// its lock is never waited for.
 func cachedReplicaOptions(options stardust.Options, store objectstore.Store) *stardust.Options {
 	options.MustExist, options.Guest, options.LockTimeout, options.Encryption = true, false, 0, nil
 	encrypted, ok := store.(*EncryptedStore)
@@ -145,9 +145,9 @@ func cachedReplicaOptions(options stardust.Options, store objectstore.Store) *st
 	return &options
 }
 
-// cleanCloseStampPath returns the path of the stamp: a small file with the size, times and inode that the replica had when it
-// was last closed. A replica without a matching stamp, as after a killed writer, is checked in full before it is
-// used.
+// cleanCloseStampPath returns the path of the stamp: a small file with the size, times and inode that the replica had
+// when it was last closed. A replica without a matching stamp, as after a killed writer, is checked in full before it
+// is used.
 func (c *Cache) cleanCloseStampPath() string { return filepath.Join(c.replicaDir(), "checksum") }
 
 // replicaStatStamp returns the replica's current size, times and inode as text, or the empty string on an error.
@@ -161,11 +161,12 @@ func (c *Cache) replicaStatStamp() string {
 }
 
 func (c *Cache) writeCleanCloseStamp() {
-	_ = os.WriteFile(c.cleanCloseStampPath(), []byte(c.replicaStatStamp()), 0o600) // without a stamp, the next user checks the replica in full
+	// Without a stamp, the next user checks the replica in full.
+	_ = os.WriteFile(c.cleanCloseStampPath(), []byte(c.replicaStatStamp()), 0o600)
 }
 
-// consumeCleanCloseStamp deletes the stamp file, and reports whether it showed the replica to be unchanged since it was last
-// closed.
+// consumeCleanCloseStamp deletes the stamp file, and reports whether it showed the replica to be unchanged since it
+// was last closed.
 func (c *Cache) consumeCleanCloseStamp() bool {
 	stamp, err := os.ReadFile(c.cleanCloseStampPath())
 	return err == nil && os.Remove(c.cleanCloseStampPath()) == nil && string(stamp) == c.replicaStatStamp()
@@ -372,8 +373,8 @@ var errUnusableReplica = errors.New("the replica in the cache cannot be used")
 const (
 	// lostCommitsDirPrefix begins the directory name of a replica with commits that the bucket has lost.
 	lostCommitsDirPrefix = "lost-"
-	// otherBucketCopyDirPrefix begins the directory name of a replica of another copy of the bucket, as when backup disks
-	// are rotated at one path. That case looks like lost commits until the bucket matches an archived replica
+	// otherBucketCopyDirPrefix begins the directory name of a replica of another copy of the bucket, as when backup
+	// disks are rotated at one path. That case looks like lost commits until the bucket matches an archived replica
 	// again.
 	otherBucketCopyDirPrefix = "copy-"
 )
@@ -559,8 +560,8 @@ func (c *Cache) reuseArchivedReplica(ctx context.Context, store objectstore.Stor
 	return false, nil
 }
 
-// deleteOrArchiveReplica deletes the current replica, or archives it under prefix if it has commits that the bucket lacks.
-// The caller holds the cache's lock.
+// deleteOrArchiveReplica deletes the current replica, or archives it under prefix if it has commits that the bucket
+// lacks. The caller holds the cache's lock.
 func (c *Cache) deleteOrArchiveReplica(ctx context.Context, store objectstore.Store, prefix string, warn func(error)) error {
 	s, err := compareCachedReplica(ctx, store, c.replicaDir())
 	switch {
@@ -692,7 +693,8 @@ type resender struct {
 	incompleteCount int64
 }
 
-// resendAndDeleteReplica sends the lost commits of the replica in dir, and then deletes that replica unless it is still needed.
+// resendAndDeleteReplica sends the lost commits of the replica in dir, and then deletes that replica unless it is
+// still needed.
 func (r *resender) resendAndDeleteReplica(ctx context.Context, dir string) error {
 	for attempt := 1; ; attempt++ {
 		began := time.Now() //nolint:forbidigo // measures the attempt's duration, so it needs the real clock
@@ -746,8 +748,8 @@ func (r *resender) sendLostCommits(ctx context.Context, dir string, s replicaSta
 	return stays, err
 }
 
-// replayLostCommits adds the lost commits to a temporary replica of the bucket, and pushes that replica. It returns how many
-// commits and payloads lacked content.
+// replayLostCommits adds the lost commits to a temporary replica of the bucket, and pushes that replica. It returns
+// how many commits and payloads lacked content.
 func (r *resender) replayLostCommits(ctx context.Context, lost *stardust.DB, s replicaStatus) (incomplete int64, _ error) {
 	work := filepath.Join(r.cache.dir(), "rescue")
 	if err := errors.Join(os.RemoveAll(work), os.Mkdir(work, 0o700)); err != nil {

@@ -54,8 +54,8 @@ type DivergedError struct {
 	// What describes the first difference between the file and the bucket.
 	What string
 
-	// isCommonRevisionInexact is true if the file and the bucket may have shared a revision after Revision, but a forget
-	// has removed the proof.
+	// isCommonRevisionInexact is true if the file and the bucket may have shared a revision after Revision, but a
+	// forget has removed the proof.
 	isCommonRevisionInexact bool
 	// mayBeBehind is true if the file may merely be behind: the bucket may have had the file's last revision.
 	mayBeBehind bool

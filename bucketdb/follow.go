@@ -175,8 +175,8 @@ func (f *pushLoop) pushBeforeShutdown(ctx context.Context) error {
 	return err
 }
 
-// auditBeforeShutdown checks that the bucket still has everything that was pushed, since the file may soon be gone. If the
-// bucket does not answer, that is only reported to Problem, since nothing is known to be missing.
+// auditBeforeShutdown checks that the bucket still has everything that was pushed, since the file may soon be gone.
+// If the bucket does not answer, that is only reported to Problem, since nothing is known to be missing.
 func (f *pushLoop) auditBeforeShutdown(ctx context.Context) error {
 	if !f.auditsAtEnd {
 		return nil

@@ -222,7 +222,7 @@ func batchEndPosition(b *batchlog.Batch) replica.Position {
 type sharedCatchUp struct {
 	startedCount atomic.Int64 // number of catch-ups that have begun
 	runLock      *semaphore.Weighted
-	// lastFinishedNumber and err are the number and the result of the last finished catch-up. running guards them.
+	// lastFinishedNumber and err are the number and the result of the last finished catch-up. runLock guards them.
 	lastFinishedNumber int64
 	err                error
 }

@@ -75,7 +75,8 @@ type PushOptions struct {
 	skipsAudit bool
 	// mayResumeSession lets a push reuse what the previous push learned about the bucket's keys and settings.
 	mayResumeSession bool
-	// machineRegistration tracks the other machines that replicate to the bucket. It is nil unless Replicate makes the push.
+	// machineRegistration tracks the other machines that replicate to the bucket. It is nil unless Replicate makes
+	// the push.
 	machineRegistration *machineRegistration
 	// isAtomic sends all commits in one batch, so that the bucket gets all of them or none.
 	isAtomic bool
@@ -161,8 +162,8 @@ type PullOptions struct {
 	// isCacheReplica is set for a Cache's replica. The pull then refuses a file that has more than the bucket's log,
 	// before it changes anything.
 	isCacheReplica bool
-	// For tests: bundleSizes overrides the numbers of batches in a bundle. maxBatchesPerCommit limits the batches in one
-	// commit, and maxBytesPerCommit the bytes of chunks in one commit of a reload or a copy.
+	// For tests: bundleSizes overrides the numbers of batches in a bundle. maxBatchesPerCommit limits the batches in
+	// one commit, and maxBytesPerCommit the bytes of chunks in one commit of a reload or a copy.
 	bundleSizes                            []int64
 	maxBatchesPerCommit, maxBytesPerCommit int64
 }

@@ -31,7 +31,7 @@ func bugs() []bug {
 			"Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create}", "Path(n), objectstore.Bytes(data), nil",
 		},
 		{"a batch that may still arrive counts as failed", ofPushes, appending, "mayStillArrive = mayStillArrive || objectstore.MayTakeEffect(err) ||", "mayStillArrive = mayStillArrive ||"},
-		{"rows name chunks that are not written yet", ofPushes, "send.go", "if !more {\n\t\tu.to.Chunk = s.goal.Chunk", "if !more {\n\t\tu.to.Chunk = s.goal.Chunk\n\t}\n\tif true {"},
+		{"rows name chunks that are not written yet", ofPushes, "send.go", "if !more {\n\t\tu.endPosition.Chunk = s.targetPosition.Chunk", "if !more {\n\t\tu.endPosition.Chunk = s.targetPosition.Chunk\n\t}\n\tif true {"},
 		{"a push forgets the horizon", ofPushes, writing, "next.Identity, next.Previous = w.Identity, w.Last.Sum", "next.Identity, next.Previous, next.Horizon = w.Identity, w.Last.Sum, 0"},
 		{"a lost pack counts as written", ofPushes, writing, "tries == maxPackTries:\n\t\t\treturn err", "tries == maxPackTries:\n\t\t\treturn nil"},
 		{"names of packs ignore the horizon", ofPushes, writing, "uint64(horizon)+1", "0"},

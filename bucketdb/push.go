@@ -239,7 +239,8 @@ func (p *pusher) sendMissingBatches(ctx context.Context, r *bucketComparison) er
 		return nil
 	case r.Order == lineage.Behind && (r.NeedsReload || r.Local.WithoutChunks() != r.LogEnd.WithoutChunks()):
 		return behindError(p.log.Store.String(), r.Local, r.LogEnd)
-	case r.AbandonsUnfinishedPush && p.hasDiscardedUnfinishedPush: // only once, or two pushes could abandon each other's chunks forever
+	// Only once, or two pushes could abandon each other's chunks forever.
+	case r.AbandonsUnfinishedPush && p.hasDiscardedUnfinishedPush:
 		return &DivergedError{Revision: r.LogEnd.Transaction, What: "another file is being pushed there"}
 	}
 	// Another push may have sent chunks beyond the goal, but not its commits. The goal must then include those chunks.

@@ -358,8 +358,8 @@ func (r *replication) reportProblem(err error) {
 // the file at any time loses no data.
 
 const (
-	// liveRequestTimeout is how long a call waits for a bucket that does not answer. It is short, since web servers kill a
-	// worker after 30 seconds.
+	// liveRequestTimeout is how long a call waits for a bucket that does not answer. It is short, since web servers
+	// kill a worker after 30 seconds.
 	liveRequestTimeout = 10 * time.Second
 	// liveFirstGCDelay delays the first GC, so that the early reads of a new machine get the bandwidth.
 	liveFirstGCDelay = time.Minute
@@ -368,7 +368,8 @@ const (
 	liveLockTimeout = 5 * time.Second
 )
 
-// liveReplication holds the state of a Replicate with the Live option, which keeps the file open as the primary process.
+// liveReplication holds the state of a Replicate with the Live option, which keeps the file open as the primary
+// process.
 type liveReplication struct {
 	*replication
 	file *stardust.DB

@@ -275,8 +275,8 @@ func (r *replication) checkAccessAndRegister(ctx context.Context, db *stardust.D
 	return withErrorHint(err, pushPermissionsHint)
 }
 
-// withStoreTimeout calls fn with a new connection to the store, and gives up after startupResponseTimeout instead of waiting
-// for an outage to end.
+// withStoreTimeout calls fn with a new connection to the store, and gives up after startupResponseTimeout instead of
+// waiting for an outage to end.
 func (r *replication) withStoreTimeout(ctx context.Context, db *stardust.DB, fn func(context.Context, objectstore.Store) error) error {
 	ctx, cancel := context.WithTimeout(ctx, startupResponseTimeout)
 	defer cancel()
@@ -339,8 +339,8 @@ func (r *replication) isBlockedByOtherWriter() bool {
 	return r.options.Live && container.HasWriter(r.path)
 }
 
-// restoreOverBlankFile discards a blank file and restores the database over it. If the bucket has nothing to restore, it
-// returns unusable: the reason why the file cannot be used, or nil.
+// restoreOverBlankFile discards a blank file and restores the database over it. If the bucket has nothing to restore,
+// it returns unusable: the reason why the file cannot be used, or nil.
 func (r *replication) restoreOverBlankFile(ctx context.Context, unusable error, start *Start) error {
 	return r.withStore(ctx, nil, true, func(store objectstore.Store) error {
 		b, err := openUnlessEmpty(ctx, store)

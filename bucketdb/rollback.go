@@ -70,9 +70,9 @@ func (c *rollbackDetector) poll(ctx context.Context, last *batchlog.Batch) (err 
 	return nil
 }
 
-// checkBatchStillInLog checks that the log still has last, the batch that a write builds on, which may be nil. The bucket may
-// have been rolled back just before last was written, so confirm also checks the preceding batch, unless the poll
-// has done so.
+// checkBatchStillInLog checks that the log still has last, the batch that a write builds on, which may be nil. The
+// bucket may have been rolled back just before last was written, so confirm also checks the preceding batch, unless
+// the poll has done so.
 func (c *rollbackDetector) checkBatchStillInLog(ctx context.Context, last *batchlog.Batch) error {
 	if last == nil {
 		return nil
@@ -158,8 +158,8 @@ func (p *machineRegistration) shouldSkipPush(r *bucketComparison) bool {
 // errLeaseHeldElsewhere makes a push fail temporarily, while another machine holds a lease.
 var errLeaseHeldElsewhere = errors.New("another machine is about to add its commits")
 
-// checkNotLeased returns errLeaseHeldElsewhere while the head is an unexpired lease. Without this check, a machine that replays
-// could never get its commits in while another machine pushes constantly.
+// checkNotLeased returns errLeaseHeldElsewhere while the head is an unexpired lease. Without this check, a machine
+// that replays could never get its commits in while another machine pushes constantly.
 func (p *machineRegistration) checkNotLeased(head *batchlog.Batch) error {
 	if p == nil || p.isStopping || head == nil || head.LeaseTerm() == 0 {
 		return nil

@@ -62,8 +62,8 @@ type stepUpdate struct {
 	replacementState *bucketformat.State
 }
 
-// setTargetPosition sets s.goal, the position up to which rows are sent. local is the file's position, and at is the
-// receiver's.
+// setTargetPosition sets s.targetPosition, the position up to which rows are sent. local is the file's position, and
+// at is the receiver's.
 func (s *sender) setTargetPosition(ctx context.Context, op string, local, at replica.Position, receiver string) error {
 	err := checkRevision(op, s.revision, local.Transaction, at.Transaction, "the file", receiver)
 	s.targetPosition = local
@@ -74,8 +74,8 @@ func (s *sender) setTargetPosition(ctx context.Context, op string, local, at rep
 	return err
 }
 
-// send sends the rows from the receiver's position at up to s.goal. If the file has forgotten since at, the goal
-// becomes the file's current state. It returns errConcurrentForget if a forget removes rows while they are being
+// send sends the rows from the receiver's position at up to s.targetPosition. If the file has forgotten since at, the
+// goal becomes the file's current state. It returns errConcurrentForget if a forget removes rows while they are being
 // sent.
 func (s *sender) send(ctx context.Context, at replica.Position, begin beginStepFunc) error {
 	if at.IsAtLeast(s.targetPosition) {
@@ -216,8 +216,8 @@ type forgetDelta struct {
 	unsentChunks int        // number of chunks still to send
 }
 
-// readForgetDelta returns what a receiver at position from needs, and moves s.goal to the file's current state. It
-// returns nil if the file has forgotten nothing that concerns the receiver.
+// readForgetDelta returns what a receiver at position from needs, and moves s.targetPosition to the file's current
+// state. It returns nil if the file has forgotten nothing that concerns the receiver.
 func (s *sender) readForgetDelta(ctx context.Context, from replica.Position) (*forgetDelta, error) {
 	if from.Forgets == s.targetPosition.Forgets {
 		if from.Forgets == 0 {

@@ -343,9 +343,9 @@ func (r *fallbackReader) readCopyOrDraft(p []byte, off int64) (done bool, _ erro
 	return false, nil
 }
 
-// verifyDraftRangeWithRemote is called after the draft has invalidated bytes that the caller may already have received. It
-// reads those bytes from the remote, and returns rollbackErr if they differ. Usually they match, because another
-// caller's connection merely broke after its last byte.
+// verifyDraftRangeWithRemote is called after the draft has invalidated bytes that the caller may already have
+// received. It reads those bytes from the remote, and returns rollbackErr if they differ. Usually they match, because
+// another caller's connection merely broke after its last byte.
 func (r *fallbackReader) verifyDraftRangeWithRemote(rollbackErr error) error {
 	buffer := make([]byte, local.BlockSize)
 	var sum uint32

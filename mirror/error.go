@@ -129,7 +129,8 @@ func (e *WarmError) Error() string {
 // Unwrap returns the errors of the first objects that failed.
 func (e *WarmError) Unwrap() []error { return e.First }
 
-// errorFromMirror is implemented by the error types that the mirror itself produces, as opposed to errors of the remote.
+// errorFromMirror is implemented by the error types that the mirror itself produces, as opposed to errors of the
+// remote.
 type errorFromMirror interface{ mirrorError() }
 
 func (*NotLocal) mirrorError()       {}

@@ -191,8 +191,8 @@ func (v *evictor) enqueue(path objectstore.Path, e *eviction) {
 	v.pathQueues.Enqueue(e.ticket)
 }
 
-// handToWorker hands an eviction that has reached the head of its path's queue to the background goroutine. After close, it
-// runs the eviction directly.
+// handToWorker hands an eviction that has reached the head of its path's queue to the background goroutine. After
+// close, it runs the eviction directly.
 func (v *evictor) handToWorker(e *eviction) {
 	v.mu.Lock()
 	if v.closed {
@@ -470,7 +470,7 @@ func (m *Mirror) ensureStaleMarker(path objectstore.Path) (isMarkerMissing bool)
 	return !made.Load()
 }
 
-// createStaleMarker starts creating a new marker file on another goroutine. m.staleMarkerFile.mu is held.
+// createStaleMarker starts creating a new marker file on another goroutine. m.staleMarker.mu is held.
 func (m *Mirror) createStaleMarker() {
 	k := &m.staleMarker
 	name, made := m.local.Join(local.MarkerPrefix+rand.Text()), new(atomic.Bool)

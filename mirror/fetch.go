@@ -160,8 +160,8 @@ func (r *Rules) Warm(ctx context.Context, mirror Handle) error {
 	return downloadMissing(ctx, mirror, "", r.keepsLocalCopy)
 }
 
-// downloadMissing lists the remote under prefix, and downloads each object that wanted accepts and that is not local. It
-// implements Warm and Rules.Warm.
+// downloadMissing lists the remote under prefix, and downloads each object that wanted accepts and that is not local.
+// It implements Warm and Rules.Warm.
 func downloadMissing(ctx context.Context, mirror Handle, prefix string, wanted func(objectstore.Path) bool) error {
 	var mu sync.Mutex
 	var failed WarmError
@@ -200,8 +200,8 @@ func downloadMissing(ctx context.Context, mirror Handle, prefix string, wanted f
 	return errors.Join(err, &failed)
 }
 
-// awaitBackgroundDownload waits for a download that was launched in the background. If ctx ends, it leaves the flight only
-// without Options.DetachDownloads, since a detached background flight does not count its callers.
+// awaitBackgroundDownload waits for a download that was launched in the background. If ctx ends, it leaves the flight
+// only without Options.DetachDownloads, since a detached background flight does not count its callers.
 func (m *Mirror) awaitBackgroundDownload(ctx context.Context, f *download.Flight) error {
 	if f == nil || !m.options.DetachDownloads {
 		return m.awaitDownload(ctx, f)

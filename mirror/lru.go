@@ -34,8 +34,8 @@ type LRU struct {
 // maxOversizedPaths limits how many paths of oversized objects an LRU remembers.
 const maxOversizedPaths = 10_000
 
-// capacityRecoveryDivisor sets how fast an LRU's capacity recovers after the disk was full. The capacity grows by one byte
-// for this many bytes installed.
+// capacityRecoveryDivisor sets how fast an LRU's capacity recovers after the disk was full. The capacity grows by one
+// byte for this many bytes installed.
 const capacityRecoveryDivisor = 8
 
 type lruItem struct {

@@ -507,8 +507,8 @@ func (m *Mirror) downloadEnded(o download.Outcome) {
 	}
 }
 
-// activeCallTracker counts the calls in progress, and refuses new calls once it is closed. Unlike with a sync.RWMutex, a
-// nested enter during close fails instead of deadlocking. The zero value is open.
+// activeCallTracker counts the calls in progress, and refuses new calls once it is closed. Unlike with a
+// sync.RWMutex, a nested enter during close fails instead of deadlocking. The zero value is open.
 type activeCallTracker struct {
 	mu      sync.Mutex
 	calls   int

@@ -107,8 +107,8 @@ func (u *mirroredUpload) Abort(ctx context.Context) error {
 	return u.remote.Abort(ctx)
 }
 
-// handlePartFailure returns the wrapped error of a failed part. If the local disk caused the failure, it first aborts the
-// upload.
+// handlePartFailure returns the wrapped error of a failed part. If the local disk caused the failure, it first aborts
+// the upload.
 func (m *Mirror) handlePartFailure(ctx context.Context, path objectstore.Path, p *localUpload, err error, abort func(context.Context) error) error {
 	if local.IsDiskError(err) {
 		m.local.ErrorCounts.IOErrors.Add(1)

@@ -41,8 +41,8 @@ type localUpload struct {
 	usedPartSlots    map[int]bool
 	activeWrites     map[int]int // the number of writes in progress, by part number
 	partsByNumber    map[int]*localPart
-	// hasRacingPartUploads is true if one part number was uploaded twice concurrently. It is then unknown which bytes the
-	// remote has kept, so the object must be downloaded.
+	// hasRacingPartUploads is true if one part number was uploaded twice concurrently. It is then unknown which bytes
+	// the remote has kept, so the object must be downloaded.
 	hasRacingPartUploads bool
 	diskErr              error // a local disk error that has aborted the upload
 	survivesDiskFailure  bool  // Options.KeepUploads: a disk error sets isRemoteOnly, not diskErr
@@ -152,8 +152,8 @@ func (p *localUpload) assignFile(ctx context.Context, to *localPart) (err error)
 	return nil
 }
 
-// reviseAssumedPartSize starts a new shared file with larger slots if the second part to arrive shows that the first was
-// the upload's short last part. The first part keeps the old file. p.mu is held.
+// reviseAssumedPartSize starts a new shared file with larger slots if the second part to arrive shows that the first
+// was the upload's short last part. The first part keeps the old file. p.mu is held.
 func (p *localUpload) reviseAssumedPartSize(ctx context.Context, second *localPart) error {
 	if len(p.usedPartSlots) != 1 || second.size <= p.assumedPartSize || p.partsFile.IsFinished || slices.Collect(maps.Keys(p.usedPartSlots))[0] <= second.number {
 		return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
-// requireListOffset is a listing extension. It makes Mirror.list fail if the remote rejects the start offset, instead of
-// listing from the beginning of the prefix.
+// requireListOffset is a listing extension. It makes Mirror.list fail if the remote rejects the start offset, instead
+// of listing from the beginning of the prefix.
 type requireListOffset struct{}
 
 // list lists the remote, and resumes after the last listed object following a transient error. A remote that
@@ -124,8 +124,8 @@ func (m *Mirror) recordETagFormatOfCopy(path objectstore.Path) {
 	}
 }
 
-// verifyResponseByListing returns a transient error if the response to a GET may be a proxy's page. It checks a response
-// with an unusual ETag or an unexpected size against a listing.
+// verifyResponseByListing returns a transient error if the response to a GET may be a proxy's page. It checks a
+// response with an unusual ETag or an unexpected size against a listing.
 func (m *Mirror) verifyResponseByListing(ctx context.Context, response objectstore.ObjectMeta) error {
 	if m.etagFormats.isPlausible(response.ETag) && !m.retention.wasListedWithOtherSize(response) {
 		return nil

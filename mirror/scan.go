@@ -317,8 +317,8 @@ func (s *scanner) compareAcrossFolders(ctx context.Context, copies []scannedCopy
 	return unconfirmed, rest
 }
 
-// compareWithListing merges the sorted copies with a listing, and returns the copies that the listing does not confirm. After
-// an error, rest has the copies that were not reached.
+// compareWithListing merges the sorted copies with a listing, and returns the copies that the listing does not
+// confirm. After an error, rest has the copies that were not reached.
 func (s *scanner) compareWithListing(ctx context.Context, options objectstore.ListOptions, copies []scannedCopy) (unconfirmed, rest []scannedCopy, err error) {
 	report := func(x scannedCopy, listed *objectstore.ObjectMeta) {
 		x.isListedAsOtherVersion = listed != nil && x.differsFrom(listed)

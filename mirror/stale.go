@@ -34,8 +34,8 @@ const (
 	// maxConcurrentFreshnessChecks is how many HEADs one call of Mirror.Compare sends at a time.
 	maxConcurrentFreshnessChecks = 16
 	// freshnessCheckTimeout is how long a read waits for the remote to confirm an unconfirmed copy. After a timeout or
-	// another transient error, reads skip the confirmation for freshnessCheckPause, so that copies stay usable during an
-	// outage.
+	// another transient error, reads skip the confirmation for freshnessCheckPause, so that copies stay usable during
+	// an outage.
 	freshnessCheckTimeout = 2 * time.Second
 	freshnessCheckPause   = 10 * time.Second
 )

@@ -149,7 +149,8 @@ func (m *Mirror) VerifyRemote(ctx context.Context) iter.Seq2[objectstore.Path, e
 	})
 }
 
-// compareChecksumsWithRemote reads the object from the remote, and compares its block checksums with those of the local copy e.
+// compareChecksumsWithRemote reads the object from the remote, and compares its block checksums with those of the
+// local copy e.
 func (m *Mirror) compareChecksumsWithRemote(ctx context.Context, path objectstore.Path, e *local.Entry) error {
 	const op = "compare the local copy"
 	ours, err := m.local.ReadBlockSums(ctx, path, e)

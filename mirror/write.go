@@ -402,8 +402,8 @@ func isDefiniteRefusal(err error) bool {
 	return false // even a failed dial may be a driver's second attempt, after the first was sent
 }
 
-// writeMayStillTakeEffect reports whether the remote may still apply a write that ended with err, so that reads of path must
-// allow for it. It is false for paths to which Options.ConfirmRecovered does not apply.
+// writeMayStillTakeEffect reports whether the remote may still apply a write that ended with err, so that reads of
+// path must allow for it. It is false for paths to which Options.ConfirmRecovered does not apply.
 func (m *Mirror) writeMayStillTakeEffect(path objectstore.Path, err error) bool {
 	pending := objectstore.MayTakeEffect(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, retry.ErrAmbiguous)
 	return m.needsFreshnessCheck(path) && pending && !isDefiniteRefusal(err)
@@ -417,8 +417,8 @@ func (m *Mirror) distrustCopyIfWritePending(path objectstore.Path, err error) {
 	}
 }
 
-// expectedETagAfterWrite returns the ETag that a local copy of path must have to be current, after a write ended with result and
-// err. It returns "" if no copy can be trusted.
+// expectedETagAfterWrite returns the ETag that a local copy of path must have to be current, after a write ended with
+// result and err. It returns "" if no copy can be trusted.
 func (m *Mirror) expectedETagAfterWrite(ctx context.Context, path objectstore.Path, result *objectstore.PutResult, err error) string {
 	switch {
 	case err == nil && m.mayHaveStaleAttributes(ctx, path, result.ETag):

@@ -112,10 +112,10 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/db/engine/forget.go", Right: "			rows = append(rows, p.ID)\n", Wrong: "			_ = p\n",
 		},
 		"a purge leaves names in runs": {
-			File: root + "internal/db/engine/forget.go", Right: "f.also = r.Purge.Also()", Wrong: "f.also = r.Purge.Also(); clear(f.also.Notes)",
+			File: root + "internal/db/engine/forget.go", Right: "f.extraRemovals = r.Purge.Also()", Wrong: "f.extraRemovals = r.Purge.Also(); clear(f.extraRemovals.Notes)",
 		},
 		"expiry is silent": {
-			File: root + "internal/db/engine/maintain.go", Right: "	m.report(&x)\n", Wrong: "",
+			File: root + "internal/db/engine/maintain.go", Right: "	m.logExpireResult(&x)\n", Wrong: "",
 		},
 		"new content keeps the old metadata": {
 			File: root + "internal/db/commit/put.go", Right: "if attributes.WrittenOverS3(etag) {", Wrong: "if len(etag) < 0 {",

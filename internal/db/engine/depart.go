@@ -76,7 +76,8 @@ func (e *Engine) dropLeftoverRowCopiesInSteps(ctx context.Context) error {
 		}
 		return err
 	})
-	if err != nil || e.hasDroppedLeftoverCopies.Swap(true) { // if Depart ran meanwhile, some of the rows may be this writer's own
+	// If RetainForOpenReaders ran meanwhile, some of the rows may be this writer's own.
+	if err != nil || e.hasDroppedLeftoverCopies.Swap(true) {
 		return err
 	}
 	return e.retryWithDiskReserve(func() error { return e.dropDeletedRowCopies(ctx, names) })
@@ -130,9 +131,9 @@ func recordLocations(chunks []catalog.Chunk) (records []heap.Location) {
 	return records
 }
 
-// RetainDuringRemoteForget works like Depart, for a forget that another machine has made. That machine could not know
-// which payloads were just uploaded here, and are not linked to a file yet. Those payloads are published again before
-// the next write, as if they had been uploaded after the forget.
+// RetainDuringRemoteForget works like RetainForOpenReaders, for a forget that another machine has made. That machine
+// could not know which payloads were just uploaded here, and are not linked to a file yet. Those payloads are
+// published again before the next write, as if they had been uploaded after the forget.
 func (e *Engine) RetainDuringRemoteForget(tx *catalog.Tx, payloads []catalog.Payload, chunks []catalog.Chunk) error {
 	scratched, err := e.scratchPayloads(&tx.View)
 	if err != nil {

@@ -39,13 +39,13 @@ type Election struct {
 	// keeps the lock for longer than lockTimeout.
 	OpenAsHolder func(lockTimeout time.Duration) error
 	// OpenAsGuest opens the file as a guest. Its error wraps holder.ErrNoHolder if the holder does not answer
-	// within patience. Join is nil if the process must not be a guest.
+	// within patience. OpenAsGuest is nil if the process must not be a guest.
 	OpenAsGuest func(patience time.Duration) error
-	// IsHolder is true once a call of Hold has succeeded.
+	// IsHolder is true once a call of OpenAsHolder has succeeded.
 	IsHolder bool
 }
 
-// Run returns nil once Hold or Join has succeeded, and otherwise the error of the last try.
+// Run returns nil once OpenAsHolder or OpenAsGuest has succeeded, and otherwise the error of the last try.
 func (el *Election) Run() error {
 	// The timeout begins after the first attempt, which may spend seconds deriving a key, and then lose the file to
 	// another process.
@@ -104,9 +104,9 @@ func (el *Election) ReplaceHolder(ctx context.Context, guest *Engine, dial func(
 	})
 }
 
-// tryOpenAsHolder calls Hold with a lock timeout of at most electionRetryInterval. Except on the last attempt, it
-// skips Hold if the file has a writer. Hold would find out who has the file, which needs the file's key, and the key
-// is slow to derive.
+// tryOpenAsHolder calls OpenAsHolder with a lock timeout of at most electionRetryInterval. Except on the last
+// attempt, it skips that call if the file has a writer. OpenAsHolder would find out who has the file, which needs the
+// file's key, and the key is slow to derive.
 func (el *Election) tryOpenAsHolder(last bool) error {
 	if !last && container.HasWriter(el.Path) {
 		return container.ErrLocked

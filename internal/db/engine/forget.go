@@ -19,7 +19,8 @@ const RevisionGracePeriod = time.Second
 
 // ForgetOptions are the options of [Engine.Forget].
 type ForgetOptions struct {
-	// Policy selects the revisions to retain. If it is empty, all revisions are retained, unless Stored is set.
+	// Policy selects the revisions to retain. If it is empty, all revisions are retained, unless UsesStoredRules is
+	// set.
 	Policy retain.Policy
 	// UsesStoredRules applies the retention rules that are stored in the database, if Policy is empty.
 	UsesStoredRules bool
@@ -53,16 +54,16 @@ type ForgetOptions struct {
 
 // ForgetReport describes what a forget did, or would do in a dry run.
 type ForgetReport struct {
-	// Choice lists all revisions that were readable before the forget, with the reasons to retain each.
+	// RetentionChoice lists all revisions that were readable before the forget, with the reasons to retain each.
 	*RetentionChoice
 	FreedCounts
 	// Purge is nil unless paths were purged. Remnants lists the content of the purged files that other payloads
 	// still have.
 	Purge    *tree.Purge
 	Remnants []Remnant
-	// DeletedPathPerSeries has, for each of Choice.Series, the path of a deleted file that only the series retains, or
-	// ""; see Choice.findDeletedPathPerSeries. Expire leaves it nil. LostPuts has the paths of deleted files that were
-	// put only once, and whose last version was forgotten.
+	// DeletedPathPerSeries has, for each of RetentionChoice.Series, the path of a deleted file that only the series
+	// retains, or ""; see RetentionChoice.findDeletedPathPerSeries. Expire leaves it nil. LostPuts has the paths of
+	// deleted files that were put only once, and whose last version was forgotten.
 	DeletedPathPerSeries, LostPuts []string
 	// RemainingChunks and RemainingBytes count the chunks that are still stored after the forget. Expire leaves them
 	// zero.
@@ -94,7 +95,7 @@ func (f FreedCounts) plus(more FreedCounts) FreedCounts {
 }
 
 // Forget deletes the revisions that package retain does not keep. A dry run only reports them. Forget may take
-// several commits (see runInSteps), so after an error some revisions may already be deleted. The report's Freed
+// several commits (see runInSteps), so after an error some revisions may already be deleted. The report's FreedCounts
 // then counts at least a part of what was deleted.
 func (e *Engine) Forget(ctx context.Context, o ForgetOptions) (*ForgetReport, error) {
 	f := forgetJob{engine: e, options: o}
@@ -320,8 +321,8 @@ func (f *forgetJob) decideWhatToRetain(v *catalog.View) (err error) {
 	return err
 }
 
-// findDeletions sets f.toDelete to the rows that are deleted if only the revisions in f.keep are retained. That
-// includes the temporary payloads that no Scratch holds. Payloads in use are retained.
+// findDeletions sets f.toDelete to the rows that are deleted if only the revisions in f.keptRevisions are retained.
+// That includes the temporary payloads that no Scratch holds. Payloads in use are retained.
 func (f *forgetJob) findDeletions(v *catalog.View) error {
 	protected, err := f.engine.findProtectedPayloads(v, nil)
 	if err != nil {

@@ -28,7 +28,7 @@ type guest struct {
 	engine         *Engine
 	link           holderLink
 	sentDrafts     *draftCopies     // nil unless the guest reconnects to the next holder
-	receipts       receiptAllocator // used only if copies is not nil
+	receipts       receiptAllocator // used only if sentDrafts is not nil
 	chunksInFlight chan struct{}    // holds a token for each chunk that is being sent
 	activeForgets  atomic.Int32     // number of forgets that runAsGuest is running
 
@@ -283,9 +283,9 @@ func (g *guest) executeDecision(ctx context.Context, d *forgetDecision) (result 
 	return result, err
 }
 
-// awaitGracePeriod makes a guest's forget wait until the latest revision is Grace old. The holder's clients always get
-// that grace period. After the wait, the forget retains no more than was asked for, unless those clients are
-// writing. Call awaitGracePeriod before the forget takes its pin, since new readers wait for that pin.
+// awaitGracePeriod makes a guest's forget wait until the latest revision is RevisionGracePeriod old. The holder's
+// clients always get that grace period. After the wait, the forget retains no more than was asked for, unless those
+// clients are writing. Call awaitGracePeriod before the forget takes its pin, since new readers wait for that pin.
 func (f *forgetJob) awaitGracePeriod(ctx context.Context) error {
 	e := f.engine
 	if e.guest == nil || f.options.GracePeriod >= RevisionGracePeriod {

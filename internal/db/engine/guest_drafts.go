@@ -40,7 +40,7 @@ type sharedSpool struct {
 type draftCopy struct {
 	mu    sync.Mutex
 	parts []draftPart
-	// The holder to has received the first sent parts.
+	// sentTo is the holder that has received the first sentPartCount parts.
 	sentTo        *holderConn
 	sentPartCount int
 }

@@ -322,7 +322,7 @@ func (e *Engine) FenceCommits() (refused func() bool) {
 	}
 }
 
-// checkFence returns an error if another process has called Fence, which forbids commits.
+// checkFence returns an error if another process has called FenceCommits, which forbids commits.
 func (e *Engine) checkFence() error {
 	if !e.hasFencePin(pinCommitsFenced) {
 		return nil

@@ -352,7 +352,7 @@ func (e *Engine) ChangeCounters(ctx context.Context) (a ChangeCounters, err erro
 
 // ExpireResult describes what one call of [Engine.Expire] did.
 type ExpireResult struct {
-	// Choice is nil if the pass could not read the history.
+	// RetentionChoice is nil if the pass could not read the history.
 	*RetentionChoice
 	// Forgotten lists the forgotten revisions, and Freed counts what was deleted with them.
 	Forgotten []retain.Commit
@@ -367,7 +367,8 @@ type ExpireResult struct {
 }
 
 // Expire runs a background forget by the stored rules, and then a quick compaction if anything was freed. It uses
-// only the options Zone, Grace, Patient and Unnamed. The result is valid even after an error.
+// only the options Zone, GracePeriod, WaitsForPushesAndBackups and DeletesUnreferenced. The result is valid even
+// after an error.
 func (e *Engine) Expire(ctx context.Context, o ForgetOptions) (x ExpireResult, err error) {
 	live := e.Catalog.IsLiveReplica() || e.Queue.HasUpstream()
 	o.DeletesUnreferenced = o.DeletesUnreferenced && !live // another machine's upload may not be linked to its file yet

@@ -103,8 +103,9 @@ func (e *Engine) pinAllAndRead(ctx context.Context, read func(*catalog.View) err
 	return unpin, nil
 }
 
-// awaitPushesAndBackups waits a limited time until no push or backup holds a pin from PinAll, if o.Patient is set. Otherwise
-// pushes in quick succession would keep every background pass from forgetting anything.
+// awaitPushesAndBackups waits a limited time until no push or backup holds a pin from PinAll, if
+// o.WaitsForPushesAndBackups is set. Otherwise pushes in quick succession would keep every background pass from
+// forgetting anything.
 func (e *Engine) awaitPushesAndBackups(ctx context.Context, o *ForgetOptions) {
 	for polls := 0; o.WaitsForPushesAndBackups && polls < maxForgetPolls; polls++ {
 		copies, _ := e.Container.Pins(container.PinHistory) // on an error, the forget's decision reports it
@@ -365,9 +366,9 @@ const (
 type uploadTracker struct {
 	mu             sync.Mutex
 	scratchChanges int64 // incremented whenever a temporary payload may have lost its Scratch
-	// protectCount counts the active calls of Engine.ProtectUploads. recent and older are two generations of the
-	// payloads that await a name, each with the first revision that could name it. They are filled while protectors is
-	// positive, and always in a guest or a live database.
+	// protectCount counts the active calls of Engine.ProtectUploads. recentGeneration and olderGeneration are two
+	// generations of the payloads that await a name, each with the first revision that could name it. They are filled
+	// while protectors is positive, and always in a guest or a live database.
 	protectCount                      int
 	recentGeneration, olderGeneration map[digest.Digest]int64
 	lastRotation                      time.Time

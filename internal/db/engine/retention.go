@@ -140,7 +140,7 @@ func (o *ForgetOptions) rules(v *catalog.View) (retain.Rules, error) {
 	return rules, nil
 }
 
-// readHistory returns the readable revisions, with their runs. If skim has omitted revisions, historyCompleteUpTo is
+// readHistory returns the readable revisions, with their runs. If skim has omitted revisions, completeUpTo is
 // the last revision before the first omitted one; otherwise it is zero.
 func readHistory(v *catalog.View, rules retain.Rules, skim catalog.RevisionSampling) (history retain.History, completeUpTo int64, err error) {
 	rows, err := tree.RunRows(v)
@@ -369,8 +369,8 @@ func deletedPath(v *catalog.View, paths *tree.PastPaths, file *catalog.Version, 
 	return path, err
 }
 
-// FindDeletedPathPerSeries computes [ForgetReport].Deleted for a choice whose forget has already been committed. It
-// may read all past versions.
+// FindDeletedPathPerSeries computes [ForgetReport].DeletedPathPerSeries for a choice whose forget has already been
+// committed. It may read all past versions.
 func (e *Engine) FindDeletedPathPerSeries(ctx context.Context, c *RetentionChoice) (deleted []string, err error) {
 	err = e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error {
 		deleted, err = c.findDeletedPathPerSeries(v, new(catalog.ExtraRemovals))
@@ -442,8 +442,8 @@ type detachedRemotes struct {
 	remote Remote
 }
 
-// findDetached returns the remotes that o.Detach or o.DetachRemote selects. It fails if o.DetachRemote names an unknown
-// remote.
+// findDetached returns the remotes that o.DetachAllRemotes or o.DetachRemote selects. It fails if o.DetachRemote
+// names an unknown remote.
 func (e *Engine) findDetached(v *catalog.View, o *ForgetOptions) (detachedRemotes, error) {
 	if o.DetachRemote == "" {
 		return detachedRemotes{all: o.DetachAllRemotes}, nil

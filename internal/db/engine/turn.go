@@ -219,7 +219,7 @@ func (l *grantedTurns) close() {
 }
 
 // drainExclusiveTurns makes the holder refuse new exclusive turns, and waits at most commit.MaxWait for the current
-// one to end. Each exclusive turn holds a read lock on exclusiveTurnDrainLock, so this function takes the write lock.
+// one to end. Each exclusive turn holds a read lock on exclusiveTurns, so this function takes the write lock.
 func drainExclusiveTurns(exclusiveTurns *sync.RWMutex) {
 	returned := make(chan struct{})
 	go func() {

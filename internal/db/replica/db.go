@@ -38,7 +38,7 @@ type Parts struct {
 	Consistent *atomic.Bool
 	// WarnStale gets the function of [DB.AllowStaleReads].
 	WarnStale *atomic.Pointer[func()]
-	// BeforeUpdate and BeforeDecision are those of the engine.
+	// BeforeUpdate and BeforeDecision are the engine's CatchUpBeforeUpdate and CatchUpBeforeWriteCheck.
 	BeforeUpdate, BeforeDecision func(context.Context) error
 	// Reopen and Fence are the methods of DB.
 	Reopen func() error
