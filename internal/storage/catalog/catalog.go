@@ -70,6 +70,8 @@ type Catalog struct {
 	warmCacheReadsLeft atomic.Int64 // how many more reads may share the connection with a warm page cache; see borrowWarmCacheConn
 	fastCommitsOn      atomic.Bool  // the file has fast commits turned on
 	recordCopyBytes    int64        // total size of the record copies in the carried table; used only by the writer
+	// lacksAttributeIndex is true until the catalog has tried to add that index to an older file. Only the writer uses it.
+	lacksAttributeIndex bool
 }
 
 // Open opens the tables of the SQLite database at the URI dsn. It creates the tables if the database is empty and
@@ -101,6 +103,11 @@ func (c *Catalog) initSchema() error {
 		}
 		c.isLiveReplica.Store(live)
 		version, tables, err = schemaOf(v.conn)
+		if err == nil && tables > 0 {
+			var hasIndex bool
+			hasIndex, err = v.conn.hasAttributeIndex()
+			c.lacksAttributeIndex = !hasIndex
+		}
 		last, errLast := v.LastRevision()
 		// This catalog makes all later commits, so it sees every version that they end.
 		if !c.options.ReadOnly && (errLast == nil || tables == 0) {
@@ -256,6 +263,9 @@ func (v *View) endSnapshot(err error) error {
 
 // Write calls fn with a Tx. If fn returns nil, Write commits the changes durably, and the next Write sees them.
 // Otherwise nothing is written.
+//
+// A file without the attribute index gets it after the first Write that adds to the transaction log. So a program
+// that only reads never changes the file.
 func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
 	return c.withWriter(ctx, func(got *conn) error {
 		c.walLimiter.pauseIfWALIsLong(ctx, got)

@@ -30,6 +30,8 @@ type conn struct {
 	// lastCounters holds the counters of the connection's previous Tx, for the next Tx to reuse. It is nil unless
 	// the previous Tx made a log-only commit; see settingLogOnlyCommits.
 	lastCounters *counters
+	// foundAttributeIndex is true once the connection has seen the attribute index in the schema.
+	foundAttributeIndex bool
 }
 
 // translateError classifies a SQLite error like the package-level translateError. Where SQLite reports only an I/O

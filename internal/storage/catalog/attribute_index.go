@@ -1,0 +1,193 @@
+package catalog
+
+import (
+	"strings"
+
+	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/storage/valuekey"
+)
+
+// The attribute index finds entities by the values of the attributes that users write. It is an ordinary SQLite
+// index, so every release keeps it current, and a file may lack it.
+//
+// The methods here divide the values that one attribute has at a view's revision into two parts:
+//
+//   - The keyed values are the current numbers, texts, booleans and nulls whose keys the index has. The index lists
+//     them in order.
+//   - The unkeyed values are all others: arrays, objects, rare forms of numbers and text, and values that a later
+//     revision has replaced. Without the index, every value is unkeyed. The caller must examine each of them.
+
+// The prefixes of the attributes that imports and gateways write. The index omits them, so that it costs such writes
+// nothing.
+const (
+	reservedPrefix    = "stardust/"
+	objectStorePrefix = "object-store/"
+)
+
+const (
+	// isIndexedSQL selects the rows that the index has. A query must repeat it in order to use the index.
+	isIndexedSQL = `entity <> 0 AND name <> x''
+	AND substr(name, 1, 9) <> CAST('` + reservedPrefix + `' AS BLOB) AND substr(name, 1, 13) <> CAST('` + objectStorePrefix + `' AS BLOB)`
+	// endSQL is the revision that has ended a value, or 0 for a current value. Older tables store forever for that.
+	endSQL = `until % 4611686018427387903`
+
+	createAttributeIndex = `CREATE INDEX IF NOT EXISTS attribute_value ON attribute(name, ` + endSQL + `, ` + valuekey.SQL + `, entity)
+WHERE ` + isIndexedSQL + `;`
+)
+
+// These clauses select rows of the attribute ?1 from the index. ?2 is the view's revision, and ?3 and ?4 bound a
+// range of keys, or are a key and an entity.
+const (
+	fromIndex      = ` FROM attribute INDEXED BY attribute_value WHERE ` + isIndexedSQL + ` AND name = ?1 AND `
+	currentRows    = fromIndex + endSQL + ` = 0 AND `
+	currentInKeys  = currentRows + valuekey.SQL + ` >= ?3 AND ` + valuekey.SQL + ` < ?4`
+	currentWithKey = currentRows + valuekey.SQL + ` = ?3`
+	endedLater     = fromIndex + endSQL + ` > ?2`
+	existedThen    = ` AND revision <= ?2`
+)
+
+// addAttributeIndex creates the index in a file that lacks it, in a transaction of its own. It tries once for each
+// open catalog. It reports no failure, since queries work without the index, and the write before it has succeeded.
+func (c *Catalog) addAttributeIndex(writer *conn) {
+	c.lacksAttributeIndex = false
+	// SQLite sorts the index's entries, which need not fit in memory.
+	if writer.exec(`PRAGMA temp_store = FILE`) == nil {
+		_ = c.transact(writer, func(t *Tx) error { return t.conn.execAll(createAttributeIndex) })
+	}
+	_ = writer.exec(`PRAGMA temp_store = MEMORY`)
+}
+
+// hasAttributeIndex reports whether the file has the index.
+func (c *conn) hasAttributeIndex() (bool, error) {
+	if c.foundAttributeIndex { // nothing ever drops the index
+		return true, nil
+	}
+	count, err := c.queryInt(`SELECT count(*) FROM sqlite_schema WHERE name = 'attribute_value'`)
+	c.foundAttributeIndex = count > 0
+	return c.foundAttributeIndex, err
+}
+
+// isIndexed reports whether the index has the values of an attribute.
+func (v *View) isIndexed(name string) (bool, error) {
+	if strings.HasPrefix(name, reservedPrefix) || strings.HasPrefix(name, objectStorePrefix) {
+		return false, nil
+	}
+	return v.conn.hasAttributeIndex()
+}
+
+// KeyedValue is an entry of the attribute index: an entity, and the [valuekey] of its attribute's value.
+type KeyedValue struct {
+	Key    string
+	Entity int64
+}
+
+// KeyedValues calls fn with an attribute's keyed values that lie in a range of scalars, until fn returns false. They
+// are ordered by key and then by entity, or the other way round if descending is set. If from is not nil, they begin
+// after that entry. The rows are not verified.
+func (v *View) KeyedValues(name string, keys valuekey.Range, from *KeyedValue, descending bool, fn func(KeyedValue) bool) error {
+	isIndexed, err := v.isIndexed(name)
+	if err != nil || !isIndexed {
+		return err
+	}
+	const selectEntry = `SELECT entity, ` + valuekey.SQL
+	ties, rest := selectEntry+currentWithKey+existedThen+` AND entity > ?4 ORDER BY entity`,
+		selectEntry+currentInKeys+existedThen+` ORDER BY `+valuekey.SQL+`, entity`
+	if descending {
+		ties, rest = selectEntry+currentWithKey+existedThen+` AND entity < ?4 ORDER BY entity DESC`,
+			selectEntry+currentInKeys+existedThen+` ORDER BY `+valuekey.SQL+` DESC, entity DESC`
+	}
+	more := true
+	row := func(s *sqlite3.Stmt) (bool, error) {
+		more = fn(KeyedValue{string(s.ColumnRawBlob(1)), s.ColumnInt64(0)})
+		return more, nil
+	}
+	if from != nil && keys.Contains(from.Key) {
+		err = v.conn.query(ties, row, []byte(name), v.at, []byte(from.Key), from.Entity)
+	}
+	switch {
+	case err != nil || !more:
+		return err
+	case from != nil && descending:
+		keys.To = min(keys.To, from.Key)
+	case from != nil:
+		keys.From = max(keys.From, valuekey.Next(from.Key))
+	}
+	return v.conn.query(rest, row, []byte(name), v.at, []byte(keys.From), []byte(keys.To))
+}
+
+// UnkeyedValues calls fn with an attribute's unkeyed values, in no particular order, until fn returns false. It may
+// omit the values whose keys are not in keys. A value is compact JSON, and its row has been verified.
+func (v *View) UnkeyedValues(name string, keys valuekey.Set, fn func(entity int64, value []byte) bool) error {
+	const selectRow = `SELECT ` + attributeColumns + `, entity`
+	more := true
+	row := func(s *sqlite3.Stmt) (bool, error) {
+		entity := s.ColumnInt64(5)
+		a, err := scanAttribute(s, entity)
+		more = err == nil && fn(entity, a.Value)
+		return more, err
+	}
+	isIndexed, err := v.isIndexed(name)
+	if err != nil {
+		return err
+	}
+	if !isIndexed {
+		return v.conn.query(selectRow+` FROM attribute NOT INDEXED WHERE (name = ?1 OR name = ?3) AND entity <> 0`+existedThen+
+			` AND (`+endSQL+` = 0 OR until > ?2)`, row, []byte(name), v.at, []byte(encodeAttributeName(name, newestVersion)))
+	}
+	for _, r := range unkeyedRanges(keys) {
+		err = v.conn.query(selectRow+currentInKeys+existedThen, row, []byte(name), v.at, []byte(r.From), []byte(r.To))
+		if err != nil || !more {
+			return err
+		}
+	}
+	return v.conn.query(selectRow+endedLater+existedThen, row, []byte(name), v.at)
+}
+
+// unkeyedRanges returns the ranges of the index that list unkeyed values whose keys may be in keys.
+func unkeyedRanges(keys valuekey.Set) valuekey.Set {
+	return valuekey.Union(append(keys.Intersect(valuekey.Arrays(), valuekey.Objects()), valuekey.Unkeyed())...)
+}
+
+// unkeyedPerKeyed is how many unkeyed values a query can examine in the time that it takes to load one node.
+const unkeyedPerKeyed = 8
+
+// CountValues estimates the work of finding the nodes whose attribute has a key in keys, as a number of nodes to
+// load. It counts each keyed value that matches, and a fraction for each unkeyed value. It stops counting at most.
+func (v *View) CountValues(name string, keys valuekey.Set, most int) (int, error) {
+	isIndexed, err := v.isIndexed(name)
+	if err != nil {
+		return 0, err
+	}
+	if !isIndexed { // entities take their ids from the sequence of revisions, so there are at most as many
+		last, err := v.At(LatestRevision).LastRevision()
+		return int(min(last/unkeyedPerKeyed, int64(most))), err
+	}
+	left := int64(most) * unkeyedPerKeyed // in unkeyed values
+	count := func(query string, r valuekey.Range, weight int64) {
+		if err == nil && left > 0 {
+			var rows int64
+			rows, err = v.conn.queryInt(query, []byte(name), v.at, []byte(r.From), []byte(r.To), left/weight+1)
+			left -= 1 + rows*weight
+		}
+	}
+	const countCurrent = `SELECT count(*) FROM (SELECT 1` + currentInKeys + ` LIMIT ?5)`
+	for _, r := range keys.Intersect(valuekey.Scalars()) {
+		count(countCurrent, r, unkeyedPerKeyed)
+	}
+	for _, r := range unkeyedRanges(keys) {
+		count(countCurrent, r, 1)
+	}
+	count(`SELECT count(*) FROM (SELECT 1`+endedLater+` LIMIT ?5)`, valuekey.All(), 1)
+	return most - int(max(left, 0)/unkeyedPerKeyed), err
+}
+
+// FilesWithDigest calls fn with the entity of each file whose content has a digest, until fn returns false.
+func (v *View) FilesWithDigest(d digest.Digest, fn func(entity int64) bool) error {
+	p, found, err := v.Payload(d)
+	if err != nil || !found {
+		return err
+	}
+	return v.FilesWithPayload(p.ID, Root, fn)
+}

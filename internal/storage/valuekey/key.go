@@ -1,0 +1,123 @@
+// Package valuekey gives every JSON value a key: a string of bytes that sorts as the value does. Queries compare
+// keys, and the catalog's index of attributes stores them.
+//
+// A key begins with one letter for the value's class. The classes sort in this order:
+//
+//	negative numbers, zero, positive numbers, text, false, true, null, arrays, objects
+//
+// A text's key continues with the text's bytes. A number is written as 0.DIGITS times a power of ten, where DIGITS
+// neither begins nor ends with a zero. Its key continues with the exponent and DIGITS. So 1, 1.0 and 10e-1 have one
+// key, and no digit is lost. For a negative number both parts are inverted. All arrays share one key, and so do all
+// objects.
+package valuekey
+
+import (
+	"encoding/binary"
+	"strconv"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/base/dust"
+)
+
+// The first letters of keys. The index stores them, so they must never change.
+const (
+	classNegative = "a"
+	classZero     = "b"
+	classPositive = "c"
+	classText     = "d"
+	classFalse    = "e"
+	classTrue     = "f"
+	classNull     = "g"
+	classUnkeyed  = "h" // only in the index, for a number or text whose key SQL does not compute
+	classArray    = "i"
+	classObject   = "j"
+	classEnd      = "k" // sorts after every key
+)
+
+// Of returns the key of a value.
+func Of(v dust.Value) string {
+	switch v.Kind() {
+	case dust.Int, dust.Number:
+		literal, _ := v.Literal()
+		return ofNumber(literal)
+	case dust.String:
+		text, _ := v.Text()
+		return classText + text
+	case dust.Bool:
+		isTrue, _ := v.Bool()
+		if isTrue {
+			return classTrue
+		}
+		return classFalse
+	case dust.Array:
+		return classArray
+	case dust.Object:
+		return classObject
+	case dust.Null:
+	}
+	return classNull
+}
+
+// ofNumber returns the key of a JSON number. An exponent of more than 14 digits is clamped.
+func ofNumber(literal string) string {
+	magnitude, isNegative := strings.CutPrefix(literal, "-")
+	mantissa, power, hasPower := strings.Cut(strings.ToLower(magnitude), "e")
+	whole, fraction, _ := strings.Cut(mantissa, ".")
+	digits := strings.TrimLeft(whole+fraction, "0")
+	exponent := int64(len(digits) - len(fraction))
+	if hasPower {
+		written, _ := strconv.ParseInt(power, 10, 48) // the only possible error is one of range, which clamps
+		exponent += written
+	}
+	digits = strings.TrimRight(digits, "0")
+	switch {
+	case digits == "":
+		return classZero
+	case isNegative:
+		// The final tilde sorts after every letter, so that -1 sorts after -1.5.
+		return classNegative + encodeExponent(-exponent) + strings.Map(invertDigit, digits) + "~"
+	}
+	return classPositive + encodeExponent(exponent) + digits
+}
+
+// invertDigit maps 0 to j, 1 to i, and so on.
+func invertDigit(digit rune) rune { return 'j' - (digit - '0') }
+
+// encodeExponent returns bytes that sort as exponents do. An exponent that [SQL] can meet takes one byte.
+func encodeExponent(exponent int64) string {
+	const zero, largestShort = 80, 40
+	switch {
+	case exponent > largestShort:
+		return string(binary.BigEndian.AppendUint64([]byte{zero + largestShort + 1}, uint64(exponent)))
+	case exponent < -largestShort:
+		return string(binary.BigEndian.AppendUint64([]byte{zero - largestShort - 1}, uint64(exponent)))
+	}
+	return string([]byte{byte(zero + exponent)})
+}
+
+// SQL is an expression that computes the key of the column "value", a BLOB of compact JSON. It gives the keys of
+// [Unkeyed] to text with an escape or of more than 256 bytes, and to a number with an exponent or of more than 40
+// characters. It takes any other BLOB for an object, as the catalog's short forms are.
+//
+// Files store the expression in an index, which every release keeps current with its own version of SQLite. So the
+// expression must never change, and uses only functions on integers and strings, whose results are the same in all
+// versions.
+const SQL = `CAST(CASE substr(value, 1, 1)
+	WHEN x'22' THEN iif(length(value) <= 258 AND NOT instr(value, x'5c'), 'd' || substr(value, 2, length(value) - 2), 'h')
+	WHEN x'66' THEN 'e' WHEN x'74' THEN 'f' WHEN x'6e' THEN 'g' WHEN x'5b' THEN 'i'
+	ELSE CASE
+		WHEN value < x'2d' OR value >= x'3a' THEN 'j'
+		WHEN length(value) > 40 OR instr(value, x'65') OR instr(value, x'45') THEN 'h'
+		WHEN ` + sqlDigits + ` = '' THEN 'b'
+		WHEN value >= x'30' THEN 'c' || char(80 + ` + sqlExponent + `) || rtrim(` + sqlDigits + `, '0')
+		ELSE 'a' || char(80 - ` + sqlExponent + `) || ` + sqlInvertedDigits + ` || '~'
+	END
+END AS BLOB)`
+
+// The parts of SQL that take a number apart, as ofNumber does.
+const (
+	sqlDigits         = `ltrim(replace(CAST(value AS TEXT), '.', ''), '-0')`
+	sqlExponent       = `(length(` + sqlDigits + `) - max(length(value) - instr(value || '.', '.'), 0))`
+	sqlInvertedDigits = `replace(replace(replace(replace(replace(replace(replace(replace(replace(replace(rtrim(` + sqlDigits + `, '0'),
+			'0', 'j'), '1', 'i'), '2', 'h'), '3', 'g'), '4', 'f'), '5', 'e'), '6', 'd'), '7', 'c'), '8', 'b'), '9', 'a')`
+)
