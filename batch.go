@@ -42,6 +42,8 @@ type BatchOptions struct {
 	// the batch fails with StatusCanceled. Zero means no timeout. If neither sets a deadline, the batch gives up
 	// when a waiting write would; see Exclusive.
 	Timeout time.Duration
+	// Message describes the commit in the log; see [Batch.SetMessage].
+	Message string
 }
 
 // Batch is a transaction: a list of edits by path that are committed as one revision, or not at all.
@@ -71,8 +73,9 @@ type Batch struct {
 
 	mu                       sync.Mutex
 	retryAttempt             *commit.TransactionTry // nil unless the batch belongs to a Retry
-	startRevision            int64                  // the latest revision when the batch began
-	expectedRevisionWasStale bool                   // the refused edit expected a revision that was already stale at startRevision
+	message                  string
+	startRevision            int64 // the latest revision when the batch began
+	expectedRevisionWasStale bool  // the refused edit expected a revision that was already stale at startRevision
 	// edits, labels and drafts are parallel slices. They have one element for each edit, and one for each read that
 	// the commit validates.
 	edits  []commit.Edit
@@ -148,9 +151,9 @@ type BatchResult struct {
 // error.
 func (v Tree) NewBatch(options *BatchOptions) *Batch {
 	o := orZero(options)
-	b := &Batch{tree: v, maxEdits: cmp.Or(o.MaxEdits, MaxEdits), isSeparable: o.Separable}
+	b := &Batch{tree: v, maxEdits: cmp.Or(o.MaxEdits, MaxEdits), isSeparable: o.Separable, message: o.Message}
 	b.draftsByDigest = make(map[Digest]*payload.Draft)
-	err := v.checkWritable()
+	err := cmp.Or(v.checkWritable(), checkMessage(o.Message))
 	switch {
 	case err != nil:
 	case o.Exclusive:
@@ -180,6 +183,19 @@ func (b *Batch) Err() error {
 	b.turn.activityTracker().Touch()
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	return b.err
+}
+
+// SetMessage sets the text that describes the commit in the log, which [Transaction.Message] returns. It has at most
+// MaxMessageLength bytes of UTF-8. Any other message ends the batch. A batch that changes nothing records no message.
+func (b *Batch) SetMessage(message string) error {
+	err := withOp(opBatch, checkMessage(message))
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.message = message
+	if err != nil {
+		b.abortLocked(err)
+	}
 	return b.err
 }
 
@@ -273,7 +289,7 @@ func (b *Batch) Commit() (BatchResult, error) {
 			b.edits, b.labels = append(b.edits, coarse), append(b.labels, editLabel{})
 		}
 	}
-	edits := commit.Edits{List: b.edits, Together: !b.isSeparable, Carried: readset.Carried(b.tree.context())}
+	edits := commit.Edits{List: b.edits, Together: !b.isSeparable, Message: b.message, Carried: readset.Carried(b.tree.context())}
 	r, err := db.engine().Apply(b.turn.commitContext(b.tree.context()), &engine.Change{Edits: edits, Drafts: b.drafts})
 	if err != nil {
 		return BatchResult{}, b.attributeErrorToEdit(err)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/payload"
 	"github.com/stardustdb/stardust/internal/db/tree"
@@ -239,6 +240,23 @@ func (b *Batch) Attributes(path string) (document *Document, err error) {
 		return err
 	})
 	return document, err
+}
+
+// AttributesToCopy returns the attributes to give to a copy of the node at path as the batch sees it, like
+// [Tree.AttributesToCopy].
+func (b *Batch) AttributesToCopy(path string, linked bool) (document *Document, err error) {
+	err = b.read(commit.Stat, path, func(_ *catalog.View, found *commit.Found) (err error) {
+		var members []dust.Member
+		if found.Node.Entity != catalog.Root {
+			members, err = tree.AttributesToCopy(b.view.staging.Tree(), found.Node.Entity, linked)
+		}
+		document = newDocument(dust.NewObject(members...))
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return document, nil
 }
 
 // List yields a directory's children as the batch sees them when the iteration begins, like [Tree.List]. The commit

@@ -262,6 +262,7 @@ const (
 	opCreate       = "objects.create"
 	opExport       = "objects.export"
 	opFiles        = "objects.files"
+	opFind         = "objects.find"
 	opGet          = "objects.get"
 	opHistory      = "objects.history"
 	opImport       = "objects.import"

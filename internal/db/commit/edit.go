@@ -17,18 +17,19 @@ type Verb byte
 // The verbs. Require and all later verbs change nothing: they only check a condition, and refuse the write if it
 // fails.
 const (
-	Put                  Verb = iota + 1 // creates a file, or replaces a file's content
-	Mkdir                                // creates a directory, unless it exists
-	Move                                 // moves a node, as rename(2) does
-	Remove                               // removes a node
-	Patch                                // merges attributes
-	Require                              // checks that a node exists
-	RequireFree                          // checks that no node exists at the target
-	Stat                                 // checks that a node, or its absence, is as a batch read it
-	List                                 // checks that a directory's children are as a batch read them
-	Glob                                 // checks that a pattern matches the same nodes as when a batch read it
-	RequireUnchangedDirs                 // checks that the entries of Directories are unchanged since the revision Expected
-	Page                                 // checks that a range of a directory's children is as a batch read it
+	Put                   Verb = iota + 1 // creates a file, or replaces a file's content
+	Mkdir                                 // creates a directory, unless it exists
+	Move                                  // moves a node, as rename(2) does
+	Remove                                // removes a node
+	Patch                                 // merges attributes
+	Require                               // checks that a node exists
+	RequireFree                           // checks that no node exists at the target
+	Stat                                  // checks that a node, or its absence, is as a batch read it
+	List                                  // checks that a directory's children are as a batch read them
+	Glob                                  // checks that a pattern matches the same nodes as when a batch read it
+	RequireUnchangedDirs                  // checks that the entries of Directories are unchanged since the revision Expected
+	Page                                  // checks that a range of a directory's children is as a batch read it
+	RequireUnchangedTrees                 // checks that all nodes beneath Directories are unchanged since the revision Expected
 )
 
 // Target identifies a node: by its path, by its entity, or by its name and its parent's entity.
@@ -90,7 +91,8 @@ type Edit struct {
 	// Seen is the fingerprint of the result that a Stat, List, Page or Glob got when the batch read it; see
 	// [Staging.Read].
 	Seen Fingerprint
-	// Directories lists the entities of the directories that RequireUnchangedDirs checks, ascending.
+	// Directories lists the entities of the directories that RequireUnchangedDirs or RequireUnchangedTrees checks,
+	// ascending.
 	Directories []int64
 }
 
@@ -113,9 +115,9 @@ func (p *Plan) planEdit(e *Edit) (catalog.Node, error) {
 		return catalog.Node{}, p.requireFree(&e.At)
 	case Stat, List, Page, Glob:
 		return catalog.Node{}, p.recheck(e)
-	case RequireUnchangedDirs:
+	case RequireUnchangedDirs, RequireUnchangedTrees:
 		p.reads.Everything = true
-		return catalog.Node{}, e.requireUnchangedDirs(&p.tx.View)
+		return catalog.Node{}, e.requireUnchanged(&p.tx.View)
 	}
 	return catalog.Node{}, tree.Refuse(tree.Invalid, "edits of kind %d are unknown; upgrade the process that holds the database", e.Verb)
 }

@@ -26,6 +26,10 @@ type overlay struct {
 	directories map[slot]catalog.Node
 	// accessedDirs, if not nil, collects the directories that are listed, or in which a name is looked up.
 	accessedDirs map[int64]bool
+	// values indexes the attributes of the edited nodes. It is nil until a query needs it.
+	values editedValues
+	// hasMoves is true if an edit has given a node another parent.
+	hasMoves bool
 
 	// results holds the node of each edit so far, as that edit left it.
 	results []catalog.Node
@@ -96,20 +100,32 @@ func (o *overlay) Child(parent int64, name string) (n catalog.Node, found bool, 
 	return n, found && o.nodes[n.Entity] == nil, err
 }
 
-// Children implements tree.State. The edited children come first.
+// Children implements tree.State. It merges the edited children with the others.
 func (o *overlay) Children(parent int64, after string, fn func(*catalog.Node) bool) error {
 	o.recordAccess(parent)
 	edited := o.names[parent]
-	for _, name := range slices.Sorted(maps.Keys(edited)) {
-		if name > after && !fn(&edited[name].now) {
-			return nil
+	names := slices.DeleteFunc(slices.Collect(maps.Keys(edited)), func(name string) bool { return name <= after })
+	slices.Sort(names)
+	more := true
+	err := o.tables.Children(parent, after, func(n *catalog.Node) bool {
+		for more && len(names) > 0 && names[0] < n.Name {
+			more, names = fn(&edited[names[0]].now), names[1:]
 		}
+		more = more && (o.nodes[n.Entity] != nil || fn(n))
+		return more
+	})
+	for i := 0; err == nil && more && i < len(names); i++ {
+		more = fn(&edited[names[i]].now)
 	}
-	return o.tables.Children(parent, after, func(n *catalog.Node) bool { return o.nodes[n.Entity] != nil || fn(n) })
+	return err
 }
 
 // HasChildren implements tree.State.
 func (o *overlay) HasChildren(parent int64) (has bool, err error) {
+	if len(o.names[parent]) > 0 {
+		o.recordAccess(parent)
+		return true, nil
+	}
 	err = o.Children(parent, "", func(*catalog.Node) bool {
 		has = true
 		return false
@@ -180,12 +196,15 @@ func (o *overlay) applyFacts(facts []catalog.Fact) error {
 			return err
 		}
 		delete(o.names[e.now.Parent], e.now.Name)
+		o.values.remove(e)
 		for i := range group {
 			e.apply(&group[i])
 		}
 		if e.removed {
 			continue
 		}
+		o.values.add(e)
+		o.hasMoves = o.hasMoves || !e.isNew() && e.now.Parent != e.before.Parent
 		if o.names[e.now.Parent] == nil {
 			o.names[e.now.Parent] = make(map[string]*editedNode)
 		}

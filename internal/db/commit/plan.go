@@ -154,6 +154,8 @@ type Edits struct {
 	Carried *readset.Set
 	// Describe makes [Plan.Apply] fill in [Result.Attributes].
 	Describe bool
+	// Message, if not empty, describes the commit. It is recorded only if the edits change something.
+	Message string
 }
 
 // isBatch reports whether the commit must be annotated as a batch, because a replay could otherwise repeat only
@@ -218,7 +220,7 @@ func (e *EditError) Unwrap() error { return e.Err }
 // that have Brings set, and call [Result.SetRevision] after the commit. If an edit is refused, the error is an
 // [*EditError].
 func (p *Plan) Apply(edits *Edits) (Result, error) {
-	if len(edits.List) == 1 && !edits.Describe && edits.Carried == nil && !edits.isBatch() { // a single edit needs no overlay
+	if len(edits.List) == 1 && !edits.Describe && edits.Carried == nil && edits.Message == "" && !edits.isBatch() { // a single edit needs no overlay
 		n, err := p.planEditAtIndex(0, &edits.List[0])
 		if len(p.facts) > 0 {
 			n.Revision = 0
@@ -239,6 +241,10 @@ func (p *Plan) Apply(edits *Edits) (Result, error) {
 	}
 	if edits.isBatch() && len(p.facts) > 0 {
 		p.annotateBatch(r.Nodes, edits.Carried)
+	}
+	if edits.Message != "" && len(p.facts) > 0 {
+		text, _ := json.Marshal(edits.Message) // never fails for a string
+		p.Annotate(tree.AttributeMessage, text)
 	}
 	if edits.Describe {
 		return r, r.LoadAttributes(o)

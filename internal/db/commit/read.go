@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/db/query"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/readset"
@@ -31,7 +32,8 @@ import (
 //  3. The commit records the reads in annotations, so that a replay on another replica can check them too.
 //
 // Reads beyond MaxReads are not appended to the list. One final edit covers them all: it refuses the batch if any
-// entry has changed in a directory that the batch accessed, for a read or for an edit.
+// entry has changed in a directory that the batch accessed, for a read or for an edit. Another final edit covers the
+// batch's queries: it refuses the batch if any node has changed beneath a directory that was searched.
 
 // Fingerprint is a hash of a read's result. The commit compares it to detect that the result has changed.
 type Fingerprint [16]byte
@@ -49,11 +51,13 @@ type Staging struct {
 	overlay              *overlay
 	nextID               int64
 	purgesCheckedThrough int64 // no purge up to this revision has changed the result of a read
+	// searchedDirs has the directories of the tables beneath which the batch's queries may have read any node.
+	searchedDirs map[int64]bool
 }
 
 // NewStaging returns a Staging of the given revision, without any edits.
 func NewStaging(revision int64) *Staging {
-	return &Staging{overlay: newOverlay(nil, revision+1), nextID: revision + 1, purgesCheckedThrough: revision}
+	return &Staging{overlay: newOverlay(nil, revision+1), nextID: revision + 1, purgesCheckedThrough: revision, searchedDirs: make(map[int64]bool)}
 }
 
 // Read performs read on the tree after edits, and sets read.Seen. v must be a view of the staging's revision, and
@@ -75,25 +79,41 @@ func (s *Staging) TrackReadsByDirectory() {
 	s.overlay.accessedDirs = make(map[int64]bool)
 }
 
-// DirectoryChecks returns one edit that checks all reads since [Staging.TrackReadsByDirectory], by directory. It returns nil if
-// that method was not called.
-func (s *Staging) DirectoryChecks() []Edit {
-	if s.overlay.accessedDirs == nil {
-		return nil
+// TrackSearch makes [Staging.DirectoryChecks] cover a query at and beneath the staged node top. The caller must also
+// read top itself.
+func (s *Staging) TrackSearch(top *catalog.Node) {
+	switch {
+	case top.File:
+	case s.overlay.hasMoves: // the nodes beneath top may come from anywhere
+		s.searchedDirs[catalog.Root] = true
+	case !s.IsNew(top.Entity):
+		s.searchedDirs[top.Entity] = true
 	}
-	return []Edit{{Verb: RequireUnchangedDirs, Expected: s.overlay.firstNew - 1, Directories: slices.Sorted(maps.Keys(s.overlay.accessedDirs))}}
+}
+
+// DirectoryChecks returns the edits that check reads by directory: the reads since [Staging.TrackReadsByDirectory],
+// and the queries of [Staging.TrackSearch]. It returns nil if there are none.
+func (s *Staging) DirectoryChecks() (checks []Edit) {
+	revision := s.overlay.firstNew - 1
+	if s.overlay.accessedDirs != nil {
+		checks = append(checks, Edit{Verb: RequireUnchangedDirs, Expected: revision, Directories: slices.Sorted(maps.Keys(s.overlay.accessedDirs))})
+	}
+	if len(s.searchedDirs) > 0 {
+		checks = append(checks, Edit{Verb: RequireUnchangedTrees, Expected: revision, Directories: slices.Sorted(maps.Keys(s.searchedDirs))})
+	}
+	return checks
 }
 
 // Advance returns a new Staging with the same edits on a later revision, which v must show. It returns the refusal
 // that a commit of the edits would get at that revision.
 func (s *Staging) Advance(v *catalog.View, revision int64, edits []Edit) (*Staging, error) {
 	for _, coarse := range s.DirectoryChecks() {
-		if err := coarse.requireUnchangedDirs(v); err != nil {
+		if err := coarse.requireUnchanged(v); err != nil {
 			return nil, err
 		}
 	}
 	later := NewStaging(revision)
-	later.overlay.accessedDirs = s.overlay.accessedDirs
+	later.overlay.accessedDirs, later.searchedDirs = s.overlay.accessedDirs, s.searchedDirs
 	p := later.plan(v)
 	p.isStaging = false
 	err := p.stage(edits)
@@ -123,6 +143,9 @@ func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
 	if err != nil || purge.Revision <= s.purgesCheckedThrough {
 		return err
 	}
+	if len(s.searchedDirs) > 0 {
+		return tree.Refuse(tree.Stale, "a purge may have changed what the transaction has searched; run it again")
+	}
 	s.purgesCheckedThrough = purge.Revision
 	again := NewStaging(s.overlay.firstNew - 1)
 	for i, read := range edits {
@@ -140,14 +163,14 @@ func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
 	return nil
 }
 
-// Tree returns the staged tree. It is valid only as long as the view passed to the last Read.
-func (s *Staging) Tree() tree.State { return s.overlay }
+// Tree returns the staged tree. It is valid only as long as the view passed to the last Read or Stage.
+func (s *Staging) Tree() query.Tree { return s.overlay }
 
 // IsNew reports whether the staged edits created the entity. The commit may give that node a different entity.
 func (s *Staging) IsNew(entity int64) bool { return entity >= s.overlay.firstNew }
 
 // IsEdited reports whether the staged edits created or changed a node.
-func (s *Staging) IsEdited(entity int64) bool { return s.overlay.nodes[entity] != nil }
+func (s *Staging) IsEdited(entity int64) bool { return s.overlay.IsEdited(entity) }
 
 // read performs a Stat, List, Page or Glob edit, and returns its result and the result's fingerprint.
 func (p *Plan) read(e *Edit) (found Found, seen Fingerprint, err error) {
@@ -177,12 +200,9 @@ func (p *Plan) read(e *Edit) (found Found, seen Fingerprint, err error) {
 	default:
 		if e.Verb == Glob {
 			found.Children, err = p.glob(e.At.Names)
+			slices.SortFunc(found.Children, func(a, b catalog.Node) int { return cmp.Compare(a.Name, b.Name) })
 		} else {
 			found.Children, err = p.listPage(found.Node.Entity, e.After, e.Limit)
-		}
-		slices.SortFunc(found.Children, func(a, b catalog.Node) int { return cmp.Compare(a.Name, b.Name) })
-		if e.Limit > 0 {
-			found.Children = found.Children[:min(e.Limit, len(found.Children))]
 		}
 		for i := range found.Children {
 			add(&found.Children[i])
@@ -193,19 +213,14 @@ func (p *Plan) read(e *Edit) (found Found, seen Fingerprint, err error) {
 
 func (e *Edit) isListing() bool { return e.Verb == List || e.Verb == Page }
 
-// listPage returns children of a directory, in no particular order. They include the first limit children whose
-// names sort after after, or all such children if limit is zero. The whole directory is recorded as read, because a
+// listPage returns the first limit children of a directory whose names sort after after, or all such children if
+// limit is zero. The whole directory is recorded as read, because a
 // commit's annotations must not contain names.
 func (p *Plan) listPage(directory int64, after string, limit int) (children []catalog.Node, err error) {
 	p.reads.Listed = append(p.reads.Listed, directory)
-	stored := 0
 	err = p.state().Children(directory, after, func(n *catalog.Node) bool {
 		children = append(children, *n)
-		// Edited children come first, out of name order, so they do not count toward limit.
-		if p.overlay == nil || p.overlay.nodes[n.Entity] == nil {
-			stored++
-		}
-		return limit == 0 || stored < limit
+		return len(children) != limit
 	})
 	return children, err
 }
@@ -232,9 +247,9 @@ func (p *Plan) recheck(e *Edit) error {
 	return e.At.refusalError(tree.Stale, "another writer has changed it since it was read; run the transaction again")
 }
 
-// requireUnchangedDirs checks an RequireUnchangedDirs edit. It refuses if any entry of e.Directories may have changed since the
-// revision e.Expected.
-func (e *Edit) requireUnchangedDirs(v *catalog.View) error {
+// requireUnchanged checks a RequireUnchangedDirs or RequireUnchangedTrees edit. It refuses if any node that the edit
+// covers may have changed since the revision e.Expected.
+func (e *Edit) requireUnchanged(v *catalog.View) error {
 	stale := tree.Refuse(tree.Stale, "another writer has changed a directory that the transaction has looked into; run it again")
 	purge, err := v.Annotation(catalog.AttributePurge) // a purge leaves no facts about the nodes that it deletes
 	if err == nil && (purge.Revision > e.Expected || v.CheckRevisionReadable(e.Expected) != nil) {
@@ -249,15 +264,32 @@ func (e *Edit) requireUnchangedDirs(v *catalog.View) error {
 	}))
 	for entity := range changed {
 		for _, view := range []*catalog.View{v, v.At(e.Expected)} {
-			n, found, failed := view.Node(entity)
-			_, isEntered := slices.BinarySearch(e.Directories, n.Parent)
-			if found && isEntered {
+			isCovered, failed := e.covers(view, entity)
+			if isCovered {
 				return stale
 			}
 			err = cmp.Or(err, failed)
 		}
 	}
 	return err
+}
+
+// covers reports whether a node lies in one of e.Directories or, for RequireUnchangedTrees, anywhere beneath one.
+func (e *Edit) covers(v *catalog.View, entity int64) (bool, error) {
+	n, found, err := v.Node(entity)
+	if err != nil || !found {
+		return false, err
+	}
+	_, isCovered := slices.BinarySearch(e.Directories, n.Parent)
+	if isCovered || e.Verb == RequireUnchangedDirs {
+		return isCovered, nil
+	}
+	err = tree.Climb(v, n.Parent, func(directory *catalog.Node) error {
+		_, isBeneath := slices.BinarySearch(e.Directories, directory.Parent)
+		isCovered = isCovered || isBeneath
+		return nil
+	})
+	return isCovered, err
 }
 
 func (p *Plan) isNew(entity int64) bool { return p.overlay != nil && entity >= p.overlay.firstNew }

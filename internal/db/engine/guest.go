@@ -376,6 +376,8 @@ func (p *holderConn) supports(c *guestChange) bool {
 		newest = max(newest, c.Edits.List[i].Verb)
 	}
 	switch {
+	case newest == commit.RequireUnchangedTrees || c.Edits.Message != "":
+		return p.hello.TakesSearches
 	case newest == commit.Page:
 		return p.hello.TakesPages
 	case newest > commit.List || c.Contents != nil:

@@ -120,6 +120,8 @@ type message struct {
 	// commit.RequireUnchangedDirs.
 	TakesContent bool
 	TakesPages   bool // the holder understands the verb commit.Page
+	// TakesSearches means that the holder understands the verb commit.RequireUnchangedTrees, and commit.Edits.Message.
+	TakesSearches bool
 	// Erases means that the holder understands opErase, and itself checks that the tables are sound before it
 	// executes a Decision.
 	Erases bool

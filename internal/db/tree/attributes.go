@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -38,27 +39,36 @@ func CheckAttribute(name string) error {
 // Attributes returns the attributes that were written to an entity, in name
 // order.
 func Attributes(v State, entity int64) ([]dust.Member, error) {
+	object, _, err := AttributeObject(v, entity)
+	return object.Members(), err
+}
+
+// AttributeObject returns an entity's [Attributes] as an object, and their size in bytes as compact JSON.
+func AttributeObject(v State, entity int64) (object dust.Value, size int, _ error) {
 	var members []dust.Member
 	var bad error
 	err := v.Attributes(entity, func(name string, json []byte) bool {
-		value, err := dust.Parse(json, dust.JSON)
-		if err != nil {
-			bad = fmt.Errorf("%w: attribute %s of entity %d: %w", catalog.ErrCorrupt, Quote(name), entity, err)
-			return false
-		}
-		members = append(members, dust.Member{Name: name, Value: value})
-		return true
+		var value dust.Value
+		value, bad = ParseAttribute(entity, name, json)
+		members, size = append(members, dust.Member{Name: name, Value: value}), size+len(name)+len(json)
+		return bad == nil
 	})
-	if err == nil {
-		err = bad
+	return dust.NewObject(members...), size, cmp.Or(err, bad)
+}
+
+// ParseAttribute parses the stored value of an entity's attribute. An error wraps [catalog.ErrCorrupt].
+func ParseAttribute(entity int64, name string, json []byte) (dust.Value, error) {
+	value, err := dust.Parse(json, dust.JSON)
+	if err != nil {
+		return value, fmt.Errorf("%w: attribute %s of entity %d: %w", catalog.ErrCorrupt, Quote(name), entity, err)
 	}
-	return members, err
+	return value, nil
 }
 
 // AttributesToCopy returns a node's Attributes but a bucket's settings, and null for the shared
 // ones that it lacks.
 // Unless linked, the member that ties it to its hard links is left out.
-func AttributesToCopy(v *catalog.View, entity int64, linked bool) ([]dust.Member, error) {
+func AttributesToCopy(v State, entity int64, linked bool) ([]dust.Member, error) {
 	if _, err := Node(v, entity); err != nil {
 		return nil, err
 	}

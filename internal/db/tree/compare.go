@@ -223,13 +223,13 @@ func (known prefixes) of(v *catalog.View, directory int64) (prefix, error) {
 
 // cursor is a walk that stands at a node, or at nil after its end.
 type cursor struct {
-	walker walker
+	walker Walker
 	at     Step
 }
 
 // newCursor stands at a node, which may be nil, and goes on beneath it.
 func newCursor(read Reader, path string, top *catalog.Node) *cursor {
-	c := &cursor{walker{read: read, path: []byte(path)}, Step{path, top}}
+	c := &cursor{Walker{read: read.states(), path: []byte(path)}, Step{path, top}}
 	if top != nil && !top.File {
 		c.walker.enter(top.Entity)
 	}
@@ -237,7 +237,7 @@ func newCursor(read Reader, path string, top *catalog.Node) *cursor {
 }
 
 func (c *cursor) advance() (err error) {
-	c.at, _, err = c.walker.step()
+	c.at, _, err = c.walker.Next()
 	return err
 }
 

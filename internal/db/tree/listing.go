@@ -48,7 +48,7 @@ func (read Reader) Pages(parent int64, after string, describe func(*catalog.View
 }
 
 // page reads up to size children after a name.
-func page(v *catalog.View, parent int64, after string, size int) (nodes []catalog.Node, err error) {
+func page(v State, parent int64, after string, size int) (nodes []catalog.Node, err error) {
 	err = v.Children(parent, after, func(n *catalog.Node) bool {
 		nodes = append(nodes, *n)
 		return len(nodes) < size

@@ -14,7 +14,7 @@ type Nodes interface {
 }
 
 // State is a tree to read: a [catalog.View], or one with changes that are only planned. The methods
-// are those of a View, but children may come in any order.
+// are those of a View.
 type State interface {
 	Nodes
 	Children(parent int64, after string, fn func(*catalog.Node) bool) error

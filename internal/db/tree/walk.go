@@ -20,10 +20,9 @@ type Step struct {
 // end it.
 func (read Reader) Walk(directory int64) iter.Seq2[Step, error] {
 	return func(yield func(Step, error) bool) {
-		w := walker{read: read}
-		w.enter(directory)
+		w := NewWalker(read.states(), directory)
 		for {
-			step, more, err := w.step()
+			step, more, err := w.Next()
 			if !more && err == nil || !yield(step, err) || !more {
 				return
 			}
@@ -31,11 +30,38 @@ func (read Reader) Walk(directory int64) iter.Seq2[Step, error] {
 	}
 }
 
-// walker is the state of a walk: the directories that it stands in.
-type walker struct {
-	read  Reader
-	stack []*level
+// states returns the reader in the form that a [Walker] takes.
+func (read Reader) states() func(func(State) error) error {
+	return func(fn func(State) error) error { return read(func(v *catalog.View) error { return fn(v) }) }
+}
+
+// Walker is a [Reader.Walk] that its caller advances. It is not safe for concurrent use.
+type Walker struct {
+	read  func(func(State) error) error
+	stack []*level // the directories that the walk stands in
 	path  []byte
+}
+
+// NewWalker begins a walk beneath a directory. read must call its argument with the same state of the tree each time.
+func NewWalker(read func(func(State) error) error, directory int64) *Walker {
+	w := &Walker{read: read}
+	w.enter(directory)
+	return w
+}
+
+// SkipThrough makes a new walk continue after the path with the given names, which need not exist.
+func (w *Walker) SkipThrough(v Nodes, names []string) error {
+	for _, name := range names {
+		in := w.stack[len(w.stack)-1]
+		in.after = name
+		n, found, err := v.Child(in.entity, name)
+		if err != nil || !found || n.File {
+			return err
+		}
+		w.lead(in, name)
+		w.enter(n.Entity)
+	}
+	return nil
 }
 
 // level is a directory of the walk, with what was read of its children.
@@ -49,13 +75,13 @@ type level struct {
 	lost   []catalog.LostChild
 }
 
-func (w *walker) enter(entity int64) {
+func (w *Walker) enter(entity int64) {
 	w.stack = append(w.stack, &level{entity: entity, prefix: len(w.path)})
 }
 
-// step returns the next node, or false at the end. With an error, true says
+// Next returns the next node, or false at the end. With an error, true says
 // that there is more after what is damaged.
-func (w *walker) step() (Step, bool, error) {
+func (w *Walker) Next() (Step, bool, error) {
 	for len(w.stack) > 0 {
 		top := w.stack[len(w.stack)-1]
 		if len(top.lost) > 0 {
@@ -70,16 +96,16 @@ func (w *walker) step() (Step, bool, error) {
 				continue
 			}
 			size := listPage
-			if top.after == "" {
+			if top.page == nil {
 				size = firstPage
 			}
 			var nodes []catalog.Node
-			err := w.read(func(v *catalog.View) (err error) {
+			err := w.read(func(v State) (err error) {
 				nodes, err = page(v, top.entity, top.after, size)
 				return err
 			})
 			if errors.Is(err, catalog.ErrCorrupt) {
-				if err = w.around(top); err == nil {
+				if err = w.around(top, err); err == nil {
 					continue
 				}
 			}
@@ -103,7 +129,7 @@ func (w *walker) step() (Step, bool, error) {
 }
 
 // lead sets the path to a child of a directory, or to the directory itself.
-func (w *walker) lead(in *level, name string) {
+func (w *Walker) lead(in *level, name string) {
 	w.path = w.path[:in.prefix]
 	if len(w.path) > 0 && name != "" {
 		w.path = append(w.path, '/')
@@ -111,9 +137,14 @@ func (w *walker) lead(in *level, name string) {
 	w.path = append(w.path, name...)
 }
 
-// around reads the rest of a directory that is damaged.
-func (w *walker) around(in *level) error {
-	return w.read(func(view *catalog.View) error {
+// around reads the rest of a directory in which a listing has met damage. A tree with uncommitted edits cannot do
+// that, so around returns damage for it.
+func (w *Walker) around(in *level, damage error) error {
+	return w.read(func(state State) error {
+		view, isCommitted := state.(*catalog.View)
+		if !isCommitted {
+			return damage
+		}
 		children, lost, err := view.ReadableChildren(in.entity)
 		if err != nil {
 			return err

@@ -1,0 +1,210 @@
+package programs
+
+import (
+	"cmp"
+	"encoding/json"
+	"iter"
+	"maps"
+	"math/big"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+)
+
+// The oracle answers a query by a plain scan. It shares no code with the product: it works on encoding/json's
+// values, and compares numbers as fractions.
+
+// scanned is a node as a plain scan sees it.
+type scanned struct {
+	path       string
+	record     stardust.Record
+	attributes map[string]any
+}
+
+// finder is a Tree or a Batch.
+type finder interface {
+	Find(path string, filter stardust.Filter, options *stardust.FindOptions) iter.Seq2[stardust.Match, error]
+	List(path string) iter.Seq2[stardust.Record, error]
+}
+
+// decodeJSON returns a JSON value with its numbers as json.Number.
+func decodeJSON[T any](t *testing.T, text string) (value T) {
+	t.Helper()
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.UseNumber()
+	ok(t, decoder.Decode(&value))
+	return value
+}
+
+func writtenAttributes(t *testing.T, document *stardust.Document) map[string]any {
+	t.Helper()
+	text, err := document.JSON()
+	ok(t, err)
+	attributes := decodeJSON[map[string]any](t, string(text))
+	maps.DeleteFunc(attributes, func(name string, _ any) bool { return strings.HasPrefix(name, "stardust/object/") })
+	return attributes
+}
+
+// scan returns all nodes beneath a directory, in the order of a walk.
+func scan(t *testing.T, in finder, directory string) (nodes []scanned) {
+	t.Helper()
+	for record, err := range in.List(directory) {
+		ok(t, err)
+		at := path.Join(directory, record.Name)
+		var document *stardust.Document
+		switch view := in.(type) {
+		case stardust.Tree:
+			document, err = view.PathAttributes(at)
+		case *stardust.Batch:
+			document, err = view.Attributes(at)
+		}
+		ok(t, err)
+		nodes = append(nodes, scanned{at, record, writtenAttributes(t, document)})
+		if record.Kind == stardust.KindDirectory {
+			nodes = append(nodes, scan(t, in, at)...)
+		}
+	}
+	return nodes
+}
+
+// compareScalars orders two numbers or two texts. It reports false for any other pair.
+func compareScalars(a, b any) (order int, comparable bool) {
+	switch first := a.(type) {
+	case json.Number:
+		second, isNumber := b.(json.Number)
+		if isNumber {
+			x, _ := new(big.Rat).SetString(string(first))
+			y, _ := new(big.Rat).SetString(string(second))
+			return x.Cmp(y), true
+		}
+	case string:
+		second, isText := b.(string)
+		return strings.Compare(first, second), isText
+	}
+	return 0, false
+}
+
+func sameValue(a, b any) bool {
+	switch first := a.(type) {
+	case []any:
+		second, isArray := b.([]any)
+		return isArray && slices.EqualFunc(first, second, sameValue)
+	case map[string]any:
+		second, isObject := b.(map[string]any)
+		return isObject && maps.EqualFunc(first, second, sameValue)
+	case json.Number:
+		order, comparable := compareScalars(a, b)
+		return comparable && order == 0
+	}
+	return a == b
+}
+
+// missing stands for the value of a member that does not exist.
+type missing struct{}
+
+func membersHold(filter map[string]any, value any) bool {
+	object, _ := value.(map[string]any)
+	for name, wanted := range filter {
+		member, exists := object[name]
+		if !exists {
+			member = missing{}
+		}
+		if !conditionHolds(wanted, member) {
+			return false
+		}
+	}
+	return true
+}
+
+func conditionHolds(wanted, value any) bool {
+	operators, _ := wanted.(map[string]any)
+	for name, operand := range operators {
+		if !strings.HasPrefix(name, "$") {
+			return equalityHolds(wanted, value)
+		}
+		if !operatorHolds(name, operand, value) {
+			return false
+		}
+	}
+	return len(operators) > 0 || equalityHolds(wanted, value)
+}
+
+func operatorHolds(name string, operand, value any) bool {
+	switch name {
+	case "$exists":
+		return operand == (value != missing{})
+	case "$in":
+		return slices.ContainsFunc(operand.([]any), func(wanted any) bool { return equalityHolds(wanted, value) })
+	}
+	elements, _ := value.([]any)
+	return slices.ContainsFunc(append([]any{value}, elements...), func(one any) bool {
+		order, comparable := compareScalars(one, operand)
+		return comparable && map[string]bool{"$gt": order > 0, "$gte": order >= 0, "$lt": order < 0, "$lte": order <= 0}[name]
+	})
+}
+
+func equalityHolds(wanted, value any) bool {
+	members, isFilter := wanted.(map[string]any)
+	elements, _ := value.([]any)
+	return slices.ContainsFunc(append([]any{value}, elements...), func(one any) bool {
+		_, isObject := one.(map[string]any)
+		items, _ := one.([]any)
+		switch {
+		case !isFilter:
+			return sameValue(wanted, one)
+		case len(members) == 0:
+			return isObject
+		}
+		return len(items) == 0 && membersHold(members, one)
+	})
+}
+
+// sortRank says how a value sorts: numbers, text, false, true, and last all that is sorted by path.
+func sortRank(value any) int {
+	switch value {
+	case false:
+		return 2
+	case true:
+		return 3
+	}
+	switch value.(type) {
+	case json.Number:
+		return 0
+	case string:
+		return 1
+	}
+	return unsortable
+}
+
+const unsortable = 4
+
+// expectedMatches answers a query from a scan of the whole tree.
+func expectedMatches(all []scanned, top string, filter map[string]any, o *stardust.FindOptions) []scanned {
+	matches := slices.DeleteFunc(slices.Clone(all), func(n scanned) bool {
+		isFile := n.record.Kind == stardust.KindFile
+		hasName, _ := path.Match(cmp.Or(o.Name, "*"), n.record.Name)
+		return top != "/" && n.path != top && !strings.HasPrefix(n.path, top+"/") || !hasName ||
+			o.Kind != "" && o.Kind != string(n.record.Kind) || o.MinSize != nil && (!isFile || n.record.Size < *o.MinSize) ||
+			o.Digest != "" && (!isFile || !strings.HasPrefix(n.record.Digest.String(), o.Digest)) || !membersHold(filter, n.attributes)
+	})
+	name, isDescending := strings.CutPrefix(o.OrderBy, "-")
+	slices.SortStableFunc(matches, func(a, b scanned) int {
+		x, y := a.attributes[name], b.attributes[name]
+		if sortRank(x) == unsortable || sortRank(y) == unsortable {
+			return cmp.Compare(sortRank(x), sortRank(y))
+		}
+		byValue, _ := compareScalars(x, y)
+		order := cmp.Or(cmp.Compare(sortRank(x), sortRank(y)), byValue, cmp.Compare(creation(a.record), creation(b.record)))
+		if isDescending {
+			return -order
+		}
+		return order
+	})
+	return matches
+}
+
+// creation orders nodes by when they were created. A batch shows the entities of its new nodes negated.
+func creation(r stardust.Record) int64 { return max(r.Entity, -r.Entity) }

@@ -1,0 +1,228 @@
+package stardust
+
+import (
+	"encoding/json"
+	"iter"
+
+	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/query"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// Filter is a set of conditions on attributes, in the style of MongoDB. A node matches if all of them hold.
+// docs/reference/queries.md has the rules. The values are those that [json.Marshal] takes.
+//
+//	stardust.Filter{"owner": "ada", "year": stardust.Filter{"$gte": 2020}}
+//
+// A value must equal the attribute, or an element of it. An object is matched member by member. The operators are
+// $gt, $gte, $lt, $lte, $in and $exists.
+type Filter map[string]any
+
+// MaxFilterValues is the largest number of values, at any depth, in a [Filter] and [FindOptions.Where] together.
+const MaxFilterValues = query.MaxValues
+
+// FindOptions are the options of [Tree.Find]. A nil pointer means the zero value. All conditions must hold.
+type FindOptions struct {
+	// Where has conditions on attributes as a person types them, such as "owner=ada" and "year>=2020". The condition
+	// "year=2020" finds the number and the text.
+	Where []string
+	// Name is a pattern for a node's name, with *, ?, [a-z] and {a,b}. IName is the same, but ignores case. Path is a
+	// pattern for the path, from the root or from the directory that is searched. It also takes ** for any number
+	// of directories.
+	Name, IName, Path string
+	// Kind is "file", "directory" or "symlink". A symbolic link is also a file.
+	Kind string
+	// MinSize and MaxSize, if not nil, select the files of at least and at most this many bytes.
+	MinSize, MaxSize *int64
+	// Digest selects the files whose SHA-256 begins with these 8 to 64 hexadecimal digits.
+	Digest string
+	// Since selects the nodes that have changed after this revision.
+	Since int64
+
+	// OrderBy names the attribute to order the matches by. A "-" in front reverses the order. Numbers come before
+	// text, then false and true. Equal values are in the order in which their nodes were created. The nodes that have
+	// no such value always come last, in the order of their paths.
+	OrderBy string
+	// Limit is the largest number of matches. Zero means all.
+	Limit int
+	// After is the [Match.Cursor] of an earlier call with the same OrderBy. The matches continue after that match, in
+	// the revision that the earlier call has read. A snapshot or a batch continues in its own state instead.
+	After string
+	// OmitAttributes leaves [Match.Attributes] nil, which is faster.
+	OmitAttributes bool
+}
+
+// Match is a node that [Tree.Find] has found.
+type Match struct {
+	// Path begins at the root, with a slash.
+	Path   string
+	Record Record
+	// Attributes is an object with the attributes that were written to the node. It lacks those that Record has.
+	Attributes *Document
+
+	cursor query.Cursor
+}
+
+// Cursor returns the [FindOptions.After] that continues after this match. It is safe in a URL.
+func (m Match) Cursor() string { return m.cursor.String() }
+
+// Find yields the nodes at and beneath path that match a filter and the options. The root itself never matches. A nil
+// filter matches every node. All matches come from one revision. Without OrderBy they are in the order of [Tree.Walk].
+//
+// An index finds equal values and ranges of the attributes that programs write. Memory does not grow with the
+// matches, except for at most 32 MiB to sort them.
+//
+// It ends at an error of [Tree.Stat]; with StatusInvalidArgument for a bad filter or option; and with CodeForgotten
+// if the revision of After has been forgotten. At damage it yields StatusEvaluationFailed with a Match that has only
+// the path, and continues.
+func (v Tree) Find(path string, filter Filter, options *FindOptions) iter.Seq2[Match, error] {
+	return allMatches(func() (*Search, error) { return v.Search(path, filter, options) })
+}
+
+// Find is like [Tree.Find], on the tree as the batch sees it when the iteration begins. The commit conflicts if
+// another writer has changed anything at or beneath path. If an earlier edit has moved a node to another directory,
+// it conflicts with any change of the tree.
+func (b *Batch) Find(path string, filter Filter, options *FindOptions) iter.Seq2[Match, error] {
+	return allMatches(func() (*Search, error) { return b.Search(path, filter, options) })
+}
+
+// allMatches begins a search for each iteration, and yields all that its pages have.
+func allMatches(begin func() (*Search, error)) iter.Seq2[Match, error] {
+	return func(yield func(Match, error) bool) {
+		s, err := begin()
+		if err != nil {
+			yield(Match{}, err)
+			return
+		}
+		defer s.Close()
+		for more := true; more && !s.Done(); {
+			more = s.NextPage(yield)
+		}
+	}
+}
+
+// Search is a call of Find that its caller advances a page at a time. It is not safe for concurrent use. It is for
+// use within this module.
+type Search struct {
+	search   *query.Search
+	readPage func() ([]query.Match, error)
+	recordOf func(*catalog.Node) Record
+	unpin    func()
+	isFailed bool
+}
+
+// Search begins [Tree.Find]. The caller must close the result. It is for use within this module.
+func (v Tree) Search(path string, filter Filter, options *FindOptions) (*Search, error) {
+	q, err := newQuery(filter, options)
+	if err != nil {
+		return nil, withOp(opFind, err)
+	}
+	revision, hasCursor := q.Revision()
+	if hasCursor && v.revision == catalog.LatestRevision && v.checkObjectsPluginEnabled() == nil {
+		if _, err := v.db.AsOf(revision); err != nil {
+			return nil, withOp(opFind, err)
+		}
+		v.revision = revision
+	}
+	pinned, unpin, err := v.Pin()
+	var top catalog.Node
+	if err == nil {
+		top, err = pinned.nodeAtPath(path)
+	}
+	if err != nil {
+		unpin()
+		return nil, withOp(opFind, err)
+	}
+	names, _ := tree.SplitPath(path) // nodeAtPath has checked the path
+	s := &Search{search: q.Search(names, top, pinned.revision), recordOf: newRecord, unpin: unpin}
+	s.readPage = func() (page []query.Match, err error) {
+		err = pinned.read(func(view *catalog.View) (err error) {
+			page, err = s.search.NextPage(view)
+			return err
+		})
+		return page, err
+	}
+	return s, nil
+}
+
+// Search begins [Batch.Find]. The caller must close the result. It is for use within this module.
+func (b *Batch) Search(path string, filter Filter, options *FindOptions) (*Search, error) {
+	q, err := newQuery(filter, options)
+	if err != nil {
+		return nil, withOp(opFind, err)
+	}
+	s := &Search{unpin: func() {}}
+	err = b.read(commit.Stat, path, func(_ *catalog.View, found *commit.Found) error {
+		names, _ := tree.SplitPath(path) // read has checked the path
+		b.view.staging.TrackSearch(&found.Node)
+		s.search, s.recordOf = q.Search(names, found.Node, b.view.snapshot.revision), b.view.recordOf
+		s.readPage = b.pageReader(s.search)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// pageReader returns a function that reads the next page of a search from the tree as the batch sees it now, even if
+// the batch makes more edits meanwhile. b.mu must be held.
+func (b *Batch) pageReader(search *query.Search) func() ([]query.Match, error) {
+	revision, staging, edits, editCount := b.view.snapshot.revision, b.view.staging, b.edits, b.editCount
+	return func() (page []query.Match, err error) {
+		err = b.withView(func() error {
+			if staging == b.view.staging && editCount != b.editCount { // the batch's own staging moves on with its edits
+				staging = commit.NewStaging(revision)
+			}
+			return b.tree.db.engine().Catalog.Read(b.tree.context(), revision, func(view *catalog.View) error {
+				err := staging.Stage(view, edits)
+				if err == nil {
+					page, err = search.NextPage(staging.Tree())
+				}
+				return err
+			})
+		})
+		return page, err
+	}
+}
+
+func newQuery(filter Filter, options *FindOptions) (*query.Query, error) {
+	text, err := json.Marshal(filter)
+	var document dust.Value
+	if err == nil {
+		document, err = dust.Parse(text, dust.JSON)
+	}
+	if err != nil {
+		return nil, invalidArgumentError("filter: %v", err)
+	}
+	return query.New(document, query.Options(orZero(options)))
+}
+
+// Done reports whether the search has ended, after its last match or at an error.
+func (s *Search) Done() bool { return s.isFailed || s.search.Done() }
+
+// NextPage calls yield with the next matches and errors, as Find does, and reports whether yield wanted all of them.
+// It does a bounded amount of work, so it may yield nothing although the search is not done.
+func (s *Search) NextPage(yield func(Match, error) bool) bool {
+	page, err := s.readPage()
+	for i := range page {
+		found := &page[i]
+		m := Match{Path: found.Path}
+		if found.Damage == nil {
+			m.Record, m.cursor = s.recordOf(&found.Node), found.Cursor
+		}
+		if found.Attributes.Kind() == dust.Object {
+			m.Attributes = newDocument(found.Attributes)
+		}
+		if !yield(m, withOp(opFind, found.Damage)) {
+			return false
+		}
+	}
+	s.isFailed = err != nil
+	return err == nil || yield(Match{}, withOp(opFind, err))
+}
+
+// Close releases the revision that the search reads. It may be called again.
+func (s *Search) Close() { s.unpin() }

@@ -1,0 +1,108 @@
+package commit
+
+import (
+	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/digest"
+	"github.com/stardustdb/stardust/internal/storage/valuekey"
+)
+
+// A query in a batch reads the overlay, which therefore implements query.Tree. The attribute index knows nothing of
+// the batch's edits. So the overlay hides the index's entries for edited nodes, and lists their values as unkeyed.
+
+// editedValues finds the edited nodes by an attribute's name and by the key of its value. It keeps a batch that
+// alternates queries and edits from taking quadratic time. Methods that change a nil editedValues do nothing.
+type editedValues map[string]map[string]map[*editedNode]bool
+
+func (index editedValues) add(e *editedNode) {
+	if index == nil {
+		return
+	}
+	for name, value := range e.attributes {
+		key := keyOf(value)
+		if index[name] == nil {
+			index[name] = make(map[string]map[*editedNode]bool)
+		}
+		if index[name][key] == nil {
+			index[name][key] = make(map[*editedNode]bool)
+		}
+		index[name][key][e] = true
+	}
+}
+
+func (index editedValues) remove(e *editedNode) {
+	if index == nil {
+		return
+	}
+	for name, value := range e.attributes {
+		delete(index[name][keyOf(value)], e)
+	}
+}
+
+// keyOf returns the key of an attribute's value, which is compact JSON.
+func keyOf(json []byte) string {
+	value, _ := dust.Parse(json, dust.JSON) // a query reports a damaged value when it loads the node
+	return valuekey.Of(value)
+}
+
+// editedWithKeys returns the edited nodes whose attribute has a value with a key in keys, as several sets.
+func (o *overlay) editedWithKeys(name string, keys valuekey.Set) (sets []map[*editedNode]bool) {
+	if o.values == nil {
+		o.values = make(editedValues)
+		for _, e := range o.order {
+			o.values.add(e) // a removed node has no attributes
+		}
+	}
+	byKey := o.values[name]
+	for _, r := range keys {
+		if r.IsSingle() {
+			sets = append(sets, byKey[r.From])
+			continue
+		}
+		for key, set := range byKey {
+			if r.Contains(key) {
+				sets = append(sets, set)
+			}
+		}
+	}
+	return sets
+}
+
+// IsEdited reports whether the batch has created, changed or removed a node.
+func (o *overlay) IsEdited(entity int64) bool { return o.nodes[entity] != nil }
+
+// CountValues implements query.Tree.
+func (o *overlay) CountValues(name string, keys valuekey.Set, most int) (int, error) {
+	count, err := o.tables.CountValues(name, keys, most)
+	for _, set := range o.editedWithKeys(name, keys) {
+		count += len(set)
+	}
+	return count, err
+}
+
+// KeyedValues implements query.Tree.
+func (o *overlay) KeyedValues(name string, keys valuekey.Range, from *catalog.KeyedValue, descending bool, fn func(catalog.KeyedValue) bool) error {
+	return o.tables.KeyedValues(name, keys, from, descending, func(v catalog.KeyedValue) bool { return o.IsEdited(v.Entity) || fn(v) })
+}
+
+// UnkeyedValues implements query.Tree.
+func (o *overlay) UnkeyedValues(name string, keys valuekey.Set, fn func(entity int64, value []byte) bool) error {
+	for _, set := range o.editedWithKeys(name, keys) {
+		for e := range set {
+			if !fn(e.now.Entity, e.attributes[name]) {
+				return nil
+			}
+		}
+	}
+	return o.tables.UnkeyedValues(name, keys, func(entity int64, value []byte) bool { return o.IsEdited(entity) || fn(entity, value) })
+}
+
+// FilesWithDigest implements query.Tree.
+func (o *overlay) FilesWithDigest(d digest.Digest, fn func(entity int64) bool) error {
+	for _, e := range o.order {
+		if !e.removed && e.now.File && e.now.Digest == d && !fn(e.now.Entity) {
+			return nil
+		}
+	}
+	return o.tables.FilesWithDigest(d, func(entity int64) bool { return o.IsEdited(entity) || fn(entity) })
+}
