@@ -16,7 +16,8 @@ import (
 // CopyOptions are the options of [Copy]. A nil pointer means the zero value.
 type CopyOptions struct {
 	// Merge lays the copy over what is there: files and directories that exist get the
-	// source's content and attributes, and what the source lacks stays.
+	// source's content and attributes, and what the source lacks stays. But a copy to the path of its
+	// source, which restores it, also removes the attributes that a program has added since.
 	Merge bool
 	// Parents makes the directories above the copy that are missing.
 	Parents bool
@@ -92,8 +93,8 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 			return new(CopyReport), err
 		}
 		to := absolute(pair.To)
-		if to == "" && (top.Kind == stardust.KindFile || !o.Merge) {
-			return new(CopyReport), &stardust.Error{Status: stardust.StatusInvalidArgument, Message: "a " + string(top.Kind) + " cannot take the place of the root directory"}
+		if err := o.checkTarget(top.Kind, to); err != nil {
+			return new(CopyReport), err
 		}
 		jobs[i] = copyJob{to: to, isAtSourcePath: to == absolute(pair.From), originals: walkOriginals(source, top.Entity)}
 		if o.Exact && o.Merge && jobs[i].isAtSourcePath {
@@ -110,6 +111,14 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 	return runCopies(ctx, db, jobs, o)
 }
 
+// checkTarget refuses a copy that would replace the root. to is absolute.
+func (o *CopyOptions) checkTarget(kind stardust.RecordKind, to string) error {
+	if to == "" && (kind == stardust.KindFile || !o.Merge) {
+		return &stardust.Error{Status: stardust.StatusInvalidArgument, Message: "a " + string(kind) + " cannot take the place of the root directory"}
+	}
+	return nil
+}
+
 // copyJob is one file or directory to copy.
 type copyJob struct {
 	to             string // absolute
@@ -120,16 +129,22 @@ type copyJob struct {
 	differences iter.Seq2[stardust.EntryPair, error]
 }
 
-// original is a node to copy, and a tree that has it.
+// original is a node to copy.
 type original struct {
 	stardust.Entry
-	tree stardust.Tree
+	attributes func(linked bool) (*stardust.Document, error) // see [stardust.Tree.AttributesToCopy]
+}
+
+func originalIn(source stardust.Tree, entry stardust.Entry) original {
+	return original{entry, func(linked bool) (*stardust.Document, error) {
+		return source.AttributesToCopy(entry.Record.Entity, linked)
+	}}
 }
 
 func walkOriginals(source stardust.Tree, top int64) iter.Seq2[original, error] {
 	return func(yield func(original, error) bool) {
 		for entry, err := range source.Walk(top) {
-			if !yield(original{entry, source}, err) {
+			if !yield(originalIn(source, entry), err) {
 				return
 			}
 		}
@@ -138,7 +153,8 @@ func walkOriginals(source stardust.Tree, top int64) iter.Seq2[original, error] {
 
 // runCopies makes copies in their order. With Merge, a copy may lie within an earlier one.
 func runCopies(ctx context.Context, db *stardust.DB, jobs []copyJob, options CopyOptions) (*CopyReport, error) {
-	c := copier{now: db.Tree().WithContext(ctx), options: options, report: new(CopyReport), pending: make(map[string]stardust.Record)}
+	now := db.Tree().WithContext(ctx)
+	c := copier{now: now, options: options, report: new(CopyReport), pending: make(map[string]stardust.Record)}
 	err := withEditor(ctx, db, "copy", options.Exact, func(e *editor) error {
 		c.editor = e
 		for i := range jobs {
@@ -152,15 +168,21 @@ func runCopies(ctx context.Context, db *stardust.DB, jobs []copyJob, options Cop
 		// Part of a copy is of no use, even when the caller has gone.
 		last, stop := db.Outlast(ctx)
 		defer stop()
-		err = errors.Join(err, c.now.WithContext(last).RemoveAll(c.made...))
+		err = errors.Join(err, now.WithContext(last).RemoveAll(c.made...))
 	}
 	return c.report, err
+}
+
+// target is the tree that a copy goes into: a [stardust.Tree], or a batchTarget.
+type target interface {
+	Resolve(path string) (stardust.Record, error)
+	PathAttributes(path string) (*stardust.Document, error)
 }
 
 // copier is a copy under way.
 type copier struct {
 	*editor
-	now     stardust.Tree
+	now     target
 	options CopyOptions
 	report  *CopyReport
 
@@ -246,7 +268,7 @@ func (c *copier) occupant(at string) (stardust.Record, error) {
 
 // copy adds the edits that make a node at a path, or make the one that is there like it.
 func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Record, first bool) error {
-	if there == node.Record {
+	if there == node.Record && !c.isForBatch { // in a batch, an edited node keeps its revision
 		c.count(there, there)
 		return nil
 	}
@@ -257,7 +279,15 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 	if isTop && !c.options.Merge {
 		c.add(func(b *stardust.Batch) error { return b.RequireFree(at) })
 	}
-	if err := c.addCopy(node, at, job.isAtSourcePath, stardust.PutOptions{New: !c.options.Merge}); err != nil {
+	var removeLater func(attributeMap)
+	if !isNew && job.isAtSourcePath && c.pending[at].Kind == "" {
+		present, err := writtenAttributes(c.now.PathAttributes(at))
+		if err != nil {
+			return err
+		}
+		removeLater = func(restored attributeMap) { removeOthers(restored, present) }
+	}
+	if err := c.addCopy(node, at, job.isAtSourcePath, stardust.PutOptions{New: !c.options.Merge}, removeLater); err != nil {
 		return err
 	}
 	if isNew {
@@ -274,6 +304,15 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 		}
 	})
 	return c.commitIfFull()
+}
+
+// removeOthers makes a restore remove those present attributes of a program's that the restored node did not have.
+func removeOthers(restored, present attributeMap) {
+	for name := range present {
+		if restored[name] == nil && isUserAttribute(name) {
+			restored[name] = nil // which is written as null
+		}
+	}
 }
 
 func (c *copier) count(before, after stardust.Record) {

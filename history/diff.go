@@ -115,22 +115,6 @@ func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
 	return slices.Sorted(maps.Keys(differing)), nil
 }
 
-// otherAttributes returns a node's attributes other than its place and content.
-func otherAttributes(tree stardust.Tree, entity int64) (members map[string]json.RawMessage, err error) {
-	document, err := tree.Attributes(entity)
-	if err != nil {
-		return nil, err
-	}
-	text, err := json.Marshal(document)
-	if err == nil {
-		err = json.Unmarshal(text, &members)
-	}
-	for _, name := range []string{attributeParent, attributeName, attributeDigest} {
-		delete(members, name)
-	}
-	return members, err
-}
-
 // pairMoves joins what was removed in one place and added in another, and returns everything.
 func (c *comparison) pairMoves() ([]Difference, error) {
 	removed := make(map[int64]*stardust.Entry, len(c.removed))

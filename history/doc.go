@@ -7,4 +7,5 @@
 //   - [Commits] lists what changed a directory, and [Deletions] what was removed from it.
 //   - [Wait] waits for the commits after a revision, from any process.
 //   - [Restore], [RestoreDeleted], [Copy] and [Undo] bring files and directories back, without moving content.
+//     [CopyInBatch] copies within a transaction.
 package history

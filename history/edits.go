@@ -20,6 +20,8 @@ type edit func(*stardust.Batch) error
 type editor struct {
 	inRun   stardust.Tree
 	several bool // some were committed in the run
+	// isForBatch is true if the edits go into a batch of the caller's. The editor then commits nothing.
+	isForBatch bool
 
 	edits []edit
 	// committed has what is told of an edit's node, by the edit's index.
@@ -51,10 +53,13 @@ func (e *editor) add(one edit) { e.edits = append(e.edits, one) }
 // then has the record of the last edit's node passed to a function, after its commit.
 func (e *editor) then(committed func(stardust.Record)) { e.committed[len(e.edits)-1] = committed }
 
-// addCopy adds the edit that makes the node at a path like an original. The options say what must
-// be there now.
-func (e *editor) addCopy(from *original, to string, linked bool, options stardust.PutOptions) (err error) {
-	options.Attributes, err = from.tree.AttributesToCopy(from.Record.Entity, linked)
+// addCopy adds the edit that makes the node at a path like an original. The options say what must be there now.
+// adjust, if not nil, may change the attributes that the edit sets; a null value removes one.
+func (e *editor) addCopy(from *original, to string, linked bool, options stardust.PutOptions, adjust func(attributeMap)) (err error) {
+	options.Attributes, err = from.attributes(linked)
+	if err == nil && adjust != nil {
+		options.Attributes, err = adjusted(options.Attributes, adjust)
+	}
 	if err != nil {
 		return err
 	}
@@ -73,7 +78,7 @@ func (e *editor) addCopy(from *original, to string, linked bool, options stardus
 
 // commitIfFull is called wherever the edits so far may be seen without the rest.
 func (e *editor) commitIfFull() error {
-	if e.nodes < commitNodes && e.bytes < commitBytes {
+	if e.isForBatch || e.nodes < commitNodes && e.bytes < commitBytes {
 		return nil
 	}
 	e.several = true
@@ -85,10 +90,8 @@ func (e *editor) commit(tree stardust.Tree) error {
 		return nil
 	}
 	batch := tree.NewBatch(&stardust.BatchOptions{MaxEdits: len(e.edits), Separable: true})
-	for _, add := range e.edits {
-		if err := add(batch); err != nil {
-			return withoutEdit(err)
-		}
+	if err := e.addTo(batch); err != nil {
+		return withoutEdit(err)
 	}
 	result, err := batch.Commit()
 	if err != nil {
@@ -99,6 +102,16 @@ func (e *editor) commit(tree stardust.Tree) error {
 	}
 	e.edits, e.nodes, e.bytes = nil, 0, 0
 	clear(e.committed)
+	return nil
+}
+
+// addTo adds the edits to a batch.
+func (e *editor) addTo(batch *stardust.Batch) error {
+	for _, add := range e.edits {
+		if err := add(batch); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -166,7 +166,7 @@ func (s Scope) originals(ctx context.Context, db *stardust.DB, r *removal) iter.
 				tree = then.Tree().WithContext(ctx)
 			}
 			entry := stardust.Entry{Path: strings.TrimPrefix(node.path[len(r.top.path):], "/"), Record: node.last.Record}
-			if !yield(original{entry, tree}, nil) {
+			if !yield(originalIn(tree, entry), nil) {
 				return
 			}
 			for _, child := range slices.Backward(node.children) {

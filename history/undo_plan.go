@@ -117,11 +117,15 @@ func (u *undo) planPresent(c Change) error {
 		return changedSince(c.Path)
 	}
 	at := u.top + c.Path
-	if err := u.planAttributes(at, old.Entity, now); err != nil {
+	if err := u.planAttributes(c.Path, old.Entity, now); err != nil {
 		return err
 	}
 	if !alike(&old, &c.Record) {
-		err = u.addCopy(&original{stardust.Entry{Record: old}, u.before}, at, true, stardust.PutOptions{ExpectedRevision: now.Revision, ExpectedEntity: now.Entity})
+		expected := stardust.PutOptions{ExpectedRevision: now.Revision, ExpectedEntity: now.Entity}
+		err = u.addCopy(new(originalIn(u.before, stardust.Entry{Record: old})), at, true, expected, func(set attributeMap) {
+			// A later commit may have changed a program's attributes. planAttributes takes back only this commit's.
+			maps.DeleteFunc(set, func(name string, _ json.RawMessage) bool { return isUserAttribute(name) })
+		})
 	}
 	if c.Action == Moved {
 		u.freed[c.Path], u.moved[c.From] = true, c.Path
@@ -170,19 +174,24 @@ func (u *undo) planCreated(c Change, now *stardust.Record) error {
 	return nil
 }
 
-// planAttributes gives the node at an absolute path the attributes that the commit took from an entity.
-func (u *undo) planAttributes(at string, then int64, now *stardust.Record) error {
+// planAttributes gives the node at a path the attributes that the commit took from an entity. It refuses if a later
+// commit has given one of a program's attributes among them a third value.
+func (u *undo) planAttributes(path string, then int64, now *stardust.Record) error {
 	was, errWas := otherAttributes(u.before, then)
 	became, errBecame := otherAttributes(u.after, then)
 	is, errIs := otherAttributes(u.now, now.Entity)
 	back := mergePatch(is, was)
 	maps.DeleteFunc(back, func(name string, _ any) bool { return slices.Equal(was[name], became[name]) })
-	text, err := json.Marshal(back)
-	if err := cmp.Or(errWas, errBecame, errIs, err); err != nil || len(back) == 0 {
+	if err := cmp.Or(errWas, errBecame, errIs); err != nil || len(back) == 0 {
 		return err
 	}
-	patch, err := stardust.Parse(text, stardust.JSON)
-	u.add(func(b *stardust.Batch) error { return b.Patch(at, patch, now.Revision) })
+	for name := range back {
+		if isUserAttribute(name) && !slices.Equal(is[name], became[name]) {
+			return changedSince(path)
+		}
+	}
+	patch, err := documentOf(back)
+	u.add(func(b *stardust.Batch) error { return b.Patch(u.top+path, patch, now.Revision) })
 	return err
 }
 
@@ -220,7 +229,7 @@ func (u *undo) planRemoved(c Change) error {
 			continue
 		}
 		u.restored[at] = true
-		if err := u.addCopy(&node, u.top+at, true, stardust.PutOptions{Parents: true, New: true}); err != nil {
+		if err := u.addCopy(&node, u.top+at, true, stardust.PutOptions{Parents: true, New: true}, nil); err != nil {
 			return err
 		}
 		if err := u.commitIfFull(); err != nil {
