@@ -23,6 +23,8 @@ export type Integer = number | bigint;
 export type Place = string | Integer;
 /** A number, "latest", a tag, or a time for the last commit by then: a Date, or text such as "2 days ago". */
 export type Revision = Integer | string | Date;
+/** The tree at a revision. */
+export type State = Revision | Snapshot;
 /** Values as JSON has them, by name. An integer beyond 2^53 is read rounded. */
 export type Attributes = Record<string, any>;
 export type Tag = { name: string; revision: number; time: Date };
@@ -89,6 +91,46 @@ export interface Version extends Entry {
   time?: Date;
 }
 
+/**
+ * Conditions on attributes, which must all hold. A value must equal the attribute, or an element of it. An object is matched
+ * member by member. The operators are $gt, $gte, $lt, $lte, $in and $exists. A string is DUST.
+ */
+export type Filter = Record<string, unknown> | string;
+
+/** All conditions must hold. */
+export interface FindOptions extends Abortable {
+  /** Conditions as a person types them, such as "year>=2020". */
+  where?: string | string[];
+  /** A pattern such as "*.pdf". */
+  name?: string;
+  /** The same, in any case. */
+  iname?: string;
+  /** A pattern for the path, in which two stars stand for any number of directories. */
+  pathPattern?: string;
+  kind?: "file" | "directory" | "symlink";
+  /** In bytes. */
+  minSize?: number;
+  maxSize?: number;
+  /** An entry's digest, or its first 8 to 64 digits. */
+  digest?: string | Digest;
+  /** A revision after which the entry has changed. */
+  since?: number;
+  /** An attribute, with "-" in front for the reverse order. Without it, the matches are in the order of their paths. */
+  orderBy?: string;
+  limit?: number;
+  /** The cursor of the match to continue after. */
+  after?: string;
+  omitAttributes?: boolean;
+}
+
+/** An entry that find has found. */
+export interface Match extends Entry {
+  path: string;
+  /** Absent with omitAttributes. */
+  attributes: Attributes;
+  cursor: string;
+}
+
 export interface OpenOptions {
   readOnly?: boolean;
   mustExist?: boolean;
@@ -122,6 +164,8 @@ export interface Abortable {
 }
 
 export interface TransactionOptions extends Abortable {
+  /** Describes the commit in the log. */
+  message?: string;
   /**
    * Waits for its turn, as SQLite's BEGIN IMMEDIATE does. All other writers of this machine then wait until it ends, so it
    * meets no conflict from them. A write that its function makes on the database fails with ERR_INVALID_ARG_VALUE, except
@@ -135,7 +179,7 @@ export interface TransactionOptions extends Abortable {
   timeout?: number;
 }
 
-export interface RetryOptions extends Abortable {
+export interface RetryOptions extends Pick<TransactionOptions, "signal" | "message"> {
   /** For how many milliseconds to try, and to wait. Without it, conflicts are tried again for 30 seconds. */
   timeout?: number;
 }
@@ -188,6 +232,26 @@ export interface Change extends Pick<Entry, "entity" | "kind" | "size"> {
   from?: string;
 }
 
+/** How a node differs between two revisions. One that is "patched" has the names of its attributes that differ. */
+export type Difference = Change & { attributes?: string[] };
+
+/** An entry of the log: a commit, or the commits of one command from first to revision. */
+export interface Run {
+  revision: number;
+  first: number;
+  time: Date;
+  /** The first 1000 of total. */
+  changes: Change[];
+  total: number;
+  message?: string;
+  author?: string;
+  command?: string;
+  tags?: string[];
+}
+
+/** at has the original, by default the present tree. exclusive requires that the target is free. */
+export type CopyOptions = Abortable & { at?: State; exclusive?: boolean };
+
 export interface Commit {
   revision: number;
   time: Date;
@@ -211,11 +275,13 @@ export type Expecting = { expectedRevision?: Integer };
  * the move of a directory can bring another of them to the path.
  */
 export type ExpectingNode = Expecting & { expectedEntity?: Integer };
+/** Each member replaces the file's attribute of that name in the same commit, and null removes it. The others stay. */
+export type WithAttributes = { attributes?: Attributes | string };
 /** exclusive is the x of the flag. An option that a write does not take gives an IgnoredOptionWarning. */
-export type WriteOptions = ReadOptions & ExpectingNode & { flag?: WriteFlag; exclusive?: boolean };
+export type WriteOptions = ReadOptions & ExpectingNode & WithAttributes & { flag?: WriteFlag; exclusive?: boolean };
 /** start and end are offsets in bytes, both included. */
 export type ReadStreamOptions = ReadOptions & { start?: number; end?: number; highWaterMark?: number };
-export type WriteStreamOptions = ReadOptions & ExpectingNode & { flags?: WriteFlag; exclusive?: boolean; highWaterMark?: number };
+export type WriteStreamOptions = ReadOptions & ExpectingNode & WithAttributes & { flags?: WriteFlag; exclusive?: boolean; highWaterMark?: number };
 /** The encoding is that of the names, unless they come with their types. */
 export type ReaddirOptions = { withFileTypes?: boolean; recursive?: boolean; encoding?: BufferEncoding | "buffer" | null };
 
@@ -292,6 +358,8 @@ export interface Reader {
   list(path?: string, options?: Page): AsyncGenerator<Dirent, void>;
   /** Yields all that is beneath a directory, each directory before its entries. All is of one revision. */
   walk(path?: string): AsyncGenerator<Dirent & { path: string }, void>;
+  /** Yields the entries at and beneath a path whose attributes match a filter. All are of one revision. */
+  find(path?: string, filter?: Filter | null, options?: FindOptions): AsyncGenerator<Match, void>;
 }
 
 /** What a database and a snapshot have in common. */
@@ -323,7 +391,7 @@ export class Snapshot {
  * Its writes read their sources at once, as those of a database do. A read sees the earlier writes of its path, and so waits
  * for their sources. So does any later edit. A source that reads the transaction sees it without the file that is being written.
  */
-export interface Transaction extends Reader, Pick<Database, "writeFile" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
+export interface Transaction extends Reader, Pick<Database, "writeFile" | "copy" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
   attributes(path: string): Promise<Attributes>;
   /** A number in place of the options is the expected revision. */
   patch(path: string, patch: Attributes | string, options?: Expecting | Integer): Promise<void>;
@@ -383,6 +451,22 @@ export class Database {
 
   /** Returns the versions that a path had, the oldest first. asOf(version.since) shows one. */
   history(path: string): Promise<Version[]>;
+  /**
+   * Copies a file or directory with its attributes, and makes missing directories. No content is read or stored.
+   * Files that are at the copy's paths are replaced, and others stay.
+   */
+  copy(from: string, to: string, options?: CopyOptions): Promise<void>;
+  /** Gives a path the content and attributes that it had, as a new commit. What was added to a directory since stays, unless exact is true. */
+  restore(path: string, at: State, options?: Abortable & { exact?: boolean }): Promise<{ created: number; changed: number; unchanged: number }>;
+  /** Returns what differs at and beneath a path between two revisions, in the order of the paths. after is by default the latest. */
+  diff(before: State, options?: Abortable & { after?: State; path?: string }): Promise<Difference[]>;
+  /** Yields what has changed a path or anything beneath it, the newest first. It begins before the revision before. */
+  log(path?: string, options?: Abortable & { before?: Integer; limit?: number }): AsyncGenerator<Run, void>;
+  /**
+   * Takes back, by a new commit, what an entry of the log did at and beneath a path. Later work elsewhere stays. It rejects with the
+   * reason "changed_since" if a later commit has changed the same thing, or with "nothing_to_undo".
+   */
+  undo(revision: Revision, options?: Abortable & { path?: string }): Promise<void>;
   snapshot(): Snapshot;
   asOf(revision: Revision): Snapshot;
   /** Names a revision, the latest by default, which forget then keeps. A tag that exists is moved. */

@@ -367,3 +367,11 @@ def test_a_copy_verifies_digests_in_spite_of_checksum_reads(tmp_path):
     assert pickle.loads(pickle.dumps(fs)).cat_file("/f", 5, 50) == content[5:50]
     with pytest.raises(OSError, match="digest"):
         fs.get("/f", str(tmp_path / "copy"))
+
+
+def test_a_written_file_takes_attributes(fs):
+    fs.pipe_file("/alone", b"", attributes={"n": 1})
+    with fs.transaction, fs.open("/together", "w", attributes={"n": 2}) as file:
+        file.write("text")
+    with stardust.Database("db", read_only=True) as db:
+        assert [(node["path"], node["attributes"]) for node in db.find()] == [("/alone", {"n": 1}), ("/together", {"n": 2})]

@@ -117,17 +117,17 @@ func failEdit(err error) C.stardust_result {
 }
 
 //export libstardust_batch_write_file
-func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
+func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) C.stardust_result {
 	b, err := get[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
 	p, badPath := b.of.at(path, flags, C.STARDUST_EXCLUSIVE|C.STARDUST_AT_ONCE)
 	source, badData := view(data, length)
-	if err := cmp.Or(badPath, badData); err != nil {
+	options, badAttributes := putOptions(flags, expected, entity, attributes)
+	if err := cmp.Or(badPath, badData, badAttributes); err != nil {
 		return b.outcome(err)
 	}
-	options := putOptions(flags, expected, entity)
 	atOnce, isGuest := flags&C.STARDUST_AT_ONCE != 0, b.of.db.IsGuest()
 	if atOnce || isGuest {
 		held, err := b.edits.HoldFile(p.path, source, options)
@@ -153,19 +153,25 @@ func stardust_batch_create_file(handle C.stardust_batch, path *C.stardust_const_
 
 //export stardust_batch_create_file_if_entity
 func stardust_batch_create_file_if_entity(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
+	return stardust_batch_create_file_with_attributes(handle, path, flags, expected, entity, nil, into)
+}
+
+//export stardust_batch_create_file_with_attributes
+func stardust_batch_create_file_with_attributes(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char, into *C.stardust_stream) C.stardust_result {
 	var w *fileWriter
 	result := inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) (err error) {
 		if into == nil {
 			return isNull("stream")
 		}
-		if err := b.edits.Err(); err != nil {
+		options, err := putOptions(flags, expected, entity, attributes)
+		if err := cmp.Or(b.edits.Err(), err); err != nil {
 			return err
 		}
 		b.countFile(p.path, 1)
 		p.objects = p.objects.WithContext(b.ctx)
 		w, err = p.newUpload(func(u *stardust.Upload) (*stardust.Document, error) {
 			defer b.countFile(p.path, -1)
-			return nil, b.edits.PutUpload(p.path, u, putOptions(flags, expected, entity))
+			return nil, b.edits.PutUpload(p.path, u, options)
 		})
 		if err == nil {
 			w.batch, w.ctx = b.edits, b.ctx
@@ -180,13 +186,31 @@ func stardust_batch_create_file_if_entity(handle C.stardust_batch, path *C.stard
 
 //export stardust_batch_write_published
 func stardust_batch_write_published(handle C.stardust_batch, path, digest *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
+	return stardust_batch_write_published_with_attributes(handle, path, digest, flags, expected, entity, nil)
+}
+
+//export stardust_batch_write_published_with_attributes
+func stardust_batch_write_published_with_attributes(handle C.stardust_batch, path, digest *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) C.stardust_result {
 	return inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) error {
-		content, err := stardust.ParseDigest(C.GoString(digest))
-		if err != nil {
+		content, badDigest := stardust.ParseDigest(C.GoString(digest))
+		options, badAttributes := putOptions(flags, expected, entity, attributes)
+		if err := cmp.Or(badDigest, badAttributes); err != nil {
 			return err
 		}
-		return b.edits.PutPublished(p.path, content, putOptions(flags, expected, entity))
+		return b.edits.PutPublished(p.path, content, options)
 	})
+}
+
+//export stardust_batch_set_message
+func stardust_batch_set_message(handle C.stardust_batch, message *C.stardust_const_char) C.stardust_result {
+	b, err := get[*batch](table, uint64(handle))
+	if err != nil {
+		return fail(err)
+	}
+	if message == nil {
+		return b.outcome(isNull("message"))
+	}
+	return b.outcome(b.edits.SetMessage(C.GoString(message)))
 }
 
 //export stardust_batch_make_directory

@@ -23,23 +23,31 @@ STARDUST_EXPORT stardust_result stardust_stream_read_at(stardust_stream stream, 
 }
 
 STARDUST_EXPORT stardust_result stardust_db_write_file(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags) {
-	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, 0, 0);
+	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, 0, 0, NULL);
 }
 
 STARDUST_EXPORT stardust_result stardust_db_write_file_if(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision) {
-	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, expected_revision, 0);
+	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, expected_revision, 0, NULL);
 }
 
 STARDUST_EXPORT stardust_result stardust_batch_write_file(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision) {
-	return libstardust_batch_write_file(batch, path, (uintptr_t)data, length, flags, expected_revision, 0);
+	return libstardust_batch_write_file(batch, path, (uintptr_t)data, length, flags, expected_revision, 0, NULL);
 }
 
 STARDUST_EXPORT stardust_result stardust_db_write_file_if_entity(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity) {
-	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, expected_revision, expected_entity);
+	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, expected_revision, expected_entity, NULL);
 }
 
 STARDUST_EXPORT stardust_result stardust_batch_write_file_if_entity(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity) {
-	return libstardust_batch_write_file(batch, path, (uintptr_t)data, length, flags, expected_revision, expected_entity);
+	return libstardust_batch_write_file(batch, path, (uintptr_t)data, length, flags, expected_revision, expected_entity, NULL);
+}
+
+STARDUST_EXPORT stardust_result stardust_db_write_file_with_attributes(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, const char *attributes) {
+	return libstardust_db_write_file(db, path, (uintptr_t)data, length, flags, expected_revision, expected_entity, attributes);
+}
+
+STARDUST_EXPORT stardust_result stardust_batch_write_file_with_attributes(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, const char *attributes) {
+	return libstardust_batch_write_file(batch, path, (uintptr_t)data, length, flags, expected_revision, expected_entity, attributes);
 }
 
 STARDUST_EXPORT stardust_result stardust_db_read_file(stardust_db db, const char *path, void *buffer, size_t length, stardust_version *version) {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
-	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // news is what a wait has found, as documents show it.
@@ -39,20 +38,13 @@ type change struct {
 
 //export stardust_db_changes
 func stardust_db_changes(handle C.stardust_db, at *C.stardust_const_char, after, milliseconds C.int64_t, cancel C.stardust_cancel) C.stardust_result {
-	p, err := inDatabase(handle, at, 0, 0)
-	if err != nil {
-		return fail(err)
-	}
-	if _, err := tree.SplitPath(p.path); err != nil {
-		return fail(refused(stardust.StatusInvalidArgument, err.Error()))
-	}
-	ctx, err := p.of.contextOf(cancel)
+	p, err := newLongCall(handle, at, 0, cancel)
 	if err != nil {
 		return fail(err)
 	}
 	options := &history.ChangesOptions{Scope: history.Scope{Path: p.path}}
 	return p.of.run(func() C.stardust_result {
-		found, err := history.Wait(ctx, p.db, int64(after), duration(max(milliseconds, -1)), options)
+		found, err := history.Wait(p.ctx, p.db, int64(after), duration(max(milliseconds, -1)), options)
 		if len(found.Commits) == 0 && int64(after) <= found.Revision { // an empty report keeps its form for those who give no cursor
 			found.Cursor = 0
 		}
@@ -60,19 +52,23 @@ func stardust_db_changes(handle C.stardust_db, at *C.stardust_const_char, after,
 	})
 }
 
-// newNews gives the changes beneath a path their whole paths.
+// newNews converts what a wait has found beneath a path.
 func newNews(found history.News, top string) news {
 	shown := news{found.Revision, found.Cursor, []commit{}}
 	for _, c := range found.Commits {
-		changes := []change{}
-		for _, one := range c.Changes.List {
-			from := ""
-			if one.Action == history.Moved {
-				from = path.Join("/", top, one.From)
-			}
-			changes = append(changes, change{one.Action, path.Join("/", top, one.Path), from, one.Record.Entity, one.Record.Kind, one.Record.Size})
-		}
-		shown.Commits = append(shown.Commits, commit{c.Transaction.ID, c.Transaction.Time.UTC(), changes, c.Transaction.Purged()})
+		shown.Commits = append(shown.Commits, commit{c.Transaction.ID, c.Transaction.Time.UTC(), changesBeneath(top, c.Changes.List), c.Transaction.Purged()})
 	}
 	return shown
+}
+
+// changesBeneath converts changes whose paths are relative to top, and gives them their whole paths.
+func changesBeneath(top string, list []history.Change) []change {
+	changes := make([]change, len(list))
+	for i, one := range list {
+		changes[i] = change{one.Action, path.Join("/", top, one.Path), "", one.Record.Entity, one.Record.Kind, one.Record.Size}
+		if one.Action == history.Moved {
+			changes[i].From = path.Join("/", top, one.From)
+		}
+	}
+	return changes
 }

@@ -7,6 +7,7 @@ import "C"
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"strings"
@@ -18,37 +19,41 @@ import (
 
 const writeFlags = C.STARDUST_EXCLUSIVE | C.STARDUST_APPEND | C.STARDUST_SHARED
 
-func putOptions(flags C.stardust_flags, expected, entity C.int64_t) *stardust.PutOptions {
-	return &stardust.PutOptions{Parents: true, New: flags&C.STARDUST_EXCLUSIVE != 0, ExpectedRevision: int64(expected), ExpectedEntity: int64(entity)}
+// putOptions converts the arguments that all writes of a file share. attributes may be NULL.
+func putOptions(flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) (*stardust.PutOptions, error) {
+	given, err := parseText("attributes", attributes)
+	return &stardust.PutOptions{
+		Parents: true, New: flags&C.STARDUST_EXCLUSIVE != 0, ExpectedRevision: int64(expected), ExpectedEntity: int64(entity), Attributes: given,
+	}, err
 }
 
 //export libstardust_db_write_file
-func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
+func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) C.stardust_result {
 	p, err := inDatabase(handle, path, flags, writeFlags)
 	if err != nil {
 		return fail(err)
 	}
-	source, err := p.of.keep(data, length)
-	if err != nil {
+	source, badData := p.of.keep(data, length)
+	options, badAttributes := putOptions(flags, expected, entity, attributes)
+	if err := cmp.Or(badData, badAttributes); err != nil {
 		return fail(err)
 	}
-	return p.of.run(func() C.stardust_result { return p.write(source, flags, expected, entity) })
+	return p.of.run(func() C.stardust_result { return p.write(source, flags, options) })
 }
 
-func (p objectPath) write(source []byte, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
+func (p objectPath) write(source []byte, flags C.stardust_flags, options *stardust.PutOptions) C.stardust_result {
 	var written stardust.Record
 	var err error
-	options := putOptions(flags, expected, entity)
 	if flags&C.STARDUST_APPEND != 0 {
 		written, err = p.of.appender.Append(p.of.ctx, p.path, io.NewSectionReader(bytes.NewReader(source), 0, int64(len(source))), *options)
 	} else {
 		written, err = p.tree().WriteFile(p.path, source, options)
 	}
-	return giveNode(written, p.putError(err, expected))
+	return giveNode(written, p.putError(err, options.ExpectedRevision))
 }
 
 // putError gives the refusal of a put the codes of the other calls by path.
-func (p objectPath) putError(err error, expected C.int64_t) error {
+func (p objectPath) putError(err error, expected int64) error {
 	if expected != 0 && errors.Is(err, stardust.StatusNotFound) {
 		return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Message: asError(err).Message}
 	}
@@ -77,21 +82,27 @@ func stardust_db_create_file_if(handle C.stardust_db, path *C.stardust_const_cha
 
 //export stardust_db_create_file_if_entity
 func stardust_db_create_file_if_entity(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
-	p, err := inDatabase(handle, path, flags, writeFlags)
-	if err != nil {
+	return stardust_db_create_file_with_attributes(handle, path, flags, expected, entity, nil, into)
+}
+
+//export stardust_db_create_file_with_attributes
+func stardust_db_create_file_with_attributes(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char, into *C.stardust_stream) C.stardust_result {
+	p, badPath := inDatabase(handle, path, flags, writeFlags)
+	options, badAttributes := putOptions(flags, expected, entity, attributes)
+	if err := cmp.Or(badPath, badAttributes); err != nil {
 		return fail(err)
 	}
 	switch {
 	case into != nil:
-		return p.create(flags, expected, entity, into)
+		return p.create(flags, options, into)
 	case p.of.background:
-		return p.of.handLater(func(into *C.stardust_stream) C.stardust_result { return p.create(flags, expected, entity, into) })
+		return p.of.handLater(func(into *C.stardust_stream) C.stardust_result { return p.create(flags, options, into) })
 	}
 	return fail(isNull("stream"))
 }
 
-func (p objectPath) create(flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
-	options := putOptions(flags, expected, entity)
+func (p objectPath) create(flags C.stardust_flags, options *stardust.PutOptions, into *C.stardust_stream) C.stardust_result {
+	expected := options.ExpectedRevision
 	var w *fileWriter
 	err := p.tree().CheckPut(p.path, options)
 	switch {
@@ -122,7 +133,7 @@ func (p objectPath) newAppend(options *stardust.PutOptions, shared bool) (*fileW
 	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
 		return nil, err
 	}
-	expected := C.int64_t(options.ExpectedRevision)
+	expected := options.ExpectedRevision
 	if !shared {
 		appends.RequireUnchanged(options, old)
 	}

@@ -26,13 +26,14 @@ const (
 	kindBatch
 	kindJob
 	kindRetry
+	kindSearch
 )
 
 // kindBits is how many bits of a handle its kind takes.
 const kindBits = 4
 
 func (k kind) String() string {
-	return [1 << kindBits]string{"nothing", "a database", "a document", "a stream", "a snapshot", "a hold", "a cancel handle", "a result", "a batch", "a job", "a retry"}[k&(1<<kindBits-1)]
+	return [1 << kindBits]string{"nothing", "a database", "a document", "a stream", "a snapshot", "a hold", "a cancel handle", "a result", "a batch", "a job", "a retry", "a search"}[k&(1<<kindBits-1)]
 }
 
 // object is what a handle may refer to. Its kind doesn't depend on its value. It embeds its table entry, which
@@ -200,7 +201,7 @@ func (h *handles) refuse(handle uint64, want kind) error {
 	switch {
 	case handle == 0:
 		return refused(stardust.StatusInvalidArgument, "the handle of "+want.String()+" is 0, which is never valid")
-	case got == 0 || got > kindRetry || !h.gave(handle):
+	case got == 0 || got > kindSearch || !h.gave(handle):
 		return refused(stardust.StatusInvalidArgument, "the handle of "+want.String()+" was not issued by this library")
 	case got != want:
 		return refused(stardust.StatusInvalidArgument, "the handle refers to "+got.String()+", where "+want.String()+" is needed")

@@ -6,10 +6,12 @@ package main
 import "C"
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 )
 
@@ -54,4 +56,92 @@ func (p objectPath) history() ([]version, error) {
 		versions[i] = version{node(v.Record), v.Path, kept.Revision(), v.Until, v.Removed, v.Time.UTC()}
 	}
 	return versions, nil
+}
+
+// difference is a [history.Difference] as documents show it.
+type difference struct {
+	change
+	Attributes []string `json:"attributes,omitempty"`
+}
+
+//export stardust_db_diff
+func stardust_db_diff(handle C.stardust_db, path *C.stardust_const_char, before, after C.stardust_snapshot, cancel C.stardust_cancel) C.stardust_result {
+	c, err := newLongCall(handle, path, before, cancel)
+	if err != nil {
+		return fail(err)
+	}
+	later, err := c.of.snapshotOf(after)
+	if err != nil {
+		return fail(err)
+	}
+	return c.of.run(func() C.stardust_result {
+		found, err := history.Diff(c.of.treeAt(c.ctx, c.at), c.of.treeAt(c.ctx, later), c.path)
+		shown := make([]difference, len(found))
+		for i, d := range found {
+			r := cmp.Or(d.After, d.Before).Record
+			shown[i] = difference{change{d.Action, d.Path(), "", r.Entity, r.Kind, r.Size}, d.Attributes}
+			if d.Action == history.Moved {
+				shown[i].From = d.Before.Path
+			}
+		}
+		return giveValue(shown, err)
+	})
+}
+
+// maxLoggedChanges is how many changes an entry of the log lists.
+const maxLoggedChanges = 1000
+
+// runEntry is a [history.RunEntry] as documents show it.
+type runEntry struct {
+	Revision int64     `json:"revision"`
+	First    int64     `json:"first"`
+	Time     time.Time `json:"time"`
+	Message  string    `json:"message,omitempty"`
+	Author   string    `json:"author,omitempty"`
+	Command  string    `json:"command,omitempty"`
+	Tags     []string  `json:"tags,omitempty"`
+	Changes  []change  `json:"changes"`
+	Total    int       `json:"total"`
+}
+
+//export stardust_db_log
+func stardust_db_log(handle C.stardust_db, path *C.stardust_const_char, before C.int64_t, limit C.size_t, cancel C.stardust_cancel) C.stardust_result {
+	c, err := newLongCall(handle, path, 0, cancel)
+	if err == nil && before < 0 {
+		err = refused(stardust.StatusInvalidArgument, "before: it cannot be negative")
+	}
+	if err != nil {
+		return fail(err)
+	}
+	return c.of.run(func() C.stardust_result {
+		var entries []runEntry
+		err := c.db.ReadHistory(c.ctx, func() (err error) {
+			entries, err = c.log(int64(before), uint64(limit))
+			return err
+		})
+		return giveValue(entries, err)
+	})
+}
+
+// log returns the runs and commits that end before a revision and have changed the call's path, the newest first.
+func (c *longCall) log(before int64, limit uint64) ([]runEntry, error) {
+	entries := []runEntry{}
+	for run, err := range history.Runs(c.ctx, c.db, before, &history.ChangesOptions{Scope: history.Scope{Path: c.path}, Limit: maxLoggedChanges}) {
+		if err != nil {
+			return nil, err
+		}
+		if run.Changes.Total == 0 {
+			continue
+		}
+		t := &run.Transaction
+		entry := runEntry{t.ID, run.First, t.Time.UTC(), t.Message(), t.Author(), "", run.Tags, changesBeneath(c.path, run.Changes.List), run.Changes.Total}
+		if run.Run != nil {
+			entry.Command = run.Run.Command
+		}
+		entries = append(entries, entry)
+		if uint64(len(entries)) == limit {
+			break
+		}
+	}
+	return entries, nil
 }

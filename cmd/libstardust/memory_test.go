@@ -29,7 +29,7 @@ func (l *library) testSanitized(t *testing.T, compiler string, needed need.Thing
 	t.Run("EveryExampleOfTheSpecPrintsWhatTheSpecSays", func(t *testing.T) {
 		compareExamples(t, run(t, program, t.TempDir(), "examples"))
 	})
-	for _, name := range []string{"badinput", "features", "paths", "batches", "service", "signals", "disk", "threads=300"} {
+	for _, name := range []string{"badinput", "features", "paths", "batches", "service", "find", "signals", "disk", "threads=300"} {
 		t.Run(name, func(t *testing.T) { run(t, program, workDir(t), name) })
 	}
 	for _, fault := range faults() {

@@ -18,6 +18,7 @@ import (
 // nodes is what a database, a snapshot and a batch have in common.
 type nodes interface {
 	Stat(path string) (stardust.FileInfo, error)
+	Search(path string, filter stardust.Filter, options *stardust.FindOptions) (*stardust.Search, error)
 }
 
 // inView is readBatch for the handle of a database, a snapshot or a batch.

@@ -63,7 +63,7 @@ extern "C" {
  * The version of this interface. It grows when functions are added; a library
  * with another major part (the version divided by 1000) is not compatible.
  */
-#define STARDUST_ABI_VERSION 1007
+#define STARDUST_ABI_VERSION 1008
 
 /* Why a call failed: the statuses of docs/reference/objects.md. */
 typedef int32_t stardust_status;
@@ -107,7 +107,8 @@ enum {
 	STARDUST_IF_EXISTS = 32, /* there need be nothing to remove; since version 1004 */
 	STARDUST_BACKGROUND = 64, /* writes return a job; since version 1005 */
 	STARDUST_AT_ONCE = 128,  /* wait for no disk and no other process; since version 1006 */
-	STARDUST_NAMES = 256     /* list nothing but names; since version 1006 */
+	STARDUST_NAMES = 256,    /* list nothing but names; since version 1006 */
+	STARDUST_EXACT = 512     /* also remove what was added since; since version 1008 */
 };
 
 typedef uint64_t stardust_db;       /* an open database; stardust_db_close */
@@ -116,6 +117,7 @@ typedef uint64_t stardust_stream;   /* an upload or a reader; stardust_stream_cl
 typedef uint64_t stardust_snapshot; /* the tree at a revision; stardust_snapshot_release */
 typedef uint64_t stardust_batch;    /* a transaction; stardust_batch_release */
 typedef uint64_t stardust_retry;    /* the tries of a transaction; stardust_retry_release */
+typedef uint64_t stardust_search;   /* a query under way; stardust_search_release */
 typedef uint64_t stardust_hold;     /* writes held; stardust_hold_release */
 typedef uint64_t stardust_cancel;   /* stops calls; stardust_cancel_release */
 typedef uint64_t stardust_result;   /* what a call came to; stardust_result_release */
@@ -692,6 +694,7 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  * stardust_db_batch_exclusive and stardust_retry_next, which then return their revision
  * or batch as a document, and leave their last argument alone. Since version 1007,
  * stardust_db_as_of_name and stardust_db_create_file do the same if that argument is NULL.
+ * So does stardust_find. stardust_db_copy, restore, diff, log and undo return jobs too.
  */
 stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardust_flags flags, stardust_db *bound);
 
@@ -777,6 +780,104 @@ stardust_result stardust_db_remove_tag(stardust_db db, const char *name);
 /* Returns an array of the tags in the order of their names, each with name,
  * revision and time (when it was set). */
 stardust_result stardust_db_tags(stardust_db db);
+
+/* ---- Queries: since version 1008 ------------------------------------------ */
+
+/*
+ * As the calls with an expected entity, and the same commit sets attributes. These are
+ * an object as DUST or JSON text, such as "{owner ada, year 2026}", or NULL. Each member
+ * replaces the attribute of its name, and null removes that. The others stay.
+ */
+stardust_result stardust_db_write_file_with_attributes(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, const char *attributes);
+stardust_result stardust_db_create_file_with_attributes(stardust_db db, const char *path, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, const char *attributes, stardust_stream *stream);
+stardust_result stardust_batch_write_file_with_attributes(stardust_batch batch, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, const char *attributes);
+stardust_result stardust_batch_create_file_with_attributes(stardust_batch batch, const char *path, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, const char *attributes, stardust_stream *stream);
+stardust_result stardust_batch_write_published_with_attributes(stardust_batch batch, const char *path, const char *digest, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, const char *attributes);
+
+/*
+ * Begins to search the nodes at and beneath a path (docs/reference/queries.md). filter and
+ * options are objects as DUST or JSON text, or NULL. A filter is as in
+ * "{owner ada, year {$gte 2020}}". The options are
+ *
+ *   where          conditions as a person types them, such as ["year>=2020"]
+ *   name, iname, pathPattern
+ *                  patterns for the name, the name in any case, and the path
+ *   kind           file, directory or symlink
+ *   minSize, maxSize
+ *                  in bytes
+ *   digest         the first 8 to 64 digits of the content's SHA-256
+ *   since          a revision after which the node has changed
+ *   orderBy        an attribute, with "-" in front for the reverse order
+ *   limit          the most matches
+ *   after          the cursor of the match to continue after
+ *   omitAttributes true leaves them out of the matches
+ *
+ * The search keeps its revision until it is released. That of a batch sees the edits so
+ * far. The batch's commit then conflicts with any change at or beneath the path.
+ *
+ * STARDUST_INVALID_ARGUMENT: the filter or an option. NOT_FOUND: the path; or forgotten:
+ * the revision of the cursor is gone.
+ */
+stardust_result stardust_find(stardust_view view, const char *path, const char *filter, const char *options, stardust_search *search);
+
+/*
+ * Gives the next matches as a JSON array, which lasts until the next call or the release.
+ * Each is a node with path, attributes and cursor. A call does a bounded amount of work,
+ * so the array may be empty. last becomes 1 when no more follow. After a failure, all
+ * later calls fail too.
+ */
+stardust_result stardust_search_next(stardust_search search, const char **matches, int *last);
+
+/* Ends a search. Returns STARDUST_OK, or STARDUST_CLOSED or STARDUST_INVALID_ARGUMENT
+ * for what is no live search. */
+stardust_status stardust_search_release(stardust_search search);
+
+/* ---- Using history: since version 1008 ------------------------------------ */
+
+/*
+ * These calls read and store no content, and keep attributes. A snapshot must be of the
+ * same database. cancel may be 0. A write of up to 32,768 nodes is one commit.
+ */
+
+/* Sets the text that describes a batch's commit in the log: at most 64 KiB. */
+stardust_result stardust_batch_set_message(stardust_batch batch, const char *message);
+
+/*
+ * Copies a file or directory to a path, with the directories that are missing, and returns
+ * the copy's node. The original is in source, or with 0 in the present tree. Files that
+ * are at the copy's paths are replaced, and others stay. Flags: STARDUST_EXCLUSIVE.
+ *
+ * STARDUST_CONFLICT other_kind: a file and a directory are in each other's way. The rest
+ * is then copied, except in a batch. There, each node is one edit, and 0 stands for the
+ * tree as the batch sees it.
+ */
+stardust_result stardust_db_copy(stardust_db db, const char *from, const char *to, stardust_snapshot source, stardust_flags flags, stardust_cancel cancel);
+stardust_result stardust_batch_copy(stardust_batch batch, const char *from, const char *to, stardust_snapshot source, stardust_flags flags);
+
+/* Gives a path the content and attributes that it has in source. What was added since
+ * stays, unless the flags have STARDUST_EXACT. Returns the counts created, changed and
+ * unchanged, or the failures of stardust_db_copy. */
+stardust_result stardust_db_restore(stardust_db db, const char *path, stardust_snapshot source, stardust_flags flags, stardust_cancel cancel);
+
+/* Returns an array of the differences at and beneath a path between two snapshots, in the
+ * order of the paths. 0 stands for the present tree. Each is a change as
+ * stardust_db_changes has it. One that is "patched" also has attributes, with the names of
+ * those that differ. STARDUST_NOT_FOUND: neither tree has the path. */
+stardust_result stardust_db_diff(stardust_db db, const char *path, stardust_snapshot before, stardust_snapshot after, stardust_cancel cancel);
+
+/*
+ * Returns an array of what has changed a path or anything beneath it, the newest first:
+ * at most limit entries (0: all) that end before a revision (0: any). An entry is one
+ * commit, or all commits of one command. It has revision, first (that of its first
+ * commit), time, changes (the first 1000) and total (how many there are). It may have
+ * message, author, command and tags.
+ */
+stardust_result stardust_db_log(stardust_db db, const char *path, int64_t before, size_t limit, stardust_cancel cancel);
+
+/* Takes back, by a new commit, what the entry of the log with a revision did at and beneath
+ * a path. Later work elsewhere stays. STARDUST_CONFLICT changed_since: a later commit has
+ * changed the same thing; nothing_to_undo. NOT_FOUND forgotten: the earlier state is gone. */
+stardust_result stardust_db_undo(stardust_db db, const char *path, int64_t revision, stardust_cancel cancel);
 
 /* ---- History and keys: since version 1002 --------------------------------- */
 

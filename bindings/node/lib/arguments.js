@@ -2,6 +2,7 @@
 "use strict";
 
 /** @import * as api from "../stardust" */
+/** @typedef {[flags: number, revision: api.Integer, entity: api.Integer, attributes: string | null]} WriteArguments */
 
 const { fileURLToPath } = require("node:url");
 const { types } = require("node:util");
@@ -130,22 +131,28 @@ function optionsOf(options) {
 }
 
 /**
- * Returns a patch as text. JSON.stringify alone makes null of NaN, which removes an attribute,
+ * Returns an object as JSON, or a string as it is. JSON.stringify alone makes null of NaN, which removes an attribute,
  * and an empty object of a Map.
- * @param {unknown} patch
+ * @param {unknown} object
+ * @param {string} what names the argument in errors
+ * @param {(name: string, value: unknown) => void} [check] may refuse more of its values
  */
-function patchText(patch) {
-  if (typeof patch === "string") return text(patch, "patch");
-  if (typeof patch !== "object" || patch === null || Array.isArray(patch)) throw wrongType("patch must be an object or a string");
-  return JSON.stringify(patch, /** @this {Record<string, unknown>} */ function (name, value) {
+function objectText(object, what, check) {
+  if (typeof object === "string") return text(object, what);
+  if (typeof object !== "object" || object === null || Array.isArray(object)) throw wrongType(`${what} must be an object or a string`);
+  return JSON.stringify(object, /** @this {Record<string, unknown>} */ function (name, value) {
     const isNumberless = typeof value === "number" && !Number.isFinite(value);
     const isInvalidDate = value === null && types.isDate(this[name]);
-    if (isNumberless || isInvalidDate) throw wrongValue(`patch: ${name} is ${this[name]}, which JSON does not have`);
+    if (isNumberless || isInvalidDate) throw wrongValue(`${what}: ${name} is ${this[name]}, which JSON does not have`);
     const isOpaque = ["function", "symbol", "bigint"].includes(typeof value) || types.isMap(value) || types.isSet(value);
-    if (isOpaque) throw wrongType(`patch: ${name || "it"} is of a type that JSON does not have`);
+    if (isOpaque) throw wrongType(`${what}: ${name || "it"} is of a type that JSON does not have`);
+    check?.(name, value);
     return value;
   });
 }
+
+/** @param {unknown} patch */
+const patchText = (patch) => objectText(patch, "patch");
 
 /**
  * Returns a revision as its number, or as a name that the library can look up.
@@ -182,6 +189,19 @@ function conditionsOf(options, ...others) {
 }
 
 /**
+ * Returns the flags, the revision, the entity and the attributes for a file's write.
+ * @param {api.WriteOptions & api.WriteStreamOptions} options
+ * @param {"flag" | "flags"} flag the name of that option, which differs in fs
+ * @returns {WriteArguments}
+ */
+function writeArguments(options, flag) {
+  const flags = writeFlags(options[flag], options);
+  const [revision, entity] = conditionsOf(options, flag, "exclusive", "attributes");
+  const { attributes } = options;
+  return [flags, revision, entity, attributes === undefined || attributes === null ? null : objectText(attributes, "attributes")];
+}
+
+/**
  * Returns the revision that a rename or a patch expects.
  * @param {api.ExpectingNode | null | undefined} options
  * @param {string[]} others the names of the call's other options
@@ -200,6 +220,6 @@ function pageOf({ after = "", limit = Number.MAX_SAFE_INTEGER }) {
 }
 
 module.exports = {
-  bytesOf, conditionsOf, expectedOf, int32, integer, isPieces, isStream, localPath, mkdirFlags, optionsOf, pageOf, patchText,
-  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfOthers, writeFlags, wrongType, wrongValue,
+  bytesOf, conditionsOf, expectedOf, int32, integer, isPieces, isStream, localPath, mkdirFlags, objectText, optionsOf, pageOf,
+  patchText, plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfOthers, writeArguments, wrongType, wrongValue,
 };

@@ -3,12 +3,14 @@
 
 /** @import { KoffiFunction } from "koffi" */
 /** @import * as api from "../stardust" */
-/** @import { Enter } from "./guard" */
+/** @import { WriteArguments } from "./arguments" */
+/** @import { WithState } from "./snapshot" */
+/** @import { Surroundings } from "./transaction" */
 
 const { pipeline } = require("node:stream/promises");
 const {
   bytesOf, conditionsOf, expectedOf, int32, integer, isPieces, localPath, mkdirFlags, optionsOf, patchText,
-  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfOthers, writeFlags, wrongType, wrongValue,
+  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfOthers, writeArguments, wrongType, wrongValue,
 } = require("./arguments");
 const { done, doneAsync, output, withRequest, withRequestAsync } = require("./calls");
 const { versionOf } = require("./entries");
@@ -30,6 +32,9 @@ const { abortable, silentWatch, watched } = require("./watch");
 const { PIECE, Writer } = require("./writer");
 
 const WRITES = ["create", "update", "move", "remove"]; // operations of the objects plugin
+// How many entries of the log the first call fetches, and any call at most.
+const FIRST_ENTRIES = 32;
+const MOST_ENTRIES = 2048;
 
 /** @implements {api.Database} */
 class Database extends View {
@@ -148,37 +153,40 @@ class Database extends View {
   /**
    * Runs a transaction, which has a lane of its own: the writes in the database's may be waiting for its turn to end.
    * @template T
-   * @param {api.Abortable | undefined} options
+   * @param {api.TransactionOptions | undefined} options
    * @param {boolean} isExclusive
-   * @param {(writer: Writer, enter: Enter) => Promise<T>} run
+   * @param {(writer: Writer, surroundings: Surroundings) => Promise<T>} run
    */
   #transact(options, isExclusive, run) {
     this.#guard.beforeWrite();
-    return this.track(this.#writing(this.live(), options, (writer) => this.#guard.during(isExclusive, (enter) => run(writer, enter)), new Lane()));
+    const message = text(options?.message ?? "", "message");
+    /** @param {Writer} writer */
+    const guarded = (writer) => this.#guard.during(isExclusive, (enter) => run(writer, { writer, enter, message, withState: this.#statesOf(writer.handle) }));
+    return this.track(this.#writing(this.live(), options, guarded, new Lane()));
   }
 
   /** @type {api.Database["transaction"]} */
   async transaction(build, options) {
-    warnOfOthers(options, "exclusive", ...(options?.exclusive ? ["timeout"] : []));
-    return this.#transact(options, Boolean(options?.exclusive), async (writer, enter) => {
+    warnOfOthers(options, "exclusive", "message", ...(options?.exclusive ? ["timeout"] : []));
+    return this.#transact(options, Boolean(options?.exclusive), async (writer, surroundings) => {
       const batch = options?.exclusive ? await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)) : output(c.db_batch, writer.handle, 0);
-      return (await Transaction.run(batch, writer, enter, build)).revision;
+      return (await Transaction.run(batch, surroundings, build)).revision;
     });
   }
 
   /** @type {api.Database["exclusively"]} */
   async exclusively(build, options = {}) {
-    warnOfOthers(options, "timeout");
-    const { value } = await this.#transact(options, true, async (writer, enter) =>
-      Transaction.run(await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)), writer, enter, build));
+    warnOfOthers(options, "timeout", "message");
+    const { value } = await this.#transact(options, true, async (writer, surroundings) =>
+      Transaction.run(await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)), surroundings, build));
     return value;
   }
 
   /** @type {api.Database["atomically"]} */
   async atomically(build, options = {}) {
-    warnOfOthers(options, "timeout");
-    const { value } = await this.#transact(options, false, (writer, enter) =>
-      repeatedly(writer, this.#lane, timeoutOf(options.timeout), (batch) => Transaction.run(batch, writer, enter, build)));
+    warnOfOthers(options, "timeout", "message");
+    const { value } = await this.#transact(options, false, (writer, surroundings) =>
+      repeatedly(writer, this.#lane, timeoutOf(options.timeout), (batch) => Transaction.run(batch, surroundings, build)));
     return value;
   }
 
@@ -201,14 +209,14 @@ class Database extends View {
   /** @type {api.Database["writeFile"]} */
   async writeFile(path, data, options) {
     const all = optionsOf(options);
-    const conditions = [writeFlags(all.flag, all), ...conditionsOf(all, "flag", "exclusive")];
+    const terms = writeArguments(all, "flag");
     all.signal?.throwIfAborted();
     await this.#change(path, async (handle) => {
-      if (isPieces(data)) return this.#writePieces(handle, path, data, conditions, all);
+      if (isPieces(data)) return this.#writePieces(handle, path, data, terms, all);
       const bytes = bytesOf(data, all.encoding);
-      if (bytes.length <= PIECE) return this.#write(handle, all, c.db_write_file_if_entity, path, bytes, bytes.length, ...conditions);
+      if (bytes.length <= PIECE) return this.#write(handle, all, c.db_write_file_with_attributes, path, bytes, bytes.length, ...terms);
       return this.#writing(handle, all, async (writer) =>
-        writer.upload(await writer.createFile(path, conditions), [bytes], all));
+        writer.upload(await writer.createFile(path, terms), [bytes], all));
     });
   }
 
@@ -216,12 +224,12 @@ class Database extends View {
    * @param {number} handle
    * @param {string} path
    * @param {api.Pieces} pieces
-   * @param {api.Integer[]} conditions
+   * @param {WriteArguments} terms
    * @param {api.ReadOptions} options
    */
-  async #writePieces(handle, path, pieces, conditions, { encoding, signal }) {
+  async #writePieces(handle, path, pieces, terms, { encoding, signal }) {
     const writer = new Writer(handle, this.#lane, undefined, this.#lookups.ended());
-    const open = () => writer.createFile(path, conditions);
+    const open = () => writer.createFile(path, terms);
     const { stream, fate } = writeStream(this, path, writer, open, { encoding });
     try {
       await pipeline(pieces, copies, stream, { signal });
@@ -241,13 +249,13 @@ class Database extends View {
   /** @type {api.Database["createWriteStream"]} */
   createWriteStream(path, options) {
     const all = optionsOf(options);
-    const conditions = [writeFlags(all.flags, all), ...conditionsOf(all, "flags", "exclusive")];
+    const terms = writeArguments(all, "flags");
     if ("start" in all && all.start) throw wrongValue("start is no option: a file is written from its beginning, or appended to");
     text(path, "path");
     this.#guard.beforeWrite();
     const writer = new Writer(this.handle, this.#lane, undefined, this.#lookups.ended());
     // The stream asks for its file a tick later. By then closeAsync may have begun, which waits for it.
-    const opened = this.atPath(path, () => writer.createFile(path, conditions));
+    const opened = this.atPath(path, () => writer.createFile(path, terms));
     return writeStream(this, path, writer, () => opened, all, () => this.#guard.beforeUpkeep()).stream;
   }
 
@@ -302,6 +310,79 @@ class Database extends View {
   /** @type {api.Database["history"]} */
   async history(path) {
     return (await this.atPath(path, (handle) => doneAsync(c.db_history, handle, path))).map(versionOf);
+  }
+
+  /**
+   * Returns what lends the states of this database to the calls of a writer.
+   * @param {number} bound the writer's handle, which stays open while closeAsync waits for the writer
+   * @returns {WithState}
+   */
+  #statesOf(bound) {
+    return async (at, signal, use) => {
+      if (at === undefined || at === null) return use(0);
+      if (at instanceof Snapshot) return use(at.live());
+      const given = revisionOf(/** @type {api.Revision} */ (at));
+      const mayWait = typeof given === "string" && c.db_is_live(bound);
+      const snapshot = mayWait ? await this.#lookups.snapshotOf(bound, given, signal) : output(typeof given === "string" ? c.db_as_of_name : c.db_as_of, bound, given);
+      return use(snapshot).finally(() => c.snapshot_release(snapshot));
+    };
+  }
+
+  /**
+   * Runs a long call on the history of a path.
+   * @param {string} path
+   * @param {api.State | undefined} at
+   * @param {api.Abortable | undefined} options
+   * @param {(writer: Writer, snapshot: number) => Promise<any>} call
+   */
+  #inHistory(path, at, options, call) {
+    return this.atPath(path, (handle) =>
+      this.#writing(handle, options, (writer) => this.#statesOf(writer.handle)(at, options?.signal, (snapshot) => call(writer, snapshot)), new Lane()));
+  }
+
+  /** @type {api.Database["copy"]} */
+  async copy(from, to, options) {
+    warnOfOthers(options, "at", "exclusive");
+    this.#guard.beforeWrite();
+    await this.#inHistory(from, options?.at, options, (writer, source) => writer.call(c.db_copy, writer.handle, from, text(to, "path"), source, renameFlags(options), 0));
+  }
+
+  /** @type {api.Database["restore"]} */
+  async restore(path, at, options) {
+    warnOfOthers(options, "exact");
+    this.#guard.beforeWrite();
+    return this.#inHistory(path, required(at), options, (writer, then) => writer.call(c.db_restore, writer.handle, path, then, options?.exact ? Flag.EXACT : 0, 0));
+  }
+
+  /** @type {api.Database["diff"]} */
+  async diff(before, options = {}) {
+    const { after, path = "/", signal } = plainOptions(options);
+    return this.#inHistory(path, required(before), options, (writer, older) =>
+      this.#statesOf(writer.handle)(after, signal, (newer) => writer.call(c.db_diff, writer.handle, path, older, newer, 0)));
+  }
+
+  /** @type {api.Database["log"]} */
+  async *log(path = "/", options = {}) {
+    const { before = 0, limit = Number.MAX_SAFE_INTEGER } = plainOptions(options);
+    let end = integer(before, "before", 0);
+    let left = integer(limit, "limit", 1);
+    for (let size = Math.min(left, FIRST_ENTRIES); size > 0;) {
+      const values = [path, end, size, 0];
+      /** @type {api.Run[]} */
+      const page = await this.#inHistory(path, undefined, options, (writer) => writer.call(c.db_log, writer.handle, ...values));
+      left -= page.length;
+      size = page.length < size ? 0 : Math.min(left, 4 * size, MOST_ENTRIES);
+      end = page.at(-1)?.revision ?? 0;
+      yield* page.map((entry) => ({ ...entry, time: new Date(entry.time) }));
+    }
+  }
+
+  /** @type {api.Database["undo"]} */
+  async undo(revision, options = {}) {
+    const { path = "/" } = plainOptions(options);
+    warnOfOthers(options, "path");
+    this.#guard.beforeWrite();
+    await this.#inHistory(path, required(revision), options, (writer, undone) => writer.call(c.db_undo, writer.handle, path, output(c.snapshot_revision, undone), 0));
   }
 
   snapshot() {
@@ -485,6 +566,15 @@ class Database extends View {
  */
 async function* copies(pieces) {
   for await (const piece of pieces) yield ArrayBuffer.isView(piece) ? Buffer.from(bytesOf(piece)) : piece;
+}
+
+/**
+ * Refuses a missing revision, which would stand for the latest.
+ * @param {api.State} at
+ */
+function required(at) {
+  if (at === undefined || at === null) throw wrongType("revision must be a number, a string, a Date or a snapshot");
+  return at;
 }
 
 /**

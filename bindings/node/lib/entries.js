@@ -36,6 +36,12 @@ const entriesOf = (nodes, parentPath) => nodes.map((node) => Object.assign(new E
 const versionOf = (version) => Object.assign(new Entry(), version, version.time && { time: new Date(version.time) });
 
 /**
+ * @param {api.Report} match of a search
+ * @returns {any}
+ */
+const matchOf = (match) => Object.assign(new Entry(), match);
+
+/**
  * @param {Buffer} node a stardust_node
  * @param {string} path
  * @returns {api.Stats}
@@ -61,4 +67,4 @@ function statsOf(node, path) {
   return stats;
 }
 
-module.exports = { NODE_SIZE, entriesOf, statsOf, versionOf };
+module.exports = { NODE_SIZE, entriesOf, matchOf, statsOf, versionOf };

@@ -28,8 +28,8 @@ const ProblemFn = type("stardust_problem_fn", "int stardust_problem_fn(void *con
 type("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
 
 const version = library.func("uint32_t stardust_abi_version()")();
-if (version < 1007 || version >= 2000) {
-  throw new Error(`libstardust has the interface ${version}; this package needs 1007 to 1999`);
+if (version < 1008 || version >= 2000) {
+  throw new Error(`libstardust has the interface ${version}; this package needs 1008 to 1999`);
 }
 
 /**
@@ -60,8 +60,8 @@ for (const declaration of [
   "uint64_t stardust_db_import_path(uint64_t db, const char *from, const char *into, uint64_t options, const stardust_watch *watch)",
   "uint64_t stardust_db_list(uint64_t db, const char *path, const char *after, size_t limit)",
   "uint64_t stardust_db_open_file(uint64_t db, const char *path, _Out_ uint64_t *stream)",
-  "uint64_t stardust_db_create_file_if_entity(uint64_t db, const char *path, uint32_t flags, int64_t expected, int64_t entity, _Out_ uint64_t *stream)",
-  "uint64_t stardust_db_write_file_if_entity(uint64_t db, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected, int64_t entity)",
+  "uint64_t stardust_db_create_file_with_attributes(uint64_t db, const char *path, uint32_t flags, int64_t expected, int64_t entity, const char *attributes, _Out_ uint64_t *stream)",
+  "uint64_t stardust_db_write_file_with_attributes(uint64_t db, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected, int64_t entity, const char *attributes)",
   "uint64_t stardust_db_make_directory(uint64_t db, const char *path, uint32_t flags)",
   "uint64_t stardust_db_move_if(uint64_t db, const char *from, const char *to, uint32_t flags, int64_t expected)",
   "uint64_t stardust_db_remove_if_entity(uint64_t db, const char *path, uint32_t flags, int64_t expected, int64_t entity)",
@@ -71,6 +71,16 @@ for (const declaration of [
   "uint64_t stardust_db_set_tag(uint64_t db, const char *name, int64_t revision)",
   "uint64_t stardust_db_remove_tag(uint64_t db, const char *name)",
   "uint64_t stardust_db_tags(uint64_t db)",
+  "uint64_t stardust_find(uint64_t view, const char *path, const char *filter, const char *options, _Out_ uint64_t *search)",
+  "uint64_t stardust_search_next(uint64_t search, _Out_ const char **matches, _Out_ int *last)",
+  "int32_t stardust_search_release(uint64_t search)",
+  "uint64_t stardust_db_copy(uint64_t db, const char *from, const char *to, uint64_t source, uint32_t flags, uint64_t cancel)",
+  "uint64_t stardust_batch_copy(uint64_t batch, const char *from, const char *to, uint64_t source, uint32_t flags)",
+  "uint64_t stardust_batch_set_message(uint64_t batch, const char *message)",
+  "uint64_t stardust_db_restore(uint64_t db, const char *path, uint64_t source, uint32_t flags, uint64_t cancel)",
+  "uint64_t stardust_db_diff(uint64_t db, const char *path, uint64_t before, uint64_t after, uint64_t cancel)",
+  "uint64_t stardust_db_log(uint64_t db, const char *path, int64_t before, size_t limit, uint64_t cancel)",
+  "uint64_t stardust_db_undo(uint64_t db, const char *path, int64_t revision, uint64_t cancel)",
   "uint64_t stardust_db_history(uint64_t db, const char *path)",
   "uint64_t stardust_db_forget(uint64_t db, uint64_t options, uint64_t cancel)",
   "uint64_t stardust_db_set_retention(uint64_t db, uint64_t policy)",
@@ -101,8 +111,8 @@ for (const declaration of [
   "uint64_t stardust_stream_seek(uint64_t stream, int64_t offset, int32_t whence, _Out_ int64_t *position)",
   "uint64_t stardust_stream_size(uint64_t stream, _Out_ int64_t *size)",
   "int32_t stardust_stream_close(uint64_t stream)",
-  "uint64_t stardust_batch_create_file_if_entity(uint64_t batch, const char *path, uint32_t flags, int64_t expected, int64_t entity, _Out_ uint64_t *stream)",
-  "uint64_t stardust_batch_write_file_if_entity(uint64_t batch, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected, int64_t entity)",
+  "uint64_t stardust_batch_create_file_with_attributes(uint64_t batch, const char *path, uint32_t flags, int64_t expected, int64_t entity, const char *attributes, _Out_ uint64_t *stream)",
+  "uint64_t stardust_batch_write_file_with_attributes(uint64_t batch, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected, int64_t entity, const char *attributes)",
   "uint64_t stardust_batch_make_directory(uint64_t batch, const char *path, uint32_t flags)",
   "uint64_t stardust_batch_move(uint64_t batch, const char *from, const char *to, uint32_t flags, int64_t expected)",
   "uint64_t stardust_batch_remove_if_entity(uint64_t batch, const char *path, uint32_t flags, int64_t expected, int64_t entity)",
@@ -145,6 +155,6 @@ for (const declaration of [
 }
 
 const Format = { DUST: 0, JSON: 1 };
-const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64, AT_ONCE: 128 };
+const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64, AT_ONCE: 128, EXACT: 512 };
 
 module.exports = { CError, CProgress, Flag, Format, ProblemFn, ProgressFn, c };

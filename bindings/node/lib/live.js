@@ -31,9 +31,21 @@ async function withSnapshot(database, name, signal, use) {
  * @returns {Promise<number>}
  */
 function snapshotOf(database, name, signal) {
+  return handleFromJob(database, signal, c.db_as_of_name, name);
+}
+
+/**
+ * Makes a call that gives a handle through its last argument as a job, and returns that handle.
+ * @param {number} database
+ * @param {AbortSignal | undefined} signal
+ * @param {import("koffi").KoffiFunction} call
+ * @param {unknown[]} values
+ * @returns {Promise<number>}
+ */
+function handleFromJob(database, signal, call, ...values) {
   return abortable({ signal }, async (cancel) => {
     const bound = output(c.db_bind, database, cancel, Flag.BACKGROUND);
-    const job = c.db_as_of_name(bound, name, null);
+    const job = call(bound, ...values, null);
     done(c.db_close(bound));
     return done(await outcome(job));
   });
@@ -71,4 +83,4 @@ class Lookups {
   }
 }
 
-module.exports = { Lookups, snapshotOf, withSnapshot };
+module.exports = { Lookups, handleFromJob, snapshotOf, withSnapshot };

@@ -8,9 +8,10 @@ const { optionsOf, pageOf, text } = require("./arguments");
 const { atOnce, doneAsync, fairly, outputAsync } = require("./calls");
 const { NODE_SIZE, entriesOf, statsOf } = require("./entries");
 const { StardustError, aboutPath } = require("./errors");
+const { findArguments, matches } = require("./find");
 const { Owner } = require("./handles");
 const { c } = require("./library");
-const { withSnapshot } = require("./live");
+const { handleFromJob, withSnapshot } = require("./live");
 const { readStream } = require("./streams");
 
 /** What a file is read into. */
@@ -138,6 +139,14 @@ class Reader extends Owner {
   /** @type {api.Reader["walk"]} */
   walk(path = "/") {
     return walk(this, path);
+  }
+
+  /** @type {api.Reader["find"]} */
+  async *find(path = "/", filter = undefined, options = undefined) {
+    const values = [path, ...findArguments(filter, options)];
+    const search = await this.atPath(path, (handle) =>
+      (this.isConsistent ? handleFromJob(handle, options?.signal, c.find, ...values) : outputAsync(c.find, handle, ...values)));
+    yield* matches(search, path, options?.signal);
   }
 
   /** @param {string} name */

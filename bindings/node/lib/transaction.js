@@ -3,11 +3,16 @@
 
 /** @import { KoffiFunction } from "koffi" */
 /** @import * as api from "../stardust" */
+/** @import { WriteArguments } from "./arguments" */
 /** @import { Enter } from "./guard" */
+/** @import { WithState } from "./snapshot" */
 /** @import { Writer } from "./writer" */
 
-const { bytesOf, conditionsOf, expectedOf, integer, isPieces, isStream, mkdirFlags, optionsOf, patchText, renameFlags, rmFlags, text, writeFlags, wrongValue } = require("./arguments");
-const { atOnce, doneAsync, fairly, onPool, outputAsync, withRequestAsync } = require("./calls");
+const {
+  bytesOf, conditionsOf, expectedOf, integer, isPieces, isStream, mkdirFlags, optionsOf, patchText, renameFlags, rmFlags, text,
+  warnOfOthers, writeArguments, wrongValue,
+} = require("./arguments");
+const { atOnce, done, doneAsync, fairly, onPool, outputAsync, withRequestAsync } = require("./calls");
 const { StardustError, aboutPath, closed } = require("./errors");
 const { Flag, c } = require("./library");
 const { Order } = require("./order");
@@ -18,20 +23,25 @@ const { PIECE } = require("./writer");
 const ended = () => closed("the transaction has ended");
 
 /**
- * Returns the flags, the revision and the entity for a write.
+ * Returns the arguments of a write that follow its content.
  * @param {api.WriteOptions} options
- * @returns {[number, ...api.Integer[]]}
  */
 function termsOf(options) {
-  const flags = writeFlags(options.flag, options);
-  if (flags & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
+  const terms = writeArguments(options, "flag");
+  if (terms[0] & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
   options.signal?.throwIfAborted();
-  return [flags, ...conditionsOf(options, "flag", "exclusive")];
+  return terms;
 }
+
+/**
+ * What a transaction gets from its database.
+ * @typedef {{writer: Writer, enter: Enter, withState: WithState, message: string}} Surroundings
+ */
 
 /** @implements {api.Transaction} */
 class Transaction extends Reader {
   #writer;
+  #withState;
   #isOpen = true;
   #order = new Order();
   /**
@@ -42,24 +52,26 @@ class Transaction extends Reader {
 
   /**
    * @param {number} batch
-   * @param {Writer} writer
+   * @param {Surroundings} surroundings
    */
-  constructor(batch, writer) {
+  constructor(batch, { writer, withState }) {
     super(batch, c.batch_release, "batch");
     this.#writer = writer;
+    this.#withState = withState;
   }
 
   /**
    * Commits the edits that build adds to a batch, and releases that.
    * @template T
    * @param {number} batch
-   * @param {Writer} writer
-   * @param {Enter} enter
+   * @param {Surroundings} surroundings
    * @param {(transaction: api.Transaction) => T | PromiseLike<T>} build
    */
-  static async run(batch, writer, enter, build) {
-    const transaction = new Transaction(batch, writer);
+  static async run(batch, surroundings, build) {
+    const { writer, enter, message } = surroundings;
+    const transaction = new Transaction(batch, surroundings);
     try {
+      if (message) done(c.batch_set_message(batch, message));
       const value = await enter(() => transaction.#build(build));
       /** @type {number} */
       const revision = await writer.call(c.batch_commit, batch, null).catch((error) => {
@@ -170,33 +182,33 @@ class Transaction extends Reader {
    * Adds a small file without leaving this thread, and reports whether it could.
    * @param {string} path
    * @param {Buffer} bytes
-   * @param {[number, ...api.Integer[]]} terms
+   * @param {WriteArguments} terms
    */
-  #hold(path, bytes, [flags, revision, entity]) {
-    return atOnce(c.batch_write_file_if_entity, this.live(), path, bytes, bytes.length, flags | Flag.AT_ONCE, revision, entity);
+  #hold(path, bytes, [flags, ...rest]) {
+    return atOnce(c.batch_write_file_with_attributes, this.live(), path, bytes, bytes.length, flags | Flag.AT_ONCE, ...rest);
   }
 
   /**
    * @param {string} path
    * @param {Buffer} bytes
-   * @param {[number, ...api.Integer[]]} terms
+   * @param {WriteArguments} terms
    * @param {api.ReadOptions} options
    */
   #store(path, bytes, terms, options) {
     options.signal?.throwIfAborted();
     if (bytes.length > PIECE) return this.#upload(path, [bytes], terms, options);
     const isHeld = this.#hold(path, bytes, terms);
-    return isHeld ? fairly(undefined) : this.#writer.callOnPool(c.batch_write_file_if_entity, this.live(), path, bytes, bytes.length, ...terms);
+    return isHeld ? fairly(undefined) : this.#writer.callOnPool(c.batch_write_file_with_attributes, this.live(), path, bytes, bytes.length, ...terms);
   }
 
   /**
    * @param {string} path
    * @param {api.Pieces} pieces
-   * @param {api.Integer[]} terms
+   * @param {WriteArguments} terms
    * @param {api.ReadOptions} options
    */
   async #upload(path, pieces, terms, options) {
-    const stored = outputAsync(c.batch_create_file_if_entity, this.live(), path, ...terms).then((stream) => this.#writer.upload(stream, pieces, options));
+    const stored = outputAsync(c.batch_create_file_with_attributes, this.live(), path, ...terms).then((stream) => this.#writer.upload(stream, pieces, options));
     this.#uploads.add(stored);
     await stored;
     this.#uploads.delete(stored);
@@ -211,6 +223,14 @@ class Transaction extends Reader {
   rename(from, to, options) {
     const flags = renameFlags(options);
     return this.#edit(c.batch_move, from, () => [text(to, "path"), flags, expectedOf(options, "exclusive")]);
+  }
+
+  /** @type {api.Transaction["copy"]} */
+  copy(from, to, options) {
+    const flags = renameFlags(options);
+    const at = options?.at;
+    warnOfOthers(options, "at", "exclusive");
+    return this.#inTurn(from, () => this.#withState(at, options?.signal, (source) => doneAsync(c.batch_copy, this.live(), from, text(to, "path"), source, flags)));
   }
 
   /** @type {api.Transaction["rm"]} */

@@ -3,6 +3,7 @@
 
 /** @import { KoffiFunction } from "koffi" */
 /** @import * as api from "../stardust" */
+/** @import { WriteArguments } from "./arguments" */
 /** @import { Lane } from "./lane" */
 
 const { performance } = require("node:perf_hooks");
@@ -160,12 +161,12 @@ class Writer {
   /**
    * Begins the upload of a file. In a live database, that may wait for the bucket.
    * @param {string} path
-   * @param {api.Integer[]} conditions
+   * @param {WriteArguments} terms
    * @returns {Promise<number>}
    */
-  createFile(path, conditions) {
-    if (!c.db_is_live(this.handle)) return outputAsync(c.db_create_file_if_entity, this.handle, path, ...conditions);
-    return this.#done(c.db_create_file_if_entity(this.handle, path, ...conditions, null));
+  createFile(path, terms) {
+    if (!c.db_is_live(this.handle)) return outputAsync(c.db_create_file_with_attributes, this.handle, path, ...terms);
+    return this.#done(c.db_create_file_with_attributes(this.handle, path, ...terms, null));
   }
 
   /**

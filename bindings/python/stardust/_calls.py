@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mappi
 
 from ._errors import OK, Error, closed, error_of, invalid
 from ._library import DUST, JSON, CError, c
-from ._types import Bytes, Conditions, Path, Request
+from ._types import Bytes, Conditions, NewAttributes, Path, Request, WriteOptions
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -93,6 +93,18 @@ def text(value: str | bytes, name: str) -> bytes:
     return data
 
 
+_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+
+
+def object_text(value: Mapping[str, Any] | str | None, name: str) -> bytes | None:
+    """Returns a mapping, or DUST, as a C string. None stays None."""
+    if value is None:
+        return None
+    if not isinstance(value, (dict, Mapping, str)):
+        raise TypeError(f"{name} must be a mapping or str, not {type(value).__name__}")
+    return text(value if isinstance(value, str) else _encode(dict(value)), name)
+
+
 def local_path(path: Path) -> bytes:
     return text(os.fsencode(path), "path")
 
@@ -131,6 +143,20 @@ def expected(revision: int) -> int:
 
 def conditions(revision: int, entity: int) -> Conditions:
     return integer(revision, "expected_revision"), integer(entity, "expected_entity")
+
+
+PLAIN_WRITE: WriteOptions = 0, 0, None
+
+
+def write_options(revision: int, entity: int, attributes: NewAttributes) -> WriteOptions:
+    if revision == entity == 0 and attributes is None:
+        return PLAIN_WRITE
+    return (*conditions(revision, entity), object_text(attributes, "attributes"))
+
+
+def with_attributes(attributes: NewAttributes) -> dict[str, NewAttributes]:
+    """Returns the keyword for a call of write_bytes. A subclass may have one that takes no attributes."""
+    return {} if attributes is None else {"attributes": attributes}
 
 
 def milliseconds(seconds: float) -> int:

@@ -8,7 +8,7 @@ import threading
 import warnings
 import weakref
 from datetime import timedelta
-from typing import Any, Callable, Mapping, Sequence, TypeVar, cast
+from typing import Any, Callable, Iterator, Mapping, Sequence, TypeVar, cast
 
 from ._calls import (
     ELSEWHERE,
@@ -28,16 +28,39 @@ from ._calls import (
     text,
     tree_path,
     value_of,
+    with_attributes,
+    write_options,
 )
 from ._errors import Error, invalid
-from ._library import DIRECTORY, EXCLUSIVE, RECURSIVE, c
+from ._find import Search
+from ._library import DIRECTORY, EXACT, EXCLUSIVE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopening, seconds
 from ._raw import File, SmallFile, Upload, open_small
 from ._snapshot import Snapshot, is_path, name_of
 from ._stream import PIECE, Stream
 from ._transaction import Transaction, Writable, atomically, entered
-from ._types import Attributes, Bytes, Conditions, Erased, Key, News, Node, Path, Place, Report, Request, Revision, Tag, Version
-from ._view import own
+from ._types import (
+    Attributes,
+    Bytes,
+    Conditions,
+    Difference,
+    Erased,
+    Key,
+    LogEntry,
+    NewAttributes,
+    News,
+    Node,
+    Path,
+    Place,
+    Report,
+    Request,
+    Restored,
+    Revision,
+    Tag,
+    Version,
+    WriteOptions,
+)
+from ._view import _most, own
 from ._waits import Waits
 from ._watch import Cancel, OnProblem, OnProgress
 
@@ -173,6 +196,14 @@ class Database(Writable):
         small = None if self._reads_by_snapshot else open_small(self, path)
         return small or self._open_file(path)
 
+    def _search(self, *arguments: bytes | None) -> Search:
+        if not self._reads_by_snapshot:
+            return super()._search(*arguments)
+        with Waits(self._live(), None) as waits:
+            search = Search(self)
+            search._handle = waits.begin(c.find, *arguments, None, undo=c.search_release)
+        return search
+
     def _catch_up(self) -> None:
         self._write(self._live(), c.db_catch_up)
 
@@ -204,11 +235,11 @@ class Database(Writable):
         with document(request) as given:
             return self._write(self._writable_beside(), c.db_plugin_call, b"objects", text(operation, "operation"), given)
 
-    def _create_file(self, name: bytes, flags: int, expects: Conditions) -> Upload:
+    def _create_file(self, name: bytes, flags: int, options: WriteOptions) -> Upload:
         waits = self._waits(self._writable())
         if self._has_bucket:
-            return self._new_upload(waits.begin(c.db_create_file_if_entity, name, flags, *expects, None, undo=c.stream_close), waits)
-        return self._new_upload(waits.handle(c.db_create_file_if_entity, name, flags, *expects), waits)
+            return self._new_upload(waits.begin(c.db_create_file_with_attributes, name, flags, *options, None, undo=c.stream_close), waits)
+        return self._new_upload(waits.handle(c.db_create_file_with_attributes, name, flags, *options), waits)
 
     def _outside_callbacks(self, action: str) -> None:
         if getattr(self._callbacks, "depth", 0):  # it would wait for itself
@@ -238,17 +269,19 @@ class Database(Writable):
         with tree_path(path) as name:
             return self._write(self._writable(), function, name, *arguments)
 
-    def transaction(self, *, exclusive: bool = False, timeout: float | None = None) -> Transaction:
+    def transaction(self, *, exclusive: bool = False, timeout: float | None = None, message: str = "") -> Transaction:
         """Begins edits that become one revision. Make them on the result: with db.transaction() as tx.
 
         An exclusive one waits for its turn, as SQLite's BEGIN IMMEDIATE does. All other writers of this machine then
         wait until it ends, so it meets no conflict from them. Its caller's own writes outside it raise ValueError,
         except put and upload. It raises TimeoutError if it has waited for timeout seconds, or else for write_timeout.
+
+        The message describes the commit in the log.
         """
-        transaction = self._new_transaction(exclusive, timeout)
+        transaction = self._new_transaction(exclusive, timeout, message)
         return transaction._begin_in_turn(timeout) if exclusive else transaction._begin()
 
-    def atomically(self, function: Callable[[Transaction], _T], *, timeout: float | None = None) -> _T:
+    def atomically(self, function: Callable[[Transaction], _T], *, timeout: float | None = None, message: str = "") -> _T:
         """Calls a function with a transaction, commits that, and returns what the function did.
 
         If another writer has changed what the transaction read, it waits for its turn and calls the function again.
@@ -258,7 +291,7 @@ class Database(Writable):
         Inside another transaction of this database it raises ValueError, since it would commit by itself.
         """
         self._writable()
-        return atomically(self, function, seconds(timeout, "timeout"))
+        return atomically(self, function, seconds(timeout, "timeout"), message)
 
     def _entered(self) -> list[Transaction]:
         return [one for one in entered.get() if one._database is self and one._handle and not one._is_ending]
@@ -281,21 +314,27 @@ class Database(Writable):
         return self._publisher()
 
     def write_bytes(
-        self, path: Path, data: Bytes, *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+        self, path: Path, data: Bytes,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> Node:
-        """Stores a file, with missing directories, in one commit."""
-        whole, flags, expects = as_bytes(data), EXCLUSIVE if exclusive else 0, conditions(expected_revision, expected_entity)
+        """Stores a file, with missing directories, in one commit.
+
+        Each member of attributes replaces the file's attribute of that name, and None removes it. The others stay.
+        """
+        whole, flags, options = as_bytes(data), EXCLUSIVE if exclusive else 0, write_options(expected_revision, expected_entity, attributes)
         if len(whole) <= PIECE:
-            return cast(Node, self._at(c.db_write_file_if_entity, path, whole, len(whole), flags, *expects))
+            return cast(Node, self._at(c.db_write_file_with_attributes, path, whole, len(whole), flags, *options))
         with tree_path(path) as name:
-            return cast(Node, self._write_in_pieces(name, whole, flags, expects))
+            return cast(Node, self._write_in_pieces(name, whole, flags, options))
 
     def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
-        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> Node:
         encoded = str.encode(data, encoding or "utf-8", errors or "strict")
-        return self.write_bytes(path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive)
+        return self.write_bytes(
+            path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive, **with_attributes(attributes),
+        )
 
     def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> Node:
         return cast(Node, self._at(c.db_make_directory, path, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
@@ -339,6 +378,53 @@ class Database(Writable):
         """Returns the versions that a path had, the oldest first. as_of(version["since"]) shows one."""
         with tree_path(path) as name:
             return cast("list[Version]", done(c.db_history(self._live(), name)))
+
+    def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> Node:
+        """Copies a file or directory with its attributes, and makes missing directories. No content is read or stored.
+
+        at is the revision or snapshot that has the original. Files that are at the copy's paths are replaced,
+        and others stay. exclusive requires that the target is free.
+        """
+        with tree_path(source) as name:
+            handle = self._after_turns(self._writable())
+            with self._state(at) as originals:
+                return cast(Node, self._long(handle, c.db_copy, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
+
+    def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False) -> Restored:
+        """Gives a file or directory the content and attributes that it had at a revision, as a new commit.
+
+        What was added to a directory since then stays, unless exact is true.
+        """
+        with tree_path(path) as name:
+            handle = self._after_turns(self._writable())
+            with self._state(at) as then:
+                return cast(Restored, self._long(handle, c.db_restore, name, then, EXACT if exact else 0))
+
+    def diff(self, before: Revision | Snapshot, after: Revision | Snapshot | None = None, *, path: Path = "/") -> list[Difference]:
+        """Returns what differs at and beneath a path between two revisions, in the order of the paths. after is by default the latest."""
+        with tree_path(path) as name, self._state(before) as older, self._state(after) as newer:
+            return cast("list[Difference]", self._long(self._live(), c.db_diff, name, older, newer))
+
+    def log(self, path: Path = "/", *, before: int | None = None, limit: int | None = None) -> Iterator[LogEntry]:
+        """Yields what has changed a path or anything beneath it, the newest first. An entry is a commit, or all commits of a command.
+
+        It begins before the revision before, and ends after limit entries.
+        """
+        pages = LogPages(before, limit)
+        while pages.size:
+            with tree_path(path) as name:
+                page = pages.take(self._long(self._live(), c.db_log, name, pages.before, pages.size))
+            yield from page
+
+    def undo(self, revision: Revision, *, path: Path = "/") -> None:
+        """Takes back, by a new commit, what an entry of the log did at and beneath a path. Later work elsewhere stays.
+
+        It raises an Error with the code changed_since if a later commit has changed the same thing, or with nothing_to_undo.
+        """
+        with tree_path(path) as name:
+            handle = self._after_turns(self._writable())
+            with self.as_of(revision) as undone:
+                self._long(handle, c.db_undo, name, undone.revision())
 
     def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         """Waits until any process has changed something at or beneath a path, after a revision.
@@ -488,6 +574,21 @@ class Database(Writable):
                 target = text(os.fspath(cast(Path, into)), "into")
                 return cast(Report, watch.run(c.db_import_path, handle, source, target, given))
             return cast(Report, watch.run(c.db_import, handle, source, integer(cast(int, into), "into"), given))
+
+
+class LogPages:
+    """The arguments of the calls of stardust_db_log that read a log. Each call asks for more than the last."""
+
+    def __init__(self, before: int | None, limit: int | None) -> None:
+        self._left = _most(limit)
+        self.before = integer(before or 0, "before")
+        self.size = min(self._left, 32)  # 0 after the last page
+
+    def take(self, page: list[LogEntry]) -> list[LogEntry]:
+        self._left -= len(page)
+        self.size = min(self._left, 4 * self.size, 2048) if len(page) == self.size else 0
+        self.before = page[-1]["revision"] if page else 0
+        return page
 
 
 def _given(**members: object) -> dict[str, object]:

@@ -16,12 +16,12 @@ from functools import lru_cache
 from types import FrameType
 from typing import IO, Any, Callable, cast
 
-from ._calls import tree_path
+from ._calls import PLAIN_WRITE, tree_path
 from ._cleanup import caller, has_reached_a_library, is_called_by
 from ._errors import invalid
 from ._library import APPEND, EXCLUSIVE, SHARED
 from ._raw import File, Opener, Upload
-from ._types import Conditions, Path
+from ._types import Path, WriteOptions
 
 _BUFFER = 128 << 10  # bytes; a call of the library costs as much as copying some thousands
 _FLAGS = {"r": 0, "w": 0, "x": EXCLUSIVE, "a": APPEND | SHARED}
@@ -140,7 +140,7 @@ def raw_mode(mode: str) -> str:
 
 def open_file(
     view: Opener, path: Path, mode: str, buffering: int, encoding: str | None, errors: str | None, newline: str | None,
-    after_close: Callable[[], None] | None = None, expects: Conditions = (0, 0),
+    after_close: Callable[[], None] | None = None, options: WriteOptions = PLAIN_WRITE,
 ) -> IO[Any]:
     """Opens a file as the built-in open does. after_close is called when the file has ended, in whatever way."""
     how = raw_mode(mode)
@@ -153,9 +153,9 @@ def open_file(
     size = buffering if buffering > 1 else _BUFFER
     binary: Any
     if how != "rb":
-        binary = open_written(view, path, how, _old(view, path, how), _FLAGS[how[0]], expects, size)
-    elif any(expects):
-        raise invalid("expected_revision is for a file that is written")
+        binary = open_written(view, path, how, _old(view, path, how), _FLAGS[how[0]], options, size)
+    elif options != PLAIN_WRITE:
+        raise invalid("expected_revision and attributes are for a file that is written")
     else:
         binary = io.BufferedReader(cast(io.RawIOBase, view._open_to_read(path)), size)
     binary.raw.after_close = after_close
@@ -178,13 +178,15 @@ def _old(view: Opener, path: Path, mode: str) -> File | None:
         return None
 
 
-def open_written(view: Opener, path: Path, mode: str, old: File | None, flags: int, expects: Conditions, size: int = _BUFFER) -> Written:
+def open_written(view: Opener, path: Path, mode: str, old: File | None, flags: int, options: WriteOptions, size: int = _BUFFER) -> Written:
     """Opens a file with a raw_mode. old has its content so far."""
     with tree_path(path) as name:
-        raw = view._create_file(name, flags, expects)
+        raw = view._create_file(name, flags, options)
     frame = caller()
     raw.path, raw.opened_at = path, (frame.f_code.co_filename, frame.f_lineno)
-    raw.begin(mode, old, expects)
+    raw.begin(mode, old, options)
+    if mode[0] == "r" and options[2] is not None:  # the close must store the attributes, even if nothing is written
+        raw.take_in(raw.size())
     writer = _TurnWriter if raw.is_in_turn else _Writer
     file = cast(Written, _Updater(raw, size) if "+" in mode else writer(raw, size))
     file._handled_before = sys.exc_info()[1]

@@ -9,11 +9,13 @@ from typing import Any, Iterator
 
 from fsspec import AbstractFileSystem  # type: ignore[import]
 
+from ._calls import write_options
 from ._errors import invalid
 from ._file import Written, open_written, raw_mode
 from ._fsspec_paths import above, expand, normalize, pattern_of
 from ._library import EXCLUSIVE
 from ._transaction import Transaction
+from ._types import NewAttributes
 
 _STEPS = 80_000  # edits in one commit of a single rm or mv
 
@@ -65,7 +67,7 @@ class Edits:
             raise FileNotFoundError(path)
         return str(kind)
 
-    def open(self, path: str, mode: str) -> Written:
+    def open(self, path: str, mode: str, attributes: NewAttributes = None) -> Written:
         """Opens a binary file, which its close adds. An update has a condition and no read, which would burden a replay."""
         mode = raw_mode(mode)
         with self.batch._peek(path) as (node, old):
@@ -77,7 +79,8 @@ class Edits:
                 self.begun.add(path)
             keeps = node is not None and mode[0] in "ra"
             expects = (node["revision"], node["entity"]) if node and keeps and node["revision"] else (0, 0)
-            file = open_written(self.batch, path, mode, old if keeps else None, 0 if node or mode[0] == "w" else EXCLUSIVE, expects)
+            options = write_options(*expects, attributes)
+            file = open_written(self.batch, path, mode, old if keeps else None, 0 if node or mode[0] == "w" else EXCLUSIVE, options)
             file.raw.take_in(file.raw.size())
         return file
 

@@ -13,6 +13,7 @@ from ._errors import Error, invalid, stale
 from ._file import Written
 from ._fsspec_edits import Edits
 from ._fsspec_output import Output
+from ._types import NewAttributes
 from ._view import own
 
 
@@ -67,7 +68,7 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
                 self._appends.pop(path).commit()
             yield self._current(reads)
 
-    def open(self, path: str, mode: str, behind_output: bool) -> Written:
+    def open(self, path: str, mode: str, behind_output: bool, attributes: NewAttributes = None) -> Written:
         with self._lock:
             for _ in range(len(self.files)):  # in place, since fsspec adds to it without the lock
                 file = self.files.popleft()
@@ -77,13 +78,13 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
             if last and not last.closed:
                 raise invalid(f"{path}: the transaction is appending to it; close that file first")
             if "a" in mode:
-                file = last.file if last and not last.file.closed else self._current(reads=True).open(path, "a+b")
+                file = last.file if last and not last.file.closed else self._current(reads=True).open(path, "a+b", attributes)
                 file.seek(0, 2)
                 self._appends[path] = Output(file, mode, autocommit=False)
                 return self._appends[path]
             if last:
                 self._appends.pop(path).commit()
-            file = self._current(reads="r" in mode).open(path, mode)
+            file = self._current(reads="r" in mode).open(path, mode, attributes)
             if "r" in mode:  # fsspec adds the others
                 self.files.append(file)
             return Output(file, mode, autocommit=True) if behind_output else file

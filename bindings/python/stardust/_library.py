@@ -12,7 +12,7 @@ from ctypes import POINTER, c_char_p, c_int, c_int32, c_int64, c_size_t, c_uint3
 from typing import Any, Callable
 
 DUST, JSON = 0, 1
-EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS, BACKGROUND, NAMES = 1, 2, 4, 8, 16, 32, 64, 256
+EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS, BACKGROUND, NAMES, EXACT = 1, 2, 4, 8, 16, 32, 64, 256, 512
 _RTLD_DI_LINKMAP, _MFD_CLOEXEC = 2, 1
 _NAME = {"win32": "stardust.dll", "darwin": "libstardust.1.dylib"}.get(sys.platform, "libstardust.so.1")
 
@@ -81,8 +81,8 @@ def _prototypes() -> dict[str, list[Any]]:
         "list": [result, handle, text, text, c_size_t, flags, c_void_p, c_size_t, c_void_p],
         "db_open_file": [result, handle, text, out],
         "db_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
-        "db_create_file_if_entity": [result, handle, text, flags, c_int64, c_int64, out],
-        "db_write_file_if_entity": [result, handle, text, c_void_p, c_size_t, flags, c_int64, c_int64],
+        "db_create_file_with_attributes": [result, handle, text, flags, c_int64, c_int64, text, out],
+        "db_write_file_with_attributes": [result, handle, text, c_void_p, c_size_t, flags, c_int64, c_int64, text],
         "db_make_directory": [result, handle, text, flags],
         "db_move_if": [result, handle, text, text, flags, c_int64],
         "db_remove_if_entity": [result, handle, text, flags, c_int64, c_int64],
@@ -92,8 +92,11 @@ def _prototypes() -> dict[str, list[Any]]:
         "retry_next": [result, handle, out],
         "retry_release": [status, handle],
         "batch_write_file_if_entity": [result, handle, text, c_void_p, c_size_t, flags, c_int64, c_int64],
-        "batch_create_file_if_entity": [result, handle, text, flags, c_int64, c_int64, out],
-        "batch_write_published": [result, handle, text, text, flags, c_int64, c_int64],
+        "batch_write_file_with_attributes": [result, handle, text, c_void_p, c_size_t, flags, c_int64, c_int64, text],
+        "batch_create_file_with_attributes": [result, handle, text, flags, c_int64, c_int64, text, out],
+        "batch_write_published_with_attributes": [result, handle, text, text, flags, c_int64, c_int64, text],
+        "batch_copy": [result, handle, text, text, handle, flags],
+        "batch_set_message": [result, handle, text],
         "batch_make_directory": [result, handle, text, flags],
         "batch_move": [result, handle, text, text, flags, c_int64],
         "batch_remove_if_entity": [result, handle, text, flags, c_int64, c_int64],
@@ -116,6 +119,14 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_set_tag": [result, handle, text, c_int64],
         "db_remove_tag": [result, handle, text],
         "db_tags": [result, handle],
+        "find": [result, handle, text, text, text, out],
+        "search_next": [result, handle, POINTER(text), POINTER(c_int)],
+        "search_release": [status, handle],
+        "db_copy": [result, handle, text, text, handle, flags, handle],
+        "db_restore": [result, handle, text, handle, flags, handle],
+        "db_diff": [result, handle, text, handle, handle, handle],
+        "db_log": [result, handle, text, c_int64, c_size_t, handle],
+        "db_undo": [result, handle, text, c_int64, handle],
         "db_history": [result, handle, text],
         "db_forget": [result, handle, handle, handle],
         "db_set_retention": [result, handle, handle],
@@ -200,8 +211,8 @@ def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
 
 def _functions(library: ctypes.CDLL) -> dict[str, Any]:
     version = library.stardust_abi_version()
-    if not 1007 <= version < 2000:
-        raise ImportError(f"libstardust has the interface {version}; this package needs 1007 to 1999")
+    if not 1008 <= version < 2000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 1008 to 1999")
     functions = {}
     for name, (returns, *takes) in _prototypes().items():
         function = functions[name] = getattr(library, "stardust_" + name)

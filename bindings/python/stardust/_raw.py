@@ -10,11 +10,11 @@ from ctypes import byref, c_uint64
 from functools import cached_property
 from typing import Any, Callable
 
-from ._calls import Owner, done, integer, new_handle, tree_path
+from ._calls import PLAIN_WRITE, Owner, done, integer, new_handle, tree_path
 from ._errors import DataDroppedWarning, invalid, read_only
 from ._library import c
 from ._stream import PIECE, Stream
-from ._types import Conditions, Path
+from ._types import Path, WriteOptions
 from ._view import Reader, take_room
 
 _SMALL = 32 << 10  # bytes of a file that is read whole when it is opened
@@ -116,16 +116,16 @@ class Upload(File):
     _source: Opener
     opened_at = ("", 0)  # the program's file and line
     is_in_turn = False  # of an exclusive transaction
-    _expects: Conditions = 0, 0
+    _options = PLAIN_WRITE
     _old: File | None = None
     _kept = 0  # bytes of the old content that the stream lacks
     _size = _position = 0
     _is_whole = False  # the stream is no append, whatever the mode
     _is_written = _worth_a_warning = True
 
-    def begin(self, mode: str, old: File | None, expects: Conditions) -> None:
+    def begin(self, mode: str, old: File | None, options: WriteOptions) -> None:
         """Gives it a binary mode, as a local file spells it, and the content that it has so far."""
-        self.mode, self._old, self._expects = mode, old, expects
+        self.mode, self._old, self._options = mode, old, options
         self._kept = self._size = old.size() if old else super().size()
         self._position = self._size if mode[0] == "a" else 0
         self._is_written = mode[0] != "r"
@@ -213,7 +213,7 @@ class Upload(File):
     def _become_whole(self, size: int) -> None:
         """Replaces the stream of an append by that of a whole file."""
         with tree_path(self.path) as name:
-            whole = self._source._create_file(name, 0, self._expects)
+            whole = self._source._create_file(name, 0, self._options)
         try:
             self._copy(whole, size)
             self._held, whole._held, self._waits = whole._held, self._held, whole._waits
@@ -283,7 +283,7 @@ class Opener(Reader):
     def _open_to_read(self, path: Path) -> File | SmallFile:
         return self._open_file(path)
 
-    def _create_file(self, name: bytes, flags: int, expects: Conditions) -> Upload:
+    def _create_file(self, name: bytes, flags: int, options: WriteOptions) -> Upload:
         raise read_only("a snapshot cannot be written to")
 
     def _catch_up(self) -> None:
@@ -292,8 +292,8 @@ class Opener(Reader):
     def _before_write(self) -> None:
         """Raises if a commit, such as the end of a file, would wait for its caller's exclusive transaction."""
 
-    def _write_in_pieces(self, name: bytes, data: bytes, flags: int, expects: Conditions) -> Any:
-        upload = self._create_file(name, flags, expects)
+    def _write_in_pieces(self, name: bytes, data: bytes, flags: int, options: WriteOptions) -> Any:
+        upload = self._create_file(name, flags, options)
         try:
             Stream.write(upload, data)
             return upload.finish()

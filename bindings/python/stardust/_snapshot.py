@@ -8,14 +8,14 @@ from contextlib import nullcontext
 from datetime import date, datetime, timezone
 from typing import IO, Any, BinaryIO, Callable, ContextManager, Iterator, Literal, Mapping, NoReturn, TextIO, cast, overload
 
-from ._calls import ELSEWHERE, conditions, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of
+from ._calls import ELSEWHERE, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of, write_options
 from ._errors import Error, invalid
 from ._file import open_file
 from ._library import c
 from ._opening import reopening
 from ._raw import File, Opener
 from ._stream import Stream
-from ._types import Attributes, Node, Path, Place, Report, Request, Revision
+from ._types import Attributes, NewAttributes, Node, Path, Place, Report, Request, Revision
 from ._watch import Cancel, OnProblem, OnProgress, Watch
 
 _PAGE = 1000  # nodes of a listing that one call fetches
@@ -79,38 +79,39 @@ class View(Opener):
     def open(
         self, request: Path, mode: _TextMode = ..., buffering: int = ...,
         encoding: str | None = ..., errors: str | None = ..., newline: str | None = ...,
-        *, expected_revision: int = ..., expected_entity: int = ...,
+        *, expected_revision: int = ..., expected_entity: int = ..., attributes: NewAttributes = ...,
     ) -> TextIO: ...
 
     @overload
     def open(
-        self, request: Path, mode: _BinaryMode, buffering: int = ..., *, expected_revision: int = ..., expected_entity: int = ...,
+        self, request: Path, mode: _BinaryMode, buffering: int = ...,
+        *, expected_revision: int = ..., expected_entity: int = ..., attributes: NewAttributes = ...,
     ) -> BinaryIO: ...
 
     @overload
     def open(
         self, request: Path, mode: str, buffering: int = ...,
         encoding: str | None = ..., errors: str | None = ..., newline: str | None = ...,
-        *, expected_revision: int = ..., expected_entity: int = ...,
+        *, expected_revision: int = ..., expected_entity: int = ..., attributes: NewAttributes = ...,
     ) -> IO[Any]: ...
 
     def open(
         self, request: Any, mode: str | None = None, buffering: int = -1,
         encoding: str | None = None, errors: str | None = None, newline: str | None = None,
-        *, expected_revision: int = 0, expected_entity: int = 0,
+        *, expected_revision: int = 0, expected_entity: int = 0, attributes: NewAttributes = None,
     ) -> Any:
         """Opens the file at a path as the built-in open does; text is UTF-8 by default.
 
         What is written becomes visible in one commit, with missing directories, when the file
         is closed; if its with statement ends in an exception, nothing changes. A file that is
-        never closed is dropped with a DataDroppedWarning.
+        never closed is dropped with a DataDroppedWarning. The same commit sets the attributes.
 
         A request with a digest, and no mode, opens that payload as a Stream.
         """
         if mode is None and _names_payload(request):
             return self._payload(request)
-        expects = (0, 0) if expected_revision == expected_entity == 0 else conditions(expected_revision, expected_entity)
-        return open_file(self, request, "r" if mode is None else mode, buffering, encoding, errors, newline, None, expects)
+        options = write_options(expected_revision, expected_entity, attributes)
+        return open_file(self, request, "r" if mode is None else mode, buffering, encoding, errors, newline, None, options)
 
     def attributes(self, path: Place) -> Attributes:
         """Returns all attributes of a file or directory, given by its path or entity."""

@@ -13,7 +13,19 @@ from ctypes import byref, c_uint64
 from typing import IO, TYPE_CHECKING, Any, Callable, Iterator, Mapping, TypeVar, cast
 
 from . import _pool
-from ._calls import Owner, as_bytes, conditions, done, expected, milliseconds, patch_document, text, tree_path
+from ._calls import (
+    Owner,
+    as_bytes,
+    conditions,
+    done,
+    expected,
+    milliseconds,
+    patch_document,
+    text,
+    tree_path,
+    with_attributes,
+    write_options,
+)
 from ._errors import Error, invalid
 from ._file import open_file
 from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
@@ -21,7 +33,7 @@ from ._opening import Opening, seconds
 from ._raw import File, Opener, Upload
 from ._snapshot import Snapshot, View
 from ._stream import PIECE
-from ._types import Attributes, Bytes, Conditions, Node, Path
+from ._types import Attributes, Bytes, NewAttributes, Node, Path, Revision, WriteOptions
 from ._view import own, take_room
 from ._waits import Waits, blocked_loop, in_turn
 
@@ -65,15 +77,35 @@ class Writable(View):
     def snapshot(self) -> Snapshot:
         raise NotImplementedError
 
+    def as_of(self, revision: Revision) -> Snapshot:
+        raise NotImplementedError
+
     def _writable_beside(self, stacklevel: int = 3) -> int:
         raise NotImplementedError
 
-    def _new_transaction(self, exclusive: bool, timeout: float | None) -> Transaction:
+    def _revision_of(self, at: Revision | Snapshot) -> Revision:
+        """Returns a snapshot's revision, or at itself. After a fork, the snapshot's own handle may be of another opening of the file."""
+        if not isinstance(at, Snapshot):
+            return at
+        if cast(Writable, at._database)._opening.real_path != self._opening.real_path:
+            raise invalid("the snapshot is of another database")
+        return at.revision()
+
+    @contextmanager
+    def _state(self, at: Revision | Snapshot | None) -> Iterator[int]:
+        """Lends the handle of a snapshot of a revision, or 0 for None."""
+        if at is None:
+            yield 0
+            return
+        with self.as_of(self._revision_of(at)) as snapshot:
+            yield snapshot._live()
+
+    def _new_transaction(self, exclusive: bool, timeout: float | None, message: str) -> Transaction:
         """Returns one that is yet to begin."""
         if seconds(timeout, "timeout") is not None and not exclusive:
             raise invalid("timeout: only an exclusive transaction waits for its turn")
         self._writable_beside(stacklevel=4)
-        transaction = Transaction(self)
+        transaction = Transaction(self, message=message)
         transaction._is_exclusive = exclusive
         return transaction
 
@@ -122,8 +154,9 @@ class Transaction(Opener):
     _is_ending = False  # it waits for none of the tasks that its with statement has started
     _step: _pool.Step | None = None  # in which its with statement began
 
-    def __init__(self, database: Writable, waits: Waits | None = None) -> None:
+    def __init__(self, database: Writable, waits: Waits | None = None, message: str = "") -> None:
         self._database = database
+        self._message = text(message, "message")
         self._failure: BaseException | None = None
         self._waits = waits or Waits(database._writer(), database._opening.write_timeout)
 
@@ -200,6 +233,8 @@ class Transaction(Opener):
         failure, self._failure = self._failure, None
         if failure:
             raise failure
+        if self._message:
+            done(c.batch_set_message(self._live(), self._message))
         if self._is_exclusive:
             own.writes += 1
         else:
@@ -236,48 +271,59 @@ class Transaction(Opener):
         self.close()
 
     def write_bytes(
-        self, path: Path, data: Bytes, *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+        self, path: Path, data: Bytes,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> None:
         """Stores a file, with missing directories. exclusive requires that the name is free."""
         with self._edit(path) as name:
-            whole, flags, expects = as_bytes(data), EXCLUSIVE if exclusive else 0, conditions(expected_revision, expected_entity)
+            whole, flags, options = as_bytes(data), EXCLUSIVE if exclusive else 0, write_options(expected_revision, expected_entity, attributes)
             if len(whole) > PIECE:
-                self._write_in_pieces(name, whole, flags, expects)
+                self._write_in_pieces(name, whole, flags, options)
+            elif attributes is None:
+                self._write(c.batch_write_file_if_entity, name, whole, len(whole), flags, *options[:2])
             else:
-                self._write(c.batch_write_file_if_entity, name, whole, len(whole), flags, *expects)
+                self._write(c.batch_write_file_with_attributes, name, whole, len(whole), flags, *options)
 
     def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
-        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> None:
         with self._edit(path):
             encoded = str.encode(data, encoding or "utf-8", errors or "strict")
-        self.write_bytes(path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive)
+        self.write_bytes(
+            path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive, **with_attributes(attributes),
+        )
 
     def write_published(
-        self, path: Path, digest: str | Mapping[str, str], *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+        self, path: Path, digest: str | Mapping[str, str],
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> None:
         """Stores a file whose content the database has. digest is the "digest" of a put, an upload or a file, or its digits."""
         with self._edit(path) as name:
             digits = text(digest.get("#sha256", "") if isinstance(digest, Mapping) else digest, "digest")
-            expects = conditions(expected_revision, expected_entity)
-            done(c.batch_write_published(self._handle, name, digits, EXCLUSIVE if exclusive else 0, *expects))
+            options = write_options(expected_revision, expected_entity, attributes)
+            done(c.batch_write_published_with_attributes(self._handle, name, digits, EXCLUSIVE if exclusive else 0, *options))
+
+    def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> None:
+        """Copies a file or directory as Database.copy does. Without at, the original is as this transaction sees it."""
+        with self._edit(source) as name, self._database._state(at) as originals:
+            done(c.batch_copy(self._handle, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
 
     def open(
         self, path: Path, mode: str = "r", buffering: int = -1, encoding: str | None = None, errors: str | None = None,
-        newline: str | None = None, *, expected_revision: int = 0, expected_entity: int = 0,
+        newline: str | None = None, *, expected_revision: int = 0, expected_entity: int = 0, attributes: NewAttributes = None,
     ) -> IO[Any]:
         """Opens a file with the mode r, w or x. Closing one that is written adds it. Use either before the commit."""
         if "r" in mode and "+" not in mode:
-            return open_file(self, path, mode, buffering, encoding, errors, newline, None, (expected_revision, expected_entity))
+            return open_file(self, path, mode, buffering, encoding, errors, newline, None, write_options(expected_revision, expected_entity, attributes))
         with self._edit(path):
             if "r" in mode or "a" in mode:
                 raise invalid(f"mode {mode!r}: a transaction writes whole files, with w or x")
-            return open_file(self, path, mode, buffering, encoding, errors, newline, None, conditions(expected_revision, expected_entity))
+            return open_file(self, path, mode, buffering, encoding, errors, newline, None, write_options(expected_revision, expected_entity, attributes))
 
-    def _create_file(self, name: bytes, flags: int, expects: Conditions) -> Upload:
+    def _create_file(self, name: bytes, flags: int, options: WriteOptions) -> Upload:
         stream = c_uint64()
-        self._write(c.batch_create_file_if_entity, name, flags, *expects, byref(stream))
+        self._write(c.batch_create_file_with_attributes, name, flags, *options, byref(stream))
         upload = Upload(stream.value, True, self, self._waits)
         upload.is_in_turn = self._is_exclusive
         self._database._uploads.add(upload)
@@ -361,7 +407,7 @@ class _Retry(Owner):
         c.retry_release(handle)
 
 
-def atomically(database: Writable, function: Callable[[Transaction], _T], timeout: float | None) -> _T:
+def atomically(database: Writable, function: Callable[[Transaction], _T], timeout: float | None, message: str = "") -> _T:
     """Is Database.atomically. The library decides whether there is another try, and when."""
     if inspect.iscoroutinefunction(function):
         raise TypeError("function: it must not be async, since the transaction would end before it runs")
@@ -369,7 +415,7 @@ def atomically(database: Writable, function: Callable[[Transaction], _T], timeou
         retry._handle = waits.handle(c.db_retry, 0 if timeout is None else max(milliseconds(timeout), 1))
         conflict: Error | None = None
         while True:
-            transaction = Transaction(database, waits)
+            transaction = Transaction(database, waits, message)
             transaction._is_repeated = True
             try:
                 transaction._handle = waits.call(c.retry_next, retry._handle, None, undo=c.batch_release)

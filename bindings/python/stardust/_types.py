@@ -13,7 +13,10 @@ Place = Union[Path, int]  # a path in the database, or an entity
 Revision = Union[int, str, date]  # a number, "latest", a tag or a time
 Attributes = Dict[str, Any]
 Bytes = Union[bytes, bytearray, memoryview]
+Filter = Optional[Union[str, Mapping[str, Any]]]  # a str is DUST
+NewAttributes = Optional[Union[str, Mapping[str, Any]]]  # those that a write sets; a str is DUST
 Conditions = Tuple[int, int]  # the revision and the entity that a write expects; 0 allows any
+WriteOptions = Tuple[int, int, Optional[bytes]]  # the Conditions of a file's write, and the attributes that it sets
 
 
 class _Node(TypedDict):
@@ -35,6 +38,14 @@ class Stat(Node, total=False):
     """A node with its time, as RFC 3339 writes it, if that is known."""
 
     modified: str
+
+
+class Match(Node):
+    """A node that find has found. A find with after=match["cursor"] continues behind it."""
+
+    path: str
+    attributes: Attributes  # absent with omit_attributes
+    cursor: str
 
 
 class _Version(Node):
@@ -102,6 +113,37 @@ _Moved = TypedDict("_Moved", {"from": str}, total=False)
 
 class Change(_Change, _Moved):
     """What a commit did to one node. One that moved has its former path in "from"."""
+
+
+class Difference(Change, total=False):
+    """How a node differs between two revisions. One that is "patched" has the names of its attributes that differ."""
+
+    attributes: list[str]
+
+
+class _LogEntry(TypedDict):
+    revision: int
+    first: int
+    time: str
+    changes: list[Change]
+    total: int
+
+
+class LogEntry(_LogEntry, total=False):
+    """A commit, or the commits of one command from first to revision. changes has the first 1000 of total."""
+
+    message: str
+    author: str
+    command: str
+    tags: list[str]
+
+
+class Restored(TypedDict):
+    """How many files and directories a restore has created, and how many files it has changed or left."""
+
+    created: int
+    changed: int
+    unchanged: int
 
 
 class Commit(TypedDict):

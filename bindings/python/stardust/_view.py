@@ -12,12 +12,13 @@ import threading
 import weakref
 from contextlib import ExitStack, contextmanager, nullcontext
 from contextvars import ContextVar
-from typing import Any, Callable, ContextManager, Iterator, cast
+from typing import Any, Callable, ContextManager, Iterator, Mapping, Sequence, cast
 
 from ._calls import Owner, done, integer, text, tree_path
 from ._errors import Error, invalid
+from ._find import Kind, Search, find_arguments
 from ._library import IF_EXISTS, NAMES, CListing, CVersion, c
-from ._types import Node, Path, Stat
+from ._types import Filter, Match, Node, Path, Stat
 
 _ROOM = 256 << 10  # bytes; enough for a page of a listing, and for most files
 _NODE = struct.Struct("=4q12xi64s8x40s")  # stardust_node, without the time's numbers
@@ -218,6 +219,35 @@ class Reader(Owner):
         whole = not after and limit is None  # a subclass may have a scandir that takes only a path
         nodes = self.scandir(path) if whole else self.scandir(path, after=after, limit=limit)
         return [node["name"] for node in nodes]
+
+    def find(
+        self, path: Path = "/", filter: Filter = None, *, order_by: str | None = None, limit: int | None = None, after: str | None = None,
+        where: str | Sequence[str] | None = None, name: str | None = None, iname: str | None = None, path_pattern: str | None = None,
+        kind: Kind | None = None, min_size: int | None = None, max_size: int | None = None,
+        digest: str | Mapping[str, str] | None = None, since: int | None = None, omit_attributes: bool | None = None,
+    ) -> Iterator[Match]:
+        """Yields the nodes at and beneath a path whose attributes match a filter. All are of one revision.
+
+            db.find("/docs", {"owner": "ada", "year": {"$gte": 2020}}, order_by="-year", limit=50)
+
+        A filter has equality, $gt, $gte, $lt, $lte, $in and $exists. where has conditions as a person types
+        them, such as "year>=2020". name, iname (in any case) and path_pattern take patterns such as "*.pdf".
+        Sizes are in bytes, digest may be the first eight or more digits, and since is a revision.
+
+        order_by names an attribute, with "-" in front for the reverse order. Without it, the matches are in the
+        order of their paths. after is the "cursor" of the match to continue behind.
+        """
+        arguments = find_arguments(
+            filter, where, digest, limit, orderBy=order_by, after=after, name=name, iname=iname, pathPattern=path_pattern,
+            kind=kind, minSize=min_size, maxSize=max_size, since=since, omitAttributes=omit_attributes,
+        )
+        with tree_path(path) as top:
+            return self._search(top, *arguments).matches()
+
+    def _search(self, *arguments: bytes | None) -> Search:
+        search = Search(self)
+        search._acquire(c.find, self._live(), *arguments)
+        return search
 
     def walk(self, top: Path = "/") -> Iterator[tuple[str, list[str], list[str]]]:
         """Yields what os.walk does, from the top down.

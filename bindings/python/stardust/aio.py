@@ -24,6 +24,7 @@ from typing import (
     Generic,
     Iterator,
     Mapping,
+    Sequence,
     TypeVar,
     Union,
     cast,
@@ -31,12 +32,30 @@ from typing import (
 
 from . import _database, _pool, _raw, _snapshot, _transaction
 from ._awaiting import as_job, in_thread
-from ._calls import as_bytes, conditions, expected, milliseconds, patch_document, tree_path
+from ._calls import as_bytes, conditions, expected, milliseconds, patch_document, text, tree_path, with_attributes, write_options
 from ._errors import canceled, invalid
-from ._library import APPEND, DIRECTORY, EXCLUSIVE, RECURSIVE, SHARED, c
+from ._find import Kind, Search, find_arguments
+from ._library import APPEND, DIRECTORY, EXACT, EXCLUSIVE, RECURSIVE, SHARED, c
 from ._opening import seconds
 from ._stream import PIECE, Stream
-from ._types import Attributes, Bytes, Conditions, News, Node, Path, Report, Revision, Stat, Version
+from ._types import (
+    Attributes,
+    Bytes,
+    Difference,
+    Filter,
+    LogEntry,
+    Match,
+    NewAttributes,
+    News,
+    Node,
+    Path,
+    Report,
+    Restored,
+    Revision,
+    Stat,
+    Version,
+    WriteOptions,
+)
 from ._view import own, removals_of_task
 from ._waits import Undo, Waits
 
@@ -155,6 +174,26 @@ class _View(Generic[_Sync]):
                 if len(page) < _PAGE:
                     return
 
+    async def find(
+        self, path: Path = "/", filter: Filter = None, *, order_by: str | None = None, limit: int | None = None, after: str | None = None,
+        where: str | Sequence[str] | None = None, name: str | None = None, iname: str | None = None, path_pattern: str | None = None,
+        kind: Kind | None = None, min_size: int | None = None, max_size: int | None = None,
+        digest: str | Mapping[str, str] | None = None, since: int | None = None, omit_attributes: bool | None = None,
+    ) -> AsyncIterator[Match]:
+        arguments = find_arguments(
+            filter, where, digest, limit, orderBy=order_by, after=after, name=name, iname=iname, pathPattern=path_pattern,
+            kind=kind, minSize=min_size, maxSize=max_size, since=since, omitAttributes=omit_attributes,
+        )
+        with tree_path(path) as top:
+            search = await self._search(top, *arguments)
+        with search:
+            while not search.is_done:
+                for match in await in_thread(search.next_page):
+                    yield match
+
+    async def _search(self, *arguments: bytes | None) -> Search:
+        return await in_thread(self.sync._search, *arguments, undo=Search.close)
+
     async def walk(self, top: Path = "/") -> AsyncIterator[tuple[str, list[str], list[str]]]:
         """Also leaves out a directory that it has listed, and that the task has removed since."""
         removed = removals_of_task()
@@ -166,15 +205,17 @@ class _View(Generic[_Sync]):
             yield step
 
     @asynccontextmanager
-    async def open(self, path: Path, mode: str = "rb", *, expected_revision: int = 0, expected_entity: int = 0) -> AsyncGenerator[File, None]:
+    async def open(
+        self, path: Path, mode: str = "rb", *, expected_revision: int = 0, expected_entity: int = 0, attributes: NewAttributes = None,
+    ) -> AsyncGenerator[File, None]:
         """Opens a file with the mode rb, wb, xb or ab. The end of the async with stores it, and an exception drops it."""
         if mode != "rb":
-            async with self._create(path, mode, expected_revision, expected_entity) as file:
+            async with self._create(path, mode, expected_revision, expected_entity, attributes) as file:
                 yield file
                 await self._store(file)
             return
-        if expected_revision or expected_entity:
-            raise invalid("expected_revision is for a file that is written")
+        if expected_revision or expected_entity or attributes is not None:
+            raise invalid("expected_revision and attributes are for a file that is written")
         stream = await self._read(lambda view: view._open_file(path), undo=Stream.close)
         try:
             yield File(stream)
@@ -182,11 +223,11 @@ class _View(Generic[_Sync]):
             await in_thread(stream.close)
 
     @asynccontextmanager
-    async def _create(self, path: Path, mode: str, revision: int, entity: int) -> AsyncGenerator[File, None]:
+    async def _create(self, path: Path, mode: str, revision: int, entity: int, attributes: NewAttributes) -> AsyncGenerator[File, None]:
         with self._edit(path) as name:
             if mode not in _FLAGS:
                 raise invalid(f"mode {mode!r}: it must be rb, wb, xb or ab; for text, use read_text and write_text")
-            upload = await self._create_file(name, _FLAGS[mode], conditions(revision, entity))
+            upload = await self._create_file(name, _FLAGS[mode], write_options(revision, entity, attributes))
         upload.path = path
         with tree_path(path):
             try:
@@ -197,15 +238,15 @@ class _View(Generic[_Sync]):
     def _edit(self, path: Path) -> ContextManager[bytes]:
         return tree_path(path)
 
-    async def _create_file(self, name: bytes, flags: int, expects: Conditions) -> _raw.Upload:
-        return await in_thread(self.sync._create_file, name, flags, expects, undo=_raw.Upload.discard)
+    async def _create_file(self, name: bytes, flags: int, options: WriteOptions) -> _raw.Upload:
+        return await in_thread(self.sync._create_file, name, flags, options, undo=_raw.Upload.discard)
 
     async def _store(self, file: File) -> Node:
         await in_thread(self.sync._before_write)
         return cast(Node, await file._finish())
 
-    async def _write_file(self, path: Path, data: Bytes, revision: int, entity: int, exclusive: bool) -> Node:
-        async with self._create(path, "xb" if exclusive else "wb", revision, entity) as file:
+    async def _write_file(self, path: Path, data: Bytes, revision: int, entity: int, exclusive: bool, attributes: NewAttributes) -> Node:
+        async with self._create(path, "xb" if exclusive else "wb", revision, entity, attributes) as file:
             await file.write(data)
             return cast(Node, await file._finish())
 
@@ -249,25 +290,31 @@ class Transaction(_View[_transaction.Transaction]):
             await in_thread(self.sync.close)
 
     async def write_bytes(
-        self, path: Path, data: Bytes, *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+        self, path: Path, data: Bytes,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> None:
         with self._edit(path):
-            await self._write_file(path, data, expected_revision, expected_entity, exclusive)
+            await self._write_file(path, data, expected_revision, expected_entity, exclusive, attributes)
 
     async def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
-        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> None:
         with self._edit(path):
             encoded = str.encode(data, encoding or "utf-8", errors or "strict")
-            await self._write_file(path, encoded, expected_revision, expected_entity, exclusive)
+            await self._write_file(path, encoded, expected_revision, expected_entity, exclusive, attributes)
 
     async def write_published(
-        self, path: Path, digest: str | Mapping[str, str], *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+        self, path: Path, digest: str | Mapping[str, str],
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> None:
         await in_thread(
             self.sync.write_published, path, digest, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive,
+            attributes=attributes,
         )
+
+    async def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> None:
+        await in_thread(self.sync.copy, source, target, at=at.sync if isinstance(at, Snapshot) else at, exclusive=exclusive)
 
     async def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> None:
         await in_thread(self.sync.mkdir, path, parents=parents, exist_ok=exist_ok)
@@ -309,9 +356,9 @@ class Database(_View[_database.Database]):
         await in_thread(self.sync.close)
 
     @asynccontextmanager
-    async def transaction(self, *, exclusive: bool = False, timeout: float | None = None) -> AsyncGenerator[Transaction, None]:
+    async def transaction(self, *, exclusive: bool = False, timeout: float | None = None, message: str = "") -> AsyncGenerator[Transaction, None]:
         """Begins edits that become one revision. It belongs to its task, and to the tasks that this starts meanwhile."""
-        sync = await in_thread(self.sync._new_transaction, exclusive, timeout)
+        sync = await in_thread(self.sync._new_transaction, exclusive, timeout, message)
         transaction = Transaction(sync)
         sync.__enter__()  # already, since a blocking write on this thread would wait behind it in the line
         try:
@@ -333,20 +380,48 @@ class Database(_View[_database.Database]):
             return await self._as_of("latest")
         return nullcontext(self.sync)
 
+    async def _search(self, *arguments: bytes | None) -> Search:
+        if not self.sync._is_consistent:
+            return await super()._search(*arguments)
+        search = Search(self.sync)
+        search._handle = await self._long(await in_thread(self.sync._live), c.find, *arguments, None, undo=c.search_release)
+        return search
+
+    async def _long(self, database: int, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
+        """Makes a call that write_timeout does not end."""
+        with Waits(database, None) as waits, waits.bound() as handle:
+            return await as_job(waits, function, handle, *arguments, undo=undo)
+
+    async def _long_writer(self) -> int:
+        """Returns the handle for a long write, once the transactions before it have ended. write_timeout limits that wait."""
+        handle = await in_thread(self.sync._writable)
+        if self.sync._opening.write_timeout is not None:
+            async with self.transaction(exclusive=True) as transaction:
+                await transaction.close()
+        return handle
+
+    @asynccontextmanager
+    async def _state(self, at: Revision | Snapshot | None) -> AsyncGenerator[int, None]:
+        """Lends the handle of a snapshot of a revision, or 0 for None."""
+        if at is None:
+            yield 0
+            return
+        with await self._as_of(self.sync._revision_of(at.sync if isinstance(at, Snapshot) else at)) as snapshot:
+            yield snapshot._live()
+
     async def _as_of(self, revision: Revision) -> _snapshot.Snapshot:
         name = _snapshot.name_of(revision)
         if not self.sync._has_bucket or isinstance(name, int):
             return await in_thread(self.sync.as_of, revision, undo=_snapshot.Snapshot.close)
         database = self.sync._handle or await in_thread(self.sync._live)
-        with Waits(database, None) as waits, waits.bound() as handle:
-            return _snapshot.Snapshot(await as_job(waits, c.db_as_of_name, handle, name, None, undo=c.snapshot_release), self.sync)
+        return _snapshot.Snapshot(await self._long(database, c.db_as_of_name, name, None, undo=c.snapshot_release), self.sync)
 
-    async def _create_file(self, name: bytes, flags: int, expects: Conditions) -> _raw.Upload:
+    async def _create_file(self, name: bytes, flags: int, options: WriteOptions) -> _raw.Upload:
         if not self.sync._has_bucket:
-            return await super()._create_file(name, flags, expects)
+            return await super()._create_file(name, flags, options)
         waits = self.sync._waits(await in_thread(self.sync._writable))
         with waits.bound() as handle:
-            stream = await as_job(waits, c.db_create_file_if_entity, handle, name, flags, *expects, None, undo=c.stream_close)
+            stream = await as_job(waits, c.db_create_file_with_attributes, handle, name, flags, *options, None, undo=c.stream_close)
             return self.sync._new_upload(stream, waits)
 
     async def _at(self, function: Callable[..., int], path: Path, *arguments: object) -> Any:
@@ -354,19 +429,23 @@ class Database(_View[_database.Database]):
             return await as_job(waits, function, handle, name, *arguments)
 
     async def write_bytes(
-        self, path: Path, data: Bytes, *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+        self, path: Path, data: Bytes,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> Node:
-        whole, expects = as_bytes(data), conditions(expected_revision, expected_entity)
+        whole = as_bytes(data)
         if len(whole) > PIECE:
-            return await self._write_file(path, whole, *expects, exclusive)
-        return cast(Node, await self._at(c.db_write_file_if_entity, path, whole, len(whole), EXCLUSIVE if exclusive else 0, *expects))
+            return await self._write_file(path, whole, expected_revision, expected_entity, exclusive, attributes)
+        options = write_options(expected_revision, expected_entity, attributes)
+        return cast(Node, await self._at(c.db_write_file_with_attributes, path, whole, len(whole), EXCLUSIVE if exclusive else 0, *options))
 
     async def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
-        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False,
+        *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> Node:
         encoded = str.encode(data, encoding or "utf-8", errors or "strict")
-        return await self.write_bytes(path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive)
+        return await self.write_bytes(
+            path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive, **with_attributes(attributes),
+        )
 
     async def put(self, data: Bytes | AsyncIterable[bytes]) -> Report:
         """Publishes bytes, or the pieces of a stream, as one payload without a name. It needs no turn."""
@@ -413,6 +492,37 @@ class Database(_View[_database.Database]):
     async def history(self, path: Path) -> list[Version]:
         return await in_thread(self.sync.history, path)
 
+    async def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> Node:
+        with tree_path(source) as name:
+            database, flags = await self._long_writer(), EXCLUSIVE if exclusive else 0
+            async with self._state(at) as originals:
+                return cast(Node, await self._long(database, c.db_copy, name, text(os.fspath(target), "target"), originals, flags, 0))
+
+    async def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False) -> Restored:
+        with tree_path(path) as name:
+            database = await self._long_writer()
+            async with self._state(at) as then:
+                return cast(Restored, await self._long(database, c.db_restore, name, then, EXACT if exact else 0, 0))
+
+    async def diff(self, before: Revision | Snapshot, after: Revision | Snapshot | None = None, *, path: Path = "/") -> list[Difference]:
+        with tree_path(path) as name:
+            async with self._state(before) as older, self._state(after) as newer:
+                return cast("list[Difference]", await self._long(await in_thread(self.sync._live), c.db_diff, name, older, newer, 0))
+
+    async def log(self, path: Path = "/", *, before: int | None = None, limit: int | None = None) -> AsyncIterator[LogEntry]:
+        pages = _database.LogPages(before, limit)
+        while pages.size:
+            with tree_path(path) as name:
+                page = pages.take(await self._long(await in_thread(self.sync._live), c.db_log, name, pages.before, pages.size, 0))
+            for entry in page:
+                yield entry
+
+    async def undo(self, revision: Revision, *, path: Path = "/") -> None:
+        with tree_path(path) as name:
+            database = await self._long_writer()
+            with await self._as_of(revision) as undone:
+                await self._long(database, c.db_undo, name, undone.revision(), 0)
+
     async def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         limit = seconds(timeout, "timeout")
         wait = -1 if limit is None else milliseconds(limit)
@@ -420,8 +530,8 @@ class Database(_View[_database.Database]):
             with await self._as_of(after) as latest:
                 after = latest.revision()
         database, revision = await in_thread(lambda: (self.sync._live(), self.sync._revision(after)))
-        with tree_path(path) as name, Waits(database, None) as waits, waits.bound() as handle:
-            return cast(News, await as_job(waits, c.db_changes, handle, name, revision, wait, 0))
+        with tree_path(path) as name:
+            return cast(News, await self._long(database, c.db_changes, name, revision, wait, 0))
 
     @asynccontextmanager
     async def as_of(self, revision: Revision = "latest") -> AsyncGenerator[Snapshot, None]:

@@ -24,6 +24,7 @@ from fsspec.core import get_compression  # type: ignore[import]
 from fsspec.implementations.local import LocalFileSystem, make_path_posix  # type: ignore[import]
 from fsspec.utils import tokenize  # type: ignore[import]
 
+from ._calls import write_options
 from ._database import Database
 from ._errors import invalid, read_only
 from ._file import Text, open_file, raw_mode
@@ -36,7 +37,7 @@ from ._opening import seconds
 from ._raw import Opener
 from ._snapshot import Snapshot
 from ._transaction import Transaction, atomically
-from ._types import Path, Revision
+from ._types import NewAttributes, Path, Revision
 from ._view import own
 
 # What fsspec and its users give to every file system. This one caches no listings.
@@ -343,13 +344,13 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
 
     def _open(
         self, path: str, mode: str = "rb", autocommit: bool = True, behind_output: bool = False, must_be_new: bool = False,
-        is_copied: bool = False, **_: object,
+        is_copied: bool = False, attributes: NewAttributes = None, **_: object,
     ) -> Any:
         path = self._strip_protocol(path)
         mode = "xb" if must_be_new else mode  # fsspec's put_file always asks for wb
         writes = raw_mode(mode) != "rb"
         if writes and not autocommit and self._intrans:
-            return self.transaction.open(path, mode, behind_output)
+            return self.transaction.open(path, mode, behind_output, attributes)
         loan = self._borrow(writes)
         db, ended = loan.database, before_exit.watch(loan)
         try:
@@ -359,7 +360,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
                 file = io.BufferedReader(view._open_file(path).verified())
                 file.raw.after_close = ended
             else:
-                file = open_file(view, path, mode, -1, None, None, None, after_close=ended)
+                file = open_file(view, path, mode, -1, None, None, None, after_close=ended, options=write_options(0, 0, attributes))
         except BaseException:
             ended()
             raise

@@ -16,6 +16,7 @@ void features(const char *dir, const char *argument);
 void paths(const char *dir, const char *argument);
 void batches(const char *dir, const char *argument);
 void service(const char *dir, const char *argument);
+void find(const char *dir, const char *argument);
 void signals(const char *dir, const char *argument);
 void disk(const char *dir, const char *argument);
 void threads(const char *dir, const char *argument);

@@ -19,6 +19,7 @@ async function main() {
     await sleep(300); // for all its threads to stop
     waiting = [db.changes("latest", { path: "/d" }), db.setTag("before"), db.appendFile("/d/new", ["piece"]), ...Array.from({ length: 8 }, read)];
     await assert.rejects(db.readFile("/f", { signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
+    await assert.rejects(db.find("/", {}, { signal: AbortSignal.timeout(50) }).next(), { name: "TimeoutError" });
     await fs.stat(".");
   } finally {
     process.kill(process.ppid, "SIGCONT");
@@ -27,6 +28,7 @@ async function main() {
   assert.deepEqual(reads, Array(8).fill(expected));
   assert.equal(news.commits[0].changes[0].path, "/d/new");
   assert.ok((await db.tags())[0].revision < news.commits[0].revision);
+  for await (const match of db.find("/d", {}, { kind: "file" })) assert.equal(match.path, "/d/new");
   await db.closeAsync();
   assert.equal(liveHandles(), 0);
 }

@@ -34,11 +34,12 @@ async def with_asyncio(db):
     async with db.as_of() as before:
         with outage():
             reads = asyncio.gather(*(getattr(db, name)(path) for name, path in CALLS * 8))
-            for call in db.read_text("/f"), db.changes("latest"), db.open("/f", "ab").__aenter__():
+            for call in db.read_text("/f"), db.changes("latest"), db.open("/f", "ab").__aenter__(), db.find().__anext__():
                 with check.assertRaises(asyncio.TimeoutError):
                     await asyncio.wait_for(call, 0.05)
             assert await before.read_text("/f") == "text"
     assert await reads == expected * 8
+    assert [node["path"] async for node in db.find()] == ["/f"]
     async with db.open("/f", "ab") as file:
         await file.write(b"!")
     async with db.open("/f") as file:
@@ -48,9 +49,11 @@ async def with_asyncio(db):
 with outage():
     greenlets = [gevent.spawn(getattr(db, name), path) for name, path in CALLS]
     opened = gevent.spawn(db.open, "/f")
-    assert not gevent.wait([*greenlets, opened], timeout=0.05)
+    found = gevent.spawn(db.find)
+    assert not gevent.wait([*greenlets, opened, found], timeout=0.05)
     check.assertRaises(TimeoutError, hasty.open, "/f", "a")
 assert [greenlet.get() for greenlet in greenlets] == expected
+assert [node["path"] for node in found.get()] == ["/f"]
 with opened.get() as file:
     assert file.read() == "text"
 asyncio.run(with_asyncio(stardust.aio.Database(db)))

@@ -9,7 +9,7 @@ int main(int argc, char **argv) {
 	} programs[] = {
 	    {"examples", examples}, {"badinput", badinput}, {"features", features}, {"paths", paths}, {"signals", signals},
 	    {"disk", disk}, {"threads", threads}, {"garbage", garbage}, {"faulty", faulty}, {"batches", batches},
-	    {"service", service},
+	    {"service", service}, {"find", find},
 	};
 	const size_t count = sizeof programs / sizeof *programs;
 	int i;

@@ -1,0 +1,108 @@
+// Queries, and the use of history. Run by the tests of cmd/libstardust.
+"use strict";
+
+const assert = require("node:assert/strict");
+const { pipeline } = require("node:stream/promises");
+const { test } = require("node:test");
+const { Database, liveHandles } = require("./stardust");
+
+function withDatabase(name, run) {
+  test(name, async () => {
+    const db = await Database.temporary();
+    await run(db).finally(() => db.closeAsync());
+    assert.equal(liveHandles(), 0);
+  });
+}
+
+async function all(items, pick = (item) => item.path) {
+  const picked = [];
+  for await (const item of items) picked.push(pick(item));
+  return picked;
+}
+
+const own = async (db, path) => (await all(db.find(path), (match) => match.attributes))[0];
+
+const fill = (db, count) => db.transaction(async (tx) => {
+  for (let n = 0; n < count; n++) await tx.writeFile(`/docs/${String(n).padStart(4, "0")}`, "x".repeat(n % 3), { attributes: { n, owner: `u${n % 5}` } });
+});
+
+withDatabase("a match is an entry with its path and attributes", async (db) => {
+  const attributes = { labels: ["paid"], owner: 'ada "é"' };
+  await db.writeFile("/docs/a.pdf", "text", { attributes });
+  const [match] = await all(db.find("/docs", { labels: "paid" }), (one) => one);
+  assert.deepEqual([match.path, match.attributes, match.size, match.isFile()], ["/docs/a.pdf", attributes, 4, true]);
+  assert.deepEqual(await all(db.find("/", null, { digest: match.digest, where: "labels=paid", pathPattern: "**/*.pdf" })), ["/docs/a.pdf"]);
+});
+
+withDatabase("pages and cursors stay in one revision", async (db) => {
+  await fill(db, 1500);
+  const matches = db.find("/docs", { n: { $gte: 0 } }, { orderBy: "-n" });
+  const { value: first } = await matches.next();
+  await db.rm("/docs", { recursive: true });
+  assert.deepEqual(await all(matches, (match) => match.attributes.n), Array.from({ length: 1499 }, (_, i) => 1498 - i));
+  assert.deepEqual(await all(db.find("/docs", {}, { orderBy: "-n", after: first.cursor, limit: 1 })), ["/docs/1498"]);
+});
+
+withDatabase("a bad query is refused, and one that is left or aborted is released", async (db) => {
+  await fill(db, 200);
+  await assert.rejects(all(db.find("/", { owner: undefined })), /owner is undefined/);
+  await assert.rejects(all(db.find("/", { owner: /u1/ })), /regular expression/);
+  await assert.rejects(all(db.find("/", { n: { $ne: 1 } })), { code: "EINVAL", message: /"\$ne" is unknown/ });
+  await assert.rejects(all(db.find("/", {}, { order_by: "n" })), /order_by/);
+  await assert.rejects(all(db.find("/absent")), { code: "ENOENT" });
+  const controller = new AbortController();
+  await assert.rejects(all(db.find("/", {}, controller), () => controller.abort()), { name: "AbortError" });
+  for await (const match of db.find("/", { n: 1 })) return assert.equal(match.name, "0001");
+  assert.fail("nothing was found");
+});
+
+withDatabase("every write sets attributes", async (db) => {
+  const write = (to, top) => [["small"], [Buffer.alloc(5 << 20)], [["piece"]]].map(([data], way) => to.writeFile(`${top}/${way}`, data, { attributes: { way } }));
+  await Promise.all([...write(db, "/db"), db.appendFile("/db/3", "more", { attributes: { way: 3 } })]);
+  await pipeline(["piece"], db.createWriteStream("/db/4", { attributes: { way: 4 } }));
+  await db.transaction((tx) => Promise.all(write(tx, "/tx")));
+  assert.deepEqual(await all(db.find("/", {}, { kind: "file" }), (match) => match.attributes.way), [0, 1, 2, 3, 4, 0, 1, 2]);
+  await assert.rejects(db.writeFile("/bad", "", { attributes: { n: NaN } }), /attributes: n is NaN/);
+  assert.equal(await db.exists("/bad"), false);
+});
+
+withDatabase("a transaction finds and copies its own edits, also if nobody has awaited them", async (db) => {
+  await fill(db, 1);
+  await db.setTag("before");
+  const found = await db.atomically((tx) => {
+    tx.writeFile("/docs/0000", "new", { attributes: { n: 7 } });
+    tx.copy("/docs", "/copy");
+    tx.copy("/docs/0000", "/old", { at: "before" });
+    return all(tx.find("/", { n: 7 }));
+  }, { message: "copied" });
+  assert.deepEqual([found, await own(db, "/old")], [["/copy/0000", "/docs/0000"], { n: 0, owner: "u0" }]);
+  assert.deepEqual(await all(db.log("/", { limit: 1 }), (run) => run.message), ["copied"]);
+});
+
+withDatabase("a program copies, compares, undoes and restores", async (db) => {
+  await db.transaction((tx) => tx.writeFile("/site/index", "one", { attributes: { owner: "ada" } }), { message: "draft" });
+  const good = db.snapshot();
+  const mistake = await db.transaction(async (tx) => {
+    await tx.writeFile("/site/index", "two", { attributes: { owner: "bob" } });
+    await tx.writeFile("/site/junk", "");
+  }, { message: "mistake", exclusive: true });
+  await db.copy("/site", "/old", { at: good });
+  await assert.rejects(db.copy("/site", "/old", { exclusive: true }), { code: "EEXIST" });
+  assert.deepEqual(await own(db, "/old/index"), { owner: "ada" });
+  assert.deepEqual((await db.diff(good, { path: "/site" })).map(({ action, path }) => [action, path]), [["changed", "/site/index"], ["created", "/site/junk"]]);
+  assert.deepEqual(await all(db.log("/site"), (run) => [run.message, run.time instanceof Date]), [["mistake", true], ["draft", true]]);
+  await db.undo(mistake);
+  assert.deepEqual(await db.diff(good, { path: "/site" }), []);
+  await assert.rejects(db.undo(mistake), { reason: "nothing_to_undo" });
+  await assert.rejects(db.undo(), { code: "ERR_INVALID_ARG_TYPE" });
+  assert.deepEqual(await db.restore("/site", mistake), { created: 1, changed: 1, unchanged: 0 });
+  await db.restore("/", good, { exact: true });
+  assert.deepEqual(await all(db.find()), ["/site", "/site/index"]);
+  good.close();
+});
+
+withDatabase("a long log is read in pages", async (db) => {
+  for (let i = 0; i < 40; i++) await db.writeFile("/counter", String(i));
+  const revisions = (await db.history("/counter")).map((version) => version.since).reverse();
+  assert.deepEqual(await all(db.log("/counter"), (run) => run.revision), revisions);
+});

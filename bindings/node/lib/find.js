@@ -1,0 +1,64 @@
+// Queries: the arguments of find, and its matches.
+"use strict";
+
+/** @import * as api from "../stardust" */
+
+const { types } = require("node:util");
+const { integer, objectText, plainOptions, wrongValue } = require("./arguments");
+const { doneAsync } = require("./calls");
+const { matchOf } = require("./entries");
+const { aboutPath } = require("./errors");
+const { Owner } = require("./handles");
+const { c } = require("./library");
+
+/** Releases a search that was neither finished nor returned. To release one twice does no harm. */
+const abandoned = new FinalizationRegistry(c.search_release);
+
+/**
+ * Refuses what JSON.stringify would drop or empty. A filter would then match more, or other nodes.
+ * @param {string} name
+ * @param {unknown} value
+ */
+function checkCondition(name, value) {
+  if (value === undefined) throw wrongValue(`filter: ${name} is undefined; leave it out, or use { $exists: false }`);
+  if (types.isRegExp(value)) throw wrongValue(`filter: ${name} is a regular expression, which a filter does not have`);
+}
+
+/**
+ * Returns the filter and the options of stardust_find.
+ * @param {api.Filter | null | undefined} filter
+ * @param {api.FindOptions | undefined} options
+ */
+function findArguments(filter, options) {
+  const { signal, where, digest, ...given } = plainOptions(options) ?? {};
+  signal?.throwIfAborted();
+  if (given.limit !== undefined) integer(given.limit, "limit", 1);
+  const converted = { where: typeof where === "string" ? [where] : where, digest: typeof digest === "object" ? digest?.["#sha256"] : digest };
+  const filterText = filter === undefined || filter === null ? null : objectText(filter, "filter", checkCondition);
+  return [filterText, objectText({ ...given, ...converted }, "options")];
+}
+
+/**
+ * Yields the matches of a search, and releases that.
+ * @param {number} handle
+ * @param {string} path for an error
+ * @param {AbortSignal} [signal]
+ * @returns {AsyncGenerator<api.Match, void>}
+ */
+async function* matches(handle, path, signal) {
+  const search = new Owner(handle, c.search_release);
+  abandoned.register(search, handle);
+  const page = [""];
+  const isLast = [0];
+  try {
+    while (!isLast[0]) {
+      signal?.throwIfAborted();
+      await doneAsync(c.search_next, search.handle, page, isLast).catch((error) => Promise.reject(aboutPath(error, path)));
+      yield* JSON.parse(page[0]).map(matchOf);
+    }
+  } finally {
+    search.close();
+  }
+}
+
+module.exports = { findArguments, matches };

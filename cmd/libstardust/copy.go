@@ -1,0 +1,125 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/db/tree"
+)
+
+// snapshotOf returns the snapshot of a handle, which must be one of this database. It returns nil for 0.
+func (d *database) snapshotOf(handle C.stardust_snapshot) (*stardust.Snapshot, error) {
+	if handle == 0 {
+		return nil, nil //nolint:nilnil // no snapshot is a valid argument
+	}
+	s, err := get[*snapshot](table, uint64(handle))
+	if err != nil {
+		return nil, err
+	}
+	if s.of.db != d.db {
+		return nil, refused(stardust.StatusInvalidArgument, "the snapshot is of another database")
+	}
+	return s.view, nil
+}
+
+// treeAt returns the tree of a snapshot, or the latest tree if that is nil.
+func (d *database) treeAt(ctx context.Context, at *stardust.Snapshot) stardust.Tree {
+	if at == nil {
+		return d.db.Tree().WithContext(ctx)
+	}
+	return at.Tree().WithContext(ctx)
+}
+
+// longCall has the arguments that the calls on a path's history share.
+type longCall struct {
+	objectPath
+	ctx context.Context    //nolint:containedctx // of the one call that it serves
+	at  *stardust.Snapshot // nil if the snapshot's handle is 0
+}
+
+func newLongCall(handle C.stardust_db, path *C.stardust_const_char, at C.stardust_snapshot, cancel C.stardust_cancel) (c longCall, err error) {
+	c.objectPath, err = inDatabase(handle, path, 0, 0)
+	if err != nil {
+		return c, err
+	}
+	var badSnapshot, badCancel error
+	c.at, badSnapshot = c.of.snapshotOf(at)
+	c.ctx, badCancel = c.of.contextOf(cancel)
+	if _, err := tree.SplitPath(c.path); err != nil {
+		return c, refused(stardust.StatusInvalidArgument, err.Error())
+	}
+	return c, cmp.Or(badSnapshot, badCancel)
+}
+
+// copyTo copies the call's path. Its error is also that of the first file and directory in each other's way.
+func (c *longCall) copyTo(to string, options *history.CopyOptions) (*history.CopyReport, error) {
+	report, err := history.Copy(c.ctx, c.db, c.of.treeAt(c.ctx, c.at), c.path, to, options)
+	return report, cmp.Or(err, cmp.Or(report.Conflicts...))
+}
+
+func copyOptions(flags C.stardust_flags) *history.CopyOptions {
+	return &history.CopyOptions{Merge: flags&C.STARDUST_EXCLUSIVE == 0, Parents: true}
+}
+
+//export stardust_db_copy
+func stardust_db_copy(handle C.stardust_db, from, to *C.stardust_const_char, source C.stardust_snapshot, flags C.stardust_flags, cancel C.stardust_cancel) C.stardust_result {
+	c, badSource := newLongCall(handle, from, source, cancel)
+	target, badTarget := inDatabase(handle, to, flags, C.STARDUST_EXCLUSIVE)
+	if err := cmp.Or(badSource, badTarget); err != nil {
+		return fail(err)
+	}
+	return c.of.run(func() C.stardust_result {
+		report, err := c.copyTo(target.path, copyOptions(flags))
+		return giveNode(report.Top, err)
+	})
+}
+
+//export stardust_batch_copy
+func stardust_batch_copy(handle C.stardust_batch, from, to *C.stardust_const_char, source C.stardust_snapshot, flags C.stardust_flags) C.stardust_result {
+	return inBatch(handle, from, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) error {
+		target, badTarget := b.of.at(to, 0, 0)
+		at, badSnapshot := b.of.snapshotOf(source)
+		if err := cmp.Or(badTarget, badSnapshot); err != nil {
+			return err
+		}
+		var originals *stardust.Tree
+		if at != nil {
+			originals = new(at.Tree().WithContext(b.ctx))
+		}
+		return history.CopyInBatch(b.edits, originals, p.path, target.path, copyOptions(flags))
+	})
+}
+
+//export stardust_db_restore
+func stardust_db_restore(handle C.stardust_db, path *C.stardust_const_char, source C.stardust_snapshot, flags C.stardust_flags, cancel C.stardust_cancel) C.stardust_result {
+	c, err := newLongCall(handle, path, source, cancel)
+	if err == nil && c.at == nil {
+		err = isNull("source")
+	}
+	if err := cmp.Or(err, checkFlags(flags, C.STARDUST_EXACT)); err != nil {
+		return fail(err)
+	}
+	options := &history.CopyOptions{Merge: true, Parents: true, Exact: flags != 0, Revision: c.at.Revision()}
+	return c.of.run(func() C.stardust_result {
+		report, err := c.copyTo(c.path, options)
+		return giveValue(map[string]int64{"created": report.Created, "changed": report.Changed, "unchanged": report.Unchanged}, err)
+	})
+}
+
+//export stardust_db_undo
+func stardust_db_undo(handle C.stardust_db, path *C.stardust_const_char, revision C.int64_t, cancel C.stardust_cancel) C.stardust_result {
+	c, err := newLongCall(handle, path, 0, cancel)
+	if err != nil {
+		return fail(err)
+	}
+	return c.of.run(func() C.stardust_result {
+		return fail(history.Undo(c.ctx, c.db, int64(revision), &history.UndoOptions{Path: c.path, Run: true}))
+	})
+}

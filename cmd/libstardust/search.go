@@ -1,0 +1,208 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/hex"
+	"encoding/json"
+	"strconv"
+	"sync"
+	"unsafe"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/dust"
+)
+
+// search is a query under way.
+type search struct {
+	entry
+
+	mu    sync.Mutex
+	pages *stardust.Search // nil after the release
+	text  *C.char          // the last page, in C's memory
+	// err ends the search. It is returned after the matches that came before it.
+	err error
+}
+
+func (*search) kind() kind { return kindSearch }
+
+func (s *search) discard() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pages.Close()
+	C.free(unsafe.Pointer(s.text))
+	s.pages, s.text = nil, nil
+}
+
+// searchOptions are the members of the options of stardust_find. Its fields are those of [stardust.FindOptions].
+type searchOptions struct {
+	Where          []string `json:"where"`
+	Name           string   `json:"name"`
+	IName          string   `json:"iname"`
+	Path           string   `json:"pathPattern"`
+	Kind           string   `json:"kind"`
+	MinSize        *int64   `json:"minSize"`
+	MaxSize        *int64   `json:"maxSize"`
+	Digest         string   `json:"digest"`
+	Since          int64    `json:"since"`
+	OrderBy        string   `json:"orderBy"`
+	Limit          int      `json:"limit"`
+	After          string   `json:"after"`
+	OmitAttributes bool     `json:"omitAttributes"`
+}
+
+// parseText returns the object that an argument has as DUST or JSON. It returns nil for NULL.
+func parseText(argument string, text *C.stardust_const_char) (*stardust.Document, error) {
+	if text == nil {
+		return nil, nil //nolint:nilnil // no document is a valid argument
+	}
+	parsed, err := stardust.Parse([]byte(C.GoString(text)), stardust.DUST)
+	if err != nil {
+		return nil, refused(stardust.StatusInvalidArgument, argument+": "+asError(err).Message)
+	}
+	root, err := parsed.Root()
+	if err == nil && root.Kind() != stardust.ValueObject {
+		err = refused(stardust.StatusInvalidArgument, argument+": must be an object, not "+root.Kind().String())
+	}
+	return parsed, err
+}
+
+func parseFilter(text *C.stardust_const_char) (stardust.Filter, error) {
+	parsed, err := parseText("filter", text)
+	if parsed == nil || err != nil {
+		return nil, err
+	}
+	root, err := parsed.Root()
+	filter := make(stardust.Filter, root.Len())
+	for name, value := range root.Members() {
+		filter[name] = value
+	}
+	return filter, err
+}
+
+func parseSearchOptions(text *C.stardust_const_char) (*stardust.FindOptions, error) {
+	parsed, err := parseText("options", text)
+	if parsed == nil || err != nil {
+		return nil, err
+	}
+	encoded, err := parsed.JSON()
+	decoder := json.NewDecoder(bytes.NewReader(encoded))
+	decoder.DisallowUnknownFields()
+	var options searchOptions
+	if err := cmp.Or(err, decoder.Decode(&options)); err != nil {
+		return nil, refused(stardust.StatusInvalidArgument, "options: "+err.Error())
+	}
+	return new(stardust.FindOptions(options)), nil
+}
+
+//export stardust_find
+func stardust_find(handle C.stardust_view, path, filterText, optionsText *C.stardust_const_char, into *C.stardust_search) C.stardust_result {
+	filter, badFilter := parseFilter(filterText)
+	options, badOptions := parseSearchOptions(optionsText)
+	if err := cmp.Or(badFilter, badOptions); err != nil {
+		return fail(err)
+	}
+	var begun C.stardust_result
+	failed := inView(handle, path, func(view nodes, p objectPath) (err error) {
+		begin := func(into *C.stardust_search) (C.stardust_result, error) {
+			pages, err := view.Search(p.path, filter, options)
+			if err != nil {
+				return 0, err
+			}
+			return hand(into, &search{pages: pages}), nil
+		}
+		switch {
+		case into != nil:
+			begun, err = begin(into)
+		case kindOf(uint64(handle)) == kindDB && p.of.background:
+			begun = p.of.handLater(func(into *C.stardust_search) C.stardust_result {
+				handed, err := begin(into)
+				return cmp.Or(handed, fail(err))
+			})
+		default:
+			err = isNull("search")
+		}
+		return err
+	})
+	return cmp.Or(failed, begun)
+}
+
+//export stardust_search_next
+func stardust_search_next(handle C.stardust_search, into **C.stardust_const_char, isLast *C.int) C.stardust_result {
+	if into == nil || isLast == nil {
+		return fail(isNull("matches or last"))
+	}
+	s, err := get[*search](table, uint64(handle))
+	if err != nil {
+		return fail(err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pages == nil {
+		return fail(refused(stardust.StatusClosed, "a search was already closed or released"))
+	}
+	page, count := s.nextPage()
+	if count == 0 && s.err != nil {
+		return failEdit(s.err)
+	}
+	C.free(unsafe.Pointer(s.text))
+	s.text = (*C.char)(C.CBytes(append(page, 0)))
+	setText(into, s.text)
+	*isLast = 0
+	if s.err == nil && s.pages.Done() {
+		*isLast = 1
+	}
+	return 0
+}
+
+// nextPage returns the next matches as a JSON array, and their number. s.mu is held.
+func (s *search) nextPage() (page []byte, count int) {
+	page = append(page, '[')
+	if s.err == nil && !s.pages.Done() {
+		s.pages.NextPage(func(m stardust.Match, err error) bool {
+			s.err = err
+			if err == nil && count > 0 {
+				page = append(page, ',')
+			}
+			if err == nil {
+				page, count = appendMatch(page, &m), count+1
+			}
+			return err == nil
+		})
+	}
+	return append(page, ']'), count
+}
+
+// appendMatch appends a match as JSON. encoding/json would take longer than the query.
+func appendMatch(b []byte, m *stardust.Match) []byte {
+	r := &m.Record
+	b = strconv.AppendInt(append(b, `{"entity":`...), r.Entity, 10)
+	b = strconv.AppendInt(append(b, `,"parent":`...), r.Parent, 10)
+	b = strconv.AppendInt(append(b, `,"revision":`...), r.Revision, 10)
+	b = dust.AppendJSON(append(b, `,"name":`...), dust.NewString(r.Name))
+	b = append(append(b, `,"kind":"`...), r.Kind...)
+	b = strconv.AppendInt(append(b, `","size":`...), r.Size, 10)
+	if r.Kind == stardust.KindFile {
+		b = append(hex.AppendEncode(append(b, `,"digest":{"#sha256":"`...), r.Digest[:]), `"}`...)
+	}
+	b = dust.AppendJSON(append(b, `,"path":`...), dust.NewString(m.Path))
+	if m.Attributes != nil {
+		attributes, _ := m.Attributes.JSON() // only a closed document fails
+		b = append(append(b, `,"attributes":`...), attributes...)
+	}
+	return append(append(append(b, `,"cursor":"`...), m.Cursor()...), `"}`...)
+}
+
+//export stardust_search_release
+func stardust_search_release(handle C.stardust_search) C.stardust_status {
+	s, err := end[*search](table, uint64(handle))
+	if err == nil {
+		s.discard()
+	}
+	return statusOf(err)
+}
