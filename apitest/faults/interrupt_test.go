@@ -164,7 +164,7 @@ func wantWrites(t *testing.T, db *stardust.DB) {
 }
 
 // resident matches the goroutines of the test itself, and those that an idle database has.
-var resident = regexp.MustCompile(`testing\.tRunner|\(\*Queue\)\.run|\(\*link\)\.watch|holder\.(Listen|\(\*Server\)\.accept|\(\*Conn\[\.\.\.\]\)\.(write|receive))`)
+var resident = regexp.MustCompile(`testing\.tRunner|\(\*Queue\)\.run|\(\*holderLink\)\.reconnectOnDisconnect|holder\.(Listen|\(\*Server\)\.accept|\(\*Conn\[\.\.\.\]\)\.(write|receive))`)
 
 // goroutinesOf returns the stacks of a test's other goroutines.
 func goroutinesOf(t *testing.T) (stacks []string) {

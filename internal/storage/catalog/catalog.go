@@ -125,7 +125,7 @@ func (c *Catalog) initSchema() error {
 			}
 		}
 		return c.Write(context.Background(), func(t *Tx) error {
-			err := translateError(t.conn.sqlite.Exec(schema + removedTable + digestPrefixIndexes + upgradeToVersion6 + setCompactOwnersVersion))
+			err := translateError(t.conn.sqlite.Exec(schema + removedTable + digestPrefixIndexes + upgradeToVersion6 + createAttributeIndex + setCompactOwnersVersion))
 			if err == nil && c.options.OnCreate != nil {
 				err = c.options.OnCreate(t)
 			}
