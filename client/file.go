@@ -98,6 +98,16 @@ type WriteOptions struct {
 	Replaces *stardust.Digest
 	// Modified, if not zero, is stored as the file's modification time.
 	Modified time.Time
+	// Attributes are set in the same commit, as by [stardust.PutOptions.Attributes].
+	Attributes *stardust.Document
+}
+
+// attributes returns the attributes as they are sent, empty if there are none.
+func (o *WriteOptions) attributes() ([]byte, error) {
+	if o == nil || o.Attributes == nil {
+		return nil, nil
+	}
+	return o.Attributes.JSON()
 }
 
 // header returns the conditions as HTTP headers.
@@ -128,7 +138,15 @@ func (c *Client) Write(ctx context.Context, path string, from io.Reader, options
 		header.Set("Stardust-Modified", modified)
 	}
 	header.Set("Content-Type", "application/octet-stream")
-	err = c.call(ctx, &request{method: http.MethodPut, path: under("files", path), header: header, body: from}, &record)
+	attributes, err := options.attributes()
+	if err != nil {
+		return record, err
+	}
+	query := url.Values{}
+	if attributes != nil {
+		query.Set("attributes", string(attributes))
+	}
+	err = c.call(ctx, &request{method: http.MethodPut, path: under("files", path), query: query, header: header, body: from}, &record)
 	return record, err
 }
 
@@ -174,6 +192,8 @@ type Found struct {
 	Modified time.Time
 	// Symlink says that it is a symbolic link; Largest leaves it false.
 	Symlink bool
+	// Attributes has the attributes that the account may read. Only [Client.Find] sets it.
+	Attributes *stardust.Document `json:",omitempty"`
 }
 
 // Search finds nodes beneath a path by a part of their names. complete reports

@@ -38,6 +38,13 @@ func (c *Client) BeginUpload(ctx context.Context, path string, size int64, optio
 	if modified := options.modified(); modified != "" {
 		metadata += ",stardust-modified " + base64.StdEncoding.EncodeToString([]byte(modified))
 	}
+	attributes, err := options.attributes()
+	if err != nil {
+		return "", err
+	}
+	if attributes != nil {
+		metadata += ",stardust-attributes " + base64.StdEncoding.EncodeToString(attributes)
+	}
 	header.Set("Upload-Metadata", metadata)
 	resp, err := c.do(ctx, &request{method: http.MethodPost, path: "/v1/uploads", header: header})
 	if err != nil {

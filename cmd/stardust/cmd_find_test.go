@@ -1,10 +1,25 @@
 package main
 
 import (
+	"cmp"
+	"math"
 	"testing"
 
 	"github.com/stardustdb/stardust"
 )
+
+func isFound(t *testing.T, c *conditions, path string, r *stardust.Record) bool {
+	t.Helper()
+	query, err := stardust.ParseQuery(nil, &c.options)
+	if err != nil {
+		t.Fatal(err)
+	}
+	found, err := query.Matches("", path, r, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return found
+}
 
 func TestSizesOfFind(t *testing.T) {
 	for _, test := range []struct {
@@ -38,13 +53,19 @@ func TestSizesOfFind(t *testing.T) {
 		if (err != nil) != test.bad {
 			t.Errorf("%q: %v", test.text, err)
 		}
-		if err == nil && (c.order != test.order || c.bytes != test.bytes) {
-			t.Errorf("%q means %d, %d", test.text, c.order, c.bytes)
+		if err != nil || test.text == "" {
+			continue
+		}
+		for _, size := range []int64{max(test.bytes-1, 0), test.bytes, min(test.bytes, math.MaxInt64-1) + 1} {
+			if isFound(t, &c, "f", &stardust.Record{Kind: stardust.KindFile, Size: size, Revision: 1}) != (cmp.Compare(size, test.bytes) == test.order) {
+				t.Errorf("%q is wrong about %d bytes", test.text, size)
+			}
 		}
 	}
 }
 
 func TestFindNeedsEveryCondition(t *testing.T) {
+	type options = stardust.FindOptions
 	file := stardust.Record{Name: "Photo.JPG", Kind: stardust.KindFile, Size: 2048, Revision: 7}
 	directory := stardust.Record{Name: "photos", Kind: stardust.KindDirectory, Revision: 3}
 	for _, test := range []struct {
@@ -52,29 +73,29 @@ func TestFindNeedsEveryCondition(t *testing.T) {
 		file, directory bool
 	}{
 		{conditions{}, true, true},
-		{conditions{name: "*.JPG"}, true, false},
-		{conditions{name: "*.jpg"}, false, false},
-		{conditions{iname: "PHOTO*"}, true, true},
-		{conditions{iname: "*.{png,jpg}"}, true, false},
-		{conditions{path: "/a/*"}, true, true},
-		{conditions{path: "/**/Photo.*"}, true, false},
-		{conditions{path: "/*"}, false, false},
+		{conditions{options: options{Name: "*.JPG"}}, true, false},
+		{conditions{options: options{Name: "*.jpg"}}, false, false},
+		{conditions{options: options{IName: "PHOTO*"}}, true, true},
+		{conditions{options: options{IName: "*.{png,jpg}"}}, true, false},
+		{conditions{options: options{Path: "/a/*"}}, true, true},
+		{conditions{options: options{Path: "/**/Photo.*"}}, true, false},
+		{conditions{options: options{Path: "/*"}}, false, false},
 		{conditions{kind: "f"}, true, false},
 		{conditions{kind: "directory"}, false, true},
 		{conditions{size: "2K"}, true, false},
 		{conditions{size: "+2K"}, false, false},
 		{conditions{size: "-1M"}, true, false},
-		{conditions{size: "-1M", name: "x"}, false, false},
-		{conditions{since: revision{number: 3}}, true, false},
-		{conditions{since: revision{number: 7}}, false, false},
+		{conditions{size: "-1M", options: options{Name: "x"}}, false, false},
+		{conditions{options: options{Since: 3}}, true, false},
+		{conditions{options: options{Since: 7}}, false, false},
 	} {
 		if err := test.c.check(); err != nil {
 			t.Fatal(err)
 		}
-		if got := test.c.match("a/Photo.JPG", &file); got != test.file {
+		if got := isFound(t, &test.c, "a/Photo.JPG", &file); got != test.file {
 			t.Errorf("%+v of the file: %v", test.c, got)
 		}
-		if got := test.c.match("a/photos", &directory); got != test.directory {
+		if got := isFound(t, &test.c, "a/photos", &directory); got != test.directory {
 			t.Errorf("%+v of the directory: %v", test.c, got)
 		}
 	}

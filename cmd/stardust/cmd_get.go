@@ -27,7 +27,7 @@ func newGetCommand(e *env) *cobra.Command {
 	var keep preserve
 	cmd := &cobra.Command{
 		Use:        "get FILE PATH [LOCAL]",
-		SuggestFor: []string{"cp", "copy"},
+		SuggestFor: []string{"copy"},
 		Short:      "Copy one file out of the database",
 		Long: `Copy the file PATH from the database to the local file LOCAL. If LOCAL is a
 directory (the working directory by default), the file is saved there under its own

@@ -36,13 +36,16 @@ type putting struct {
 	preserve preserve
 	symlinks bool // symbolic links are stored, not followed
 	command  bool // what follows "--" is a command; its output is stored
+
+	attributesText string
+	attributes     *stardust.Document // nil without --attributes
 }
 
 func newPutCommand(e *env) *cobra.Command {
 	var p putting
 	cmd := &cobra.Command{
 		Use:        "put FILE LOCAL... DEST",
-		SuggestFor: []string{"cp", "copy", "add", "store"},
+		SuggestFor: []string{"copy", "add", "store"},
 		Short:      "Store local files, or standard input, in the database",
 		Long: `Store each local file LOCAL at the path DEST in the database. If DEST is a directory
 or ends in a slash, or if there are several files, they are stored in it under their
@@ -60,12 +63,17 @@ is stored if the command fails.
 A closed standard input is refused, since it would empty the file. Python's DEVNULL looks
 closed too. To store an empty file, redirect with </dev/null.`,
 		Example: `  stardust put notes.stardust todo.txt /
+  stardust put notes.stardust bill.pdf / --attributes '{"owner": "ada", "year": 2026}'
   stardust put notes.stardust draft.md outline.md essays/2026/ -p
   tar c src | stardust put notes.stardust - backups/src.tar -p
   stardust put notes.stardust backups/shop.sql -p --from-command -- pg_dump shop`,
 		Args:    arguments(2, -1),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			err := p.parseAttributes()
+			if err != nil {
+				return ui.Usagef("--attributes: %s", ui.Explain(err))
+			}
 			if p.command {
 				if cmd.ArgsLenAtDash() != 2 || len(args) < 3 {
 					return ui.Usagef("--from-command takes FILE DEST -- COMMAND [ARGUMENT]...")
@@ -83,10 +91,20 @@ closed too. To store an empty file, redirect with </dev/null.`,
 	cmd.Flags().BoolVar(&p.keep, "keep", false, "refuse to replace an existing file")
 	cmd.Flags().BoolVar(&p.command, "from-command", false, "store the output of the command after --, unless it fails")
 	cmd.Flags().BoolVar(&p.symlinks, "no-dereference", false, "store symbolic links as links instead of following them")
+	cmd.Flags().StringVar(&p.attributesText, "attributes", "", "set these attributes in the same commit, as an object in JSON or DUST")
 	preserveFlag(cmd, &p.preserve, "store")
 	p.job.addFlags(cmd)
 	jsonFlag(cmd, &p.json)
 	return cmd
+}
+
+// parseAttributes sets p.attributes from the flag.
+func (p *putting) parseAttributes() (err error) {
+	if p.attributesText == "" {
+		return nil
+	}
+	p.attributes, err = stardust.Parse([]byte(p.attributesText), stardust.DUST)
+	return err
 }
 
 func (p *putting) run(ctx context.Context, e *env, file string, locals []string, to string) error {
@@ -264,9 +282,9 @@ func (p *putting) knownOf(local string) (*attributes.File, error) {
 // options returns the options that keep a file's metadata, which may be nil.
 func (p *putting) options(f *attributes.File) *stardust.PutOptions {
 	if f == nil {
-		return &stardust.PutOptions{New: p.keep}
+		return &stardust.PutOptions{New: p.keep, Attributes: p.attributes}
 	}
-	o := &stardust.PutOptions{New: p.keep, File: &stardust.FileAttributes{
+	o := &stardust.PutOptions{New: p.keep, Attributes: p.attributes, File: &stardust.FileAttributes{
 		HasMode: f.HasMode, Mode: f.FileMode(), ModTime: f.MTime, Symlink: f.Type == attributes.Symlink,
 		Owner: (*stardust.FileOwner)(f.Owner), Xattrs: f.Xattrs, Sparse: f.Sparse,
 	}}

@@ -379,28 +379,3 @@ func withDeleted(ctx context.Context, e *env, s *open.Session, path string) (*op
 	e.Notice("%s was removed or moved by revision %d; this is its last version", ui.Quote(absolute(cleanPath(path))), removed.until)
 	return &open.Session{DB: s.DB, Tree: view.Tree().WithContext(ctx), File: s.File}, nil
 }
-
-// findDeleted prints the paths that the history has and the tree does not, by their last versions.
-func findDeleted(ctx context.Context, e *env, s *open.Session, path string, c *conditions, l *listing) error {
-	for gone, err := range history.Deleted(s.Tree, path) {
-		if err = cmp.Or(err, ctx.Err()); err != nil {
-			return err
-		}
-		if !c.match(gone.Path, &gone.Record) {
-			continue
-		}
-		view, err := s.DB.KeptFrom(gone.Since)
-		if err != nil {
-			return err
-		}
-		l.tree = view.Tree().WithContext(ctx)
-		ok, err := c.accept(l.tree, gone.Path, &gone.Record)
-		if ok {
-			err = l.print(e, gone.Path, absolute(gone.Path), gone.Record)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -148,10 +148,12 @@ func takeBackslashes(e *env, cmd *cobra.Command, args []string) error {
 func treeArguments(cmd *cobra.Command, name string, args []string) (paths []*string) {
 	from, to := 0, len(args)
 	switch name {
-	case "cat", "du", "find", "log", "ls", "mkdir", "mv", "rm", "restore", "share", "stat", "tar", "tree", "untar":
+	case "cat", "cp", "du", "find", "log", "ls", "mkdir", "mv", "rm", "restore", "share", "stat", "tar", "tree", "untar":
 		from = 1
 	case "get", "patch":
 		from, to = 1, 2
+	case "undo":
+		from = 2
 	case "export":
 		from, to = 1, len(args)-1
 	case "put":

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"io"
 	"maps"
@@ -52,6 +53,41 @@ func (h *Handler) addAttributes() {
 // shownAttributes are a node's attributes by name, as far as a request may read them.
 type shownAttributes map[string]json.RawMessage
 
+// size returns about how many bytes the attributes take in an answer.
+func (a shownAttributes) size() (bytes int) {
+	for name, value := range a {
+		bytes += len(name) + len(value)
+	}
+	return bytes
+}
+
+func linkShowsNoAttributes() error {
+	return newProblem(stardust.StatusUnavailable, codeBounded, "a link shows no attributes", http.StatusForbidden)
+}
+
+// attributesMetadata is the key in Upload-Metadata for the attributes to write with the file.
+const attributesMetadata = "stardust-attributes"
+
+// attributesToWrite parses the attributes that come with a file's content, and checks that the request may set them.
+// It returns nil for an empty text.
+func attributesToWrite(ctx context.Context, text string) (*stardust.Document, error) {
+	if text == "" {
+		return nil, nil
+	}
+	if isLink(ctx) {
+		return nil, linkShowsNoAttributes()
+	}
+	document, err := stardust.Parse([]byte(text), stardust.JSON)
+	if err != nil {
+		return nil, err
+	}
+	root, err := document.Root()
+	if err == nil && root.Kind() != stardust.ValueObject {
+		return nil, badRequest("attributes: give a JSON object")
+	}
+	return document, checkPatch(grant.From(ctx), stardust.KindFile, document)
+}
+
 func serveAttributes(find func(http.ResponseWriter, *http.Request) (shownAttributes, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		fresh(func(r *http.Request) (shownAttributes, error) { return find(w, r) })(w, r)
@@ -60,7 +96,7 @@ func serveAttributes(find func(http.ResponseWriter, *http.Request) (shownAttribu
 
 func (h *Handler) readAttributes(w http.ResponseWriter, r *http.Request) (shownAttributes, error) {
 	if isLink(r.Context()) {
-		return nil, newProblem(stardust.StatusUnavailable, codeBounded, "a link shows no attributes", http.StatusForbidden)
+		return nil, linkShowsNoAttributes()
 	}
 	snapshot, err := h.snapshot(r) // so that the revision is that of the attributes
 	if err != nil {

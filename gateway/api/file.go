@@ -38,7 +38,10 @@ func (h *Handler) addFiles() {
 		Description: "The file becomes what the body is once all of it has arrived, in one commit; a body that is cut short changes nothing. Missing " +
 			"directories are made. If-Match names the digest to replace, If-None-Match: * demands that there is no such file, and Content-Digest: " +
 			"sha-256=:BASE64: what the body must be. Stardust-Modified is the file's modification time, in RFC 3339.",
-		Parameters:  []*huma.Param{pathParam(), headerParam("If-Match"), headerParam("If-None-Match"), headerParam("Content-Digest"), headerParam(modifiedHeader)},
+		Parameters: []*huma.Param{
+			pathParam(), headerParam("If-Match"), headerParam("If-None-Match"), headerParam("Content-Digest"), headerParam(modifiedHeader),
+			queryParam("attributes", &huma.Schema{Type: "string"}, "A JSON object with attributes to set in the same commit. A null member removes one."),
+		},
 		RequestBody: &huma.RequestBody{Required: true, Content: binary()},
 		Responses:   h.responses(h.schema(Record{}), "200", "201"),
 	}, h.putFile)

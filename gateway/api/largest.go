@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"slices"
 
@@ -49,4 +50,22 @@ func (h *Handler) largest(r *http.Request) (*findings, error) {
 		result.Found = append(result.Found, found{Path: "/" + entry.Path, Record: entry.Record})
 	}
 	return result, nil
+}
+
+// walk visits a node and what is beneath it, for as long as a search may take or until
+// see has seen enough. It reports whether it visited everything.
+func walk(ctx context.Context, tree stardust.Tree, node stardust.Record, see func(stardust.Entry) (more bool)) (all bool, err error) {
+	bounded, cancel := context.WithTimeout(ctx, maxSearch)
+	defer cancel()
+	for entry, err := range tree.WithContext(bounded).Walk(node.Entity) {
+		switch {
+		case err != nil && isTimeUp(ctx, bounded):
+			return false, nil
+		case err != nil:
+			return false, err
+		case !see(entry):
+			return false, nil
+		}
+	}
+	return true, nil
 }

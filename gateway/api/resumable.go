@@ -124,7 +124,7 @@ func (h *Handler) describeResumable(create, offset, add, cancel http.HandlerFunc
 	h.describe(huma.Operation{
 		OperationID: "upload-create", Method: http.MethodPost, Path: uploadsPath, Tags: []string{"uploads"},
 		Summary: "Begin an upload that can be resumed, by the tus protocol 1.0.",
-		Description: "Upload-Length is the file's size, and Upload-Metadata has its path in the tree: \"path BASE64\", or filename instead; stardust-modified is as the header of file-write. If-Match, If-None-Match " +
+		Description: "Upload-Length is the file's size, and Upload-Metadata has its path in the tree: \"path BASE64\", or filename instead; stardust-modified and stardust-attributes are as in file-write. If-Match, If-None-Match " +
 			"and Content-Digest hold when the upload ends, and mean what they do in file-write. The answer's Location is the upload. Its bytes wait beside the database; " +
 			"when the last has come the file is written in one commit, and until then that byte does not count.",
 		Parameters: []*huma.Param{

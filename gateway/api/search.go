@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -13,10 +12,16 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// maxSearch bounds how long one search goes on.
-const maxSearch = 10 * time.Second
+const (
+	// maxSearch bounds how long one search goes on.
+	maxSearch = 10 * time.Second
+	// maxFoundAttributeBytes ends an answer early, when the attributes in it are larger.
+	maxFoundAttributeBytes = 8 << 20
+)
 
 // Found is a node that a search found.
 type Found struct {
@@ -24,22 +29,31 @@ type Found struct {
 	Record   Record    `json:"record"`
 	Modified time.Time `json:"modified,omitzero" required:"false" doc:"Its modification time; largest leaves it out."`
 	Symlink  bool      `json:"symlink,omitempty" doc:"It is a symbolic link, whose content is its target."`
+	// Attributes is a pointer so that Found stays comparable.
+	Attributes *map[string]any `json:"attributes,omitempty" doc:"Those that the account may read; only with where or orderBy."`
 }
 
 // Findings are what a search found.
 type Findings struct {
 	Found    []Found `json:"found"`
 	Complete bool    `json:"complete" doc:"Everything was looked at: there is nothing more."`
+	Next     string  `json:"next,omitempty" doc:"If the search is not complete, the after that continues it. It is missing if the search has got no further."`
 }
 
 func (h *Handler) addSearch() {
+	text := &huma.Schema{Type: "string"}
 	h.describe(huma.Operation{
 		OperationID: "search", Method: http.MethodGet, Path: "/v1/search/{path}", Tags: []string{"files"},
-		Summary:     "Find files and directories beneath a path by a part of their names.",
-		Description: "Upper and lower case are the same, as are composed and decomposed accents. It stops at limit, or after ten seconds, and says so.",
+		Summary: "Find files and directories beneath a path by their attributes, or by a part of their names.",
+		Description: "It needs name, where or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. " +
+			"An account may name only the attributes that it may read, and a link none.",
 		Parameters: []*huma.Param{
 			pathParam(), atParam(),
-			{Name: "name", In: "query", Required: true, Schema: &huma.Schema{Type: "string"}, Description: "A part of the name, or a pattern with * or ? for all of it, such as *.jpg."},
+			queryParam("name", text, "A part of the name, or a pattern with * or ? for all of it, such as *.jpg. "+
+				"Upper and lower case are the same, as are composed and decomposed accents."),
+			queryParam("where", &huma.Schema{Type: "array", Items: text}, "A condition such as owner=ada or year>=2020, or a filter in JSON. It may be repeated."),
+			queryParam("orderBy", text, "The attribute to order by, with - in front for the reverse. The default is the order of the paths."),
+			queryParam("after", text, "The next of an earlier answer. Without at, the search continues in that answer's revision."),
 			queryParam("limit", integerSchema(1), "The most to return; the default is 100."),
 		},
 		Responses: h.responses(h.schema(Findings{}), "200"),
@@ -47,50 +61,111 @@ func (h *Handler) addSearch() {
 }
 
 type found struct {
-	Path     string    `json:"path"`
-	Record   any       `json:"record"`
-	Modified time.Time `json:"modified,omitzero"`
-	Symlink  bool      `json:"symlink,omitempty"`
+	Path       string          `json:"path"`
+	Record     any             `json:"record"`
+	Modified   time.Time       `json:"modified,omitzero"`
+	Symlink    bool            `json:"symlink,omitempty"`
+	Attributes shownAttributes `json:"attributes,omitzero"`
 }
 
 type findings struct {
 	Found    []found `json:"found"`
 	Complete bool    `json:"complete"`
+	Next     string  `json:"next,omitempty"`
+}
+
+// searchRequest is the checked query string of a search.
+type searchRequest struct {
+	options  stardust.FindOptions
+	namePart string // in the form of searchable; empty for any name
+	limit    int
+	revision int64 // zero for the present
+}
+
+func (h *Handler) parseSearch(r *http.Request) (*searchRequest, error) {
+	values := r.URL.Query()
+	s := &searchRequest{namePart: searchable(values.Get("name"))}
+	s.options = stardust.FindOptions{Where: values["where"], OrderBy: values.Get("orderBy"), After: values.Get("after")}
+	s.options.OmitAttributes = len(s.options.Where) == 0 && s.options.OrderBy == ""
+	if s.namePart == "" && s.options.OmitAttributes {
+		return nil, badRequest("name: give a part of the name to look for, or a condition in where")
+	}
+	if !s.options.OmitAttributes && isLink(r.Context()) {
+		return nil, linkShowsNoAttributes()
+	}
+	query, err := stardust.ParseQuery(nil, &s.options)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range query.AttributeNames() {
+		if !mayRead(grant.From(r.Context()), name) {
+			message := tree.Quote(name) + ": this user or token may not read that attribute"
+			return nil, newProblem(stardust.StatusUnavailable, codeForbidden, message, http.StatusForbidden)
+		}
+	}
+	s.limit, err = limitOf(values, 100)
+	if err != nil {
+		return nil, err
+	}
+	s.revision, err = h.revisionOf(r, "at")
+	if s.revision == 0 && !isLink(r.Context()) { // a link always sees the one revision that it shows
+		s.revision = query.Revision()
+	}
+	return s, err
 }
 
 func (h *Handler) search(r *http.Request) (*findings, error) {
-	limit, err := limitOf(r.URL.Query(), 100)
+	s, err := h.parseSearch(r)
 	if err != nil {
 		return nil, err
 	}
-	part := searchable(r.URL.Query().Get("name"))
-	if part == "" {
-		return nil, badRequest("name: give a part of the name to look for")
-	}
-	snapshot, err := h.snapshot(r)
+	snapshot, err := h.snapshotAt(r.Context(), s.revision)
 	if err != nil {
 		return nil, err
 	}
-	tree := snapshot.Tree().WithContext(r.Context())
-	record, err := tree.Resolve(pathOf(r))
-	if err != nil {
-		return nil, err
-	}
+	view := snapshot.Tree().WithContext(r.Context())
+	bounded, cancel := context.WithTimeout(r.Context(), maxSearch)
+	defer cancel()
+	top := strings.TrimSuffix("/"+trim(pathOf(r)), "/")
 	result := &findings{Found: []found{}}
-	var failed error
-	result.Complete, err = walk(r.Context(), tree, record, func(entry stardust.Entry) bool {
-		if entry.Path == "" || !matches(searchable(entry.Record.Name), part) {
-			return true
+	attributeBytes := 0
+	for match, err := range view.WithContext(bounded).Find(top, nil, &s.options) {
+		if err != nil && isTimeUp(r.Context(), bounded) {
+			return result, nil
 		}
-		if len(result.Found) == limit {
-			return false
+		if err != nil {
+			return nil, err
 		}
-		var timed Entry
-		timed, failed = h.entry(tree, entry.Record)
-		result.Found = append(result.Found, found{"/" + entry.Path, entry.Record, timed.Modified, timed.Symlink})
-		return failed == nil
-	})
-	return result, cmp.Or(err, failed)
+		if match.Path != top && matches(searchable(match.Record.Name), s.namePart) {
+			if len(result.Found) == s.limit || attributeBytes > maxFoundAttributeBytes {
+				return result, nil
+			}
+			one, err := h.newFound(view, grant.From(r.Context()), top, &match)
+			if err != nil {
+				return nil, err
+			}
+			result.Found = append(result.Found, one)
+			attributeBytes += one.Attributes.size()
+		}
+		result.Next = match.Cursor()
+	}
+	result.Complete, result.Next = true, ""
+	return result, nil
+}
+
+// newFound returns a match as an account may see it. top is the path that was searched.
+func (h *Handler) newFound(view stardust.Tree, g *grant.Grant, top string, match *stardust.Match) (found, error) {
+	entry, err := h.entry(view, match.Record)
+	one := found{Path: match.Path[len(top):], Record: match.Record, Modified: entry.Modified, Symlink: entry.Symlink}
+	if err == nil && match.Attributes != nil {
+		one.Attributes, err = show(g, match.Attributes)
+	}
+	return one, err
+}
+
+// isTimeUp reports whether a search has reached maxSearch while its request still waits.
+func isTimeUp(request, bounded context.Context) bool {
+	return errors.Is(bounded.Err(), context.DeadlineExceeded) && request.Err() == nil
 }
 
 // matches reports whether a name contains a text, or fits it as a pattern.
@@ -104,21 +179,3 @@ func matches(name, text string) bool {
 
 // searchable returns a name in one case, and with accents in one form: macOS writes them apart.
 func searchable(name string) string { return norm.NFC.String(strings.ToLower(name)) }
-
-// walk visits a node and what is beneath it, for as long as a search may take or until
-// see has seen enough. It reports whether it visited everything.
-func walk(ctx context.Context, tree stardust.Tree, node stardust.Record, see func(stardust.Entry) (more bool)) (all bool, err error) {
-	bounded, cancel := context.WithTimeout(ctx, maxSearch)
-	defer cancel()
-	for entry, err := range tree.WithContext(bounded).Walk(node.Entity) {
-		switch {
-		case err != nil && errors.Is(bounded.Err(), context.DeadlineExceeded) && ctx.Err() == nil:
-			return false, nil
-		case err != nil:
-			return false, err
-		case !see(entry):
-			return false, nil
-		}
-	}
-	return true, nil
-}

@@ -95,6 +95,9 @@ func tusPath(ctx context.Context, metadata handler.MetaData) (string, error) {
 // NewUpload implements handler.DataStore.
 func (s *tusStore) NewUpload(ctx context.Context, info handler.FileInfo) (handler.Upload, error) {
 	path, err := tusPath(ctx, info.MetaData)
+	if err == nil {
+		_, err = attributesToWrite(ctx, info.MetaData[attributesMetadata]) // refused before the bytes are sent
+	}
 	if err != nil {
 		return nil, tusError(ctx, err)
 	}
@@ -192,6 +195,9 @@ func (u *tusUpload) FinishUpload(ctx context.Context) error {
 	tree := u.store.h.now(context.WithoutCancel(ctx))
 	err := u.store.area.Finish(u.id, func(whole *staging.Upload, from io.Reader) error {
 		options, err := tusOptions(tree, whole)
+		if err == nil {
+			options.Attributes, err = attributesToWrite(ctx, whole.Metadata[attributesMetadata])
+		}
 		if err == nil && whole.Promised != "" {
 			var want []byte
 			if want, err = hex.DecodeString(whole.Promised); err == nil {

@@ -51,6 +51,10 @@ func (h *Handler) put(w http.ResponseWriter, r *http.Request) (record stardust.R
 	if options.File, err = withModified(tree, pathOf(r), r.Header.Get(modifiedHeader)); err != nil {
 		return record, false, err
 	}
+	options.Attributes, err = attributesToWrite(r.Context(), r.URL.Query().Get("attributes"))
+	if err != nil {
+		return record, false, err
+	}
 	_, missing := tree.Resolve(pathOf(r))
 	record, err = tree.Put(pathOf(r), body, options)
 	return record, missing != nil, preconditionFailed(r, bodyError(err))

@@ -142,6 +142,12 @@ func TestThePageHasWhatPeopleReachFor(t *testing.T) {
 	drive(t, "everyday.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
+// Attributes are searched, shown and edited: see e2e/page/attributes.mjs.
+func TestThePageSearchesAndEditsAttributes(t *testing.T) {
+	t.Parallel()
+	drive(t, "attributes.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
 // CSV and Markdown are read as other programs save them, and an upload says what it replaced: see
 // e2e/page/reading.mjs.
 func TestThePageReadsFilesAsTheyAreSaved(t *testing.T) {

@@ -75,6 +75,23 @@ export interface WriteOptions {
   replaces?: string;
   /** Is stored as the file's modification time. */
   modified?: Date;
+  /** Are set in the same commit. A null member removes an attribute. */
+  attributes?: Attributes;
+  signal?: AbortSignal;
+}
+
+/** Conditions on attributes, such as { owner: 'ada', year: { $gte: 2020 } }. docs/reference/queries.md has the rules. */
+export type Filter = Record<string, unknown>;
+
+export interface FindOptions {
+  /** Conditions as a person types them, such as 'year>=2020'. */
+  where?: string[];
+  /** The attribute to order by, with - in front for the reverse. */
+  orderBy?: string;
+  /** The largest number of matches; all when it is left out. */
+  limit?: number;
+  /** A revision, a tag or a time; the present when it is left out. */
+  at?: number | string;
   signal?: AbortSignal;
 }
 
@@ -156,7 +173,7 @@ export class Stardust {
   /** Writes a file whole, or leaves everything as it was. */
   async write(path: string, body: BodyInit, options: WriteOptions = {}): Promise<Node> {
     const stream = body instanceof ReadableStream ? { duplex: 'half' } : {}; // which fetch asks for
-    return this.#json(address('files', path), { method: 'PUT', body, headers: { ...conditions(options), ...modified(options) }, ...signalOf(options), ...stream } as RequestInit);
+    return this.#json(address('files', path, { attributes: attributesText(options) }), { method: 'PUT', body, headers: { ...conditions(options), ...modified(options) }, ...signalOf(options), ...stream } as RequestInit);
   }
 
   async remove(path: string, options: { recursive?: boolean } = {}): Promise<void> {
@@ -250,9 +267,27 @@ export class Stardust {
     return await this.#json<Transaction[] | null>(`v1/transactions${search(options)}`) ?? [];
   }
 
-  /** Finds what has a text in its name. */
-  async search(path: string, name: string, options: { at?: number; limit?: number } = {}): Promise<{ found: Found[] | null; complete: boolean }> {
+  /** Finds what has a text in its name, and meets the conditions in where. The name may be empty if there are conditions. */
+  async search(path: string, name: string, options: { at?: number; limit?: number; where?: string[] } = {}): Promise<{ found: Found[] | null; complete: boolean }> {
     return this.#json(address('search', path, { name, ...options }));
+  }
+
+  /** Yields the nodes beneath a directory whose attributes match a filter, all from one revision. */
+  async *find(path: string, filter: Filter = {}, options: FindOptions = {}): AsyncGenerator<Found> {
+    const { at, orderBy } = options;
+    const where = [JSON.stringify(filter, defined), ...options.where ?? []];
+    let left = options.limit ?? Infinity;
+    let after: string | undefined;
+    while (left > 0) {
+      const limit = Math.min(left, pageSize);
+      const page = await this.#json<Schemas['Findings']>(address('search', path, { where, orderBy, at, after, limit }), signalOf(options));
+      const found = page.found ?? [];
+      yield* found;
+      left -= found.length;
+      if (page.complete) return;
+      if (!page.next) throw new Problem(503, { status: 'unavailable', message: 'the search takes too long; search a smaller directory' });
+      after = page.next;
+    }
   }
 
   /** Yields commits as they happen, from a revision on; it ends with the signal or the connection. */
@@ -291,7 +326,7 @@ export class Stardust {
 
   /** Begins an upload that goes on after a break, and returns its id. */
   async beginUpload(path: string, size: number, options: WriteOptions & { metadata?: Record<string, string> } = {}): Promise<string> {
-    const metadata = Object.entries({ ...options.metadata, ...modified(options), path }).map(([key, value]) => `${key} ${base64(value)}`);
+    const metadata = Object.entries({ ...options.metadata, ...modified(options), ...attributesMetadata(options), path }).map(([key, value]) => `${key} ${base64(value)}`);
     const headers = { ...tus, ...conditions(options), 'Upload-Length': String(size), 'Upload-Metadata': metadata.join(',') };
     const answer = await this.request('v1/uploads', { method: 'POST', headers, ...signalOf(options) });
     return answer.headers.get('Location')!.split('/').at(-1)!;
@@ -356,6 +391,21 @@ function search(query: Query): string {
 function finite(name: string, value: unknown): unknown {
   if (typeof value === 'number' && !Number.isFinite(value)) throw new TypeError(`${name}: JSON has no ${value}`);
   return value;
+}
+
+// JSON would leave out an undefined member, and so widen a filter.
+function defined(name: string, value: unknown): unknown {
+  if (value === undefined) throw new TypeError(`${name}: a filter cannot have undefined`);
+  return finite(name, value);
+}
+
+function attributesText(options: WriteOptions): string | undefined {
+  return options.attributes && JSON.stringify(options.attributes, finite);
+}
+
+function attributesMetadata(options: WriteOptions): Record<string, string> {
+  const text = attributesText(options);
+  return text ? { 'stardust-attributes': text } : {};
 }
 
 // Not every browser iterates over a stream.

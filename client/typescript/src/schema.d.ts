@@ -750,8 +750,8 @@ export interface paths {
             cookie?: never;
         };
         /**
-         * Find files and directories beneath a path by a part of their names.
-         * @description Upper and lower case are the same, as are composed and decomposed accents. It stops at limit, or after ten seconds, and says so.
+         * Find files and directories beneath a path by their attributes, or by a part of their names.
+         * @description It needs name, where or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. An account may name only the attributes that it may read, and a link none.
          */
         get: operations["search"];
         put?: never;
@@ -893,7 +893,7 @@ export interface paths {
         put?: never;
         /**
          * Begin an upload that can be resumed, by the tus protocol 1.0.
-         * @description Upload-Length is the file's size, and Upload-Metadata has its path in the tree: "path BASE64", or filename instead; stardust-modified is as the header of file-write. If-Match, If-None-Match and Content-Digest hold when the upload ends, and mean what they do in file-write. The answer's Location is the upload. Its bytes wait beside the database; when the last has come the file is written in one commit, and until then that byte does not count.
+         * @description Upload-Length is the file's size, and Upload-Metadata has its path in the tree: "path BASE64", or filename instead; stardust-modified and stardust-attributes are as in file-write. If-Match, If-None-Match and Content-Digest hold when the upload ends, and mean what they do in file-write. The answer's Location is the upload. Its bytes wait beside the database; when the last has come the file is written in one commit, and until then that byte does not count.
          */
         post: operations["upload-create"];
         delete?: never;
@@ -1154,8 +1154,14 @@ export interface components {
             /** @description Everything was looked at: there is nothing more. */
             complete: boolean;
             found: components["schemas"]["Found"][] | null;
+            /** @description If the search is not complete, the after that continues it. It is missing if the search has got no further. */
+            next?: string;
         };
         Found: {
+            /** @description Those that the account may read; only with where or orderBy. */
+            attributes?: {
+                [key: string]: unknown;
+            };
             /**
              * Format: date-time
              * @description Its modification time; largest leaves it out.
@@ -2202,7 +2208,10 @@ export interface operations {
     };
     "file-write": {
         parameters: {
-            query?: never;
+            query?: {
+                /** @description A JSON object with attributes to set in the same commit. A null member removes one. */
+                attributes?: string;
+            };
             header?: {
                 "If-Match"?: string;
                 "If-None-Match"?: string;
@@ -3262,11 +3271,17 @@ export interface operations {
     };
     search: {
         parameters: {
-            query: {
+            query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
                 at?: number | string;
-                /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. */
-                name: string;
+                /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
+                name?: string;
+                /** @description A condition such as owner=ada or year>=2020, or a filter in JSON. It may be repeated. */
+                where?: string[];
+                /** @description The attribute to order by, with - in front for the reverse. The default is the order of the paths. */
+                orderBy?: string;
+                /** @description The next of an earlier answer. Without at, the search continues in that answer's revision. */
+                after?: string;
                 /** @description The most to return; the default is 100. */
                 limit?: number;
             };

@@ -1,6 +1,7 @@
 // What is known of one file or folder: a preview, its versions, its chunks.
 import * as actions from './actions.js';
 import { client } from './api.js';
+import { drawAttributes } from './attributes.js';
 import { compare } from './diff.js';
 import { $, h, put, attempt, count, facts, kindOf, say, size, when } from './dom.js';
 import { save, saveFolder } from './download.js';
@@ -94,13 +95,15 @@ export async function details(path) {
   if (!waiting.isConnected) return;
   const { node } = listing, isFile = node.kind === 'file', file = { path, at, name: node.name, size: node.size, symlink: node.symlink };
   const versions = h('ul', { class: 'entries versions', 'aria-label': 'Versions' }), sharing = h('div', { class: 'sharing' });
+  const attributes = h('section', { class: 'attributes' });
   const figures = [['Size', isFile && count(node.size, 'byte')], ['Revision', String(node.revision)], ['SHA-256', node.digest?.['#sha256']]].filter(([, value]) => value);
   show(title(node.name, facts(node.symlink && 'Symbolic link', isFile ? size(node.size) : count(listing.count, 'item'), when(node.modified))),
     isFile && h('div', { class: 'frame', onclick: event => { if (event.target.matches('.preview > img')) enlarge(file); } },
       preview(file), iconButton('expand', 'Large view', () => enlarge(file), 'bare expand')),
-    tools(path, node), h('h3', {}, 'Versions'), versions, sharing,
+    tools(path, node), attributes, h('h3', {}, 'Versions'), versions, sharing,
     h('dl', { class: 'facts' }, ...figures.flatMap(([key, value]) => [h('dt', {}, key), h('dd', {}, value)])));
   shown = { ...node, path, read: listing.revision };
+  if (path && !user.link) drawAttributes(attributes, path, at);
   try {
     const all = (await client.history(path, at)).reverse();
     listVersions(versions, path, all, firstVersions);

@@ -2,7 +2,7 @@
 import { client } from './api.js';
 import { count, facts, size } from './dom.js';
 import { pageSize } from './list.js';
-import { addressOf, join, nameOf, parentOf } from './state.js';
+import { addressOf, join, nameOf, parentOf, user } from './state.js';
 
 /** @typedef {import('./list.js').Item} Item */
 /** @typedef {{sort: 'name' | 'size' | 'time', descending: boolean}} Order */
@@ -61,9 +61,24 @@ function inMemory(all, { sort, descending }, { offset }, totals, foldersFirst = 
 /** Says where a path is beneath a folder; nothing for its own children. @param {string} path @param {string} top */
 const where = (path, top) => parentOf(path) !== top && `in ${join(parentOf(path).slice(top.length))}`;
 
+// A word such as owner=ada, year>=2020 or title="Annual report" is a condition on an attribute.
+const condition = /[^\s=<>"]+[=<>]+(?:"(?:[^"\\]|\\.)*"|\S+)/g;
+
+/**
+ * Searches by the conditions in a text, with the rest of the text as a part of the name. A name may look like
+ * a condition too, so the whole text is taken as a name if the conditions find nothing.
+ * @param {string} top @param {string} text @param {number} at
+ */
+async function searchFor(top, text, at) {
+  const options = { at, limit: mostFound };
+  const conditions = user.link ? null : text.match(condition); // a link shows no attributes
+  const result = conditions && await client.search(top, text.replace(condition, '').trim(), { ...options, where: conditions });
+  return result?.found?.length ? result : client.search(top, text, options);
+}
+
 /** @param {import('./state.js').Place} place @param {Order} order @param {Part} part */
 export async function search({ path: top, at, query }, order, part) {
-  const { found, complete } = await client.search(top, query, { at, limit: mostFound });
+  const { found, complete } = await searchFor(top, query, at);
   const all = (found ?? []).map(({ path: beneath, record, modified, symlink }) => {
     const path = join(top, beneath);
     return { path, name: record.name, kind: record.kind, size: record.size, symlink, time: modified, note: facts(where(path, top)), href: addressOf(path, at) };

@@ -79,7 +79,7 @@ func (q *Query) checkOptions() error {
 	}
 	for _, pattern := range []string{o.Name, o.IName} {
 		if strings.Contains(strings.TrimPrefix(pattern, "**/"), "/") && !strings.ContainsAny(pattern, "[{") {
-			return invalid("%s matches no name, since names have no slash; a pattern for paths matches it", tree.Quote(pattern))
+			return invalid("%s matches no name, since names have no slash; the path option matches paths", tree.Quote(pattern))
 		}
 	}
 	isHex := strings.Trim(o.Digest, "0123456789abcdef") == ""
@@ -151,17 +151,28 @@ func (q *Query) Revision() (revision int64, ok bool) {
 	return q.cursor.revision, true
 }
 
-// Matches reports whether a node meets all conditions. It loads the node's attributes from t only if it needs them.
+// AttributeNames returns the names of the attributes that the query tests or orders by.
+func (q *Query) AttributeNames() (names []string) {
+	for i := range q.filter {
+		names = append(names, q.filter[i].name)
+	}
+	if q.order.attribute != "" {
+		names = append(names, q.order.attribute)
+	}
+	return names
+}
+
+// Matches reports whether a node meets all conditions. It calls load for the node's attributes only if it needs them.
 // top is the directory that is searched. Both paths begin with a slash, and the root's is empty.
-func (q *Query) Matches(t tree.State, top, path string, n *catalog.Node) (bool, error) {
+func (q *Query) Matches(top, path string, n *catalog.Node, load func() (dust.Value, error)) (bool, error) {
 	if n.Revision <= q.options.Since || !q.matchesRecord(top, path, n) {
 		return false, nil
 	}
 	if len(q.filter) == 0 {
 		return true, nil
 	}
-	members, err := tree.Attributes(t, n.Entity)
-	return err == nil && q.filter.holds(dust.NewObject(members...)), err
+	attributes, err := load()
+	return err == nil && q.filter.holds(attributes), err
 }
 
 // matchesRecord reports whether a node meets the conditions on its kind, content, name and path.

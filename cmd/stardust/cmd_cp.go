@@ -1,0 +1,95 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/history"
+)
+
+// copyToOrFromDisk is for those who take cp for a way into or out of the database.
+const copyToOrFromDisk = "cp works within the database; put stores local files, and get copies files out"
+
+func newCpCommand(e *env) *cobra.Command {
+	var at revision
+	cmd := &cobra.Command{
+		Use:        "cp FILE SOURCE... DEST",
+		SuggestFor: []string{"copy"},
+		Short:      "Copy files and directories within the database",
+		Long: `Copy each SOURCE in the database to DEST, with its attributes and all that is beneath
+it. If DEST is a directory or ends in a slash, or if there are several sources, they
+are copied into it under their own names.
+
+No content is read or stored, so a copy is fast and needs no space for content. An
+existing file gets a new version, and an existing directory keeps its other entries.`,
+		Example: `  stardust cp notes.stardust essays essays-2026
+  stardust cp notes.stardust todo.txt old-todo.txt --at yesterday`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			err := arguments(3, -1)(cmd, args)
+			if err != nil {
+				return ui.Usagef("%w; %s", err, copyToOrFromDisk)
+			}
+			return nil
+		},
+		GroupID: groupChange,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			err := writeAsOneRun(cmd.Context(), e, args[0], false, stardust.RunOptions{Command: "cp"}, func(ctx context.Context, s *open.Session) error {
+				return runCp(ctx, e, s, &at, args[1:len(args)-1], args[len(args)-1])
+			})
+			return ui.Stopped(cmd.Context(), err, "what was copied so far is kept")
+		},
+		ValidArgsFunction: complete(e, completeFile, completePath),
+	}
+	cmd.Flags().Var(&at, "at", "copy from this revision, tag or time (see stardust log)")
+	return cmd
+}
+
+func runCp(ctx context.Context, e *env, s *open.Session, at *revision, sources []string, to string) error {
+	then, err := at.looking(sources...).View(s.DB, &e.Terminal)
+	if err != nil {
+		return err
+	}
+	from := &open.Session{DB: s.DB, Tree: then.Tree().WithContext(ctx), File: s.File}
+	d, err := findDestination(s, to, len(sources) > 1)
+	if err != nil {
+		return err
+	}
+	pairs := make([]history.Pair, len(sources))
+	for i, source := range sources { // a mistake in any source is found before the first is copied
+		pairs[i], err = pairToCopy(from, cleanPath(source), d, at.set)
+		if err != nil {
+			return err
+		}
+	}
+	copied, conflicts := filled{}, int64(0)
+	for i, pair := range pairs {
+		report, err := history.Copy(ctx, s.DB, from.Tree, pair.From, pair.To, &history.CopyOptions{Merge: true})
+		if err != nil {
+			return ui.About(absolute(pair.From), err)
+		}
+		for _, conflict := range report.Conflicts {
+			conflicts++
+			e.Notice("failed: %s", ui.Explain(conflict))
+		}
+		copied.add(e, pair.To, sources[i])
+	}
+	if conflicts > 0 {
+		return errors.New(ui.Plural(conflicts, "thing", "things") + " could not be copied; the others were")
+	}
+	return nil
+}
+
+// pairToCopy checks that a source exists, and returns it with the path of its copy.
+func pairToCopy(from *open.Session, source string, d destination, isFromPast bool) (history.Pair, error) {
+	r, err := resolvePath(from, source)
+	pair := history.Pair{From: source, To: d.at(r.Name)}
+	if err == nil && pair.From == cleanPath(pair.To) && !isFromPast {
+		err = ui.About(absolute(source), errors.New("would be copied onto itself"))
+	}
+	return pair, err
+}

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/history"
+)
+
+func newUndoCommand(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use:        "undo FILE REVISION [PATH]",
+		SuggestFor: []string{"revert"},
+		Short:      "Take back what a revision did, and keep later work",
+		Long: `Take back what the commit of REVISION did, as a new commit. REVISION is a number from
+stardust log, or latest. If one command made several commits, all of them are taken
+back. With PATH, only the changes at and beneath it are taken back.
+
+Later commits stay. If one of them has changed the same thing, undo changes nothing
+and names the path. An undo is a revision too, so it can be undone.`,
+		Example: `  stardust undo notes.stardust latest
+  stardust undo notes.stardust 12 essays`,
+		Args:    arguments(2, 3),
+		GroupID: groupPast,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			_, isNumber := history.Number(args[1])
+			if !isNumber && args[1] != history.Latest { // a tag or a time would be taken for the state to go back to
+				return ui.Usagef("%s is not the number of a revision, or latest; stardust restore goes back to a tag or a time", ui.Quote(args[1]))
+			}
+			return e.Write(cmd.Context(), args[0], false, func(s *open.Session) error {
+				return runUndo(cmd.Context(), e, s, args[1], cleanPath(argument(args, 2)))
+			})
+		},
+		ValidArgsFunction: complete(e, completeFile, completeNothing, completePath, completeNothing),
+	}
+}
+
+func runUndo(ctx context.Context, e *env, s *open.Session, name, path string) error {
+	revision, err := history.Resolve(s.DB, name, time.Now())
+	if err == nil {
+		err = history.Undo(ctx, s.DB, revision, &history.UndoOptions{Path: path, Run: true})
+	}
+	if err == nil {
+		e.Printf("Took back what revision %d did in %s.\n", revision, e.Name(absolute(path)))
+	}
+	return err
+}
