@@ -211,7 +211,9 @@ bench-backup:
 bench-embedded: export STARDUST_LIBRARY = $(abspath $(BUILD)/$(SONAME))
 bench-embedded: shared
 	$(GO) run -C bench/embedded . -rounds $(ROUNDS)
+	$(GO) run -C bench/embedded . -rounds $(ROUNDS) -queries 200000
 	PYTHONPATH=bindings/python python3 bench/embedded/calls.py
+	PYTHONPATH=bindings/python python3 bench/embedded/queries.py
 	test -d bindings/node/node_modules || npm ci --prefix bindings/node
 	test -d bench/embedded/node_modules || npm install --no-save --prefix bench/embedded better-sqlite3@12.11.1
 	node bench/embedded/calls.js

@@ -48,8 +48,11 @@ func (v Tree) Search(path string, filter Filter, options *FindOptions) (*Search,
 	names, _ := tree.SplitPath(path) // nodeAtPath has checked the path
 	s := &Search{search: q.Search(names, top, pinned.revision), recordOf: newRecord, unpin: unpin}
 	s.readPage = func() (page []query.Match, err error) {
-		err = pinned.read(func(view *catalog.View) (err error) {
-			page, err = s.search.NextPage(view)
+		err = pinned.lookupPinnedRows(func(l *catalog.Lookup) error {
+			t, err := query.Cached(l)
+			if err == nil {
+				page, err = s.search.NextPage(t)
+			}
 			return err
 		})
 		return page, err

@@ -119,6 +119,15 @@ func (v Tree) read(fn func(*catalog.View) error) error {
 // lookupRows calls fn to read individual rows of one snapshot, from the row cache where possible. It may run fn
 // twice.
 func (v Tree) lookupRows(fn func(*catalog.Lookup) error) error {
+	return v.lookupWith((*catalog.Catalog).WithLookup, fn)
+}
+
+// lookupPinnedRows is lookupRows for a Tree from [Tree.Pin]. It runs fn at most once.
+func (v Tree) lookupPinnedRows(fn func(*catalog.Lookup) error) error {
+	return v.lookupWith((*catalog.Catalog).WithPinnedLookup, fn)
+}
+
+func (v Tree) lookupWith(with func(*catalog.Catalog, context.Context, int64, func(*catalog.Lookup) error) error, fn func(*catalog.Lookup) error) error {
 	if err := v.prepareRead(); err != nil {
 		return err
 	}
@@ -126,7 +135,7 @@ func (v Tree) lookupRows(fn func(*catalog.Lookup) error) error {
 		return err
 	}
 	defer v.db.activeCalls.Done()
-	return v.db.engine().Catalog.WithLookup(v.context(), v.revision, fn)
+	return with(v.db.engine().Catalog, v.context(), v.revision, fn)
 }
 
 // apply commits a change through the engine. If an edit is refused, the error is a *commit.EditError.

@@ -215,7 +215,7 @@ func dropAttributeIndex(t *testing.T, file string) (had bool) {
 	ok(t, err)
 	conn, err := sqlite3.Open(c.DSN())
 	ok(t, err)
-	had = conn.Exec(`DROP INDEX attribute_value`) == nil
+	had = conn.Exec(`DROP INDEX attribute_value; DROP INDEX attribute_long_value`) == nil
 	ok(t, conn.Close(), c.Close())
 	return had
 }
@@ -270,6 +270,7 @@ func TestPlantedQueryBugsAreCaught(t *testing.T) {
 	for name, bug := range map[string]plant.Bug{
 		"a cursor skips ties":      {File: index, Right: "from != nil && keys.Contains(from.Key)", Wrong: "false"},
 		"the past lacks old rows":  {File: index, Right: "endSQL + ` > ?2`", Wrong: "endSQL + ` > ?2 + 1000`"},
+		"long values are unlisted": {File: index, Right: "selectRow+longRows+heldThen", Wrong: "selectRow+longRows+heldThen+` AND 0`"},
 		"an edit keeps its entry":  {File: edits, Right: "o.IsEdited(v.Entity) || fn(v)", Wrong: "fn(v)"},
 		"a later edit is unlisted": {File: "../../internal/db/commit/overlay.go", Right: "o.values.add(e)", Wrong: ""},
 	} {

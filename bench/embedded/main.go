@@ -1,6 +1,6 @@
 // Command embedded compares the library with SQLite blobs, a directory, bbolt and Pebble, on Linux. The
 // stores take turns, and each figure is the median of the rounds. With -upkeep it measures how long
-// upkeep holds up a small put. docs/benchmarks.md has the terms.
+// upkeep holds up a small put, and with -queries how long Find takes. docs/benchmarks.md has the terms.
 package main
 
 import (
@@ -35,6 +35,7 @@ func main() {
 	reads := flag.Bool("reader", false, "be the other process, which reads the store in -dir")
 	series := flag.Int("worker", 0, "be one of several processes, which writes this series into the store in -dir")
 	files := flag.Int("upkeep", 0, "measure upkeep among so many files, in Stardust and SQLite")
+	queried := flag.Int("queries", 0, "measure queries among so many files, in Stardust and SQLite")
 	victim := flag.Bool("victim", false, "be the process that puts into the store in -dir until it is killed")
 	readme := flag.Bool("readme", false, "measure the rows of the README, in place of -only and -stores")
 	disk := flag.String("disk", "", "measure the commits that have goals on this kind of disk: own, journal or slow; see disks.sh")
@@ -69,6 +70,10 @@ func main() {
 		defer pprof.StopCPUProfile()
 	}
 	fmt.Printf("%s\n%s\n%s\n\n", processor(), describeDisk(*dir), legend)
+	if *queried > 0 {
+		compareQueries(*dir, *queried, *rounds, *only)
+		return
+	}
 	if *files > 0 {
 		u := upkeep{dir: *dir, files: *files, rounds: *rounds}
 		for _, k := range stores {

@@ -66,6 +66,21 @@ type editedTree interface {
 	IsEdited(entity int64) bool
 }
 
+// cachedTree is a Tree whose nodes and attributes come from the row cache where possible.
+type cachedTree struct {
+	*catalog.View
+	lookup *catalog.Lookup
+}
+
+// Cached returns the Tree that a lookup shows.
+func Cached(l *catalog.Lookup) (Tree, error) {
+	view, err := l.View()
+	return cachedTree{view, l}, err
+}
+
+// Node implements tree.Nodes.
+func (t cachedTree) Node(entity int64) (catalog.Node, bool, error) { return t.lookup.Node(entity) }
+
 // Match is a result of a search, or a report of damage that the search has met.
 type Match struct {
 	Path       string // from the root, with a slash in front
@@ -186,7 +201,7 @@ func (s *Search) check(c *candidate) (_ *Match, size int, _ error) {
 	}
 	var attributes dust.Value
 	if len(q.filter) > 0 || q.order.attribute != "" || !q.options.OmitAttributes {
-		attributes, size, err = tree.AttributeObject(s.tree, c.entity)
+		attributes, size, err = s.attributesOf(c.node)
 	}
 	if err != nil || !q.filter.holds(attributes) {
 		return nil, 0, err
@@ -203,6 +218,21 @@ func (s *Search) check(c *candidate) (_ *Match, size int, _ error) {
 		m.Attributes = attributes
 	}
 	return m, size, nil
+}
+
+// attributesOf returns a node's attributes, and their size in bytes. A walk does not use the row cache, since it would
+// evict everything else.
+func (s *Search) attributesOf(n *catalog.Node) (object dust.Value, size int, _ error) {
+	cached, hasCache := s.tree.(cachedTree)
+	_, isWalk := s.source.(*pathStream)
+	if !hasCache || isWalk {
+		return tree.AttributeObject(s.tree, n.Entity)
+	}
+	a, err := cached.lookup.AttributeObject(n, func(view *catalog.View) (a catalog.AttributeObject, err error) {
+		a.Object, a.Size, err = tree.AttributeObject(view, n.Entity)
+		return a, err
+	})
+	return a.Object, a.Size, err
 }
 
 // isChangedSince reports whether a node meets [Options.Since]. An uncommitted edit is later than every revision.

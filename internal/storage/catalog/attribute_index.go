@@ -12,12 +12,15 @@ import (
 // The attribute index finds entities by the values of the attributes that users write. It is an ordinary SQLite
 // index, so every release keeps it current, and a file may lack it.
 //
+// The index repeats the columns that its keys are computed from. Otherwise SQLite would look up the table's row for
+// each entry that a query reads. Long values are not worth repeating, so a second index lists their rows.
+//
 // The methods here divide the values that one attribute has at a view's revision into two parts:
 //
 //   - The keyed values are the current numbers, texts, booleans and nulls whose keys the index has. The index lists
 //     them in order.
-//   - The unkeyed values are all others: arrays, objects, rare forms of numbers and text, and values that a later
-//     revision has replaced. Without the index, every value is unkeyed. The caller must examine each of them.
+//   - The unkeyed values are all others: arrays, objects, long values, rare forms of numbers and text, and values
+//     that a later revision has replaced. Without the index, every value is unkeyed. The caller must examine each of them.
 
 // The prefixes of the attributes that imports and gateways write. The index omits them, so that it costs such writes
 // nothing.
@@ -27,25 +30,30 @@ const (
 )
 
 const (
-	// isIndexedSQL selects the rows that the index has. A query must repeat it in order to use the index.
+	// isIndexedSQL selects the rows that the two indexes have. A query must repeat it in order to use the index.
 	isIndexedSQL = `entity <> 0 AND name <> x''
 	AND substr(name, 1, 9) <> CAST('` + reservedPrefix + `' AS BLOB) AND substr(name, 1, 13) <> CAST('` + objectStorePrefix + `' AS BLOB)`
+	isShortSQL = isIndexedSQL + ` AND length(value) <= 256`
+	isLongSQL  = isIndexedSQL + ` AND length(value) > 256`
 	// endSQL is the revision that has ended a value, or 0 for a current value. Older tables store forever for that.
 	endSQL = `until % 4611686018427387903`
 
-	createAttributeIndex = `CREATE INDEX IF NOT EXISTS attribute_value ON attribute(name, ` + endSQL + `, ` + valuekey.SQL + `, entity)
-WHERE ` + isIndexedSQL + `;`
+	createAttributeIndex = `CREATE INDEX IF NOT EXISTS attribute_value ON attribute(name, ` + endSQL + `, ` + valuekey.SQL + `, entity, until, value)
+WHERE ` + isShortSQL + `;
+CREATE INDEX IF NOT EXISTS attribute_long_value ON attribute(name, until) WHERE ` + isLongSQL + `;`
 )
 
 // These clauses select rows of the attribute ?1 from the index. ?2 is the view's revision, and ?3 and ?4 bound a
 // range of keys, or are a key and an entity.
 const (
-	fromIndex      = ` FROM attribute INDEXED BY attribute_value WHERE ` + isIndexedSQL + ` AND name = ?1 AND `
+	fromIndex      = ` FROM attribute INDEXED BY attribute_value WHERE ` + isShortSQL + ` AND name = ?1 AND `
 	currentRows    = fromIndex + endSQL + ` = 0 AND `
 	currentInKeys  = currentRows + valuekey.SQL + ` >= ?3 AND ` + valuekey.SQL + ` < ?4`
 	currentWithKey = currentRows + valuekey.SQL + ` = ?3`
 	endedLater     = fromIndex + endSQL + ` > ?2`
 	existedThen    = ` AND revision <= ?2`
+	heldThen       = existedThen + ` AND (` + endSQL + ` = 0 OR until > ?2)`
+	longRows       = ` FROM attribute INDEXED BY attribute_long_value WHERE ` + isLongSQL + ` AND name = ?1`
 )
 
 // addAttributeIndex creates the index in a file that lacks it, in a transaction of its own. It tries once for each
@@ -118,23 +126,24 @@ func (v *View) KeyedValues(name string, keys valuekey.Range, from *KeyedValue, d
 }
 
 // UnkeyedValues calls fn with an attribute's unkeyed values, in no particular order, until fn returns false. It may
-// omit the values whose keys are not in keys. A value is compact JSON, and its row has been verified.
+// omit the values whose keys are not in keys. A value is compact JSON, and is valid only during the call. The
+// rows are not verified.
 func (v *View) UnkeyedValues(name string, keys valuekey.Set, fn func(entity int64, value []byte) bool) error {
-	const selectRow = `SELECT ` + attributeColumns + `, entity`
+	const selectRow = `SELECT entity, value`
 	more := true
+	var value []byte
 	row := func(s *sqlite3.Stmt) (bool, error) {
-		entity := s.ColumnInt64(5)
-		a, err := scanAttribute(s, entity)
-		more = err == nil && fn(entity, a.Value)
-		return more, err
+		value = appendDecodedValue(value[:0], s.ColumnRawBlob(1))
+		more = fn(s.ColumnInt64(0), value)
+		return more, nil
 	}
 	isIndexed, err := v.isIndexed(name)
 	if err != nil {
 		return err
 	}
 	if !isIndexed {
-		return v.conn.query(selectRow+` FROM attribute NOT INDEXED WHERE (name = ?1 OR name = ?3) AND entity <> 0`+existedThen+
-			` AND (`+endSQL+` = 0 OR until > ?2)`, row, []byte(name), v.at, []byte(encodeAttributeName(name, newestVersion)))
+		return v.conn.query(selectRow+` FROM attribute NOT INDEXED WHERE (name = ?1 OR name = ?3) AND entity <> 0`+heldThen,
+			row, []byte(name), v.at, []byte(encodeAttributeName(name, newestVersion)))
 	}
 	for _, r := range unkeyedRanges(keys) {
 		err = v.conn.query(selectRow+currentInKeys+existedThen, row, []byte(name), v.at, []byte(r.From), []byte(r.To))
@@ -142,7 +151,11 @@ func (v *View) UnkeyedValues(name string, keys valuekey.Set, fn func(entity int6
 			return err
 		}
 	}
-	return v.conn.query(selectRow+endedLater+existedThen, row, []byte(name), v.at)
+	err = v.conn.query(selectRow+endedLater+existedThen, row, []byte(name), v.at)
+	if err != nil || !more {
+		return err
+	}
+	return v.conn.query(selectRow+longRows+heldThen, row, []byte(name), v.at)
 }
 
 // unkeyedRanges returns the ranges of the index that list unkeyed values whose keys may be in keys.
@@ -180,6 +193,7 @@ func (v *View) CountValues(name string, keys valuekey.Set, most int) (int, error
 		count(countCurrent, r, 1)
 	}
 	count(`SELECT count(*) FROM (SELECT 1`+endedLater+` LIMIT ?5)`, valuekey.All(), 1)
+	count(`SELECT count(*) FROM (SELECT 1`+longRows+` LIMIT ?5)`, valuekey.All(), 1)
 	return most - int(max(left, 0)/unkeyedPerKeyed), err
 }
 

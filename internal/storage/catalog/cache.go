@@ -13,6 +13,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
@@ -44,6 +45,8 @@ type MemoryBudget interface {
 const (
 	// cachedRowOverheadBytes is the memory in bytes of one cached row and its map entry, not counting the node's name.
 	cachedRowOverheadBytes = 400
+	// parsedBytesPerByte is the most memory that a parsed value takes for one byte of its JSON.
+	parsedBytesPerByte = 12
 	// cacheGrowthStep is how many bytes the row cache borrows from its MemoryBudget at a time.
 	cacheGrowthStep = 64 << 10
 	// maxInvalidatedKeys is how many cache keys a commit evicts individually. A commit that changes more empties
@@ -65,6 +68,7 @@ const (
 	keyNode                                 // a node, by its entity (id)
 	keyDigest                               // a payload, by its digest's bytes (name)
 	keySummary                              // a FileSummary, by entity (id) and revision (revision)
+	keyAttributes                           // an AttributeObject, by entity (id) and revision (revision)
 	keyReadableRevision                     // present if the revision (id) is readable
 	keyLastRevision                         // the latest revision, which every transaction changes
 )
@@ -80,10 +84,16 @@ type cachedRow struct {
 	node         Node
 	content      Content
 	summary      FileSummary
+	attributes   *AttributeObject
 	lastRevision int64
 }
 
-func (r *cachedRow) cost() int64 { return cachedRowOverheadBytes + int64(len(r.node.Name)) }
+func (r *cachedRow) cost() int64 {
+	if r.attributes != nil {
+		return cachedRowOverheadBytes + parsedBytesPerByte*int64(r.attributes.Size)
+	}
+	return cachedRowOverheadBytes + int64(len(r.node.Name))
+}
 
 // keyedRow is a row that a Lookup has read from the tables and will add to the cache.
 type keyedRow struct {
@@ -261,6 +271,12 @@ type FileSummary struct {
 	Modified time.Time
 }
 
+// AttributeObject is the attributes of one version of a node.
+type AttributeObject struct {
+	Object dust.Value
+	Size   int // in bytes, as compact JSON
+}
+
 // Lookup reads single rows from one snapshot, using the row cache where possible. It must be used by one goroutine,
 // and only within the callback that received it.
 type Lookup struct {
@@ -310,6 +326,24 @@ func (c *Catalog) WithLookup(ctx context.Context, at int64, fn func(*Lookup) err
 	}
 }
 
+// WithPinnedLookup is like [Catalog.WithLookup], but calls fn only once. at must be a revision that has been committed,
+// and that cannot be forgotten meanwhile. A commit during fn cannot change what such a revision shows. And a row that
+// is cached after that revision was committed shows the same as the tables, if its node is not newer.
+func (c *Catalog) WithPinnedLookup(ctx context.Context, at int64, fn func(*Lookup) error) error {
+	err := ctx.Err()
+	if err != nil {
+		return err
+	}
+	isCurrent := func() bool { return !c.options.ReadOnly || c.revalidateCache(ctx) }
+	l := &Lookup{catalog: c, ctx: ctx, view: View{at: at}, useCache: isCurrent()}
+	epoch := c.cache.epoch.Load()
+	err = l.run(fn)
+	if isCurrent() {
+		c.cache.add(epoch, l.newRows)
+	}
+	return err
+}
+
 // run checks that the lookup's revision is readable, calls fn, and then releases the lookup's connections.
 func (l *Lookup) run(fn func(*Lookup) error) (err error) {
 	defer func() {
@@ -321,6 +355,7 @@ func (l *Lookup) run(fn func(*Lookup) error) (err error) {
 		} else {
 			l.catalog.lookupConn.giveBack()
 		}
+		l.catalog.lookupConn.countMisses(len(l.newRows) - 1)
 		l.pool.giveBack(l.pooled)
 	}()
 	if l.view.at != LatestRevision {
@@ -457,6 +492,19 @@ func (l *Lookup) Summary(entity, revision int64, read func(*View) (FileSummary, 
 		return FileSummary{}, err
 	}
 	return r.summary, nil
+}
+
+// AttributeObject returns the attributes of one version of a node. On a cache miss, it calls read to parse them.
+func (l *Lookup) AttributeObject(n *Node, read func(*View) (AttributeObject, error)) (AttributeObject, error) {
+	r, err := l.row(cacheKey{kind: keyAttributes, id: n.Entity, revision: n.Revision}, func(v *View, r *cachedRow) (bool, error) {
+		attributes, err := read(v)
+		r.attributes = &attributes
+		return true, err
+	})
+	if err != nil {
+		return AttributeObject{}, err
+	}
+	return *r.attributes, nil
 }
 
 const (

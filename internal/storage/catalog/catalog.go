@@ -269,7 +269,16 @@ func (v *View) endSnapshot(err error) error {
 func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
 	return c.withWriter(ctx, func(got *conn) error {
 		c.walLimiter.pauseIfWALIsLong(ctx, got)
-		return c.transact(got, fn)
+		addedToLog := false
+		err := c.transact(got, func(t *Tx) error {
+			err := fn(t)
+			addedToLog = t.lastID != 0
+			return err
+		})
+		if err == nil && addedToLog && c.lacksAttributeIndex {
+			c.addAttributeIndex(got)
+		}
+		return err
 	})
 }
 

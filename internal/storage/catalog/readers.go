@@ -36,7 +36,7 @@ type lookupConn struct {
 	mu            sync.Mutex
 	conn          *conn // nil if not open; owned by the borrower while inUse is set
 	inUse         bool
-	lookups       int64
+	lookups       int   // since the last check of the page cache
 	borrowedBytes int64 // bytes borrowed from the MemoryBudget
 	writing       bool  // the write connection is borrowed
 	// These actions are pending until the connection is not in use: ending its read transaction, and closing it.
@@ -49,7 +49,10 @@ func (c *Catalog) borrowLookupConn() *conn {
 	x := &c.lookupConn
 	x.mu.Lock()
 	x.lookups++
-	due := x.lookups%lookupsPerConnCheck == 0 && c.cache.budget != nil
+	due := x.lookups >= lookupsPerConnCheck && c.cache.budget != nil
+	if due {
+		x.lookups = 0
+	}
 	if x.inUse || x.conn == nil && !due {
 		x.mu.Unlock()
 		return nil
@@ -65,6 +68,15 @@ func (c *Catalog) borrowLookupConn() *conn {
 		x.giveBack()
 	}
 	return got
+}
+
+// countMisses counts the rows that a lookup has read beyond its first as lookups too.
+func (x *lookupConn) countMisses(rows int) {
+	if rows > 0 {
+		x.mu.Lock()
+		x.lookups += rows
+		x.mu.Unlock()
+	}
 }
 
 // growLookupConn opens the lookup connection, or enlarges its page cache if the cache is nearly full. Failures are
