@@ -283,7 +283,7 @@ func TestMoreThanASortHoldsIsSortedInPasses(t *testing.T) {
 		want = append(want, fmt.Sprintf("/files/%05d", i*inverse%count))
 	}
 	for _, filter := range []stardust.Filter{nil, {"kind": "a"}} {
-		wantFound(t, tree, filter, &stardust.FindOptions{OrderBy: "text", OmitAttributes: true}, strings.Join(want, " "))
+		wantFound(t, tree, filter, &stardust.FindOptions{OrderBy: "text", Kind: "file", OmitAttributes: true}, strings.Join(want, " "))
 	}
 }
 
