@@ -2,6 +2,7 @@ package commit
 
 import (
 	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
@@ -42,7 +43,7 @@ func (index editedValues) remove(e *editedNode) {
 // keyOf returns the key of an attribute's value, which is compact JSON.
 func keyOf(json []byte) string {
 	value, _ := dust.Parse(json, dust.JSON) // a query reports a damaged value when it loads the node
-	return valuekey.Of(value)
+	return tree.ValueKey(value)
 }
 
 // editedWithKeys returns the edited nodes whose attribute has a value with a key in keys, as several sets.

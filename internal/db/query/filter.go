@@ -67,12 +67,12 @@ func (t *test) accepts(value dust.Value) bool {
 		isEmpty := len(value.Items()) == 0
 		return isEmpty && t.acceptsMemberless || slices.ContainsFunc(t.arrays, func(array dust.Value) bool { return equal(array, value) })
 	}
-	return t.acceptsMemberless || t.scalars.Contains(valuekey.Of(value))
+	return t.acceptsMemberless || t.scalars.Contains(tree.ValueKey(value))
 }
 
 // equal reports whether two values are the same. Numbers compare by value, and the order of members does not matter.
 func equal(a, b dust.Value) bool {
-	if valuekey.Of(a) != valuekey.Of(b) || len(a.Members()) != len(b.Members()) {
+	if tree.ValueKey(a) != tree.ValueKey(b) || len(a.Members()) != len(b.Members()) {
 		return false
 	}
 	for _, m := range a.Members() {
@@ -193,7 +193,7 @@ func parseOperator(name string, operand dust.Value) (test, error) {
 
 // comparison returns the test of the operator $gt, $gte, $lt or $lte. It accepts only values of the bound's type.
 func comparison(operator string, bound dust.Value) (test, error) {
-	key := valuekey.Of(bound)
+	key := tree.ValueKey(bound)
 	keys := valuekey.Numbers()
 	if bound.Kind() == dust.String {
 		keys = valuekey.Texts()
@@ -230,7 +230,7 @@ func equalsAny(values ...dust.Value) (test, error) {
 			t.objects = append(t.objects, members)
 			t.acceptsMemberless = t.acceptsMemberless || len(members) > 0 && members.holds(dust.Value{})
 		default:
-			scalars = append(scalars, valuekey.Only(valuekey.Of(value)))
+			scalars = append(scalars, valuekey.Only(tree.ValueKey(value)))
 		}
 	}
 	t.scalars, t.acceptsMissing = valuekey.Union(scalars...), t.acceptsMemberless

@@ -45,7 +45,7 @@ func (o *order) compare(a, b *position) int {
 
 // sortKey returns the key by which a value is sorted, or "" for null, an array or an object.
 func sortKey(value dust.Value) string {
-	key := valuekey.Of(value)
+	key := tree.ValueKey(value)
 	if !valuekey.Sortable().Contains(key) {
 		return ""
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/db/tree"
-	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
 
 // FuzzQueries checks that any input is either refused or usable, and that a lookup by a condition's keys misses no
@@ -25,7 +24,7 @@ func FuzzQueries(f *testing.F) {
 			return
 		}
 		for _, c := range q.filter {
-			if c.holds(stored, true) && !c.keys().Contains(valuekey.Of(stored)) {
+			if c.holds(stored, true) && !c.keys().Contains(tree.ValueKey(stored)) {
 				t.Fatalf("%s holds for %s, whose key is not among %q", c.name, value, c.keys())
 			}
 		}

@@ -232,7 +232,8 @@ func (s *Search) attributesOf(n *catalog.Node) (object dust.Value, size int, _ e
 		a.Object, a.Size, err = tree.AttributeObject(view, n.Entity)
 		return a, err
 	})
-	return a.Object, a.Size, err
+	object, _ = a.Object.(dust.Value) // after an error there is no object
+	return object, a.Size, err
 }
 
 // isChangedSince reports whether a node meets [Options.Since]. An uncommitted edit is later than every revision.

@@ -123,7 +123,7 @@ func (k *keyStream) readWindow(s *Search) error {
 		return err
 	}
 	err = s.unkeyedValues(o.attribute, valuekey.Set{k.keys}, func(entity int64, value dust.Value) {
-		key := valuekey.Of(value)
+		key := tree.ValueKey(value)
 		if k.keys.Contains(key) {
 			window.add(candidate{position: position{key: key, entity: entity}})
 		}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
-	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
@@ -273,7 +272,7 @@ type FileSummary struct {
 
 // AttributeObject is the attributes of one version of a node.
 type AttributeObject struct {
-	Object dust.Value
+	Object any // in the parsed form that the caller has chosen; the catalog knows no documents
 	Size   int // in bytes, as compact JSON
 }
 

@@ -15,8 +15,6 @@ import (
 	"encoding/binary"
 	"strconv"
 	"strings"
-
-	"github.com/stardustdb/stardust/internal/base/dust"
 )
 
 // The first letters of keys. The index stores them, so they must never change.
@@ -34,32 +32,20 @@ const (
 	classEnd      = "k" // sorts after every key
 )
 
-// Of returns the key of a value.
-func Of(v dust.Value) string {
-	switch v.Kind() {
-	case dust.Int, dust.Number:
-		literal, _ := v.Literal()
-		return ofNumber(literal)
-	case dust.String:
-		text, _ := v.Text()
-		return classText + text
-	case dust.Bool:
-		isTrue, _ := v.Bool()
-		if isTrue {
-			return classTrue
-		}
-		return classFalse
-	case dust.Array:
-		return classArray
-	case dust.Object:
-		return classObject
-	case dust.Null:
-	}
-	return classNull
-}
+// The keys of all values other than numbers and text.
+const (
+	False  = classFalse
+	True   = classTrue
+	Null   = classNull
+	Array  = classArray  // of every array
+	Object = classObject // of every object
+)
 
-// ofNumber returns the key of a JSON number. An exponent of more than 14 digits is clamped.
-func ofNumber(literal string) string {
+// OfText returns the key of a text.
+func OfText(text string) string { return classText + text }
+
+// OfNumber returns the key of a JSON number. An exponent of more than 14 digits is clamped.
+func OfNumber(literal string) string {
 	magnitude, isNegative := strings.CutPrefix(literal, "-")
 	mantissa, power, hasPower := strings.Cut(strings.ToLower(magnitude), "e")
 	whole, fraction, _ := strings.Cut(mantissa, ".")
@@ -114,7 +100,7 @@ const SQL = `CAST(CASE substr(value, 1, 1)
 	END
 END AS BLOB)`
 
-// The parts of SQL that take a number apart, as ofNumber does.
+// The parts of SQL that take a number apart, as OfNumber does.
 const (
 	sqlDigits         = `ltrim(replace(CAST(value AS TEXT), '.', ''), '-0')`
 	sqlExponent       = `(length(` + sqlDigits + `) - max(length(value) - instr(value || '.', '.'), 0))`

@@ -1,4 +1,4 @@
-package valuekey
+package tree
 
 import (
 	"math/big"
@@ -10,15 +10,16 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
 
-// keyBySQL returns a function that evaluates SQL for a value.
+// keyBySQL returns a function that evaluates valuekey.SQL for a value.
 func keyBySQL(t testing.TB) func(json []byte) string {
 	conn, err := sqlite3.Open(":memory:")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, _, err := conn.Prepare(`SELECT ` + SQL + ` FROM (SELECT ?1 AS value)`)
+	s, _, err := conn.Prepare(`SELECT ` + valuekey.SQL + ` FROM (SELECT ?1 AS value)`)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,8 +36,8 @@ func keyBySQL(t testing.TB) func(json []byte) string {
 	}
 }
 
-// check compares the keys of two JSON texts with SQL's, and with the order of their fractions if both are numbers.
-func check(t *testing.T, bySQL func([]byte) string, texts [2]string) {
+// checkKeys compares the keys of two JSON texts with SQL's, and with the order of their fractions if both are numbers.
+func checkKeys(t *testing.T, bySQL func([]byte) string, texts [2]string) {
 	var keys [2]string
 	var numbers [2]*big.Rat
 	for i, text := range texts {
@@ -45,13 +46,13 @@ func check(t *testing.T, bySQL func([]byte) string, texts [2]string) {
 			return
 		}
 		stored := dust.AppendJSON(nil, value)
-		keys[i] = Of(value)
+		keys[i] = ValueKey(value)
 		isCommon := len(stored) <= 40 && !strings.ContainsAny(string(stored), `eE\`)
 		got := bySQL(stored)
-		if got != keys[i] && (isCommon || got != classUnkeyed) {
+		if got != keys[i] && (isCommon || !valuekey.Unkeyed().Contains(got)) {
 			t.Fatalf("%s has the key %q, and in SQL %q", stored, keys[i], got)
 		}
-		if Numbers().Contains(keys[i]) && !hugeExponent.Match(stored) {
+		if valuekey.Numbers().Contains(keys[i]) && !hugeExponent.Match(stored) {
 			numbers[i], _ = new(big.Rat).SetString(string(stored))
 		}
 	}
@@ -70,13 +71,13 @@ func TestNumbersSortAsFractionsDoAndSQLAgrees(t *testing.T) {
 			pick("", "", ".0", ".1", ".10", ".09", ".19", "."+strings.Repeat("0", 36)+"1") + pick("", "", "", "e0", "e1", "E-1", "e+39", "e41", "e-40", "e-300")
 	}
 	for range 5000 {
-		check(t, bySQL, [2]string{number(), number()})
+		checkKeys(t, bySQL, [2]string{number(), number()})
 	}
 }
 
-func FuzzKeys(f *testing.F) {
+func FuzzValueKeys(f *testing.F) {
 	for _, text := range []string{`""`, `"é\n"`, `"<a>"`, `"` + strings.Repeat("x", 257) + `"`, `true`, `false`, `null`, `[1]`, `{"a":1}`, `-1.50`, `1e99999999999999999999`} {
 		f.Add(text, "-1.5")
 	}
-	f.Fuzz(func(t *testing.T, a, b string) { check(t, keyBySQL(t), [2]string{a, b}) })
+	f.Fuzz(func(t *testing.T, a, b string) { checkKeys(t, keyBySQL(t), [2]string{a, b}) })
 }
