@@ -24,7 +24,13 @@ Later commits stay. If one of them has changed the same thing, undo changes noth
 and names the path. An undo is a revision too, so it can be undone.`,
 		Example: `  stardust undo notes.stardust latest
   stardust undo notes.stardust 12 essays`,
-		Args:    arguments(2, 3),
+		Args: func(cmd *cobra.Command, args []string) error {
+			err := arguments(2, 3)(cmd, args)
+			if err != nil {
+				return ui.Usagef("%w; for the last change, run stardust undo FILE latest, or for one file restore FILE PATH --previous", err)
+			}
+			return nil
+		},
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			_, isNumber := history.Number(args[1])

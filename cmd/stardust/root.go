@@ -153,7 +153,6 @@ func otherName(group *cobra.Command, name string) string {
 		"stardust extract": "export or get", "stardust verify": "check",
 		"stardust snapshot":   "import FILE DIR --delete",
 		"stardust status":     "info FILE, or diff FILE DIR for what an import would change",
-		"stardust undo":       "restore FILE PATH --previous",
 		"stardust repair":     "check --repair FILE",
 		"stardust prune":      "forget FILE --keep-daily 7 --compact, or only compact FILE",
 		"stardust key passwd": "add, and then remove", "stardust key change-passphrase": "add, and then remove",
