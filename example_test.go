@@ -255,6 +255,39 @@ func ExampleTree_Put() {
 	// Output: plan.txt 8 <nil>
 }
 
+func ExampleTree_Find() {
+	_, tree, remove := notes()
+	defer remove()
+	for path, text := range map[string]string{
+		"/bill.pdf":   `{"owner": "ada", "year": 2026}`,
+		"/lease.pdf":  `{"owner": "ada", "year": 2021}`,
+		"/letter.pdf": `{"owner": "ada", "year": 2019}`,
+		"/offer.pdf":  `{"owner": "bob", "year": 2024}`,
+	} {
+		attributes, err := stardust.Parse([]byte(text), stardust.JSON)
+		if err != nil {
+			log.Fatal(err)
+		}
+		_, err = tree.WriteFile(path, []byte("A document"), &stardust.PutOptions{Attributes: attributes})
+		if err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	filter := stardust.Filter{"owner": "ada", "year": stardust.Filter{"$gte": 2020}}
+	for match, err := range tree.Find("/", filter, &stardust.FindOptions{OrderBy: "-year", Limit: 50}) {
+		if err != nil {
+			log.Fatal(err)
+		}
+		var document struct{ Year int }
+		err = match.Attributes.Decode(&document)
+		fmt.Println(match.Path, document.Year, err)
+	}
+	// Output:
+	// /bill.pdf 2026 <nil>
+	// /lease.pdf 2021 <nil>
+}
+
 func ExampleTree_Transact() {
 	_, tree, remove := notes()
 	defer remove()

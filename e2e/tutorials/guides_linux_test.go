@@ -32,17 +32,27 @@ mkdir node_modules && ln -s '%[1]s/bindings/node' node_modules/stardustdb
 `
 )
 
-// Each guide runs in a new home, from its first block to its last.
-func TestTheGuidesWorkAsTheyAreWritten(t *testing.T) {
+// reader is somebody who has a clone, and has installed the program.
+type reader struct {
+	source, program string
+	library         string // where the C library is, once a page has needed it
+}
+
+func newReader(t *testing.T) *reader {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("builds the program")
 	}
 	source, err := filepath.Abs("../..")
 	kit.Must(t, err)
-	pages, _ := filepath.Glob(filepath.Join(source, "docs/*.md")) // the pattern is valid
-	program := peertest.Program(t)
-	library := filepath.Join(t.TempDir(), "libstardust.so")
-	for _, path := range append(pages, filepath.Join(source, "README.md")) {
+	return &reader{source: source, program: peertest.Program(t), library: filepath.Join(t.TempDir(), "libstardust.so")}
+}
+
+// Each guide runs in a new home, from its first block to its last.
+func TestTheGuidesWorkAsTheyAreWritten(t *testing.T) {
+	r := newReader(t)
+	pages, _ := filepath.Glob(filepath.Join(r.source, "docs/*.md")) // the pattern is valid
+	for _, path := range append(pages, filepath.Join(r.source, "README.md"), filepath.Join(r.source, "docs/reference/queries.md")) {
 		text, err := os.ReadFile(path)
 		kit.Must(t, err)
 		page := strings.ReplaceAll(string(text), "2026-03-01T12:00:00Z", "now")
@@ -50,15 +60,15 @@ func TestTheGuidesWorkAsTheyAreWritten(t *testing.T) {
 			continue
 		}
 		t.Run(filepath.Base(path), func(t *testing.T) {
-			packages := prepare(t, page, source, library)
-			before := forThisMachine(t, given, source) + "```sh\n" + packages + "true\n```\n"
-			follow(t, append(steps(before), steps(forThisMachine(t, page, source))...), newHome(t, program))
+			packages := r.prepare(t, page)
+			before := forThisMachine(t, given, r.source) + "```sh\n" + packages + "true\n```\n"
+			follow(t, append(steps(before), steps(forThisMachine(t, page, r.source))...), newHome(t, r.program))
 		})
 	}
 }
 
 // prepare asks for the programs that a page uses. It returns the commands that install its packages.
-func prepare(t *testing.T, page, source, library string) (commands string) {
+func (r *reader) prepare(t *testing.T, page string) (commands string) {
 	t.Helper()
 	if strings.Contains(page, "curl ") {
 		need.Ask(t, need.Curl)
@@ -68,15 +78,15 @@ func prepare(t *testing.T, page, source, library string) (commands string) {
 	}
 	if strings.Contains(page, "```python") {
 		need.Ask(t, need.CC, need.PythonData)
-		commands += fmt.Sprintf(withPython, source, library)
+		commands += fmt.Sprintf(withPython, r.source, r.library)
 	}
 	if strings.Contains(page, "```js") {
 		need.Ask(t, need.CC, need.Node, need.Koffi)
-		commands += fmt.Sprintf(withNode, source, library)
+		commands += fmt.Sprintf(withNode, r.source, r.library)
 	}
-	_, missing := os.Stat(library)
+	_, missing := os.Stat(r.library)
 	if commands != "" && missing != nil {
-		out, err := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-buildmode=c-shared", "-o", library, source+"/cmd/libstardust").CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-buildmode=c-shared", "-o", r.library, r.source+"/cmd/libstardust").CombinedOutput()
 		if err != nil {
 			t.Fatalf("building the library: %v\n%s", err, out)
 		}

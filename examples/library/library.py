@@ -58,7 +58,7 @@ def discard(db: stardust.Database, owner: str) -> None:
 def log(db: stardust.Database) -> None:
     """Prints the latest changes of the documents, each with the revision that undo takes."""
     for entry in db.log("/documents", limit=20):
-        print(entry["revision"], entry.get("message", "undo"))
+        print(entry["revision"], entry.get("message", ""))
 
 
 def undo(db: stardust.Database, revision: int) -> None:

@@ -49,7 +49,7 @@ func TestEveryExampleOfAGuideHasATest(t *testing.T) {
 		"docs/serve.md":  " nginx ",     // cmd/stardust
 	}
 	block := regexp.MustCompile("(?ms)^```(\\w*)\n.*?^```$")
-	for _, page := range written(root, "README.md docs/*.md") {
+	for _, page := range written(root, "README.md docs/*.md docs/reference/queries.md") {
 		seen := make(map[string]bool)
 		for _, found := range block.FindAllStringSubmatch(read(t, root, page), -1) {
 			language := " " + found[1] + " "
