@@ -309,7 +309,7 @@ func TestQueriesFindWhatRelease08HasWritten(t *testing.T) {
 
 	patch, err := json.Marshal(map[string]any{"a": -1.5, "b": []int{1}})
 	ok(t, err)
-	for _, line := range [][]string{{"patch", file, "/d", string(patch)}, {"forget", file, "--keep-last", "2", "--yes"}, {"compact", file}, {"check", file}} {
+	for _, line := range [][]string{{"patch", file, "/d", string(patch)}, {"forget", file, "--keep-last", "2"}, {"compact", file}, {"check", file}} {
 		kit.Run(t, command(append([]string{"./release"}, line...)...))
 	}
 	db, _ = openAt(t, file, nil)
