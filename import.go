@@ -198,10 +198,12 @@ func (v Tree) importTarget(options RunOptions, into int64, o *ImportOptions, sin
 		return ctx, nil, err
 	}
 	target := v.db.engine().NewImportTarget(into, run, isNew || o.EndsRun)
-	if o.Only == nil {
+	if o.Only == nil || isNew {
 		run.SetAddOnlyDestinations(func(path string) bool {
 			return !o.Delete && !o.DeleteExcluded || slices.Contains(singleFileDestinations, path)
 		})
+	}
+	if o.Only == nil {
 		target.CommitsRunStart = slices.ContainsFunc(options.Destinations, v.isNonEmptyDirectory)
 	}
 	return ctx, target, nil

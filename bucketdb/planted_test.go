@@ -92,10 +92,10 @@ func bugsOfReplay() []bug {
 	const in = "../history/replay/"
 	return []bug{
 		{"a forget takes the base of a replay", ofHosts, "relation.go", "mark.Revision = l.After.Transaction", "mark.Revision = 0"},
-		{"a replay brings back what was purged", ofHosts, in + "step.go", "c.leftOut = ReasonPurged", `c.leftOut = ""`},
+		{"a replay brings back what was purged", ofHosts, in + "purge.go", "c.leftOut = ReasonPurged", `c.leftOut = ""`},
 		{"a replay drops the file's own purge", ofHosts, in + "replay.go", "r.repeatPurges, ", ""},
 		{"a replay removes what the other side rewrote", ofHosts, in + "step.go", " && c.now.Digest == c.before.Digest", ""},
-		{"a replay counts the nights of all hosts together", ofHosts, in + "replay.go", "Destinations: was.Destinations, ", ""},
+		{"a replay counts the nights of all hosts together", ofHosts, in + "replay.go", "Destinations: names.Destinations, ", ""},
 	}
 }
 
@@ -103,9 +103,9 @@ func bugsOfRescue() []bug {
 	const ofRepairs, ofRollbacks, in = "TestARepairOnlyAdds", "TestSimulationOfARollback", "internal/rescue/"
 	return []bug{
 		{"a repair repeats a forget", ofRepairs, "cache.go", "s.isAhead && !s.hasExtraForgets && onlyAdds", "s.isAhead && (onlyAdds || true)"},
-		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "!s.isMinor && !s.isInBucket", "!s.isMinor"},
+		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "!s.IsMinor && !s.IsInTarget", "!s.IsMinor"},
 		{"a repair brings back what was purged", ofRepairs, in + "purges.go", "err != nil || !p.Any", "true"},
-		{"a lost import replaces a newer one", ofRepairs, in + "backup.go", "if !b.isNewer(other, b.commit) {", "if true {"},
+		{"a lost import replaces a newer one", ofRepairs, "../internal/backups/restore.go", "if !b.isNewer(other, b.commit) {", "if true {"},
 		{"no file keeps a doubtful batch", ofRollbacks, "live.go", "err = saved.Apply(ctx, b.Before, b.After, b.Rows.Pages())", "_ = ctx"},
 		{"a repair swallows another writer's batches", ofRollbacks, "repair.go", "if !had {", "if !had && false {"},
 		{"a write checks only the batch before it", ofRollbacks, "rollback.go", "if last.Number > max(1, c.gaplessUpTo.Load()) {", "if false {"},

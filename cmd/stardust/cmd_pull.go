@@ -34,8 +34,11 @@ record jobs that changed nothing, they are replayed without being asked for.
 --replay resolves that, as a rebase does in git. FILE gets FROM's commits, and then its
 own commits again, with new revisions. The old database stays as FILE.diverged. A file
 that both sides changed is kept twice, with FILE's version as NAME.conflict-XXXXXXXX.
-FROM's changes are never undone, with one exception: if both sides had a file and either
+FROM's changes are never undone, with two exceptions. If both sides had a file and either
 has purged it, it stays purged, with the other side's edits. The replay names such files.
+And an import with --delete is repeated as a whole state, so each such backup restores
+exactly what its source had. The newest becomes the latest state of its directory, and the
+replay names the revision of the other.
 FILE is a new file afterwards, so restart its read-only servers, mounts and programs.
 
 A pull brings back the revisions that FILE has forgotten, if another machine pushed before
@@ -113,6 +116,7 @@ type replayed struct {
 	Replayed  int64             `json:"replayed"`
 	Conflicts []replay.Conflict `json:"conflicts"`
 	Purged    []string          `json:"purged,omitempty"`
+	Older     []replay.Backup   `json:"older,omitempty"`
 	Original  string            `json:"original,omitempty"`
 }
 
@@ -173,7 +177,7 @@ func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bo
 	out := replayed{carried: carriedReport(&r.Report), Conflicts: []replay.Conflict{}, Original: r.Original}
 	if r.Replayed != nil {
 		out.Replayed, out.Conflicts = r.Replayed.Commits, append(out.Conflicts, r.Replayed.Conflicts...)
-		out.Purged = r.Replayed.Purged
+		out.Purged, out.Older = r.Replayed.Purged, r.Replayed.Older
 	}
 	if asJSON {
 		return e.PrintJSON(out)
@@ -182,6 +186,13 @@ func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bo
 	tellConflicts(e, func(format string, args ...any) { e.Printf(format+"\n", args...) }, out.Conflicts)
 	for _, path := range out.Purged {
 		e.Printf("purged again: %s\n", e.Name(path))
+	}
+	for _, backup := range out.Older {
+		whose := "the other side's"
+		if backup.Own {
+			whose = "this file's"
+		}
+		e.Printf("both sides backed up %s: the newest backup is the latest state, and %s is revision %d\n", e.Name(backup.Path), whose, backup.Revision)
 	}
 	if r.Replayed == nil {
 		return nil
@@ -204,7 +215,11 @@ func tellConflicts(e *env, say func(format string, args ...any), conflicts []rep
 		}
 		switch {
 		case c.Reason == replay.ReasonPurged:
-			say("conflict: %s: left out, since the other side has purged it, or removed it for good", name)
+			say("conflict: %s: left out, since the other side has purged it", name)
+		case c.Reason == replay.ReasonUnproven:
+			say("conflict: %s: one side may have purged it, but its record does not say; it stays, so purge it again if it must go", name)
+		case c.Reason == replay.ReasonBackup:
+			say("conflict: %s: the other side's version stays; this file's version is in the revision of its backup", name)
 		case c.Reason == replay.ReasonErased:
 			say("conflict: %s: the other side changed it, but this file has purged it, so a push erases it there too; "+
 				"to keep it, export it from there first, or within a day from a stardust clone --at a time before the push", name)

@@ -12,11 +12,9 @@ import (
 
 // findBase finds the tree of the common revision. No other tree will do: each difference from it
 // would pass for a change of the source, and undo what the target did.
-func (r *replayer) findBase(ctx context.Context) (err error) {
-	if r.sourcePurged, err = hasAnnotationSince(r.from, r.common, attributePurge); err != nil {
-		return err
-	}
-	if r.targetPurged, err = hasAnnotationSince(r.to, r.common, attributePurge); err != nil {
+func (r *replayer) findBase(ctx context.Context) error {
+	purged, err := r.from.LastPurge()
+	if err != nil {
 		return err
 	}
 	theirs, err := r.to.Snapshot()
@@ -25,7 +23,7 @@ func (r *replayer) findBase(ctx context.Context) (err error) {
 	}
 	hasBase := r.from
 	base, err := hasBase.AsOf(r.common)
-	if isForgotten(err) && !r.sourcePurged {
+	if isForgotten(err) && purged <= r.common {
 		hasBase = r.to
 		base, err = hasBase.AsOf(r.common)
 	}
@@ -38,6 +36,7 @@ func (r *replayer) findBase(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	r.hasBase, r.baseSnapshot = hasBase, base
 	r.basePolicies = base.Retentions
 	r.base, r.theirs = base.Tree().WithContext(ctx), theirs.Tree().WithContext(ctx)
 	r.root, err = hasBase.Replica().RootMetadata(ctx, r.common)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -14,7 +15,8 @@ const attributePolicy = "stardust/retention"
 
 // policy repeats the source's changes of retention policies, for each path whose policy the target has left alone.
 func (r *replayer) policy(ctx context.Context) error {
-	if changed, err := hasAnnotationSince(r.from, r.common, attributePolicy); err != nil || !changed {
+	last, err := r.from.Replica().Annotation(ctx, attributePolicy, math.MaxInt64)
+	if err != nil || last.Revision <= r.common {
 		return err
 	}
 	base, errBase := byPath(r.basePolicies())

@@ -1,230 +1,340 @@
 package replay
 
+// The problem: each side may have purged since the base, and the other side still has what was purged, perhaps edited,
+// moved or restored.
+//
+// Invariants:
+//
+//   - Only a side's purge record says what that side has purged. A node that it lacks may merely have expired.
+//   - What a side has put at a path after purging that path stays.
+//
+// Steps:
+//
+//  1. Ask of each side what an ordinary purge of the other's record would take (findPurge).
+//  2. Run that one purge in the target. It frees the names that the source has used again.
+//  3. Leave out of each replayed commit what the target's purges take, so that those bytes never reach the target.
+//  4. Where a record is incomplete, keep what is in doubt, and report it as [ReasonUnproven].
+
 import (
-	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"path"
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// A purge leaves no trace of its nodes, and may not have recorded its paths. So a node counts as purged
-// if one side has purged since the base, and knows nothing of a node that the other side has had.
-
-// attributePurge is the root's attribute that the commit of a purge writes. No forget takes the last.
-const attributePurge = "stardust/purge"
-
-// hasAnnotationSince reports whether a commit after a revision wrote an attribute of the root.
-func hasAnnotationSince(db *stardust.DB, since int64, attribute string) (bool, error) {
-	for t, err := range db.Transactions(since + 1) {
-		if err != nil {
-			return false, err
-		}
-		if slices.ContainsFunc(t.Facts, func(f stardust.Fact) bool { return f.Entity == 0 && f.Attribute == attribute }) {
-			return true, nil
-		}
-	}
-	return false, nil
+// purge is what the purges of one side, the purger, mean for the other side.
+type purge struct {
+	purger, other *stardust.DB
+	common        int64
+	record        *tree.PurgedPaths
+	// asked is what the paths that matched, and the recorded nodes, take of the other side.
+	asked *tree.Purge
+	// wide is what those take together with all other paths that the purged nodes have had.
+	wide *tree.Purge
+	// contents has the digests of the purged versions of common files, and whether the purger has seen each.
+	contents map[stardust.Digest]bool
 }
 
-func (r *replayer) findImports(ctx context.Context) (err error) {
-	r.imports, err = r.from.Replica().Imports(ctx)
-	return err
+// findPurge takes step 1. It returns nil if the purger has not purged since the base. The purge leaves the paths
+// that renewed covers to the recorded nodes.
+func (r *replayer) findPurge(ctx context.Context, purger, other *stardust.DB, renewed *tree.PurgedPaths) (*purge, error) {
+	record, err := purger.Replica().PurgedSince(ctx, r.common)
+	if err != nil || !record.Any {
+		return nil, err
+	}
+	p := &purge{purger: purger, other: other, common: r.common, record: record, contents: make(map[stardust.Digest]bool)}
+	p.asked, err = other.Replica().FindPurge(ctx, record.AsAsked(r.common, renewed))
+	if err != nil {
+		return nil, err
+	}
+	record.Add(p.asked.Paths...)
+	err = p.addMovedOut(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p.wide, err = other.Replica().FindPurge(ctx, p.selection())
+	if err != nil {
+		return nil, err
+	}
+	return p, r.reportUnproven(ctx, p)
 }
 
-// findTheirPurge finds what the target's purges take of the source.
-func (r *replayer) findTheirPurge(ctx context.Context) error {
-	paths, err := r.to.Replica().PurgedSince(ctx, r.common)
-	if err != nil || !paths.Any {
-		return err
-	}
-	r.theirPurge, err = r.from.Replica().FindPurge(ctx, paths.Selection())
+func (p *purge) selection() *tree.Selection {
+	of := p.record.Selection()
+	of.Nodes = p.record.NamedNodes(p.common)
+	return of
+}
+
+// addMovedOut adds the files that the record lists as gone with their directory, if the other side has forgotten
+// their time in there. Their versions after the base go, unless an import may have moved them out.
+func (p *purge) addMovedOut(ctx context.Context) error {
+	imports, err := p.other.Replica().Imports(ctx)
 	if err != nil {
 		return err
 	}
-	for id := range r.theirPurge.Cut {
-		r.cut[id.Entity] = true
+	for _, entity := range p.record.InsideNodes(p.common) {
+		versions, err := historyOf(p.other, entity)
+		if err != nil {
+			return err
+		}
+		first := slices.IndexFunc(versions, func(v stardust.Version) bool { return v.Revision > p.common })
+		if first < 0 || slices.ContainsFunc(versions, p.takes) {
+			continue
+		}
+		for i, v := range versions[first:] {
+			then, err := p.other.KeptFrom(v.Revision)
+			if err != nil {
+				return err
+			}
+			at, err := pathOf(then.Tree(), entity)
+			if err != nil {
+				return err
+			}
+			if i == 0 && imports[then.Revision()].Covers(at) {
+				break
+			}
+			p.record.Add(at)
+			p.asked.Cut[idOf(v)] = true
+		}
 	}
+	return nil
+}
+
+func (p *purge) takes(v stardust.Version) bool { return p.asked.Takes(v.Entity, v.Revision) }
+
+// judge returns the versions that go of each node that the wide purge touches. The map has no entry for a node that
+// goes whole. A node that the other side has made goes only if it has purged content, as a restored file does.
+func (p *purge) judge() (map[int64][]stardust.Version, error) {
+	touched := maps.Clone(p.wide.Entities)
+	for id := range p.wide.Cut {
+		touched[id.Entity] = true
+	}
+	going := make(map[int64][]stardust.Version)
+	for _, entity := range slices.Sorted(maps.Keys(touched)) { // the common nodes first
+		versions, err := historyOf(p.other, entity)
+		if err != nil {
+			return nil, err
+		}
+		if entity > p.common {
+			if !slices.ContainsFunc(versions, p.hasPurgedContent) {
+				going[entity] = nil
+			}
+			continue
+		}
+		kept, err := historyOf(p.purger, entity)
+		if err != nil {
+			return nil, err
+		}
+		goes := slices.DeleteFunc(slices.Clone(versions), func(v stardust.Version) bool { return !p.takes(v) || p.isKeptIn(kept, v) })
+		if len(goes) < len(versions) {
+			going[entity] = goes
+		}
+		for _, v := range goes {
+			p.contents[v.Digest] = p.contents[v.Digest] || v.Revision <= p.common
+		}
+	}
+	return going, nil
+}
+
+func (p *purge) hasPurgedContent(v stardust.Version) bool {
+	_, purged := p.contents[v.Digest]
+	return purged && v.Size > 0
+}
+
+// isKeptIn reports whether the purger's versions of a node show that a version of the other side was not purged.
+// A version after the base shares the fate of the one in the base, and a directory stays or goes whole.
+func (p *purge) isKeptIn(kept []stardust.Version, v stardust.Version) bool {
+	return slices.ContainsFunc(kept, func(own stardust.Version) bool {
+		isInBase := own.Revision <= p.common && (own.Until == 0 || own.Until > p.common)
+		if v.Revision > p.common {
+			return isInBase || v.Kind != stardust.KindFile
+		}
+		return own.Revision == v.Revision || v.Kind != stardust.KindFile
+	})
+}
+
+// repeatPurges takes step 2.
+func (r *replayer) repeatPurges(ctx context.Context) error {
+	p, err := r.findPurge(ctx, r.from, r.to, new(tree.PurgedPaths))
+	if err != nil || p == nil {
+		return err
+	}
+	going, err := p.judge()
+	if err != nil {
+		return err
+	}
+	of := p.selection()
+	of.Exempt, of.NotExempt, of.Expired = slices.Sorted(maps.Keys(going)), make(map[catalog.VersionID]bool), true
+	for _, versions := range going {
+		for _, v := range versions {
+			of.NotExempt[idOf(v)] = true
+		}
+	}
+	plan, err := r.to.Replica().FindPurge(ctx, of)
+	if err != nil {
+		return err
+	}
+	r.report.Purged = topmost(slices.Concat(plan.Paths, p.purgedDirectories(r.theirs)))
+	for _, name := range r.report.Purged {
+		err = r.reportUnseen(p, plan, name)
+		if err != nil {
+			return err
+		}
+	}
+	err = r.to.Replica().Purge(ctx, of)
+	if err != nil {
+		return fmt.Errorf("repeat the purge of %q: %w", r.report.Purged, err)
+	}
+	return nil
+}
+
+// purgedDirectories returns the paths that the recorded directories have in a tree. Such a directory stays for
+// the files that the other side has put there.
+func (p *purge) purgedDirectories(in stardust.Tree) (paths []string) {
+	for _, entity := range p.record.NamedNodes(p.common) {
+		at, err := pathOf(in, entity)
+		if err == nil {
+			paths = append(paths, at)
+		}
+	}
+	return paths
+}
+
+// reportUnseen reports the target's files at and beneath a purged path that the source has not seen.
+func (r *replayer) reportUnseen(p *purge, plan *tree.Purge, name string) error {
+	top, err := r.theirs.Resolve(name)
+	if err != nil {
+		return nil // the target has nothing there now
+	}
+	for entry, err := range r.theirs.Walk(top.Entity) {
+		file, at := entry.Record, path.Join(name, entry.Path)
+		switch {
+		case err != nil:
+			return err
+		case file.Kind != stardust.KindFile:
+		case !plan.Takes(file.Entity, file.Revision):
+			r.addConflict(Conflict{Name: at, Reason: ReasonSpared})
+		case file.Revision > r.common && !p.contents[file.Digest]:
+			r.addConflict(Conflict{Name: at, Reason: ReasonErased})
+		}
+	}
+	return nil
+}
+
+// findTheirPurge finds what step 3 leaves out. That includes the source's new nodes at the purged paths.
+func (r *replayer) findTheirPurge(ctx context.Context) error {
 	own, err := r.from.Replica().PurgedSince(ctx, r.common)
 	if err != nil {
 		return err
 	}
-	ofNew, err := r.from.Replica().FindPurge(ctx, paths.OfNewNodes(own))
-	if err == nil {
-		r.purgedNew = ofNew.Entities
+	p, err := r.findPurge(ctx, r.to, r.from, own)
+	if err != nil || p == nil {
+		return err
 	}
-	return err
-}
-
-// skipCut is skipPurged for a file of which they take only some versions.
-// It is removed where it moves into a purged directory, and made where it leaves that.
-func (s *step) skipCut(c *change) {
-	isPurged := func(r *stardust.Record) bool { return r != nil && s.theirPurge.Takes(r.Entity, r.Revision) }
-	switch {
-	case !isPurged(c.after):
-		if c.now == nil && isPurged(c.before) {
-			c.before = nil
-		}
-	case c.now != nil && !c.rewritten():
-		c.after = nil
-	default:
-		c.leftOut = ReasonPurged
-	}
-}
-
-// purgedInTarget reports whether the target has purged a node of the source. One that it has removed
-// and let expire cannot be told from that, and counts too.
-func (r *replayer) purgedInTarget(entity int64) (bool, error) {
-	if !r.targetPurged || entity == 0 || entity > r.common {
-		return r.purgedNew[entity], nil
-	}
-	versions, err := historyOf(r.to, entity)
-	return err == nil && len(versions) == 0, err
-}
-
-// isPurged reports whether a node in a tree of the source would bring back what the target has purged:
-// the node itself, its path, or a directory above it.
-func (r *replayer) isPurged(tree stardust.Tree, node *stardust.Record) (bool, error) {
-	for r.targetPurged {
-		if purged, err := r.purgedInTarget(node.Entity); err != nil || purged {
-			return purged, err
-		}
-		if purged, err := r.isPurgedName(node); err != nil || purged || node.Parent == 0 {
-			return purged, err
-		}
-		parent, err := tree.Get(node.Parent)
-		if err != nil {
-			return false, err
-		}
-		node = &parent
-	}
-	return false, nil
-}
-
-// isPurgedName reports whether a node has the place that a purged one had in the base.
-func (r *replayer) isPurgedName(node *stardust.Record) (bool, error) {
-	if node.Parent > r.common {
-		return false, nil
-	}
-	former, err := orNil(r.base.Lookup(node.Parent, node.Name))
-	if err != nil || former == nil {
-		return false, err
-	}
-	return r.purgedInTarget(former.Entity)
-}
-
-// version is a name and content that a node has had. The digest of a directory is zero.
-type version struct {
-	name   string
-	digest stardust.Digest
-}
-
-// isRestored reports whether a file in a tree of the source was made from an earlier version of one that
-// the target has purged. Restoring a removed file makes a new node, so only its path and content tell.
-func (r *replayer) isRestored(ctx context.Context, tree stardust.Tree, file *stardust.Record) (bool, error) {
-	if !r.targetPurged || file.Kind != stardust.KindFile || r.restored[file.Entity] {
-		return r.restored[file.Entity], nil
-	}
-	if err := r.findPurgedVersions(ctx); err != nil {
-		return false, err
-	}
-	for node := *file; ; {
-		parents := r.purgedVersions[version{node.Name, node.Digest}]
-		if slices.Contains(parents, node.Parent) {
-			r.restored[file.Entity] = true
-			return true, nil
-		}
-		if len(parents) == 0 || node.Parent <= r.common {
-			return false, nil
-		}
-		var err error
-		if node, err = tree.Get(node.Parent); err != nil { // it may have been restored with its directory
-			return false, err
-		}
-	}
-}
-
-// findPurgedVersions fills purgedVersions, once, with the directories that each version was in.
-func (r *replayer) findPurgedVersions(ctx context.Context) error {
-	if r.purgedVersions != nil {
-		return nil
-	}
-	entities, err := entitiesOf(ctx, r.from, r.common)
+	staying, err := p.judge()
 	if err != nil {
 		return err
 	}
-	r.purgedVersions = make(map[version][]int64)
-	for entity := range entities {
-		purged, err := r.purgedInTarget(entity)
-		if err := cmp.Or(err, ctx.Err()); err != nil {
+	for entity := range p.wide.Entities {
+		_, stays := staying[entity]
+		if !stays {
+			p.asked.Entities[entity] = true
+		}
+	}
+	r.theirPurge = p.asked
+	for id := range p.asked.Cut {
+		r.cut[id.Entity] = !p.asked.Entities[id.Entity]
+	}
+	return nil
+}
+
+// skipPurged takes step 3. A file of which the purges take only some versions is removed where it moves into a
+// purged directory, and made where it leaves that.
+func (s *step) skipPurged(context.Context) error {
+	isPurged := func(r *stardust.Record) bool { return r != nil && s.theirPurge.Takes(r.Entity, r.Revision) }
+	for _, c := range s.changes {
+		switch {
+		case c.after == nil, c.now != nil && !c.moved():
+		case !isPurged(c.after):
+			if c.now == nil && isPurged(c.before) {
+				c.before = nil
+			}
+		case s.cut[c.entity] && c.now != nil && !c.rewritten():
+			c.after = nil
+		default:
+			c.leftOut = ReasonPurged
+		}
+	}
+	return nil
+}
+
+// reportUnproven takes step 4. Records of earlier releases list no nodes, and may lack paths. The nodes in doubt are
+// those of the other side that the purger has had, and no longer knows.
+func (r *replayer) reportUnproven(ctx context.Context, p *purge) error {
+	first, err := p.other.KeptFrom(r.common)
+	if err != nil || p.record.IsComplete(first.Revision() == r.common) {
+		return err
+	}
+	var doubtful []string
+	for entry, err := range first.Tree().WithContext(ctx).Walk(0) {
+		if err != nil {
 			return err
 		}
-		if !purged {
+		node := entry.Record
+		if node.Entity == 0 || node.Entity > r.common || p.asked.Takes(node.Entity, node.Revision) {
 			continue
 		}
-		versions, err := historyOf(r.from, entity)
+		known, err := historyOf(p.purger, node.Entity)
 		if err != nil {
 			return err
 		}
-		for _, v := range versions {
-			key := version{v.Name, v.Digest}
-			r.purgedVersions[key] = append(r.purgedVersions[key], v.Parent)
+		if len(known) == 0 {
+			doubtful = append(doubtful, "/"+entry.Path)
 		}
+	}
+	for _, name := range topmost(doubtful) {
+		r.addConflict(Conflict{Name: name, Reason: ReasonUnproven})
 	}
 	return nil
 }
 
-// dropPurgedNames takes the names out of a run's description if it wrote to a purged path.
-func (r *replayer) dropPurgedNames(run *stardust.RunOptions) error {
-	var files []string
-	for _, file := range run.Files {
-		purged, err := r.wasPurgedFromBase(file)
-		if err != nil {
-			return err
-		}
-		if !purged {
-			files = append(files, file)
-		}
+// withoutPurgedNames takes the paths that the target has purged out of the description of a run.
+func (r *replayer) withoutPurgedNames(run tree.RunInfo) tree.RunInfo {
+	isPurged := func(at string) bool {
+		_, found := slices.BinarySearch(r.theirPurge.Paths, at)
+		return found
 	}
-	run.Files = files
-	for _, destination := range run.Destinations {
-		purged, err := r.wasPurgedFromBase(destination)
-		if err != nil || purged {
-			run.Sources, run.Destinations = nil, nil
-			return err
-		}
+	run.Files = slices.DeleteFunc(slices.Clone(run.Files), isPurged)
+	if slices.ContainsFunc(run.Destinations, isPurged) {
+		run.Sources, run.Destinations = nil, slices.DeleteFunc(slices.Clone(run.Destinations), isPurged)
 	}
-	return nil
+	return run
 }
 
-// wasPurgedFromBase reports whether the target has purged what the base has at a path, or above it.
-func (r *replayer) wasPurgedFromBase(name string) (bool, error) {
-	for at := name; r.targetPurged && at != "/" && at != "."; at = path.Dir(at) {
-		node, err := r.base.Resolve(at)
-		if err != nil {
-			continue // the base has nothing there
-		}
-		purged, err := r.purgedInTarget(node.Entity)
-		if err != nil || purged {
-			return purged, err
-		}
-	}
-	return false, nil
+// topmost returns some paths in order, without those whose directory is among them.
+func topmost(paths []string) []string {
+	paths = slices.Compact(slices.Sorted(slices.Values(paths)))
+	return slices.DeleteFunc(slices.Clone(paths), func(at string) bool {
+		_, withDirectory := slices.BinarySearch(paths, path.Dir(at))
+		return withDirectory
+	})
 }
 
-// entitiesOf returns the nodes that a database has had, as far as they were made up to a revision.
-func entitiesOf(ctx context.Context, db *stardust.DB, upTo int64) (map[int64]bool, error) {
-	entities := make(map[int64]bool)
-	for t, err := range db.Transactions(0) {
-		if err := cmp.Or(err, ctx.Err()); err != nil {
-			return nil, err
-		}
-		for _, f := range t.Facts {
-			if 0 < f.Entity && f.Entity <= upTo {
-				entities[f.Entity] = true
-			}
-		}
+func idOf(v stardust.Version) catalog.VersionID {
+	return catalog.VersionID{Entity: v.Entity, Revision: v.Revision}
+}
+
+// historyOf returns the versions of a node, or none.
+func historyOf(db *stardust.DB, entity int64) ([]stardust.Version, error) {
+	versions, err := db.Tree().History(entity)
+	if errors.Is(err, stardust.StatusNotFound) {
+		return nil, nil
 	}
-	return entities, nil
+	return versions, err
 }

@@ -8,10 +8,12 @@ import (
 	"embed"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/backups"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
@@ -23,6 +25,8 @@ type Report struct {
 	Conflicts []Conflict
 	// Purged lists the paths that the source had purged, and that were now purged in the target.
 	Purged []string
+	// Older has, for each destination that both have imported into, the last import that is not the latest state.
+	Older []Backup
 }
 
 // Conflict is something that both databases changed. The target's version keeps its name.
@@ -40,13 +44,12 @@ type Conflict struct {
 
 // LeftOut reports whether the source's side of the conflict is in the source only.
 func (c Conflict) LeftOut() bool {
-	return c.KeptAs == "" && c.Reason != ReasonErased && c.Reason != ReasonSpared && c.Reason != ReasonExpired
+	return c.KeptAs == "" && !slices.Contains([]string{ReasonErased, ReasonSpared, ReasonExpired, ReasonUnproven, ReasonBackup}, c.Reason)
 }
 
 // The reasons why a replay leaves something out, other than that both changed a node or a tag.
 const (
-	// ReasonPurged: the target has purged it, its path or its directory. A purge does not say what
-	// it took, so after one, this is also the reason for what the target removed and let expire.
+	// ReasonPurged: the target has purged it, its path or its directory.
 	ReasonPurged = "purged"
 	// ReasonErased: the target gave new content to a file that the source has purged. The repeated purge
 	// erased that too, since it may still have what was to be erased. The name is the target's.
@@ -54,6 +57,10 @@ const (
 	// ReasonSpared: the target made or moved another file at a path that the source has purged, or
 	// beneath it. The repeated purge left that file. The name is the target's.
 	ReasonSpared = "spared"
+	// ReasonUnproven: one side may have purged it, but that side's record does not say. The replay has kept it.
+	ReasonUnproven = "unproven"
+	// ReasonBackup: the target has changed it too, and that version stays. The revision of the source's backup has the other.
+	ReasonBackup = "backup"
 	// ReasonTransaction: it is part of a [stardust.Batch] of which nothing was applied, since some of it
 	// met a conflict. KeptAs has the content that it wrote, if any.
 	ReasonTransaction = "transaction"
@@ -68,7 +75,11 @@ const (
 // one. Forgetting is not repeated, but a purge is, and nothing that to has purged comes back.
 // The payloads without a name that from has published since are carried over too.
 //
-// Only a purge undoes what the target has changed. Nodes are followed through moves on either side. A
+// A finished import with Delete is repeated as a whole state: its revision has in its destinations exactly what the
+// source had. In the latest tree a destination has the newest such import of either side, plus what other commits
+// have changed there. The report's Older names the other side's revision.
+//
+// Otherwise only a purge undoes what the target has changed. Nodes are followed through moves on either side. A
 // file whose content the target has changed too, or a node whose name is taken, is kept beside it as
 // NAME.conflict-XXXXXXXX, or in the root if its directory is gone. Where both moved a node or changed
 // an attribute, or the source removed what the target changed, the source's change is left out. Only a
@@ -94,7 +105,11 @@ func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report,
 // CommitsWith is [Commits] for a caller that knows which payloads without a name the target has never had.
 func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnamed []stardust.Digest) (*Report, error) {
 	r := newReplayer(from, to, common)
-	for _, step := range []func(context.Context) error{r.findBase, r.findTheirTags, r.findImports, r.findTheirPurge, r.repeatPurges, r.findTheirSwaps, r.policy, r.all} {
+	steps := []func(context.Context) error{
+		r.findBase, r.findTheirTags, r.findImports, r.findTheirPurge, r.repeatPurges, r.findTheirSwaps, r.findBackups,
+		r.policy, r.all, r.reportOlderBackups,
+	}
+	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return r.report, err
 		}
@@ -107,7 +122,8 @@ func newReplayer(from, to *stardust.DB, common int64) *replayer {
 	return &replayer{
 		from: from, to: to, common: common, applied: common, report: new(Report),
 		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
-		told: make(map[Conflict]bool), restored: make(map[int64]bool), cut: make(map[int64]bool), agreed: make(map[int64]bool),
+		told: make(map[Conflict]bool), theirPurge: new(tree.Purge), backups: make(map[int64]*backups.Commit),
+		cut: make(map[int64]bool), agreed: make(map[int64]bool),
 		differs: make(map[int64]bool), copies: make(map[int64]bool), names: make(map[int64]map[readset.Name]string), origins: make(map[int64]int64),
 	}
 }
@@ -136,12 +152,13 @@ type replayer struct {
 
 	// base is the tree of the common revision, and theirs the target's before the replay.
 	base, theirs stardust.Tree
+	// hasBase is the side that can read baseSnapshot.
+	hasBase      *stardust.DB
+	baseSnapshot *stardust.Snapshot
 	basePolicies func() ([]stardust.ForgetOptions, error)
 	// root is the metadata of the source's root, as far as it was replayed.
 	root []byte
-	// These say which side has purged since the common revision.
-	sourcePurged, targetPurged bool
-	// targetEdited says that the target may have changed a node since then.
+	// targetEdited says that the target may have changed a node since the common revision.
 	targetEdited bool
 
 	// These lead from the source's numbers to the target's. Up to common, both have the same.
@@ -159,20 +176,21 @@ type replayer struct {
 	// names has what theirNames has found.
 	names map[int64]map[readset.Name]string
 
-	// purgedVersions has the source's versions of what the target has purged. It is nil until it is needed.
-	purgedVersions map[version][]int64
-	// restored has the source's files that were made from those.
-	restored map[int64]bool
 	// theirPurge is what the target's purges would take of the source, and cut has the files of which it leaves a part.
 	theirPurge *tree.Purge
 	cut        map[int64]bool
-	// purgedNew says of the nodes that the source has made whether those purges take them.
-	purgedNew map[int64]bool
 	// imports are the source's.
 	imports tree.Imports
 
-	// adjust is nil unless a Stepper is at work. agreed then has the target's nodes whose changes were the source's own.
+	// backups has the source's imports that are whole states, by revision. restorer is nil if there are none.
+	backups  map[int64]*backups.Commit
+	restorer *backups.Restorer
+	// restoring has the destinations of the backup that is being restored.
+	restoring []string
+
+	// adjust is nil unless a Stepper is at work.
 	adjust func(*Change) error
+	// agreed has the target's nodes whose changes were the source's own.
 	agreed map[int64]bool
 }
 
@@ -216,23 +234,38 @@ var errUnfinished = errors.New("the run was cut short")
 
 // run replays consecutive commits of one run.
 func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transaction) error {
-	was := last.Run()
-	options := &stardust.RunOptions{Command: was.Command, Sources: was.Sources, Destinations: was.Destinations, Time: last.Time}
-	options.Host, options.Stepwise, options.Series = was.Host, was.Stepwise, was.Series
-	options.Files = was.Files
-	if err := r.dropPurgedNames(options); err != nil {
+	backup := r.backups[last.ID]
+	if backup == nil {
+		return r.runAsEdits(ctx, first, last)
+	}
+	whole, err := r.isRestoredWhole(ctx, backup)
+	if err != nil {
 		return err
 	}
+	if whole {
+		return r.restore(ctx, first, last, backup)
+	}
+	err = r.runAsEdits(ctx, first, last)
+	backup.TargetRevision = r.revisions[last.ID]
+	r.restorer.AddBackup(backup)
+	return err
+}
+
+func (r *replayer) runAsEdits(ctx context.Context, first int64, last *stardust.Transaction) error {
+	was := last.Run()
+	names := r.withoutPurgedNames(tree.RunInfo{Sources: was.Sources, Destinations: was.Destinations, Files: was.Files})
+	options := &stardust.RunOptions{
+		Command: was.Command, Host: was.Host, Series: was.Series, Stepwise: was.Stepwise, Time: last.Time,
+		Sources: names.Sources, Destinations: names.Destinations, Files: names.Files,
+	}
 	err := r.to.Run(ctx, options, func(ctx context.Context) error {
-		for t, err := range r.from.Transactions(first) {
+		r.to.Replica().SetAddOnlyDestinations(ctx, func(at string) bool { return onlyAdds(last, at) })
+		for t, err := range r.commits(first, last.ID) {
 			if err == nil {
 				err = r.one(ctx, &t)
 			}
 			if err != nil {
 				return err
-			}
-			if t.ID == last.ID {
-				break
 			}
 		}
 		if !was.Finished {
@@ -244,6 +277,33 @@ func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transact
 		return err
 	}
 	return r.reached(last.ID)
+}
+
+// onlyAdds reports whether a commit's run leaves in a destination what its sources lack.
+func onlyAdds(t *stardust.Transaction, destination string) bool {
+	mark := annotationOf(t, (&tree.RunInfo{Destinations: []string{destination}}).Attributes()[0])
+	if mark == nil {
+		return false
+	}
+	text, _ := mark.JSON() // the transaction was parsed from JSON
+	info, _ := tree.ParseRunInfo(text)
+	return info.Adds
+}
+
+// commits yields the source's commits from first to last.
+func (r *replayer) commits(first, last int64) iter.Seq2[stardust.Transaction, error] {
+	return func(yield func(stardust.Transaction, error) bool) {
+		for t, err := range r.from.Transactions(first) {
+			if !yield(t, err) || t.ID == last {
+				return
+			}
+		}
+	}
+}
+
+func (r *replayer) findImports(ctx context.Context) (err error) {
+	r.imports, err = r.from.Replica().Imports(ctx)
+	return err
 }
 
 // one replays a commit. What forgotten ones did to the tree is part of the next that is kept.
@@ -282,6 +342,7 @@ func (r *replayer) replayAnnotations(ctx context.Context, t *stardust.Transactio
 	// Only imports have messages, and that of an empty directory has nothing else. The run is for
 	// a commit that has none: the import would make one into the root, which retention counts.
 	options := &stardust.ImportOptions{Message: t.Message(), EndsRun: t.Run() == nil || t.Run().Finished}
+	options.Only = []string{} // so that this import does not decide whether the run only adds
 	return r.to.Run(ctx, &stardust.RunOptions{Command: "import"}, func(ctx context.Context) error {
 		_, err := r.to.Tree().Import(ctx, embed.FS{}, 0, options)
 		return err

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 func TestARepeatedPurgeTellsExpiredFromPurged(t *testing.T) {
@@ -40,5 +42,30 @@ func TestARepeatedPurgeTellsExpiredFromPurged(t *testing.T) {
 				t.Errorf("then %s, want %s; now %s, want %s", then, c.then, now, c.now)
 			}
 		})
+	}
+}
+
+func TestANodeThatTheOtherSideLacksIsNotPurged(t *testing.T) {
+	ours, theirs, common := diverged(t, "put f 0; put key 0")
+	play(t, ours, "put f 1")
+	play(t, theirs, "rm f; put m 2; forget; purge key")
+	report := must(replay.Commits(t.Context(), ours, theirs, common))
+	got := show(theirs, theirs.Tree())
+	if got != "f~=1 m=2" {
+		t.Errorf("%s; %+v", got, report)
+	}
+}
+
+func TestAPurgeWithoutARecordKeepsBothSidesAndSaysSo(t *testing.T) {
+	ours, theirs, common := diverged(t, "put d/f 0; put g 0")
+	play(t, ours, "put d/f 1")
+	play(t, theirs, "rm d; put m 2; forget")
+	// The purges of release 0.6 left only this annotation.
+	unrecorded := &commit.ReplayMetadata{Annotations: map[string][]byte{catalog.AttributePurge: []byte("2")}}
+	must(theirs.Replica().CommitStamp(commit.WithReplayMetadata(t.Context(), unrecorded)))
+	report := must(replay.Commits(t.Context(), ours, theirs, common))
+	got := show(theirs, theirs.Tree())
+	if got != "f~=1 g=0 m=2" || len(report.Conflicts) != 2 || report.Conflicts[0] != (replay.Conflict{Name: "/d", Reason: replay.ReasonUnproven}) {
+		t.Errorf("%s; %+v", got, report)
 	}
 }

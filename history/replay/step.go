@@ -45,7 +45,7 @@ type step struct {
 	changes  []*change
 	bySource map[int64]*change
 	byTarget map[int64]*change
-	// skipped has the nodes whose changes the caller of a Stepper has left out.
+	// skipped has the nodes whose changes the caller of a Stepper has left out, or that a restored backup brings.
 	skipped map[int64]bool
 }
 
@@ -167,6 +167,11 @@ func (s *step) add(entity int64) (err error) {
 	if c.before != nil && c.after != nil && *c.before == *c.after {
 		return nil
 	}
+	leftToBackup, err := s.isLeftToBackup(c)
+	if err != nil || leftToBackup {
+		s.skipped[entity] = true
+		return err
+	}
 	contested := false
 	if s.adjust != nil {
 		contested, err = s.adjusted(c)
@@ -188,30 +193,6 @@ func (s *step) add(entity int64) (err error) {
 	}
 	s.changes, s.bySource[entity] = append(s.changes, c), c
 	return err
-}
-
-// skipPurged leaves out the changes that would bring back what the target has purged.
-func (s *step) skipPurged(ctx context.Context) error {
-	for _, c := range s.changes {
-		if c.after == nil || c.now != nil && !c.moved() {
-			continue
-		}
-		if s.cut[c.entity] {
-			s.skipCut(c)
-			continue
-		}
-		purged, err := s.isPurged(s.after, c.after)
-		if err == nil && !purged && c.now == nil {
-			purged, err = s.isRestored(ctx, s.after, c.after)
-		}
-		if err != nil {
-			return err
-		}
-		if purged {
-			c.leftOut = ReasonPurged
-		}
-	}
-	return nil
 }
 
 // counterpart returns the target's node for one of the source, or nil.

@@ -1,8 +1,6 @@
 // Package rescue restores the commits that a bucket has lost, from a replica that still has them.
 //
-// The bucket may have newer commits, and its owner may have restored it from an older copy to undo a forget. A
-// backup is a run that imports into a directory, or puts a file. A backup is a complete state and not a list of
-// edits: merging two backups would give a tree that matches neither.
+// The bucket may have newer commits, and its owner may have restored it from an older copy to undo a forget.
 //
 // The invariants are:
 //
@@ -19,9 +17,8 @@
 //  1. List the commits of both replicas, and find the lost commits that the bucket has already received
 //     (states.go).
 //  2. Find out what either replica has purged (purges.go).
-//  3. Go through the lost commits. Package replay repeats the changes that are not part of a backup (others.go). A
-//     backup replaces its destinations, and one more commit reinstates what was newer there (backup.go). A commit
-//     that lacks content is left for a later repair.
+//  3. Go through the lost commits. Package replay repeats the changes that are not part of a backup (others.go).
+//     Package backups restores each backup as a whole state. A commit that lacks content is left for a later repair.
 //  4. Set the lost tags, and report the forgets, purges and policies that were not repeated (leftout.go).
 //
 // All this happens in a private replica of the bucket. The caller must push the resulting commits in one batch.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/backups"
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
@@ -31,9 +32,9 @@ func changedTags(db *stardust.DB, after int64) (map[string]bool, error) {
 // restoreTags sets the lost tags. If the bucket uses a tag's name for another revision, the lost tag gets a
 // conflict suffix.
 func (r *rescuer) restoreTags(ctx context.Context) error {
-	ours, errOurs := changedTags(r.lostDB, r.commonRevision)
-	theirs, errTheirs := changedTags(r.bucketDB, r.commonRevision)
-	tags, errTags := r.lostDB.Tags()
+	ours, errOurs := changedTags(r.Source, r.Common)
+	theirs, errTheirs := changedTags(r.Target, r.Common)
+	tags, errTags := r.Source.Tags()
 	if err := cmp.Or(errOurs, errTheirs, errTags); err != nil {
 		return err
 	}
@@ -51,13 +52,13 @@ func (r *rescuer) restoreTags(ctx context.Context) error {
 // restoreTag sets one lost tag on the revision that its commit has in the bucket. changedThere holds the tags that
 // the bucket has set or removed since the common revision.
 func (r *rescuer) restoreTag(ctx context.Context, tag stardust.Tag, changedThere map[string]bool) error {
-	revision := min(tag.Revision, r.commonRevision)
+	revision := min(tag.Revision, r.Common)
 	for _, s := range r.lostCommits {
-		if s.revision <= tag.Revision && !s.isMinor {
-			revision = s.bucketRevision
+		if s.Revision <= tag.Revision && !s.IsMinor {
+			revision = s.TargetRevision
 		}
 	}
-	there, err := r.bucketDB.TagRevision(tag.Name)
+	there, err := r.Target.TagRevision(tag.Name)
 	taken := err == nil
 	if !taken && !errors.Is(err, stardust.StatusNotFound) {
 		return err
@@ -71,7 +72,7 @@ func (r *rescuer) restoreTag(ctx context.Context, tag stardust.Tag, changedThere
 		return nil // the tag was already restored, or the bucket has removed it
 	}
 	if revision != 0 {
-		err = r.bucketDB.SetTag(ctx, name, revision)
+		err = r.Target.SetTag(ctx, name, revision)
 	}
 	switch {
 	case revision == 0, errors.Is(err, stardust.StatusNotFound):
@@ -85,19 +86,19 @@ func (r *rescuer) restoreTag(ctx context.Context, tag stardust.Tag, changedThere
 
 // listForgets reports the bucket's runs that the lost replica had forgotten, each by its last revision.
 func (r *rescuer) listForgets(ctx context.Context) error {
-	gaps, err := r.lostDB.Replica().Gaps(ctx)
+	gaps, err := r.Source.Replica().Gaps(ctx)
 	if err != nil || len(gaps) == 0 {
 		return err
 	}
 	seen := make(map[string]bool)
-	for _, s := range slices.Backward(r.bucketCommits) {
-		if s.isMinor || s.isForgotten() {
+	for _, s := range slices.Backward(r.TargetCommits) {
+		if s.IsMinor || s.IsForgotten() {
 			continue
 		}
-		if s.revision <= r.commonRevision && !seen[s.runInfo.ID] && gaps.Has(s.revision) {
-			r.report.Forgotten = append(r.report.Forgotten, s.revision)
+		if s.Revision <= r.Common && !seen[s.RunInfo.ID] && gaps.Has(s.Revision) {
+			r.report.Forgotten = append(r.report.Forgotten, s.Revision)
 		}
-		seen[s.runInfo.ID] = true
+		seen[s.RunInfo.ID] = true
 	}
 	slices.Reverse(r.report.Forgotten)
 	return nil
@@ -106,13 +107,13 @@ func (r *rescuer) listForgets(ctx context.Context) error {
 // listPolicies reports the lost changes to retention policies. They are not restored, since a restored policy would
 // soon repeat a forget.
 func (r *rescuer) listPolicies(ctx context.Context) error {
-	annotation, err := r.lostDB.Replica().Annotation(ctx, tree.AttributePolicy, math.MaxInt64)
-	if err != nil || annotation.Revision <= r.commonRevision {
+	annotation, err := r.Source.Replica().Annotation(ctx, tree.AttributePolicy, math.MaxInt64)
+	if err != nil || annotation.Revision <= r.Common {
 		return err
 	}
-	ours, errOurs := policiesByPath(r.lostDB.Retentions())
-	theirs, errTheirs := policiesByPath(r.bucketDB.Retentions())
-	for _, in := range sortedKeys(ours, theirs) {
+	ours, errOurs := policiesByPath(r.Source.Retentions())
+	theirs, errTheirs := policiesByPath(r.Target.Retentions())
+	for _, in := range backups.SortedKeys(ours, theirs) {
 		policy := ours[in]
 		if policy != theirs[in] {
 			policy.In = in

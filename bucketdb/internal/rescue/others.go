@@ -3,11 +3,10 @@ package rescue
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
-	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/backups"
 	"github.com/stardustdb/stardust/internal/db/commit"
 )
 
@@ -21,24 +20,24 @@ const (
 
 // restoreEdits replays what changed between the lost revision since and the lost commit s. It skips changes within
 // destinations, which belong to the backups in that range. It returns CodeForgotten if some content is missing.
-func (r *rescuer) restoreEdits(ctx context.Context, since int64, s *commitInfo, destinations []string) error {
-	cameWithState := s.isInBucket && !r.bucketHasRun(s, suffixEditsPending)
+func (r *rescuer) restoreEdits(ctx context.Context, since int64, s *backups.Commit, destinations []string) error {
+	cameWithState := s.IsInTarget && !r.bucketHasRun(s, suffixEditsPending)
 	if cameWithState || r.bucketHasRun(s, suffixEditsRestored) {
 		return nil
 	}
-	t, errCommit := transactionAt(r.lostDB, s.revision)
-	before, errBefore := r.bucketDB.Snapshot()
+	t, errCommit := transactionAt(r.Source, s.Revision)
+	before, errBefore := r.Target.Snapshot()
 	if err := cmp.Or(errCommit, errBefore); err != nil {
 		return err
 	}
 	stamp, own := r.intermediateStamp(s), make(map[int64]bool)
-	if s.isEdit() {
-		stamp = r.stamp(s, t, s.runInfo)
+	if s.IsEdit() {
+		stamp = r.stamp(s, t, s.RunInfo)
 		for _, f := range t.Facts {
 			own[f.Entity] = true
 		}
 	}
-	isBackups := func(at string) bool { return at == "" || isWithin(at, destinations) }
+	isBackups := func(at string) bool { return at == "" || backups.IsWithin(at, destinations) }
 	ctx = commit.WithReplayMetadata(ctx, stamp)
 	conflicts, err := r.stepper.Step(ctx, since, t, func(c *replay.Change) error {
 		if !own[cmp.Or(c.Before, c.After).Entity] && isBackups(c.From) && isBackups(c.To) {
@@ -47,47 +46,43 @@ func (r *rescuer) restoreEdits(ctx context.Context, since int64, s *commitInfo, 
 		}
 		return r.filterChange(c, s)
 	})
-	after, errAfter := r.bucketDB.Snapshot()
+	after, errAfter := r.Target.Snapshot()
 	if err := cmp.Or(err, errAfter); err != nil {
 		return err
 	}
 	r.report.Conflicts = append(r.report.Conflicts, conflicts...)
 	revision := after.Revision()
-	if !s.isEdit() {
+	if !s.IsEdit() {
 		if revision != before.Revision() {
 			r.recordProgress(s, suffixEditsRestored)
 		}
 		return nil
 	}
 	if revision == before.Revision() {
-		revision, err = r.bucketDB.Replica().CommitStamp(ctx)
+		revision, err = r.Target.Replica().CommitStamp(ctx)
 	}
-	r.recordRestored(s, revision)
+	s.TargetRevision = revision
+	r.recordRestored(s)
 	return err
 }
 
 // filterChange removes from a change whatever either replica has purged. It flags the change as contested if it
 // could overwrite a file of a newer backup.
-func (r *rescuer) filterChange(c *replay.Change, s *commitInfo) error {
-	if r.bucketPurges.removed(c.After) {
+func (r *rescuer) filterChange(c *replay.Change, s *backups.Commit) error {
+	if r.TargetPurges.Removed(c.After) {
 		c.After = nil
 	}
-	purgedHere := r.lostPurges.removed(c.Before) && c.Before.Revision <= r.commonRevision
-	if purgedHere || r.bucketPurges.removed(c.Before) {
+	purgedHere := r.SourcePurges.Removed(c.Before) && c.Before.Revision <= r.Common
+	if purgedHere || r.TargetPurges.Removed(c.Before) {
 		c.Before = nil
 	}
 	if c.Before == nil {
 		return nil
 	}
-	theirs, err := r.latestRoot.find(c.From)
-	mayBeUndone := !r.isCommonExact && theirs.exists() // the bucket may have had this change, and undone it
-	c.Contested = mayBeUndone || r.isInNewerMirror(c.From, theirs, s)
+	theirs, err := r.Latest.Find(c.From)
+	mayBeUndone := !r.isCommonExact && theirs.Exists() // the bucket may have had this change, and undone it
+	c.Contested = mayBeUndone || r.IsInNewerMirror(c.From, theirs, s)
 	return err
-}
-
-// isWithin reports whether path at is one of tops, or lies beneath one.
-func isWithin(at string, tops []string) bool {
-	return slices.ContainsFunc(tops, func(top string) bool { return treepath.Within(at, top) })
 }
 
 func transactionAt(db *stardust.DB, revision int64) (*stardust.Transaction, error) {

@@ -8,22 +8,13 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/backups"
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// purges holds the paths that one replica has purged since the common revision, and the nodes of the other replica
-// that those purges would remove.
-type purges struct {
-	*tree.PurgedPaths
-	*tree.Purge
-}
-
-// removed reports whether the purges would remove record r. r may be nil.
-func (p purges) removed(r *stardust.Record) bool { return r != nil && p.Takes(r.Entity, r.Revision) }
-
 // topmostPaths returns the sorted paths that the purges would remove, without those whose parent directory is also
 // removed.
-func (p purges) topmostPaths() []string {
+func topmostPaths(p backups.Purges) []string {
 	return slices.DeleteFunc(slices.Clone(p.Paths), func(at string) bool {
 		_, withDirectory := slices.BinarySearch(p.Paths, path.Dir(at))
 		return withDirectory
@@ -33,30 +24,30 @@ func (p purges) topmostPaths() []string {
 func (r *rescuer) findPurges(ctx context.Context) (err error) {
 	// When in doubt, restore nothing that the bucket may have purged, and do not advise the user to purge what may
 	// merely have expired.
-	_, err = r.lostDB.AsOf(r.commonRevision)
-	r.lostPurges, err = r.purgesOf(ctx, r.lostDB, r.bucketDB, err == nil)
+	_, err = r.Source.AsOf(r.Common)
+	r.SourcePurges, err = r.purgesOf(ctx, r.Source, r.Target, err == nil)
 	if err == nil {
-		r.bucketPurges, err = r.purgesOf(ctx, r.bucketDB, r.lostDB, true)
+		r.TargetPurges, err = r.purgesOf(ctx, r.Target, r.Source, true)
 	}
 	return err
 }
 
 // purgesOf finds what db has purged since the common revision, and which nodes of other that covers. mayInfer
 // allows inferring purges from the nodes that db does not know any more.
-func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, mayInfer bool) (p purges, err error) {
+func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, mayInfer bool) (p backups.Purges, err error) {
 	p.Purge = new(tree.Purge)
-	p.PurgedPaths, err = db.Replica().PurgedSince(ctx, r.commonRevision)
+	p.PurgedPaths, err = db.Replica().PurgedSince(ctx, r.Common)
 	if err != nil || !p.Any {
 		return p, err
 	}
-	first, err := other.KeptFrom(r.commonRevision)
+	first, err := other.KeptFrom(r.Common)
 	if err != nil {
 		return p, err
 	}
 	// If the other replica has forgotten the common revision, it may know a node only under a later name.
-	lacksPaths := p.Unlisted || first.Revision() != r.commonRevision
+	lacksPaths := p.Unlisted || first.Revision() != r.Common
 	if mayInfer && lacksPaths {
-		err = p.inferPurgedPaths(ctx, db, other, first, r.commonRevision)
+		err = inferPurgedPaths(ctx, p, db, other, first, r.Common)
 	}
 	if err == nil {
 		p.Purge, err = other.Replica().FindPurge(ctx, p.Selection())
@@ -66,7 +57,7 @@ func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, mayInfer
 
 // inferPurgedPaths adds the paths of the nodes in snapshot first that both replicas had, but that are absent from
 // db's history. It skips a node if db's purge records show that it was not purged.
-func (p purges) inferPurgedPaths(ctx context.Context, db, other *stardust.DB, first *stardust.Snapshot, common int64) error {
+func inferPurgedPaths(ctx context.Context, p backups.Purges, db, other *stardust.DB, first *stardust.Snapshot, common int64) error {
 	imports, err := other.Replica().Imports(ctx)
 	if err != nil {
 		return err
@@ -93,12 +84,12 @@ func (p purges) inferPurgedPaths(ctx context.Context, db, other *stardust.DB, fi
 // listPurges reports what the bucket has purged from the lost commits, and what the lost commits had purged from
 // the bucket's history.
 func (r *rescuer) listPurges(context.Context) error {
-	r.report.Purged = r.lostPurges.topmostPaths()
+	r.report.Purged = topmostPaths(r.SourcePurges)
 	if r.report.RestoredRuns == 0 {
 		return nil
 	}
-	r.report.UnlistedPurge, r.report.PatternPurge = r.bucketPurges.Unlisted, r.bucketPurges.Pattern
-	for _, at := range r.bucketPurges.topmostPaths() {
+	r.report.UnlistedPurge, r.report.PatternPurge = r.TargetPurges.Unlisted, r.TargetPurges.Pattern
+	for _, at := range topmostPaths(r.TargetPurges) {
 		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at, Reason: replay.ReasonPurged})
 	}
 	return nil

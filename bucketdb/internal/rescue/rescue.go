@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/backups"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
@@ -45,27 +46,17 @@ type Report struct {
 
 // rescuer holds the state of one call of RestoreCommits.
 type rescuer struct {
-	lostDB, bucketDB *stardust.DB
-	commonRevision   int64 // the last revision that both replicas have
-	isCommonExact    bool  // the replicas are known to share no revision after commonRevision
-	report           *Report
+	// The Restorer's source is the replica with the lost commits, and its target the bucket's replica.
+	*backups.Restorer
+	isCommonExact bool // the replicas are known to share no revision after the common one
+	report        *Report
 
-	// latestRoot is the bucket's root directory before the rescue. baseRoot is the root at the common revision or, if that
-	// is forgotten, at an earlier one.
-	latestRoot, baseRoot node
-	stepper              *replay.Stepper
-	// lostCommits lists the lost replica's commits after the common revision. bucketCommits lists all of the
-	// bucket's commits.
-	lostCommits, bucketCommits []*commitInfo
-	// backups lists the bucket's own backups and the restored ones, by destination path.
-	backups         map[string][]*commitInfo
+	stepper *replay.Stepper
+	// lostCommits lists the lost replica's commits after the common revision.
+	lostCommits     []*backups.Commit
 	rescuedRuns     []runProgress    // the next value of annotationRescued
 	commitsInBucket map[string]int64 // how many commits of each run the bucket has had, by run id
-	// restoredRuns holds the ids of the restored runs. conflictPaths holds the paths for which a backup has
-	// reported a conflict.
-	restoredRuns, conflictPaths map[string]bool
-	// bucketPurges and lostPurges are what each replica has purged since the common revision.
-	bucketPurges, lostPurges purges
+	restoredRuns    map[string]bool  // by run id
 }
 
 // RestoreCommits adds to bucket, a replica of a bucket, what the replica lost has committed after common, the last
@@ -75,10 +66,10 @@ type rescuer struct {
 // exact is true if the two are known to share no revision after common. Otherwise the bucket may have had some of
 // these commits, and undone them.
 func RestoreCommits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool) (*Report, error) {
-	r := &rescuer{
-		lostDB: lost, bucketDB: bucket, commonRevision: common, isCommonExact: exact, report: new(Report), backups: make(map[string][]*commitInfo),
-		commitsInBucket: make(map[string]int64), restoredRuns: make(map[string]bool), conflictPaths: make(map[string]bool),
-	}
+	r := &rescuer{isCommonExact: exact, report: new(Report), commitsInBucket: make(map[string]int64), restoredRuns: make(map[string]bool)}
+	r.Restorer = backups.NewRestorer(lost, bucket, common, func(at string) {
+		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at})
+	})
 	steps := []func(context.Context) error{
 		r.findPurges, r.findRoots, r.findLostCommits, r.findAlreadyRestored, r.restoreCommits, r.finish,
 		r.restoreTags, r.listForgets, r.listPurges, r.listPolicies,
@@ -91,25 +82,25 @@ func RestoreCommits(ctx context.Context, lost, bucket *stardust.DB, common int64
 	return r.report, nil
 }
 
-// findRoots sets r.baseRoot, r.latestRoot and r.stepper.
+// findRoots sets r.Base, r.Latest and r.stepper.
 func (r *rescuer) findRoots(ctx context.Context) error {
-	db := r.lostDB
-	base, err := db.AsOf(r.commonRevision)
+	db := r.Source
+	base, err := db.AsOf(r.Common)
 	if isForgotten(err) {
-		db = r.bucketDB
-		base, err = db.AsOf(r.commonRevision)
+		db = r.Target
+		base, err = db.AsOf(r.Common)
 	}
 	if isForgotten(err) {
-		db = r.lostDB
-		base, err = db.KeptBefore(r.commonRevision)
+		db = r.Source
+		base, err = db.KeptBefore(r.Common)
 	}
 	if err != nil {
 		return err
 	}
-	r.baseRoot = r.rootOf(ctx, db, base)
-	r.latestRoot, err = r.currentRoot(ctx)
+	r.Base = r.RootOf(ctx, db, base)
+	r.Latest, err = r.CurrentRoot(ctx)
 	if err == nil {
-		r.stepper, err = replay.NewStepper(ctx, r.lostDB, r.bucketDB, r.commonRevision, r.baseRoot.tree)
+		r.stepper, err = replay.NewStepper(ctx, r.Source, r.Target, r.Common, base.Tree().WithContext(ctx))
 	}
 	return err
 }
@@ -117,15 +108,15 @@ func (r *rescuer) findRoots(ctx context.Context) error {
 // restoreCommits restores the edits and backups of the lost commits, in order. It counts those that lack content as
 // incomplete.
 func (r *rescuer) restoreCommits(ctx context.Context) error {
-	since := r.commonRevision // the last lost revision whose edits the bucket has
+	since := r.Common         // the last lost revision whose edits the bucket has
 	var destinations []string // of the backups after since, and of restored backups that a repair may yet override
 	for _, s := range r.lostCommits {
-		destinations = append(destinations, s.destinations...)
+		destinations = append(destinations, s.Destinations...)
 		var errEdits, errBackup error
-		if !s.isForgotten() {
+		if !s.IsForgotten() {
 			errEdits = r.restoreEdits(ctx, since, s, destinations)
 		}
-		isDue := len(s.destinations) > 0 && !s.isMinor && !s.isInBucket
+		isDue := len(s.Destinations) > 0 && !s.IsMinor && !s.IsInTarget
 		if isDue && ignoreForgotten(errEdits) == nil {
 			errBackup = r.restoreBackup(ctx, s)
 		}
@@ -136,36 +127,61 @@ func (r *rescuer) restoreCommits(ctx context.Context) error {
 			r.report.Incomplete++
 		}
 		switch {
-		case errEdits != nil && len(s.destinations) > 0:
+		case errEdits != nil && len(s.Destinations) > 0:
 			r.recordProgress(s, suffixEditsPending)
-		case errEdits != nil, s.isForgotten():
-		case s.isRescued:
-			since = s.revision
+		case errEdits != nil, s.IsForgotten():
+		case s.IsRescued:
+			since = s.Revision
 		default:
-			since, destinations = s.revision, nil
+			since, destinations = s.Revision, nil
 		}
 	}
 	return nil
 }
 
+// restoreBackup commits the lost backup s to the bucket's replica. If some content is missing, it commits nothing
+// and returns CodeForgotten.
+func (r *rescuer) restoreBackup(ctx context.Context, s *backups.Commit) error {
+	t, err := transactionAt(r.Source, s.Revision)
+	if err != nil {
+		return err
+	}
+	last := func(isLate bool) *commit.ReplayMetadata {
+		runInfo := s.RunInfo
+		if !runInfo.Finished && isLate {
+			runInfo.Destinations = nil // otherwise the destinations' latest import would count as interrupted
+		}
+		return r.stamp(s, t, runInfo)
+	}
+	// This run is never finished, so no retention rule counts it.
+	back := &commit.ReplayMetadata{Annotations: r.annotationsOf(tree.RunInfo{ID: "repair", Command: "repair", Stepwise: true})}
+	back.Annotations[tree.AttributeMessage] = []byte(`"what is newer than the backup that a repair brought back"`)
+	err = r.Restore(ctx, s, backups.Stamps{Part: r.intermediateStamp(s), Last: last, Back: back})
+	r.report.UncertainDestinations = r.Uncertain
+	if err == nil {
+		r.recordRestored(s)
+	}
+	return err
+}
+
 // finish makes the final commit of a rescue that has committed anything. For each destination whose newest import
 // was interrupted, it stores that import's run info again.
 func (r *rescuer) finish(ctx context.Context) error {
-	now, err := r.currentRoot(ctx)
-	if err != nil || now.revision == r.latestRoot.revision {
+	now, err := r.CurrentRoot(ctx)
+	if err != nil || now.TreeRevision() == r.Latest.TreeRevision() {
 		return err
 	}
 	annotations := make(map[string][]byte)
-	for _, all := range r.backups {
-		newest := slices.MaxFunc(all, func(a, b *commitInfo) int { return a.time.Compare(b.time) })
-		if !newest.runInfo.Finished && newest.db == r.bucketDB && all[len(all)-1].db == r.lostDB {
-			maps.Copy(annotations, r.annotationsOf(newest.runInfo))
+	for _, all := range r.Backups {
+		newest := slices.MaxFunc(all, func(a, b *backups.Commit) int { return a.Time.Compare(b.Time) })
+		if !newest.RunInfo.Finished && newest.DB == r.Target && all[len(all)-1].DB == r.Source {
+			maps.Copy(annotations, r.annotationsOf(newest.RunInfo))
 		}
 	}
 	annotations[annotationRescuing], annotations[tree.AttributeMessage] = nil, []byte(`"the latest state, after a repair"`)
 	// Strings and numbers cannot fail to marshal.
 	annotations[annotationRescued], _ = json.Marshal(r.rescuedRuns[max(0, len(r.rescuedRuns)-maxRememberedRuns):])
-	_, err = r.bucketDB.Replica().CommitStamp(commit.WithReplayMetadata(ctx, &commit.ReplayMetadata{Annotations: annotations}))
+	_, err = r.Target.Replica().CommitStamp(commit.WithReplayMetadata(ctx, &commit.ReplayMetadata{Annotations: annotations}))
 	return err
 }
 

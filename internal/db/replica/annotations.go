@@ -20,3 +20,11 @@ func (d *DB) CommitStamp(ctx context.Context) (revision int64, err error) {
 	})
 	return revision, err
 }
+
+// SetAddOnlyDestinations is [commit.Run.SetAddOnlyDestinations] for the run that ctx carries, if there is one.
+func (d *DB) SetAddOnlyDestinations(ctx context.Context, destinations func(path string) bool) {
+	run := d.parts.Queue.RunOf(ctx)
+	if run != nil {
+		run.SetAddOnlyDestinations(destinations)
+	}
+}

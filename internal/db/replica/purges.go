@@ -34,7 +34,7 @@ func (d *DB) FindPurge(ctx context.Context, of *tree.Selection) (*tree.Purge, er
 	return ask(ctx, d, func(v *catalog.View) (*tree.Purge, error) {
 		p, err := tree.FindPurge(v, of, nil)
 		if tree.ReasonOf(err) == tree.Missing {
-			return new(tree.Purge), nil
+			return &tree.Purge{Entities: make(map[int64]bool), Cut: make(map[catalog.VersionID]bool)}, nil
 		}
 		return p, err
 	})

@@ -47,8 +47,8 @@ type Selection struct {
 	Pattern bool
 	// Path, if not empty, is the one path that matches, with a slash in front. Match is not used then.
 	Path string
-	// Directories go whatever their paths are. They must not be set with Path, or with an earlier plan.
-	Directories []int64
+	// Nodes go whatever their paths are. They must not be set with Path, or with an earlier plan.
+	Nodes []int64
 	// Exempt are nodes that stay, with all directories that they were in.
 	Exempt []int64
 	// NotExempt are versions of the Exempt nodes that are purged anyway, if they match or their directory is

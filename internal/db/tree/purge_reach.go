@@ -39,6 +39,7 @@ func (s *search) findVersions(of *Selection, imports Imports, p *Purge) {
 	r := &reach{search: s, of: of, purge: p, sameFile: s.swaps.sameFiles(s.remade), imports: imports}
 	r.findExempt()
 	r.takeDirectories()
+	r.takeAll(slices.Clone(of.Nodes), r.sameFile)
 	for _, entity := range slices.Sorted(maps.Keys(s.all)) {
 		occupants := s.all[entity]
 		if occupants[0].File && slices.ContainsFunc(occupants, r.isInside) {
@@ -66,7 +67,7 @@ func (r *reach) findExempt() {
 
 func (r *reach) takeDirectories() {
 	children := make(map[int64][]int64)
-	waiting := slices.Clone(r.of.Directories)
+	waiting := slices.Clone(r.of.Nodes)
 	for entity, occupants := range r.all {
 		for _, o := range occupants {
 			if o.File {

@@ -100,19 +100,27 @@ func (p *PurgedPaths) MayTake(entity int64, inferred bool) bool {
 	return p.lacksNodes
 }
 
-// OfNewNodes returns the selection for the nodes that another replica has made, given that one's own purges.
-// What it put at a path after it had purged that is meant to stay, and a temporary name tells nothing of a file.
-func (p *PurgedPaths) OfNewNodes(own *PurgedPaths) *Selection {
-	of := p.Selection()
-	of.Match = func(at string, _ bool) bool { return p.matched[pathKey("/"+at)] && !own.Covers("/"+at) }
-	return of
+// NamedNodes returns the purged entities up to a revision that went whole under any name.
+func (p *PurgedPaths) NamedNodes(upTo int64) []int64 { return p.nodesUpTo(upTo, false) }
+
+// InsideNodes returns the purged files up to a revision that went only with their directory.
+func (p *PurgedPaths) InsideNodes(upTo int64) []int64 { return p.nodesUpTo(upTo, true) }
+
+func (p *PurgedPaths) nodesUpTo(upTo int64, inside bool) []int64 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.nodes)), func(entity int64) bool { return entity > upTo || p.nodes[entity] != inside })
 }
 
-// AsAsked returns the selection of the paths that matched, and of some directories under any name.
-// It leaves out the other names of what was purged, which unrelated nodes may have had too.
-func (p *PurgedPaths) AsAsked(directories []int64) *Selection {
-	of := p.OfNewNodes(new(PurgedPaths))
-	of.Directories = directories
+// IsComplete reports whether the records name all that the purges would take of another replica. hasBase says that
+// the other replica can read the last revision that both had, and so knows its nodes under the recorded paths.
+func (p *PurgedPaths) IsComplete(hasBase bool) bool { return !p.lacksNodes || hasBase && !p.Unlisted }
+
+// AsAsked returns the selection of the paths that matched, and of the [PurgedPaths.NamedNodes]. It leaves out the other
+// names of what was purged, which unrelated nodes may have had too. It also leaves out the paths that renewed
+// covers: what a replica has put at a path after purging that path is meant to stay.
+func (p *PurgedPaths) AsAsked(upTo int64, renewed *PurgedPaths) *Selection {
+	of := p.Selection()
+	of.Match = func(at string, _ bool) bool { return p.matched[pathKey("/"+at)] && !renewed.Covers("/"+at) }
+	of.Nodes = p.NamedNodes(upTo)
 	return of
 }
 

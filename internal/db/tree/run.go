@@ -36,6 +36,8 @@ type RunInfo struct {
 	// leaves there what its sources lack. Owed are the earlier runs that none has made up for.
 	Adds bool     `json:"adds,omitempty"`
 	Owed []CutRun `json:"owed,omitempty"`
+	// Late says that a replay has put the run after a newer one into the same destination.
+	Late bool `json:"late,omitempty"`
 	// A forget adds these; see retain.Decision.
 	Ended     []retain.Key `json:"ended,omitempty"`
 	PutBefore []retain.Key `json:"putBefore,omitempty"`

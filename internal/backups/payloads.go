@@ -1,4 +1,4 @@
-package replay
+package backups
 
 import (
 	"cmp"
@@ -16,7 +16,7 @@ import (
 const parallelUploads = 4
 
 // Payloads publishes in one database those of another's payloads that it lacks. It returns the ones that it
-// has left out for [ReasonExpired], and the errors of reads and commits.
+// has left out for lack of their content, and the errors of reads and commits.
 func Payloads(ctx context.Context, from, to *stardust.DB, digests []stardust.Digest) (expired map[stardust.Digest]bool, _ error) {
 	group, failed := errgroup.WithContext(commit.WithReplayMetadata(ctx, nil))
 	group.SetLimit(parallelUploads)
@@ -53,4 +53,9 @@ func copyPayload(from, to stardust.Tree, digest stardust.Digest) error {
 	defer reader.Close()
 	_, err = to.Publish(reader)
 	return err
+}
+
+func isForgotten(err error) bool {
+	e, ok := errors.AsType[*stardust.Error](err)
+	return ok && e.Code == stardust.CodeForgotten
 }

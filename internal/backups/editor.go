@@ -1,4 +1,4 @@
-package rescue
+package backups
 
 import (
 	"cmp"
@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/db/commit"
 )
@@ -19,7 +18,7 @@ const maxCommitEdits, maxCommitBytes = 16384, 8 << 20
 
 // goal is the node that a path should have, with a function that gives the goals of its children.
 type goal struct {
-	node
+	Node
 	childGoals goalsFunc
 }
 
@@ -28,7 +27,7 @@ type goal struct {
 type goalsFunc func(at string, onlyNames []string) (map[string]goal, error)
 
 // subtreeGoal returns the goal of having node n with its whole subtree.
-func subtreeGoal(n node) goal {
+func subtreeGoal(n Node) goal {
 	return goal{n, func(_ string, onlyNames []string) (map[string]goal, error) {
 		children, err := n.children(onlyNames)
 		goals := make(map[string]goal, len(children))
@@ -39,11 +38,11 @@ func subtreeGoal(n node) goal {
 	}}
 }
 
-// editor plans the edits that make some destinations in the bucket's replica match a goal, and then commits them.
+// editor plans the edits that make some destinations in the target match a goal, and then commits them.
 type editor struct {
-	*rescuer
+	*Restorer
 	destinations        []string
-	restoresBucketNodes bool // the goal consists of the bucket's own nodes, not the lost replica's
+	restoresTargetNodes bool // the goal consists of the target's own nodes, not the source's
 	edits               []edit
 	content             []stardust.Digest // the payloads that the edits need
 }
@@ -57,15 +56,14 @@ type edit struct {
 // applyGoal commits the edits that make the destinations match want, the goal of the root, and returns the last
 // revision. The final commit gets the stamp last, and any earlier commits get part. If last is nil, part is used
 // throughout, and nothing is committed when nothing changes.
-func (r *rescuer) applyGoal(ctx context.Context, destinations []string, want goal, part, last *commit.ReplayMetadata) (int64, error) {
-	have, err := r.currentRoot(ctx)
+func (r *Restorer) applyGoal(ctx context.Context, destinations []string, want goal, part, last *commit.ReplayMetadata) (int64, error) {
+	e, have, err := r.plan(ctx, destinations, want)
 	if err != nil {
 		return 0, err
 	}
-	e := &editor{rescuer: r, destinations: destinations, restoresBucketNodes: want.db == r.bucketDB}
 	haveRoot, errHave := have.db.Replica().RootMetadata(ctx, have.revision)
 	wantRoot, errWant := want.db.Replica().RootMetadata(ctx, want.revision)
-	if err := cmp.Or(errHave, errWant, e.walk("/", have, want)); err != nil {
+	if err := cmp.Or(errHave, errWant); err != nil {
 		return 0, err
 	}
 	if slices.Contains(destinations, "/") && !slices.Equal(haveRoot, wantRoot) {
@@ -78,13 +76,23 @@ func (r *rescuer) applyGoal(ctx context.Context, destinations []string, want goa
 	return e.commit(ctx, part, cmp.Or(last, part))
 }
 
+// plan returns an editor with the edits that make the destinations match want, and the target's present root.
+func (r *Restorer) plan(ctx context.Context, destinations []string, want goal) (*editor, Node, error) {
+	have, err := r.CurrentRoot(ctx)
+	if err != nil {
+		return nil, have, err
+	}
+	e := &editor{Restorer: r, destinations: destinations, restoresTargetNodes: want.db == r.Target}
+	return e, have, e.walk("/", have, want)
+}
+
 // walk recursively plans the edits that turn node have at path at into the goal want.
-func (e *editor) walk(at string, have node, want goal) error {
+func (e *editor) walk(at string, have Node, want goal) error {
 	onlyNames := e.namesTowardDestinations(at)
 	// Above its destinations, a backup only creates the directories that it needs.
 	isNeeded := want.isDirectory() && !have.isDirectory()
-	if onlyNames == nil || isNeeded || e.restoresBucketNodes {
-		if err := e.replace(at, have, want.node); err != nil {
+	if onlyNames == nil || isNeeded || e.restoresTargetNodes {
+		if err := e.replace(at, have, want.Node); err != nil {
 			return err
 		}
 	}
@@ -96,7 +104,7 @@ func (e *editor) walk(at string, have node, want goal) error {
 	if err := cmp.Or(errHaves, errWants); err != nil {
 		return err
 	}
-	for _, name := range sortedKeys(haves, wants) {
+	for _, name := range SortedKeys(haves, wants) {
 		if err := e.walk(path.Join(at, name), haves[name], wants[name]); err != nil {
 			return err
 		}
@@ -107,7 +115,7 @@ func (e *editor) walk(at string, have node, want goal) error {
 // namesTowardDestinations returns the names of the children of directory at that lead to a destination. It returns
 // nil if at is within a destination.
 func (e *editor) namesTowardDestinations(at string) (names []string) {
-	if isWithin(at, e.destinations) {
+	if IsWithin(at, e.destinations) {
 		return nil
 	}
 	for _, destination := range e.destinations {
@@ -121,16 +129,16 @@ func (e *editor) namesTowardDestinations(at string) (names []string) {
 }
 
 // replace plans the edits that replace node have with node want. If both are directories, the children are kept.
-func (e *editor) replace(at string, have, want node) error {
+func (e *editor) replace(at string, have, want Node) error {
 	same, err := equalNodes(have, want)
 	if err != nil || same {
 		return err
 	}
-	if have.exists() && have.Kind != want.Kind {
+	if have.Exists() && have.Kind != want.Kind {
 		e.add(len(at), func(b *stardust.Batch) error { return b.Delete(at, &stardust.DeleteOptions{Recursive: true}) })
-		have = node{}
+		have = Node{}
 	}
-	if !want.exists() {
+	if !want.Exists() {
 		return nil
 	}
 	text, err := changedAttributes(have, want)
@@ -159,7 +167,7 @@ func (e *editor) add(bytes int, add func(*stardust.Batch) error) {
 
 // changedAttributes returns the attributes of the wanted node as JSON, with null for each attribute that only the
 // existing node has.
-func changedAttributes(have, want node) ([]byte, error) {
+func changedAttributes(have, want Node) ([]byte, error) {
 	old, errOld := have.attributes()
 	changes, errNew := want.attributes()
 	if err := cmp.Or(errOld, errNew); err != nil {
@@ -173,14 +181,9 @@ func changedAttributes(have, want node) ([]byte, error) {
 	return json.Marshal(changes)
 }
 
-// commit copies the needed payloads to the bucket's replica, commits the edits, and returns the last revision.
+// commit copies the needed payloads to the target, commits the edits, and returns the last revision.
 func (e *editor) commit(ctx context.Context, part, last *commit.ReplayMetadata) (revision int64, _ error) {
-	// If some payloads are missing, the others are still copied: another machine may have the missing ones, and can
-	// then restore the backup.
-	missing, err := replay.Payloads(ctx, e.lostDB, e.bucketDB, e.content)
-	if err == nil && len(missing) > 0 {
-		err = &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten}
-	}
+	err := e.copyContent(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -197,12 +200,22 @@ func (e *editor) commit(ctx context.Context, part, last *commit.ReplayMetadata) 
 	return e.commitEdits(ctx, e.edits[first:], last)
 }
 
+// copyContent returns CodeForgotten if some payloads are missing. The others are still copied: another machine may
+// have the missing ones, and can then restore the backup.
+func (e *editor) copyContent(ctx context.Context) error {
+	missing, err := Payloads(ctx, e.Source, e.Target, e.content)
+	if err == nil && len(missing) > 0 {
+		return &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten}
+	}
+	return err
+}
+
 func (e *editor) commitEdits(ctx context.Context, edits []edit, stamp *commit.ReplayMetadata) (int64, error) {
 	ctx = commit.WithReplayMetadata(ctx, stamp)
 	if len(edits) == 0 {
-		return e.bucketDB.Replica().CommitStamp(ctx)
+		return e.Target.Replica().CommitStamp(ctx)
 	}
-	b := e.bucketDB.Tree().WithContext(ctx).NewBatch(&stardust.BatchOptions{Separable: true})
+	b := e.Target.Tree().WithContext(ctx).NewBatch(&stardust.BatchOptions{Separable: true})
 	defer b.Close()
 	for _, edit := range edits {
 		if err := edit.add(b); err != nil {

@@ -1,4 +1,4 @@
-package rescue
+package backups
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// view is the tree at one revision of either replica, without the nodes that the bucket has purged.
+// view is the tree at one revision of either replica, without the nodes that the target has purged.
 type view struct {
 	db             *stardust.DB
 	revision       int64
@@ -22,49 +22,54 @@ type view struct {
 	purged         *tree.Purge
 }
 
-// node is a file or directory in a view. The zero value means that the path does not exist.
-type node struct {
+// Node is a file or directory in a view. The zero value means that the path does not exist.
+type Node struct {
 	*view
 	stardust.Record
 }
 
-func (n node) exists() bool      { return n.Kind != "" }
-func (n node) isDirectory() bool { return n.Kind == stardust.KindDirectory }
+// Exists reports whether the path has a node.
+func (n Node) Exists() bool { return n.Kind != "" }
 
-// rootOf returns the root directory of db at the revision of snapshot then.
-func (r *rescuer) rootOf(ctx context.Context, db *stardust.DB, then *stardust.Snapshot) node {
-	v := &view{db: db, revision: then.Revision(), tree: then.Tree().WithContext(ctx), commonRevision: r.commonRevision, purged: new(tree.Purge)}
-	if db == r.lostDB {
-		v.purged = r.bucketPurges.Purge
+func (n Node) isDirectory() bool { return n.Kind == stardust.KindDirectory }
+
+// TreeRevision returns the revision of the node's tree.
+func (v *view) TreeRevision() int64 { return v.revision }
+
+// RootOf returns the root directory of db at the revision of snapshot then.
+func (r *Restorer) RootOf(ctx context.Context, db *stardust.DB, then *stardust.Snapshot) Node {
+	v := &view{db: db, revision: then.Revision(), tree: then.Tree().WithContext(ctx), commonRevision: r.Common, purged: new(tree.Purge)}
+	if db == r.Source {
+		v.purged = r.TargetPurges.Purge
 	}
-	return node{v, stardust.Record{Kind: stardust.KindDirectory}}
+	return Node{v, stardust.Record{Kind: stardust.KindDirectory}}
 }
 
-// currentRoot returns the root directory of the bucket's replica at its latest revision.
-func (r *rescuer) currentRoot(ctx context.Context) (node, error) {
-	now, err := r.bucketDB.Snapshot()
+// CurrentRoot returns the root directory of the target at its latest revision.
+func (r *Restorer) CurrentRoot(ctx context.Context) (Node, error) {
+	now, err := r.Target.Snapshot()
 	if err != nil {
-		return node{}, err
+		return Node{}, err
 	}
-	return r.rootOf(ctx, r.bucketDB, now), nil
+	return r.RootOf(ctx, r.Target, now), nil
 }
 
 // rootsAround returns the root directories before the run of commit s, and after s.
-func (r *rescuer) rootsAround(ctx context.Context, s *commitInfo) (before, after node, _ error) {
-	first, errFirst := s.db.KeptBefore(s.runStart)
-	last, errLast := s.db.KeptFrom(s.visibleRevision)
+func (r *Restorer) rootsAround(ctx context.Context, s *Commit) (before, after Node, _ error) {
+	first, errFirst := s.DB.KeptBefore(s.runStart)
+	last, errLast := s.DB.KeptFrom(s.visibleRevision)
 	if err := cmp.Or(errFirst, errLast); err != nil {
 		return before, after, err
 	}
-	return r.rootOf(ctx, s.db, first), r.rootOf(ctx, s.db, last), nil
+	return r.RootOf(ctx, s.DB, first), r.RootOf(ctx, s.DB, last), nil
 }
 
 // nodeOf wraps the result of a lookup as a node. It returns the zero node if the record was not found or is purged.
-func (v *view) nodeOf(record stardust.Record, err error) (node, error) {
+func (v *view) nodeOf(record stardust.Record, err error) (Node, error) {
 	if err != nil || v.purged.Takes(record.Entity, record.Revision) {
-		return node{}, ignoreAbsent(err)
+		return Node{}, ignoreAbsent(err)
 	}
-	return node{v, record}, nil
+	return Node{v, record}, nil
 }
 
 func ignoreAbsent(err error) error {
@@ -75,13 +80,13 @@ func ignoreAbsent(err error) error {
 	return err
 }
 
-// find returns the node at path at, or the zero node.
-func (v *view) find(at string) (node, error) { return v.nodeOf(v.tree.Resolve(at)) }
+// Find returns the node at path at, or the zero node.
+func (v *view) Find(at string) (Node, error) { return v.nodeOf(v.tree.Resolve(at)) }
 
 // children returns the node's children by name: all of them, or those in onlyNames if that is not nil. A file has
 // no children.
-func (n node) children(onlyNames []string) (all map[string]node, err error) {
-	all = make(map[string]node)
+func (n Node) children(onlyNames []string) (all map[string]Node, err error) {
+	all = make(map[string]Node)
 	if !n.isDirectory() {
 		return all, nil
 	}
@@ -101,7 +106,7 @@ func (n node) children(onlyNames []string) (all map[string]node, err error) {
 }
 
 // attributes returns the node's user-written attributes, without the derived ones under stardust/object/.
-func (n node) attributes() (map[string]json.RawMessage, error) {
+func (n Node) attributes() (map[string]json.RawMessage, error) {
 	written := make(map[string]json.RawMessage)
 	if n.Entity == 0 {
 		return written, nil
@@ -115,12 +120,12 @@ func (n node) attributes() (map[string]json.RawMessage, error) {
 }
 
 // equalNodes reports whether two nodes have the same kind, content and attributes.
-func equalNodes(a, b node) (bool, error) {
+func equalNodes(a, b Node) (bool, error) {
 	if a.Kind != b.Kind || a.Digest != b.Digest {
 		return false, nil
 	}
 	// After the common revision, the two replicas use the same ids for different things.
-	if !a.exists() || a.Record == b.Record && (a.db == b.db || a.Revision <= a.commonRevision) {
+	if !a.Exists() || a.Record == b.Record && (a.db == b.db || a.Revision <= a.commonRevision) {
 		return true, nil
 	}
 	one, errOne := a.attributes()
@@ -129,8 +134,8 @@ func equalNodes(a, b node) (bool, error) {
 	return same, cmp.Or(errOne, errOther)
 }
 
-// sortedKeys returns the union of the keys of two maps, sorted.
-func sortedKeys[A, B any](a map[string]A, b map[string]B) []string {
+// SortedKeys returns the union of the keys of two maps, sorted.
+func SortedKeys[A, B any](a map[string]A, b map[string]B) []string {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
 	slices.Sort(names)
 	return slices.Compact(names)

@@ -1,0 +1,206 @@
+package replay
+
+// A finished import with Delete is a state, and not a list of edits. While the target has in the destinations what the
+// source had before the import, the edits give that state, and they keep the moves that later purges follow. Otherwise
+// package backups restores the state, as it does for a repair.
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/backups"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
+)
+
+// Backup is an import that is not the latest state, since both databases imported into its destination.
+type Backup struct {
+	// Path is the destination, and Revision the revision of the target that restores the import.
+	Path     string `json:"path"`
+	Revision int64  `json:"revision"`
+	// Own says that the source made the import. Otherwise the target did.
+	Own bool `json:"own,omitempty"`
+}
+
+// Payloads publishes in one database those of another's payloads that it lacks. It returns the ones that it
+// has left out for [ReasonExpired], and the errors of reads and commits.
+func Payloads(ctx context.Context, from, to *stardust.DB, digests []stardust.Digest) (expired map[stardust.Digest]bool, _ error) {
+	return backups.Payloads(ctx, from, to, digests)
+}
+
+// findBackups sets r.backups, and r.restorer if there are any.
+func (r *replayer) findBackups(ctx context.Context) error {
+	own, err := backups.ListCommits(ctx, r.from, r.common, nil)
+	if err != nil {
+		return err
+	}
+	for _, s := range own {
+		isImport := s.RunInfo.Command == "import" || s.RunInfo.Command == "untar"
+		if isImport && len(s.Destinations) > 0 && s.IsFullMirror() && !s.IsForgotten() && !s.RunInfo.Stepwise {
+			r.backups[s.Revision] = s
+		}
+	}
+	if len(r.backups) == 0 {
+		return nil
+	}
+	restorer := backups.NewRestorer(r.from, r.to, r.common, func(at string) { r.addConflict(Conflict{Name: at, Reason: ReasonBackup}) })
+	restorer.TargetPurges.Purge = r.theirPurge
+	restorer.Base = restorer.RootOf(ctx, r.hasBase, r.baseSnapshot)
+	restorer.Latest, err = restorer.CurrentRoot(ctx)
+	if err != nil {
+		return err
+	}
+	restorer.TargetCommits, err = backups.ListCommits(ctx, r.to, 0, nil)
+	for _, s := range restorer.TargetCommits {
+		restorer.AddBackup(s)
+	}
+	r.restorer = restorer
+	return err
+}
+
+// isRestoredWhole reports whether a backup needs to be restored as a state, and can be.
+func (r *replayer) isRestoredWhole(ctx context.Context, s *backups.Commit) (bool, error) {
+	then, err := r.from.KeptBefore(r.applied + 1)
+	if err != nil {
+		return false, err
+	}
+	before := r.restorer.Base
+	if then.Revision() > r.common {
+		before = r.restorer.RootOf(ctx, r.from, then)
+	}
+	contested, err := r.restorer.IsContested(ctx, s, before)
+	if err != nil || !contested {
+		return false, err
+	}
+	err = r.restorer.CopyContent(ctx, s)
+	if isForgotten(err) {
+		r.addConflict(Conflict{Name: s.Destinations[0], Reason: ReasonExpired})
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// restore replays the commits from first to last, which end in the backup s.
+func (r *replayer) restore(ctx context.Context, first int64, last *stardust.Transaction, s *backups.Commit) error {
+	for t, err := range r.commits(first, last.ID) {
+		err = cmp.Or(err, r.recordReads(&t))
+		if err != nil {
+			return err
+		}
+		if !t.Forgotten {
+			r.report.Commits++
+		}
+	}
+	info := r.withoutPurgedNames(s.RunInfo)
+	info.ID = strings.ToLower(rand.Text()[:16]) // a copy with the same id and time could pass for the original
+	info.Owed, info.Ended, info.PutBefore = nil, nil, nil
+	part := stampOf(s, tree.RunInfo{ID: info.ID, Command: info.Command, Host: info.Host}, "")
+
+	// Forgotten commits before the run may have changed other paths.
+	r.restoring = s.Destinations
+	err := r.tree(commit.WithReplayMetadata(ctx, part), last)
+	r.restoring = nil
+	if err != nil {
+		return err
+	}
+
+	// No retention rule counts the run that reinstates, since that run is never finished.
+	back := stampOf(s, tree.RunInfo{ID: backups.CommandReplay + "-" + info.ID, Command: backups.CommandReplay, Stepwise: true}, "what is newer than the replayed backup")
+	back.Time = time.Time{}
+	whole := func(isLate bool) *commit.ReplayMetadata {
+		info.Late = isLate
+		return stampOf(s, info, last.Message())
+	}
+	err = r.restorer.Restore(ctx, s, backups.Stamps{Part: part, Last: whole, Back: back})
+	if err != nil {
+		return err
+	}
+	r.revisions[last.ID] = s.TargetRevision
+	r.root, err = r.from.Replica().RootMetadata(ctx, last.ID)
+	return cmp.Or(err, r.matchByPath(ctx, s))
+}
+
+// stampOf returns the time and the annotations of a commit that restores s.
+func stampOf(s *backups.Commit, run tree.RunInfo, message string) *commit.ReplayMetadata {
+	annotations := make(map[string][]byte)
+	for _, name := range run.Attributes() {
+		annotations[name], _ = json.Marshal(run) // a RunInfo cannot fail to marshal
+	}
+	if message != "" {
+		annotations[tree.AttributeMessage], _ = json.Marshal(message) // nor can a string
+	}
+	return &commit.ReplayMetadata{Time: s.Time, Annotations: annotations}
+}
+
+// isLeftToBackup reports whether a change lies within the destinations of the backup that is being restored.
+func (s *step) isLeftToBackup(c *change) (bool, error) {
+	if s.restoring == nil {
+		return false, nil
+	}
+	isWithin := func(in stardust.Tree, node *stardust.Record) (bool, error) {
+		if node == nil {
+			return true, nil
+		}
+		at, err := pathOf(in, node.Entity)
+		return backups.IsWithin(at, s.restoring), err
+	}
+	from, errFrom := isWithin(s.before, c.before)
+	to, errTo := isWithin(s.after, c.after)
+	return from && to, cmp.Or(errFrom, errTo)
+}
+
+// matchByPath tells later commits which node of the target stands for each node of a restored backup.
+func (r *replayer) matchByPath(ctx context.Context, s *backups.Commit) error {
+	then, errThen := r.from.AsOf(s.Revision)
+	now, errNow := r.restorer.CurrentRoot(ctx)
+	err := cmp.Or(errThen, errNow)
+	if err != nil {
+		return err
+	}
+	source := then.Tree().WithContext(ctx)
+	match := func(at string, ours stardust.Record) error {
+		theirs, err := now.Find(at)
+		if theirs.Kind == ours.Kind {
+			r.nodes[ours.Entity] = theirs.Entity
+			r.agreed[theirs.Entity] = theirs.Digest == ours.Digest
+			delete(r.differs, ours.Entity)
+			delete(r.copies, ours.Entity)
+		}
+		return err
+	}
+	for _, destination := range s.Destinations {
+		top, err := source.Resolve(destination)
+		if err != nil {
+			continue // the source has purged it
+		}
+		for entry, err := range source.Walk(top.Entity) {
+			if err == nil && entry.Record.Entity != 0 {
+				err = match(path.Join(destination, entry.Path), entry.Record)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// reportOlderBackups fills the report's Older.
+func (r *replayer) reportOlderBackups(context.Context) error {
+	if r.restorer == nil {
+		return nil
+	}
+	for _, at := range slices.Sorted(maps.Keys(r.restorer.Older)) {
+		older := r.restorer.Older[at]
+		r.report.Older = append(r.report.Older, Backup{Path: at, Revision: older.Revision, Own: older.IsOfSource})
+	}
+	return nil
+}
