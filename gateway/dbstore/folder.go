@@ -1,6 +1,7 @@
 package dbstore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,7 +52,7 @@ func isObject(tree stardust.Tree, directory stardust.Record) (bool, error) {
 // putFolder writes the object "a/", in one commit.
 func (s *Store) putFolder(ctx context.Context, w write, size int64) (*objectstore.PutResult, error) {
 	if size != 0 {
-		return nil, fmt.Errorf("%w: %q is a directory of the database and cannot hold %d bytes", objectstore.ErrInvalidPath, w.path, size)
+		return nil, invalidKey("%q ends in a slash, so it is a directory of the database and cannot hold %d bytes", w.path, size)
 	}
 	for {
 		record, err := s.putFolderOnce(ctx, w)
@@ -84,7 +85,7 @@ func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Rec
 	members.Folder = json.RawMessage(folderPut)
 	record, missing, err := deepest(now, s.in(w.path))
 	if err != nil {
-		return record, err
+		return record, cmp.Or(s.obstacle(now, w.path), err)
 	}
 	live := s.db.Tree().WithContext(ctx)
 	if len(missing) == 0 {

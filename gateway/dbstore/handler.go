@@ -26,7 +26,7 @@ const (
 //
 // Of the options only credentials (or Anonymous) are needed. Options.Bucket and Buckets
 // must be empty, and OpenBucket, ListBuckets, CreateBucket, DeleteBucket, LoadCORS,
-// SaveCORS, LoadLifecycle, SaveLifecycle, CatchUp and Versioned are set by this function. Authorize bounds what each access
+// SaveCORS, LoadLifecycle, SaveLifecycle, LoadTags, SaveTags, CatchUp and Versioned are set by this function. Authorize bounds what each access
 // key may do. On a read-only database, writes are AccessDenied.
 //
 // The handler must see the request's path as the client sent it (not behind an
@@ -42,6 +42,8 @@ func NewHandler(db *stardust.DB, options s3.Options) (*s3.Handler, error) {
 	cors, lifecycle := setting{b, fileattributes.NameCORS}, setting{b, fileattributes.NameLifecycle}
 	options.LoadCORS, options.SaveCORS = cors.load, cors.save
 	options.LoadLifecycle, options.SaveLifecycle = lifecycle.load, lifecycle.save
+	tags := setting{b, fileattributes.NameTagging}
+	options.LoadTags, options.SaveTags = tags.load, tags.save
 	options.CatchUp = func(ctx context.Context, name string) error {
 		return newStore(db, name, &b.shared, b.now).fail(objectstore.OpOpen, "", db.Replica().BeforeDecision(ctx))
 	}

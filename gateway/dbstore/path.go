@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -20,9 +21,37 @@ func checkPath(path objectstore.Path) error {
 	for segment := range strings.SplitSeq(strings.TrimSuffix(string(path), "/"), "/") {
 		switch segment {
 		case "":
-			return fmt.Errorf("%w: %q has an empty segment, which no path in a database has", objectstore.ErrInvalidPath, path)
+			return invalidKey("%q has an empty segment, which no path in a database has", path)
 		case ".", "..":
-			return fmt.Errorf("%w: %q has the segment %s", objectstore.ErrInvalidPath, path, segment)
+			return invalidKey("%q has the segment %q, which no path in a database has", path, segment)
+		}
+	}
+	return nil
+}
+
+// invalidKey returns an ErrInvalidPath whose reason S3 clients are told.
+func invalidKey(format string, args ...any) error {
+	return &s3.KeyError{Err: objectstore.ErrInvalidPath, Reason: fmt.Sprintf(format, args...)}
+}
+
+// obstacle returns the ErrUnsupported of a key that another node is in the way of: a file in place of one of
+// the key's directories, or a directory in place of its file. It returns nil if it finds neither.
+func (s *Store) obstacle(tree stardust.Tree, path objectstore.Path) error {
+	const rule = "a database has no file and directory of one name"
+	for end := 1; end <= len(path); end++ {
+		isLast := end == len(path)
+		if !isLast && path[end] != '/' {
+			continue
+		}
+		record, err := tree.Resolve(s.in(path[:end]))
+		isDirectory := record.Kind == stardust.KindDirectory
+		switch {
+		case err != nil:
+			return nil
+		case !isLast && !isDirectory:
+			return &s3.KeyError{Err: objectstore.ErrUnsupported, Reason: fmt.Sprintf("%q is a file, and %s", path[:end], rule)}
+		case isLast && isDirectory && !isFolder(path):
+			return &s3.KeyError{Err: objectstore.ErrUnsupported, Reason: fmt.Sprintf("%q is a directory, and %s", path, rule)}
 		}
 	}
 	return nil

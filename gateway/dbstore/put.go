@@ -121,8 +121,8 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 	case errors.Is(err, stardust.StatusNotFound):
 		_, noBucket := s.root(tree)
 		return nil, cmp.Or(noBucket, err)
-	case errors.Is(err, stardust.StatusInvalidArgument):
-		return nil, s.nesting(tree, w.path, err)
+	case errors.Is(err, stardust.StatusInvalidArgument), isCode(err, stardust.CodeOtherKind):
+		return nil, cmp.Or(s.obstacle(tree, w.path), err)
 	}
 	return nil, err
 }
@@ -131,16 +131,6 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 func (s *Store) putOptions() stardust.PutOptions {
 	names := strings.FieldsFunc(s.dir, func(c rune) bool { return c == '/' })
 	return stardust.PutOptions{Parents: true, ExistingParents: len(names)}
-}
-
-// nesting explains a refused write: the name may be a directory's, or a file
-// may be in the way.
-func (s *Store) nesting(tree stardust.Tree, path objectstore.Path, err error) error {
-	_, resolve := tree.Resolve(s.in(path))
-	if resolve == nil || errors.Is(resolve, stardust.StatusInvalidArgument) {
-		return fmt.Errorf("%w: %w", objectstore.ErrUnsupported, err)
-	}
-	return err
 }
 
 // exact reads a body of just the promised size.

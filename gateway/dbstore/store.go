@@ -47,6 +47,7 @@ var (
 	_ objectstore.VersionedStore     = (*Store)(nil)
 	_ objectstore.ConditionalDeleter = (*Store)(nil)
 	_ s3.TagStore                    = (*Store)(nil)
+	_ s3.EncryptedStore              = (*Store)(nil)
 	_ s3.MarkerStore                 = (*Store)(nil)
 )
 
@@ -69,6 +70,9 @@ func newStore(db *stardust.DB, directory string, with *shared, now func() time.T
 
 // String names the store.
 func (s *Store) String() string { return "database directory " + "/" + s.dir }
+
+// Encrypted implements s3.EncryptedStore.
+func (s *Store) Encrypted() bool { return s.db.Encrypted() }
 
 func (s *Store) fail(op string, path objectstore.Path, err error) error {
 	if err == nil {

@@ -197,16 +197,15 @@ func (q *request) refuseAlways() error {
 
 // refuseUnsupported refuses headers that ask for what this endpoint does not do
 // and that could do harm if ignored: encryption, locks, open access.
-func (q *request) refuseUnsupported() error {
-	if err := q.checkACL(); err != nil {
+func (x *exchange) refuseUnsupported() error {
+	err := x.checkACL()
+	if err == nil && !x.options.ForwardStorage && x.upstream() == nil {
+		err = x.bucket.checkEncryption(x.header(encryptionHeader), x.header(kmsKeyHeader))
+	}
+	if err != nil {
 		return err
 	}
-	for _, name := range [...]string{"X-Amz-Server-Side-Encryption", "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"} {
-		if q.header(name) != "" && !q.options.ForwardStorage && q.upstream() == nil {
-			return unimplemented(name)
-		}
-	}
-	mode, until, hold := q.header("X-Amz-Object-Lock-Mode"), q.header("X-Amz-Object-Lock-Retain-Until-Date"), q.header("X-Amz-Object-Lock-Legal-Hold")
+	mode, until, hold := x.header("X-Amz-Object-Lock-Mode"), x.header("X-Amz-Object-Lock-Retain-Until-Date"), x.header("X-Amz-Object-Lock-Legal-Hold")
 	switch {
 	case mode == "" && until == "" && hold == "":
 		return nil
@@ -222,7 +221,7 @@ func (q *request) refuseUnsupported() error {
 		switch {
 		case err != nil:
 			return s3err.RetainDateInvalid.New()
-		case t.Before(q.options.Now()):
+		case t.Before(x.options.Now()):
 			return s3err.RetainDatePast.New()
 		}
 	}

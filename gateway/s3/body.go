@@ -21,9 +21,18 @@ func (x *exchange) openPayload(limit int64) (*auth.Payload, error) {
 
 // openPayloadWith is openPayload with checksum headers taken from lookup.
 func (x *exchange) openPayloadWith(limit int64, lookup func(string) (string, bool)) (*auth.Payload, error) {
+	return x.openBody(limit, lookup, true)
+}
+
+// openBody is openPayloadWith, which always needs the body's length. A caller that does not, must enforce the limit
+// if the payload's size is negative.
+func (x *exchange) openBody(limit int64, lookup func(string) (string, bool), needsLength bool) (*auth.Payload, error) {
 	p, err := x.identity.Payload(x.r, x.raw(), lookup)
 	if err != nil {
 		return nil, err
+	}
+	if p.Size() < 0 && needsLength {
+		return nil, s3err.ContentLengthMissing.New()
 	}
 	if p.Size() > limit {
 		return nil, s3err.EntityTooLarge.New().

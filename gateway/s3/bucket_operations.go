@@ -87,7 +87,12 @@ func (x buckets) create() error {
 	if strings.EqualFold(x.header("X-Amz-Bucket-Object-Lock-Enabled"), "true") {
 		return s3err.NotImplemented.New()
 	}
-	if err := x.checkLocation(); err != nil {
+	tags := make(map[string]string)
+	err := x.readConfiguration(tags)
+	if err == nil && len(tags) > 0 {
+		err = x.checkBucketTags(tags)
+	}
+	if err != nil {
 		return err
 	}
 	// One at a time, so that two requests for the same name don't both make a Store.
@@ -95,7 +100,7 @@ func (x buckets) create() error {
 	defer x.h.creating.Unlock()
 	if exists, err := x.exists(); err != nil {
 		return err
-	} else if exists && x.options.Region == "us-east-1" { // as on S3, in this region alone
+	} else if exists && x.options.Region == "us-east-1" && len(tags) == 0 { // as on S3, in this region alone; tags would not be set
 		x.created()
 		return nil
 	} else if exists {
@@ -111,6 +116,12 @@ func (x buckets) create() error {
 	b := x.h.newBucket(x.bucketName, store, true)
 	b.elsewhere = x.options.OpenBucket != nil
 	x.h.buckets.add(b)
+	if len(tags) > 0 {
+		err = x.saveBucketTags(tags)
+	}
+	if err != nil {
+		return err
+	}
 	x.created()
 	return nil
 }
@@ -137,8 +148,8 @@ func (x buckets) exists() (bool, error) {
 	return err == nil, err
 }
 
-// checkLocation reads the optional document that says where a bucket should be.
-func (x buckets) checkLocation() error {
+// readConfiguration reads the optional document of a new bucket. It checks the region, and fills tags.
+func (x buckets) readConfiguration(tags map[string]string) error {
 	if x.r.ContentLength == 0 {
 		return nil
 	}
@@ -151,13 +162,7 @@ func (x buckets) checkLocation() error {
 			}
 			return err
 		case "Tags":
-			var tags struct {
-				Tag []struct{}
-			}
-			if err := c.decode(&tags); err != nil || len(tags.Tag) == 0 {
-				return err
-			}
-			return s3err.OperationNotImplemented.New("tags of buckets")
+			return readTagSet(c, tags)
 		}
 		return c.skip()
 	})

@@ -144,7 +144,9 @@ func (x copies) object() error {
 	if err != nil {
 		return err
 	}
-	if from == x.bucket && path == x.path && o.Version == "" && !replace && !replaceTags && asked == "" && put.Attributes.Metadata[reservedClass] == "" && put.Attributes.Metadata[reservedRedirect] == "" {
+	changes := replace || replaceTags || asked != "" || x.header(encryptionHeader) != "" ||
+		put.Attributes.Metadata[reservedClass] != "" || put.Attributes.Metadata[reservedRedirect] != ""
+	if from == x.bucket && path == x.path && o.Version == "" && !changes {
 		return s3err.CopyOntoItself.New()
 	}
 	c := copying{from: from, path: path, get: o, put: put, replace: replace, replaceTags: replaceTags, asked: asked}

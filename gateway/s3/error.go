@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strings"
 
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
 	"github.com/stardustdb/stardust/objectstore"
@@ -17,6 +18,20 @@ type Failure = s3err.Failure
 
 // ErrBusy is for a Store to wrap when it has too much to do: the client gets SlowDown.
 var ErrBusy = errors.New("the store is busy")
+
+// KeyError is for a Store to return when it cannot hold a key. Unlike a Store's other errors, it tells the client why.
+type KeyError struct {
+	// Err is or wraps the error of package objectstore that chooses S3's error code.
+	Err error
+	// Reason names nothing but the key and its parts. It has no capital and no full stop.
+	Reason string
+}
+
+// Error implements error.
+func (e *KeyError) Error() string { return e.Err.Error() + ": " + e.Reason }
+
+// Unwrap returns Err.
+func (e *KeyError) Unwrap() error { return e.Err }
 
 // asFailure turns an error of a Store, of a body or of this package into what
 // the client is told. Its cause stays in the chain for the log.
@@ -64,5 +79,10 @@ func asFailure(err error) *Failure {
 			break
 		}
 	}
-	return row.Wrap(err)
+	failure := row.Wrap(err)
+	refused, ok := errors.AsType[*KeyError](err)
+	if ok {
+		failure.Message = strings.TrimSuffix(failure.Message, ".") + ": " + refused.Reason + "."
+	}
+	return failure
 }

@@ -91,6 +91,7 @@ func (x *exchange) serve() error {
 		if err := x.refuseAlways(); err != nil {
 			return err
 		}
+		x.tellEncryption()
 	}
 	return op.serve()
 }
@@ -145,7 +146,7 @@ func (x *exchange) fail(err error) *Failure {
 		if x.expectsNothing() {
 			x.w.Header().Set("Connection", "close")
 		}
-		if x.payload == nil || x.payload.Received() < x.payload.Size() {
+		if x.payload == nil || !x.payload.IsReceived() {
 			unread.Abandon(x.w, x.r)
 		}
 		x.writeFailure(failure)

@@ -84,7 +84,7 @@ func (x lists) objectsV2() error {
 	startAfter := x.query.Get("start-after")
 	token := x.query.Get("continuation-token")
 	l.after = startAfter
-	if x.query.Has("continuation-token") {
+	if token != "" { // a loop may begin with an empty one
 		if l.after, err = parseToken(token); err != nil {
 			return err
 		}
@@ -94,9 +94,12 @@ func (x lists) objectsV2() error {
 		return err
 	}
 	d := document.ListObjectsV2{
-		Name: x.bucketName, Prefix: encode(l.prefix), StartAfter: encode(startAfter), ContinuationToken: token,
+		Name: x.bucketName, Prefix: encode(l.prefix), StartAfter: encode(startAfter),
 		KeyCount: len(p.entries), MaxKeys: l.limit, Delimiter: encode(l.delimiter), IsTruncated: p.truncated,
 		EncodingType: x.query.Get("encoding-type"), CommonPrefixes: p.prefixes(encode),
+	}
+	if x.query.Has("continuation-token") {
+		d.ContinuationToken = &token
 	}
 	if p.truncated {
 		d.NextContinuationToken = newToken(p.last)

@@ -49,6 +49,9 @@ type Options struct {
 	// applies until it is closed. The buckets' stores must be objectstore.VersionDeleters.
 	SaveLifecycle func(ctx context.Context, bucket string, document []byte) error
 	LoadLifecycle func(ctx context.Context, bucket string) ([]byte, error)
+	// SaveTags and LoadTags are the same for the tags of a bucket.
+	SaveTags func(ctx context.Context, bucket string, document []byte) error
+	LoadTags func(ctx context.Context, bucket string) ([]byte, error)
 	// Versioned says that the stores keep every version of every object
 	// (objectstore.VersionedStore), so that GetBucketVersioning says Enabled.
 	Versioned bool
@@ -126,7 +129,7 @@ type Options struct {
 	Extensions func(r *http.Request, bucket string, path objectstore.Path) objectstore.Extensions
 	// ForwardStorage gives the Store the storage class and the server-side encryption that a
 	// write asks for, as an [objectstore.S3Storage]; set it only if the Store obeys that. Otherwise
-	// encryption is refused, as that with a customer's key always is.
+	// encryption is refused, except that of an [EncryptedStore]. That with a customer's key always is.
 	ForwardStorage bool
 	// Upstream, if not nil, is the S3 bucket in which the Store of Bucket keeps its objects. That
 	// Store then gets only reads, plain writes and uploads, and all other requests are forwarded.
@@ -179,6 +182,8 @@ func (o Options) normalize(store objectstore.Store) (Options, error) {
 		return o, errors.New("s3: Options.OpenBucket and Options.ListBuckets go together: give both or neither")
 	case (o.SaveLifecycle == nil) != (o.LoadLifecycle == nil):
 		return o, errors.New("s3: Options.SaveLifecycle and Options.LoadLifecycle go together: give both or neither")
+	case (o.SaveTags == nil) != (o.LoadTags == nil):
+		return o, errors.New("s3: Options.SaveTags and Options.LoadTags go together: give both or neither")
 	case (o.SaveCORS == nil) != (o.LoadCORS == nil):
 		return o, errors.New("s3: Options.SaveCORS and Options.LoadCORS go together: give both or neither")
 	case store == nil && len(o.Buckets) == 0 && o.CreateBucket == nil && o.OpenBucket == nil:

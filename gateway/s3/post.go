@@ -1,7 +1,7 @@
 package s3
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"io"
 	"mime"
@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
 	"github.com/stardustdb/stardust/gateway/s3/internal/checksum"
@@ -20,13 +19,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-const (
-	// maxForm bounds a form without its file, in bytes.
-	maxForm = 128 << 10
-	// formPiece is how much of a form's file is kept in memory: its length is
-	// known only at its end, and a longer file is stored in parts of that size.
-	formPiece = 8 << 20
-)
+// maxForm bounds a form without its file, in bytes.
+const maxForm = 128 << 10
 
 // forms are uploads from forms of web pages.
 type forms struct{ *exchange }
@@ -182,7 +176,7 @@ func (x forms) store(f *form) error {
 			return err
 		}
 	}
-	file := &formFile{part: f.file, policy: f.policy, most: x.options.MaxPutSize}
+	file := &formFile{part: f.file, policy: f.policy}
 	p, err := auth.FormFile(file, x.r.Header, x.lookup)
 	if err != nil {
 		return err
@@ -190,7 +184,8 @@ func (x forms) store(f *form) error {
 	if x.upstream() == nil {
 		reserveChecksum(&attributes, p.Declared())
 	}
-	result, err := x.write(file, p, attributes, tags)
+	x.tellEncryption()
+	result, err := x.putUnsized(p, &objectstore.PutOptions{Attributes: attributes, Tags: tags, Extensions: x.writeExtensions(p)})
 	if err != nil {
 		return err
 	}
@@ -202,7 +197,6 @@ func (x forms) store(f *form) error {
 type formFile struct {
 	part   io.Reader
 	policy *policy.Policy // nil when nobody signed
-	most   int64          // whatever a policy allows
 	size   int64          // that was read
 }
 
@@ -210,96 +204,10 @@ type formFile struct {
 func (f *formFile) Read(b []byte) (int, error) {
 	n, err := f.part.Read(b)
 	f.size += int64(n)
-	if errors.Is(err, io.EOF) {
-		if refused := f.check(true); refused != nil {
-			err = refused
-		}
+	if f.policy == nil || !errors.Is(err, io.EOF) && f.size <= f.policy.Most { // until its end, a file can only be too long
+		return n, err
 	}
-	return n, err
-}
-
-// check compares the length with what is allowed; until the file has ended it may
-// only be too long.
-func (f *formFile) check(ended bool) error {
-	if f.policy != nil && (ended || f.size > f.policy.Most) {
-		if err := f.policy.CheckLength(f.size); err != nil {
-			return err
-		}
-	}
-	if f.size > f.most {
-		return s3err.EntityTooLarge.New()
-	}
-	return nil
-}
-
-// write stores the file, as p verifies it: in one write, or in parts if it is long. A
-// file that differs from what the form declares is not stored.
-func (x forms) write(file *formFile, p *auth.Payload, attributes objectstore.Attributes, tags map[string]string) (*objectstore.PutResult, error) {
-	piece := min(formPiece, x.options.MaxBufferedBytes, x.r.ContentLength+1)
-	release, err := x.takeMemory(piece)
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	ctx, buffer := x.r.Context(), make([]byte, piece)
-	read := func() (n int, last bool, err error) {
-		n, err = io.ReadFull(p, buffer)
-		switch err { // when a file breaks off, p has a Failure
-		case nil:
-			return n, false, file.check(false)
-		case io.EOF, io.ErrUnexpectedEOF:
-			return n, true, nil
-		}
-		return n, false, asBodyFailure(err)
-	}
-	n, last, err := read()
-	if err != nil {
-		return nil, err
-	}
-	if last {
-		return x.bucket.store.Put(ctx, x.path, objectstore.Bytes(buffer[:n]), &objectstore.PutOptions{
-			Attributes: attributes, Tags: tags, Extensions: x.writeExtensions(p),
-		})
-	}
-	upload, err := x.bucket.store.PutMultipart(ctx, x.path, &objectstore.MultipartOptions{Attributes: attributes, Tags: tags, Extensions: x.extensions()})
-	if err != nil {
-		return nil, err
-	}
-	for number := 1; err == nil; number++ {
-		if n > 0 {
-			err = upload.PutPart(ctx, number, objectstore.Bytes(buffer[:n]))
-		}
-		if last {
-			break
-		}
-		if err == nil {
-			n, last, err = read()
-		}
-	}
-	if err == nil {
-		var result *objectstore.PutResult
-		if result, err = upload.Complete(ctx); err == nil {
-			return result, nil
-		}
-	}
-	// No client knows the upload, and this one may be gone.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
-	defer cancel()
-	if failed := upload.Abort(ctx); failed != nil {
-		x.options.Logger.Warn("cannot abort the upload of a form", "key", x.key, "error", failed)
-	}
-	return nil, err
-}
-
-// abortTimeout bounds the removal of a form's unfinished upload.
-const abortTimeout = 30 * time.Second
-
-// asBodyFailure is the failure of a body that breaks off.
-func asBodyFailure(err error) error {
-	if failure, ok := errors.AsType[*Failure](err); ok {
-		return failure
-	}
-	return s3err.FormMalformed.Wrap(err)
+	return n, cmp.Or(f.policy.CheckLength(f.size), err)
 }
 
 // answerForm answers as the form asks: with a redirect, a document or nothing.

@@ -3,6 +3,7 @@ package s3
 import (
 	"strconv"
 
+	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
 	"github.com/stardustdb/stardust/gateway/s3/internal/checksum"
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/objectstore"
@@ -17,24 +18,33 @@ func (x objects) put() error {
 	if err != nil {
 		return err
 	}
-	p, err := x.openPayload(x.options.MaxPutSize)
+	p, err := x.openBody(x.options.MaxPutSize, x.lookup, false)
 	if err != nil {
 		return err
 	}
-	body, release, err := x.body(p)
-	if err != nil {
-		return err
-	}
-	defer release()
-	reserveChecksum(&options.Attributes, p.Declared())
-	result, err := x.bucket.store.Put(x.r.Context(), x.path, body, options)
+	result, err := x.store(p, options)
 	if err != nil {
 		return x.writeError(err, condition)
 	}
 	x.setWritten(result, p.Declared())
-	x.w.Header().Set("X-Amz-Object-Size", strconv.FormatInt(p.Size(), 10))
+	x.w.Header().Set("X-Amz-Object-Size", strconv.FormatInt(p.Received(), 10))
 	x.writeEmpty()
 	return nil
+}
+
+// store writes the body of a PutObject.
+func (x objects) store(p *auth.Payload, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+	if p.Size() < 0 {
+		reserveChecksum(&options.Attributes, p.Declared())
+		return x.putUnsized(p, options)
+	}
+	body, release, err := x.body(p)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	reserveChecksum(&options.Attributes, p.Declared())
+	return x.bucket.store.Put(x.r.Context(), x.path, body, options)
 }
 
 // putOptions reads what the headers say about the object that is written: its

@@ -84,8 +84,8 @@ func (q *request) extensions() (e objectstore.Extensions) {
 	if q.options.ForwardStorage {
 		e = objectstore.WithExtension(e, objectstore.S3Storage{
 			Class:             q.header("X-Amz-Storage-Class"),
-			Encryption:        q.header("X-Amz-Server-Side-Encryption"),
-			KMSKeyID:          q.header("X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"),
+			Encryption:        q.header(encryptionHeader),
+			KMSKeyID:          q.header(kmsKeyHeader),
 			EncryptionContext: q.header("X-Amz-Server-Side-Encryption-Context"),
 			BucketKeyEnabled:  q.header("X-Amz-Server-Side-Encryption-Bucket-Key-Enabled"),
 		})

@@ -27,6 +27,13 @@ type MarkerStore interface {
 	VersioningEnabled(ctx context.Context) (bool, error)
 }
 
+// EncryptedStore is an optional interface of a Store that is a database. Its method is called concurrently.
+type EncryptedStore interface {
+	// Encrypted reports whether all that the Store keeps is encrypted with AES-256. Clients may then
+	// ask for that server-side encryption. Otherwise they are told how to encrypt a database.
+	Encrypted() bool
+}
+
 // getTagged is the Store's Get, with the tags if it is a TagStore.
 func (b *bucket) getTagged(ctx context.Context, path objectstore.Path, o *objectstore.GetOptions) (*objectstore.GetResult, map[string]string, error) {
 	if store, ok := b.store.(TagStore); ok {

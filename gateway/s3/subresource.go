@@ -45,6 +45,14 @@ func (x *exchange) routeBucketSubresource(sub string) (operation, error) {
 		return operation{name: name, serve: settings{x}.putLifecycle}, nil
 	case x.r.Method == http.MethodDelete && sub == "lifecycle":
 		return operation{name: name, serve: settings{x}.deleteLifecycle}, nil
+	case x.r.Method == http.MethodPut && sub == "tagging":
+		return operation{name: name, serve: settings{x}.putTags}, nil
+	case x.r.Method == http.MethodDelete && sub == "tagging":
+		return operation{name: name, serve: settings{x}.deleteTags}, nil
+	case x.r.Method == http.MethodPut && sub == "encryption":
+		return operation{name: name, serve: settings{x}.putEncryption}, nil
+	case x.r.Method == http.MethodDelete && sub == "encryption":
+		return operation{name: name, serve: settings{x}.deleteEncryption}, nil
 	case x.r.Method == http.MethodPut && sub == "acl":
 		return operation{name: name, serve: settings{x}.putACL}, nil
 	case x.r.Method == http.MethodPut && sub == "versioning":
@@ -79,9 +87,9 @@ func (x *exchange) routeBucketSubresource(sub string) (operation, error) {
 	case "website":
 		serve = missing(s3err.NoSuchWebsite)
 	case "tagging":
-		serve = missing(s3err.NoSuchTagSet)
+		serve = settings{x}.getTags
 	case "encryption":
-		serve = missing(s3err.NoSuchEncryption)
+		serve = settings{x}.getEncryption
 	case "replication":
 		serve = missing(s3err.NoSuchReplication)
 	case "object-lock":

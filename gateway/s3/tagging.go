@@ -47,6 +47,11 @@ func checkTags(tags map[string]string) error {
 	if len(tags) > maxTags {
 		return s3err.TooManyTags.New(maxTags)
 	}
+	return checkTagTexts(tags)
+}
+
+// checkTagTexts refuses the keys and values that S3 refuses.
+func checkTagTexts(tags map[string]string) error {
 	for key, value := range tags {
 		switch {
 		case key == "" || utf8.RuneCountInString(key) > maxTagKey || strings.ContainsFunc(key, notInTag) || strings.HasPrefix(key, "aws:"):
@@ -85,11 +90,16 @@ func (x tags) get() error {
 	if err != nil {
 		return err
 	}
+	return x.writeDocument(http.StatusOK, taggingOf(tags))
+}
+
+// taggingOf returns the document of some tags.
+func taggingOf(tags map[string]string) document.Tagging {
 	var d document.Tagging
 	for _, key := range slices.Sorted(maps.Keys(tags)) {
 		d.TagSet.Tag = append(d.TagSet.Tag, document.Tag{Key: key, Value: tags[key]})
 	}
-	return x.writeDocument(http.StatusOK, d)
+	return d
 }
 
 // read returns the tags of the version that the request is about.
@@ -145,23 +155,30 @@ func tagsInto(tags map[string]string) func(xmlChild) error {
 		if c.name() != "TagSet" {
 			return errors.New("an element other than TagSet")
 		}
-		var set struct {
-			Tag []struct{ Key, Value *string }
-		}
-		if err := c.decode(&set); err != nil {
-			return err
-		}
-		for _, tag := range set.Tag {
-			if tag.Key == nil || tag.Value == nil {
-				return errors.New("a Tag without Key and Value")
-			}
-			if _, twice := tags[*tag.Key]; twice {
-				return s3err.TagTwice.New()
-			}
-			tags[*tag.Key] = *tag.Value
-		}
-		return nil
+		return readTagSet(c, tags)
 	}
+}
+
+// readTagSet adds to tags those that an element has as its children.
+func readTagSet(c xmlChild, tags map[string]string) error {
+	var set struct {
+		Tag []struct{ Key, Value *string }
+	}
+	err := c.decode(&set)
+	if err != nil {
+		return err
+	}
+	for _, tag := range set.Tag {
+		if tag.Key == nil || tag.Value == nil {
+			return errors.New("a Tag without Key and Value")
+		}
+		_, twice := tags[*tag.Key]
+		if twice {
+			return s3err.TagTwice.New()
+		}
+		tags[*tag.Key] = *tag.Value
+	}
+	return nil
 }
 
 // delete serves DeleteObjectTagging.

@@ -196,6 +196,8 @@ const (
 	CopySourceGrown
 	BehindRedirects
 	UnsignedSetting
+	NotEncrypted
+	TooManyBucketTags
 
 	end // of the table
 )
@@ -347,6 +349,7 @@ func (r Row) entry() entry {
 		AttributesMissing:      {"InvalidRequest", http.StatusBadRequest, "The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty"},
 		TagsUnreadable:         {"InvalidArgument", http.StatusBadRequest, "The header 'x-amz-tagging' shall be encoded as UTF-8 then URLEncoded URL query parameters without tag name duplicates."},
 		TooManyTags:            {"BadRequest", http.StatusBadRequest, "Object tags cannot be greater than %d"},
+		TooManyBucketTags:      {"BadRequest", http.StatusBadRequest, "Bucket tag count cannot be greater than %d"},
 		TagKeyInvalid:          {"InvalidTag", http.StatusBadRequest, "The TagKey you have provided is invalid"},
 		TagValueInvalid:        {"InvalidTag", http.StatusBadRequest, "The TagValue you have provided is invalid"},
 		TagTwice:               {"InvalidTag", http.StatusBadRequest, "Cannot provide multiple Tags with the same key"},
@@ -392,6 +395,7 @@ func (r Row) entry() entry {
 		LifecycleUnsupported: {"NotImplemented", http.StatusNotImplemented, "This endpoint does not implement %s for a bucket's lifecycle."},
 
 		OperationNotImplemented: {"NotImplemented", http.StatusNotImplemented, "This endpoint does not implement %s."},
+		NotEncrypted:            {"NotImplemented", http.StatusNotImplemented, "Server-side encryption (x-amz-server-side-encryption) needs an encrypted database, and this one is plain. Its owner can make one with: stardust clone FILE NEW --encrypt"},
 		ConditionalConflict:     {"ConditionalRequestConflict", http.StatusConflict, "The object changed during the request. Please try again."},
 	}[r]
 }

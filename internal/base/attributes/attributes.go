@@ -60,13 +60,14 @@ func WrittenOverS3(etag []byte) bool {
 const (
 	NameCORS       = "object-store/cors"
 	NameLifecycle  = "object-store/lifecycle"
+	NameTagging    = "object-store/tagging"
 	NameVersioning = "object-store/versioning"
 )
 
 // IsBucketSetting reports whether an attribute is one of those. They are not content: no copy,
 // restore or move carries them, or an expiry rule would empty a directory that nobody gave it to.
 func IsBucketSetting(name string) bool {
-	return name == NameCORS || name == NameLifecycle || name == NameVersioning
+	return name == NameCORS || name == NameLifecycle || name == NameTagging || name == NameVersioning
 }
 
 // SharedNames returns the attributes of reserved names that may be patched.

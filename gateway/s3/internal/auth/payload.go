@@ -64,7 +64,8 @@ func parsePayload(value string) (kind payloadKind, digest []byte, err error) {
 // concurrent use.
 type Payload struct {
 	r        io.Reader
-	size     int64 // less than 0 of a form's file
+	size     int64 // less than 0 if the request does not say
+	inForm   bool
 	read     int64
 	checks   []check
 	digest   []byte // the SHA-256 that the request promises; may be nil
@@ -124,10 +125,7 @@ func (id Identity) Payload(r *http.Request, raw io.Reader, header func(string) (
 			return nil, err
 		}
 	}
-	switch {
-	case p.size < 0:
-		return nil, s3err.ContentLengthMissing.New()
-	case p.declared.Trailer && !kind.trailer():
+	if p.declared.Trailer && !kind.trailer() {
 		return nil, s3err.TrailerUnannounced.New()
 	}
 	if kind == hashedPayload {
@@ -143,7 +141,7 @@ func (id Identity) Payload(r *http.Request, raw io.Reader, header func(string) (
 // FormFile prepares the file of a form, to be read from raw, which ends where the file
 // does. h are the form's fields as headers, and header returns those about checksums.
 func FormFile(raw io.Reader, h http.Header, header func(string) (string, bool)) (*Payload, error) {
-	p := &Payload{r: raw, size: -1}
+	p := &Payload{r: raw, size: -1, inForm: true}
 	var err error
 	if p.declared, err = checksum.ReadDeclared(header); err != nil {
 		return nil, err
@@ -198,12 +196,15 @@ func (p *Payload) decodeChunks(r *http.Request, kind payloadKind, signer *chunkS
 	return nil
 }
 
-// Size returns the length of the body, decoded, in bytes; less than 0 of the file of a
-// form.
+// Size returns the length of the body, decoded, in bytes; less than 0 if the request does not
+// say, as for the file of a form.
 func (p *Payload) Size() int64 { return p.size }
 
 // Received returns how many bytes of it were read.
 func (p *Payload) Received() int64 { return p.read }
+
+// IsReceived reports whether the whole body was read.
+func (p *Payload) IsReceived() bool { return p.read == p.size || errors.Is(p.err, io.EOF) }
 
 // Declared returns the checksum that the request promises. Its value is known once
 // the body was read when it comes in the trailer.
@@ -237,12 +238,21 @@ func (p *Payload) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// Explain returns an error of Read as the client is told it. One that has no code of S3's says that the body broke off.
+func (p *Payload) Explain(err error) *s3err.Failure {
+	failure, ok := errors.AsType[*s3err.Failure](err)
+	if ok {
+		return failure
+	}
+	return p.cut().Wrap(err)
+}
+
 // cut is the row of a body that ends too early.
 func (p *Payload) cut() s3err.Row {
 	switch {
 	case p.chunks != nil:
 		return s3err.ChunksCut
-	case p.size < 0:
+	case p.inForm:
 		return s3err.FormMalformed
 	}
 	return s3err.IncompleteBody

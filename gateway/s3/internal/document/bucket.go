@@ -92,3 +92,10 @@ type OwnershipControls struct {
 	XMLName   xml.Name `xml:"http://s3.amazonaws.com/doc/2006-03-01/ OwnershipControls"`
 	Ownership string   `xml:"Rule>ObjectOwnership"`
 }
+
+// ServerSideEncryptionConfiguration answers GetBucketEncryption.
+type ServerSideEncryptionConfiguration struct {
+	XMLName          xml.Name `xml:"http://s3.amazonaws.com/doc/2006-03-01/ ServerSideEncryptionConfiguration"`
+	Algorithm        string   `xml:"Rule>ApplyServerSideEncryptionByDefault>SSEAlgorithm"`
+	BucketKeyEnabled bool     `xml:"Rule>BucketKeyEnabled"`
+}

@@ -84,7 +84,7 @@ type DeleteError struct {
 	Code, Message string
 }
 
-// Tagging answers GetObjectTagging.
+// Tagging answers GetObjectTagging and GetBucketTagging.
 type Tagging struct {
 	XMLName xml.Name `xml:"http://s3.amazonaws.com/doc/2006-03-01/ Tagging"`
 	TagSet  TagSet
