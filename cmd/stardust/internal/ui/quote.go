@@ -1,8 +1,11 @@
 package ui
 
 import (
+	"fmt"
+	"io"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -25,6 +28,32 @@ func Printable(s string) string {
 		s = s[size:]
 	}
 	return b.String()
+}
+
+// escaping writes text for a terminal. It escapes what [Printable] does, except line feeds and tabs. Its escapes
+// are those of JSON, so a document keeps its meaning. Each write must end with a whole character.
+type escaping struct{ out io.Writer }
+
+// Write implements io.Writer.
+func (e escaping) Write(text []byte) (int, error) {
+	escaped := make([]byte, 0, len(text))
+	for rest := text; len(rest) > 0; {
+		r, size := utf8.DecodeRune(rest)
+		switch {
+		case isPlain(r, size), r == '\n', r == '\t':
+			escaped = append(escaped, rest[:size]...)
+		default:
+			for _, unit := range utf16.AppendRune(nil, r) {
+				escaped = fmt.Appendf(escaped, `\u%04x`, unit)
+			}
+		}
+		rest = rest[size:]
+	}
+	_, err := e.out.Write(escaped)
+	if err != nil {
+		return 0, err
+	}
+	return len(text), nil
 }
 
 // Quote returns a name for a terminal: as it is if nothing about it is unclear,
