@@ -115,3 +115,76 @@ func (c *saveCheck) isJustWritten(came stardust.PathVersion) bool {
 	})
 	return !hadOwnContent && c.err == nil
 }
+
+// Revival is a write that gave a file the content of another file, which had had its path before. A restore does
+// that if it goes back to before the present file was made.
+type Revival struct {
+	// Revision is that of the write; zero if there was none.
+	Revision int64
+	// Source is the revision at which the other file had got that content.
+	Source int64
+}
+
+// FindRevival returns the first revival of the file that has, or had, a path as the node entity. The file includes
+// the nodes that it was saved from; see [FollowSaves]. Only writes after a revision count, and only if the file had not
+// had that content by then. after returns that revision, and is called only if it matters. A directory has no revival.
+//
+// It returns the errors of reading a tree and those of after, and is safe for concurrent use.
+func FindRevival(db *stardust.DB, past stardust.PathHistory, entity int64, after func() (int64, error)) (Revival, error) {
+	all := stays(past.Versions())
+	last := len(all) - 1
+	for last >= 0 && all[last][0].Record.Entity != entity {
+		last--
+	}
+	if last < 0 || !repeatsContent(all[:last+1]) {
+		return Revival{}, nil
+	}
+	since, err := after()
+	if err != nil {
+		return Revival{}, err
+	}
+	first, check := last, saveCheck{db: db}
+	for first > 0 && check.isSameFile(all[first-1][len(all[first-1])-1], all[first][0], since) {
+		first--
+	}
+	if check.err != nil {
+		return Revival{}, check.err
+	}
+	others := make(map[stardust.Digest]int64)
+	for _, v := range slices.Concat(all[:first]...) {
+		others[v.Record.Digest] = v.Since
+	}
+	for _, v := range slices.Concat(all[first : last+1]...) {
+		source := others[v.Record.Digest]
+		if v.Since > since && source != 0 && v.Record.Size > 0 {
+			return Revival{Revision: v.Since, Source: source}, nil
+		}
+		delete(others, v.Record.Digest)
+	}
+	return Revival{}, nil
+}
+
+// repeatsContent reports whether two stays have a content in common. Without that, nothing more need be read.
+func repeatsContent(all []stay) bool {
+	firstStay := make(map[stardust.Digest]int)
+	for i, s := range all {
+		for _, v := range s {
+			first, isKnown := firstStay[v.Record.Digest]
+			if isKnown && first != i && v.Record.Size > 0 {
+				return true
+			}
+			firstStay[v.Record.Digest] = i
+		}
+	}
+	return false
+}
+
+// isSameFile reports whether the node that came to a path continues the file that had left it: it is the same node, a
+// save, or that file as it was restored by the revision until.
+func (c *saveCheck) isSameFile(left, came stardust.PathVersion, until int64) bool {
+	if isDirectory(left) || isDirectory(came) {
+		return false
+	}
+	isRestored := came.Since <= until && left.Record.Size > 0 && left.Record.Digest == came.Record.Digest
+	return left.Record.Entity == came.Record.Entity || isRestored || c.isSave(left, came, 0)
+}

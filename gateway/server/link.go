@@ -76,6 +76,9 @@ func (s *Site) linkNeeds() (needs []stardust.Need) {
 		switch link := &links[i]; {
 		case fate.proof != 0: // until the accounts file says that it has ended
 			needs = append(needs, stardust.Need{Revision: fate.proof, Until: link.Expires})
+			if fate.source != 0 {
+				needs = append(needs, stardust.Need{Revision: fate.source, Until: link.Expires})
+			}
 		case link.At != 0 && !fate.gone:
 			needs = append(needs, stardust.Need{Revision: link.At, Until: link.Expires})
 		}

@@ -7,6 +7,8 @@ package server
 //
 //   - A link has ended if a kept revision since its making lacks its target at its path.
 //   - A save that replaces the node passes the link on to the new one, as if it were made then.
+//   - A restore writes into the node that is there. So a link has also ended if its file has got the
+//     content of an earlier file of that path, which the link was never meant to show.
 //   - An end is noted in the accounts file. Until that has succeeded, the revision that proves it
 //     is kept from being forgotten.
 //   - Only a target that was seen to leave counts. One that is merely absent may be yet to reach
@@ -31,6 +33,8 @@ type fate struct {
 	gone, ended bool
 	// proof is a revision that lacks the target, if that could come back; otherwise zero.
 	proof int64
+	// source is a second revision that the proof needs, or zero: one with the earlier file that a restore brought back.
+	source int64
 	// left is the first kept revision without the target of a link to the present.
 	left int64
 	// displaced is the node of a link to one revision, if that is not at the link's path.
@@ -212,7 +216,17 @@ func (s *Site) followingFate(link *accounts.Link, now *stardust.Snapshot, known 
 	if f.err != nil || f.stamp == known.stamp {
 		return f
 	}
-	f.proof, f.err = s.departure(link, now)
+	past, err := now.Tree().PathHistory(0, link.Root)
+	if isAbsent(err) {
+		return f
+	}
+	if err != nil {
+		return fate{err: err}
+	}
+	f.proof, f.err = s.departure(link, past)
+	if f.proof == 0 && f.err == nil {
+		f.proof, f.source, f.err = s.revival(link, past)
+	}
 	if f.proof == 0 {
 		return f
 	}
@@ -245,14 +259,7 @@ func pathStamp(now *stardust.Snapshot, path string) (stamp int64, err error) {
 
 // departure returns a kept revision in which the target of a link to the present had left its
 // path, or zero if there is none.
-func (s *Site) departure(link *accounts.Link, now *stardust.Snapshot) (int64, error) {
-	past, err := now.Tree().PathHistory(0, link.Root)
-	if isAbsent(err) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
+func (s *Site) departure(link *accounts.Link, past stardust.PathHistory) (int64, error) {
 	versions := past.Versions()
 	for i, v := range versions {
 		if link.Entity != 0 && v.Record.Entity != link.Entity {
@@ -270,6 +277,28 @@ func (s *Site) departure(link *accounts.Link, now *stardust.Snapshot) (int64, er
 		}
 	}
 	return 0, nil
+}
+
+// revival returns a kept revision in which the file of a link to the present had the content of an earlier file of
+// its path, and one with that earlier file. Both are zero if there is none.
+func (s *Site) revival(link *accounts.Link, past stardust.PathHistory) (proof, source int64, _ error) {
+	shared, err := s.sharedEntity(link)
+	if err != nil {
+		return 0, 0, err
+	}
+	// Not madeAt, which is the revision of the last save once that has passed the link on.
+	made := func() (int64, error) { return s.links.at(s.db, link.Made) }
+	found, err := history.FindRevival(s.db, past, shared, made)
+	if err != nil || found.Revision == 0 {
+		return 0, 0, err
+	}
+	after, errAfter := s.db.KeptFrom(found.Revision)
+	before, errBefore := s.db.KeptFrom(found.Source)
+	err = cmp.Or(errAfter, errBefore)
+	if err != nil {
+		return 0, 0, err
+	}
+	return after.Revision(), before.Revision(), nil
 }
 
 // continues reports whether a node stayed at its path from one version to the next.

@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/gateway/server"
+	"github.com/stardustdb/stardust/history"
 )
 
 func (w *world) move(from, to string) {
@@ -239,6 +240,42 @@ func TestALinkPassesToNoUnrelatedFile(t *testing.T) {
 			w.wantAll(404, links, "v1/files/")
 			w.forget()
 			w.wantAll(404, links, "v1/files/")
+		})
+	}
+}
+
+func TestARestoreEndsALinkOnlyIfItBringsAnotherFile(t *testing.T) {
+	for _, c := range []struct {
+		// The restore goes back to before the steps. The link is made between those before and those after.
+		before, after string
+		status        int
+	}{
+		{"rm d/f, put d/f second", "put d/other 1", 404},
+		{"mv d/f d/archived, put d/f second", "put d/f third", 404},
+		{"rm d/f, put d/f second", "put d/tmp third, mv d/tmp d/f", 404},
+		{"put d/f second", "put d/f third", 200},
+		{"put d/tmp second, mv d/tmp d/f", "put d/tmp third, mv d/tmp d/f", 200},
+		{"rm d/f, put d/f first", "put d/f third", 200},
+	} {
+		t.Run(c.before+"; "+c.after, func(t *testing.T) {
+			w := run(t, false, server.Options{}, server.ServerOptions{})
+			then := w.put("d/f", "first").Revision
+			w.play(c.before, func() {})
+			links := w.linksTo("d/f", 0)[:2] // a server does not know of a signed one, which a forget would need
+			w.play(c.after, func() {})
+			w.wantAll(200, links, "v1/files/")
+			w.freezeAccounts()
+			w.wantAll(200, links, "v1/files/")
+
+			_, err := history.Restore(t.Context(), w.db, then, "d", "d")
+			w.must(err)
+			w.wantAll(c.status, links, "v1/files/")
+			if c.status == 404 {
+				w.play("put d/f later", func() {})
+				w.forget()
+				w.restart(server.Options{Accounts: w.people})
+				w.wantAll(404, links, "v1/files/")
+			}
 		})
 	}
 }
