@@ -28,7 +28,7 @@ func keyBySQL(t testing.TB) func(json []byte) string {
 		conn.Close()
 	})
 	return func(json []byte) string {
-		defer s.Reset()
+		defer func() { _ = s.Reset() }()
 		if s.BindBlob(1, json) != nil || !s.Step() {
 			t.Fatal(s.Err())
 		}
