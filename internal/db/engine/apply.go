@@ -48,7 +48,11 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 		r, err = c.plan(p)
 		return err
 	}}
-	var drafts []*payload.Draft
+	err = e.Payloads.StoreInlineDrafts(ctx, c.Drafts)
+	if err != nil {
+		return r, err
+	}
+	drafts := make([]*payload.Draft, 0, len(c.Drafts))
 	for i, d := range c.Drafts {
 		if d == nil {
 			continue

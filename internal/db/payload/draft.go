@@ -170,14 +170,19 @@ func (d *Draft) storeChunk(ctx context.Context, name digest.Digest, data []byte)
 	if d.store.holder != nil {
 		return d.storeChunkAtHolder(ctx, name, data)
 	}
-	uploader := d.store.uploader.Load()
-	if uploader != nil {
-		(*uploader).EvictIfDiskIsFull()
-	}
+	d.store.evictIfDiskIsFull()
 	if p := d.store.spiller.Load(); p != nil {
 		return p.storeChunk(ctx, d, name, data)
 	}
 	return d.storeOwnChunk(ctx, name, data)
+}
+
+// evictIfDiskIsFull makes room for new records, if the database has a bucket from which content can be read again.
+func (s *Store) evictIfDiskIsFull() {
+	uploader := s.uploader.Load()
+	if uploader != nil {
+		(*uploader).EvictIfDiskIsFull()
+	}
 }
 
 // storeOwnChunk appends a record that this draft owns, unless the database file has an intact record of the chunk.
@@ -315,6 +320,9 @@ func (d *Draft) end(records []heap.Location) {
 	if d.ended.Swap(true) {
 		return
 	}
+	for _, offset := range d.retainedOffsets {
+		d.store.recordRefs.add(offset, -1)
+	}
 	if d.inlineData != nil {
 		d.store.memory.releaseInline(d.Size() + entryCost)
 		return
@@ -327,9 +335,6 @@ func (d *Draft) end(records []heap.Location) {
 	}
 	if p := d.store.spiller.Load(); p != nil {
 		p.removeDraft(d)
-	}
-	for _, offset := range d.retainedOffsets {
-		d.store.recordRefs.add(offset, -1)
 	}
 	for _, record := range records {
 		d.releaseRecord(record)
@@ -385,12 +390,12 @@ func (c *draftContent) readAt(ctx context.Context, p []byte, offset int64) (n in
 // method.
 func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 	s := d.store
-	c, found := d.find(name)
+	c, inlineData, found := d.find(name)
 	switch {
 	case !found:
 		return nil, newError(ErrClosed, "the content was not committed when it was opened, and its batch has ended; open the file again")
-	case d.inlineData != nil:
-		return d.inlineData, nil
+	case inlineData != nil:
+		return inlineData, nil
 	case s.holder != nil:
 		return s.holder.Read(ctx, d.number, name)
 	}
@@ -415,24 +420,31 @@ func (d *Draft) Chunk(ctx context.Context, name digest.Digest) ([]byte, error) {
 	return data, s.ReadChunk(ctx, row.ID, data)
 }
 
-// find returns the draft's chunk with a digest. It reports false if there is no such chunk, or the draft has ended.
-func (d *Draft) find(name digest.Digest) (draftChunk, bool) {
+// find returns the draft's chunk with a digest, and the chunk's bytes if the draft is in memory. It reports false if
+// there is no such chunk, or the draft has ended.
+func (d *Draft) find(name digest.Digest) (c draftChunk, inlineData []byte, found bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.ended.Load() {
-		return draftChunk{}, false
+		return draftChunk{}, nil, false
 	}
-	if d.chunkIndex == nil { // Upload.Detach has freed the index, so rebuild it
+	i, found := d.indexOfChunks()[name]
+	if !found {
+		return draftChunk{}, nil, false
+	}
+	return d.chunks[i], d.inlineData, true
+}
+
+// indexOfChunks returns d.chunkIndex. It builds the index if the draft has none, as a complete or an in-memory draft
+// does not. d.mu is held.
+func (d *Draft) indexOfChunks() map[digest.Digest]uint32 {
+	if d.chunkIndex == nil {
 		d.chunkIndex = make(map[digest.Digest]uint32)
 		for i := range d.chunks {
 			d.chunkIndex[d.chunks[i].digest] = uint32(i)
 		}
 	}
-	i, found := d.chunkIndex[name]
-	if !found {
-		return draftChunk{}, false
-	}
-	return d.chunks[i], true
+	return d.chunkIndex
 }
 
 // PrepareRepublish prepares to publish payload p again after the transaction with view v has removed p. The
@@ -484,7 +496,8 @@ func (d *Draft) repairDuplicatePayload(ctx context.Context, buffer []byte) error
 	}
 	own := draftReader{draft: d}
 	err = s.eachChunk(ctx, &equal, func(c *catalog.Chunk, start int64) error {
-		if _, both := d.chunkIndex[c.Digest]; both {
+		_, _, both := d.find(c.Digest)
+		if both {
 			return nil
 		}
 		data := buffer
@@ -518,7 +531,9 @@ func (d *Draft) repairChunk(ctx context.Context, c *catalog.Chunk, data []byte, 
 	other, err := d.storeChunk(ctx, c.Digest, data)
 	if err == nil && other.hasOwnRecord() {
 		other.repairsDuplicatePayload = true
-		d.chunkIndex[c.Digest] = uint32(len(d.chunks))
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.indexOfChunks()[c.Digest] = uint32(len(d.chunks))
 		d.chunks = append(d.chunks, other)
 	}
 	return err
@@ -634,72 +649,4 @@ func (s *Store) FreeForgottenRecords(stillRead []catalog.Chunk) (withheld bool) 
 	}
 	s.recordRefs.mu.Unlock()
 	return s.heap.Reuse(func(loc heap.Location) bool { return needed[loc.Offset] })
-}
-
-const (
-	// MaxInlineSize is the largest size, in bytes, of a draft that stays in memory so that a guest can send it
-	// inline with its commit.
-	MaxInlineSize = 64 << 10
-	// All in-memory drafts together may use 1/inlineBudgetDivisor of the memory budget.
-	inlineBudgetDivisor = 8
-)
-
-// NewInlineDraft returns a draft that keeps a copy of data in memory instead of storing it. It returns nil if data exceeds
-// MaxInlineSize or does not fit in the memory budget, and never waits. An in-memory draft cannot be published:
-// first store the bytes that [Draft.InlineContent] returns.
-func (s *Store) NewInlineDraft(data []byte) *Draft {
-	size := int64(len(data))
-	if size > MaxInlineSize || !s.memory.reserveInline(size+entryCost) {
-		return nil
-	}
-	name := digest.Of(data)
-	d := &Draft{store: s, published: Published{Digest: name, Size: size}, inlineData: append([]byte{}, data...)}
-	d.chunkOrder, d.chunks = []uint32{0}, []draftChunk{{digest: name, size: size}}
-	return d
-}
-
-// DetachInline ends the upload, and returns its content as an in-memory draft; see [Store.NewInlineDraft]. If that is not possible, the result is nil and the upload stays open.
-func (u *Upload) DetachInline() (d *Draft) {
-	all, ok := u.inlineContent()
-	if ok {
-		d = u.store.NewInlineDraft(all)
-	}
-	if d != nil {
-		u.end(errFinished())
-	}
-	return d
-}
-
-// inlineContent returns the bytes written so far, if they are still in the spool's memory and at most
-// MaxInlineSize.
-func (u *Upload) inlineContent() (all []byte, ok bool) {
-	if u.err != nil || u.draft != nil || u.spool == nil || u.Size() > MaxInlineSize {
-		return nil, false
-	}
-	return u.spool.Bytes()
-}
-
-// InlineContent returns the content of an in-memory draft from Store.NewInlineDraft, and nil for any other draft. The caller must not
-// modify the bytes.
-func (d *Draft) InlineContent() []byte { return d.inlineData }
-
-// reserveInline reserves n bytes for an in-memory draft. It reports false if others wait for memory, or if the
-// budget or its share for such drafts is exhausted.
-func (m *memoryBudget) reserveInline(n int64) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.waiters > 0 || m.inlineBytes+n > m.limit/inlineBudgetDivisor || !m.reserveLocked(n) {
-		return false
-	}
-	m.inlineBytes += n
-	return true
-}
-
-// releaseInline releases n bytes that reserveInline reserved.
-func (m *memoryBudget) releaseInline(n int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.inlineBytes -= n
-	m.used -= n
-	m.wake()
 }

@@ -157,7 +157,7 @@ func bind(s *sqlite3.Stmt, args []any) error {
 		case nil:
 			err = s.BindNull(i + 1)
 		default:
-			err = fmt.Errorf("cannot bind a %T", arg)
+			err = fmt.Errorf("cannot bind argument %d, which has an unsupported type", i+1) // formatting arg would move all arguments to the heap
 		}
 		if err != nil {
 			return translateError(err)

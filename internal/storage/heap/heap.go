@@ -2,7 +2,6 @@ package heap
 
 import (
 	"errors"
-	"fmt"
 	"iter"
 	"sync"
 	"sync/atomic"
@@ -112,98 +111,6 @@ func New(file File) *Heap {
 	}
 }
 
-// Append writes a chunk to the file, compressed if Compress was called and that makes
-// it smaller. It is durable, and may be referenced by a catalog, after a Sync that
-// begins later and succeeds. Many Appends write at the same time; data is not copied
-// and not kept. After an error the space is free again.
-func (h *Heap) Append(digest digest.Digest, data []byte) (Location, error) {
-	if len(data) > MaxSize {
-		return Location{}, fmt.Errorf("append a chunk of %d bytes: the maximum is %d", len(data), MaxSize)
-	}
-	err := h.admit(int64(len(data))) // before it takes a packer, which small chunks need too
-	if err != nil {
-		return Location{}, err
-	}
-	if h.packers != nil && len(data) >= leastPacked {
-		if loc, packed, err := h.appendPacked(digest, data); packed {
-			return loc, err
-		}
-	}
-	return h.write(newHeader(digest, data), data)
-}
-
-// appendPacked appends a chunk if compression makes it smaller, and reports
-// whether it does.
-func (h *Heap) appendPacked(digest digest.Digest, data []byte) (loc Location, packed bool, err error) {
-	p := <-h.packers
-	defer func() { h.packers <- p }()
-	head, body := p.pack(digest, data)
-	if head == nil || h.span(Location{Size: head.size, Stored: head.stored()}) >= h.span(Location{Size: head.size, Stored: head.size}) {
-		return Location{}, false, nil
-	}
-	loc, err = h.write(head, body)
-	return loc, true, err
-}
-
-// write writes a record that was admitted. If that fails at the file's end, it looks for free space.
-func (h *Heap) write(head *header, body []byte) (Location, error) {
-	if !h.ignorant.Load() {
-		return h.allocateAndWrite(head, body)
-	}
-	h.patience.Add(-head.stored())
-	loc, err := h.allocateAndWrite(head, body)
-	if err == nil {
-		return loc, nil
-	}
-	// The disk may be full while the file has room. The failed range would be taken again first.
-	_ = h.Shrink()
-	err = h.learnFor(head.size)
-	if err != nil {
-		return Location{}, err
-	}
-	return h.allocateAndWrite(head, body)
-}
-
-// allocateAndWrite writes a record into known free space, or at the file's end.
-func (h *Heap) allocateAndWrite(head *header, body []byte) (loc Location, err error) {
-	loc = Location{Size: head.size, Stored: head.stored()}
-	var failed uint64
-	if loc.Offset, failed, err = h.reserve(h.span(loc)); err != nil {
-		return Location{}, err
-	}
-	if err := h.writeRecord(loc.Offset, head, body); err != nil {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		h.release(loc)
-		return Location{}, fmt.Errorf("append a chunk of %d bytes: %w", head.size, err)
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if failed == h.failed {
-		h.fresh[loc.Offset] = record{loc, head.digest}
-	} else { // a sync failed meanwhile, and may have dropped our bytes
-		h.suspect[loc.Offset] = record{loc, head.digest}
-	}
-	if h.bytes += loc.Stored; h.bytes >= syncAhead && !h.ahead {
-		h.ahead = true
-		h.work.Go(h.runAhead)
-	}
-	return loc, nil
-}
-
-// writeRecord writes a record at an offset: header, then body.
-func (h *Heap) writeRecord(off int64, head *header, body []byte) error {
-	switch {
-	case h.sealer != nil && h.isShort(head.size):
-		return h.file.WriteAt(off, h.sealer.sealShort(off, head, body))
-	case h.sealer != nil:
-		return h.sealer.write(h.file, off, head, body)
-	case h.isShort(head.size):
-		return h.file.WriteAt(off, head.encodeShort(body), body)
-	}
-	return h.file.WriteAt(off, head.encode(), body)
-}
-
 // runAhead syncs ahead. An error is not lost: the records are suspect then, and the
 // next Sync writes them again.
 func (h *Heap) runAhead() {
@@ -216,17 +123,6 @@ func (h *Heap) runAhead() {
 // Close waits for what the heap does in the background. It makes nothing
 // durable. Nothing may be appended afterwards.
 func (h *Heap) Close() { h.work.Wait() }
-
-// reserve finds a range, and returns how many syncs have failed until now.
-func (h *Heap) reserve(n int64) (off int64, failed uint64, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	off, ok := h.free.take(n)
-	if !ok {
-		off, err = h.file.Allocate(n)
-	}
-	return off, h.failed, err
-}
 
 // untrack removes a record from those that a sync must make durable. h.mu is held.
 func (h *Heap) untrack(loc Location) {

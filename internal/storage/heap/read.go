@@ -133,7 +133,7 @@ func (h *Heap) Copy(loc Location, digest digest.Digest, buffer []byte, to *Heap)
 	if err != nil {
 		return Location{}, err
 	}
-	return to.write(head, buffer)
+	return to.writeOne(newRecord{head, buffer, head.extent()})
 }
 
 // ReadAt fills p from the bytes at off of the chunk with the given digest. The record

@@ -51,7 +51,7 @@ func headerContext(off int64, prefix []byte) []byte {
 	return append(binary.LittleEndian.AppendUint64(nil, uint64(off)), prefix[seal.SaltSize:sealedPrefix]...)
 }
 
-func (s *sealer) write(file File, off int64, head *header, body []byte) error {
+func (s *sealer) write(file pieceWriter, off int64, head *header, body []byte) error {
 	buffer := s.pieces.Get().(*[sealedPiece]byte)
 	defer s.pieces.Put(buffer)
 	salted, plain := s.keys.Records.New(), head.encode()

@@ -62,7 +62,7 @@ func (h *Heap) rewrite() error {
 			return fmt.Errorf("%w: %w", ErrLost, err)
 		}
 		if err == nil {
-			err = h.writeRecord(off, head, body)
+			err = h.writeRecord(h.file, off, head, body)
 		}
 		if err != nil {
 			return fmt.Errorf("write chunks again after a failed sync: %w", err)
