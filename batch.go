@@ -83,6 +83,8 @@ type Batch struct {
 	drafts []*payload.Draft // each edit's staged content, or nil if the edit has none
 
 	draftsByDigest  map[Digest]*payload.Draft // the non-nil elements of drafts, indexed by digest
+	firstHeldDraft  int                       // the index in drafts at which storeHeldFiles continues
+	heldBytes       int                       // the content that the drafts from firstHeldDraft on keep in memory
 	view            *batchView                // nil before the first read
 	editCount       int                       // number of edits added so far, not counting reads
 	editsInProgress int                       // number of edits whose calls have not returned yet
@@ -149,10 +151,13 @@ type BatchResult struct {
 // NewBatch begins a batch. The tree's context applies to all of the batch's calls. The caller must commit or close
 // the batch. If the tree cannot be written, or an exclusive batch did not get its turn, [Batch.Err] returns the
 // error.
-func (v Tree) NewBatch(options *BatchOptions) *Batch {
-	o := orZero(options)
+func (v Tree) NewBatch(options *BatchOptions) *Batch { return v.newBatch(orZero(options), nil) }
+
+// newBatch is NewBatch. turn, if not nil, is a turn that the batch takes over.
+func (v Tree) newBatch(o BatchOptions, turn *engine.Turn) *Batch {
 	b := &Batch{tree: v, maxEdits: cmp.Or(o.MaxEdits, MaxEdits), isSeparable: o.Separable, message: o.Message}
 	b.draftsByDigest = make(map[Digest]*payload.Draft)
+	b.setTurn(turn)
 	err := cmp.Or(v.checkWritable(), checkMessage(o.Message))
 	switch {
 	case err != nil:
@@ -232,6 +237,7 @@ func (b *Batch) addEditWithDraft(verb, path string, prepare func() (commit.Edit,
 	b.editCount++
 	if draft != nil {
 		b.draftsByDigest[draft.Digest()] = draft
+		b.heldBytes += len(draft.InlineContent())
 	}
 	if b.view != nil {
 		clear(b.view.readsSinceEdit)
@@ -262,6 +268,11 @@ func (b *Batch) reserveEdit() error {
 // Commit returns StatusInvalidArgument while an edit is still being added, and with CodeTooLarge if the batch
 // changes more than a million names and attributes, or more than 32 MiB of them.
 func (b *Batch) Commit() (BatchResult, error) {
+	return b.commitWith(b.turn.commitContext(b.tree.context()))
+}
+
+// commitWith is Commit. ctx identifies the turn in which the batch commits, if any.
+func (b *Batch) commitWith(ctx context.Context) (BatchResult, error) {
 	b.turn.activityTracker().Begin()
 	defer b.turn.activityTracker().End()
 	db := b.tree.db
@@ -290,7 +301,7 @@ func (b *Batch) Commit() (BatchResult, error) {
 		}
 	}
 	edits := commit.Edits{List: b.edits, Together: !b.isSeparable, Message: b.message, Carried: readset.Carried(b.tree.context())}
-	r, err := db.engine().Apply(b.turn.commitContext(b.tree.context()), &engine.Change{Edits: edits, Drafts: b.drafts})
+	r, err := db.engine().Apply(ctx, &engine.Change{Edits: edits, Drafts: b.drafts})
 	if err != nil {
 		return BatchResult{}, b.attributeErrorToEdit(err)
 	}
@@ -377,7 +388,12 @@ func (b *Batch) Put(path string, from io.Reader, options *PutOptions) error {
 
 // WriteFile is like [Batch.Put], but takes the content as a byte slice. It does not retain data.
 func (b *Batch) WriteFile(path string, data []byte, options *PutOptions) error {
-	if b.tree.checkWritable() == nil && b.tree.db.engine().CanInlineContent() {
+	e := b.tree.db.engine()
+	if b.tree.checkWritable() == nil && (e.CanInlineContent() || e.Payloads.CanGather(b.tree.context(), int64(len(data)))) {
+		err := b.storeHeldFiles()
+		if err != nil {
+			return err
+		}
 		held, err := b.HoldFile(path, data, options)
 		if held {
 			return err
@@ -394,6 +410,31 @@ func (b *Batch) WriteFile(path string, data []byte, options *PutOptions) error {
 		defer db.activeCalls.Done()
 		return db.engine().Payloads.DraftOf(b.tree.context(), data)
 	})
+}
+
+// maxHeldBytes is how much content of small files a batch collects before it stores the files together.
+const maxHeldBytes = 256 << 10
+
+// storeHeldFiles stores the small files that the batch keeps in memory, once they amount to maxHeldBytes. An error
+// ends the batch.
+func (b *Batch) storeHeldFiles() error {
+	db := b.tree.db
+	err := db.beginCall()
+	if err != nil {
+		return cmp.Or(b.Err(), withOp(opBatch, err))
+	}
+	defer db.activeCalls.Done()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.err != nil || b.heldBytes < maxHeldBytes {
+		return b.err
+	}
+	err = db.engine().Payloads.StoreInlineDrafts(b.tree.context(), b.drafts[b.firstHeldDraft:])
+	b.firstHeldDraft, b.heldBytes = len(b.drafts), 0
+	if err != nil {
+		b.abortLocked(withOp(opBatch, err))
+	}
+	return b.err
 }
 
 // HoldFile is like [Batch.WriteFile], but waits for neither the disk nor another process: it keeps a copy of data
@@ -558,11 +599,17 @@ func (b *Batch) takeTurn(wait context.Context, patience time.Duration) error {
 		}
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if turn != nil { // end the turn as soon as the batch can no longer commit, so that no writer waits in vain
-			b.turn = &batchTurn{turn, [2]func() bool{context.AfterFunc(b.tree.context(), turn.End), context.AfterFunc(db.ctx, turn.End)}}
-		}
+		b.setTurn(turn)
 		return b.recordStartRevision()
 	})
+}
+
+// setTurn gives the batch a turn, unless turn is nil. The turn ends as soon as the batch can no longer commit, so that
+// no writer waits in vain.
+func (b *Batch) setTurn(turn *engine.Turn) {
+	if turn != nil {
+		b.turn = &batchTurn{turn, [2]func() bool{context.AfterFunc(b.tree.context(), turn.End), context.AfterFunc(b.tree.db.ctx, turn.End)}}
+	}
 }
 
 // activityTracker returns the tracker in which the batch records that it is not idle. It returns nil if t is nil.

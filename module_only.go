@@ -3,8 +3,12 @@ package stardust
 import (
 	"context"
 	"slices"
+	"time"
 
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/engine"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
@@ -30,6 +34,75 @@ func (db *DB) Outlast(ctx context.Context) (_ context.Context, stop func()) {
 // carry. A retried or abandoned batch that has the turn (the write lock) then gives the turn up. Hurry is for use
 // within this module.
 func (db *DB) Hurry() { db.engine().RequestTurnYield() }
+
+// RetryInTurn calls try until try reports that no other write has overtaken it, and returns try's last error. try
+// reads, and then makes one conditional write with the context that it gets. After the first conflict, each try has
+// the turn (the write lock), so that a slow writer does not lose against a fast one forever. RetryInTurn is for use
+// within this module.
+func (db *DB) RetryInTurn(ctx context.Context, try func(context.Context) (isOvertaken bool, _ error)) error {
+	return db.retryInTurn(ctx, try)
+}
+
+// The methods that end in IfFree are for a language whose thread cannot be interrupted inside a call. Each does its work
+// only if the work is short, and waits for no other writer, process or bucket. Otherwise it does nothing, and says so.
+
+// The most that counts as short work.
+const (
+	maxShortFileSize = chunk.Min
+	maxShortEdits    = 100
+)
+
+// WriteFileIfFree is [Tree.WriteFile] unless isFree is false. It is for use within this module.
+func (v Tree) WriteFileIfFree(path string, data []byte, options *PutOptions) (_ Record, isFree bool, _ error) {
+	if len(data) > maxShortFileSize {
+		return Record{}, false, nil
+	}
+	turn := v.takeFreeTurn(commit.AutomaticTurnTimeout)
+	if turn == nil {
+		return Record{}, false, nil
+	}
+	defer turn.End()
+	r, err := v.WithContext(commit.WithTurn(v.context(), turn.ID)).WriteFile(path, data, options)
+	return r, true, err
+}
+
+// ExclusiveBatchIfFree begins an exclusive batch, or returns nil. It is for use within this module.
+func (v Tree) ExclusiveBatchIfFree() *Batch {
+	turn := v.takeFreeTurn(0)
+	if turn == nil {
+		return nil
+	}
+	return v.newBatch(BatchOptions{}, turn)
+}
+
+// CommitIfFree is [Batch.Commit] unless isFree is false. It is for use within this module.
+func (b *Batch) CommitIfFree() (_ BatchResult, isFree bool, _ error) {
+	b.mu.Lock()
+	isShort := len(b.edits) <= maxShortEdits
+	b.mu.Unlock()
+	if !isShort {
+		return BatchResult{}, false, nil
+	}
+	if b.turn != nil && b.tree.db.engine().IsTurnReady(b.turn.ID) {
+		result, err := b.Commit()
+		return result, true, err
+	}
+	turn := b.tree.takeFreeTurn(commit.AutomaticTurnTimeout)
+	if turn == nil {
+		return BatchResult{}, false, nil
+	}
+	defer turn.End()
+	result, err := b.commitWith(commit.WithTurn(b.tree.context(), turn.ID))
+	return result, true, err
+}
+
+// takeFreeTurn returns nil if the tree cannot be written, or not without a wait.
+func (v Tree) takeFreeTurn(patience time.Duration) *engine.Turn {
+	if v.checkWritable() != nil || v.context().Err() != nil {
+		return nil
+	}
+	return v.db.engine().TakeFreeTurn(patience)
+}
 
 // Replica returns row-level access to the database, for the packages of this module
 // that replicate databases, such as bucketdb.

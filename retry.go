@@ -156,3 +156,23 @@ func (b *Batch) wasExpectedRevisionStale(index int) bool {
 	refused, ok := errors.AsType[*commit.EditError](err)
 	return ok && refused.Index == index && tree.ReasonOf(refused) == tree.Stale
 }
+
+// retryInTurn implements [DB.RetryInTurn].
+func (db *DB) retryInTurn(ctx context.Context, try func(context.Context) (isOvertaken bool, _ error)) error {
+	began := time.Now() //nolint:forbidigo // waits take real time, whatever the commits' clock says
+	isOvertaken, err := try(ctx)
+	// Other writers must wait long enough for a try on a large file.
+	patience := min(max(commit.AutomaticTurnTimeout, 2*time.Since(began)), commit.MaxIdle)
+	for isOvertaken {
+		b := db.Tree().WithContext(ctx).NewBatch(nil) // the batch only keeps the turn
+		isOvertaken, err = false, b.Err()
+		if err == nil {
+			err = b.takeTurn(ctx, patience)
+		}
+		if err == nil {
+			isOvertaken, err = try(b.turn.commitContext(ctx))
+		}
+		_ = b.Close() // Close never fails
+	}
+	return err
+}

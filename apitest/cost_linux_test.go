@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 // bytesRead returns how much the process has read. Parallel tests wait while it is used.
@@ -211,5 +213,74 @@ func TestManyErasesShareOneRewrite(t *testing.T) {
 	one, many := together(1), together(erases)
 	if many > 2*one {
 		t.Errorf("%d erases write %d times, and one %d", erases, many, one)
+	}
+}
+
+// writeCalls returns how many system calls that write the process makes during job.
+func writeCalls(t *testing.T, job func()) int64 {
+	t.Helper()
+	count := func() (calls int64) {
+		text, err := os.ReadFile("/proc/self/io")
+		_, rest, _ := strings.Cut(string(text), "syscw: ")
+		if err == nil {
+			_, err = fmt.Sscan(rest, &calls)
+		}
+		if err != nil {
+			t.Skipf("the kernel does not count writes: %v", err)
+		}
+		return calls
+	}
+	before := count()
+	job()
+	return count() - before
+}
+
+func TestTheSmallFilesOfABatchShareTheirWrites(t *testing.T) {
+	const files = 1000
+	db := openAt(t, filepath.Join(need.FastDir(t), "db"), withObjects())
+	content := func(i int) []byte { return noise.Bytes(uint64(i%(files-10)+1), 1000) } // the last ten repeat the first
+	calls := writeCalls(t, func() {
+		_, err := db.Tree().Transact(func(b *stardust.Batch) error {
+			for i := range files {
+				kit.Must(t, b.WriteFile(fmt.Sprint(i), content(i), nil))
+			}
+			first, err := b.ReadFile("0") // stored by now
+			if !bytes.Equal(first, content(0)) {
+				t.Error("the batch reads other content than it has written")
+			}
+			return err
+		})
+		kit.Must(t, err)
+	})
+	if calls > files/2 {
+		t.Errorf("%d writes for %d files", calls, files)
+	}
+	for i := range files {
+		got, err := db.Tree().ReadFile(fmt.Sprint(i))
+		if !bytes.Equal(got, content(i)) {
+			t.Fatalf("file %d differs: %v", i, err)
+		}
+	}
+}
+
+func TestATurnAddsTwoMessagesToAGuestsCommit(t *testing.T) {
+	const rounds = 200
+	path, options := filepath.Join(need.FastDir(t), "db"), withObjects()
+	options.Shared = true
+	openAt(t, path, options)
+	guest := openAt(t, path, options).Tree()
+	_, err := guest.Mkdir("d", nil)
+	kit.Must(t, err)
+	messages := func(transact func(func(*stardust.Batch) error) (stardust.BatchResult, error)) int64 {
+		return writeCalls(t, func() {
+			for range rounds {
+				_, err := transact(func(b *stardust.Batch) error { return b.Require("d", 0) }) // the commit writes nothing to the file
+				kit.Must(t, err)
+			}
+		})
+	}
+	added := messages(guest.Exclusively) - messages(guest.Transact)
+	if added > rounds*5/2 {
+		t.Errorf("%d turns take %d more writes", rounds, added)
 	}
 }

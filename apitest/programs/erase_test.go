@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stardustdb/stardust"
@@ -143,6 +144,40 @@ func TestAnEraseSaysWhatStays(t *testing.T) {
 	wantErased(t, filepath.Dir(path), copied)
 	write(t, tree, "/next", "text")
 	wantSound(t, db)
+}
+
+func TestAnEraseCannotEndABackup(t *testing.T) {
+	eachOpening := map[string]*stardust.Options{"the same handle": nil, "a reader": {ReadOnly: true}}
+	for name, options := range eachOpening {
+		t.Run(name, func(t *testing.T) {
+			const files = 300
+			path, copyPath := newPath(t), newPath(t)
+			db, tree := openAt(t, path, nil)
+			content := func(i int) []byte { return noise.Bytes(uint64(i+1), 5000) }
+			ok(t, errorOf(tree.Transact(func(b *stardust.Batch) error {
+				for i := range files {
+					ok(t, b.WriteFile(fmt.Sprint(i), content(i), nil))
+				}
+				return nil
+			})))
+			source, last := db, fmt.Sprint(files-1)
+			if options != nil {
+				source, _ = openAt(t, path, options)
+			}
+			var stays string
+			eraseOnce := sync.OnceFunc(func() { stays = erase(t, db, last, nil) })
+			ok(t, source.Backup(t.Context(), copyPath, &stardust.BackupOptions{Progress: func(stardust.BackupProgress) { eraseOnce() }}))
+			if stays != "(in_use)" {
+				t.Errorf("the erase leaves %q", stays)
+			}
+			copied, _ := openAt(t, copyPath, nil)
+			wantSound(t, copied)
+			if erase(t, db, last, &stardust.EraseOptions{IfExists: true}) != "" {
+				t.Error("something stays after the backup")
+			}
+			wantErased(t, filepath.Dir(path), string(content(files-1)))
+		})
+	}
 }
 
 func TestAnEraseTakesNoPattern(t *testing.T) {

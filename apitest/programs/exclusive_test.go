@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"strconv"
 	"strings"
 	"testing"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -99,6 +101,41 @@ func TestCloseEndsAnExclusiveBatchAndTheWaitsForIt(t *testing.T) {
 	ok(t, db.Close())
 	wantCode(t, <-waiting, "closed")
 	wantCode(t, errorOf(b.Commit()), "closed")
+}
+
+func TestAHolderClosesWithoutWaitingForATurnThatOutlivesIt(t *testing.T) {
+	need.NotOnWindows(t, need.NoGuests)
+	path := newPath(t)
+	holder, _ := openAt(t, path, &stardust.Options{Shared: true})
+	_, tree := openAt(t, path, &stardust.Options{Shared: true})
+	write(t, tree, "count", "0")
+	b := tree.NewBatch(exclusive)
+	ok(t, increment(b))
+	closed := make(chan error)
+	go func() { closed <- holder.Close() }()
+	select {
+	case err := <-closed:
+		ok(t, err)
+	case <-time.After(commit.MaxWait - 5*time.Second):
+		t.Fatal("Close waits for the turn")
+	}
+	ok(t, errorOf(b.Commit()))
+	wantContent(t, tree, "count", "1")
+}
+
+func TestATurnThatLastsSecondsIsLogged(t *testing.T) {
+	path := newPath(t)
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		db, tree := openAt(t, path, &stardust.Options{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))})
+		for _, lasts := range []time.Duration{time.Second, 5 * time.Second} {
+			ok(t, errorOf(tree.Exclusively(func(*stardust.Batch) error { return clock.Sleep(t.Context(), lasts) })))
+		}
+		ok(t, db.Close())
+		if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "duration=5s") {
+			t.Errorf("the log has:\n%s", &log)
+		}
+	})
 }
 
 func TestAHolderThatClosesLetsAGuestsExclusiveBatchFinish(t *testing.T) {

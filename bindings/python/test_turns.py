@@ -3,12 +3,14 @@
 import asyncio
 import os
 import signal
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextvars import Context
+from contextvars import Context, copy_context
 from unittest import mock
 
 import stardust
+from stardust._library import c
 from test_workers import Case
 
 
@@ -46,6 +48,42 @@ class Turns(Case):
         with ThreadPoolExecutor(8) as threads:
             list(threads.map(count, [self.db, self.open(shared=True)] * 20))
         self.assertEqual(self.db.read_text("/n"), "40")
+
+    def test_a_write_needs_a_job_only_if_it_must_wait(self):
+        def jobs(*writes):
+            before = c.jobs_wait(0, 0)
+            for write in writes:
+                write(self.db)
+            return c.jobs_wait(0, 0) - before
+
+        def put(db):
+            self.assertEqual(db.write_text("/put", "text")["size"], 4)
+
+        self.assertEqual(jobs(put, count, commit, lambda db: db.atomically(lambda tx: tx.rmdir("/new"))), 0)
+        with mock.patch.dict("sys.modules", gevent=None):
+            self.assertEqual(jobs(put), 1)
+        with ThreadPoolExecutor(1) as thread:
+            with self.db.transaction(exclusive=True):
+                waiting = thread.submit(put, self.db)
+                self.assertFalse(wait([waiting], 0.3).done)
+            waiting.result()
+        self.assertEqual(self.db.read_text("/n"), "1")
+
+    def test_a_new_thread_starts_outside_all_transactions(self):
+        def write():
+            written.append(self.db.write_text("/audit", "text"))
+
+        written = []
+        with self.db.transaction(exclusive=True):
+            inherited = copy_context()  # as in free-threaded Python
+            thread = threading.Thread(target=write, context=inherited) if sys.version_info >= (3, 14) else threading.Thread(target=inherited.run, args=(write,))
+            thread._context = inherited
+            thread.start()
+            with ThreadPoolExecutor(1) as pool:  # a context that is passed on purpose still counts
+                self.assertRaises(ValueError, pool.submit(copy_context().run, write).result)
+            thread.join(0.3)
+        thread.join()
+        self.assertEqual(len(written), 1)
 
     def test_the_writes_of_its_own_thread_raise_at_once(self):
         other = self.open(shared=True)

@@ -268,8 +268,14 @@ func stardust_batch_commit(handle C.stardust_batch, revision *C.int64_t) C.stard
 	if err != nil {
 		return fail(err)
 	}
+	if b.of.skipsJobIfFree && b.incomplete() == nil {
+		result, isFree, err := b.edits.CommitIfFree()
+		if isFree {
+			return giveRevision(result.Revision, err)
+		}
+	}
 	if b.of.background {
-		return b.of.run(b.commitAsJob)
+		return b.of.run(func() C.stardust_result { return giveRevision(b.commit()) })
 	}
 	made, err := b.commit()
 	if err == nil && revision != nil {
@@ -278,8 +284,8 @@ func stardust_batch_commit(handle C.stardust_batch, revision *C.int64_t) C.stard
 	return failEdit(err)
 }
 
-func (b *batch) commitAsJob() C.stardust_result {
-	revision, err := b.commit()
+// giveRevision returns the outcome of a commit as a document.
+func giveRevision(revision int64, err error) C.stardust_result {
 	if err != nil {
 		return failEdit(err)
 	}

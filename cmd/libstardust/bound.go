@@ -20,13 +20,14 @@ func stardust_db_bind(handle C.stardust_db, cancel C.stardust_cancel, flags C.st
 	}
 	d, badDatabase := openDatabase(handle)
 	ctx, badCancel := contextOf(cancel)
-	if err := cmp.Or(badDatabase, badCancel, checkFlags(flags, C.STARDUST_BACKGROUND|C.STARDUST_AT_ONCE)); err != nil {
+	if err := cmp.Or(badDatabase, badCancel, checkFlags(flags, C.STARDUST_BACKGROUND|C.STARDUST_AT_ONCE|C.STARDUST_IF_FREE)); err != nil {
 		return fail(err)
 	}
 	if flags&C.STARDUST_AT_ONCE != 0 {
 		ctx = catalog.WithMemoryOnly(ctx)
 	}
 	bound := &database{opened: d.opened, bound: true, background: flags&C.STARDUST_BACKGROUND != 0}
+	bound.skipsJobIfFree = bound.background && flags&C.STARDUST_IF_FREE != 0
 	bound.ctx = bound.knowingOwner(ctx)
 	return hand(into, bound)
 }

@@ -25,6 +25,7 @@ type database struct {
 	*opened
 	ctx               context.Context //nolint:containedctx // of the cancel handle that it is bound to
 	bound, background bool
+	skipsJobIfFree    bool // see STARDUST_IF_FREE
 }
 
 // opened is an open database, with the threads that run callbacks of calls on
@@ -126,7 +127,7 @@ func stardust_db_open_until(path *C.stardust_const_char, options C.stardust_docu
 	absolute, _ := filepath.Abs(file) // Open has done the same
 	d := new(database)
 	d.ctx = d.knowingOwner(context.Background())
-	d.opened = &opened{db: db, dir: filepath.Dir(absolute), appender: appends.New(db.Tree()), log: log, unlist: sync.OnceFunc(unlist)}
+	d.opened = &opened{db: db, dir: filepath.Dir(absolute), appender: appends.New(db), log: log, unlist: sync.OnceFunc(unlist)}
 	d.unbind = context.AfterFunc(lifetime, d.discard)
 	return hand(into, d)
 }

@@ -25,8 +25,15 @@ func stardust_db_batch_exclusive(handle C.stardust_db, cancel C.stardust_cancel,
 	if err != nil {
 		return fail(err)
 	}
-	return d.handBatch(into, func() (*batch, error) {
-		edits := d.db.Tree().WithContext(ctx).NewBatch(&stardust.BatchOptions{Exclusive: true, Timeout: duration(milliseconds)})
+	tree := d.db.Tree().WithContext(ctx)
+	var edits *stardust.Batch
+	if d.skipsJobIfFree {
+		edits = tree.ExclusiveBatchIfFree()
+	}
+	return d.handBatch(into, edits == nil, func() (*batch, error) {
+		if edits == nil {
+			edits = tree.NewBatch(&stardust.BatchOptions{Exclusive: true, Timeout: duration(milliseconds)})
+		}
 		if err := edits.Err(); err != nil {
 			return nil, err
 		}
@@ -38,15 +45,16 @@ func stardust_db_batch_exclusive(handle C.stardust_db, cancel C.stardust_cancel,
 	})
 }
 
-// handBatch gives the handle of a batch whose beginning may wait. A job returns it as a document.
-func (d *database) handBatch(into *C.stardust_batch, begin func() (*batch, error)) C.stardust_result {
+// handBatch gives the handle of the batch that begin returns. With STARDUST_BACKGROUND the handle is the result's
+// document, and begin runs as a job if it may wait.
+func (d *database) handBatch(into *C.stardust_batch, mayWait bool, begin func() (*batch, error)) C.stardust_result {
 	if d.background {
 		into = new(C.stardust_batch)
 	}
 	if into == nil {
 		return fail(isNull("batch"))
 	}
-	return d.run(func() C.stardust_result {
+	call := func() C.stardust_result {
 		b, err := begin()
 		if err != nil {
 			return fail(err)
@@ -56,7 +64,11 @@ func (d *database) handBatch(into *C.stardust_batch, begin func() (*batch, error
 			return failed
 		}
 		return giveValue(uint64(*into), nil)
-	})
+	}
+	if !mayWait {
+		return call()
+	}
+	return d.run(call)
 }
 
 // own has the calling thread's writes refused until disown is called, since they would wait for its batch.

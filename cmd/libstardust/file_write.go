@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
 	"github.com/stardustdb/stardust/internal/base/spool"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 const writeFlags = C.STARDUST_EXCLUSIVE | C.STARDUST_APPEND | C.STARDUST_SHARED
@@ -29,7 +30,7 @@ func putOptions(flags C.stardust_flags, expected, entity C.int64_t, attributes *
 
 //export libstardust_db_write_file
 func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) C.stardust_result {
-	p, err := inDatabase(handle, path, flags, writeFlags)
+	p, err := inDatabase(handle, path, flags, writeFlags|C.STARDUST_IF_FREE)
 	if err != nil {
 		return fail(err)
 	}
@@ -38,7 +39,22 @@ func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char
 	if err := cmp.Or(badData, badAttributes); err != nil {
 		return fail(err)
 	}
+	if flags&C.STARDUST_IF_FREE != 0 {
+		return p.writeIfFree(source, flags, options)
+	}
 	return p.of.run(func() C.stardust_result { return p.write(source, flags, options) })
+}
+
+// writeIfFree writes a file on the caller's thread, or fails with would_wait.
+func (p objectPath) writeIfFree(source []byte, flags C.stardust_flags, options *stardust.PutOptions) C.stardust_result {
+	if flags&C.STARDUST_APPEND != 0 { // an append reads the whole file
+		return fail(catalog.ErrWouldWait)
+	}
+	written, isFree, err := p.tree().WriteFileIfFree(p.path, source, options)
+	if !isFree {
+		return fail(catalog.ErrWouldWait)
+	}
+	return giveNode(written, p.putError(err, options.ExpectedRevision))
 }
 
 func (p objectPath) write(source []byte, flags C.stardust_flags, options *stardust.PutOptions) C.stardust_result {

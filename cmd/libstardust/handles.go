@@ -55,7 +55,7 @@ type handles struct {
 	// are so many.
 	segments [indexBits]atomic.Pointer[[]slot]
 
-	jobsEnded counter
+	jobsEnded endedJobs
 	keys      stardust.KeyCache // of the databases that are opened with remember
 
 	mu   sync.Mutex

@@ -54,7 +54,7 @@ func (d *database) run(call func() C.stardust_result) C.stardust_result {
 	}
 	go func() {
 		j.end(call())
-		table.jobsEnded.add()
+		table.jobsEnded.add(uint64(handle))
 	}()
 	return handle
 }
@@ -124,24 +124,41 @@ func duration(milliseconds C.int64_t) time.Duration {
 	return min(time.Duration(milliseconds), math.MaxInt64/time.Millisecond) * time.Millisecond
 }
 
-// counter is a number whose next change can be waited for.
-type counter struct {
+//export stardust_jobs_ended
+func stardust_jobs_ended(number C.uint64_t) C.stardust_result {
+	return C.stardust_result(table.jobsEnded.job(uint64(number)))
+}
+
+// endedJobs counts the jobs that have ended, and remembers the last of them. The next end can be waited for.
+type endedJobs struct {
 	mu      sync.Mutex
+	recent  [1024]uint64 // the handle of job number n is at n modulo the length
 	count   uint64
 	changed chan struct{} // nil while nobody has asked
 }
 
-func (c *counter) add() {
+func (c *endedJobs) add(job uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.count++
+	c.recent[c.count%uint64(len(c.recent))] = job
 	if c.changed != nil {
 		close(c.changed)
 		c.changed = nil
 	}
 }
 
-func (c *counter) read() (count uint64, changed <-chan struct{}) {
+// job returns the handle of the job whose end made the count reach number, or 0 if that is not remembered.
+func (c *endedJobs) job(number uint64) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if number > c.count || c.count-number >= uint64(len(c.recent)) {
+		return 0
+	}
+	return c.recent[number%uint64(len(c.recent))]
+}
+
+func (c *endedJobs) read() (count uint64, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.changed == nil {

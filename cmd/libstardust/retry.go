@@ -8,6 +8,7 @@ import "C"
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/clock"
@@ -102,6 +103,8 @@ type retry struct {
 	ctx    context.Context //nolint:containedctx // of all its batches
 	cancel context.CancelFunc
 
+	hasTried atomic.Bool
+
 	mu    sync.Mutex
 	tries *stardust.Retry
 }
@@ -142,7 +145,8 @@ func stardust_retry_next(handle C.stardust_retry, into *C.stardust_batch) C.star
 	if err != nil {
 		return fail(err)
 	}
-	return r.of.handBatch(into, func() (*batch, error) {
+	isRetry := r.hasTried.Swap(true) // the first try waits for no turn
+	return r.of.handBatch(into, isRetry, func() (*batch, error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		edits, err := r.tries.Next(&stardust.Error{

@@ -108,7 +108,8 @@ enum {
 	STARDUST_BACKGROUND = 64, /* writes return a job; since version 1005 */
 	STARDUST_AT_ONCE = 128,  /* wait for no disk and no other process; since version 1006 */
 	STARDUST_NAMES = 256,    /* list nothing but names; since version 1006 */
-	STARDUST_EXACT = 512     /* also remove what was added since; since version 1008 */
+	STARDUST_EXACT = 512,    /* also remove what was added since; since version 1008 */
+	STARDUST_IF_FREE = 1024  /* write on this thread unless that would wait for others; since version 1008 */
 };
 
 typedef uint64_t stardust_db;       /* an open database; stardust_db_close */
@@ -681,10 +682,10 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  * unknown_outcome if the holder may have made it. cancel may be 0. It also stands
  * in where a call takes a cancel handle and is given 0.
  *
- * stardust_db_close of that handle ends the handle alone. Flags: STARDUST_AT_ONCE and
- * STARDUST_BACKGROUND.
+ * stardust_db_close of that handle ends the handle alone. Flags: STARDUST_AT_ONCE,
+ * STARDUST_BACKGROUND and STARDUST_IF_FREE.
  *
- * With the latter, the calls that may wait for a commit or a holder return a job in
+ * With STARDUST_BACKGROUND, the calls that may wait for a commit or a holder return a job in
  * place of their result, and go on in the background. They copy the caller's bytes.
  * Documents must stay live until the job has ended. These calls are stardust_db_
  * plugin_call, write_file, make_directory, move, remove (also with _if and _if_entity),
@@ -695,6 +696,14 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  * or batch as a document, and leave their last argument alone. Since version 1007,
  * stardust_db_as_of_name and stardust_db_create_file do the same if that argument is NULL.
  * So does stardust_find. stardust_db_copy, restore, diff, log and undo return jobs too.
+ *
+ * STARDUST_IF_FREE saves the job where a write is short, and waits only for its own flush: no
+ * other write is under way, and the database is neither a guest nor live.
+ *
+ * - Give it to stardust_db_write_file. Up to 256 KiB are then written on the caller's thread,
+ *   or the call returns STARDUST_UNAVAILABLE would_wait and has done nothing.
+ * - Give it to stardust_db_bind, with STARDUST_BACKGROUND. stardust_db_batch_exclusive, and
+ *   stardust_batch_commit of up to 100 edits, then return a job only if they must wait.
  */
 stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardust_flags flags, stardust_db *bound);
 
@@ -709,6 +718,10 @@ int stardust_result_wait(stardust_result *result, int64_t milliseconds);
 /* Returns how many jobs of this process have ended. While that equals seen, it waits
  * for the next, at most for some milliseconds. */
 uint64_t stardust_jobs_wait(uint64_t seen, int64_t milliseconds);
+
+/* Returns the job whose end made that count reach a number, so that only this job need be polled.
+ * It returns 0 once 1,024 later jobs have ended. Since version 1008. */
+stardust_result stardust_jobs_ended(uint64_t number);
 
 /* Returns 1 while the database writes through another process, and otherwise 0. */
 int stardust_db_is_guest(stardust_db db);

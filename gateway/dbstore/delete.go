@@ -54,30 +54,35 @@ func (s *Store) removeKnown(ctx context.Context, path objectstore.Path, etag str
 	if err := check(ctx, path); err != nil {
 		return 0, err
 	}
+	var entity int64
+	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
+		entity, err = s.removeOnce(ctx, path, etag)
+		return isStale(err), err
+	})
+	return entity, err
+}
+
+// removeOnce is one try of removeKnown. Its error has CodeStaleRevision if the object was written meanwhile.
+func (s *Store) removeOnce(ctx context.Context, path objectstore.Path, etag string) (int64, error) {
 	tree, err := s.tree(ctx)
 	if err != nil {
 		return 0, err
 	}
-	for {
-		record, err := s.latest(ctx, path)
-		if err != nil {
-			return 0, err
-		}
-		if !objectstore.MatchETag(etag, record.etag) {
-			return 0, fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, record.etag, etag)
-		}
-		err = deleteUnchanged(tree, s.in(path), record.Record)
-		switch {
-		case err == nil:
-			s.removeEmptyParents(ctx, tree, s.in(path))
-		case isCode(err, stardust.CodeNotEmpty):
-			err = s.deleteFolderObject(ctx, tree, record.Record, s.in(path))
-		}
-		if isStale(err) {
-			continue // it was written meanwhile: look again
-		}
-		return record.Entity, err
+	record, err := s.latest(ctx, path)
+	if err != nil {
+		return 0, err
 	}
+	if !objectstore.MatchETag(etag, record.etag) {
+		return 0, fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, record.etag, etag)
+	}
+	err = deleteUnchanged(tree, s.in(path), record.Record)
+	switch {
+	case err == nil:
+		s.removeEmptyParents(ctx, tree, s.in(path))
+	case isCode(err, stardust.CodeNotEmpty):
+		err = s.deleteFolderObject(ctx, tree, record.Record, s.in(path))
+	}
+	return record.Entity, err
 }
 
 // deleteUnchanged deletes a path if it still has the node of a record, unchanged.

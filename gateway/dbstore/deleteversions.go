@@ -64,12 +64,12 @@ func (s *Store) retire(ctx context.Context, path objectstore.Path, ids []string)
 	if i := slices.IndexFunc(ids, func(id string) bool { return !isVersionID(id) }); i >= 0 {
 		return nil, fmt.Errorf("%w: %.64q is no version id", objectstore.ErrNotFound, ids[i])
 	}
-	for {
-		going, err := s.retireOnce(ctx, path, ids)
-		if !isStale(err) && !errors.Is(classify(err), objectstore.ErrAlreadyExists) { // or it was written meanwhile
-			return going, err
-		}
-	}
+	var going []stardust.Record
+	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
+		going, err = s.retireOnce(ctx, path, ids)
+		return isStale(err) || errors.Is(classify(err), objectstore.ErrAlreadyExists), err
+	})
+	return going, err
 }
 
 func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []string) (going []stardust.Record, err error) {

@@ -54,15 +54,15 @@ func (s *Store) putFolder(ctx context.Context, w write, size int64) (*objectstor
 	if size != 0 {
 		return nil, invalidKey("%q ends in a slash, so it is a directory of the database and cannot hold %d bytes", w.path, size)
 	}
-	for {
-		record, err := s.putFolderOnce(ctx, w)
-		switch {
-		case err == nil:
-			return &objectstore.PutResult{ETag: folderETag, Version: versionOf(record)}, nil
-		case !isStale(err) && !isCode(err, stardust.CodeNameTaken) && !errors.Is(err, stardust.StatusNotFound):
-			return nil, err
-		} // another writer was faster
+	var record stardust.Record
+	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
+		record, err = s.putFolderOnce(ctx, w)
+		return isStale(err) || isCode(err, stardust.CodeNameTaken) || errors.Is(err, stardust.StatusNotFound), err
+	})
+	if err != nil {
+		return nil, err
 	}
+	return &objectstore.PutResult{ETag: folderETag, Version: versionOf(record)}, nil
 }
 
 func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Record, err error) {

@@ -44,11 +44,12 @@ func (s *Store) SetTags(ctx context.Context, path objectstore.Path, tags map[str
 	if len(tags) == 0 {
 		tags = nil
 	}
-	if err = check(ctx, path); err == nil {
-		version, err = s.setTags(ctx, path, tags)
-	}
-	for isStale(err) { // it was written meanwhile
-		version, err = s.setTags(ctx, path, tags)
+	err = check(ctx, path)
+	if err == nil {
+		err = s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
+			version, err = s.setTags(ctx, path, tags)
+			return isStale(err), err
+		})
 	}
 	return version, s.fail(objectstore.OpTags, path, err)
 }

@@ -16,6 +16,7 @@ const LONGEST_PAUSE = 50;
 
 /** @type {Map<number, (result: number) => void>} */
 const jobs = new Map();
+let seen = 0; // how many jobs of the process had ended at the last look
 let lastEvent = 0;
 let isOnPool = false;
 /** @type {NodeJS.Timeout | undefined} */
@@ -30,27 +31,37 @@ function outcome(result) {
   return new Promise((resolve) => {
     jobs.set(result, resolve);
     lastEvent = performance.now();
-    if (isOnPool) settle(result, resolve);
-    else look();
+    settle(result);
+    if (!isOnPool) look();
   });
 }
 
-/**
- * @param {number} job
- * @param {(result: number) => void} resolve
- */
-function settle(job, resolve) {
+/** @param {number} job */
+function settle(job) {
+  const resolve = jobs.get(job);
   const result = [job];
-  if (c.result_poll(result) === 0) return;
+  if (!resolve || c.result_poll(result) === 0) return;
   jobs.delete(job);
   lastEvent = performance.now();
   resolve(result[0]);
 }
 
+/**
+ * Returns the jobs to poll after the count of ended jobs has grown. Those are all, if the library cannot tell which.
+ * @param {number} before
+ * @returns {Iterable<number>}
+ */
+function endedSince(before) {
+  if (seen - before >= jobs.size) return jobs.keys();
+  const ended = Array.from({ length: seen - before }, (_, index) => c.jobs_ended(before + 1 + index));
+  return ended.includes(0) ? jobs.keys() : ended;
+}
+
 function look() {
   clearTimeout(timer);
-  const seen = c.jobs_wait(0, 0);
-  for (const [job, resolve] of jobs) settle(job, resolve);
+  const before = seen;
+  seen = Number(c.jobs_wait(0, 0));
+  for (const job of endedSince(before)) settle(job);
   if (jobs.size === 0 || isOnPool) return;
   const quiet = performance.now() - lastEvent;
   if (quiet >= POOL_WAIT) {

@@ -141,6 +141,7 @@ for (const declaration of [
   "int32_t stardust_db_leave(uint64_t db)",
   "int stardust_result_poll(_Inout_ uint64_t *result)",
   "uint64_t stardust_jobs_wait(uint64_t seen, int64_t milliseconds)",
+  "uint64_t stardust_jobs_ended(uint64_t number)",
   "int32_t stardust_batch_release(uint64_t batch)",
   "uint64_t stardust_db_batch(uint64_t db, uint64_t cancel, _Out_ uint64_t *batch)",
   "uint64_t stardust_db_read_file(uint64_t db, const char *path, void *buffer, size_t length, void *version)",

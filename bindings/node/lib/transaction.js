@@ -152,13 +152,16 @@ class Transaction extends Reader {
   }
 
   /**
-   * Adds an edit in its turn. A bad argument fails the transaction, as any other error does.
+   * Adds an edit that has no content in its turn, on this thread: the library only records it. A bad argument fails the transaction, as any other error does.
    * @param {KoffiFunction} call
    * @param {string} path
    * @param {() => unknown[]} rest returns the arguments behind the path
    */
   #edit(call, path, rest) {
-    return this.#inTurn(path, () => doneAsync(call, this.live(), path, ...rest()));
+    return this.#inTurn(path, () => {
+      done(call(this.live(), path, ...rest()));
+      return fairly(undefined);
+    });
   }
 
   /** @type {api.Transaction["writeFile"]} */

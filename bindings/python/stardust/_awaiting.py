@@ -58,8 +58,15 @@ class _Workers:
                 if ended == before and not self._jobs:
                     self._is_running = False
                     return
-                for job in list(self._jobs):
+                for job in self._ended_between(before, ended):
                     self._poll(job)
+
+    def _ended_between(self, before: int, ended: int) -> list[int]:
+        """Returns the jobs to poll after the count of ended jobs has grown. Those are all, if the library cannot tell which."""
+        if ended - before >= len(self._jobs):
+            return list(self._jobs)
+        jobs = [c.jobs_ended(number) for number in range(before + 1, ended + 1)]
+        return list(self._jobs) if 0 in jobs else [job for job in jobs if job in self._jobs]
 
 
 _workers = _Workers()

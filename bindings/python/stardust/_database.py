@@ -33,12 +33,12 @@ from ._calls import (
 )
 from ._errors import Error, invalid
 from ._find import Search
-from ._library import DIRECTORY, EXACT, EXCLUSIVE, RECURSIVE, c
+from ._library import DIRECTORY, EXACT, EXCLUSIVE, IF_FREE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopening, seconds
 from ._raw import File, SmallFile, Upload, open_small
 from ._snapshot import Snapshot, is_path, name_of
 from ._stream import PIECE, Stream
-from ._transaction import Transaction, Writable, atomically, entered
+from ._transaction import Transaction, Writable, atomically, entered, not_inherited
 from ._types import (
     Attributes,
     Bytes,
@@ -61,7 +61,7 @@ from ._types import (
     WriteOptions,
 )
 from ._view import _most, own
-from ._waits import Waits
+from ._waits import Waits, may_block
 from ._watch import Cancel, OnProblem, OnProgress
 
 _WRITES = "create", "update", "move", "remove"  # operations of the objects plugin
@@ -279,6 +279,7 @@ class Database(Writable):
         The message describes the commit in the log.
         """
         transaction = self._new_transaction(exclusive, timeout, message)
+        transaction._waits.skips_jobs = may_block()
         return transaction._begin_in_turn(timeout) if exclusive else transaction._begin()
 
     def atomically(self, function: Callable[[Transaction], _T], *, timeout: float | None = None, message: str = "") -> _T:
@@ -294,7 +295,8 @@ class Database(Writable):
         return atomically(self, function, seconds(timeout, "timeout"), message)
 
     def _entered(self) -> list[Transaction]:
-        return [one for one in entered.get() if one._database is self and one._handle and not one._is_ending]
+        inside = [one for one in entered.get() if one._database is self and one._handle and not one._is_ending]
+        return inside and not_inherited(inside)
 
     def _writable(self) -> int:
         """Returns the handle for a write, which in the with statement of a transaction would pass for one of its edits."""
@@ -322,10 +324,17 @@ class Database(Writable):
         Each member of attributes replaces the file's attribute of that name, and None removes it. The others stay.
         """
         whole, flags, options = as_bytes(data), EXCLUSIVE if exclusive else 0, write_options(expected_revision, expected_entity, attributes)
-        if len(whole) <= PIECE:
-            return cast(Node, self._at(c.db_write_file_with_attributes, path, whole, len(whole), flags, *options))
         with tree_path(path) as name:
-            return cast(Node, self._write_in_pieces(name, whole, flags, options))
+            if len(whole) > PIECE:
+                return cast(Node, self._write_in_pieces(name, whole, flags, options))
+            handle = self._writable()
+            if may_block() and not c.db_is_guest(handle):
+                try:
+                    return cast(Node, done(c.db_write_file_with_attributes(handle, name, whole, len(whole), flags | IF_FREE, *options)))
+                except Error as error:
+                    if error.code != "would_wait":
+                        raise
+            return cast(Node, self._write(handle, c.db_write_file_with_attributes, name, whole, len(whole), flags, *options))
 
     def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,

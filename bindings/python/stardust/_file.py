@@ -20,10 +20,11 @@ from ._calls import PLAIN_WRITE, tree_path
 from ._cleanup import caller, has_reached_a_library, is_called_by
 from ._errors import invalid
 from ._library import APPEND, EXCLUSIVE, SHARED
-from ._raw import File, Opener, Upload
+from ._raw import File, Opener, SmallFile, Upload
 from ._types import Path, WriteOptions
 
 _BUFFER = 128 << 10  # bytes; a call of the library costs as much as copying some thousands
+_SMALL_BUFFER = 32 << 10  # bytes, for a file that is in memory; the C library would map a larger buffer anew each time
 _FLAGS = {"r": 0, "w": 0, "x": EXCLUSIVE, "a": APPEND | SHARED}
 
 
@@ -157,7 +158,8 @@ def open_file(
     elif options != PLAIN_WRITE:
         raise invalid("expected_revision and attributes are for a file that is written")
     else:
-        binary = io.BufferedReader(cast(io.RawIOBase, view._open_to_read(path)), size)
+        raw = view._open_to_read(path)
+        binary = io.BufferedReader(cast(io.RawIOBase, raw), min(size, _SMALL_BUFFER) if type(raw) is SmallFile else size)
     binary.raw.after_close = after_close
     if not is_text:
         return cast("IO[bytes]", binary)

@@ -13,6 +13,7 @@ from typing import Any, Callable
 
 DUST, JSON = 0, 1
 EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS, BACKGROUND, NAMES, EXACT = 1, 2, 4, 8, 16, 32, 64, 256, 512
+IF_FREE = 1024
 _RTLD_DI_LINKMAP, _MFD_CLOEXEC = 2, 1
 _NAME = {"win32": "stardust.dll", "darwin": "libstardust.1.dylib"}.get(sys.platform, "libstardust.so.1")
 
@@ -61,6 +62,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_open": [result, text, handle, out],
         "db_bind": [result, handle, handle, flags, out],
         "jobs_wait": [c_uint64, c_uint64, c_int64],
+        "jobs_ended": [handle, c_uint64],
         "db_catch_up": [result, handle],
         "db_hurry": [status, handle],
         "db_is_guest": [c_int, handle],

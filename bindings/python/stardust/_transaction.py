@@ -6,6 +6,7 @@ import inspect
 import os
 import re
 import sys
+import threading
 import weakref
 from contextlib import closing, contextmanager
 from contextvars import ContextVar
@@ -35,7 +36,7 @@ from ._snapshot import Snapshot, View
 from ._stream import PIECE
 from ._types import Attributes, Bytes, NewAttributes, Node, Path, Revision, WriteOptions
 from ._view import own, take_room
-from ._waits import Waits, blocked_loop, in_turn
+from ._waits import Waits, blocked_loop, in_turn, may_block
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -50,6 +51,8 @@ entered: ContextVar[tuple[Transaction, ...]] = ContextVar("entered", default=())
 _begun: ContextVar[tuple[weakref.ref[Transaction], ...]] = ContextVar("begun", default=())
 # The exclusive ones in a with statement, each with its task's loop or None. A blocking write stops all tasks of its loop.
 _turns: dict[Transaction, object] = {}
+# Those of them that began in a step of AnyIO's pool.
+_turns_of_steps: set[Transaction] = set()
 
 
 class Writable(View):
@@ -114,13 +117,13 @@ class Writable(View):
         if not _turns and not _begun.get():
             return
         mine = [one for one in entered.get() if one in _turns] + [one for one in _open_ones(_begun.get()) if one not in _turns]
-        turns = _turns.copy()
+        mine = not_inherited(mine)
         task = _pool.waiting_task()
-        mine += [one for one in turns if task and one._step and one._step.task is task]
+        mine += [one for one in _turns_of_steps.copy() if task and one._step and one._step.task is task]
         if any(self._waits_for(one) for one in mine if not one._is_ending):
             raise invalid("this write would wait for its caller's exclusive transaction; make it on tx, or after the transaction")
         own_loop = blocked_loop()
-        if own_loop and any(self._waits_for(one) for one, loop in turns.items() if own_loop in (loop, one._loop_of_next_step())):
+        if own_loop and any(self._waits_for(one) for one, loop in _turns.copy().items() if own_loop in (loop, one._loop_of_next_step())):
             raise invalid(
                 "this write would block the thread of another task's exclusive transaction, and wait for that; "
                 "use stardust.aio for both",
@@ -129,6 +132,23 @@ class Writable(View):
     def _waits_for(self, turn: Transaction) -> bool:
         is_in_line = bool(turn._handle) or turn._is_waiting
         return is_in_line and turn._database._opening.real_path == self._opening.real_path
+
+
+_probe: ContextVar[object] = ContextVar("probe")
+
+
+def not_inherited(transactions: list[Transaction]) -> list[Transaction]:
+    """Leaves out the transactions of other threads, if this thread has merely started with a copy of their context.
+
+    Threads of free-threaded Python do so. A context that is passed on purpose, as by asyncio.to_thread, still counts.
+    """
+    own_ones = [one for one in transactions if one._thread == threading.get_ident()]
+    if len(own_ones) == len(transactions):
+        return transactions
+    first_context = getattr(threading.current_thread(), "_context", None) or {}
+    marker = object()
+    _probe.set(marker)
+    return own_ones if first_context.get(_probe) is marker else transactions
 
 
 def _open_ones(references: tuple[weakref.ref[Transaction], ...]) -> list[Transaction]:
@@ -158,6 +178,7 @@ class Transaction(Opener):
         self._database = database
         self._message = text(message, "message")
         self._failure: BaseException | None = None
+        self._thread = threading.get_ident()  # that has begun it, or is in its with statement
         self._waits = waits or Waits(database._writer(), database._opening.write_timeout)
 
     def _begin(self) -> Self:
@@ -204,9 +225,12 @@ class Transaction(Opener):
 
     def __enter__(self) -> Self:
         entered.set((*entered.get(), self))
+        self._thread = threading.get_ident()
         if self._is_exclusive:
             self._step = _pool.current_step()
             _turns[self] = blocked_loop()
+            if self._step:
+                _turns_of_steps.add(self)
         return self
 
     def _loop_of_next_step(self) -> object:
@@ -216,6 +240,7 @@ class Transaction(Opener):
     def _leave(self) -> None:
         entered.set(tuple(one for one in entered.get() if one is not self))
         _turns.pop(self, None)
+        _turns_of_steps.discard(self)
 
     def _is_unfinished(self) -> bool:
         """Reports whether the end of its with statement has edits to commit, or an error to raise."""
@@ -254,16 +279,9 @@ class Transaction(Opener):
         self.commit()
         self._begin()
 
-    @contextmanager
-    def _edit(self, path: Path) -> Iterator[bytes]:
-        """Lends an edit's path. A program that swallows the edit's error must not commit the rest."""
+    def _edit(self, path: Path) -> _Edit:
         self._live()
-        try:
-            with tree_path(path) as name:
-                yield name
-        except BaseException as failure:
-            self._fail(failure)
-            raise
+        return _Edit(self, path)
 
     def _fail(self, failure: BaseException) -> None:
         """Drops the edits, and has the commit raise an error."""
@@ -400,6 +418,29 @@ class Transaction(Opener):
             done(c.batch_require_free(self._handle, name))
 
 
+class _Edit:
+    """Lends an edit's path, as tree_path does. Any error fails the transaction, since a program that swallows it must not commit the rest."""
+
+    __slots__ = ("_path", "_transaction")
+
+    def __init__(self, transaction: Transaction, path: Path) -> None:
+        self._transaction, self._path = transaction, path
+
+    def __enter__(self) -> bytes:
+        try:
+            return text(os.fspath(self._path), "path")
+        except BaseException as failure:
+            self.__exit__(None, failure, None)
+            raise
+
+    def __exit__(self, kind: object, failure: BaseException | None, trace: object) -> None:
+        if failure is None:
+            return
+        if isinstance(failure, Error):
+            failure.filename = failure.filename or os.fspath(self._path)
+        self._transaction._fail(failure)
+
+
 class _Retry(Owner):
     """The tries of one transaction."""
 
@@ -412,6 +453,7 @@ def atomically(database: Writable, function: Callable[[Transaction], _T], timeou
     if inspect.iscoroutinefunction(function):
         raise TypeError("function: it must not be async, since the transaction would end before it runs")
     with Waits(database._writer(), database._opening.write_timeout) as waits, closing(_Retry()) as retry:
+        waits.skips_jobs = may_block()
         retry._handle = waits.handle(c.db_retry, 0 if timeout is None else max(milliseconds(timeout), 1))
         conflict: Error | None = None
         while True:

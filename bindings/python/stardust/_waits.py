@@ -1,7 +1,8 @@
 """Writes that wait, for another transaction or for a holder, and what ends that wait.
 
 A write is a job of the library, for which its caller waits in short steps. Between two steps
-Python runs signal handlers, and gevent runs other greenlets.
+Python runs signal handlers, and gevent runs other greenlets. A short write that waits for no
+other writer needs no job, and runs on the caller's thread.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from typing import Any, Callable, Iterator
 from . import _pool
 from ._calls import done, new_handle
 from ._errors import CANCELED, Error, timed_out
-from ._library import BACKGROUND, c
+from ._library import BACKGROUND, IF_FREE, c
 from ._watch import Cancel
 
 _FIRST_STEP, STEP = 2, 50  # milliseconds; most writes end within the first
@@ -35,6 +36,11 @@ def blocked_loop() -> object:
         return asyncio.get_running_loop() if asyncio else None
     except (RuntimeError, AttributeError):  # another thread may be importing it
         return None
+
+
+def may_block() -> bool:
+    """Reports whether a blocking call may wait for its own flush in the library. Under gevent that would stop all greenlets."""
+    return "gevent" not in sys.modules
 
 
 def drop(result: int, interrupt: BaseException, undo: Undo | None) -> None:
@@ -64,16 +70,21 @@ class Waits:
     timeout is in seconds, for each call.
     """
 
+    skips_jobs = False  # where the library need not wait; never for calls that a loop of asyncio makes
+
     def __init__(self, database: int, timeout: float | None) -> None:
         self.timeout = timeout
         self.timed_out = False
         self._database = database
         self._cancel = Cancel()
 
+    def _bind(self) -> int:
+        return new_handle(c.db_bind, self._database, self._cancel._live(), BACKGROUND | IF_FREE if self.skips_jobs else BACKGROUND)
+
     @contextmanager
     def bound(self) -> Iterator[int]:
         """Lends the handle of the database for these calls."""
-        handle = new_handle(c.db_bind, self._database, self._cancel._live(), BACKGROUND)
+        handle = self._bind()
         try:
             yield handle
         finally:
@@ -81,8 +92,11 @@ class Waits:
 
     def begin(self, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
         """Makes a call whose first argument is the database."""
-        with self.bound() as handle:
+        handle = self._bind()
+        try:
             return self.call(function, handle, *arguments, undo=undo)
+        finally:
+            done(c.db_close(handle))
 
     def handle(self, function: Callable[..., int], *arguments: object) -> int:
         """Is begin for a function that gives a handle through its last argument."""
@@ -96,7 +110,9 @@ class Waits:
         job = c_uint64()
         try:
             job.value = function(*arguments)
-            if job.value and not c.result_wait(byref(job), _FIRST_STEP):
+            if not job:
+                return None
+            if not c.result_wait(byref(job), _FIRST_STEP):
                 self._wait(job)
         except BaseException as interrupt:
             self._give_up(job, interrupt, undo)

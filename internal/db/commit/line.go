@@ -34,6 +34,10 @@ import (
 //  5. Just before a waiter gives up, two kinds of turn are ended in its favor: the turn of a retried transaction,
 //     and a turn whose owner has been idle for MaxIdle. A canceled waiter fails, but still ends an idle turn, so
 //     that later writes can pass.
+//  6. A write is overdue once it has waited MaxWait in all, or has waited for a turn that was abandoned. It then moves
+//     to the front of the line. So silent turns do not add up.
+//
+// A waiter sleeps until it is admitted or its own timer fires, so a turn costs the same among any number of waiters.
 
 const (
 	// AutomaticTurnTimeout is how long other writers wait for a turn that was taken automatically, for a retried
@@ -56,16 +60,22 @@ type waitingLine struct {
 	waiting      []*waiter     // in the order of arrival
 	activeWrites int           // the number of admitted writes that have not finished
 	turn         *Turn         // the active turn, or nil
+	turnBegan    time.Time     // when the active turn began
 	turnBegun    chan struct{} // closed when the next turn begins
+	revocation   *time.Timer   // ends the active turn after its RevokeAfter; nil while nobody waits for such a turn
 	lastTurnID   TurnID        // the id of the most recent turn
 }
 
 // waiter is a write or a turn request that waits in the line.
 type waiter struct {
-	turn     *Turn // nil for a write
-	arrived  time.Time
-	admitted chan struct{}
+	turn      *Turn // nil for a write
+	arrived   time.Time
+	admitted  chan struct{}
+	isOverdue bool // see step 6; line.mu guards it
 }
+
+// isWrite reports whether the waiter is a single write, and not a transaction. A guest may need a turn for a write.
+func (w *waiter) isWrite() bool { return w.turn == nil || w.turn.options.IsForGuestPlan }
 
 // activeTurn returns the active turn, or nil, and a channel that is closed when the next turn begins.
 func (l *waitingLine) activeTurn() (*Turn, <-chan struct{}) {
@@ -99,6 +109,13 @@ func (l *waitingLine) enter(ctx context.Context) error {
 	return l.await(ctx, w)
 }
 
+// hasOneWrite reports whether the caller's write is the only admitted one.
+func (l *waitingLine) hasOneWrite() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.activeWrites == 1
+}
+
 // leave records that an admitted write has finished, which may let a waiting turn begin.
 func (l *waitingLine) leave() {
 	l.mu.Lock()
@@ -109,7 +126,7 @@ func (l *waitingLine) leave() {
 
 // join adds a waiter to the end of the line: a request for the turn t, or a write if t is nil. l.mu is held.
 func (l *waitingLine) join(t *Turn) *waiter {
-	w := &waiter{t, now(), make(chan struct{})}
+	w := &waiter{turn: t, arrived: now(), admitted: make(chan struct{})}
 	l.waiting = append(l.waiting, w)
 	l.admit(false)
 	return w
@@ -118,6 +135,7 @@ func (l *waitingLine) join(t *Turn) *waiter {
 // admit admits the waiters that can proceed now. If afterTurn is set, a turn has just ended, and waiting writes
 // overtake the waiting turns that are not exclusive. l.mu is held.
 func (l *waitingLine) admit(afterTurn bool) {
+	defer l.scheduleRevocation()
 	if l.turn != nil {
 		return
 	}
@@ -139,67 +157,129 @@ func (l *waitingLine) admit(afterTurn bool) {
 	l.waiting = slices.Delete(l.waiting, 0, 1)
 }
 
+// scheduleRevocation keeps the timer of step 3 running for as long as somebody waits for a turn that is not exclusive.
+// l.mu is held.
+func (l *waitingLine) scheduleRevocation() {
+	switch {
+	case l.turn == nil || l.turn.isExclusive() || len(l.waiting) == 0:
+		l.stopRevocation()
+	case l.revocation == nil:
+		l.revocation = time.AfterFunc(l.turn.options.RevokeAfter, l.turn.End)
+	}
+}
+
+// stopRevocation stops the timer of step 3. l.mu is held.
+func (l *waitingLine) stopRevocation() {
+	if l.revocation != nil {
+		l.revocation.Stop()
+		l.revocation = nil
+	}
+}
+
 // beginTurn makes t the active turn, with the given id. l.mu is held.
 func (l *waitingLine) beginTurn(t *Turn, id TurnID) {
 	t.id = id
 	t.Activity.Touch()
-	l.turn, l.lastTurnID = t, id
+	l.turn, l.lastTurnID, l.turnBegan = t, id, now()
 	close(l.turnBegun)
 	l.turnBegun = make(chan struct{})
 }
 
 // await blocks until w is admitted, and then returns nil. If it returns an error, w has left the line.
 func (l *waitingLine) await(ctx context.Context, w *waiter) error {
+	select {
+	case <-w.admitted:
+		return nil
+	default:
+	}
+	expired, urgent := w.timers(ctx)
+	var nextTurn <-chan struct{} // nil until the waiter's deadline is near
 	for {
-		active, next := l.activeTurn()
-		var expired, urgent <-chan time.Time
-		if active != nil && active != w.turn {
-			expired, urgent = w.timers(ctx, active)
-		}
-		for same := true; same; {
-			select {
-			case <-w.admitted:
-				return nil
-			case <-next:
-				same = false
-			case <-urgent:
-				active.endIfRevocable()
-			case <-expired:
-				if !active.isExclusive() || mayRevoke(ctx, active) {
-					active.End()
-				}
-				if !active.HasEnded() {
-					return l.removeWaiter(w, errWaitTimedOut())
-				}
-			case <-ctx.Done():
-				err := l.removeWaiter(w, errCanceledWhileWaiting(ctx))
-				if mayRevoke(ctx, active) {
-					active.End()
-				}
-				return err
-			case <-l.stop:
-				return l.removeWaiter(w, ErrClosed)
+		select {
+		case <-w.admitted:
+			return nil
+		case <-urgent:
+			nextTurn = l.endRevocableTurn(w)
+		case <-nextTurn:
+			nextTurn = l.endRevocableTurn(w)
+		case <-expired:
+			remaining := l.checkLongWait(ctx, w)
+			if remaining <= 0 {
+				return l.removeWaiter(w, errWaitTimedOut())
 			}
+			expired = time.After(remaining)
+		case <-ctx.Done():
+			active, _ := l.activeTurn()
+			err := l.removeWaiter(w, errCanceledWhileWaiting(ctx))
+			if mayRevoke(ctx, active) {
+				active.End()
+			}
+			return err
+		case <-l.stop:
+			return l.removeWaiter(w, ErrClosed)
 		}
 	}
 }
 
-// timers returns two timers for a waiter behind the active turn. expired fires when the waiter has waited long
-// enough for that turn. urgent fires when the waiter's deadline is near. A nil channel never fires.
-func (w *waiter) timers(ctx context.Context, active *Turn) (expired, urgent <-chan time.Time) {
+// timers returns two timers for a new waiter. expired fires when the waiter has waited MaxWait. urgent fires when the
+// waiter's deadline is near. A nil channel never fires.
+func (w *waiter) timers(ctx context.Context) (expired, urgent <-chan time.Time) {
 	deadline, hasDeadline := ctx.Deadline()
 	if hasDeadline && !IsBackgroundWrite(ctx) {
 		margin := min(deadline.Sub(w.arrived)/4, maxDeadlineMargin)
 		urgent = time.After(time.Until(deadline) - margin)
 	}
-	isTransaction := w.turn != nil && !w.turn.options.IsForGuestPlan
-	switch {
-	case !active.isExclusive():
-		expired = time.After(active.options.RevokeAfter)
-	case !isTransaction || !hasDeadline:
+	if w.isWrite() || !hasDeadline {
 		expired = time.After(MaxWait)
 	}
 	return expired, urgent
+}
+
+// endRevocableTurn ends the active turn in favor of w, whose deadline is near, if that turn may be ended. It returns a
+// channel that is closed when the next turn begins.
+func (l *waitingLine) endRevocableTurn(w *waiter) <-chan struct{} {
+	active, next := l.activeTurn()
+	if active != nil && active != w.turn {
+		active.endIfRevocable()
+	}
+	return next
+}
+
+// checkLongWait applies steps 4 to 6 to a waiter that has waited at least MaxWait. It returns the time until the next
+// check, which is not positive if the waiter must give up.
+func (l *waitingLine) checkLongWait(ctx context.Context, w *waiter) time.Duration {
+	l.mu.Lock()
+	if w.isWrite() && !w.isOverdue {
+		l.promote(func(other *waiter) bool { return !other.arrived.After(w.arrived) })
+		l.admit(false)
+	}
+	active, remaining := l.turn, MaxWait-now().Sub(l.turnBegan)
+	l.mu.Unlock()
+	if active == nil || active == w.turn || !active.isExclusive() {
+		return MaxWait
+	}
+	if remaining <= 0 && mayRevoke(ctx, active) {
+		active.End()
+	}
+	if active.HasEnded() {
+		return MaxWait
+	}
+	return remaining
+}
+
+// promote marks waiting writes as overdue if isOverdue says so, and moves them before all waiters that are not. l.mu is
+// held.
+func (l *waitingLine) promote(isOverdue func(*waiter) bool) {
+	var overdue, others []*waiter
+	for _, w := range l.waiting {
+		w.isOverdue = w.isOverdue || w.isWrite() && isOverdue(w)
+		if w.isOverdue {
+			overdue = append(overdue, w)
+		} else {
+			others = append(others, w)
+		}
+	}
+	l.waiting = slices.Concat(overdue, others)
 }
 
 // mayRevoke reports whether a waiter that is about to give up may end the turn t, because t is abandoned. t may be

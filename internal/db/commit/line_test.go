@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -131,6 +132,77 @@ func TestAWriteOutwaitsAnyNumberOfShorterTurns(t *testing.T) {
 			t.Error(err)
 		}
 		turns.Wait()
+	})
+}
+
+func TestTheTurnsBeforeAWriteDoNotAddUp(t *testing.T) {
+	for name, c := range map[string]struct {
+		lasts time.Duration // each turn, unless it is taken away
+		busy  bool
+		want  time.Duration
+	}{
+		"silent": {lasts: time.Hour, want: MaxWait - 3*time.Second},
+		"busy":   {lasts: 25 * time.Second, busy: true, want: 47 * time.Second},
+	} {
+		withQueue(t, func(t *testing.T, q *testQueue) {
+			ctx, cancel := context.WithCancel(t.Context())
+			var turns sync.WaitGroup
+			for range 4 {
+				turns.Go(func() {
+					turn, err := q.TakeTurn(ctx, TurnOptions{})
+					if err != nil {
+						return
+					}
+					defer turn.End()
+					if c.busy {
+						turn.Activity.Begin()
+					}
+					_ = clock.Sleep(ctx, c.lasts)
+				})
+			}
+			_ = clock.Sleep(ctx, 3*time.Second)
+			began := time.Now()
+			_, err := q.Commit(ctx, mkdir("a"))
+			if err != nil || time.Since(began) != c.want {
+				t.Errorf("%s: after %v, want %v: %v", name, time.Since(began), c.want, err)
+			}
+			cancel()
+			turns.Wait()
+		})
+	}
+}
+
+func TestATurnIsFreeOnlyWithoutOtherWriters(t *testing.T) {
+	withQueue(t, func(t *testing.T, q *testQueue) {
+		turn := q.TakeFreeTurn(TurnOptions{})
+		if turn == nil || q.TakeFreeTurn(TurnOptions{}) != nil {
+			t.Fatal("exactly the first turn must be free")
+		}
+		turn.End()
+		for _, local := range []bool{false, true} {
+			_, err := q.Commit(t.Context(), Write{Local: local, Plan: func(*Plan) error {
+				if q.TakeFreeTurn(TurnOptions{}) != nil {
+					t.Errorf("a turn is free during a commit; local: %v", local)
+				}
+				return nil
+			}})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+func TestALoneWriteCommitsOnItsCallersGoroutine(t *testing.T) {
+	withQueue(t, func(t *testing.T, q *testQueue) {
+		var stack []byte
+		_, err := q.Commit(t.Context(), Write{Plan: func(*Plan) error {
+			stack = debug.Stack()
+			return nil
+		}})
+		if err != nil || !strings.Contains(string(stack), "(*Queue).Commit(") {
+			t.Errorf("%v: the plan ran in\n%s", err, stack)
+		}
 	})
 }
 

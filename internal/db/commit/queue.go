@@ -21,10 +21,10 @@ const (
 	maxUpstreamGroupSize = 4096
 )
 
-// Queue runs the writes of a database one after the other on a single
-// goroutine. Writes that wait at the same time share one durable commit, yet
-// each sees the effects of those before it, and one that is refused changes
-// nothing. All methods may be called concurrently.
+// Queue runs the writes of a database one after the other. Writes that wait at the same time share one durable
+// commit, yet each sees the effects of those before it, and one that is refused changes nothing. The queue's
+// goroutine commits such groups. A lone write commits on its caller's goroutine, which saves two switches of
+// threads. All methods may be called concurrently.
 type Queue struct {
 	catalog    *catalog.Catalog
 	syncChunks func() error
@@ -36,11 +36,19 @@ type Queue struct {
 	// CheckFence, if not nil, is called before a group of writes that adds a revision commits. An error fails the
 	// group. Set it before the first write.
 	CheckFence func() error
+	// OnLongTurn, if not nil, is called when a transaction's turn ends that has lasted several seconds. Set it before
+	// the first write.
+	OnLongTurn func(ownerPID int, lasted time.Duration)
 
 	line     waitingLine
 	requests chan *request
 	stop     chan struct{}
 	done     chan struct{}
+	// committer holds a token while a goroutine commits: the queue's own, or the caller of a lone write.
+	committer chan struct{}
+	// wasLastGroupShared is true if the last group had several writes. The next write is then unlikely to stay alone,
+	// and goes through the queue to share a flush.
+	wasLastGroupShared atomic.Bool
 
 	mu          sync.Mutex
 	activeHolds int
@@ -50,7 +58,7 @@ type Queue struct {
 	waitlist waitlist
 	// releaseUpstream, if not nil, releases the upstream's reservation for the active turn. line.mu guards it.
 	releaseUpstream func()
-	// priorityWrites holds the writes to commit before the next group. Only the queue's goroutine uses it.
+	// priorityWrites holds the writes to commit before the next group. Only the committer uses it.
 	priorityWrites []priorityWrite
 	// holder commits the writes of a guest's queue. It is nil in the holder's own queue.
 	holder Holder
@@ -58,8 +66,7 @@ type Queue struct {
 	// that began on that queue continue on this queue. Set it before the first write.
 	Predecessor *Queue
 
-	// nextID is the next free id in the sequence that entities and transactions share. Only the queue's goroutine
-	// uses it.
+	// nextID is the next free id in the sequence that entities and transactions share. Only the committer uses it.
 	nextID int64
 }
 
@@ -123,6 +130,7 @@ func Start(c *catalog.Catalog, syncChunks func() error, now func() time.Time, la
 
 func newQueue(c *catalog.Catalog) *Queue {
 	q := &Queue{catalog: c, requests: make(chan *request, maxGroupSize), stop: make(chan struct{}), done: make(chan struct{})}
+	q.committer = make(chan struct{}, 1)
 	q.line.stop, q.line.turnBegun = q.stop, make(chan struct{})
 	return q
 }
@@ -174,7 +182,7 @@ func (q *Queue) commitAdmitted(ctx context.Context, w Write) (int64, error) {
 	return q.commit(r)
 }
 
-// commit hands a request to the queue's goroutine, and waits for its outcome.
+// commit has a request committed, and waits for its outcome.
 func (q *Queue) commit(r *request) (int64, error) {
 	r.finished = make(chan struct{})
 	if err := r.ctx.Err(); err != nil {
@@ -189,6 +197,9 @@ func (q *Queue) commit(r *request) (int64, error) {
 	// Bypass the queue, where an earlier write may be waiting for this caller's turn to end.
 	if q.holder != nil && needsNoTurn && r.run == nil {
 		q.proposeAll([]*request{r})
+		return r.revision, r.err
+	}
+	if q.commitIfAlone(r) {
 		return r.revision, r.err
 	}
 	select {
@@ -220,6 +231,30 @@ func (q *Queue) commit(r *request) (int64, error) {
 	return r.revision, r.err
 }
 
+// IsIdle reports whether an admitted write would now commit at once, in this process, and alone.
+func (q *Queue) IsIdle() bool {
+	commitsHere := q.holder == nil && !q.HasUpstream() && !q.catalog.IsLiveReplica()
+	return commitsHere && len(q.committer) == 0 && len(q.requests) == 0 && !q.wasLastGroupShared.Load()
+}
+
+// commitIfAlone commits r on the caller's goroutine if no other write is in progress, and reports whether it did.
+func (q *Queue) commitIfAlone(r *request) bool {
+	if r.standalone != nil || r.Local || q.holder != nil || q.wasLastGroupShared.Load() || !q.line.hasOneWrite() {
+		return false
+	}
+	select {
+	case q.committer <- struct{}{}:
+		defer func() { <-q.committer }()
+	default:
+		return false
+	}
+	if q.HasUpstream() || len(q.requests) > 0 { // only the queue's goroutine serves the waitlist and the earlier requests
+		return false
+	}
+	q.commitGroup([]*request{r})
+	return true
+}
+
 // run is the queue's goroutine. It commits groups of requests until the queue is closed.
 func (q *Queue) run() {
 	defer close(q.done)
@@ -229,16 +264,22 @@ func (q *Queue) run() {
 			// Callers whose write was just committed may submit another right away; let
 			// them share the flush.
 			runtime.Gosched()
-			q.commitGroup(q.divertToWaitlist(q.fillGroup(r)))
+			q.committer <- struct{}{}
+			group := q.fillGroup(r)
+			q.wasLastGroupShared.Store(len(group) > 1)
+			q.commitGroup(q.divertToWaitlist(group))
 		case begun := <-q.waitlist.beginDone:
+			q.committer <- struct{}{}
 			q.commitGroup(q.divertToWaitlist(q.fillGroup()))
 			q.runAttempt(begun)
 		case <-q.stop:
+			q.committer <- struct{}{} // never returned, so no lone write begins after Close
 			q.drain()
 			q.closeWaitlist()
 			return
 		}
 		q.beginAttempt()
+		<-q.committer
 	}
 }
 

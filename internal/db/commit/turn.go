@@ -51,6 +51,21 @@ func (q *Queue) TakeTurn(ctx context.Context, options TurnOptions) (*Turn, error
 	return t, nil
 }
 
+// TakeFreeTurn is TakeTurn for a caller that must not wait, neither now nor in the turn's commit. It returns nil if a
+// write or a turn is in progress or waiting, or if commits depend on another process or on a bucket.
+func (q *Queue) TakeFreeTurn(options TurnOptions) *Turn {
+	l := &q.line
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	isLineEmpty := l.turn == nil && len(l.waiting) == 0 && l.activeWrites == 0
+	if !isLineEmpty || !q.IsIdle() {
+		return nil
+	}
+	t := &Turn{queue: q, options: options, arrived: now()}
+	l.beginTurn(t, l.lastTurnID.Next())
+	return t
+}
+
 // InheritTurn continues an exclusive turn that the file's previous holder granted. Call it before the first write.
 func (q *Queue) InheritTurn(id TurnID) *Turn {
 	t := &Turn{queue: q, arrived: now()}
@@ -109,13 +124,26 @@ func (t *Turn) SetOwnerPID(process int) {
 func (t *Turn) End() {
 	l := &t.queue.line
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.turn == t {
-		l.turn = nil
-		t.queue.releaseReservation()
-		l.admit(true)
+	if l.turn != t {
+		l.mu.Unlock()
+		return
+	}
+	lasted, owner := now().Sub(l.turnBegan), t.options.OwnerPID
+	l.turn = nil
+	l.stopRevocation()
+	if lasted >= MaxIdle && t.isAbandoned() {
+		l.promote(func(*waiter) bool { return true })
+	}
+	t.queue.releaseReservation()
+	l.admit(true)
+	l.mu.Unlock()
+	if lasted >= longTurn && t.queue.OnLongTurn != nil && !t.options.IsForGuestPlan {
+		t.queue.OnLongTurn(owner, lasted)
 	}
 }
+
+// longTurn is the duration from which a turn is reported to [Queue.OnLongTurn].
+const longTurn = 3 * time.Second
 
 // Commit commits w as the turn's write, like [Queue.Commit], and ends the turn. It returns ErrTurnEnded if the turn had
 // already ended.

@@ -50,6 +50,8 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	if err != nil {
 		return err
 	}
+	// A purge overrides the pins of pinAllAndRead, but not the pins of readers.
+	defer b.engine.Container.Pin(container.PinBackup, 0)()
 	unpin, err := b.engine.pinAllAndRead(ctx, func(v *catalog.View) error {
 		totals, err := v.ChunkTotals()
 		if err != nil {

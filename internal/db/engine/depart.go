@@ -106,8 +106,15 @@ func (e *Engine) protectRecordsOfOpenReaders(v *catalog.View) error {
 }
 
 // deletedRowsInUse returns the retained rows (copies of deleted rows) of the payloads that any process has
-// open.
+// open. While a backup runs, those are all payloads.
 func (e *Engine) deletedRowsInUse(v *catalog.View) (catalog.RetainedRows, error) {
+	backups, err := e.Container.Pins(container.PinBackup)
+	if err != nil {
+		return catalog.RetainedRows{}, err
+	}
+	if len(backups) > 0 {
+		return v.AllRetainedRows()
+	}
 	pins, err := e.Container.Pins(container.PinOpen)
 	if err != nil {
 		return catalog.RetainedRows{}, err

@@ -138,6 +138,7 @@ func (e *Engine) start(ctx context.Context) error {
 	}
 	e.Queue = commit.Start(e.Catalog, e.Heap.Sync, e.options.Now, last)
 	e.Queue.WithDiskReserve, e.Queue.CheckFence = e.retryWithDiskReserve, e.checkFence
+	e.Queue.OnLongTurn = e.logLongTurn
 	e.inheritTurn()
 	return nil
 }

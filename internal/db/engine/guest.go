@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,6 +30,8 @@ type guest struct {
 	receipts       receiptAllocator // used only if sentDrafts is not nil
 	chunksInFlight chan struct{}    // holds a token for each chunk that is being sent
 	activeForgets  atomic.Int32     // number of forgets that runAsGuest is running
+
+	lastCommittedTurn atomic.Uint64 // the last turn that the holder has ended with its commit; see message.EndedTurn
 
 	lastTurnMu sync.Mutex
 	lastTurn   commit.TurnID // the last number that was sent in message.NewTurn
@@ -165,7 +166,7 @@ var errDraftsUnsent = errors.New("the holder lacks content of the write")
 
 // Turn implements commit.Holder.
 func (g *guest) Turn(ctx context.Context, patience time.Duration, local bool, plan func() (*commit.Proposal, error)) (revision int64, err error) {
-	request := &message{Op: opRequestTurn, Patience: patience, Local: local, InTurn: commit.TurnOf(ctx), Forgets: g.activeForgets.Load() > 0, Process: os.Getpid()}
+	request := &message{Op: opRequestTurn, Patience: patience, Local: local, InTurn: commit.TurnOf(ctx), Forgets: g.activeForgets.Load() > 0, Process: ownPID()}
 	request.Deadline, _ = ctx.Deadline()
 	err = g.link.withHolder(ctx, func(to *holderConn) (err error) {
 		for {
@@ -404,6 +405,9 @@ func (g *guest) sendChangeTo(ctx context.Context, to *holderConn, m *message) (c
 	defer call.Close()
 	answer, err := receive(ctx, call)
 	if err == nil {
+		if answer.EndedTurn {
+			g.lastCommittedTurn.Store(uint64(m.InTurn))
+		}
 		return *answer.Result, nil
 	}
 	if !g.canLookUpOutcome(err) {

@@ -46,8 +46,9 @@ type guestSession struct {
 	toStatusError                      func(error) error
 	exclusiveTurnDrainLock             *sync.RWMutex // shared by all sessions; see drainExclusiveTurns
 	skipShutdownWait, unprotectUploads func()
+	guestReconnects                    atomic.Bool // the guest goes on with the next holder
 	hasUsedReceipt                     atomic.Bool // the guest has already sent a change with a receipt
-	turns                              sync.Map    // maps message.NewTurn to the *commit.Turn of one of the guest's batches
+	turns                              sync.Map    // maps message.NewTurn, and the turn's id, to the lentTurn of one of the guest's batches
 	legacyRetryTurns                   legacyRetryTurns
 
 	mu     sync.Mutex
@@ -163,6 +164,7 @@ func (v *guestSession) handle(ctx context.Context, call *holder.Call[message], m
 		return
 	case opApplyChange:
 		answer.Result, err = v.apply(ctx, m)
+		answer.EndedTurn = v.endCommittedTurn(m.InTurn)
 	case opStoreNeededRevisions:
 		err = e.storeNeededRevisions(ctx, m.Reason, m.Needs)
 	case opForget:
@@ -178,6 +180,7 @@ func (v *guestSession) handle(ctx context.Context, call *holder.Call[message], m
 		e.ReserveDiskSpace()
 		return
 	case opHello:
+		v.guestReconnects.Store(m.Shared || e.options.Shared)
 		if m.Shared {
 			v.skipShutdownWait()
 		}
@@ -193,6 +196,9 @@ func (v *guestSession) handle(ctx context.Context, call *holder.Call[message], m
 		answer.Shared, answer.TakesEdits, answer.TakesDecisions, answer.LendsTurns = e.options.Shared, true, true, true
 	default:
 		err = fmt.Errorf("operation %d is unknown", m.Op)
+	}
+	if errors.Is(err, errTurnCommitted) {
+		return
 	}
 	if err != nil {
 		answer.Late, answer.Failure = errors.Is(err, commit.ErrTurnEnded), v.toWireError(err)
@@ -234,7 +240,11 @@ func (v *guestSession) apply(ctx context.Context, m *message) (*commit.Result, e
 		}
 	}
 	for i := 0; i < len(sent.Contents) && err == nil; i++ {
-		c.Drafts[sent.Contents[i].Index], err = v.engine.Payloads.DraftOf(ctx, sent.Contents[i].Data)
+		edit, data := sent.Contents[i].Index, sent.Contents[i].Data
+		c.Drafts[edit] = v.engine.Payloads.ReceiveInlineDraft(c.List[edit].Digest, data)
+		if c.Drafts[edit] == nil {
+			c.Drafts[edit], err = v.engine.Payloads.DraftOf(ctx, data)
+		}
 	}
 	if err != nil {
 		c.endDrafts(new(commit.Result), err)

@@ -106,6 +106,9 @@ type message struct {
 	Process         int           // the process id of the turn's owner
 	Idle            time.Duration // how long the turn's owner has not used the turn; see commit.Activity
 	AsksForTurns    bool          // the guest takes turns for its own retries; see legacyRetryTurns
+	// EndedTurn, in the answer to opApplyChange, means that the holder has ended the turn InTurn and that turn's call.
+	// The guest then need not cancel the call.
+	EndedTurn bool
 	// Shared, from a holder, means that the holder expects a guest to take over when it exits. From a guest, it
 	// means that the guest is ready to take over.
 	Shared bool

@@ -63,12 +63,36 @@ func (e *Engine) TakeTurn(ctx context.Context, patience time.Duration) (*Turn, e
 		return e.guest.requestBatchTurn(ctx, patience)
 	}
 	e.grantedTurns.requestCount.Add(1)
-	t, err := e.takeLocalTurn(ctx, commit.TurnOptions{RevokeAfter: patience, OwnerPID: os.Getpid()})
+	t, err := e.takeLocalTurn(ctx, commit.TurnOptions{RevokeAfter: patience, OwnerPID: ownPID()})
 	if err != nil {
 		return nil, err
 	}
 	return &Turn{t.ID(), &t.Activity, t.End}, nil
 }
+
+// TakeFreeTurn is TakeTurn for a caller that must not wait; see [commit.Queue.TakeFreeTurn]. It returns nil if the
+// turn or its commit would wait.
+func (e *Engine) TakeFreeTurn(patience time.Duration) *Turn {
+	if e.Queue == nil {
+		return nil
+	}
+	t := e.Queue.TakeFreeTurn(commit.TurnOptions{RevokeAfter: patience, OwnerPID: ownPID()})
+	if t == nil {
+		return nil
+	}
+	if patience == 0 {
+		e.grantedTurns.requestCount.Add(1)
+	}
+	return &Turn{t.ID(), &t.Activity, t.End}
+}
+
+// IsTurnReady reports whether a turn is in progress, and its commit would wait for no other work.
+func (e *Engine) IsTurnReady(id commit.TurnID) bool {
+	return e.Queue.FindTurn(id) != nil && e.Queue.IsIdle()
+}
+
+// ownPID returns this process's id, without a system call for each turn.
+var ownPID = sync.OnceValue(os.Getpid)
 
 // takeLocalTurn takes a turn in this engine's own commit queue.
 func (e *Engine) takeLocalTurn(ctx context.Context, options commit.TurnOptions) (*commit.Turn, error) {
@@ -91,6 +115,12 @@ func (e *Engine) reserveTurn(ctx context.Context, t *commit.Turn) error {
 	return err
 }
 
+// logLongTurn warns of a turn that has kept all other writers out for seconds.
+func (e *Engine) logLongTurn(ownerPID int, lasted time.Duration) {
+	e.options.Logger.Warn("a transaction kept all other writers waiting; store content first, and only name it in the transaction",
+		"process", ownerPID, "duration", lasted.Round(100*time.Millisecond))
+}
+
 // RequestTurnYield tells the commit queue of whichever process holds the file that a waiting write is about to give
 // up; see [commit.Queue.YieldActiveTurn]. It does not wait.
 func (e *Engine) RequestTurnYield() {
@@ -106,7 +136,7 @@ func (e *Engine) RequestTurnYield() {
 func (g *guest) requestBatchTurn(ctx context.Context, patience time.Duration) (t *Turn, err error) {
 	g.lastTurnMu.Lock()
 	g.lastTurn = g.lastTurn.Next()
-	m := &message{Op: opRequestTurn, Patience: patience, NewTurn: g.lastTurn, Process: os.Getpid()}
+	m := &message{Op: opRequestTurn, Patience: patience, NewTurn: g.lastTurn, Process: ownPID()}
 	g.lastTurnMu.Unlock()
 	m.Deadline, _ = ctx.Deadline()
 	err = g.link.withHolder(ctx, func(to *holderConn) error {
@@ -119,10 +149,11 @@ func (g *guest) requestBatchTurn(ctx context.Context, patience time.Duration) (t
 		}
 		answer, err := receive(ctx, call)
 		if err != nil || ctx.Err() != nil { // canceling the call has ended the turn, even if the answer granted it
-			cancelAndClose(call)
+			g.closeTurnCall(m.NewTurn, call)
 			return cmp.Or(err, ctx.Err())
 		}
-		t = &Turn{ID: cmp.Or(answer.InTurn, m.NewTurn), End: sync.OnceFunc(func() { cancelAndClose(call) })}
+		id := cmp.Or(answer.InTurn, m.NewTurn)
+		t = &Turn{ID: id, End: sync.OnceFunc(func() { g.closeTurnCall(id, call) })}
 		if patience != 0 {
 			return nil
 		}
@@ -137,8 +168,12 @@ func (g *guest) requestBatchTurn(ctx context.Context, patience time.Duration) (t
 	return t, err
 }
 
-func cancelAndClose(call *holder.Call[message]) {
-	call.Cancel()
+// closeTurnCall closes the call that keeps a turn. It cancels the call, which ends the turn, unless the holder has
+// done both with the turn's commit.
+func (g *guest) closeTurnCall(id commit.TurnID, call *holder.Call[message]) {
+	if g.lastCommittedTurn.Load() != uint64(id) {
+		call.Cancel()
+	}
 	call.Close()
 }
 
@@ -157,27 +192,27 @@ func (g *guest) pinAndHeartbeat(t *Turn, call *holder.Call[message]) {
 	}
 	work.Go(func() {
 		defer unpin()
-		err := t.sendHeartbeats(ctx, call)
+		err := g.sendHeartbeats(ctx, t, call)
 		if g.link.isHolderLost(err) {
 			// The turn has ended, with or without an error.
-			_ = g.link.withHolder(ctx, func(to *holderConn) error { return t.resume(ctx, to) })
+			_ = g.link.withHolder(ctx, func(to *holderConn) error { return g.resumeTurn(ctx, t, to) })
 		}
 	})
 }
 
-// resume reclaims the turn from a new holder that has inherited it, and sends heartbeats to that holder.
-func (t *Turn) resume(ctx context.Context, to *holderConn) error {
-	call, err := to.call(ctx, &message{Op: opResumeTurn, InTurn: t.ID, Process: os.Getpid(), Idle: t.Activity.Idle()})
+// resumeTurn reclaims the turn from a new holder that has inherited it, and sends heartbeats to that holder.
+func (g *guest) resumeTurn(ctx context.Context, t *Turn, to *holderConn) error {
+	call, err := to.call(ctx, &message{Op: opResumeTurn, InTurn: t.ID, Process: ownPID(), Idle: t.Activity.Idle()})
 	if err != nil {
 		return err
 	}
-	return t.sendHeartbeats(ctx, call)
+	return g.sendHeartbeats(ctx, t, call)
 }
 
 // sendHeartbeats sends opHeartbeat messages on call until the turn, the connection or ctx ends, and then closes the
 // call. It returns nil if the holder has ended the turn.
-func (t *Turn) sendHeartbeats(ctx context.Context, call *holder.Call[message]) error {
-	defer cancelAndClose(call)
+func (g *guest) sendHeartbeats(ctx context.Context, t *Turn, call *holder.Call[message]) error {
+	defer g.closeTurnCall(t.ID, call)
 	for {
 		_, err := receiveWithin(ctx, call, heartbeatPeriod)
 		if !errors.Is(err, context.DeadlineExceeded) {
@@ -219,7 +254,8 @@ func (l *grantedTurns) close() {
 }
 
 // drainExclusiveTurns makes the holder refuse new exclusive turns, and waits at most commit.MaxWait for the current
-// one to end. Each exclusive turn holds a read lock on exclusiveTurns, so this function takes the write lock.
+// one to end, unless that turn outlives the holder. A turn that would not holds a read lock on exclusiveTurns, so this
+// function takes the write lock.
 func drainExclusiveTurns(exclusiveTurns *sync.RWMutex) {
 	returned := make(chan struct{})
 	go func() {
@@ -270,8 +306,17 @@ func (v *guestSession) grantTurnAndCommit(ctx context.Context, call *holder.Call
 	return v.commit(ctx, planned.Write, write, answer)
 }
 
+// lentTurn is a turn that the holder has granted to a guest's batch.
+type lentTurn struct {
+	*commit.Turn
+	endCall context.CancelCauseFunc // ends the call in which the guest keeps the turn
+}
+
+// errTurnCommitted ends the call of a turn whose commit has been answered. The call needs no answer of its own.
+var errTurnCommitted = errors.New("the turn has made its commit")
+
 // grantTurnToBatch grants a turn to a guest's batch, and returns when the turn or the call has ended. The batch
-// sends its edits in a separate call.
+// sends its edits in a separate call. After that commit, the error is errTurnCommitted.
 func (v *guestSession) grantTurnToBatch(ctx context.Context, call *holder.Call[message], m *message) error {
 	v.engine.grantedTurns.requestCount.Add(1)
 	v.legacyRetryTurns.stop()
@@ -285,13 +330,42 @@ func (v *guestSession) grantTurnToBatch(ctx context.Context, call *holder.Call[m
 			<-ctx.Done()
 			return ctx.Err()
 		}
-		defer v.exclusiveTurnDrainLock.RUnlock()
+		if v.outlivesHolder(m) {
+			v.exclusiveTurnDrainLock.RUnlock()
+		} else {
+			defer v.exclusiveTurnDrainLock.RUnlock()
+		}
 	}
-	v.turns.Store(m.NewTurn, t)
-	defer v.turns.Delete(m.NewTurn)
+	ctx, endCall := context.WithCancelCause(ctx)
+	defer endCall(nil)
+	for _, id := range []commit.TurnID{m.NewTurn, t.ID()} {
+		v.turns.Store(id, lentTurn{t, endCall})
+		defer v.turns.Delete(id)
+	}
 	call.Send(&message{Op: opRequestTurn, InTurn: t.ID()})
 	v.engine.receiveHeartbeats(ctx, call, t, m.Patience == 0)
+	if errors.Is(context.Cause(ctx), errTurnCommitted) {
+		return errTurnCommitted
+	}
 	return nil
+}
+
+// outlivesHolder reports whether the exclusive turn that m asks for continues with the next holder, so that this
+// holder can close without waiting for the turn. Guests of release 0.7 pin no turns, and send no process id.
+func (v *guestSession) outlivesHolder(m *message) bool {
+	return m.Process != 0 && v.guestReconnects.Load()
+}
+
+// endCommittedTurn ends a batch's turn, and the call that keeps the turn, after the batch's commit. It reports false
+// if this session has lent no turn with that id.
+func (v *guestSession) endCommittedTurn(id commit.TurnID) bool {
+	stored, _ := v.turns.Load(id)
+	lent, found := stored.(lentTurn)
+	if found {
+		lent.End()
+		lent.endCall(errTurnCommitted)
+	}
+	return found
 }
 
 // takeTurn waits for the turn that the opRequestTurn message m asks for.
@@ -305,7 +379,7 @@ func (v *guestSession) takeTurn(ctx context.Context, m *message) (*commit.Turn, 
 // the turn, or the number that the guest sent in NewTurn.
 func (v *guestSession) findTurn(id commit.TurnID) *commit.Turn {
 	stored, _ := v.turns.Load(id)
-	numbered, found := stored.(*commit.Turn)
+	numbered, found := stored.(lentTurn)
 	if found {
 		id = numbered.ID()
 	}
@@ -323,6 +397,7 @@ func (e *Engine) receiveHeartbeats(ctx context.Context, call *holder.Call[messag
 		case err == nil:
 			silence = 0
 			t.Activity.SetIdle(m.Idle)
+		case t.HasEnded():
 		case !errors.Is(err, context.DeadlineExceeded):
 			e.awaitTurnOwnerReconnect(t)
 			return
@@ -375,9 +450,6 @@ func (v *guestSession) resumeTurn(ctx context.Context, call *holder.Call[message
 	t := e.Queue.FindTurn(m.InTurn)
 	if !e.grantedTurns.withDisconnectedOwner.CompareAndDelete(t, nil) {
 		return commit.ErrTurnEnded
-	}
-	if v.exclusiveTurnDrainLock.TryRLock() { // if this holder is closing, the next holder inherits the turn instead
-		defer v.exclusiveTurnDrainLock.RUnlock()
 	}
 	t.SetOwnerPID(m.Process)
 	if err := e.reserveTurn(ctx, t); err != nil {

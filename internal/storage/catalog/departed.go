@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/ncruces/go-sqlite3"
 )
@@ -14,7 +15,10 @@ import (
 // settings, so they are not replicated.
 const settingRetainedRow = "departed/"
 
-func retainedChunkName(row int64) string { return fmt.Sprintf("%sc%x", settingRetainedRow, row) }
+// retainedChunkPrefix is the name prefix of the saved copies of chunk rows. The row's id, in hexadecimal, follows.
+const retainedChunkPrefix = settingRetainedRow + "c"
+
+func retainedChunkName(row int64) string { return fmt.Sprintf("%s%x", retainedChunkPrefix, row) }
 
 // retainedManifestPrefix returns the name prefix of the saved copies of a deleted payload's manifest. The start
 // offset of a segment, in decimal, completes the name.
@@ -144,6 +148,32 @@ func (v *View) RetainedRowsOf(payloads []int64) (RetainedRows, error) {
 		}
 	}
 	return d, nil
+}
+
+// AllRetainedRows returns all saved copies of deleted rows.
+func (v *View) AllRetainedRows() (RetainedRows, error) {
+	all := RetainedRows{names: make(map[string]bool)}
+	names, err := v.RetainedRowsExcept(RetainedRows{})
+	if err != nil {
+		return all, err
+	}
+	for _, name := range names {
+		all.names[name] = true
+		digits, isChunk := strings.CutPrefix(name, retainedChunkPrefix)
+		if !isChunk {
+			continue
+		}
+		row, err := strconv.ParseInt(digits, 16, 64)
+		if err != nil {
+			return all, corrupt("setting %q: malformed", name)
+		}
+		c, _, err := v.RetainedChunk(row)
+		if err != nil {
+			return all, err
+		}
+		all.Chunks = append(all.Chunks, c)
+	}
+	return all, nil
 }
 
 // RetainedRowsExcept returns the setting names of all retained rows that are not in needed. The names can be passed to

@@ -34,6 +34,8 @@ const (
 	// PinFence is a signal between processes that makes all of their commits fail, because the file has fallen
 	// behind its bucket. The number is the stage of that handshake; see engine.Engine.FenceCommits.
 	PinFence
+	// PinBackup is held by a backup, which counts as a reader of every payload. Its number is always zero.
+	PinBackup
 )
 
 const pinLockBase = lockBase + 5*lockRangeSize

@@ -1,7 +1,7 @@
 // Package appends adds bytes to the ends of a database's files, from any number of threads and processes.
 //
 // An append puts the file's present content and then the new bytes, on the condition that the file has
-// not changed, and does so again if it has.
+// not changed, and does so again, in a turn, if it has.
 package appends
 
 import (
@@ -18,15 +18,15 @@ import (
 
 // Appender appends to the files of one database. It may be used concurrently.
 type Appender struct {
-	tree stardust.Tree
+	db *stardust.DB
 	// Appends to one path take turns, or all but one would do their work in vain.
 	turns [64]chan struct{} // each has a token while it is taken
 	seed  maphash.Seed
 }
 
-// New returns the appender of a tree.
-func New(tree stardust.Tree) *Appender {
-	a := &Appender{tree: tree, seed: maphash.MakeSeed()}
+// New returns the appender of a database.
+func New(db *stardust.DB) *Appender {
+	a := &Appender{db: db, seed: maphash.MakeSeed()}
 	for i := range a.turns {
 		a.turns[i] = make(chan struct{}, 1)
 	}
@@ -47,12 +47,12 @@ func (a *Appender) Append(ctx context.Context, name string, more *io.SectionRead
 	case <-ctx.Done():
 		return stardust.Record{}, &stardust.Error{Status: stardust.StatusCanceled, Err: ctx.Err()}
 	}
-	for {
-		written, overtaken, err := try(ctx, a.tree.WithContext(ctx), name, io.NewSectionReader(more, 0, more.Size()), options)
-		if !overtaken || hasCondition(&options) {
-			return written, err
-		}
-	}
+	var written stardust.Record
+	err := a.db.RetryInTurn(ctx, func(ctx context.Context) (overtaken bool, err error) {
+		written, overtaken, err = try(ctx, a.db.Tree().WithContext(ctx), name, io.NewSectionReader(more, 0, more.Size()), options)
+		return overtaken && !hasCondition(&options), err
+	})
+	return written, err
 }
 
 // try also reports whether it failed because of another write to the path.

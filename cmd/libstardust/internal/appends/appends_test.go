@@ -18,12 +18,12 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
-func open(t *testing.T) stardust.Tree {
+func open(t *testing.T) (*stardust.DB, stardust.Tree) {
 	t.Helper()
 	db, tree, err := stardust.OpenTree(filepath.Join(t.TempDir(), "db"), &stardust.Options{MemoryBudget: 32 << 20})
 	must(t, err)
 	t.Cleanup(func() { _ = db.Close() })
-	return tree
+	return db, tree
 }
 
 var must = kit.Must
@@ -35,8 +35,8 @@ func add(a *Appender, name, text string) error {
 
 // A second Appender stands for another process, whose appends take no turns with the first one's.
 func TestAppendsThatMeetAllArriveWhole(t *testing.T) {
-	tree := open(t)
-	appenders := []*Appender{New(tree), New(tree)}
+	db, tree := open(t)
+	appenders := []*Appender{New(db), New(db)}
 	var want []string
 	var all sync.WaitGroup
 	for i := range 16 {
@@ -58,8 +58,8 @@ func TestAppendsThatMeetAllArriveWhole(t *testing.T) {
 }
 
 func TestAnAppendFollowsWhatIsAtItsPathInTheEnd(t *testing.T) {
-	tree := open(t)
-	a := New(tree)
+	db, tree := open(t)
+	a := New(db)
 	must(t, errors.Join(add(a, "log", "old"), tree.Delete("log", nil), add(a, "log", "new")))
 	content, err := tree.ReadFile("log")
 	if string(content) != "new" {
@@ -84,7 +84,7 @@ func (m meanwhile) ReadAt(p []byte, at int64) (int, error) {
 }
 
 func TestAnAppendKeepsTheFileThatAMovedDirectoryBrings(t *testing.T) {
-	tree := open(t)
+	db, tree := open(t)
 	_, err := tree.Transact(func(b *stardust.Batch) error {
 		parents := &stardust.PutOptions{Parents: true}
 		return errors.Join(b.WriteFile("live/f", []byte("live"), parents), b.WriteFile("next/f", []byte("next"), parents))
@@ -97,7 +97,7 @@ func TestAnAppendKeepsTheFileThatAMovedDirectoryBrings(t *testing.T) {
 		must(t, err)
 	})
 	more := io.NewSectionReader(meanwhile{strings.NewReader("!"), swap}, 0, 1)
-	_, err = New(tree).Append(t.Context(), "live/f", more, stardust.PutOptions{})
+	_, err = New(db).Append(t.Context(), "live/f", more, stardust.PutOptions{})
 	must(t, err)
 	got, err := tree.ReadFile("live/f")
 	must(t, err)
@@ -109,7 +109,7 @@ func TestAnAppendKeepsTheFileThatAMovedDirectoryBrings(t *testing.T) {
 func TestAnUploadHealsASmallFileThatWasAppendedTo(t *testing.T) {
 	path, content := filepath.Join(t.TempDir(), "db"), noise.Bytes(1, 20_000)
 	db, tree, err := stardust.OpenTree(path, nil)
-	must(t, err, add(New(tree), "log", string(content[:10])), add(New(tree), "log", string(content[10:])), db.Close())
+	must(t, err, add(New(db), "log", string(content[:10])), add(New(db), "log", string(content[10:])), db.Close())
 	file, err := os.ReadFile(path)
 	must(t, err)
 	file[bytes.Index(file, content[17_000:17_032])]++
@@ -123,5 +123,27 @@ func TestAnUploadHealsASmallFileThatWasAppendedTo(t *testing.T) {
 	got, err := tree.ReadFile("log")
 	if damage == nil || err != nil || !bytes.Equal(got, content) {
 		t.Errorf("at first %v, and then %v", damage, err)
+	}
+}
+
+func TestAnAppendBesideASteadyWriterSucceedsAtItsSecondTry(t *testing.T) {
+	db, tree := open(t)
+	overtaken := 0
+	overtake := func() {
+		if overtaken == 5 {
+			return
+		}
+		_, isFree, err := tree.WriteFileIfFree("log", fmt.Append(nil, overtaken), nil)
+		must(t, err)
+		if isFree {
+			overtaken++
+		}
+	}
+	more := io.NewSectionReader(meanwhile{strings.NewReader("!"), overtake}, 0, 1)
+	_, err := New(db).Append(t.Context(), "log", more, stardust.PutOptions{})
+	must(t, err)
+	got, err := tree.ReadFile("log")
+	if string(got) != "0!" {
+		t.Errorf("got %q, %v; want 0!", got, err)
 	}
 }
