@@ -664,8 +664,8 @@ func (v Tree) Exclusively(fn func(*Batch) error) (BatchResult, error) {
 // The first try takes no lock. A later try waits for the turn (the write lock), and other writers then wait for
 // that try for at most two seconds. The try gives up the turn sooner if a waiting write is near its deadline.
 //
-// An io.Reader that one call of fn has consumed is empty in the next call. For an upload, use [Tree.Exclusively],
-// which calls fn only once.
+// An io.Reader that one call of fn has consumed is empty in the next call. So store an upload first, with
+// [Tree.Publish], and only name it in fn, with [Batch.PutPublished].
 //
 // Once the deadline of the tree's context has passed, Atomically returns the last conflict, which has
 // CodeStaleRevision. It returns a conflict immediately if the batch is not [Batch.Retryable].

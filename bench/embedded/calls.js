@@ -2,7 +2,7 @@
 "use strict";
 
 const assert = require("node:assert/strict");
-const { randomBytes } = require("node:crypto");
+const { createHash, randomBytes } = require("node:crypto");
 const fs = require("node:fs/promises");
 const { tmpdir } = require("node:os");
 const { Database } = require("../../bindings/node/stardust");
@@ -52,13 +52,42 @@ async function compare(row, ours, theirs, goal, peer = "better-sqlite3") {
     const [mine, other] = [0, 1].map((side) => median(rounds.map((round) => round[side][clock])));
     return `${mine.toFixed(1)} µs, ${peer} ${other.toFixed(1)} µs: ${(mine / other).toFixed(2)}`;
   }
-  console.log(`Node, ${row}: ${figures("wall")}, goal ${goal} (processor time: ${figures("cpu")})`);
+  console.log(`Node, ${row}: ${figures("wall")}${goal ? `, goal ${goal}` : ""} (processor time: ${figures("cpu")})`);
 }
 
 /** @param {(path: string) => Promise<any>} call */
 const awaitEach = (call) => async () => {
   for (const path of PATHS[0]) assert.ok(await call(path));
 };
+
+/**
+ * @param {InstanceType<typeof Database>} db
+ * @returns {Round}
+ */
+const fillerOf = (db) => (round) => db.transaction(async (tx) => {
+  for (const [i, path] of PATHS[round].entries()) await tx.writeFile(path, CONTENTS[round][i]);
+});
+
+/**
+ * Returns what stores the files of a round in the tables of versioned.go.
+ * @param {any} sql
+ * @returns {Round}
+ */
+function versionedFiller(sql) {
+  sql.exec(`CREATE TABLE payload (digest BLOB PRIMARY KEY, content BLOB);
+    CREATE TABLE latest (name TEXT PRIMARY KEY, digest BLOB) WITHOUT ROWID;
+    CREATE TABLE version (revision INTEGER PRIMARY KEY, name TEXT, digest BLOB);
+    CREATE INDEX version_name ON version (name)`);
+  const payload = sql.prepare("INSERT OR IGNORE INTO payload VALUES (?, ?)");
+  const version = sql.prepare("INSERT INTO version (name, digest) VALUES (?, ?)");
+  const latest = sql.prepare("INSERT INTO latest VALUES (?, ?) ON CONFLICT DO UPDATE SET digest = excluded.digest");
+  return sql.transaction((/** @type {number} */ round) => PATHS[round].forEach((path, i) => {
+    const digest = createHash("sha256").update(CONTENTS[round][i]).digest();
+    payload.run(digest, CONTENTS[round][i]);
+    version.run(path, digest);
+    latest.run(path, digest);
+  }));
+}
 
 async function main() {
   const directory = await fs.mkdtemp(`${tmpdir()}/stardust-`);
@@ -73,13 +102,12 @@ async function main() {
     return () => PATHS[0].forEach((path) => assert.ok(query.get(path)));
   }
   /** @type {Round} */
-  const fill = (round) => db.transaction(async (tx) => {
-    for (const [i, path] of PATHS[round].entries()) await tx.writeFile(path, CONTENTS[round][i]);
-  });
-  /** @type {Round} */
   const insertAll = (round) => PATHS[round].forEach((path, i) => insert.run(path, CONTENTS[round][i]));
 
-  await compare("a file of a batch", fill, sql.transaction(insertAll), 5);
+  await compare("a file of a batch", fillerOf(db), sql.transaction(insertAll), 3.5);
+  const again = await Database.open(`${directory}/again`);
+  await compare("a file of a batch", fillerOf(again), versionedFiller(sql), 0, "versioned SQLite");
+  await again.closeAsync();
   await compare("reread", awaitEach((path) => db.readFile(path)), select("content"), 1);
   await compare("stat", awaitEach((path) => db.stat(path)), select("length(content)"), 2);
   await fs.mkdir(`${directory}/0`);

@@ -64,7 +64,7 @@ with tempfile.TemporaryDirectory() as top, stardust.Database(top + "/db") as db,
     sql.execute("CREATE TABLE file (path TEXT PRIMARY KEY, content BLOB)")
     compare("a file of a batch", partial(fill, db, ""), insert)
     compare("reread", each(db.read_bytes), select("content"))
-    compare("open and read", each(open_and_read), select("content"), 2)
+    compare("open and read", each(open_and_read), select("content"), 1.5)
     compare("stat", each(db.stat), select("length(content)"), 1)
     compare("a listed name", lambda _: db.listdir("/0"), lambda _: sql.execute("SELECT path FROM file WHERE path < '/1'").fetchall(), 4)
     with subprocess.Popen([sys.executable, "-c", HOLDER, top + "/held"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Measures small commits on three disks: that of TMPDIR, ext4 with a journal in a file there, and the
+# Measures small commits in memory and on three disks: that of TMPDIR, ext4 with a journal in a file there, and the
 # first with 2 ms added to each flush. The second needs root, and the third strace. Arguments go to the benchmark.
 set -eu
 cd "$(dirname "$0")"
@@ -9,6 +9,9 @@ trap 'exit 1' INT TERM
 mkdir "$work/journal"
 go build -o "$work/embedded" .
 
+"$work/embedded" -disk memory -dir /dev/shm "$@"
+
+echo
 "$work/embedded" -disk own -dir "$work" "$@"
 
 echo

@@ -20,7 +20,7 @@ import (
 
 // readmeRows and readmeStores select the README's table. The limit is the peer of one of its goals.
 const (
-	readmeRows   = `^(1 KB|10 KB.*|100 KB|64 MiB): (read, the first time|read again|.*process, beside a writer|read 4 KiB.*|overwrite|put|transaction|.*from Python|put, 16 callers|.*together)$`
+	readmeRows   = `^(1 KB|10 KB.*|100 KB|64 MiB): (read, the first time|read again|.*process, beside a writer|read 4 KiB.*|overwrite|put|transaction|(put|transaction) from Python|put, 16 callers|put, 1,000 together)$`
 	readmeStores = `Stardust|options|SQLite|versioned|limit`
 )
 
@@ -38,7 +38,7 @@ func main() {
 	queried := flag.Int("queries", 0, "measure queries among so many files, in Stardust and SQLite")
 	victim := flag.Bool("victim", false, "be the process that puts into the store in -dir until it is killed")
 	readme := flag.Bool("readme", false, "measure the rows of the README, in place of -only and -stores")
-	disk := flag.String("disk", "", "measure the commits that have goals on this kind of disk: own, journal or slow; see disks.sh")
+	disk := flag.String("disk", "", "measure the commits that have goals on this kind of disk: memory, own, journal or slow; see disks.sh")
 	flag.Parse()
 	if *readme {
 		*only, *names = readmeRows, readmeStores
@@ -123,9 +123,16 @@ func compare(data *dataset, stores []kind, dir string, rounds int, withOptions m
 		subjects = append(subjects, newSubject(k, must(os.MkdirTemp(dir, "")), data, objects))
 	}
 	syscall.Sync()
+	optionsByRow := make(map[string]float64)
 	for _, b := range data.cases {
 		row := data.name + ": " + b.name
 		medians := inTurns(row, b, subjects, rounds)
+		optionsByRow[row] = medians["options"]
+		rowOfGo, isPython := strings.CutSuffix(row, " from Python")
+		if isPython {
+			medians["Go"] = optionsByRow[rowOfGo]
+			goals = append(goals, verdict(row, medians, "options", "Go", pythonGoals()[rowOfGo]))
+		}
 		fmt.Printf("| %s |", row)
 		for _, k := range stores {
 			fmt.Printf(" %s |", figure(medians[k.name]))

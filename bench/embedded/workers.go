@@ -30,6 +30,7 @@ const (
 // The jobs of a worker.
 const (
 	jobPut       = "put"
+	jobTogether  = "together" // 1,000 files in one transaction; only for Python
 	jobExclusive = "exclusive"
 	jobRetrying  = "retrying"
 	jobGuest     = "guest" // exclusive, while this process holds the store
@@ -82,12 +83,16 @@ func inWorkers(count int, job string) func(*subject) time.Duration {
 // fromPython returns the case of a job of commits.py.
 func fromPython(job string) func(*subject) time.Duration {
 	return func(s *subject) time.Duration {
-		if !slices.Contains([]string{"Stardust", "options", "SQLite"}, s.kind.name) {
+		if !slices.Contains([]string{"Stardust", "options", "SQLite", "versioned"}, s.kind.name) {
 			return 0
 		}
 		s.startCounter()
 		check(s.Close())
 		defer func() { s.store = s.kind.open(s.dir, soleWriter) }()
+		if job == jobGuest {
+			holder := s.kind.open(s.dir, oneOfSeveral)
+			defer func() { check(holder.Close()) }()
+		}
 		s.series++
 		cmd := exec.Command("python3", "commits.py", s.kind.name, filepath.Join(s.dir, "db"), job, strconv.Itoa(s.series))
 		cmd.Env = append(os.Environ(), "PYTHONPATH=../../bindings/python", "STARDUST_LIBRARY="+library())

@@ -423,7 +423,7 @@ export class Database {
   /**
    * As transaction, but returns what build does. If another writer has changed what the transaction read, it waits for its turn
    * and calls build again, so that must have no other effect than its edits. In the end it rejects with the last conflict.
-   * A stream that one try has read is used up in the next. For an upload, use exclusively.
+   * A stream that one try has read is used up in the next. So store an upload first, and only rename it here.
    */
   atomically<T>(build: (transaction: Transaction) => T | PromiseLike<T>, options?: RetryOptions): Promise<T>;
   /** Stores a file, with missing directories, in one commit. */

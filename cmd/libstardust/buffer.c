@@ -54,6 +54,10 @@ STARDUST_EXPORT stardust_result stardust_db_read_file(stardust_db db, const char
 	return libstardust_db_read_file(db, path, (uintptr_t)buffer, length, version);
 }
 
+STARDUST_EXPORT stardust_result stardust_db_read_and_keep(stardust_db db, const char *path, void *buffer, size_t length, stardust_version *version, stardust_snapshot *snapshot) {
+	return libstardust_db_read_and_keep(db, path, (uintptr_t)buffer, length, version, snapshot);
+}
+
 STARDUST_EXPORT stardust_result stardust_snapshot_read_file(stardust_snapshot snapshot, const char *path, void *buffer, size_t length, stardust_version *version) {
 	return libstardust_snapshot_read_file(snapshot, path, (uintptr_t)buffer, length, version);
 }

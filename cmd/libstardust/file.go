@@ -96,6 +96,20 @@ func libstardust_snapshot_read_file(handle C.stardust_snapshot, path *C.stardust
 	return fail(p.read(buffer, length, into))
 }
 
+//export libstardust_db_read_and_keep
+func libstardust_db_read_and_keep(handle C.stardust_db, path *C.stardust_const_char, buffer C.uintptr_t, length C.size_t, version *C.stardust_version, into *C.stardust_snapshot) C.stardust_result {
+	failed := stardust_db_snapshot(handle, into)
+	if failed != 0 {
+		return failed
+	}
+	failed = libstardust_snapshot_read_file(*into, path, buffer, length, version)
+	if failed != 0 {
+		stardust_snapshot_release(*into)
+		*into = 0
+	}
+	return failed
+}
+
 func (p objectPath) read(buffer C.uintptr_t, length C.size_t, into *C.stardust_version) error {
 	if into == nil {
 		return isNull("version")

@@ -460,6 +460,10 @@ typedef struct stardust_version {
 stardust_result stardust_db_read_file(stardust_db db, const char *path, void *buffer, size_t length, stardust_version *version);
 stardust_result stardust_snapshot_read_file(stardust_snapshot snapshot, const char *path, void *buffer, size_t length, stardust_version *version);
 
+/* Is stardust_db_snapshot and stardust_snapshot_read_file in one call. The snapshot keeps the revision
+ * that was read. After an error there is none. Since version 1008. */
+stardust_result stardust_db_read_and_keep(stardust_db db, const char *path, void *buffer, size_t length, stardust_version *version, stardust_snapshot *snapshot);
+
 /* As the calls without _if, but only if the node at the (first) path has a revision;
  * 0 allows any. STARDUST_CONFLICT stale_revision: it has another, or is gone. A
  * removal also takes STARDUST_IF_EXISTS. */

@@ -244,8 +244,10 @@ func TestReplicateCatchesUpOrReplays(t *testing.T) {
 	p.expect(t, "ready")
 	s.signal(p, syscall.SIGINT)
 	p.expect(t, "reloaded")
+	s.signal(p, syscall.SIGSTOP) // or it might notice the other writer first, and then refuse our commit
 	s.mustEnd(other.start("stardust mkdir db theirs"), 0, "")
 	s.do("mkdir", "db", "ours")
+	s.signal(p, syscall.SIGCONT)
 	s.mustEnd(p, 1, "sh was stopped: ")
 	s.mustRestore("a/\nb/\nours/\ntheirs/\n")
 	s.mustEnd(s.start("stardust stat db theirs"), 0, "")

@@ -288,7 +288,7 @@ class Database(Writable):
         If another writer has changed what the transaction read, it waits for its turn and calls the function again.
         So that must have no other effect than its edits. After timeout seconds it raises the last
         conflict. The timeout also ends a wait, as write_timeout does. Without one, it tries for 30 seconds.
-        A stream that one try has read is used up in the next. For an upload, use transaction(exclusive=True), which runs once.
+        A stream that one try has read is used up in the next. So store an upload first, with put or upload, and only name it here.
         Inside another transaction of this database it raises ValueError, since it would commit by itself.
         """
         self._writable()

@@ -83,6 +83,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "list": [result, handle, text, text, c_size_t, flags, c_void_p, c_size_t, c_void_p],
         "db_open_file": [result, handle, text, out],
         "db_read_file": [result, handle, text, c_void_p, c_size_t, c_void_p],
+        "db_read_and_keep": [result, handle, text, c_void_p, c_size_t, c_void_p, out],
         "db_create_file_with_attributes": [result, handle, text, flags, c_int64, c_int64, text, out],
         "db_write_file_with_attributes": [result, handle, text, c_void_p, c_size_t, flags, c_int64, c_int64, text],
         "db_make_directory": [result, handle, text, flags],

@@ -6,10 +6,11 @@ import io
 import os
 import warnings
 from collections import UserString
+from ctypes import byref, c_uint64
 from functools import cached_property
 from typing import Any, Callable
 
-from ._calls import PLAIN_WRITE, done, integer, new_handle, text, tree_path
+from ._calls import PLAIN_WRITE, Owner, done, integer, new_handle, text, tree_path
 from ._errors import DataDroppedWarning, Error, invalid, read_only
 from ._library import c
 from ._stream import PIECE, Stream
@@ -50,19 +51,23 @@ class File(Stream):
             after_close()
 
 
-class SmallFile(io.BytesIO):
-    """A file that was read whole when it was opened, and so needs the database no more."""
+class SmallFile(Owner, io.BytesIO):  # type: ignore[misc]
+    """A file that was read whole when it was opened. Its handle is the snapshot that keeps its revision."""
 
     mode = "rb"
-    path: Path = ""
     after_close: Callable[[], None] | None = None
+
+    def __init__(self, content: bytes, path: Path, snapshot: int, source: Owner) -> None:
+        io.BytesIO.__init__(self, content)
+        self._held, self._size, self.path = (snapshot, c.forks), len(content), path
+        self._source: Owner | None = source  # which would close when nothing refers to it
 
     @property
     def name(self) -> Name:  # type: ignore[override]
         return Name(os.fsdecode(self.path))
 
     def size(self) -> int:
-        return len(self.getvalue())
+        return self._size
 
     def writable(self) -> bool:
         return False
@@ -71,31 +76,37 @@ class SmallFile(io.BytesIO):
         raise io.UnsupportedOperation("truncate")
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
-        return super().seek(_position(offset, whence, self.tell(), self.size()))
+        return super().seek(_position(offset, whence, self.tell(), self._size))
+
+    def _end(self, handle: int) -> None:
+        c.snapshot_release(handle)
 
     def close(self) -> None:
-        after_close, self.after_close = self.after_close, None
-        io.BytesIO.close(self)
-        if after_close:
-            after_close()
+        if not self.closed:
+            Owner.close(self)
+            io.BytesIO.close(self)
+            self._source = None
+            if self.after_close:
+                self.after_close()
 
 
 def open_small(database: Reader, path: Path) -> SmallFile | None:
-    """Opens a file with one call of the library. Returns None for a large file."""
-    room = take_room()
+    """Opens a file with one call of the library. Returns None for a large file. A stream would take twice as long."""
+    room, snapshot = take_room(), c_uint64()
     try:  # tree_path would take a tenth of the time
-        done(c.db_read_file(database._live(), text(os.fspath(path), "path"), room.address, _SMALL, room.for_a_file[2]))
+        done(c.db_read_and_keep(database._live(), text(os.fspath(path), "path"), room.address, _SMALL, room.for_a_file[2], byref(snapshot)))
         size = room.version.size
         if size > _SMALL:
             return None
-        file = SmallFile(room.bytes[:size])
-        file.path = path
+        file, snapshot.value = SmallFile(room.bytes[:size], path, snapshot.value, database), 0
         return file
     except Error as error:
         error.filename = os.fspath(path)
         raise
     finally:
         room.give_back()
+        if snapshot:
+            c.snapshot_release(snapshot)
 
 
 class Upload(File):

@@ -10,8 +10,8 @@ import (
 )
 
 // A ConsumedStreamDetector detects a retried transaction that stores an empty file because an earlier try consumed the
-// input stream. It cannot detect a retry that stores other wrong content, such as an empty archive. Only an exclusive
-// batch is safe for uploads.
+// input stream. It cannot detect a retry that stores other wrong content, such as an empty archive. So the manual
+// advises storing an upload before the transaction.
 //
 // The problem: a transaction's function may read a stream that the library never sees. The next call of the
 // function then reads nothing. But a file may also be empty legitimately, because of what another writer has done.
@@ -98,8 +98,8 @@ func (t *TransactionTry) Check(edits []Edit) error {
 	path := now.firstNewlyEmptyPath(t.baseline)
 	if t.isComparisonRun && now.emptyCount > t.baseline.emptyCount {
 		return &status.Error{Status: status.InvalidArgument, Code: status.CodeUsedUp, Message: fmt.Sprintf(
-			"%s would be empty, since an earlier try has read its stream; read that before the transaction, "+
-				"or use an exclusive transaction, which runs once", tree.Quote(path))}
+			"%s would be empty, since an earlier try has read its stream; store the content first, "+
+				"and only name it in the transaction", tree.Quote(path))}
 	}
 	if !t.isComparisonRun && path == "" {
 		return nil
