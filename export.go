@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/db/engine"
-
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/exporter"

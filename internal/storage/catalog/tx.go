@@ -200,7 +200,7 @@ func sortFactsByNameHash(facts []Fact) []Fact {
 	return facts
 }
 
-// AllowEqualNames(true) lets nodes share a name in a directory, until AllowEqualNames(false) is called. Replaying a
+// AllowEqualNames lets nodes share a name in a directory, until it is called with false. Replaying a
 // transaction log that has forgotten revisions passes through states with duplicate names.
 func (t *Tx) AllowEqualNames(allow bool) error {
 	if allow {
