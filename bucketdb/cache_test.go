@@ -307,6 +307,7 @@ func TestACacheThatSleptThroughATrimHasLostNothing(t *testing.T) {
 
 func TestALossThatWasSeenBeforeATrimIsStillRepaired(t *testing.T) {
 	s, b := awayFromService(t)
+	inCache := map[string]string{"/conf": "bad", "/picture": string(content(t, s.db, "picture"))}
 	s.run(4)
 	must(t, b.cache.archiveReplica(lostCommitsDirPrefix, strings.Repeat("0", 32))) // as if a loss had been seen before the trim
 	b.mustFind(1)
@@ -314,9 +315,12 @@ func TestALossThatWasSeenBeforeATrimIsStillRepaired(t *testing.T) {
 	if report.Commits == 0 || err != nil && !isCode(err, stardust.CodeForgotten) { // the content of the oldest is gone
 		t.Fatalf("%+v, %v", report, err)
 	}
-	want, got := latestOf(t, s.db), latestOf(t, mustClone(t, b.store))
-	for _, conflict := range report.Conflicts {
-		delete(got, conflict.KeptAs)
+	repaired := mustClone(t, b.store)
+	want, got := latestOf(t, s.db), latestOf(t, repaired)
+	for _, conflict := range report.Conflicts { // only what the cache had at a path may come back beside it
+		if conflict.KeptAs != "" && string(content(t, repaired, conflict.KeptAs[1:])) == inCache[conflict.Name] {
+			delete(got, conflict.KeptAs)
+		}
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("the latest revision had\n%v, and has\n%v", want, got)

@@ -64,8 +64,12 @@ func (p *puller) clone(ctx context.Context, store objectstore.Store, path string
 			}
 			setBookmark(p.db, p.bucket, p.head, inventory, "")
 		}
+		err := p.keepProofs(ctx)
+		if err != nil {
+			return err
+		}
 		var problems []error
-		err := p.db.CheckTables(ctx, func(problem error) { problems = append(problems, problem) })
+		err = p.db.CheckTables(ctx, func(problem error) { problems = append(problems, problem) })
 		if len(problems) > 0 {
 			err = damage.Errorf("the log of %s makes tables that contradict themselves: %w", store, problems[0])
 		}

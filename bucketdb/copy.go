@@ -41,7 +41,11 @@ func CloneFile(ctx context.Context, from *stardust.DB, path string, options *Pul
 		if err := c.checkUnfinishedClone(ctx, partial); err != nil {
 			return err
 		}
-		return c.runPinned(ctx)
+		err := c.runPinned(ctx)
+		if err != nil {
+			return err
+		}
+		return inheritProofs(ctx, from.Replica(), c.db.file(), c.localPosition.Transaction)
 	})
 }
 
@@ -139,8 +143,11 @@ func (c *copier) compareHistories(ctx context.Context, at replica.Position) (rel
 		return false, err
 	}
 	pushed, err := lineage.Relate(ctx, c.from, target, replica.RemoteIDOfFile(c.path))
-	if err != nil || pushed.Order == lineage.Ahead && !pushed.AbandonsUnfinishedPush {
+	if err != nil {
 		return false, err
+	}
+	if pushed.Order == lineage.Ahead && !pushed.AbandonsUnfinishedPush {
+		return pushed.ReplacesState, nil
 	}
 	pulled, err := lineage.Relate(ctx, c.db, source, replica.RemoteIDOfFile(c.from.Path()))
 	switch {

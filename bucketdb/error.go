@@ -59,6 +59,8 @@ type DivergedError struct {
 	isCommonRevisionInexact bool
 	// mayBeBehind is true if the file may merely be behind: the bucket may have had the file's last revision.
 	mayBeBehind bool
+	// isOtherDatabase is true if the file may not pull from the bucket, and so cannot be replayed there.
+	isOtherDatabase bool
 	// localOnlyPayloads lists the payloads that only the file has. It is a pointer so that DivergedError remains
 	// comparable with ==.
 	localOnlyPayloads *[]stardust.Digest
@@ -71,19 +73,16 @@ func (d *DivergedError) payloads() []stardust.Digest {
 	return *d.localOnlyPayloads
 }
 
-// adviceWithoutReplay is the advice for a diverged file that cannot be replayed, because its own changes cannot be
-// distinguished from shared ones.
-const adviceWithoutReplay = "Move the file away and make a new clone. If the file has changes that were never pushed, " +
-	"bring them there with export and import, or push the file to another place"
-
 // Error implements error.
 func (d *DivergedError) Error() string {
-	if d.mayBeBehind {
-		return fmt.Sprintf("%v after revision %d, or the file is only behind: gc has deleted the tombstones that would tell; nothing was changed. %s",
-			ErrDiverged, d.Revision, adviceWithoutReplay)
+	if d.isOtherDatabase {
+		return fmt.Sprintf("%v after revision %d: %s; nothing was changed. The file replicates another bucket; push it there, or to a new place",
+			ErrDiverged, d.Revision, d.What)
 	}
-	if d.isCommonRevisionInexact { // a replay would refuse such a file
-		return fmt.Sprintf("%v after revision %d: %s; nothing was changed. %s", ErrDiverged, d.Revision, d.What, adviceWithoutReplay)
+	if d.mayBeBehind {
+		return fmt.Sprintf("%v after revision %d, or the file is only behind: gc has deleted the tombstones that would tell; nothing was changed. "+
+			"If all of the file was pushed, move it away and make a new clone. Otherwise run stardust pull --replay, which keeps both sides",
+			ErrDiverged, d.Revision)
 	}
 	return fmt.Sprintf("%v after revision %d: %s; nothing was changed. Push to another place, or run stardust pull --replay, which puts the file's own commits after the bucket's",
 		ErrDiverged, d.Revision, d.What)

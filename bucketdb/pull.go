@@ -93,10 +93,15 @@ func (p *puller) pullRows(ctx context.Context, store objectstore.Store) (err err
 	}
 	p.bucket.Configure(p.options.bundleSizes, p.options.Problem)
 	p.report.Identity = p.bucket.Identity.String()
-	if err := p.bucket.CheckOrigin(ctx, p.db); err != nil {
+	if err := p.resolveKeepSetting(ctx); err != nil {
 		return err
 	}
-	if err := p.resolveKeepSetting(ctx); err != nil {
+	if p.isCloning || p.isPartialReplica || p.options.isCacheReplica {
+		err = p.bucket.CheckOrigin(ctx, p.db)
+	} else {
+		err = checkRelated(ctx, p.db, p.bucket)
+	}
+	if err != nil {
 		return err
 	}
 	if err := p.bucket.RetryOnGCRace(func() error { return p.attempt(ctx) }); err != nil {
@@ -209,6 +214,9 @@ func (p *puller) recordOrigin(ctx context.Context, identity [16]byte) error {
 	if err != nil || found && (p.options.URL == "" || o.URL == p.options.URL && o.Identity == identity) ||
 		!found && p.options.URL == "" && identity == [16]byte{} && !p.isCloning {
 		return err
+	}
+	if found && identity != [16]byte{} && o.Identity != [16]byte{} && o.Identity != identity {
+		return nil // a pull from a second bucket leaves the first as the origin
 	}
 	return p.db.SetOrigin(ctx, replica.Origin{URL: p.options.URL, Identity: identity})
 }

@@ -224,6 +224,10 @@ func (p *pusher) writeDueBundles(ctx context.Context) error {
 // batch number.
 func (p *pusher) attempt(ctx context.Context) error {
 	r, err := compareWithBucket(ctx, p.db, p.log.Bucket)
+	diverged, ok := errors.AsType[*DivergedError](err)
+	if ok {
+		diverged.isOtherDatabase = errors.Is(checkRelated(ctx, p.db, p.log.Bucket), ErrOtherDatabase)
+	}
 	if err != nil {
 		return err
 	}
@@ -257,6 +261,7 @@ func (p *pusher) sendMissingBatches(ctx context.Context, r *bucketComparison) er
 	if err := p.options.machineRegistration.checkNotLeased(p.log.Last); err != nil && !r.LogEnd.IsAtLeast(p.targetPosition) {
 		return err
 	}
+	p.sendsWholeState = r.ReplacesState
 	return p.send(ctx, r.LogEnd, p.beginBatch)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/db/replica"
 )
@@ -44,6 +45,29 @@ func compareWithBucket(ctx context.Context, db database, b *bucket.Bucket) (*buc
 			return nil, restarts.GiveUpError(errConcurrentForget)
 		}
 	}
+}
+
+// checkRelated returns ErrOtherDatabase if a file replicates another database than the bucket's, unless the bucket
+// has new commits after one that both have, as a second remote may.
+// A partial file stays with the bucket that has its content.
+func checkRelated(ctx context.Context, db database, b *bucket.Bucket) error {
+	refusal := b.CheckOrigin(ctx, db)
+	if !errors.Is(refusal, ErrOtherDatabase) || db.file() == nil {
+		return refusal
+	}
+	keep, err := lazy.KeepOf(ctx, db.file())
+	if err != nil || keep != lazy.KeepAll {
+		return cmp.Or(err, refusal)
+	}
+	r, err := compareWithBucket(ctx, db, b)
+	diverged, ok := errors.AsType[*DivergedError](err)
+	switch {
+	case ok && diverged.Revision > 0:
+		return nil
+	case ok, err == nil && (r.Order == lineage.Ahead || r.Local.Transaction == 0):
+		return refusal
+	}
+	return err
 }
 
 // divergenceError returns a DivergedError if r says that the two databases have diverged, and otherwise nil.

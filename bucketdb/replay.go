@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
+	"github.com/stardustdb/stardust/bucketdb/internal/rescue"
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/replica"
@@ -38,6 +40,8 @@ type ReplayReport struct {
 	// Superseded is true if the new file was verified to have everything from the original that nobody has
 	// forgotten. Only then may the original be deleted.
 	Superseded bool
+	// KeptBothSides reports that the last common revision was lost. Files that the remote has removed may be back.
+	KeptBothSides bool
 	// StillRead reports that read-only handles, of any process, have the original open. They see no
 	// later commit until they are opened again.
 	StillRead bool
@@ -49,7 +53,8 @@ type ReplayReport struct {
 // and payloads without a name. The old file is kept, with ".diverged" added to its name.
 //
 // The replay starts from the last revision that both had, which a file's forgets normally keep. If that revision is
-// lost anyway, Replay changes nothing, and returns StatusNotFound with [stardust.CodeForgotten].
+// lost anyway, the file's commits come back as a repair brings them: backups whole, and other changes that are in
+// doubt as conflict copies. The old file is then not Superseded.
 //
 // Replay needs disk space for both files. After an error or a kill, the path leads to the old file or to the
 // complete new one, and the same call starts over. It returns the errors of Pull, other than ErrDiverged, and of
@@ -111,6 +116,7 @@ type replayer struct {
 	pullOptions     PullOptions
 	databaseOptions stardust.Options
 	report          *ReplayReport
+	isCommonExact   bool // the two sides are known to share no revision after the common one
 }
 
 func runReplay(ctx context.Context, path string, source replaySource, options *ReplayOptions) (*ReplayReport, error) {
@@ -139,12 +145,7 @@ func (r *replayer) run(ctx context.Context) error {
 	if r.report.Report = *pulled; !ok {
 		return errors.Join(err, old.Close())
 	}
-	// Rule 14: a replay from an earlier revision would repeat commits that the remote has already had, and undo
-	// what the remote did since. Package replay refuses a starting revision that it cannot read, and handles
-	// purges.
-	if diverged.isCommonRevisionInexact {
-		return errors.Join(noCommonRevisionError(fmt.Sprintf("the two sides have forgotten which revision after %d was the last that both had", diverged.Revision)), old.Close())
-	}
+	r.isCommonExact = !diverged.isCommonRevisionInexact
 	keys := old.Sealing()
 	at, err := old.Replica().Position(ctx)
 	if err == nil {
@@ -155,15 +156,6 @@ func (r *replayer) run(ctx context.Context) error {
 	}
 	r.report.Superseded = r.report.Superseded && err == nil
 	return errors.Join(err, r.removeWorkDir())
-}
-
-// noCommonRevisionError returns the error for a replay that has no common revision to start from, and so cannot
-// identify the file's own changes.
-func noCommonRevisionError(why string) error {
-	return &stardust.Error{
-		Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "replay",
-		Message: why + "; nothing was changed. Make a new clone, and bring this file's changes there with export and import; or push this file to another place",
-	}
 }
 
 func (r *replayer) newPath() string { return filepath.Join(r.workDir, "replica") }
@@ -211,8 +203,8 @@ func (r *replayer) buildNewFile(ctx context.Context, old *stardust.DB, common in
 		return err
 	}
 	err = r.replayLocalChanges(ctx, old, db, common, own)
-	if refusal, ok := errors.AsType[*stardust.Error](err); ok && refusal.Op == "replay" {
-		err = noCommonRevisionError(refusal.Message)
+	if err == nil {
+		err = inheritProofs(ctx, old.Replica(), db.Replica(), common)
 	}
 	if err == nil {
 		err = inheritSettings(ctx, old.Replica(), db.Replica())
@@ -231,10 +223,40 @@ func (r *replayer) replayLocalChanges(ctx context.Context, old, db *stardust.DB,
 	if err != nil {
 		return err
 	}
+	// Rule 14: a replay from an earlier revision would repeat commits that the remote has already had, and undo
+	// what the remote did since. Package replay refuses a starting revision that it cannot read, and handles
+	// purges.
+	if !r.isCommonExact {
+		return r.keepBothSides(ctx, old, db, common, unnamed)
+	}
 	r.report.Replayed, err = replay.CommitsWith(ctx, old, db, common, unnamed)
+	refusal, ok := errors.AsType[*stardust.Error](err)
+	if ok && refusal.Op == "replay" && refusal.Code == stardust.CodeForgotten {
+		return r.keepBothSides(ctx, old, db, common, unnamed)
+	}
 	if err == nil && !slices.ContainsFunc(r.report.Replayed.Conflicts, replay.Conflict.LeftOut) {
 		r.report.Superseded, err = hasPayloads(ctx, old, db, needed)
 	}
+	return err
+}
+
+// keepBothSides is replayLocalChanges for a file whose own changes cannot be told from the remote's. A repair has
+// the same doubt about lost commits, and undoes nothing.
+func (r *replayer) keepBothSides(ctx context.Context, old, db *stardust.DB, common int64, unnamed []stardust.Digest) (err error) {
+	report, err := replay.Purges(ctx, old, db, common)
+	r.report.Replayed, r.report.KeptBothSides = report, true
+	if err != nil {
+		return err
+	}
+	rescued, err := rescue.RestoreCommits(ctx, old, db, common, r.isCommonExact)
+	if err != nil {
+		return err
+	}
+	report.Commits, report.Conflicts = rescued.RestoredRuns, append(report.Conflicts, rescued.Conflicts...)
+	for _, policy := range rescued.Policies {
+		report.Conflicts = append(report.Conflicts, replay.Conflict{Name: cmp.Or(policy.In, "/"), Reason: replay.ReasonPolicy})
+	}
+	_, err = replay.Payloads(ctx, old, db, unnamed)
 	return err
 }
 

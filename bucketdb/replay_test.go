@@ -135,13 +135,12 @@ func TestAReplayOntoAFileThatForgotTheBase(t *testing.T) {
 		}
 		put(t, other, "later", []byte("theirs"))
 		forget(t, other, 1)
-		_, err := ReplayFile(t.Context(), path, other, nil)
-		if e, ok := errors.AsType[*stardust.Error](err); !bookmarked && ok && e.Code == stardust.CodeForgotten {
-			continue
-		}
+		report, err := ReplayFile(t.Context(), path, other, nil)
 		db = openDB(t, path)
-		if _, back := db.Tree().Resolve("gone"); err != nil || back == nil || string(content(t, db, "own")) != "ours" {
-			t.Errorf("with a bookmark %v: %v; the removed file: %v", bookmarked, err, back)
+		isBack := errOf(db.Tree().Resolve("gone")) == nil
+		hasBoth := string(content(t, db, "own")) == "ours" && string(content(t, db, "later")) == "theirs"
+		if err != nil || !hasBoth || report.KeptBothSides == bookmarked || bookmarked && isBack {
+			t.Errorf("with a bookmark %v: %+v, %v; the removed file is back: %v", bookmarked, report, err, isBack)
 		}
 	}
 }

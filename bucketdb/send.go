@@ -29,6 +29,8 @@ type sender struct {
 	revision int64
 	// maxForgetDeltaBytes is the size of a forget's removal and new rows at which the whole state is sent instead.
 	maxForgetDeltaBytes int
+	// sendsWholeState says that the file's journal may not describe the forgets since the receiver's state.
+	sendsWholeState bool
 	// isAtomic puts all transactions into one step, however large.
 	isAtomic bool
 	progress *progressTracker
@@ -233,6 +235,9 @@ func (s *sender) readForgetDelta(ctx context.Context, from replica.Position) (*f
 	err := s.db.view(ctx, func(db database) (err error) {
 		if d.finalUpdate.endPosition, err = positionForRevision(ctx, db, s.revision, from); err != nil {
 			return err
+		}
+		if s.sendsWholeState {
+			return d.read(ctx, db, from, 0)
 		}
 		return d.read(ctx, db, from, s.maxForgetDeltaBytes)
 	})

@@ -205,8 +205,20 @@ func TestNoReplayRepeatsACommitWhoseBatchIsTrimmed(t *testing.T) {
 	if !ok || !diverged.isCommonRevisionInexact {
 		t.Fatalf("%v", err)
 	}
-	if strings.Contains(err.Error(), "--replay") || !strings.Contains(err.Error(), "new clone") {
-		t.Errorf("the advice does not work: %v", err)
+	if !strings.Contains(err.Error(), "--replay") {
+		t.Errorf("the advice: %v", err)
+	}
+	put(t, other, "own", []byte("never pushed"))
+	path := other.Replica().Path()
+	must(t, other.Close())
+	report, err := Replay(t.Context(), path, s.store, nil)
+	if err != nil || report.Superseded {
+		t.Fatalf("%+v, %v", report, err)
+	}
+	mustPush(t, openDB(t, path), s.store)
+	clone := mustClone(t, s.store)
+	if string(content(t, clone, "own")) != "never pushed" || string(content(t, clone, "picture")) != string(content(t, s.db, "picture")) {
+		t.Error("the replay has lost a commit of the file, or undone one of the bucket")
 	}
 }
 

@@ -39,6 +39,7 @@ has purged it, it stays purged, with the other side's edits. The replay names su
 And an import with --delete is repeated as a whole state, so each such backup restores
 exactly what its source had. The newest becomes the latest state of its directory, and the
 replay names the revision of the other.
+If both sides have forgotten their last common revision, every change in doubt is kept twice.
 FILE is a new file afterwards, so restart its read-only servers, mounts and programs.
 
 A pull brings back the revisions that FILE has forgotten, if another machine pushed before
@@ -196,6 +197,9 @@ func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bo
 	}
 	if r.Replayed == nil {
 		return nil
+	}
+	if r.KeptBothSides {
+		e.Println("The last revision that both sides had was forgotten, so both were kept. Files that the other side has removed may be back.")
 	}
 	advice := "which you may delete"
 	if !r.Superseded {

@@ -33,7 +33,7 @@ func TestOrdinaryNightsRestoreExactly(t *testing.T) {
 		name string
 		play func(*nights)
 	}{
-		{"by URL", (*nights).byURL}, {"the bucket goes back", (*nights).bucketGoesBack},
+		{"by URL", (*nights).byURL}, {"the bucket goes back", (*nights).bucketGoesBack}, {"two copies", (*nights).twoCopies},
 		{"in turns", (*nights).inTurns}, {"the file goes back", (*nights).fileGoesBack},
 	} {
 		t.Run(form.name, func(t *testing.T) {
@@ -362,6 +362,33 @@ func (n *nights) repair() {
 		n.do(machine, "check", "--repair", n.url)
 	}
 	n.mustRestore("C", n.url, "A", "B")
+}
+
+// twoCopies has one file that is pushed to a bucket each night, and to a second remote now and then. Sometimes
+// the disk dies, and the machine goes on with a clone. Nobody else writes, so no push may be refused.
+func (n *nights) twoCopies() {
+	db, second := n.in("a.db"), []string{n.in("usb.db"), n.bucket("second")}[n.random.IntN(2)]
+	for night := range nightCount {
+		n.backUp("A", db, night)
+		n.mayPurge("A", db)
+		n.forget("A", db)
+		n.do("A", "push", db, n.url)
+		n.mayCollect("A")
+		if night == 1 || n.chance(30) {
+			n.do("A", "push", db, second)
+		}
+		if n.chance(20) {
+			n.must(os.RemoveAll(n.in("cacheA")))
+			n.must(os.Remove(db))
+			n.do("A", "clone", n.url, db)
+		}
+	}
+	n.do("A", "push", db, second)
+	n.finish("bucket", "A")
+	n.mustRestore("C", second, "A")
+	if second != n.in("usb.db") {
+		n.finish("second", "A")
+	}
 }
 
 // inTurns has two machines with a file each, which share a bucket. Sometimes one is offline.

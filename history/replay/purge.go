@@ -159,6 +159,18 @@ func (p *purge) isKeptIn(kept []stardust.Version, v stardust.Version) bool {
 	})
 }
 
+// Purges repeats in to only what from has purged after a revision that both have had, as [Commits] does. Neither needs
+// to be able to read that revision. It returns the errors of reads and commits. The report is never nil.
+func Purges(ctx context.Context, from, to *stardust.DB, common int64) (*Report, error) {
+	r := newReplayer(from, to, common)
+	theirs, err := to.Snapshot()
+	if err == nil {
+		r.theirs = theirs.Tree().WithContext(ctx)
+		err = r.repeatPurges(ctx)
+	}
+	return r.report, err
+}
+
 // repeatPurges takes step 2.
 func (r *replayer) repeatPurges(ctx context.Context) error {
 	p, err := r.findPurge(ctx, r.from, r.to, new(tree.PurgedPaths))

@@ -67,6 +67,13 @@ func (c *comparison) lastCommon(ctx context.Context, rows replica.Reader) (commo
 	if bookmarked != nil {
 		common = bookmarked.After
 	}
+	hadLast, err := c.hadLastRecord(ctx, rows)
+	if err != nil {
+		return common, err
+	}
+	if hadLast {
+		common.Transaction = c.head.After.Transaction
+	}
 	// recordIfCommon reports whether the file had batch l's last commit. If so, it advances common.Transaction.
 	recordIfCommon := func(l *batchlog.Batch) (bool, error) {
 		had, err := c.hadCommit(ctx, l)

@@ -25,8 +25,9 @@
 //  1. Has the file been in the state after the head? Then the file is ahead, or up to date.
 //  2. Did an earlier batch end in the file's state? Then the file is behind.
 //  3. Has the file been in the head's state, except for chunks that no payload lists? Then the file is ahead.
-//  4. Has the log had the file's last commit and unreferenced payloads? Then the file is behind.
-//  5. Otherwise the two have diverged.
+//  4. Has the file had the log's last commit and unreferenced payloads? Then the file is ahead (proofs.go).
+//  5. Has the log had the file's last commit and unreferenced payloads? Then the file is behind.
+//  6. Otherwise the two have diverged.
 //
 // The first two questions usually need only a few batches. The others read the log's whole state. [AsLog] lets a
 // second file be compared as a log of one batch.

@@ -29,6 +29,8 @@ type Relation struct {
 	// chunks of an unfinished push whose row ids the file needs for its own chunks.
 	LogEnd                 replica.Position
 	AbandonsUnfinishedPush bool
+	// ReplacesState is true if a file that is ahead must send its whole state, since it may never have been in the log's.
+	ReplacesState bool
 
 	// Previous is set only if the file is behind. It is the batch that ended in the file's state, or nil if there
 	// is none.
@@ -75,7 +77,7 @@ func Relate(ctx context.Context, file File, log Log, remote uint64) (*Relation, 
 		return r, err
 	}
 	r.LogEnd = c.head.After
-	for _, question := range []func(context.Context, *Relation) (bool, error){c.isAhead, c.isAtEarlierBatch, c.isAheadOfUnfinishedPush} {
+	for _, question := range []func(context.Context, *Relation) (bool, error){c.isAhead, c.isAtEarlierBatch, c.isAheadOfUnfinishedPush, c.isAheadByCommits} {
 		if yes, err := question(ctx, r); err != nil || yes {
 			return r, err
 		}

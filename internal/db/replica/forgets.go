@@ -22,10 +22,16 @@ func (d *DB) ForgetID(ctx context.Context, n int64) (catalog.ForgetID, error) {
 	return ask(ctx, d, func(v *catalog.View) (catalog.ForgetID, error) { return v.ForgetID(n) })
 }
 
-// HadRecord reports whether a transaction has a [catalog.ShortHash], or had it before a recent
-// forget.
+// HadRecord reports whether a transaction has a [catalog.ShortHash], had it before a recent
+// forget, or has a [Proof] with it.
 func (d *DB) HadRecord(ctx context.Context, id int64, sum uint64) (bool, error) {
-	return ask(ctx, d, func(v *catalog.View) (bool, error) { return v.HadRecordWithHash(id, sum) })
+	return ask(ctx, d, func(v *catalog.View) (bool, error) {
+		had, err := v.HadRecordWithHash(id, sum)
+		if err != nil || had {
+			return had, err
+		}
+		return hasProof(v, Proof{id, sum})
+	})
 }
 
 // RemovalSince returns what was forgotten since the file was at a position, or nil if that is no

@@ -1,0 +1,56 @@
+package bucketdb
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
+	"github.com/stardustdb/stardust/internal/db/replica"
+)
+
+// provenBatches is how many of a bucket's newest batches a clone takes proofs from. Their tombstones know commits
+// that the bucket has forgotten.
+const provenBatches = 14
+
+// keepProofs gives a new clone of a bucket the proofs by which it can push to the other remotes of its database.
+// Without a forget, the clone's own rows and journal will prove all of that.
+func (p *puller) keepProofs(ctx context.Context) error {
+	file, head := p.db.file(), p.head
+	if head == nil || head.After.Forgets == 0 || p.options.isCacheReplica {
+		return nil
+	}
+	proofs, err := proofsOf(ctx, file, p.localPosition.Transaction)
+	if err != nil {
+		return err
+	}
+	if !p.options.isServiceRestore { // a service waits for each request
+		proofs = append(proofs, lineage.ProofsOfLog(ctx, p.bucket.View(head), provenBatches)...)
+	}
+	return file.AddProofs(ctx, provingUpTo(proofs, p.localPosition.Transaction))
+}
+
+// inheritProofs gives a file the proofs of another, whose commits it has had up to a revision.
+func inheritProofs(ctx context.Context, from, to *replica.DB, last int64) error {
+	at, err := from.Position(ctx)
+	if err != nil || at.Forgets == 0 {
+		return err
+	}
+	proofs, err := proofsOf(ctx, from, last)
+	if err != nil {
+		return err
+	}
+	return to.AddProofs(ctx, proofs)
+}
+
+// proofsOf returns the proofs of a file's commits up to a revision: its stored ones, and those that its rows give.
+func proofsOf(ctx context.Context, file *replica.DB, last int64) ([]replica.Proof, error) {
+	gaps, errGaps := file.Gaps(ctx)
+	stored, errStored := file.Proofs(ctx)
+	proofs, err := lineage.ProofsOfRows(ctx, file, gaps, last)
+	return append(proofs, provingUpTo(stored, last)...), cmp.Or(errGaps, errStored, err)
+}
+
+func provingUpTo(proofs []replica.Proof, last int64) []replica.Proof {
+	return slices.DeleteFunc(proofs, func(p replica.Proof) bool { return p.Transaction > last })
+}
