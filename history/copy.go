@@ -155,7 +155,11 @@ func walkOriginals(source stardust.Tree, top int64) iter.Seq2[original, error] {
 func runCopies(ctx context.Context, db *stardust.DB, jobs []copyJob, options CopyOptions) (*CopyReport, error) {
 	now := db.Tree().WithContext(ctx)
 	c := copier{now: now, options: options, report: new(CopyReport), pending: make(map[string]stardust.Record)}
-	err := withEditor(ctx, db, "copy", options.Exact, func(e *editor) error {
+	command := "copy"
+	if options.Merge && slices.ContainsFunc(jobs, func(job copyJob) bool { return job.isAtSourcePath }) {
+		command = "restore"
+	}
+	err := withEditor(ctx, db, command, command == "restore", func(e *editor) error {
 		c.editor = e
 		for i := range jobs {
 			if err := c.walk(&jobs[i], i == 0); err != nil {

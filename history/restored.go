@@ -39,24 +39,25 @@ func restoring(ctx context.Context, db *stardust.DB, revision int64, paths []str
 	return tree.WithRestored(ctx, slices.Compact(restored)), nil
 }
 
-// undoing returns such a context for the undo of a run. before is the last revision before that run.
+// undoing returns such a context for the undo of the run of a revision. before is the last kept revision before that run.
 // It leaves out destinations that are undone only in part, and those that another run has written to since.
-func undoing(ctx context.Context, db *stardust.DB, before int64, o *UndoOptions) (context.Context, error) {
-	var undone *stardust.Run
-	var paths []string
+func undoing(ctx context.Context, db *stardust.DB, before, revision int64, o *UndoOptions) (context.Context, error) {
+	named, err := transaction(db, revision)
+	undone := named.Run()
+	if err != nil || !o.Run || undone == nil {
+		return ctx, err
+	}
+	paths := slices.DeleteFunc(undone.Destinations, func(path string) bool { return !isWithin(path, o.Scope.Path+"/"+o.Path) })
 	for t, err := range db.Transactions(before + 1) {
-		run := t.Run()
-		standsAlone := undone == nil && run == nil
-		switch {
-		case err != nil, !o.Run, standsAlone:
+		if err != nil {
 			return ctx, err
-		case undone == nil:
-			undone = run
-			paths = slices.DeleteFunc(run.Destinations, func(path string) bool { return !isWithin(path, o.Scope.Path+"/"+o.Path) })
-		case run != nil && run.ID != undone.ID:
-			for _, other := range run.Destinations {
-				paths = slices.DeleteFunc(paths, func(path string) bool { return isWithin(other, path) || isWithin(path, other) })
-			}
+		}
+		run := t.Run()
+		if run == nil || run.ID == undone.ID {
+			continue
+		}
+		for _, other := range run.Destinations {
+			paths = slices.DeleteFunc(paths, func(path string) bool { return isWithin(other, path) || isWithin(path, other) })
 		}
 	}
 	return restoring(ctx, db, before, paths)

@@ -1,15 +1,17 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust"
 )
 
-// Entry is a line of the log: a commit, or the commits of one run that follow each other.
+// Entry is a line of the log: a commit, or all commits of one run.
 type Entry struct {
 	// Transaction is the last of them, and Run what it says of its run, if it has one.
 	Transaction stardust.Transaction
@@ -26,7 +28,8 @@ type LogOptions struct {
 	From, Until int64
 	// Last, if not zero, keeps that many of the newest entries; the others are not read.
 	Last int
-	// Commits gives each commit an entry of its own.
+	// Commits gives each commit an entry of its own. Otherwise the entries are those of [Runs], and what remains of
+	// forgotten commits is counted with the next kept one.
 	Commits bool
 	// Limit bounds the changes that an entry lists; zero lists all.
 	Limit int
@@ -40,36 +43,69 @@ func Log(ctx context.Context, db *stardust.DB, options *LogOptions) iter.Seq2[En
 		if options != nil {
 			o = *options
 		}
-		var entry Entry
-		err := o.narrow(ctx, db)
-		for t, failed := range db.Transactions(o.From) {
-			if err != nil {
-				break
-			}
-			run := t.Run()
-			entry.Next = t.Time
-			if ended := failed != nil || o.Until != 0 && t.ID > o.Until; ended || !o.joins(entry.Run, run) {
-				if entry.Transaction.ID != 0 && !yield(entry, nil) {
-					return
-				}
-				if entry, err = (Entry{}), failed; ended {
-					break
-				}
-			}
-			entry.Transaction, entry.Run, entry.Next = t, run, time.Time{}
-			err = entry.add(ctx, db, &entry.Transaction, ChangesOptions{Limit: o.Limit})
-		}
+		err := o.each(ctx, db, func(entry Entry) bool { return yield(entry, nil) })
 		if err != nil {
 			yield(Entry{}, err)
-		} else if entry.Transaction.ID != 0 {
-			yield(entry, nil)
 		}
 	}
 }
 
-// joins reports whether a commit belongs to the entry of the one before it.
-func (o *LogOptions) joins(before, run *stardust.Run) bool {
-	return !o.Commits && before != nil && run != nil && before.ID == run.ID
+// each calls yield with each entry, until that returns false.
+func (o *LogOptions) each(ctx context.Context, db *stardust.DB, yield func(Entry) bool) error {
+	latest, err := db.Snapshot()
+	if err != nil {
+		return err
+	}
+	o.Until = min(cmp.Or(o.Until, latest.Revision()), latest.Revision())
+	l := runLog{db: db, options: ChangesOptions{Limit: o.Limit}}
+	if !o.Commits {
+		l.runs, err = db.RunRevisions()
+		for revision, run := range l.runs { // a run that goes on after Until ends there
+			after, _ := slices.BinarySearch(run, o.Until+1)
+			l.runs[revision] = run[:after]
+		}
+	}
+	err = cmp.Or(err, o.narrow(ctx, db, l.runs))
+	if err != nil {
+		return err
+	}
+	var waiting *Entry // for the time of the next commit
+	for t, err := range db.Transactions(o.From) {
+		if waiting != nil {
+			waiting.Next = t.Time
+			if !yield(*waiting) {
+				return nil
+			}
+			waiting = nil
+		}
+		if err != nil || t.ID > o.Until {
+			return err
+		}
+		if !o.hasEntry(&t, l.runs) {
+			continue
+		}
+		entry := RunEntry{Entry: Entry{Transaction: t, Run: t.Run()}}
+		if o.Commits {
+			err = entry.add(ctx, db, &t, l.options)
+		} else {
+			err = l.addChanges(ctx, &entry)
+		}
+		if err != nil {
+			return err
+		}
+		_, gone := db.AsOf(t.ID) // a forget may have come since the commit was read, and left only some changes
+		entry.Transaction.Forgotten = t.Forgotten || errors.Is(gone, stardust.StatusNotFound)
+		waiting = &entry.Entry
+	}
+	if waiting != nil {
+		yield(*waiting)
+	}
+	return nil
+}
+
+// hasEntry reports whether an entry ends with a commit.
+func (o *LogOptions) hasEntry(t *stardust.Transaction, runs runIndex) bool {
+	return o.Commits || !t.Forgotten && runs.endsWith(t.ID)
 }
 
 // add adds the changes of one of the entry's transactions.
@@ -83,9 +119,6 @@ func (e *Entry) add(ctx context.Context, db *stardust.DB, t *stardust.Transactio
 	if err != nil {
 		return err
 	}
-	if _, gone := db.AsOf(t.ID); errors.Is(gone, stardust.StatusNotFound) {
-		t.Forgotten = true // since it was read, so the changes may be only what remains
-	}
 	for action, n := range e.Changes.Counts {
 		more.Counts[action] += n
 	}
@@ -97,44 +130,29 @@ func (e *Entry) add(ctx context.Context, db *stardust.DB, t *stardust.Transactio
 	return nil
 }
 
-// narrow raises From to the first commit of the last entries. It looks further and further
-// back, so its cost is in proportion to those.
-func (o *LogOptions) narrow(ctx context.Context, db *stardust.DB) error {
+// narrow raises From to the end of the first of the last entries. It looks further and further
+// back, so it reads commits in proportion to those entries.
+func (o *LogOptions) narrow(ctx context.Context, db *stardust.DB, runs runIndex) error {
 	if o.Last == 0 {
 		return nil
 	}
-	latest, err := db.Snapshot()
-	if err != nil {
-		return err
-	}
-	end := latest.Revision()
-	if o.Until != 0 {
-		end = min(end, o.Until)
-	}
 	for span := int64(min(o.Last, 1<<20)) * 4; ; span *= 4 {
-		from := max(o.From, end-span)
-		var starts []int64
-		var before *stardust.Run
-		for t, err := range db.Transactions(from) {
-			if err == nil {
-				err = ctx.Err()
-			}
+		from := max(o.From, o.Until-span)
+		var ends []int64
+		for t, err := range between(db, from-1, o.Until) {
+			err = cmp.Or(err, ctx.Err())
 			if err != nil {
 				return err
 			}
-			if t.ID > end {
-				break
+			if o.hasEntry(&t, runs) {
+				ends = append(ends, t.ID)
 			}
-			run := t.Run()
-			if !o.joins(before, run) {
-				starts = append(starts, t.ID)
-			}
-			before = run
 		}
-		if len(starts) > o.Last { // the first may have begun earlier
-			o.From = starts[len(starts)-o.Last]
+		if len(ends) >= o.Last {
+			o.From = ends[len(ends)-o.Last]
+			return nil
 		}
-		if len(starts) > o.Last || from == o.From {
+		if from == o.From {
 			return nil
 		}
 	}

@@ -27,7 +27,8 @@ type UndoOptions struct {
 	// Path, which is relative to the scope's, selects the changes at and beneath it. A move
 	// into or out of it is taken back whole.
 	Path string
-	// Run takes back all commits of the revision's run. Those of others that came between them stay.
+	// Run takes back all commits of the revision's run. Those of others that came between them stay. If commits
+	// of an import, or just before it, are forgotten, its destinations go back to the kept state before it.
 	Run bool
 }
 
@@ -36,7 +37,7 @@ type UndoOptions struct {
 // run of commits, which a conflict can end part way.
 //
 // It returns StatusConflict with [CodeChangedSince] or [CodeNothingToUndo], StatusNotFound with
-// CodeForgotten when the revision or the one before it is forgotten, and the errors of a commit.
+// CodeForgotten when the revision is forgotten or, except for the run of an import, the one before it, and the errors of a commit.
 // It is safe for concurrent use.
 func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOptions) error {
 	if err := db.Replica().BeforeDecision(ctx); err != nil {
@@ -55,7 +56,7 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 	if err != nil {
 		return err
 	}
-	ctx, err = undoing(ctx, db, before.Revision(), &o)
+	ctx, err = undoing(ctx, db, before.Revision(), revision, &o)
 	if err != nil {
 		return err
 	}
@@ -92,59 +93,87 @@ func undoneChanges(ctx context.Context, db *stardust.DB, revision int64, o *Undo
 	}
 	run := runs.with(revision)
 	after, errAfter := db.AsOf(run[len(run)-1])
-	before, errBefore := db.AsOf(max(run[0]-1, 0))
+	before, errBefore := db.KeptBefore(run[0])
 	first, errFirst := transaction(db, run[0])
-	err = cmp.Or(err, errAfter, errBefore, errFirst)
+	last, errLast := transaction(db, run[len(run)-1])
+	err = cmp.Or(err, errAfter, errBefore, errFirst, errLast)
 	if err != nil || first.ID == 0 {
 		return nil, nil, nil, cmp.Or(err, nothingToUndo(revision))
 	}
-	if o.Run && first.Run() != nil {
-		changes, err := changesOfRun(ctx, db, run, before, after, o.Scope)
+	// Only an import says where it wrote. Any other run could take back forgotten commits of others with its own.
+	info := last.Run()
+	isImport := o.Run && info != nil && len(info.Destinations) > 0
+	if !isImport {
+		_, err = db.AsOf(max(run[0]-1, 0))
+		if err == nil && o.Run && info != nil && info.Commits > int64(len(run)) {
+			err = &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Message: "a part of the run is forgotten"}
+		}
+	}
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	if o.Run && info != nil {
+		changes, err := changesOfRun(ctx, db, run, info.Destinations, before, after, o.Scope)
 		return before, after, changes, err
 	}
 	changes, err := ChangesOf(ctx, db, &first, &ChangesOptions{Scope: o.Scope})
 	return before, after, changes.List, err
 }
 
-// joinRun returns the facts of a run's revisions as one transaction, and the entities that others wrote between them.
-func joinRun(db *stardust.DB, run []int64) (joined stardust.Transaction, ofOthers map[int64]bool, _ error) {
-	ofOthers = make(map[int64]bool)
-	for t, err := range between(db, run[0]-1, run[len(run)-1]) {
-		if err != nil {
-			return joined, nil, err
-		}
-		runInfo := t.Run()
-		_, isOwn := slices.BinarySearch(run, t.ID)
-		if isOwn && runInfo != nil && runInfo.Commits > int64(len(run)) {
-			return joined, nil, &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Message: "a part of the run is forgotten"}
-		}
-		if isOwn {
-			joined.Facts = append(joined.Facts, t.Facts...)
-			continue
-		}
-		for _, fact := range t.Facts {
-			ofOthers[fact.Entity] = true
-		}
-	}
-	return joined, ofOthers, nil
+// joinedRun is the commits of a run as one.
+type joinedRun struct {
+	stardust.Transaction
+	// ofKept has the entities that its kept commits wrote, and ofOthers those that others wrote between them.
+	ofKept, ofOthers map[int64]bool
 }
 
-// changesOfRun returns one change for each node. It refuses a node whose state before the run is not the run's to bring back.
-func changesOfRun(ctx context.Context, db *stardust.DB, run []int64, before, after *stardust.Snapshot, scope Scope) (changes []Change, _ error) {
-	joined, ofOthers, errJoin := joinRun(db, run)
+func joinRun(db *stardust.DB, run []int64) (*joinedRun, error) {
+	joined := &joinedRun{ofKept: make(map[int64]bool), ofOthers: make(map[int64]bool)}
+	own := make(map[int64]bool)
+	for t, err := range commitsOfRun(db, run, 0) {
+		if err != nil {
+			return nil, err
+		}
+		own[t.ID] = true
+		joined.Facts = append(joined.Facts, t.Facts...)
+		for _, fact := range t.Facts {
+			joined.ofKept[fact.Entity] = joined.ofKept[fact.Entity] || !t.Forgotten
+		}
+	}
+	for t, err := range between(db, run[0], run[len(run)-1]) {
+		if err != nil {
+			return nil, err
+		}
+		for _, fact := range t.Facts {
+			joined.ofOthers[fact.Entity] = joined.ofOthers[fact.Entity] || !own[t.ID]
+		}
+	}
+	return joined, nil
+}
+
+// changesOfRun returns one change for each node. It refuses a node whose state before the run is not the run's to bring
+// back. What forgotten commits did away from the run's destinations was the work of others, and is left out.
+func changesOfRun(ctx context.Context, db *stardust.DB, run []int64, destinations []string, before, after *stardust.Snapshot, scope Scope) (changes []Change, _ error) {
+	joined, errJoin := joinRun(db, run)
 	old, errOld := scope.view(ctx, before)
 	now, errNow := scope.view(ctx, after)
 	if err := cmp.Or(errJoin, errOld, errNow); err != nil {
 		return nil, err
 	}
-	for _, c := range actions(&joined, before.Revision()) {
+	isOwn := func(c *Change) bool {
+		at, from := scope.Path+"/"+c.Path, scope.Path+"/"+cmp.Or(c.From, c.Path)
+		return joined.ofKept[c.Record.Entity] || slices.ContainsFunc(destinations, func(top string) bool {
+			return isWithin(at, top) || isWithin(from, top) || c.Action == Created && isWithin(top, at)
+		})
+	}
+	for _, c := range actions(&joined.Transaction, before.Revision()) {
 		seen, errSeen := c.locate(old, now, true)
 		was, errWas := old.find(c.Record.Entity)
 		switch {
 		case errSeen != nil, errWas != nil:
 			return nil, cmp.Or(errSeen, errWas)
-		case !seen:
-		case ofOthers[c.Record.Entity], was == nil && c.Action != Created:
+		case !seen, !isOwn(&c):
+		case joined.ofOthers[c.Record.Entity], was == nil && c.Action != Created:
 			return nil, changedSince(c.Path)
 		default:
 			changes = append(changes, c)

@@ -104,26 +104,45 @@ func (l *runLog) candidates(ctx context.Context, before int64) (iter.Seq2[stardu
 	return backwardAmong(l.db, slices.Compact(ends[:n])), nil
 }
 
+// endsWith reports whether a kept revision is the last of its run, or stands alone.
+func (r runIndex) endsWith(revision int64) bool {
+	run := r.with(revision)
+	return run[len(run)-1] == revision
+}
+
+// commitsOfRun yields what leads from the kept state before a run to the one after it: the run's kept commits, each
+// after what remains of the forgotten commits before it. The log and an undo both take a run from here. Commits up
+// to the revision since are left out.
+func commitsOfRun(db *stardust.DB, run []int64, since int64) iter.Seq2[stardust.Transaction, error] {
+	return func(yield func(stardust.Transaction, error) bool) {
+		for _, revision := range run {
+			previous, err := db.KeptBefore(revision)
+			if err != nil {
+				yield(stardust.Transaction{}, err)
+				return
+			}
+			for t, err := range between(db, max(previous.Revision(), since), revision) {
+				if !yield(t, err) || err != nil {
+					return
+				}
+			}
+		}
+	}
+}
+
 // addChanges adds those of all commits whose end is the entry's transaction.
 func (l *runLog) addChanges(ctx context.Context, e *RunEntry) error {
-	run := l.runs.with(e.Transaction.ID)
-	if run[len(run)-1] != e.Transaction.ID {
+	if !l.runs.endsWith(e.Transaction.ID) {
 		return nil
 	}
-	for _, revision := range run {
-		previous, err := l.db.KeptBefore(revision)
+	for t, err := range commitsOfRun(l.db, l.runs.with(e.Transaction.ID), l.options.Scope.Since) {
+		if err == nil {
+			err = e.add(ctx, l.db, &t, l.options)
+		}
 		if err != nil {
 			return err
 		}
-		for t, err := range between(l.db, max(previous.Revision(), l.options.Scope.Since), revision) {
-			if err == nil {
-				err = e.add(ctx, l.db, &t, l.options)
-			}
-			if err != nil {
-				return err
-			}
-			e.First = min(e.First, t.ID)
-		}
+		e.First = min(e.First, t.ID)
 	}
 	return nil
 }

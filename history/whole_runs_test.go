@@ -60,14 +60,36 @@ func TestARunIsOneEntry(t *testing.T) {
 	want(t, runsAt(t, db, "elsewhere", 0), "1")
 }
 
-func TestARunWithForgottenCommitsIsListedButNotHalfUndone(t *testing.T) {
+func TestARunIsTheDifferenceBetweenTwoKeptStates(t *testing.T) {
 	db := empty(t)
 	backUp(t, db, "good")
-	bad := backUp(t, db, "bad")
+	bad := backUp(t, db, "bad", "put elsewhere 1")
+	play(t, db, "put later 1", "put later 2")
 	_, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 2})
 	kit.Must(t, err)
 	want(t, runsAt(t, db, "d", 0), "3 bad", "5 good")
-	want(t, []string{codeOf(history.Undo(t.Context(), db, bad, &history.UndoOptions{Run: true}))}, stardust.CodeForgotten)
+	var logged []string
+	for entry, err := range history.Log(t.Context(), db, &history.LogOptions{Until: bad}) {
+		kit.Must(t, err)
+		logged = append(logged, fmt.Sprint(entry.Changes.Total, " ", entry.Run.Command))
+	}
+	want(t, logged, "5 good", "4 bad")
+	kit.Must(t, history.Undo(t.Context(), db, bad, &history.UndoOptions{Run: true}))
+	want(t, []string{contents(t, db)}, "d/ d/b=good d/good=good d/sub/ d/sub/a=good elsewhere=1 later=2")
+}
+
+func TestAnUndoTakesNoForgottenCommitOfAnother(t *testing.T) {
+	db := empty(t)
+	play(t, db, "put f 1", "put f 2")
+	kit.Must(t, db.Run(t.Context(), &stardust.RunOptions{Command: "put", Stepwise: true}, func(ctx context.Context) error {
+		_, err := db.Tree().WithContext(ctx).Put("f", strings.NewReader("3"), nil)
+		return err
+	}))
+	now, err := db.Snapshot()
+	kit.Must(t, err)
+	_, err = db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+	kit.Must(t, err)
+	want(t, []string{codeOf(history.Undo(t.Context(), db, now.Revision(), &history.UndoOptions{Run: true}))}, stardust.CodeForgotten)
 }
 
 func TestUndoOfARunKeepsOthersWork(t *testing.T) {
@@ -121,7 +143,7 @@ func TestAWholeStateThatComesBackIsComplete(t *testing.T) {
 	restore(good, "")
 	undo(cut("once more").Revision)
 	play(t, db, "put d/later 1")
-	want(t, runsAt(t, db, "d", 0)[:8], "1", "1 undo", "1  incomplete", "1 copy", "1 undo incomplete", "1  incomplete", "1 copy incomplete", "1 copy incomplete")
+	want(t, runsAt(t, db, "d", 0)[:8], "1", "1 undo", "1  incomplete", "1 restore", "1 undo incomplete", "1  incomplete", "1 restore incomplete", "1 restore incomplete")
 	for commit, err := range db.Transactions(half) {
 		kit.Must(t, err)
 		run := commit.Run()

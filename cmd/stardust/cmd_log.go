@@ -40,7 +40,8 @@ func newLogCommand(e *env) *cobra.Command {
 		Short: "Show the history of the database, or of one file or directory",
 		Long: `Show the database's runs and other commits, oldest first, and what each did: + created,
 - removed, > moved, ~ changed content, = changed attributes. A run is all the commits of
-one command. For a bucket, the list ends with the forgets that can still be undone.
+one command. After a forget, each entry shows the difference from the kept one before it.
+For a bucket, the list ends with the forgets that can still be undone.
 
 With PATH, show every version that the path has had. That includes versions from before
 a removal, and those of programs that save by renaming a new file over the old one.

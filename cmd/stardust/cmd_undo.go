@@ -18,7 +18,8 @@ func newUndoCommand(e *env) *cobra.Command {
 		Short:      "Take back what a revision did, and keep later work",
 		Long: `Take back what the commit of REVISION did, as a new commit. REVISION is a number from
 stardust log, or latest. If one command made several commits, all of them are taken
-back. With PATH, only the changes at and beneath it are taken back.
+back. With PATH, only the changes at and beneath it are taken back. After a forget,
+the undo of an import takes its directories back to the kept revision before it.
 
 Later commits stay. If one of them has changed the same thing, undo changes nothing
 and names the path. An undo is a revision too, so it can be undone.`,

@@ -117,6 +117,7 @@ func (p *patterns) under(t *ui.Terminal, dir, path string, stored func(string) b
 	if err := p.checkTyped(); err != nil {
 		return nil, err
 	}
+	p.warnOfRsyncRules(t)
 	top := newTop()
 	top.Dir, top.Path, top.Stored = dir, path, stored
 	var all []string
@@ -135,6 +136,19 @@ func (p *patterns) under(t *ui.Terminal, dir, path string, stored func(string) b
 		}
 	}
 	return all, nil
+}
+
+// warnOfRsyncRules warns of each line of a file that looks like a filter rule of rsync. As a gitignore pattern, such
+// a line matches only names that begin with its sign and a space.
+func (p *patterns) warnOfRsyncRules(t *ui.Terminal) {
+	for _, one := range p.list {
+		for sign, instead := range map[string]string{"- ": "", "+ ": "!"} {
+			rest, isRule := strings.CutPrefix(one.text, sign)
+			if isRule && one.where != "" {
+				one.warn(t, fmt.Errorf("%s looks like a rule of rsync, but is read as a gitignore pattern; write %s", ui.Quote(one.text), ui.Quote(instead+rest)))
+			}
+		}
+	}
 }
 
 // newTop returns what patterns that are written as paths start from.
@@ -203,6 +217,7 @@ func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
 	if err := p.checkTyped(); err != nil || len(p.list) == 0 {
 		return err
 	}
+	p.warnOfRsyncRules(t)
 	top := newTop()
 	all := make([]sharedPattern, len(p.list))
 	for i := range p.list {

@@ -22,17 +22,24 @@ await withPage(async ({ address, page, row, button, said, text, shoot }) => {
   await row('spoiled.txt').waitFor();
   await current.getByText('3 changes').waitFor();
   check('each backup is one entry', await runs.count() === 3 && await runs.getByText('import · on laptop').count() === 3);
+  await page.locator('#summary').getByText('after the upgrade · 1 added, 2 changed').waitFor();
+  await button('All changes').click();
+  await page.locator('#dialog li.created').getByText('spoiled.txt').waitFor();
+  await shoot('runs-changes');
+  await button('Close', '#dialog').click();
   await button('Earlier change').click();
   await row('spoiled.txt').waitFor({ state: 'detached' });
   await shoot('runs-phone');
   await button('Restore all').click();
   await button('Restore exactly').waitFor();
+  await page.locator('#dialog').getByText(/The state of .*\d{4}.*Since then: 1 added, 2 changed\./).waitFor();
   await shoot('runs-restore');
   await button('Restore exactly').click();
   await said('Restored backup');
   check('exactly the backup before is restored', await backup() === 'good,good,404');
 
   await runs.nth(3).waitFor();
+  await runs.first().getByText('restore').waitFor();
   await button('Undo this').click();
   await runs.nth(4).waitFor();
   check('the restore is undone', await backup() === 'spoiled,spoiled,spoiled');

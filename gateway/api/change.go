@@ -26,15 +26,17 @@ type Commit struct {
 	Changes  []Change  `json:"changes"`
 	More     int       `json:"more,omitempty" doc:"How many changes are left out."`
 
-	First      int64    `json:"first,omitempty" doc:"With runs=true: the revision of the run's first commit."`
-	Command    string   `json:"command,omitempty" doc:"With runs=true: what made the run, such as import."`
-	Host       string   `json:"host,omitempty" doc:"With runs=true: the machine that made the run."`
-	Tags       []string `json:"tags,omitempty" nullable:"false" doc:"With runs=true: the revision's tags, for those who see the whole database."`
-	Incomplete bool     `json:"incomplete,omitempty" doc:"With runs=true: a run at this path was unfinished at the revision."`
+	First      int64          `json:"first,omitempty" doc:"With runs=true: the revision of the run's first commit."`
+	Command    string         `json:"command,omitempty" doc:"With runs=true: what made the run, such as import."`
+	Host       string         `json:"host,omitempty" doc:"With runs=true: the machine that made the run."`
+	Tags       []string       `json:"tags,omitempty" nullable:"false" doc:"With runs=true: the revision's tags, for those who see the whole database."`
+	Message    string         `json:"message,omitempty" doc:"With runs=true: the run's message, for those who see the whole database."`
+	Counts     map[string]int `json:"counts,omitempty" doc:"With runs=true: how many changes have each action, also those that are left out."`
+	Incomplete bool           `json:"incomplete,omitempty" doc:"With runs=true: a run at this path was unfinished at the revision."`
 }
 
-// maxChanges bounds how many changes of a commit are listed.
-const maxChanges = 200
+// maxChanges is how many changes of a commit are listed, and maxAskedChanges how many a request for runs may ask for.
+const maxChanges, maxAskedChanges = 200, 100_000
 
 func newCommit(ctx context.Context, t *stardust.Transaction, changes history.Changes) Commit {
 	c := Commit{Revision: t.ID, Time: t.Time.UTC(), Changes: []Change{}, More: changes.Total - len(changes.List)}

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 	"strconv"
 
@@ -25,6 +26,7 @@ func (h *Handler) addCommits() {
 			queryParam("before", revisionSchema(), "Only commits before this revision; 0 begins with the latest."),
 			queryParam("limit", integerSchema(1), "The most to return; the default is 100."),
 			queryParam("runs", &huma.Schema{Type: "boolean"}, "Join the commits of each run under its last revision, and list tagged revisions too."),
+			queryParam("changes", integerSchema(1), "With runs=true: the most changes to list of each run, up to 100,000; the default is 200."),
 		},
 		Responses: h.responses(h.schema([]Commit{}), "200"),
 	}, h.commits)
@@ -65,7 +67,12 @@ func (h *Handler) commitsPage(r *http.Request) (page []Commit, next int64, err e
 		before = min(cmp.Or(before, at+1), at+1)
 	}
 	if flag(r, "runs") {
-		return h.runsBefore(r.Context(), trim(pathOf(r)), before, limit)
+		text := cmp.Or(r.URL.Query().Get("changes"), strconv.Itoa(maxChanges))
+		changes, err := strconv.Atoi(text)
+		if err != nil || changes < 1 || changes > maxAskedChanges {
+			return nil, 0, badRequest(fmt.Sprintf("changes: %q is not a number from 1 to %d", text, maxAskedChanges))
+		}
+		return h.runsBefore(r.Context(), trim(pathOf(r)), before, limit, changes)
 	}
 	before = cmp.Or(before, latest.Revision()+1)
 	return h.commitsBefore(r.Context(), trim(pathOf(r)), before, limit)

@@ -10,13 +10,13 @@ import (
 // maxCounted is the number of changes after which a page of runs ends.
 const maxCounted = 20_000
 
-// runsBefore is commitsBefore by whole runs.
-func (h *Handler) runsBefore(ctx context.Context, path string, before int64, limit int) (page []Commit, next int64, err error) {
+// runsBefore is commitsBefore by whole runs. It lists so many changes of each.
+func (h *Handler) runsBefore(ctx context.Context, path string, before int64, limit, changes int) (page []Commit, next int64, err error) {
 	top, since, err := h.visible(ctx, 0)
 	if err != nil {
 		return nil, 0, err
 	}
-	options := &history.ChangesOptions{Scope: top.scope(path), Limit: maxChanges}
+	options := &history.ChangesOptions{Scope: top.scope(path), Limit: changes}
 	options.Scope.Since = since
 	page, passed, counted := []Commit{}, 0, 0
 	for run, err := range history.Runs(ctx, h.db, before, options) {
@@ -41,8 +41,12 @@ func (h *Handler) runsBefore(ctx context.Context, path string, before int64, lim
 func newRun(ctx context.Context, run *history.RunEntry) Commit {
 	c := newCommit(ctx, &run.Transaction, run.Changes)
 	c.First = run.First
-	if !grant.From(ctx).Bounded() { // a tag may tell of other people's files
-		c.Tags = run.Tags
+	c.Counts = make(map[string]int)
+	for action, n := range run.Changes.Counts {
+		c.Counts[string(action)] = n
+	}
+	if !grant.From(ctx).Bounded() { // a tag or a message may tell of other people's files
+		c.Tags, c.Message = run.Tags, run.Transaction.Message()
 	}
 	if run.Run != nil && !isLink(ctx) {
 		c.Command, c.Host = run.Run.Command, run.Run.Host

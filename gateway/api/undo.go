@@ -24,7 +24,11 @@ func (h *Handler) addUndo() {
 }
 
 func (h *Handler) undo(ctx context.Context, in *UndoRequest) error {
-	top, since, err := h.visible(ctx, in.Revision-1)
+	after := in.Revision - 1
+	if in.Run { // the run may begin far earlier
+		after = 0
+	}
+	top, since, err := h.visible(ctx, after)
 	if err != nil {
 		return err
 	}

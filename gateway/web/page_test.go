@@ -3,6 +3,7 @@ package web_test
 import (
 	"bytes"
 	"context"
+	"embed"
 	"errors"
 	"fmt"
 	"image"
@@ -66,7 +67,11 @@ func TestThePageKnowsBackups(t *testing.T) {
 				put(t.Context(), "other.txt", text)
 				put(run, "backup/b.txt", text)
 				put(run, "backup/"+text+".txt", text)
-				return nil
+				if text != "spoiled" {
+					return nil
+				}
+				_, err := db.Tree().Import(run, embed.FS{}, 0, &stardust.ImportOptions{Message: "after the upgrade", EndsRun: true})
+				return err
 			}))
 		}
 		runs, err := db.FinishedRuns()

@@ -257,8 +257,8 @@ export class Stardust {
   }
 
   /** A page of the runs and tags beneath a path, the newest first. Pass next as before for more; it is 0 at the end. */
-  async runs(path: string, options: { before?: number; limit?: number; signal?: AbortSignal } = {}): Promise<{ runs: Commit[]; next: number }> {
-    const answer = await this.request(address('commits', path, { runs: true, before: options.before, limit: options.limit }), signalOf(options));
+  async runs(path: string, options: { before?: number; limit?: number; changes?: number; signal?: AbortSignal } = {}): Promise<{ runs: Commit[]; next: number }> {
+    const answer = await this.request(address('commits', path, { runs: true, before: options.before, limit: options.limit, changes: options.changes }), signalOf(options));
     return { runs: await answer.json() as Commit[], next: Number(answer.headers.get('Link')?.match(/before=(\d+)/)?.[1] ?? 0) };
   }
 

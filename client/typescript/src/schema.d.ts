@@ -968,6 +968,10 @@ export interface components {
             changes: components["schemas"]["Change"][] | null;
             /** @description With runs=true: what made the run, such as import. */
             command?: string;
+            /** @description With runs=true: how many changes have each action, also those that are left out. */
+            counts?: {
+                [key: string]: number;
+            };
             /**
              * Format: int64
              * @description With runs=true: the revision of the run's first commit.
@@ -977,6 +981,8 @@ export interface components {
             host?: string;
             /** @description With runs=true: a run at this path was unfinished at the revision. */
             incomplete?: boolean;
+            /** @description With runs=true: the run's message, for those who see the whole database. */
+            message?: string;
             /**
              * Format: int64
              * @description How many changes are left out.
@@ -1952,6 +1958,8 @@ export interface operations {
                 limit?: number;
                 /** @description Join the commits of each run under its last revision, and list tagged revisions too. */
                 runs?: boolean;
+                /** @description With runs=true: the most changes to list of each run, up to 100,000; the default is 200. */
+                changes?: number;
             };
             header?: never;
             path: {

@@ -2,15 +2,13 @@
 // stands alone counts as a run, and so does a revision with a tag.
 import { restore } from './actions.js';
 import { client } from './api.js';
+import { showAll, summary, summarySince, words } from './changes.js';
 import { $, attempt, cancelButton, coalesced, confirmed, count, facts, field, h, modal, put, say, when } from './dom.js';
 import { explain } from './errors.js';
 import { addressOf, go, join, nameOf, place, user, within } from './state.js';
 
 const pageSize = 50, mostListed = 50;
 const rowsAround = 100; // of the list, on each side of the current one
-
-/** @type {Record<string, string>} Within a folder, what moved in or out counts as added or removed. */
-const words = { created: 'added', changed: 'changed', moved: 'moved', removed: 'removed', patched: 'attributes' };
 
 /** @type {import('./api.js').Commit[]} The latest that changed the folder, the newest first. */
 let runs = [];
@@ -63,6 +61,9 @@ function tell(commit) {
   $('slider').setAttribute('aria-valuetext', $('when').textContent);
   $('undo').hidden = !commit || !total(commit) || !user.write;
   $('undo').onclick = () => commit && attempt(() => undo(commit));
+  $('summary').textContent = commit ? facts(commit.message, summary([commit])) : '';
+  $('all-changes').hidden = !commit || !total(commit);
+  $('all-changes').onclick = () => commit && attempt(() => showAll(place.path, commit.revision));
   const changes = commit?.changes ?? [], more = Math.max(0, changes.length - mostListed) + (commit?.more ?? 0);
   const lines = changes.slice(0, mostListed).map(({ action, from, path }) => {
     const name = action === 'changed' ? h('a', { href: addressOf(join(place.path, path), commit?.revision), title: 'Compare its versions' }, path) : path;
@@ -77,7 +78,8 @@ function tell(commit) {
 function row(run, i, isCurrent) {
   const origin = facts(run.command, run.author ? `by ${run.author}` : run.host && `on ${run.host}`);
   return h('li', {}, h('button', { type: 'button', 'aria-current': String(isCurrent), tabindex: isCurrent ? '0' : '-1', onclick: () => visit(run.revision) },
-    h('time', {}, when(run.time)), origin && h('span', {}, origin), ...(run.tags ?? []).map(tag => h('span', { class: 'tag' }, tag)),
+    h('time', {}, when(run.time)), origin && h('span', {}, origin), run.message && h('q', {}, run.message),
+    ...(run.tags ?? []).map(tag => h('span', { class: 'tag' }, tag)),
     run.incomplete && h('b', { class: 'bad' }, 'incomplete'), h('small', {}, count(total(run), 'change'))));
 }
 
@@ -209,7 +211,9 @@ $('day').onchange = () => attempt(async () => {
 });
 $('restore-all').onclick = () => attempt(async () => {
   const { path, at } = place;
+  const [[last], since] = await Promise.all([client.commits('', { before: at + 1, limit: 1 }), summarySince(path, at)]);
   const choice = await modal(`Restore ${nameOf(path) || 'everything'}?`,
+    h('p', {}, `The state of ${last ? `${when(last.time)}, ` : ''}revision ${at}. ${since}`),
     await isIncomplete(path, at) && h('p', { class: 'bad' }, $('incomplete').textContent),
     h('p', {}, 'Its files get the content that they had then, and those deleted since come back.'),
     h('p', {}, '“Restore” keeps what was added since. “Restore exactly” moves that to Deleted.'),

@@ -1,0 +1,66 @@
+// What runs did, in words: their counts, and a dialog with all changes by folder.
+import { client } from './api.js';
+import { count, h, modal } from './dom.js';
+
+/** @typedef {NonNullable<import('./api.js').Commit['changes']>[number]} Change */
+
+const mostAsked = 100_000; // the server lists no more
+const mostCounted = 1000; // runs since a revision
+
+/** @type {Record<string, string>} Within a folder, what moved in or out counts as added or removed. */
+export const words = { created: 'added', changed: 'changed', moved: 'moved', removed: 'removed', patched: 'attributes' };
+
+/** Returns the counts of some runs, such as “300 changed, 1 removed”. @param {import('./api.js').Commit[]} runs */
+export function summary(runs) {
+  return Object.entries(words).flatMap(([action, word]) => {
+    const sum = runs.reduce((before, run) => before + (run.counts?.[action] ?? 0), 0);
+    return sum ? [`${sum.toLocaleString()} ${action === 'patched' ? 'with other attributes' : word}`] : [];
+  }).join(', ');
+}
+
+/** Says what has happened in a folder since a revision. @param {string} path @param {number} at */
+export async function summarySince(path, at) {
+  /** @type {import('./api.js').Commit[]} */
+  const later = [];
+  let before = 0;
+  do {
+    const page = await client.runs(path, { before, changes: 1 });
+    later.push(...page.runs.filter(run => run.revision > at));
+    before = page.next;
+  } while (before > at && later.length < mostCounted);
+  const counts = summary(later);
+  if (!counts) return 'Nothing has changed here since then.';
+  return `Since then: ${before > at ? 'at least ' : ''}${counts}.`;
+}
+
+/** Returns a folder's row. Its changes are drawn when it is opened. @param {string} folder @param {Change[]} changes @param {boolean} open */
+function folderRow(folder, changes, open) {
+  const list = h('ul');
+  const draw = () => {
+    if (list.firstChild) return;
+    for (const { action, from, path } of changes) {
+      const name = path.slice(folder.length) || 'this folder';
+      list.append(h('li', { class: action }, h('b', {}, words[action]), from ? ` ${from} → ` : ' ', name));
+    }
+  };
+  return h('details', { open, ontoggle: draw }, h('summary', {}, `${folder || '/'} · ${count(changes.length, 'change')}`), list);
+}
+
+/** Shows all that a run did in a folder. @param {string} path @param {number} revision */
+export async function showAll(path, revision) {
+  const page = await client.runs(path, { before: revision + 1, limit: 1, changes: mostAsked });
+  const run = page.runs.find(one => one.revision === revision);
+  /** @type {Map<string, Change[]>} */
+  const folders = new Map();
+  for (const change of run?.changes ?? []) {
+    const folder = change.path.slice(0, change.path.lastIndexOf('/') + 1);
+    const known = folders.get(folder);
+    if (known) known.push(change);
+    else folders.set(folder, [change]);
+  }
+  const rows = h('div', { class: 'by-folder' });
+  for (const folder of [...folders.keys()].sort()) rows.append(folderRow(folder, folders.get(folder) ?? [], folders.size === 1));
+  await modal(`What revision ${revision} did`, h('p', {}, run ? summary([run]) : 'That revision is no longer kept.'), rows,
+    Boolean(run?.more) && h('p', {}, `And ${count(run?.more ?? 0, 'more change')}. The history of each folder lists its own.`),
+    h('div', { class: 'buttons' }, h('button', { class: 'primary' }, 'Close')));
+}
