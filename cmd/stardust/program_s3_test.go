@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"mime/multipart"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -270,4 +271,179 @@ func TestTheProgramListsObjects(t *testing.T) {
 		t.Errorf("listed %s", got)
 	}
 	c.want(200, "GET /data?delimiter=-&marker=a&encoding-type=url", "").has("<Prefix>b-</Prefix>", "<Key>c%20d</Key>").lacks("<Key>a</Key>")
+}
+
+func TestTheProgramServesBuckets(t *testing.T) {
+	p := newProgram(t)
+	c := serveBucket(p, "")
+	p.run("mkdir db /made")
+	p.feed("from a command", "put db - /made/file")
+	c.want(200, "GET /", "").has("<Name>data</Name>", "<Name>made</Name>")
+	c.want(200, "GET /made/file", "").is("from a command")
+	c.want(200, "HEAD /data", "").hasHeader("X-Amz-Bucket-Region", "us-east-1")
+	c.want(200, "GET /data?location", "").has("LocationConstraint")
+	c.want(200, "GET /data?acl", "").has("FULL_CONTROL")
+	c.want(200, "PUT /data?acl", "", "X-Amz-Acl", "private")
+	c.want(404, "GET /data?policy", "").has("NoSuchBucketPolicy")
+	c.want(409, "DELETE /made", "").has("BucketNotEmpty")
+	c.want(204, "DELETE /made/file", "")
+	c.want(204, "DELETE /made", "")
+	c.want(404, "HEAD /made", "")
+
+	c.want(400, "PUT /data/key", "x", "X-Amz-Acl", "public-read").has("AccessControlListNotSupported")
+	c.want(400, "PUT /data/key", "x", "X-Amz-Object-Lock-Legal-Hold", "ON").has("InvalidRequest")
+	c.want(501, "PUT /data/key", "x", "X-Amz-Write-Offset-Bytes", "1")
+	c.want(501, "PUT /data?versioning", "<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>")
+	for _, setting := range []string{"policy", "website", "object-lock"} {
+		c.want(501, "PUT /data?"+setting, "<x/>")
+	}
+	c.want(404, "HEAD /data/key", "")
+}
+
+func TestTheProgramServesObjects(t *testing.T) {
+	p := newProgram(t)
+	c := serveBucket(p, "")
+	etag := fmt.Sprintf(`"%x"`, md5.Sum([]byte("content")))
+	c.want(200, "PUT /data/dir/a", "content", "Content-Type", "text/plain", "X-Amz-Meta-Who", "ann", "X-Amz-Tagging", "k=v").hasHeader("ETag", etag)
+	if got := p.run("cat db /data/dir/a"); got != "content" {
+		t.Errorf("the file has %q", got)
+	}
+	c.want(200, "HEAD /data/dir/a", "").hasHeader("X-Amz-Meta-Who", "ann").hasHeader("Content-Type", "text/plain")
+	c.want(206, "GET /data/dir/a", "", "Range", "bytes=1-3").is("ont")
+	c.want(304, "GET /data/dir/a", "", "If-None-Match", etag)
+	c.want(200, "GET /data/dir/a?response-content-language=de", "").hasHeader("Content-Language", "de")
+	c.want(200, "GET /data/dir/a?attributes", "", "X-Amz-Object-Attributes", "ObjectSize").has("<ObjectSize>7<")
+
+	c.want(412, "PUT /data/dir/a", "x", "If-Match", `"other"`)
+	c.want(412, "DELETE /data/dir/a", "", "If-Match", `"other"`)
+	c.want(400, "PUT /data/dir/a", "x", "X-Amz-Checksum-Crc32", "AAAAAA==").has("BadDigest")
+	c.want(200, "PUT /data/copy", "", "X-Amz-Copy-Source", "data/dir/a", "If-None-Match", "*")
+	c.want(412, "PUT /data/copy", "", "X-Amz-Copy-Source", "data/dir/a", "If-None-Match", "*")
+	c.want(200, "GET /data/copy", "").is("content").hasHeader("ETag", etag).hasHeader("X-Amz-Meta-Who", "ann")
+
+	c.want(200, "GET /data/copy?tagging", "").has("<Key>k</Key>")
+	c.want(200, "PUT /data/copy?tagging", "<Tagging><TagSet><Tag><Key>new</Key><Value/></Tag></TagSet></Tagging>")
+	c.want(200, "GET /data/copy?tagging", "").has("<Key>new</Key>").lacks("<Key>k</Key>")
+	c.want(204, "DELETE /data/copy?tagging", "")
+	c.want(200, "GET /data/copy?tagging", "").lacks("<Key>")
+	p.feed("by other means", "put db - /data/copy")
+	c.want(200, "GET /data/copy", "").is("by other means").hasHeader("X-Amz-Meta-Who", "")
+
+	for _, algorithm := range []types.ChecksumAlgorithm{"CRC32", "CRC32C", "CRC64NVME", "SHA1", "SHA256"} {
+		_, err := c.sdk().PutObject(t.Context(), &awss3.PutObjectInput{
+			Bucket: new("data"), Key: new("summed"), Body: strings.NewReader("x"), ChecksumAlgorithm: algorithm,
+		})
+		kit.Must(t, err)
+		stored := c.want(200, "HEAD /data/summed", "", "X-Amz-Checksum-Mode", "ENABLED")
+		if stored.header.Get("X-Amz-Checksum-"+string(algorithm)) == "" {
+			t.Errorf("no %s is stored: %v", algorithm, stored.header)
+		}
+	}
+
+	c.postForm("posted", "key", "form").hasStatus(204)
+	c.postForm("more than the policy allows", "key", "form").hasStatus(400)
+	c.want(200, "GET /data/form", "").is("posted")
+	c.want(200, "PUT /data/folder/", "")
+
+	deletion := "<Delete><Object><Key>dir/a</Key></Object><Object><Key>copy</Key></Object><Object><Key>summed</Key></Object></Delete>"
+	c.want(200, "POST /data?delete", deletion, "Content-Md5", contentMD5(deletion)).lacks("<Error>")
+	if got := strings.Fields(p.run("ls db /data")); len(got) != 2 || !strings.HasPrefix(got[0], "folder") || got[1] != "form" {
+		t.Errorf("the bucket's directory has %q", got)
+	}
+}
+
+func TestTheProgramServesUploadsInParts(t *testing.T) {
+	p := newProgram(t)
+	c := serveBucket(p, "")
+	begin := func() string { return c.want(200, "POST /data/big?uploads", "").find("<UploadId>(.*?)<") }
+	first := strings.Repeat("x", 5<<20)
+	c.want(200, "PUT /data/source", "the end")
+	id := begin()
+	uploaded := c.want(200, "PUT /data/big?partNumber=1&uploadId="+id, first).header.Get("ETag")
+	copied := c.want(200, "PUT /data/big?partNumber=2&uploadId="+id, "", "X-Amz-Copy-Source", "data/source").find("<ETag>(.*?)<")
+	c.want(200, "GET /data/big?uploadId="+id, "").has("<PartNumber>2<")
+	c.want(200, "GET /data?uploads", "").has(id)
+	c.want(200, "POST /data/big?uploadId="+id, completion(uploaded, copied), "If-None-Match", "*")
+	c.want(200, "GET /data/big", "").is(first + "the end")
+	c.want(206, "GET /data/big?partNumber=2", "").is("the end")
+
+	id = begin()
+	c.want(204, "DELETE /data/big?uploadId="+id, "")
+	c.want(404, "GET /data/big?uploadId="+id, "")
+	id = begin()
+	p.stop()
+	p.serve("db")
+	c.want(404, "GET /data/big?uploadId="+id, "")
+}
+
+func TestTheProgramServesVersions(t *testing.T) {
+	p := newProgram(t)
+	c := serveBucket(p, "")
+	const versionID = "X-Amz-Version-Id"
+	c.want(200, "PUT /data?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+	c.want(200, "GET /data?versioning", "").has("Enabled")
+	first := c.want(200, "PUT /data/key", "one").header.Get(versionID)
+	second := c.want(200, "PUT /data/key", "two").header.Get(versionID)
+	marker := c.want(204, "DELETE /data/key", "").hasHeader("X-Amz-Delete-Marker", "true").header.Get(versionID)
+	c.want(200, "GET /data?versions", "").has(first, second, "<DeleteMarker>")
+	c.want(200, "GET /data/key?versionId="+first, "").is("one")
+
+	c.want(204, "DELETE /data/key?versionId="+marker, "")
+	c.want(200, "GET /data/key", "").is("two")
+	c.want(204, "DELETE /data/key?versionId="+second, "")
+	c.want(200, "GET /data/key", "").is("one")
+	c.want(404, "GET /data/key?versionId="+second, "")
+	revision, _, _ := strings.Cut(second, ".")
+	if got := p.run("cat db /data/key --at " + revision); got != "two" {
+		t.Errorf("the owner gets %q of a hidden version", got)
+	}
+}
+
+func TestTheProgramChecksS3Signatures(t *testing.T) {
+	p := newProgram(t)
+	c := serveBucket(p, "")
+	c.want(200, "PUT /data/own/key", "content")
+	presigned, err := awss3.NewPresignClient(c.sdk()).PresignGetObject(t.Context(), &awss3.GetObjectInput{Bucket: new("data"), Key: new("own/key")})
+	kit.Must(t, err)
+	expires := time.Now().Add(time.Hour).Unix()
+	signature := url.QueryEscape(c.signV2(fmt.Sprintf("GET\n\n\n%d\n/data/own/key", expires)))
+	version2 := fmt.Sprintf("/data/own/key?AWSAccessKeyId=app&Expires=%d&Signature=%s", expires, signature)
+	anybody := p.nobody()
+	anybody.want(200, "GET "+presigned.URL, "").is("content")
+	anybody.want(200, "GET "+version2, "").is("content")
+	anybody.want(403, "DELETE "+presigned.URL, "")
+	anybody.want(401, "GET /data/own/key", "")
+	anybody.want(400, "GET /data/own/key", "", "Authorization", "AWS app:c2ln").has("InvalidRequest")
+	p.signingAs("app", "wrong").want(403, "GET /data/own/key", "").has("SignatureDoesNotMatch")
+
+	reader := p.s3Key("reader --read-only --root /data/own")
+	kit.Eventually(t, "a new key works", func() bool { return reader.send("GET /data/own/key", nil).status == 200 })
+	reader.want(200, "GET /data?list-type=2&prefix=own/", "").has("own/key")
+	reader.want(403, "PUT /data/own/key", "x")
+	reader.want(403, "HEAD /data", "")
+	p.run("token rm accounts app")
+	kit.Eventually(t, "a removed key has stopped", func() bool { return anybody.send("GET "+presigned.URL, nil).status == 403 })
+	p.stop()
+
+	c = p.s3Key("app")
+	p.serve("db --region eu-1 --base-path /files --read-only")
+	c.want(400, "GET /files/data/own/key", "").has("eu-1")
+	c.region = "eu-1"
+	c.want(200, "GET /files/data/own/key", "").is("content")
+	c.want(200, "GET /files/data?location", "").has("eu-1")
+	c.want(403, "PUT /files/data/own/key", "x")
+}
+
+func TestTheProgramServesSeveralDatabasesAsBuckets(t *testing.T) {
+	p := newProgram(t)
+	c, owner := p.s3Key("app"), p.token("owner")
+	p.serve("photos.db notes.db --cors-origin https://all.example")
+	c.want(200, "PUT /photos/dir/a", "content")
+	c.want(200, "PUT /notes/copy", "", "X-Amz-Copy-Source", "photos/dir/a")
+	owner.want(200, "GET /notes/v1/files/copy", "").is("content")
+	c.want(200, "GET /photos/dir/a", "", "Origin", "https://all.example").hasHeader("Access-Control-Allow-Origin", "https://all.example")
+	// A database's root has no attributes to keep settings in.
+	c.want(501, "PUT /photos?lifecycle", expiryRule("<Expiration><Days>30</Days></Expiration>"))
+	c.want(501, "PUT /photos?tagging", "<Tagging><TagSet/></Tagging>")
+	c.want(501, "PUT /photos/key", "x", encryptionHeader, "AES256").has("--encrypt")
 }
