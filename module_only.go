@@ -104,6 +104,17 @@ func (v Tree) takeFreeTurn(patience time.Duration) *engine.Turn {
 	return v.db.engine().TakeFreeTurn(patience)
 }
 
+// WatchWrites tells a watcher of the writes that this process commits, those of its guests too, until stop is called.
+// seesAll reports whether nothing else can change the tree; see [commit.Queue.Watch]. That is never so in a guest, in a
+// read-only database or in one with a bucket. WatchWrites is for use within this module.
+func (db *DB) WatchWrites(w commit.Watcher) (seesAll func() bool, stop func()) {
+	queue := db.engine().Queue
+	if queue == nil || db.mayHaveBucket() {
+		return func() bool { return false }, func() {}
+	}
+	return queue.Watch(w)
+}
+
 // Replica returns row-level access to the database, for the packages of this module
 // that replicate databases, such as bucketdb.
 func (db *DB) Replica() *replica.DB {

@@ -22,6 +22,7 @@ func mountCases() []benchCase {
 	return []benchCase{
 		{"mount-read", mountRead},
 		{"mount-tree", mountTree},
+		{"mount-requests", mountRequests},
 	}
 }
 

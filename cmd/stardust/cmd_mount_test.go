@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -142,5 +143,32 @@ func TestADatabaseIsMountedMoreThanOnce(t *testing.T) {
 		if code, stderr := p.end(t); code != 0 {
 			t.Errorf("exit code %d: %s", code, stderr)
 		}
+	}
+}
+
+// The mount holds the file, so the kernel caches its names. The commands are its guests.
+func TestAMountShowsACommandsWriteAtOnce(t *testing.T) {
+	need.Ask(t, need.FUSE)
+	for _, c := range []struct{ command, want string }{
+		{"echo longer | stardust put db - d/a", "m/d/a 7\n"},
+		{"mkdir src; echo longer >src/a; stardust import db src d", "m/d/a 7\n"},
+		{"stardust mv db d e", "m/e/a 4\n"},
+		{"stardust rm db d/a", ""},
+		{"stardust forget db --path /d/a", ""},
+	} {
+		t.Run(c.command, func(t *testing.T) {
+			dir := t.TempDir()
+			p := startMount(t, dir)
+			out, err := scriptOutput(t, dir, "mkdir m/d; echo old | stardust put db - d/a >/dev/null; ls -lR m >/dev/null; "+
+				"("+c.command+") >/dev/null 2>&1; stat -c '%n %s' m/d/a m/e/a 2>/dev/null || true")
+			if err != nil || out != c.want {
+				t.Errorf("got %q, %v, want %q", out, err, c.want)
+			}
+			kit.Must(t, p.Process.Signal(syscall.SIGTERM))
+			code, stderr := p.end(t)
+			if code != 0 || stderr != "" {
+				t.Errorf("exit code %d: %s", code, stderr)
+			}
+		})
 	}
 }

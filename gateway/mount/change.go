@@ -361,6 +361,7 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 	if err == nil && replaced.Entity != record.Entity {
 		undo = to.unlinking(&replaced)
 	}
+	d.view.cache.willRename(record.Entity, cachedName{to, newName})
 	if err := d.view.move(record, to.entity, newName, flags&unix.RENAME_NOREPLACE == 0); err != nil {
 		undo()
 		return errnoOf(err)

@@ -68,6 +68,7 @@ func (f *file) save(request context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer f.expireAttributes() // a commit sets the change time
 	defer f.freeze()()
 	if f.who.entity.Load() == 0 {
 		err = f.bear(digest)
@@ -128,7 +129,7 @@ func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Rea
 	content := io.NewSectionReader(draftOf{f}, 0, f.draft.Size())
 	f.mu.Unlock()
 	defer func() { f.mu.Lock(); f.stopCommit = nil }()
-	published, err := upload(f.view.tree.WithContext(ctx), content)
+	published, err := upload(f.view.tree.WithContext(f.view.cache.own(ctx)), content)
 	if err != nil || published.Size == 0 {
 		return &published.Digest, nil, err
 	}
@@ -265,7 +266,16 @@ func (f *file) giveUp() bool {
 	f.view.unlist(f)
 	f.stop()
 	f.close()
+	f.expireAttributes()
 	return true
+}
+
+// expireAttributes tells the kernel that a written file's attributes have changed without a request for that.
+func (f *file) expireAttributes() {
+	node := f.node.Load()
+	if node != nil {
+		expire(node)
+	}
 }
 
 // end frees a file that nobody has open, unless it waits to be committed.

@@ -8,6 +8,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/stardustdb/stardust"
 )
 
 // directory is a directory's node.
@@ -34,6 +36,7 @@ func (d *directory) Lookup(ctx context.Context, local string, out *fuse.EntryOut
 		m := f.stat()
 		return d.view.node(ctx, d.EmbeddedInode(), f.who, &m, out), 0
 	}
+	epoch := d.view.beginRead()
 	record, err := d.view.tree.Lookup(d.entity, name)
 	if errnoOf(err) == syscall.ENOENT && d.IsRoot() && name == pastName {
 		p := &past{shared: d.view.shared}
@@ -50,7 +53,21 @@ func (d *directory) Lookup(ctx context.Context, local string, out *fuse.EntryOut
 	} else if m, err = d.view.metaOf(&record); err != nil {
 		return nil, errnoOf(err)
 	}
+	d.allowCaching(epoch, &record, out)
 	return d.view.node(ctx, d.EmbeddedInode(), d.view.identityOf(record.Entity), &m, out), 0
+}
+
+// allowCaching lets the kernel cache an entry of the present tree that was read in an epoch, and reports whether it
+// has. A file that is open is never cached, since its name may come to lead to another node without a commit.
+func (d *directory) allowCaching(epoch int64, record *stardust.Record, out *fuse.EntryOut) bool {
+	if d.view.openFile(record.Entity) != nil || !d.view.cache.admit(epoch, record.Entity, cachedName{d, record.Name}) {
+		return false
+	}
+	out.SetEntryTimeout(cacheTime)
+	if record.Kind == stardust.KindFile { // a directory's name is not dropped when its attributes change
+		out.SetAttrTimeout(cacheTime)
+	}
+	return true
 }
 
 // Getattr implements fs.NodeGetattrer.

@@ -31,7 +31,7 @@ const maxTarget = 4095
 func (l *link) Readlink(context.Context) ([]byte, syscall.Errno) {
 	record, err := l.view.tree.Get(l.entity)
 	if err != nil {
-		return nil, errnoOf(err)
+		return nil, staleIfGone(errnoOf(err))
 	}
 	if record.Size > maxTarget {
 		return nil, syscall.EIO
@@ -47,7 +47,15 @@ func (l *link) Readlink(context.Context) ([]byte, syscall.Errno) {
 
 // Getattr implements fs.NodeGetattrer.
 func (l *link) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
-	return l.view.getattr(l.entity, out)
+	return staleIfGone(l.view.getattr(l.entity, out))
+}
+
+// staleIfGone has the kernel look a link's name up again if the link is gone, since another may have replaced it.
+func staleIfGone(errno syscall.Errno) syscall.Errno {
+	if errno == syscall.ENOENT {
+		return syscall.ESTALE
+	}
+	return errno
 }
 
 // Setattr implements fs.NodeSetattrer.

@@ -23,6 +23,8 @@ type listing struct {
 
 	mu sync.Mutex
 	at uint64
+	// epoch is that in which the list began.
+	epoch int64
 	// made are the files that were not in the database when the list began: they
 	// come first, and not again if they came into the database since.
 	made    map[string]bool
@@ -88,6 +90,7 @@ func (l *listing) step() (*fuse.DirEntry, syscall.Errno) {
 func tooLong(stored string) bool { return len(localname.Unescape(stored)) > maxName }
 
 func (l *listing) begin() {
+	l.epoch = l.view.beginRead()
 	l.made, l.waiting = make(map[string]bool), nil
 	for name, f := range l.view.allWaiting(l.directory.entity) {
 		l.made[name] = true
@@ -100,14 +103,15 @@ func (l *listing) begin() {
 // node, which stays in memory until the kernel forgets it.
 const maxDescribed = 4096
 
-// Lookup implements fs.FileLookuper. Only a listing of the past has attributes; see paths.go.
+// Lookup implements fs.FileLookuper. An entry of the present comes with its attributes only if the kernel may cache it.
 func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.view.live || l.at > maxDescribed {
+	isLast := l.last != nil && localname.Unescape(l.last.Name) == name
+	switch {
+	case l.at > maxDescribed, l.view.live && !(isLast && l.directory.allowCaching(l.epoch, &l.last.Record, out)):
 		return nil, syscall.ENODATA // the name is still listed, and looked up when needed
-	}
-	if l.last == nil || localname.Unescape(l.last.Name) != name {
+	case !isLast:
 		return l.directory.Lookup(ctx, name, out)
 	}
 	m := l.view.metaWith(&l.last.Record, &l.last.File)

@@ -69,10 +69,13 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 		return nil, err
 	}
 	s := newShared(db, info.Path, options)
-	top := &view{shared: s, tree: db.Tree(), live: true, writable: !options.ReadOnly}
+	top := &view{shared: s, tree: db.Tree().WithContext(s.cache.own(context.Background())), live: true, writable: !options.ReadOnly}
 	if options.Snapshot != nil {
 		top = s.past(options.Snapshot)
 		top.revision = 0 // its nodes have the inode numbers of the latest state
+	}
+	if top.live {
+		s.cache.watch(db)
 	}
 	flags := []string{"default_permissions"}
 	if !top.writable {
@@ -87,12 +90,13 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 			DisableSplice:     true,                    // reads are answered from memory
 			Logger:            slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		},
-		// No EntryTimeout: see paths.go.
+		// No EntryTimeout: each answer says whether its name may be cached; see cache.go.
 		AttrTimeout: &second, NullPermissions: true,
 		UID: s.uid, GID: s.gid,
 		RootStableAttr: &fs.StableAttr{Ino: number(0, 0)},
 	})
 	if err != nil {
+		s.cache.close()
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -141,6 +145,7 @@ func (m *Mount) Unmount() error {
 
 // finish commits what is left after the mount has ended.
 func (s *shared) finish() error {
+	s.cache.close()
 	s.stopWriteBack()
 	s.releasing.Wait()
 	return s.commitAll()
@@ -160,6 +165,7 @@ type shared struct {
 	releasing     sync.WaitGroup // releases that no request waits for
 	ending        atomic.Bool    // Unmount was called
 
+	cache *nameCache
 	times committed.Times
 	empty atomic.Pointer[stardust.Digest]
 
@@ -193,6 +199,7 @@ func newShared(db *stardust.DB, path string, options *Options) *shared {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+	s.cache = newNameCache(db, s.log)
 	return s
 }
 
@@ -224,7 +231,7 @@ func (s *shared) commitAll() error {
 // emptyPayload returns the digest of the payload without bytes, published.
 func (s *shared) emptyPayload() (*stardust.Digest, error) {
 	if s.empty.Load() == nil {
-		published, err := publish(s.db.Tree(), nil)
+		published, err := publish(s.db.Tree().WithContext(s.cache.own(context.Background())), nil)
 		if err != nil {
 			return nil, err
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/db/commit"
 )
 
 // Other processes and machines write the database, too. The kernel has one size and one set of
@@ -177,6 +178,8 @@ func (f *file) commitWhereSeen(digest *stardust.Digest, seen string) error {
 	if err == nil {
 		f.detach()
 		f.who.entity.Store(made.Entity)
+		// The kernel knows nothing of this write to another node. A request may not wait for it to drop the name.
+		f.view.cache.invalidate(commit.Touched{Entities: []int64{made.Entity}})
 	}
 	return err
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"strings"
 	"syscall"
+
+	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
 // A write must not reach a file that another writer has moved away, as to keep a copy of it.
@@ -15,8 +17,7 @@ import (
 //
 // Invariants:
 //
-//   - The kernel remembers no name of the present tree. It could be told to forget one only after the
-//     other writer's commit has returned.
+//   - The kernel remembers no name that a commit has taken away, once that commit has returned; see cache.go.
 //   - Every change is committed by the path at which the mount saw its node, and expects that node there.
 //     The mount's own renames keep that path up to date.
 
@@ -32,6 +33,17 @@ func (v *view) catchUp(flags uint32, entity int64) (moved bool) {
 	_ = v.db.Replica().BeforeDecision(context.Background())
 	after, _ := v.pathOf(entity)
 	return after != before
+}
+
+// hasLeftCachedPath reports whether the kernel has reached a file by a path that the file has lost, in a commit that
+// has not returned yet.
+func (r *regular) hasLeftCachedPath() bool {
+	entity := r.who.entity.Load()
+	if entity == 0 || !r.view.cache.isBehind() {
+		return false
+	}
+	now, _ := r.view.pathOf(entity) // a file that is gone has lost its path too
+	return localname.Unescape(now) != "/"+r.Path(r.Root())
 }
 
 // pathOf returns the path of a node, with a slash before each name.

@@ -62,7 +62,7 @@ func (r *regular) open(ctx context.Context, flags uint32, repeated bool) (fs.Fil
 	if (!reads || empties) && !r.view.writable {
 		return nil, 0, syscall.EROFS
 	}
-	if !repeated && r.view.catchUp(flags, r.who.entity.Load()) {
+	if !repeated && (r.view.catchUp(flags, r.who.entity.Load()) || (!reads || empties) && r.hasLeftCachedPath()) {
 		return nil, 0, syscall.ESTALE
 	}
 	f, err := r.view.open(r.who)
@@ -71,8 +71,8 @@ func (r *regular) open(ctx context.Context, flags uint32, repeated bool) (fs.Fil
 	}
 	// The kernel would cut new content at the old size. Reads heed a notice, but sendfile needs another lookup.
 	isNew := f.isNew() && !empties
-	if isNew {
-		_ = r.NotifyContent(-1, 0)
+	if isNew || r.view.live && r.view.cache.isBehind() {
+		expire(r.EmbeddedInode())
 	}
 	if isNew && !repeated {
 		f.leave()
@@ -161,9 +161,14 @@ func (r *regular) Getattr(_ context.Context, h fs.FileHandle, out *fuse.AttrOut)
 	if opened, ok := h.(*handle); ok {
 		m = opened.file.stat()
 	} else {
+		entity := r.who.entity.Load()
+		mayCache := r.view.beginRead() != noEpoch && r.view.openFile(entity) == nil && r.view.cache.has(entity)
 		var err error
 		if m, err = r.view.statFile(r.who); err != nil {
 			return errnoOf(err)
+		}
+		if mayCache { // the kernel discards this answer if the attributes are expired meanwhile
+			out.SetTimeout(cacheTime)
 		}
 	}
 	r.view.fill(r.who.number, &m, &out.Attr)

@@ -32,6 +32,14 @@ func (s *shared) past(snapshot *stardust.Snapshot) *view {
 	return &view{shared: s, tree: snapshot.Tree(), revision: snapshot.Revision()}
 }
 
+// beginRead returns the epoch for what the caller is about to read; see [nameCache.admit].
+func (v *view) beginRead() (epoch int64) {
+	if !v.live {
+		return noEpoch
+	}
+	return v.cache.beginRead()
+}
+
 // meta is what stat shows of a node.
 type meta struct {
 	directory bool
@@ -243,7 +251,7 @@ type change struct {
 func (v *view) apply(entity int64, c *change) error {
 	patch, err := c.patch()
 	if err == nil {
-		_, err = v.db.Patch(entity, patch, 0)
+		_, err = v.db.PatchContext(v.cache.own(context.Background()), entity, patch, 0)
 	}
 	return err
 }

@@ -41,6 +41,7 @@ type Queue struct {
 	OnLongTurn func(ownerPID int, lasted time.Duration)
 
 	line     waitingLine
+	watchers watchers
 	requests chan *request
 	stop     chan struct{}
 	done     chan struct{}
@@ -89,6 +90,9 @@ type Write struct {
 	// IsPulledFromBucket is true if the rows that Plan adds were pulled from the bucket. A live file accepts such rows
 	// even without an upstream.
 	IsPulledFromBucket bool
+
+	// touched, if not nil, collects what the write changes, for the queue's watchers.
+	touched *Touched
 }
 
 // request is a queued write, together with its outcome.
@@ -150,6 +154,7 @@ func (q *Queue) Close() {
 // written. Once the write has started, Commit waits for the outcome regardless of ctx. A write that is not local
 // first waits for any turns that are ahead of it.
 func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
+	defer q.tellWatchers(ctx, &w)()
 	if w.Local {
 		return q.commitAdmitted(ctx, w)
 	}
@@ -456,6 +461,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				r.err, needsFreshState = err, needsFreshState || !r.Local
 				continue
 			}
+			r.touched.add(p)
 			if p.lastReplayedID != 0 {
 				r.revision, next = p.lastReplayedID, p.nextID
 				continue

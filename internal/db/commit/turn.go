@@ -149,6 +149,7 @@ const longTurn = 3 * time.Second
 // already ended.
 func (t *Turn) Commit(ctx context.Context, w Write) (int64, error) {
 	q := t.queue
+	defer q.tellWatchers(ctx, &w)()
 	if !q.line.admitCommitOfTurn(t) {
 		return 0, ErrTurnEnded
 	}

@@ -99,6 +99,7 @@ func (e *UpstreamError) Unwrap() error { return e.Err }
 // Attach sends all later commits to the upstream u. The tables must be in sync with u. Attach must be called at
 // most once.
 func (q *Queue) Attach(ctx context.Context, u Upstream) error {
+	defer q.tellWatchers(ctx, &Write{IsPulledFromBucket: true})()
 	return q.runStandalone(ctx, func() error {
 		q.upstream.Store(&u)
 		return nil
