@@ -107,8 +107,8 @@ class Writable(View):
         """Returns one that is yet to begin."""
         if seconds(timeout, "timeout") is not None and not exclusive:
             raise invalid("timeout: only an exclusive transaction waits for its turn")
-        self._writable_beside(stacklevel=4)
-        transaction = Transaction(self, message=message)
+        waits = Waits(self._writable_beside(stacklevel=4), self._opening.write_timeout)
+        transaction = Transaction(self, waits, message)
         transaction._is_exclusive = exclusive
         return transaction
 

@@ -36,7 +36,7 @@ func TestTheBindingsPassTheOtherTestsOfEveryRelease(t *testing.T) {
 
 // testBindings runs some of the releases' files of tests, unchanged, on the bindings of this source.
 func testBindings(t *testing.T, chosen func(last bool, file string) bool) {
-	need.Ask(t, need.History, need.CC, need.Make, need.PythonData, need.Django, need.Node, need.Koffi)
+	need.Ask(t, need.History, need.CC, need.Make, need.PythonData, need.Django, need.FastAPI, need.Node, need.Koffi)
 	today, all := buildBindings(t), releases(t)
 	for _, release := range all[slices.Index(all, firstWithBindings):] {
 		t.Run(release, func(t *testing.T) {
@@ -111,7 +111,7 @@ func (b bindings) run(t *testing.T, dir, file string, leftOut []string) []result
 			args = append(args, "--deselect", file+"::"+name)
 		}
 		cmd = exec.CommandContext(t.Context(), need.Program(t, need.PythonData), args...)
-		cmd.Env = append(os.Environ(), "STARDUST_LIBRARY=", "PYTHONPATH="+b.site+":"+need.Program(t, need.Django),
+		cmd.Env = append(os.Environ(), "STARDUST_LIBRARY=", "PYTHONPATH="+b.site+":"+need.Program(t, need.Django)+":"+need.Program(t, need.FastAPI),
 			"PYTHONDONTWRITEBYTECODE=1", "PYTEST_DISABLE_PLUGIN_AUTOLOAD=1") // no test uses a plugin, and loading them takes a second
 	} else {
 		others := "^(?!<root>$)" // Node 20 also runs a test if the name of its parent matches
