@@ -33,8 +33,11 @@ func TestOrdinaryNightsRestoreExactly(t *testing.T) {
 		name string
 		play func(*nights)
 	}{
-		{"by URL", (*nights).byURL}, {"the bucket goes back", (*nights).bucketGoesBack}, {"two copies", (*nights).twoCopies},
-		{"in turns", (*nights).inTurns}, {"the file goes back", (*nights).fileGoesBack},
+		{"by URL", (*nights).byURL},
+		{"the bucket goes back", (*nights).bucketGoesBack},
+		{"two copies", (*nights).twoCopies},
+		{"in turns", (*nights).inTurns},
+		{"the file goes back", (*nights).fileGoesBack},
 	} {
 		t.Run(form.name, func(t *testing.T) {
 			for seed := range need.Seeds(t, 2, 40) {

@@ -64,7 +64,7 @@ func sumsOf(r *replica.Record) []uint64 {
 			break
 		}
 		if isAnnotation || f.Value.Kind == catalog.DigestValue {
-			mark = fmt.Sprint(f.Entity, f.Attribute, f.Value.Bytes, f.Value.Digest)
+			mark = fmt.Sprintf("%d %s %s %v", f.Entity, f.Attribute, f.Value.Bytes, f.Value.Digest)
 		}
 	}
 	if mark == "" {

@@ -37,7 +37,9 @@ func (d *DB) AddProofs(ctx context.Context, proofs []Proof) error {
 			return err
 		}
 		all = append(all, proofs...)
-		slices.SortFunc(all, func(a, b Proof) int { return cmp.Or(cmp.Compare(a.Transaction, b.Transaction), cmp.Compare(a.Sum, b.Sum)) })
+		slices.SortFunc(all, func(a, b Proof) int {
+			return cmp.Or(cmp.Compare(a.Transaction, b.Transaction), cmp.Compare(a.Sum, b.Sum))
+		})
 		all = slices.Compact(all)
 		var list strings.Builder
 		for _, p := range all[max(0, len(all)-MaxProofs):] {
