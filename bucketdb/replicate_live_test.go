@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -273,8 +274,22 @@ func TestATransactionGetsThroughBesideMachinesThatNeverPause(t *testing.T) {
 	}
 }
 
+// lateTrim is a store in which gc can delete no tombstone until that is allowed. A gc that keeps tombstones for no time
+// could overtake a write in progress, whose outcome is then rightly unknown.
+type lateTrim struct {
+	objectstore.Store
+	isAllowed atomic.Bool
+}
+
+func (s *lateTrim) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+	if path == batchlog.TrimPath && options.Mode == objectstore.Update && !s.isAllowed.Load() {
+		return nil, objectstore.Transient(errors.New("try again later"), 0)
+	}
+	return s.Store.Put(ctx, path, body, options)
+}
+
 func TestPolicyEraseAndGCWorkOnSeveralLiveMachines(t *testing.T) {
-	store, secret := newStore(), noise.Bytes(1, 200<<10)
+	store, secret := &lateTrim{Store: newStore()}, noise.Bytes(1, 200<<10)
 	var machines []*liveMachine
 	var workers []*stardust.DB
 	for range 2 {
@@ -302,6 +317,7 @@ func TestPolicyEraseAndGCWorkOnSeveralLiveMachines(t *testing.T) {
 	_, err := workers[0].Erase(t.Context(), "secret", nil)
 	work.Wait()
 	kit.Must(t, err)
+	store.isAllowed.Store(true)
 	kit.Eventually(t, "a bucket with one picture", func() bool {
 		return bytesIn(t, store, "packs/") < 150<<10
 	})
