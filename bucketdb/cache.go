@@ -84,6 +84,7 @@ func (c *Cache) dir() string {
 func (c *Cache) endpointDir() string {
 	return filepath.Join(c.Dir, hashToFileName(c.URL+"\x00"+c.Endpoint))
 }
+
 func (c *Cache) endpointOwnerPath() string {
 	return filepath.Join(c.Dir, hashToFileName(c.URL), "endpoint")
 }

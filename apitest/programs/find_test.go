@@ -216,7 +216,7 @@ func checkThatAQueryConflicts(t *testing.T, tree, other stardust.Tree) {
 				ok(t, c.own(b))
 			}
 			matches, err := findAll(b, "/q/in", stardust.Filter{"n": 1}, nil)
-			return errors.Join(err, c.meanwhile(), b.WriteFile("/q/count", []byte(fmt.Sprint(len(matches))), nil))
+			return errors.Join(err, c.meanwhile(), b.WriteFile("/q/count", fmt.Append(nil, len(matches)), nil))
 		})
 		if codeOf(err) != c.code {
 			t.Errorf("%s: %v, want %s", name, err, c.code)
@@ -275,7 +275,9 @@ func TestMoreThanASortHoldsIsSortedInPasses(t *testing.T) {
 	need.NoRace(t)
 	_, tree := openAt(t, newPath(t), nil)
 	const count, step, inverse = 4000, 7, 1143
-	files := manyFiles(count, func(i int) string { return fmt.Sprintf(`kind a, text "%s%04d"`, strings.Repeat("x", 9000), i*step%count) })
+	files := manyFiles(count, func(i int) string {
+		return fmt.Sprintf(`kind a, text "%s%04d"`, strings.Repeat("x", 9000), i*step%count)
+	})
 	putAll(t, tree, files[:count]...)
 	putAll(t, tree, files[count:]...)
 	var want []string

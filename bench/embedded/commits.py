@@ -63,7 +63,14 @@ class Versioned(Plain):
 
 
 def measure(put: Callable[[str, bytes], object], transaction: Callable[[], AbstractContextManager[Transaction]]) -> None:
-    files = {f"/series{series}/000/file{number:06}": os.urandom(1000) for number in range(FILES)}
+    """Times the second of two passes, since Go's rows are of a store that is in use."""
+    times = [run(f"/series{series}/{directory}", put, transaction) for directory in ("000", "001")]
+    print(f"{times[-1] // FILES}ns", end="")
+
+
+def run(directory: str, put: Callable[[str, bytes], object], transaction: Callable[[], AbstractContextManager[Transaction]]) -> int:
+    """Does the job once, and returns its nanoseconds."""
+    files = {f"{directory}/file{number:06}": os.urandom(1000) for number in range(FILES)}
     began = time.perf_counter_ns()
     if job == "put":
         for path, data in files.items():
@@ -76,7 +83,7 @@ def measure(put: Callable[[str, bytes], object], transaction: Callable[[], Abstr
         for _ in files:
             with transaction() as tx:
                 tx.write_bytes(COUNTER, b"%d" % (int(tx.read_bytes(COUNTER)) + 1))
-    print(f"{(time.perf_counter_ns() - began) // FILES}ns", end="")
+    return time.perf_counter_ns() - began
 
 
 if store in ("SQLite", "versioned"):

@@ -57,7 +57,8 @@ class Turns(Case):
             return c.jobs_wait(0, 0) - before
 
         def put(db):
-            self.assertEqual(db.write_text("/put", "text")["size"], 4)
+            written = db.write_text("/d/./put", "text")
+            self.assertEqual(written, {name: value for name, value in db.stat("/d/put").items() if name != "modified"})
 
         self.assertEqual(jobs(put, count, commit, lambda db: db.atomically(lambda tx: tx.rmdir("/new"))), 0)
         with mock.patch.dict("sys.modules", gevent=None):

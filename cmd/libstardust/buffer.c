@@ -54,6 +54,10 @@ STARDUST_EXPORT stardust_result stardust_db_read_file(stardust_db db, const char
 	return libstardust_db_read_file(db, path, (uintptr_t)buffer, length, version);
 }
 
+STARDUST_EXPORT stardust_result stardust_db_write_file_if_free(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, const char *attributes, stardust_node *node) {
+	return libstardust_db_write_file_if_free(db, path, (uintptr_t)data, length, flags, expected_revision, expected_entity, attributes, node);
+}
+
 STARDUST_EXPORT stardust_result stardust_db_read_and_keep(stardust_db db, const char *path, void *buffer, size_t length, stardust_version *version, stardust_snapshot *snapshot) {
 	return libstardust_db_read_and_keep(db, path, (uintptr_t)buffer, length, version, snapshot);
 }

@@ -11,11 +11,11 @@ import (
 	"errors"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
 	"github.com/stardustdb/stardust/internal/base/spool"
-	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 const writeFlags = C.STARDUST_EXCLUSIVE | C.STARDUST_APPEND | C.STARDUST_SHARED
@@ -30,7 +30,7 @@ func putOptions(flags C.stardust_flags, expected, entity C.int64_t, attributes *
 
 //export libstardust_db_write_file
 func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) C.stardust_result {
-	p, err := inDatabase(handle, path, flags, writeFlags|C.STARDUST_IF_FREE)
+	p, err := inDatabase(handle, path, flags, writeFlags)
 	if err != nil {
 		return fail(err)
 	}
@@ -39,22 +39,27 @@ func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char
 	if err := cmp.Or(badData, badAttributes); err != nil {
 		return fail(err)
 	}
-	if flags&C.STARDUST_IF_FREE != 0 {
-		return p.writeIfFree(source, flags, options)
-	}
 	return p.of.run(func() C.stardust_result { return p.write(source, flags, options) })
 }
 
-// writeIfFree writes a file on the caller's thread, or fails with would_wait.
-func (p objectPath) writeIfFree(source []byte, flags C.stardust_flags, options *stardust.PutOptions) C.stardust_result {
-	if flags&C.STARDUST_APPEND != 0 { // an append reads the whole file
-		return fail(catalog.ErrWouldWait)
+//export libstardust_db_write_file_if_free
+func libstardust_db_write_file_if_free(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char, into *C.stardust_node) C.stardust_result {
+	if into == nil {
+		return fail(isNull("node"))
+	}
+	p, badPath := inDatabase(handle, path, flags, C.STARDUST_EXCLUSIVE)
+	source, badData := view(data, length)
+	options, badAttributes := putOptions(flags, expected, entity, attributes)
+	err := cmp.Or(badPath, badData, badAttributes)
+	if err != nil {
+		return fail(err)
 	}
 	written, isFree, err := p.tree().WriteFileIfFree(p.path, source, options)
-	if !isFree {
-		return fail(catalog.ErrWouldWait)
+	*into = C.stardust_node{}
+	if isFree && err == nil {
+		setNode(into, &written, time.Time{})
 	}
-	return giveNode(written, p.putError(err, options.ExpectedRevision))
+	return fail(p.putError(err, options.ExpectedRevision))
 }
 
 func (p objectPath) write(source []byte, flags C.stardust_flags, options *stardust.PutOptions) C.stardust_result {

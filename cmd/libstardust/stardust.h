@@ -701,15 +701,16 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  * stardust_db_as_of_name and stardust_db_create_file do the same if that argument is NULL.
  * So does stardust_find. stardust_db_copy, restore, diff, log and undo return jobs too.
  *
- * STARDUST_IF_FREE saves the job where a write is short, and waits only for its own flush: no
- * other write is under way, and the database is neither a guest nor live.
- *
- * - Give it to stardust_db_write_file. Up to 256 KiB are then written on the caller's thread,
- *   or the call returns STARDUST_UNAVAILABLE would_wait and has done nothing.
- * - Give it to stardust_db_bind, with STARDUST_BACKGROUND. stardust_db_batch_exclusive, and
- *   stardust_batch_commit of up to 100 edits, then return a job only if they must wait.
+ * A database is free if a write would wait only for its own flush: no other write is under way,
+ * and it is neither a guest nor live. With STARDUST_IF_FREE too, stardust_db_batch_exclusive, and
+ * stardust_batch_commit of up to 100 edits, return a job only if the database is not free.
  */
 stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardust_flags flags, stardust_db *bound);
+
+/* Is stardust_db_write_file_with_attributes on this thread, for up to 256 KiB while the database is
+ * free. It fills in the node, without its time. Otherwise it does nothing, and the node's entity is 0.
+ * Flags: STARDUST_EXCLUSIVE. Since version 1008. */
+stardust_result stardust_db_write_file_if_free(stardust_db db, const char *path, const void *data, size_t length, stardust_flags flags, int64_t expected_revision, int64_t expected_entity, const char *attributes, stardust_node *node);
 
 /* Returns 0 while *result is a job that goes on. Otherwise it returns 1, and has
  * replaced a job by its result. stardust_result_release ends a job's handle, and

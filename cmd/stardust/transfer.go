@@ -343,13 +343,3 @@ func newChanges(list []history.Change) (changes []change) {
 	}
 	return changes
 }
-
-// pathOf returns the absolute path of an entity.
-func pathOf(tree stardust.Tree, entity int64) (string, error) {
-	names, err := tree.Path(entity)
-	var path strings.Builder
-	for _, name := range names {
-		path.WriteString("/" + name)
-	}
-	return path.String(), err
-}

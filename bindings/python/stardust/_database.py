@@ -33,7 +33,7 @@ from ._calls import (
 )
 from ._errors import Error, invalid
 from ._find import Search
-from ._library import DIRECTORY, EXACT, EXCLUSIVE, IF_FREE, RECURSIVE, c
+from ._library import DIRECTORY, EXACT, EXCLUSIVE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopening, seconds
 from ._raw import File, SmallFile, Upload, open_small
 from ._snapshot import Snapshot, is_path, name_of
@@ -60,7 +60,7 @@ from ._types import (
     Version,
     WriteOptions,
 )
-from ._view import _most, own
+from ._view import _most, last_name, own, take_room
 from ._waits import Waits, may_block
 from ._watch import Cancel, OnProblem, OnProgress
 
@@ -71,6 +71,17 @@ _T = TypeVar("_T")
 
 # The databases that this process has open for writing, by their real paths.
 writers: weakref.WeakValueDictionary[str, Database] = weakref.WeakValueDictionary()
+
+
+def _write_if_free(database: int, name: bytes, data: bytes, flags: int, options: WriteOptions) -> Node | None:
+    """Stores a small file with one call of the library. Returns None, and does nothing, if the write would have to wait."""
+    room = take_room()
+    try:
+        done(c.db_write_file_if_free(database, name, data, len(data), flags, *options, room.address))
+        node = room.node(last_name(name))
+        return node if node["entity"] else None
+    finally:
+        room.give_back()
 
 
 class Hold(Owner):
@@ -328,13 +339,8 @@ class Database(Writable):
             if len(whole) > PIECE:
                 return cast(Node, self._write_in_pieces(name, whole, flags, options))
             handle = self._writable()
-            if may_block() and not c.db_is_guest(handle):
-                try:
-                    return cast(Node, done(c.db_write_file_with_attributes(handle, name, whole, len(whole), flags | IF_FREE, *options)))
-                except Error as error:
-                    if error.code != "would_wait":
-                        raise
-            return cast(Node, self._write(handle, c.db_write_file_with_attributes, name, whole, len(whole), flags, *options))
+            written = _write_if_free(handle, name, whole, flags, options) if may_block() else None
+            return written or cast(Node, self._write(handle, c.db_write_file_with_attributes, name, whole, len(whole), flags, *options))
 
     def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,

@@ -86,6 +86,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_read_and_keep": [result, handle, text, c_void_p, c_size_t, c_void_p, out],
         "db_create_file_with_attributes": [result, handle, text, flags, c_int64, c_int64, text, out],
         "db_write_file_with_attributes": [result, handle, text, c_void_p, c_size_t, flags, c_int64, c_int64, text],
+        "db_write_file_if_free": [result, handle, text, c_void_p, c_size_t, flags, c_int64, c_int64, text, c_void_p],
         "db_make_directory": [result, handle, text, flags],
         "db_move_if": [result, handle, text, text, flags, c_int64],
         "db_remove_if_entity": [result, handle, text, flags, c_int64, c_int64],

@@ -66,6 +66,12 @@ def from_the_root(path: Path) -> str:
     return "/" + "/".join(name for name in os.fsdecode(path).split("/") if name not in ("", "."))
 
 
+def last_name(path: bytes) -> str:
+    """Returns the name of the node at a path."""
+    last = path.rpartition(b"/")[2].decode("utf-8", "replace")
+    return last if last not in ("", ".") else posixpath.basename(from_the_root(path.decode("utf-8", "replace")))
+
+
 _task_removals: ContextVar[tuple[weakref.ref[set[str]], ...]] = ContextVar("removals", default=())
 
 
@@ -151,8 +157,7 @@ class Reader(Owner):
         try:
             with tree_path(path) as name:
                 done(c.stat(self._live(), name, 0, room.address))
-            last = name.rpartition(b"/")[2].decode()
-            return room.node(last if last not in ("", ".") else posixpath.basename(from_the_root(name.decode())))
+            return room.node(last_name(name))
         finally:
             room.give_back()
 

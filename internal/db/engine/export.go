@@ -11,11 +11,10 @@ import (
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/status"
-	"github.com/stardustdb/stardust/internal/storage/digest"
-
 	"github.com/stardustdb/stardust/internal/db/payload"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/transfer/exporter"
 )
 

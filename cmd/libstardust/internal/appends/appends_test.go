@@ -108,13 +108,13 @@ func TestAnAppendKeepsTheFileThatAMovedDirectoryBrings(t *testing.T) {
 
 func TestAnUploadHealsASmallFileThatWasAppendedTo(t *testing.T) {
 	path, content := filepath.Join(t.TempDir(), "db"), noise.Bytes(1, 20_000)
-	db, tree, err := stardust.OpenTree(path, nil)
+	db, _, err := stardust.OpenTree(path, nil)
 	must(t, err, add(New(db), "log", string(content[:10])), add(New(db), "log", string(content[10:])), db.Close())
 	file, err := os.ReadFile(path)
 	must(t, err)
 	file[bytes.Index(file, content[17_000:17_032])]++
 	must(t, os.WriteFile(path, file, 0o600))
-	db, tree, err = stardust.OpenTree(path, nil)
+	db, tree, err := stardust.OpenTree(path, nil)
 	must(t, err)
 	defer db.Close()
 	_, damage := tree.ReadFile("log")
