@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // These tests follow docs/mirror.md. cmd_mirror_test.go has the policies, certificates and commands, and e2e/slatedb
@@ -30,6 +31,8 @@ func sidecarOf(upstream *caller, flags string) (*served, *caller) {
 }
 
 func TestTheProgramsConsistentSidecarIsNeverStale(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	bucket := serveBucket(newProgram(t), "")
 	for _, key := range []string{"log", "gone", "lake/file"} {
 		bucket.want(200, "PUT /data/"+key, "old")
@@ -57,6 +60,8 @@ func TestTheProgramsConsistentSidecarIsNeverStale(t *testing.T) {
 }
 
 func TestTheProgramsSidecarScansAndOutlastsDamage(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	bucket := serveBucket(newProgram(t), "")
 	const content = "the content of a copy"
 	for _, key := range []string{"kept/a", "kept/gone", "other"} {
@@ -93,6 +98,8 @@ func TestTheProgramsSidecarScansAndOutlastsDamage(t *testing.T) {
 }
 
 func TestTheProgramsSidecarObeysItsFlagsForClients(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	bucket := serveBucket(newProgram(t), "")
 	bucket.want(200, "PUT /data/key", "content")
 	_, c := sidecarOf(bucket, "--consistent --read-only --bucket books --region eu-1 --cors-origin https://own.example")

@@ -22,6 +22,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // These tests follow docs/reference/s3.md.
@@ -89,6 +90,8 @@ func defaultEncryption(algorithm string) string {
 }
 
 func TestTheProgramTakesS3EncryptionOnlyForAnEncryptedDatabase(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := serveBucket(p, "")
 	c.want(200, "PUT /data/old", "plain").hasHeader(encryptionHeader, "")
@@ -134,6 +137,8 @@ func TestTheProgramTakesS3EncryptionOnlyForAnEncryptedDatabase(t *testing.T) {
 }
 
 func TestTheProgramKeepsABucketsSettings(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	const (
 		team = "<Tag><Key>team</Key><Value>web</Value></Tag>"
 		cors = "<CORSConfiguration><CORSRule><AllowedOrigin>https://own.example</AllowedOrigin><AllowedMethod>PUT</AllowedMethod><AllowedHeader>*</AllowedHeader></CORSRule></CORSConfiguration>"
@@ -195,6 +200,8 @@ func expiryRule(action string) string {
 
 // The server first applies rules a minute after its start. That minute passes while the package's other tests run.
 func TestTheProgramExpiresAnObjectByALifecycleRule(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	if testing.Short() {
 		t.Skip("it waits for a minute")
 	}
@@ -215,6 +222,8 @@ func TestTheProgramExpiresAnObjectByALifecycleRule(t *testing.T) {
 }
 
 func TestTheProgramStoresAPutWithoutALength(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := serveBucket(p, "--max-upload 9MiB")
 	put := func(key, content string, header ...string) *reply {
@@ -235,6 +244,8 @@ func TestTheProgramStoresAPutWithoutALength(t *testing.T) {
 }
 
 func TestTheProgramSaysWhyAKeyCannotBeAPath(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := serveBucket(p, "")
 	c.want(200, "PUT /data/dir/file", "x")
@@ -250,6 +261,8 @@ func TestTheProgramSaysWhyAKeyCannotBeAPath(t *testing.T) {
 }
 
 func TestTheProgramListsObjects(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := serveBucket(p, "")
 	for _, key := range []string{"a", "b-1", "b-2", "c%20d"} {
@@ -274,6 +287,8 @@ func TestTheProgramListsObjects(t *testing.T) {
 }
 
 func TestTheProgramServesBuckets(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := serveBucket(p, "")
 	p.run("mkdir db /made")
@@ -301,6 +316,8 @@ func TestTheProgramServesBuckets(t *testing.T) {
 }
 
 func TestTheProgramServesObjects(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := serveBucket(p, "")
 	etag := fmt.Sprintf(`"%x"`, md5.Sum([]byte("content")))
@@ -353,6 +370,8 @@ func TestTheProgramServesObjects(t *testing.T) {
 }
 
 func TestTheProgramServesUploadsInParts(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := serveBucket(p, "")
 	begin := func() string { return c.want(200, "POST /data/big?uploads", "").find("<UploadId>(.*?)<") }
@@ -377,6 +396,8 @@ func TestTheProgramServesUploadsInParts(t *testing.T) {
 }
 
 func TestTheProgramServesVersions(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := serveBucket(p, "")
 	const versionID = "X-Amz-Version-Id"
@@ -400,6 +421,8 @@ func TestTheProgramServesVersions(t *testing.T) {
 }
 
 func TestTheProgramChecksS3Signatures(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := serveBucket(p, "")
 	c.want(200, "PUT /data/own/key", "content")
@@ -435,6 +458,8 @@ func TestTheProgramChecksS3Signatures(t *testing.T) {
 }
 
 func TestTheProgramServesSeveralDatabasesAsBuckets(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c, owner := p.s3Key("app"), p.token("owner")
 	p.serve("photos.db notes.db --cors-origin https://all.example")

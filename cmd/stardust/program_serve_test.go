@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // These tests follow docs/serve.md. e2e/page has the page, serve_proxy_linux_test.go the proxy, cmd_serve_test.go
@@ -38,6 +39,8 @@ func (c *caller) comesTo(status int, line string) {
 }
 
 func TestTheProgramEnforcesItsAccounts(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	const password = "a long password"
 	p.feed(password, "user add accounts ann")
@@ -75,6 +78,8 @@ func TestTheProgramEnforcesItsAccounts(t *testing.T) {
 }
 
 func TestTheProgramEndsShareLinks(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	owner, maker, anybody := p.token("owner"), p.token("maker"), p.nobody()
 	p.serve("db")
@@ -111,6 +116,8 @@ func TestTheProgramEndsShareLinks(t *testing.T) {
 }
 
 func TestTheProgramServesTheAPI(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := p.token("app")
 	p.serve("db --max-upload 1KiB")
@@ -157,6 +164,8 @@ func TestTheProgramServesTheAPI(t *testing.T) {
 }
 
 func TestTheProgramKeepsUploadsAndLocksThroughARestart(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c, other := p.token("app"), p.token("other")
 	p.serve("db")
@@ -201,6 +210,8 @@ func TestTheProgramKeepsUploadsAndLocksThroughARestart(t *testing.T) {
 }
 
 func TestTheProgramLimitsItsClients(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
 	p := newProgram(t)
 	c := p.token("app")
 	// stall sends half of a PUT.
@@ -216,6 +227,18 @@ func TestTheProgramLimitsItsClients(t *testing.T) {
 	p.serve("db --max-connections 1")
 	stall()
 	c.want(503, "GET /v1/files/", "").hasHeader("Retry-After", "1")
+	p.stop()
+
+	p.serve("db --max-requests 1")
+	feed, err := http.DefaultTransport.RoundTrip(c.newRequest("GET /v1/changes/", nil)) // it stays open
+	kit.Must(t, err)
+	defer feed.Body.Close()
+	c.want(503, "GET /v1/files/", "")
+	p.stop()
+
+	t.Setenv("GOMEMLIMIT", "") // it would take the flag's place
+	p.serve("db --memory 128MiB")
+	c.want(200, "GET /metrics", "").has(fmt.Sprintf("go_gc_gomemlimit_bytes %g\n", float64(96<<20)))
 	p.stop()
 
 	p.serve("db --stall 100ms")

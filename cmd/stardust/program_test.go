@@ -15,7 +15,6 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/stardustdb/stardust/internal/testing/kit"
-	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // The tests in program_*_test.go try what the manual promises of serve and of the sidecar. They build no handler of
@@ -31,8 +30,6 @@ type program struct {
 }
 
 func newProgram(t *testing.T) *program {
-	need.NoRace(t)
-	need.SlowUnderWine(t)
 	return &program{t: t, dir: t.TempDir()}
 }
 
