@@ -38,6 +38,8 @@ type Commit struct {
 	Command, Host string
 	Tags          []string
 	Incomplete    bool // a run at the path was unfinished at Revision
+	Message       string
+	Counts        map[string]int // how many changes have each action, also those that were left out
 }
 
 // Commits returns the changes committed beneath a path before a revision (zero: now),
