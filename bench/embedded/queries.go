@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust"
@@ -161,7 +162,7 @@ func compareQueries(dir string, files, rounds int, only string) {
 	defer os.RemoveAll(dir)
 	large, small := newCorpus(must(os.MkdirTemp(dir, "")), files), newCorpus(must(os.MkdirTemp(dir, "")), files/10)
 	fmt.Printf("| µs among %s files | Stardust | SQLite | Stardust among a tenth |\n| --- | --- | --- | --- |\n", figure(float64(files)))
-	goals := ""
+	var goals strings.Builder
 	for _, q := range queries() {
 		if !must(regexp.MatchString(only, q.name)) {
 			continue
@@ -170,12 +171,12 @@ func compareQueries(dir string, files, rounds int, only string) {
 		fewer, _ := small.measure(&q, rounds)
 		fmt.Printf("| %s | %s | %s | %s |\n", q.name, figure(ours), figure(theirs), figure(fewer))
 		medians := map[string]float64{"Stardust": ours, "SQLite": theirs, "a tenth": fewer}
-		goals += verdict(q.name, medians, "Stardust", "SQLite", q.goal)
+		goals.WriteString(verdict(q.name, medians, "Stardust", "SQLite", q.goal))
 		if q.perRound > 1 {
-			goals += verdict(q.name, medians, "Stardust", "a tenth", 1.5)
+			goals.WriteString(verdict(q.name, medians, "Stardust", "a tenth", 1.5))
 		}
 	}
-	fmt.Printf("\n%s", goals)
+	fmt.Printf("\n%s", &goals)
 	for _, c := range []*corpus{large, small} {
 		check(c.db.Close())
 		check(c.sqlite.close())
