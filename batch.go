@@ -50,7 +50,7 @@ type BatchOptions struct {
 //
 // The edits take effect at Commit, in order, and each edit sees the effects of the earlier ones. Until then only
 // the batch's own reads see the edits. Other writers are not blocked unless the batch is exclusive. Content is
-// stored as it is added, so a batch may be larger than memory. An expected revision always refers to the state
+// stored as it is added, small files in groups, so a batch may be larger than memory. An expected revision always refers to the state
 // before the batch.
 //
 // A batch reads the revision that was the latest at its first read, plus its own edits. Commit refuses the batch if
@@ -438,7 +438,7 @@ func (b *Batch) storeHeldFiles() error {
 }
 
 // HoldFile is like [Batch.WriteFile], but waits for neither the disk nor another process: it keeps a copy of data
-// in memory until the commit. It does nothing, and reports false, if data is larger than 64 KiB or does not fit in
+// in memory, at most until the commit. It does nothing, and reports false, if data is larger than 64 KiB or does not fit in
 // the memory budget.
 func (b *Batch) HoldFile(path string, data []byte, options *PutOptions) (held bool, _ error) {
 	if b.Err() != nil {

@@ -46,13 +46,13 @@ func (db *DB) RetryInTurn(ctx context.Context, try func(context.Context) (isOver
 // The methods that end in IfFree are for a language whose thread cannot be interrupted inside a call. Each does its work
 // only if the work is short, and waits for no other writer, process or bucket. Otherwise it does nothing, and says so.
 
-// The most that counts as short work.
+// The largest file, in bytes, and the most edits that count as short work.
 const (
 	maxShortFileSize = chunk.Min
 	maxShortEdits    = 100
 )
 
-// WriteFileIfFree is [Tree.WriteFile] unless isFree is false. It is for use within this module.
+// WriteFileIfFree is [Tree.WriteFile], or does nothing and reports false. It is for use within this module.
 func (v Tree) WriteFileIfFree(path string, data []byte, options *PutOptions) (_ Record, isFree bool, _ error) {
 	if len(data) > maxShortFileSize {
 		return Record{}, false, nil
@@ -75,7 +75,7 @@ func (v Tree) ExclusiveBatchIfFree() *Batch {
 	return v.newBatch(BatchOptions{}, turn)
 }
 
-// CommitIfFree is [Batch.Commit] unless isFree is false. It is for use within this module.
+// CommitIfFree is [Batch.Commit], or does nothing and reports false. It is for use within this module.
 func (b *Batch) CommitIfFree() (_ BatchResult, isFree bool, _ error) {
 	b.mu.Lock()
 	isShort := len(b.edits) <= maxShortEdits

@@ -46,8 +46,8 @@ func stardust_db_batch_exclusive(handle C.stardust_db, cancel C.stardust_cancel,
 }
 
 // handBatch gives the handle of the batch that begin returns. With STARDUST_BACKGROUND the handle is the result's
-// document, and begin runs as a job if it may wait.
-func (d *database) handBatch(into *C.stardust_batch, mayWait bool, begin func() (*batch, error)) C.stardust_result {
+// document, and begin runs as a job if needsJob is set.
+func (d *database) handBatch(into *C.stardust_batch, needsJob bool, begin func() (*batch, error)) C.stardust_result {
 	if d.background {
 		into = new(C.stardust_batch)
 	}
@@ -65,7 +65,7 @@ func (d *database) handBatch(into *C.stardust_batch, mayWait bool, begin func() 
 		}
 		return giveValue(uint64(*into), nil)
 	}
-	if !mayWait {
+	if !needsJob {
 		return call()
 	}
 	return d.run(call)

@@ -145,8 +145,9 @@ func stardust_retry_next(handle C.stardust_retry, into *C.stardust_batch) C.star
 	if err != nil {
 		return fail(err)
 	}
-	isRetry := r.hasTried.Swap(true) // the first try waits for no turn
-	return r.of.handBatch(into, isRetry, func() (*batch, error) {
+	// The first try waits for no turn. But a caller without STARDUST_IF_FREE may wait for the end of a job.
+	needsJob := r.hasTried.Swap(true) || !r.of.skipsJobIfFree
+	return r.of.handBatch(into, needsJob, func() (*batch, error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		edits, err := r.tries.Next(&stardust.Error{

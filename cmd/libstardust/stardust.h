@@ -674,7 +674,7 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  *   Memory has the nodes that were read, and the files of one chunk that were read twice.
  *   It never knows that a path is missing.
  * - Give it to stardust_batch_write_file while no other call of that batch is under way. Up
- *   to 64 KiB then stay in memory until the commit. would_wait does not end the batch.
+ *   to 64 KiB then stay in memory, at most until the commit. would_wait does not end the batch.
  */
 
 /* ---- Waiting: since version 1005 ------------------------------------------ */
@@ -704,6 +704,7 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  * A database is free if a write would wait only for its own flush: no other write is under way,
  * and it is neither a guest nor live. With STARDUST_IF_FREE too, stardust_db_batch_exclusive, and
  * stardust_batch_commit of up to 100 edits, return a job only if the database is not free.
+ * The first stardust_retry_next then returns none.
  */
 stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardust_flags flags, stardust_db *bound);
 
@@ -724,7 +725,7 @@ int stardust_result_wait(stardust_result *result, int64_t milliseconds);
  * for the next, at most for some milliseconds. */
 uint64_t stardust_jobs_wait(uint64_t seen, int64_t milliseconds);
 
-/* Returns the job whose end made that count reach a number, so that only this job need be polled.
+/* Returns the job that raised the count of stardust_jobs_wait to number. Only that job need be polled.
  * It returns 0 once 1,024 later jobs have ended. Since version 1008. */
 stardust_result stardust_jobs_ended(uint64_t number);
 

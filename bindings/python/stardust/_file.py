@@ -24,7 +24,7 @@ from ._raw import File, Opener, SmallFile, Upload
 from ._types import Path, WriteOptions
 
 _BUFFER = 128 << 10  # bytes; a call of the library costs as much as copying some thousands
-_SMALL_BUFFER = 32 << 10  # bytes, for a file that is in memory; the C library would map a larger buffer anew each time
+_SMALL_BUFFER = 32 << 10  # bytes, for a file that is in memory; a larger buffer takes longer to allocate
 _FLAGS = {"r": 0, "w": 0, "x": EXCLUSIVE, "a": APPEND | SHARED}
 
 
