@@ -473,7 +473,7 @@ func (m *Mirror) newDownloads() *download.Queue {
 	o := &m.options
 	return download.NewQueue(download.Config{
 		Remote: m.remote, Dir: m.local, Queues: m.pathQueues, Drafts: m.drafts, Retry: m.retry, Logger: o.Logger,
-		MaxConcurrentGets: o.DownloadConcurrency, StallTimeout: o.StallTimeout, DetachAll: o.DetachDownloads,
+		MaxConcurrentGets: o.DownloadConcurrency, StallTimeout: o.StallTimeout, DetachAll: o.DetachDownloads, GroupOf: groupFunc(m.policy),
 		OnRequested: m.retention.trackMissing, OnFailing: m.retention.recordFailure, OnReceived: m.counters.addDownloadedBytes, OnCopyEnded: m.recordCopyOutcome, OnFlightEnded: m.downloadEnded,
 		WrapError: func(path objectstore.Path, err error) error {
 			if errors.Is(err, draft.ErrNotKept) {

@@ -34,6 +34,8 @@ type Config struct {
 	StallTimeout      time.Duration // how long a GET may stall; zero means no limit
 	DetachAll         bool          // every download continues after its callers have left
 
+	// GroupOf returns the group of a download; see mirror.Grouper. It may be nil.
+	GroupOf func(objectstore.Path) string
 	// OnRequested is called when a download of a path is requested. OnFailing is called when a download cannot
 	// start, or keeps failing without progress.
 	OnRequested func(objectstore.Path)
@@ -68,8 +70,9 @@ type Queue struct {
 
 	wg                sync.WaitGroup
 	mu                sync.Mutex
-	urgentFlights     []*Flight
-	backgroundFlights []*Flight
+	urgentFlights     groupedFlights
+	backgroundFlights groupedFlights
+	runningByGroup    map[string]int
 	usedSlots         int
 	running           map[*Flight]context.CancelFunc
 	closed            bool
@@ -81,7 +84,10 @@ type Queue struct {
 
 // NewQueue returns an empty queue. The caller closes it.
 func NewQueue(config Config) *Queue {
-	return &Queue{Config: config, priority: readPriority{clock: config.Retry.Clock}, running: map[*Flight]context.CancelFunc{}}
+	return &Queue{
+		Config: config, priority: readPriority{clock: config.Retry.Clock},
+		running: map[*Flight]context.CancelFunc{}, runningByGroup: map[string]int{},
+	}
 }
 
 // Request holds the options of a download request.
@@ -145,9 +151,9 @@ func (d *Queue) push(f *Flight) {
 		return
 	}
 	if background {
-		d.backgroundFlights = append(d.backgroundFlights, f)
+		d.backgroundFlights.push(d.groupOf(f.path), f)
 	} else {
-		d.urgentFlights = append(d.urgentFlights, f)
+		d.urgentFlights.push(d.groupOf(f.path), f)
 	}
 	d.startWorkerIfNeeded()
 	d.mu.Unlock()
@@ -159,7 +165,7 @@ func (d *Queue) promote(f *Flight) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !d.closed {
-		d.urgentFlights = append(d.urgentFlights, f)
+		d.urgentFlights.push(d.groupOf(f.path), f)
 	}
 }
 
@@ -173,7 +179,7 @@ func (d *Queue) startWorkerIfNeeded() {
 
 // countWaiting returns how many flights are waiting for a download slot. d.mu is held.
 func (d *Queue) countWaiting() int {
-	return len(d.urgentFlights) + len(d.backgroundFlights) + len(d.slotWaiters)
+	return d.urgentFlights.count + d.backgroundFlights.count + len(d.slotWaiters)
 }
 
 // work runs waiting flights until none is left, or until it hands its slot to a flight that has finished backing
@@ -181,7 +187,6 @@ func (d *Queue) countWaiting() int {
 func (d *Queue) work() {
 	for {
 		d.mu.Lock()
-		var f *Flight
 		switch {
 		case d.usedSlots > d.MaxConcurrentGets: // reacquireSlot has exceeded the limit for a canceled flight
 			d.usedSlots--
@@ -192,28 +197,17 @@ func (d *Queue) work() {
 			d.slotWaiters = d.slotWaiters[1:]
 			d.mu.Unlock()
 			return
-		case len(d.urgentFlights) > 0:
-			f, d.urgentFlights = pop(d.urgentFlights)
-		case len(d.backgroundFlights) > 0:
-			f, d.backgroundFlights = pop(d.backgroundFlights)
-		default:
+		}
+		f := d.takeFlight()
+		if f == nil {
 			d.usedSlots--
 			d.mu.Unlock()
 			return
 		}
 		d.mu.Unlock()
 		d.run(f)
+		d.leaveGroup(f)
 	}
-}
-
-// pop removes the first flight from queue, and returns that flight and the rest of the queue.
-func pop(queue []*Flight) (*Flight, []*Flight) {
-	f := queue[0]
-	queue[0] = nil
-	if len(queue) == 1 {
-		return f, nil
-	}
-	return f, queue[1:]
 }
 
 // tryBorrowSlot takes a free slot for an additional GET of a running flight. It returns false if no slot is free,
@@ -240,7 +234,7 @@ func (d *Queue) hasSlotWaiters() bool {
 func (d *Queue) hasUrgentWaiters() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.urgentFlights) > 0
+	return d.urgentFlights.count > 0
 }
 
 // returnSlot frees a slot that tryBorrowSlot has taken.
@@ -318,8 +312,7 @@ func (d *Queue) failAsClosed(f *Flight) {
 func (d *Queue) Close() {
 	d.mu.Lock()
 	d.closed = true
-	waiting := append(d.urgentFlights, d.backgroundFlights...)
-	d.urgentFlights, d.backgroundFlights = nil, nil
+	waiting := append(d.urgentFlights.takeAll(), d.backgroundFlights.takeAll()...)
 	for _, f := range slices.SortedFunc(maps.Keys(d.running), byPath) {
 		d.running[f]()
 	}
