@@ -8,6 +8,9 @@
 // its condition. Uploads have no names, so the store is not an
 // objectstore.MultipartStore; package objectstore/uploads can wrap it as one.
 //
+// The directories of an account with a hierarchical namespace are no objects. An empty one still
+// shows as a common prefix, and Delete removes it.
+//
 // The service takes user metadata keys of letters, digits and underscores; others
 // are stored escaped, "-" as "_x2d".
 package azure

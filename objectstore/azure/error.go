@@ -53,7 +53,7 @@ func classify(err error) error {
 
 func classifyResponse(response *azcore.ResponseError, err error) error {
 	switch bloberror.Code(response.ErrorCode) {
-	case bloberror.BlobNotFound:
+	case bloberror.BlobNotFound, "DirectoryIsNotEmpty": // a directory is no object
 		return fmt.Errorf("%w: %w", objectstore.ErrNotFound, err)
 	case bloberror.ContainerNotFound:
 		return fmt.Errorf("%w: %w", objectstore.ErrNoBucket, err)

@@ -88,8 +88,15 @@ func getOnce(ctx context.Context, client *blockblob.Client, path objectstore.Pat
 	}
 	var raw *http.Response
 	answer, err := client.DownloadStream(policy.WithCaptureResponse(ctx, &raw), download)
+	if errors.Is(classify(err), objectstore.ErrInvalidRange) && isDirectory(ctx, client) { // a refusal has no resource type
+		err = errDirectory
+	}
 	if err != nil {
 		return nil, etag, err
+	}
+	if describesDirectory(raw) {
+		_ = raw.Body.Close()
+		return nil, etag, errDirectory
 	}
 	if raw.StatusCode == http.StatusNotModified { // to the client that is an answer like others
 		_ = raw.Body.Close()
@@ -104,9 +111,13 @@ func getOnce(ctx context.Context, client *blockblob.Client, path objectstore.Pat
 }
 
 func head(ctx context.Context, client *blockblob.Client, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	p, err := client.GetProperties(ctx, &blob.GetPropertiesOptions{AccessConditions: reading(options)})
+	var raw *http.Response
+	p, err := client.GetProperties(policy.WithCaptureResponse(ctx, &raw), &blob.GetPropertiesOptions{AccessConditions: reading(options)})
 	if err != nil {
 		return nil, err
+	}
+	if describesDirectory(raw) {
+		return nil, errDirectory
 	}
 	meta := objectstore.ObjectMeta{
 		Path: path, Size: value(p.ContentLength), LastModified: value(p.LastModified), ETag: unquote(p.ETag), Version: value(p.VersionID),

@@ -46,7 +46,8 @@ func (s *Store) objects(ctx context.Context, options *objectstore.ListOptions) i
 				return
 			}
 			for _, item := range page.Segment.BlobItems {
-				if meta := metaOf(item); string(meta.Path) > options.Offset && !yield(meta, nil) {
+				meta := metaOf(item)
+				if string(meta.Path) > options.Offset && !listsDirectory(item) && !yield(meta, nil) {
 					return
 				}
 			}
@@ -81,7 +82,8 @@ func (s *Store) level(ctx context.Context, options *objectstore.ListOptions) (*o
 			return nil, err
 		}
 		for _, item := range page.Segment.BlobItems {
-			if meta := metaOf(item); string(meta.Path) > options.Offset {
+			meta := metaOf(item)
+			if string(meta.Path) > options.Offset && !listsDirectory(item) {
 				result.Objects = append(result.Objects, meta)
 			}
 		}

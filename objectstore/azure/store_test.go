@@ -24,8 +24,13 @@ func open(t *testing.T, server *azuretest.Server, name string) *azure.Store {
 	return s
 }
 
-func TestStoreConforms(t *testing.T) {
-	server := azuretest.Start(t)
+func TestStoreConforms(t *testing.T) { checkConformance(t, azuretest.Start(t)) }
+
+func TestStoreConformsWithAHierarchicalNamespace(t *testing.T) {
+	checkConformance(t, azuretest.Start(t).WithDirectories(t))
+}
+
+func checkConformance(t *testing.T, server *azuretest.Server) {
 	var containers atomic.Int64
 	storetest.Run(t, func(t *testing.T) objectstore.Store {
 		return open(t, server, fmt.Sprintf("container-%d", containers.Add(1)))

@@ -3,7 +3,6 @@ package gcs
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -34,8 +33,7 @@ func describe(a objectstore.Attributes) *object {
 	}
 }
 
-// meta describes the object. Answers with an object's bytes have times in whole
-// seconds only; all others are cut to that, so that they agree.
+// meta describes the object. Its time is cut to whole seconds, in which conditions state theirs.
 func (o *object) meta() objectstore.ObjectMeta {
 	return objectstore.ObjectMeta{
 		Path: objectstore.Path(o.Name), Size: o.Size, LastModified: o.Updated.Truncate(time.Second),
@@ -72,47 +70,4 @@ func validate(a objectstore.Attributes) error {
 		refuse("metadata "+key, value)
 	}
 	return errors.Join(errs...)
-}
-
-// metadataHeader begins the names of the headers that carry user metadata.
-const metadataHeader = "X-Goog-Meta-"
-
-// described returns what the headers of an answer with an object's bytes say of
-// it, but for its size.
-func described(path objectstore.Path, header http.Header) (*object, error) {
-	o := &object{
-		Name:               string(path),
-		Generation:         header.Get("X-Goog-Generation"),
-		ContentType:        header.Get("Content-Type"),
-		ContentEncoding:    header.Get("Content-Encoding"),
-		ContentDisposition: header.Get("Content-Disposition"),
-		ContentLanguage:    header.Get("Content-Language"),
-		CacheControl:       header.Get("Cache-Control"),
-	}
-	if !isGeneration(o.Generation) {
-		return nil, errors.New("the response has no object generation")
-	}
-	modified, err := http.ParseTime(header.Get("Last-Modified"))
-	if err != nil {
-		return nil, fmt.Errorf("the response has no valid modification time: %w", err)
-	}
-	o.Updated = modified
-	for name, values := range header {
-		key, ok := strings.CutPrefix(name, metadataHeader)
-		if !ok || len(values) == 0 {
-			continue
-		}
-		if o.Metadata == nil {
-			o.Metadata = map[string]string{}
-		}
-		o.Metadata[strings.ToLower(key)] = values[0]
-	}
-	for _, hash := range header.Values("X-Goog-Hash") {
-		for one := range strings.SplitSeq(hash, ",") {
-			if sum, ok := strings.CutPrefix(strings.TrimSpace(one), "crc32c="); ok {
-				o.CRC32C = sum
-			}
-		}
-	}
-	return o, nil
 }

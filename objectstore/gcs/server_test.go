@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/oauth2"
@@ -120,16 +121,39 @@ func fake(t *testing.T, handle http.HandlerFunc) *gcs.Store {
 	return s
 }
 
+func isDownload(r *http.Request) bool { return r.URL.Query().Get("alt") == "media" }
+
+func TestAReadNeverHasTheAttributesOfAnotherGeneration(t *testing.T) {
+	var descriptions atomic.Int64
+	s := fake(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case isDownload(r):
+			w.Header().Set("X-Goog-Generation", "8")
+			_, _ = io.WriteString(w, "new")
+		case descriptions.Add(1) == 1:
+			_, _ = io.WriteString(w, `{"generation":"7","size":"3","contentType":"text/old"}`)
+		default:
+			_, _ = io.WriteString(w, `{"generation":"8","size":"3","contentType":"text/new"}`)
+		}
+	})
+	result, err := s.Get(t.Context(), "object", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer result.Body.Close()
+	if result.Meta.ETag != "8" || result.Attributes.ContentType != "text/new" {
+		t.Errorf("the bytes of generation 8 came as %+v with %+v", result.Meta, result.Attributes)
+	}
+}
+
 func TestBytesDamagedOnTheWayAreNoticed(t *testing.T) {
 	s := fake(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPost {
+		if !isDownload(r) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			_, _ = io.WriteString(w, `{"generation":"7","size":"5","crc32c":"AAAAAA=="}`)
 			return
 		}
 		w.Header().Set("X-Goog-Generation", "7")
-		w.Header().Set("Last-Modified", "Mon, 02 Jan 2006 15:04:05 GMT")
-		w.Header().Set("X-Goog-Hash", "crc32c=AAAAAA==")
 		_, _ = io.WriteString(w, "wrong")
 	})
 	if _, _, err := objectstore.ReadAll(t.Context(), s, "object"); !objectstore.IsTransient(err) {
@@ -159,8 +183,11 @@ func TestAnswersCutShortAreErrors(t *testing.T) {
 		},
 	} {
 		s := fake(t, func(w http.ResponseWriter, r *http.Request) {
+			if !isDownload(r) {
+				_, _ = io.WriteString(w, `{"generation":"7","size":"100"}`)
+				return
+			}
 			w.Header().Set("X-Goog-Generation", "7")
-			w.Header().Set("Last-Modified", "Mon, 02 Jan 2006 15:04:05 GMT")
 			handle(w, r)
 		})
 		result, err := s.Get(t.Context(), "object", &objectstore.GetOptions{Range: objectstore.Bounded(0, 100)})

@@ -2,6 +2,7 @@ package storetest
 
 import (
 	"io"
+	"slices"
 	"testing"
 	"time"
 
@@ -9,6 +10,25 @@ import (
 )
 
 var getTests = []test{
+	{"the folder of an object is no object", func(e *env) {
+		e.put("folder/inner/object", "x")
+		for _, folder := range []objectstore.Path{"folder", "folder/inner"} {
+			e.missing(folder)
+			for _, part := range []*objectstore.Range{nil, objectstore.Bounded(0, 1), objectstore.Suffix(1)} {
+				_, err := e.store.Get(e.ctx(), folder, &objectstore.GetOptions{Range: part})
+				e.wantError(err, objectstore.ErrNotFound)
+			}
+			e.wantError(e.store.Copy(e.ctx(), folder, "copy", nil), objectstore.ErrNotFound)
+			err := e.store.Delete(e.ctx(), folder)
+			if err != nil || !e.features.LooseDelete {
+				e.wantError(err, objectstore.ErrNotFound)
+			}
+		}
+		listed := e.list(nil)
+		if !slices.Equal(listed, []string{"folder/inner/object"}) {
+			e.Fatalf("the store lists %q", listed)
+		}
+	}},
 	{"of a missing object is not found", func(e *env) {
 		_, err := e.store.Get(e.ctx(), "no/such", nil)
 		e.wantError(err, objectstore.ErrNotFound)

@@ -1,7 +1,10 @@
 package azuretest
 
 import (
+	"net/http/httptest"
+	"net/url"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
@@ -36,19 +39,35 @@ func Start(t testing.TB) *Server {
 	return &Server{Endpoint: "http://" + address + "/" + Account}
 }
 
+// WithDirectories returns the emulator as an account with a hierarchical namespace (Data Lake), until the test ends.
+func (s *Server) WithDirectories(t testing.TB) *Server {
+	t.Helper()
+	target, err := url.Parse(strings.TrimSuffix(s.Endpoint, "/"+Account))
+	if err != nil {
+		t.Fatal(err)
+	}
+	front := httptest.NewServer(newDirectories(s, target))
+	t.Cleanup(front.Close)
+	return &Server{Endpoint: front.URL + "/" + Account}
+}
+
 // Container makes a container and returns its name.
 func (s *Server) Container(t testing.TB, name string) string {
 	t.Helper()
-	key, err := container.NewSharedKeyCredential(Account, Key)
-	if err != nil {
-		t.Fatal(err)
+	client, err := s.client(name)
+	if err == nil {
+		_, err = client.Create(t.Context(), nil)
 	}
-	client, err := container.NewClientWithSharedKeyCredential(s.Endpoint+"/"+name, key, nil)
 	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := client.Create(t.Context(), nil); err != nil {
 		t.Fatalf("create container %q: %v", name, err)
 	}
 	return name
+}
+
+func (s *Server) client(containerName string) (*container.Client, error) {
+	key, err := container.NewSharedKeyCredential(Account, Key)
+	if err != nil {
+		return nil, err
+	}
+	return container.NewClientWithSharedKeyCredential(s.Endpoint+"/"+containerName, key, nil)
 }

@@ -3,5 +3,5 @@
 //
 // In front of it, a proxy in the test's own process checks the conditions of
 // joins and copies, which the emulator ignores. Those of uploads are the
-// emulator's own.
+// emulator's own. The proxy also takes the object's attributes out of downloads.
 package gcstest
