@@ -25,6 +25,7 @@ func TestStoreConformsOnASecondServer(t *testing.T) {
 	}, storetest.Features{
 		LooseDelete: true, MinPartSize: 5 << 20, ListKeys: 30, LooseKeyPaths: true, NoDotPaths: true, LooseUploads: true,
 		Excused: map[string]string{
+			"Get/the folder of an object is no object":                 "it answers a read of a folder",
 			"Put/keeps attributes":                                     "it loses metadata without a value",
 			"Put/keeps tags":                                           "it answers 500 for the tags of what is missing",
 			"Path/odd ones are each their own object":                  order,
