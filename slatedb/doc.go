@@ -11,6 +11,7 @@
 //     path of an SST.
 //   - A [Policy] tells a mirror which objects of a database to keep local. It
 //     routes by the [CallTag] in a call's options.
+//   - A [MultiPolicy] gives a Policy to each database of a [Selection].
 //
 // Objects are decoded by [DecodeManifest] and [DecodeCompactions], which accept
 // hostile bytes, from a schema of the fields that this package uses. The code

@@ -56,6 +56,13 @@ func (l *lostSSTs) remove(path objectstore.Path) {
 	l.count.Store(int64(len(l.paths)))
 }
 
+func (l *lostSSTs) clear() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.paths = nil
+	l.count.Store(0)
+}
+
 // fetch downloads the paths and notes those that the store cannot deliver. It
 // retries those known to be lost without waiting for them.
 func (l *lostSSTs) fetch(ctx context.Context, handle mirror.Handle, paths []objectstore.Path, logger *slog.Logger) error {

@@ -11,7 +11,7 @@ import (
 
 // Policy mirrors the compacted SSTs of one SlateDB database: it is the
 // mirror.Policy of RFC 0034, SlateDB Policy. Make one with [NewPolicy],
-// one for each mirror.
+// one for each mirror. A [MultiPolicy] mirrors several databases.
 //
 // It routes calls by the [CallTag] in their options and watches the manifests
 // that pass through the mirror. Every SST of a manifest is local before a
@@ -34,6 +34,11 @@ type Policy struct {
 	followErr atomic.Pointer[error]
 	lastRead  atomic.Pointer[Stored] // the manifest that observeLatest has read last, as it was listed
 	doubting  atomic.Bool            // see doubtDatabase
+	// foundNoDatabase says that the last look for a newer manifest has found none at all.
+	foundNoDatabase atomic.Bool
+	// evict is called after each change of what is retained, perhaps without paths. It is Handle.Evict, unless
+	// the policy is part of a MultiPolicy.
+	evict func(handle mirror.Handle, paths ...objectstore.Path)
 }
 
 var _ mirror.Policy = (*Policy)(nil)

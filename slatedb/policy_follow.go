@@ -64,6 +64,7 @@ func (p *Policy) doubtDatabase(ctx context.Context, handle mirror.Handle, own *f
 
 // recordPollResult records for [Policy.Err] how a poll for the newest manifest has ended.
 func (p *Policy) recordPollResult(ctx context.Context, err error) (failed bool) {
+	p.foundNoDatabase.Store(errors.Is(err, ErrNoDatabase))
 	if err == nil || errors.Is(err, ErrNoDatabase) || ctx.Err() != nil {
 		p.followErr.Store(nil)
 		return false
@@ -113,7 +114,7 @@ func (p *Policy) observeLatest(ctx context.Context, handle mirror.Handle, known 
 	case errors.Is(err, errUnchanged):
 		return nil
 	case errors.Is(err, ErrNoDatabase):
-		p.state.forgetOrphan()
+		p.state.forgetOrphan(func(gone sstSet) { p.release(handle, gone, false) })
 		return fmt.Errorf("%w under %q", err, string(from.Root))
 	case follows && !known.newer(last.ID) && (errors.Is(err, objectstore.ErrNotFound) || err == nil && sha256.Sum256(data) != known.digest):
 		p.options.Logger.Warn("the database was deleted or made anew", slog.String("root", string(from.Root)))

@@ -56,13 +56,7 @@ func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, ha
 	// 4 to 7. Advance, unless another manifest overtook this one.
 	noticed := p.state.view().newest.isNewerFormat()
 	advanced, current := p.state.advance(m, sha256.Sum256(data), retained, checkpoints, func(gone sstSet) {
-		paths := p.state.owners.paths(gone)
-		if !partial { // or their copies stay until the objects are deleted
-			handle.Evict(paths...)
-		}
-		for _, path := range paths {
-			p.lost.remove(path)
-		}
+		p.release(handle, gone, partial)
 	})
 	if !advanced {
 		return p.warmOlder(ctx, handle, m, own, current)
@@ -76,6 +70,19 @@ func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, ha
 
 	// 8. Have its SSTs local before the caller gets it.
 	return p.fetch(ctx, handle, download)
+}
+
+// release evicts SSTs that the policy has ceased to retain. With keepCopies, their copies stay until the
+// objects are deleted.
+func (p *Policy) release(handle mirror.Handle, gone sstSet, keepCopies bool) {
+	paths := p.state.owners.paths(gone)
+	for _, path := range paths {
+		p.lost.remove(path)
+	}
+	if keepCopies {
+		paths = nil
+	}
+	p.evict(handle, paths...)
 }
 
 // formatNotice returns what an operator should know of a manifest's format, or "". m may be nil.

@@ -118,7 +118,7 @@ func (o *PolicyOptions) normalize() PolicyOptions {
 // NewPolicy returns a policy for one mirror (SlateDbMirrorPolicyBuilder in
 // RFC 0034). nil options are the defaults, which mirror every segment.
 func NewPolicy(options *PolicyOptions) *Policy {
-	p := &Policy{options: options.normalize()}
+	p := &Policy{options: options.normalize(), evict: mirror.Handle.Evict}
 	p.state.init(p.options.Root)
 	return p
 }

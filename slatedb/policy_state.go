@@ -129,15 +129,29 @@ func (s *policyState) orphan(known *Manifest) {
 	}
 }
 
-// forgetOrphan drops all that is known of an orphaned database. Its copies go with the next scan.
-func (s *policyState) forgetOrphan() {
+// forgetOrphan drops all that is known of an orphaned database. It calls evict with the SSTs that were
+// retained, as advance does.
+func (s *policyState) forgetOrphan(evict func(sstSet)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := *s.view()
 	if next.orphaned {
+		gone := next.retained.minus(nil)
 		next.newest, next.retained, next.orphaned = nil, nil, false
 		s.current.Store(&next)
+		evict(gone)
 	}
+}
+
+// forgetManifest drops the newest manifest and its checkpoints, and keeps only what is retained. Any manifest
+// is newer then.
+func (s *policyState) forgetManifest() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := *s.view()
+	next.newest, next.orphaned, next.retained = nil, false, retainedSet{next.retained.minus(nil)}
+	s.current.Store(&next)
+	s.checkpoints = nil
 }
 
 // beginManifest reports whether a manifest is newer than all processed, and
@@ -159,9 +173,9 @@ func (s *policyState) beginManifest(id uint64, wanted []uint64) (newer bool, cac
 }
 
 // advance makes m the newest manifest, with what it retains, unless a newer one
-// has been processed meanwhile. It calls evict with the SSTs that are no longer
-// retained, under the lock, so that evictions reach the mirror in the order of
-// their manifests. It returns false, and what is retained, when m is not newer.
+// has been processed meanwhile. It then calls evict with the SSTs that are no longer
+// retained, even if there are none. It does so under the lock, so that evictions reach the mirror in the
+// order of their manifests. It returns false, and what is retained, when m is not newer.
 func (s *policyState) advance(m *Manifest, digest [sha256.Size]byte, retained retainedSet, checkpoints map[uint64]*footprint, evict func(sstSet)) (bool, retainedSet) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,13 +183,11 @@ func (s *policyState) advance(m *Manifest, digest [sha256.Size]byte, retained re
 	if !v.newer(m.ID) {
 		return false, v.retained
 	}
-	if gone := v.retained.minus(retained); len(gone) > 0 {
-		evict(gone)
-	}
 	next := *v
 	next.newest, next.digest, next.retained, next.orphaned = m, digest, retained, false
 	s.current.Store(&next)
 	s.checkpoints = checkpoints // drops those that are no longer active
+	evict(v.retained.minus(retained))
 	return true, retained
 }
 

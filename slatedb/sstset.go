@@ -72,11 +72,16 @@ func (o *owners) find(root objectstore.Path) (int32, bool) {
 	return n, ok
 }
 
+// all returns the roots that have a number, in the order of their numbers. The caller must not change them.
+func (o *owners) all() []objectstore.Path {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.roots // elements once written do not change
+}
+
 // paths returns the paths of the SSTs of the set, with one allocation for each.
 func (o *owners) paths(set sstSet) []objectstore.Path {
-	o.mu.Lock()
-	roots := o.roots // elements once written do not change
-	o.mu.Unlock()
+	roots := o.all()
 	paths := make([]objectstore.Path, len(set))
 	var buf []byte
 	for i, ref := range set {

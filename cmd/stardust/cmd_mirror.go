@@ -155,19 +155,19 @@ func (f *mirrorFlags) openWith(ctx context.Context, e *env, policy mirror.Policy
 
 // policyFlags say what a mirror keeps.
 type policyFlags struct {
-	name     string
-	root     string
-	rooted   bool // --root was given, be it empty
-	segments []string
-	prefix   string
-	rules    []string
-	limit    byteSize
+	name      string
+	databases slatedb.Selection
+	segments  []string
+	prefix    string
+	rules     []string
+	limit     byteSize
 }
 
 func (p *policyFlags) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&p.name, "policy", "all", "what to keep: slatedb, all, rules or lru")
-	flags.StringVar(&p.root, "root", "", "slatedb: the database's path as its program gives it, / for the store's top; warms at startup")
+	flags.StringArrayVar(&p.databases.Roots, "root", nil,
+		"slatedb: a database's path as its program gives it, / for the store's top; warms at startup. With a *, a glob such as 'tenants/*'; may be repeated")
 	flags.StringArrayVar(&p.segments, "segment", nil,
 		"slatedb: keep only segments that begin with this text or these 0xHEX bytes, '' for the root segment; may be repeated")
 	flags.StringVar(&p.prefix, "prefix", "", "all: keep only paths that begin with this")
@@ -177,20 +177,24 @@ func (p *policyFlags) addFlags(cmd *cobra.Command) {
 
 // check refuses flags of policies that were not chosen.
 func (p *policyFlags) check(cmd *cobra.Command) error {
-	of := map[string]string{"root": "slatedb", "segment": "slatedb", "prefix": "all", "keep": "rules", "limit": "lru", "compactions-poll": "slatedb"}
+	of := map[string]string{
+		"root": "slatedb", "segment": "slatedb", "compactions-poll": "slatedb", "idle-after": "slatedb", "evict-idle": "slatedb",
+		"prefix": "all", "keep": "rules", "limit": "lru",
+	}
 	for flag, policy := range of {
 		if cmd.Flags().Changed(flag) && p.name != policy {
 			return ui.Usagef("--%s belongs to --policy %s, not %s", flag, policy, p.name)
 		}
 	}
-	p.rooted = cmd.Flags().Changed("root")
 	// The paths of objects have no slash in front.
 	p.prefix = fromTop(p.prefix)
 	for i, glob := range p.rules {
 		p.rules[i] = keyPattern(glob)
 	}
 	switch p.name {
-	case "slatedb", "all":
+	case "all":
+	case "slatedb":
+		return p.checkRoots(cmd)
 	case "rules":
 		if len(p.rules) == 0 {
 			return ui.Usagef("--policy rules needs at least one --keep")
@@ -217,16 +221,9 @@ func keyPattern(glob string) string {
 	return pattern
 }
 
-// slateOptions returns what the flags say of the SlateDB.
+// slateOptions returns what the flags say of each SlateDB.
 func (p *policyFlags) slateOptions() (*slatedb.PolicyOptions, error) {
-	options := &slatedb.PolicyOptions{PathTags: true}
-	if p.root != "" || p.rooted {
-		root, err := parseRoot(p.root)
-		if err != nil {
-			return nil, err
-		}
-		options.Root = &root
-	}
+	options := &slatedb.PolicyOptions{PathTags: true, Root: p.onlyRoot()}
 	if len(p.segments) == 0 {
 		return options, nil
 	}

@@ -54,6 +54,7 @@ docs/mirror.md for keys that are not valid paths.`,
 	}
 	f.addFlags(cmd)
 	f.policy.addFlags(cmd)
+	f.policy.addIdleFlags(cmd)
 	flags := cmd.Flags()
 	flags.DurationVar(&f.scan, "scan-interval", 0, "how often to look for objects deleted upstream (0: 10m, negative: never)")
 	flags.DurationVar(&f.refresh, "refresh", storemount.DefaultRefresh, "how long to cache names and sizes")
@@ -73,7 +74,7 @@ func (f *mirrorMountFlags) keep(e *env) (mirror.Policy, error) {
 		return nil, err
 	}
 	options.PassThrough, options.FollowInterval, options.Logger = true, slatedb.DefaultCompactionsPollInterval, e.ServiceLogger()
-	return slatedb.NewPolicy(options), nil
+	return f.policy.newSlatePolicy(options)
 }
 
 func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {

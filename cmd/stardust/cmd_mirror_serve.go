@@ -75,6 +75,7 @@ requests, the mirror, and upstream calls), /status and /status.json. --verbose l
 every request and every upstream call. On SIGINT or SIGTERM, the server finishes
 active requests and exits.`,
 		Example: `  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db --consistent
+  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root 'tenants/*' --consistent
   stardust mirror serve --upstream file:///srv/objects --dir /var/lib/mirror --policy lru --limit 10GiB --write-once`,
 		Args: arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -101,6 +102,7 @@ active requests and exits.`,
 	}
 	f.addFlags(cmd)
 	f.policy.addFlags(cmd)
+	f.policy.addIdleFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.listen, "listen", "127.0.0.1:9000", "address to listen on; a non-loopback address needs --tls-cert and --tls-key")
 	flags.StringVar(&f.bucket, "bucket", "mirror", "bucket name that clients use")
@@ -228,7 +230,7 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 			return options, err
 		}
 		database.CompactionsPollInterval, database.WithoutCompactionsPoll = f.poll, f.poll < 0
-		options.Database = database
+		options.Database, options.Databases = database, f.policy.selection()
 		return options, nil
 	}
 	policy, err := f.policy.build()

@@ -8,7 +8,6 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/mirror"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 func newMirrorWarmCommand(e *env) *cobra.Command {
@@ -17,7 +16,8 @@ func newMirrorWarmCommand(e *env) *cobra.Command {
 		Use:   "warm",
 		Short: "Fetch the objects missing from the mirror",
 		Example: `  stardust mirror warm --upstream s3://bucket --dir /var/lib/mirror --policy all --prefix db/
-  stardust mirror warm --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db`,
+  stardust mirror warm --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db
+  stardust mirror warm --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root 'tenants/*'`,
 		Args: arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(); err != nil {
@@ -46,11 +46,11 @@ func (p *policyFlags) warmingPolicy() (mirror.Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	if options.Root == nil {
+	if len(p.databases.Roots) == 0 {
 		return nil, ui.Usagef("--policy slatedb needs --root to know which database to warm")
 	}
 	options.WithoutCompactionsPoll = true
-	return slatedb.NewPolicy(options), nil
+	return p.newSlatePolicy(options)
 }
 
 func (f *mirrorFlags) warm(ctx context.Context, e *env) error {
@@ -63,7 +63,7 @@ func (f *mirrorFlags) warm(ctx context.Context, e *env) error {
 		var err error
 		var notice string
 		switch policy := policy.(type) {
-		case *slatedb.Policy:
+		case slatePolicy:
 			err = policy.Warm(ctx, m.Handle())
 			notice = policy.Notice()
 		case *mirror.Rules:

@@ -65,6 +65,13 @@ def describe_compactions(compactions):
 class Worker:
     """Each method is a command."""
 
+    def __init__(self) -> None:
+        self.opened: dict[str, slate.Db] = {}
+
+    async def use(self, path: str) -> None:
+        """Makes the following commands work on a database that was opened earlier."""
+        self.db = self.opened[path]
+
     async def open(self, url, path, changes, cache, segments=False, wal=None):
         builder = slate.DbBuilder(path, slate.ObjectStore.resolve(url))
         settings = slate.Settings.default()
@@ -79,6 +86,7 @@ class Worker:
             with mock.patch.dict(os.environ, wal["env"]):
                 builder.with_wal_object_store(slate.ObjectStore.resolve(wal["url"]))
         self.db = await builder.build()
+        self.opened[path] = self.db
 
     async def open_reader(self, url, path, checkpoint=None, follow=False):
         builder = slate.DbReaderBuilder(path, slate.ObjectStore.resolve(url))

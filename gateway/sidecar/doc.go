@@ -5,7 +5,7 @@
 //
 //   - A [Sidecar] is a mirror, the S3 endpoint in front of it, and the pages that
 //     show how it is doing. It is an http.Handler.
-//   - Its database is the SlateDB whose SSTs it keeps, when its policy is one
+//   - Its databases are the SlateDBs whose SSTs it keeps, when its policy is one
 //     for SlateDB.
 //   - It is warm while everything that its policy keeps is local. It is ready once it
 //     has tried to download all of that: what is not local is read through.

@@ -65,7 +65,7 @@ func newMetrics(s *Sidecar) (*metrics, error) {
 		if s.database == nil {
 			return 0
 		}
-		return float64(s.database.Status().OtherRoots)
+		return float64(s.database.OtherRoots())
 	})
 	for _, c := range []prometheus.Collector{
 		m.requests, m.seconds, m.sent, m.received, m.fallbackReads, m.fallbackWrites, m.forwardedReads, m.unconfirmed,

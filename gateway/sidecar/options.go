@@ -70,6 +70,8 @@ type Options struct {
 	// of zero is that of the compactions poll here; a negative one turns following off.
 	Database *slatedb.PolicyOptions
 	Policy   mirror.Policy
+	// Databases, with Database, mirrors many SlateDBs. Each gets the options of Database, whose Root must be nil.
+	Databases *slatedb.Selection
 	// WarmPrefix, with Policy, is the prefix of what must be local for the
 	// sidecar to be warm. Empty with Warm means everything. Mirror.Retention can
 	// select objects in other ways.
@@ -128,6 +130,8 @@ func (o *Options) check() error {
 		return fmt.Errorf("sidecar: the bucket name %q is the path of a page of the sidecar; choose another", o.Bucket)
 	case (o.Database == nil) == (o.Policy == nil):
 		return errors.New("sidecar: exactly one of Database and Policy must be set")
+	case o.Databases != nil && (o.Database == nil || o.Database.Root != nil):
+		return errors.New("sidecar: Databases needs Database, without a Root")
 	case o.Consistent && o.WriteOnce:
 		return errors.New("sidecar: Consistent and WriteOnce exclude each other")
 	case len(o.Immutable) > 0 && !o.Consistent:
@@ -162,9 +166,9 @@ func (o *Options) AnswersInOutages() bool {
 }
 
 // policy returns the mirror's policy, and the SlateDB policy if it is one.
-func (o *Options) policy() (mirror.Policy, *slatedb.Policy) {
+func (o *Options) policy() (mirror.Policy, databasePolicy, error) {
 	if o.Database == nil {
-		return o.Policy, nil
+		return o.Policy, nil, nil
 	}
 	database := *o.Database
 	database.PathTags, database.PassThrough = true, true
@@ -174,12 +178,12 @@ func (o *Options) policy() (mirror.Policy, *slatedb.Policy) {
 	if database.Logger == nil {
 		database.Logger = o.Logger
 	}
-	p := slatedb.NewPolicy(&database)
-	return p, p
+	p, err := o.newDatabasePolicy(&database)
+	return p, p, err
 }
 
 // mirror returns the mirror's options.
-func (o *Options) mirror(database *slatedb.Policy) *mirror.Options {
+func (o *Options) mirror(database databasePolicy) *mirror.Options {
 	options := o.Mirror
 	o.applyDeprecated(&options)
 	options.Verify, options.KeepUploads = !o.WithoutVerification, true

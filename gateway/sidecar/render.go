@@ -59,7 +59,7 @@ func renderStatus(s Status, nonce string) string {
 		"{{bytes}}", size(s.Bytes), "{{objects}}", humanize.Comma(s.Objects),
 		"{{share}}", localShare(*c), "{{hits}}", humanize.Comma(c.Hits), "{{misses}}", humanize.Comma(misses(*c)),
 		"{{unhealed}}", unhealed, "{{heals}}", humanize.Comma(c.Heals),
-		"{{database}}", renderDatabase(s.Database), "{{downloads}}", renderDownloads(s.Downloads),
+		"{{database}}", renderDatabase(s.Database)+renderDatabases(s.Databases), "{{downloads}}", renderDownloads(s.Downloads),
 		"{{now}}", now, "{{counters}}", counters, "{{nonce}}", nonce,
 	).Replace(statusPage)
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
 	"github.com/stardustdb/stardust/mirror"
 	objectmetrics "github.com/stardustdb/stardust/objectstore/metrics"
-	"github.com/stardustdb/stardust/slatedb"
 )
 
 // Sidecar is a mirror behind an S3 endpoint, with pages that show how it is
@@ -25,7 +24,7 @@ import (
 type Sidecar struct {
 	options  Options
 	mirror   *mirror.Mirror
-	database *slatedb.Policy // nil with another policy
+	database databasePolicy // nil with another policy
 	calls    *objectmetrics.Collectors
 	outage   *outage // nil if no copy answers in one
 	endpoint *s3.Handler
@@ -54,7 +53,10 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	calls := objectmetrics.NewCollectors(prometheus.Labels{"store": "upstream"})
 	bare, counted := options.Upstream, options.counted(calls)
 	options.Upstream = options.bounded(counted)
-	policy, database := options.policy()
+	policy, database, err := options.policy()
+	if err != nil {
+		return nil, err
+	}
 	m, err := mirror.Open(ctx, options.Dir, options.Upstream, policy, options.mirror(database))
 	if err != nil {
 		return nil, err

@@ -21,8 +21,10 @@ type Status struct {
 	Downloads []Download      `json:"downloads"`
 	Counters  mirror.Counters `json:"counters"`
 
-	Database *DatabaseStatus `json:"database,omitempty"`
-	LastScan time.Time       `json:"lastScan,omitzero"`
+	// Database is set for a sidecar of one SlateDB. Databases is set instead with Options.Databases.
+	Database  *DatabaseStatus  `json:"database,omitempty"`
+	Databases []DatabaseStatus `json:"databases,omitzero"`
+	LastScan  time.Time        `json:"lastScan,omitzero"`
 }
 
 // Download is one download in flight.
@@ -34,13 +36,17 @@ type Download struct {
 	Error   string `json:"error,omitempty"` // of the last retry
 }
 
-// DatabaseStatus is what the sidecar knows of its SlateDB.
+// DatabaseStatus is what the sidecar knows of a SlateDB.
 type DatabaseStatus struct {
 	Root        string `json:"root"`
 	RootKnown   bool   `json:"rootKnown"`
 	ManifestID  uint64 `json:"manifestId"`
 	Checkpoints int    `json:"checkpoints"`
 	Retained    int    `json:"retained"` // SSTs that must not be evicted
+	// Idle says that the database is not polled, since no client has used it for a while.
+	Idle bool `json:"idle,omitempty"`
+	// Error says why the database's newest manifest is not mirrored.
+	Error string `json:"error,omitempty"`
 }
 
 // Status returns how the sidecar is doing now.
@@ -56,11 +62,7 @@ func (s *Sidecar) Status() Status {
 		status.Downloads = append(status.Downloads, Download{d.Path.String(), d.Size, d.Done, d.Retries, textOf(d.Err)})
 	}
 	if s.database != nil {
-		known := s.database.Status()
-		status.Database = &DatabaseStatus{
-			Root: known.Root.String(), RootKnown: known.RootKnown, ManifestID: known.ManifestID,
-			Checkpoints: known.Checkpoints, Retained: known.Retained,
-		}
+		s.database.describe(&status)
 	}
 	return status
 }

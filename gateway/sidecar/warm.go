@@ -64,10 +64,10 @@ func (s *Sidecar) servesAlone() bool {
 // warmOnce reaches the upstream, and shows the policy the latest manifest if there is one.
 func (s *Sidecar) warmOnce(ctx context.Context) error {
 	// Even with nothing to warm: a sidecar that is ready has reached its upstream.
-	if err := s.reach(ctx); err != nil || s.database == nil || s.options.Database.Root == nil {
+	if err := s.reach(ctx); err != nil || s.database == nil {
 		return err
 	}
-	err := s.database.Warm(ctx, s.mirror.Handle())
+	err := s.database.warmAtStart(ctx, s.mirror.Handle())
 	if errors.Is(err, slatedb.ErrNoDatabase) || isUnmirrorable(err) { // the policy reports that, and tries again
 		return nil
 	}
@@ -141,6 +141,8 @@ func (s *Sidecar) reach(ctx context.Context) error {
 // prefix returns a prefix under which objects are kept.
 func (o *Options) prefix() string {
 	switch retention := o.Mirror.Retention; {
+	case o.Databases != nil:
+		return o.Databases.Prefixes()[0]
 	case o.Database != nil && o.Database.Root != nil:
 		return slatedb.ManifestPath(slatedb.RootOf(string(*o.Database.Root)), 0).Parent() + "/"
 	case !o.Warm && retention != nil && len(retention.Prefixes) > 0:

@@ -1,0 +1,112 @@
+package sidecar
+
+import (
+	"context"
+	"fmt"
+	"html"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/slatedb"
+)
+
+// databasePolicy is the policy of a sidecar that mirrors SlateDB: a oneDatabase or a manyDatabases.
+type databasePolicy interface {
+	mirror.Policy
+	Retention() *mirror.Retention
+	Err() error
+	Notice() string
+	HasManifest() bool
+	OtherRoots() int64
+	// warmAtStart processes the newest manifest of each database that the options name.
+	warmAtStart(context.Context, mirror.Handle) error
+	// describe adds the databases to a status.
+	describe(*Status)
+}
+
+// oneDatabase is the policy without Options.Databases.
+type oneDatabase struct {
+	*slatedb.Policy
+	isNamed bool
+}
+
+func (p oneDatabase) HasManifest() bool { return p.Status().ManifestID != 0 }
+
+func (p oneDatabase) OtherRoots() int64 { return p.Status().OtherRoots }
+
+func (p oneDatabase) warmAtStart(ctx context.Context, handle mirror.Handle) error {
+	if !p.isNamed {
+		return nil
+	}
+	return p.Warm(ctx, handle)
+}
+
+func (p oneDatabase) describe(status *Status) { status.Database = new(statusOfDatabase(p.Status())) }
+
+// manyDatabases is the policy with Options.Databases.
+type manyDatabases struct{ *slatedb.MultiPolicy }
+
+// warmAtStart returns no error of a database, since that must not keep the others from being ready. The policy
+// reports such an error, and tries again.
+func (p manyDatabases) warmAtStart(ctx context.Context, handle mirror.Handle) error {
+	_ = p.WarmNamed(ctx, handle)
+	return ctx.Err()
+}
+
+func (p manyDatabases) describe(status *Status) {
+	status.Databases = []DatabaseStatus{}
+	for _, known := range p.Databases() {
+		d := statusOfDatabase(known.PolicyStatus)
+		d.Idle = known.Idle
+		status.Databases = append(status.Databases, d)
+	}
+}
+
+func statusOfDatabase(known slatedb.PolicyStatus) DatabaseStatus {
+	return DatabaseStatus{
+		Root: known.Root.String(), RootKnown: known.RootKnown, ManifestID: known.ManifestID,
+		Checkpoints: known.Checkpoints, Retained: known.Retained, Error: textOf(known.Err),
+	}
+}
+
+// newDatabasePolicy returns the policy for options with Database.
+func (o *Options) newDatabasePolicy(each *slatedb.PolicyOptions) (databasePolicy, error) {
+	if o.Databases == nil {
+		return oneDatabase{slatedb.NewPolicy(each), each.Root != nil}, nil
+	}
+	policy, err := slatedb.NewMultiPolicy(*o.Databases, each)
+	if err != nil {
+		return nil, fmt.Errorf("sidecar: %w", err)
+	}
+	return manyDatabases{policy}, nil
+}
+
+// renderDatabases returns the status page's list of Status.Databases.
+func renderDatabases(databases []DatabaseStatus) string {
+	if databases == nil {
+		return ""
+	}
+	if len(databases) == 0 {
+		return renderDatabase(&DatabaseStatus{})
+	}
+	var b strings.Builder
+	b.WriteString(`<section class="box"><h2>Databases</h2>
+<table id="databases">
+  <tr><th scope="col">Root</th><th scope="col">State</th><th scope="col" class="n">Manifest</th><th scope="col" class="n">SSTs retained</th></tr>
+`)
+	for _, d := range databases {
+		state := "<td>active</td>"
+		switch {
+		case d.Error != "":
+			state = `<td class="bad">` + html.EscapeString(d.Error) + "</td>"
+		case d.Idle:
+			state = `<td class="soft">idle</td>`
+		}
+		fmt.Fprintf(&b, `  <tr><td class="path">/%s</td>%s<td class="n">%d</td><td class="n">%s</td></tr>
+`, html.EscapeString(d.Root), state, d.ManifestID, humanize.Comma(int64(d.Retained)))
+	}
+	b.WriteString("</table></section>")
+	return b.String()
+}

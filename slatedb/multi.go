@@ -1,0 +1,277 @@
+package slatedb
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// MultiPolicy mirrors the compacted SSTs of many SlateDB databases. Make one with [NewMultiPolicy], one for each
+// mirror. Its methods may be called concurrently.
+//
+// Each database of its [Selection] gets a [Policy], which routes by paths alone (PolicyOptions.PathTags). Calls for
+// other databases go to the store. An SST that a clone shares with its parent has one path, and so one copy. That
+// copy stays while any database retains the SST.
+//
+// A database that was deleted is forgotten, and its SSTs are evicted. If it was idle by then, the mirror's remote
+// scan removes the copies first.
+type MultiPolicy struct {
+	selection  Selection
+	options    PolicyOptions
+	began      time.Time
+	otherRoots atomic.Int64
+	handle     atomic.Pointer[mirror.Handle] // nil until the mirror has a copy
+
+	// evicting makes one step of deciding that no database retains an SST, and evicting it. It is locked after a
+	// policy's own mutex, and before mu.
+	evicting sync.Mutex
+
+	mu sync.RWMutex // never held across a call of the mirror
+	// databases has the known databases by their SST root. A named one is there for each of its possible roots.
+	databases map[objectstore.Path]*database
+	// borrowers has, by SST root, the other databases that have referenced SSTs under that root. The slices are
+	// immutable.
+	borrowers map[objectstore.Path][]*database
+	// startPolls starts a database's polls, and returns a function that ends them and waits for that. It is nil
+	// except during Run.
+	startPolls func(*database) (stop func())
+}
+
+var (
+	_ mirror.Policy       = (*MultiPolicy)(nil)
+	_ mirror.LocalWatcher = (*MultiPolicy)(nil)
+	_ mirror.Grouper      = (*MultiPolicy)(nil)
+)
+
+// database is what a MultiPolicy knows of one database.
+type database struct {
+	policy  *Policy
+	sstRoot objectstore.Path
+	isNamed bool
+
+	lastUse atomic.Int64 // a time.Duration since MultiPolicy.began
+	// isOpened says that a caller has asked for the database's metadata. Until then, only its SSTs have been used,
+	// perhaps by a clone that is not known yet, and the database is neither polled nor listed.
+	isOpened atomic.Bool
+	isIdle   atomic.Bool
+	// hasLostCopy says that the copy of one of its own SSTs was removed while the database was idle.
+	hasLostCopy atomic.Bool
+
+	// These are guarded by MultiPolicy.mu.
+	observers      int    // calls that are processing its metadata
+	stopPolls      func() // nil while it is not polled
+	idleManifestID uint64 // the newest manifest when it became idle
+
+	// lenderCount is how many of the policy's owners are entered in MultiPolicy.borrowers. It is guarded by
+	// MultiPolicy.evicting.
+	lenderCount int
+	nextCheck   time.Duration // see MultiPolicy.isGone, which alone uses it
+}
+
+// NewMultiPolicy returns a policy for one mirror. Each database gets the options, which may be nil; their Root is
+// ignored, and PathTags is always on. The only errors are those of [Selection.Check].
+func NewMultiPolicy(selection Selection, options *PolicyOptions) (*MultiPolicy, error) {
+	err := selection.Check()
+	if err != nil {
+		return nil, err
+	}
+	selection.Roots = slices.Clone(selection.Roots)
+	selection.IdleAfter = cmp.Or(max(selection.IdleAfter, 0), DefaultIdleAfter)
+	m := &MultiPolicy{
+		selection: selection, options: options.normalize(),
+		databases: map[objectstore.Path]*database{}, borrowers: map[objectstore.Path][]*database{},
+	}
+	m.options.Root, m.options.PathTags = nil, true
+	m.began = m.options.Clock.Now()
+	for _, name := range selection.Roots {
+		if !IsPattern(name) {
+			m.addNamed(objectstore.Path(name))
+		}
+	}
+	return m, nil
+}
+
+func (m *MultiPolicy) addNamed(name objectstore.Path) {
+	roots := possibleRoots(name)
+	d := m.newDatabase(roots[0], &name)
+	d.isNamed = true
+	d.isOpened.Store(true)
+	for _, root := range roots {
+		if m.databases[SSTRoot(root)] == nil {
+			m.databases[SSTRoot(root)] = d
+		}
+	}
+}
+
+// newDatabase returns a database at root. If name is not nil, its policy finds the root from that name instead.
+func (m *MultiPolicy) newDatabase(root objectstore.Path, name *objectstore.Path) *database {
+	options := m.options
+	options.Root, options.Logger = name, options.Logger.With(slog.String("database", string(root)))
+	d := &database{policy: NewPolicy(&options), sstRoot: SSTRoot(root)}
+	if name == nil {
+		d.policy.state.setRoot(root)
+	}
+	d.policy.evict = func(handle mirror.Handle, paths ...objectstore.Path) {
+		m.enterBorrower(d)
+		m.evictUnretained(handle, paths)
+	}
+	return d
+}
+
+// all returns the known databases, each once, in the order of their roots.
+func (m *MultiPolicy) all() []*database {
+	m.mu.RLock()
+	all := slices.Collect(maps.Values(m.databases))
+	m.mu.RUnlock()
+	slices.SortFunc(all, func(a, b *database) int { return cmp.Compare(a.sstRoot, b.sstRoot) })
+	return slices.Compact(all)
+}
+
+// find returns the database that owns an SST root, or nil, and the databases that borrow from that root.
+func (m *MultiPolicy) find(sstRoot objectstore.Path) (owner *database, borrowers []*database) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.databases[sstRoot], m.borrowers[sstRoot]
+}
+
+// now returns the time since the policy was made.
+func (m *MultiPolicy) now() time.Duration { return m.options.Clock.Now().Sub(m.began) }
+
+// use records a call for the named object, and returns its database. It returns nil if that is not selected.
+func (m *MultiPolicy) use(name Name) *database {
+	root, sstRoot, opens := name.Root, name.Root, name.Kind == KindManifest || name.Kind == KindCompactions
+	if opens {
+		sstRoot = SSTRoot(root)
+	}
+	d, _ := m.find(sstRoot)
+	if d != nil && !d.isIdle.Load() && (d.isOpened.Load() || !opens) {
+		d.lastUse.Store(int64(m.now()))
+		return d
+	}
+	if !opens {
+		root = decodePath(sstRoot)
+	}
+	if d == nil && (!m.selection.matches(root) || SSTRoot(root) != sstRoot) {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.activate(root, opens)
+}
+
+// activate makes a selected database known and not idle, and starts its polls once it is opened. m.mu is held.
+func (m *MultiPolicy) activate(root objectstore.Path, opens bool) *database {
+	d := m.databases[SSTRoot(root)]
+	if d == nil {
+		d = m.newDatabase(root, nil)
+		m.databases[d.sstRoot] = d
+	}
+	d.lastUse.Store(int64(m.now()))
+	d.isIdle.Store(false)
+	if opens {
+		d.isOpened.Store(true)
+	}
+	m.pollIfActive(d)
+	return d
+}
+
+// hold activates and opens a selected database. It neither becomes idle nor is forgotten until release is called.
+func (m *MultiPolicy) hold(root objectstore.Path) (d *database, release func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	d = m.activate(root, true)
+	d.observers++
+	return d, func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		d.observers--
+		d.lastUse.Store(int64(m.now()))
+	}
+}
+
+// usePath is use for any path. It counts the metadata of a database that is not selected.
+func (m *MultiPolicy) usePath(path objectstore.Path) *database {
+	name, ok := ParseName(path)
+	if !ok {
+		return nil
+	}
+	d := m.use(name)
+	if d == nil && isMetadata(path) && m.otherRoots.Add(1) == 1 {
+		m.options.Logger.Info("passing on a call for a database that no root selects", slog.String("path", string(path)))
+	}
+	return d
+}
+
+// ReadRoute implements mirror.Policy.
+func (m *MultiPolicy) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions) (mirror.ReadRoute, error) {
+	name, ok := ParseName(path)
+	if ok && name.Kind == KindCompacted {
+		return m.routeSSTRead(path, name)
+	}
+	d := m.usePath(path)
+	if d == nil {
+		return mirror.ReadRemote, nil
+	}
+	return d.policy.ReadRoute(path, &objectstore.GetOptions{})
+}
+
+// routeSSTRead is ReadRoute for a compacted SST. The read of a shared SST is no use of any database, since it does
+// not show which of them is read.
+func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) (route mirror.ReadRoute, err error) {
+	_, borrowers := m.find(name.Root)
+	for _, d := range borrowers {
+		if d.retains(name) {
+			return d.policy.ReadRoute(path, &objectstore.GetOptions{})
+		}
+	}
+	owner := m.use(name)
+	if owner != nil {
+		route, err = owner.policy.ReadRoute(path, &objectstore.GetOptions{})
+	}
+	// After a restart, a copy may be needed by a database whose manifest has not been read yet.
+	handle := m.handle.Load()
+	if route == mirror.ReadRemote && handle != nil && handle.Contains(path) {
+		return mirror.ReadThrough, nil
+	}
+	return route, err
+}
+
+// PutRoute implements mirror.Policy.
+func (m *MultiPolicy) PutRoute(path objectstore.Path, options *objectstore.PutOptions) (mirror.WriteRoute, error) {
+	d := m.usePath(path)
+	if d == nil {
+		return mirror.WriteRemote, nil
+	}
+	return d.policy.PutRoute(path, &objectstore.PutOptions{Mode: options.Mode})
+}
+
+// MultipartRoute implements mirror.Policy.
+func (m *MultiPolicy) MultipartRoute(path objectstore.Path, options *objectstore.MultipartOptions) (mirror.MultipartRoute, error) {
+	d := m.usePath(path)
+	if d == nil {
+		return mirror.MultipartRemote, nil
+	}
+	return d.policy.MultipartRoute(path, &objectstore.MultipartOptions{Mode: options.Mode})
+}
+
+// Observe implements mirror.Policy. Its errors are those of [Policy.Observe].
+func (m *MultiPolicy) Observe(ctx context.Context, path objectstore.Path, data []byte, handle mirror.Handle) error {
+	name, ok := metadataName(path)
+	if !ok || m.use(name) == nil {
+		return nil
+	}
+	d, release := m.hold(name.Root)
+	defer release()
+	return d.policy.Observe(ctx, path, data, handle)
+}
+
+// Group implements mirror.Grouper: the databases take turns at downloading.
+func (*MultiPolicy) Group(path objectstore.Path) string { return path.Parent() }

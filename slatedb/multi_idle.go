@@ -1,0 +1,188 @@
+package slatedb
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// A database that matches a pattern is active, idle or forgotten. Any call for it makes it active, and it is then
+// polled. Only the loop in Run takes it the other way:
+//
+//   - Without a call for Selection.IdleAfter it becomes idle. Its polls end, and it keeps only the set of its
+//     retained SSTs. With Selection.EvictIdle it is forgotten instead.
+//   - It is forgotten if a poll finds no manifest, or if it is idle and has lost all its copies.
+//
+// A forgotten database takes no memory, and its SSTs are evicted unless another database retains them.
+
+const (
+	// maxTidyInterval bounds the time between two looks for databases that are idle or gone.
+	maxTidyInterval = 5 * time.Second
+	// borrowerCheckInterval is how often the store is asked whether an idle clone still exists, if all its copies
+	// are of borrowed SSTs. The mirror's scan cannot notice the deletion of such a clone.
+	borrowerCheckInterval = time.Hour
+)
+
+// Run implements mirror.Policy. It runs [Policy.Run] for each database that is not idle, and returns when ctx ends.
+func (m *MultiPolicy) Run(ctx context.Context, handle mirror.Handle) error {
+	var polls sync.WaitGroup
+	defer polls.Wait()
+	defer m.setStartPolls(nil)
+	m.setStartPolls(func(d *database) (stop func()) {
+		ctx, cancel := context.WithCancel(ctx)
+		ended := make(chan struct{})
+		polls.Go(func() {
+			defer close(ended)
+			if !d.isNamed && m.options.FollowInterval > 0 {
+				// A client that outlived the last mirror asks only for the next manifest, which may never come.
+				_ = d.policy.Warm(ctx, handle) // Policy.Err has the error, and the next poll tries again
+			}
+			_ = d.policy.Run(ctx, handle) // its only error is that of ctx
+		})
+		return func() {
+			cancel()
+			<-ended
+		}
+	})
+	nextSweep := m.selection.IdleAfter
+	for {
+		err := m.options.Clock.Sleep(ctx, min(max(m.selection.IdleAfter/4, time.Millisecond), maxTidyInterval))
+		if err != nil {
+			return err
+		}
+		for _, d := range m.all() {
+			m.tidy(ctx, handle, d)
+		}
+		if m.selection.EvictIdle && m.now() >= nextSweep {
+			m.evictOwnerless(handle)
+			nextSweep = m.now() + m.selection.IdleAfter
+		}
+	}
+}
+
+func (m *MultiPolicy) setStartPolls(start func(*database) (stop func())) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.startPolls = start
+	for _, d := range m.databases {
+		m.pollIfActive(d)
+	}
+}
+
+// pollIfActive starts the polls of a database that should have them, and has none. m.mu is held.
+func (m *MultiPolicy) pollIfActive(d *database) {
+	if m.startPolls != nil && d.stopPolls == nil && d.isOpened.Load() && !d.isIdle.Load() {
+		d.stopPolls = m.startPolls(d)
+	}
+}
+
+// tidy makes a database idle, or forgets it, if the time for that has come.
+func (m *MultiPolicy) tidy(ctx context.Context, handle mirror.Handle, d *database) {
+	isUnused := func() bool { return m.now()-time.Duration(d.lastUse.Load()) >= m.selection.IdleAfter }
+	isAbsent := func() bool { return d.policy.foundNoDatabase.Load() && d.policy.state.view().newest == nil }
+	switch {
+	case d.isNamed:
+	case d.isIdle.Load():
+		if m.isGone(ctx, handle, d) {
+			m.forgetIf(handle, d, d.isIdle.Load)
+		}
+	case isAbsent():
+		m.forgetIf(handle, d, isAbsent)
+	case !isUnused():
+	case m.selection.EvictIdle || !d.isOpened.Load():
+		m.forgetIf(handle, d, isUnused)
+	default:
+		m.makeIdleIf(d, isUnused)
+	}
+}
+
+// stopIf calls change under m.mu and ends the database's polls, if a condition still holds and no call is
+// processing the database's metadata. It reports whether it did.
+func (m *MultiPolicy) stopIf(d *database, condition func() bool, change func()) bool {
+	m.mu.Lock()
+	if d.observers > 0 || !condition() {
+		m.mu.Unlock()
+		return false
+	}
+	change()
+	stop := d.stopPolls
+	d.stopPolls = nil
+	m.mu.Unlock()
+	if stop != nil {
+		stop()
+	}
+	return true
+}
+
+func (m *MultiPolicy) makeIdleIf(d *database, condition func() bool) {
+	p := d.policy
+	stopped := m.stopIf(d, condition, func() {
+		d.isIdle.Store(true)
+		newest := p.state.view().newest
+		if newest != nil {
+			d.idleManifestID = newest.ID
+		}
+	})
+	if !stopped {
+		return
+	}
+	// The next manifest is then processed in full, even if the database was made anew meanwhile.
+	p.state.forgetManifest()
+	p.lost.clear()
+	p.passed.forget()
+	p.followErr.Store(nil)
+	p.foundNoDatabase.Store(false)
+	d.nextCheck = m.now() + borrowerCheckInterval
+}
+
+func (m *MultiPolicy) forgetIf(handle mirror.Handle, d *database, condition func() bool) {
+	if m.stopIf(d, condition, func() { delete(m.databases, d.sstRoot) }) {
+		m.removeBorrower(d)
+		m.evictUnretained(handle, d.retainedPaths())
+	}
+}
+
+func (d *database) retainedPaths() []objectstore.Path {
+	return d.policy.state.owners.paths(d.policy.state.view().retained.minus(nil))
+}
+
+// isGone reports whether an idle database has no copies left, or has only borrowed ones and was deleted.
+func (m *MultiPolicy) isGone(ctx context.Context, handle mirror.Handle, d *database) bool {
+	if !d.hasLostCopy.Swap(false) && m.now() < d.nextCheck {
+		return false
+	}
+	d.nextCheck = m.now() + borrowerCheckInterval
+	hasCopies := false
+	for _, path := range d.retainedPaths() {
+		if !handle.Contains(path) {
+			continue
+		}
+		name, _ := ParseName(path)
+		if name.Root == d.sstRoot {
+			return false
+		}
+		hasCopies = true
+	}
+	if !hasCopies {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxTidyInterval) // other databases wait for their turn
+	defer cancel()
+	_, err := firstWithManifest(ctx, handle.ListRemote, []objectstore.Path{d.policy.state.view().root})
+	return errors.Is(err, ErrNoDatabase)
+}
+
+// evictOwnerless evicts the copies of SSTs whose database is not known, unless a clone retains them.
+func (m *MultiPolicy) evictOwnerless(handle mirror.Handle) {
+	for meta := range handle.Entries() {
+		name, ok := ParseName(meta.Path)
+		owner, _ := m.find(name.Root)
+		if ok && name.Kind == KindCompacted && owner == nil {
+			m.evictUnretained(handle, []objectstore.Path{meta.Path})
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package slatedb
+
+import "fmt"
+
+// DatabaseStatus says what a [MultiPolicy] has seen of one database.
+type DatabaseStatus struct {
+	PolicyStatus
+	// Idle says that the database is not polled. ManifestID is then that of the time when it became idle, and
+	// Checkpoints is zero.
+	Idle bool
+}
+
+// Databases returns the status of each database that is mirrored, in the order of their roots. It takes time
+// proportional to the number of retained SSTs.
+func (m *MultiPolicy) Databases() []DatabaseStatus {
+	var all []DatabaseStatus
+	for _, d := range m.all() {
+		if d.isOpened.Load() {
+			status := DatabaseStatus{PolicyStatus: d.policy.Status(), Idle: d.isIdle.Load()}
+			status.ManifestID = m.manifestID(d)
+			all = append(all, status)
+		}
+	}
+	return all
+}
+
+// manifestID returns the newest manifest that was processed for a database, or zero.
+func (m *MultiPolicy) manifestID(d *database) uint64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	newest := d.policy.state.view().newest
+	switch {
+	case newest != nil:
+		return newest.ID
+	case d.isIdle.Load():
+		return d.idleManifestID
+	}
+	return 0
+}
+
+// HasManifest reports whether any database has a ManifestID, at less cost than [MultiPolicy.Databases].
+func (m *MultiPolicy) HasManifest() bool {
+	for _, d := range m.all() {
+		if m.manifestID(d) != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// OtherRoots counts the calls for manifests and compactions objects of databases that are not selected.
+func (m *MultiPolicy) OtherRoots() int64 { return m.otherRoots.Load() }
+
+// Err returns the [Policy.Err] of the first database that has one, with its root, or nil.
+func (m *MultiPolicy) Err() error {
+	for _, d := range m.all() {
+		err := d.policy.Err()
+		if err != nil {
+			return fmt.Errorf("database %q: %w", string(d.policy.state.view().root), err)
+		}
+	}
+	return nil
+}
+
+// Notice returns the [Policy.Notice] of the first database that has one, with its root, or "".
+func (m *MultiPolicy) Notice() string {
+	for _, d := range m.all() {
+		notice := d.policy.Notice()
+		if notice != "" {
+			return fmt.Sprintf("database %q: %s", string(d.policy.state.view().root), notice)
+		}
+	}
+	return ""
+}

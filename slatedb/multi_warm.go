@@ -1,0 +1,88 @@
+package slatedb
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// maxWarmingDatabases is how many databases are warmed at a time.
+const maxWarmingDatabases = 16
+
+// Warm runs [Policy.Warm] for each selected database, and joins the errors. One database's failure does not stop
+// the others. To find the databases that match a pattern, it lists all objects under [Selection.Prefixes]. It
+// returns [ErrNoDatabase] if a named database is missing, or if there is no database at all.
+func (m *MultiPolicy) Warm(ctx context.Context, handle mirror.Handle) error {
+	found, err := m.listRoots(ctx, handle)
+	if err != nil {
+		return err
+	}
+	roots := append(m.namedRoots(), found...)
+	if len(roots) == 0 {
+		return fmt.Errorf("%w under a root that matches %q", ErrNoDatabase, m.selection.Roots)
+	}
+	return m.warm(ctx, handle, roots)
+}
+
+// WarmNamed is like [MultiPolicy.Warm], but leaves out the databases that only match a pattern.
+func (m *MultiPolicy) WarmNamed(ctx context.Context, handle mirror.Handle) error {
+	return m.warm(ctx, handle, m.namedRoots())
+}
+
+func (m *MultiPolicy) namedRoots() (roots []objectstore.Path) {
+	for _, d := range m.all() {
+		if d.isNamed {
+			roots = append(roots, d.policy.state.view().root)
+		}
+	}
+	return roots
+}
+
+// listRoots returns the sorted roots of the databases in the store that match a pattern, and are not named.
+func (m *MultiPolicy) listRoots(ctx context.Context, handle mirror.Handle) ([]objectstore.Path, error) {
+	patterns := Selection{Roots: slices.DeleteFunc(slices.Clone(m.selection.Roots), func(root string) bool { return !IsPattern(root) })}
+	roots := map[objectstore.Path]bool{}
+	for _, prefix := range patterns.Prefixes() {
+		for meta, err := range handle.ListRemote(ctx, &objectstore.ListOptions{Prefix: prefix}) {
+			if err != nil {
+				return nil, err
+			}
+			name, ok := ParseName(meta.Path)
+			if ok && name.Kind == KindManifest {
+				roots[name.Root] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(roots)), func(root objectstore.Path) bool {
+		d, _ := m.find(SSTRoot(root))
+		return !patterns.matches(root) || d != nil && d.isNamed
+	}), nil
+}
+
+func (m *MultiPolicy) warm(ctx context.Context, handle mirror.Handle, roots []objectstore.Path) error {
+	errs := make([]error, len(roots))
+	var group errgroup.Group
+	group.SetLimit(maxWarmingDatabases)
+	for i, root := range roots {
+		group.Go(func() error {
+			if ctx.Err() == nil {
+				d, release := m.hold(root)
+				defer release()
+				errs[i] = d.policy.Warm(ctx, handle)
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // errs has the errors
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return errors.Join(errs...)
+}

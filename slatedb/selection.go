@@ -1,0 +1,86 @@
+package slatedb
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/stardustdb/stardust/objectstore"
+)
+
+// DefaultIdleAfter is how long a database must be unused to be idle, unless a [Selection] says otherwise.
+const DefaultIdleAfter = 5 * time.Minute
+
+// Selection says which databases a [MultiPolicy] mirrors, and for how long.
+type Selection struct {
+	// Roots has names of databases, as in PolicyOptions.Root, and patterns; see [IsPattern]. A named database is
+	// followed from the start, and is never idle. One that only matches a pattern is mirrored from the first call
+	// for one of its manifests or compactions objects.
+	Roots []string
+	// IdleAfter is the time without a call after which a database is idle. An idle database is not polled, and
+	// nothing is downloaded for it. Zero or less means [DefaultIdleAfter].
+	IdleAfter time.Duration
+	// EvictIdle evicts the SSTs of a database that becomes idle, except those that another database retains. It
+	// also evicts the SSTs that an earlier mirror has left in the directory, if they are not used for IdleAfter.
+	EvictIdle bool
+}
+
+// IsPattern reports whether one of Selection.Roots is a pattern, which is the case if it has a "*". A pattern is a
+// glob as in mirror.Rule, such as "tenants/*". It is matched against a database's name and against its root.
+func IsPattern(root string) bool { return strings.Contains(root, "*") }
+
+// Check returns an error that wraps objectstore.ErrInvalidOption if there is no root, or a malformed pattern.
+func (s *Selection) Check() error {
+	if len(s.Roots) == 0 {
+		return fmt.Errorf("%w: no root of a database is given", objectstore.ErrInvalidOption)
+	}
+	for _, root := range s.Roots {
+		if IsPattern(root) && !doublestar.ValidatePattern(root) {
+			return fmt.Errorf("%w: the pattern %q is malformed", objectstore.ErrInvalidOption, root)
+		}
+	}
+	return nil
+}
+
+// Prefixes returns sorted prefixes under which all selected databases lie. No prefix begins with another.
+func (s *Selection) Prefixes() []string {
+	var all, prefixes []string
+	for _, given := range s.Roots {
+		folder := given
+		if IsPattern(given) {
+			literal := given[:strings.IndexAny(given, `*?[{\`)]
+			folder = literal[:max(strings.LastIndexByte(literal, '/'), 0)]
+		}
+		for _, root := range possibleRoots(objectstore.Path(folder)) {
+			all = append(all, string(inRoot(root, "")))
+		}
+	}
+	slices.Sort(all)
+	for _, prefix := range all {
+		if len(prefixes) == 0 || !strings.HasPrefix(prefix, prefixes[len(prefixes)-1]) {
+			prefixes = append(prefixes, prefix)
+		}
+	}
+	return prefixes
+}
+
+// matches reports whether a pattern selects the database at root.
+func (s *Selection) matches(root objectstore.Path) bool {
+	name := string(decodePath(root))
+	return slices.ContainsFunc(s.Roots, func(pattern string) bool {
+		return IsPattern(pattern) && (doublestar.MatchUnvalidated(pattern, name) || doublestar.MatchUnvalidated(pattern, string(root)))
+	})
+}
+
+// decodePath is the inverse of encodePath. It returns other paths as they are.
+func decodePath(path objectstore.Path) objectstore.Path {
+	text, err := url.PathUnescape(string(path))
+	if err != nil {
+		return path
+	}
+	return objectstore.Path(text)
+}
