@@ -224,7 +224,7 @@ func TestAnIdleDatabaseIsNotPolledUntilItIsUsed(t *testing.T) {
 		s.wantDatabases("tenants/a 7")
 		pass(slatedb.DefaultIdleAfter)
 		calls := s.countCalls("")
-		s.commit("tenants/a", 8, ssts[1])
+		s.commit("tenants/a", 8, ssts[0], ssts[1])
 		pass(3 * time.Hour)
 		s.wantCopies(ssts[0])
 		s.wantDatabases("tenants/a 7 idle")
@@ -232,7 +232,7 @@ func TestAnIdleDatabaseIsNotPolledUntilItIsUsed(t *testing.T) {
 			s.Errorf("%d calls for an idle database", calls.Load())
 		}
 		s.read(string(ssts[0].path()))
-		s.wantCopies(ssts[1])
+		s.wantCopies(ssts[0], ssts[1])
 
 		pass(time.Hour)
 		s.deleteUnder("tenants/a")
