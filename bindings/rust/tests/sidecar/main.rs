@@ -377,3 +377,36 @@ async fn what_is_no_sst_is_confirmed_by_a_consistent_sidecar() {
     let read = store.get(&path.into()).await.unwrap();
     assert_eq!(read.bytes().await.unwrap(), "newer");
 }
+
+#[tokio::test]
+async fn the_ssts_of_many_databases_are_local_and_outlive_their_idle_copies() {
+    let sidecar = Sidecar::with_flags(&[
+        "--policy=slatedb",
+        "--root=tenants/*",
+        "--idle-after=3s",
+        "--evict-idle",
+    ]);
+    let store = sidecar.store().await;
+    let sst_of =
+        |tenant| format!("tenants/{tenant}/compacted/01M05WR6EZ6ZF44TGFNN5HFTDD.sst").into();
+    let read = async |tenant| {
+        let object = store.get(&sst_of(tenant)).await.unwrap();
+        assert_eq!(object.bytes().await.unwrap(), tenant);
+    };
+    for tenant in ["a", "b"] {
+        eventually("the SST is read locally", async || {
+            store.put(&sst_of(tenant), tenant.into()).await.unwrap();
+            let before = store.stats().local_reads;
+            read(tenant).await;
+            store.stats().local_reads > before
+        })
+        .await;
+    }
+    eventually("the idle copies are dropped", async || {
+        let mut names = sidecar.directory().read_dir().unwrap();
+        !names.any(|name| name.unwrap().path().extension() == Some("obj".as_ref()))
+    })
+    .await;
+    read("a").await;
+    read("b").await;
+}
