@@ -192,5 +192,33 @@ func (b *bench) readOverhead() error {
 		details: fmt.Sprintf("%.2f and %.2f µs", median(took[1].wall)/reads*1e6, median(took[0].wall)/reads*1e6),
 	})
 	b.add(row{what: "allocations of such a Get", ratio: float64(after.Mallocs-before.Mallocs) / reads, bar: 3, atMost: true})
+	return b.readAmongDatabases(o)
+}
+
+// readAmongDatabases compares a read from one of many databases with that from a mirror's only database.
+func (b *bench) readAmongDatabases(only *localObject) error {
+	const databases, reads, length = 1000, 65536, 4 << 10
+	selection := slatedb.Selection{Roots: []string{"*"}}
+	for i := range databases - 1 {
+		selection.Roots = append(selection.Roots, fmt.Sprint("other-", i))
+	}
+	policy, err := slatedb.NewMultiPolicy(selection, &slatedb.PolicyOptions{WithoutCompactionsPoll: true})
+	if err != nil {
+		return err
+	}
+	o, err := b.openLocalObject("read-databases", policy, false)
+	if err != nil {
+		return err
+	}
+	defer o.close()
+	took, err := turns(b.ctx, 5*b.rounds, batch(b.get(only), 1, reads, length), batch(b.get(o), 1, reads, length))
+	if err != nil {
+		return err
+	}
+	one, many := median(took[0].wall), median(took[1].wall)
+	b.add(row{
+		what: "such a Get among 1,000 databases, time with one", ratio: many / one, bar: 1.05, atMost: true,
+		details: fmt.Sprintf("%.2f and %.2f µs", many/reads*1e6, one/reads*1e6),
+	})
 	return nil
 }

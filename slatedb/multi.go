@@ -57,7 +57,8 @@ type database struct {
 	sstRoot objectstore.Path
 	isNamed bool
 
-	lastUse atomic.Int64 // a time.Duration since MultiPolicy.began
+	// wasUsed says that there was a call since the last look of Run's loop. A read need not ask the clock then.
+	wasUsed atomic.Bool
 	// isOpened says that a caller has asked for the database's metadata. Until then, only its SSTs have been used,
 	// perhaps by a clone that is not known yet, and the database is neither polled nor listed.
 	isOpened atomic.Bool
@@ -73,7 +74,10 @@ type database struct {
 	// lenderCount is how many of the policy's owners are entered in MultiPolicy.borrowers. It is guarded by
 	// MultiPolicy.evicting.
 	lenderCount int
-	nextCheck   time.Duration // see MultiPolicy.isGone, which alone uses it
+
+	// Only Run's loop uses these. They are times of MultiPolicy.now.
+	lastUse   time.Duration // of the last look that found wasUsed
+	nextCheck time.Duration // see MultiPolicy.isGone
 }
 
 // NewMultiPolicy returns a policy for one mirror. Each database gets the options, which may be nil; their Root is
@@ -152,8 +156,7 @@ func (m *MultiPolicy) use(name Name) *database {
 		sstRoot = SSTRoot(root)
 	}
 	d, _ := m.find(sstRoot)
-	if d != nil && !d.isIdle.Load() && (d.isOpened.Load() || !opens) {
-		d.lastUse.Store(int64(m.now()))
+	if d.useIfActive() && (d.isOpened.Load() || !opens) {
 		return d
 	}
 	if !opens {
@@ -167,6 +170,17 @@ func (m *MultiPolicy) use(name Name) *database {
 	return m.activate(root, opens)
 }
 
+// useIfActive records a call and returns true, unless the database is nil or idle.
+func (d *database) useIfActive() bool {
+	if d == nil || d.isIdle.Load() {
+		return false
+	}
+	if !d.wasUsed.Load() { // concurrent reads then share the cache line
+		d.wasUsed.Store(true)
+	}
+	return true
+}
+
 // activate makes a selected database known and not idle, and starts its polls once it is opened. m.mu is held.
 func (m *MultiPolicy) activate(root objectstore.Path, opens bool) *database {
 	d := m.databases[SSTRoot(root)]
@@ -174,7 +188,7 @@ func (m *MultiPolicy) activate(root objectstore.Path, opens bool) *database {
 		d = m.newDatabase(root, nil)
 		m.databases[d.sstRoot] = d
 	}
-	d.lastUse.Store(int64(m.now()))
+	d.wasUsed.Store(true)
 	d.isIdle.Store(false)
 	if opens {
 		d.isOpened.Store(true)
@@ -193,7 +207,7 @@ func (m *MultiPolicy) hold(root objectstore.Path) (d *database, release func()) 
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		d.observers--
-		d.lastUse.Store(int64(m.now()))
+		d.wasUsed.Store(true)
 	}
 }
 
@@ -214,7 +228,7 @@ func (m *MultiPolicy) usePath(path objectstore.Path) *database {
 func (m *MultiPolicy) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions) (mirror.ReadRoute, error) {
 	name, ok := ParseName(path)
 	if ok && name.Kind == KindCompacted {
-		return m.routeSSTRead(path, name)
+		return m.routeSSTRead(path, name), nil
 	}
 	d := m.usePath(path)
 	if d == nil {
@@ -225,23 +239,26 @@ func (m *MultiPolicy) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions
 
 // routeSSTRead is ReadRoute for a compacted SST. The read of a shared SST is no use of any database, since it does
 // not show which of them is read.
-func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) (route mirror.ReadRoute, err error) {
-	_, borrowers := m.find(name.Root)
+func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) mirror.ReadRoute {
+	owner, borrowers := m.find(name.Root)
 	for _, d := range borrowers {
 		if d.retains(name) {
-			return d.policy.ReadRoute(path, &objectstore.GetOptions{})
+			return d.policy.routeUntaggedRead(path, name)
 		}
 	}
-	owner := m.use(name)
+	if !owner.useIfActive() {
+		owner = m.use(name)
+	}
+	route := mirror.ReadRemote
 	if owner != nil {
-		route, err = owner.policy.ReadRoute(path, &objectstore.GetOptions{})
+		route = owner.policy.routeUntaggedRead(path, name)
 	}
 	// After a restart, a copy may be needed by a database whose manifest has not been read yet.
 	handle := m.handle.Load()
 	if route == mirror.ReadRemote && handle != nil && handle.Contains(path) {
-		return mirror.ReadThrough, nil
+		return mirror.ReadThrough
 	}
-	return route, err
+	return route
 }
 
 // PutRoute implements mirror.Policy.

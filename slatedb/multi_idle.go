@@ -82,7 +82,10 @@ func (m *MultiPolicy) pollIfActive(d *database) {
 
 // tidy makes a database idle, or forgets it, if the time for that has come.
 func (m *MultiPolicy) tidy(ctx context.Context, handle mirror.Handle, d *database) {
-	isUnused := func() bool { return m.now()-time.Duration(d.lastUse.Load()) >= m.selection.IdleAfter }
+	if d.wasUsed.Swap(false) {
+		d.lastUse = m.now()
+	}
+	isUnused := func() bool { return !d.wasUsed.Load() && m.now()-d.lastUse >= m.selection.IdleAfter }
 	isAbsent := func() bool { return d.policy.foundNoDatabase.Load() && d.policy.state.view().newest == nil }
 	switch {
 	case d.isNamed:

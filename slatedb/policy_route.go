@@ -43,13 +43,15 @@ func (p *Policy) ReadRoute(path objectstore.Path, options *objectstore.GetOption
 		return mirror.ReadObserve, err
 	}
 	tag, tagged := TagOf(options.Extensions)
+	if !tagged && p.options.PathTags {
+		name, ok := ParseName(path)
+		if ok && name.Kind == KindCompacted {
+			return p.routeUntaggedRead(path, name), nil
+		}
+	}
 	switch {
-	case p.lost.has(path) && p.options.PassThrough:
-		return mirror.ReadThrough, nil
 	case p.lost.has(path):
-		return mirror.ReadRemote, nil
-	case !tagged && p.options.PathTags && p.ownsRead(path):
-		return mirror.ReadThrough, nil
+		return p.routeLostRead(), nil
 	case !tagged || !p.selects(tag):
 		return mirror.ReadRemote, nil
 	case tag.Retry != NoRetry:
@@ -127,15 +129,25 @@ func (p *Policy) owns(v *policyView, name Name) bool {
 	return p.options.SegmentPredicate == nil && (!v.rootKnown || v.sstRoot == name.Root)
 }
 
-// ownsRead reports whether an untagged read is for an SST of the database or
-// one that it borrows.
-func (p *Policy) ownsRead(path objectstore.Path) bool {
-	name, ok := ParseName(path)
-	if !ok || name.Kind != KindCompacted {
-		return false
-	}
+// routeUntaggedRead routes the read of a compacted SST by its path. The SST is mirrored if it is the database's
+// own, or one that the database borrows.
+func (p *Policy) routeUntaggedRead(path objectstore.Path, name Name) mirror.ReadRoute {
 	v := p.state.view()
-	return p.owns(v, name) || p.retains(v, name)
+	switch {
+	case p.lost.has(path):
+		return p.routeLostRead()
+	case p.owns(v, name) || p.retains(v, name):
+		return mirror.ReadThrough
+	}
+	return mirror.ReadRemote
+}
+
+// routeLostRead routes the read of an SST that could not be downloaded.
+func (p *Policy) routeLostRead() mirror.ReadRoute {
+	if p.options.PassThrough {
+		return mirror.ReadThrough
+	}
+	return mirror.ReadRemote
 }
 
 func (p *Policy) retains(v *policyView, name Name) bool {
