@@ -28,6 +28,9 @@ groups:
       - alert: MirrorDamageNotHealed
         expr: increase(stardust_mirror_heal_failures_total[10m]) > 0
         annotations: {summary: "A read met a damaged copy, and the bucket could not take its place"}
+      - alert: MirrorImmutableOverwritten
+        expr: increase(stardust_mirror_immutable_overwrites_total[1d]) > 0
+        annotations: {summary: "A key that matches --immutable was overwritten, so reads may have got old bytes; /status names it"}
       - alert: MirrorDownloadsFail
         expr: increase(stardust_mirror_download_failures_total[15m]) > 0
         annotations: {summary: "Downloads fail; /readyz has the last error"}

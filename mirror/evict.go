@@ -2,10 +2,8 @@ package mirror
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/clock"
@@ -92,7 +90,7 @@ type evictor struct {
 	local        *local.Dir
 	pathQueues   *order.PathQueues
 	stats        *counters
-	marker       *staleMarkerFile
+	marker       *staleMarkers
 	maxCopyDelay time.Duration // how long a call waits for a removal; zero means no limit
 	discard      func(objectstore.Path, discardReason) discardResult
 
@@ -361,7 +359,11 @@ func (m *Mirror) discard(path objectstore.Path, why discardReason) (result disca
 		m.retention.recordDeleted(path)
 	case causeOverwrittenByOthers:
 		addToCounter(&m.counters.StaleCopies, 1)
-		m.logger.Warn("dropping local copy of overwritten object", "path", path)
+		if m.isImmutable(path) {
+			m.reportImmutableOverwrite(path)
+		} else {
+			m.logger.Warn("dropping local copy of overwritten object", "path", path)
+		}
 	case causeUnreadable:
 		m.logger.Warn("local copy is damaged; dropping it", "path", path, "error", why.err)
 	}
@@ -422,130 +424,4 @@ func (s *pathSet) has(path objectstore.Path) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.paths[path]
-}
-
-// With Options.MaxCopyDelay, a call that makes a copy stale may return before the copy's files are removed. After a
-// crash, the next mirror would find those files, and serve them while the remote is slow or down.
-//
-// So the first such call creates an empty marker file, which is removed once the disk has caught up. A mirror that
-// finds a marker file at startup serves no copy until the remote has confirmed that copy. Each marker file has a
-// unique name, so that a delayed removal cannot delete the next marker.
-//
-// On a full disk, creating the marker file may fail. Calls then wait for their removals instead, which need no free
-// space. The creation is retried for as long as removals are outstanding.
-
-// staleMarkerInterval is how often a mirror checks whether the disk has caught up, so that its marker file can be
-// removed.
-const staleMarkerInterval = time.Second
-
-// staleMarkerFile is the state of this mirror's marker file, whose presence tells the next mirror that the directory
-// may contain stale copies. The zero value means that there is no marker file.
-type staleMarkerFile struct {
-	mu                      sync.Mutex
-	name                    string
-	isCreated               *atomic.Bool    // the marker file exists
-	createdOrTimedOut       <-chan struct{} // closed when the creation has ended or has taken MaxCopyDelay
-	wasNeededSinceLastCheck bool            // a call has needed the marker since the last updateStaleMarker
-	hasCreateFailed         atomic.Bool     // the last attempt to create the file failed
-}
-
-// ensureStaleMarker creates the marker file, if necessary, when the object at path changes and the disk may still
-// hold its old files. It returns true if a marker is needed, but its creation failed or was too slow.
-func (m *Mirror) ensureStaleMarker(path objectstore.Path) (isMarkerMissing bool) {
-	if !m.local.Disk.IsAsync() || !m.needsFreshnessCheck(path) {
-		return false
-	}
-	if m.hasNoCopyOrOperation(path) && !m.hasUnfinishedRemovals() {
-		return false
-	}
-	k := &m.staleMarker
-	k.mu.Lock()
-	k.wasNeededSinceLastCheck = true
-	if k.name == "" {
-		m.createStaleMarker()
-	}
-	made, awaited := k.isCreated, k.createdOrTimedOut
-	k.mu.Unlock()
-	<-awaited
-	return !made.Load()
-}
-
-// createStaleMarker starts creating a new marker file on another goroutine. m.staleMarker.mu is held.
-func (m *Mirror) createStaleMarker() {
-	k := &m.staleMarker
-	name, made := m.local.Join(local.MarkerPrefix+rand.Text()), new(atomic.Bool)
-	awaited, end := context.WithTimeout(context.Background(), m.options.MaxCopyDelay)
-	k.name, k.isCreated, k.createdOrTimedOut = name, made, awaited.Done()
-	go func() { // nothing waits for this goroutine, since the disk call may hang
-		defer end()
-		file, err := m.options.VFS.Create(name) // bypass the stall check, to try even during a stall
-		k.hasCreateFailed.Store(err != nil)
-		if err != nil {
-			k.mu.Lock()
-			defer k.mu.Unlock()
-			k.name = ""
-			return
-		}
-		_ = file.Close() // nothing was written
-		made.Store(true)
-	}()
-}
-
-// hasUnfinishedRemovals reports whether the disk may have files whose removal has failed or stalled.
-func (m *Mirror) hasUnfinishedRemovals() bool {
-	return m.local.Disk.Err() != nil || m.local.FailedRemovals.Count() > 0
-}
-
-// updateStaleMarker removes the marker file if the disk has caught up with all writes and removals. Unless closing
-// is true, the marker must also have been unused since the previous call. If the disk has not caught up,
-// updateStaleMarker retries a failed creation of the marker.
-func (m *Mirror) updateStaleMarker(closing bool) {
-	k, name := &m.staleMarker, ""
-	k.mu.Lock()
-	_, tickets := m.pathQueues.Counts()
-	inUse := k.wasNeededSinceLastCheck && !closing
-	k.wasNeededSinceLastCheck = false
-	caughtUp := tickets[order.Write]+tickets[order.Delete] == 0 && !m.hasUnfinishedRemovals()
-	if k.name != "" && k.isCreated.Load() && caughtUp && !inUse {
-		name, k.name = k.name, ""
-	}
-	if k.name == "" && k.hasCreateFailed.Load() && !caughtUp && !closing {
-		m.createStaleMarker()
-	}
-	k.mu.Unlock()
-	if name != "" {
-		m.local.RemoveTemp("", name)
-	}
-}
-
-// staleMarkerLoop calls updateStaleMarker every staleMarkerInterval, until ctx ends.
-func (m *Mirror) staleMarkerLoop(ctx context.Context) {
-	for m.options.Clock.Sleep(ctx, staleMarkerInterval) == nil {
-		m.updateStaleMarker(false)
-	}
-}
-
-// clearOldStaleMarkers confirms each suspect copy with a HEAD to the remote, and then removes the named marker
-// files, which earlier mirrors left behind. A listing would not be enough, since it does not show an object's
-// attributes.
-func (m *Mirror) clearOldStaleMarkers(ctx context.Context, names []string) {
-	m.logger.Warn("the last mirror ended before its disk had caught up, so each copy needs the remote's confirmation")
-	for _, x := range m.local.Index.All() {
-		for try := 0; m.local.Index.TrustOf(x.Path) == local.Suspect; try++ {
-			err := m.checkFreshnessWithTimeout(ctx, x.Path, objectstore.Extensions{}, m.options.StallTimeout)
-			if err == nil || errors.Is(err, objectstore.ErrNotFound) {
-				break
-			}
-			if ctx.Err() == nil && !objectstore.IsTransient(err) && !errors.Is(err, objectstore.ErrUnauthenticated) {
-				m.discard(x.Path, overwrittenReason(x.Entry)) // the error is permanent, so the copy can never be confirmed
-				break
-			}
-			if m.options.Clock.Sleep(ctx, retentionBackoff.Bound(try)) != nil {
-				return
-			}
-		}
-	}
-	for _, name := range names {
-		m.local.RemoveTemp("", m.local.Join(name))
-	}
 }

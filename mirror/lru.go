@@ -14,6 +14,9 @@ import (
 // cache: a read downloads an object that is not local. The limit also covers downloads and writes in progress, but
 // not the .meta files. If the disk fills up before the limit is reached, the LRU keeps less. Create one with
 // [NewLRU]. One LRU serves one Mirror.
+//
+// With Options.StreamMisses, ranged reads lead to a download only if that evicts no copy which saves more. Beyond the
+// first limit bytes, such downloads add at most a twentieth to the bytes that are read.
 type LRU struct {
 	BasePolicy
 	maxBytes int64
@@ -29,6 +32,11 @@ type LRU struct {
 	capacity int64
 	// oversizedPaths remembers some of the paths whose objects are larger than limit.
 	oversizedPaths map[objectstore.Path]struct{}
+
+	// The remaining fields are the state of the LRU's economy.
+	bytesRead            int64                      // by all hits and streamed misses
+	credit               int64                      // the bytes that downloads may still fetch
+	missedBeforeDownload map[objectstore.Path]usage // for each download that the economy has allowed
 }
 
 // maxOversizedPaths limits how many paths of oversized objects an LRU remembers.
@@ -39,8 +47,10 @@ const maxOversizedPaths = 10_000
 const capacityRecoveryDivisor = 8
 
 type lruItem struct {
-	path objectstore.Path
-	size int64
+	path     objectstore.Path
+	size     int64
+	saved    usage // the bytes that were read from the copy
+	lastUsed int64 // LRU.bytesRead after the last such read
 }
 
 // NewLRU returns an LRU that keeps up to limit bytes. A larger object gets no
@@ -50,7 +60,10 @@ func NewLRU(limit int64) (*LRU, error) {
 	if limit <= 0 {
 		return nil, &InvalidConfig{Message: fmt.Sprintf("the limit of an LRU is %d bytes", limit)}
 	}
-	return &LRU{maxBytes: limit, capacity: limit, byRecency: list.New(), items: map[objectstore.Path]*list.Element{}, oversizedPaths: map[objectstore.Path]struct{}{}}, nil
+	return &LRU{
+		maxBytes: limit, capacity: limit, credit: limit, byRecency: list.New(), items: map[objectstore.Path]*list.Element{},
+		oversizedPaths: map[objectstore.Path]struct{}{}, missedBeforeDownload: map[objectstore.Path]usage{},
+	}, nil
 }
 
 // ReadRoute implements Policy.
@@ -109,9 +122,9 @@ func (l *LRU) Installed(path objectstore.Path, size int64, mirror Handle) {
 	l.drop(path)
 	if size > l.maxBytes {
 		// The copy was made under a larger limit. Put it last, so that only this copy is evicted.
-		l.items[path] = l.byRecency.PushBack(&lruItem{path, size})
+		l.items[path] = l.byRecency.PushBack(l.newItem(path, size))
 	} else {
-		l.items[path] = l.byRecency.PushFront(&lruItem{path, size})
+		l.items[path] = l.byRecency.PushFront(l.newItem(path, size))
 	}
 	l.bytes += size
 	if size <= l.maxBytes {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"iter"
 	"log/slog"
 	"path/filepath"
@@ -43,15 +42,18 @@ type Mirror struct {
 	scanner             *scanner
 	retention           *retentionWorker // nil without Options.Retention
 	drafts              *draft.Table
-	bytesReadOnMiss     missByteCounts
+	demands             demandTable
+	economy             economy
 	staleOrDamagedPaths pathSet // paths whose copies were dropped as stale or damaged, and are not local again yet
-	staleMarker         staleMarkerFile
+	staleMarkers        staleMarkers
 	etagFormats         etagFormatSet
-	startup             local.StartupResult
+	startup             atomic.Pointer[local.StartupResult]
+	earlyChanges        earlyChanges
+	immutableOverwrite  atomic.Pointer[objectstore.Path] // the last immutable path that was overwritten
 	uploads             uploadRegistry
 	counters            counters
 
-	lock                  vfs.Lock
+	lock                  vfs.Lock // nil until the mirror has taken its directory
 	guardedFS             local.GuardedFS
 	changeCountAtLastSave atomic.Uint64 // the index's change count when the startup index was last saved
 	stopBackground        context.CancelFunc
@@ -147,9 +149,14 @@ func (m *Mirror) entries() iter.Seq[objectstore.ObjectMeta] {
 
 // stats collects the current counters and gauges. It implements Handle.Stats.
 func (m *Mirror) stats() Stats {
-	s := Stats{Counters: m.counters.load(), Startup: m.startup, LastScan: m.scanner.lastResult()}
+	s := Stats{Counters: m.counters.load(), Startup: *m.startup.Load(), LastScan: m.scanner.lastResult()}
 	s.LocalErrors, s.StaleEntriesDropped = m.local.ErrorCounts.IOErrors.Load(), m.local.ErrorCounts.DroppedEntries.Load()
 	s.Objects, s.Bytes, _ = m.local.Index.Totals()
+	s.ImmutableObjects = m.local.Index.CountImmutable()
+	overwritten := m.immutableOverwrite.Load()
+	if overwritten != nil {
+		s.LastImmutableOverwrite = *overwritten
+	}
 	s.OpenFiles = m.local.Files.Count()
 	for _, running := range m.downloads.Progress() {
 		s.Downloads = append(s.Downloads, DownloadProgress(running))
@@ -223,11 +230,14 @@ func (m *Mirror) Close() error {
 	m.retryFailedRemovals()
 	m.evictions.close()
 	m.logFailedRemovals()
-	m.updateStaleMarker(true)
+	m.updateStaleMarkers(true)
 	m.uploads.close()
 	err := m.saveIndex()
 	m.local.Files.Close()
 	m.local.Disk.AwaitBackground()
+	if m.lock == nil {
+		return nil
+	}
 	// Release the lock only after all timed-out disk calls, so that a delayed rename cannot affect the directory's
 	// next mirror.
 	if e := m.local.Disk.RunAfterChanges(m.lock.Close); e != nil {
@@ -251,7 +261,7 @@ const LockName = local.LockName
 //
 // Open returns [InvalidConfig] for an invalid option. It also returns InvalidConfig, and leaves the directory
 // unchanged, if the directory is in use by another mirror, belongs to another or an unknown remote, or has a newer
-// format. It returns [Local] if the directory cannot be created or read.
+// format. It returns [Local] if the directory cannot be created or read; but see Options.OpenOnBadDisk.
 func Open(ctx context.Context, dir string, remote objectstore.Store, policy Policy, options *Options) (*Mirror, error) {
 	invalid := func(err error) error {
 		return (&Mirror{name: "mirror in " + dir}).wrapError(objectstore.OpOpen, "", err)
@@ -278,87 +288,22 @@ func Open(ctx context.Context, dir string, remote objectstore.Store, policy Poli
 		return nil, invalid(local.WrapError("find the directory", "", err))
 	}
 	m := newMirror(dir, remote, policy, options.normalize(remote))
-	if err := m.options.VFS.MkdirAll(dir); err != nil {
-		return nil, invalid(local.WrapError("make the directory", "", err))
-	}
-	adopt := options != nil && options.Identity != ""
-	m.lock, err = local.Lock(m.options.VFS, filepath.Join(dir, local.LockName), m.options.Identity, adopt)
+	background, cancel := context.WithCancel(context.Background())
+	m.stopBackground = cancel
+	err = m.openDir(ctx, background, options != nil && options.Identity != "")
 	if err != nil {
-		if refused, ok := errors.AsType[*local.RefusedError](err); ok {
-			err = &InvalidConfig{Message: refused.Message, Source: refused.Source}
-		}
+		cancel()
 		return nil, invalid(err)
 	}
-	m.guardedFS.SetLock(m.lock)
-	rest, err := m.recover(ctx)
-	if err != nil {
-		m.local.Files.Close()
-		return nil, errors.Join(invalid(err), m.lock.Close())
-	}
-	m.startBackgroundWork(rest)
+	m.startBackgroundWork(background)
 	return m, nil
 }
 
-// recover rebuilds the in-memory index from the directory. The returned Recovery holds the cleanup that remains for
-// the background.
-func (m *Mirror) recover(ctx context.Context) (*local.Recovery, error) {
-	r, err := m.local.Recover(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if r.Result.FromIndex == r.Result.Recovered && r.Result.Invalid+r.Result.Unreadable == 0 {
-		// The startup index on disk covers all copies, so it need not be rewritten until something changes.
-		_, _, changes := m.local.Index.Totals()
-		m.changeCountAtLastSave.Store(changes)
-	}
-	trust := local.Unconfirmed
-	if len(r.Markers) > 0 {
-		trust = local.Suspect
-	}
-	if m.options.ConfirmRecovered {
-		for _, x := range m.local.Index.All() {
-			if m.needsFreshnessCheck(x.Path) {
-				m.local.Index.SetTrust(x.Entry, trust)
-			}
-		}
-	}
-	m.startup = r.Result
-	m.logger.Info("mirror is open", "directory", m.local.Dir, "remote", m.options.Identity,
-		"recovered", r.Result.Recovered, "from_index", r.Result.FromIndex,
-		"invalid", r.Result.Invalid, "unreadable", r.Result.Unreadable, "temporary", r.Result.Temporary)
-	if m.options.DiskTimeout > 0 { // enabled only after recovery, since a slow start is better than a failed one
-		m.local.EnableTimeouts(m.options.DiskTimeout, m.options.MaxCopyDelay)
-	}
-	r.ReportRecovered()
-	return r, nil
-}
-
-// startBackgroundWork starts the goroutines that run until Close, such as the remote scan and Policy.Run.
-func (m *Mirror) startBackgroundWork(rest *local.Recovery) {
-	ctx, cancel := context.WithCancel(context.Background())
-	m.stopBackground = cancel
-	if rest.HasTempFilesLeft() {
-		m.backgroundJobs.Go(func() { rest.Finish(ctx) })
-	}
-	if !m.options.WithoutRemoteScan {
-		m.backgroundJobs.Go(func() { m.scanner.loop(ctx, m.options.RemoteScanInterval) })
-	}
-	if m.retention != nil {
-		m.backgroundJobs.Go(func() { m.retention.run(ctx) })
-	}
+// startBackgroundWork starts the goroutines that run until ctx ends and do not need the directory.
+func (m *Mirror) startBackgroundWork(ctx context.Context) {
 	if m.options.StreamMisses || m.options.Verify {
 		m.backgroundJobs.Go(func() { m.drafts.ExpireLoop(ctx) })
 	}
-	if m.options.ConfirmRecovered && len(rest.Markers) > 0 {
-		m.backgroundJobs.Go(func() { m.clearOldStaleMarkers(ctx, rest.Markers) })
-	}
-	if m.options.ConfirmRecovered && m.local.Disk.IsAsync() {
-		m.backgroundJobs.Go(func() { m.staleMarkerLoop(ctx) })
-	}
-	if m.options.RecreateDir {
-		m.backgroundJobs.Go(func() { m.watchDir(ctx) })
-	}
-	m.backgroundJobs.Go(func() { m.indexLoop(ctx) })
 	m.backgroundJobs.Go(func() { m.expireUploads(ctx) })
 	m.backgroundJobs.Go(func() {
 		if err := m.policy.Run(ctx, Handle{m}); err != nil && ctx.Err() == nil {
@@ -375,11 +320,13 @@ func newMirror(dir string, remote objectstore.Store, policy Policy, o Options) *
 		remote: remote, policy: policy, options: o, logger: o.Logger,
 		pathQueues: order.New(),
 	}
+	m.economy = economyOf(policy)
 	m.staleCheckingRemote = staleCheckingRemote{remote, m}
 	if o.Retention != nil {
 		m.retention = newRetentionWorker(m, *o.Retention)
 	}
 	m.local = m.newDir(dir)
+	m.startup.Store(&local.StartupResult{})
 	m.retry = &source.Retrier{
 		Clock: o.Clock, Backoff: o.Backoff, Random: o.Random, MaxRetries: o.MaxRetries, CloseIdleFiles: m.local.Files.CloseIdle,
 		OnRetry: func(err error) {
@@ -390,7 +337,7 @@ func newMirror(dir string, remote objectstore.Store, policy Policy, o Options) *
 	m.drafts = m.newDrafts()
 	m.downloads = m.newDownloads()
 	m.evictions = &evictor{
-		local: m.local, pathQueues: m.pathQueues, stats: &m.counters, marker: &m.staleMarker,
+		local: m.local, pathQueues: m.pathQueues, stats: &m.counters, marker: &m.staleMarkers,
 		maxCopyDelay: o.MaxCopyDelay, discard: m.discard,
 	}
 	m.scanner = &scanner{m: m}
@@ -401,10 +348,14 @@ func (m *Mirror) newDir(name string) *local.Dir {
 	o := &m.options
 	m.guardedFS.FS = o.VFS
 	dir := local.New(&m.guardedFS, name, o.Clock, o.Logger, o.MaxIdleFiles, o.Verify)
-	dir.WritesSumsFiles = o.StorePieceSums
+	dir.WritesSumsFiles, dir.Index.IsImmutable = o.StorePieceSums, o.Immutable
+	if o.DiskTimeout > 0 {
+		dir.EnableTimeouts(o.DiskTimeout, o.MaxCopyDelay)
+	}
 	watcher, watches := m.policy.(LocalWatcher)
 	dir.OnInstalled = func(path objectstore.Path, size int64) {
 		m.retention.untrack(path)
+		m.demands.forget(path)
 		m.staleOrDamagedPaths.remove(path)
 		m.recordETagFormatOfCopy(path)
 		if watches {
@@ -545,58 +496,6 @@ func (g *activeCallTracker) close() {
 	}
 	g.mu.Unlock()
 	<-g.drained
-}
-
-// dirCheckInterval is how often a mirror checks whether its directory still exists.
-const dirCheckInterval = time.Second
-
-// watchDir recreates the directory whenever its LOCK file is missing or has been replaced (Options.RecreateDir). It
-// runs until ctx ends.
-func (m *Mirror) watchDir(ctx context.Context) {
-	lost, logged := false, false
-	for m.options.Clock.Sleep(ctx, dirCheckInterval) == nil {
-		if !lost {
-			// Recreate the directory only at the next check, so that the process that is removing it can finish.
-			lost = m.lockIsGone()
-			continue
-		}
-		err := m.recreateDir()
-		switch {
-		case err == nil:
-			m.logger.Warn("the directory was removed and has been made again", "directory", m.local.Dir)
-		case !logged:
-			m.logger.Error("the directory was removed and cannot be made again", "directory", m.local.Dir, "error", err)
-		}
-		lost, logged = err != nil, err != nil
-	}
-}
-
-func (m *Mirror) lockIsGone() bool {
-	file, err := m.local.FS.Open(m.local.Join(local.LockName))
-	if err == nil {
-		_ = file.Close() // the file was never read
-	}
-	return errors.Is(err, fs.ErrNotExist)
-}
-
-// recreateDir creates and locks the directory again. It replaces m.lock without synchronization, which is safe
-// because Close reads m.lock only after the background work has ended.
-func (m *Mirror) recreateDir() error {
-	m.local.ErrorCounts.IOErrors.Add(1)
-	// Drop the entries before locking. Once the lock is held, files that another mirror left would be mistaken for
-	// this mirror's copies.
-	m.local.DropVanishedEntries()
-	if err := m.local.FS.MkdirAll(m.local.Dir); err != nil {
-		return local.WrapError("make the directory", "", err)
-	}
-	lock, err := local.Lock(m.local.FS, m.local.Join(local.LockName), m.options.Identity, true)
-	if err != nil {
-		return err
-	}
-	_ = m.lock.Close() // the old lock file has been deleted
-	m.lock = lock
-	m.guardedFS.SetLock(lock)
-	return nil
 }
 
 // saveIndex writes the startup index if the local copies have changed since the last save.

@@ -169,6 +169,7 @@ func (m *Mirror) completeUpload(
 		return nil, m.wrapError(op, path, err)
 	}
 	lock.addCleanup(p.discard)
+	m.checkImmutableWrite(path, result.ETag)
 	if err := m.installUpload(ctx, lock, p, chosen, result, addsMetadata); err != nil {
 		return nil, m.committedError(op, path, result, err)
 	}

@@ -86,9 +86,10 @@ type Options struct {
 	// the remote.
 
 	// StreamMisses serves a [ReadThrough] miss without waiting for the object's download. The read sends its own
-	// GET, or shares a running GET that is about to deliver its bytes. The bytes of a whole-object read, or of a
-	// range of at least 256 KiB, become part of the local copy. The rest of the object is downloaded once reads
-	// have consumed about a third of it, or if the object is at most 1 MiB. The Body of a miss is not an
+	// GET, or shares a running GET that is about to deliver its bytes. The bytes become part of the local copy,
+	// except for a lone range below both 256 KiB and a 64th of an object over 1 MiB. The rest of the object is
+	// downloaded once reads have consumed about a third of it, or if the object is at most 1 MiB. That waits while
+	// reads go through the object in parallel or in long adjacent ranges, and an [LRU] may refuse it. The Body of a miss is not an
 	// io.ReaderAt. While a miss is slow, detached downloads that no caller waits for are paused.
 	StreamMisses bool
 	// DetachDownloads lets a download continue after its callers have canceled, until a write, delete or eviction
@@ -100,6 +101,11 @@ type Options struct {
 	Retention *Retention
 	// RecreateDir creates and locks the directory again if it is removed while the mirror is open.
 	RecreateDir bool
+	// OpenOnBadDisk lets Open succeed on a disk that is full, read-only or failing, or that answers no call for
+	// DiskTimeout, which it requires. The mirror then works as if every access to the disk failed, and
+	// [Handle.DiskErr] says why. It tries the directory every second, and starts the remote scan and the Retention
+	// once it has the directory. Open still refuses another mirror's directory, a wrong path and wrong permissions.
+	OpenOnBadDisk bool
 	// DiskTimeout is how long a call waits for the local disk; zero or less means indefinitely. After a timeout,
 	// and until the disk responds, disk access fails with [ErrDiskStalled]: writes make no local copy, reads fall
 	// back to the remote, and removals are deferred. Consecutive slow reads of one file share one timeout. Open is
@@ -121,12 +127,13 @@ type Options struct {
 	// copy that is installed after its write has returned is checked in the same way.
 	//
 	// In two cases a copy is read only after the remote has responded. One is each ReadThrough of a path for 15
-	// minutes after a write with an unknown outcome. The other, with MaxCopyDelay, is the first read of each copy
-	// if the previous mirror exited before its disk had caught up.
+	// minutes after a write with an unknown outcome. The other, with MaxCopyDelay, is the first read of a copy
+	// whose object was being changed when the previous mirror exited.
 	ConfirmRecovered bool
 	// Immutable reports whether the object at a path is never overwritten with other bytes. ConfirmRecovered does
-	// not apply to such a path, and a ranged read of its partial copy needs no HEAD. Immutable is called
-	// concurrently, and must be cheap. nil means that any object may change.
+	// not apply to such a path, and a ranged read of its partial copy needs no HEAD. If the mirror sees the object of
+	// such a copy overwritten, it logs an error and counts that in Counters.ImmutableOverwrites. Immutable is called
+	// concurrently, must be cheap, and must not call the mirror. nil means that any object may change.
 	Immutable func(objectstore.Path) bool
 	// ScanAcrossFolders makes the remote scan use one listing for all folders. That takes about one call per 1,000
 	// objects, and at most one call per local copy. The periodic scan then also reuses the listings made for
@@ -163,6 +170,8 @@ func (o *Options) check() error {
 		message = "the upload timeout is negative"
 	case o.MaxCopyDelay < 0, o.MaxCopyDelay > 0 && o.DiskTimeout <= 0:
 		message = "the delay of a copy is negative, or has no DiskTimeout"
+	case o.OpenOnBadDisk && o.DiskTimeout <= 0:
+		message = "OpenOnBadDisk has no DiskTimeout"
 	case o.IndexInterval < 0:
 		message = "the index interval is negative"
 	case o.MaxIdleFiles < NoIdleFiles:

@@ -223,8 +223,11 @@ func (h Handle) ListRemote(ctx context.Context, options *objectstore.ListOptions
 func (h Handle) Stats() Stats { return h.m.stats() }
 
 // DiskErr returns [ErrDiskStalled] while the mirror bypasses a stalled disk (Options.DiskTimeout). It returns a
-// different error while another mirror has taken over the directory, and nil otherwise. It is cheap.
-func (h Handle) DiskErr() error { return cmp.Or(h.m.local.Disk.Err(), h.m.guardedFS.Err()) }
+// different error while the mirror waits for its directory (Options.OpenOnBadDisk), or another mirror has taken over
+// the directory. Otherwise it returns nil. It is cheap.
+func (h Handle) DiskErr() error {
+	return cmp.Or(h.m.local.CheckInUse(""), h.m.local.Disk.Err(), h.m.guardedFS.Err())
+}
 
 // DiskIsSlow reports whether local copies lag behind their network transfers by more than Options.MaxCopyDelay.
 // While it is true, a caller that can use ReadThrough should not wait for a Fetch. It is cheap.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"sync"
 	"sync/atomic"
 
@@ -296,31 +295,41 @@ func (m *Mirror) getRemote(ctx context.Context, path objectstore.Path) ([]byte, 
 	}
 }
 
-const (
-	// Streamed misses trigger the download of an object once its size is at most downloadThresholdBaseBytes plus
-	// downloadThresholdFactor times the bytes that they have read.
-	downloadThresholdBaseBytes = 1 << 20
-	downloadThresholdFactor    = 3
-	// maxTrackedMissPaths limits the number of objects for which missByteCounts tracks the bytes read.
-	maxTrackedMissPaths = 10_000
-)
-
 // streamedMiss is a read of an object that has no local copy. It is served without waiting for the object's
 // download (Options.StreamMisses).
 type streamedMiss struct {
-	m       *Mirror
-	path    objectstore.Path
-	options *objectstore.GetOptions
-	draft   *draft.Draft
+	m        *Mirror
+	path     objectstore.Path
+	options  *objectstore.GetOptions
+	draft    *draft.Draft
+	isRanged bool    // options has a range; the caller may reuse options before the Body is closed
+	demand   *demand // counts this read as open until endRead
+}
+
+// newMiss registers a streamed miss. The caller must pass the read's result to handOver.
+func (m *Mirror) newMiss(path objectstore.Path, options *objectstore.GetOptions) *streamedMiss {
+	return &streamedMiss{m: m, path: path, options: options, isRanged: options.Range != nil, demand: m.demands.beginRead(path, m.economy.now())}
+}
+
+// handOver leaves the end of the miss to the Body of result. It ends the miss at once if there is no such Body.
+func (x *streamedMiss) handOver(result *objectstore.GetResult) {
+	if result != nil {
+		_, isMissBody := result.Body.(*missBody)
+		if isMissBody {
+			return
+		}
+	}
+	x.m.demands.endRead(x.demand)
 }
 
 // getMiss serves a read that found no local copy. It uses the object's draft if that can supply the bytes, and
 // otherwise sends a GET. It returns only errors of the remote.
-func (m *Mirror) getMiss(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (m *Mirror) getMiss(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (answer *objectstore.GetResult, _ error) {
 	if options.Version != "" {
 		return m.remote.Get(ctx, path, options)
 	}
-	x := streamedMiss{m: m, path: path, options: options}
+	x := m.newMiss(path, options)
+	defer func() { x.handOver(answer) }()
 	isLeader := false
 	if isWholeObjectRead(options) {
 		x.draft, isLeader = m.drafts.Join(ctx, path, draft.NeedAllBytes)
@@ -370,24 +379,17 @@ func (x *streamedMiss) fromDraft(ctx context.Context) (*objectstore.GetResult, e
 	// Read may return nil, since a download may have installed the draft meanwhile.
 	result, r := x.draft.Read(ctx, x.options)
 	if r != nil {
-		result.Body = x.newBody(r, result.Meta.Size, r.CloseAfter)
+		result.Body = x.newBody(r, result, r.CloseAfter)
 	}
 	return result, nil
 }
 
-// fromRemote serves the read with a GET of its own. Unless the range is short, the bytes are also written into the
-// draft.
+// fromRemote serves the read with a GET of its own. The bytes are also written into the draft, if they are worth
+// keeping.
 func (x *streamedMiss) fromRemote(ctx context.Context) (*objectstore.GetResult, error) {
 	m := x.m
-	from, to, err := x.options.Range.Resolve(math.MaxInt64)
-	if err != nil || to-from < draft.MinFeedSize {
-		result, err := m.staleCheckingRemote.Get(ctx, x.path, x.options)
-		if err != nil {
-			return nil, err
-		}
-		m.retention.trackMissing(x.path)
-		return x.passThrough(result, result.Body, true), nil
-	}
+	endAnnouncement := x.draft.AnnounceRange(x.options.Range)
+	defer endAnnouncement()
 	answer, err := m.drafts.Get(ctx, x.path, x.options)
 	if err != nil && ctx.Err() != nil {
 		err = m.wrapError(objectstore.OpGet, x.path, ctx.Err())
@@ -397,14 +399,14 @@ func (x *streamedMiss) fromRemote(ctx context.Context) (*objectstore.GetResult, 
 	}
 	m.retention.trackMissing(x.path)
 	result := answer.Result
-	if !m.canUseDraft(x.path, result.Meta) {
+	if !m.canUseDraft(x.path, result.Meta) || !x.isWorthKeeping(result) {
 		return x.passThrough(result, answer, true), nil
 	}
 	r := x.draft.ReadFromResponse(ctx, answer, x.options.Extensions)
 	if r == nil {
 		return x.passThrough(result, answer, false), nil // an object that cannot have a draft needs no download
 	}
-	result.Body = x.newBody(r, result.Meta.Size, r.CloseAfter)
+	result.Body = x.newBody(r, result, r.CloseAfter)
 	return result, nil
 }
 
@@ -417,7 +419,7 @@ func (m *Mirror) canUseDraft(path objectstore.Path, object objectstore.ObjectMet
 // passThrough returns the remote's result to the caller without writing to a draft. Closing the Body closes get. If
 // counts is true, the bytes read count towards triggering a download.
 func (x *streamedMiss) passThrough(result *objectstore.GetResult, get io.Closer, counts bool) *objectstore.GetResult {
-	result.Body = x.newBody(result.Body, result.Meta.Size, func(count func()) {
+	result.Body = x.newBody(result.Body, result, func(count func()) {
 		_ = get.Close() // the response was only read
 		if counts {
 			count()
@@ -426,17 +428,15 @@ func (x *streamedMiss) passThrough(result *objectstore.GetResult, get io.Closer,
 	return result
 }
 
-// newBody wraps r as the Body of a miss of an object with size bytes. Closing the Body calls end. end must close r,
-// and must call count if the bytes read should count towards triggering a download.
-func (x *streamedMiss) newBody(r io.Reader, size int64, end func(count func())) io.ReadCloser {
-	m, path := x.m, x.path
+// newBody wraps r as the Body of result. Closing the Body calls end. end must close r, and must call count if the
+// bytes read should count towards triggering a download.
+func (x *streamedMiss) newBody(r io.Reader, result *objectstore.GetResult, end func(count func())) io.ReadCloser {
+	m, start, size := x.m, result.Start, result.Meta.Size
 	b := &missBody{Reader: m.downloads.PrioritizeReader(r)}
 	b.onClose = sync.OnceFunc(func() {
-		end(func() {
-			if !m.local.Contains(path) && m.bytesReadOnMiss.addAndCheckThreshold(path, b.bytesRead.Load(), size) {
-				m.downloads.Launch(path, download.Request{Background: true, Detached: true})
-			}
-		})
+		m.demands.endRead(x.demand)
+		m.economy.recordMiss(b.bytesRead.Load())
+		end(func() { x.countAndDownloadIfDue(start, b.bytesRead.Load(), size) })
 	})
 	return b
 }
@@ -457,28 +457,4 @@ func (b *missBody) Read(p []byte) (int, error) {
 func (b *missBody) Close() error {
 	b.onClose()
 	return nil
-}
-
-// missByteCounts tracks, for each object, how many bytes streamed misses have read. The zero value is empty. It may be
-// used concurrently.
-type missByteCounts struct {
-	mu    sync.Mutex
-	bytes map[objectstore.Path]int64
-}
-
-// addAndCheckThreshold counts a read of length bytes, and reports whether the reads so far justify downloading the
-// whole object of size bytes. If they do, it resets the path's count.
-func (c *missByteCounts) addAndCheckThreshold(path objectstore.Path, length, size int64) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	read := c.bytes[path] + length
-	if size <= downloadThresholdBaseBytes+downloadThresholdFactor*read {
-		delete(c.bytes, path)
-		return true
-	}
-	if c.bytes == nil || len(c.bytes) >= maxTrackedMissPaths {
-		c.bytes = map[objectstore.Path]int64{}
-	}
-	c.bytes[path] = read
-	return false
 }

@@ -55,7 +55,7 @@ func (s *scanner) loop(ctx context.Context, interval time.Duration) {
 }
 
 // Scan runs one remote scan now. It removes the local copies of objects that the remote has deleted or denies
-// access to, and downloads overwritten objects again. The returned error joins the first failed call of each
+// access to, and downloads overwritten objects again, except under an [LRU] with Options.StreamMisses. The returned error joins the first failed call of each
 // prefix. Copies that Scan could not check are left alone.
 func (m *Mirror) Scan(ctx context.Context) (ScanResult, error) {
 	leave, err := m.beginCall("scan", "")
@@ -249,7 +249,8 @@ func (s *scanner) checkWithHead(ctx context.Context, x scannedCopy, found *scanF
 		m.local.Index.SetTrust(x.entry, local.Trusted)
 	case err == nil, x.isListedAsOtherVersion && ctx.Err() == nil:
 		idle := m.pathQueues.IsIdle(x.path) // on a busy path, a download could cancel a waiting eviction
-		if m.discard(x.path, overwrittenReason(x.entry)).hadCopy && idle {
+		refetches := !m.options.StreamMisses || m.economy.refetchesUnasked()
+		if m.discard(x.path, overwrittenReason(x.entry)).hadCopy && idle && refetches {
 			found.addRefetch(m.downloads.Launch(x.path, download.Request{Background: true, Detached: true}))
 		}
 	}

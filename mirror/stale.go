@@ -28,7 +28,7 @@ import (
 //   - A copy is unconfirmed if the scan's listing lacks its object. With Options.ConfirmRecovered, every copy that
 //     Open finds starts as unconfirmed.
 //   - A copy is suspect if the scan's listing shows another version, while a failed write may still be applied, or
-//     if Open has found a marker file (see staleMarkerFile).
+//     if Open has found a marker file for its path (see staleMarkers).
 
 const (
 	// maxConcurrentFreshnessChecks is how many HEADs one call of Mirror.Compare sends at a time.
@@ -39,10 +39,6 @@ const (
 	freshnessCheckTimeout = 2 * time.Second
 	freshnessCheckPause   = 10 * time.Second
 )
-
-func (m *Mirror) isImmutable(path objectstore.Path) bool {
-	return m.options.Immutable != nil && m.options.Immutable(path)
-}
 
 // needsFreshnessCheck reports whether Options.ConfirmRecovered applies to path: the option is set, and the path is
 // not immutable.
@@ -190,7 +186,12 @@ func (m *Mirror) CompareETag(path objectstore.Path, etag string) {
 			d.Retire()
 		}
 	}
-	if e := m.local.Index.Get(path); e != nil && !e.HasETag(etag) {
+	e := m.local.Index.Get(path)
+	switch {
+	case e == nil || e.HasETag(etag):
+	case etag == "" && m.isImmutable(path): // a delete breaks no promise
+		m.discard(path, discardReason{cause: causeDeletedByOthers, entry: e})
+	default:
 		m.discard(path, overwrittenReason(e))
 	}
 }
@@ -238,7 +239,7 @@ type Confirmed struct{}
 // GetMissing serves a read that neither a local copy nor a running download can serve, with one GET to the remote.
 // Such a read needs no [Mirror.Confirm]. GetMissing returns nil and no error for any other read, and always without
 // Options.StreamMisses. options must not be nil. It returns the remote's errors, and may be called concurrently.
-func (m *Mirror) GetMissing(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (m *Mirror) GetMissing(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (answer *objectstore.GetResult, _ error) {
 	route, err := m.policy.ReadRoute(path, options)
 	streams := err == nil && route == ReadThrough && m.options.StreamMisses && !options.Head && !m.closed.Load()
 	if !streams || !m.hasOnlyUnusableLocalState(path, options) {
@@ -248,7 +249,9 @@ func (m *Mirror) GetMissing(ctx context.Context, path objectstore.Path, options 
 	if m.local.Contains(path) || options.Version != "" {
 		return m.staleCheckingRemote.Get(ctx, path, options)
 	}
-	x := streamedMiss{m: m, path: path, options: options, draft: m.drafts.Acquire(path)}
+	x := m.newMiss(path, options)
+	defer func() { x.handOver(answer) }()
+	x.draft = m.drafts.Acquire(path)
 	defer m.drafts.Release(x.draft)
 	if isWholeObjectRead(options) && x.draft.TryBeginPendingGet() {
 		defer x.draft.EndPendingGet(ctx)
@@ -336,6 +339,9 @@ func (m *Mirror) refreshMetadata(ctx context.Context, path objectstore.Path) boo
 	// A marker file is required: after a crash, no listing would reveal that the old metadata is outdated.
 	isMarkerMissing := m.ensureStaleMarker(path)
 	now, err := m.headOnce(ctx, path, objectstore.WithExtension(objectstore.Extensions{}, objectstore.AskChecksum{}))
+	if err == nil {
+		m.checkImmutableWrite(path, now.Meta.ETag)
+	}
 	e := m.local.Index.Get(path)
 	if isMarkerMissing || err != nil || e == nil || !hasSameContent(e, now) {
 		release()

@@ -19,6 +19,8 @@ type Stats struct {
 	LastScan ScanResult
 	// Startup counts what Open found in the directory.
 	Startup local.StartupResult
+	// LastImmutableOverwrite is the path that Counters.ImmutableOverwrites has counted last; empty before the first.
+	LastImmutableOverwrite objectstore.Path
 }
 
 // DownloadProgress describes a running download.
@@ -51,6 +53,7 @@ type Gauges struct {
 	Missing          int   `json:"missing" metric:"missing_objects" help:"Objects that are to be kept and are not local."`
 	Failing          int   `json:"failing" metric:"failing_objects" help:"Missing objects whose last download failed; they are tried again."`
 	Unmirrorable     int   `json:"unmirrorable" metric:"unmirrorable_objects" help:"Objects that are to be kept and that the remote refuses to give; they do not count as missing."`
+	ImmutableObjects int64 `json:"immutableObjects" metric:"immutable_objects" help:"Local copies whose names are declared immutable."`
 }
 
 // Counters are a mirror's cumulative counts since Open. The struct tags give their names in JSON and as metrics.
@@ -77,6 +80,7 @@ type Counters struct {
 	ScanFailures        int64 `json:"scanFailures" metric:"scan_failures_total" help:"Remote scans that failed."`
 	StaleCopies         int64 `json:"staleCopies" metric:"stale_copies_total" help:"Local copies dropped because an answer showed that others had overwritten or deleted their objects."`
 	StaleEntriesDropped int64 `json:"staleEntriesDropped" metric:"stale_entries_dropped_total" help:"Local copies found missing or cut when read."`
+	ImmutableOverwrites int64 `json:"immutableOverwrites" metric:"immutable_overwrites_total" help:"Objects that were overwritten although their names are declared immutable; reads may have got the old bytes."`
 
 	// EvictionsCancelled equals EvictionsCanceled.
 	//

@@ -114,6 +114,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		m.afterFailedWrite(ctx, lock, options.Mode, err)
 		return nil, m.wrapError(objectstore.OpPut, path, err)
 	}
+	m.checkImmutableWrite(path, result.ETag)
 	md := local.Metadata{Size: body.Size(), Attributes: options.Attributes.Clone(), Sums: tee.sums}
 	m.fillWrittenMetadata(ctx, path, &md, result, result.MoreHeaders)
 	err = lock.finish(ctx, func(ctx context.Context) error {
@@ -133,6 +134,7 @@ func (m *Mirror) putWithoutCopy(ctx context.Context, lock *writePathLock, body o
 		m.afterFailedWrite(ctx, lock, options.Mode, err)
 		return nil, m.wrapError(objectstore.OpPut, lock.path, err)
 	}
+	m.checkImmutableWrite(lock.path, result.ETag)
 	lock.dropCopy(ctx)
 	return result, nil
 }
@@ -278,7 +280,7 @@ type writePathLock struct {
 
 // beginWrite waits for the path lock for a mirrored write. The caller must release the result.
 func (m *Mirror) beginWrite(ctx context.Context, path objectstore.Path) (*writePathLock, error) {
-	m.ensureStaleMarker(path)
+	m.recordChange(path)
 	release, err := m.lockPaths(ctx, order.Write, path)
 	if err != nil {
 		return nil, err
@@ -474,6 +476,9 @@ func (m *Mirror) dropSupersededCopy(ctx context.Context, path objectstore.Path, 
 	if isDefiniteRefusal(err) || !m.invalidateDraftAndCheckCopy(path) {
 		return
 	}
+	if err == nil {
+		m.checkImmutableWrite(path, result.ETag)
+	}
 	etag := m.expectedETagAfterWrite(ctx, path, result, err)
 	if e := m.local.Index.Get(path); e != nil && !e.HasETag(etag) {
 		m.logger.Warn("dropping local copy of overwritten object", "path", path, "error", err)
@@ -516,11 +521,11 @@ func (m *Mirror) Deleted(ctx context.Context, path objectstore.Path) {
 }
 
 // invalidateDraftAndCheckCopy is called after the object at path has changed. It retires the path's draft, and
-// creates the stale marker file if necessary. It reports whether the path has a local copy, or an operation that
+// records the change. It reports whether the path has a local copy, or an operation that
 // may install a copy.
 func (m *Mirror) invalidateDraftAndCheckCopy(path objectstore.Path) bool {
 	m.drafts.Retire(path)
-	m.ensureStaleMarker(path)
+	m.recordChange(path)
 	return !m.hasNoCopyOrOperation(path)
 }
 

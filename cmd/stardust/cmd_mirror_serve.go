@@ -110,7 +110,7 @@ active requests and exits.`,
 	flags.BoolVar(&f.anonymous, "anonymous", false, "also serve unsigned requests; only on loopback addresses")
 	flags.BoolVar(&f.readOnly, "read-only", false, "refuse every request that would change the bucket")
 	flags.BoolVar(&f.consistent, "consistent", false, "have the bucket confirm every read, so that none is stale; reads fail in an outage")
-	flags.StringArrayVar(&f.immutable, "immutable", nil, "with --consistent: keys that match this glob never get other content, and need no confirming; may be repeated")
+	flags.StringArrayVar(&f.immutable, "immutable", nil, "with --consistent: keys that match this glob never get other content, and need no confirming; an overwrite is reported; may be repeated")
 	flags.BoolVar(&f.writeOnce, "write-once", false, "no other client overwrites or deletes objects: copies also answer HEADs and conditional GETs")
 	flags.BoolVar(&f.strict, "no-outage-fallback", false, "without a mode: in an outage, fail HEADs and conditional GETs instead of answering from a copy")
 	flags.StringVar(&f.region, "region", "us-east-1", "region for S3 signatures")

@@ -66,12 +66,13 @@ func TestTheGuidesPatternsMatchOnlyNamesThatAreNeverUsedAgain(t *testing.T) {
 		},
 		"Iceberg": {
 			true:  `data/day=1/00000-0-#.parquet data/#-deletes.puffin metadata/#-m0.avro metadata/snap-1-1-#.avro metadata/00001-#.metadata.json`,
-			false: `metadata/v1.metadata.json metadata/version-hint.text data/added.parquet`,
+			false: `metadata/v1.metadata.json metadata/version-hint.text data/added.parquet analytics-user-data-full-export-latest.parquet`,
 		},
 		"Lance": {
 			true: `data/#.lance data/001011001011010100110101a1b2c3d4e5f6a7b8c9d0e1f2a3.lance _deletions/4-2-1234567890123456789.arrow _indices/#/index.idx`,
 			false: `_versions/1.manifest _versions/18446744073709551614.manifest _versions/latest_version_hint.json _latest.manifest
-				_refs/tags/v1.json _refs/branches/#.json tree/data/_versions/1.manifest data/t.lance/_versions/1.manifest`,
+				_refs/tags/v1.json _refs/branches/#.json tree/data/_versions/1.manifest data/t.lance/_versions/1.manifest
+				data/export.lance _deletions/notes.txt _indices/latest/index.idx`,
 		},
 	} {
 		pattern := patternOf(t, format)

@@ -69,9 +69,12 @@ func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slo
 		Handler: c.handler(maintainer{m}), ReadHeaderTimeout: time.Minute,
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
-	failed := c.write(name)
+	failed := m.Handle().DiskErr()
+	if failed == nil {
+		failed = c.write(name)
+	}
 	if failed != nil {
-		logger.Warn("maintenance commands cannot reach this process until the disk has room", "error", failed)
+		logger.Warn("maintenance commands cannot reach this process until the disk works", "error", failed)
 	}
 	var work sync.WaitGroup
 	work.Go(func() { _ = server.Serve(listener) }) // until it is shut down
@@ -86,7 +89,7 @@ func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slo
 		cancel()
 		_ = server.Close()
 		work.Wait()
-		if c.isIn(name) {
+		if m.Handle().DiskErr() == nil && c.isIn(name) {
 			_ = os.Remove(name) // one that stays is read only while LOCK is held
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -57,6 +58,10 @@ func alertCases() map[string]alertCase {
 			alerts: []string{"MirrorNotReady", "MirrorDegraded", "MirrorDisk", "MirrorDownloadsFail", "MirrorReadsNotLocal"},
 			before: func(s *scene) { s.disk.SetCapacity(1000) }, during: getSST,
 		},
+		"the disk is read-only from the start": {
+			alerts: []string{"MirrorNotReady", "MirrorDegraded", "MirrorDisk"},
+			before: func(s *scene) { s.refuseChanges(syscall.EROFS) },
+		},
 		"the disk damages a copy": {alerts: []string{"MirrorDamage"}, during: rot},
 		"the bucket fails while a damaged copy is read": {
 			alerts: []string{"MirrorDamageNotHealed", "MirrorDownloadsFail"},
@@ -67,6 +72,10 @@ func alertCases() map[string]alertCase {
 				s.fail(s.ssts[0], nil)
 				fetchSST(s)
 			},
+		},
+		"an SST is overwritten": {
+			alerts: []string{"MirrorImmutableOverwritten"},
+			during: func(s *scene) { s.put(s.ssts[0], []byte(time.Now().String())) },
 		},
 		"the scan fails": {
 			alerts: []string{"MirrorScanFails"},

@@ -83,7 +83,7 @@ type Options struct {
 	WithoutVerification bool
 	// Mirror are the mirror's other options; Verify and Immutable are ignored. KeepUploads, StreamMisses,
 	// DetachDownloads, RecreateDir, StorePieceSums, ConfirmRecovered and ScanAcrossFolders are always
-	// on. A DiskTimeout of zero is [DefaultDiskTimeout] here, a MaxCopyDelay of zero is
+	// on, and so is OpenOnBadDisk unless DiskTimeout is negative. A DiskTimeout of zero is [DefaultDiskTimeout] here, a MaxCopyDelay of zero is
 	// [DefaultCopyDelay], and a nil Inspector is that of SlateDB's SSTs.
 	Mirror mirror.Options
 	// MaxConcurrentRequests bounds the requests served at a time; zero means
@@ -191,6 +191,7 @@ func (o *Options) mirror(database databasePolicy) *mirror.Options {
 	options.StorePieceSums, options.DiskTimeout = true, cmp.Or(options.DiskTimeout, DefaultDiskTimeout)
 	if options.DiskTimeout > 0 {
 		options.MaxCopyDelay = cmp.Or(options.MaxCopyDelay, DefaultCopyDelay)
+		options.OpenOnBadDisk = true
 	}
 	options.ConfirmRecovered, options.ScanAcrossFolders, options.Immutable = true, true, o.isImmutable
 	options.DescribeWrites = options.DescribeWrites || o.WriteOnce && database == nil

@@ -29,6 +29,9 @@ func renderStatus(s Status, nonce string) string {
 	if s.Notice != "" {
 		failed += `<p id="notice">Notice: ` + html.EscapeString(s.Notice) + `</p>`
 	}
+	if s.LastImmutableOverwrite != "" {
+		failed += `<p class="bad" id="overwritten">An immutable name was overwritten: ` + html.EscapeString(s.LastImmutableOverwrite) + `</p>`
+	}
 	scan := "none yet"
 	if !s.LastScan.IsZero() {
 		scan = s.LastScan.UTC().Format("2006-01-02 15:04:05Z")
@@ -36,6 +39,7 @@ func renderStatus(s Status, nonce string) string {
 	now := row("Objects that are not local", `class="n"`, humanize.Comma(int64(s.Missing))) +
 		trouble("Of those, failing", int64(s.Failing)) +
 		trouble("Objects that cannot be mirrored", int64(s.Unmirrorable)) +
+		row("Copies of immutable names", `class="n" id="immutable"`, humanize.Comma(s.ImmutableObjects)) +
 		row("Queued downloads", `class="n" id="queued"`, humanize.Comma(int64(s.QueuedDownloads))) +
 		row("Pending evictions", `class="n"`, humanize.Comma(int64(s.PendingEvictions))) +
 		row("Paths with an operation in line", `class="n"`, humanize.Comma(int64(s.BusyPaths))) +
@@ -48,6 +52,7 @@ func renderStatus(s Status, nonce string) string {
 		row("Downloads", `class="n" id="downloaded"`, humanize.Comma(c.Downloads)+" ("+size(c.DownloadedBytes)+")") +
 		row("Evictions", `class="n"`, humanize.Comma(c.Evictions)) +
 		row("Removed by upstream scans", `class="n"`, humanize.Comma(c.ScanRemoved)) +
+		trouble("Immutable names that were overwritten", c.ImmutableOverwrites) +
 		trouble("Failed downloads", c.DownloadFailures) +
 		trouble("Failed upstream scans", c.ScanFailures) +
 		trouble("Reads of damaged copies that failed", c.HealFailures) +

@@ -41,7 +41,8 @@ type Sidecar struct {
 // New opens the mirror and starts to warm it. ctx bounds New only.
 //
 // It returns an error that names what is missing or wrong in the options, and
-// the mirror's InvalidConfig or Local when the directory can't be used.
+// the mirror's InvalidConfig or Local for a directory that is not this sidecar's to use.
+// A disk that is full, read-only or frozen is no error: the sidecar starts degraded.
 func New(ctx context.Context, options Options) (*Sidecar, error) {
 	if options.Logger == nil {
 		options.Logger = slog.New(slog.DiscardHandler)

@@ -16,6 +16,8 @@ type Status struct {
 	Error string `json:"error,omitempty"`
 	// Notice is what the operator should know although nothing fails.
 	Notice string `json:"notice,omitempty"`
+	// LastImmutableOverwrite is the last key that was overwritten although it is declared immutable.
+	LastImmutableOverwrite string `json:"lastImmutableOverwrite,omitempty"`
 
 	mirror.Gauges
 	Downloads []Download      `json:"downloads"`
@@ -58,6 +60,7 @@ func (s *Sidecar) Status() Status {
 		Downloads: make([]Download, 0, len(stats.Downloads)),
 	}
 	status.Error, status.Notice = textOf(health.err), health.notice
+	status.LastImmutableOverwrite = string(stats.LastImmutableOverwrite)
 	for _, d := range stats.Downloads {
 		status.Downloads = append(status.Downloads, Download{d.Path.String(), d.Size, d.Done, d.Retries, textOf(d.Err)})
 	}

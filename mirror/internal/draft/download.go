@@ -48,11 +48,16 @@ func (d *Draft) AdoptGet(get source.Get) (f *Feed) {
 }
 
 // NextGap returns the first range within wanted that the download must fetch itself. If a read's feed is at most
-// maxDistance bytes before that range, NextGap lifts that feed's throttle and waits for it instead. It calls onSkip
-// if the first wanted bytes come from another feed.
+// maxDistance bytes before that range, NextGap lifts that feed's throttle and waits for it instead. It also
+// waits for an announced GET that continues the draft's bytes. It calls onSkip if the first wanted bytes come
+// from another feed.
 func (d *Draft) NextGap(ctx context.Context, wanted Span, maxDistance int64, onSkip func()) Span {
 	var followed *Feed
 	for {
+		d.await(ctx, followTimeout, func() bool {
+			next := d.content.present.firstMissing(wanted.From)
+			return next == 0 || next >= wanted.To || !slices.Contains(d.pendingRanges, next)
+		})
 		var gap Span
 		d.update(func() {
 			before := followed

@@ -61,8 +61,9 @@ type versionInfo struct {
 type participants struct {
 	feeds            []*Feed
 	readers          []*Reader
-	isDownloading    bool // a download is filling the draft
-	hasCompletedRead bool // a read has finished its range, so keep the draft for later ranges
+	pendingRanges    []int64 // the first offsets of the ranged GETs of reads that wait for their responses
+	isDownloading    bool    // a download is filling the draft
+	hasCompletedRead bool    // a read has finished its range, so keep the draft for later ranges
 	// feedFailure is the error of the last failed GET. It is reported to a reader that cannot continue.
 	feedFailure error
 }
@@ -136,6 +137,12 @@ func (d *Draft) sizeAndIdleness() (size int64, isIdle bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.content.present.size(), d.isUsable() && !d.isDownloading && len(d.feeds) == 0
+}
+
+// CountBytes returns how many bytes of the object the draft holds.
+func (d *Draft) CountBytes() int64 {
+	size, _ := d.sizeAndIdleness()
+	return size
 }
 
 // Begin ensures that the draft is open for the object version in response. The first call creates the temporary

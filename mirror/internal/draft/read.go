@@ -2,6 +2,7 @@ package draft
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -63,6 +64,23 @@ func (d *Draft) Read(ctx context.Context, options *objectstore.GetOptions) (resu
 	return result, r
 }
 
+// AnnounceRange tells a download that a read is about to send a GET for part, which may be nil. The download then
+// waits for that GET instead of fetching the same bytes. The caller calls end once the GET has become a feed, or
+// never will.
+func (d *Draft) AnnounceRange(part *objectstore.Range) (end func()) {
+	from, _, err := part.Resolve(math.MaxInt64)
+	if part == nil || err != nil {
+		return func() {}
+	}
+	d.update(func() { d.pendingRanges = append(d.pendingRanges, from) })
+	return func() {
+		d.update(func() {
+			i := slices.Index(d.pendingRanges, from)
+			d.pendingRanges = slices.Delete(d.pendingRanges, i, i+1)
+		})
+	}
+}
+
 // ReadResponse is the response to a GET that a read has sent for itself. The GET is canceled with the read's
 // context, unless it becomes a feed of a draft.
 type ReadResponse struct {
@@ -107,6 +125,7 @@ func (d *Draft) ReadFromResponse(ctx context.Context, a *ReadResponse, extension
 		if d.isUsable() && !d.isDiskLagging && a.detach() {
 			bytes := Span{a.get.Offset, a.get.End}
 			r = d.newReader(ctx, bytes, extensions)
+			r.isShortRange = !a.get.IsWholeObject && bytes.To-bytes.From < MinFeedSize
 			r.runFeed(a.ctx, a.cancel, bytes, a.get)
 		}
 	})

@@ -17,7 +17,7 @@ const (
 	// maxFeedDistance is how many bytes a feed may be behind a read's position for the read to wait for that feed.
 	// A shorter read waits for at most as many bytes as it has requested.
 	maxFeedDistance = 2 << 20
-	// MinFeedSize is the length in bytes of the shortest ranged read whose data is also written into a draft.
+	// MinFeedSize is the length in bytes of the shortest range that is worth a feed in an object of any size.
 	MinFeedSize = 256 << 10
 )
 
@@ -30,6 +30,9 @@ type Reader struct {
 	span   Span
 	// isResumed is true if [Table.Resume] created the reader to continue a read of a damaged copy.
 	isResumed bool
+	// isShortRange is true if the reader has sent its own GET for less than MinFeedSize bytes. Verifying the draft
+	// would take another request, which would double the time of such a read.
+	isShortRange bool
 
 	// Draft.mu guards the fields in this group.
 	offset      int64
@@ -197,7 +200,7 @@ func (r *Reader) awaitBytes() {
 func (r *Reader) awaitVerification() error {
 	d, size := r.d, r.remote.Object.Size
 	d.await(r.ctx, followTimeout, func() bool {
-		if d.state > stateInstalling || d.isDiskLagging && d.content.isVerified {
+		if r.isShortRange || d.state > stateInstalling || d.isDiskLagging && d.content.isVerified {
 			return true
 		}
 		ending := slices.ContainsFunc(d.feeds, func(f *Feed) bool { return f.offset == size })

@@ -40,7 +40,8 @@ type Dir struct {
 	FailedRemovals FailedRemovals
 	NoSpace        NoSpacePaths
 
-	TempCounter atomic.Uint64 // numbers the temporary files
+	suspension  atomic.Pointer[error] // why the directory must not be used yet; nil once it is in use
+	TempCounter atomic.Uint64         // numbers the temporary files
 	// replaceMu is read-locked while a copy's files are opened. It is write-locked while the files of an indexed
 	// copy are replaced, so that readers never find the files missing. A hidden copy is replaced without the lock.
 	replaceMu sync.RWMutex
@@ -63,9 +64,26 @@ func (d *Dir) EnableTimeouts(limit, patience time.Duration) {
 	d.FS, d.Files.fs = d.Disk, d.Disk
 }
 
-// CheckCanCopy returns nil if making a local copy of path is worth trying now. If the disk is stalled, or was
-// recently too full for this path, it returns an [Error] with Untried set.
+// Suspend records why the mirror does not own the directory yet. Until [Recovery.Publish], d has no copies, and
+// neither creates nor removes a file. Suspend may be called again, with a newer reason.
+func (d *Dir) Suspend(reason error) { d.suspension.Store(&reason) }
+
+// CheckInUse returns an [Error] with Untried set while the directory is suspended. path may be empty.
+func (d *Dir) CheckInUse(path objectstore.Path) error {
+	reason := d.suspension.Load()
+	if reason == nil {
+		return nil
+	}
+	return &Error{Path: path, Op: "wait for the directory", Source: *reason, Untried: true}
+}
+
+// CheckCanCopy returns nil if making a local copy of path is worth trying now. If the directory is suspended, or
+// the disk is stalled or was recently too full for this path, it returns an [Error] with Untried set.
 func (d *Dir) CheckCanCopy(path objectstore.Path) error {
+	err := d.CheckInUse(path)
+	if err != nil {
+		return err
+	}
 	if err := d.Disk.Err(); err != nil {
 		return &Error{Path: path, Op: "wait for the disk", Source: err, Untried: true}
 	}
@@ -199,6 +217,9 @@ func (d *Dir) DropVanishedEntries() {
 // Remove removes the local copy of path, and deletes its files even if the index has no entry for them. It reports
 // whether there was a copy. The caller holds the path lock.
 func (d *Dir) Remove(path objectstore.Path) (bool, error) {
+	if d.CheckInUse(path) != nil && !d.Index.HasFiles(path) {
+		return false, nil
+	}
 	visible := d.Contains(path)
 	had, err := d.removeFiles(path)
 	d.FailedRemovals.set(path, err != nil)

@@ -95,10 +95,15 @@ func (e *Entry) Meta(path objectstore.Path) objectstore.ObjectMeta {
 
 // Index is the in-memory map from each path to the Entry of its local copy. It may be used concurrently.
 type Index struct {
-	mu          sync.RWMutex
-	entries     map[objectstore.Path]*Entry
-	bytes       int64
-	changeCount uint64
+	// IsImmutable selects the paths that CountImmutable counts. It may be nil, and must be set before the index is
+	// used.
+	IsImmutable func(objectstore.Path) bool
+
+	mu             sync.RWMutex
+	entries        map[objectstore.Path]*Entry
+	bytes          int64
+	immutableCount int64
+	changeCount    uint64
 	// hidden holds the entries that reads must not see, but whose files are not yet removed. Their paths are absent
 	// from entries.
 	hidden map[objectstore.Path]*Entry
@@ -169,6 +174,7 @@ func (x *Index) put(path objectstore.Path, e *Entry) *Entry {
 	} else {
 		old = x.hidden[path]
 		delete(x.hidden, path)
+		x.countIfImmutable(path, 1)
 	}
 	x.entries[path] = e
 	x.bytes += e.Size
@@ -247,6 +253,7 @@ func (x *Index) removeLocked(path objectstore.Path, only *Entry) *Entry {
 		return nil
 	}
 	delete(x.entries, path)
+	x.countIfImmutable(path, -1)
 	x.bytes -= old.Size
 	x.changeCount++
 	return old
@@ -258,6 +265,28 @@ func (x *Index) Totals() (objects, bytes int64, changes uint64) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return int64(len(x.entries)), x.bytes, x.changeCount
+}
+
+// countIfImmutable adds change to the count of immutable copies, if path is immutable. x.mu is held.
+func (x *Index) countIfImmutable(path objectstore.Path, change int64) {
+	if x.IsImmutable != nil && x.IsImmutable(path) {
+		x.immutableCount += change
+	}
+}
+
+// CountImmutable returns the number of entries whose paths IsImmutable selects.
+func (x *Index) CountImmutable() int64 {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return x.immutableCount
+}
+
+// takeEntriesOf moves all entries of other into x, which has none. other must not be used again.
+func (x *Index) takeEntriesOf(other *Index) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.entries, x.hidden, x.sharedAttributes = other.entries, other.hidden, other.sharedAttributes
+	x.bytes, x.immutableCount, x.changeCount = other.bytes, other.immutableCount, other.changeCount
 }
 
 // PathEntry is an index entry together with its object path.

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash/maphash"
+	"maps"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,10 +18,6 @@ import (
 // LockName is the name of the lock file, which also identifies a directory as a mirror's (RFC 0034, Filesystem
 // layout).
 const LockName = "LOCK"
-
-// MarkerPrefix begins the name of a marker file: an empty file whose presence means that the directory may contain
-// stale copies.
-const MarkerPrefix = "STALE."
 
 // The names, suffixes and length limits of the other files in a mirror's directory.
 const (
@@ -145,6 +142,15 @@ func newLayout() *Layout {
 		plainNameOwners: map[uint64]uint64{},
 		extraClaims:     map[uint64]int{},
 	}
+}
+
+// presize makes room for the plain names of count paths.
+func (l *Layout) presize(count int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	owners := make(map[uint64]uint64, count)
+	maps.Copy(owners, l.plainNameOwners)
+	l.plainNameOwners = owners
 }
 
 // claim reserves a file name for path, and reports whether it is a hashed name. It fails if the path is invalid, or

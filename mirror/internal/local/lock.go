@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -46,13 +47,42 @@ func checkLock(fs vfs.FS, lock vfs.Lock, name, identity string, adopt bool) erro
 	if err != nil {
 		return WrapError("read "+name, "", err)
 	}
-	if len(bytes.TrimSpace(data)) == 0 {
-		if !adopt {
-			if err := checkNoCopies(fs, name, identity); err != nil {
-				return err
-			}
-		}
+	err = checkOwner(fs, data, name, identity, adopt)
+	if err == nil && isBlank(data) {
 		return WrapError("write "+name, "", writeLock(lock, identity))
+	}
+	return err
+}
+
+func isBlank(data []byte) bool { return len(bytes.TrimSpace(data)) == 0 }
+
+// maxLockSize is how many bytes of a LOCK file FindRefusal reads.
+const maxLockSize = 64 << 10
+
+// FindRefusal returns the error with which [Lock] would refuse the directory for its contents, or nil if it sees no
+// such reason. It only reads, so it also works on a disk that is full, read-only or frozen.
+func FindRefusal(fs vfs.FS, name, identity string, adopt bool) *RefusedError {
+	file, err := fs.Open(name)
+	var data []byte
+	if err == nil {
+		data, err = readAllLimited(file, maxLockSize)
+		_ = file.Close() // the file was only read
+	}
+	if err == nil || errors.Is(err, os.ErrNotExist) {
+		err = checkOwner(fs, data, name, identity, adopt)
+	}
+	refused, _ := errors.AsType[*RefusedError](err)
+	return refused
+}
+
+// checkOwner returns a RefusedError unless a directory whose LOCK file contains data may mirror the remote called
+// identity.
+func checkOwner(fs vfs.FS, data []byte, name, identity string, adopt bool) error {
+	switch {
+	case isBlank(data) && adopt:
+		return nil
+	case isBlank(data):
+		return checkNoCopies(fs, name, identity)
 	}
 	var doc lockDocument
 	switch err := json.Unmarshal(data, &doc); {

@@ -53,6 +53,10 @@ func (d *Dir) StageWithoutWaiting(ctx context.Context, path objectstore.Path) (*
 }
 
 func (d *Dir) stage(ctx context.Context, path objectstore.Path, maxWaits int) (*StagedCopy, error) {
+	err := d.CheckInUse(path)
+	if err != nil {
+		return nil, err
+	}
 	if d.Disk.HasTooManyOverdue() {
 		return nil, d.reportTooSlow(path)
 	}

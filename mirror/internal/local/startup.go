@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -43,25 +44,55 @@ type filePair struct {
 // Recovery rebuilds the in-memory index from the directory at startup, and removes invalid files (RFC 0034,
 // Startup, steps 4 to 6).
 type Recovery struct {
-	d         *Dir
+	d         *Dir // a private Dir until Publish, and then the mirror's
+	target    *Dir // the mirror's Dir
 	pairs     map[FileName]filePair
 	tempFiles []string // names of the leftover files that are still to be removed
 	Result    StartupResult
-	Markers   []string // the files whose names begin with MarkerPrefix
+	Markers   []string // the names of the marker files
 }
 
-// Recover reads the directory and fills the index. It removes a limited number of leftover temporary files, and
-// [Recovery.Finish] removes the rest.
-func (d *Dir) Recover(ctx context.Context) (*Recovery, error) {
-	r := &Recovery{d: d}
-	if err := r.recoverFromIndex(ctx); err != nil {
-		return nil, err
+// Recover reads the directory through files, which has no timeouts. It removes a limited number of leftover
+// temporary files, and [Recovery.Finish] removes the rest. The copies that it finds stay invisible until
+// [Recovery.Publish], so other goroutines may use d meanwhile if d is suspended.
+func (d *Dir) Recover(ctx context.Context, files vfs.FS) (*Recovery, error) {
+	private := New(files, d.Dir, d.Files.Clock, d.logger, 0, false)
+	private.Layout, private.Index.IsImmutable = d.Layout, d.Index.IsImmutable
+	defer private.Files.Close()
+	r := &Recovery{d: private, target: d}
+	err := r.recoverFromIndex(ctx)
+	if err == nil {
+		r.removeTemps(ctx, maxTempsRemovedAtOpen)
+		err = r.recoverFromMetaFiles(ctx)
 	}
-	r.removeTemps(ctx, maxTempsRemovedAtOpen)
-	if err := r.recoverFromMetaFiles(ctx); err != nil {
+	d.ErrorCounts.IOErrors.Add(private.ErrorCounts.IOErrors.Load())
+	if err != nil {
+		for _, x := range private.Index.All() {
+			private.DropEntry(x.Path, nil) // releases the file name, for the next attempt
+		}
 		return nil, err
 	}
 	return r, nil
+}
+
+// Found returns the index of the copies that Recover has found. The caller may change it until Publish.
+func (r *Recovery) Found() *Index { return r.d.Index }
+
+// Publish makes the recovered copies visible, and ends a suspension of the directory. It hides the copies for which
+// isOutdated is true, and returns their paths. The caller must queue a Remove for each of those paths.
+func (r *Recovery) Publish(isOutdated func(objectstore.Path) bool) (hidden []objectstore.Path) {
+	found := r.d.Index
+	for path := range found.entries {
+		if isOutdated(path) {
+			found.hide(path, nil)
+			hidden = append(hidden, path)
+		}
+	}
+	r.target.TempCounter.Store(r.d.TempCounter.Load())
+	r.target.Index.takeEntriesOf(found)
+	r.target.suspension.Store(nil)
+	r.d = r.target
+	return hidden
 }
 
 // HasTempFilesLeft reports whether there are temporary files for Finish to remove.
@@ -97,7 +128,7 @@ func (r *Recovery) listDir(ctx context.Context, known func(fileState) bool) erro
 		}
 		kind, name, counter := Classify(file.Name)
 		unfinishedIndex = unfinishedIndex || file.Regular && file.Name == indexTempName
-		if file.Regular && strings.HasPrefix(file.Name, MarkerPrefix) {
+		if file.Regular && strings.HasPrefix(file.Name, markerPrefix) {
 			r.Markers = append(r.Markers, file.Name)
 		}
 		if file.Regular {
@@ -271,5 +302,8 @@ func (r *Recovery) ReportRecovered() {
 	})
 	for _, x := range all {
 		r.d.OnInstalled(x.Path, x.Entry.Size)
+		if !r.d.Contains(x.Path) && r.d.OnRemoved != nil { // the report of a concurrent removal may have come first
+			r.d.OnRemoved(x.Path)
+		}
 	}
 }

@@ -42,9 +42,9 @@ func (r *Recovery) recoverFromIndex(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Presize the maps, which no other goroutine uses yet. Growing them would leave as much garbage as they hold.
+	// Presize the maps. Growing them would leave as much garbage as they hold.
 	r.d.Index.entries = make(map[objectstore.Path]*Entry, len(matched))
-	r.d.Layout.plainNameOwners = make(map[uint64]uint64, len(matched))
+	r.d.Layout.presize(len(matched))
 	for x, err := range readIndex(index) {
 		if err != nil || len(matched) == 0 || ctx.Err() != nil {
 			break
