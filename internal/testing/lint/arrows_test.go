@@ -94,7 +94,7 @@ type license struct {
 
 var licenses = []license{
 	{[]string{module + "/internal/transfer/importer", module + "/internal/transfer/exporter"}, []string{"", "internal/db/engine"}, "commands and programs reach the rules of a backup through the root package alone"},
-	{[]string{"net/http"}, []string{"gateway", "client", "cmd", "bench", "examples/attachments", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "objectstore/internal/wire", "internal/testing/kit", "internal/testing/s3test", "internal/testing/gcstest"}, "only gateways, clients, drivers and programs speak HTTP"},
+	{[]string{"net/http"}, []string{"gateway", "client", "cmd", "bench", "examples/attachments", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "objectstore/internal/wire", "internal/testing/kit", "internal/testing/s3test", "internal/testing/gcstest", "internal/testing/azuretest"}, "only gateways, clients, drivers and programs speak HTTP"},
 	{[]string{"github.com/aws/", "github.com/Azure/", "golang.org/x/oauth2"}, []string{"bench", "objectstore/s3", "objectstore/gcs", "objectstore/azure", "internal/testing/s3test", "internal/testing/azuretest"}, "only drivers know a cloud's SDK"},
 }
 
