@@ -31,7 +31,7 @@ type EraseOptions struct {
 	// never reports [StayInUse].
 	DryRun bool
 	// NoCompact leaves the erased bytes in the file, and reports [StayUncompacted]. Set it for many erases in a
-	// row, and call [DB.Compact] once afterwards.
+	// row, and call [DB.Compact] once afterwards. The other machines of a live database wait for that call too.
 	NoCompact bool
 }
 
@@ -155,7 +155,7 @@ func (db *DB) purgePath(ctx context.Context, path string, o EraseOptions) (erase
 			err = db.checkWritable()
 		}
 		if err == nil {
-			erased, err = db.engine().Erase(ctx, engine.EraseRequest{Path: path, Expired: o.IfExists}, o.DryRun)
+			erased, err = db.engine().Erase(ctx, engine.EraseRequest{Path: path, Expired: o.IfExists, DefersWipe: o.NoCompact}, o.DryRun)
 		}
 		return err
 	})

@@ -37,6 +37,7 @@ type draft interface {
 	Add(ctx context.Context, c replica.Chunk, data []byte) error
 	Leave(locations []replica.PackLocations)
 	LeaveAll(locate replica.Locator)
+	Move(to []catalog.Location)
 	Apply(ctx context.Context, after, to replica.Position, rows *replica.Pages) error
 	Close()
 }

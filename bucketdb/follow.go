@@ -43,6 +43,9 @@ type Status struct {
 	// Err is why the push failed, or nil. Again is true if the push will be retried.
 	Err   error
 	Again bool
+	// Commits, FailedCommits and FailedReads count since the start of a live [Replicate], and are zero otherwise.
+	// Concurrent writes share one commit. A read counts if the bucket has failed it.
+	Commits, FailedCommits, FailedReads int64
 }
 
 // Follow pushes a file's commits until ctx ends, and returns ctx's error. The file may be open read-only while

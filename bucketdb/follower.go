@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/internal/db/commit"
@@ -31,9 +32,13 @@ type follower struct {
 	isPartialReplica bool
 	// onBatch, if not nil, is called with each batch that becomes the file's last.
 	onBatch func(*batchlog.Batch)
+	// whileWaiting, if not nil, runs while batches that were read wait for rowsLock. Its context ends with that wait.
+	whileWaiting func(context.Context, []*batchlog.Batch)
+	// downloadOrLeave becomes the field of the same name in each puller.
+	downloadOrLeave downloadOrLeaveFunc
 
 	// rowsLock is held while the follower or a live commit adds rows to the file. It is not held while the next
-	// batches are requested.
+	// batches are requested. A holder whose own requests are slow makes way; see overtake.go and fill.go.
 	rowsLock *semaphore.Weighted
 
 	lastMu           sync.Mutex // held while lastBatch is updated
@@ -69,7 +74,7 @@ func (f *follower) catchUp(ctx context.Context) error {
 // the end of the log.
 func (f *follower) readAndApplyBatches(ctx context.Context, window int) (atEnd bool, err error) {
 	last := f.lastBatch.Load()
-	batches, atEnd, err := f.requestBatches(ctx, last, window)
+	batches, atEnd, err := f.bucket.Log.ReadAfter(ctx, last, window)
 	if batchlog.IsExpired(err) {
 		return true, f.withRowsLock(ctx, f.compareAndPull)
 	}
@@ -77,27 +82,42 @@ func (f *follower) readAndApplyBatches(ctx context.Context, window int) (atEnd b
 		return false, err
 	}
 	at, err := f.db.Position(ctx)
-	isLevel := len(batches) == 0 && at.IsAtLeast(batchEndPosition(last))
-	if err != nil || isLevel {
+	if err != nil {
 		return atEnd, err
 	}
-	return atEnd, f.withRowsLock(ctx, func(ctx context.Context) error { return f.apply(ctx, batches) })
+	if at.IsAtLeast(batchEndPosition(last)) && f.changeNothing(last, batches) {
+		f.advanceLastBatch(batches...)
+		return atEnd, nil
+	}
+	return atEnd, f.lockAndApply(ctx, batches)
 }
 
-// stalledRequestTimeout is how long a request for batches may receive nothing before it is sent a second time.
-const stalledRequestTimeout = 2 * time.Second
-
-// requestBatches calls [batchlog.Log.ReadAfter], and repeats the call once if it stalls, since all of this
-// machine's reads and writes may be waiting for it.
-func (f *follower) requestBatches(ctx context.Context, last *batchlog.Batch, window int) ([]*batchlog.Batch, bool, error) {
-	first := silence.WithLimit(ctx, stalledRequestTimeout)
-	defer first.Stop()
-	batches, atEnd, err := f.bucket.Log.ReadAfter(first, last, window)
-	stalled := err != nil && first.Err() != nil && ctx.Err() == nil
-	if stalled {
-		return f.bucket.Log.ReadAfter(ctx, last, window)
+// changeNothing reports whether batches follow batch last and leave the file as it is, as leases do. Such batches
+// need no lock.
+func (f *follower) changeNothing(last *batchlog.Batch, batches []*batchlog.Batch) bool {
+	for _, b := range batches {
+		if b.After != b.Before || b.RemovesRows() || len(b.Moves) > 0 || f.bucket.CheckFollows(last, b) != nil {
+			return false
+		}
+		last = b
 	}
-	return batches, atEnd, err
+	return true
+}
+
+func (f *follower) lockAndApply(ctx context.Context, batches []*batchlog.Batch) error {
+	waiting, endWait := context.WithCancel(ctx)
+	var helper sync.WaitGroup
+	if f.whileWaiting != nil {
+		helper.Go(func() { f.whileWaiting(waiting, batches) })
+	}
+	err := f.rowsLock.Acquire(ctx, 1)
+	endWait()
+	helper.Wait()
+	if err != nil {
+		return err
+	}
+	defer f.rowsLock.Release(1)
+	return f.apply(ctx, batches)
 }
 
 func (f *follower) withRowsLock(ctx context.Context, fn func(context.Context) error) error {
@@ -112,7 +132,7 @@ func (f *follower) withRowsLock(ctx context.Context, fn func(context.Context) er
 // f.rowsLock.
 func (f *follower) apply(ctx context.Context, batches []*batchlog.Batch) error {
 	err := f.pull(ctx, func(p *puller) error {
-		p.lastBatch = f.lastBatch.Load()
+		p.lastBatch, p.hasCheckedTrim = f.lastBatch.Load(), true
 		batches = slices.DeleteFunc(batches, func(b *batchlog.Batch) bool { return b.Number <= batchlog.NumberOf(p.lastBatch) })
 		if p.localPosition != batchEndPosition(p.lastBatch) { // a local commit has failed, or a reload was interrupted
 			return errNeedsReload
@@ -175,6 +195,7 @@ func (f *follower) pull(ctx context.Context, fn func(*puller) error) error {
 	}
 	p := newPuller(f.db, f.options)
 	p.bucket, p.localPosition, p.isPartialReplica = f.bucket, before, f.isPartialReplica
+	p.downloadOrLeave = f.downloadOrLeave
 	err = fn(p)
 	if p.report.Forgot {
 		f.hasUnreportedForget.Store(true)
@@ -206,6 +227,24 @@ func (f *follower) setLastBatch(b *batchlog.Batch) {
 	}
 }
 
+// unappliedMoves returns the chunk moves in the log after the file's last batch. It changes nothing and takes no
+// lock, since a commit may be waiting for the caller. If the file is far behind, it returns only some of them.
+func (f *follower) unappliedMoves(ctx context.Context) (lazy.Moves, error) {
+	last, moves := f.lastBatch.Load(), make(lazy.Moves)
+	_, err := batchlog.ReadToEnd(1, func(window int) (bool, error) {
+		batches, atEnd, err := f.bucket.Log.ReadAfter(ctx, last, window)
+		for _, b := range batches {
+			moves.Add(b)
+			last = b
+		}
+		return atEnd, err
+	})
+	if batchlog.IsExpired(err) {
+		err = nil
+	}
+	return moves, err
+}
+
 // lastBatchNumber returns the number of the last batch that the file has, or zero.
 func (f *follower) lastBatchNumber() int64 { return batchlog.NumberOf(f.lastBatch.Load()) }
 
@@ -215,40 +254,6 @@ func batchEndPosition(b *batchlog.Batch) replica.Position {
 		return replica.Position{}
 	}
 	return b.After
-}
-
-// sharedCatchUp lets concurrent callers share one catch-up with the bucket. The shared catch-up always begins after
-// each of their calls did.
-type sharedCatchUp struct {
-	startedCount atomic.Int64 // number of catch-ups that have begun
-	runLock      *semaphore.Weighted
-	// lastFinishedNumber and err are the number and the result of the last finished catch-up. runLock guards them.
-	lastFinishedNumber int64
-	err                error
-}
-
-// CatchUp implements commit.Upstream.
-func (l *liveUpstream) CatchUp(ctx context.Context) error {
-	defer l.notifyChanged()
-	// After a rollback, the log has no newer batch although the file is not current.
-	if err := l.rollbackDetector.errIfRolledBack(); err != nil {
-		return err
-	}
-	s := &l.sharedCatchUp
-	earlier := s.startedCount.Load()
-	if err := s.runLock.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer s.runLock.Release(1)
-	if s.lastFinishedNumber > earlier {
-		return s.err
-	}
-	number := s.startedCount.Add(1)
-	err := withErrorHint(l.retryRead(ctx, l.follower.catchUp), pullPermissionsHint)
-	if ctx.Err() == nil { // an error from this caller's canceled context must not be shared
-		s.lastFinishedNumber, s.err = number, err
-	}
-	return err
 }
 
 // readAndNotify reads the log with retries, and then calls LiveOptions.Changed if new rows have arrived.
@@ -336,6 +341,7 @@ func (l *liveUpstream) pollOnce(ctx context.Context) (pollResult, error) {
 	limited := l.withTimeout(ctx)
 	defer limited.Stop()
 	l.fetcher.Keeper().WakeIfFull()
+	l.filler.wakeIfDue()
 	last := l.follower.lastBatch.Load()
 	err := l.trackOutage(ctx, func() error {
 		if err := l.rollbackDetector.poll(limited, last); err != nil {

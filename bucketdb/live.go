@@ -46,7 +46,8 @@ type LiveOptions struct {
 	Database *stardust.Options
 	// URL, if not empty, is recorded in a new file as its origin.
 	URL string
-	// Keep sets how much content the file holds locally from now on.
+	// Keep sets how much content the file holds locally from now on. With KeepAll, no read or write waits for the
+	// download of another machine's content. That content then follows in the background, and a read of it fetches it.
 	Keep Keep
 	// Consistent makes every read of the latest state see every write that any machine has acknowledged. Each read
 	// then waits for a request to the bucket, which concurrent reads share. In an outage, reads fail with
@@ -154,6 +155,7 @@ func attachToBucket(ctx context.Context, inner *stardust.DB, store objectstore.S
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	db.stop = stop
 	db.work.Go(func() { db.live.poll(background) })
+	db.work.Go(func() { db.live.filler.run(background) })
 	if o.Database.Maintain {
 		// Fails only if the database is already closed.
 		db.work.Go(func() { _ = inner.Maintain(background, &stardust.MaintainOptions{Zone: time.Local}) })
@@ -202,8 +204,15 @@ func cloneIfMissing(ctx context.Context, store objectstore.Store, path string, o
 	return err
 }
 
-// Sync fetches other writers' commits so far, making them visible to reads.
-func (db *DB) Sync(ctx context.Context) error { return db.Replica().CatchUp(ctx) }
+// Sync fetches other writers' commits so far, making them visible to reads. With KeepAll it also fetches their
+// content.
+func (db *DB) Sync(ctx context.Context) error {
+	err := db.Replica().CatchUp(ctx)
+	if err != nil {
+		return err
+	}
+	return db.live.filler.fill(ctx)
+}
 
 // Audit checks the bucket for lost objects as a [Push] does, which requires listing the packs and the log. It
 // returns ErrDamaged if an object that a clone needs is missing. A job should call it after its writes: a write
@@ -232,10 +241,12 @@ func (l *liveUpstream) saveBookmark(ctx context.Context, last *batchlog.Batch, i
 
 // Close closes the database like [stardust.DB.Close]. Every write that returned is in the bucket. If a bundle is
 // due after these writes, Close first spends at most Timeout on writing it, and reports a failure to Problem.
+// It does the same for content that a file with KeepAll still lacks, for as long as that download progresses.
 func (db *DB) Close() error {
 	db.stop()
 	db.work.Wait()
 	db.live.writeFinalBundles(context.Background())
+	db.live.filler.fillOrReport(context.Background())
 	db.live.fetcher.Close()
 	db.live.saveBookmark(context.Background(), db.live.follower.lastBatch.Load(), check.Inventory{})
 	err := db.DB.Close()
@@ -255,6 +266,7 @@ type liveUpstream struct {
 	fetcher     *lazy.Fetcher
 
 	follower         *follower
+	filler           *filler
 	uploader         uploader
 	lease            *lease.Writer
 	log              liveLog
@@ -263,9 +275,11 @@ type liveUpstream struct {
 	// leaseRenewalLock is held by the transaction or the commit group that is renewing this machine's lease.
 	leaseRenewalLock   *semaphore.Weighted
 	lostLastAppendRace bool // another writer won the last commit attempt
-	sharedCatchUp      sharedCatchUp
-	notifyMu           sync.Mutex // held while LiveOptions.Changed runs
+	sharedCatchUp      *sharedCatchUp
+	pendingBatch       atomic.Pointer[pendingBatch] // nil unless this machine is writing a batch
+	notifyMu           sync.Mutex                   // held while LiveOptions.Changed runs
 
+	counters         liveCounters
 	successfulPolls  atomic.Int64           // number of successful polls
 	outage           atomic.Pointer[outage] // nil if the last read of the log succeeded
 	hasAppended      atomic.Bool            // this process has appended at least one batch
@@ -276,12 +290,16 @@ type liveUpstream struct {
 func newLive(file liveDatabase, o *LiveOptions) *liveUpstream {
 	l := &liveUpstream{file: file, options: o, pushOptions: o.pushOptions(), pullOptions: o.pullOptions(), leaseRenewalLock: semaphore.NewWeighted(1)}
 	l.uploader = uploader{live: l, packs: newUploadedPacks(), borrowMemory: file.Borrow, unbudgetedPacks: semaphore.NewWeighted(maxUnbudgetedPacks)}
-	l.log.live, l.sharedCatchUp.runLock = l, semaphore.NewWeighted(1)
+	l.log.live, l.sharedCatchUp, l.filler = l, newSharedCatchUp(), newFiller(l)
 	return l
 }
 
 // attach syncs the file and the bucket, and routes commits to the bucket.
 func (l *liveUpstream) attach(ctx context.Context, store objectstore.Store) error {
+	err := l.resumeFilling(ctx)
+	if err != nil {
+		return err
+	}
 	pull, err := l.sync(ctx, store)
 	if err == nil && l.pushOptions.compressor == nil {
 		l.pushOptions.compressor, err = bucketformat.NewCompressor()
@@ -289,6 +307,7 @@ func (l *liveUpstream) attach(ctx context.Context, store objectstore.Store) erro
 	if err != nil {
 		return err
 	}
+	pull.bucket.ResendSilentRequests()
 	l.bucket, l.writer = pull.bucket, pull.bucket.NewWriter(l.pushOptions.Now, l.pushOptions.random)
 	l.bucket.ShouldRetry, l.writer.Last = bucket.RetryWithBackoff, pull.head
 	l.lease = lease.NewWriter(&l.log, l.writer)
@@ -302,8 +321,24 @@ func (l *liveUpstream) attach(ctx context.Context, store objectstore.Store) erro
 	if err := l.startFetcher(ctx); err != nil {
 		return err
 	}
-	l.follower.isPartialReplica = l.fetcher.IsPartial()
+	l.follower.isPartialReplica, l.follower.whileWaiting = l.fetcher.IsPartial(), l.overtakeCommits
+	if l.fetcher != nil {
+		l.follower.downloadOrLeave = l.filler.downloadOrLeave
+	}
 	return l.file.Attach(ctx, l, &l.uploader)
+}
+
+// resumeFilling makes the first pull fetch the content that an earlier process has left for later, unless the options
+// ask for a partial file.
+func (l *liveUpstream) resumeFilling(ctx context.Context) error {
+	if l.file.file() == nil || l.pullOptions.Keep != 0 {
+		return nil
+	}
+	kept, err := lazy.KeepOf(ctx, l.file.file())
+	if kept == lazy.KeepUnfilled {
+		l.pullOptions.Keep = KeepAll
+	}
+	return err
 }
 
 // sync pulls and pushes until the file ends exactly at a batch, which is the head of the returned puller. Other
@@ -344,9 +379,14 @@ func (l *liveUpstream) startFetcher(ctx context.Context) (err error) {
 	if l.file.file() == nil {
 		return nil // a simulated in-memory database has all its content
 	}
+	countFailure := func(err error) error {
+		l.counters.failedReads.Add(1)
+		return withReadErrorHint(err)
+	}
 	l.fetcher, err = lazy.Start(ctx, l.file.file(), lazy.Options{
 		Open:           func(context.Context) (*bucket.Bucket, error) { return l.bucket, nil },
-		WithExactReads: crypt.WithExactReads, AddAdvice: withReadErrorHint, Timeout: l.options.Timeout, Problem: l.bucket.ReportProblem, BoundWrites: true,
+		WithExactReads: crypt.WithExactReads, AddAdvice: countFailure, Timeout: l.options.Timeout, Problem: l.bucket.ReportProblem, BoundWrites: true,
+		UnappliedMoves: l.follower.unappliedMoves,
 	})
 	return err
 }
@@ -379,12 +419,13 @@ func (l *liveUpstream) checkMayCreateDatabase(ctx context.Context, pulled error)
 // Reserve implements commit.Upstream. It acquires the bucket's lease, and renews it in the background until release
 // is called.
 func (l *liveUpstream) Reserve(ctx context.Context, wanted func() bool) (release func(), err error) {
+	defer l.filler.hurry()()
 	if err := l.leaseRenewalLock.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
 	if err := l.lease.Acquire(ctx, lease.Term); err != nil {
 		l.leaseRenewalLock.Release(1)
-		return nil, cmp.Or(ctx.Err(), notWrittenError(err))
+		return nil, cmp.Or(ctx.Err(), l.counters.countCommitFailure(ctx, notWrittenError(err)))
 	}
 	stop := make(chan struct{})
 	go func() {
@@ -412,6 +453,7 @@ type commitAttempt struct {
 // Begin implements commit.Upstream. It waits until this machine is next to write, and blocks the follower until the
 // attempt ends.
 func (l *liveUpstream) Begin(ctx context.Context) (commit.Attempt, error) {
+	defer l.filler.hurry()()
 	if !l.lostLastAppendRace {
 		_ = clock.Sleep(ctx, l.groupCommitDelay()) // Await reports a canceled ctx
 	}
@@ -425,7 +467,7 @@ func (l *liveUpstream) Begin(ctx context.Context) (commit.Attempt, error) {
 		err = l.follower.rowsLock.Acquire(ctx, 1)
 	}
 	if err != nil {
-		return nil, notWrittenError(err)
+		return nil, l.counters.countCommitFailure(ctx, notWrittenError(err))
 	}
 	a := &commitAttempt{liveUpstream: l, hasCaughtUp: l.log.catchUpCount.Load() > catchUps, stopLeaseRenewal: make(chan struct{})}
 	// The lease is this group's own, since no transaction is renewing it.
@@ -459,29 +501,47 @@ func (a *commitAttempt) Append(tx *catalog.Tx, group commit.Group) (appended boo
 		a.fetcher.RecordPushedBatch(tx, b)
 		ctx.Reset()
 	}
-	p.appendFunc = func(ctx context.Context, b *bucketformat.Batch) error {
-		a.lease.SetSchedulingHint(b, group.TurnContinues || b.After != group.After)
-		isWhole := b.Before == group.Before && b.After == group.After && !b.RemovesRows()
-		return a.log.append(ctx, p.log, b, isWhole)
-	}
 	err = a.lease.Append(ctx, func(to *bucket.Writer) error {
 		p.log = to
-		switch {
-		case group.Before != to.End(): // the bucket has a commit that failed locally
-			return bucket.ErrNumberTaken
-		case group.After != group.Before:
-			return p.send(ctx, group.Before, p.beginBatch)
-		case group.WaitedBeforeBegin && a.hasCaughtUp:
-			return nil
-		}
-		return a.checkIsLatestBatch(ctx, to.Last)
+		return a.sendGroup(ctx, p, group)
 	})
 	a.lostAppendRace = errors.Is(err, bucket.ErrNumberTaken)
 	if errors.As(err, new(unconfirmedAppendError)) {
 		a.applyUnconfirmedBatch = a.saveUnconfirmedBatch(p, err)
+		a.counters.failedCommits.Add(1)
 		return true, err
 	}
-	return err == nil && group.After != group.Before, appendOutcomeError(err)
+	appended = err == nil && group.After != group.Before
+	if appended {
+		a.counters.commits.Add(1)
+	}
+	return appended, a.counters.countCommitFailure(context.Background(), appendOutcomeError(err))
+}
+
+// sendGroup appends a group's batches through p.log. For a group without rows, it only checks that the file is current.
+func (a *commitAttempt) sendGroup(ctx context.Context, p *pusher, group commit.Group) (err error) {
+	preparing, endPreparing := a.awaitBatch(ctx, batchlog.NumberOf(p.log.Last)+1)
+	p.appendFunc = func(_ context.Context, b *bucketformat.Batch) error {
+		if endPreparing() != nil {
+			return bucket.ErrNumberTaken
+		}
+		a.lease.SetSchedulingHint(b, group.TurnContinues || b.After != group.After)
+		isWhole := b.Before == group.Before && b.After == group.After && !b.RemovesRows()
+		return a.log.append(ctx, p.log, b, isWhole)
+	}
+	switch {
+	case group.Before != p.log.End(): // the bucket has a commit that failed locally
+		err = bucket.ErrNumberTaken
+	case group.After != group.Before:
+		err = p.send(preparing, group.Before, p.beginBatch)
+	case group.WaitedBeforeBegin && a.hasCaughtUp:
+	default:
+		err = a.checkIsLatestBatch(preparing, p.log.Last)
+	}
+	if endPreparing() != nil && err != nil {
+		return bucket.ErrNumberTaken
+	}
+	return err
 }
 
 // checkIsLatestBatch returns bucket.ErrNumberTaken if the log has a batch after last. It also checks that the log still
@@ -536,6 +596,7 @@ func (a *commitAttempt) Recover() error {
 		return nil
 	}
 	const message = "the write is in the bucket, but could not be applied to this file yet; check for free space, and do not repeat the write"
+	a.counters.failedCommits.Add(1)
 	return commitError(CodeNotHere, message, withErrorHint(err, pullPermissionsHint))
 }
 
@@ -625,26 +686,56 @@ type unconfirmedAppendError struct{ error }
 
 func (e unconfirmedAppendError) Unwrap() error { return e.error }
 
-// append writes a batch, and succeeds only if the log still has the previous batch.
+// append writes a batch, and succeeds only if the log still has the previous batch. A catch-up may tell the outcome
+// before the store does; see overtake.go.
+func (g *liveLog) append(ctx context.Context, to *bucket.Writer, b *bucketformat.Batch, mayOverlapCheck bool) error {
+	l, previous := g.live, to.Last
+	sending, finish := l.awaitBatch(ctx, b.Number)
+	err, unconfirmed := g.putAndCheck(sending, to, b, mayOverlapCheck)
+	found := finish()
+	if found != nil && err != nil {
+		sent := batchlog.NewBatch(b, b.Encode())
+		if sent.Sum != found.Sum {
+			return bucket.ErrNumberTaken
+		}
+		sent.ETag, to.Last, err = found.ETag, sent, nil
+		g.recordAppend(sent)
+	}
+	if found != nil && unconfirmed != nil { // the catch-up may have ended the check
+		unconfirmed = l.rollbackDetector.checkBatchStillInLog(ctx, previous)
+	}
+	if err == nil && unconfirmed != nil {
+		return unconfirmedAppendError{unconfirmed}
+	}
+	if errors.Is(err, bucket.ErrNumberTaken) {
+		return cmp.Or(unconfirmed, err)
+	}
+	return err
+}
+
+func (g *liveLog) recordAppend(b *batchlog.Batch) {
+	g.live.follower.advanceLastBatch(b)
+	g.live.hasAppended.Store(true)
+}
+
+// putAndCheck writes a batch, and checks that the log still has the previous batch.
 //
 // It normally checks the previous batch first, so that a refused write leaves nothing behind. On a busy log, that
-// extra round trip would lose every race. With mayOverlapCheck it then checks during the PUT instead, and may
-// return an unconfirmedAppendError.
-func (g *liveLog) append(ctx context.Context, to *bucket.Writer, b *bucketformat.Batch, mayOverlapCheck bool) (err error) {
+// extra round trip would lose every race. With mayOverlapCheck it then checks during the PUT instead, and
+// returns that check's error as unconfirmed.
+func (g *liveLog) putAndCheck(ctx context.Context, to *bucket.Writer, b *bucketformat.Batch, mayOverlapCheck bool) (err, unconfirmed error) {
 	l := g.live
 	if err := l.rollbackDetector.errIfRolledBack(); err != nil {
-		return err
+		return err, nil
 	}
 	put := func() {
 		err = to.Append(ctx, b)
 		if err == nil {
-			l.follower.advanceLastBatch(to.Last)
-			l.hasAppended.Store(true)
+			g.recordAppend(to.Last)
 		}
 	}
 	confirmed := g.lastRollbackCheck.Swap(nil)
 	overlapsCheck := g.appendCount.Add(1) > appendsWithRollbackPrecheck && mayOverlapCheck && l.lease.IsLogActive()
-	var unconfirmed error
 	switch {
 	case confirmed != nil && time.Since(*confirmed) < rollbackCheckValidity:
 		put()
@@ -656,13 +747,7 @@ func (g *liveLog) append(ctx context.Context, to *bucket.Writer, b *bucketformat
 			put()
 		}
 	}
-	if err == nil && unconfirmed != nil {
-		return unconfirmedAppendError{unconfirmed}
-	}
-	if errors.Is(err, bucket.ErrNumberTaken) {
-		return cmp.Or(unconfirmed, err)
-	}
-	return err
+	return err, unconfirmed
 }
 
 // writeFinalBundles writes the bundles that are due, once polling has ended. Without it, writers that close before
@@ -676,60 +761,6 @@ func (l *liveUpstream) writeFinalBundles(ctx context.Context) {
 	if err := l.writeDueBundles(ctx); err != nil {
 		l.bucket.ReportProblem(fmt.Errorf("every write is in the bucket, but a bundle, which only saves time, is not: %w", err))
 	}
-}
-
-// maxPollsBetweenCompactions is the most polls that pass before an unfinished compaction is retried.
-const maxPollsBetweenCompactions = 64
-
-// spaceReclaimer compacts a file that remains open, to free the space of what other writers have forgotten. After a
-// purge it leaves no byte of the purged content. Only one goroutine may call afterPoll.
-type spaceReclaimer struct {
-	db *stardust.DB
-	// pollsBetweenRetries is the number of polls between two attempts to compact, or zero if nothing is left to do.
-	// pollsSinceTry counts those polls.
-	pollsBetweenRetries, pollsSinceTry int
-}
-
-func newSpaceReclaimer(db *stardust.DB) *spaceReclaimer {
-	r := &spaceReclaimer{db: db}
-	if needsWipe(context.Background(), db) { // an earlier process left purged bytes in the file
-		r.pollsBetweenRetries = 1
-	}
-	return r
-}
-
-// afterPoll compacts the file if forgot is true. If that fails, or a reader still needs purged bytes, later calls
-// retry.
-func (r *spaceReclaimer) afterPoll(ctx context.Context, forgot bool) error {
-	r.pollsSinceTry++
-	if !forgot && (r.pollsBetweenRetries == 0 || r.pollsSinceTry < r.pollsBetweenRetries) {
-		return nil
-	}
-	r.pollsSinceTry = 0
-	r.pollsBetweenRetries = min(max(2*r.pollsBetweenRetries, 1), maxPollsBetweenCompactions)
-	wipes := needsWipe(ctx, r.db)
-	report, err := r.db.Compact(ctx, &stardust.CompactOptions{Quick: !wipes})
-	if err != nil {
-		return fmt.Errorf("give back the space of what was forgotten: %w", err)
-	}
-	if !wipes || !report.Unerased {
-		r.pollsBetweenRetries = 0
-	}
-	return nil
-}
-
-// wipeIfNeeded compacts a file if it may still hold purged bytes. Other free space needs no compaction, since it is
-// reused.
-func wipeIfNeeded(ctx context.Context, db *stardust.DB) {
-	if needsWipe(ctx, db) {
-		_, _ = db.Compact(ctx, nil) // if this fails, the next process tries again
-	}
-}
-
-// needsWipe reports whether a file may still hold bytes of purged content.
-func needsWipe(ctx context.Context, db *stardust.DB) bool {
-	pending, err := db.Replica().PendingWipe(ctx)
-	return err != nil || pending.Revision != 0
 }
 
 // writeDueBundles writes the missing bundles once the log's length has passed a multiple of the bundle size.

@@ -263,6 +263,8 @@ func (t *memoryDraft) Apply(ctx context.Context, after, to replica.Position, pag
 
 func (t *memoryDraft) Leave([]replica.PackLocations) { panic("rows in memory have all content") }
 
+func (t *memoryDraft) Move([]catalog.Location) { panic("rows in memory have all content") }
+
 func (t *memoryDraft) LeaveAll(replica.Locator) { panic("rows in memory have all content") }
 
 func (t *memoryDraft) Close() {}

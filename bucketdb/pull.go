@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
@@ -53,6 +54,9 @@ type puller struct {
 	progress           *progressTracker
 	isCloning          bool // the file is new, and needs an origin so that an interrupted clone can resume
 	triedSpareSnapshot bool
+	hasCheckedTrim     bool // the caller has checked that no batch to apply is a stray
+	// downloadOrLeave, if not nil, runs the download of each group's content.
+	downloadOrLeave downloadOrLeaveFunc
 
 	currentKeepSetting Keep // the file's stored Keep setting
 	wantedKeepSetting  Keep // the Keep setting after this pull; never zero while the pull runs
@@ -65,6 +69,9 @@ type puller struct {
 	// even at the same position.
 	leftRowsUnchanged bool
 }
+
+// downloadOrLeaveFunc calls download, and may end it early. It then makes the file partial, and reports isLeft.
+type downloadOrLeaveFunc func(ctx context.Context, download func(context.Context) error) (isLeft bool, _ error)
 
 func newPuller(db database, o PullOptions) *puller {
 	report := new(Report)
@@ -289,6 +296,7 @@ const maxGroupContentBytes, maxGroupMemoryBytes = 64 << 20, 24 << 20
 type batchGroup struct {
 	stepUpdate
 	requests     bucket.PackReads
+	moves        lazy.Moves      // empty unless the file is partial
 	lastBatch    *batchlog.Batch // the group's last batch, or the file's if the group is empty; may be nil
 	batches      int64
 	memoryBytes  int64 // approximate memory that the rows take
@@ -306,7 +314,7 @@ func needsReload(err error) bool {
 
 // newGroup returns an empty group that starts at the file's current position.
 func (p *puller) newGroup() *batchGroup {
-	return &batchGroup{stepUpdate: stepUpdate{endPosition: p.localPosition}, lastBatch: p.lastBatch}
+	return &batchGroup{stepUpdate: stepUpdate{endPosition: p.localPosition}, lastBatch: p.lastBatch, moves: make(lazy.Moves)}
 }
 
 // applyBatches applies the batches after p.lastBatch, up to head or to revision options.At.
@@ -358,8 +366,12 @@ func (p *puller) addToGroup(g *batchGroup, l *batchlog.Batch) error {
 	if l.AbandonsChunks || l.Snapshot != (digest.Digest{}) {
 		return errNeedsReload
 	}
-	const chunkBytes, payloadBytes, entryBytes, recordBytes = 256, 96, 16, 64
+	const chunkBytes, payloadBytes, entryBytes, recordBytes, moveBytes = 256, 96, 16, 64, 96
 	g.requests.AddBatch(l)
+	if p.isPartialReplica {
+		g.moves.Add(l)
+		g.memoryBytes += moveBytes * int64(len(l.Moves))
+	}
 	for _, c := range l.Rows.Chunks {
 		g.rows.Chunks = append(g.rows.Chunks, c)
 		g.memoryBytes += chunkBytes
@@ -385,7 +397,7 @@ func (p *puller) addToGroup(g *batchGroup, l *batchlog.Batch) error {
 
 // applyGroup fetches the chunks of a group, and applies it in one commit.
 func (p *puller) applyGroup(ctx context.Context, g *batchGroup) error {
-	if g.batches > 0 {
+	if g.batches > 0 && !p.hasCheckedTrim {
 		// A batch under a trimmed number is not part of the log. If the group's last batch is valid, so are its
 		// predecessors.
 		stray, err := p.bucket.Log.IsTrimmed(ctx, g.lastBatch.Number, g.lastBatch)
@@ -396,19 +408,19 @@ func (p *puller) applyGroup(ctx context.Context, g *batchGroup) error {
 			return errNeedsReload
 		}
 	}
-	if g.rows.Empty() && g.endPosition == p.localPosition { // for example, a batch that only moves the horizon
+	if g.rows.Empty() && len(g.moves) == 0 && g.endPosition == p.localPosition { // for example, a batch that only moves the horizon
 		p.lastBatch = g.lastBatch
 		return nil
 	}
 	from, draft := p.localPosition, p.db.newDraft()
 	defer draft.Close()
-	wanted := g.requests
+	err := p.fetchGroup(ctx, g, draft)
+	if err != nil {
+		return err
+	}
 	if p.isPartialReplica {
 		draft.Leave(lazy.LocationsOf(g.requests))
-		wanted = p.readsWorthCaching(g.requests)
-	}
-	if err := p.fetch(ctx, wanted, draft); err != nil {
-		return err
+		draft.Move(g.moves.Sorted())
 	}
 	if err := p.apply(ctx, draft, g.endPosition, g.rows.Pages()); err != nil {
 		return p.asLogDamage(err, g.lastBatch)
@@ -416,6 +428,19 @@ func (p *puller) applyGroup(ctx context.Context, g *batchGroup) error {
 	p.lastBatch = g.lastBatch
 	p.progress.addCommitted(from, &g.stepUpdate, g.batches)
 	return nil
+}
+
+// fetchGroup downloads the content of a group that the file should have. The file may be partial afterwards.
+func (p *puller) fetchGroup(ctx context.Context, g *batchGroup, to draft) (err error) {
+	if p.isPartialReplica {
+		return p.fetch(ctx, p.readsWorthCaching(g.requests), to)
+	}
+	needsRequest := slices.ContainsFunc(g.requests, func(r bucket.PackRead) bool { return r.Data == nil })
+	if p.downloadOrLeave == nil || !needsRequest {
+		return p.fetch(ctx, g.requests, to)
+	}
+	p.isPartialReplica, err = p.downloadOrLeave(ctx, func(ctx context.Context) error { return p.fetch(ctx, g.requests, to) })
+	return err
 }
 
 // readsWorthCaching selects the reads whose content a cached replica stores although nobody asked for it: the packs

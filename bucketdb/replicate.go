@@ -503,10 +503,15 @@ func (h *liveReplication) reportStatusLoop(ctx context.Context) error {
 			return pollFailed, err
 		}
 		at, _ := h.file.Replica().Position(ctx) // the live database's own polls report any error
-		if db := h.db.Load(); db != nil && db.live.successfulPolls.Load() != polls {
+		status := Status{Pushed: at.Transaction, Local: at.Transaction}
+		db := h.db.Load()
+		if db != nil {
+			counters := &db.live.counters
+			status.Commits, status.FailedCommits, status.FailedReads = counters.commits.Load(), counters.failedCommits.Load(), counters.failedReads.Load()
+		}
+		if db != nil && db.live.successfulPolls.Load() != polls {
 			polls, answered = db.live.successfulPolls.Load(), follow.Now()
 		}
-		status := Status{Pushed: at.Transaction, Local: at.Transaction}
 		if follow.Now().Sub(answered) > liveRequestTimeout {
 			status.Since = answered
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/bucketdb/internal/resend"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -294,7 +295,7 @@ func TestAConsistentReadOutlastsOneStalledRequest(t *testing.T) {
 		m := c.start(s3Trip, LiveOptions{Consistent: true, Every: time.Hour})
 		must(t, write(m.DB.DB, "f"))
 		m.network.stalls.Store(true)
-		c.within(stalledRequestTimeout+time.Second, "a read", func() error { return errOf(m.Tree().ReadFile("f")) })
+		c.within(resend.After+time.Second, "a read", func() error { return errOf(m.Tree().ReadFile("f")) })
 	})
 }
 

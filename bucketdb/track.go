@@ -143,6 +143,7 @@ func (t *tracker) pollOnce(ctx context.Context, report *Report) (err error) {
 	p.report, p.progress.report = report, report
 	err = p.pullRows(ctx, store)
 	if err == nil {
+		p.bucket.ResendSilentRequests()
 		t.follower = newFollower(p, p.head)
 	}
 	return err

@@ -77,7 +77,7 @@ func (u *uploader) Upload(ctx context.Context, chunks []payload.NewChunk) (relea
 	err = cmp.Or(sends.Wait(), ctx.Err())
 	if err != nil {
 		release()
-		return nil, cmp.Or(ctx.Err(), err)
+		return nil, cmp.Or(ctx.Err(), u.live.counters.countCommitFailure(ctx, err))
 	}
 	return release, nil
 }

@@ -22,6 +22,7 @@ type Collector struct {
 	failures    int64
 	pushes      int64
 	pushedBytes int64
+	failedGCs   int64
 }
 
 // metrics describes the exported metrics, in the order in which Collect lists their values.
@@ -35,6 +36,10 @@ var metrics = [...]struct {
 	{"pushes_total", "Pushes that succeeded.", prometheus.CounterValue},
 	{"push_failures_total", "Pushes that failed.", prometheus.CounterValue},
 	{"pushed_bytes_total", "Bytes of packs that were sent.", prometheus.CounterValue},
+	{"commits_total", "Commits of a live database that the bucket took.", prometheus.CounterValue},
+	{"commit_failures_total", "Commits of a live database that failed.", prometheus.CounterValue},
+	{"read_failures_total", "Reads of a live database that the bucket failed.", prometheus.CounterValue},
+	{"gc_failures_total", "Runs of gc that failed.", prometheus.CounterValue},
 }
 
 // NewCollector returns a collector that has seen no status yet. now is the
@@ -66,6 +71,15 @@ func (c *Collector) Listen(s bucketdb.Status) {
 	c.pushedBytes += s.Report.Stored
 }
 
+// ListenToGC records the result of a run of GC. Call it from ReplicateOptions.Collected.
+func (c *Collector) ListenToGC(_ *bucketdb.GCReport, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err != nil {
+		c.failedGCs++
+	}
+}
+
 // Describe implements prometheus.Collector.
 func (c *Collector) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range c.descs {
@@ -83,6 +97,7 @@ func (c *Collector) Collect(to chan<- prometheus.Metric) {
 	}
 	for i, value := range [len(metrics)]float64{
 		lag, float64(c.last.Local), float64(c.last.Pushed), float64(c.pushes), float64(c.failures), float64(c.pushedBytes),
+		float64(c.last.Commits), float64(c.last.FailedCommits), float64(c.last.FailedReads), float64(c.failedGCs),
 	} {
 		to <- prometheus.MustNewConstMetric(c.descs[i], metrics[i].kind, value)
 	}

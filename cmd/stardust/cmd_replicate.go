@@ -340,6 +340,7 @@ func (r *replicating) replayed(report *bucketdb.ReplayReport) {
 }
 
 func (r *replicating) collected(report *bucketdb.GCReport, err error) {
+	r.pace.collector.ListenToGC(report, err)
 	switch {
 	case err != nil:
 		r.env.Warn("gc failed, and runs again in %v: %v", r.gcEvery, open.AboutStore(r.to.Text, err))

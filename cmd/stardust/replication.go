@@ -95,6 +95,7 @@ const defaultStopTimeout = 20 * time.Second
 type following struct {
 	every, stopTimeout time.Duration
 	metrics            string
+	collector          *bucketmetrics.Collector // set by watch
 }
 
 // addFlags adds the flags, whose help begins with scope.
@@ -114,8 +115,8 @@ func (f *following) check() error {
 // watch returns options whose Status shows a bucket that falls behind, in the metrics and through say,
 // until end is called.
 func (f *following) watch(ctx context.Context, e *env, to open.Remote, say func(string, ...any)) (_ bucketdb.FollowOptions, end func(), _ error) {
-	collector := bucketmetrics.NewCollector(e.Now)
-	stopServing, err := f.serveMetrics(ctx, e, collector)
+	f.collector = bucketmetrics.NewCollector(e.Now)
+	stopServing, err := f.serveMetrics(ctx, e, f.collector)
 	if err != nil {
 		return bucketdb.FollowOptions{}, nil, err
 	}
@@ -132,7 +133,7 @@ func (f *following) watch(ctx context.Context, e *env, to open.Remote, say func(
 		Every:       f.every,
 		StopTimeout: f.stopTimeout,
 		Status: func(s bucketdb.Status) {
-			collector.Listen(s)
+			f.collector.Listen(s)
 			log.listen(s)
 		},
 	}

@@ -4,6 +4,7 @@ package mount
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -112,7 +113,8 @@ func (f *file) update(digest *stardust.Digest) error {
 	f.view.renaming.RLock()
 	defer f.view.renaming.RUnlock()
 	entity := f.who.entity.Load()
-	for {
+	var commitElsewhere func() error // runs after the turn, which is for the patch alone
+	err := f.view.db.RetryInTurn(f.view.cache.own(context.Background()), func(ctx context.Context) (bool, error) {
 		record, errRecord := f.view.tree.Get(entity)
 		now, errPath := f.view.pathOf(entity)
 		seen := f.path.Load()
@@ -120,26 +122,26 @@ func (f *file) update(digest *stardust.Digest) error {
 		switch {
 		case err != nil:
 		case seen != nil && *seen != now:
-			return f.commitWhereSeen(digest, *seen)
+			commitElsewhere = func() error { return f.commitWhereSeen(digest, *seen) }
 		case digest != nil && !f.emptied && record.Digest != f.meta.digest && record.Digest != *digest:
-			return f.keepAside(digest, record.Parent, record.Name)
+			commitElsewhere = func() error { return f.keepAside(digest, record.Parent, record.Name) }
 		default:
-			err = f.patchAt(now, &record, digest)
+			err = f.patchAt(ctx, now, &record, digest)
 		}
-		if isStale(err) {
-			continue
-		}
-		switch {
-		case !errors.Is(err, stardust.StatusNotFound):
-			return err
-		case digest == nil || f.who.unlinked.Load():
-			return nil // nothing is to be kept of a file that is gone
-		case f.dropIfPurged():
-			return errPurged
-		}
-		last, _ := f.view.lastVersion(entity) // if that is forgotten, the root will do
-		return f.keepAside(digest, last.Record.Parent, last.Record.Name)
+		return isStale(err), err
+	})
+	switch {
+	case commitElsewhere != nil:
+		return commitElsewhere()
+	case !errors.Is(err, stardust.StatusNotFound):
+		return err
+	case digest == nil || f.who.unlinked.Load():
+		return nil // nothing is to be kept of a file that is gone
+	case f.dropIfPurged():
+		return errPurged
 	}
+	last, _ := f.view.lastVersion(entity) // if that is forgotten, the root will do
+	return f.keepAside(digest, last.Record.Parent, last.Record.Name)
 }
 
 func isStale(err error) bool {
@@ -148,12 +150,12 @@ func isStale(err error) bool {
 }
 
 // patchAt commits the file's changes if a path still has its record. The caller holds f.mu.
-func (f *file) patchAt(at string, record *stardust.Record, digest *stardust.Digest) error {
+func (f *file) patchAt(ctx context.Context, at string, record *stardust.Record, digest *stardust.Digest) error {
 	next := f.pending
 	next.digest = digest
 	patch, err := next.patch()
 	if err == nil {
-		_, err = f.view.tree.Patch(at, patch, &stardust.PatchOptions{ExpectedRevision: record.Revision, ExpectedEntity: record.Entity})
+		_, err = f.view.tree.WithContext(ctx).Patch(at, patch, &stardust.PatchOptions{ExpectedRevision: record.Revision, ExpectedEntity: record.Entity})
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/internal/intercept"
 )
@@ -61,6 +62,9 @@ func (s *store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	var result *objectstore.PutResult
 	err := a.do(ctx, func() (err error) {
 		result, err = s.Store.Put(ctx, path, body, options)
+		if s.hasLostRace(ctx, path, options, err) {
+			return a.markAmbiguous(objectstore.ErrAlreadyExists)
+		}
 		return err
 	})
 	if err == nil {
@@ -73,6 +77,20 @@ func (s *store) Put(ctx context.Context, path objectstore.Path, body objectstore
 		}
 	}
 	return nil, a.afterPending(err)
+}
+
+// hasLostRace reports whether a Put with the extension UnlessExists has failed with the transient error err, and its
+// object exists.
+func (s *store) hasLostRace(ctx context.Context, path objectstore.Path, options *objectstore.PutOptions, err error) bool {
+	if options == nil || !objectstore.IsTransient(err) || silence.Before(err) > 0 { // a silent server would not answer either
+		return false
+	}
+	_, mayRace := objectstore.ExtensionOf[UnlessExists](options.Extensions)
+	if !mayRace || !objectstore.MayTakeEffect(err) {
+		return false
+	}
+	_, err = objectstore.Head(ctx, s.Store, path)
+	return err == nil
 }
 
 // holds reports whether the object has the bytes of body.

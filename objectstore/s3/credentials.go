@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
+	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
@@ -145,6 +146,20 @@ func quotesOutput(err error) bool {
 	return !exited && !notStarted
 }
 
+// isSourceBusy reports whether a source of credentials has failed in a way that may pass, instead of refusing them.
+func isSourceBusy(err error) bool {
+	api, hasCode := errors.AsType[smithy.APIError](err)
+	if hasCode && (api.ErrorCode() == "IDPCommunicationError" || isThrottlingCode(api.ErrorCode()) || api.ErrorFault() == smithy.FaultServer) {
+		return true
+	}
+	var answer interface{ HTTPStatusCode() int }
+	if !errors.As(err, &answer) {
+		return false
+	}
+	status := answer.HTTPStatusCode()
+	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
+}
+
 func (p *provider) fetch(ctx context.Context) (_ aws.Credentials, ends time.Time, _ error) {
 	if cache, ok := p.CredentialsProvider.(*aws.CredentialsCache); ok {
 		cache.Invalidate() // it keeps credentials until their last moment
@@ -158,7 +173,11 @@ func (p *provider) fetch(ctx context.Context) (_ aws.Credentials, ends time.Time
 	if quotesOutput(err) {
 		err = errors.New("the output of the profile's credential_process is not the JSON of credentials")
 	}
-	if err != nil && ctx.Err() == nil && !objectstore.IsTransient(err) {
+	switch {
+	case err == nil, ctx.Err() != nil, objectstore.IsTransient(err):
+	case isSourceBusy(err):
+		err = objectstore.Transient(err, retryAfter(err))
+	default:
 		err = fmt.Errorf("%w: %w", objectstore.ErrUnauthenticated, err)
 	}
 	if value.CanExpire {

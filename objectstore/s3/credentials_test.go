@@ -94,3 +94,35 @@ func TestACallWhoseTokenHasExpiredIsTriedAgainWithANewOne(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyARefusalOfTheSourceMeansWrongKeys(t *testing.T) {
+	for status, isBusy := range map[int]bool{500: true, 503: true, 429: true, 400: false, 403: false} {
+		var asked atomic.Int64
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.URL.Path != "/credentials":
+			case asked.Add(1) == 1:
+				http.Error(w, "not now", status)
+			default:
+				_, _ = io.WriteString(w, `{"AccessKeyId": "practice", "SecretAccessKey": "practice", "Token": "practice"}`)
+			}
+		}))
+		defer server.Close()
+		none := filepath.Join(t.TempDir(), "none")
+		for name, value := range map[string]string{
+			"AWS_SHARED_CREDENTIALS_FILE": none, "AWS_CONFIG_FILE": none, "AWS_EC2_METADATA_DISABLED": "true", "AWS_PROFILE": "",
+			"AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": "", "AWS_CONTAINER_CREDENTIALS_FULL_URI": server.URL + "/credentials",
+		} {
+			t.Setenv(name, value)
+		}
+		driver, err := s3.New(t.Context(), s3.Options{Bucket: "b", Endpoint: server.URL})
+		if err != nil {
+			t.Fatal(err)
+		}
+		store := retry.New(driver, &retry.Options{MaxRetries: 1, Backoff: objectstore.Backoff{Init: time.Microsecond}})
+		_, err = store.Put(t.Context(), "k", objectstore.Bytes(nil), nil)
+		if isBusy && err != nil || !isBusy && !errors.Is(err, objectstore.ErrUnauthenticated) {
+			t.Errorf("after a %d of the source: %v", status, err)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package s3
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"net/url"
 
@@ -70,6 +71,10 @@ func (s *Store) pages(ctx context.Context, options *objectstore.ListOptions, del
 	return func(yield func(*s3.ListObjectsV2Output, error) bool) {
 		if objectstore.OnlyDots(options.Prefix) {
 			return // paths that are refused
+		}
+		if options.Offset != "" && s.isDirectoryBucket() {
+			yield(nil, fmt.Errorf("%w: a directory bucket cannot list from an offset; use a general purpose bucket", objectstore.ErrUnsupported))
+			return
 		}
 		input := &s3.ListObjectsV2Input{
 			Bucket: s.bucket, Prefix: optional(options.Prefix), StartAfter: optional(options.Offset), Delimiter: delimiter,

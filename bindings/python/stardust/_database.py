@@ -35,7 +35,7 @@ from ._errors import Error, invalid
 from ._find import Search
 from ._library import DIRECTORY, EXACT, EXCLUSIVE, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopening, seconds
-from ._raw import File, SmallFile, Upload, open_small
+from ._raw import File, SmallFile, Upload, open_to_read
 from ._snapshot import Snapshot, is_path, name_of
 from ._stream import PIECE, Stream
 from ._transaction import Transaction, Writable, atomically, entered, not_inherited
@@ -204,8 +204,7 @@ class Database(Writable):
         return self.snapshot()
 
     def _open_to_read(self, path: Path) -> File | SmallFile:
-        small = None if self._reads_by_snapshot else open_small(self, path)
-        return small or self._open_file(path)
+        return self._open_file(path) if self._reads_by_snapshot else open_to_read(self, path)
 
     def _search(self, *arguments: bytes | None) -> Search:
         if not self._reads_by_snapshot:

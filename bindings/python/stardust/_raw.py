@@ -90,14 +90,16 @@ class SmallFile(Owner, io.BytesIO):  # type: ignore[misc]
                 self.after_close()
 
 
-def open_small(database: Reader, path: Path) -> SmallFile | None:
-    """Opens a file with one call of the library. Returns None for a large file. A stream would take twice as long."""
+def open_to_read(database: Reader, path: Path) -> File | SmallFile:
+    """Opens a file, a small one with one call of the library. A stream would take twice as long."""
     room, snapshot = take_room(), c_uint64()
     try:  # tree_path would take a tenth of the time
         done(c.db_read_and_keep(database._live(), text(os.fspath(path), "path"), room.address, _SMALL, room.for_a_file[2], byref(snapshot)))
         size = room.version.size
-        if size > _SMALL:
-            return None
+        if size > _SMALL:  # from the snapshot, so that a live database catches up only once
+            large = File(new_handle(c.snapshot_open_file, snapshot.value, text(os.fspath(path), "path")), False, database)
+            large.path = path
+            return large
         file, snapshot.value = SmallFile(room.bytes[:size], path, snapshot.value, database), 0
         return file
     except Error as error:

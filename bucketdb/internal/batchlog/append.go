@@ -16,6 +16,10 @@ import (
 // RetryFunc waits before a failed request is retried, and reports whether to retry it. Attempts count from zero.
 type RetryFunc func(ctx context.Context, attempt int) bool
 
+// ErrOutcomeKnown is the cause with which a caller of [Log.Append] cancels its context once it has learned elsewhere
+// which batch the log has. Append then reads nothing back.
+var ErrOutcomeKnown = errors.New("another request has found the batch")
+
 // Append writes a batch, sets its ETag, and reports whether the log now has this batch. False without an error
 // means that another batch has taken its number.
 //
@@ -26,8 +30,10 @@ type RetryFunc func(ctx context.Context, attempt int) bool
 func (l *Log) Append(ctx context.Context, b *Batch, shouldRetry RetryFunc) (bool, error) {
 	n, data := b.Number, b.Data
 	mayStillArrive := false // an earlier PUT may still take effect
+	// Some stores answer the loser of a race with "slow down". Repeating that PUT is hopeless.
+	options := &objectstore.PutOptions{Mode: objectstore.Create, Extensions: objectstore.WithExtension(objectstore.Extensions{}, retry.UnlessExists{})}
 	for attempt := 0; ; attempt++ {
-		result, err := l.store.Put(ctx, Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create})
+		result, err := l.store.Put(ctx, Path(n), objectstore.Bytes(data), options)
 		if err == nil {
 			b.ETag = result.ETag
 			return true, nil
@@ -68,9 +74,17 @@ func isAccessRefusal(err error) bool {
 		errors.Is(err, objectstore.ErrNoBucket) || errors.Is(err, objectstore.ErrNoSpace)
 }
 
-// readBack reads batch n to learn the outcome of a write. It does so even if ctx is canceled.
+// readBack reads batch n to learn the outcome of a write. It does so even if ctx is canceled, unless the cause is
+// ErrOutcomeKnown.
 func (l *Log) readBack(ctx context.Context, n int64) ([]byte, error) {
 	timer := silence.WithLimit(context.WithoutCancel(ctx), 30*time.Second)
 	defer timer.Stop()
+	stopIfKnown := func() {
+		if errors.Is(context.Cause(ctx), ErrOutcomeKnown) {
+			timer.Stop()
+		}
+	}
+	stopIfKnown()
+	defer context.AfterFunc(ctx, stopIfKnown)()
 	return l.read(timer, Path(n))
 }

@@ -29,6 +29,10 @@ func New(store objectstore.Store, identity bucketformat.Identity, problem func(e
 	return &Log{BundleSizes: []int64{1024, 16384}, store: store, identity: identity, onProblem: problem}
 }
 
+// SetStore replaces the log's store by another way to the same objects. It must not be called concurrently with other
+// methods.
+func (l *Log) SetStore(store objectstore.Store) { l.store = store }
+
 // Batch is a decoded batch together with its stored object.
 type Batch struct {
 	*bucketformat.Batch

@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/bucketdb/internal/resend"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -58,6 +59,13 @@ func (b *Bucket) Configure(bundleSizes []int64, problem func(error)) {
 		b.Log.BundleSizes = bundleSizes
 	}
 	b.onProblem = problem
+}
+
+// ResendSilentRequests makes b send a request again if the store is silent; see package resend. Call it before b is
+// used concurrently.
+func (b *Bucket) ResendSilentRequests() {
+	b.Store = resend.New(b.Store)
+	b.Log.SetStore(b.Store)
 }
 
 // ReportProblem passes a nonfatal error to the configured callback, one call at a time.

@@ -54,7 +54,9 @@ func OpenWithGenesis(store objectstore.Store, g bucketformat.Genesis) (*Bucket, 
 // CheckNoLog returns a damage error if the store has any batch. Call it when the genesis object is missing, to tell
 // an unused prefix from a damaged database.
 func CheckNoLog(ctx context.Context, store objectstore.Store) error {
-	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: batchlog.Prefix}) {
+	// The log is always listed from an offset. A store that cannot do that is refused here, before anything is written.
+	options := &objectstore.ListOptions{Prefix: batchlog.Prefix, Offset: string(batchlog.Path(0))}
+	for meta, err := range store.List(ctx, options) {
 		if err != nil {
 			return err
 		}

@@ -55,12 +55,13 @@ func (f *Fetcher) beginWork() bool {
 // bulkRead holds the state of one call of ReadAll.
 type bulkRead struct {
 	*Fetcher
+	recent    *locationIndex // the moves that the file has not applied; nil until a pack is gone
 	pendingMu sync.Mutex
 	pending   map[int64]*payload.ChunkRequest // the chunks not yet delivered, by row id; guarded by pendingMu
 }
 
-// fetchAll fetches the pending chunks. After a damage error it reloads their locations and tries once more, since a
-// GC may have moved them.
+// fetchAll fetches the pending chunks. After a damage error it tries again at their recent locations, and then at their
+// current ones, since a GC may have moved them.
 func (r *bulkRead) fetchAll(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -70,6 +71,14 @@ func (r *bulkRead) fetchAll(ctx context.Context) error {
 		return err
 	}
 	r.hasSeenDamage.Store(true)
+	r.recent, err = r.recentLocations(ctx)
+	if err == nil && r.recent != nil {
+		err = r.fetchPending(ctx)
+		if !errors.Is(err, damage.Err) {
+			return err
+		}
+	}
+	r.recent = nil
 	if _, err := r.reloadLocations(ctx); err != nil {
 		return err
 	}
@@ -110,6 +119,7 @@ func (r *bulkRead) planReads(ctx context.Context) (bucket.PackReads, error) {
 		return nil, fileError{err}
 	}
 	moved.updateLocations(there)
+	r.recent.updateLocations(there)
 	chunks, sizes := make([]bucketformat.Chunk, 0, len(there)), make(map[bucketformat.PackName]int64)
 	for i, w := range there {
 		if w.Locations != nil {

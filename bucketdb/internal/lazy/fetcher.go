@@ -35,6 +35,8 @@ type Fetcher struct {
 	open      func(ctx context.Context) (*bucket.Bucket, error)
 	addAdvice func(error) error
 
+	unappliedMoves func(context.Context) (Moves, error) // may be nil
+
 	ctx  context.Context //nolint:containedctx // for requests, which several reads share; Close cancels it
 	stop context.CancelFunc
 	// evictionCtx ends up to CloseEvictionTimeout after ctx, so that Close can still evict content.
@@ -71,13 +73,15 @@ type Options struct {
 	// errors.
 	Timeout time.Duration
 	Problem func(error)
+	// UnappliedMoves, if not nil, returns the moves in the batches that the file lacks. It must not wait for a commit.
+	UnappliedMoves func(context.Context) (Moves, error)
 	// BoundWrites enforces the file's size limit also while a live database stores newly written content.
 	BoundWrites bool
 }
 
 // Start makes a file read its missing content from its bucket. The caller closes the Fetcher.
 func Start(ctx context.Context, file *replica.DB, o Options) (_ *Fetcher, err error) {
-	f := &Fetcher{file: file, open: o.Open, addAdvice: o.AddAdvice, withExactReads: o.WithExactReads, timeout: o.Timeout}
+	f := &Fetcher{file: file, open: o.Open, addAdvice: o.AddAdvice, withExactReads: o.WithExactReads, timeout: o.Timeout, unappliedMoves: o.UnappliedMoves}
 	if f.keep, err = KeepOf(ctx, file); err != nil {
 		return nil, err
 	}
@@ -217,12 +221,12 @@ func (f *Fetcher) isFetchedOrInFlight(row int64) bool {
 // Read implements payload.Upstream.
 func (r chunkSource) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
 	var moved *replica.PackLocations
-	for {
+	for find := r.f.findLaterLocation; ; find = r.f.findNewLocation {
 		l, err := r.f.read(ctx, c, moved, data)
 		if l == nil || !errors.Is(err, damage.Err) {
 			return r.f.toDatabaseError(ctx, err)
 		}
-		if moved, err = r.f.findNewLocation(ctx, &replica.Whereabouts{Chunk: *c, Locations: l.location}, err); err != nil {
+		if moved, err = find(ctx, &replica.Whereabouts{Chunk: *c, Locations: l.location}, err); err != nil {
 			return r.f.toDatabaseError(ctx, err)
 		}
 	}

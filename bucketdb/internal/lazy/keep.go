@@ -3,7 +3,7 @@
 // # The problem
 //
 // A partial file has all rows, but not the bytes of all chunks. Reads must find those bytes, although a GC moves
-// them without notifying any replica. And the file must stay within its size limit without ever evicting the only
+// them. And the file must stay within its size limit without ever evicting the only
 // copy of a chunk.
 //
 // # Invariants
@@ -18,7 +18,7 @@
 //
 //  1. It joins the running request for the chunk, or starts a request that also covers the nearby chunks.
 //  2. The chunks that arrive are verified, handed to their readers, and stored by a replica.Keeper.
-//  3. If the pack is gone, it reads the current locations from the log, and tries again.
+//  3. If the pack is gone, it finds the new location in the log, and tries again.
 //
 // A bulk reader of many files plans ahead, and asks for thousands of chunks at once. Those chunks are sorted by
 // pack, and go through steps 2 and 3 together.
@@ -204,6 +204,17 @@ type DownloadFunc func(ctx context.Context, requests bucket.PackReads, take buck
 func Fill(ctx context.Context, file *replica.DB, b *bucket.Bucket, download DownloadFunc) error {
 	var problems []error
 	keeper := file.NewKeeper(nil, func(err error) { problems = append(problems, err) })
+	err := FetchMissing(ctx, file, keeper, b, download)
+	keeper.Close()
+	if err := errors.Join(append(problems, err)...); err != nil {
+		return err
+	}
+	return file.MakeWhole(ctx)
+}
+
+// FetchMissing fetches the content that a partial file lacks, and stores it through keeper. The file still lacks what
+// the keeper could not store.
+func FetchMissing(ctx context.Context, file *replica.DB, keeper *replica.Keeper, b *bucket.Bucket, download DownloadFunc) error {
 	err := b.RetryOnGCRace(func() error {
 		lost := fetchMissing(ctx, file, keeper, download)
 		if !errors.Is(lost, bucket.ErrPackLost) {
@@ -220,11 +231,10 @@ func Fill(ctx context.Context, file *replica.DB, b *bucket.Bucket, download Down
 		// Record the chunks' current locations. Returning lost makes RetryOnGCRace try again.
 		return cmp.Or(keeper.Flush(ctx), file.Relocate(ctx, Locator(s.State)), lost)
 	})
-	keeper.Close()
-	if err := errors.Join(append(problems, err)...); err != nil {
+	if err != nil {
 		return err
 	}
-	return file.MakeWhole(ctx)
+	return keeper.Flush(ctx)
 }
 
 // chunkPageSize is how many chunks are looked up in the file at a time.

@@ -5,14 +5,63 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
+	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/replica"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// A GC moves chunks to other packs without notifying any replica. A Fetcher notices this when a pack is gone.
+// A GC moves chunks to other packs, and lists the moves in a batch. A partial file records them when it applies that
+// batch. A Fetcher that finds a pack gone before then looks in the batches that the file lacks. Only as a last resort
+// does it load the locations of all chunks.
+
+// Moves has the new locations of chunks, by row id.
+type Moves map[int64]catalog.Location
+
+// Add adds the moves of a batch, which override earlier ones.
+func (m Moves) Add(b *batchlog.Batch) {
+	for _, move := range b.Moves {
+		pack := b.Packs[move.Pack]
+		entry := replica.PackEntry{Chunk: move.Row, Offset: move.Offset, StoredSize: move.StoredSize, Codec: byte(move.Codec)}
+		m[move.Row] = catalog.Location{Pack: pack.Name, Size: pack.Size, PackEntry: entry}
+	}
+}
+
+// Sorted returns the moves, ascending by row id.
+func (m Moves) Sorted() []catalog.Location {
+	return slices.SortedFunc(maps.Values(m), func(a, b catalog.Location) int { return cmp.Compare(a.Chunk, b.Chunk) })
+}
+
+// recentLocations returns the moves that the file has not applied yet, or nil if the Fetcher cannot tell them.
+func (f *Fetcher) recentLocations(ctx context.Context) (*locationIndex, error) {
+	if f.unappliedMoves == nil {
+		return nil, nil
+	}
+	moves, err := f.unappliedMoves(ctx)
+	find := func(c *catalog.Chunk) (catalog.Location, bool) {
+		at, found := moves[c.ID]
+		return at, found
+	}
+	return &locationIndex{find: find}, err
+}
+
+// findRecentLocation returns where a chunk is according to the file and the batches that the file lacks. The result
+// may be nil or out of date.
+func (f *Fetcher) findRecentLocation(ctx context.Context, c *catalog.Chunk) (*replica.PackLocations, error) {
+	recent, err := f.recentLocations(ctx) // first, so that no move is missed which the file applies meanwhile
+	if err != nil {
+		return nil, err
+	}
+	located, err := f.lookUpLocations(ctx, []replica.ChunkRef{{Chunk: c.ID, Size: c.Size}})
+	if err != nil || located[0].Chunk.Digest != c.Digest {
+		return nil, err
+	}
+	return cmp.Or(recent.locationOf(c), located[0].Locations), nil
+}
 
 // locationIndex finds each chunk's location as of one batch of the log.
 type locationIndex struct {
@@ -100,6 +149,16 @@ func (l *locationIndex) locationOf(c *catalog.Chunk) *replica.PackLocations {
 		return nil
 	}
 	return &replica.PackLocations{Pack: at.Pack, Size: at.Size, Chunks: []replica.PackEntry{at.PackEntry}}
+}
+
+// findLaterLocation is like findNewLocation, but first tries what is cheap to learn. Call it once for a chunk, since
+// its result may be out of date.
+func (f *Fetcher) findLaterLocation(ctx context.Context, tried *replica.Whereabouts, failure error) (*replica.PackLocations, error) {
+	location, err := f.findRecentLocation(ctx, &tried.Chunk)
+	if err == nil && location != nil && location.Pack != tried.Locations.Pack {
+		return location, nil
+	}
+	return f.findNewLocation(ctx, tried, failure)
 }
 
 // findNewLocation returns the current location of a chunk that could not be read from the location in tried. It

@@ -22,6 +22,7 @@ type Timer struct {
 	deadline time.Time
 	credited time.Time // until when the deadline has stood still
 	paused   bool
+	hasMoved bool
 	err      error
 }
 
@@ -50,6 +51,7 @@ func Moved(ctx context.Context, since time.Time) {
 	t, _ := ctx.Value(timerKey{}).(*Timer)
 	for ; t != nil; t = t.outer {
 		t.mu.Lock()
+		t.hasMoved = true
 		from, to := t.credited, now()
 		if since.After(from) {
 			from = since
@@ -57,6 +59,13 @@ func Moved(ctx context.Context, since time.Time) {
 		t.deadline, t.credited = t.deadline.Add(to.Sub(from)), to
 		t.mu.Unlock()
 	}
+}
+
+// HasMoved reports whether [Moved] was ever called for t.
+func (t *Timer) HasMoved() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.hasMoved
 }
 
 // Reset starts the limit anew, after a step that will not be repeated. It ends a pause.
@@ -74,6 +83,19 @@ func (t *Timer) Pause() {
 	defer t.mu.Unlock()
 	t.paused = true
 }
+
+// WithoutLimit returns the parent context, whose transfers now also count for t. The work under that context goes on
+// when t expires.
+func (t *Timer) WithoutLimit() context.Context { return unlimited{t.Context, t} }
+
+type unlimited struct {
+	context.Context //nolint:containedctx // it is a context
+
+	timer *Timer
+}
+
+// Value implements context.Context.
+func (u unlimited) Value(key any) any { return u.timer.Value(key) }
 
 // Stop ends the context.
 func (t *Timer) Stop() { t.end(context.Canceled) }

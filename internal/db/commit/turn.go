@@ -23,6 +23,8 @@ type TurnOptions struct {
 	// IsForGuestPlan is true if the turn is for a guest's plan, and not for a caller's transaction. A guest's plan
 	// cannot commit once its turn has ended.
 	IsForGuestPlan bool
+	// IsForUpkeep is true if the turn only keeps writes out during upkeep, which is expected to take long.
+	IsForUpkeep bool
 	// OwnerPID is the process id of the turn's owner, or zero if it is unknown.
 	OwnerPID int
 }
@@ -137,7 +139,7 @@ func (t *Turn) End() {
 	t.queue.releaseReservation()
 	l.admit(true)
 	l.mu.Unlock()
-	if lasted >= longTurn && t.queue.OnLongTurn != nil && !t.options.IsForGuestPlan {
+	if lasted >= longTurn && t.queue.OnLongTurn != nil && !t.options.IsForGuestPlan && !t.options.IsForUpkeep {
 		t.queue.OnLongTurn(owner, lasted)
 	}
 }

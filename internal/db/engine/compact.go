@@ -60,6 +60,7 @@ func (e *Engine) compact(ctx context.Context, o compactOptions, progress func(Co
 	c := compaction{engine: e, erasesDeletedData: !o.skipsErase, isBackground: o.isBackground, progress: progress, punchedHoles: make(map[container.Extent]bool)}
 	run := c.run
 	if c.erasesDeletedData {
+		e.announceWipe(ctx)
 		run = c.wipe
 	}
 	err = e.retryWithDiskReserve(func() error { return run(ctx) })
@@ -135,14 +136,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	token, err := c.vacuumTables(ctx)
-	if err != nil {
-		return err
-	}
-	checkpointed, err := c.afterCheckpoint(ctx, c.freeRecordsAndPages)
-	if err == nil && checkpointed && token != "" {
-		err = c.recordErased(ctx, token)
-	}
+	checkpointed, err := c.rewriteTables(ctx)
 	if err != nil {
 		return err
 	}
@@ -161,29 +155,47 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	return err
 }
 
-// vacuumTables recounts the catalog's totals, and vacuums the tables if that is worth the cost. token comes from
-// Catalog.Vacuum, and is passed to recordErased.
-func (c *compaction) vacuumTables(ctx context.Context) (token string, err error) {
+// rewriteTables vacuums the tables if that is worth the cost, and then frees their unused pages. checkpointed is false
+// if a reader has prevented the second step.
+func (c *compaction) rewriteTables(ctx context.Context) (checkpointed bool, _ error) {
+	pages, worth, err := c.shouldVacuum(ctx)
+	if err != nil {
+		return false, err
+	}
+	token := ""
+	if worth {
+		if pages > maxBackgroundVacuumPages {
+			defer c.engine.holdOtherMachines(ctx)()
+		}
+		token, err = c.engine.Catalog.Vacuum(ctx)
+		if err != nil {
+			return false, err
+		}
+		c.report.Tables = true
+	}
+	checkpointed, err = c.afterCheckpoint(ctx, c.freeRecordsAndPages)
+	if err == nil && checkpointed && token != "" {
+		err = c.recordErased(ctx, token)
+	}
+	return checkpointed, err
+}
+
+// shouldVacuum recounts the catalog's totals, and reports whether a vacuum is worth its cost. It fails if the tables
+// are damaged. pages is the size of the tables.
+func (c *compaction) shouldVacuum(ctx context.Context) (pages int64, worth bool, err error) {
 	tables := c.engine.Catalog
-	pages, err := tables.UsedPages(ctx)
+	pages, err = tables.UsedPages(ctx)
 	if err != nil || c.isBackground && pages > maxBackgroundVacuumPages {
-		return "", err
+		return pages, false, err
 	}
 	err = tables.Recount(ctx)
-	if err != nil {
-		return "", err
+	if err == nil {
+		worth, err = tables.ShouldVacuum(ctx, c.erasesDeletedData)
 	}
-	worth, err := tables.ShouldVacuum(ctx, c.erasesDeletedData)
-	if err != nil || !worth {
-		return "", err
+	if err == nil && worth {
+		err = c.engine.checkTableIntegrity(ctx)
 	}
-	err = c.engine.checkTableIntegrity(ctx)
-	if err != nil {
-		return "", err
-	}
-	token, err = tables.Vacuum(ctx)
-	c.report.Tables = err == nil
-	return token, err
+	return pages, worth, err
 }
 
 // recordErased records that the vacuum with the given token has erased the deleted rows. It then empties SQLite's

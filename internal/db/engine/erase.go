@@ -18,8 +18,9 @@ import (
 // EraseRequest is a request to purge one literal path from all revisions. Its fields have the same meaning as in
 // [tree.Selection].
 type EraseRequest struct {
-	Path    string
-	Expired bool
+	Path       string
+	Expired    bool
+	DefersWipe bool
 }
 
 // EraseResult describes what the purge of one path deleted, or would delete in a dry run.
@@ -56,7 +57,9 @@ func (e *Engine) Purge(ctx context.Context, of *tree.Selection) error {
 // erase plans and commits an erasure from this process. If planned is not nil, it is called with the plan before
 // the commit.
 func (e *Engine) erase(ctx context.Context, of EraseRequest, dryRun bool, planned func(EraseResult)) (EraseResult, error) {
-	f := forgetJob{engine: e, options: ForgetOptions{Purge: &tree.Selection{Path: of.Path, Expired: of.Expired, All: true}, DryRun: dryRun}}
+	// Only a live database can later tell its replicas to wipe.
+	selection := &tree.Selection{Path: of.Path, Expired: of.Expired, All: true, DefersWipe: of.DefersWipe && e.HasBucket()}
+	f := forgetJob{engine: e, options: ForgetOptions{Purge: selection, DryRun: dryRun}}
 	f.keepsAll = dryRun || e.guest == nil // a guest must list the revisions, since a holder of an earlier release needs the list
 	if planned != nil {
 		f.onPurgePlanned = func() { planned(f.report.eraseResult()) }
@@ -75,7 +78,7 @@ func (r *ForgetReport) eraseResult() EraseResult {
 func (v *guestSession) erase(ctx context.Context, call *holder.Call[message], m *message) (EraseResult, error) {
 	ctx, cancel := withDeadline(commit.WithAuthor(ctx, m.Author), m.Deadline)
 	defer cancel()
-	return v.engine.erase(ctx, EraseRequest{m.Path, m.Expired}, false, func(plan EraseResult) { call.Send(&message{Erased: plan}) })
+	return v.engine.erase(ctx, EraseRequest{m.Path, m.Expired, m.DefersWipe}, false, func(plan EraseResult) { call.Send(&message{Erased: plan}) })
 }
 
 // erase asks the holder to erase a path. It returns errUnsupportedByHolder if the holder's release cannot do that.
@@ -83,7 +86,7 @@ func (g *guest) erase(ctx context.Context, of EraseRequest) (erased EraseResult,
 	if err := commit.CheckSelfDeadlock(ctx); err != nil {
 		return erased, err
 	}
-	m := &message{Op: opErase, Path: of.Path, Expired: of.Expired, Author: commit.AuthorOf(ctx)}
+	m := &message{Op: opErase, Path: of.Path, Expired: of.Expired, DefersWipe: of.DefersWipe, Author: commit.AuthorOf(ctx)}
 	m.Deadline, _ = ctx.Deadline()
 	g.engine.isCompacted.Store(false)
 	holders := 0

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/holder"
@@ -68,9 +69,42 @@ func newHolderUpstream(file *container.Container) *holderUpstream {
 	}}
 }
 
+// A read that has waited holderProbeInterval begins to probe its holder. The read fails once the holder has not
+// answered for holderSilenceLimit.
+const holderProbeInterval, holderSilenceLimit = 2 * time.Second, 10 * time.Second
+
+// errHolderSilent is the error of a read whose holder does not answer.
+var errHolderSilent = fmt.Errorf("stardust replicate --live has not answered for %v; it may be suspended", holderSilenceLimit)
+
+// withAnsweringHolder is [holderLink.withHolder] with a deadline. A holder that answers probes may take any time, since
+// it limits its own waits for the bucket.
+func (h *holderUpstream) withAnsweringHolder(ctx context.Context, fn func(context.Context, *holderConn) error) error {
+	limited := silence.WithLimit(ctx, holderSilenceLimit)
+	defer limited.Stop()
+	defer time.AfterFunc(holderProbeInterval, func() { h.probe(limited) }).Stop()
+	err := h.link.withHolder(limited, func(to *holderConn) error { return fn(limited, to) })
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		return errHolderSilent
+	}
+	return err
+}
+
+// probe resets a timer whenever the holder answers a request, until the timer ends.
+func (h *holderUpstream) probe(timer *silence.Timer) {
+	for timer.Err() == nil {
+		// Holders of all releases refuse a request for no chunk at once.
+		_ = h.link.withHolder(timer, func(to *holderConn) error {
+			_, err := to.ask(timer, &message{Op: opFetchChunk, Chunks: make([]catalog.ChunkRef, 1)})
+			return err
+		})
+		timer.Reset()
+		_ = clock.Sleep(timer, holderProbeInterval) // the loop condition checks the timer
+	}
+}
+
 // Read implements payload.Upstream.
 func (h *holderUpstream) Read(ctx context.Context, c *catalog.Chunk, data []byte) error {
-	err := h.link.withHolder(ctx, func(to *holderConn) error {
+	err := h.withAnsweringHolder(ctx, func(ctx context.Context, to *holderConn) error {
 		answer, err := to.ask(ctx, &message{Op: opFetchChunk, Chunks: []catalog.ChunkRef{{Chunk: c.ID, Size: c.Size}}})
 		if err != nil {
 			return err
@@ -81,7 +115,7 @@ func (h *holderUpstream) Read(ctx context.Context, c *catalog.Chunk, data []byte
 		copy(data, answer.Data)
 		return nil
 	})
-	if errors.Is(err, holder.ErrNoHolder) {
+	if errors.Is(err, holder.ErrNoHolder) || errors.Is(err, errHolderSilent) {
 		const message = "the file does not have this content, and stardust replicate --live, which fetches it, does not run"
 		return &status.Error{Status: status.Unavailable, Code: status.CodeNotLocal, Message: message, Err: err}
 	}
@@ -227,7 +261,7 @@ func (e *Engine) catchUp(ctx context.Context, optional bool) error {
 }
 
 func (h *holderUpstream) catchUp(ctx context.Context, optional bool) error {
-	return h.link.withHolder(ctx, func(to *holderConn) error {
+	return h.withAnsweringHolder(ctx, func(ctx context.Context, to *holderConn) error {
 		// A holder answers a reader's request only if the request names a chunk, so send a dummy chunk.
 		call, err := to.call(ctx, &message{Op: opCatchUp, Optional: optional, Chunks: make([]catalog.ChunkRef, 1)})
 		if err != nil {

@@ -147,6 +147,7 @@ type message struct {
 
 	Path, Author string
 	Expired      bool
+	DefersWipe   bool
 	Erased       EraseResult
 
 	Turn      *neededByHolder

@@ -33,7 +33,8 @@ type Draft struct {
 
 	partial   bool                    // chunks may be missing
 	locations []catalog.PackLocations // where they are
-	locate    Locator                 // or nil
+	moves     []catalog.Location
+	locate    Locator // or nil
 }
 
 // NewDraft returns an empty Draft. The caller closes it.
@@ -78,6 +79,9 @@ func (t *Draft) Leave(locations []PackLocations) {
 
 // LeaveAll is Leave for a caller that knows where all chunks are, the file's earlier ones too.
 func (t *Draft) LeaveAll(locate Locator) { t.partial, t.locate = true, locate }
+
+// Move records new locations of chunks, which ascend by row. They override those given to Leave.
+func (t *Draft) Move(to []catalog.Location) { t.moves = to }
 
 // Apply writes the rows in one durable commit. Their chunks must have been passed to
 // Add or Leave. The database must be at position after, or Apply returns ErrMoved. The
@@ -136,6 +140,10 @@ func (t *Draft) replay(ctx context.Context, p *commit.Plan, to Position, rows *P
 		if err := tx.PutLocations(&t.locations[i]); err != nil {
 			return err
 		}
+	}
+	err = tx.MoveLocations(t.moves)
+	if err != nil {
+		return err
 	}
 	if t.locate != nil {
 		if err := tx.Relocate(t.locate); err != nil {

@@ -13,6 +13,18 @@ func (d *DB) PendingWipe(ctx context.Context) (catalog.PendingWipe, error) {
 	return ask(ctx, d, (*catalog.View).PendingWipe)
 }
 
+// IsWipeDue reports whether the file may have bytes of a purge that does not defer its wipe.
+func (d *DB) IsWipeDue(ctx context.Context) (bool, error) {
+	return ask(ctx, d, func(v *catalog.View) (bool, error) {
+		pending, err := v.PendingWipe()
+		if err != nil || pending.Revision == 0 {
+			return false, err
+		}
+		dueUpTo, _, err := tree.DeferredWipe(v)
+		return pending.LastWiped < dueUpTo || dueUpTo == pending.Revision, err
+	})
+}
+
 // PurgedSince returns the paths of the purges after a revision.
 func (d *DB) PurgedSince(ctx context.Context, revision int64) (*tree.PurgedPaths, error) {
 	return ask(ctx, d, func(v *catalog.View) (*tree.PurgedPaths, error) { return tree.PurgedSince(v, revision) })

@@ -60,6 +60,8 @@ type Selection struct {
 	Force bool
 	// Expired lets it take nothing, if a forget may have taken what matched. Replicas and buckets then wipe that.
 	Expired bool
+	// DefersWipe tells the other machines of a live database not to wipe until a later purge.
+	DefersWipe bool
 }
 
 // Takes reports whether a version of a node goes.
@@ -179,7 +181,7 @@ func (p *Purge) findPaths(all map[int64][]occupant, of *Selection) (map[string]b
 }
 
 // checkExpired refuses a purge that takes nothing, unless it has something to tell replicas and buckets: that
-// they must wipe what was forgotten, or a path that they may still have.
+// they must wipe what was forgotten or purged, or a path that they may still have.
 func checkExpired(v *catalog.View, of *Selection, gaps catalog.Gaps) error {
 	refusal := Refuse(Missing, "no revision has a path that matches")
 	if !of.Expired {
@@ -187,6 +189,10 @@ func checkExpired(v *catalog.View, of *Selection, gaps catalog.Gaps) error {
 	}
 	forgot, err := v.HasForgetSinceLastPurge()
 	if err != nil || forgot {
+		return err
+	}
+	_, isDeferred, err := DeferredWipe(v)
+	if err != nil || isDeferred && !of.DefersWipe {
 		return err
 	}
 	if len(gaps) == 0 || of.Path == "" {

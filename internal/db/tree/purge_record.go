@@ -33,6 +33,25 @@ type purgeRecord struct {
 	// directory. Nodes is nil if they are not recorded.
 	Nodes  []int64 `json:"nodes"`
 	Inside []int64 `json:"inside,omitempty"`
+	// WipeUpTo is set if the purge defers its wipe. It is the revision of the last purge that did not, or zero.
+	WipeUpTo *int64 `json:"wipeUpTo,omitempty"`
+}
+
+// DeferredWipe reports whether the last purge defers its wipe; see [Selection.DefersWipe]. dueUpTo is the revision of
+// the last purge that does not, or zero.
+func DeferredWipe(v *catalog.View) (dueUpTo int64, isDeferred bool, _ error) {
+	last, err := v.Annotation(catalog.AttributePurge)
+	if err != nil {
+		return 0, false, err
+	}
+	annotation, err := v.Annotation(catalog.AttributePurged)
+	var record struct {
+		WipeUpTo *int64 `json:"wipeUpTo"`
+	}
+	if err != nil || annotation.Revision != last.Revision || json.Unmarshal(annotation.Value, &record) != nil || record.WipeUpTo == nil {
+		return last.Revision, false, err
+	}
+	return *record.WipeUpTo, true, nil
 }
 
 // pathKey returns what stands for a path, which begins with a slash.
@@ -153,6 +172,13 @@ func (p *Purge) record(s *search, of *Selection, found *annotationPurge) ([]byte
 		return nil, err
 	}
 	record := purgeRecord{Paths: make(map[string]int64), Unlisted: last.Revision, Former: make(pathSet), Pattern: of.Pattern, Nodes: []int64{}}
+	if of.DefersWipe {
+		dueUpTo, _, err := DeferredWipe(s.view)
+		if err != nil {
+			return nil, err
+		}
+		record.WipeUpTo = &dueUpTo
+	}
 	_, taken := found.paths[of.Path]
 	if of.Path != "" && !taken { // a replica may have it, although no revision here does
 		record.Paths[pathKey(of.Path)] = p.after

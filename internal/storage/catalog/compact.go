@@ -134,6 +134,8 @@ type PendingWipe struct {
 	Revision int64
 	// Begun is true if a compaction has started to overwrite the purge's bytes.
 	Begun bool
+	// LastWiped is the revision of the last purge whose bytes have been overwritten, or zero.
+	LastWiped int64
 }
 
 // PendingWipe returns the last purge, or the zero value if that purge's bytes have been overwritten or there was no
@@ -149,7 +151,8 @@ func (v *View) PendingWipe() (PendingWipe, error) {
 		return PendingWipe{}, err
 	}
 	wiping, err := v.Setting(settingWiping)
-	return PendingWipe{purge.Revision, wiping == revision}, err
+	lastWiped, _ := strconv.ParseInt(wiped, 10, 64) // zero if the setting is missing
+	return PendingWipe{purge.Revision, wiping == revision, lastWiped}, err
 }
 
 // BeginWipe records that a compaction has started to overwrite the bytes that the purge w left in the file.

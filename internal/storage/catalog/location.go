@@ -268,6 +268,48 @@ type Location struct {
 	PackEntry
 }
 
+// appendToRuns adds a location to the last run, or starts a new run if the location is in another pack.
+func appendToRuns(runs []*PackLocations, at Location) []*PackLocations {
+	if len(runs) == 0 || runs[len(runs)-1].Pack != at.Pack {
+		runs = append(runs, &PackLocations{Pack: at.Pack, Size: at.Size})
+	}
+	run := runs[len(runs)-1]
+	run.Chunks = append(run.Chunks, at.PackEntry)
+	return runs
+}
+
+// MoveLocations gives chunks of a partial file new locations, which ascend by chunk. It skips chunks that have no
+// location. Unlike Relocate, it rewrites only the rows of those chunks.
+func (t *Tx) MoveLocations(moves []Location) error {
+	for len(moves) > 0 {
+		old, err := t.LocationsOf(moves[0].Chunk)
+		if err != nil {
+			return err
+		}
+		if old == nil {
+			moves = moves[1:]
+			continue
+		}
+		var runs []*PackLocations
+		for _, entry := range old.Chunks {
+			at := Location{old.Pack, old.Size, entry}
+			for ; len(moves) > 0 && moves[0].Chunk <= entry.Chunk; moves = moves[1:] {
+				if moves[0].Chunk == entry.Chunk {
+					at = moves[0]
+				}
+			}
+			runs = appendToRuns(runs, at)
+		}
+		for _, run := range runs { // the first run replaces the old row
+			err = cmp.Or(err, t.PutLocations(run))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Relocate rewrites the location table of a partial file. Each chunk gets the location that find returns, or else
 // keeps its old location. The locations of deleted chunks are dropped. find may be nil. Relocate does nothing in a
 // file that is not partial.
@@ -297,14 +339,9 @@ func (t *Tx) Relocate(find func(*Chunk) (Location, bool)) error {
 			at.Pack, at.Size = old[0].Pack, old[0].Size
 			at.PackEntry, found = old[0].Find(c.ID)
 		}
-		if !found {
-			return true
+		if found {
+			runs = appendToRuns(runs, at)
 		}
-		if n := len(runs); n == 0 || runs[n-1].Pack != at.Pack {
-			runs = append(runs, &PackLocations{Pack: at.Pack, Size: at.Size})
-		}
-		run := runs[len(runs)-1]
-		run.Chunks = append(run.Chunks, at.PackEntry)
 		return true
 	})
 	if err == nil {
