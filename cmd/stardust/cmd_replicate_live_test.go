@@ -39,7 +39,7 @@ func TestFailuresOfALiveServiceRaiseTheShippedAlerts(t *testing.T) {
 	}
 
 	directory := strings.TrimPrefix(s.url, "file://")
-	kit.Must(t, os.Rename(filepath.Join(directory, "log"), filepath.Join(directory, "lost")), os.Remove(filepath.Join(directory, "stardust")))
+	kit.Must(t, os.Rename(filepath.Join(directory, "log"), filepath.Join(directory, "lost")), os.Remove(filepath.Join(directory, "stardust.json")))
 	type object = map[string]any
 	var series, firing []object
 	for name, alert := range failures {
