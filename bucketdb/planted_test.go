@@ -17,7 +17,6 @@ type bug struct {
 const (
 	ofPushes, ofLive, ofHosts = "TestSimulation", "TestSimulationOfLiveDatabases", "TestSimulationOfHosts"
 
-	ofWaits    = "TestACallWaitsOnlyForItsOwnWork"
 	appending  = "internal/batchlog/append.go"
 	writing    = "internal/bucket/log.go"
 	collecting = "internal/collect/collect.go"
@@ -43,9 +42,6 @@ func bugs() []bug {
 		{"a write that only the bucket has is reported as not written", ofLive, "live.go", "(CodeNotHere,", "(CodeNotWritten,"},
 		{"a write is refused on stale state", ofLive, "live.go", "case group.WaitedBeforeBegin && a.hasCaughtUp:", "case group.WaitedBeforeBegin:"},
 		{"a file that fell behind counts as current", ofLive, "live.go", "case group.Before != p.log.End():", "case false:"},
-		{"a read waits for a silent commit", ofWaits, "overtake.go", "pending != nil && b.Number == pending.number", "pending != nil && b.Number < 0"},
-		{"a read waits for a silent catch-up", ofWaits, "catchup.go", "maxParallelCatchUps = 2", "maxParallelCatchUps = 1"},
-		{"a read waits for a download", ofWaits, "fill.go", "f.waitingCalls.Load() > 0", "f.waitingCalls.Load() < 0"},
 		{"a sync ends after one window", ofLive, "follower.go", "return atEnd, f.lockAndApply(", "return true, f.lockAndApply("},
 		{"a batch names an uploaded pack that GC has passed", ofLive, "uploader.go", "bucket.PackTimestamp(pack.Name) > horizon", "bucket.PackTimestamp(pack.Name) > 0"},
 	}

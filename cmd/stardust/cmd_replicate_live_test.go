@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -15,8 +16,10 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
 func TestFailuresOfALiveServiceRaiseTheShippedAlerts(t *testing.T) {
@@ -39,12 +42,14 @@ func TestFailuresOfALiveServiceRaiseTheShippedAlerts(t *testing.T) {
 	}
 
 	directory := strings.TrimPrefix(s.url, "file://")
+	// A file in place of the directory of packs fails only the writes that need a pack.
+	kit.Must(t, os.WriteFile(filepath.Join(directory, "packs"), nil, 0o600), os.WriteFile(filepath.Join(s.dir, "large"), noise.Bytes(1, 100<<10), 0o600))
+	s.mustEnd(start(t, s.dir, "put", "db", "large", "/"), 1, "did not accept")
 	kit.Must(t, os.Rename(filepath.Join(directory, "log"), filepath.Join(directory, "lost")), os.Remove(filepath.Join(directory, "stardust.json")))
 	type object = map[string]any
 	var series, firing []object
 	for name, alert := range failures {
 		kit.Eventually(t, name, func() bool {
-			start(t, s.dir, "put", "db", os.DevNull, "/b").end(t)
 			start(t, s.dir, "ls", "db").end(t)
 			return metric(t, url, name) != "0"
 		})
@@ -74,16 +79,23 @@ func TestAConsistentReadGivesUpOnASuspendedHolder(t *testing.T) {
 	s := newSite(t)
 	p := s.start("trap 'exit 0' TERM"+idle, "--live", "--consistent")
 	p.expect(t, "ready")
-	s.do("mkdir", "db", "a")
-	s.signal(p, syscall.SIGSTOP)
-	_, err := syscall.Wait4(p.Process.Pid, nil, syscall.WUNTRACED, nil)
+	db, tree, err := stardust.OpenTree(filepath.Join(s.dir, "db"), &stardust.Options{Shared: true})
 	kit.Must(t, err)
-	code, stderr := start(t, s.dir, "ls", "db").end(t)
-	s.signal(p, syscall.SIGCONT)
-	if code == 0 || !strings.Contains(stderr, "it may be suspended") {
-		t.Errorf("exit code %d: %s", code, stderr)
+	defer db.Close()
+	read := func() error {
+		_, err := tree.Stat("/")
+		return err
 	}
-	s.do("stat", "db", "a")
+	kit.Must(t, read())
+	s.signal(p, syscall.SIGSTOP)
+	_, err = syscall.Wait4(p.Process.Pid, nil, syscall.WUNTRACED, nil)
+	kit.Must(t, err)
+	err = read()
+	s.signal(p, syscall.SIGCONT)
+	if !errors.Is(err, stardust.StatusUnavailable) || !strings.Contains(err.Error(), "it may be suspended") {
+		t.Errorf("a read beside a suspended holder: %v", err)
+	}
+	kit.Must(t, read(), db.Close())
 	s.signal(p, syscall.SIGTERM)
 	s.mustEnd(p, 0, "")
 }
