@@ -159,7 +159,7 @@ func (c *copier) compareHistories(ctx context.Context, at replica.Position) (rel
 		return false, behindError("the other file", at, c.localPosition)
 	}
 	err = lineage.RefineCommonOfFiles(ctx, pulled, c.db, c.from, lineage.BookmarkOf(c.db, replica.RemoteIDOfFile(c.from.Path())), lineage.BookmarkOf(c.from, replica.RemoteIDOfFile(c.path)))
-	return false, cmp.Or(err, divergenceError(pulled))
+	return false, cmp.Or(err, divergenceError(pulled, wasRenumbered(ctx, c.from, target) || wasRenumbered(ctx, c.db, source)))
 }
 
 // recordSourceAsOrigin records the source as the target's origin. A partial target keeps its origin, since it

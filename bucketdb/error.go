@@ -59,6 +59,10 @@ type DivergedError struct {
 	isCommonRevisionInexact bool
 	// mayBeBehind is true if the file may merely be behind: the bucket may have had the file's last revision.
 	mayBeBehind bool
+	// isInDoubt is true if one side may merely be ahead, and a forget has removed the proof.
+	isInDoubt bool
+	// wasRenumbered is true if a replay has repeated the other side's last commits under other revision numbers.
+	wasRenumbered bool
 	// isOtherDatabase is true if the file may not pull from the bucket, and so cannot be replayed there.
 	isOtherDatabase bool
 	// localOnlyPayloads lists the payloads that only the file has. It is a pointer so that DivergedError remains
@@ -75,17 +79,24 @@ func (d *DivergedError) payloads() []stardust.Digest {
 
 // Error implements error.
 func (d *DivergedError) Error() string {
-	if d.isOtherDatabase {
+	const advice = "Push to another place, or run stardust pull --replay, which puts the file's own commits after the bucket's"
+	switch {
+	case d.wasRenumbered:
+		return fmt.Sprintf("%v after revision %d: a replay has since given the commits that were pushed there other revision numbers, "+
+			"and a history cannot be rewritten; nothing was changed. Push to a new place, and use that from now on",
+			ErrDiverged, d.Revision)
+	case d.isOtherDatabase:
 		return fmt.Sprintf("%v after revision %d: %s; nothing was changed. The file replicates another bucket; push it there, or to a new place",
 			ErrDiverged, d.Revision, d.What)
-	}
-	if d.mayBeBehind {
+	case d.mayBeBehind:
 		return fmt.Sprintf("%v after revision %d, or the file is only behind: gc has deleted the tombstones that would tell; nothing was changed. "+
 			"If all of the file was pushed, move it away and make a new clone. Otherwise run stardust pull --replay, which keeps both sides",
 			ErrDiverged, d.Revision)
+	case d.isInDoubt:
+		return fmt.Sprintf("%v after revision %d: %s. Or one is only ahead, and has forgotten the rows that would tell; nothing was changed. %s",
+			ErrDiverged, d.Revision, d.What, advice)
 	}
-	return fmt.Sprintf("%v after revision %d: %s; nothing was changed. Push to another place, or run stardust pull --replay, which puts the file's own commits after the bucket's",
-		ErrDiverged, d.Revision, d.What)
+	return fmt.Sprintf("%v after revision %d: %s; nothing was changed. %s", ErrDiverged, d.Revision, d.What, advice)
 }
 
 // Unwrap returns ErrDiverged.
@@ -120,6 +131,10 @@ func withReadErrorHint(err error) error { return withErrorHint(err, pullPermissi
 func behindError(remote string, local, end replica.Position) error {
 	if end.Forgets > local.Forgets && local.WithoutChunks() != (replica.Position{}) {
 		return &forgottenSinceError{remote, local.Transaction, end.Transaction}
+	}
+	if end.Forgets < local.Forgets && end.Transaction == local.Transaction {
+		return fmt.Errorf("%w, and forget again: both are at revision %d, but the file is not known to have had all that %s has stored or forgotten",
+			ErrBehind, end.Transaction, remote)
 	}
 	return fmt.Errorf("%w: %s has revisions up to %d, the file up to %d", ErrBehind, remote, end.Transaction, local.Transaction)
 }

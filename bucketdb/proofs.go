@@ -54,3 +54,30 @@ func proofsOf(ctx context.Context, file *replica.DB, last int64) ([]replica.Proo
 func provingUpTo(proofs []replica.Proof, last int64) []replica.Proof {
 	return slices.DeleteFunc(proofs, func(p replica.Proof) bool { return p.Transaction > last })
 }
+
+// recordRenumbered tells the new file of a replay which remotes have commits after the common revision. The replay has
+// given those commits other numbers, so such a remote can never follow the new file. Another replay, from that
+// remote, would only do the same to the first.
+func recordRenumbered(ctx context.Context, old, replayed *replica.DB, common int64) error {
+	states, errStates := old.RenumberedStates(ctx)
+	bookmarks, errBookmarks := old.Bookmarks()
+	for _, b := range bookmarks {
+		if b.Revision > common && b.StateHash != 0 {
+			states = append(states, b.StateHash)
+		}
+	}
+	err := cmp.Or(errStates, errBookmarks)
+	if err != nil || len(states) == 0 {
+		return err
+	}
+	return replayed.SetRenumberedStates(ctx, states)
+}
+
+// wasRenumbered reports whether a remote is in a state that recordRenumbered has listed in a file.
+func wasRenumbered(ctx context.Context, db database, remote lineage.Log) bool {
+	if db.file() == nil || remote.Head() == nil {
+		return false
+	}
+	states, _ := db.file().RenumberedStates(ctx) // the list only chooses the advice of a refusal
+	return slices.Contains(states, remote.Head().AsTombstone().Fingerprint)
+}

@@ -3,11 +3,14 @@ package bucketdb
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/replica"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -100,4 +103,104 @@ func TestTheAdviceOfASecondBucketWorks(t *testing.T) {
 	if !errors.Is(err, ErrDiverged) || strings.Contains(err.Error(), "--replay") {
 		t.Errorf("the push to another database: %v", err)
 	}
+}
+
+// mustReplay closes a file, replays it onto a bucket, pushes it there, and returns it.
+func mustReplay(t *testing.T, db *stardust.DB, store objectstore.Store) *stardust.DB {
+	t.Helper()
+	path := db.Replica().Path()
+	must(t, db.Close(), errOf(Replay(t.Context(), path, store, nil)))
+	db = openDB(t, path)
+	mustPush(t, db, store)
+	return db
+}
+
+func TestARemoteWithCommitsThatAReplayRenumberedAdvisesANewPlace(t *testing.T) {
+	db, first, second, usb := newDB(t), newStore(), newStore(), newDB(t)
+	put(t, db, "diary", []byte("common"))
+	mustPush(t, db, first)
+	other := mustClone(t, first)
+	put(t, db, "own", []byte("the first bucket lacks it"))
+	mustPush(t, db, second)
+	must(t, RecordPush(db, usb.Replica().Path()), errOf(Copy(t.Context(), db, usb, nil)))
+
+	for round := range 2 {
+		mustPull(t, other, first)
+		put(t, other, "theirs", fmt.Append(nil, round))
+		mustPush(t, other, first)
+		put(t, db, "diary", fmt.Append(nil, round))
+		db = mustReplay(t, db, first)
+		for _, err := range []error{errOf(Push(t.Context(), db, second, nil)), errOf(Pull(t.Context(), db, second, nil)), errOf(Copy(t.Context(), db, usb, nil))} {
+			// A replay from there would renumber what the first bucket has, and so on forever.
+			if !errors.Is(err, ErrDiverged) || !strings.Contains(err.Error(), "Push to a new place") || strings.Contains(err.Error(), "--replay") {
+				t.Errorf("after %d replays: %v", round+1, err)
+			}
+		}
+	}
+	third := newStore()
+	mustPush(t, db, third)
+	mustBeReplica(t, mustClone(t, first), mustClone(t, third))
+
+	stranger := mustClone(t, second)
+	put(t, stranger, "new", []byte("only the second bucket has it"))
+	mustPush(t, stranger, second)
+	_, err := Push(t.Context(), db, second, nil)
+	if !strings.Contains(fmt.Sprint(err), "--replay") {
+		t.Errorf("after another file has pushed there: %v", err)
+	}
+}
+
+func TestTwoThatCannotBeRelatedSaySoAndAReplayGoesOn(t *testing.T) {
+	forgetAll := func(t *testing.T, db *stardust.DB) {
+		must(t, errOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1, Unnamed: true})))
+	}
+	for name, lose := range map[string]func(*testing.T, *stardust.DB, objectstore.Store) *stardust.DB{
+		"the bucket has forgotten the file's last commit": func(t *testing.T, db *stardust.DB, store objectstore.Store) *stardust.DB {
+			put(t, db, "diary", []byte("never the end of a push"))
+			path := filepath.Join(need.FastDir(t), "db")
+			must(t, errOf(CloneFile(t.Context(), db, path, nil)))
+			put(t, db, "diary", []byte("latest"))
+			forgetAll(t, db)
+			mustPush(t, db, store)
+			collectAll(t, store)
+			return openDB(t, path)
+		},
+		"the file has forgotten the bucket's unnamed content": func(t *testing.T, db *stardust.DB, store objectstore.Store) *stardust.DB {
+			uploadUnnamed(t, db, "no name")
+			mustPush(t, db, store)
+			loseBookmarks(t, db)
+			put(t, db, "diary", []byte("latest"))
+			forgetAll(t, db)
+			return db
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db, store := newDB(t), newStore()
+			put(t, db, "diary", []byte("common"))
+			put(t, db, "kept", []byte("common"))
+			mustPush(t, db, store)
+			db = lose(t, db, store)
+			own := string(content(t, db, "diary"))
+			_, err := Push(t.Context(), db, store, nil)
+			if !strings.Contains(fmt.Sprint(err), "that would tell") || !strings.Contains(fmt.Sprint(err), "pull --replay") {
+				t.Fatalf("the push: %v", err)
+			}
+			mustReplay(t, db, store)
+			clone := mustClone(t, store)
+			got := latestOf(t, clone)
+			hasOwn := slices.ContainsFunc(slices.Collect(maps.Keys(got)), func(at string) bool { return string(content(t, clone, at[1:])) == own })
+			if string(content(t, clone, "diary")) != "latest" || got["/kept"] == "" || !hasOwn {
+				t.Errorf("the bucket has %v", got)
+			}
+		})
+	}
+}
+
+func loseBookmarks(t *testing.T, db *stardust.DB) {
+	t.Helper()
+	bookmarks, err := db.Replica().Bookmarks()
+	for i, b := range bookmarks {
+		bookmarks[i] = replica.Bookmark{RemoteID: b.RemoteID}
+	}
+	must(t, err, db.Replica().Pushes().SetBookmarks(bookmarks...))
 }

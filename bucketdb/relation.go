@@ -39,7 +39,8 @@ func compareWithBucket(ctx context.Context, db database, b *bucket.Bucket) (*buc
 		}
 		// A forget by another process may have removed the rows that were being compared.
 		if other := checkNoForgetSince(ctx, db, r.Local); !errors.Is(other, errConcurrentForget) {
-			return r, cmp.Or(err, other, divergenceError(r.Relation))
+			isRenumbered := r.Order == lineage.Diverged && wasRenumbered(ctx, db, r.log)
+			return r, cmp.Or(err, other, divergenceError(r.Relation, isRenumbered))
 		}
 		if !restarts.Allow(r.Local.Forgets) {
 			return nil, restarts.GiveUpError(errConcurrentForget)
@@ -71,11 +72,14 @@ func checkRelated(ctx context.Context, db database, b *bucket.Bucket) error {
 }
 
 // divergenceError returns a DivergedError if r says that the two databases have diverged, and otherwise nil.
-func divergenceError(r *lineage.Relation) error {
+func divergenceError(r *lineage.Relation, wasRenumbered bool) error {
 	if r.Order != lineage.Diverged {
 		return nil
 	}
-	return &DivergedError{Revision: r.Common, What: r.Difference, isCommonRevisionInexact: !r.IsCommonExact, mayBeBehind: r.MayBeBehind, localOnlyPayloads: &r.LocalOnlyPayloads}
+	return &DivergedError{
+		Revision: r.Common, What: r.Difference, localOnlyPayloads: &r.LocalOnlyPayloads,
+		isCommonRevisionInexact: !r.IsCommonExact, mayBeBehind: r.MayBeBehind, isInDoubt: r.IsInDoubt, wasRenumbered: wasRenumbered,
+	}
 }
 
 // remoteIDOf returns the id under which a file bookmarks bucket b.

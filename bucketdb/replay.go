@@ -207,6 +207,9 @@ func (r *replayer) buildNewFile(ctx context.Context, old *stardust.DB, common in
 		err = inheritProofs(ctx, old.Replica(), db.Replica(), common)
 	}
 	if err == nil {
+		err = recordRenumbered(ctx, old.Replica(), db.Replica(), common)
+	}
+	if err == nil {
 		err = inheritSettings(ctx, old.Replica(), db.Replica())
 	}
 	if err == nil {

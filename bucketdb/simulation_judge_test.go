@@ -49,9 +49,11 @@ func (w *world) judge(p *process) {
 	case err == nil:
 	case errors.Is(err, ErrDiverged):
 		w.judgeDiverged(p)
+		w.followAdvice(p.kind, p.of.db)
 		p.of.use(w.empty()) // as its owner eventually would
 	case errors.Is(err, ErrBehind):
 		w.judgeBehind(p)
+		w.followAdvice(p.kind, p.of.db)
 	case errors.Is(err, ErrUnknown):
 		if !p.doubtful && w.oracle.trim.UpTo <= int64(p.length) {
 			w.fail("told: a %s does not know what it could: %v", p.kind, err)
@@ -136,9 +138,10 @@ func (w *world) judgeBehind(p *process) {
 			return
 		}
 	}
-	if !w.lacksProof(p) {
+	if !strings.Contains(p.err.Error(), "is not known to have had") {
 		w.fail("told: a %s was told to pull, and there is nothing, or it has diverged: %v", p.kind, p.err)
 	}
+	w.judgeDoubt(p)
 }
 
 // withChunkRowsOf returns the tables as a reload leaves their payloads: one that others have under the
@@ -171,9 +174,10 @@ func (w *world) judgeDiverged(p *process) {
 			return
 		}
 	}
-	if !w.lacksProof(p) {
+	if !strings.Contains(p.err.Error(), "that would tell") {
 		w.fail("told: a %s said that two have diverged which have not: %v", p.kind, p.err)
 	}
+	w.judgeDoubt(p)
 }
 
 // storedApartFrom reports whether the tables have never had a chunk that a log got before one of its payloads.
@@ -186,45 +190,45 @@ func (t *memoryTables) storedApartFrom(log *memoryTables) bool {
 	return slices.ContainsFunc(log.chunks, func(c replica.Chunk) bool { return c.Row < last && !slices.Contains(t.chunks, c) })
 }
 
-// lacksProof reports whether a process had to refuse to go on, since missing rows prove nothing.
-func (w *world) lacksProof(p *process) bool {
-	if w.oracle.mayLackProof(p.of.db.tables(), p.err) {
-		w.count("refusals after a trim", 1)
-		return true
+// judgeDoubt checks a refusal which says that the file and the log cannot be related: they must not have had the means.
+func (w *world) judgeDoubt(p *process) {
+	o, file := &w.oracle, p.of.db
+	w.count("refusals in doubt", 1)
+	if o.mayLackProof(file.tables(), p.err) {
+		return
 	}
-	for n := p.length; n < len(w.oracle.states); n++ {
-		if w.proofIsGone(p.of.db.tables(), p.of.db.bookmarks, n) {
-			w.count("refusals for want of proof", 1)
-			return true
+	for n := p.length; n < len(o.states); n++ {
+		if !o.mustRelate(file, n) {
+			return
 		}
 	}
-	return false
+	w.fail("told: a %s does not know what it could: %v", p.kind, p.err)
 }
 
-// proofIsGone reports whether one of a file and the log after batch n is ahead of the other, but
-// has forgotten what would show that.
-func (w *world) proofIsGone(db *memoryTables, bookmarks []replica.Bookmark, n int) bool {
-	o, s := &w.oracle, w.oracle.states[n]
-	bookmarked := new(memoryTables)
-	if len(bookmarks) > 0 {
-		bookmarked = o.states[bookmarks[0].Batch]
+// mustRelate reports whether a file can tell how it stands to the log after batch n. It can if the side that is ahead has
+// not forgotten, if a bookmark has the state of the other side, or if that side's last commit and unnamed content still show.
+func (o *oracle) mustRelate(file *memoryDB, n int) bool {
+	db, log, bookmarked := file.tables(), o.states[n], new(memoryTables)
+	if len(file.bookmarks) > 0 {
+		bookmarked = o.states[file.bookmarks[0].Batch]
 	}
-	if db.includes(s) {
-		// Without a bookmark it takes the log's last forget, transaction and payloads without a name.
-		return db.forgot != s.forgot && !bookmarked.equalButChunks(s) &&
-			(s.forgot != nil && !slices.ContainsFunc(db.journal, func(e memoryEntry) bool { return e.last == s.at.Forgets }) ||
-				!db.hadLastOf(s) || s.endsWithPayloadNotIn(db) || db.lostTraceOfPayloadIn(s))
+	if db.includes(log) {
+		knowsForget := log.forgot == nil || slices.ContainsFunc(db.journal, func(e memoryEntry) bool { return e.last == log.at.Forgets })
+		return db.forgot == log.forgot || bookmarked.equalButChunks(log) || knowsForget && db.hadLastOf(log) && db.hasUnnamedOf(log)
 	}
-	if !s.keeps(db) || s.forgot == nil || bookmarked.keeps(db) {
-		return false
+	if !log.keeps(db) || log.forgot == nil || bookmarked.keeps(db) || slices.ContainsFunc(o.states[:n], db.equal) {
+		return true
 	}
-	// It takes the file's last transaction, and its payloads without a name.
+	return log.hasUnnamedOf(db) && (bookmarked.commit == db.commit || o.showsLastOf(db, log))
+}
+
+// showsLastOf reports whether the log shows a file's last commit: in its state, at the end of a batch, or within one.
+func (o *oracle) showsLastOf(db, log *memoryTables) bool {
 	first := slices.IndexFunc(o.states, func(s *memoryTables) bool { return s.commit.follows(db.commit) })
 	isLast := func(r replica.Record) bool { return r.ID == db.at.Transaction }
-	shown := db.commit == nil || bookmarked.commit == db.commit || slices.ContainsFunc(s.records, isLast) ||
+	return db.commit == nil || slices.ContainsFunc(log.records, isLast) ||
 		o.states[first].commit == db.commit && db.hadLastOf(o.states[first]) ||
 		o.holds(o.batches[first-1].path) && slices.ContainsFunc(o.batches[first-1].Rows.Records, isLast)
-	return !shown || db.endsWithPayloadNotIn(s) && !slices.ContainsFunc(o.states[:n], db.equal)
 }
 
 // hadLastOf reports whether the tables have or remember the last record of others.
@@ -232,33 +236,17 @@ func (t *memoryTables) hadLastOf(other *memoryTables) bool {
 	return other.commit == nil || t.had(func(r replica.Record) bool { return sameRecord(r, other.records[len(other.records)-1]) })
 }
 
-// endsWithPayloadNotIn reports whether others lack a payload that is after all with a name.
-func (t *memoryTables) endsWithPayloadNotIn(other *memoryTables) bool {
-	named := namedBy(t.records)
-	for i := len(t.payloads) - 1; i >= 0 && !named[t.payloads[i].Digest]; i-- {
-		if !listsPayload(other.payloads, t.payloads[i]) {
-			return true
-		}
-	}
-	return false
-}
-
-// lostTraceOfPayloadIn reports whether the tables have forgotten an unnamed payload of a log, and the names of all
-// later ones, too long ago for their journal. They then look like a clone that has never had that payload.
-func (t *memoryTables) lostTraceOfPayloadIn(log *memoryTables) bool {
-	removal, _ := (&memoryDB{memoryTables: *t}).RemovalSince(context.Background(), log.at) // it never fails
-	if removal != nil {
-		return false
-	}
-	namedInLog, named := namedBy(log.records), namedBy(t.records)
-	for _, p := range slices.Backward(log.payloads) {
+// hasUnnamedOf reports whether the tables have the unnamed payloads of others, after the last payload that both name.
+func (t *memoryTables) hasUnnamedOf(other *memoryTables) bool {
+	named, namedInOther := namedBy(t.records), namedBy(other.records)
+	for _, p := range slices.Backward(other.payloads) {
 		has := listsPayload(t.payloads, p)
-		if has && named[p.Digest] {
+		if has && named[p.Digest] && namedInOther[p.Digest] {
+			break
+		}
+		if !has && !namedInOther[p.Digest] {
 			return false
 		}
-		if !has && !namedInLog[p.Digest] {
-			return true
-		}
 	}
-	return false
+	return true
 }

@@ -38,9 +38,7 @@ func (c *comparison) behindOrDiverged(ctx context.Context, r *Relation) error {
 		if r.IsCommonExact, err = c.isCommonExact(ctx, common.Transaction); err != nil {
 			return err
 		}
-		if !r.IsCommonExact {
-			r.MayBeBehind, err = c.mayBeBehind(ctx, rows, common.Transaction)
-		}
+		err = c.findDoubt(ctx, r, rows, common)
 		if err != nil {
 			return err
 		}
@@ -49,7 +47,7 @@ func (c *comparison) behindOrDiverged(ctx context.Context, r *Relation) error {
 	}
 	if len(r.LocalOnlyPayloads) > 0 {
 		r.Difference = fmt.Sprintf("only the file has payload %v, which has no name", r.LocalOnlyPayloads[0])
-		return nil
+		return c.findDoubt(ctx, r, rows, common)
 	}
 	r.Order, r.NeedsReload = Behind, true
 	return nil
@@ -238,23 +236,36 @@ func (c *comparison) isCommonExact(ctx context.Context, common int64) (bool, err
 	return removal != nil, err
 }
 
-// mayBeBehind reports whether the file could be merely behind the log: the trim may have deleted a batch that ended
-// with the file's last commit, and all transactions that both still have match.
-func (c *comparison) mayBeBehind(ctx context.Context, rows replica.Reader, common int64) (bool, error) {
+// findDoubt sets r.IsInDoubt and r.MayBeBehind. There is no doubt if two commits with one number are seen to differ, or
+// if the side that could be ahead has not forgotten since the common position.
+func (c *comparison) findDoubt(ctx context.Context, r *Relation, rows replica.Reader, common replica.Position) error {
+	file, end := c.filePosition, c.head.After
+	differ := false
+	own, theirs := replica.RecordsOf(ctx, c.file, common.Transaction, file.Transaction), replica.RecordsOf(ctx, rows, common.Transaction, file.Transaction)
+	err := replica.Join(own, theirs, func(a, b *replica.Record) {
+		differ = differ || a != nil && b != nil && !sameTime(a.Bytes, b.Bytes)
+	})
+	if err != nil || differ {
+		return err
+	}
+	fileForgot := file.Forgets > end.Forgets && file.IsAtLeast(end.WithoutChunks())
+	logForgot := end.Forgets > common.Forgets && end.Transaction >= file.Transaction
+	if !r.IsCommonExact {
+		r.MayBeBehind, err = c.mayEndTrimmedBatch(ctx)
+	}
+	r.IsInDoubt = fileForgot || logForgot
+	return err
+}
+
+// mayEndTrimmedBatch reports whether the trim may have deleted a batch that ended with the file's last commit.
+func (c *comparison) mayEndTrimmedBatch(ctx context.Context) (bool, error) {
 	last := c.filePosition.Transaction
 	withLastCommit, err := c.firstBatch(ctx, func(end replica.Position) bool { return end.Transaction >= last })
 	if err != nil || withLastCommit.After.Transaction <= last || withLastCommit.Number == 1 {
 		return false, err
 	}
 	before, err := c.log.Get(ctx, withLastCommit.Number-1)
-	if err != nil || !before.IsTrimmed {
-		return false, err
-	}
-	differ := false
-	err = replica.Join(replica.RecordsOf(ctx, c.file, common, last), replica.RecordsOf(ctx, rows, common, last), func(a, b *replica.Record) {
-		differ = differ || a != nil && b != nil && !sameTime(a.Bytes, b.Bytes)
-	})
-	return !differ, err
+	return err == nil && before.IsTrimmed, err
 }
 
 // describeDivergence describes, for an error message, how the file and the log continue after transaction common.

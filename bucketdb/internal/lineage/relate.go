@@ -44,6 +44,8 @@ type Relation struct {
 	Common int64
 	// IsCommonExact is true if the file and the log are known to share no transaction after Common.
 	IsCommonExact bool
+	// IsInDoubt is true if the file may merely be ahead or behind, and a forget has removed the rows that would tell.
+	IsInDoubt bool
 	// MayBeBehind is true if no difference was found, but the trim has deleted the tombstone that would show
 	// whether the log had the file's last commit.
 	MayBeBehind bool

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/storage/catalog"
@@ -67,4 +68,31 @@ func readProofs(v *catalog.View) (proofs []Proof, _ error) {
 		}
 	}
 	return proofs, err
+}
+
+// settingRenumbered lists the fingerprints of remotes' states whose last commits a replay has given other numbers.
+const settingRenumbered = "renumbered"
+
+// maxRenumbered is how many of those a file keeps.
+const maxRenumbered = 64
+
+// RenumberedStates returns what SetRenumberedStates has stored.
+func (d *DB) RenumberedStates(ctx context.Context) (fingerprints []uint64, _ error) {
+	list, err := ask(ctx, d, func(v *catalog.View) (string, error) { return v.Setting(settingRenumbered) })
+	for text := range strings.FieldsSeq(list) {
+		fingerprint, malformed := strconv.ParseUint(text, 16, 64)
+		if malformed == nil {
+			fingerprints = append(fingerprints, fingerprint)
+		}
+	}
+	return fingerprints, err
+}
+
+// SetRenumberedStates durably stores the last 64 of some fingerprints. It makes no commit.
+func (d *DB) SetRenumberedStates(ctx context.Context, fingerprints []uint64) error {
+	var list []string
+	for _, fingerprint := range fingerprints[max(0, len(fingerprints)-maxRenumbered):] {
+		list = append(list, strconv.FormatUint(fingerprint, 16))
+	}
+	return d.aside(ctx, false, func(tx *catalog.Tx) error { return tx.SetSetting(settingRenumbered, strings.Join(list, " ")) })
 }
