@@ -19,7 +19,6 @@ type database interface {
 	SetOrigin(ctx context.Context, o replica.Origin) error
 	Extent(ctx context.Context, records []replica.Record) (replica.Position, error)
 	CheckTables(ctx context.Context, problem func(error)) error
-	Gaps(ctx context.Context) (catalog.Gaps, error)
 	SetBookmark(b replica.Bookmark) error
 	// file returns the underlying open file, which may be partial. It returns nil for rows in memory.
 	file() *replica.DB

@@ -204,3 +204,33 @@ func loseBookmarks(t *testing.T, db *stardust.DB) {
 	}
 	must(t, err, db.Replica().Pushes().SetBookmarks(bookmarks...))
 }
+
+func TestAPushBringsBackNoRevisionThatTheBucketHasForgotten(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "junk", []byte("forgotten by both"))
+	put(t, db, "junk", []byte("kept"))
+	put(t, db, "a name that should go", []byte("kept"))
+	named, _ := rowsOf(t, db)
+	must(t, db.Tree().Delete("a name that should go", nil))
+	put(t, db, "last", []byte("kept"))
+	mustPush(t, db, store)
+	other := mustClone(t, store)
+	forget(t, other, 1)
+	mustPush(t, other, store)
+
+	put(t, db, "own", []byte("unpushed"))
+	must(t, db.SetTag(t.Context(), "held", named.Transaction))
+	forget(t, db, 1)
+	put(t, db, "more", []byte("unpushed"))
+	forget(t, db, 1)
+	_, err := Push(t.Context(), db, store, nil)
+	if !errors.Is(err, ErrDiverged) {
+		t.Fatalf("the push: %v", err)
+	}
+	clone := mustClone(t, store)
+	mustReplay(t, db, store)
+	mustPull(t, clone, store)
+	if errOf(clone.AsOf(named.Transaction)) == nil || string(content(t, clone, "own")) != "unpushed" {
+		t.Error("the revision is back, or the replay has lost a file")
+	}
+}

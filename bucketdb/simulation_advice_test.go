@@ -56,7 +56,7 @@ func (w *world) followAdvice(kind string, file *memoryDB) {
 	pushed := o.db.tables()
 	o.use(w.oracle.emptyFile())
 	err = o.pull()
-	if err != nil || !o.db.equalButChunks(pushed) || !pushed.includes(log) {
+	if err != nil || !o.db.equalButChunks(pushed) || !pushed.supersedes(log) {
 		w.fail("advice: after a refused %s, a clone is at %+v, and the file at %+v: %v", kind, o.db.at, pushed.at, err)
 	}
 }

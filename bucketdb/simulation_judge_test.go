@@ -91,7 +91,7 @@ func (c *pastCommit) upTo(revision int64) *pastCommit {
 // judgePush checks that the log has what the replica had when the push began.
 func (w *world) judgePush(p *process) {
 	head := w.oracle.head()
-	if !head.commit.follows(p.began.commit.upTo(p.at)) || p.at == 0 && !head.includes(p.began) {
+	if !head.commit.follows(p.began.commit.upTo(p.at)) || p.at == 0 && !head.supersedes(p.began) {
 		w.fail("acknowledged: a push of %+v succeeded, and the log is at %+v, or has something else", p.began.at, head.at)
 	}
 	w.count("pushes that succeeded", 1)
@@ -106,7 +106,7 @@ func (w *world) judgePull(p *process) {
 			w.fail("equal: after a pull of revision %d the replica is at %+v", p.at, db.at)
 		}
 	case slices.ContainsFunc(w.oracle.states[p.length:], db.equal):
-	case !db.includes(then), then.includes(db) && !db.hasChunksOf(then):
+	case !db.supersedes(then), then.includes(db) && !db.hasChunksOf(then):
 		w.fail("equal: after a pull the replica is at %+v, and batch %d at %+v", db.at, p.length, then.at)
 	}
 	w.count("pulls that succeeded", 1)

@@ -215,14 +215,14 @@ func (w *world) descends(n int64, before, now *memoryTables) {
 	if err := now.checkPast(); err != nil {
 		w.fail("kept: the log after batch %d: %v", n, err)
 	}
-	if !now.includes(before) {
+	if !now.supersedes(before) {
 		w.fail("kept: batch %d drops a commit, a forget or a payload", n)
 	}
 	for c := now.commit; c != before.commit; c = c.parent {
 		w.inOrder(c.label, c.record.ID, c.parent)
 		w.count("commits", 1)
 	}
-	for f := now.forgot; f != before.forgot; f = f.parent {
+	for f := now.forgot; !before.forgot.follows(f); f = f.parent {
 		if slices.ContainsFunc(f.payloads, func(p replica.Payload) bool { return listsPayload(now.payloads, p) }) ||
 			slices.ContainsFunc(f.chunks, func(c replica.Chunk) bool { return slices.Contains(now.chunks, c) }) {
 			w.fail("forgotten: batch %d keeps content that its forget dropped", n)
@@ -638,6 +638,19 @@ func (t *memoryTables) keeps(other *memoryTables) bool {
 // payload lists.
 func (t *memoryTables) includes(other *memoryTables) bool {
 	return t.keeps(other) && t.forgot.follows(other.forgot) && t.at.IsAtLeast(other.at.WithoutChunks())
+}
+
+// supersedes is like includes, but a forget of others also counts if the tables' own forgets have removed all that it did.
+func (t *memoryTables) supersedes(other *memoryTables) bool {
+	for f := other.forgot; !t.forgot.follows(f); f = f.parent {
+		hasPayload := slices.ContainsFunc(f.payloads, func(p replica.Payload) bool { return listsPayload(t.payloads, p) })
+		hasChunk := slices.ContainsFunc(f.chunks, func(c replica.Chunk) bool { return slices.Contains(t.chunks, c) })
+		hasRevision := slices.ContainsFunc(t.records, func(r replica.Record) bool { return f.after.gaps.Has(r.ID) && !t.gaps.Has(r.ID) })
+		if f.purged != "" || hasPayload || hasChunk || hasRevision {
+			return false
+		}
+	}
+	return t.keeps(other) && t.at.IsAtLeast(other.at.WithoutChunks())
 }
 
 // hasChunksOf reports whether the tables have all chunks of others.

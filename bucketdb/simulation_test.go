@@ -73,6 +73,12 @@ func TestRareSchedules(t *testing.T) {
 	t.Run("a clone of an earlier revision lacks payloads that the log had then", func(t *testing.T) {
 		simulateAll(t, slices.Values([]uint64{1400475133}), variant{trims: true})
 	})
+	t.Run("a file that is ahead by its commits has not had the log's last forget", func(t *testing.T) {
+		simulateAll(t, slices.Values([]uint64{1048}), variant{})
+	})
+	t.Run("a gc could begin at a spare that lies after a batch with a snapshot", func(t *testing.T) {
+		simulateAll(t, slices.Values([]uint64{1051}), variant{})
+	})
 }
 
 // simulateAll runs the schedules of some seeds, and logs what they have reached.

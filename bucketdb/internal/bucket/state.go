@@ -7,6 +7,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
@@ -192,3 +193,12 @@ func (v *View) State(ctx context.Context) (_ *State, err error) {
 
 // Rows returns the state after the head as a replica.Reader.
 func (v *View) Rows(ctx context.Context) (replica.Reader, error) { return v.State(ctx) }
+
+// Gaps returns the revisions that the state after the head has forgotten.
+func (v *View) Gaps(ctx context.Context) (catalog.Gaps, error) {
+	s, err := v.State(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.Gaps, nil
+}

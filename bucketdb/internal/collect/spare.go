@@ -61,7 +61,7 @@ func (c *gcAttempt) initialState(ctx context.Context, head *batchlog.Batch, last
 }
 
 // readSpareState returns the state in the newest spare snapshot. It returns nil if the batches cannot be skipped:
-// one up to that snapshot is missing, or there was a forget after the trusted base.
+// one up to that snapshot is missing or has a snapshot of its own, or there was a forget after the trusted base.
 func (c *gcAttempt) readSpareState(ctx context.Context, head *batchlog.Batch) (*bucket.State, error) {
 	spare := bucket.NewestSpare(c.snapshots)
 	if spare.Number <= c.trustedBase.Number || spare.Number > head.Number {
@@ -70,6 +70,11 @@ func (c *gcAttempt) readSpareState(ctx context.Context, head *batchlog.Batch) (*
 	for n := c.trustedBase.Number + 1; n <= spare.Number; n++ {
 		if c.logObjects[n].Size < bucketformat.MinBatchSize {
 			return nil, nil
+		}
+	}
+	for _, s := range c.snapshots {
+		if s.Kind == bucket.SnapshotRegular && c.trustedBase.Number < s.Number && s.Number <= spare.Number {
+			return nil, nil // only a new base frees the snapshot
 		}
 	}
 	forgets, err := c.forgetsAtBase(ctx)

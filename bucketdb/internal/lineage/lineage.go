@@ -52,6 +52,7 @@ type File interface {
 	ForgetID(ctx context.Context, n int64) (catalog.ForgetID, error)
 	HadRecord(ctx context.Context, id int64, sum uint64) (bool, error)
 	RemovalSince(ctx context.Context, at replica.Position) (*replica.Removal, error)
+	Gaps(ctx context.Context) (catalog.Gaps, error)
 	Bookmarks() ([]replica.Bookmark, error)
 }
 
@@ -63,6 +64,8 @@ type Log interface {
 	Get(ctx context.Context, n int64) (*batchlog.Batch, error)
 	// Rows returns the state after the head. Loading it may take a long time.
 	Rows(ctx context.Context) (replica.Reader, error)
+	// Gaps returns the revisions that the state after the head has forgotten. It loads that state.
+	Gaps(ctx context.Context) (catalog.Gaps, error)
 }
 
 // AsLog presents a file as a log with a single batch, which ends at the file's current position.
@@ -84,6 +87,7 @@ type fileLog struct {
 func (f fileLog) Head() *batchlog.Batch                               { return f.head }
 func (f fileLog) Get(context.Context, int64) (*batchlog.Batch, error) { return f.head, nil }
 func (f fileLog) Rows(context.Context) (replica.Reader, error)        { return f.file, nil }
+func (f fileLog) Gaps(ctx context.Context) (catalog.Gaps, error)      { return f.file.Gaps(ctx) }
 
 // TipOf returns the digests of a file's last transaction, chunk and payload at a position. The digest of a row that
 // the file has forgotten is zero.

@@ -8,6 +8,7 @@ package lineage
 // forget changes.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -94,7 +95,7 @@ func (c *comparison) hadLastRecord(ctx context.Context, rows replica.Reader) (bo
 
 // isAheadByCommits reports whether the file has had all commits and unreferenced payloads of the log, and has
 // committed and forgotten more since. If so, it fills in r. The file need not know which forgets the log has had,
-// since the log will take the file's whole state.
+// since the log will take the file's whole state. But that state must bring back nothing that the log has forgotten.
 func (c *comparison) isAheadByCommits(ctx context.Context, r *Relation) (bool, error) {
 	file, end := c.filePosition, c.head.After
 	if !file.IsAtLeast(end) || file.Forgets == end.Forgets || file.Transaction == end.Transaction || end.Transaction == 0 {
@@ -112,8 +113,23 @@ func (c *comparison) isAheadByCommits(ctx context.Context, r *Relation) (bool, e
 	if err != nil || !same {
 		return false, err
 	}
+	undoes, err := c.hasWhatLogForgot(ctx, rows)
+	if err != nil || undoes {
+		return false, err
+	}
 	// A push sends only later chunks, so the log must have all earlier ones that the file has.
 	same, err = c.sameChunks(ctx, rows, replica.Position{}, end)
 	r.ReplacesState = err == nil && same
 	return r.ReplacesState, err
+}
+
+// hasWhatLogForgot reports whether the file still has a revision or a payload that the log has forgotten.
+func (c *comparison) hasWhatLogForgot(ctx context.Context, rows replica.Reader) (has bool, _ error) {
+	ownGaps, errOwn := c.file.Gaps(ctx)
+	theirGaps, errTheirs := c.log.Gaps(ctx)
+	last := c.head.After.Payload
+	err := replica.Join(replica.PayloadsOf(ctx, c.file, 0, last), replica.PayloadsOf(ctx, rows, 0, last), func(_, theirs *replica.Payload) {
+		has = has || theirs == nil
+	})
+	return has || !ownGaps.Covers(theirGaps), cmp.Or(errOwn, errTheirs, err)
 }

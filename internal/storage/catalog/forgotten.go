@@ -190,6 +190,11 @@ func (g Gaps) union(others Gaps) (joined Gaps) {
 // HasAfter reports whether any revision later than id was forgotten. g must be sorted.
 func (g Gaps) HasAfter(id int64) bool { return len(g) > 0 && g[len(g)-1].last > id }
 
+// Covers reports whether g has every revision that others has.
+func (g Gaps) Covers(others Gaps) bool {
+	return !slices.ContainsFunc(others, func(gap revisionGap) bool { return g.FirstKeptAtOrAfter(gap.first) <= gap.last })
+}
+
 // AlignToTransactions extends each range so that it ends just before an existing transaction, and returns the ranges sorted and
 // merged. transactions lists the existing ids, ascending. A range that no transaction follows is dropped.
 func (g Gaps) AlignToTransactions(transactions []int64) Gaps {
