@@ -1,7 +1,6 @@
 package bucketdb
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -246,18 +245,10 @@ func (r *replayer) replayLocalChanges(ctx context.Context, old, db *stardust.DB,
 // keepBothSides is replayLocalChanges for a file whose own changes cannot be told from the remote's. A repair has
 // the same doubt about lost commits, and undoes nothing.
 func (r *replayer) keepBothSides(ctx context.Context, old, db *stardust.DB, common int64, unnamed []stardust.Digest) (err error) {
-	report, err := replay.Purges(ctx, old, db, common)
-	r.report.Replayed, r.report.KeptBothSides = report, true
+	r.report.KeptBothSides = true
+	r.report.Replayed, err = rescue.Replay(ctx, old, db, common, r.isCommonExact)
 	if err != nil {
 		return err
-	}
-	rescued, err := rescue.RestoreCommits(ctx, old, db, common, r.isCommonExact)
-	if err != nil {
-		return err
-	}
-	report.Commits, report.Conflicts = rescued.RestoredRuns, append(report.Conflicts, rescued.Conflicts...)
-	for _, policy := range rescued.Policies {
-		report.Conflicts = append(report.Conflicts, replay.Conflict{Name: cmp.Or(policy.In, "/"), Reason: replay.ReasonPolicy})
 	}
 	_, err = replay.Payloads(ctx, old, db, unnamed)
 	return err

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/storetest"
@@ -156,5 +157,30 @@ func TestAReplayTellsOfReadersThatKeepTheOldFile(t *testing.T) {
 	report, err := Replay(t.Context(), path, store, nil)
 	if err != nil || !report.StillRead {
 		t.Errorf("%+v, %v", report, err)
+	}
+}
+
+func TestAReplayWithoutABaseKeepsWhatWasPutAfterItsOwnPurge(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "key", []byte("the secret"))
+	put(t, db, "diary", []byte("common"))
+	mustPush(t, db, store)
+	other := mustClone(t, store)
+	put(t, other, "diary", []byte("theirs"))
+	forget(t, other, 1)
+	mustPush(t, other, store)
+	must(t, errOf(db.Purge(t.Context(), []string{"/key"}, nil)))
+	put(t, db, "key", []byte("its successor"))
+	forget(t, db, 1)
+
+	path := db.Replica().Path()
+	must(t, db.Close())
+	report, err := Replay(t.Context(), path, store, nil)
+	if err != nil || !report.KeptBothSides || len(report.Replayed.Conflicts) > 0 {
+		t.Fatalf("%+v, %v", report.Replayed, err)
+	}
+	db = openDB(t, path)
+	if string(content(t, db, "key")) != "its successor" || errOf(db.Tree().Manifest(digest.Of([]byte("the secret")))) == nil {
+		t.Error("the new key is lost, or the old one is back")
 	}
 }

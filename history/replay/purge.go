@@ -8,6 +8,9 @@ package replay
 //   - Only a side's purge record says what that side has purged. A node that it lacks may merely have expired.
 //   - What a side has put at a path after purging that path stays.
 //
+// The purges cannot simply follow the commits. A name that was used again would still be taken, and a secret would be
+// in the target until the purge.
+//
 // Steps:
 //
 //  1. Ask of each side what an ordinary purge of the other's record would take (findPurge).

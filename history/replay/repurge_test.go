@@ -69,3 +69,31 @@ func TestAPurgeWithoutARecordKeepsBothSidesAndSaysSo(t *testing.T) {
 		t.Errorf("%s; %+v", got, report)
 	}
 }
+
+// The next two tests show why a replay cannot repeat all commits first, and purge afterward.
+
+// If the commit came first, its file would meet the purged one under that name, and become a conflict copy.
+func TestANameThatWasUsedAgainAfterAPurgeIsFree(t *testing.T) {
+	ours, theirs, common := diverged(t, "put key leaked; put z 0")
+	play(t, ours, "purge key; put key renewed")
+	play(t, theirs, "put m 1")
+	report := must(replay.Commits(t.Context(), ours, theirs, common))
+	got := show(theirs, theirs.Tree())
+	if got != "key=renewed m=1 z=0" || len(report.Conflicts) > 0 {
+		t.Errorf("%s; %+v", got, report)
+	}
+}
+
+// If the commit came first, a kill before the purge would leave the secret in the target, and a live target would
+// have sent it to its bucket.
+func TestWhatTheTargetHasPurgedIsNeverWrittenThere(t *testing.T) {
+	ours, theirs, common := diverged(t, "put key leaked; put z 0")
+	play(t, ours, "put key leaked-and-edited; mv key moved")
+	play(t, theirs, "purge key")
+	before := must(theirs.Replica().Position(t.Context()))
+	must(replay.Commits(t.Context(), ours, theirs, common))
+	after := must(theirs.Replica().Position(t.Context()))
+	if after.Chunk != before.Chunk || after.Payload != before.Payload || show(theirs, theirs.Tree()) != "z=0" {
+		t.Errorf("the target went from %+v to %+v", before, after)
+	}
+}

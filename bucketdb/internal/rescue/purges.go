@@ -21,14 +21,16 @@ func topmostPaths(p backups.Purges) []string {
 	})
 }
 
-func (r *rescuer) findPurges(ctx context.Context) (err error) {
-	// When in doubt, restore nothing that the bucket may have purged, and do not advise the user to purge what may
-	// merely have expired.
+// findTargetPurges sets r.TargetPurges. When in doubt, nothing is restored that the bucket may have purged.
+func (r *rescuer) findTargetPurges(ctx context.Context) (err error) {
+	r.TargetPurges, err = r.purgesOf(ctx, r.Target, r.Source, true)
+	return err
+}
+
+// findSourcePurges sets r.SourcePurges. When in doubt, the user is not advised to purge what may merely have expired.
+func (r *rescuer) findSourcePurges(ctx context.Context) (err error) {
 	_, err = r.Source.AsOf(r.Common)
 	r.SourcePurges, err = r.purgesOf(ctx, r.Source, r.Target, err == nil)
-	if err == nil {
-		r.TargetPurges, err = r.purgesOf(ctx, r.Target, r.Source, true)
-	}
 	return err
 }
 

@@ -66,13 +66,34 @@ type rescuer struct {
 // exact is true if the two are known to share no revision after common. Otherwise the bucket may have had some of
 // these commits, and undone them.
 func RestoreCommits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool) (*Report, error) {
+	return restore(ctx, lost, bucket, common, exact, func(context.Context) error { return nil })
+}
+
+// Replay is like [RestoreCommits] for a replay that has no base. It repeats the purges of the file old, and reports as a
+// replay does.
+func Replay(ctx context.Context, old, bucket *stardust.DB, common int64, exact bool) (*replay.Report, error) {
+	report := new(replay.Report)
+	rescued, err := restore(ctx, old, bucket, common, exact, func(ctx context.Context) (err error) {
+		report, err = replay.Purges(ctx, old, bucket, common)
+		return err
+	})
+	report.Commits, report.Conflicts = rescued.RestoredRuns, append(report.Conflicts, rescued.Conflicts...)
+	for _, policy := range rescued.Policies {
+		report.Conflicts = append(report.Conflicts, replay.Conflict{Name: cmp.Or(policy.In, "/"), Reason: replay.ReasonPolicy})
+	}
+	return report, err
+}
+
+// restore implements RestoreCommits and Replay. It finds the bucket's own purges before it calls repeatPurges: a repeated
+// purge must not take what the lost commits have put at its paths afterward.
+func restore(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool, repeatPurges func(context.Context) error) (*Report, error) {
 	r := &rescuer{isCommonExact: exact, report: new(Report), commitsInBucket: make(map[string]int64), restoredRuns: make(map[string]bool)}
 	r.Restorer = backups.NewRestorer(lost, bucket, common, func(at string) {
 		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at})
 	})
 	steps := []func(context.Context) error{
-		r.findPurges, r.findRoots, r.findLostCommits, r.findAlreadyRestored, r.restoreCommits, r.finish,
-		r.restoreTags, r.listForgets, r.listPurges, r.listPolicies,
+		r.findTargetPurges, repeatPurges, r.findSourcePurges, r.findRoots, r.findLostCommits, r.findAlreadyRestored,
+		r.restoreCommits, r.finish, r.restoreTags, r.listForgets, r.listPurges, r.listPolicies,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
