@@ -42,7 +42,7 @@ jobs:
     timeout-minutes: 90
     container:
       image: buildpack-deps:bookworm # make deps installs Debian 12's packages, as root
-      options: --privileged # for FUSE, mounts and user namespaces
+      options: --privileged --shm-size=8g # for FUSE, mounts and user namespaces; for the tests' files
     steps:
       - uses: actions/checkout@v4
         with:

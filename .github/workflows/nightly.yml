@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: 360
     container:
       image: buildpack-deps:bookworm
-      options: --privileged
+      options: --privileged --shm-size=8g
     steps:
       - uses: actions/checkout@v4
         with:

@@ -31,7 +31,7 @@ jobs:
     timeout-minutes: 90
     container:
       image: buildpack-deps:bookworm
-      options: --privileged
+      options: --privileged --shm-size=8g
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/toolchains

@@ -6,15 +6,22 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// FastDir is t.TempDir in memory, where the system has such a place. It is for tests that
+// fastDirRoom is how many bytes must be free in memory for a test to put its files there. A container has 64 MiB by default.
+const fastDirRoom = 2 << 30
+
+// FastDir is t.TempDir in memory, where the system has such a place with room. It is for tests that
 // write or sync often and prove nothing about the disk.
 func FastDir(t testing.TB) string {
 	t.Helper()
+	const memory = "/dev/shm"
 	dir := ""
-	if runtime.GOOS == "linux" {
-		dir, _ = os.MkdirTemp("/dev/shm", "stardust-test-") //nolint:usetesting // it cannot choose the place
+	free, _ := system.FreeSpace(memory) // zero if there is no such place
+	if runtime.GOOS == "linux" && free >= fastDirRoom {
+		dir, _ = os.MkdirTemp(memory, "stardust-test-") //nolint:usetesting // it cannot choose the place
 	}
 	if dir == "" {
 		dir = t.TempDir()
