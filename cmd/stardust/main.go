@@ -21,6 +21,7 @@ import (
 	"runtime"
 	"syscall"
 	"time"
+	_ "time/tzdata" // a small image has no zone files, and retention counts days in the zone of TZ
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"

@@ -30,3 +30,12 @@ func TestTheProgramLinksNoTemplates(t *testing.T) {
 		t.Errorf("only %d packages were looked at", len(deps))
 	}
 }
+
+// The image has no zone files, and retention counts days in the zone of TZ.
+func TestTheProgramCarriesItsTimeZones(t *testing.T) {
+	need.Ask(t, need.Go)
+	out, err := exec.Command("go", "list", "-deps", module+"/cmd/stardust").Output()
+	if err != nil || !slices.Contains(strings.Fields(string(out)), "time/tzdata") {
+		t.Errorf("cmd/stardust does not link time/tzdata: %v", err)
+	}
+}
