@@ -213,6 +213,7 @@ func cases() []benchCase {
 		{"lake", lakeQueries},
 		{"sidecar-cpu", sidecarCPU},
 		{"endpoint", endpoint},
+		{"serve", serveLoad},
 		{"bucket-commits", bucketCommits},
 		{"live", liveService},
 		{"slatedb-reads", slateReads},

@@ -1,12 +1,9 @@
 package main
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -105,29 +102,6 @@ func (b *bench) soak(what string, args []string, ready string, churn func(turn i
 		details: fmt.Sprintf("%.0f and %.0f MB", late/1e6, early/1e6),
 	})
 	return nil
-}
-
-// startHolder starts a command, and returns the last word of its first message with some text.
-func startHolder(cmd *exec.Cmd, ready string) (announced string, stop func() error, err error) {
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // which unmounts
-	messages, err := cmd.StderrPipe()
-	if err != nil {
-		return "", nil, err
-	}
-	if err := cmd.Start(); err != nil {
-		return "", nil, err
-	}
-	lines := bufio.NewReader(messages)
-	for last := ""; ; {
-		line, err := lines.ReadString('\n')
-		if err != nil {
-			return "", nil, errors.Join(errors.New(last), cmd.Wait())
-		}
-		if last = strings.TrimSpace(line); strings.Contains(line, ready) {
-			go func() { _, _ = io.Copy(io.Discard, lines) }() // the log of requests
-			return last[strings.LastIndexByte(last, ' ')+1:], func() error { return errors.Join(cmd.Cancel(), cmd.Wait()) }, nil
-		}
-	}
 }
 
 // usage returns how much of the disk a database takes, and how much its kept content, in bytes.

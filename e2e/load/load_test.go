@@ -36,7 +36,6 @@ const (
 type target struct {
 	put func(name string, body []byte) error
 	get func(name string) (int64, error)
-	cpu func() time.Duration // used so far
 }
 
 // errBusy means that the target is temporarily refusing work.
@@ -53,64 +52,52 @@ func stamp(body []byte, n uint64) []byte {
 	return body
 }
 
-// measure writes with all clients for a while, and then reads what was written.
-func measure(t *testing.T, d time.Duration, to *target) figures {
+// load writes with all clients for a while, and then reads what was written. A request may be told to try again, and
+// must not fail otherwise.
+func load(t *testing.T, d time.Duration, to *target) {
 	t.Helper()
-	// The rates depend on where chunks are cut, so every target gets the same mix of bodies.
 	bases := slices.Collect(slices.Chunk(noise.Bytes(1, 16*bodySize), bodySize))
-	var f figures
 	var names []string
 	var mu sync.Mutex
 	var count atomic.Uint64
-	run := func(work func() (int64, error)) (rate, seconds float64) {
-		var total atomic.Int64
-		before, began := to.cpu(), time.Now()
-		end := began.Add(d)
+	run := func(work func() error) {
+		end := time.Now().Add(d)
 		var group sync.WaitGroup
 		for range clients {
 			group.Go(func() {
-				for time.Now().Before(end) {
-					n, err := work()
-					total.Add(n)
+				for isServed := false; !t.Failed() && (!isServed || time.Now().Before(end)); {
+					err := work()
 					switch {
 					case errors.Is(err, errBusy):
-						atomic.AddInt64(&f.Refused, 1)
 						time.Sleep(50 * time.Millisecond) //nolint:forbidigo // as a client does
 					case err != nil:
-						if atomic.AddInt64(&f.Failed, 1) < 5 {
-							t.Log(err)
-						}
+						t.Error(err)
+					default:
+						isServed = true
 					}
 				}
 			})
 		}
 		group.Wait()
-		took := time.Since(began).Seconds()
-		return float64(total.Load()) / took, (to.cpu() - before).Seconds() / float64(max(total.Load(), 1)) * (1 << 30)
 	}
-	f.WriteBytes, f.WriteSeconds = run(func() (int64, error) {
+	run(func() error {
 		n := count.Add(1)
 		name := fmt.Sprintf("load/%d/%d", n%directories, n)
-		base := bases[n%uint64(len(bases))]
-		if err := to.put(name, content(base, n)); err != nil {
-			return 0, err
+		err := to.put(name, content(bases[n%uint64(len(bases))], n))
+		if err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			names = append(names, name)
 		}
-		mu.Lock()
-		names = append(names, name)
-		mu.Unlock()
-		return bodySize, nil
+		return err
 	})
-	if len(names) == 0 {
-		t.Fatal("nothing was written")
-	}
-	f.ReadBytes, f.ReadSeconds = run(func() (int64, error) {
+	run(func() error {
 		n, err := to.get(names[rand.IntN(len(names))])
 		if err == nil && n != bodySize {
 			err = fmt.Errorf("%d bytes were read", n)
 		}
-		return n, err
+		return err
 	})
-	return f
 }
 
 // manyConnections is a client with a connection for each of a load's clients.
@@ -121,7 +108,7 @@ func manyConnections(t *testing.T) *http.Client {
 	return &http.Client{Transport: transport}
 }
 
-// buffers holds response bodies, to keep the clients' own garbage out of the measurement.
+// buffers holds response bodies, so that the clients make little garbage.
 var buffers = sync.Pool{New: func() any { return new([128 << 10]byte) }}
 
 func do(c *http.Client, r *http.Request) (int64, error) {
@@ -197,30 +184,20 @@ func presigned(t *testing.T, c *http.Client, base string) *target {
 }
 
 // Two hundred clients at once, by each protocol: the server's memory stays bounded,
-// nothing fails, and the rate is not far from the library's own.
+// nothing fails, and every client is served. The case "serve" of bench has the rates.
 func TestTwoHundredClients(t *testing.T) {
 	need.BeforeRelease(t)
 	d := phase(t)
 	for name, path := range map[string]string{"JSON API": "v1/files/", "S3": "", "WebDAV": "dav/"} {
 		t.Run(name, func(t *testing.T) {
-			// Both begin with an empty database, so that both find room in the page cache.
-			own, s := library(t, d), start(t)
+			s := start(t)
 			s.makeDirectories()
 			to := plain(t.Context(), manyConnections(t), s.base+path)
 			if name == "S3" {
 				to = presigned(t, manyConnections(t), s.base)
 			}
-			to.cpu = s.cpu
-			f := measure(t, d, to)
+			load(t, d, to)
 			most := s.memory()
-			t.Logf("library: %+v\nserver: %+v\n%d MiB of memory; writes %.2f of the library's rate, %.2f of its processor time; reads %.2f, %.2f", own, f, most>>20,
-				f.WriteBytes/own.WriteBytes, f.WriteSeconds/own.WriteSeconds, f.ReadBytes/own.ReadBytes, f.ReadSeconds/own.ReadSeconds)
-			if f.Failed+own.Failed > 0 {
-				t.Errorf("%d requests failed, and %d calls of the library", f.Failed, own.Failed)
-			}
-			if min(f.WriteBytes/own.WriteBytes, f.ReadBytes/own.ReadBytes) < 0.7 {
-				t.Error("less than 0.7 of the library's rate")
-			}
 			if most > maxMemory {
 				t.Errorf("%d MiB of memory", most>>20)
 			}
@@ -228,7 +205,7 @@ func TestTwoHundredClients(t *testing.T) {
 	}
 }
 
-// makeDirectories makes those that measure writes to.
+// makeDirectories makes those that load writes to.
 func (s *server) makeDirectories() {
 	to := plain(s.t.Context(), http.DefaultClient, s.base+"v1/directories/")
 	err := to.put("load", nil)

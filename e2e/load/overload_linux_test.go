@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,6 +38,7 @@ func protocols() []string { return []string{"api", "webdav", "s3", "tus"} }
 type upload struct {
 	protocol, name string
 	conn           net.Conn
+	answers        *bufio.Reader
 }
 
 func (s *server) dial() net.Conn {
@@ -48,8 +51,8 @@ func (s *server) dial() net.Conn {
 	return conn
 }
 
-// begin sends an upload up to its pause. Its file is /bucket/NAME.
-func (s *server) begin(conn net.Conn, protocol, name string, content []byte) upload {
+// begin sends an upload up to its pause, with some more lines in its header. Its file is /bucket/NAME.
+func (s *server) begin(conn net.Conn, protocol, name string, content []byte, lines ...string) upload {
 	s.t.Helper()
 	path := map[string]string{"api": "v1/files/bucket/" + name, "webdav": "dav/bucket/" + name, "s3": "bucket/" + name, "tus": "v1/uploads"}[protocol]
 	r, err := http.NewRequestWithContext(s.t.Context(), http.MethodPut, s.base+path, nil)
@@ -73,9 +76,9 @@ func (s *server) begin(conn net.Conn, protocol, name string, content []byte) upl
 	var head bytes.Buffer
 	fmt.Fprintf(&head, "%s /%s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n", r.Method, path, r.Host, len(content))
 	_ = r.Header.Write(&head)
-	head.WriteString("\r\n")
+	head.WriteString(strings.Join(append(lines, "\r\n"), "\r\n"))
 	_, _ = conn.Write(append(head.Bytes(), content[:pauseAt]...)) // a refusal may come first
-	return upload{protocol, name, conn}
+	return upload{protocol, name, conn, bufio.NewReader(conn)}
 }
 
 // finish sends the rest of an upload, and reports whether it is stored.
@@ -87,11 +90,31 @@ func (u upload) finish(t *testing.T, content []byte) bool {
 
 func (u upload) sendRest(content []byte) { _, _ = u.conn.Write(content[pauseAt:]) }
 
+// isAdmittedWithin waits for the "100 Continue" that an upload has asked for. A refusal fails the test.
+func (u upload) isAdmittedWithin(t *testing.T, patience time.Duration) bool {
+	t.Helper()
+	kit.Must(t, u.conn.SetReadDeadline(time.Now().Add(patience)))
+	const admission = "HTTP/1.1 100"
+	status, err := u.answers.Peek(len(admission))
+	kit.Must(t, u.conn.SetReadDeadline(time.Time{}))
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return false
+	}
+	if string(status) != admission {
+		t.Fatalf("upload %s did not wait for its turn: %q, %v", u.name, status, err)
+	}
+	return true
+}
+
 // isStored reads the answer. An upload that is not stored must be told to try again.
 func (u upload) isStored(t *testing.T) bool {
 	t.Helper()
 	defer u.conn.Close()
-	answer, err := http.ReadResponse(bufio.NewReader(u.conn), nil)
+	answer, err := http.ReadResponse(u.answers, nil)
+	if err == nil && answer.StatusCode == http.StatusContinue {
+		_ = answer.Body.Close() // it has none
+		answer, err = http.ReadResponse(u.answers, nil)
+	}
 	if err != nil {
 		t.Fatalf("%s got no answer: %v", u.name, err)
 	}
@@ -159,15 +182,20 @@ func TestAServerShortOfDescriptorsSaysSo(t *testing.T) {
 
 	t.Run("a few uploads too many wait for their turn", func(t *testing.T) {
 		s := serveWithFewFiles(t, program)
-		var uploads []upload
-		for i := range 56 { // 52 have descriptors, and the queue has room for 6
-			uploads = append(uploads, s.begin(s.dial(), protocols()[i%3], fmt.Sprint(i), content))
+		// No upload ends before three are seen to wait, so only a queue can save those.
+		var admitted, waiting []upload
+		for i := 0; len(waiting) < 3; i++ {
+			u := s.begin(s.dial(), protocols()[i%3], fmt.Sprint(i), content, "Expect: 100-continue")
+			if u.isAdmittedWithin(t, time.Second) {
+				admitted, waiting = append(slices.Concat(admitted, waiting), u), nil // those were only slow
+			} else {
+				waiting = append(waiting, u)
+			}
 		}
-		// Send all before reading any answer: the first upload may be queued behind the others.
-		for _, u := range uploads {
+		for _, u := range slices.Concat(admitted, waiting) {
 			u.sendRest(content)
 		}
-		for _, u := range uploads {
+		for _, u := range slices.Concat(admitted, waiting) {
 			if !u.isStored(t) {
 				t.Errorf("upload %s was refused", u.name)
 			}

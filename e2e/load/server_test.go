@@ -31,7 +31,7 @@ const (
 	secretKey = "loadsecret"
 )
 
-// phase is how long each measurement takes.
+// phase is how long each load lasts.
 func phase(t *testing.T) time.Duration {
 	t.Helper()
 	text := os.Getenv(phaseVariable)
@@ -125,25 +125,6 @@ func (s *server) memory() int64 {
 	most := s.most
 	s.most = 0
 	return most
-}
-
-// cpu returns the CPU time the server has used so far.
-func (s *server) cpu() time.Duration {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(s.cmd.Process.Pid) + "/stat")
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	_, rest, _ := strings.Cut(string(text), ") ")
-	fields := strings.Fields(rest)
-	var ticks int64
-	for _, field := range fields[11:13] {
-		n, err := strconv.ParseInt(field, 10, 64)
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		ticks += n
-	}
-	return time.Duration(ticks) * 10 * time.Millisecond
 }
 
 func (s *server) end() {
