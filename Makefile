@@ -4,7 +4,7 @@ GO       ?= go
 # Programs that tests and lint need, built once from pinned modules.
 BIN      := $(CURDIR)/bin
 
-.PHONY: test test-platforms platform-deps pythons ci release-check slow long race-all planted lint fmt generate build unit race serial encrypted roles explore packages size small fuzz bench bench-backup bench-embedded bench-deps deps clean demo release vulnerabilities
+.PHONY: test test-store test-platforms platform-deps pythons ci release-check slow long race-all planted lint fmt generate build unit race serial encrypted roles explore packages size small fuzz bench bench-backup bench-embedded bench-deps deps clean demo release vulnerabilities
 
 # Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
 USER_FLAGS := $(shell $(GO) env GOFLAGS)
@@ -16,7 +16,7 @@ USER_TAGS  := $(patsubst -tags=%,%,$(lastword $(filter -tags=%,$(USER_FLAGS:--%=
 INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
 QUICK   := -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
            $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
-CHECKS  := demo test test-platforms ci release-check slow long race-all planted deps lint unit race serial encrypted roles small explore packages
+CHECKS  := demo test test-store test-platforms ci release-check slow long race-all planted deps lint unit race serial encrypted roles small explore packages
 $(CHECKS): export GOFLAGS := $(USER_FLAGS) $(QUICK)
 $(CHECKS): export GORACE := atexit_sleep_ms=0
 
@@ -28,6 +28,12 @@ test: unit
 	@echo "  - longer tests, more seeds, and the race detector"
 	@echo "  - linters"
 	@echo "make release-check adds the built packages, other platforms, planted bugs, old builds and new seeds"
+
+# Whether a bucket is fit for Stardust. It runs as the caller, whose credentials it needs.
+test-store: export STARDUST_TEST_STORE := $(value URL)
+test-store:
+	@[ -n "$$STARDUST_TEST_STORE" ] || { echo "name a bucket: make test-store URL=s3://bucket/prefix" >&2; exit 2; }
+	$(GO) test -vet=off -timeout 1h -count=1 -v ./e2e/store -run TestYourBucket
 
 # With the flags of the tests, so that "make test" finds all packages compiled.
 demo:
@@ -42,7 +48,7 @@ release-check: platform-deps pythons
 
 # A missing program stops them, unless STARDUST_WITHOUT names it. What went untested is named
 # again at the end, after the packages whose tests took longest.
-# Two parts run at a time. Then "slow" has the machine to itself, since it compares rates.
+# Two parts run at a time. Then "slow" has the machine to itself, since its loads fill it.
 ci release-check: deps
 	@$(GO) run ./tools/needs >$(BIN)/needs.txt; status=$$?; cat $(BIN)/needs.txt; exit $$status
 	@echo 0 >$(BIN)/status; for parts in "$(filter-out slow,$(PARTS))" "$(filter slow,$(PARTS))"; do \
@@ -118,7 +124,7 @@ unit:
 serial:
 	GOGC=400 $(TEST) $(PACKAGES)
 
-# The load tests compare rates and bound memory. So packages run one at a time, with the default GOGC.
+# The load tests bound memory. So packages run one at a time, with the default GOGC.
 slow:
 	tests=$$($(MARKED) BeforeRelease) && STARDUST_RELEASE=1 $(TEST) -p 1 -timeout 1h -run $$tests
 
