@@ -261,6 +261,9 @@ func TestEvictIdleDropsWhatNoActiveDatabaseNeeds(t *testing.T) {
 		s.keepUsing("tenants/clone", 2*time.Minute)
 		s.wantCopies(parent[0])
 		s.wantDatabases("tenants/clone 1")
+		if s.bucket.getsOf(string(parent[0].path())) != 1 {
+			s.Error("the shared SST was evicted, and downloaded again")
+		}
 		pass(6 * time.Minute)
 		s.wantCopies()
 		s.wantState(0, http.StatusOK, "no database yet", "")
