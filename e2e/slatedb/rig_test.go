@@ -34,16 +34,20 @@ func runCases(t *testing.T, cases map[string]func(*rig)) {
 	for name, run := range cases {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			server := s3test.StartMinIO(t)
-			store, err := s3.New(t.Context(), s3.Options{
-				Bucket: server.Bucket(t, bucket), Endpoint: server.Endpoint, Region: s3test.Region,
-				AccessKeyID: s3test.AccessKey, SecretAccessKey: s3test.SecretKey,
-			})
-			r := &rig{t, program, server, store}
-			r.must(err)
-			run(r)
+			run(newRig(t, program, s3test.StartMinIO(t)))
 		})
 	}
+}
+
+func newRig(t *testing.T, program string, server *s3test.Server) *rig {
+	t.Helper()
+	store, err := s3.New(t.Context(), s3.Options{
+		Bucket: server.Bucket(t, bucket), Endpoint: server.Endpoint, Region: s3test.Region,
+		AccessKeyID: s3test.AccessKey, SecretAccessKey: s3test.SecretKey,
+	})
+	r := &rig{t, program, server, store}
+	r.must(err)
+	return r
 }
 
 func (r *rig) must(err error) {

@@ -9,14 +9,12 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
-
-func TestTwentyDatabasesShareOneSidecar(t *testing.T) {
-	runCases(t, map[string]func(*rig){"with compactions, a clone, a deletion and kills": twentyDatabases})
-}
 
 // tenant is the model of a database: it has the rows [0, rows) of a generation, which no other tenant writes.
 type tenant struct {
@@ -109,21 +107,27 @@ func (s *service) isWarm() bool {
 	})
 }
 
-func twentyDatabases(r *rig) {
+// The databases compact, one is cloned and one deleted, and both the sidecar and the writers are killed.
+func TestTwentyDatabasesShareOneSidecar(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes half a minute")
+	}
+	need.Ask(t, need.Python, need.SlateDBPython)
+	r := newRig(t, peertest.Program(t), s3test.Start(t, nil))
 	var sstGets atomic.Int64
 	link := &s3test.Server{Endpoint: r.proxy(r.server.Endpoint, func(request *http.Request) {
 		if request.Method == http.MethodGet && strings.Contains(request.URL.Path, "/compacted/") {
 			sstGets.Add(1)
 		}
 	})}
-	flags := []string{"--policy", "slatedb", "--root", "tenants/*", "--consistent", "--compactions-poll", "2s", "--scan-interval", "2s"}
+	flags := []string{"--policy", "slatedb", "--root", "tenants/*", "--consistent", "--compactions-poll", "4s", "--scan-interval", "4s"}
 	s := &service{rig: r, sidecar: startSidecar(r.T, r.program, link, r.TempDir(), flags...), workers: make([]*worker, 4)}
 	for i := range 20 {
 		s.tenants = append(s.tenants, &tenant{root: fmt.Sprint("tenants/", i), rows: i, generation: 100 * i})
 	}
 	compacting := args{
-		"compactor_options.poll_interval": "1s", "compactor_options.worker.compactions_poll_interval": "1s",
-		"compactor_options.commit_compacted_interval": "1s", "garbage_collector_options": nil,
+		"compactor_options.poll_interval": "3s", "compactor_options.worker.compactions_poll_interval": "3s",
+		"compactor_options.commit_compacted_interval": "3s", "manifest_poll_interval": "5s", "garbage_collector_options": nil,
 		"compactor_options.scheduler_options": args{"min_compaction_sources": "2", "max_compaction_sources": "8"},
 	}
 	s.restart(compacting)
@@ -143,7 +147,9 @@ func twentyDatabases(r *rig) {
 	s.rewrite(nil) // and the writers are killed before they flush
 	deleted := s.tenants[7].root + "/"
 	s.tenants[7] = clone
-	s.restart(quietSettings())
+	quiet := quietSettings()
+	quiet["manifest_poll_interval"] = "3s"
+	s.restart(quiet)
 	for meta, err := range r.store.List(r.Context(), &objectstore.ListOptions{Prefix: deleted}) {
 		r.must(err)
 		r.must(r.store.Delete(r.Context(), meta.Path))
