@@ -16,6 +16,9 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
+// tenantRowSize is the length of the values. It is small since every byte costs the worker time.
+const tenantRowSize = 50
+
 // tenant is the model of a database: it has the rows [0, rows) of a generation, which no other tenant writes.
 type tenant struct {
 	root             string
@@ -77,13 +80,13 @@ func (s *service) rewrite(meanwhile func()) {
 	s.each("put", func(t *tenant) args {
 		t.rows += 5
 		t.generation++
-		return args{"from": 0, "to": t.rows, "generation": t.generation, "size": size}
+		return args{"from": 0, "to": t.rows, "generation": t.generation, "size": tenantRowSize}
 	}, meanwhile)
 }
 
 func (s *service) compareWithModel() {
 	s.Helper()
-	s.each("scan", func(t *tenant) args { return args{"generation": t.generation, "size": size} }, nil)
+	s.each("scan", func(t *tenant) args { return args{"generation": t.generation, "size": tenantRowSize} }, nil)
 }
 
 func (s *service) killSidecar() {
