@@ -173,6 +173,12 @@ func earlyChangeBit(path objectstore.Path) (index uint32, mask byte) {
 	return hash / 8, 1 << (hash % 8)
 }
 
+func (c *earlyChanges) isEmpty() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.bits == nil
+}
+
 // contains reports whether path may have been changed. c.mu is held.
 func (c *earlyChanges) contains(path objectstore.Path) bool {
 	if c.bits == nil {

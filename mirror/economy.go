@@ -55,8 +55,8 @@ type economy interface {
 	// the range looks like a part of a read of the whole object.
 	admitsRange(size int64, missed usage, mayReadAll bool) bool
 	decideDownload(plan downloadPlan, missed usage) downloadDecision
-	// refetchesUnasked reports whether an overwritten object is downloaded again before a read asks for it.
-	refetchesUnasked() bool
+	// downloadsUnasked is false if only reads may lead to a download.
+	downloadsUnasked() bool
 }
 
 // economyOf returns the economy of a policy.
@@ -68,6 +68,12 @@ func economyOf(policy Policy) economy {
 	return unlimited{}
 }
 
+// downloadsUnasked reports whether the mirror downloads an object that has been written or overwritten before a read
+// asks for the object.
+func (m *Mirror) downloadsUnasked() bool {
+	return !m.options.StreamMisses || m.economy.downloadsUnasked()
+}
+
 // unlimited is the economy of a policy that evicts nothing for lack of room, so that every download can pay off.
 type unlimited struct{}
 
@@ -76,7 +82,7 @@ func (unlimited) recordHit(objectstore.Path, int64)                   {}
 func (unlimited) recordMiss(int64)                                    {}
 func (unlimited) admitsRange(int64, usage, bool) bool                 { return true }
 func (unlimited) decideDownload(downloadPlan, usage) downloadDecision { return downloadNow }
-func (unlimited) refetchesUnasked() bool                              { return true }
+func (unlimited) downloadsUnasked() bool                              { return true }
 
 var _ economy = (*LRU)(nil)
 
@@ -136,7 +142,7 @@ func (l *LRU) decideDownload(plan downloadPlan, missed usage) downloadDecision {
 	return downloadNow
 }
 
-func (*LRU) refetchesUnasked() bool { return false }
+func (*LRU) downloadsUnasked() bool { return false }
 
 // shortfall returns how many bytes of copies must be evicted for size more bytes to fit. l.mu is held.
 func (l *LRU) shortfall(size int64) int64 { return l.bytes + l.reservedBytes + size - l.capacity }

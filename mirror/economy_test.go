@@ -186,6 +186,21 @@ func TestAScanDownloadsNothingForAnLRU(t *testing.T) {
 	})
 }
 
+func TestAnUploadThatLeavesNoCopyDownloadsNothingForAnLRU(t *testing.T) {
+	withLimit(t, mib, 0, 0, func(m *metered) {
+		id, err := m.m.CreateMultipart(m.Context(), "x", nil)
+		kit.Must(m, err)
+		part, err := m.remote.UploadPart(m.Context(), "x", id, 1, objectstore.Bytes([]byte("sent past the mirror")))
+		kit.Must(m, err)
+		_, err = m.m.CompleteMultipart(m.Context(), "x", id, []objectstore.Part{part}, nil)
+		kit.Must(m, err)
+		m.sleep(time.Minute)
+		if m.fetched.Load() != 0 {
+			t.Errorf("%d bytes were fetched", m.fetched.Load())
+		}
+	})
+}
+
 func TestBytesThatHaveArrivedAreNotFetchedAgain(t *testing.T) {
 	for name, read := range map[string]struct{ size, from, piece int }{
 		"a small object as one range":  {100_000, 0, 100_000},

@@ -78,6 +78,9 @@ func (m *Mirror) logFailedRemovals() {
 	if !m.local.Disk.AwaitDeferred() {
 		m.logger.Error(message, "directory", m.local.Dir, "error", ErrDiskStalled)
 	}
+	if !m.earlyChanges.isEmpty() {
+		m.logger.Error(message, "directory", m.local.Dir, "error", m.local.CheckInUse(""))
+	}
 	paths := m.local.FailedRemovals.All()
 	if len(paths) > 0 {
 		m.logger.Error(message, "directory", m.local.Dir, "count", len(paths), "first", paths[0])

@@ -16,7 +16,8 @@ import (
 // [NewLRU]. One LRU serves one Mirror.
 //
 // With Options.StreamMisses, ranged reads lead to a download only if that evicts no copy which saves more. Beyond the
-// first limit bytes, such downloads add at most a twentieth to the bytes that are read.
+// first limit bytes, such downloads add at most a twentieth to the bytes that are read. A write that leaves no copy
+// leads to no download.
 type LRU struct {
 	BasePolicy
 	maxBytes int64

@@ -249,8 +249,7 @@ func (s *scanner) checkWithHead(ctx context.Context, x scannedCopy, found *scanF
 		m.local.Index.SetTrust(x.entry, local.Trusted)
 	case err == nil, x.isListedAsOtherVersion && ctx.Err() == nil:
 		idle := m.pathQueues.IsIdle(x.path) // on a busy path, a download could cancel a waiting eviction
-		refetches := !m.options.StreamMisses || m.economy.refetchesUnasked()
-		if m.discard(x.path, overwrittenReason(x.entry)).hadCopy && idle && refetches {
+		if m.discard(x.path, overwrittenReason(x.entry)).hadCopy && idle && m.downloadsUnasked() {
 			found.addRefetch(m.downloads.Launch(x.path, download.Request{Background: true, Detached: true}))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net/http"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/mirror/vfs"
+	"github.com/stardustdb/stardust/slatedb"
 )
 
 // badDisks are the states of a disk that must not stop a sidecar, by the text that /readyz has for each. Each function
@@ -70,6 +72,22 @@ func TestOnABadDiskADatabaseIsServedAndIsWarmedOnceTheDiskWorks(t *testing.T) {
 	}
 }
 
+func TestManyDatabasesAreWarmedOnceTheDiskWorks(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.given.Database, s.given.Databases = &slatedb.PolicyOptions{}, &slatedb.Selection{Roots: []string{"d*"}}
+		mend := s.refuseChanges(syscall.EROFS)
+		s.start()
+		s.read(latestManifest)
+		s.read(s.ssts[0])
+		s.wantState(time.Second, http.StatusOK, "degraded", syscall.EROFS.Error())
+		mend()
+		s.wantState(40*time.Second, http.StatusOK, "warm", "")
+		if s.Status().Objects == 0 {
+			t.Error("there is no copy")
+		}
+	})
+}
+
 func TestADirectoryThatIsTakenLateKeepsItsCopiesExceptThoseThatWereChanged(t *testing.T) {
 	for text, spoil := range badDisks {
 		inScene(t, func(s *scene) {
@@ -104,6 +122,18 @@ func TestADirectoryThatIsTakenLateKeepsItsCopiesExceptThoseThatWereChanged(t *te
 			}
 		})
 	}
+}
+
+func TestASidecarThatEndsWithoutItsDirectoryWarnsOfStaleCopies(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.refuseChanges(syscall.EROFS)
+		s.start()
+		s.put("changed", []byte("new"))
+		kit.Must(t, s.Mirror().Close())
+		if !strings.Contains(s.log.String(), "may be served after the next start") {
+			t.Error(s.log.String())
+		}
+	})
 }
 
 func TestAnotherMirrorsDirectoryIsRefusedOnABadDiskToo(t *testing.T) {
