@@ -196,6 +196,26 @@ func TestTwoThatCannotBeRelatedSaySoAndAReplayGoesOn(t *testing.T) {
 	}
 }
 
+func TestAForgetThatCannotBeRelatedIsPushedAfterAPull(t *testing.T) {
+	db, store := newDB(t), newStore()
+	forgetUnnamed := func() {
+		must(t, errOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1, Unnamed: true})))
+	}
+	put(t, db, "diary", []byte("common"))
+	uploadUnnamed(t, db, "no name")
+	mustPush(t, db, store)
+	loseBookmarks(t, db)
+	forgetUnnamed()
+	_, err := Push(t.Context(), db, store, nil)
+	if !errors.Is(err, ErrBehind) || !strings.Contains(err.Error(), "pull first, and forget again") {
+		t.Fatalf("the push: %v", err)
+	}
+	mustPull(t, db, store)
+	forgetUnnamed()
+	mustPush(t, db, store)
+	mustBeReplica(t, db, mustClone(t, store))
+}
+
 func loseBookmarks(t *testing.T, db *stardust.DB) {
 	t.Helper()
 	bookmarks, err := db.Replica().Bookmarks()
