@@ -279,7 +279,8 @@ func appendToRuns(runs []*PackLocations, at Location) []*PackLocations {
 }
 
 // MoveLocations gives chunks of a partial file new locations, which ascend by chunk. It skips chunks that have no
-// location. Unlike Relocate, it rewrites only the rows of those chunks.
+// location. A location of size zero removes the chunk's location. Unlike Relocate, MoveLocations rewrites only the rows of
+// those chunks.
 func (t *Tx) MoveLocations(moves []Location) error {
 	for len(moves) > 0 {
 		old, err := t.LocationsOf(moves[0].Chunk)
@@ -298,9 +299,12 @@ func (t *Tx) MoveLocations(moves []Location) error {
 					at = moves[0]
 				}
 			}
-			runs = appendToRuns(runs, at)
+			if at.Size > 0 {
+				runs = appendToRuns(runs, at)
+			}
 		}
-		for _, run := range runs { // the first run replaces the old row
+		err = t.conn.exec(`DELETE FROM place WHERE first = ?`, old.Chunks[0].Chunk)
+		for _, run := range runs {
 			err = cmp.Or(err, t.PutLocations(run))
 		}
 		if err != nil {
@@ -308,6 +312,26 @@ func (t *Tx) MoveLocations(moves []Location) error {
 		}
 	}
 	return nil
+}
+
+// dropLocations removes the locations of deleted chunks, which ascend, unless their row ids are in use again. It does
+// nothing in a file that is not partial.
+func (t *Tx) dropLocations(deleted []Chunk) error {
+	partial, err := t.IsPartial()
+	if err != nil || !partial {
+		return err
+	}
+	var gone []Location
+	for i := range deleted {
+		_, isReused, err := t.FindChunk(deleted[i].ID)
+		if err != nil {
+			return err
+		}
+		if !isReused {
+			gone = append(gone, Location{PackEntry: PackEntry{Chunk: deleted[i].ID}})
+		}
+	}
+	return t.MoveLocations(gone)
 }
 
 // Relocate rewrites the location table of a partial file. Each chunk gets the location that find returns, or else

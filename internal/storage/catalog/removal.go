@@ -235,17 +235,34 @@ func (t *Tx) ApplyRemoval(ctx context.Context, r *Removal, to Position, add func
 	}
 	c := &forgetChanges{payloads: r.Payloads, chunks: r.Chunks, purge: r.Purge}
 	entry.last, entry.id, entry.lastListedTransaction = to.Forgets, r.ID, from.Transaction
+	allowEqualNames := func() error { return t.AllowEqualNames(true) }
+	enforceUniqueNames, dropLocations := t.enforceUniqueNames, func() error { return t.Relocate(nil) }
+	check := func() error { return t.checkReferences(ctx, len(chunks) > 0) }
+	if !r.DeletesAllTransactions { // removal_check.go has the reasons
+		var changed []int64
+		allowEqualNames = func() error {
+			t.detachedNodes = make(map[int64]Node)
+			return nil
+		}
+		defer func() { t.detachedNodes = nil }()
+		enforceUniqueNames = func() (err error) {
+			changed, err = t.attachNodes()
+			return err
+		}
+		dropLocations = func() error { return t.dropLocations(chunks) }
+		check = func() error { return t.checkChanges(ctx, changed, payloads, chunks) }
+	}
 	for _, step := range []func() error{
 		func() error { return t.SetSetting(settingHasForgottenBytes, "yes") },
-		func() error { return t.AllowEqualNames(true) },
+		allowEqualNames,
 		func() error { return t.editLog(r, c) },
 		func() error { return t.dropContent(&ForgetPlan{Payloads: payloads, Chunks: chunks}) },
 		func() error { return t.rewindChunkIDs(to.Chunk) },
 		add,
-		func() error { return t.enforceUniqueNames() },
+		enforceUniqueNames,
 		func() error { return t.SetGaps(r.Gaps) },
 		func() error { return t.journalRemoval(r, entry, c) },
-		func() error { return t.Relocate(nil) },
+		dropLocations,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -259,7 +276,7 @@ func (t *Tx) ApplyRemoval(ctx context.Context, r *Removal, to Position, add func
 	if err != nil {
 		return err
 	}
-	return t.checkReferences(ctx, len(chunks) > 0)
+	return check()
 }
 
 // editLog applies r's edits to the transaction log, and rebuilds the rows of the affected entities from the log.
@@ -277,7 +294,7 @@ func (t *Tx) editLog(r *Removal, c *forgetChanges) error {
 					return err
 				}
 			}
-			affected[entity] = true
+			affected[entity], t.detachedNodes[entity] = true, Node{}
 		}
 	}
 	if len(edits) == 0 {
@@ -320,7 +337,7 @@ func (t *Tx) rewindChunkIDs(last int64) error {
 func (t *Tx) enforceUniqueNames() error {
 	twice, err := t.conn.queryInt(`SELECT 1 FROM node GROUP BY parent, name HAVING count(*) > 1`)
 	if err == nil && twice != 0 {
-		err = corrupt("two nodes have the same name")
+		err = errEqualNames()
 	}
 	if err != nil {
 		return err
@@ -347,7 +364,7 @@ func (t *Tx) checkReferences(ctx context.Context, chunksDeleted bool) (first err
 	missing, err := t.conn.queryInt(`SELECT payload FROM (SELECT payload FROM node UNION ALL SELECT payload FROM version)
 		WHERE payload IS NOT NULL AND payload NOT IN (SELECT id FROM payload)`)
 	if err != nil || missing != 0 {
-		return cmp.Or(err, corrupt("payload row %d is removed, but a file has it", missing))
+		return cmp.Or(err, errPayloadInUse(missing))
 	}
 	c := checker{view: &t.View, reportProblem: func(problem error) { first = cmp.Or(first, problem) }}
 	steps := []func() error{c.checkTree, c.checkGaps}

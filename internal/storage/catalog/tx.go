@@ -25,8 +25,10 @@ type Tx struct {
 	countedChunks map[digest.Digest]bool
 	// payloadCache holds some of the payloads that this Tx has inserted or read ahead. readAheadThrough is the row id up
 	// to which payloads have been read ahead.
-	payloadCache      map[digest.Digest]Payload
-	readAheadThrough  int64
+	payloadCache     map[digest.Digest]Payload
+	readAheadThrough int64
+	// detachedNodes is nil unless a removal is being applied; see removal_check.go. A zero Node was removed.
+	detachedNodes     map[int64]Node
 	expectedRows      int // the rows announced through ExpectRows
 	commitHooks       []func()
 	cacheInvalidation invalidation
@@ -243,7 +245,7 @@ func (t *Tx) applyEntity(id, entity int64, facts []Fact) error {
 			return nil
 		}
 		if !t.isNew(entity) {
-			old, existed, err = t.Node(entity)
+			old, existed, err = t.currentNode(entity)
 		}
 		now, touched = old, true
 		return err
@@ -302,20 +304,30 @@ func (t *Tx) applyNodeFact(n *Node, f *Fact) error {
 // putNode writes the row of the node now. If the node existed, its old state is kept as a past version.
 func (t *Tx) putNode(old *Node, existed bool, now *Node) error {
 	t.conn.uncommittedTotals.countNode(now.File, 1)
-	if !existed {
-		return t.conn.exec(`INSERT INTO node(entity, parent, name, payload, revision, crc) VALUES(?, ?, ?, ?, ?, ?)`,
-			now.Entity, now.Parent, []byte(now.Name), payloadArg(now), now.Revision, now.checksum().sum())
+	if existed {
+		err := t.archiveVersion(old, now.Revision, false)
+		if err != nil {
+			return err
+		}
+		t.conn.uncommittedTotals.countNode(old.File, -1)
 	}
-	if err := t.archiveVersion(old, now.Revision, false); err != nil {
-		return err
-	}
-	t.conn.uncommittedTotals.countNode(old.File, -1)
-	if old.Parent == now.Parent && old.Name == now.Name { // SQLite rewrites the indexes of every column that an UPDATE sets
+	switch {
+	case t.detachedNodes != nil:
+		t.detachedNodes[now.Entity] = *now
+		return nil
+	case !existed:
+		return t.insertNode(now)
+	case old.Parent == now.Parent && old.Name == now.Name: // SQLite rewrites the indexes of every column that an UPDATE sets
 		return t.conn.exec(`UPDATE node SET payload = ?, revision = ?, crc = ? WHERE entity = ?`,
 			payloadArg(now), now.Revision, now.checksum().sum(), now.Entity)
 	}
 	return t.conn.exec(`UPDATE node SET parent = ?, name = ?, payload = ?, revision = ?, crc = ? WHERE entity = ?`,
 		now.Parent, []byte(now.Name), payloadArg(now), now.Revision, now.checksum().sum(), now.Entity)
+}
+
+func (t *Tx) insertNode(n *Node) error {
+	return t.conn.exec(`INSERT INTO node(entity, parent, name, payload, revision, crc) VALUES(?, ?, ?, ?, ?, ?)`,
+		n.Entity, n.Parent, []byte(n.Name), payloadArg(n), n.Revision, n.checksum().sum())
 }
 
 func (t *Tx) removeNode(id int64, old *Node, existed bool) error {
@@ -326,12 +338,16 @@ func (t *Tx) removeNode(id int64, old *Node, existed bool) error {
 		return err
 	}
 	t.conn.uncommittedTotals.countNode(old.File, -1)
+	if t.detachedNodes != nil {
+		t.detachedNodes[old.Entity] = Node{}
+		return nil
+	}
 	return t.conn.exec(`DELETE FROM node WHERE entity = ?`, old.Entity)
 }
 
 // bumpRevision gives a node a new revision when only other attributes changed.
 func (t *Tx) bumpRevision(id, entity int64) error {
-	n, found, err := t.Node(entity)
+	n, found, err := t.currentNode(entity)
 	if err != nil || !found {
 		return err
 	}
