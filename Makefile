@@ -220,6 +220,8 @@ bench-embedded: shared
 	$(GO) run -C bench/embedded . -rounds $(ROUNDS) -queries 200000
 	PYTHONPATH=bindings/python python3 bench/embedded/calls.py
 	PYTHONPATH=bindings/python python3 bench/embedded/queries.py
+	test -d $(BUILD)/python-peers || python3 -m pip install --quiet --target $(BUILD)/python-peers agentfs-sdk==0.6.4 diskcache==5.6.4
+	PYTHONPATH=bindings/python:$(BUILD)/python-peers python3 bench/embedded/peers.py
 	test -d bindings/node/node_modules || npm ci --prefix bindings/node
 	test -d bench/embedded/node_modules || npm install --no-save --prefix bench/embedded better-sqlite3@12.11.1
 	node bench/embedded/calls.js
