@@ -132,7 +132,7 @@ func (f *filler) fill(ctx context.Context) error {
 	}
 	err = f.fetchMissing(ctx)
 	// Another machine may have forgotten the content, and a GC deleted it.
-	if errors.Is(err, ErrDamaged) && l.readAndNotify(ctx, l.follower.catchUp) == nil {
+	if errors.Is(err, ErrDamaged) && l.retryRead(ctx, l.follower.catchUp) == nil {
 		err = f.fetchMissing(ctx)
 	}
 	if err != nil {
