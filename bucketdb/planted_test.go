@@ -26,10 +26,7 @@ const (
 func bugs() []bug {
 	return []bug{
 		{"a lost race counts as won", ofPushes, appending, "bytes.Equal(stored, sent)", "bytes.Equal(stored, stored)"},
-		{
-			"batches replace what is there", ofPushes, appending,
-			"Path(n), objectstore.Bytes(data), &objectstore.PutOptions{Mode: objectstore.Create}", "Path(n), objectstore.Bytes(data), nil",
-		},
+		{"batches replace what is there", ofPushes, appending, "Mode: objectstore.Create, Extensions:", "Extensions:"},
 		{"a batch that may still arrive counts as failed", ofPushes, appending, "mayStillArrive = mayStillArrive || objectstore.MayTakeEffect(err) ||", "mayStillArrive = mayStillArrive ||"},
 		{"rows name chunks that are not written yet", ofPushes, "send.go", "if !more {\n\t\tu.endPosition.Chunk = s.targetPosition.Chunk", "if !more {\n\t\tu.endPosition.Chunk = s.targetPosition.Chunk\n\t}\n\tif true {"},
 		{"a push forgets the horizon", ofPushes, writing, "next.Identity, next.Previous = w.Identity, w.Last.Sum", "next.Identity, next.Previous, next.Horizon = w.Identity, w.Last.Sum, 0"},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // maxPollsBetweenCompactions is the most polls that pass before an unfinished compaction is retried.
@@ -39,7 +40,7 @@ func (r *spaceReclaimer) afterPoll(ctx context.Context, forgot bool) error {
 	r.pollsBetweenRetries = min(max(2*r.pollsBetweenRetries, 1), maxPollsBetweenCompactions)
 	isDue, err := r.db.Replica().IsWipeDue(ctx)
 	wipes := r.mustWipe || isDue || err != nil
-	report, err := r.db.Compact(ctx, &stardust.CompactOptions{Quick: !wipes})
+	report, err := r.db.Compact(tree.WithOwnWipe(ctx), &stardust.CompactOptions{Quick: !wipes})
 	if err != nil {
 		return fmt.Errorf("give back the space of what was forgotten: %w", err)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/bucketdb/internal/resend"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -362,6 +363,18 @@ func TestASlowStoreFailsNoCall(t *testing.T) {
 	})
 }
 
+func TestLostRequestsDoNotAddUpToATimeout(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		network := c.network(s3Trip)
+		store, limited := resend.New(network), silence.WithLimit(t.Context(), liveRequestTimeout)
+		defer limited.Stop()
+		for i := range 10 {
+			network.stalls.Store(true)
+			kit.Must(t, bucket.Create(limited, store, batchlog.Path(int64(i)), objectstore.Bytes(nil)))
+		}
+	})
+}
+
 func TestAFileThatKeepsAllGetsTheContentThatItLeft(t *testing.T) {
 	for name, finish := range map[string]func(m stallingMachine) error{
 		"in the background": func(stallingMachine) error {
@@ -490,6 +503,17 @@ func TestOtherMachinesWipeWhenTheErasingOneCompacts(t *testing.T) {
 		mustHave(false, false)
 		if needsWipe(t.Context(), m.DB.DB) {
 			t.Error("the other machine has not wiped")
+		}
+		if !needsWipe(t.Context(), eraser.DB.DB) {
+			t.Error("the other machine's wipe has started one of the erasing machine")
+		}
+
+		// Any machine may compact, also one that has not seen the erase.
+		late := c.start(s3Trip, LiveOptions{Every: time.Hour})
+		kit.Must(t, errOf(late.Compact(t.Context(), nil)), eraser.writeLarge("3", 3), erase("3", true), errOf(late.Compact(t.Context(), nil)))
+		wait(5 * time.Second)
+		if needsWipe(t.Context(), eraser.DB.DB) {
+			t.Error("the erasing machine has not wiped after another one's compact")
 		}
 	})
 }

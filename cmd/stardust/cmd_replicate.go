@@ -181,8 +181,8 @@ func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions
 	e := r.env
 	options := &bucketdb.ReplicateOptions{Live: r.live, Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.collected, Replayed: r.replayed}
 	options.Consistent, options.Keep = r.consistent, r.keep.Keep
-	if r.consistent {
-		options.Open.Logger = e.ServiceLogger() // it warns of workers whose reads are not consistent
+	if r.live {
+		options.Open.Logger = e.ServiceLogger() // the holder warns of old workers, long turns and wipes that stay local
 	}
 	if err := e.GiveKeys(ctx, options.Open); err != nil {
 		return nil, nil, err

@@ -2,8 +2,10 @@ package resend
 
 import (
 	"context"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/base/silence"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 // request is one copy of a request.
@@ -31,6 +33,7 @@ func start[T any](ctx context.Context, send func(context.Context) (T, error)) *r
 // winner is the one that was answered first; the caller ends its timer and its context. loser has ended, so that
 // nothing reads the caller's buffers any more. loser is nil if no copy was sent.
 func race[T any](ctx context.Context, send func(context.Context) (T, error)) (winner, loser *request[T]) {
+	began := time.Now() //nolint:forbidigo // measures elapsed time, so it needs the real clock
 	original := start(ctx, send)
 	select {
 	case <-original.done:
@@ -51,5 +54,8 @@ func race[T any](ctx context.Context, send func(context.Context) (T, error)) (wi
 	loser.timer.Stop()
 	loser.cancel()
 	<-loser.done
+	if ctx.Err() == nil && !objectstore.IsTransient(winner.err) {
+		silence.Moved(ctx, began) // the store answers, so lost requests must not use up the caller's timeout
+	}
 	return winner, loser
 }

@@ -320,7 +320,7 @@ func (m *Maintenance) finishWipe(ctx context.Context) {
 	err = m.db.Call(ctx, "compact", func(ctx context.Context) error {
 		err := m.db.CheckWritable()
 		if err == nil {
-			report, err = m.db.Engine().Compact(ctx, false, nil)
+			report, err = m.db.Engine().Compact(tree.WithOwnWipe(ctx), false, nil)
 		}
 		return err
 	})

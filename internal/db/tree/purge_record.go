@@ -2,6 +2,7 @@ package tree
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -36,6 +37,17 @@ type purgeRecord struct {
 	// WipeUpTo is set if the purge defers its wipe. It is the revision of the last purge that did not, or zero.
 	WipeUpTo *int64 `json:"wipeUpTo,omitempty"`
 }
+
+type ownWipeKey struct{}
+
+// WithOwnWipe returns a context for a compaction that no user has asked for. Such a compaction leaves it to the other
+// machines when they wipe. Otherwise each machine's wipe would start the next one's.
+func WithOwnWipe(ctx context.Context) context.Context {
+	return context.WithValue(ctx, ownWipeKey{}, true)
+}
+
+// IsOwnWipe reports whether ctx comes from [WithOwnWipe].
+func IsOwnWipe(ctx context.Context) bool { return ctx.Value(ownWipeKey{}) != nil }
 
 // DeferredWipe reports whether the last purge defers its wipe; see [Selection.DefersWipe]. dueUpTo is the revision of
 // the last purge that does not, or zero.
