@@ -88,7 +88,8 @@ func startHolder(cmd *exec.Cmd, ready string) (announced string, stop func() err
 	if err != nil {
 		return "", nil, err
 	}
-	if err := cmd.Start(); err != nil {
+	err = cmd.Start()
+	if err != nil {
 		return "", nil, err
 	}
 	lines := bufio.NewReader(messages)
@@ -97,7 +98,8 @@ func startHolder(cmd *exec.Cmd, ready string) (announced string, stop func() err
 		if err != nil {
 			return "", nil, errors.Join(errors.New(last), cmd.Wait())
 		}
-		if last = strings.TrimSpace(line); strings.Contains(line, ready) {
+		last = strings.TrimSpace(line)
+		if strings.Contains(line, ready) {
 			go func() { _, _ = io.Copy(io.Discard, lines) }() // the log of requests
 			return last[strings.LastIndexByte(last, ' ')+1:], func() error { return errors.Join(cmd.Cancel(), cmd.Wait()) }, nil
 		}

@@ -160,7 +160,8 @@ func (m *Mirror) recreateDir() error {
 	// Drop the entries before locking. Once the lock is held, files that another mirror left would be mistaken for
 	// this mirror's copies.
 	m.local.DropVanishedEntries()
-	if err := m.local.FS.MkdirAll(m.local.Dir); err != nil {
+	err := m.local.FS.MkdirAll(m.local.Dir)
+	if err != nil {
 		return local.WrapError("make the directory", "", err)
 	}
 	lock, err := local.Lock(m.local.FS, m.local.Join(local.LockName), m.options.Identity, true)

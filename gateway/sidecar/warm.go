@@ -64,10 +64,11 @@ func (s *Sidecar) servesAlone() bool {
 // warmOnce reaches the upstream, and shows the policy the latest manifest if there is one.
 func (s *Sidecar) warmOnce(ctx context.Context) error {
 	// Even with nothing to warm: a sidecar that is ready has reached its upstream.
-	if err := s.reach(ctx); err != nil || s.database == nil {
+	err := s.reach(ctx)
+	if err != nil || s.database == nil {
 		return err
 	}
-	err := s.database.warmAtStart(ctx, s.mirror.Handle())
+	err = s.database.warmAtStart(ctx, s.mirror.Handle())
 	if errors.Is(err, slatedb.ErrNoDatabase) || isUnmirrorable(err) { // the policy reports that, and tries again
 		return nil
 	}

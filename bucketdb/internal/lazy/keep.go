@@ -206,7 +206,8 @@ func Fill(ctx context.Context, file *replica.DB, b *bucket.Bucket, download Down
 	keeper := file.NewKeeper(nil, func(err error) { problems = append(problems, err) })
 	err := FetchMissing(ctx, file, keeper, b, download)
 	keeper.Close()
-	if err := errors.Join(append(problems, err)...); err != nil {
+	err = errors.Join(append(problems, err)...)
+	if err != nil {
 		return err
 	}
 	return file.MakeWhole(ctx)

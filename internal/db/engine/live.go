@@ -116,7 +116,7 @@ func (h *holderUpstream) Read(ctx context.Context, c *catalog.Chunk, data []byte
 		return nil
 	})
 	if errors.Is(err, holder.ErrNoHolder) || errors.Is(err, errHolderSilent) {
-		const message = "the file does not have this content, and stardust replicate --live, which fetches it, does not run"
+		const message = "the file does not have this content, and stardust replicate --live, which fetches it, does not run or answer"
 		return &status.Error{Status: status.Unavailable, Code: status.CodeNotLocal, Message: message, Err: err}
 	}
 	return err
