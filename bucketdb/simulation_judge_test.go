@@ -214,12 +214,13 @@ func (o *oracle) mustRelate(file *memoryDB, n int) bool {
 	}
 	if db.includes(log) {
 		knowsForget := log.forgot == nil || slices.ContainsFunc(db.journal, func(e memoryEntry) bool { return e.last == log.at.Forgets })
-		return db.forgot == log.forgot || bookmarked.equalButChunks(log) || knowsForget && db.hadLastOf(log) && db.hasUnnamedOf(log)
+		showsUnnamed := !log.endsWithPayloadNotIn(db) && !db.lostTraceOfPayloadIn(log)
+		return db.forgot == log.forgot || bookmarked.equalButChunks(log) || knowsForget && db.hadLastOf(log) && showsUnnamed
 	}
 	if !log.keeps(db) || log.forgot == nil || bookmarked.keeps(db) || slices.ContainsFunc(o.states[:n], db.equal) {
 		return true
 	}
-	return log.hasUnnamedOf(db) && (bookmarked.commit == db.commit || o.showsLastOf(db, log))
+	return !db.endsWithPayloadNotIn(log) && (bookmarked.commit == db.commit || o.showsLastOf(db, log))
 }
 
 // showsLastOf reports whether the log shows a file's last commit: in its state, at the end of a batch, or within one.
@@ -236,17 +237,33 @@ func (t *memoryTables) hadLastOf(other *memoryTables) bool {
 	return other.commit == nil || t.had(func(r replica.Record) bool { return sameRecord(r, other.records[len(other.records)-1]) })
 }
 
-// hasUnnamedOf reports whether the tables have the unnamed payloads of others, after the last payload that both name.
-func (t *memoryTables) hasUnnamedOf(other *memoryTables) bool {
-	named, namedInOther := namedBy(t.records), namedBy(other.records)
-	for _, p := range slices.Backward(other.payloads) {
-		has := listsPayload(t.payloads, p)
-		if has && named[p.Digest] && namedInOther[p.Digest] {
-			break
-		}
-		if !has && !namedInOther[p.Digest] {
-			return false
+// endsWithPayloadNotIn reports whether other tables lack one of the payloads after the last that has a name.
+func (t *memoryTables) endsWithPayloadNotIn(other *memoryTables) bool {
+	named := namedBy(t.records)
+	for i := len(t.payloads) - 1; i >= 0 && !named[t.payloads[i].Digest]; i-- {
+		if !listsPayload(other.payloads, t.payloads[i]) {
+			return true
 		}
 	}
-	return true
+	return false
+}
+
+// lostTraceOfPayloadIn reports whether the tables have forgotten an unnamed payload of a log, and the names of all
+// later ones, too long ago for their journal. They then look like a clone that has never had that payload.
+func (t *memoryTables) lostTraceOfPayloadIn(log *memoryTables) bool {
+	removal, _ := (&memoryDB{memoryTables: *t}).RemovalSince(context.Background(), log.at) // it never fails
+	if removal != nil {
+		return false
+	}
+	namedInLog, named := namedBy(log.records), namedBy(t.records)
+	for _, p := range slices.Backward(log.payloads) {
+		has := listsPayload(t.payloads, p)
+		if has && named[p.Digest] {
+			return false
+		}
+		if !has && !namedInLog[p.Digest] {
+			return true
+		}
+	}
+	return false
 }
