@@ -5,10 +5,14 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
@@ -183,4 +187,30 @@ func TestAReplayWithoutABaseKeepsWhatWasPutAfterItsOwnPurge(t *testing.T) {
 	if string(content(t, db, "key")) != "its successor" || errOf(db.Tree().Manifest(digest.Of([]byte("the secret")))) == nil {
 		t.Error("the new key is lost, or the old one is back")
 	}
+}
+
+func TestAReplayWithoutABaseKeepsWhatNoRecordCallsPurged(t *testing.T) {
+	db, store := newDB(t), newStore()
+	put(t, db, "diary", []byte("common"))
+	mustPush(t, db, store)
+	other := mustClone(t, store)
+	must(t, errOf(other.Tree().Transact(func(b *stardust.Batch) error { return b.Delete("diary", nil) })))
+	put(t, other, "memo", []byte("theirs"))
+	forget(t, other, 1)
+	// The purges of release 0.6 left only this annotation.
+	unrecorded := &commit.ReplayMetadata{Annotations: map[string][]byte{catalog.AttributePurge: []byte("2")}}
+	must(t, errOf(other.Replica().CommitStamp(commit.WithReplayMetadata(t.Context(), unrecorded))))
+	mustPush(t, other, store)
+	put(t, db, "diary", []byte("a night's work"))
+	forget(t, db, 1)
+
+	path := db.Replica().Path()
+	must(t, db.Close())
+	report, err := Replay(t.Context(), path, store, nil)
+	if err != nil || !report.KeptBothSides || !slices.Contains(report.Replayed.Conflicts, replay.Conflict{Name: "/diary", Reason: replay.ReasonUnproven}) {
+		t.Fatalf("%+v, %v", report.Replayed, err)
+	}
+	db = openDB(t, path)
+	must(t, errOf(db.Tree().Manifest(digest.Of([]byte("a night's work")))))
+	mustPush(t, db, store)
 }

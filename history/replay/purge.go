@@ -27,6 +27,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
@@ -195,7 +196,7 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.report.Purged = topmost(slices.Concat(plan.Paths, p.purgedDirectories(r.theirs)))
+	r.report.Purged = treepath.Topmost(slices.Concat(plan.Paths, p.purgedDirectories(r.theirs)))
 	for _, name := range r.report.Purged {
 		err = r.reportUnseen(p, plan, name)
 		if err != nil {
@@ -313,7 +314,7 @@ func (r *replayer) reportUnproven(ctx context.Context, p *purge) error {
 			doubtful = append(doubtful, "/"+entry.Path)
 		}
 	}
-	for _, name := range topmost(doubtful) {
+	for _, name := range treepath.Topmost(doubtful) {
 		r.addConflict(Conflict{Name: name, Reason: ReasonUnproven})
 	}
 	return nil
@@ -330,15 +331,6 @@ func (r *replayer) withoutPurgedNames(run tree.RunInfo) tree.RunInfo {
 		run.Sources, run.Destinations = nil, slices.DeleteFunc(slices.Clone(run.Destinations), isPurged)
 	}
 	return run
-}
-
-// topmost returns some paths in order, without those whose directory is among them.
-func topmost(paths []string) []string {
-	paths = slices.Compact(slices.Sorted(slices.Values(paths)))
-	return slices.DeleteFunc(slices.Clone(paths), func(at string) bool {
-		_, withDirectory := slices.BinarySearch(paths, path.Dir(at))
-		return withDirectory
-	})
 }
 
 func idOf(v stardust.Version) catalog.VersionID {

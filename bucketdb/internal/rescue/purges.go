@@ -3,40 +3,46 @@ package rescue
 import (
 	"context"
 	"errors"
-	"path"
-	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/backups"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// topmostPaths returns the sorted paths that the purges would remove, without those whose parent directory is also
-// removed.
-func topmostPaths(p backups.Purges) []string {
-	return slices.DeleteFunc(slices.Clone(p.Paths), func(at string) bool {
-		_, withDirectory := slices.BinarySearch(p.Paths, path.Dir(at))
-		return withDirectory
-	})
-}
-
-// findTargetPurges sets r.TargetPurges. When in doubt, nothing is restored that the bucket may have purged.
+// findTargetPurges sets r.TargetPurges. A node that the bucket does not know any more may be purged or merely expired,
+// if the bucket's record lists no nodes and the bucket cannot read the common revision. A repair leaves such a node out,
+// since the lost replica still has it. A replay replaces that replica, so it keeps the node and reports the doubt.
 func (r *rescuer) findTargetPurges(ctx context.Context) (err error) {
-	r.TargetPurges, err = r.purgesOf(ctx, r.Target, r.Source, true)
+	_, errBase := r.Target.AsOf(r.Common)
+	var unproven []string
+	r.TargetPurges, err = r.purgesOf(ctx, r.Target, r.Source, func(at string, isListed bool) bool {
+		isKept := r.isReplay && !isListed && errBase != nil
+		if isKept {
+			unproven = append(unproven, at)
+		}
+		return !isKept
+	})
+	for _, at := range treepath.Topmost(unproven) {
+		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at, Reason: replay.ReasonUnproven})
+	}
 	return err
 }
 
 // findSourcePurges sets r.SourcePurges. When in doubt, the user is not advised to purge what may merely have expired.
 func (r *rescuer) findSourcePurges(ctx context.Context) (err error) {
-	_, err = r.Source.AsOf(r.Common)
-	r.SourcePurges, err = r.purgesOf(ctx, r.Source, r.Target, err == nil)
+	_, errBase := r.Source.AsOf(r.Common)
+	r.SourcePurges, err = r.purgesOf(ctx, r.Source, r.Target, func(string, bool) bool { return errBase == nil })
 	return err
 }
 
-// purgesOf finds what db has purged since the common revision, and which nodes of other that covers. mayInfer
-// allows inferring purges from the nodes that db does not know any more.
-func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, mayInfer bool) (p backups.Purges, err error) {
+// missingJudge decides whether a node that a replica does not know any more counts as purged. at is the node's path
+// in the other replica, and isListed says that a purge record names the node.
+type missingJudge func(at string, isListed bool) (isPurged bool)
+
+// purgesOf finds what db has purged since the common revision, and which nodes of other that covers.
+func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, judge missingJudge) (p backups.Purges, err error) {
 	p.Purge = new(tree.Purge)
 	p.PurgedPaths, err = db.Replica().PurgedSince(ctx, r.Common)
 	if err != nil || !p.Any {
@@ -47,9 +53,8 @@ func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, mayInfer
 		return p, err
 	}
 	// If the other replica has forgotten the common revision, it may know a node only under a later name.
-	lacksPaths := p.Unlisted || first.Revision() != r.Common
-	if mayInfer && lacksPaths {
-		err = inferPurgedPaths(ctx, p, db, other, first, r.Common)
+	if p.Unlisted || first.Revision() != r.Common {
+		err = r.addMissingPaths(ctx, p, db, other, first, judge)
 	}
 	if err == nil {
 		p.Purge, err = other.Replica().FindPurge(ctx, p.Selection())
@@ -57,9 +62,9 @@ func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, mayInfer
 	return p, err
 }
 
-// inferPurgedPaths adds the paths of the nodes in snapshot first that both replicas had, but that are absent from
-// db's history. It skips a node if db's purge records show that it was not purged.
-func inferPurgedPaths(ctx context.Context, p backups.Purges, db, other *stardust.DB, first *stardust.Snapshot, common int64) error {
+// addMissingPaths asks judge about the nodes in snapshot first that both replicas had, but that are absent from db's
+// history. It skips a node if db's purge records show that it was not purged.
+func (r *rescuer) addMissingPaths(ctx context.Context, p backups.Purges, db, other *stardust.DB, first *stardust.Snapshot, judge missingJudge) error {
 	imports, err := other.Replica().Imports(ctx)
 	if err != nil {
 		return err
@@ -69,15 +74,17 @@ func inferPurgedPaths(ctx context.Context, p backups.Purges, db, other *stardust
 			return err
 		}
 		node, at := entry.Record, "/"+entry.Path
-		inferred := node.Revision > common && imports[first.Revision()].Covers(at)
-		if node.Entity == 0 || node.Entity > common || p.Covers(at) || !p.MayTake(node.Entity, inferred) {
+		isMoveInferred := node.Revision > r.Common && imports[first.Revision()].Covers(at)
+		if node.Entity == 0 || node.Entity > r.Common || p.Covers(at) || !p.MayTake(node.Entity, isMoveInferred) {
 			continue
 		}
 		_, err = db.Tree().History(node.Entity)
-		if errors.Is(err, stardust.StatusNotFound) {
-			p.Add(at)
-		} else if err != nil {
+		isMissing := errors.Is(err, stardust.StatusNotFound)
+		if err != nil && !isMissing {
 			return err
+		}
+		if isMissing && judge(at, p.ListsNode(node.Entity)) {
+			p.Add(at)
 		}
 	}
 	return nil
@@ -86,12 +93,12 @@ func inferPurgedPaths(ctx context.Context, p backups.Purges, db, other *stardust
 // listPurges reports what the bucket has purged from the lost commits, and what the lost commits had purged from
 // the bucket's history.
 func (r *rescuer) listPurges(context.Context) error {
-	r.report.Purged = topmostPaths(r.SourcePurges)
+	r.report.Purged = treepath.Topmost(r.SourcePurges.Paths)
 	if r.report.RestoredRuns == 0 {
 		return nil
 	}
 	r.report.UnlistedPurge, r.report.PatternPurge = r.TargetPurges.Unlisted, r.TargetPurges.Pattern
-	for _, at := range topmostPaths(r.TargetPurges) {
+	for _, at := range treepath.Topmost(r.TargetPurges.Paths) {
 		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at, Reason: replay.ReasonPurged})
 	}
 	return nil

@@ -49,6 +49,7 @@ type rescuer struct {
 	// The Restorer's source is the replica with the lost commits, and its target the bucket's replica.
 	*backups.Restorer
 	isCommonExact bool // the replicas are known to share no revision after the common one
+	isReplay      bool // the result will replace the lost replica
 	report        *Report
 
 	stepper *replay.Stepper
@@ -66,14 +67,16 @@ type rescuer struct {
 // exact is true if the two are known to share no revision after common. Otherwise the bucket may have had some of
 // these commits, and undone them.
 func RestoreCommits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool) (*Report, error) {
-	return restore(ctx, lost, bucket, common, exact, func(context.Context) error { return nil })
+	return newRescuer(lost, bucket, common, exact).restore(ctx, func(context.Context) error { return nil })
 }
 
 // Replay is like [RestoreCommits] for a replay that has no base. It repeats the purges of the file old, and reports as a
 // replay does.
 func Replay(ctx context.Context, old, bucket *stardust.DB, common int64, exact bool) (*replay.Report, error) {
 	report := new(replay.Report)
-	rescued, err := restore(ctx, old, bucket, common, exact, func(ctx context.Context) (err error) {
+	r := newRescuer(old, bucket, common, exact)
+	r.isReplay = true
+	rescued, err := r.restore(ctx, func(ctx context.Context) (err error) {
 		report, err = replay.Purges(ctx, old, bucket, common)
 		return err
 	})
@@ -84,13 +87,17 @@ func Replay(ctx context.Context, old, bucket *stardust.DB, common int64, exact b
 	return report, err
 }
 
-// restore implements RestoreCommits and Replay. It finds the bucket's own purges before it calls repeatPurges: a repeated
-// purge must not take what the lost commits have put at its paths afterward.
-func restore(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool, repeatPurges func(context.Context) error) (*Report, error) {
+func newRescuer(lost, bucket *stardust.DB, common int64, exact bool) *rescuer {
 	r := &rescuer{isCommonExact: exact, report: new(Report), commitsInBucket: make(map[string]int64), restoredRuns: make(map[string]bool)}
 	r.Restorer = backups.NewRestorer(lost, bucket, common, func(at string) {
 		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at})
 	})
+	return r
+}
+
+// restore implements RestoreCommits and Replay. It finds the bucket's own purges before it calls repeatPurges: a repeated
+// purge must not take what the lost commits have put at its paths afterward.
+func (r *rescuer) restore(ctx context.Context, repeatPurges func(context.Context) error) (*Report, error) {
 	steps := []func(context.Context) error{
 		r.findTargetPurges, repeatPurges, r.findSourcePurges, r.findRoots, r.findLostCommits, r.findAlreadyRestored,
 		r.restoreCommits, r.finish, r.restoreTags, r.listForgets, r.listPurges, r.listPolicies,

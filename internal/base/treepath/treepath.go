@@ -3,6 +3,8 @@ package treepath
 
 import (
 	"cmp"
+	"path"
+	"slices"
 	"strings"
 )
 
@@ -27,4 +29,13 @@ func Compare(a, b string) int {
 // Within reports whether a path is another, or lies beneath it. Both begin with a slash, and only the root's ends with one.
 func Within(at, top string) bool {
 	return top == "/" || at == top || strings.HasPrefix(at, top+"/")
+}
+
+// Topmost returns some paths in sorted order, each once, without those whose directory is among them.
+func Topmost(paths []string) []string {
+	paths = slices.Compact(slices.Sorted(slices.Values(paths)))
+	return slices.DeleteFunc(slices.Clone(paths), func(at string) bool {
+		_, withDirectory := slices.BinarySearch(paths, path.Dir(at))
+		return withDirectory
+	})
 }

@@ -131,6 +131,12 @@ func (p *PurgedPaths) MayTake(entity int64, inferred bool) bool {
 	return p.lacksNodes
 }
 
+// ListsNode reports whether a record names an entity as purged.
+func (p *PurgedPaths) ListsNode(entity int64) bool {
+	_, listed := p.nodes[entity]
+	return listed
+}
+
 // NamedNodes returns the purged entities up to a revision that went whole under any name.
 func (p *PurgedPaths) NamedNodes(upTo int64) []int64 { return p.nodesUpTo(upTo, false) }
 
