@@ -83,7 +83,8 @@ func (d *DivergedError) Error() string {
 	switch {
 	case d.wasRenumbered:
 		return fmt.Sprintf("%v after revision %d: a replay has since given the commits that were pushed there other revision numbers, "+
-			"and a history cannot be rewritten; nothing was changed. Push to a new place, and use that from now on",
+			"and a history cannot be rewritten; nothing was changed. Push to a new place, and use that from now on. "+
+			"No purge reaches the old place, so delete it afterward",
 			ErrDiverged, d.Revision)
 	case d.isOtherDatabase:
 		return fmt.Sprintf("%v after revision %d: %s; nothing was changed. The file replicates another bucket; push it there, or to a new place",

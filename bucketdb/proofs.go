@@ -62,7 +62,7 @@ func recordRenumbered(ctx context.Context, old, replayed *replica.DB, common int
 	states, errStates := old.RenumberedStates(ctx)
 	bookmarks, errBookmarks := old.Bookmarks()
 	for _, b := range bookmarks {
-		if b.Revision > common && b.StateHash != 0 {
+		if isRenumberedAt(b, common) {
 			states = append(states, b.StateHash)
 		}
 	}
@@ -71,6 +71,31 @@ func recordRenumbered(ctx context.Context, old, replayed *replica.DB, common int
 		return err
 	}
 	return replayed.SetRenumberedStates(ctx, states)
+}
+
+// strandedRemotes returns the names of the remotes that recordRenumbered lists for this replay, other than the
+// replay's source. The new file must not have inherited the old file's bookmarks yet.
+func strandedRemotes(old, replayed *replica.DB, common int64) (stranded []string, _ error) {
+	bookmarks, errBookmarks := old.Bookmarks()
+	names, errNames := old.Pushes().PushedRemotes()
+	for _, b := range bookmarks {
+		isSource := lineage.BookmarkOf(replayed, b.RemoteID) != replica.Bookmark{}
+		if isSource || !isRenumberedAt(b, common) {
+			continue
+		}
+		name := ""
+		i := slices.IndexFunc(names, b.BelongsToRemote)
+		if i >= 0 {
+			name = names[i]
+		}
+		stranded = append(stranded, name)
+	}
+	return stranded, cmp.Or(errBookmarks, errNames)
+}
+
+// isRenumberedAt reports whether a bookmark's remote has commits of the file after the common revision of a replay.
+func isRenumberedAt(b replica.Bookmark, common int64) bool {
+	return b.Revision > common && b.StateHash != 0
 }
 
 // wasRenumbered reports whether a remote is in a state that recordRenumbered has listed in a file.

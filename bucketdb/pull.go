@@ -222,10 +222,16 @@ func (p *puller) recordOrigin(ctx context.Context, identity [16]byte) error {
 		!found && p.options.URL == "" && identity == [16]byte{} && !p.isCloning {
 		return err
 	}
-	if found && identity != [16]byte{} && o.Identity != [16]byte{} && o.Identity != identity {
-		return nil // a pull from a second bucket leaves the first as the origin
+	if isSecondBucket(o, identity) {
+		return nil
 	}
 	return p.db.SetOrigin(ctx, replica.Origin{URL: p.options.URL, Identity: identity})
+}
+
+// isSecondBucket reports whether an identity is that of another bucket than a file's origin. A pull or a replay from
+// such a bucket leaves the origin as it is, so that a push without a URL still goes to the same place.
+func isSecondBucket(origin replica.Origin, identity [16]byte) bool {
+	return identity != [16]byte{} && origin.Identity != [16]byte{} && origin.Identity != identity
 }
 
 // download is a lazy.DownloadFunc that reports progress, and tries options.localSource before the bucket.

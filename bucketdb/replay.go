@@ -1,6 +1,7 @@
 package bucketdb
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,9 @@ type ReplayReport struct {
 	// StillRead reports that read-only handles, of any process, have the original open. They see no
 	// later commit until they are opened again.
 	StillRead bool
+	// Stranded lists the other remotes that already have commits which the replay has renumbered. Such a remote takes no
+	// more pushes, so no later purge reaches it. A remote whose name the file does not know is an empty string.
+	Stranded []string
 }
 
 // Replay is like [Pull], for the file at a path, which nobody may be writing. If the file has diverged from the
@@ -209,6 +213,12 @@ func (r *replayer) buildNewFile(ctx context.Context, old *stardust.DB, common in
 		err = recordRenumbered(ctx, old.Replica(), db.Replica(), common)
 	}
 	if err == nil {
+		r.report.Stranded, err = strandedRemotes(old.Replica(), db.Replica(), common)
+	}
+	if err == nil && r.pullOptions.Keep == KeepAll { // a partial file must read from the bucket that it was made from
+		err = inheritOrigin(ctx, old.Replica(), db.Replica())
+	}
+	if err == nil {
 		err = inheritSettings(ctx, old.Replica(), db.Replica())
 	}
 	if err == nil {
@@ -290,6 +300,17 @@ func (r *replayer) copyThenPull(ctx context.Context, old *stardust.DB, common in
 		return nil, errors.Join(err, db.Close())
 	}
 	return db, nil
+}
+
+// inheritOrigin gives the new file the old file's origin, if the replay was from a second bucket.
+func inheritOrigin(ctx context.Context, from, to *replica.DB) error {
+	first, _, errFirst := from.Origin(ctx)
+	source, _, errSource := to.Origin(ctx)
+	err := cmp.Or(errFirst, errSource)
+	if err != nil || !isSecondBucket(first, source.Identity) {
+		return err
+	}
+	return to.SetOrigin(ctx, first)
 }
 
 // inheritSettings copies what a file records outside of its history: its list of remotes, and its removed keys.

@@ -168,10 +168,23 @@ func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOpt
 	if report.StillRead {
 		warnStillRead(e, file)
 	}
+	for _, name := range report.Stranded {
+		warnStranded(e, name)
+	}
 	if !keepOld && report.Superseded && system.Remove(report.Original) == nil {
 		report.Original, report.Replayed = "", nil
 	}
 	return printReplayed(e, from, report, asJSON)
+}
+
+// warnStranded says that a remote cannot follow the replayed file. name is empty if it is not known.
+func warnStranded(e *env, name string) {
+	remote := "another remote"
+	if name != "" {
+		remote = e.Name(open.Redacted(name))
+	}
+	e.Warn("%s has commits to which the replay has given other revision numbers, so it takes no more pushes and no purge reaches it. "+
+		"Push to a new place instead, and then delete the old one", remote)
 }
 
 func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bool) error {

@@ -193,6 +193,18 @@ func (r *replayer) matchByPath(ctx context.Context, s *backups.Commit) error {
 	return nil
 }
 
+// endReinstating adds a commit without changes if the target's last one reinstates what is newer than a backup. That
+// last commit's run is never finished, so readers would take the latest state for the middle of an import.
+func (r *replayer) endReinstating(ctx context.Context) error {
+	last, err := r.lastOfTarget()
+	if err != nil || last.Run() == nil || last.Run().Command != backups.CommandReplay {
+		return err
+	}
+	message := map[string][]byte{tree.AttributeMessage: []byte(`"the latest state, after a replay"`)}
+	_, err = r.to.Replica().CommitStamp(commit.WithAnnotations(ctx, message))
+	return err
+}
+
 // reportOlderBackups fills the report's Older.
 func (r *replayer) reportOlderBackups(context.Context) error {
 	if r.restorer == nil {

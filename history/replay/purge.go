@@ -203,6 +203,10 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 			return err
 		}
 	}
+	err = r.reportSpared(p, going)
+	if err != nil {
+		return err
+	}
 	err = r.to.Replica().Purge(ctx, of)
 	if err != nil {
 		return fmt.Errorf("repeat the purge of %q: %w", r.report.Purged, err)
@@ -239,6 +243,34 @@ func (r *replayer) reportUnseen(p *purge, plan *tree.Purge, name string) error {
 		case file.Revision > r.common && !p.contents[file.Digest]:
 			r.addConflict(Conflict{Name: at, Reason: ReasonErased})
 		}
+	}
+	return nil
+}
+
+// reportSpared reports the files that the target has made at a purged path, and that stay. Such a file may be only in
+// the target's history, and may well have the secret: two machines can each import the same file.
+func (r *replayer) reportSpared(p *purge, going map[int64][]stardust.Version) error {
+	for _, entity := range slices.Sorted(maps.Keys(going)) {
+		if entity <= r.common {
+			continue
+		}
+		versions, err := historyOf(r.to, entity)
+		if err != nil {
+			return err
+		}
+		first := slices.IndexFunc(versions, p.takes)
+		if first < 0 || versions[first].Kind != stardust.KindFile {
+			continue
+		}
+		then, err := r.to.KeptFrom(versions[first].Revision)
+		if err != nil {
+			return err
+		}
+		at, err := pathOf(then.Tree(), entity)
+		if err != nil {
+			return err
+		}
+		r.addConflict(Conflict{Name: at, Reason: ReasonSpared})
 	}
 	return nil
 }

@@ -71,7 +71,7 @@ const (
 )
 
 // Commits repeats in to what from has committed after the last revision that both have, with
-// messages, runs, tags and the retention policy. A run keeps its time; other commits get the present
+// messages, authors, runs, tags and the retention policy. A run keeps its time; other commits get the present
 // one. Forgetting is not repeated, but a purge is, and nothing that to has purged comes back.
 // The payloads without a name that from has published since are carried over too.
 //
@@ -107,7 +107,7 @@ func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnam
 	r := newReplayer(from, to, common)
 	steps := []func(context.Context) error{
 		r.findBase, r.findTheirTags, r.findImports, r.findTheirPurge, r.repeatPurges, r.findTheirSwaps, r.findBackups,
-		r.policy, r.all, r.reportOlderBackups,
+		r.policy, r.all, r.endReinstating, r.reportOlderBackups,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -148,7 +148,9 @@ type replayer struct {
 	from, to *stardust.DB
 	common   int64
 	applied  int64 // the source's last revision whose tree was replayed
-	report   *Report
+	// messageRecordedOf is the source's last revision whose step has recorded its message.
+	messageRecordedOf int64
+	report            *Report
 
 	// base is the tree of the common revision, and theirs the target's before the replay.
 	base, theirs stardust.Tree
@@ -234,6 +236,7 @@ var errUnfinished = errors.New("the run was cut short")
 
 // run replays consecutive commits of one run.
 func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transaction) error {
+	ctx = stardust.WithAuthor(ctx, last.Author())
 	backup := r.backups[last.ID]
 	if backup == nil {
 		return r.runAsEdits(ctx, first, last)
@@ -308,6 +311,7 @@ func (r *replayer) findImports(ctx context.Context) (err error) {
 
 // one replays a commit. What forgotten ones did to the tree is part of the next that is kept.
 func (r *replayer) one(ctx context.Context, t *stardust.Transaction) error {
+	ctx = stardust.WithAuthor(ctx, t.Author())
 	err := r.recordReads(t)
 	if err == nil && !t.Forgotten {
 		err = r.tree(ctx, t)
@@ -331,16 +335,39 @@ func (r *replayer) reached(revision int64) error {
 	return err
 }
 
+// lastOfTarget returns the target's latest commit, or the zero value if it has none.
+func (r *replayer) lastOfTarget() (stardust.Transaction, error) {
+	now, err := r.to.Snapshot()
+	if err != nil {
+		return stardust.Transaction{}, err
+	}
+	for t, err := range r.to.Transactions(now.Revision()) {
+		return t, err
+	}
+	return stardust.Transaction{}, nil
+}
+
+// ownMessage returns the message that the step of a commit records. The message of an import belongs to the end of its
+// run instead, and a Stepper's caller gives the messages itself.
+func (r *replayer) ownMessage(t *stardust.Transaction) string {
+	run := t.Run()
+	if r.adjust != nil || run != nil && !run.Stepwise {
+		return ""
+	}
+	return t.Message()
+}
+
 // replayAnnotations replays what a commit did beside the tree.
 func (r *replayer) replayAnnotations(ctx context.Context, t *stardust.Transaction) error {
 	if err := r.rootMetadata(ctx, t); err != nil {
 		return err
 	}
-	if err := r.tags(ctx, t); err != nil || t.Message() == "" || t.Forgotten {
+	err := r.tags(ctx, t)
+	if err != nil || t.Message() == "" || t.Forgotten || r.messageRecordedOf == t.ID {
 		return err
 	}
-	// Only imports have messages, and that of an empty directory has nothing else. The run is for
-	// a commit that has none: the import would make one into the root, which retention counts.
+	// An import of an empty directory records a message and nothing else. The run is for a commit
+	// that has none: the import would make one into the root, which retention counts.
 	options := &stardust.ImportOptions{Message: t.Message(), EndsRun: t.Run() == nil || t.Run().Finished}
 	options.Only = []string{} // so that this import does not decide whether the run only adds
 	return r.to.Run(ctx, &stardust.RunOptions{Command: "import"}, func(ctx context.Context) error {

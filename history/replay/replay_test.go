@@ -342,6 +342,24 @@ func TestRunsKeepTheirMessagesTimesAndTags(t *testing.T) {
 	}
 }
 
+func TestATransactionKeepsItsMessageAndAuthor(t *testing.T) {
+	ours, theirs, common := diverged(t, "put a 0")
+	play(t, theirs, "put other 1")
+	b := ours.Tree().WithContext(stardust.WithAuthor(t.Context(), "ada")).NewBatch(&stardust.BatchOptions{Message: "a folder for bills"})
+	must(0, b.Mkdir("bills", nil))
+	must(b.Commit())
+	play(t, ours, "put plain 2")
+	before := latest(theirs)
+	must(replay.Commits(t.Context(), ours, theirs, common))
+	var got []string
+	for replayed := range theirs.Transactions(before + 1) {
+		got = append(got, replayed.Author()+": "+replayed.Message())
+	}
+	if !slices.Equal(got, []string{"ada: a folder for bills", ": "}) {
+		t.Errorf("%q", got)
+	}
+}
+
 // Without commits in the target the result is the source's tree. With any, no content that
 // either side wrote and still has is lost.
 func TestRandomHistoriesLoseNothing(t *testing.T) {

@@ -23,6 +23,9 @@ type staged struct {
 	edits int // in the batch
 	// together says that the edits must stay together in a later replay, too.
 	together bool
+	// message is that of each commit. hasRecordedMessage says that a commit has it.
+	message            string
+	hasRecordedMessage bool
 
 	nodes map[int64]*stardust.Record // those that were made, moved or removed; nil for the last
 	names map[slot]*stardust.Record  // the same, by where they are
@@ -47,7 +50,7 @@ func newStaged(tree stardust.Tree) *staged {
 // edit returns the batch, for one more edit.
 func (t *staged) edit() *stardust.Batch {
 	if t.batch == nil {
-		t.batch = t.NewBatch(&stardust.BatchOptions{MaxEdits: math.MaxInt, Separable: !t.together})
+		t.batch = t.NewBatch(&stardust.BatchOptions{MaxEdits: math.MaxInt, Separable: !t.together, Message: t.message})
 	}
 	t.edits++
 	return t.batch
@@ -66,6 +69,7 @@ func (t *staged) commit() error {
 		t.made[provisional] = result.Records[i].Entity
 	}
 	clear(t.waiting)
+	t.hasRecordedMessage = t.message != ""
 	t.batch, t.edits = nil, 0
 	return nil
 }

@@ -67,7 +67,12 @@ func (r *replayer) tree(ctx context.Context, t *stardust.Transaction) error {
 	if clashes {
 		edits = []phase{s.skipPurged, s.upload, s.setAside}
 	}
-	return s.perform(ctx, append(edits, s.tell, s.commit))
+	s.target.message = r.ownMessage(t)
+	err = s.perform(ctx, append(edits, s.tell, s.commit))
+	if s.target.hasRecordedMessage {
+		r.messageRecordedOf = t.ID
+	}
+	return err
 }
 
 // newStep returns the step of a commit, with its changes.

@@ -67,7 +67,8 @@ type rescuer struct {
 // exact is true if the two are known to share no revision after common. Otherwise the bucket may have had some of
 // these commits, and undone them.
 func RestoreCommits(ctx context.Context, lost, bucket *stardust.DB, common int64, exact bool) (*Report, error) {
-	return newRescuer(lost, bucket, common, exact).restore(ctx, func(context.Context) error { return nil })
+	r := newRescuer(lost, bucket, common, exact)
+	return r.restore(ctx, r.findSourcePurges)
 }
 
 // Replay is like [RestoreCommits] for a replay that has no base. It repeats the purges of the file old, and reports as a
@@ -95,11 +96,12 @@ func newRescuer(lost, bucket *stardust.DB, common int64, exact bool) *rescuer {
 	return r
 }
 
-// restore implements RestoreCommits and Replay. It finds the bucket's own purges before it calls repeatPurges: a repeated
-// purge must not take what the lost commits have put at its paths afterward.
-func (r *rescuer) restore(ctx context.Context, repeatPurges func(context.Context) error) (*Report, error) {
+// restore implements RestoreCommits and Replay. A repair only finds the purges of the lost commits, and a replay repeats
+// them. The bucket's own purges are found first: a repeated purge must not take what the lost commits have put at its
+// paths afterward.
+func (r *rescuer) restore(ctx context.Context, handleSourcePurges func(context.Context) error) (*Report, error) {
 	steps := []func(context.Context) error{
-		r.findTargetPurges, repeatPurges, r.findSourcePurges, r.findRoots, r.findLostCommits, r.findAlreadyRestored,
+		r.findTargetPurges, handleSourcePurges, r.findRoots, r.findLostCommits, r.findAlreadyRestored,
 		r.restoreCommits, r.finish, r.restoreTags, r.listForgets, r.listPurges, r.listPolicies,
 	}
 	for _, step := range steps {
