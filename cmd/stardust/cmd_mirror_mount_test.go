@@ -4,13 +4,21 @@ package main
 
 import (
 	"bytes"
+	"crypto/md5"
+	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/fstest"
+
+	"github.com/oklog/ulid/v2"
 
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/s3test"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/slatedb"
+	"github.com/stardustdb/stardust/slatedb/slatetest"
 )
 
 // A bucket on a real S3 server is mounted through its mirror. Repeated reads use the
@@ -60,5 +68,49 @@ func TestABucketIsMountedThroughItsMirror(t *testing.T) {
 				t.Errorf("still mounted: %v", err)
 			}
 		})
+	}
+}
+
+func TestAMountMirrorsTheDatabasesThatMatchARootPattern(t *testing.T) {
+	need.Ask(t, need.FUSE)
+	dir := t.TempDir()
+	id := ulid.ULID{1}
+	manifest := &slatedb.Manifest{ID: 1, FormatVersion: 1, Initialized: true}
+	manifest.Root.L0 = []slatedb.SSTView{{ID: id, SST: &slatedb.SST{ID: id, FormatVersion: 1}}}
+	wantCopies := map[objectstore.Path]int{"tenants/a": 1, "tenants/b": 1, "other": 0}
+	bucket := fstest.MapFS{}
+	for root := range wantCopies {
+		bucket[string(slatedb.ManifestPath(root, 1))] = &fstest.MapFile{Data: slatetest.EncodeManifest(manifest)}
+		bucket[string(slatedb.SSTPath(root, id))] = &fstest.MapFile{Data: []byte("rows")}
+	}
+	err := os.CopyFS(filepath.Join(dir, "up"), bucket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = os.Mkdir(filepath.Join(dir, "b"), 0o755)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := start(t, dir, "mirror", "mount", "--upstream", "./up", "--dir", "m", "--policy", "slatedb", "--root", "tenants/*", "b")
+	p.expect(t, "mounted ")
+	// Only manifests are read, so each copy of an SST is the policy's work.
+	out, err := scriptOutput(t, dir, "for root in tenants/a tenants/b other; do diff -r up/$root/manifest b/$root/manifest; done")
+	if err != nil || out != "" {
+		t.Errorf("%v: %s", err, out)
+	}
+	err = p.Process.Signal(syscall.SIGTERM)
+	if err != nil {
+		t.Fatal(err)
+	}
+	code, stderr := p.end(t)
+	if code != 0 {
+		t.Errorf("exit code %d: %s", code, stderr)
+	}
+	for root, want := range wantCopies {
+		// RFC 0034 begins the name of a copy with the MD5 of its folder.
+		copies, err := filepath.Glob(filepath.Join(dir, "m", fmt.Sprintf("%x.*.sst.obj", md5.Sum([]byte("/"+root+"/compacted")))))
+		if err != nil || len(copies) != want {
+			t.Errorf("%s has %d copies: %v", root, len(copies), err)
+		}
 	}
 }
