@@ -235,3 +235,7 @@ func (h Handle) DiskIsSlow() bool { return h.m.local.Disk.IsSlow() }
 
 // Warmth reports how many of the objects selected by Options.Retention are not local. It is cheap.
 func (h Handle) Warmth() Warmth { return h.m.retention.warmth() }
+
+// Failures returns the last download error of each object that [Warmth].Failing counts. It takes time proportional
+// to the number of missing objects.
+func (h Handle) Failures() map[objectstore.Path]error { return h.m.retention.failures() }

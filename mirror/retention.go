@@ -124,6 +124,7 @@ type failureCount struct {
 // missingObject is the download state of an object that must be kept but is not local.
 type missingObject struct {
 	failureCounter *failureCount // the count that includes this object; nil until a download fails
+	err            error         // of the last failed download
 	isDownloading  bool          // the retention worker has started a download
 	backoffCount   int           // backoffs so far
 	nextAttempt    time.Time     // the earliest time of the next download
@@ -194,8 +195,9 @@ func (k *retentionWorker) recordFailure(path objectstore.Path, err error) {
 			a.nextAttempt = now.Add(retentionBackoff.Bound(a.backoffCount))
 			a.backoffCount++
 		}
+		a.err = k.m.wrapError("fetch", path, err)
 		a.failureCounter.count++
-		a.failureCounter.lastErr = k.m.wrapError("fetch", path, err)
+		a.failureCounter.lastErr = a.err
 	})
 }
 
@@ -268,6 +270,22 @@ func (k *retentionWorker) warmth() Warmth {
 		Failing: k.failingDownloads.count, Err: cmp.Or(k.listErr, k.failingDownloads.lastErr),
 		Unmirrorable: k.refusedDownloads.count, Refusal: k.refusedDownloads.lastErr,
 	}
+}
+
+// failures implements Handle.Failures.
+func (k *retentionWorker) failures() map[objectstore.Path]error {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	errs := map[objectstore.Path]error{}
+	for path, a := range k.missing {
+		if a.failureCounter == &k.failingDownloads {
+			errs[path] = a.err
+		}
+	}
+	return errs
 }
 
 // run periodically downloads the missing objects, until ctx ends.

@@ -28,7 +28,10 @@ type MultiPolicy struct {
 	options    PolicyOptions
 	began      time.Time
 	otherRoots atomic.Int64
-	handle     atomic.Pointer[mirror.Handle] // nil until the mirror has a copy
+	handle     atomic.Pointer[mirror.Handle] // nil until the mirror has a copy, or calls Run
+	// ownerlessReads has, by SST root, the time (see now) of the last read of a copy whose owner is not known.
+	// It is filled only with Selection.EvictIdle.
+	ownerlessReads sync.Map
 
 	// evicting makes one step of deciding that no database retains an SST, and evicting it. It is locked after a
 	// policy's own mutex, and before mu.
@@ -243,6 +246,9 @@ func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) mirror.Read
 	owner, borrowers := m.find(name.Root)
 	for _, d := range borrowers {
 		if d.retains(name) {
+			if owner == nil {
+				m.recordOwnerlessRead(name.Root)
+			}
 			return d.policy.routeUntaggedRead(path, name)
 		}
 	}
@@ -256,6 +262,7 @@ func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) mirror.Read
 	// After a restart, a copy may be needed by a database whose manifest has not been read yet.
 	handle := m.handle.Load()
 	if route == mirror.ReadRemote && handle != nil && handle.Contains(path) {
+		m.recordOwnerlessRead(name.Root)
 		return mirror.ReadThrough
 	}
 	return route

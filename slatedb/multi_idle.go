@@ -3,6 +3,7 @@ package slatedb
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,6 +19,10 @@ import (
 //   - It is forgotten if a poll finds no manifest, or if it is idle and has lost all its copies.
 //
 // A forgotten database takes no memory, and its SSTs are evicted unless another database retains them.
+//
+// A reader at a checkpoint of a clone may read nothing but the parent's SSTs, so the clone is forgotten while it is
+// read. If the parent is not selected, nothing would download those SSTs again. The copies under an SST root without
+// a known owner therefore stay until none of them has been read for Selection.IdleAfter.
 
 const (
 	// maxTidyInterval bounds the time between two looks for databases that are idle or gone.
@@ -29,6 +34,7 @@ const (
 
 // Run implements mirror.Policy. It runs [Policy.Run] for each database that is not idle, and returns when ctx ends.
 func (m *MultiPolicy) Run(ctx context.Context, handle mirror.Handle) error {
+	m.handle.CompareAndSwap(nil, &handle)
 	var polls sync.WaitGroup
 	defer polls.Wait()
 	defer m.setStartPolls(nil)
@@ -85,7 +91,7 @@ func (m *MultiPolicy) tidy(ctx context.Context, handle mirror.Handle, d *databas
 	if d.wasUsed.Swap(false) {
 		d.lastUse = m.now()
 	}
-	isUnused := func() bool { return !d.wasUsed.Load() && m.now()-d.lastUse >= m.selection.IdleAfter }
+	isUnused := func() bool { return !d.wasUsed.Load() && !m.isRecent(d.lastUse) }
 	isAbsent := func() bool { return d.policy.foundNoDatabase.Load() && d.policy.state.view().newest == nil }
 	switch {
 	case d.isNamed:
@@ -145,7 +151,7 @@ func (m *MultiPolicy) makeIdleIf(d *database, condition func() bool) {
 func (m *MultiPolicy) forgetIf(handle mirror.Handle, d *database, condition func() bool) {
 	if m.stopIf(d, condition, func() { delete(m.databases, d.sstRoot) }) {
 		m.removeBorrower(d)
-		m.evictUnretained(handle, d.retainedPaths())
+		m.evictUnretained(handle, slices.DeleteFunc(d.retainedPaths(), m.isRootBeingRead))
 	}
 }
 
@@ -179,12 +185,34 @@ func (m *MultiPolicy) isGone(ctx context.Context, handle mirror.Handle, d *datab
 	return errors.Is(err, ErrNoDatabase)
 }
 
-// evictOwnerless evicts the copies of SSTs whose database is not known, unless a clone retains them.
+// isRecent reports whether less than Selection.IdleAfter has passed since a time of MultiPolicy.now.
+func (m *MultiPolicy) isRecent(t time.Duration) bool { return m.now()-t < m.selection.IdleAfter }
+
+func (m *MultiPolicy) recordOwnerlessRead(sstRoot objectstore.Path) {
+	if m.selection.EvictIdle {
+		m.ownerlessReads.Store(sstRoot, m.now())
+	}
+}
+
+// isRootBeingRead reports whether recordOwnerlessRead was called recently for the root of an SST.
+func (m *MultiPolicy) isRootBeingRead(path objectstore.Path) bool {
+	name, _ := ParseName(path)
+	lastRead, ok := m.ownerlessReads.Load(name.Root)
+	return ok && m.isRecent(lastRead.(time.Duration))
+}
+
+// evictOwnerless evicts the copies of SSTs whose database is not known, unless a clone retains them or their root is
+// being read.
 func (m *MultiPolicy) evictOwnerless(handle mirror.Handle) {
+	for sstRoot, lastRead := range m.ownerlessReads.Range {
+		if !m.isRecent(lastRead.(time.Duration)) {
+			m.ownerlessReads.CompareAndDelete(sstRoot, lastRead)
+		}
+	}
 	for meta := range handle.Entries() {
 		name, ok := ParseName(meta.Path)
 		owner, _ := m.find(name.Root)
-		if ok && name.Kind == KindCompacted && owner == nil {
+		if ok && name.Kind == KindCompacted && owner == nil && !m.isRootBeingRead(meta.Path) {
 			m.evictUnretained(handle, []objectstore.Path{meta.Path})
 		}
 	}

@@ -1,8 +1,14 @@
 package slatedb
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+)
 
-// DatabaseStatus says what a [MultiPolicy] has seen of one database.
+// DatabaseStatus says what a [MultiPolicy] has seen of one database. If the mirror has the policy's Retention, Err
+// also says why one of the database's SSTs cannot be downloaded.
 type DatabaseStatus struct {
 	PolicyStatus
 	// Idle says that the database is not polled. ManifestID is then that of the time when it became idle, and
@@ -14,14 +20,35 @@ type DatabaseStatus struct {
 // proportional to the number of retained SSTs.
 func (m *MultiPolicy) Databases() []DatabaseStatus {
 	var all []DatabaseStatus
+	downloadErrs := m.downloadErrs()
 	for _, d := range m.all() {
 		if d.isOpened.Load() {
 			status := DatabaseStatus{PolicyStatus: d.policy.Status(), Idle: d.isIdle.Load()}
 			status.ManifestID = m.manifestID(d)
+			status.Err = cmp.Or(status.Err, downloadErrs[d])
 			all = append(all, status)
 		}
 	}
 	return all
+}
+
+// downloadErrs returns, for each database that retains an SST whose download fails, the error of one such SST.
+func (m *MultiPolicy) downloadErrs() map[*database]error {
+	handle := m.handle.Load()
+	if handle == nil {
+		return nil
+	}
+	errs, failures := map[*database]error{}, handle.Failures()
+	for _, path := range slices.Sorted(maps.Keys(failures)) { // sorted, so that each status names the same SST
+		name, _ := ParseName(path)
+		owner, borrowers := m.find(name.Root)
+		for _, d := range append([]*database{owner}, borrowers...) {
+			if d != nil && errs[d] == nil && d.retains(name) {
+				errs[d] = failures[path]
+			}
+		}
+	}
+	return errs
 }
 
 // manifestID returns the newest manifest that was processed for a database, or zero.

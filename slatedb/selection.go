@@ -26,6 +26,7 @@ type Selection struct {
 	IdleAfter time.Duration
 	// EvictIdle evicts the SSTs of a database that becomes idle, except those that another database retains. It
 	// also evicts the SSTs that an earlier mirror has left in the directory, if they are not used for IdleAfter.
+	// The SSTs of a parent that is not selected stay while any of them is read.
 	EvictIdle bool
 }
 

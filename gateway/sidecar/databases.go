@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"html"
+	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -18,8 +19,9 @@ type databasePolicy interface {
 	Retention() *mirror.Retention
 	Err() error
 	Notice() string
-	HasManifest() bool
 	OtherRoots() int64
+	// hasDatabase reports whether a database is known to exist.
+	hasDatabase(mirror.Handle) bool
 	// warmAtStart processes the newest manifest of each database that the options name.
 	warmAtStart(context.Context, mirror.Handle) error
 	// describe adds the databases to a status.
@@ -32,7 +34,7 @@ type oneDatabase struct {
 	isNamed bool
 }
 
-func (p oneDatabase) HasManifest() bool { return p.Status().ManifestID != 0 }
+func (p oneDatabase) hasDatabase(mirror.Handle) bool { return p.Status().ManifestID != 0 }
 
 func (p oneDatabase) OtherRoots() int64 { return p.Status().OtherRoots }
 
@@ -46,7 +48,16 @@ func (p oneDatabase) warmAtStart(ctx context.Context, handle mirror.Handle) erro
 func (p oneDatabase) describe(status *Status) { status.Database = new(statusOfDatabase(p.Status())) }
 
 // manyDatabases is the policy with Options.Databases.
-type manyDatabases struct{ *slatedb.MultiPolicy }
+type manyDatabases struct {
+	*slatedb.MultiPolicy
+	hasPattern bool
+}
+
+// hasDatabase counts the copies of an earlier run too, since the manifest of a database that only matches a pattern
+// is not read until a client asks for it.
+func (p manyDatabases) hasDatabase(handle mirror.Handle) bool {
+	return p.HasManifest() || p.hasPattern && handle.Stats().Objects > 0
+}
 
 // warmAtStart returns no error of a database, since that must not keep the others from being ready. The policy
 // reports such an error, and tries again.
@@ -80,7 +91,7 @@ func (o *Options) newDatabasePolicy(each *slatedb.PolicyOptions) (databasePolicy
 	if err != nil {
 		return nil, fmt.Errorf("sidecar: %w", err)
 	}
-	return manyDatabases{policy}, nil
+	return manyDatabases{policy, slices.ContainsFunc(o.Databases.Roots, slatedb.IsPattern)}, nil
 }
 
 // renderDatabases returns the status page's list of Status.Databases.

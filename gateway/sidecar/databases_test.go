@@ -196,11 +196,7 @@ func TestAClonesReadsDoNotWarmItsParent(t *testing.T) {
 			s.commit(parent, 1, ssts...)
 			s.start()
 			s.read(s.commit("tenants/clone", 1, ssts[0]))
-			err := s.Close(s.Context())
-			if err != nil {
-				s.Fatal(err)
-			}
-			s.start() // and no manifest is known
+			s.restart(func() {}) // and no manifest is known
 			calls := s.countCalls("/compacted/0")
 			s.read(string(ssts[0].path()))
 			s.keepUsing("tenants/clone", time.Minute)
@@ -248,11 +244,7 @@ func TestEvictIdleDropsWhatNoActiveDatabaseNeeds(t *testing.T) {
 		parent, earlier := firstSSTs("tenants/parent", 2), tenantSST{"tenants/earlier", 1}
 		s.start()
 		s.read(s.commit(earlier.root, 1, earlier))
-		err := s.Close(s.Context())
-		if err != nil {
-			s.Fatal(err)
-		}
-		s.start()
+		s.restart(func() {})
 		manifest := s.commit("tenants/parent", 1, parent...)
 		s.read(manifest)
 		s.read(s.commit("tenants/clone", 1, parent[0]))
@@ -269,6 +261,79 @@ func TestEvictIdleDropsWhatNoActiveDatabaseNeeds(t *testing.T) {
 		s.wantState(0, http.StatusOK, "no database yet", "")
 		s.read(manifest)
 		s.wantCopies(parent...)
+	})
+}
+
+// A reader at a checkpoint polls no manifest, and a new clone has no SSTs of its own.
+func TestEvictIdleKeepsAnUnselectedParentsCopiesWhileTheyAreRead(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		inTenants(t, func(s *scene) {
+			s.given.Databases.EvictIdle = true
+			template, own := firstSSTs("template", 2), tenantSST{"tenants/unused", 1}
+			s.commit("template", 1, template...)
+			s.start()
+			s.read(s.commit(own.root, 1, own, template[0]))
+			s.read(s.commit("tenants/reader", 1, template...))
+			if restarts {
+				s.restart(func() {})
+			}
+			for range 20 {
+				s.read(string(template[0].path()))
+				pass(time.Minute)
+			}
+			s.wantCopies(template...)
+			s.wantDatabases()
+			pass(2 * slatedb.DefaultIdleAfter)
+			s.wantCopies()
+		})
+	}
+}
+
+func TestTheCopiesOfAnEarlierRunShowThatAPatternHasADatabase(t *testing.T) {
+	inTenants(t, func(s *scene) {
+		s.start()
+		s.wantState(time.Second, http.StatusOK, "no database yet", "")
+		s.read(s.commit("tenants/a", 1, tenantSST{"tenants/a", 1}))
+		s.restart(func() {})
+		s.wantState(time.Second, http.StatusOK, "warm", "")
+		s.given.Databases.Roots = []string{"absent", "absent too"}
+		s.restart(func() {})
+		s.wantState(time.Second, http.StatusOK, "no database yet", "")
+	})
+}
+
+func TestAMissingSSTIsAnErrorOfEachDatabaseThatNeedsIt(t *testing.T) {
+	inTenants(t, func(s *scene) {
+		lost, intact := tenantSST{"tenants/parent", 1}, tenantSST{"tenants/parent", 2}
+		manifests := []string{s.commit(lost.root, 1, lost, intact), s.commit("tenants/clone", 1, lost), s.commit("tenants/sound", 1, intact)}
+		err := s.bucket.Delete(s.Context(), lost.path())
+		if err != nil {
+			s.Fatal(err)
+		}
+		wantFailing := func(want ...string) {
+			s.Helper()
+			var got []string
+			for _, d := range s.Status().Databases {
+				if d.Error != "" {
+					got = append(got, d.Root)
+				}
+				if d.Error != "" && !strings.Contains(d.Error, string(lost.path())) {
+					s.Errorf("the error does not name the SST: %+v", d)
+				}
+			}
+			if !slices.Equal(got, want) {
+				s.Errorf("%q have an error, want %q", got, want)
+			}
+		}
+		s.start()
+		for _, manifest := range manifests {
+			s.read(manifest)
+		}
+		s.wantState(time.Second, http.StatusOK, "degraded", string(lost.path()))
+		wantFailing("tenants/clone", "tenants/parent")
+		s.write(string(lost.path()), 100)
+		s.wantState(time.Minute, http.StatusOK, "warm", "")
+		wantFailing()
 	})
 }
 

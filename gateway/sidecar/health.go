@@ -41,7 +41,7 @@ func (s *Sidecar) health() health {
 		h.state = degraded
 	case h.missing > 0 || !warmth.Listed:
 		h.state = catchingUp
-	case s.database != nil && !s.database.HasManifest():
+	case s.database != nil && !s.database.hasDatabase(s.mirror.Handle()):
 		h.state = idle
 	default:
 		h.state = warmed

@@ -47,7 +47,8 @@ type DatabaseStatus struct {
 	Retained    int    `json:"retained"` // SSTs that must not be evicted
 	// Idle says that the database is not polled, since no client has used it for a while.
 	Idle bool `json:"idle,omitempty"`
-	// Error says why the database's newest manifest is not mirrored.
+	// Error says why the database's newest manifest is not mirrored. In Status.Databases, it also says why
+	// one of the database's SSTs cannot be downloaded.
 	Error string `json:"error,omitempty"`
 }
 
