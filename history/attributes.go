@@ -2,9 +2,11 @@ package history
 
 import (
 	"encoding/json"
+	"maps"
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
 // attributeMap has a node's attributes by name, as JSON.
@@ -48,4 +50,15 @@ func documentOf(members any) (*stardust.Document, error) {
 // together with a file's content.
 func isUserAttribute(name string) bool {
 	return !strings.HasPrefix(name, "stardust/") && !strings.HasPrefix(name, "object-store/")
+}
+
+// isChosen reports whether an attribute has a value only because somebody chose it: a program's own, or the tags. The
+// others, such as times and checksums, change along with the content.
+func isChosen(name string) bool { return isUserAttribute(name) || name == attributes.NameTags }
+
+// chosen returns those of a node's attributes for which isChosen holds.
+func chosen(all attributeMap) attributeMap {
+	some := maps.Clone(all)
+	maps.DeleteFunc(some, func(name string, _ json.RawMessage) bool { return !isChosen(name) })
+	return some
 }

@@ -16,8 +16,8 @@ import (
 // CopyOptions are the options of [Copy]. A nil pointer means the zero value.
 type CopyOptions struct {
 	// Merge lays the copy over what is there: files and directories that exist get the
-	// source's content and attributes, and what the source lacks stays. But a copy to the path of its
-	// source, which restores it, also removes the attributes that a program has added since.
+	// source's content and attributes, and the nodes and attributes that the source lacks stay. But a copy to the
+	// path of its source, which restores it, also removes the attributes that a program has added since.
 	Merge bool
 	// Parents makes the directories above the copy that are missing.
 	Parents bool
@@ -155,11 +155,11 @@ func walkOriginals(source stardust.Tree, top int64) iter.Seq2[original, error] {
 func runCopies(ctx context.Context, db *stardust.DB, jobs []copyJob, options CopyOptions) (*CopyReport, error) {
 	now := db.Tree().WithContext(ctx)
 	c := copier{now: now, options: options, report: new(CopyReport), pending: make(map[string]stardust.Record)}
-	command := "copy"
+	command := commandCopy
 	if options.Merge && slices.ContainsFunc(jobs, func(job copyJob) bool { return job.isAtSourcePath }) {
-		command = "restore"
+		command = commandRestore
 	}
-	err := withEditor(ctx, db, command, command == "restore", func(e *editor) error {
+	err := withEditor(ctx, db, command, command == commandRestore, func(e *editor) error {
 		c.editor = e
 		for i := range jobs {
 			if err := c.walk(&jobs[i], i == 0); err != nil {

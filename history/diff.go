@@ -20,7 +20,8 @@ type Difference struct {
 	Action Action
 	// Before and After are the node in each tree, with its absolute path; nil where it is not.
 	Before, After *stardust.Entry
-	// Attributes names those that differ, sorted, when the action is Patched.
+	// Attributes names those that differ, sorted, when the action is Patched. When it is Changed, it names only a
+	// program's own attributes and the tags, since the others change along with the content.
 	Attributes []string
 }
 
@@ -76,7 +77,13 @@ func (c *comparison) compare(old, now stardust.Entry) error {
 	case was.Kind != is.Kind:
 		c.removed, c.added = append(c.removed, old), append(c.added, now)
 	case was.Digest != is.Digest:
-		c.changed = append(c.changed, Difference{Action: Changed, Before: new(old), After: new(now)})
+		names, err := c.differingAttributes(was.Entity, is.Entity)
+		names = slices.DeleteFunc(names, func(name string) bool { return !isChosen(name) })
+		if len(names) == 0 {
+			names = nil
+		}
+		c.changed = append(c.changed, Difference{Action: Changed, Before: new(old), After: new(now), Attributes: names})
+		return err
 	case was.Revision != is.Revision, was.Entity != is.Entity:
 		names, err := c.differingAttributes(was.Entity, is.Entity)
 		if len(names) > 0 {

@@ -13,6 +13,13 @@ const (
 	commitBytes = 16 << 20
 )
 
+// The commands that the log shows for the runs of this package.
+const (
+	commandCopy    = "copy"
+	commandRestore = "restore"
+	commandUndo    = "undo"
+)
+
 // edit adds one edit to a batch.
 type edit func(*stardust.Batch) error
 

@@ -187,9 +187,9 @@ func diff(t *testing.T, before, after stardust.Tree, at string) (lines []string)
 func TestDiffShowsEveryKindOfDifference(t *testing.T) {
 	db := empty(t)
 	before := play(t, db, "put a 1", "put a! 1", "put d/x 1", "put gone 1", "put kind 1", "put same 1", "patch same {color red}")[6]
-	play(t, db, "patch a {color red size 3}", "put a! 2", "mv d e", "rm gone", "rm kind", "put kind/k 1", "rm same", "put same 1", "patch same {color red}")
+	play(t, db, "patch a {color red size 3}", "put a! 2", `patch a! {color red stardust/file {mode "0600"}}`, "mv d e", "rm gone", "rm kind", "put kind/k 1", "rm same", "put same 1", "patch same {color red}")
 	want(t, diff(t, treeAt(t, db, before), db.Tree(), "/"),
-		"patched /a color size", "changed /a!", "moved /e", "removed /gone", "created /kind", "removed /kind", "created /kind/k")
+		"patched /a color size", "changed /a! color", "moved /e", "removed /gone", "created /kind", "removed /kind", "created /kind/k")
 	want(t, diff(t, treeAt(t, db, before), db.Tree(), "e"), "created /e", "created /e/x")
 	if _, err := history.Diff(db.Tree(), db.Tree(), "nothing"); !errors.Is(err, stardust.StatusNotFound) {
 		t.Errorf("a path that neither has: %v", err)

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
@@ -49,6 +50,46 @@ func Resolve(db *stardust.DB, name string, now time.Time) (int64, error) {
 		return 0, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: fmt.Sprintf("%.255s %v", name, err)}
 	}
 	return db.RevisionAt(when)
+}
+
+// CheckUndoName refuses, with StatusInvalidArgument, a name that is neither a revision's number nor [Latest]. A tag or
+// a time reads as the state to go back to, but an undo would take back the commit that led to that state.
+func CheckUndoName(name string) error {
+	_, isNumber := Number(name)
+	if isNumber || strings.TrimSpace(name) == Latest {
+		return nil
+	}
+	return &stardust.Error{
+		Status:  stardust.StatusInvalidArgument,
+		Message: fmt.Sprintf("%.255q is not the number of a revision, or latest; restore goes back to a tag or a time", name),
+	}
+}
+
+// ResolveUndo returns the revision that a name stands for in an [Undo] at and beneath a path. [Latest] is the newest
+// entry of [Runs] that has changed anything there, so it passes over commits that only set a tag or a policy.
+//
+// It returns the errors of [CheckUndoName] and of Runs, and StatusConflict with [CodeNothingToUndo] if there is no such
+// entry. It is safe for concurrent use.
+func ResolveUndo(ctx context.Context, db *stardust.DB, name, path string) (int64, error) {
+	err := CheckUndoName(name)
+	revision, isNumber := Number(name)
+	if err != nil || isNumber {
+		return revision, err
+	}
+	err = db.Replica().BeforeDecision(ctx)
+	if err != nil {
+		return 0, err
+	}
+	err = db.ReadHistory(ctx, func() error {
+		for entry, err := range Runs(ctx, db, 0, &ChangesOptions{Scope: Scope{Path: path}, Limit: 1}) {
+			if err != nil || entry.Changes.Total > 0 {
+				revision = entry.Transaction.ID
+				return err
+			}
+		}
+		return &stardust.Error{Status: stardust.StatusConflict, Code: CodeNothingToUndo, Message: "no commit has changed anything here"}
+	})
+	return revision, err
 }
 
 // Number returns the revision that a name stands for if it is a number, which takes no database.

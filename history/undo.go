@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -33,8 +32,9 @@ type UndoOptions struct {
 }
 
 // Undo takes back what the commit of a revision did, in one new commit. A directory that it made
-// stays if others have put something into it. Only where more than 32,768 nodes come back, it is a
-// run of commits, which a conflict can end part way.
+// stays if others have put something into it or changed its attributes. A removed node returns to its
+// former path, also if its directory has moved since. Only where more than 32,768 nodes come back, it
+// is a run of commits, which a conflict can end part way.
 //
 // It returns StatusConflict with [CodeChangedSince] or [CodeNothingToUndo], StatusNotFound with
 // CodeForgotten when the revision is forgotten or, except for the run of an import, the one before it, and the errors of a commit.
@@ -60,29 +60,43 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 	if err != nil {
 		return err
 	}
-	u := undo{
-		top: absolute(o.Scope.Path), parking: "/" + rand.Text(),
-		freed: make(map[string]bool), moved: make(map[string]string), restored: make(map[string]bool),
-		before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), now: db.Tree().WithContext(ctx),
-	}
 	selected := slices.DeleteFunc(changes, func(c Change) bool {
 		_, to := Scope{Path: o.Path}.beneath(c.Path)
 		_, from := Scope{Path: o.Path}.beneath(c.From)
 		return !to && !from || c.Path == "" // the scope's own node is its owner's to change
 	})
-	err = withEditor(ctx, db, "undo", true, func(e *editor) error {
-		u.editor = e
-		err := u.plan(selected)
-		if err == nil && len(e.edits) == 0 && !e.several {
-			return nothingToUndo(revision)
+	for range undoTries {
+		u := undo{
+			db: db, revision: after.Revision(), top: absolute(o.Scope.Path), parking: "/" + rand.Text(),
+			before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), now: db.Tree().WithContext(ctx),
+			freed: make(map[string]bool), moved: make(map[string]string), restored: make(map[string]bool),
+			broughtBack: make(map[int64]bool),
 		}
-		return err
-	})
-	refused, ok := errors.AsType[*stardust.Error](err)
-	if ok && slices.Contains([]string{stardust.CodeStaleRevision, stardust.CodeNameTaken, stardust.CodeNotEmpty}, refused.Code) {
-		return &stardust.Error{Status: stardust.StatusConflict, Code: CodeChangedSince, Message: "another write came in between"}
+		err = withEditor(ctx, db, commandUndo, true, func(e *editor) error {
+			u.editor = e
+			err := u.plan(selected)
+			if err == nil && len(e.edits) == 0 && !e.several {
+				return nothingToUndo(revision)
+			}
+			return err
+		})
+		if !isLostRace(err) {
+			return err
+		}
+		if u.editor == nil || u.several { // a new plan would take the committed part for later work
+			break
+		}
 	}
-	return err
+	return &stardust.Error{Status: stardust.StatusConflict, Code: CodeChangedSince, Message: "another write came in between"}
+}
+
+// undoTries is how often an undo is planned, while other writers change its nodes between the plan and the commit.
+const undoTries = 16
+
+// isLostRace reports whether a commit was refused because the tree is no longer as its plan found it.
+func isLostRace(err error) bool {
+	refused, ok := errors.AsType[*stardust.Error](err)
+	return ok && slices.Contains([]string{stardust.CodeStaleRevision, stardust.CodeNameTaken, stardust.CodeNotEmpty}, refused.Code)
 }
 
 // undoneChanges returns the changes of a commit or of its run, and the trees around them.
@@ -191,25 +205,4 @@ func nothingToUndo(revision int64) error {
 
 func changedSince(path string) error {
 	return &stardust.Error{Status: stardust.StatusConflict, Code: CodeChangedSince, Message: fmt.Sprintf("%q has changed since then", path)}
-}
-
-// mergePatch returns the patch (RFC 7396) that makes one object of another.
-func mergePatch(from, to map[string]json.RawMessage) map[string]any {
-	patch := make(map[string]any)
-	for name := range from {
-		if to[name] == nil {
-			patch[name] = nil
-		}
-	}
-	for name, value := range to {
-		var was, is map[string]json.RawMessage
-		switch {
-		case slices.Equal(from[name], value):
-		case json.Unmarshal(from[name], &was) == nil && json.Unmarshal(value, &is) == nil:
-			patch[name] = mergePatch(was, is)
-		default:
-			patch[name] = value
-		}
-	}
-	return patch
 }

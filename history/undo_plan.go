@@ -2,9 +2,7 @@ package history
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
-	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -14,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
-// undo is the plan of an Undo. It compares paths and content rather than entities and revisions,
-// which an earlier Undo does not bring back.
+// undo is the plan of an Undo. It compares paths, content and attributes rather than entities and
+// revisions, which an earlier Undo does not bring back.
 //
 // The problem: one commit may have moved a directory, changed a file in it, and given the directory's
 // old name to something else. So each path means one node before the commit, and another after it.
@@ -31,13 +29,17 @@ import (
 // A batch commits only the difference that its edits make, so nobody sees a parked node.
 type undo struct {
 	*editor
+	db                 *stardust.DB
 	before, after, now stardust.Tree
+	revision           int64  // of after
 	top                string // the scope's path; the others are relative to it
 	parking            string // begins the absolute paths of parked nodes
 
 	freed    map[string]bool   // present paths, of what is removed or parked
 	moved    map[string]string // the present path of each parked node, by its former one
 	restored map[string]bool   // former paths, of what is made anew
+
+	broughtBack map[int64]bool // entities that a later undo or restore is known to have made
 }
 
 func (u *undo) plan(changes []Change) error {
@@ -107,31 +109,46 @@ func (u *undo) planPresent(c Change) error {
 	if c.Action == Created {
 		return u.planCreated(c, now)
 	}
-	old, err := u.before.Get(c.Record.Entity)
-	switch {
-	case err != nil:
-		return err
-	case now != nil && c.Action == Changed && alike(now, &old):
-		return nil
-	case now == nil, !alike(now, &c.Record) && (c.Action != Moved || now.Entity != old.Entity || !alike(&old, &c.Record)):
+	if now == nil {
 		return changedSince(c.Path)
 	}
-	at := u.top + c.Path
-	if err := u.planAttributes(c.Path, old.Entity, now); err != nil {
+	err = u.planChanged(c, now)
+	if err != nil {
 		return err
-	}
-	if !alike(&old, &c.Record) {
-		expected := stardust.PutOptions{ExpectedRevision: now.Revision, ExpectedEntity: now.Entity}
-		err = u.addCopy(new(originalIn(u.before, stardust.Entry{Record: old})), at, true, expected, func(set attributeMap) {
-			// A later commit may have changed a program's attributes. planAttributes takes back only this commit's.
-			maps.DeleteFunc(set, func(name string, _ json.RawMessage) bool { return isUserAttribute(name) })
-		})
 	}
 	if c.Action == Moved {
 		u.freed[c.Path], u.moved[c.From] = true, c.Path
-		u.rename(at, u.parkedAt(c), now.Revision)
+		u.rename(u.top+c.Path, u.parkedAt(c), now.Revision)
 	}
-	return cmp.Or(err, u.commitIfFull())
+	return u.commitIfFull()
+}
+
+// planChanged gives a node the content and attributes that the commit took from it.
+func (u *undo) planChanged(c Change, now *stardust.Record) error {
+	old, errOld := u.before.Get(c.Record.Entity)
+	states, errStates := u.attributesOf(c.Record.Entity, now)
+	err := cmp.Or(errOld, errStates)
+	switch {
+	case err != nil:
+		return err
+	case c.Action == Changed && alike(now, &old): // a later write has brought the content back, with what goes with it
+		states = states.onlyChosen()
+	case c.Action == Moved && now.Entity == old.Entity && alike(&old, &c.Record): // later content moves along
+		old = *now
+	case !alike(now, &c.Record):
+		return changedSince(c.Path)
+	}
+	back, err := states.takeBack(c.Path)
+	if err != nil || len(back) == 0 && alike(now, &old) && c.Action != Moved {
+		return err
+	}
+	if now.Entity != c.Record.Entity && !states.isAsLeft() {
+		continues, err := u.isBroughtBack(now.Entity)
+		if err != nil || !continues {
+			return cmp.Or(err, changedSince(c.Path)) // another node has the path
+		}
+	}
+	return u.planState(c.Path, now, &old, back)
 }
 
 // commitIfFull never leaves a node parked.
@@ -160,7 +177,18 @@ func (u *undo) planCreated(c Change, now *stardust.Record) error {
 	if !alike(now, &c.Record) {
 		return changedSince(c.Path)
 	}
-	if now.Kind == stardust.KindDirectory {
+	became, errBecame := otherAttributes(u.after, c.Record.Entity)
+	is, errIs := otherAttributes(u.now, now.Entity)
+	err := cmp.Or(errBecame, errIs)
+	isAsLeft := attributeStates{became: became, is: is}.isAsLeft()
+	switch {
+	case err != nil:
+		return err
+	case !isAsLeft && now.Kind == stardust.KindDirectory: // it stays, as for a later child
+		return nil
+	case !isAsLeft:
+		return changedSince(c.Path)
+	case now.Kind == stardust.KindDirectory:
 		for child, err := range u.now.Children(now.Entity) {
 			if err != nil || !u.freed[c.Path+"/"+child.Name] {
 				return err
@@ -172,27 +200,6 @@ func (u *undo) planCreated(c Change, now *stardust.Record) error {
 		return b.Delete(u.top+c.Path, &stardust.DeleteOptions{ExpectedRevision: now.Revision, ExpectedEntity: now.Entity})
 	})
 	return nil
-}
-
-// planAttributes gives the node at a path the attributes that the commit took from an entity. It refuses if a later
-// commit has given one of a program's attributes among them a third value.
-func (u *undo) planAttributes(path string, then int64, now *stardust.Record) error {
-	was, errWas := otherAttributes(u.before, then)
-	became, errBecame := otherAttributes(u.after, then)
-	is, errIs := otherAttributes(u.now, now.Entity)
-	back := mergePatch(is, was)
-	maps.DeleteFunc(back, func(name string, _ any) bool { return slices.Equal(was[name], became[name]) })
-	if err := cmp.Or(errWas, errBecame, errIs); err != nil || len(back) == 0 {
-		return err
-	}
-	for name := range back {
-		if isUserAttribute(name) && !slices.Equal(is[name], became[name]) {
-			return changedSince(path)
-		}
-	}
-	patch, err := documentOf(back)
-	u.add(func(b *stardust.Batch) error { return b.Patch(u.top+path, patch, now.Revision) })
-	return err
 }
 
 // planReturn moves a parked node to its former path.
@@ -213,11 +220,11 @@ func (u *undo) planRemoved(c Change) error {
 		return nil
 	}
 	now, err := u.occupant(c.Path)
-	if err != nil || now != nil && alike(now, &c.Record) {
+	if err != nil {
 		return err
 	}
 	if now != nil {
-		return changedSince(c.Path)
+		return u.planMadeAgain(c, now)
 	}
 	for node, err := range walkOriginals(u.before, c.Record.Entity) {
 		if err != nil {
@@ -237,4 +244,22 @@ func (u *undo) planRemoved(c Change) error {
 		}
 	}
 	return nil
+}
+
+// planMadeAgain gives the chosen attributes of a removed node to the like node that a later commit has put at its path.
+func (u *undo) planMadeAgain(c Change, now *stardust.Record) error {
+	if !alike(now, &c.Record) {
+		return changedSince(c.Path)
+	}
+	was, errWas := otherAttributes(u.before, c.Record.Entity)
+	is, errIs := otherAttributes(u.now, now.Entity)
+	back, errBack := attributeStates{was: was, is: is}.onlyChosen().takeBack(c.Path)
+	err := cmp.Or(errWas, errIs, errBack)
+	if err == nil {
+		err = u.planState(c.Path, now, now, back)
+	}
+	if err != nil {
+		return err
+	}
+	return u.commitIfFull()
 }

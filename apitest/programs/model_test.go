@@ -155,7 +155,7 @@ func commitRandom(t *testing.T, r *rand.Rand, tree stardust.Tree, before plain) 
 	return after, result.Revision
 }
 
-func wantTree(t *testing.T, after string, tree stardust.Tree, want plain) {
+func plainOf(t *testing.T, tree stardust.Tree) plain {
 	t.Helper()
 	got := plain{}
 	for entry, err := range tree.Walk(0) {
@@ -171,6 +171,12 @@ func wantTree(t *testing.T, after string, tree stardust.Tree, want plain) {
 		content, _ := tree.ReadFile(entry.Path) // a directory has none
 		got["/"+entry.Path] = node{string(content), attributes.Color}
 	}
+	return got
+}
+
+func wantTree(t *testing.T, after string, tree stardust.Tree, want plain) {
+	t.Helper()
+	got := plainOf(t, tree)
 	if !maps.Equal(got, want) {
 		t.Fatalf("after %s the tree is\n%v, want\n%v", after, got, want)
 	}
@@ -219,6 +225,52 @@ func grow(t *testing.T, r *rand.Rand, db *stardust.DB, now plain, commits int) (
 		trees = append(trees, now)
 	}
 	return trees
+}
+
+// After each batch, another commit approves one node. The undo of the batch must keep the approval. It may be refused
+// only if the batch has made that node.
+func TestUndoKeepsALaterAttribute(t *testing.T) {
+	approval, err := stardust.Parse([]byte("approved true"), stardust.DUST)
+	ok(t, err)
+	withdrawal, err := stardust.Parse([]byte(`{"approved":null}`), stardust.JSON)
+	ok(t, err)
+	for seed := range need.Seeds(t, 4, 200) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		db, _ := openAt(t, newPath(t), nil)
+		tree, before := db.Tree(), plain{}
+		for range 30 {
+			previous := infoOf(t, db).LastRevision
+			after, revision := commitRandom(t, r, tree, before)
+			if revision == 0 || len(after) == 0 || r.IntN(3) == 0 {
+				before = after
+				continue
+			}
+			at := slices.Sorted(maps.Keys(after))[r.IntN(len(after))]
+			ok(t, errorOf(tree.Patch(at, approval, nil)))
+			node, err := tree.Resolve(at)
+			ok(t, err)
+			isNew := node.Entity > previous
+			err = history.Undo(t.Context(), db, revision, nil)
+			if err != nil && (!isNew || !errors.Is(err, stardust.StatusConflict)) {
+				t.Fatalf("seed %d: the undo after an approval of %s: %v", seed, at, err)
+			}
+			var approved []string
+			for match, err := range tree.Find("/", stardust.Filter{"approved": true}, nil) {
+				ok(t, err)
+				approved = append(approved, match.Path)
+			}
+			if len(approved) != 1 {
+				t.Fatalf("seed %d: the approval of %s is at %q", seed, at, approved)
+			}
+			if err != nil {
+				wantTree(t, "a refused undo", tree, after)
+			} else if !isNew {
+				wantTree(t, "the undo", tree, before)
+			}
+			ok(t, errorOf(tree.Patch(approved[0], withdrawal, nil)))
+			before = plainOf(t, tree)
+		}
+	}
 }
 
 func TestBatchesAgreeWithAPlainTree(t *testing.T) {

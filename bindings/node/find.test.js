@@ -79,6 +79,24 @@ withDatabase("a transaction finds and copies its own edits, also if nobody has a
   assert.deepEqual(await all(db.log("/", { limit: 1 }), (run) => run.message), ["copied"]);
 });
 
+withDatabase("a filter is a plain object", async (db) => {
+  await db.writeFile("/a", "", { attributes: { owner: "ada" } });
+  for (const filter of [Promise.resolve({ owner: "bob" }), new URLSearchParams("owner=bob"), { owner: Promise.resolve("bob") }]) {
+    await assert.rejects(async () => all(db.find("/", filter)), { code: "ERR_INVALID_ARG_TYPE" });
+  }
+  assert.deepEqual(await all(db.find("/", Object.assign(Object.create(null), { owner: "ada" }))), ["/a"]);
+});
+
+withDatabase("an undo takes the latest change, and no tag or time", async (db) => {
+  await db.writeFile("/good", "");
+  await db.setTag("monday");
+  await db.writeFile("/mistake", "");
+  await db.setTag("tuesday");
+  for (const state of ["monday", new Date()]) await assert.rejects(db.undo(state), /restore goes back/);
+  await db.undo("latest");
+  assert.deepEqual(await db.readdir("/"), ["good"]);
+});
+
 withDatabase("a program copies, compares, undoes and restores", async (db) => {
   await db.transaction((tx) => tx.writeFile("/site/index", "one", { attributes: { owner: "ada" } }), { message: "draft" });
   const good = db.snapshot();

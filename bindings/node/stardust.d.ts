@@ -232,7 +232,10 @@ export interface Change extends Pick<Entry, "entity" | "kind" | "size"> {
   from?: string;
 }
 
-/** How a node differs between two revisions. One that is "patched" has the names of its attributes that differ. */
+/**
+ * How a node differs between two revisions. One that is "patched" has the names of its attributes that differ.
+ * One that is "changed" names only a program's own and the tags.
+ */
 export type Difference = Change & { attributes?: string[] };
 
 /** An entry of the log: a commit, or the commits of one command from first to revision. */
@@ -453,10 +456,17 @@ export class Database {
   history(path: string): Promise<Version[]>;
   /**
    * Copies a file or directory with its attributes, and makes missing directories. No content is read or stored.
-   * Files that are at the copy's paths are replaced, and others stay.
+   * Files that are at the copy's paths are overwritten, and others stay. As in a write, they keep those of a program's attributes
+   * that the original lacks.
+   *
+   * If a file and a directory are in each other's way, it commits the rest and then rejects with the reason "other_kind".
+   * A transaction's copy makes all of its changes or none.
    */
   copy(from: string, to: string, options?: CopyOptions): Promise<void>;
-  /** Gives a path the content and attributes that it had, as a new commit. What was added to a directory since stays, unless exact is true. */
+  /**
+   * Gives a path the content and attributes that it had, as a new commit. What was added to a directory since stays, unless exact is true.
+   * Without exact, a file and a directory may be in each other's way. It then commits the rest, and rejects with the reason "other_kind".
+   */
   restore(path: string, at: State, options?: Abortable & { exact?: boolean }): Promise<{ created: number; changed: number; unchanged: number }>;
   /** Returns what differs at and beneath a path between two revisions, in the order of the paths. after is by default the latest. */
   diff(before: State, options?: Abortable & { after?: State; path?: string }): Promise<Difference[]>;
@@ -465,8 +475,9 @@ export class Database {
   /**
    * Takes back, by a new commit, what an entry of the log did at and beneath a path. Later work elsewhere stays. It rejects with the
    * reason "changed_since" if a later commit has changed the same thing, or with "nothing_to_undo".
+   * "latest" is the newest entry of log(path). A tag or a time is refused: restore goes back to those.
    */
-  undo(revision: Revision, options?: Abortable & { path?: string }): Promise<void>;
+  undo(revision: Integer | "latest", options?: Abortable & { path?: string }): Promise<void>;
   snapshot(): Snapshot;
   asOf(revision: Revision): Snapshot;
   /** Names a revision, the latest by default, which forget then keeps. A tag that exists is moved. */

@@ -4,6 +4,7 @@ import asyncio
 import gc
 import tempfile
 import unittest
+from datetime import datetime, timezone
 from pathlib import Path
 
 import stardust
@@ -234,6 +235,15 @@ class History(Case):
         self.assert_code("nothing_to_undo", self.db.undo, revision, path="/site/junk")
         self.assertEqual((self.db.listdir("/site"), self.own("/site/index")["owner"]), (["index", "moved"], "eve"))
 
+    def test_an_undo_takes_the_latest_change_and_no_tag_or_time(self):
+        self.db.write_text("/mistake", "")
+        self.db.set_tag("monday")
+        for state in ("good", datetime.now(timezone.utc), "1 second ago"):
+            with self.assertRaisesRegex(stardust.Error, "restore goes back"):
+                self.db.undo(state)
+        self.db.undo("latest")
+        self.assertEqual(self.db.listdir("/"), ["site"])
+
     def test_aio_has_all_of_it(self):
         async def found(view, where):
             return [node["path"] async for node in view.find("/", where, order_by="-n")]
@@ -249,6 +259,8 @@ class History(Case):
                 await tx.copy("/4", "/5")
                 self.assertEqual(await found(tx, {"n": {"$gt": 0}}), ["/5", "/4", "/3", "/2", "/1"])
             self.assertEqual([run["message"] async for run in db.log(limit=1)], ["four"])
+            with self.assertRaisesRegex(stardust.Error, "restore goes back"):
+                await db.undo("good")
             await db.undo(tx.revision)
             self.assertEqual(await found(db, {"n": {"$gt": 2}}), ["/3"])
             self.assertEqual(paths(await db.diff("good", path="/old")), ["/old", "/old/about", "/old/index"])

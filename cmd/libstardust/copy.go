@@ -119,7 +119,26 @@ func stardust_db_undo(handle C.stardust_db, path *C.stardust_const_char, revisio
 	if err != nil {
 		return fail(err)
 	}
+	return c.of.run(func() C.stardust_result { return c.undo(int64(revision)) })
+}
+
+//export stardust_db_undo_name
+func stardust_db_undo_name(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
+	c, badPath := newLongCall(handle, path, 0, cancel)
+	_, text, badName := withName(handle, name)
+	err := cmp.Or(badPath, badName)
+	if err != nil {
+		return fail(err)
+	}
 	return c.of.run(func() C.stardust_result {
-		return fail(history.Undo(c.ctx, c.db, int64(revision), &history.UndoOptions{Path: c.path, Run: true}))
+		revision, err := history.ResolveUndo(c.ctx, c.db, text, c.path)
+		if err != nil {
+			return fail(err)
+		}
+		return c.undo(revision)
 	})
+}
+
+func (c *longCall) undo(revision int64) C.stardust_result {
+	return fail(history.Undo(c.ctx, c.db, revision, &history.UndoOptions{Path: c.path, Run: true}))
 }

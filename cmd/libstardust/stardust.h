@@ -864,7 +864,8 @@ stardust_result stardust_batch_set_message(stardust_batch batch, const char *mes
 /*
  * Copies a file or directory to a path, with the directories that are missing, and returns
  * the copy's node. The original is in source, or with 0 in the present tree. Files that
- * are at the copy's paths are replaced, and others stay. Flags: STARDUST_EXCLUSIVE.
+ * are at the copy's paths are overwritten, and others stay. As in a write, they keep
+ * those of a program's attributes that the original lacks. Flags: STARDUST_EXCLUSIVE.
  *
  * STARDUST_CONFLICT other_kind: a file and a directory are in each other's way. The rest
  * is then copied, except in a batch. There, each node is one edit, and 0 stands for the
@@ -881,7 +882,8 @@ stardust_result stardust_db_restore(stardust_db db, const char *path, stardust_s
 /* Returns an array of the differences at and beneath a path between two snapshots, in the
  * order of the paths. 0 stands for the present tree. Each is a change as
  * stardust_db_changes has it. One that is "patched" also has attributes, with the names of
- * those that differ. STARDUST_NOT_FOUND: neither tree has the path. */
+ * those that differ. One that is "changed" names only a program's own and the tags.
+ * STARDUST_NOT_FOUND: neither tree has the path. */
 stardust_result stardust_db_diff(stardust_db db, const char *path, stardust_snapshot before, stardust_snapshot after, stardust_cancel cancel);
 
 /*
@@ -897,6 +899,10 @@ stardust_result stardust_db_log(stardust_db db, const char *path, int64_t before
  * a path. Later work elsewhere stays. STARDUST_CONFLICT changed_since: a later commit has
  * changed the same thing; nothing_to_undo. NOT_FOUND forgotten: the earlier state is gone. */
 stardust_result stardust_db_undo(stardust_db db, const char *path, int64_t revision, stardust_cancel cancel);
+
+/* The same for a revision's number as text, or "latest": the newest entry of the path's log.
+ * STARDUST_INVALID_ARGUMENT: a tag or a time, to which stardust_db_restore goes back. */
+stardust_result stardust_db_undo_name(stardust_db db, const char *path, const char *name, stardust_cancel cancel);
 
 /* ---- History and keys: since version 1002 --------------------------------- */
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,9 +16,11 @@ func newUndoCommand(e *env) *cobra.Command {
 		SuggestFor: []string{"revert"},
 		Short:      "Take back what a revision did, and keep later work",
 		Long: `Take back what the commit of REVISION did, as a new commit. REVISION is a number from
-stardust log, or latest. If one command made several commits, all of them are taken
-back. With PATH, only the changes at and beneath it are taken back. After a forget,
-the undo of an import takes its directories back to the kept revision before it.
+stardust log, or latest for the last change of files. If one command made several
+commits, all of them are taken back. With PATH, only the changes at and beneath it
+count. After a forget, the undo of an import takes its directories back to the kept
+revision before it. A removed file returns to its former path, also if its directory
+has moved since.
 
 Later commits stay. If one of them has changed the same thing, undo changes nothing
 and names the path. An undo is a revision too, so it can be undone.`,
@@ -34,8 +35,7 @@ and names the path. An undo is a revision too, so it can be undone.`,
 		},
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			_, isNumber := history.Number(args[1])
-			if !isNumber && args[1] != history.Latest { // a tag or a time would be taken for the state to go back to
+			if history.CheckUndoName(args[1]) != nil {
 				return ui.Usagef("%s is not the number of a revision, or latest; stardust restore goes back to a tag or a time", ui.Quote(args[1]))
 			}
 			return e.Write(cmd.Context(), args[0], false, func(s *open.Session) error {
@@ -47,7 +47,7 @@ and names the path. An undo is a revision too, so it can be undone.`,
 }
 
 func runUndo(ctx context.Context, e *env, s *open.Session, name, path string) error {
-	revision, err := history.Resolve(s.DB, name, time.Now())
+	revision, err := history.ResolveUndo(ctx, s.DB, name, path)
 	if err == nil {
 		err = history.Undo(ctx, s.DB, revision, &history.UndoOptions{Path: path, Run: true})
 	}

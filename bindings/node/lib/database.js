@@ -382,7 +382,9 @@ class Database extends View {
     const { path = "/" } = plainOptions(options);
     warnOfOthers(options, "path");
     this.#guard.beforeWrite();
-    await this.#inHistory(path, required(revision), options, (writer, undone) => writer.call(c.db_undo, writer.handle, path, output(c.snapshot_revision, undone), 0));
+    const undone = revisionOf(revision);
+    const call = typeof undone === "string" ? c.db_undo_name : c.db_undo;
+    await this.#inHistory(path, undefined, options, (writer) => writer.call(call, writer.handle, path, undone, 0));
   }
 
   snapshot() {

@@ -4,7 +4,7 @@
 /** @import * as api from "../stardust" */
 
 const { types } = require("node:util");
-const { integer, objectText, plainOptions, wrongValue } = require("./arguments");
+const { integer, objectText, plainOptions, wrongType, wrongValue } = require("./arguments");
 const { doneAsync } = require("./calls");
 const { matchOf } = require("./entries");
 const { aboutPath } = require("./errors");
@@ -22,6 +22,18 @@ const abandoned = new FinalizationRegistry(c.search_release);
 function checkCondition(name, value) {
   if (value === undefined) throw wrongValue(`filter: ${name} is undefined; leave it out, or use { $exists: false }`);
   if (types.isRegExp(value)) throw wrongValue(`filter: ${name} is a regular expression, which a filter does not have`);
+  // JSON.stringify makes an empty object, which is no condition, of a Promise and of most other instances.
+  if (isInstance(value)) throw wrongType(`filter: ${name || "it"} is not a plain object`);
+}
+
+/**
+ * Reports whether a value is an object of a class other than Object and Array, of whichever realm.
+ * @param {unknown} value
+ */
+function isInstance(value) {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
+  const prototype = Object.getPrototypeOf(value);
+  return prototype !== null && Object.getPrototypeOf(prototype) !== null;
 }
 
 /**

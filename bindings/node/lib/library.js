@@ -81,6 +81,7 @@ for (const declaration of [
   "uint64_t stardust_db_diff(uint64_t db, const char *path, uint64_t before, uint64_t after, uint64_t cancel)",
   "uint64_t stardust_db_log(uint64_t db, const char *path, int64_t before, size_t limit, uint64_t cancel)",
   "uint64_t stardust_db_undo(uint64_t db, const char *path, int64_t revision, uint64_t cancel)",
+  "uint64_t stardust_db_undo_name(uint64_t db, const char *path, const char *name, uint64_t cancel)",
   "uint64_t stardust_db_history(uint64_t db, const char *path)",
   "uint64_t stardust_db_forget(uint64_t db, uint64_t options, uint64_t cancel)",
   "uint64_t stardust_db_set_retention(uint64_t db, uint64_t policy)",

@@ -396,8 +396,12 @@ class Database(Writable):
     def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> Node:
         """Copies a file or directory with its attributes, and makes missing directories. No content is read or stored.
 
-        at is the revision or snapshot that has the original. Files that are at the copy's paths are replaced,
-        and others stay. exclusive requires that the target is free.
+        at is the revision or snapshot that has the original. Files that are at the copy's paths are overwritten,
+        and others stay. As in a write, they keep those of a program's attributes that the original lacks.
+        exclusive requires that the target is free.
+
+        If a file and a directory are in each other's way, it commits the rest and then raises an Error with the code
+        other_kind. A transaction's copy makes all of its changes or none.
         """
         with tree_path(source) as name:
             handle = self._after_turns(self._writable())
@@ -407,7 +411,8 @@ class Database(Writable):
     def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False) -> Restored:
         """Gives a file or directory the content and attributes that it had at a revision, as a new commit.
 
-        What was added to a directory since then stays, unless exact is true.
+        What was added to a directory since then stays, unless exact is true. Without exact, a file and a directory may be
+        in each other's way. It then commits the rest, and raises an Error with the code other_kind.
         """
         with tree_path(path) as name:
             handle = self._after_turns(self._writable())
@@ -430,15 +435,16 @@ class Database(Writable):
                 page = pages.take(self._long(self._live(), c.db_log, name, pages.before, pages.size))
             yield from page
 
-    def undo(self, revision: Revision, *, path: Path = "/") -> None:
+    def undo(self, revision: int | str, *, path: Path = "/") -> None:
         """Takes back, by a new commit, what an entry of the log did at and beneath a path. Later work elsewhere stays.
 
+        revision is a number, or "latest" for the newest entry of log(path). A tag or a time is refused: restore goes back to those.
         It raises an Error with the code changed_since if a later commit has changed the same thing, or with nothing_to_undo.
         """
         with tree_path(path) as name:
             handle = self._after_turns(self._writable())
-            with self.as_of(revision) as undone:
-                self._long(handle, c.db_undo, name, undone.revision())
+            undone = name_of(revision)
+            self._long(handle, c.db_undo if isinstance(undone, int) else c.db_undo_name, name, undone)
 
     def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         """Waits until any process has changed something at or beneath a path, after a revision.

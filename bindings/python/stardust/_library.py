@@ -131,6 +131,7 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_diff": [result, handle, text, handle, handle, handle],
         "db_log": [result, handle, text, c_int64, c_size_t, handle],
         "db_undo": [result, handle, text, c_int64, handle],
+        "db_undo_name": [result, handle, text, text, handle],
         "db_history": [result, handle, text],
         "db_forget": [result, handle, handle, handle],
         "db_set_retention": [result, handle, handle],

@@ -323,7 +323,10 @@ class Transaction(Opener):
             done(c.batch_write_published_with_attributes(self._handle, name, digits, EXCLUSIVE if exclusive else 0, *options))
 
     def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> None:
-        """Copies a file or directory as Database.copy does. Without at, the original is as this transaction sees it."""
+        """Copies a file or directory as Database.copy does. Without at, the original is as this transaction sees it.
+
+        After an Error with the code other_kind, it has copied nothing.
+        """
         with self._edit(source) as name, self._database._state(at) as originals:
             done(c.batch_copy(self._handle, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
 

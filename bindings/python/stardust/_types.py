@@ -116,7 +116,10 @@ class Change(_Change, _Moved):
 
 
 class Difference(Change, total=False):
-    """How a node differs between two revisions. One that is "patched" has the names of its attributes that differ."""
+    """How a node differs between two revisions.
+
+    One that is "patched" has the names of its attributes that differ. One that is "changed" names only a program's own and the tags.
+    """
 
     attributes: list[str]
 

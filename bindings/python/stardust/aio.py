@@ -517,11 +517,11 @@ class Database(_View[_database.Database]):
             for entry in page:
                 yield entry
 
-    async def undo(self, revision: Revision, *, path: Path = "/") -> None:
+    async def undo(self, revision: int | str, *, path: Path = "/") -> None:
         with tree_path(path) as name:
             database = await self._long_writer()
-            with await self._as_of(revision) as undone:
-                await self._long(database, c.db_undo, name, undone.revision(), 0)
+            undone = _snapshot.name_of(revision)
+            await self._long(database, c.db_undo if isinstance(undone, int) else c.db_undo_name, name, undone, 0)
 
     async def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         limit = seconds(timeout, "timeout")

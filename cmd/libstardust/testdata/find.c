@@ -63,6 +63,10 @@ static void using_history(stardust_db db, stardust_db other) {
 	OK(stardust_db_undo(db, "/", revision, 0));
 	SAYS("[]", stardust_db_diff(db, "/", before, 0, 0));
 	FAILS(STARDUST_CONFLICT, stardust_db_undo(db, "/", revision, 0));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_undo_name(db, "/", "yesterday", 0));
+	OK(stardust_db_undo_name(db, "/", "latest", 0));
+	SAYS("action removed path /late", stardust_db_diff(db, "/", before, 0, 0));
+	OK(stardust_db_undo_name(db, "/", "latest", 0));
 	SAYS("name b", stardust_db_copy(db, "/late", "/a/b", before, STARDUST_EXCLUSIVE, 0));
 	EXPECT(count(db, "year 2030", NULL, "\"cursor\"") == 2);
 	SAYS("unchanged 301", stardust_db_restore(db, "/", before, STARDUST_EXACT, 0));
