@@ -74,6 +74,7 @@ type Batch struct {
 	mu                       sync.Mutex
 	retryAttempt             *commit.TransactionTry // nil unless the batch belongs to a Retry
 	message                  string
+	defersCleanup            bool  // see DeferCleanup
 	startRevision            int64 // the latest revision when the batch began
 	expectedRevisionWasStale bool  // the refused edit expected a revision that was already stale at startRevision
 	// edits, labels and drafts are parallel slices. They have one element for each edit, and one for each read that
@@ -199,7 +200,7 @@ func (b *Batch) SetMessage(message string) error {
 	defer b.mu.Unlock()
 	b.message = message
 	if err != nil {
-		b.abortLocked(err)
+		b.failLocked(err)
 	}
 	return b.err
 }
@@ -231,7 +232,7 @@ func (b *Batch) addEditWithDraft(verb, path string, prepare func() (commit.Edit,
 		err = label.wrapError(err)
 	}
 	if err != nil || b.err != nil {
-		b.abortLocked(err)
+		b.failLocked(err)
 		return b.err
 	}
 	b.editCount++
@@ -330,6 +331,16 @@ func (b *Batch) terminate() {
 	defer b.mu.Unlock()
 	b.err = errBatchEnded()
 	b.abortLocked(nil)
+}
+
+// failLocked is abortLocked after a failed edit. After [Batch.DeferCleanup] it releases only the turn. b.mu must be held.
+func (b *Batch) failLocked(err error) {
+	if !b.defersCleanup {
+		b.abortLocked(err)
+		return
+	}
+	b.turn.end()
+	b.err = cmp.Or(b.err, err)
 }
 
 // abortLocked releases the batch's turn, pinned revision and uncommitted content. It records err as the batch's error,

@@ -3,10 +3,8 @@ package stardust
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/stardustdb/stardust/internal/db/commit"
-	"github.com/stardustdb/stardust/internal/db/engine"
 	"github.com/stardustdb/stardust/internal/db/replica"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/container"
@@ -46,29 +44,32 @@ func (db *DB) RetryInTurn(ctx context.Context, try func(context.Context) (isOver
 // The methods that end in IfFree are for a language whose thread cannot be interrupted inside a call. Each does its work
 // only if the work is short, and waits for no other writer, process or bucket. Otherwise it does nothing, and says so.
 
-// The largest file, in bytes, and the most edits that count as short work.
+// The most content, in bytes, and the most edits that count as short work.
 const (
-	maxShortFileSize = chunk.Min
-	maxShortEdits    = 100
+	maxShortContentSize = chunk.Min
+	maxShortEdits       = 100
 )
 
 // WriteFileIfFree is [Tree.WriteFile], or does nothing and reports false. It is for use within this module.
 func (v Tree) WriteFileIfFree(path string, data []byte, options *PutOptions) (_ Record, isFree bool, _ error) {
-	if len(data) > maxShortFileSize {
+	if len(data) > maxShortContentSize || !v.canWriteNow() {
 		return Record{}, false, nil
 	}
-	turn := v.takeFreeTurn(commit.AutomaticTurnTimeout)
-	if turn == nil {
+	ctx, leave := v.db.engine().AdmitIfFree(v.context())
+	if leave == nil {
 		return Record{}, false, nil
 	}
-	defer turn.End()
-	r, err := v.WithContext(commit.WithTurn(v.context(), turn.ID)).WriteFile(path, data, options)
+	defer leave()
+	r, err := v.WithContext(ctx).WriteFile(path, data, options)
 	return r, true, err
 }
 
 // ExclusiveBatchIfFree begins an exclusive batch, or returns nil. It is for use within this module.
 func (v Tree) ExclusiveBatchIfFree() *Batch {
-	turn := v.takeFreeTurn(0)
+	if !v.canWriteNow() {
+		return nil
+	}
+	turn := v.db.engine().TakeFreeTurn()
 	if turn == nil {
 		return nil
 	}
@@ -77,31 +78,57 @@ func (v Tree) ExclusiveBatchIfFree() *Batch {
 
 // CommitIfFree is [Batch.Commit], or does nothing and reports false. It is for use within this module.
 func (b *Batch) CommitIfFree() (_ BatchResult, isFree bool, _ error) {
-	b.mu.Lock()
-	isShort := len(b.edits) <= maxShortEdits
-	b.mu.Unlock()
-	if !isShort {
+	if !b.hasShortCommit() || !b.tree.canWriteNow() {
 		return BatchResult{}, false, nil
 	}
-	if b.turn != nil && b.tree.db.engine().IsTurnReady(b.turn.ID) {
-		result, err := b.Commit()
-		return result, true, err
-	}
-	turn := b.tree.takeFreeTurn(commit.AutomaticTurnTimeout)
-	if turn == nil {
+	ctx, leave := b.tree.db.engine().AdmitIfFree(b.turn.commitContext(b.tree.context()))
+	if leave == nil {
 		return BatchResult{}, false, nil
 	}
-	defer turn.End()
-	result, err := b.commitWith(commit.WithTurn(b.tree.context(), turn.ID))
+	defer leave()
+	result, err := b.commitWith(ctx)
 	return result, true, err
 }
 
-// takeFreeTurn returns nil if the tree cannot be written, or not without a wait.
-func (v Tree) takeFreeTurn(patience time.Duration) *engine.Turn {
-	if v.checkWritable() != nil || v.context().Err() != nil {
-		return nil
+// hasShortCommit reports whether the commit visits few nodes, and has little content to flush or to free.
+func (b *Batch) hasShortCommit() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	checksDirectories := b.view != nil && len(b.view.staging.DirectoryChecks()) > 0
+	if len(b.edits) > maxShortEdits || checksDirectories {
+		return false
 	}
-	return v.db.engine().TakeFreeTurn(patience)
+	var contentSize int64
+	for i := range b.edits {
+		if b.edits[i].MayVisitManyNodes() {
+			return false
+		}
+		contentSize += b.edits[i].Size
+	}
+	return contentSize <= maxShortContentSize
+}
+
+// canWriteNow reports whether the tree is writable, and its context has not ended.
+func (v Tree) canWriteNow() bool { return v.checkWritable() == nil && v.context().Err() == nil }
+
+// DeferCleanup is for a caller that adds edits on an event loop. A failed edit then ends the batch and its turn, but
+// only [Batch.Close] frees the batch's content, which waits for the disk. DeferCleanup is for use within this module.
+func (b *Batch) DeferCleanup() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.defersCleanup = true
+}
+
+// Fail ends the batch as a failed edit does. Later calls return StatusClosed. It is for use within this module.
+func (b *Batch) Fail() {
+	if b.tree.db.beginCall() != nil { // DB.Close ends the batch
+		return
+	}
+	defer b.tree.db.activeCalls.Done()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.err = errBatchEnded()
+	b.failLocked(nil)
 }
 
 // WatchWrites tells a watcher of the writes that this process commits, those of its guests too, until stop is called.

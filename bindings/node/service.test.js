@@ -256,6 +256,23 @@ inDirectory("the pieces of an upload pass the writes that wait for a turn", asyn
   assert.equal(await db.readFile("/upload", "utf8"), "piece");
 });
 
+inDirectory("a refused edit frees the turn, and leaves the content to another thread than the loop's", async (open, directory) => {
+  const db = await open();
+  const outside = AsyncResource.bind((call) => call());
+  const content = randomBytes(8 << 20);
+  const holdsContent = async () => (await fs.stat(join(directory, "db"))).size > content.length;
+  for (const edit of [(tx) => tx.rename("/large", "/a/.."), (tx) => tx.writeFile("/a/..", "small")]) {
+    let heldAfterRefusal;
+    await assert.rejects(db.exclusively(async (tx) => {
+      await tx.writeFile("/large", content);
+      await assert.rejects(edit(tx));
+      heldAfterRefusal = await holdsContent();
+      await outside(() => db.mkdir("/beside", { recursive: true }));
+    }), { status: "invalid_argument" });
+    assert.deepEqual([heldAfterRefusal, await holdsContent(), await db.readdir("/")], [true, false, ["beside"]]);
+  }
+});
+
 inDirectory("writes that have waited long give up with those before them", async (open) => {
   const db = await open();
   const hold = db.holdWrites();

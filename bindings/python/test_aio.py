@@ -12,6 +12,7 @@ from unittest import mock
 
 import stardust
 import stardust.aio
+from stardust._library import c
 from test_workers import Case
 
 
@@ -177,6 +178,23 @@ class InAHolder(Case, unittest.IsolatedAsyncioTestCase):
                         async with tx.open(path, mode):
                             pass
         self.assertEqual(await count(self.db), 1)
+
+    async def test_a_failed_edit_frees_the_turn_and_leaves_the_content_to_another_thread(self):
+        threads, release = set(), c.batch_release
+
+        def record_thread(handle):
+            threads.add(threading.current_thread())
+            return release(handle)
+
+        with mock.patch.object(c, "batch_release", record_thread), self.assertRaisesRegex(ValueError, "null byte"):
+            async with self.db.transaction(exclusive=True) as tx:
+                await tx.remove("/n")
+                with suppress(ValueError):
+                    await tx.write_text("/a\0", "text")
+                with self.assertRaisesRegex(stardust.Error, "closed"):
+                    await tx.mkdir("/new")
+                self.assertEqual(await count(self.db), 1)
+        self.assertNotIn(threading.current_thread(), threads)
 
     async def test_the_calls_of_a_file_keep_their_order_and_leave_no_gap(self):
         pieces = [bytes(5 << 20), *(b"%d" % number for number in range(20))]

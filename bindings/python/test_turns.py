@@ -49,6 +49,27 @@ class Turns(Case):
             list(threads.map(count, [self.db, self.open(shared=True)] * 20))
         self.assertEqual(self.db.read_text("/n"), "40")
 
+    def test_a_commit_of_few_edits_needs_a_job_if_it_may_take_long(self):
+        self.db.write_text("/d/file", "text")
+        for edit in lambda tx: tx.listdir("/d"), lambda tx: tx.rmtree("/d"), lambda tx: tx.write_bytes("/large", os.urandom(1 << 20)):
+            with self.db.transaction() as tx:
+                tx.write_text("/n", "1")
+                edit(tx)
+                before = c.jobs_wait(0, 0)
+            self.assertEqual(c.jobs_wait(before, 10_000) - before, 1)
+
+    def test_an_interrupt_as_a_with_statement_begins_or_ends_frees_the_turn(self):
+        for is_entered in False, True:
+            transaction = self.db.transaction(exclusive=True)
+            if is_entered:
+                transaction.__enter__()
+            step = transaction.__exit__ if is_entered else transaction.__enter__
+            entered = mock.Mock(wraps=stardust._transaction.entered)
+            entered.set.side_effect = KeyboardInterrupt, mock.DEFAULT
+            with mock.patch("stardust._transaction.entered", entered):
+                self.assertRaises(KeyboardInterrupt, step)
+            count(self.db)
+
     def test_a_write_needs_a_job_only_if_it_must_wait(self):
         def jobs(*writes):
             before = c.jobs_wait(0, 0)

@@ -32,6 +32,9 @@ type batch struct {
 }
 
 func newBatch(ctx context.Context, of *database, edits *stardust.Batch) *batch {
+	if of.background {
+		edits.DeferCleanup()
+	}
 	return &batch{edits: edits, of: of, ctx: ctx, disown: func() {}, unfinished: make(map[string]int)}
 }
 
@@ -102,7 +105,8 @@ func (b *batch) outcome(err error) C.stardust_result {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = cmp.Or(b.err, b.edits.Err(), err) // a read may have ended it
-	b.discard()
+	b.disown()
+	b.edits.Fail()
 	return failEdit(b.err)
 }
 

@@ -153,7 +153,10 @@ func stardust_retry_next(handle C.stardust_retry, into *C.stardust_batch) C.star
 		edits, err := r.tries.Next(&stardust.Error{
 			Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Message: "the transaction has met a conflict, and is not run again",
 		})
-		return newBatch(r.ctx, r.of, edits), err
+		if err != nil {
+			return nil, err
+		}
+		return newBatch(r.ctx, r.of, edits), nil
 	})
 }
 

@@ -703,8 +703,11 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  *
  * A database is free if a write would wait only for its own flush: no other write is under way,
  * and it is neither a guest nor live. With STARDUST_IF_FREE too, stardust_db_batch_exclusive, and
- * stardust_batch_commit of up to 100 edits, return a job only if the database is not free.
- * The first stardust_retry_next then returns none.
+ * a short stardust_batch_commit, return a job only if the database is not free. A short commit has
+ * up to 100 edits and 256 KiB, no recursive removal and no listing. The first stardust_retry_next
+ * then returns no job.
+ *
+ * With STARDUST_BACKGROUND, a failed edit leaves its batch's content for stardust_batch_release to free.
  */
 stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardust_flags flags, stardust_db *bound);
 

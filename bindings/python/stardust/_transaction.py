@@ -27,7 +27,7 @@ from ._calls import (
     with_attributes,
     write_options,
 )
-from ._errors import Error, invalid
+from ._errors import Error, closed, invalid
 from ._file import open_file
 from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
 from ._opening import Opening, seconds
@@ -130,7 +130,7 @@ class Writable(View):
             )
 
     def _waits_for(self, turn: Transaction) -> bool:
-        is_in_line = bool(turn._handle) or turn._is_waiting
+        is_in_line = bool(turn._handle and not turn._failure) or turn._is_waiting
         return is_in_line and turn._database._opening.real_path == self._opening.real_path
 
 
@@ -170,6 +170,7 @@ class Transaction(Opener):
     revision = 0  # after the commit; 0 if nothing changed
     _is_repeated = False  # after a conflict
     _is_exclusive = False
+    _is_async = False  # stardust.aio closes it, on another thread than the loop's
     _is_waiting = False  # for its turn
     _is_ending = False  # it waits for none of the tasks that its with statement has started
     _step: _pool.Step | None = None  # in which its with statement began
@@ -203,14 +204,20 @@ class Transaction(Opener):
 
     def _begin_in_turn(self, timeout: float | None) -> Self:
         _pool.find_from_thread()
-        with self._awaiting_turn(timeout) as limit:
-            self._handle = self._waits.begin(c.db_batch_exclusive, 0, limit, None, undo=c.batch_release)
-        begun: list[Transaction] = [*_open_ones(_begun.get()), self]
-        _begun.set(tuple(weakref.ref(one) for one in begun))
+        try:
+            with self._awaiting_turn(timeout) as limit:
+                self._handle = self._waits.begin(c.db_batch_exclusive, 0, limit, None, undo=c.batch_release)
+            begun: list[Transaction] = [*_open_ones(_begun.get()), self]
+            _begun.set(tuple(weakref.ref(one) for one in begun))
+        except BaseException:  # an interrupt's traceback would keep the turn
+            self.close()
+            raise
         return self
 
     def _live(self) -> int:
         handle = super()._live()
+        if self._failure:
+            raise closed("the transaction is closed")
         self._waits.raise_if_timed_out()
         return handle
 
@@ -224,13 +231,17 @@ class Transaction(Opener):
             self._waits.close()
 
     def __enter__(self) -> Self:
-        entered.set((*entered.get(), self))
-        self._thread = threading.get_ident()
-        if self._is_exclusive:
-            self._step = _pool.current_step()
-            _turns[self] = blocked_loop()
-            if self._step:
-                _turns_of_steps.add(self)
+        try:
+            entered.set((*entered.get(), self))
+            self._thread = threading.get_ident()
+            if self._is_exclusive:
+                self._step = _pool.current_step()
+                _turns[self] = blocked_loop()
+                if self._step:
+                    _turns_of_steps.add(self)
+        except BaseException as interrupt:  # the with statement will not call __exit__
+            self.__exit__(interrupt)
+            raise
         return self
 
     def _loop_of_next_step(self) -> object:
@@ -247,10 +258,13 @@ class Transaction(Opener):
         return bool(self._held[0] or self._failure)
 
     def __exit__(self, failure: object = None, *_: object) -> None:
-        self._leave()
         try:
+            self._leave()
             if failure is None and self._is_unfinished():
                 self.commit()
+        except BaseException:
+            self._leave()  # an interrupt may have cut the first call short
+            raise
         finally:
             self.close()
 
@@ -286,7 +300,10 @@ class Transaction(Opener):
     def _fail(self, failure: BaseException) -> None:
         """Drops the edits, and has the commit raise an error."""
         self._failure = failure
-        self.close()
+        if self._is_async and self._handle and blocked_loop():  # to free the content would block the loop
+            self._waits.cancel()  # which frees the turn
+        else:
+            self.close()
 
     def write_bytes(
         self, path: Path, data: Bytes,

@@ -359,6 +359,7 @@ class Database(_View[_database.Database]):
     async def transaction(self, *, exclusive: bool = False, timeout: float | None = None, message: str = "") -> AsyncGenerator[Transaction, None]:
         """Begins edits that become one revision. It belongs to its task, and to the tasks that this starts meanwhile."""
         sync = await in_thread(self.sync._new_transaction, exclusive, timeout, message)
+        sync._is_async = True
         transaction = Transaction(sync)
         sync.__enter__()  # already, since a blocking write on this thread would wait behind it in the line
         try:

@@ -96,6 +96,18 @@ type Edit struct {
 	Directories []int64
 }
 
+// MayVisitManyNodes reports whether the work of planning the edit can grow with the size of the tree.
+func (e *Edit) MayVisitManyNodes() bool {
+	switch e.Verb {
+	case Put, Mkdir, Move, Patch, Require, RequireFree, Stat:
+		return false
+	case Remove:
+		return e.Recursive
+	default:
+		return true
+	}
+}
+
 // planEdit plans one edit. It returns the edit's node as it will be after the commit, except for its revision.
 func (p *Plan) planEdit(e *Edit) (catalog.Node, error) {
 	switch e.Verb {

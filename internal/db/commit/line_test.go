@@ -193,6 +193,50 @@ func TestATurnIsFreeOnlyWithoutOtherWriters(t *testing.T) {
 	})
 }
 
+func TestAnAdmittedWriteThatLosesItsTurnWaitsForNoOtherTurn(t *testing.T) {
+	for _, isRetry := range []bool{false, true} {
+		withQueue(t, func(t *testing.T, q *testQueue) {
+			ctx := t.Context()
+			if isRetry {
+				ctx = WithTurn(ctx, q.take(AutomaticTurnTimeout).ID())
+			}
+			ctx, leave := q.AdmitIfFree(ctx, 4711)
+			if leave == nil {
+				t.Fatal("the write was not admitted")
+			}
+			var other sync.WaitGroup
+			other.Go(func() {
+				defer q.take(0).End()
+				_ = clock.Sleep(t.Context(), time.Minute)
+			})
+			_ = clock.Sleep(ctx, 2*AutomaticTurnTimeout) // the disk stalls
+			began := time.Now()
+			_, err := q.Commit(ctx, mkdir("a"))
+			if err != nil || time.Since(began) != 0 {
+				t.Errorf("retry %v: the write waited %v: %v", isRetry, time.Since(began), err)
+			}
+			leave()
+			other.Wait()
+		})
+	}
+}
+
+func TestASlowWriteIsNotReportedAsALongTransaction(t *testing.T) {
+	withQueue(t, func(t *testing.T, q *testQueue) {
+		var owners []int
+		q.OnLongTurn = func(ownerPID int, _ time.Duration) { owners = append(owners, ownerPID) }
+		_, leave := q.AdmitIfFree(t.Context(), 1)
+		_ = clock.Sleep(t.Context(), longTurn)
+		leave()
+		turn := q.TakeFreeTurn(TurnOptions{OwnerPID: 2})
+		_ = clock.Sleep(t.Context(), longTurn)
+		turn.End()
+		if !slices.Equal(owners, []int{2}) {
+			t.Errorf("reported the turns of %v, want only that of 2", owners)
+		}
+	})
+}
+
 func TestALoneWriteCommitsOnItsCallersGoroutine(t *testing.T) {
 	withQueue(t, func(t *testing.T, q *testQueue) {
 		var stack []byte

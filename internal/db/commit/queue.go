@@ -158,6 +158,11 @@ func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
 	if w.Local {
 		return q.commitAdmitted(ctx, w)
 	}
+	admittedIn, isAdmitted := ctx.Value(admittedKey{}).(*Turn)
+	if isAdmitted && admittedIn.queue == q {
+		defer admittedIn.End()
+		return q.commitAdmitted(ctx, w)
+	}
 	t := q.FindTurn(TurnOf(ctx))
 	if t != nil {
 		revision, err := t.Commit(ctx, w)

@@ -27,6 +27,8 @@ type TurnOptions struct {
 	IsForUpkeep bool
 	// OwnerPID is the process id of the turn's owner, or zero if it is unknown.
 	OwnerPID int
+
+	isForOneWrite bool // the turn belongs to no transaction; see Queue.AdmitIfFree
 }
 
 // Turn is a write lock: the right to make the next commit. Its methods may be called concurrently.
@@ -59,6 +61,12 @@ func (q *Queue) TakeFreeTurn(options TurnOptions) *Turn {
 	l := &q.line
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return q.takeFreeTurnLocked(options)
+}
+
+// takeFreeTurnLocked is TakeFreeTurn. line.mu is held.
+func (q *Queue) takeFreeTurnLocked(options TurnOptions) *Turn {
+	l := &q.line
 	isLineEmpty := l.turn == nil && len(l.waiting) == 0 && l.activeWrites == 0
 	if !isLineEmpty || !q.IsIdle() {
 		return nil
@@ -67,6 +75,35 @@ func (q *Queue) TakeFreeTurn(options TurnOptions) *Turn {
 	l.beginTurn(t, l.lastTurnID.Next())
 	return t
 }
+
+// AdmitIfFree admits a write before its content is stored, for a caller that must not wait in the line. It returns
+// the context for that write, and a function that the caller must call afterwards. It returns two nils if the write
+// would wait; see [Queue.TakeFreeTurn].
+//
+// The write commits in the turn of ctx, or else in a new turn. If a slow disk makes the write lose that turn, the write
+// stays admitted, so no other turn begins before it has finished.
+func (q *Queue) AdmitIfFree(ctx context.Context, ownerPID int) (_ context.Context, leave func()) {
+	l := &q.line
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t := l.turn
+	if t == nil {
+		t = q.takeFreeTurnLocked(TurnOptions{RevokeAfter: AutomaticTurnTimeout, OwnerPID: ownerPID, isForOneWrite: true})
+	} else if t.id != TurnOf(ctx) || l.activeWrites > 0 || !q.IsIdle() {
+		t = nil
+	}
+	if t == nil {
+		return nil, nil
+	}
+	l.activeWrites++
+	return context.WithValue(ctx, admittedKey{}, t), func() {
+		t.End()
+		l.leave()
+	}
+}
+
+// admittedKey is the context key for the *Turn in which AdmitIfFree has admitted a write.
+type admittedKey struct{}
 
 // InheritTurn continues an exclusive turn that the file's previous holder granted. Call it before the first write.
 func (q *Queue) InheritTurn(id TurnID) *Turn {
@@ -139,7 +176,8 @@ func (t *Turn) End() {
 	t.queue.releaseReservation()
 	l.admit(true)
 	l.mu.Unlock()
-	if lasted >= longTurn && t.queue.OnLongTurn != nil && !t.options.IsForGuestPlan && !t.options.IsForUpkeep {
+	isTransaction := !t.options.IsForGuestPlan && !t.options.IsForUpkeep && !t.options.isForOneWrite
+	if lasted >= longTurn && t.queue.OnLongTurn != nil && isTransaction {
 		t.queue.OnLongTurn(owner, lasted)
 	}
 }

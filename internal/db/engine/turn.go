@@ -70,25 +70,26 @@ func (e *Engine) TakeTurn(ctx context.Context, patience time.Duration) (*Turn, e
 	return &Turn{t.ID(), &t.Activity, t.End}, nil
 }
 
-// TakeFreeTurn is TakeTurn for a caller that must not wait; see [commit.Queue.TakeFreeTurn]. It returns nil if the
-// turn or its commit would wait.
-func (e *Engine) TakeFreeTurn(patience time.Duration) *Turn {
+// TakeFreeTurn takes an exclusive turn for a caller that must not wait; see [commit.Queue.TakeFreeTurn]. It returns
+// nil if the turn or its commit would wait.
+func (e *Engine) TakeFreeTurn() *Turn {
 	if e.Queue == nil {
 		return nil
 	}
-	t := e.Queue.TakeFreeTurn(commit.TurnOptions{RevokeAfter: patience, OwnerPID: ownPID()})
+	t := e.Queue.TakeFreeTurn(commit.TurnOptions{OwnerPID: ownPID()})
 	if t == nil {
 		return nil
 	}
-	if patience == 0 {
-		e.grantedTurns.requestCount.Add(1)
-	}
+	e.grantedTurns.requestCount.Add(1)
 	return &Turn{t.ID(), &t.Activity, t.End}
 }
 
-// IsTurnReady reports whether a turn is in progress, and its commit would wait for no other work.
-func (e *Engine) IsTurnReady(id commit.TurnID) bool {
-	return e.Queue.FindTurn(id) != nil && e.Queue.IsIdle()
+// AdmitIfFree is [commit.Queue.AdmitIfFree] for a write of this process.
+func (e *Engine) AdmitIfFree(ctx context.Context) (_ context.Context, leave func()) {
+	if e.Queue == nil {
+		return nil, nil
+	}
+	return e.Queue.AdmitIfFree(ctx, ownPID())
 }
 
 // ownPID returns this process's id, without a system call for each turn.
