@@ -187,6 +187,7 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 	}
 	of := p.selection()
 	of.Exempt, of.NotExempt, of.Expired = slices.Sorted(maps.Keys(going)), make(map[catalog.VersionID]bool), true
+	of.Inherited = p.record.Without(p.wide.Paths)
 	for _, versions := range going {
 		for _, v := range versions {
 			of.NotExempt[idOf(v)] = true

@@ -70,6 +70,20 @@ func TestAPurgeWithoutARecordKeepsBothSidesAndSaysSo(t *testing.T) {
 	}
 }
 
+func TestARepeatedPurgeIsRememberedThoughTheTargetNeverHadTheFile(t *testing.T) {
+	ours, theirs, common := diverged(t, "put z 0")
+	snapshot := open(t) // of ours, from before the purge
+	play(t, snapshot, "put z 0; put key leaked")
+	play(t, ours, "put key leaked; purge key")
+	play(t, theirs, "put m 1")
+	must(replay.Commits(t.Context(), ours, theirs, common))
+	report := must(replay.Commits(t.Context(), snapshot, theirs, common))
+	got := show(theirs, theirs.Tree())
+	if got != "m=1 z=0" || len(report.Conflicts) != 1 || report.Conflicts[0].Reason != replay.ReasonPurged {
+		t.Errorf("%s; %+v", got, report)
+	}
+}
+
 // The next two tests show why a replay cannot repeat all commits first, and purge afterward.
 
 // If the commit came first, its file would meet the purged one under that name, and become a conflict copy.

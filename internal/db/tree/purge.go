@@ -60,6 +60,9 @@ type Selection struct {
 	Force bool
 	// Expired lets it take nothing, if a forget may have taken what matched. Replicas and buckets then wipe that.
 	Expired bool
+	// Inherited has paths of another replica's purges that nothing matches here. The purge's record lists them too, since
+	// a third replica may have what was purged there. It may be nil.
+	Inherited *PurgedPaths
 	// DefersWipe tells the other machines of a live database not to wipe until a later purge.
 	DefersWipe bool
 }
@@ -186,6 +189,9 @@ func checkExpired(v *catalog.View, of *Selection, gaps catalog.Gaps) error {
 	refusal := Refuse(Missing, "no revision has a path that matches")
 	if !of.Expired {
 		return refusal
+	}
+	if of.Inherited != nil && len(of.Inherited.pathSet) > 0 {
+		return nil
 	}
 	forgot, err := v.HasForgetSinceLastPurge()
 	if err != nil || forgot {

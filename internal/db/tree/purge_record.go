@@ -168,6 +168,15 @@ func (p *PurgedPaths) Add(paths ...string) {
 	}
 }
 
+// Without returns a set that has the paths of p, except for some that begin with a slash.
+func (p *PurgedPaths) Without(paths []string) *PurgedPaths {
+	rest := &PurgedPaths{pathSet: maps.Clone(p.pathSet), matched: p.matched}
+	for _, at := range paths {
+		delete(rest.pathSet, pathKey(at))
+	}
+	return rest
+}
+
 // Selection returns one that repeats the purges in another replica, with the paths that the set has by then.
 func (p *PurgedPaths) Selection() *Selection {
 	return &Selection{Match: func(at string, _ bool) bool { return p.pathSet[pathKey("/"+at)] }, Pattern: p.Pattern, All: true, Force: true}
@@ -181,6 +190,19 @@ func (s pathSet) Covers(at string) bool {
 		}
 	}
 	return len(s) > 0 && s[pathKey("/")]
+}
+
+// inherit lists the paths of another replica's purges, which may be nil. after is the revision that the purge follows.
+func (r *purgeRecord) inherit(from *PurgedPaths, after int64) {
+	if from == nil {
+		return
+	}
+	for key := range from.pathSet {
+		r.Paths[key] = after
+		if !from.matched[key] {
+			r.Former[key] = true
+		}
+	}
 }
 
 // record returns the purge's own record.
@@ -197,6 +219,7 @@ func (p *Purge) record(s *search, of *Selection, found *annotationPurge) ([]byte
 		}
 		record.WipeUpTo = &dueUpTo
 	}
+	record.inherit(of.Inherited, p.after)
 	_, taken := found.paths[of.Path]
 	if of.Path != "" && !taken { // a replica may have it, although no revision here does
 		record.Paths[pathKey(of.Path)] = p.after
