@@ -202,9 +202,13 @@ func TestAnswersCutShortAreErrors(t *testing.T) {
 }
 
 func TestRequestsCarryTheirToken(t *testing.T) {
-	var got string
+	var requests atomic.Int64 // a Get makes two at once
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		got = r.Header.Get("Authorization")
+		requests.Add(1)
+		got := r.Header.Get("Authorization")
+		if got != "Bearer secret" {
+			t.Errorf("%s has the authorization %q", r.URL, got)
+		}
 		w.WriteHeader(http.StatusNotFound)
 	}))
 	t.Cleanup(server.Close)
@@ -214,8 +218,9 @@ func TestRequestsCarryTheirToken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Get(t.Context(), "object", nil); !errors.Is(err, objectstore.ErrNotFound) || got != "Bearer secret" {
-		t.Fatalf("sent %q, %v", got, err)
+	_, err = s.Get(t.Context(), "object", nil)
+	if !errors.Is(err, objectstore.ErrNotFound) || requests.Load() == 0 {
+		t.Fatalf("after %d requests: %v", requests.Load(), err)
 	}
 }
 
