@@ -35,7 +35,7 @@ mkdir "$WINEPREFIX"
 "$server" -p
 "$wine" wineboot >"$built/wine.log" 2>&1 || { cat "$built/wine.log"; exit 1; }
 
-# Three packages at a time, since a test mostly waits for Wine's server.
-GOOS=windows STARDUST_WITHOUT=programs $go test -vet=off -ldflags='-s -w' -count=1 -p 3 -timeout 30m -short -exec "'$wine'" ./... || status=1
+# Three packages at a time, since a test mostly waits for Wine's server. The limit on a package's time only ends a hang.
+GOOS=windows STARDUST_WITHOUT=programs $go test -vet=off -ldflags='-s -w' -count=1 -p 3 -timeout 1h -short -exec "'$wine'" ./... || status=1
 $go test -vet=off -count=1 -timeout 20m ./e2e/platforms || status=1
 exit $status

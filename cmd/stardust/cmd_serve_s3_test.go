@@ -24,6 +24,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/accounts"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 func connectS3(c *http.Client, access, secret string) *awss3.Client {
@@ -154,6 +155,7 @@ func TestSeveralDatabasesAreABucketEach(t *testing.T) {
 }
 
 func TestALifecycleRuleLastsAsLongAsItsKey(t *testing.T) {
+	need.NotOnWindows(t, "its subtests serve on a socket, which serve refuses there")
 	file, people := filepath.Join(t.TempDir(), "db"), filepath.Join(t.TempDir(), "accounts")
 	secret, other := addToken(t, people, "app", "--s3"), addToken(t, people, "other", "--s3")
 	bucket := aws.String("logs")
