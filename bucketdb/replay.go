@@ -45,9 +45,18 @@ type ReplayReport struct {
 	// StillRead reports that read-only handles, of any process, have the original open. They see no
 	// later commit until they are opened again.
 	StillRead bool
-	// Stranded lists the other remotes that already have commits which the replay has renumbered. Such a remote takes no
-	// more pushes, so no later purge reaches it. A remote whose name the file does not know is an empty string.
-	Stranded []string
+
+	// stranded is a pointer so that ReplayReport remains comparable with ==.
+	stranded *[]string
+}
+
+// Stranded returns the other remotes that already have commits which the replay has renumbered. Such a remote takes no
+// more pushes, so no later purge reaches it. A remote whose name the file does not know is an empty string.
+func (r *ReplayReport) Stranded() []string {
+	if r.stranded == nil {
+		return nil
+	}
+	return *r.stranded
 }
 
 // Replay is like [Pull], for the file at a path, which nobody may be writing. If the file has diverged from the
@@ -213,7 +222,8 @@ func (r *replayer) buildNewFile(ctx context.Context, old *stardust.DB, common in
 		err = recordRenumbered(ctx, old.Replica(), db.Replica(), common)
 	}
 	if err == nil {
-		r.report.Stranded, err = strandedRemotes(old.Replica(), db.Replica(), common)
+		r.report.stranded = new([]string)
+		*r.report.stranded, err = strandedRemotes(old.Replica(), db.Replica(), common)
 	}
 	if err == nil && r.pullOptions.Keep == KeepAll { // a partial file must read from the bucket that it was made from
 		err = inheritOrigin(ctx, old.Replica(), db.Replica())

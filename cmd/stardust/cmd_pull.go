@@ -168,7 +168,7 @@ func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOpt
 	if report.StillRead {
 		warnStillRead(e, file)
 	}
-	for _, name := range report.Stranded {
+	for _, name := range report.Stranded() {
 		warnStranded(e, name)
 	}
 	if !keepOld && report.Superseded && system.Remove(report.Original) == nil {
