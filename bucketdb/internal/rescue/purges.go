@@ -11,9 +11,10 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// findTargetPurges sets r.TargetPurges. A node that the bucket does not know any more may be purged or merely expired,
-// if the bucket's record lists no nodes and the bucket cannot read the common revision. A repair leaves such a node out,
-// since the lost replica still has it. A replay replaces that replica, so it keeps the node and reports the doubt.
+// findTargetPurges sets r.TargetPurges. A node that is missing in the bucket may be purged, or merely expired. The
+// bucket can tell only if a purge record lists the node, or if the common revision is still readable there.
+// A repair leaves out a node in doubt, since the lost replica still has the node. A replay replaces the lost replica,
+// so a replay keeps the node and reports the doubt.
 func (r *rescuer) findTargetPurges(ctx context.Context) (err error) {
 	_, errBase := r.Target.AsOf(r.Common)
 	var unproven []string
