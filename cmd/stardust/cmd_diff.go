@@ -119,7 +119,8 @@ func (d *difference) print(e *env, size *sizes, asJSON bool) error {
 	default:
 		line += "  (" + size.format(e, *n.Size) + ")"
 	}
-	if names := slices.DeleteFunc(d.Attributes, func(name string) bool { return name == history.AttributeFile }); len(names) > 0 {
+	names := slices.DeleteFunc(d.Attributes, func(name string) bool { return name == history.AttributeFile })
+	if len(names) > 0 && d.Change != history.Changed { // scripts rely on a changed file's line ending with its size
 		line += "  " + e.Name(strings.Join(names, ", "))
 	}
 	e.Println(line)
