@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
 // attributeStates has the attributes of a node before the undone commit, after it, and now.
@@ -41,6 +42,69 @@ func (s attributeStates) takeBack(path string) (attributeMap, error) {
 		}
 	}
 	return back, nil
+}
+
+// keepLaterMembers amends back, the result of takeBack, so that the members of reserved attributes that later commits have
+// set stay: a mode, an owner, metadata. These attributes go by their members, since each also has members that
+// describe the content. It refuses if a later commit has given a member that the commit changed a third value.
+func (s attributeStates) keepLaterMembers(path string, back attributeMap, contentReturns bool) error {
+	for _, name := range attributes.SharedNames() {
+		if isChosen(name) || slices.Equal(s.became[name], s.is[name]) {
+			continue
+		}
+		members := attributeStates{membersOf(s.was[name]), membersOf(s.became[name]), membersOf(s.is[name])}
+		merged, ok := members.merge(name, contentReturns)
+		if !ok {
+			return changedSince(path)
+		}
+		switch {
+		case !contentReturns && maps.EqualFunc(merged, members.is, slices.Equal[json.RawMessage]):
+			delete(back, name)
+		case len(merged) == 0:
+			back[name] = nil
+		default:
+			text, err := json.Marshal(merged)
+			if err != nil {
+				return err
+			}
+			back[name] = text
+		}
+	}
+	return nil
+}
+
+// merge takes the states of one reserved attribute's members. It returns the former members with the changes of later
+// commits, or false for a conflict. A member that describes the content never conflicts: its former value returns.
+func (s attributeStates) merge(attribute string, contentReturns bool) (attributeMap, bool) {
+	merged := make(attributeMap)
+	maps.Copy(merged, s.was)
+	for _, state := range []attributeMap{s.became, s.is} {
+		for member := range state {
+			was, became, is := s.was[member], s.became[member], s.is[member]
+			isUndone := !slices.Equal(was, became)
+			switch {
+			case slices.Equal(is, became), slices.Equal(is, was):
+			case attributes.DescribesContent(attribute, member) && (isUndone || contentReturns):
+			case isUndone:
+				return nil, false
+			case is == nil:
+				delete(merged, member)
+			default:
+				merged[member] = is
+			}
+		}
+	}
+	return merged, true
+}
+
+// membersOf returns the members of an attribute's value. A value that is absent, or no object, has none.
+func membersOf(value json.RawMessage) attributeMap {
+	var members attributeMap
+	err := json.Unmarshal(value, &members)
+	if err != nil {
+		return nil
+	}
+	return members
 }
 
 // isAsLeft reports whether the node has just the chosen attributes that the commit left.

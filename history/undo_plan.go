@@ -139,6 +139,9 @@ func (u *undo) planChanged(c Change, now *stardust.Record) error {
 		return changedSince(c.Path)
 	}
 	back, err := states.takeBack(c.Path)
+	if err == nil {
+		err = states.keepLaterMembers(c.Path, back, !alike(now, &old))
+	}
 	if err != nil || len(back) == 0 && alike(now, &old) && c.Action != Moved {
 		return err
 	}

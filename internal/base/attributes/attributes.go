@@ -49,6 +49,15 @@ func OfContent() []Part {
 	}
 }
 
+// DescribesContent reports whether a member of an attribute belongs to one content: it is in [OfContent],
+// or is a file's type, time, link or holes.
+func DescribesContent(attribute, member string) bool {
+	ofFile := Part{NameFile, (MemberType | MemberMTime | MemberLink | MemberSparse).names()}
+	return slices.ContainsFunc(append(OfContent(), ofFile), func(part Part) bool {
+		return part.Attribute == attribute && slices.Contains(part.Members, member)
+	})
+}
+
 // WrittenOverS3 reports whether a value of NameETag says that an S3 client stored the file's present
 // content, and so its NameMetadata. New content removes the members that say so.
 func WrittenOverS3(etag []byte) bool {
