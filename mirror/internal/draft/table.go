@@ -188,8 +188,9 @@ func (t *Table) Join(ctx context.Context, path objectstore.Path, need Need) (d *
 // download may continue it.
 func (t *Table) Release(d *Draft) {
 	hasQueuedOperation := !t.Queues.IsIdle(d.path)
-	keep := d.checkUnderLock(func() bool { return d.isUsable() && (d.hasCompletedRead || hasQueuedOperation) })
 	var unused *Draft
+	d.mu.Lock() // until the users are counted, or the last user could miss a read that another has just completed
+	keep := d.isUsable() && (d.hasCompletedRead || hasQueuedOperation)
 	t.mu.Lock()
 	d.users--
 	switch {
@@ -206,6 +207,7 @@ func (t *Table) Release(d *Draft) {
 		t.removeFromLookup(unused)
 	}
 	t.mu.Unlock()
+	d.mu.Unlock()
 	t.free(unused)
 }
 
