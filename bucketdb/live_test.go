@@ -281,33 +281,35 @@ func TestWhatMayStillArriveIsNotSaidToBeRefused(t *testing.T) {
 // to read it back. The write is not reported as failed, and the next write finds it.
 func TestAnUnknownOutcomeShowsLater(t *testing.T) {
 	for _, arrived := range []bool{true, false} {
-		inner := newStore()
-		db := openLive(t, inner, &LiveOptions{Timeout: 100 * time.Millisecond})
-		put(t, db.DB, "first", []byte("1"))
-		setStore(db.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
-			switch {
-			case !strings.HasPrefix(path.String(), batchlog.Prefix), path == batchlog.Path(1):
-				return storetest.Fault{}
-			case op == objectstore.OpPut && arrived:
-				return storetest.Fault{After: objectstore.Transient(errCut, 0)}
+		synctest.Test(t, func(t *testing.T) { // so that a slow machine misses no deadline
+			inner := newStore()
+			db := openLive(t, inner, &LiveOptions{Timeout: 100 * time.Millisecond})
+			put(t, db.DB, "first", []byte("1"))
+			setStore(db.live.bucket, storetest.Faulty(inner, storetest.FaultyOptions{Script: func(op string, path objectstore.Path) storetest.Fault {
+				switch {
+				case !strings.HasPrefix(path.String(), batchlog.Prefix), path == batchlog.Path(1):
+					return storetest.Fault{}
+				case op == objectstore.OpPut && arrived:
+					return storetest.Fault{After: objectstore.Transient(errCut, 0)}
+				}
+				return storetest.Fault{Before: objectstore.Transient(errCut, 0)}
+			}}))
+			_, err := db.Tree().Put("second", strings.NewReader("2"), nil)
+			var e *stardust.Error
+			if !errors.As(err, &e) || e.Code != CodeUnknownOutcome || !errors.Is(err, stardust.StatusIO) {
+				t.Fatalf("%v", err)
 			}
-			return storetest.Fault{Before: objectstore.Transient(errCut, 0)}
-		}}))
-		_, err := db.Tree().Put("second", strings.NewReader("2"), nil)
-		var e *stardust.Error
-		if !errors.As(err, &e) || e.Code != CodeUnknownOutcome || !errors.Is(err, stardust.StatusIO) {
-			t.Fatalf("%v", err)
-		}
-		setStore(db.live.bucket, inner)
-		put(t, db.DB, "third", []byte("3"))
-		_, err = db.Tree().Lookup(0, "second")
-		if (err == nil) != arrived {
-			t.Errorf("arrived %v: %v", arrived, err)
-		}
-		if arrived && string(content(t, db.DB, "second")) != "2" {
-			t.Error("wrong content")
-		}
-		mustEqual(t, db.DB, mustClone(t, inner))
+			setStore(db.live.bucket, inner)
+			put(t, db.DB, "third", []byte("3"))
+			_, err = db.Tree().Lookup(0, "second")
+			if (err == nil) != arrived {
+				t.Errorf("arrived %v: %v", arrived, err)
+			}
+			if arrived && string(content(t, db.DB, "second")) != "2" {
+				t.Error("wrong content")
+			}
+			mustEqual(t, db.DB, mustClone(t, inner))
+		})
 	}
 }
 

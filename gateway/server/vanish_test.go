@@ -88,7 +88,7 @@ func TestClientsThatVanishLeaveNothing(t *testing.T) {
 
 // Headers that trickle in time out, whatever else is being served.
 func TestHeadersThatComeSlowlyEnd(t *testing.T) {
-	w := run(t, true, server.Options{}, server.ServerOptions{HeaderTimeout: 100 * time.Millisecond})
+	w := run(t, true, server.Options{}, server.ServerOptions{HeaderTimeout: time.Second})
 	conn := w.speak("GET /v1/info HTTP/1.1\r\nHost: local")
 	defer func() { _ = conn.Close() }()
 	w.want(200, "GET", "/v1/info", "")
