@@ -18,9 +18,10 @@ import (
 	"time"
 )
 
-// readmeRows and readmeStores select the README's table. The limit is the peer of one of its goals.
+// readmeRows and readmeStores select the first table of docs/benchmarks.md, from which the README quotes.
+// The limit is the peer of one of its goals.
 const (
-	readmeRows   = `^(1 KB|10 KB.*|100 KB|64 MiB): (read, the first time|read again|.*process, beside a writer|read 4 KiB.*|overwrite|put|transaction|(put|transaction) from Python|put, 16 callers|put, 1,000 together)$`
+	readmeRows   = `^(1 KB|100 KB|64 MiB): (read, the first time|read again|.*process, beside a writer|overwrite|(put|transaction|transaction in a guest)( from Python)?|put, 16 callers|put, 1,000 together)$`
 	readmeStores = `Stardust|options|SQLite|versioned|limit`
 )
 
