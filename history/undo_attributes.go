@@ -44,9 +44,9 @@ func (s attributeStates) takeBack(path string) (attributeMap, error) {
 	return back, nil
 }
 
-// keepLaterMembers amends back, the result of takeBack, so that the members of reserved attributes that later commits have
-// set stay: a mode, an owner, metadata. These attributes go by their members, since each also has members that
-// describe the content. It refuses if a later commit has given a member that the commit changed a third value.
+// keepLaterMembers amends back, the result of takeBack, so that a later mode, owner or metadata stays.
+// Reserved attributes are compared member by member, since they mix such settings with members that describe the content.
+// The undo is refused if the undone commit and a later one have both changed a setting, to different values.
 func (s attributeStates) keepLaterMembers(path string, back attributeMap, contentReturns bool) error {
 	for _, name := range attributes.SharedNames() {
 		if isChosen(name) || slices.Equal(s.became[name], s.is[name]) {
@@ -74,7 +74,8 @@ func (s attributeStates) keepLaterMembers(path string, back attributeMap, conten
 }
 
 // merge takes the states of one reserved attribute's members. It returns the former members with the changes of later
-// commits, or false for a conflict. A member that describes the content never conflicts: its former value returns.
+// commits, or false for a conflict. A member that describes the content never conflicts. Such a member gets its
+// former value if the undone commit changed the member, or if the former content returns.
 func (s attributeStates) merge(attribute string, contentReturns bool) (attributeMap, bool) {
 	merged := make(attributeMap)
 	maps.Copy(merged, s.was)

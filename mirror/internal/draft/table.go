@@ -189,7 +189,9 @@ func (t *Table) Join(ctx context.Context, path objectstore.Path, need Need) (d *
 func (t *Table) Release(d *Draft) {
 	hasQueuedOperation := !t.Queues.IsIdle(d.path)
 	var unused *Draft
-	d.mu.Lock() // until the users are counted, or the last user could miss a read that another has just completed
+	// d.mu stays locked until d.users is updated. Otherwise the last user could free a draft that a read has just made
+	// worth keeping.
+	d.mu.Lock()
 	keep := d.isUsable() && (d.hasCompletedRead || hasQueuedOperation)
 	t.mu.Lock()
 	d.users--
