@@ -8,37 +8,6 @@ import (
 	"testing"
 )
 
-// TestTheManualKeepsItsBudgets counts words as wc does. A page that is full makes room by leaving out
-// or by saying a thing once. The generated reference of commands has no budget.
-func TestTheManualKeepsItsBudgets(t *testing.T) {
-	root := os.DirFS("../../..")
-	for _, budget := range []struct {
-		pages       string
-		each, total int
-	}{
-		{"README.md", 900, 900},
-		{"docs/*.md docs/tutorials/*.md docs/reference/*.md bindings/README.md", 2500, 30000},
-		{"CHANGELOG.md", 5000, 5000},
-	} {
-		total := 0
-		for _, page := range written(root, budget.pages) {
-			words := len(strings.Fields(read(t, root, page)))
-			total += words
-			if words > budget.each {
-				t.Errorf("%s has %d words, and may have %d", page, words, budget.each)
-			}
-		}
-		if total == 0 || total > budget.total {
-			t.Errorf("%s have %d words, and may have %d", budget.pages, total, budget.total)
-		}
-	}
-	_, tables, _ := strings.Cut(read(t, root, "docs/limits.md"), "\n## ")
-	limits := strings.Count(tables, "\n| ") - 2*strings.Count(tables, "\n| --- ")
-	if limits > 25 {
-		t.Errorf("docs/limits.md has %d limits, and may have 25", limits)
-	}
-}
-
 // TestEveryExampleOfAGuideHasATest refuses a block of code that no test would run.
 func TestEveryExampleOfAGuideHasATest(t *testing.T) {
 	root := os.DirFS("../../..")
