@@ -63,7 +63,7 @@ extern "C" {
  * The version of this interface. It grows when functions are added; a library
  * with another major part (the version divided by 1000) is not compatible.
  */
-#define STARDUST_ABI_VERSION 1008
+#define STARDUST_ABI_VERSION 1009
 
 /* Why a call failed: the statuses of docs/reference/objects.md. */
 typedef int32_t stardust_status;

@@ -216,8 +216,8 @@ def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
 
 def _functions(library: ctypes.CDLL) -> dict[str, Any]:
     version = library.stardust_abi_version()
-    if not 1008 <= version < 2000:
-        raise ImportError(f"libstardust has the interface {version}; this package needs 1008 to 1999")
+    if not 1009 <= version < 2000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 1009 to 1999")
     functions = {}
     for name, (returns, *takes) in _prototypes().items():
         function = functions[name] = getattr(library, "stardust_" + name)
