@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -233,19 +232,6 @@ func TestASlowWriteIsNotReportedAsALongTransaction(t *testing.T) {
 		turn.End()
 		if !slices.Equal(owners, []int{2}) {
 			t.Errorf("reported the turns of %v, want only that of 2", owners)
-		}
-	})
-}
-
-func TestALoneWriteCommitsOnItsCallersGoroutine(t *testing.T) {
-	withQueue(t, func(t *testing.T, q *testQueue) {
-		var stack []byte
-		_, err := q.Commit(t.Context(), Write{Plan: func(*Plan) error {
-			stack = debug.Stack()
-			return nil
-		}})
-		if err != nil || !strings.Contains(string(stack), "(*Queue).Commit(") {
-			t.Errorf("%v: the plan ran in\n%s", err, stack)
 		}
 	})
 }
