@@ -1,11 +1,16 @@
 package s3
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/document"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
@@ -167,4 +172,279 @@ func (x deletes) many() error {
 
 func deleteError(key string, failure *Failure) document.DeleteError {
 	return document.DeleteError{Key: key, Code: failure.Code(), Message: failure.Message}
+}
+
+// deleteCondition is what must hold of an object that is deleted. Zero fields ask
+// for nothing.
+type deleteCondition struct {
+	etag     string // a list
+	modified *time.Time
+	size     *int64
+}
+
+func (c deleteCondition) none() bool { return c.etag == "" && c.modified == nil && c.size == nil }
+
+// holds reports whether a version is as the condition asks. A delete marker has nothing to compare.
+func (c deleteCondition) holds(v objectstore.ObjectVersion) bool {
+	if v.DeleteMarker {
+		return c.none() || c == deleteCondition{etag: "*"}
+	}
+	return (c.size == nil || v.Size == *c.size) &&
+		(c.modified == nil || v.LastModified.Unix() == c.modified.Unix()) &&
+		(c.etag == "" || objectstore.MatchETag(c.etag, v.ETag))
+}
+
+// parseDeleteCondition reads a condition from its three texts, "" for none.
+func parseDeleteCondition(etag, modified, size string) (c deleteCondition, err error) {
+	if etag != "" {
+		// A weak ETag matches nothing, and neither does this one.
+		c.etag = cmp.Or(strings.Join(objectstore.ParseETags(etag, false), ","), "none")
+	}
+	if modified != "" {
+		at, ok := parseHTTPTime(modified)
+		if !ok {
+			return c, s3err.DeleteConditionInvalid.New().Argument("x-amz-if-match-last-modified-time", modified)
+		}
+		c.modified = &at
+	}
+	if size != "" {
+		n, err := strconv.ParseInt(size, 10, 64)
+		if err != nil || n < 0 {
+			return c, s3err.DeleteConditionInvalid.New().Argument("x-amz-if-match-size", size)
+		}
+		c.size = &n
+	}
+	return c, nil
+}
+
+// matching deletes an object under a condition.
+func (x deletes) matching(store objectstore.Store, path objectstore.Path, c deleteCondition) error {
+	conditional, ok := store.(objectstore.ConditionalDeleter)
+	if !ok {
+		return unimplemented("If-Match")
+	}
+	etag, err := x.compare(path, c)
+	_, isDatabase := x.bucket.store.(MarkerStore)
+	if isDatabase && errors.Is(err, objectstore.ErrNotFound) {
+		// A replica's reads may lag, but its deletes do not. This one matches no object.
+		err = conditional.DeleteMatching(x.r.Context(), path, "none")
+		if errors.Is(err, objectstore.ErrPrecondition) {
+			etag, err = x.compare(path, c)
+		}
+	}
+	if err == nil {
+		err = conditional.DeleteMatching(x.r.Context(), path, etag)
+	}
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return x.absent(path, c, err)
+	}
+	return err
+}
+
+// compare checks what a Store cannot, and returns the ETag that the object must still have.
+func (x deletes) compare(path objectstore.Path, c deleteCondition) (etag string, err error) {
+	if c.modified == nil && c.size == nil {
+		return c.etag, nil
+	}
+	result, err := x.bucket.store.Get(x.r.Context(), path, &objectstore.GetOptions{Head: true, Extensions: x.extensions()})
+	if err != nil {
+		return "", err
+	}
+	if !c.holds(objectstore.ObjectVersion{ObjectMeta: result.Meta}) {
+		return "", s3err.PreconditionFailed.New()
+	}
+	return result.Meta.ETag, nil
+}
+
+// absent answers a conditional delete of a missing object. It succeeds, so that it can be
+// repeated, unless versioning was enabled and a delete marker fails the condition. Other Stores
+// may stand for a bucket elsewhere, whose answer to If-Match is passed on.
+func (x deletes) absent(path objectstore.Path, c deleteCondition, notFound error) error {
+	store, ok := x.bucket.store.(MarkerStore)
+	if !ok && c.etag != "" {
+		return notFound
+	}
+	if !ok || c.holds(objectstore.ObjectVersion{DeleteMarker: true}) {
+		return nil
+	}
+	if enabled, err := store.VersioningEnabled(x.r.Context()); err != nil || !enabled {
+		return err
+	}
+	if id, err := store.DeleteMarker(x.r.Context(), path); err != nil || id == "" {
+		return err
+	}
+	return s3err.PreconditionFailed.New()
+}
+
+// deleter deletes from a store for one request, and notes the delete markers of a store
+// that makes them. It may be used concurrently.
+type deleter struct {
+	objectstore.Store
+	versioned objectstore.VersionedStore
+
+	mu      sync.Mutex
+	markers map[objectstore.Path]string
+}
+
+// newDeleter returns the store to delete from, and a function that returns the id of the
+// marker that a delete left, or "".
+func newDeleter(store objectstore.Store) (objectstore.Store, func(objectstore.Path) string) {
+	versioned, ok := store.(objectstore.VersionedStore)
+	if !ok {
+		return store, func(objectstore.Path) string { return "" }
+	}
+	d := &deleter{Store: store, versioned: versioned, markers: make(map[objectstore.Path]string)}
+	return d, d.marker
+}
+
+func (d *deleter) Delete(ctx context.Context, path objectstore.Path) error {
+	return d.DeleteMatching(ctx, path, "*")
+}
+
+func (d *deleter) DeleteMatching(ctx context.Context, path objectstore.Path, etag string) error {
+	marker, err := d.versioned.DeleteVersioned(ctx, path, etag)
+	if err == nil {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.markers[path] = marker
+	}
+	return err
+}
+
+func (d *deleter) marker(path objectstore.Path) string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.markers[path]
+}
+
+// setDeleteMarker says in the answer that it is about a delete marker.
+func (x *exchange) setDeleteMarker(id string) {
+	x.w.Header().Set("X-Amz-Delete-Marker", "true")
+	x.w.Header().Set("X-Amz-Version-Id", id)
+}
+
+// findVersion returns the versions of a key, and the position of one of them or -1.
+func (x *exchange) findVersion(key, id string) ([]objectstore.ObjectVersion, int, error) {
+	l := listing{prefix: key, versions: true, extensions: x.extensions()}
+	for e, err := range l.keys(x.r.Context(), x.bucket.store, "") {
+		if err != nil || e.name() != key {
+			return nil, -1, err
+		}
+		return e.versions, slices.IndexFunc(e.versions, func(v objectstore.ObjectVersion) bool { return v.Version == id }), nil
+	}
+	return nil, -1, nil
+}
+
+// markerFailure is versionFailure, except that it answers for a delete marker as S3 does.
+func (x *exchange) markerFailure(err error, o *objectstore.GetOptions) error {
+	if x.options.Versioned && o.Version != "" && errors.Is(err, objectstore.ErrNotFound) {
+		versions, at, listErr := x.findVersion(string(x.path), o.Version)
+		if listErr != nil {
+			return listErr
+		}
+		if at >= 0 && versions[at].DeleteMarker {
+			x.setDeleteMarker(o.Version)
+			return s3err.MethodNotAllowed.Wrap(err)
+		}
+	}
+	if o.Version == "" && errors.Is(err, objectstore.ErrNotFound) {
+		if id, _ := x.bucket.deleteMarker(x.r.Context(), x.path); id != "" { // the object is missing either way
+			x.setDeleteMarker(id)
+		}
+	}
+	return versionFailure(err, o)
+}
+
+// namedVersion is a version to be deleted.
+type namedVersion struct {
+	id        string
+	condition deleteCondition
+}
+
+// failedVersion is one that was not.
+type failedVersion struct {
+	path objectstore.Path
+	id   string
+	err  error
+}
+
+// namesVersion reports whether a delete is of one version, and refuses that where the store cannot.
+func (x deletes) namesVersion(id string) (bool, error) {
+	if id == "" || id == "null" {
+		return false, nil
+	}
+	if _, ok := x.bucket.store.(objectstore.VersionDeleter); !ok {
+		return false, s3err.VersionInvalid.New()
+	}
+	return true, nil
+}
+
+// oneVersion serves DeleteObject with a version id.
+func (x deletes) oneVersion(id string, condition deleteCondition) error {
+	deleted, failures := x.versions(map[objectstore.Path][]namedVersion{x.path: {{id, condition}}})
+	if len(failures) > 0 {
+		return failures[0].err
+	}
+	if x.w.Header().Set("X-Amz-Version-Id", id); deleted[0].DeleteMarker {
+		x.setDeleteMarker(id)
+	}
+	x.writeStatus(http.StatusNoContent)
+	return nil
+}
+
+// versions deletes versions that namesVersion has accepted. A version never changes, so its
+// condition can be checked before; one that is gone already meets any.
+func (x deletes) versions(named map[objectstore.Path][]namedVersion) (deleted []document.Deleted, failures []failedVersion) {
+	store, ok := x.bucket.store.(objectstore.VersionDeleter)
+	if !ok || len(named) == 0 {
+		return nil, nil
+	}
+	ids := make(map[objectstore.Path][]string)
+	for _, path := range slices.Sorted(maps.Keys(named)) {
+		all, err := x.findNamed(path, named[path])
+		for _, n := range named[path] {
+			d := document.Deleted{Key: string(path), VersionID: n.id}
+			at := slices.IndexFunc(all, func(v objectstore.ObjectVersion) bool { return v.Version == n.id })
+			switch {
+			case err != nil:
+				failures = append(failures, failedVersion{path, n.id, err})
+				continue
+			case at >= 0 && !n.condition.holds(all[at]):
+				failures = append(failures, failedVersion{path, n.id, s3err.PreconditionFailed.New()})
+				continue
+			case at >= 0 && all[at].DeleteMarker:
+				d.DeleteMarker, d.DeleteMarkerVersionID = true, n.id
+			}
+			ids[path], deleted = append(ids[path], n.id), append(deleted, d)
+		}
+	}
+	refused := store.DeleteVersions(x.r.Context(), ids)
+	for path, err := range refused {
+		if errors.Is(err, objectstore.ErrNotFound) {
+			err = s3err.VersionInvalid.New()
+		}
+		for _, id := range ids[path] {
+			failures = append(failures, failedVersion{path, id, err})
+		}
+	}
+	return slices.DeleteFunc(deleted, func(d document.Deleted) bool { return refused[objectstore.Path(d.Key)] != nil }), failures
+}
+
+// versionFinder is a store that finds some versions of a path without listing all.
+type versionFinder interface {
+	VersionsToDelete(ctx context.Context, path objectstore.Path, ids []string) ([]objectstore.ObjectVersion, error)
+}
+
+// findNamed returns the named versions that a path has, and perhaps others.
+func (x deletes) findNamed(path objectstore.Path, named []namedVersion) ([]objectstore.ObjectVersion, error) {
+	finder, ok := x.bucket.store.(versionFinder)
+	if !ok {
+		all, _, err := x.findVersion(string(path), "")
+		return all, err
+	}
+	var ids []string
+	for _, n := range named {
+		ids = append(ids, n.id)
+	}
+	return finder.VersionsToDelete(x.r.Context(), path, ids)
 }

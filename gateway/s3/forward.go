@@ -2,16 +2,26 @@ package s3
 
 import (
 	"bytes"
+	"crypto/md5"
+	"encoding/base64"
 	"encoding/xml"
 	"errors"
+	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/stardustdb/stardust/gateway/internal/inert"
 	"github.com/stardustdb/stardust/gateway/s3/internal/auth"
+	"github.com/stardustdb/stardust/gateway/s3/internal/document"
+	"github.com/stardustdb/stardust/gateway/s3/internal/rename"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
 // forwards are the requests that go to an Upstream; see upstream.go. They are sent with the
@@ -339,4 +349,287 @@ func hasNoOutputLocation(body objectstore.Body) bool {
 		}
 		return c.skip()
 	}) == nil
+}
+
+// maxAnswer bounds a document of an Upstream, in bytes: a page has 1000 keys of 1024 bytes, which
+// escaping may make six times as long.
+const maxAnswer = 32 << 20
+
+// relayHeader gives the client those headers of an answer that are not about its way here.
+func (w *response) relayHeader(from map[string][]string) {
+	header := w.w.Header()
+	for name, values := range from {
+		switch {
+		case name == "Etag":
+			header["ETag"] = values
+		case strings.HasPrefix(name, "X-Amz-Meta-"):
+			header[strings.ToLower(name)] = values // as S3 spells them, which some clients keep
+		case name == "X-Amz-Request-Id", name == "X-Amz-Id-2", name == "X-Amz-Bucket-Region":
+		case strings.HasPrefix(name, "X-Amz-"), describesObject(name),
+			name == "Accept-Ranges", name == "Content-Range", name == "Last-Modified", name == "Retry-After":
+			header[name] = values
+		}
+	}
+}
+
+// relay gives the client an answer as it arrives.
+func (x forwards) relay(response *objectstore.S3Response) error {
+	x.relayHeader(response.Header)
+	inert.AllowPDF(x.w.Header())
+	if length := response.Header["Content-Length"]; length != nil {
+		x.w.Header()["Content-Length"] = length
+	}
+	x.writeStatus(response.Status)
+	buffer := x.buffers.Get().(*[]byte)
+	defer x.buffers.Put(buffer)
+	_, err := io.CopyBuffer(bodyWriter{&x.response}, response.Body, *buffer)
+	return err
+}
+
+// receive reads the document of an answer. During a long copy or completion S3 sends white space
+// before it, which keeps the connection alive. That is passed on at once, with the header.
+func (x forwards) receive(response *objectstore.S3Response) ([]byte, error) {
+	var answer bytes.Buffer
+	var piece [512]byte
+	for x.r.Method != http.MethodGet && response.Header["Content-Length"] == nil {
+		n, err := response.Body.Read(piece[:])
+		answer.Write(piece[:n])
+		if err != nil || !rename.IsProlog(answer.Bytes()) {
+			break // an error lasts
+		}
+		if x.status == 0 {
+			x.relayHeader(response.Header)
+			x.writeStatus(response.Status)
+		}
+		// A client that has gone shows in the context.
+		_ = x.write(answer.Bytes())
+		_ = http.NewResponseController(x.w).Flush()
+		answer.Reset()
+	}
+	if _, err := answer.ReadFrom(io.LimitReader(response.Body, maxAnswer+1)); err != nil {
+		return nil, s3err.InternalError.Wrap(fmt.Errorf("reading the bucket's answer: %w", err))
+	}
+	if answer.Len() > maxAnswer {
+		return nil, fmt.Errorf("the bucket's answer is longer than %d bytes", maxAnswer)
+	}
+	return answer.Bytes(), nil
+}
+
+// relayDocument gives the client an answer whose document was received.
+func (x forwards) relayDocument(response *objectstore.S3Response, answer []byte) error {
+	if x.status == 0 {
+		x.relayHeader(response.Header)
+		if response.Status != http.StatusNoContent {
+			x.w.Header().Set("Content-Length", strconv.Itoa(len(answer)))
+		}
+		x.writeStatus(response.Status)
+	}
+	if len(answer) > 0 {
+		_ = x.write(answer) // a client that went away is no error of ours
+	}
+	return nil
+}
+
+// renamed returns a document of the Upstream with the names that clients know.
+func (x forwards) renamed(answer []byte) rename.Result {
+	_, prefix := x.upstream().S3Location()
+	return rename.Document(answer, rename.Names{Bucket: x.calledName, Prefix: prefix, Location: x.location()})
+}
+
+// relayedFailure returns the Upstream's own refusal if that is what err says, and else nil.
+func (x *exchange) relayedFailure(err error) *Failure {
+	refusal, ok := errors.AsType[*objectstore.S3Error](err)
+	if !ok || x.upstream() == nil || errors.Is(err, retry.ErrAmbiguous) || x.status != 0 || isTransferFailure(refusal) {
+		return nil
+	}
+	for _, name := range [...]string{"Allow", "Retry-After", "X-Amz-Delete-Marker", "X-Amz-Version-Id"} {
+		if values := refusal.Header[name]; values != nil {
+			x.w.Header()[name] = values
+		}
+	}
+	switch {
+	case refusal.Code != "":
+		return s3err.Relayed(refusal.Status, refusal.Code, refusal.Message, err)
+	case x.head:
+		return s3err.Relayed(refusal.Status, asFailure(err).Code(), "", err)
+	}
+	return nil
+}
+
+// isTransferFailure reports whether a refusal says that a request was late, cut or damaged between this
+// endpoint and the Upstream. The client has no part in that.
+func isTransferFailure(refusal *objectstore.S3Error) bool {
+	switch refusal.Code {
+	case s3err.IncompleteBody.Code(), s3err.RequestTimeout.Code(), s3err.ContentSHA256Mismatch.Code():
+		return true
+	}
+	return refusal.Status == http.StatusRequestTimeout
+}
+
+// list forwards a listing of objects, versions or uploads. Other parameters than those of listings
+// are left out: to some server they may mean a setting of the whole bucket.
+func (x forwards) list() error {
+	_, prefix := x.upstream().S3Location()
+	op, marker, query := objectstore.OpList, "marker", x.parameters("delimiter", "encoding-type", "max-keys")
+	switch x.operation {
+	case "ListObjectsV2":
+		marker, query = "start-after", append(query, x.parameters("list-type", "continuation-token", "fetch-owner")...)
+	case "ListObjectVersions":
+		op, marker, query = objectstore.OpVersions, "key-marker", append(query, x.parameters("versions", "version-id-marker")...)
+	case "ListMultipartUploads":
+		op, marker, query = objectstore.OpListMultiparts, "key-marker", append(query, x.parameters("uploads", "upload-id-marker", "max-uploads")...)
+	}
+	if whole := prefix + x.query.Get("prefix"); whole != "" {
+		query = append(query, auth.Param{Key: "prefix", Value: whole})
+	}
+	after := x.query.Get(marker)
+	fromMarker := append(slices.Clip(query), auth.Param{Key: marker, Value: prefix + after})
+	if after != "" {
+		query = fromMarker
+	}
+	response, page, err := x.listPage(op, query)
+	if err == nil && page.HadPrefixItself && after == "" {
+		// That object has no name here, and would take a place in the page.
+		response, page, err = x.listPage(op, fromMarker)
+	}
+	if err != nil {
+		return err
+	}
+	x.upstream().Compare(x.context(), page.Latest...)
+	return x.relayDocument(response, page.Document)
+}
+
+func (x forwards) listPage(op string, query []auth.Param) (*objectstore.S3Response, rename.Result, error) {
+	request, err := x.newRequest(op, query)
+	if err != nil {
+		return nil, rename.Result{}, err
+	}
+	return x.exchangeDocument(request)
+}
+
+// exchangeDocument sends a request for the bucket, and returns its answer under the names that clients know.
+func (x forwards) exchangeDocument(request *objectstore.S3Request) (*objectstore.S3Response, rename.Result, error) {
+	response, err := x.upstream().ForwardS3(x.context(), request)
+	if err != nil {
+		return nil, rename.Result{}, err
+	}
+	defer response.Body.Close()
+	answer, err := x.receive(response)
+	return response, x.renamed(answer), err
+}
+
+// deletion is the body of a DeleteObjects.
+type deletion struct {
+	XMLName xml.Name `xml:"http://s3.amazonaws.com/doc/2006-03-01/ Delete"`
+	Object  []deletedObject
+	Quiet   bool `xml:",omitempty"`
+}
+
+type deletedObject struct {
+	Key                          string
+	VersionID                    string `xml:"VersionId,omitempty"`
+	ETag, LastModifiedTime, Size string `xml:",omitempty"`
+}
+
+// deleteMany forwards a DeleteObjects. Its body is written anew, so that the bucket cannot read
+// other keys in it than were read here.
+func (x forwards) deleteMany() error {
+	asked, refused, err := x.readDeletion()
+	if err != nil {
+		return err
+	}
+	release, err := x.takeForDocument(answerGrowth)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if len(asked.Object) == 0 {
+		return x.writeDocument(http.StatusOK, document.DeleteResult{Error: refused})
+	}
+	request, err := x.deletionRequest(asked)
+	if err != nil {
+		return err
+	}
+	response, answer, err := x.exchangeDocument(request)
+	_, prefix := x.upstream().S3Location()
+	ctx := clock.WithSharedWait(x.context())
+	for _, object := range asked.Object {
+		key := strings.TrimPrefix(object.Key, prefix)
+		if err == nil && object.VersionID == "" && answer.Root == "DeleteResult" && !answer.Failed[key] {
+			x.upstream().Deleted(ctx, objectstore.Path(key))
+		} else {
+			x.upstream().Invalidate(ctx, objectstore.Path(key), err)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	var more bytes.Buffer
+	if err := xml.NewEncoder(&more).EncodeElement(refused, xml.StartElement{Name: xml.Name{Local: "Error"}}); err != nil {
+		return err
+	}
+	return x.relayDocument(response, rename.Append(answer.Document, more.Bytes()))
+}
+
+// readDeletion returns what the client asks for with whole keys, and the errors of the objects that it may not name.
+func (x forwards) readDeletion() (asked deletion, refused []document.DeleteError, _ error) {
+	err := x.readDocument("Delete", true, func(c xmlChild) error {
+		switch c.name() {
+		case "Quiet":
+			text, err := c.text()
+			asked.Quiet = strings.TrimSpace(text) == "true"
+			return err
+		case "Object":
+		default:
+			return c.skip()
+		}
+		var object deletedObject
+		if err := c.decode(&object); err != nil {
+			return err
+		}
+		if object.Key == "" || len(asked.Object)+len(refused) == maxDeletes {
+			return errors.New("an Object without Key, or more than 1000")
+		}
+		key, err := x.wholeKey(object.Key)
+		if err == nil {
+			err = x.allow(x.bucketName, object.Key, true)
+		}
+		if err == nil && leadsAway(object.VersionID) {
+			err = s3err.NoSuchVersion.New()
+		}
+		if err == nil && object.VersionID == "" && object.ETag == "" {
+			err = x.checkDelete(objectstore.Path(object.Key))
+		}
+		if err != nil {
+			refused = append(refused, deleteError(object.Key, asFailure(err)))
+			return nil
+		}
+		object.Key = string(key)
+		asked.Object = append(asked.Object, object)
+		return nil
+	})
+	if err == nil && len(asked.Object)+len(refused) == 0 {
+		err = malformedXML(errors.New("no keys"))
+	}
+	return asked, refused, err
+}
+
+func (x forwards) deletionRequest(asked deletion) (*objectstore.S3Request, error) {
+	body, err := document.Marshal(asked)
+	if err != nil {
+		return nil, err
+	}
+	request, err := x.newRequest(objectstore.OpDeleteAll, x.parameters("delete"))
+	if err != nil {
+		return nil, err
+	}
+	for name := range request.Header {
+		if protectsBody(name) {
+			delete(request.Header, name)
+		}
+	}
+	sum := md5.Sum(body)
+	request.Header["Content-Md5"] = []string{base64.StdEncoding.EncodeToString(sum[:])}
+	request.Body = objectstore.Bytes(body)
+	return request, nil
 }

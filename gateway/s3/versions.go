@@ -10,6 +10,39 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
+// version returns the version that the request is about, "" being the latest.
+func (q *request) version() string {
+	if version := q.query.Get("versionId"); version != "null" {
+		return version
+	}
+	return ""
+}
+
+// versionFailure distinguishes a missing version from a missing object.
+func versionFailure(err error, o *objectstore.GetOptions) error {
+	if errors.Is(err, objectstore.ErrNotFound) && o.Version != "" {
+		return s3err.NoSuchVersion.Wrap(err)
+	}
+	return err
+}
+
+// onlyLatest refuses a request for any version but the latest, where a Store has only
+// that one.
+func (x *exchange) onlyLatest() error {
+	if x.version() == "" {
+		return nil
+	}
+	asked, err := x.stat()
+	if err != nil {
+		return err
+	}
+	latest, err := x.statVersion("")
+	if err == nil && latest.Meta.Version != asked.Meta.Version {
+		err = s3err.OperationNotImplemented.New("this for an earlier version")
+	}
+	return err
+}
+
 // versionPage is a page of a list of versions.
 type versionPage struct {
 	versions  []objectVersion
