@@ -18,7 +18,7 @@
 typedef const char stardust_const_char;
 typedef const stardust_watch stardust_const_watch;
 
-/* What result.c shares with handles.go and success.go. */
+/* What result.c shares with handles.go and result.go. */
 enum { STARDUST_KIND_BITS = 4, STARDUST_KIND_DOCUMENT = 2, STARDUST_KIND_RESULT = 7, STARDUST_SUCCESSES = 256 };
 #define STARDUST_TAKEN (1ULL << 63) /* with clang, cgo takes a constant of uint64_t for signed */
 extern uint64_t libstardust_successes[STARDUST_SUCCESSES];

@@ -6,10 +6,12 @@ package main
 import "C"
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
 	"github.com/stardustdb/stardust/internal/base/logqueue"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // database is what a handle of a database stands for. See stardust_db_bind for those that are bound.
@@ -297,4 +300,114 @@ func documentOf(v any) (*stardust.Document, error) {
 		return nil, err
 	}
 	return stardust.Parse(encoded, stardust.JSON)
+}
+
+//export stardust_db_bind
+func stardust_db_bind(handle C.stardust_db, cancel C.stardust_cancel, flags C.stardust_flags, into *C.stardust_db) C.stardust_result {
+	if into == nil {
+		return fail(isNull("bound"))
+	}
+	d, badDatabase := openDatabase(handle)
+	ctx, badCancel := contextOf(cancel)
+	if err := cmp.Or(badDatabase, badCancel, checkFlags(flags, C.STARDUST_BACKGROUND|C.STARDUST_AT_ONCE|C.STARDUST_IF_FREE)); err != nil {
+		return fail(err)
+	}
+	if flags&C.STARDUST_AT_ONCE != 0 {
+		ctx = catalog.WithMemoryOnly(ctx)
+	}
+	bound := &database{opened: d.opened, bound: true, background: flags&C.STARDUST_BACKGROUND != 0}
+	bound.skipsJobIfFree = bound.background && flags&C.STARDUST_IF_FREE != 0
+	bound.ctx = bound.knowingOwner(ctx)
+	return hand(into, bound)
+}
+
+func checkFlags(flags, allowed C.stardust_flags) error {
+	if flags&^allowed == 0 {
+		return nil
+	}
+	return refused(stardust.StatusInvalidArgument, "flags: this call does not take "+strconv.Itoa(int(flags&^allowed)))
+}
+
+// objects returns the operations of a database, which end with its cancel handle.
+func (d *database) objects() stardust.Objects { return d.db.Objects().WithContext(d.ctx) }
+
+//export stardust_db_is_guest
+func stardust_db_is_guest(handle C.stardust_db) C.int {
+	d, err := openDatabase(handle)
+	if err == nil && d.db.IsGuest() {
+		return 1
+	}
+	return 0
+}
+
+//export stardust_db_catch_up
+func stardust_db_catch_up(handle C.stardust_db) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	return d.run(func() C.stardust_result { return fail(d.db.Replica().BeforeUpdate(d.ctx)) })
+}
+
+//export stardust_db_hurry
+func stardust_db_hurry(handle C.stardust_db) C.stardust_status {
+	d, err := openDatabase(handle)
+	if err == nil {
+		d.db.Hurry()
+	}
+	return statusOf(err)
+}
+
+//export stardust_db_leave
+func stardust_db_leave(handle C.stardust_db) C.stardust_status {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return statusOf(err)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stopLeaving == nil && !d.closed.Load() {
+		d.stopLeaving = d.db.Leaving()
+	}
+	return C.STARDUST_OK
+}
+
+// hold is a hold of a database's writes.
+type hold struct {
+	entry
+	release func()
+}
+
+func (*hold) kind() kind { return kindHold }
+
+func (h *hold) discard() { h.release() }
+
+//export stardust_db_hold_writes
+func stardust_db_hold_writes(handle C.stardust_db, cancel C.stardust_cancel, into *C.stardust_hold) C.stardust_result {
+	if into == nil {
+		return fail(isNull("hold"))
+	}
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	ctx, err := d.contextOf(cancel)
+	if err != nil {
+		return fail(err)
+	}
+	release, err := d.db.HoldWrites(ctx)
+	if err != nil {
+		return fail(err)
+	}
+	return hand(into, &hold{release: release})
+}
+
+//export stardust_hold_release
+func stardust_hold_release(handle C.stardust_hold) C.stardust_status {
+	h, err := end[*hold](table, uint64(handle))
+	if err != nil {
+		return statusOf(err)
+	}
+	h.release()
+	return C.STARDUST_OK
 }

@@ -6,11 +6,17 @@ package main
 import "C"
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
+	"github.com/stardustdb/stardust/internal/base/spool"
 )
 
 //export stardust_db_open_file
@@ -124,4 +130,153 @@ func (p objectPath) read(buffer C.uintptr_t, length C.size_t, into *C.stardust_v
 		return nil
 	}
 	return err
+}
+
+const writeFlags = C.STARDUST_EXCLUSIVE | C.STARDUST_APPEND | C.STARDUST_SHARED
+
+// putOptions converts the arguments that all writes of a file share. attributes may be NULL.
+func putOptions(flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) (*stardust.PutOptions, error) {
+	given, err := parseText("attributes", attributes)
+	return &stardust.PutOptions{
+		Parents: true, New: flags&C.STARDUST_EXCLUSIVE != 0, ExpectedRevision: int64(expected), ExpectedEntity: int64(entity), Attributes: given,
+	}, err
+}
+
+//export libstardust_db_write_file
+func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) C.stardust_result {
+	p, err := inDatabase(handle, path, flags, writeFlags)
+	if err != nil {
+		return fail(err)
+	}
+	source, badData := p.of.keep(data, length)
+	options, badAttributes := putOptions(flags, expected, entity, attributes)
+	if err := cmp.Or(badData, badAttributes); err != nil {
+		return fail(err)
+	}
+	return p.of.run(func() C.stardust_result { return p.write(source, flags, options) })
+}
+
+//export libstardust_db_write_file_if_free
+func libstardust_db_write_file_if_free(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char, into *C.stardust_node) C.stardust_result {
+	if into == nil {
+		return fail(isNull("node"))
+	}
+	p, badPath := inDatabase(handle, path, flags, C.STARDUST_EXCLUSIVE)
+	source, badData := view(data, length)
+	options, badAttributes := putOptions(flags, expected, entity, attributes)
+	err := cmp.Or(badPath, badData, badAttributes)
+	if err != nil {
+		return fail(err)
+	}
+	written, isFree, err := p.tree().WriteFileIfFree(p.path, source, options)
+	*into = C.stardust_node{}
+	if isFree && err == nil {
+		setNode(into, &written, time.Time{})
+	}
+	return fail(p.putError(err, options.ExpectedRevision))
+}
+
+func (p objectPath) write(source []byte, flags C.stardust_flags, options *stardust.PutOptions) C.stardust_result {
+	var written stardust.Record
+	var err error
+	if flags&C.STARDUST_APPEND != 0 {
+		written, err = p.of.appender.Append(p.of.ctx, p.path, io.NewSectionReader(bytes.NewReader(source), 0, int64(len(source))), *options)
+	} else {
+		written, err = p.tree().WriteFile(p.path, source, options)
+	}
+	return giveNode(written, p.putError(err, options.ExpectedRevision))
+}
+
+// putError gives the refusal of a put the codes of the other calls by path.
+func (p objectPath) putError(err error, expected int64) error {
+	if expected != 0 && errors.Is(err, stardust.StatusNotFound) {
+		return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Message: asError(err).Message}
+	}
+	if !errors.Is(err, stardust.StatusInvalidArgument) {
+		return err
+	}
+	_, precise := p.resolveFile()
+	switch {
+	case errors.Is(precise, stardust.StatusInvalidArgument):
+		return precise
+	case strings.HasSuffix(p.path, "/"):
+		return p.refuse(stardust.CodeIsDirectory, "names a directory; the path of a file ends in its name")
+	}
+	return err
+}
+
+//export stardust_db_create_file
+func stardust_db_create_file(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, into *C.stardust_stream) C.stardust_result {
+	return stardust_db_create_file_if(handle, path, flags, 0, into)
+}
+
+//export stardust_db_create_file_if
+func stardust_db_create_file_if(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t, into *C.stardust_stream) C.stardust_result {
+	return stardust_db_create_file_if_entity(handle, path, flags, expected, 0, into)
+}
+
+//export stardust_db_create_file_if_entity
+func stardust_db_create_file_if_entity(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, into *C.stardust_stream) C.stardust_result {
+	return stardust_db_create_file_with_attributes(handle, path, flags, expected, entity, nil, into)
+}
+
+//export stardust_db_create_file_with_attributes
+func stardust_db_create_file_with_attributes(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char, into *C.stardust_stream) C.stardust_result {
+	p, badPath := inDatabase(handle, path, flags, writeFlags)
+	options, badAttributes := putOptions(flags, expected, entity, attributes)
+	if err := cmp.Or(badPath, badAttributes); err != nil {
+		return fail(err)
+	}
+	switch {
+	case into != nil:
+		return p.create(flags, options, into)
+	case p.of.background:
+		return p.of.handLater(func(into *C.stardust_stream) C.stardust_result { return p.create(flags, options, into) })
+	}
+	return fail(isNull("stream"))
+}
+
+func (p objectPath) create(flags C.stardust_flags, options *stardust.PutOptions, into *C.stardust_stream) C.stardust_result {
+	expected := options.ExpectedRevision
+	var w *fileWriter
+	err := p.tree().CheckPut(p.path, options)
+	switch {
+	case err != nil:
+	case flags&C.STARDUST_APPEND != 0:
+		w, err = p.newAppend(options, flags&C.STARDUST_SHARED != 0)
+	default:
+		w, err = p.newUpload(func(u *stardust.Upload) (*stardust.Document, error) {
+			written, err := p.tree().PutUpload(p.path, u, options)
+			return nodeDocument(written, p.putError(err, expected))
+		})
+	}
+	if err != nil {
+		return fail(p.putError(err, expected))
+	}
+	return hand(into, &stream{content: w, of: p.of})
+}
+
+// newUpload returns the writer of a whole file.
+func (p objectPath) newUpload(finish func(*stardust.Upload) (*stardust.Document, error)) (*fileWriter, error) {
+	u, err := p.tree().Waiting().Upload()
+	return &fileWriter{target: p, ctx: p.of.ctx, upload: u, store: finish}, err
+}
+
+// newAppend returns a writer whose bytes wait in a spool. Unless it is shared, it fails if the file changes meanwhile.
+func (p objectPath) newAppend(options *stardust.PutOptions, shared bool) (*fileWriter, error) {
+	old, err := p.resolveFile()
+	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
+		return nil, err
+	}
+	expected := options.ExpectedRevision
+	if !shared {
+		appends.RequireUnchanged(options, old)
+	}
+	w := &fileWriter{target: p, add: func(more *io.SectionReader) (*stardust.Document, error) {
+		written, err := p.of.appender.Append(p.of.ctx, p.path, more, *options)
+		return nodeDocument(written, p.putError(err, expected))
+	}}
+	w.spool = spool.In(p.of.dir)
+	w.size.Store(old.Size)
+	return w, nil
 }

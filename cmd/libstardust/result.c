@@ -3,7 +3,7 @@
 #include "_cgo_export.h"
 
 /* The functions about results. They enter Go, which takes longer than all the rest,
- * neither for 0 nor for the successes that success.go describes. */
+ * neither for 0 nor for the successes that result.go describes. */
 
 uint64_t libstardust_successes[STARDUST_SUCCESSES] __attribute__((aligned(8)));
 

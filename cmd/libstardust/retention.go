@@ -6,9 +6,104 @@ package main
 import "C"
 
 import (
+	"context"
+	"math"
+	"time"
+
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/db/retain"
 )
+
+// forgetReport is a report as documents show it.
+type forgetReport struct {
+	Kept         int64 `json:"kept"`
+	Forgotten    int64 `json:"forgotten"`
+	Versions     int64 `json:"versions"`
+	Payloads     int64 `json:"payloads"`
+	PayloadBytes int64 `json:"payloadBytes"`
+	Chunks       int64 `json:"chunks"`
+	ChunkBytes   int64 `json:"chunkBytes"`
+
+	Series []stardust.Series `json:"series,omitempty"`
+}
+
+//export stardust_db_forget
+func stardust_db_forget(handle C.stardust_db, options C.stardust_document, cancel C.stardust_cancel) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	ctx, err := d.contextOf(cancel)
+	if err != nil {
+		return fail(err)
+	}
+	given := &forgetting{ForgetOptions: stardust.ForgetOptions{Zone: time.Local}}
+	if err := readOptions(options, given.set); err != nil {
+		return fail(err)
+	}
+	return d.run(func() C.stardust_result {
+		r, err := given.run(ctx, d.db)
+		if err != nil {
+			return fail(err)
+		}
+		return give(documentOf(forgetReport{r.Kept, r.Forgotten, r.Versions, r.Payloads, r.PayloadBytes, r.Chunks, r.ChunkBytes, r.Series}))
+	})
+}
+
+// forgetting has the options of a forget.
+type forgetting struct {
+	stardust.ForgetOptions
+	endSeries []string
+}
+
+func (f *forgetting) set(name string, value stardust.Value) error {
+	ok := false
+	switch name {
+	case "dryRun":
+		f.DryRun, ok = value.Bool()
+	case "endSeries":
+		f.endSeries, ok = textsOf(value)
+	default:
+		return setRule(&f.ForgetOptions, name, value)
+	}
+	return checkOption(name, value, ok)
+}
+
+func (f *forgetting) run(ctx context.Context, db *stardust.DB) (*stardust.ForgetReport, error) {
+	if len(f.endSeries) > 0 {
+		return db.EndSeries(ctx, f.endSeries, &f.ForgetOptions)
+	}
+	return db.Forget(ctx, &f.ForgetOptions)
+}
+
+// setRule sets an option that a policy can have.
+func setRule(o *stardust.ForgetOptions, name string, value stardust.Value) (err error) {
+	counts := map[string]*int{
+		"keepLast": &o.KeepLast, "keepHourly": &o.KeepHourly, "keepDaily": &o.KeepDaily,
+		"keepWeekly": &o.KeepWeekly, "keepMonthly": &o.KeepMonthly, "keepYearly": &o.KeepYearly,
+	}
+	ok := false
+	switch {
+	case counts[name] != nil:
+		var n int64
+		n, ok = value.Int64()
+		*counts[name] = int(min(max(n, -1), math.MaxInt32))
+	case name == "unnamed":
+		o.Unnamed, ok = value.Bool()
+	case name == "keepWithin":
+		var text string
+		if text, ok = value.Text(); !ok {
+			break
+		}
+		if o.KeepWithin, err = parse.Retention(text); err != nil {
+			return refused(stardust.StatusInvalidArgument, "options: keepWithin: "+err.Error())
+		}
+	default:
+		return unknownOption(name)
+	}
+	return checkOption(name, value, ok)
+}
 
 //export stardust_db_set_retention
 func stardust_db_set_retention(handle C.stardust_db, policy C.stardust_document) C.stardust_result {

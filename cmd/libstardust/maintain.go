@@ -83,3 +83,31 @@ func withReport(report any, err error) (*stardust.Document, error) {
 	}
 	return document, err
 }
+
+// compactReport is a report as documents show it.
+type compactReport struct {
+	SizeBefore   int64 `json:"sizeBefore"`
+	SizeAfter    int64 `json:"sizeAfter"`
+	StoredBefore int64 `json:"storedBefore"`
+	StoredAfter  int64 `json:"storedAfter"`
+	Waiting      bool  `json:"waiting"`
+}
+
+//export stardust_db_compact
+func stardust_db_compact(handle C.stardust_db, cancel C.stardust_cancel) C.stardust_result {
+	d, err := openDatabase(handle)
+	if err != nil {
+		return fail(err)
+	}
+	ctx, err := d.contextOf(cancel)
+	if err != nil {
+		return fail(err)
+	}
+	return d.run(func() C.stardust_result {
+		r, err := d.db.Compact(ctx, nil)
+		if err != nil {
+			return fail(err)
+		}
+		return give(documentOf(compactReport{r.SizeBefore, r.SizeAfter, r.StoredBefore, r.StoredAfter, r.Waiting}))
+	})
+}
