@@ -68,12 +68,12 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 	const root = "../../"
 	for name, bug := range map[string]plant.Bug{
 		"deleting a version erases it": {
-			File:  root + "gateway/dbstore/deleteversions.go",
+			File:  root + "gateway/dbstore/delete.go",
 			Right: "marks = append(marks, s.deletion(path, record))",
 			Wrong: "_, _ = s.db.ForgetVersions(ctx, []stardust.Record{record})",
 		},
 		"a key sees what its directory held elsewhere": {
-			File: root + "gateway/dbstore/history.go", Right: "if !grant.From(ctx).Bounded() {", Wrong: "if true {",
+			File: root + "gateway/dbstore/versions.go", Right: "if !grant.From(ctx).Bounded() {", Wrong: "if true {",
 		},
 		"a version is listed wherever it was": {
 			File: root + "history/scope.go", Right: "	if !within {", Wrong: "	if !within && false {",

@@ -2,11 +2,14 @@ package dbstore
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -95,4 +98,280 @@ func isStale(err error) bool { return isCode(err, stardust.CodeStaleRevision) }
 func isCode(err error, code string) bool {
 	own, ok := errors.AsType[*stardust.Error](err)
 	return ok && own.Code == code
+}
+
+// attributeVersioning is true for a bucket's directory once a client has enabled versioning.
+const attributeVersioning = fileattributes.NameVersioning
+
+// DeleteMarker implements s3.MarkerStore.
+func (s *Store) DeleteMarker(ctx context.Context, path objectstore.Path) (id string, err error) {
+	if isFolder(path) || check(ctx, path) != nil {
+		return "", nil
+	}
+	tree, err := s.view(ctx)
+	var history stardust.PathHistory
+	if err == nil {
+		history, err = s.history(ctx, tree, path)
+	}
+	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) {
+		return "", nil // nothing was ever there
+	} else if err != nil {
+		return "", s.fail(objectstore.OpVersions, path, err)
+	}
+	for v, err := range s.versionsOf(tree, path, history) {
+		if err != nil || !v.DeleteMarker {
+			return "", s.fail(objectstore.OpVersions, path, err)
+		}
+		return v.Version, nil
+	}
+	return "", nil
+}
+
+// EnableVersioning implements s3.MarkerStore. The database's root has no attributes to note it in.
+func (s *Store) EnableVersioning(ctx context.Context) error {
+	tree := s.db.Tree().WithContext(ctx)
+	directory, err := s.root(tree)
+	if err == nil && directory != 0 {
+		err = s.replace(ctx, tree, stardust.Record{Entity: directory}, map[string]bool{attributeVersioning: true})
+	}
+	return s.fail(opSetting, "", err)
+}
+
+// VersioningEnabled implements s3.MarkerStore.
+func (s *Store) VersioningEnabled(ctx context.Context) (bool, error) {
+	tree := s.db.Tree().WithContext(ctx)
+	directory, err := s.root(tree)
+	if err != nil || directory == 0 {
+		return false, s.fail(opSetting, "", err)
+	}
+	value, _, err := attribute(tree, directory, attributeVersioning)
+	enabled, _ := value.Bool()
+	return enabled, s.fail(opSetting, "", err)
+}
+
+var _ objectstore.VersionDeleter = (*Store)(nil)
+
+// DeleteVersions implements objectstore.VersionDeleter. It only hides the versions from this
+// package, in one commit: every revision still shows what it showed, and the space comes back when
+// the database's owner forgets them. If the latest version is among them, the one before returns by
+// a commit of its own.
+//
+// A delete marker goes only as the latest version, or with the version before it.
+func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Path][]string) map[objectstore.Path]error {
+	failures := make(map[objectstore.Path]error)
+	err := history.CatchUp(ctx, s.db) // an unknown version counts as deleted
+	if err != nil {
+		for path := range versions {
+			failures[path] = s.fail(objectstore.OpDelete, path, err)
+		}
+		return failures
+	}
+	var marks []stardust.VersionMark
+	var marked []objectstore.Path
+	s.retiring.Lock()
+	defer s.retiring.Unlock()
+	for path, ids := range versions {
+		records, err := s.retire(ctx, path, ids)
+		if err != nil {
+			failures[path] = s.fail(objectstore.OpDelete, path, err)
+			continue
+		}
+		for _, record := range records {
+			marks = append(marks, s.deletion(path, record))
+		}
+		marked = append(marked, path)
+	}
+	if len(marks) == 0 {
+		return failures
+	}
+	// The objects have changed already, so this is done even if the client has gone.
+	if err := s.db.MarkVersions(context.WithoutCancel(ctx), marks, "hid versions that were deleted over S3"); err != nil {
+		for _, path := range marked {
+			failures[path] = s.fail(objectstore.OpDelete, path, err)
+		}
+	}
+	return failures
+}
+
+// retire makes the newest version that stays the current one, and returns the records to hide.
+func (s *Store) retire(ctx context.Context, path objectstore.Path, ids []string) ([]stardust.Record, error) {
+	if err := check(ctx, path); err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(ids, func(id string) bool { return !isVersionID(id) }); i >= 0 {
+		return nil, fmt.Errorf("%w: %.64q is no version id", objectstore.ErrNotFound, ids[i])
+	}
+	var going []stardust.Record
+	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
+		going, err = s.retireOnce(ctx, path, ids)
+		return isStale(err) || errors.Is(classify(err), objectstore.ErrAlreadyExists), err
+	})
+	return going, err
+}
+
+func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []string) (going []stardust.Record, err error) {
+	now, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if isFolder(path) { // it has one version, and no history
+		if folder, err := s.find(now, path); err != nil || !slices.ContainsFunc(ids, func(id string) bool { return hasVersion(now, folder, id) }) {
+			return nil, nil
+		}
+		_, err := s.remove(ctx, path, "*")
+		return nil, err
+	}
+	l, err := s.ledger(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	r, err := planRetiring(l, ids)
+	if err != nil {
+		return nil, err
+	}
+	live := s.db.Tree().WithContext(ctx)
+	switch {
+	case r.returning != nil:
+		err = s.bringBack(live, path, r.returning.pathVersion, r.current)
+	case r.latestGoes && r.current.Entity != 0:
+		err = deleteUnchanged(live, s.in(path), r.current)
+		if err == nil {
+			s.removeEmptyParents(ctx, live, s.in(path))
+		}
+	}
+	return r.going, err
+}
+
+// retirement is what deleting some versions of a key comes to.
+type retirement struct {
+	going      []stardust.Record
+	current    stardust.Record // zero if the latest version is a delete marker
+	latestGoes bool
+	returning  *keyRecord // takes its place; nil if a marker or nothing does
+}
+
+func planRetiring(l *ledger, ids []string) (r retirement, err error) {
+	goes := make(map[string]bool)
+	for _, id := range ids {
+		goes[id] = true
+	}
+	newest := r.findNewest(l, goes)
+	for _, id := range ids {
+		before, _ := l.marker(id)
+		if before != nil && !goes[before.Version] && before != newest {
+			return r, fmt.Errorf("%w: a delete marker goes only as the latest version, or with the one before it", objectstore.ErrUnsupported)
+		}
+		for _, one := range l.withID(id) {
+			r.going = append(r.going, one.record)
+		}
+	}
+	if r.latestGoes {
+		r.returning = newest
+	}
+	return r, nil
+}
+
+// findNewest returns the newest version that stays, or nil if that is a marker or there is none. It
+// notes what becomes of the latest one.
+func (r *retirement) findNewest(l *ledger, goes map[string]bool) *keyRecord {
+	for record, marker := range l.shown {
+		switch {
+		case marker != 0 && !goes[markerID(marker)]:
+			return nil
+		case marker != 0:
+			r.latestGoes = true
+		case !r.latestGoes:
+			r.current = record.record
+		}
+		if !goes[record.Version] {
+			return record
+		}
+		r.latestGoes = true
+	}
+	return nil
+}
+
+// VersionsToDelete returns those versions and delete markers of a path that have one of the ids, in
+// no order and without Arrived. Unlike [Store.Versions], it shares its work with [Store.DeleteVersions]
+// and later calls. It may be called concurrently.
+func (s *Store) VersionsToDelete(ctx context.Context, path objectstore.Path, ids []string) ([]objectstore.ObjectVersion, error) {
+	s.retiring.Lock()
+	defer s.retiring.Unlock()
+	list, err := s.named(ctx, path, ids)
+	if len(list) < len(ids) { // another machine may just have written one
+		err = history.CatchUp(ctx, s.db)
+		if err == nil {
+			list, err = s.named(ctx, path, ids)
+		}
+	}
+	if err != nil && !errors.Is(err, objectstore.ErrNotFound) {
+		return nil, s.fail(objectstore.OpVersions, path, err)
+	}
+	return list, nil
+}
+
+func (s *Store) named(ctx context.Context, path objectstore.Path, ids []string) (list []objectstore.ObjectVersion, err error) {
+	now, err := s.view(ctx)
+	if err != nil || checkPath(path) != nil {
+		return nil, err
+	}
+	if isFolder(path) {
+		folder, err := s.find(now, path)
+		if err != nil {
+			return nil, err
+		}
+		meta, err := s.meta(now, path, folder)
+		if err != nil || !slices.Contains(ids, meta.Version) {
+			return nil, err
+		}
+		return []objectstore.ObjectVersion{{ObjectMeta: meta}}, nil
+	}
+	l, err := s.ledger(ctx, path)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		records := l.withID(id)
+		before, revision := l.marker(id)
+		switch {
+		case before != nil:
+			marker, err := s.marker(now, path, revision)
+			if err != nil {
+				return nil, err
+			}
+			list = append(list, marker.ObjectVersion)
+		case len(records) > 0:
+			list = append(list, records[len(records)-1].ObjectVersion)
+		}
+	}
+	return list, nil
+}
+
+// bringBack writes an earlier version as the current one, with its id, time and ETag.
+func (s *Store) bringBack(live stardust.Tree, path objectstore.Path, v pathVersion, current stardust.Record) error {
+	attributes, err := v.tree.AttributesToCopy(v.record.Entity, true)
+	if err != nil {
+		return err
+	}
+	members := map[string]any{"stardust/http": nil, "stardust/metadata": nil, "stardust/tags": nil}
+	var own map[string]json.RawMessage
+	text, err := attributes.JSON()
+	if err == nil {
+		err = json.Unmarshal(text, &own)
+	}
+	if err != nil {
+		return err
+	}
+	for name, value := range own {
+		members[name] = value
+	}
+	members[attributeETag] = keptETag{ETag: v.ETag, SHA256: v.record.Digest.String(), Version: v.Version, Time: v.LastModified}
+	if attributes, err = document(members); err != nil {
+		return err
+	}
+	options := s.putOptions()
+	options.Attributes, options.New = attributes, current.Entity == 0
+	options.ExpectedRevision, options.ExpectedEntity = current.Revision, current.Entity
+	_, err = live.PutPublished(s.in(path), v.record.Digest, &options)
+	return err
 }

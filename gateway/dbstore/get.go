@@ -3,6 +3,9 @@ package dbstore
 import (
 	"context"
 	"io"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/objectstore"
@@ -75,3 +78,98 @@ func (s *Store) at(ctx context.Context, path objectstore.Path, version string) (
 type emptyReader struct{}
 
 func (emptyReader) Read([]byte) (int, error) { return 0, io.EOF }
+
+// body reads a range of a payload.
+type body struct {
+	*io.SectionReader
+	payload *stardust.Reader
+	db      *stardust.DB
+	of      original
+}
+
+// WriteN writes up to n bytes to w without a buffer of the caller's; the S3 endpoint looks
+// for it.
+func (b *body) WriteN(w io.Writer, n int64) (int64, error) {
+	_, start, size := b.Outer()
+	at, _ := b.Seek(0, io.SeekCurrent) // these seeks of sections cannot fail
+	_, _ = b.payload.Seek(start+at, io.SeekStart)
+	n, err := b.payload.WriteN(w, min(n, size-at))
+	_, _ = b.Seek(n, io.SeekCurrent)
+	return n, err
+}
+
+func (b *body) Close() error { return b.payload.Close() }
+
+// published returns the file that a body to be written is, if it is all of what a Get
+// returned from this database. Such a copy moves no bytes, also between buckets.
+func (s *Store) published(content io.Reader) (from original, ok bool) {
+	section, ok := content.(interface {
+		Outer() (io.ReaderAt, int64, int64)
+	})
+	if !ok {
+		return from, false
+	}
+	outer, offset, size := section.Outer()
+	b, ok := outer.(*body)
+	if !ok || b.db != s.db || offset != 0 || size != b.Size() || size != b.payload.Size() {
+		return from, false
+	}
+	return b.of, true
+}
+
+// versionOf is a version's id: its revision and its entity, since two files of one commit may
+// come to have the same path. A delete marker has entity 0.
+func versionOf(r stardust.Record) string {
+	return strconv.FormatInt(r.Revision, 10) + "." + strconv.FormatInt(r.Entity, 10)
+}
+
+func markerID(revision int64) string { return versionOf(stardust.Record{Revision: revision}) }
+
+// revisionOf returns the revision in a version's id.
+func revisionOf(id string) int64 {
+	digits, _, _ := strings.Cut(id, ".")
+	revision, _ := strconv.ParseInt(digits, 10, 64) // or no version has the id
+	return revision
+}
+
+// isVersionID reports whether text has the form of what versionOf returns.
+func isVersionID(text string) bool { return strings.Trim(text, "0123456789") == "." }
+
+// expects reports whether an object is the version that an update is to replace.
+func expects(v objectstore.UpdateVersion, o object) bool {
+	return (v.ETag == "" || v.ETag == o.etag) && (v.Version == "" || v.Version == o.version)
+}
+
+// object is a record with what S3 knows it by.
+type object struct {
+	stardust.Record
+	etag, version string
+	modified      time.Time // zero unless it differs from the revision's
+}
+
+// latest returns the object at a path as it is now, with the errors of find.
+func (s *Store) latest(ctx context.Context, path objectstore.Path) (o object, err error) {
+	tree, err := s.view(ctx)
+	if err == nil {
+		o.Record, err = s.find(tree, path)
+	}
+	if err == nil {
+		o, err = identify(tree, o.Record)
+	}
+	return o, err
+}
+
+// meta describes a record as an object, given a tree that has it.
+func (s *Store) meta(tree stardust.Tree, path objectstore.Path, r stardust.Record) (objectstore.ObjectMeta, error) {
+	o, err := identify(tree, r)
+	if err == nil && o.modified.IsZero() {
+		o.modified, err = s.times.Of(s.db, r.Revision)
+	}
+	return objectstore.ObjectMeta{Path: path, Size: r.Size, LastModified: o.modified, ETag: o.etag, Version: o.version}, err
+}
+
+// hasVersion reports whether a record of a tree has a version id.
+func hasVersion(tree stardust.Tree, r stardust.Record, id string) bool {
+	o, err := identify(tree, r)
+	return err == nil && o.version == id
+}

@@ -3,10 +3,14 @@ package dbstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -135,4 +139,212 @@ func (l *versionLister) emit(list []objectstore.ObjectVersion) error {
 		return errStop
 	}
 	return nil
+}
+
+// An object's versions are a view of its path's history, which no client can change.
+//
+//   - Each record that a file had at the path is a version. Tagging a version, or bringing it
+//     back, makes another record with the same id.
+//   - Deleting a version marks its records at this path. The view leaves them out.
+//   - Where no file followed a version at once, a delete marker does. It is shown with the newest
+//     version before it that is not left out, unless that one was brought back later.
+
+// pathVersion is a version of an object, with its latest record and a tree that has it.
+type pathVersion struct {
+	objectstore.ObjectVersion
+	record stardust.Record
+	tree   stardust.Tree
+	since  int64 // the revision that brought the record to the path
+}
+
+// stay is the revisions in which a record was at a key.
+type stay struct {
+	from, until int64 // until is zero while it lasts
+	deleted     bool
+	repeated    bool // a later record has the same id
+}
+
+// markerFinder goes through the stays at a key, the latest first, and places the delete markers.
+type markerFinder struct {
+	later   int64 // when the stay after this one began
+	removal int64 // whose marker waits for a version to be shown with
+}
+
+// next returns the revision of the marker that is shown with a stay, or zero.
+func (m *markerFinder) next(s stay) (marker int64) {
+	if s.until != m.later {
+		m.removal = s.until
+	}
+	m.later = s.from
+	if s.repeated {
+		m.removal = 0
+	}
+	if !s.deleted {
+		marker = m.removal
+		m.removal = 0
+	}
+	return marker
+}
+
+// deletion returns the mark that says that a record was deleted as a version of a key.
+func (s *Store) deletion(key objectstore.Path, r stardust.Record) stardust.VersionMark {
+	return stardust.VersionMark{Entity: r.Entity, Revision: r.Revision, Key: s.in(key)}
+}
+
+// versionsOf yields the records and delete markers that a key shows, the latest first.
+func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.PathHistory) iter.Seq2[pathVersion, error] {
+	return func(yield func(pathVersion, error) bool) {
+		seen := make(map[string]bool)
+		var markers markerFinder
+		for _, at := range slices.Backward(h.Versions()) {
+			if at.Record.Kind != stardust.KindFile {
+				continue
+			}
+			v, deleted, err := s.describeVersion(now, key, at)
+			if errors.Is(err, stardust.StatusNotFound) {
+				continue // it was forgotten meanwhile
+			}
+			if err != nil {
+				yield(v, err)
+				return
+			}
+			removal := markers.next(stay{at.Since, at.Until, deleted, seen[v.Version]})
+			seen[v.Version] = true
+			if deleted {
+				continue
+			}
+			if removal != 0 && !yield(s.marker(now, key, removal)) {
+				return
+			}
+			if !yield(v, nil) {
+				return
+			}
+		}
+	}
+}
+
+// describeVersion returns a record as a version of a key, and whether a client has deleted it.
+func (s *Store) describeVersion(now stardust.Tree, key objectstore.Path, at stardust.PathVersion) (v pathVersion, deleted bool, err error) {
+	then, err := s.db.KeptFrom(at.Since)
+	if err != nil {
+		return v, false, err
+	}
+	v = pathVersion{record: at.Record, tree: then.Tree(), since: at.Since}
+	if v.ObjectMeta, err = s.meta(v.tree, key, at.Record); err != nil {
+		return v, false, err
+	}
+	deleted, err = s.isDeleted(now, key, at.Record, at.Since)
+	return v, deleted, err
+}
+
+// isDeleted reports whether a client has deleted a record after it came to a key.
+func (s *Store) isDeleted(now stardust.Tree, key objectstore.Path, r stardust.Record, since int64) (bool, error) {
+	marked, err := now.MarkedAt(s.deletion(key, r))
+	return marked > since, err // its directory may have brought it back since
+}
+
+// marker returns the delete marker of a revision.
+func (s *Store) marker(now stardust.Tree, key objectstore.Path, revision int64) (pathVersion, error) {
+	meta, err := s.meta(now, key, stardust.Record{Revision: revision})
+	meta.ETag = ""
+	return pathVersion{ObjectVersion: objectstore.ObjectVersion{ObjectMeta: meta, DeleteMarker: true}}, err
+}
+
+// allVersions returns each version and delete marker of a key once, the latest first.
+func (s *Store) allVersions(now stardust.Tree, key objectstore.Path, h stardust.PathHistory) (list []pathVersion, _ error) {
+	index := make(map[string]int)
+	for v, err := range s.versionsOf(now, key, h) {
+		if err != nil {
+			return nil, err
+		}
+		i, listed := index[v.Version]
+		switch {
+		case listed && list[i].record != v.record: // else its directory came back, and that counts
+			list[i].since = v.since
+		case !listed:
+			index[v.Version] = len(list)
+			list = append(list, v)
+		}
+	}
+	for i := range list {
+		arrived, err := s.times.Of(s.db, list[i].since)
+		if err != nil {
+			return nil, err
+		}
+		if arrived.After(list[i].LastModified) {
+			list[i].Arrived = arrived
+		}
+	}
+	return list, nil
+}
+
+// top returns the path in the database of the directory that a request is confined to: the
+// root of its grant if that lies within the store, or else the store's own.
+func (s *Store) top(ctx context.Context) string {
+	root := strings.Trim(path.Clean("/"+grant.From(ctx).Root), "/")
+	if s.dir == "" || strings.HasPrefix(root, s.dir+"/") {
+		return root
+	}
+	return s.dir
+}
+
+// history returns the history of a key beneath the directory that is the request's top now.
+func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore.Path) (stardust.PathHistory, error) {
+	top := &grant.Grant{Root: s.top(ctx)}
+	beneath, inside := top.Relative(s.in(key))
+	if !inside {
+		return stardust.PathHistory{}, objectstore.ErrPermissionDenied
+	}
+	directory, err := tree.Resolve(top.Root)
+	if err != nil {
+		return stardust.PathHistory{}, err
+	}
+	if !grant.From(ctx).Bounded() {
+		return tree.PathHistory(directory.Entity, beneath)
+	}
+	// What the directory held under another path was never in the grant's root.
+	past, err := tree.PathHistory(0, top.Root)
+	if err != nil {
+		return past, err
+	}
+	return past.Of(directory.Entity).Resolve(beneath)
+}
+
+// version returns the version of an object that has an id, and a tree that has it.
+func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore.Path, id string) (stardust.Tree, stardust.Record, error) {
+	// Unless a directory above it was moved since, it is found without the history.
+	snapshot, err := s.db.KeptFrom(revisionOf(id))
+	if err == nil {
+		then := snapshot.Tree().WithContext(ctx)
+		if record, err := s.find(then, path); err == nil && hasVersion(then, record, id) && s.sameRoot(ctx, then, now) {
+			if marked, err := now.MarkedAt(s.deletion(path, record)); marked == 0 {
+				return then, record, err
+			}
+		}
+	}
+	history, err := s.history(ctx, now, path)
+	if err != nil {
+		return now, stardust.Record{}, err
+	}
+	for _, at := range slices.Backward(history.Versions()) {
+		if isFolder(path) != (at.Record.Kind == stardust.KindDirectory) {
+			continue
+		}
+		v, deleted, err := s.describeVersion(now, path, at)
+		if err != nil {
+			return now, stardust.Record{}, err
+		}
+		if v.Version == id && !deleted {
+			return v.tree.WithContext(ctx), v.record, nil
+		}
+	}
+	return now, stardust.Record{}, fmt.Errorf("%w: the object has no version %q", objectstore.ErrNotFound, id)
+}
+
+// sameRoot reports whether a request's top is one directory in both trees. An earlier one of
+// its name may have been somebody else's.
+func (s *Store) sameRoot(ctx context.Context, then, now stardust.Tree) bool {
+	was, err1 := then.Resolve(s.top(ctx))
+	is, err2 := now.Resolve(s.top(ctx))
+	return err1 == nil && err2 == nil && was.Entity == is.Entity
 }
