@@ -1,7 +1,15 @@
 package main
 
 import (
+	"context"
+	"fmt"
+	"strconv"
+
 	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
 func newKeyCommand(e *env) *cobra.Command {
@@ -16,4 +24,134 @@ NEW --encrypt creates a database with a new key.`,
 	}
 	cmd.AddCommand(newKeyAddCommand(e), newKeyListCommand(e), newKeyRemoveCommand(e))
 	return cmd
+}
+
+func newKeyAddCommand(e *env) *cobra.Command {
+	var label, file, recipient string
+	cmd := &cobra.Command{
+		Use:   "add FILE|URL",
+		Short: "Add a passphrase or an age recipient",
+		Long: `Add a passphrase, entered twice at the terminal or read from the first line of
+--new-passphrase-file, or add an age recipient with --recipient.
+
+The file's next push adds the key to its bucket too. That does not happen if the bucket
+got keys of its own with --encrypt. Give the bucket's URL as FILE to add a key there.`,
+		Example: `  stardust key add photos.stardust --label "in the safe"
+  stardust key add photos.stardust --recipient age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p`,
+		Args: arguments(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return e.WithKeyring(cmd.Context(), args[0], true, func(keys open.Keyring) error {
+				if keys == nil {
+					return errPlain(args[0])
+				}
+				key, err := addKey(cmd.Context(), e, keys, label, file, recipient)
+				if err == nil {
+					e.Notice("added key %d", key.Number)
+				}
+				return err
+			})
+		},
+		ValidArgsFunction: complete(e, completeFile),
+	}
+	cmd.Flags().StringVar(&label, "label", "", "label for the passphrase; up to 32 bytes are kept, encrypted")
+	cmd.Flags().StringVar(&file, open.NewPassphraseFlag, "", "file with the new passphrase")
+	cmd.Flags().StringVar(&recipient, "recipient", "", "an age recipient, age1…")
+	cmd.MarkFlagsMutuallyExclusive("recipient", open.NewPassphraseFlag)
+	cmd.MarkFlagsMutuallyExclusive("recipient", "label")
+	return cmd
+}
+
+// errPlain is the error of a change to keys that are not there.
+func errPlain(text string) error {
+	return fmt.Errorf("%s is not encrypted; clone it to an encrypted one", ui.Quote(text))
+}
+
+func addKey(ctx context.Context, e *env, keys open.Keyring, label, file, recipient string) (key stardust.Key, err error) {
+	if recipient != "" {
+		return keys.AddRecipient(recipient)
+	}
+	var passphrase string
+	if file != "" {
+		passphrase, err = open.ReadPassphrase(file)
+	} else {
+		passphrase, err = e.AskPassphrase(ctx, true)
+	}
+	if err != nil {
+		return key, err
+	}
+	return keys.AddPassphrase(passphrase, label)
+}
+
+func newKeyListCommand(e *env) *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:     "list FILE|URL",
+		Short:   "List the keys",
+		Example: `  stardust key list photos.stardust`,
+		Args:    arguments(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			inUse := e.KeyInUse()
+			return e.WithKeyring(cmd.Context(), args[0], false, func(ring open.Keyring) error {
+				var keys []stardust.Key
+				if ring != nil {
+					var err error
+					if keys, err = ring.Keys(); err != nil {
+						return err
+					}
+				}
+				if asJSON {
+					return e.PrintJSON(append([]stardust.Key{}, keys...))
+				}
+				if ring == nil {
+					e.Notice("%s is not encrypted", args[0])
+				}
+				for _, k := range keys {
+					e.Printf("%2d  %-10s  %s\n", k.Number, k.Kind, e.Name(k.Label))
+				}
+				if len(keys) > 1 {
+					e.Notice("key %d is the one that you gave", inUse())
+				}
+				return nil
+			})
+		},
+		ValidArgsFunction: complete(e, completeFile),
+	}
+	jsonFlag(cmd, &asJSON)
+	return cmd
+}
+
+func newKeyRemoveCommand(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use:   "remove FILE|URL NUMBER",
+		Short: "Remove a key, unless it is the last one",
+		Long: `Remove a key by its number, as shown by stardust key list. The last remaining key
+cannot be removed. The file's next push removes the key from its bucket too.
+
+Open the database with a key that will stay, so that you know that key works. If you
+type the passphrase that is to be removed, the command refuses. If that passphrase
+comes from a file or a variable, the command removes it and warns.`,
+		Example: `  stardust key remove photos.stardust 2`,
+		Args:    arguments(2, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			number, err := strconv.Atoi(args[1])
+			if err != nil {
+				return ui.Usagef("%s is not the number of a key", ui.Quote(args[1]))
+			}
+			inUse := e.KeyInUse()
+			return e.WithKeyring(cmd.Context(), args[0], true, func(keys open.Keyring) error {
+				if keys == nil {
+					return errPlain(args[0])
+				}
+				if number == inUse() && e.Keys.Asked != "" {
+					return fmt.Errorf("key %d is the passphrase that you typed; type one that stays, so that you are not locked out", number)
+				}
+				err := keys.RemoveKey(number)
+				if err == nil && number == inUse() { // even with --quiet
+					fmt.Fprintf(e.Err, "key %d was the one that you gave, and does not open the database any more; try another one now\n", number)
+				}
+				return err
+			})
+		},
+		ValidArgsFunction: complete(e, completeFile, completeNothing),
+	}
 }

@@ -2,10 +2,14 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
@@ -174,4 +178,285 @@ func (at slateLocation) hasSSTs(ctx context.Context, e *env) (found bool) {
 		return nil
 	})
 	return found
+}
+
+func newSlateDBManifestCommand(e *env) *cobra.Command {
+	var f slateFlags
+	cmd := &cobra.Command{
+		Use:   "manifest URL",
+		Short: "Show the contents of a manifest",
+		Example: `  stardust slatedb manifest s3://bucket/db
+  stardust slatedb manifest s3://bucket/db --id 42 --json`,
+		Args: arguments(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slatedb.Manifest) error {
+				if f.json {
+					return e.PrintJSON(m.View())
+				}
+				printManifest(e, m.View())
+				return nil
+			})
+		},
+	}
+	f.addFlags(cmd)
+	return cmd
+}
+
+func printManifest(e *env, v *slatedb.ManifestView) {
+	e.Printf("manifest %d, format version %d\n", v.ID, v.FormatVersion)
+	e.Printf("%s\n", ui.Plural(int64(len(v.SSTs)), "SST", "SSTs"))
+	for _, id := range v.SSTs {
+		e.Printf("  %s\n", id)
+	}
+	for _, s := range v.Segments {
+		e.Printf("segment %s, %s\n", segmentName(e, s), ui.Plural(int64(len(s.L0)+len(s.SortedRuns)), "L0 SST or run", "L0 SSTs and runs"))
+	}
+	for _, x := range v.ExternalDBs {
+		e.Printf("external database %s, %s\n", e.Name(x.Path), ui.Plural(int64(len(x.SSTIDs)), "SST", "SSTs"))
+	}
+	if len(v.Checkpoints) > 0 {
+		e.Printf("%s\n", ui.Plural(int64(len(v.Checkpoints)), "checkpoint", "checkpoints"))
+		printCheckpoints(e, v.Checkpoints)
+	}
+}
+
+func newSlateDBSSTsCommand(e *env) *cobra.Command {
+	var f slateFlags
+	cmd := &cobra.Command{
+		Use:     "ssts URL",
+		Short:   "List the SSTs that a manifest references, with their paths",
+		Example: `  stardust slatedb ssts s3://bucket/db`,
+		Args:    arguments(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return f.withManifest(cmd.Context(), e, args[0], func(root objectstore.Path, m *slatedb.Manifest) error {
+				resolver := m.Resolver(root)
+				for _, id := range m.SSTs() {
+					path := resolver.SSTPath(id).String()
+					if !f.json {
+						e.Println(e.Name(path))
+					} else if err := e.PrintJSON(sstLine{id, path}); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		},
+	}
+	f.addFlags(cmd)
+	return cmd
+}
+
+// sstLine is an SST, for JSON.
+type sstLine struct {
+	ID   ulid.ULID `json:"id"`
+	Path string    `json:"path"`
+}
+
+func newSlateDBCheckpointsCommand(e *env) *cobra.Command {
+	var f slateFlags
+	cmd := &cobra.Command{
+		Use:     "checkpoints URL",
+		Short:   "List the checkpoints in a manifest",
+		Example: `  stardust slatedb checkpoints s3://bucket/db`,
+		Args:    arguments(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slatedb.Manifest) error {
+				view := m.View()
+				if !f.json {
+					printCheckpoints(e, view.Checkpoints)
+					return nil
+				}
+				for _, c := range view.Checkpoints {
+					if err := e.PrintJSON(c); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		},
+	}
+	f.addFlags(cmd)
+	return cmd
+}
+
+func printCheckpoints(e *env, checkpoints []slatedb.CheckpointView) {
+	for _, c := range checkpoints {
+		expires, name := "never expires", ""
+		if c.ExpireTimeS != nil {
+			expires = "expires " + timeText(*c.ExpireTimeS)
+		}
+		if c.Name != nil {
+			name = "  " + e.Name(*c.Name)
+		}
+		e.Printf("  %s  manifest %d  %s%s\n", c.ID, c.ManifestID, expires, name)
+	}
+}
+
+func newSlateDBCompactionsCommand(e *env) *cobra.Command {
+	var f slateFlags
+	cmd := &cobra.Command{
+		Use:     "compactions URL",
+		Short:   "Show the contents of a compactions object",
+		Example: `  stardust slatedb compactions s3://bucket/db --json`,
+		Args:    arguments(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return f.withDatabase(cmd.Context(), e, args[0], func(store objectstore.Store, root objectstore.Path) error {
+				cs, err := readCompactions(cmd.Context(), store, root, f.id)
+				switch {
+				case err != nil:
+					return err
+				case cs == nil:
+					return errors.New("no compactions objects; the database never had a compactor")
+				case f.json:
+					return e.PrintJSON(cs.View())
+				}
+				printCompactions(e, cs.View())
+				return nil
+			})
+		},
+	}
+	f.addFlags(cmd)
+	return cmd
+}
+
+func readCompactions(ctx context.Context, store objectstore.Store, root objectstore.Path, id uint64) (*slatedb.Compactions, error) {
+	if id == 0 {
+		return slatedb.LatestCompactions(ctx, store, root)
+	}
+	return slatedb.ReadCompactions(ctx, store, root, id)
+}
+
+func printCompactions(e *env, v *slatedb.CompactionsView) {
+	e.Printf("compactions %d, format version %d, compactor epoch %d\n", v.ID, v.FormatVersion, v.CompactorEpoch)
+	for _, c := range v.Compactions {
+		e.Printf("  %s  %-10s %s, %s\n", c.ID, c.Status,
+			ui.Plural(int64(len(c.SSTs)+len(c.L0ViewIDs)+len(c.SortedRuns)), "source", "sources"),
+			ui.Plural(int64(len(c.OutputSSTs)), "output SST", "output SSTs"))
+	}
+}
+
+func newSlateDBDiffCommand(e *env) *cobra.Command {
+	var f slateFlags
+	cmd := &cobra.Command{
+		Use:     "diff URL A B",
+		Short:   "Show how manifest B differs from manifest A",
+		Example: `  stardust slatedb diff s3://bucket/db 41 42`,
+		Args:    arguments(3, 3),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var ids [2]uint64
+			for i, arg := range args[1:] {
+				var err error
+				if ids[i], err = strconv.ParseUint(arg, 10, 64); err != nil || ids[i] == 0 {
+					return ui.Usagef("%q is not the number of a manifest", arg)
+				}
+			}
+			return f.withDatabase(cmd.Context(), e, args[0], func(store objectstore.Store, root objectstore.Path) error {
+				a, err := slatedb.ReadManifest(cmd.Context(), store, root, ids[0])
+				if err != nil {
+					return err
+				}
+				b, err := slatedb.ReadManifest(cmd.Context(), store, root, ids[1])
+				if err != nil {
+					return err
+				}
+				d := slatedb.Diff(a, b)
+				if f.json {
+					return e.PrintJSON(d)
+				}
+				printManifestDiff(e, d)
+				return nil
+			})
+		},
+	}
+	f.addRootFlag(cmd)
+	return cmd
+}
+
+func printManifestDiff(e *env, d *slatedb.ManifestDiff) {
+	for _, id := range d.RemovedSSTs {
+		e.Printf("- SST %s\n", id)
+	}
+	for _, id := range d.AddedSSTs {
+		e.Printf("+ SST %s\n", id)
+	}
+	for _, c := range d.RemovedCheckpoints {
+		e.Printf("- checkpoint %s of manifest %d\n", c.ID, c.ManifestID)
+	}
+	for _, c := range d.AddedCheckpoints {
+		e.Printf("+ checkpoint %s of manifest %d\n", c.ID, c.ManifestID)
+	}
+	for _, c := range d.ChangedCheckpoints {
+		e.Printf("~ checkpoint %s of manifest %d\n", c.ID, c.ManifestID)
+	}
+	for _, path := range d.RemovedExternalDBs {
+		e.Printf("- external database %s\n", e.Name(path))
+	}
+	for _, path := range d.AddedExternalDBs {
+		e.Printf("+ external database %s\n", e.Name(path))
+	}
+	for _, s := range d.RemovedSegments {
+		e.Printf("- segment %s\n", segmentName(e, s))
+	}
+	for _, s := range d.AddedSegments {
+		e.Printf("+ segment %s\n", segmentName(e, s))
+	}
+	for _, f := range d.Fields {
+		e.Printf("~ %s: %d, was %d\n", f.Name, f.To, f.From)
+	}
+}
+
+func newSlateDBDuCommand(e *env) *cobra.Command {
+	var f slateFlags
+	var size sizes
+	cmd := &cobra.Command{
+		Use:   "du URL",
+		Short: "Show the space used by SSTs: live, retained, garbage",
+		Long: `Show the space used by a database's compacted SSTs: live (in the latest manifest),
+retained (in active checkpoints only), in flight (output of running compactions),
+garbage (all others, which a collector may delete once they are old enough), and
+external (other databases' SSTs that it borrows). A mirror's volume needs room for
+all five.`,
+		Example: `  stardust slatedb du s3://bucket/db`,
+		Args:    arguments(1, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return f.withDatabase(cmd.Context(), e, args[0], func(store objectstore.Store, root objectstore.Path) error {
+				report, err := slatedb.Usage(cmd.Context(), store, root, e.Now())
+				if err != nil {
+					return err
+				}
+				if f.json {
+					err = e.PrintJSON(report)
+				} else {
+					printUsage(e, report, &size)
+				}
+				if err == nil && len(report.Missing) > 0 {
+					err = fmt.Errorf("the database needs %s that the store does not have",
+						ui.Plural(int64(len(report.Missing)), "SST", "SSTs"))
+				}
+				return err
+			})
+		},
+	}
+	f.addRootFlag(cmd)
+	size.addFlags(cmd)
+	return cmd
+}
+
+func printUsage(e *env, r *slatedb.UsageReport, size *sizes) {
+	e.Printf("%-10s %8s %14s\n", "", "SSTS", "SIZE")
+	for _, line := range []struct {
+		name   string
+		amount slatedb.Amount
+	}{
+		{"live", r.Live},
+		{"retained", r.Retained},
+		{"in flight", r.InFlight},
+		{"garbage", r.Garbage},
+		{"external", r.External},
+	} {
+		e.Printf("%-10s %8d %14s\n", line.name, line.amount.Objects, size.format(e, line.amount.Bytes))
+	}
+	for _, path := range r.Missing {
+		e.Printf("missing    %s\n", e.Name(path.String()))
+	}
 }

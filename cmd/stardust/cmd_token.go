@@ -2,6 +2,9 @@ package main
 
 import (
 	"github.com/spf13/cobra"
+
+	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
 func newTokenCommand(e *env) *cobra.Command {
@@ -16,4 +19,64 @@ name. A token is shown only once, and the accounts file stores its SHA-256. With
 	}
 	cmd.AddCommand(newTokenAddCommand(e), newTokenLsCommand(e), newTokenRmCommand(e))
 	return cmd
+}
+
+func newTokenAddCommand(e *env) *cobra.Command {
+	var f grantFlags
+	var s3 bool
+	cmd := &cobra.Command{
+		Use: "add ACCOUNTS NAME", Short: "Create a token and print it", Args: arguments(2, 2),
+		Example: `  stardust token add accounts backup --root /backups`,
+		RunE: func(_ *cobra.Command, args []string) error {
+			people, err := accounts.Open(args[0], true)
+			if err != nil {
+				return err
+			}
+			secret, err := people.AddToken(accounts.Token{Name: args[1], Write: !f.readOnly, Root: localname.Stored(f.root)}, s3)
+			if err != nil {
+				return err
+			}
+			if s3 {
+				e.Notice("the access key is %s, the secret key:", args[1])
+			}
+			e.Println(secret)
+			return nil
+		},
+	}
+	f.add(cmd)
+	cmd.Flags().BoolVar(&s3, "s3", false, "create an S3 key, with NAME as the access key")
+	return cmd
+}
+
+func newTokenLsCommand(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "ls ACCOUNTS", Short: "List the tokens by name", Args: arguments(1, 1), Example: "  stardust token ls accounts",
+		RunE: func(_ *cobra.Command, args []string) error {
+			people, err := accounts.Open(args[0], false)
+			if err != nil {
+				return err
+			}
+			for _, t := range people.Tokens() {
+				more := ""
+				if t.Secret != "" {
+					more = "  S3"
+				}
+				listGrant(e, t.Name, t.Write, t.Root, more)
+			}
+			return nil
+		},
+	}
+}
+
+func newTokenRmCommand(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "rm ACCOUNTS NAME", Short: "Remove a token and its share links", Args: arguments(2, 2), Example: "  stardust token rm accounts backup",
+		RunE: func(_ *cobra.Command, args []string) error {
+			people, err := accounts.Open(args[0], false)
+			if err != nil {
+				return err
+			}
+			return endingLinks(e, people, func() error { return people.RemoveToken(args[1]) })
+		},
+	}
 }

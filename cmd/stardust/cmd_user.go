@@ -1,7 +1,19 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
+	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/gateway/accounts"
+	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
 func newUserCommand(e *env) *cobra.Command {
@@ -36,4 +48,89 @@ func rights(write bool) string {
 		return "read-write"
 	}
 	return "read-only"
+}
+
+func newUserAddCommand(e *env) *cobra.Command {
+	var f grantFlags
+	cmd := &cobra.Command{
+		Use: "add ACCOUNTS NAME", Short: "Add or update a user, reading the password from the terminal or standard input",
+		Long: `Add a user, or give one a new password, read from the terminal or a line of standard
+input. An existing user keeps the restrictions that no flag changes: --read-only=false
+and --root / lift them.`,
+		Example: `  stardust user add accounts ann
+  stardust user add accounts guest --read-only --root /public <password-file`,
+		Args: arguments(2, 2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			people, err := accounts.Open(args[0], true)
+			if err != nil {
+				return err
+			}
+			password, err := readPassword(cmd.Context(), e, args[1])
+			if err != nil {
+				return err
+			}
+			return endingLinks(e, people, func() error {
+				user, err := people.UpdateUser(args[1], password, func(u *accounts.User) {
+					if cmd.Flags().Changed("read-only") {
+						u.Write = !f.readOnly
+					}
+					u.Root = cmp.Or(localname.Stored(f.root), u.Root)
+				})
+				if err == nil {
+					e.Notice("%s may log in, with %s access to %s", user.Name, rights(user.Write), ui.Quote(absolute(user.Root)))
+				}
+				return err
+			})
+		},
+	}
+	f.add(cmd)
+	return cmd
+}
+
+// readPassword asks for a password at a terminal, twice, and otherwise reads a
+// line.
+func readPassword(ctx context.Context, e *env, name string) (string, error) {
+	file, ok := e.In.(*os.File)
+	if !ok || !term.IsTerminal(int(file.Fd())) {
+		line, err := open.ReadSecretLine(interruptible(ctx, io.LimitReader(e.In, 4096)))
+		return line, ui.About("the password on standard input", err)
+	}
+	first, err := ui.ReadHidden(ctx, file, e.Err, "Password of "+name+": ")
+	if err != nil {
+		return "", ui.About("the terminal", err)
+	}
+	second, err := ui.ReadHidden(ctx, file, e.Err, "The same again: ")
+	if err == nil && first != second {
+		return "", fmt.Errorf("the two entries do not match; nothing was changed")
+	}
+	return first, ui.About("the terminal", err)
+}
+
+func newUserLsCommand(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "ls ACCOUNTS", Short: "List the users", Args: arguments(1, 1), Example: "  stardust user ls accounts",
+		RunE: func(_ *cobra.Command, args []string) error {
+			people, err := accounts.Open(args[0], false)
+			if err != nil {
+				return err
+			}
+			for _, u := range people.Users() {
+				listGrant(e, u.Name, u.Write, u.Root, "")
+			}
+			return nil
+		},
+	}
+}
+
+func newUserRmCommand(e *env) *cobra.Command {
+	return &cobra.Command{
+		Use: "rm ACCOUNTS NAME", Short: "Remove a user and its share links", Args: arguments(2, 2), Example: "  stardust user rm accounts ann",
+		RunE: func(_ *cobra.Command, args []string) error {
+			people, err := accounts.Open(args[0], false)
+			if err != nil {
+				return err
+			}
+			return endingLinks(e, people, func() error { return people.RemoveUser(args[1]) })
+		},
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -137,31 +138,30 @@ func TestEveryCommandHasAnExampleAndCompletion(t *testing.T) {
 	}
 }
 
-// Every command has a file named after it that defines no other command.
+// Every command is defined, with its subcommands, in files that are named after it and define no other command.
 func TestEveryCommandHasItsFile(t *testing.T) {
-	var check func(cmd *cobra.Command)
-	check = func(cmd *cobra.Command) {
-		name := "cmd_" + strings.Join(strings.Fields(cmd.CommandPath())[1:], "_")
-		files, err := filepath.Glob(name + ".go")
-		if err == nil && len(files) == 0 {
-			files, err = filepath.Glob(name + "_*.go")
+	use := regexp.MustCompile(`\bUse: +"(\S+?)[" ]`)
+	for _, cmd := range newRootCommand(newEnv()).Commands() {
+		want := map[string]bool{cmd.Name(): true}
+		for _, below := range cmd.Commands() {
+			want[below.Name()] = true
 		}
-		if err != nil || len(files) == 0 {
-			t.Fatalf("stardust %s has no file %s.go (%v)", cmd.Name(), name, err)
-		}
-		text, err := os.ReadFile(files[0])
+		files, err := filepath.Glob("cmd_" + cmd.Name() + "[._]*")
 		if err != nil {
 			t.Fatal(err)
 		}
-		uses := regexp.MustCompile(`\bUse: +"(\S+?)[" ]`).FindAllStringSubmatch(string(text), -1)
-		if len(uses) != 1 || uses[0][1] != cmd.Name() {
-			t.Errorf("%s makes the commands %q, want only %s", files[0], uses, cmd.Name())
+		got := map[string]bool{}
+		for _, file := range files {
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, match := range use.FindAllStringSubmatch(string(text), -1) {
+				got[match[1]] = true
+			}
 		}
-		for _, below := range cmd.Commands() {
-			check(below)
+		if !maps.Equal(got, want) {
+			t.Errorf("%q define the commands %v, want %v", files, got, want)
 		}
-	}
-	for _, cmd := range newRootCommand(newEnv()).Commands() {
-		check(cmd)
 	}
 }

@@ -4,9 +4,10 @@
 // databases, keys and stores (internal/open), and the demo (internal/demo). An env gives a
 // command the first two.
 //
-// The command "store get" is the constructor newStoreGetCommand in
-// cmd_store_get.go; every other file is named for its noun. newRootCommand names
-// them all. Their help is the source of docs/reference/commands.md.
+// Each command has a file, which also holds its subcommands: "store get" is newStoreGetCommand
+// in cmd_store.go. A large subcommand has its own, such as cmd_mirror_serve.go. Files without
+// the prefix hold what several commands share. newRootCommand lists the commands.
+// Their help is the source of docs/reference/commands.md.
 package main
 
 import (

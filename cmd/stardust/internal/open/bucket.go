@@ -8,11 +8,16 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/objectstore"
 	filestore "github.com/stardustdb/stardust/objectstore/file"
 )
@@ -148,4 +153,158 @@ func (o *Opener) pushEmpty(ctx context.Context, at Remote, store objectstore.Sto
 		_, err = bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{Now: o.Now, Problem: o.Problem})
 	}
 	return errors.Join(err, db.Close())
+}
+
+// ReplicasDir returns the directory with the replicas of all URLs.
+func ReplicasDir() (string, error) {
+	caches, err := os.UserCacheDir()
+	return filepath.Join(caches, "stardust", "replicas"), err
+}
+
+var errCacheGone = errors.New("the cache was deleted while this command used it; what it had committed is in the bucket, so run it again for the rest")
+
+// fullCache says what to do about a cache without room.
+func fullCache(err error) error {
+	dir, _ := ReplicasDir() // without one, the error names the temporary directory
+	return fmt.Errorf("the cache in %s is full; make room there, or name another with XDG_CACHE_HOME: %s", ui.Quote(dir), ui.Explain(err))
+}
+
+// isFull reports whether a local disk is full, other than that of a store.
+func isFull(err error) bool {
+	full := status.HasCause(err, stardust.CodeNoSpace) || system.IsFull(err)
+	return full && !errors.Is(err, objectstore.ErrNoSpace)
+}
+
+func hasCode(err error, code string) bool {
+	e, ok := errors.AsType[*stardust.Error](err)
+	return ok && e.Code == code
+}
+
+// Cache returns what this machine remembers of a bucket, whose store is given. Without a directory for caches, that is nothing.
+func (p Remote) Cache(store objectstore.Store) *bucketdb.Cache {
+	dir, errDir := ReplicasDir()
+	url, errURL := p.Absolute()
+	if errDir != nil || errURL != nil {
+		dir = ""
+	}
+	return &bucketdb.Cache{Dir: dir, URL: url, Endpoint: bucketdb.EndpointOf(store)}
+}
+
+// WithChoices adds to an error of lost commits what the owner can do. It returns any other as it is.
+func (p Remote) WithChoices(err error) error {
+	if !errors.Is(err, bucketdb.ErrLostCommits) {
+		return err
+	}
+	return fmt.Errorf("%w. %s", err, ui.LostChoices(ui.ShellWord(Redacted(p.Text))))
+}
+
+const (
+	// maxOutage is how long transient failures may last before the file counts as behind.
+	maxOutage = time.Minute
+	// The waits before tracking begins anew double between these.
+	firstRestart, lastRestart = time.Second, time.Minute
+	// A server asks its bucket for a sign of life after each probeEvery, and waits as long for it.
+	// Without one for maxSilence, it counts as behind.
+	probeEvery, maxSilence = 10 * time.Second, 35 * time.Second
+)
+
+// WatchBucket returns a function that reports whether the file should follow a bucket and cannot. That
+// may be called concurrently. The bucket is probed until the database is closed, since a pull takes
+// minutes to give up on silence.
+func (db *Database) WatchBucket(ctx context.Context) (behind func() bool) {
+	if db.bucket == nil {
+		return db.behind.Load
+	}
+	db.heard.Store(new(time.Now()))
+	silentFor := func() time.Duration { return time.Since(*db.heard.Load()) }
+	stop := every(ctx, probeEvery, func(ctx context.Context) {
+		if silentFor() < probeEvery {
+			return
+		}
+		ctx, cancel := context.WithTimeout(ctx, probeEvery)
+		defer cancel()
+		if CheckDatabase(ctx, db.bucket) != nil {
+			return
+		}
+		restart := db.restartTracking.Load()
+		if restart != nil && silentFor() > maxSilence {
+			(*restart)() // its request may be on a dead connection
+		}
+		db.heard.Store(new(time.Now()))
+	})
+	db.ends = append(db.ends, func() error {
+		stop()
+		return nil
+	})
+	return func() bool { return db.behind.Load() || silentFor() > maxSilence }
+}
+
+// every repeats a job in the background, each time after a pause. stop waits for it.
+func every(ctx context.Context, pause time.Duration, job func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var work sync.WaitGroup
+	work.Go(func() {
+		for clock.Sleep(ctx, pause) == nil {
+			job(ctx)
+		}
+	})
+	return func() {
+		cancel()
+		work.Wait()
+	}
+}
+
+// track pulls from a URL until the database is closed. After an error that ends a
+// [bucketdb.Track], reads go on, and it begins anew with the credentials that there are then.
+// Closing the database returns such an error if nothing has succeeded since.
+func (o *Opener) track(ctx context.Context, db *Database, url string) {
+	log := o.ServiceLogger()
+	ctx, stop := context.WithCancel(ctx)
+	var failure error
+	level, restarts := o.Now(), 0
+	backoff := clock.Backoff{Init: firstRestart, Max: lastRestart}
+	options := &bucketdb.TrackOptions{
+		Current: func() {
+			failure, level, restarts = nil, o.Now(), 0
+			db.behind.Store(false)
+			db.heard.Store(new(time.Now()))
+		},
+		Problem: func(err error) {
+			log.Warn("bucket", "error", err)
+			db.behind.Store(failure != nil || o.Now().Sub(level) > maxOutage)
+		},
+	}
+	var work sync.WaitGroup
+	work.Go(func() {
+		for {
+			err := o.trackOnce(ctx, db, url, options)
+			if ctx.Err() != nil {
+				return
+			}
+			if errors.Is(err, context.Canceled) {
+				continue
+			}
+			failure = AboutStore(url, err)
+			db.behind.Store(true)
+			log.Error("the file does not follow the bucket; trying again", "error", err)
+			if clock.Sleep(ctx, backoff.Wait(restarts)) != nil {
+				return
+			}
+			restarts++
+		}
+	})
+	db.ends = append(db.ends, func() error { stop(); work.Wait(); return failure })
+}
+
+// trackOnce is a Track with a store of its own.
+func (o *Opener) trackOnce(ctx context.Context, db *Database, url string, options *bucketdb.TrackOptions) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	db.restartTracking.Store(&cancel)
+	store, end, err := o.openPrefix(ctx, url, filestore.Options{MustExist: true}, upstreamRetries)
+	if err != nil {
+		return err
+	}
+	from := func(ctx context.Context) (objectstore.Store, error) { return o.unlock(ctx, store, db.DB) }
+	return errors.Join(db.replica.Track(ctx, from, options), end())
 }

@@ -2,12 +2,16 @@ package open
 
 import (
 	"context"
+	"errors"
 	"io"
+	"sync/atomic"
 
 	"github.com/spf13/pflag"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/objectstore"
 )
 
 // PassphraseVariable is the environment variable that may have the passphrase.
@@ -147,3 +151,131 @@ func (k *KeySources) read(ctx context.Context, problems io.Writer) error {
 	}
 	return nil
 }
+
+// Keyring holds the keys of an encrypted database, in a file or a bucket.
+type Keyring interface {
+	Keys() ([]stardust.Key, error)
+	AddPassphrase(passphrase, label string) (stardust.Key, error)
+	AddRecipient(recipient string) (stardust.Key, error)
+	RemoveKey(number int) error
+}
+
+// KeyInUse returns a function that tells which key opened the first database from now on.
+func (o *Opener) KeyInUse() func() int {
+	var first atomic.Int64
+	o.Keys.opened = func(number int) { first.CompareAndSwap(0, int64(number)) }
+	return func() int { return int(first.Load()) }
+}
+
+// WithKeyring calls fn with the keys of a database, nil for one that is not encrypted.
+func (o *Opener) WithKeyring(ctx context.Context, text string, write bool, fn func(Keyring) error) error {
+	at, err := FindRemote(text)
+	if err != nil {
+		return err
+	}
+	if at.File != "" {
+		use := func(s *Session) error {
+			if !s.DB.Encrypted() {
+				return fn(nil)
+			}
+			return fn(s.DB)
+		}
+		if write && o.Upstream != "" {
+			o.Notice("the bucket's keys follow with the next push, or the next write with --upstream")
+		}
+		if write {
+			return o.WriteAlone(ctx, text, false, use)
+		}
+		return o.Read(ctx, text, nil, use)
+	}
+	return at.InStore(ctx, o, write, func(store objectstore.Store) error {
+		with, err := o.Encryption(ctx)
+		if err != nil {
+			return err
+		}
+		if unlocked, err := bucketdb.Encrypt(ctx, store, with); err != nil {
+			return err
+		} else if encrypted, ok := unlocked.(*bucketdb.EncryptedStore); ok {
+			return fn(bucketKeys{ctx, encrypted})
+		}
+		if err := CheckDatabase(ctx, store); err != nil {
+			return err
+		}
+		return fn(nil)
+	})
+}
+
+// bucketKeys are those of a bucket, for one command.
+type bucketKeys struct {
+	ctx   context.Context //nolint:containedctx // it is the command's, and so is this
+	store *bucketdb.EncryptedStore
+}
+
+func (b bucketKeys) Keys() ([]stardust.Key, error) { return b.store.Keys(b.ctx) }
+
+func (b bucketKeys) AddPassphrase(passphrase, label string) (stardust.Key, error) {
+	return b.store.AddPassphrase(b.ctx, passphrase, label)
+}
+
+func (b bucketKeys) AddRecipient(recipient string) (stardust.Key, error) {
+	return b.store.AddRecipient(b.ctx, recipient)
+}
+
+func (b bucketKeys) RemoveKey(number int) error { return b.store.RemoveKey(b.ctx, number) }
+
+// unlock opens the database in a store if it is encrypted: with the key of a file that has
+// it, so that nobody is asked, or with the keys that the flags name. db may be nil.
+func (o *Opener) unlock(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
+	if db != nil && db.Encrypted() {
+		unlocked, err := bucketdb.Encrypt(ctx, store, &stardust.Encryption{Like: db, Optional: true})
+		if !isKeyError(err) {
+			return unlocked, err
+		}
+		o.Keys.Asked = "" // it opened the file, and the bucket has another key
+	}
+	with, err := o.Encryption(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return bucketdb.Encrypt(ctx, store, with)
+}
+
+// unlocking returns a function that unlocks a store.
+func (o *Opener) unlocking(store objectstore.Store) bucketdb.StoreFunc {
+	return func(ctx context.Context, db *stardust.DB) (objectstore.Store, error) { return o.unlock(ctx, store, db) }
+}
+
+// UnlockNew is unlock for a push, which may create the database.
+func (o *Opener) UnlockNew(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
+	with, err := o.NewEncryption(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if with == nil {
+		return o.unlock(ctx, store, db)
+	}
+	unlocked, err := bucketdb.Encrypt(ctx, store, with)
+	if isKeyError(err) { // it is there, and recipients alone open nothing
+		return o.unlock(ctx, store, db)
+	}
+	return unlocked, err
+}
+
+// isKeyError reports whether an error means that data is encrypted and none of the
+// given keys opens it.
+func isKeyError(err error) bool {
+	coded, ok := errors.AsType[*stardust.Error](err)
+	return ok && (coded.Code == stardust.CodeKeyRequired || coded.Code == stardust.CodeWrongKey)
+}
+
+// CheckDatabase returns bucketdb.ErrNoDatabase if a store has none.
+func CheckDatabase(ctx context.Context, store objectstore.Store) error {
+	_, err := objectstore.Head(ctx, store, GenesisName)
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return bucketdb.ErrNoDatabase
+	}
+	return err
+}
+
+// GenesisName is the object that marks a database in a bucket; see docs/design/formats-bucket.md.
+const GenesisName = "stardust.json"

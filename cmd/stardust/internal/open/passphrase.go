@@ -1,12 +1,19 @@
 package open
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
@@ -14,6 +21,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // passphraseTries is how often the terminal is asked for the passphrase of one database.
@@ -171,4 +179,95 @@ func (o *Opener) AskPassphrase(ctx context.Context, fresh bool) (_ string, err e
 		o.Keys.Asked = text
 	}
 	return text, err
+}
+
+const passphraseCommandFlag = "--passphrase-command"
+
+// passphraseFrom runs a line of the shell and returns the first line that it prints. Its
+// messages go to problems. Errors do not repeat the command, which may hold a secret.
+func passphraseFrom(ctx context.Context, command string, problems io.Writer) (passphrase, error) {
+	cmd := system.Shell(ctx, command)
+	out := new(secretBuffer)
+	cmd.Stdout, cmd.Stderr = out, problems // standard input may be the data to store
+	cmd.WaitDelay = time.Second            // an agent that it started may keep its output open
+	err := cmd.Run()
+	switch {
+	case ctx.Err() != nil:
+		return passphrase{}, ctx.Err()
+	case out.full:
+		return passphrase{}, fmt.Errorf("%s: %w", passphraseCommandFlag, errLongOutput)
+	case err != nil && !errors.Is(err, exec.ErrWaitDelay):
+		return passphrase{}, fmt.Errorf("%s failed: %s", passphraseCommandFlag, err.Error())
+	}
+	return firstLine(passphraseCommandFlag, out.data)
+}
+
+var errLongOutput = errors.New("it prints too much to be a passphrase")
+
+// secretBuffer takes up to longestSecret bytes.
+type secretBuffer struct {
+	data []byte
+	full bool
+}
+
+func (b *secretBuffer) Write(p []byte) (int, error) {
+	if b.full = len(b.data)+len(p) > longestSecret; b.full {
+		return 0, errLongOutput
+	}
+	b.data = append(b.data, p...)
+	return len(p), nil
+}
+
+// longestSecret bounds what is read of a file with a passphrase or keys.
+const longestSecret = 1 << 20
+
+func readSecret(file string) ([]byte, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, longestSecret+1))
+	if err == nil && len(data) > longestSecret {
+		err = fmt.Errorf("%s: too large to be a key file", ui.Quote(file))
+	}
+	return data, err
+}
+
+// keyFileError keeps a missing key file from being taken for a missing database.
+func keyFileError(err error) error {
+	if _, ok := errors.AsType[*fs.PathError](err); ok {
+		return errors.New("the key cannot be read: " + ui.Explain(err))
+	}
+	return err
+}
+
+// readKeyFile reads a text file with keys, in UTF-8 and with line feeds.
+func readKeyFile(file string) (string, error) {
+	data, err := readSecret(file)
+	if err != nil {
+		return "", err
+	}
+	text, err := parse.Text(data)
+	lines := parse.Lines(string(text))
+	for i := range lines {
+		lines[i] = strings.TrimSpace(lines[i])
+	}
+	return strings.Join(lines, "\n") + "\n", ui.About(ui.Quote(file), err)
+}
+
+// ReadSecretLine reads the first line of a stream. For UTF-8 it does not wait for the stream's end.
+func ReadSecretLine(from io.Reader) (string, error) {
+	in := bufio.NewReader(from)
+	data, err := in.ReadBytes('\n')
+	if err == nil && (!utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0) { // that byte may be half a character
+		var rest []byte
+		rest, err = io.ReadAll(in)
+		data = append(data, rest...)
+	}
+	if err != nil && (err != io.EOF || len(data) == 0) {
+		return "", err
+	}
+	text, err := parse.Text(data)
+	return parse.Lines(string(text))[0], err
 }

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"io"
 	"sync/atomic"
+	"time"
 
+	"github.com/vbauerster/cupwriter"
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
@@ -122,4 +124,48 @@ func (b *Bar) Check(p stardust.CheckProgress) {
 func (b *Bar) Salvage(p stardust.SalvageProgress) {
 	b.SetTotal(p.Size + p.Total)
 	b.Set(p.Read + p.Saved)
+}
+
+// rate says in words how far a bar is, how fast it goes, and how long it will
+// take. Its methods are the bar's decorators.
+type rate struct {
+	start time.Time
+	now   func() time.Time
+}
+
+func (r rate) done(s decor.Statistics) string {
+	return Size(s.Current) + " / " + Size(s.Total) + " "
+}
+
+func (r rate) speed(s decor.Statistics) string {
+	seconds := r.now().Sub(r.start).Seconds()
+	if seconds <= 0 {
+		return ""
+	}
+	return Size(int64(float64(s.Current)/seconds)) + "/s"
+}
+
+func (r rate) left(s decor.Statistics) string {
+	if s.Completed || s.Current <= 0 || s.Total < s.Current {
+		return ""
+	}
+	elapsed := r.now().Sub(r.start)
+	left := time.Duration(float64(elapsed) * float64(s.Total-s.Current) / float64(s.Current))
+	return left.Round(time.Second).String() + " left"
+}
+
+// console is where bars are drawn. Terminals that don't know their size, as some in
+// containers and scripts do, are assumed to have the classic size; the library would
+// draw nothing on them.
+type console struct{ *cupwriter.Writer }
+
+func newConsole(out io.Writer) console { return console{cupwriter.New(out, false)} }
+
+// GetTermSize returns the columns and rows of the terminal.
+func (c console) GetTermSize() (width, height int, err error) {
+	width, height, err = c.Writer.GetTermSize()
+	if width <= 0 || height <= 0 {
+		width, height = 80, 24
+	}
+	return width, height, err
 }
