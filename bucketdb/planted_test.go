@@ -102,7 +102,7 @@ func bugsOfRescue() []bug {
 		{"a repair repeats a forget", ofRepairs, "cache.go", "s.isAhead && !s.hasExtraForgets && onlyAdds", "s.isAhead && (onlyAdds || true)"},
 		{"a repair brings a run back twice", ofRepairs, in + "rescue.go", "!s.IsMinor && !s.IsInTarget", "!s.IsMinor"},
 		{"a repair brings back what was purged", ofRepairs, in + "purges.go", "err != nil || !p.Any", "true"},
-		{"a lost import replaces a newer one", ofRepairs, "../internal/backups/restore.go", "if !b.isNewer(other, b.commit) {", "if true {"},
+		{"a lost import replaces a newer one", ofRepairs, "../internal/history/backups/restore.go", "if !b.isNewer(other, b.commit) {", "if true {"},
 		{"no file keeps a doubtful batch", ofRollbacks, "live.go", "err = saved.Apply(ctx, b.Before, b.After, b.Rows.Pages())", "_ = ctx"},
 		{"a repair swallows another writer's batches", ofRollbacks, "repair.go", "if !had {", "if !had && false {"},
 		{"a write checks only the batch before it", ofRollbacks, "rollback.go", "if last.Number > max(1, c.gaplessUpTo.Load()) {", "if false {"},

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
-	"github.com/stardustdb/stardust/internal/backups"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/history/backups"
 )
 
 // The revision of a backup or a tag also contains the edits of forgotten commits before it. Those edits may be

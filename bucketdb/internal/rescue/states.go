@@ -8,9 +8,9 @@ import (
 	"strconv"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/backups"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/backups"
 )
 
 // runProgress records how many commits of a run the bucket has received.

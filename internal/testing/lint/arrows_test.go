@@ -53,7 +53,7 @@ var rules = []rule{
 	{"bucketdb/internal/check", bucketParts("crypt", "lineage", "collect", "lazy"), "a check looks at the bucket alone, and changes nothing"},
 	{"bucketdb/internal/collect", bucketParts("crypt", "lineage", "lazy"), "a GC needs no replica"},
 	{"bucketdb/internal/lazy", bucketParts("crypt", "lineage", "check", "collect"), "fetching content moves no rows"},
-	{"internal/backups", []string{module + "/history", module + "/objectstore", "net/http"}, "a backup is restored between two open databases, beneath replays and repairs"},
+	{"internal/history/backups", []string{module + "/history", module + "/objectstore", "net/http"}, "a backup is restored between two open databases, beneath replays and repairs"},
 	{"bucketdb/internal/rescue", []string{module + "/objectstore", "net/http"}, "a rescue works on two open databases, and knows no store"},
 	{"internal/base/spool", []string{module + "/", "net/http"}, "a spool depends on nothing of ours but the system"},
 	{"internal/base/system", []string{module + "/", "net/http"}, "what the system gives depends on nothing of ours"},
@@ -126,7 +126,7 @@ func importsRoot(folder string) bool {
 		return false // they work on objects and rows, not on open databases
 	}
 	return strings.HasPrefix(folder, "cmd/") || folder == "internal/testing/access" || folder == "e2e/platforms/visitor" || folder == "e2e/workers/worker" || strings.HasPrefix(folder, "gateway") ||
-		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || folder == "internal/backups" || strings.HasPrefix(folder, "history") || folder == ""
+		strings.HasPrefix(folder, "bench") || strings.HasPrefix(folder, "examples/") || strings.HasPrefix(folder, "bucketdb") || folder == "client" || applies("internal/history", folder) || strings.HasPrefix(folder, "history") || folder == ""
 }
 
 type listed struct {
