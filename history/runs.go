@@ -3,157 +3,248 @@ package history
 import (
 	"cmp"
 	"context"
-	"errors"
 	"iter"
+	"maps"
 	"slices"
-	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// Entry is a line of the log: a commit, or all commits of one run.
-type Entry struct {
-	// Transaction is the last of them, and Run what it says of its run, if it has one.
-	Transaction stardust.Transaction
-	Run         *stardust.Run
-	// Changes are those of all of them.
-	Changes Changes
-	// Next is the time of the following commit, zero if there is none.
-	Next time.Time
+// The log by whole runs.
+//
+// The problem: other writers' commits may come between those of a run. A run may end far from the
+// last commit that a scope sees. And a forgotten commit has no state that could be shown.
+//
+// So each commit is listed under one kept revision, called its end. To find it, take the first kept revision at
+// or after the commit. If that belongs to a run, take the run's last revision. Entries are ordered and paged by their ends.
+
+// RunEntry is a whole run, a commit that stands alone, or a revision with a tag. Its Next is not set.
+type RunEntry struct {
+	Entry
+	// First is the revision of its first commit.
+	First int64
+	// Tags name its last revision, if the scope's node was there then.
+	Tags []string
 }
 
-// LogOptions select the entries of [Log]. A nil pointer means the zero value.
-type LogOptions struct {
-	// From is the first revision, and Until the last; zero means no bound.
-	From, Until int64
-	// Last, if not zero, keeps that many of the newest entries; the others are not read.
-	Last int
-	// Commits gives each commit an entry of its own. Otherwise the entries are those of [Runs], and what remains of
-	// forgotten commits is counted with the next kept one.
-	Commits bool
-	// Limit bounds the changes that an entry lists; zero lists all.
-	Limit int
-}
-
-// Log yields what was done to a database, the oldest first. It ends at the first error, which
-// is one of [stardust.DB.Transactions] or [ChangesOf]. It is safe for concurrent use.
-func Log(ctx context.Context, db *stardust.DB, options *LogOptions) iter.Seq2[Entry, error] {
-	return func(yield func(Entry, error) bool) {
-		var o LogOptions
-		if options != nil {
-			o = *options
-		}
-		err := o.each(ctx, db, func(entry Entry) bool { return yield(entry, nil) })
+// Runs is [Commits] with one entry for all commits of a run. It yields those that end before a revision,
+// or all for zero. What remains of forgotten commits is counted with the next kept one.
+func Runs(ctx context.Context, db *stardust.DB, before int64, options *ChangesOptions) iter.Seq2[RunEntry, error] {
+	return func(yield func(RunEntry, error) bool) {
+		l := runLog{db: db, options: *cmp.Or(options, new(ChangesOptions)), tags: make(map[int64][]string)}
+		ends, err := l.candidates(ctx, before)
 		if err != nil {
-			yield(Entry{}, err)
+			yield(RunEntry{}, err)
+			return
 		}
-	}
-}
-
-// each calls yield with each entry, until that returns false.
-func (o *LogOptions) each(ctx context.Context, db *stardust.DB, yield func(Entry) bool) error {
-	latest, err := db.Snapshot()
-	if err != nil {
-		return err
-	}
-	o.Until = min(cmp.Or(o.Until, latest.Revision()), latest.Revision())
-	l := runLog{db: db, options: ChangesOptions{Limit: o.Limit}}
-	if !o.Commits {
-		l.runs, err = db.RunRevisions()
-		for revision, run := range l.runs { // a run that goes on after Until ends there
-			after, _ := slices.BinarySearch(run, o.Until+1)
-			l.runs[revision] = run[:after]
-		}
-	}
-	err = cmp.Or(err, o.narrow(ctx, db, l.runs))
-	if err != nil {
-		return err
-	}
-	var waiting *Entry // for the time of the next commit
-	for t, err := range db.Transactions(o.From) {
-		if waiting != nil {
-			waiting.Next = t.Time
-			if !yield(*waiting) {
-				return nil
+		for t, err := range ends {
+			entry := RunEntry{Entry: Entry{Transaction: t, Run: t.Run()}, First: t.ID}
+			if err == nil && !t.Forgotten {
+				err = cmp.Or(l.addChanges(ctx, &entry), l.addTags(ctx, &entry))
 			}
-			waiting = nil
+			if !yield(entry, err) || err != nil {
+				return
+			}
 		}
-		if err != nil || t.ID > o.Until {
-			return err
-		}
-		if !o.hasEntry(&t, l.runs) {
-			continue
-		}
-		entry := RunEntry{Entry: Entry{Transaction: t, Run: t.Run()}}
-		if o.Commits {
-			err = entry.add(ctx, db, &t, l.options)
-		} else {
-			err = l.addChanges(ctx, &entry)
-		}
+	}
+}
+
+// runLog is a call of Runs.
+type runLog struct {
+	db      *stardust.DB
+	options ChangesOptions
+	runs    runIndex
+	tags    map[int64][]string
+}
+
+// runIndex is the result of [stardust.DB.RunRevisions].
+type runIndex map[int64][]int64
+
+// with returns the revisions of the run that has one, or else that one alone.
+func (r runIndex) with(revision int64) []int64 {
+	if r[revision] == nil {
+		return []int64{revision}
+	}
+	return r[revision]
+}
+
+// candidates reads the runs and tags, and returns the transactions that may have an entry, the last first.
+func (l *runLog) candidates(ctx context.Context, before int64) (iter.Seq2[stardust.Transaction, error], error) {
+	latest, errLatest := l.db.Snapshot()
+	tags, errTags := l.db.Tags()
+	runs, errRuns := l.db.RunRevisions()
+	if err := cmp.Or(errLatest, errTags, errRuns); err != nil {
+		return nil, err
+	}
+	l.runs = runs
+	for _, tag := range tags {
+		l.tags[tag.Revision] = append(l.tags[tag.Revision], tag.Name)
+	}
+	if before == 0 { // a run may have gone on since the snapshot
+		before = slices.Max(slices.AppendSeq([]int64{latest.Revision()}, maps.Keys(runs))) + 1
+	}
+	if absolute(l.options.Scope.Path) == "" {
+		return backward(ctx, l.db, before), nil
+	}
+	revisions, all, err := revisionsBeneath(l.db.Tree().WithContext(ctx), l.options.Scope.Path)
+	if err != nil || !all {
+		return backward(ctx, l.db, before), err
+	}
+	ends := slices.Collect(maps.Keys(l.tags))
+	for _, revision := range revisions {
+		kept, err := l.db.KeptFrom(revision)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		_, gone := db.AsOf(t.ID) // a forget may have come since the commit was read, and left only some changes
-		entry.Transaction.Forgotten = t.Forgotten || errors.Is(gone, stardust.StatusNotFound)
-		waiting = &entry.Entry
+		run := l.runs.with(kept.Revision())
+		ends = append(ends, run[len(run)-1])
 	}
-	if waiting != nil {
-		yield(*waiting)
-	}
-	return nil
+	slices.Sort(ends)
+	n, _ := slices.BinarySearch(ends, before)
+	return backwardAmong(l.db, slices.Compact(ends[:n])), nil
 }
 
-// hasEntry reports whether an entry ends with a commit.
-func (o *LogOptions) hasEntry(t *stardust.Transaction, runs runIndex) bool {
-	return o.Commits || !t.Forgotten && runs.endsWith(t.ID)
+// endsWith reports whether a kept revision is the last of its run, or stands alone.
+func (r runIndex) endsWith(revision int64) bool {
+	run := r.with(revision)
+	return run[len(run)-1] == revision
 }
 
-// add adds the changes of one of the entry's transactions.
-func (e *Entry) add(ctx context.Context, db *stardust.DB, t *stardust.Transaction, o ChangesOptions) error {
-	limit := o.Limit
-	remaining := limit - len(e.Changes.List)
-	if limit != 0 {
-		remaining = max(remaining, 1)
+// commitsOfRun yields what leads from the kept state before a run to the one after it: the run's kept commits, each
+// after what remains of the forgotten commits before it. The log and an undo both take a run from here. Commits up
+// to the revision since are left out.
+func commitsOfRun(db *stardust.DB, run []int64, since int64) iter.Seq2[stardust.Transaction, error] {
+	return func(yield func(stardust.Transaction, error) bool) {
+		for _, revision := range run {
+			previous, err := db.KeptBefore(revision)
+			if err != nil {
+				yield(stardust.Transaction{}, err)
+				return
+			}
+			for t, err := range between(db, max(previous.Revision(), since), revision) {
+				if !yield(t, err) || err != nil {
+					return
+				}
+			}
+		}
 	}
-	more, err := ChangesOf(ctx, db, t, &ChangesOptions{Scope: o.Scope, Limit: max(remaining, 0)})
-	if err != nil {
-		return err
-	}
-	for action, n := range e.Changes.Counts {
-		more.Counts[action] += n
-	}
-	more.List, more.Total = append(e.Changes.List, more.List...), more.Total+e.Changes.Total
-	if limit != 0 {
-		more.List = more.List[:min(limit, len(more.List))]
-	}
-	e.Changes = more
-	return nil
 }
 
-// narrow raises From to the end of the first of the last entries. It looks further and further
-// back, so it reads commits in proportion to those entries.
-func (o *LogOptions) narrow(ctx context.Context, db *stardust.DB, runs runIndex) error {
-	if o.Last == 0 {
+// addChanges adds those of all commits whose end is the entry's transaction.
+func (l *runLog) addChanges(ctx context.Context, e *RunEntry) error {
+	if !l.runs.endsWith(e.Transaction.ID) {
 		return nil
 	}
-	for span := int64(min(o.Last, 1<<20)) * 4; ; span *= 4 {
-		from := max(o.From, o.Until-span)
-		var ends []int64
-		for t, err := range between(db, from-1, o.Until) {
-			err = cmp.Or(err, ctx.Err())
-			if err != nil {
-				return err
-			}
-			if o.hasEntry(&t, runs) {
-				ends = append(ends, t.ID)
-			}
+	for t, err := range commitsOfRun(l.db, l.runs.with(e.Transaction.ID), l.options.Scope.Since) {
+		if err == nil {
+			err = e.add(ctx, l.db, &t, l.options)
 		}
-		if len(ends) >= o.Last {
-			o.From = ends[len(ends)-o.Last]
-			return nil
+		if err != nil {
+			return err
 		}
-		if from == o.From {
-			return nil
+		e.First = min(e.First, t.ID)
+	}
+	return nil
+}
+
+func (l *runLog) addTags(ctx context.Context, e *RunEntry) error {
+	tags := l.tags[e.Transaction.ID]
+	if tags == nil {
+		return nil
+	}
+	then, err := l.db.KeptFrom(e.Transaction.ID)
+	if err != nil {
+		return err
+	}
+	view, err := l.options.Scope.view(ctx, then)
+	if err != nil {
+		return err
+	}
+	top, err := view.top()
+	if top != nil {
+		e.Tags = tags
+	}
+	return err
+}
+
+// between yields the transactions after one revision, up to and including another.
+func between(db *stardust.DB, after, last int64) iter.Seq2[stardust.Transaction, error] {
+	return func(yield func(stardust.Transaction, error) bool) {
+		for t, err := range db.Transactions(after + 1) {
+			if t.ID > last || !yield(t, err) || t.ID == last {
+				return
+			}
 		}
 	}
+}
+
+// IsIncomplete reports whether a run at, above or beneath a path was unfinished at a revision.
+// It returns the errors of [stardust.DB.AsOf], and is safe for concurrent use.
+func IsIncomplete(db *stardust.DB, revision int64, path string) (bool, error) {
+	runs, err := db.UnfinishedRuns(revision)
+	return slices.ContainsFunc(runs, func(run stardust.UnfinishedRun) bool {
+		_, above := Scope{Path: run.Destination}.beneath(absolute(path))
+		_, beneath := Scope{Path: path}.beneath(absolute(run.Destination))
+		return above || beneath
+	}), err
+}
+
+// restoring returns the context for edits that restore some paths to a revision. If a path was complete at that
+// revision, the edits end the warning about an unfinished run at or beneath it.
+func restoring(ctx context.Context, db *stardust.DB, revision int64, paths []string) (context.Context, error) {
+	now, err := db.Snapshot()
+	if err != nil {
+		return ctx, err
+	}
+	runs, err := db.UnfinishedRuns(now.Revision())
+	if err != nil {
+		return ctx, err
+	}
+	for _, run := range runs {
+		if slices.ContainsFunc(paths, func(top string) bool { return isWithin(run.Destination, top) }) {
+			paths = append(paths, run.Destination)
+		}
+	}
+	var restored []string
+	for _, path := range paths {
+		whole, err := isWhole(db, revision, path)
+		if err != nil {
+			return ctx, err
+		}
+		if whole {
+			restored = append(restored, cmp.Or(absolute(path), "/"))
+		}
+	}
+	slices.Sort(restored)
+	return tree.WithRestored(ctx, slices.Compact(restored)), nil
+}
+
+// undoing returns such a context for the undo of the run of a revision. before is the last kept revision before that run.
+// It leaves out destinations that are undone only in part, and those that another run has written to since.
+func undoing(ctx context.Context, db *stardust.DB, before, revision int64, o *UndoOptions) (context.Context, error) {
+	named, err := transaction(db, revision)
+	undone := named.Run()
+	if err != nil || !o.Run || undone == nil {
+		return ctx, err
+	}
+	paths := slices.DeleteFunc(undone.Destinations, func(path string) bool { return !isWithin(path, o.Scope.Path+"/"+o.Path) })
+	for t, err := range db.Transactions(before + 1) {
+		if err != nil {
+			return ctx, err
+		}
+		run := t.Run()
+		if run == nil || run.ID == undone.ID {
+			continue
+		}
+		for _, other := range run.Destinations {
+			paths = slices.DeleteFunc(paths, func(path string) bool { return isWithin(other, path) || isWithin(path, other) })
+		}
+	}
+	return restoring(ctx, db, before, paths)
+}
+
+func isWithin(path, top string) bool {
+	_, within := Scope{Path: top}.beneath(absolute(path))
+	return within
 }

@@ -2,7 +2,10 @@ package history
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
+	"hash/crc32"
 	"iter"
 	"time"
 
@@ -138,4 +141,61 @@ func checkKept(db *stardust.DB, revision int64) error {
 	}
 	_, err := db.AsOf(revision)
 	return err
+}
+
+// A cursor is a revision together with a checksum of its commit's time. A database that is restored from an older
+// copy gives the same revisions to other commits, and the checksum tells those apart.
+//
+// It has the form of a revision that no database reaches, so that it fits wherever one does, also in JavaScript.
+const (
+	cursorFlag   = 1 << 52
+	revisionBits = 32
+	revisionMask = 1<<revisionBits - 1
+)
+
+// Cursor returns the cursor of a revision; see [News.Cursor]. A revision that does not fit is its own cursor.
+// It returns the errors of [stardust.DB.Transactions], and is safe for concurrent use.
+func Cursor(db *stardust.DB, revision int64) (int64, error) {
+	if revision == 0 || revision > revisionMask {
+		return revision, nil
+	}
+	for t, err := range db.Transactions(revision) {
+		sum := int64(crc32.ChecksumIEEE(fmt.Append(nil, t.Time.UnixNano())))
+		return cursorFlag | sum<<revisionBits&(cursorFlag-1) | revision, err
+	}
+	return revision, nil
+}
+
+// RevisionOf returns the revision of a cursor, and any other number as it is. It returns StatusNotFound with
+// [stardust.CodeForgotten] if the database lacks the cursor's commit. It is safe for concurrent use.
+func RevisionOf(db *stardust.DB, cursor int64) (int64, error) {
+	if cursor&^(cursorFlag-1) != cursorFlag {
+		return cursor, nil
+	}
+	revision := cursor & revisionMask
+	own, err := Cursor(db, revision)
+	if err == nil && own != cursor {
+		err = &stardust.Error{
+			Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "wait",
+			Message: fmt.Sprintf("the database does not have the cursor's commit %d: it has forgotten that, lags behind, or was restored from an older copy", revision),
+		}
+	}
+	return revision, err
+}
+
+// CatchUp returns once a live replica has all that its bucket had at the call. A write that ends
+// without a commit, since it finds nothing to do, must look after this call. It changes nothing, and
+// does nothing while the database is read-only or its writes are held.
+//
+// It returns the other errors of a commit. It is safe for concurrent use.
+func CatchUp(ctx context.Context, db *stardust.DB) error {
+	// The bucket decides even a commit that only has a condition.
+	batch := db.Tree().WithContext(ctx).NewBatch(nil)
+	_ = batch.RequireFree(rand.Text()) // the commit returns its error
+	_, err := batch.Commit()
+	refused, ok := errors.AsType[*stardust.Error](err)
+	if ok && (refused.Code == stardust.CodeReadOnly || refused.Code == stardust.CodeWritesHeld) {
+		return nil
+	}
+	return withoutEdit(err)
 }

@@ -1,8 +1,13 @@
 package replay
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"maps"
+	"math"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
@@ -94,4 +99,76 @@ func (r *replayer) removeTag(ctx context.Context, name string) error {
 		return err
 	}
 	return nil
+}
+
+// attributePolicy is the root's attribute with the retention policies.
+const attributePolicy = "stardust/retention"
+
+// policy repeats the source's changes of retention policies, for each path whose policy the target has left alone.
+func (r *replayer) policy(ctx context.Context) error {
+	last, err := r.from.Replica().Annotation(ctx, attributePolicy, math.MaxInt64)
+	if err != nil || last.Revision <= r.common {
+		return err
+	}
+	base, errBase := byPath(r.basePolicies())
+	ours, errOurs := byPath(r.from.Retentions())
+	theirs, errTheirs := byPath(r.to.Retentions())
+	if err := cmp.Or(errBase, errOurs, errTheirs); err != nil {
+		return err
+	}
+	either := maps.Clone(base)
+	maps.Copy(either, ours)
+	for _, in := range slices.Sorted(maps.Keys(either)) {
+		var err error
+		own, stored := ours[in]
+		switch {
+		case own == base[in], own == theirs[in]:
+		case theirs[in] != base[in]:
+			r.addConflict(Conflict{Name: cmp.Or(in, "/"), Reason: ReasonPolicy})
+		case stored:
+			err = r.to.SetRetention(ctx, &own)
+		default:
+			err = r.to.RemoveRetention(ctx, in)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func byPath(policies []stardust.ForgetOptions, err error) (map[string]stardust.ForgetOptions, error) {
+	found := make(map[string]stardust.ForgetOptions)
+	for _, policy := range policies {
+		found[policy.In] = policy
+	}
+	return found, err
+}
+
+// attributeRoot is attributeFile for the root.
+const attributeRoot = "stardust/root"
+
+// rootMetadata merges a commit's change of the root's owner, permissions and time into the target's.
+func (r *replayer) rootMetadata(ctx context.Context, t *stardust.Transaction) error {
+	annotation := annotationOf(t, attributeRoot)
+	if annotation == nil {
+		return nil
+	}
+	after, errOurs := annotation.JSON()
+	now, errTheirs := r.to.Replica().RootMetadata(ctx, math.MaxInt64)
+	if err := cmp.Or(errOurs, errTheirs); err != nil {
+		return err
+	}
+	before := members{} // not nil, so that the time is no conflict
+	maps.Copy(before, membersOf(r.root))
+	r.root = after
+	want, clash := merged(before, membersOf(after), membersOf(now))
+	if clash {
+		r.addConflict(Conflict{Name: "/"})
+	}
+	text, err := json.Marshal(want)
+	if err != nil || maps.EqualFunc(want, membersOf(now), sameValue) {
+		return err
+	}
+	return r.to.Replica().SetRootMetadata(ctx, text)
 }
