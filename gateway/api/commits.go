@@ -6,12 +6,64 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/history"
 )
+
+// Change is what a commit did to one node.
+type Change struct {
+	Action string `json:"action" enum:"created,changed,moved,removed,patched" doc:"patched: an attribute other than its name and content."`
+	Entity int64  `json:"entity"`
+	Kind   string `json:"kind" enum:"file,directory"`
+	Path   string `json:"path" doc:"The path after the commit, or before it for a removed node. It begins with a slash."`
+	From   string `json:"from,omitempty" doc:"The previous path of a moved node."`
+	Size   int64  `json:"size,omitempty" doc:"A file's size in bytes."`
+}
+
+// Commit is what one transaction did, by path.
+type Commit struct {
+	Revision int64     `json:"revision"`
+	Time     time.Time `json:"time" doc:"By the writer's clock; nothing is ordered by it."`
+	Author   string    `json:"author,omitempty" doc:"The user or token that made it. Links are not told."`
+	Changes  []Change  `json:"changes"`
+	More     int       `json:"more,omitempty" doc:"How many changes are left out."`
+
+	First      int64          `json:"first,omitempty" doc:"With runs=true: the revision of the run's first commit."`
+	Command    string         `json:"command,omitempty" doc:"With runs=true: what made the run, such as import."`
+	Host       string         `json:"host,omitempty" doc:"With runs=true: the machine that made the run."`
+	Tags       []string       `json:"tags,omitempty" nullable:"false" doc:"With runs=true: the revision's tags, for those who see the whole database."`
+	Message    string         `json:"message,omitempty" doc:"With runs=true: the run's message, for those who see the whole database."`
+	Counts     map[string]int `json:"counts,omitempty" doc:"With runs=true: how many changes have each action, also those that are left out."`
+	Incomplete bool           `json:"incomplete,omitempty" doc:"With runs=true: a run at this path was unfinished at the revision."`
+}
+
+// maxChanges is how many changes of a commit are listed, and maxAskedChanges how many a request for runs may ask for.
+const maxChanges, maxAskedChanges = 200, 100_000
+
+func newCommit(ctx context.Context, t *stardust.Transaction, changes history.Changes) Commit {
+	c := Commit{Revision: t.ID, Time: t.Time.UTC(), Changes: []Change{}, More: changes.Total - len(changes.List)}
+	if !isLink(ctx) {
+		c.Author = t.Author()
+	}
+	for _, one := range changes.List {
+		c.Changes = append(c.Changes, Change{string(one.Action), one.Record.Entity, string(one.Record.Kind), one.Path, one.From, one.Record.Size})
+	}
+	return c
+}
+
+// author returns who committed a revision, as far as a request is told: the holder of a link
+// must not learn the names with which people log in.
+func (h *Handler) author(ctx context.Context, revision int64) (string, error) {
+	if isLink(ctx) {
+		return "", nil
+	}
+	return h.db.RevisionAuthor(revision)
+}
 
 // maxPassedOver bounds how many commits that did nothing at its path one request reads.
 const maxPassedOver = 5000
@@ -99,4 +151,194 @@ func (h *Handler) commitsBefore(ctx context.Context, path string, before int64, 
 		}
 	}
 	return page, 0, nil
+}
+
+// maxCounted is the number of changes after which a page of runs ends.
+const maxCounted = 20_000
+
+// runsBefore is commitsBefore by whole runs. It lists so many changes of each.
+func (h *Handler) runsBefore(ctx context.Context, path string, before int64, limit, changes int) (page []Commit, next int64, err error) {
+	top, since, err := h.visible(ctx, 0)
+	if err != nil {
+		return nil, 0, err
+	}
+	options := &history.ChangesOptions{Scope: top.scope(path), Limit: changes}
+	options.Scope.Since = since
+	page, passed, counted := []Commit{}, 0, 0
+	for run, err := range history.Runs(ctx, h.db, before, options) {
+		if err != nil || run.Transaction.ID <= since {
+			return page, 0, err
+		}
+		c := newRun(ctx, &run)
+		if run.Changes.Total == 0 && c.Tags == nil {
+			passed++
+		} else {
+			c.Incomplete, err = history.IsIncomplete(h.db, c.Revision, path)
+			page = append(page, c)
+			counted += run.Changes.Total
+		}
+		if err != nil || len(page) == limit || passed == maxPassedOver || counted >= maxCounted {
+			return page, c.Revision, err
+		}
+	}
+	return page, 0, nil
+}
+
+func newRun(ctx context.Context, run *history.RunEntry) Commit {
+	c := newCommit(ctx, &run.Transaction, run.Changes)
+	c.First = run.First
+	c.Counts = make(map[string]int)
+	for action, n := range run.Changes.Counts {
+		c.Counts[string(action)] = n
+	}
+	if !grant.From(ctx).Bounded() { // a tag or a message may tell of other people's files
+		c.Tags, c.Message = run.Tags, run.Transaction.Message()
+	}
+	if run.Run != nil && !isLink(ctx) {
+		c.Command, c.Host = run.Run.Command, run.Run.Host
+	}
+	return c
+}
+
+// maxTransactions bounds one page of transactions.
+const maxTransactions = 1000
+
+// Fact is one thing that a commit wrote.
+type Fact struct {
+	Entity    int64  `json:"entity"`
+	Attribute string `json:"attribute" example:"stardust/object/digest"`
+	Value     any    `json:"value,omitempty" doc:"A number, text, a digest or a document."`
+	Retracted bool   `json:"retracted,omitempty" doc:"The entity no longer has the attribute."`
+}
+
+// Transaction is what one commit wrote.
+type Transaction struct {
+	Revision int64     `json:"revision"`
+	Time     time.Time `json:"time" doc:"By the writer's clock; nothing is ordered by it."`
+	Facts    []Fact    `json:"facts"`
+}
+
+// Version is a node as it was from its revision on.
+type Version struct {
+	TimedRecord
+	Path    string `json:"path" doc:"Where it was from the revision in since on. It begins with a slash."`
+	Since   int64  `json:"since" doc:"Its own revision, or the later one that moved a directory above it there."`
+	Until   int64  `json:"until,omitempty" doc:"The revision that ended it; absent for the current version."`
+	Removed bool   `json:"removed,omitempty" doc:"The revision in until removed the node rather than changing it."`
+	Author  string `json:"author,omitempty" doc:"The user or token that committed the revision in since."`
+}
+
+type transactionsInput struct {
+	From  revisionName `query:"from" doc:"The first revision."`
+	Limit int          `query:"limit" minimum:"1" maximum:"1000" default:"100"`
+}
+
+type transactionsOutput struct{ Body []Transaction }
+
+func (h *Handler) addHistory() {
+	huma.Register(h.api, huma.Operation{
+		OperationID: "transactions-list", Method: http.MethodGet, Path: "/v1/transactions", Tags: []string{"history"},
+		Summary:   "List what commits wrote, fact by fact, the oldest first.",
+		Responses: map[string]*huma.Response{"default": h.problem()},
+	}, func(ctx context.Context, in *transactionsInput) (*transactionsOutput, error) {
+		page, err := h.transactions(ctx, in.From, min(in.Limit, maxTransactions))
+		if err != nil {
+			return nil, problemOf(err)
+		}
+		return &transactionsOutput{page}, nil
+	})
+	h.describe(huma.Operation{
+		OperationID: "versions-list", Method: http.MethodGet, Path: "/v1/history/{path}", Tags: []string{"history"},
+		Summary: "List the versions of a file or directory, the oldest first.",
+		Description: "Every version that the path had, also if it was saved by renaming, or removed. " +
+			"Where the file or a directory above it was moved, the versions of the earlier path are included. The last node is followed through its later names.",
+		Parameters: []*huma.Param{
+			pathParam(), atParam(),
+			queryParam("entity", &huma.Schema{Type: "boolean"}, "Follow the node that has the path, now or at the revision, instead of the path."),
+		},
+		Responses: h.responses(h.schema([]Version{}), "200"),
+	}, fresh(h.versions))
+}
+
+func (h *Handler) transactions(ctx context.Context, first revisionName, limit int) ([]Transaction, error) {
+	if err := whole(ctx); err != nil {
+		return nil, err
+	}
+	from, err := h.revision("from", first, http.StatusUnprocessableEntity)
+	if err != nil {
+		return nil, err
+	}
+	page := []Transaction{}
+	for t, err := range h.db.Transactions(from) {
+		if err != nil {
+			return nil, err
+		}
+		page = append(page, newTransaction(&t))
+		if len(page) == limit {
+			break
+		}
+	}
+	return page, nil
+}
+
+func newTransaction(t *stardust.Transaction) Transaction {
+	out := Transaction{Revision: t.ID, Time: t.Time.UTC(), Facts: make([]Fact, len(t.Facts))}
+	for i := range t.Facts {
+		f := &t.Facts[i]
+		out.Facts[i] = Fact{Entity: f.Entity, Attribute: f.Attribute, Value: f.Value, Retracted: f.Retracted}
+	}
+	return out
+}
+
+// timedVersion is a Version with what the database has.
+type timedVersion struct {
+	timedRecord
+	Path    string `json:"path"`
+	Since   int64  `json:"since"`
+	Until   int64  `json:"until,omitempty"`
+	Removed bool   `json:"removed,omitempty"`
+	Author  string `json:"author,omitempty"`
+}
+
+func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
+	ctx, g := r.Context(), grant.From(r.Context())
+	_, record, absent := h.resolve(r)
+	if absent != nil && (flag(r, "entity") || r.URL.Query().Has("at") || g.At != 0) {
+		return nil, absent
+	}
+	if pathOf(r) == "" {
+		return nil, badRequest("path: the root has no versions; see /v1/commits/")
+	}
+	top, err := h.root(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []history.Version
+	if flag(r, "entity") {
+		all, err = history.EntityVersions(ctx, h.db, record.Entity, top.scope(top.path))
+	} else {
+		all, err = history.Versions(ctx, h.db, pathOf(r), top.scope(top.path))
+	}
+	if err != nil || len(all) == 0 {
+		return []timedVersion{}, cmp.Or(absent, err)
+	}
+	since, err := h.since(ctx, top, all[0].Since)
+	if err != nil {
+		return nil, err
+	}
+	versions := []timedVersion{}
+	for _, v := range all {
+		if g.At != 0 && v.Since > g.At || v.Until != 0 && v.Until <= since {
+			continue
+		}
+		author, err := h.author(ctx, v.Since)
+		if err != nil {
+			return nil, err
+		}
+		versions = append(versions, timedVersion{newTimedRecord(v.Record, v.Time.UTC()), cmp.Or(v.Path, "/"), v.Since, v.Until, v.Removed, author})
+	}
+	if len(versions) == 0 && absent != nil {
+		return nil, absent
+	}
+	return versions, nil
 }

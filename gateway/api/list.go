@@ -1,13 +1,24 @@
 package api
 
 import (
+	"bytes"
+	"cmp"
+	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
+	"sync"
 	"time"
 
+	"github.com/danielgtaylor/huma/v2"
+	"golang.org/x/text/collate"
+	"golang.org/x/text/language"
+
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
 )
 
 // list streams the records of a directory, in bounded memory.
@@ -169,4 +180,292 @@ func (h *Handler) brokenOff(w http.ResponseWriter, r *http.Request, nothingSent 
 		h.options.Logger.Error("response aborted", "path", r.URL.Path, "error", err)
 	}
 	panic(http.ErrAbortHandler)
+}
+
+// Entry is a record with its modification time.
+type Entry struct {
+	Record
+	Modified time.Time `json:"modified,omitzero" required:"false" doc:"The time that was stored with it, or else that of its revision."`
+	Symlink  bool      `json:"symlink,omitempty" doc:"It is a symbolic link, whose content is its target."`
+}
+
+// Listing is a part of a directory in an order for people.
+type Listing struct {
+	Revision    int64    `json:"revision" doc:"The revision of the database that this shows; pass it as at for other parts."`
+	Node        Entry    `json:"node" doc:"What is at the path. A file has no entries."`
+	Count       int      `json:"count" doc:"How many children there are."`
+	Directories int      `json:"directories" doc:"How many of them are directories, which come first."`
+	Bytes       int64    `json:"bytes" doc:"The sizes of the files among them, added up."`
+	Entries     []Entry  `json:"entries" nullable:"false" doc:"Those from offset on; empty with names=true."`
+	Names       []string `json:"names,omitempty" nullable:"false" doc:"Their names, with names=true."`
+	Position    *int     `json:"position,omitempty" doc:"The offset of the child that find names, if there is one."`
+	Incomplete  bool     `json:"incomplete,omitempty" doc:"With at, and offset 0: a run at this path was unfinished at the revision."`
+}
+
+func (h *Handler) addListings() {
+	boolean := &huma.Schema{Type: "boolean"}
+	h.describe(huma.Operation{
+		OperationID: "listing", Method: http.MethodGet, Path: "/v1/listing/{path}", Tags: []string{"files"},
+		Summary:     "List any part of a directory, sorted by name, size or time.",
+		Description: "Directories come first. Names are sorted as people expect: case and accents count last, and 2 comes before 10.",
+		Parameters: []*huma.Param{
+			pathParam(), atParam(),
+			queryParam("sort", &huma.Schema{Type: "string", Enum: []any{byName, bySize, byTime}}, "The default is name."),
+			queryParam("descending", boolean, "Reverse the order."),
+			queryParam("offset", integerSchema(0), "How many children to skip."),
+			queryParam("limit", integerSchema(1), "The most to return; the default is 100."),
+			queryParam("names", boolean, "Return only names, which is much faster."),
+			queryParam("find", &huma.Schema{Type: "string"}, "Say where the child of this name is."),
+		},
+		Responses: h.responses(h.schema(Listing{}), "200"),
+	}, fresh(h.listing))
+}
+
+// listingPart reads which part of which order a query asks for.
+func listingPart(query url.Values) (by string, offset, limit int, err error) {
+	if by = cmp.Or(query.Get("sort"), byName); by != byName && by != bySize && by != byTime {
+		return "", 0, 0, badRequest(fmt.Sprintf("sort: %.80q is not name, size or time", by))
+	}
+	if offset, err = strconv.Atoi(cmp.Or(query.Get("offset"), "0")); err != nil || offset < 0 {
+		return "", 0, 0, badRequest(fmt.Sprintf("offset: %.80q is not a number from 0 on", query.Get("offset")))
+	}
+	limit, err = limitOf(query, 100)
+	return by, offset, limit, err
+}
+
+func (h *Handler) listing(r *http.Request) (*Listing, error) {
+	by, offset, limit, err := listingPart(r.URL.Query())
+	if err != nil {
+		return nil, err
+	}
+	snapshot, err := h.snapshot(r)
+	if err != nil {
+		return nil, err
+	}
+	tree := snapshot.Tree().WithContext(r.Context())
+	node, err := tree.Resolve(pathOf(r))
+	if err != nil {
+		return nil, err
+	}
+	out := &Listing{Revision: snapshot.Revision(), Entries: []Entry{}}
+	if offset == 0 && r.URL.Query().Has("at") {
+		out.Incomplete, err = history.IsIncomplete(h.db, out.Revision, pathOf(r))
+		if err != nil {
+			return nil, err
+		}
+	}
+	if out.Node, err = h.entry(tree, node); err != nil || node.Kind == stardust.KindFile {
+		return out, err
+	}
+	sorted, err := h.order(r.Context(), tree, orderKey{node.Entity, out.Revision, by, flag(r, "descending")})
+	if err != nil {
+		return nil, err
+	}
+	out.Count, out.Directories, out.Bytes = len(sorted.ends), sorted.directories, sorted.bytes
+	for i, find := 0, r.URL.Query().Get("find"); find != "" && i < out.Count; i++ {
+		if string(sorted.name(i)) == find {
+			out.Position = new(i)
+		}
+	}
+	for i, names := offset, flag(r, "names"); i < out.Count && i-offset < limit; i++ {
+		if names {
+			out.Names = append(out.Names, string(sorted.name(i)))
+			continue
+		}
+		child, err := tree.Lookup(node.Entity, string(sorted.name(i)))
+		if err != nil {
+			return nil, err
+		}
+		entry, err := h.entry(tree, child)
+		if err != nil {
+			return nil, err
+		}
+		out.Entries = append(out.Entries, entry)
+	}
+	return out, nil
+}
+
+func (h *Handler) entry(tree stardust.Tree, record stardust.Record) (Entry, error) {
+	kept, err := tree.FileAttributes(record.Entity)
+	if err != nil {
+		return Entry{}, err
+	}
+	modified, err := h.times.Modified(h.db, &kept, record.Revision)
+	return Entry{newRecord(record), modified.UTC(), kept.Symlink}, err
+}
+
+// What a listing is sorted by.
+const (
+	byName = "name"
+	bySize = "size"
+	byTime = "time"
+)
+
+const (
+	// smallOrder is the number of children up to which an order is made at once, and not kept.
+	smallOrder = 1000
+	// maxOrderBytes bounds the orders that are kept, except for the latest.
+	maxOrderBytes = 16 << 20
+)
+
+// order is the children of a directory, sorted. It does not change.
+type order struct {
+	key         orderKey
+	text        []byte // their names, one after the other
+	ends        []int  // where each ends
+	directories int    // which come first
+	bytes       int64  // of the files
+}
+
+type orderKey struct {
+	entity, revision int64
+	by               string
+	descending       bool
+}
+
+func (o *order) name(i int) []byte {
+	if i == 0 {
+		return o.text[:o.ends[0]]
+	}
+	return o.text[o.ends[i-1]:o.ends[i]]
+}
+
+// orders keeps the orders of large directories, whose pages are asked for one by one.
+type orders struct {
+	sorting sync.Mutex // one large directory at a time, which bounds the memory
+
+	mu   sync.Mutex
+	kept []*order // the oldest first
+}
+
+func (o *orders) find(key orderKey) *order {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if i := slices.IndexFunc(o.kept, func(one *order) bool { return one.key == key }); i >= 0 {
+		return o.kept[i]
+	}
+	return nil
+}
+
+func (o *orders) add(made *order) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.kept = append(o.kept, made)
+	for i, size := len(o.kept)-2, 0; i >= 0; i-- {
+		if size += len(o.kept[i].text) + 8*len(o.kept[i].ends); size > maxOrderBytes {
+			o.kept = slices.Delete(o.kept, 0, i+1)
+			break
+		}
+	}
+}
+
+// order returns the order of a directory of a tree, which is that of the key's revision.
+func (h *Handler) order(ctx context.Context, tree stardust.Tree, key orderKey) (*order, error) {
+	if known := h.orders.find(key); known != nil {
+		return known, nil
+	}
+	s := sorter{collator: collate.New(language.Und, collate.Loose)}
+	for child, err := range tree.DescribedChildren(key.entity) {
+		if len(s.children) == smallOrder {
+			h.orders.sorting.Lock()
+			defer h.orders.sorting.Unlock() //nolint:gocritic // the loop comes here once
+			if known := h.orders.find(key); known != nil {
+				return known, nil
+			}
+		}
+		var rank int64
+		if err = cmp.Or(err, ctx.Err()); err == nil {
+			rank, err = h.rank(&child, key.by)
+		}
+		if err != nil {
+			return nil, err
+		}
+		s.add(&child.Record, rank)
+	}
+	made := s.sort(key)
+	if len(made.ends) > smallOrder {
+		h.orders.add(made)
+	}
+	return made, nil
+}
+
+// rank returns what a child is sorted by before its name.
+func (h *Handler) rank(child *stardust.Described, by string) (int64, error) {
+	switch by {
+	case bySize:
+		return child.Size, nil
+	case byTime:
+		modified, err := h.times.Modified(h.db, &child.File, child.Revision)
+		return modified.UnixMicro(), err
+	}
+	return 0, nil
+}
+
+// sorter collects the children of a directory.
+type sorter struct {
+	collator *collate.Collator
+	scratch  collate.Buffer
+	text     []byte // each child's name, then its key
+	children []sortedChild
+	bytes    int64
+}
+
+type sortedChild struct {
+	rank         int64
+	start        int
+	name, keyEnd int32 // where they end, from start
+	file         bool
+}
+
+func (s *sorter) add(r *stardust.Record, rank int64) {
+	start := len(s.text)
+	s.scratch.Reset()
+	s.text = append(append(s.text, r.Name...), s.collator.Key(&s.scratch, withLengths(r.Name))...)
+	s.children = append(s.children, sortedChild{rank, start, int32(len(r.Name)), int32(len(s.text) - start), r.Kind == stardust.KindFile})
+	s.bytes += r.Size
+}
+
+// withLengths puts its length before each number in a name, so that 2 sorts before 10.
+func withLengths(name string) (text []byte) {
+	isDigit := func(i int) bool { return i < len(name) && '0' <= name[i] && name[i] <= '9' }
+	for i := 0; i < len(name); {
+		if !isDigit(i) {
+			text, i = append(text, name[i]), i+1
+			continue
+		}
+		for name[i] == '0' && isDigit(i+1) {
+			i++
+		}
+		start := i
+		for isDigit(i) {
+			i++
+		}
+		// Nines, and then a smaller digit, add up to the length.
+		text = append(text, bytes.Repeat([]byte{'9'}, (i-start)/9)...)
+		text = append(strconv.AppendInt(text, int64((i-start)%9), 10), name[start:i]...)
+	}
+	return text
+}
+
+func (s *sorter) sort(key orderKey) *order {
+	collated := func(c *sortedChild) []byte { return s.text[c.start+int(c.name) : c.start+int(c.keyEnd)] }
+	slices.SortFunc(s.children, func(a, b sortedChild) int {
+		switch {
+		case a.file != b.file && a.file:
+			return 1
+		case a.file != b.file:
+			return -1
+		case key.descending:
+			a, b = b, a
+		}
+		return cmp.Or(cmp.Compare(a.rank, b.rank), bytes.Compare(collated(&a), collated(&b)), cmp.Compare(a.start, b.start))
+	})
+	made := &order{key: key, bytes: s.bytes, ends: make([]int, len(s.children))}
+	for i, c := range s.children {
+		made.text = append(made.text, s.text[c.start:c.start+int(c.name)]...)
+		if made.ends[i] = len(made.text); !c.file {
+			made.directories++
+		}
+	}
+	return made
 }

@@ -2,9 +2,12 @@ package api
 
 import (
 	"context"
+	"net/http"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/history"
 )
 
@@ -38,4 +41,107 @@ func (h *Handler) undo(ctx context.Context, in *UndoRequest) error {
 	scope := top.scope(top.path)
 	scope.Since = since
 	return history.Undo(ctx, h.db, in.Revision, &history.UndoOptions{Scope: scope, Path: in.Path, Run: in.Run})
+}
+
+// Deletion is a file or directory that was deleted.
+type Deletion struct {
+	Path     string    `json:"path" doc:"Where it would be now. It begins with a slash."`
+	From     string    `json:"from" doc:"Where it was at the revision in at; another path if its directory has moved since."`
+	At       int64     `json:"at" doc:"A revision that has it: the last, or for a directory one from before its contents were deleted."`
+	Kind     string    `json:"kind" enum:"file,directory"`
+	Size     int64     `json:"size,omitempty" doc:"A file's size in bytes."`
+	Revision int64     `json:"revision" doc:"The revision that deleted it."`
+	Time     time.Time `json:"time,omitzero" required:"false" doc:"When that was committed."`
+	Author   string    `json:"author,omitempty" doc:"The user or token that deleted it."`
+}
+
+// RestoreDeletedRequest says what to bring back.
+type RestoreDeletedRequest struct {
+	Paths []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of deleted files and directories, as deleted-list has them."`
+}
+
+// Deletions are what was deleted beneath a path.
+type Deletions struct {
+	Deleted  []Deletion `json:"deleted" nullable:"false"`
+	Complete bool       `json:"complete" doc:"There are no earlier ones."`
+}
+
+func (h *Handler) addDeleted() {
+	h.describe(huma.Operation{
+		OperationID: "deleted-list", Method: http.MethodGet, Path: "/v1/deleted/{path}", Tags: []string{"history"},
+		Summary: "List what was deleted beneath a directory and can be restored, the latest first.",
+		Description: "A deleted directory stands for the contents that went with it and that its revision has. Its other contents are listed by themselves. " +
+			"A name that is in use again is left out: versions-list has its past. Links see none.",
+		Parameters: []*huma.Param{pathParam(), queryParam("limit", integerSchema(1), "The most to return; the default is 1000.")},
+		Responses:  h.responses(h.schema(Deletions{}), "200"),
+	}, fresh(h.deleted))
+	huma.Register(h.api, h.withoutAnswer(h.operation("deleted-restore", "/v1/restore-deleted", RestoreDeletedRequest{}, "Bring deleted files and directories back.",
+		"A directory comes back with what was deleted from it just before. Missing directories above are made. A path that exists is left as it is.")),
+		func(ctx context.Context, in *struct{ Body RestoreDeletedRequest }) (*struct{}, error) {
+			return nil, problemOrNil(h.restoreDeleted(ctx, &in.Body))
+		})
+}
+
+// deletionScope returns the part of the history whose deletions a request may see.
+func (h *Handler) deletionScope(ctx context.Context) (history.Scope, error) {
+	top, since, err := h.visible(ctx, 0)
+	scope := top.scope(top.path)
+	scope.Since = since
+	return scope, err
+}
+
+func (h *Handler) restoreDeleted(ctx context.Context, in *RestoreDeletedRequest) error {
+	if err := mayWrite(ctx); err != nil {
+		return err
+	}
+	err := history.CatchUp(ctx, h.db) // a path that exists is left as it is
+	if err != nil {
+		return err
+	}
+	scope, err := h.deletionScope(ctx)
+	if err != nil {
+		return err
+	}
+	paths := make([]string, len(in.Paths))
+	for i, path := range in.Paths {
+		paths[i] = grant.From(ctx).Path(path)
+	}
+	report, err := history.RestoreDeleted(ctx, h.db, paths, scope)
+	if err == nil && len(report.Conflicts) > 0 {
+		err = report.Conflicts[0]
+	}
+	return err
+}
+
+func (h *Handler) deleted(r *http.Request) (*Deletions, error) {
+	ctx, out := r.Context(), &Deletions{Deleted: []Deletion{}, Complete: true}
+	limit, err := limitOf(r.URL.Query(), 1000)
+	if err != nil || isLink(ctx) {
+		return out, err
+	}
+	scope, err := h.deletionScope(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var last Deletion // those of one commit follow each other
+	for d, err := range history.Deletions(ctx, h.db, pathOf(r), scope) {
+		if err != nil {
+			return nil, err
+		}
+		if len(out.Deleted) == limit {
+			out.Complete = false
+			break
+		}
+		if d.Revision != last.Revision {
+			if last.Time, err = h.times.Of(h.db, d.Revision); err != nil {
+				return nil, err
+			}
+			if last.Author, err = h.author(ctx, d.Revision); err != nil {
+				return nil, err
+			}
+		}
+		last = Deletion{d.Path, d.From, d.At, string(d.Record.Kind), d.Record.Size, d.Revision, last.Time, last.Author}
+		out.Deleted = append(out.Deleted, last)
+	}
+	return out, nil
 }

@@ -4,8 +4,14 @@ package mount
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"strconv"
+	"strings"
+	"sync"
 	"syscall"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -90,5 +96,105 @@ func (p *past) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
 		list = append(list, fuse.DirEntry{Name: strconv.FormatInt(revision, 10), Mode: syscall.S_IFDIR, Ino: number(0, revision)})
 	}
 	list = append(list, fuse.DirEntry{Name: runsName, Mode: syscall.S_IFDIR, Ino: runsNumber}, fuse.DirEntry{Name: tagsName, Mode: syscall.S_IFDIR, Ino: tagsNumber})
+	return fs.NewListDirStream(list), 0
+}
+
+// The directories in pastName that give revisions names.
+const (
+	runsName = "runs"
+	tagsName = "tags"
+)
+
+// named is a directory of symbolic links to revisions.
+type named struct {
+	fs.Inode
+	past *past
+	list func(*stardust.DB) (map[string]int64, error)
+
+	mu     sync.Mutex
+	read   time.Time // when names was, so that a listing with each entry's lookup reads them once
+	byName map[string]int64
+}
+
+var (
+	_ fs.NodeLookuper  = (*named)(nil)
+	_ fs.NodeReaddirer = (*named)(nil)
+	_ fs.NodeGetattrer = (*named)(nil)
+)
+
+// runsByTime names the finished runs by their local time.
+func runsByTime(db *stardust.DB) (map[string]int64, error) {
+	runs, err := db.FinishedRuns()
+	names := make(map[string]int64, len(runs))
+	for _, run := range runs {
+		name := run.Time.Local().Format("2006-01-02_15.04.05")
+		if _, taken := names[name]; taken {
+			name = fmt.Sprint(name, "_", run.Revision)
+		}
+		names[name] = run.Revision
+	}
+	return names, err
+}
+
+// tagsByName escapes what a file's name cannot have, as a URL does.
+func tagsByName(db *stardust.DB) (map[string]int64, error) {
+	tags, err := db.Tags()
+	names := make(map[string]int64, len(tags))
+	for _, tag := range tags {
+		name := strings.NewReplacer("%", "%25", "/", "%2F").Replace(tag.Name)
+		if name == "." || name == ".." {
+			name = "%2E" + name[1:]
+		}
+		names[name] = tag.Revision
+	}
+	return names, err
+}
+
+func (n *named) names(fresh bool) (_ map[string]int64, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if now := n.past.shared.now(); fresh || n.byName == nil || now.Sub(n.read).Abs() > time.Second {
+		n.byName, err = n.list(n.past.shared.db)
+		n.read = now
+	}
+	return n.byName, err
+}
+
+// Getattr implements fs.NodeGetattrer.
+func (n *named) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
+	n.past.fill(&out.Attr)
+	out.Ino = n.StableAttr().Ino
+	return 0
+}
+
+// Lookup implements fs.NodeLookuper.
+func (n *named) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
+	names, err := n.names(false)
+	if _, known := names[name]; err == nil && !known {
+		names, err = n.names(true)
+	}
+	revision, known := names[name]
+	if err != nil {
+		return nil, errnoOf(err)
+	} else if !known {
+		return nil, syscall.ENOENT
+	}
+	link := &fs.MemSymlink{Data: fmt.Append(nil, "../", revision)}
+	n.past.fill(&link.Attr)
+	link.Attr.Ino, link.Attr.Mode, link.Attr.Size = 0, syscall.S_IFLNK|0o777, uint64(len(link.Data))
+	out.Attr = link.Attr
+	return n.NewInode(ctx, link, fs.StableAttr{Mode: syscall.S_IFLNK}), 0
+}
+
+// Readdir implements fs.NodeReaddirer.
+func (n *named) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
+	names, err := n.names(true)
+	if err != nil {
+		return nil, errnoOf(err)
+	}
+	var list []fuse.DirEntry
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		list = append(list, fuse.DirEntry{Name: name, Mode: syscall.S_IFLNK})
+	}
 	return fs.NewListDirStream(list), 0
 }

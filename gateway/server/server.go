@@ -6,14 +6,21 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"html"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/gateway/internal/admission"
@@ -284,4 +291,53 @@ func plain(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)
 	_, _ = w.Write([]byte(text + "\n")) // fails only if the client is gone
+}
+
+// index links to the databases of a server that has several. It does without
+// html/template, which would make the whole program larger by a quarter.
+func (s *Server) index(w http.ResponseWriter) {
+	var page strings.Builder
+	page.WriteString(`<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
+<title>Stardust</title><h1>Databases</h1><ul>`)
+	for _, site := range s.sites {
+		name := site.options.Name
+		page.WriteString(`<li><a href="` + html.EscapeString(url.PathEscape(name)) + `/">` + html.EscapeString(name) + `</a></li>`)
+	}
+	page.WriteString("</ul></html>\n")
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
+	_, _ = w.Write([]byte(page.String())) // fails only if the client is gone
+}
+
+// metrics holds a server's metrics in their own registry.
+type metrics struct {
+	handler  http.Handler
+	active   prometheus.Gauge
+	requests *prometheus.CounterVec
+	sent     *prometheus.CounterVec
+	seconds  *prometheus.HistogramVec
+}
+
+func newMetrics() *metrics {
+	m := &metrics{
+		active:   prometheus.NewGauge(prometheus.GaugeOpts{Name: "stardust_http_requests_active", Help: "Requests under way."}),
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "stardust_http_requests_total", Help: "Requests that ended, by service and HTTP status."}, []string{"service", "status"}),
+		sent:     prometheus.NewCounterVec(prometheus.CounterOpts{Name: "stardust_http_sent_bytes_total", Help: "Bytes of answers, by service."}, []string{"service"}),
+		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "stardust_http_request_seconds", Help: "How long requests took, by service.", Buckets: prometheus.ExponentialBuckets(0.0005, 4, 10),
+		}, []string{"service"}),
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(m.active, m.requests, m.sent, m.seconds, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.handler = promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+	return m
+}
+
+func (m *metrics) begin() { m.active.Inc() }
+
+func (m *metrics) end(service string, c *counted, took time.Duration) {
+	m.active.Dec()
+	m.requests.WithLabelValues(service, strconv.Itoa(c.status)).Inc()
+	m.sent.WithLabelValues(service).Add(float64(c.bytes))
+	m.seconds.WithLabelValues(service).Observe(took.Seconds())
 }

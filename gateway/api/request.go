@@ -3,10 +3,16 @@ package api
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,7 +21,115 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/internal/base/parse"
 )
+
+// checkAddress refuses what net/http would silently read as another address: it redirects a
+// path with dots to where they lead, and drops the parameters that it cannot decode.
+func checkAddress(address *url.URL) error {
+	for name := range strings.SplitSeq(address.Path, "/") {
+		if name == "." || name == ".." {
+			return badRequest(fmt.Sprintf("path: %q is not a name", name))
+		}
+	}
+	if _, err := url.ParseQuery(address.RawQuery); err != nil {
+		return badRequest(fmt.Sprintf("query: %.200s", err))
+	}
+	return nil
+}
+
+// checkQuery refuses a parameter that is given with two values, or is neither true nor false.
+func checkQuery(query url.Values, parameters []*huma.Param) error {
+	for _, p := range parameters {
+		if p.In != "query" || p.Schema.Type == "array" {
+			continue
+		}
+		for _, value := range query[p.Name] {
+			if value != query.Get(p.Name) {
+				return badRequest(p.Name + ": is given more than once")
+			}
+			if _, err := strconv.ParseBool(value); err != nil && value != "" && p.Schema.Type == "boolean" {
+				return badRequest(fmt.Sprintf("%s: %.80q is neither true nor false", p.Name, value))
+			}
+		}
+	}
+	return nil
+}
+
+// maxSmallDocument bounds a login or the request for a link, in bytes.
+const maxSmallDocument = 16 << 10
+
+// decodeText returns a document in UTF-8, however an editor or a shell saved it.
+func decodeText(data []byte) ([]byte, error) {
+	text, err := parse.Text(data)
+	if err != nil {
+		return nil, badRequest("the document " + err.Error())
+	}
+	return text, nil
+}
+
+// checkMembers refuses a text unless it is one JSON object with the members of a schema,
+// each at most once. Their case does not matter, since Go's untagged structs send "Path" for
+// "path". encoding/json alone takes the last of two, and null for nothing.
+func (h *Handler) checkMembers(text []byte, schema *huma.Schema) error {
+	document, err := stardust.Parse(text, stardust.JSON)
+	if err != nil {
+		return err
+	}
+	defer document.Close()
+	object, err := document.Root()
+	if err != nil {
+		return err
+	}
+	schema = h.Document().Components.Schemas.SchemaFromRef(schema.Ref)
+	known := slices.Sorted(maps.Keys(schema.Properties))
+	refuse := func(format string, name string) error {
+		message := fmt.Sprintf(format+"; the members are %s", name, strings.Join(known, ", "))
+		return newProblem(stardust.StatusInvalidArgument, "", message, http.StatusUnprocessableEntity)
+	}
+	given := make(map[string]stardust.Value)
+	for name, value := range object.Members() {
+		i := slices.IndexFunc(known, func(member string) bool { return strings.EqualFold(member, name) })
+		if i < 0 {
+			return refuse("%.80q: unknown member", name)
+		}
+		if _, repeated := given[known[i]]; repeated {
+			return refuse("%q: is given more than once", known[i])
+		}
+		given[known[i]] = value
+	}
+	for _, name := range schema.Required {
+		if value, ok := given[name]; !ok || value.Kind() == stardust.ValueNull {
+			return refuse("%q: is missing", name)
+		}
+	}
+	return nil
+}
+
+// readSmall reads a request's JSON into the struct that v points to. It takes any content
+// type, since curl -d calls everything a form.
+func (h *Handler) readSmall(w http.ResponseWriter, r *http.Request, schema *huma.Schema, v any) error {
+	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxSmallDocument))
+	if err != nil {
+		return bodyError(err)
+	}
+	if text, err = decodeText(text); err != nil {
+		return err
+	}
+	if err := h.checkMembers(text, schema); err != nil {
+		return err
+	}
+	err = json.Unmarshal(text, v)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return badRequest(fmt.Sprintf("%s: %.80s is not of the type %s", wrong.Field, wrong.Value, wrong.Type))
+	}
+	return err
+}
+
+// jsonBody describes a request's body.
+func jsonBody(schema *huma.Schema) *huma.RequestBody {
+	return &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{typeJSON: {Schema: schema}}}
+}
 
 const (
 	// freeDocument is the size in bytes up to which a document waits for no others.

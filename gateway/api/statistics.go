@@ -1,0 +1,335 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/stardustdb/stardust"
+)
+
+// Growth says how a database grew.
+type Growth struct {
+	Points   []GrowthPoint `json:"points" nullable:"false" doc:"In order of revision; at most a few hundred."`
+	Complete bool          `json:"complete" doc:"The last point is the present. Ask again for what follows."`
+}
+
+// GrowthPoint is the database after a commit.
+type GrowthPoint struct {
+	Revision int64     `json:"revision"`
+	Time     time.Time `json:"time" doc:"By the writer's clock."`
+	Files    int64     `json:"files" doc:"How many files there were."`
+	Bytes    int64     `json:"bytes" doc:"Their sizes, added up."`
+	Written  int64     `json:"written" doc:"The sizes of all versions of all files up to then, added up."`
+}
+
+// maxPoints bounds how many points are kept; beyond it, every other one is dropped.
+const maxPoints = 400
+
+// attributeDigest is the attribute whose facts say that a file has new content.
+const attributeDigest = "stardust/object/digest"
+
+// growth is what is known of the history so far. It continues from there, until
+// some of it is forgotten.
+type growth struct {
+	mu     sync.Mutex
+	now    GrowthPoint
+	points []GrowthPoint
+	every  int // commits per point kept
+	since  int // commits since the last
+
+	payloadBytes int64 // when it was last asked for
+	oldest       int64 // the first revision that was kept then
+}
+
+func (h *Handler) addGrowth() {
+	h.describe(huma.Operation{
+		OperationID: "growth", Method: http.MethodGet, Path: "/v1/growth", Tags: []string{"database"},
+		Summary:     "Say how the database grew over its revisions.",
+		Description: "The history is read once, for ten seconds at most a request, and remembered.",
+		Responses:   h.responses(h.schema(Growth{}), "200"),
+	}, fresh(h.grow))
+}
+
+// grow reads the commits that were not read yet.
+func (h *Handler) grow(r *http.Request) (*Growth, error) {
+	ctx := r.Context()
+	if err := whole(ctx); err != nil {
+		return nil, err
+	}
+	g := &h.growth
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	info, err := h.db.Info()
+	if err != nil {
+		return nil, err
+	}
+	if h.forgot(g) || g.every == 0 || info.PayloadBytes < g.payloadBytes {
+		g.now, g.points, g.every, g.since = GrowthPoint{}, nil, 1, 0
+	}
+	g.payloadBytes = info.PayloadBytes
+	until := time.Now().Add(maxSearch) //nolint:forbidigo // bounds the work, decides nothing
+	complete := true
+	for t, err := range h.db.Transactions(g.now.Revision + 1) {
+		if err == nil {
+			err = ctx.Err()
+		}
+		if err != nil {
+			return nil, err
+		}
+		if err := h.count(ctx, &t); err != nil {
+			return nil, err
+		}
+		if g.since++; g.since == g.every {
+			g.since = 0
+			g.keep()
+		}
+		if time.Now().After(until) { //nolint:forbidigo // as above
+			complete = false
+			break
+		}
+	}
+	out := &Growth{Points: append([]GrowthPoint{}, g.points...), Complete: complete}
+	if n := len(out.Points); g.now.Revision > 0 && (n == 0 || out.Points[n-1].Revision != g.now.Revision) {
+		out.Points = append(out.Points, g.now)
+	}
+	return out, nil
+}
+
+// forgot reports whether the oldest revision that was read has been forgotten since.
+func (h *Handler) forgot(g *growth) bool {
+	first, err := h.db.KeptFrom(1)
+	if err != nil {
+		return false // there is none yet
+	}
+	was := g.oldest
+	g.oldest = first.Revision()
+	return was != g.oldest
+}
+
+func (g *growth) keep() {
+	g.points = append(g.points, g.now)
+	if len(g.points) < maxPoints {
+		return
+	}
+	for i := range maxPoints / 2 {
+		g.points[i] = g.points[2*i+1]
+	}
+	g.points, g.every = g.points[:maxPoints/2], g.every*2
+}
+
+// count adds what a commit did.
+func (h *Handler) count(ctx context.Context, t *stardust.Transaction) error {
+	before, after, err := h.around(ctx, t)
+	if err != nil {
+		return err
+	}
+	g := h.growth.now
+	seen := make(map[int64]bool)
+	for i := range t.Facts {
+		fact := &t.Facts[i]
+		if fact.Attribute != attributeDigest || seen[fact.Entity] {
+			continue
+		}
+		seen[fact.Entity] = true
+		was, err := file(before, fact.Entity)
+		if err != nil {
+			return err
+		}
+		is, err := file(after, fact.Entity)
+		if err != nil {
+			return err
+		}
+		if was != nil {
+			g.Files--
+			g.Bytes -= was.Size
+		}
+		if is != nil {
+			g.Files++
+			g.Bytes += is.Size
+			g.Written += is.Size
+		}
+	}
+	g.Revision, g.Time = t.ID, t.Time.UTC()
+	h.growth.now = g
+	return nil
+}
+
+// around returns the trees before and after a transaction, as far as they were
+// not forgotten.
+func (h *Handler) around(ctx context.Context, t *stardust.Transaction) (before, after stardust.Tree, err error) {
+	old, err := h.db.KeptBefore(t.ID)
+	if err != nil {
+		return before, after, err
+	}
+	now, err := h.db.KeptFrom(t.ID)
+	if err != nil {
+		return before, after, err
+	}
+	return old.Tree().WithContext(ctx), now.Tree().WithContext(ctx), nil
+}
+
+// file returns a file, nil when there is none.
+func file(tree stardust.Tree, entity int64) (*stardust.Record, error) {
+	record, err := tree.Get(entity)
+	if isNotFound(err) || err == nil && record.Kind != stardust.KindFile {
+		return nil, nil
+	}
+	return &record, err
+}
+
+func (h *Handler) addLargest() {
+	h.describe(huma.Operation{
+		OperationID: "largest", Method: http.MethodGet, Path: "/v1/largest/{path}", Tags: []string{"files"},
+		Summary:     "List the largest files beneath a path, the largest first.",
+		Description: "It looks at every file, for ten seconds at most, and says whether it has seen all.",
+		Parameters:  []*huma.Param{pathParam(), atParam(), queryParam("limit", integerSchema(1), "The most to return; the default is 20.")},
+		Responses:   h.responses(h.schema(Findings{}), "200"),
+	}, fresh(h.largest))
+}
+
+func (h *Handler) largest(r *http.Request) (*findings, error) {
+	limit, err := limitOf(r.URL.Query(), 20)
+	if err != nil {
+		return nil, err
+	}
+	tree, record, err := h.resolve(r)
+	if err != nil {
+		return nil, err
+	}
+	var best []stardust.Entry
+	bySize := func(a, b stardust.Entry) int {
+		return cmp.Or(cmp.Compare(b.Record.Size, a.Record.Size), cmp.Compare(a.Path, b.Path))
+	}
+	complete, err := walk(r.Context(), tree, record, func(entry stardust.Entry) bool {
+		if entry.Record.Kind == stardust.KindFile && (len(best) < limit || bySize(entry, best[limit-1]) <= 0) {
+			at, _ := slices.BinarySearchFunc(best, entry, bySize)
+			best = slices.Insert(best, at, entry)
+			best = best[:min(len(best), limit)]
+		}
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	result := &findings{Found: []found{}, Complete: complete}
+	for _, entry := range best {
+		result.Found = append(result.Found, found{Path: "/" + entry.Path, Record: entry.Record})
+	}
+	return result, nil
+}
+
+// walk visits a node and what is beneath it, for as long as a search may take or until
+// see has seen enough. It reports whether it visited everything.
+func walk(ctx context.Context, tree stardust.Tree, node stardust.Record, see func(stardust.Entry) (more bool)) (all bool, err error) {
+	bounded, cancel := context.WithTimeout(ctx, maxSearch)
+	defer cancel()
+	for entry, err := range tree.WithContext(bounded).Walk(node.Entity) {
+		switch {
+		case err != nil && isTimeUp(ctx, bounded):
+			return false, nil
+		case err != nil:
+			return false, err
+		case !see(entry):
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// Outline says how much is in a directory and where its pages begin, so that a
+// client can show any part of a large one.
+type Outline struct {
+	Revision int64    `json:"revision" doc:"The revision of the database that this describes."`
+	Count    int      `json:"count" doc:"How many children there are."`
+	Bytes    int64    `json:"bytes" doc:"The sizes of the files among them, added up."`
+	Step     int      `json:"step" doc:"How many children a page has."`
+	After    []string `json:"after" nullable:"false" doc:"The name after which each page but the first begins, for file-read's after."`
+}
+
+// outlineStep is how many children a page of an outline has.
+const outlineStep = 1000
+
+// maxOutlines bounds how many outlines are remembered.
+const maxOutlines = 8
+
+// outlines caches the outlines of the most recently requested directories: clients ask
+// again when they scroll, and a million children take a second.
+type outlines struct {
+	mu   sync.Mutex
+	keys []outlineKey // the oldest first
+	byID map[outlineKey]*Outline
+}
+
+type outlineKey struct{ entity, revision int64 }
+
+func (o *outlines) find(key outlineKey) *Outline {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.byID[key]
+}
+
+func (o *outlines) add(key outlineKey, outline *Outline) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.byID == nil {
+		o.byID = make(map[outlineKey]*Outline)
+	}
+	if o.byID[key] != nil {
+		return
+	}
+	if len(o.keys) == maxOutlines {
+		delete(o.byID, o.keys[0])
+		o.keys = o.keys[1:]
+	}
+	o.keys, o.byID[key] = append(o.keys, key), outline
+}
+
+func (h *Handler) addOutlines() {
+	h.describe(huma.Operation{
+		OperationID: "outline", Method: http.MethodGet, Path: "/v1/outline/{path}", Tags: []string{"files"},
+		Summary:     "Say how many children a directory has and where pages of a thousand begin.",
+		Description: "With it, a client shows any part of a large directory: the page that begins after a name of this document is file-read with after and limit=1000.",
+		Parameters:  []*huma.Param{pathParam(), atParam()},
+		Responses:   h.responses(h.schema(Outline{}), "200"),
+	}, fresh(h.outline))
+}
+
+func (h *Handler) outline(r *http.Request) (*Outline, error) {
+	snapshot, err := h.snapshot(r)
+	if err != nil {
+		return nil, err
+	}
+	tree := snapshot.Tree().WithContext(r.Context())
+	directory, err := tree.Resolve(pathOf(r))
+	if err != nil {
+		return nil, err
+	}
+	if directory.Kind != stardust.KindDirectory {
+		return nil, badRequest("path: it is a file")
+	}
+	key := outlineKey{directory.Entity, snapshot.Revision()}
+	if known := h.outlines.find(key); known != nil {
+		return known, nil
+	}
+	outline := &Outline{Revision: key.revision, Step: outlineStep, After: []string{}}
+	last := ""
+	for child, err := range tree.Children(directory.Entity) {
+		if err != nil {
+			return nil, err
+		}
+		if outline.Count > 0 && outline.Count%outlineStep == 0 {
+			outline.After = append(outline.After, last)
+		}
+		outline.Count++
+		outline.Bytes += child.Size
+		last = child.Name
+	}
+	h.outlines.add(key, outline)
+	return outline, nil
+}
