@@ -1,13 +1,16 @@
 package transfer
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"runtime"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -128,4 +131,85 @@ func Private(mode fs.FileMode) fs.FileMode {
 		return 0
 	}
 	return mode.Perm()
+}
+
+// Omitted counts the files and directories that were written without metadata that is recorded,
+// because [Preserve] did not select it.
+type Omitted struct {
+	Owners     int64 // recorded for another user or group than the process's
+	Xattrs     int64 // with extended attributes of users
+	HardLinks  int64 // names that became files of their own
+	Privileges int64 // with special bits, an access list, or other extended attributes of the system
+}
+
+// Add adds other counts to these.
+func (o *Omitted) Add(more Omitted) {
+	o.Owners += more.Owners
+	o.Xattrs += more.Xattrs
+	o.HardLinks += more.HardLinks
+	o.Privileges += more.Privileges
+}
+
+// Omits returns what a single file loses by [Preserve.Filter].
+func (p Preserve) Omits(f *attributes.File) Omitted {
+	return p.OmitsOf(f, true, new(localfs.Owners))
+}
+
+// OmitsOf returns what a node loses by FilterNode, apart from its hard links.
+func (p Preserve) OmitsOf(all *attributes.File, isFile bool, known *localfs.Owners) (o Omitted) {
+	kept := *all
+	p.FilterNode(&kept, isFile)
+	if all.Owner != nil && kept.Owner == nil {
+		if uid, gid := known.Numbers(all.Owner); uid != os.Geteuid() || gid != os.Getegid() {
+			o.Owners = 1
+		}
+	}
+	if all.Mode != kept.Mode {
+		o.Privileges = 1
+	}
+	for name := range all.Xattrs {
+		_, restored := kept.Xattrs[name]
+		switch {
+		case restored:
+		case usersXattr(name):
+			o.Xattrs = 1
+		default:
+			o.Privileges = 1
+		}
+	}
+	return o
+}
+
+// Describe returns the metadata to keep for an open local file that is stored by
+// itself. The error says which metadata can't be kept; the rest is still returned.
+func Describe(file *os.File, p Preserve) (attributes.File, error) {
+	info, err := file.Stat()
+	if err != nil || !system.IsRegular(info) {
+		return attributes.File{}, err
+	}
+	s := localfs.StatOf(info)
+	f := attributes.File{MTime: s.MTime}
+	f.SetMode(s.Mode)
+	f.Sparse = s.HasHoles() && localfs.HasHole(file, s.Size)
+	if p.Owner && s.Exact {
+		f.Owner = new(localfs.Owners).Owner(s.UID, s.GID)
+	}
+	if p.HardLinks && s.Linked() {
+		f.Link = s.InodeText()
+	}
+	if p.Xattrs {
+		f.Xattrs, err = localfs.ReadXattrs(file, p.WantsXattr)
+	}
+	LeaveOutACL(&f, localfs.ReadACL(file))
+	return f, cmp.Or(err, p.CheckReadable())
+}
+
+// DescribeSymlink is [Describe] for a symbolic link.
+func DescribeSymlink(info os.FileInfo, p Preserve) attributes.File {
+	s := localfs.StatOf(info)
+	f := attributes.File{Type: attributes.Symlink, MTime: s.MTime}
+	if p.Owner && s.Exact {
+		f.Owner = new(localfs.Owners).Owner(s.UID, s.GID)
+	}
+	return f
 }

@@ -5,9 +5,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"path"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/system"
@@ -157,4 +160,108 @@ type counter struct{ n *int64 }
 func (c counter) Write(p []byte) (int, error) {
 	*c.n += int64(len(p))
 	return len(p), nil
+}
+
+// readBack reads a file of the export's directory, so that a source need not fetch what is there. It keeps
+// no descriptor between reads, since there is one for every file.
+type readBack struct {
+	root *os.Root
+	path string
+	// temporary is the file's name while it is being written, or nil.
+	temporary atomic.Pointer[string]
+}
+
+// ReadAt implements io.ReaderAt.
+func (r *readBack) ReadAt(p []byte, offset int64) (int, error) {
+	var file *os.File
+	temporary := r.temporary.Load()
+	if temporary != nil {
+		file, _ = r.open(path.Join(path.Dir(r.path), *temporary)) // or it has its own name by now
+	}
+	if file == nil {
+		var err error
+		file, err = r.open(r.path)
+		if err != nil {
+			return 0, err
+		}
+	}
+	defer func() { _ = file.Close() }() // only read from
+	return file.ReadAt(p, offset)
+}
+
+func (r *readBack) open(name string) (*os.File, error) {
+	info, err := r.root.Lstat(name)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, os.ErrInvalid
+	}
+	return localfs.OpenRegular(r.root, name, info)
+}
+
+// writingTo tells a node's New where its content goes for now: to a writer of [localfs.Restorer.Save].
+func (n *Node) writingTo(w io.Writer) {
+	back, ok := n.New.(*readBack)
+	if ok {
+		back.temporary.Store(new(localfs.TemporaryOf(w)))
+	}
+}
+
+// writeLink puts a symbolic link of the tree in its place. It never follows
+// one, and where it leads does not matter.
+func (ex *exporter) writeLink(ctx context.Context, f *exportFile, info fs.FileInfo) (transfer.Outcome, error) {
+	node := &f.node
+	var target localfs.TargetBuffer
+	if err := ex.from.WriteContent(node, &target); err != nil {
+		return transfer.Failed, err
+	}
+	ex.Update(func(r *transfer.Report) { r.Bytes += node.Size })
+	outcome := transfer.Created
+	if f.dir == nil {
+		return outcome, nil
+	}
+	root := f.dir.root
+	if info != nil {
+		same := false
+		if info.Mode().Type() == fs.ModeSymlink {
+			old, err := root.Readlink(node.Name)
+			if err != nil {
+				return transfer.Failed, err
+			}
+			same = old == string(target.Text)
+		}
+		if same && ex.hasOwner(info, &node.Attributes) {
+			return ex.existingMetadata(root, node, transfer.Unchanged)
+		}
+		if !same || ex.replace { // otherwise it is made again only for its owner
+			if err := ex.makeWay(ctx, f.dir, node, info); err != nil {
+				return transfer.Failed, err
+			}
+		}
+		outcome = transfer.Updated
+	}
+	if ex.Options.DryRun {
+		return outcome, nil
+	}
+	return outcome, ex.MakeLink(root, node.Name, string(target.Text), &node.Attributes)
+}
+
+// mayReplace returns why the entry in the way of a file or link cannot be replaced, or
+// nil if it can.
+func (ex *exporter) mayReplace(info fs.FileInfo) error {
+	switch {
+	case !system.IsRegular(info) && info.Mode().Type() != fs.ModeSymlink:
+		return fmt.Errorf("a %s of that name is in the way", localfs.KindOf(info.Mode()))
+	case ex.from.Owns(info):
+		return errors.New("the database being exported has that name, and is not overwritten")
+	case ex.protected.has(info):
+		return errProtectedKeyFile
+	case ex.replace:
+		return nil
+	case system.IsRegular(info):
+		return errors.New("a file with different content already exists; use the replace option to overwrite it")
+	default:
+		return errors.New("a symbolic link of that name is in the way; use the replace option to overwrite it")
+	}
 }

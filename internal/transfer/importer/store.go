@@ -2,12 +2,16 @@ package importer
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"io"
 	"io/fs"
+	"os"
 	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
@@ -111,4 +115,195 @@ func (im *importer) storeLink(ctx context.Context, item *Item) (Content, error) 
 		return nil, &transfer.SourceError{Err: err}
 	}
 	return im.to.Store(ctx, io.TeeReader(strings.NewReader(target), &im.Collector))
+}
+
+// readTries is how many times a file is read if it keeps changing.
+const readTries = 3
+
+// fileReader reads an open file from its start, as often as it takes.
+type fileReader struct {
+	file  fs.File
+	holes *localfs.HolesReader // nil unless the file has holes
+}
+
+func newFileReader(f fs.File, s *localfs.Stat) *fileReader {
+	r := &fileReader{file: f}
+	if file, ok := f.(*os.File); ok && s.HasHoles() {
+		r.holes = &localfs.HolesReader{File: file}
+	}
+	return r
+}
+
+func (r *fileReader) Read(p []byte) (int, error) {
+	if r.holes != nil {
+		return r.holes.Read(p)
+	}
+	return r.file.Read(p)
+}
+
+// rewind goes back to the start, and reports whether it could.
+func (r *fileReader) rewind() bool {
+	seeker, ok := r.file.(io.Seeker)
+	if !ok {
+		return false
+	}
+	if _, err := seeker.Seek(0, io.SeekStart); err != nil {
+		return false
+	}
+	if r.holes != nil {
+		r.holes.Rewind()
+	}
+	return true
+}
+
+// beginsWith reports whether the file still begins with content that was read from it.
+func (r *fileReader) beginsWith(ctx context.Context, content Content) bool {
+	read, ok := content.(interface{ Digest() digest.Digest })
+	if !ok || !r.rewind() {
+		return false
+	}
+	sum := sha256.New()
+	_, err := io.CopyN(sum, localfs.Interruptible(ctx, r), content.Size())
+	return err == nil && digest.Digest(sum.Sum(nil)) == read.Digest()
+}
+
+// readFile stores a state that an open file has really had, and sets the item's stat to that state.
+// That is so if the file did not change meanwhile. It is also so if the file has only grown, as a
+// log does: then it is stored as it was when the read began. A file that keeps changing in other
+// ways is stored as last read, and reported.
+func (im *importer) readFile(ctx context.Context, item *Item, f fs.File, before fs.FileInfo) (Content, error) {
+	from := newFileReader(f, &item.stat)
+	_, seekable := f.(io.Seeker)
+	for try := 1; ; try++ {
+		last := try == readTries || !seekable
+		var part io.Reader = from
+		if before.Size() > 0 && !last { // file systems that don't know a size say 0
+			part = io.LimitReader(from, before.Size())
+		}
+		content, err := im.to.Store(ctx, io.TeeReader(localfs.Interruptible(ctx, part), &im.Collector))
+		if err != nil {
+			return nil, err
+		}
+		item.holes = from.holes != nil && from.holes.Found
+		more, _ := from.Read(make([]byte, 1)) // a file system may also understate a size
+		item.looked = im.o.Now()
+		after, err := f.Stat()
+		if err != nil {
+			content.Abandon()
+			return nil, &transfer.SourceError{Err: err}
+		}
+		item.stat = localfs.StatOf(after)
+		switch {
+		case more == 0 && same(before, after, content.Size()):
+			return content, nil
+		case content.Size() == before.Size() && after.Size() > before.Size() && from.beginsWith(ctx, content):
+			item.stat = localfs.StatOf(before)
+			return content, nil
+		case last:
+			item.stat.Exact = false // or the next import would consider it complete
+			im.fail(item.path, transfer.ErrChanged)
+			return content, nil
+		}
+		content.Abandon()
+		if !from.rewind() {
+			return nil, &transfer.SourceError{Err: transfer.ErrChanged}
+		}
+		before = after
+	}
+}
+
+// same reports whether a file did not change between two stats, and was read in full.
+// File systems that don't know a size say 0.
+func same(before, after fs.FileInfo, read int64) bool {
+	return before.Size() == after.Size() && (read == after.Size() || after.Size() == 0) &&
+		before.ModTime().Equal(after.ModTime()) && localfs.ChangeTime(before) == localfs.ChangeTime(after)
+}
+
+// inode is a file with several names.
+type inode struct{ device, number uint64 }
+
+// inodeContent is the content of such a file as it was at a change.
+type inodeContent struct {
+	committed bool // otherwise it is still being stored
+	digest    digest.Digest
+	size      int64
+	ctime     int64
+	holes     bool
+}
+
+// worthWaiting is the size from which a file is not read under a second name
+// while it is being stored under the first. Small ones are read faster than
+// remembered.
+const worthWaiting = 1 << 20
+
+// remember notes the content of a file with several names, once it is committed.
+func (im *importer) remember(item *Item) {
+	content, ok := item.Content.(interface{ Digest() digest.Digest })
+	if !ok || !item.stat.Linked() || item.looked.Sub(time.Unix(0, item.stat.CTime)) < localfs.Granularity {
+		return
+	}
+	im.linking.Lock()
+	defer im.linking.Unlock()
+	im.inodes[inode{item.stat.Device, item.stat.Inode}] = inodeContent{true, content.Digest(), item.stat.Size, item.stat.CTime, item.holes}
+}
+
+// knownContent returns the content of a file that was stored under another of its names
+// and did not change since, or says to come back later: it is still being stored.
+func (im *importer) knownContent(item *Item) (content Content, later bool) {
+	s := &item.stat
+	if !s.Linked() || im.o.DryRun {
+		return nil, false
+	}
+	im.linking.Lock()
+	defer im.linking.Unlock()
+	key := inode{s.Device, s.Inode}
+	c, found := im.inodes[key]
+	switch {
+	case !found:
+		im.inodes[key] = inodeContent{}
+	case !c.committed:
+		return nil, s.Size >= worthWaiting && !item.late
+	case c.size == s.Size && c.ctime == s.CTime:
+		item.holes = c.holes
+		return im.to.Published(c.digest, c.size), false
+	}
+	return nil, false
+}
+
+// later defers a name of a file that is being stored under another name.
+func (im *importer) later(item *Item) {
+	im.linking.Lock()
+	defer im.linking.Unlock()
+	item.late = true
+	im.late = append(im.late, item)
+}
+
+// storeLate stores the deferred names, when everything else is committed.
+func (im *importer) storeLate(ctx context.Context) error {
+	for i := 0; i < len(im.late); i += batchItems {
+		items := im.late[i:min(len(im.late), i+batchItems)]
+		stored := items[:0:0]
+		for _, item := range items {
+			ok, err := im.tryItem(ctx, item)
+			if err != nil {
+				abandon(stored)
+				return err
+			}
+			if ok {
+				stored = append(stored, item)
+			}
+		}
+		if err := im.commit(ctx, stored, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func abandon(items []*Item) {
+	for _, item := range items {
+		if item.Content != nil {
+			item.Content.Abandon()
+		}
+	}
 }

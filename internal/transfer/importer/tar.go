@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 	"github.com/stardustdb/stardust/internal/transfer/tarfile"
@@ -293,4 +296,145 @@ func (t *tarImport) say(ctx context.Context, target string, child *Child, link s
 		path: target, Name: path.Base(target), Content: t.to.Published(child.Digest, child.Size),
 		Attributes: text, Speaks: attributes.MemberLink, aside: true,
 	})
+}
+
+// describe sets an item's metadata from its tar header.
+func (t *tarImport) describe(item *Item, h *tar.Header) {
+	p := t.o.Preserve
+	f := attributes.File{MTime: h.ModTime, Sparse: tarfile.IsSparse(h), ParentMode: t.parentModeOf(item.path)}
+	if h.Typeflag == tar.TypeSymlink {
+		f.Type = attributes.Symlink
+	} else {
+		f.HasMode = true
+	}
+	if p.Xattrs {
+		var err error
+		if f.Xattrs, err = tarXattrs(h, p.WantsXattr); err != nil {
+			t.fail(item.path, err)
+		}
+	}
+	if p.Xattrs && p.Privileges {
+		t.privileges(item.path, h, &f)
+	}
+	if f.HasMode {
+		f.Mode = t.mode(h, f.Xattrs[attributes.XattrACL] != nil)
+	}
+	if p.Owner {
+		f.Owner = &attributes.Owner{UID: uint32(h.Uid), GID: uint32(h.Gid), User: localfs.OwnersName(h.Uname), Group: localfs.OwnersName(h.Gname)}
+	}
+	text, err := f.Encode()
+	if err != nil {
+		return // cannot happen for values from a header
+	}
+	// A later entry may be a link to this one.
+	item.Attributes, item.Speaks = text, p.Members()&^attributes.MemberLink
+}
+
+// mode returns an entry's chmod bits, for use with its access list or without.
+func (t *tarImport) mode(h *tar.Header, withACL bool) uint32 {
+	acl, err := t.acl(h, attributes.XattrACL, paxACL)
+	mode := attributes.ModeWithACL(attributes.ModeBits(h.FileInfo().Mode()), acl)
+	switch {
+	case err != nil:
+		return mode &^ 0o077 // nobody knows whom it shut out
+	case withACL:
+		return mode
+	}
+	return attributes.ModeWithoutACL(mode, acl)
+}
+
+// tarXattrs returns the extended attributes that a header holds.
+func tarXattrs(h *tar.Header, want func(string) bool) (map[string][]byte, error) {
+	found := make(map[string][]byte)
+	size := 0
+	for record, value := range h.PAXRecords {
+		name, ok := strings.CutPrefix(record, tarfile.XattrPrefix)
+		if !ok || !want(name) {
+			continue
+		}
+		name = tarfile.UnescapeXattr(name)
+		if size += len(name) + len(value); size > localfs.MaxXattrs {
+			return nil, fmt.Errorf("its extended attributes are not kept: they have more than %d bytes", localfs.MaxXattrs)
+		}
+		found[localname.Escape(name)] = []byte(value)
+	}
+	return found, nil
+}
+
+// The records in which GNU tar, bsdtar and star write access lists and SELinux labels.
+const (
+	paxACL        = "SCHILY.acl.access"
+	paxDefaultACL = "SCHILY.acl.default"
+	paxLabel      = "RHT.security.selinux"
+)
+
+// privileges adds the extended attributes that a header has in records of their own, and
+// reports the records that nothing is kept of.
+func (t *tarImport) privileges(path string, h *tar.Header, f *attributes.File) {
+	for _, record := range slices.Sorted(maps.Keys(h.PAXRecords)) {
+		var name string
+		var value []byte
+		var err error
+		switch record {
+		case paxACL:
+			name = attributes.XattrACL
+			value, err = t.acl(h, name, record)
+		case paxDefaultACL:
+			name = attributes.XattrDefaultACL
+			value, err = t.acl(h, name, record)
+		case paxLabel:
+			name, value = "security.selinux", []byte(h.PAXRecords[record])
+		default:
+			if !isHandled(h, record) {
+				t.skip(path, fmt.Errorf("its record %.80q is not kept", record))
+			}
+		}
+		switch {
+		case err != nil:
+			t.fail(path, fmt.Errorf("its access list is not kept: %w", err))
+		case value != nil && f.Xattrs != nil && f.Xattrs[name] == nil:
+			f.Xattrs[name] = value
+		}
+	}
+}
+
+// acl returns a header's access list, from its extended attribute or else from its text;
+// nil if it has none, or one that says no more than the mode.
+func (t *tarImport) acl(h *tar.Header, xattr, record string) ([]byte, error) {
+	if value, found := h.PAXRecords[tarfile.XattrPrefix+xattr]; found {
+		return []byte(value), nil
+	}
+	text := h.PAXRecords[record]
+	if text == "" {
+		return nil, nil
+	}
+	if len(text) > maxACLText {
+		return nil, fmt.Errorf("it has more than %d bytes", maxACLText)
+	}
+	value, err := attributes.ParseACL(text, func(name string, group bool) int64 { return t.owners.Lookup(name, group) })
+	if record == paxACL && len(value) == basicACLSize {
+		return nil, nil
+	}
+	return value, err
+}
+
+const (
+	// maxACLText bounds the names that one entry of an archive has looked up.
+	maxACLText = 64 << 10
+	// basicACLSize is the size of a list of only owner, group and others.
+	basicACLSize = 4 + 3*8
+)
+
+// isHandled reports whether a record is stored in some way, or tells nothing that a file
+// has once it is unpacked.
+func isHandled(h *tar.Header, record string) bool {
+	if name, ok := strings.CutPrefix(record, "LIBARCHIVE.xattr."); ok { // bsdtar writes each twice
+		_, twice := h.PAXRecords[tarfile.XattrPrefix+name]
+		return twice
+	}
+	return strings.HasPrefix(record, tarfile.XattrPrefix) || strings.HasPrefix(record, "GNU.") || slices.Contains([]string{
+		"path", "linkpath", "size", "uid", "gid", "uname", "gname", "mtime", "atime", "ctime", "charset", "hdrcharset", "comment",
+		"SCHILY.dev", "SCHILY.ino", "SCHILY.nlink", "SCHILY.devmajor", "SCHILY.devminor", "SCHILY.filetype",
+		"LIBARCHIVE.creationtime", "LIBARCHIVE.symlinktype",
+	}, record)
 }
