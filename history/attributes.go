@@ -28,8 +28,8 @@ func writtenAttributes(document *stardust.Document, err error) (members attribut
 	return members, err
 }
 
-// adjusted returns a document of attributes after adjust has changed them.
-func adjusted(document *stardust.Document, adjust func(attributeMap)) (*stardust.Document, error) {
+// adjustAttributes returns a document of attributes after adjust has changed them.
+func adjustAttributes(document *stardust.Document, adjust func(attributeMap)) (*stardust.Document, error) {
 	members, err := writtenAttributes(document, nil)
 	if err != nil {
 		return nil, err
@@ -46,19 +46,21 @@ func documentOf(members any) (*stardust.Document, error) {
 	return stardust.Parse(text, stardust.JSON)
 }
 
-// isUserAttribute reports whether an attribute is one of a program's own. Imports and gateways write the others,
-// together with a file's content.
+// isUserAttribute reports whether an attribute was defined by a program, and not by Stardust. Imports and gateways
+// write the reserved attributes, together with a file's content.
 func isUserAttribute(name string) bool {
 	return !strings.HasPrefix(name, "stardust/") && !strings.HasPrefix(name, "object-store/")
 }
 
-// isChosen reports whether an attribute has a value only because somebody chose it: a program's own, or the tags. The
-// others, such as times and checksums, change along with the content.
-func isChosen(name string) bool { return isUserAttribute(name) || name == attributes.NameTags }
+// isExplicitAttribute reports whether an attribute is only ever set on purpose: a user attribute, or an object's tags. Other
+// attributes, such as times and checksums, change along with the content.
+func isExplicitAttribute(name string) bool {
+	return isUserAttribute(name) || name == attributes.NameTags
+}
 
-// chosen returns those of a node's attributes for which isChosen holds.
-func chosen(all attributeMap) attributeMap {
+// explicitAttributes returns the attributes that are only ever set on purpose; see isExplicitAttribute.
+func explicitAttributes(all attributeMap) attributeMap {
 	some := maps.Clone(all)
-	maps.DeleteFunc(some, func(name string, _ json.RawMessage) bool { return !isChosen(name) })
+	maps.DeleteFunc(some, func(name string, _ json.RawMessage) bool { return !isExplicitAttribute(name) })
 	return some
 }

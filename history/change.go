@@ -16,10 +16,10 @@ type Action string
 // The actions. A node that moved and changed in one commit counts as moved.
 const (
 	Created Action = "created"
-	Changed Action = "changed" // its content
+	Changed Action = "changed" // the file has new content
 	Moved   Action = "moved"
 	Removed Action = "removed"
-	Patched Action = "patched" // other attributes
+	Patched Action = "patched" // only attributes have changed
 )
 
 // The attributes that make up the tree.
@@ -42,7 +42,7 @@ type Change struct {
 type Changes struct {
 	// List has the first changes, in the order in which they were written.
 	List []Change
-	// Counts has all of them, by action; Total is their sum.
+	// Counts has the number of all changes, listed or not, by action. Total is their sum.
 	Counts map[Action]int
 	Total  int
 }
@@ -52,21 +52,21 @@ type ChangesOptions struct {
 	// Scope bounds what is seen. A node that moved into it counts as created, and one that
 	// moved out as removed.
 	Scope Scope
-	// Limit bounds the list; zero lists all. Without a scope, the rest costs next to nothing.
+	// Limit bounds the list; zero lists all. Without a scope, counting the unlisted changes costs next to nothing.
 	Limit int
 }
 
-// ChangesOf returns what a transaction did. For one that was forgotten it is what remains of
-// that, with the paths of the next kept revision.
+// ChangesOf returns what a transaction did. For a forgotten transaction it returns the changes that remain in the
+// log, with the paths of the next kept revision.
 //
 // It returns the errors of reading a tree. It is safe for concurrent use.
 func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, options *ChangesOptions) (Changes, error) {
-	return atOnce(ctx, db, func() (Changes, error) {
+	return readConsistently(ctx, db, func() (Changes, error) {
 		changes, err := changesOf(ctx, db, t, options)
 		if !errors.Is(err, stardust.StatusNotFound) {
 			return changes, err
 		}
-		left, err := transaction(db, t.ID) // a forget or a purge has come since the caller read it
+		left, err := transactionAt(db, t.ID) // a forget or a purge has changed the transaction since the caller read it
 		if err != nil || left.ID == 0 {
 			return Changes{Counts: make(map[Action]int)}, err
 		}
@@ -99,14 +99,14 @@ func changesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 	after.exact = now.Revision() == t.ID
 	moved := false
 	told := make(map[int64]bool)
-	for _, c := range actions(t, old.Revision()) {
+	for _, c := range changesFromFacts(t, old.Revision()) {
 		moved = moved || c.Action == Moved
 		listed := o.Limit == 0 || len(all.List) < o.Limit
-		if listed || !o.Scope.whole() {
+		if listed || !o.Scope.isUnrestricted() {
 			switch seen, err := c.locate(before, after, listed); {
 			case err != nil:
 				return all, err
-			case !seen && o.Scope.whole():
+			case !seen && o.Scope.isUnrestricted():
 				return all, &stardust.Error{
 					Status: stardust.StatusNotFound, Code: stardust.CodeForgotten,
 					Message: fmt.Sprintf("what revision %d changed was forgotten while the history was being read; try again", t.ID),
@@ -118,21 +118,21 @@ func changesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 		if listed {
 			all.List = append(all.List, c)
 		}
-		if !o.Scope.whole() {
+		if !o.Scope.isUnrestricted() {
 			told[c.Record.Entity] = true
 		}
 		all.Counts[c.Action]++
 		all.Total++
 	}
 	if moved && !t.Forgotten && (all.Total == 0 || before.visible == after.visible) {
-		err = all.addCarried(before, after, told, o.Limit)
+		err = all.addMoveOfAncestor(before, after, told, o.Limit)
 	}
 	return all, err
 }
 
-// addCarried adds the scope's own node, if the move of a directory above it has brought it or taken it
-// away. told has the entities whose changes are counted already.
-func (all *Changes) addCarried(before, after *view, told map[int64]bool, limit int) error {
+// addMoveOfAncestor reports the scope's top node as created or removed, if a move of one of its ancestors has brought the
+// node to the scope's path or taken it away. told has the entities whose changes are counted already.
+func (all *Changes) addMoveOfAncestor(before, after *view, told map[int64]bool, limit int) error {
 	old, errOld := before.top()
 	now, errNow := after.top()
 	err := cmp.Or(errOld, errNow)
@@ -155,12 +155,12 @@ func (all *Changes) addCarried(before, after *view, told map[int64]bool, limit i
 	return nil
 }
 
-// unknownParent is that of a change whose facts name none.
+// unknownParent is the parent of a changed node if the commit's facts do not name the parent.
 const unknownParent = -1
 
-// actions reads from a transaction's facts what it did to each entity. Entities and revisions
+// changesFromFacts reads from a transaction's facts what it did to each entity. Entities and revisions
 // come from one sequence, so an entity above the previous revision is new.
-func actions(t *stardust.Transaction, previous int64) []Change {
+func changesFromFacts(t *stardust.Transaction, previous int64) []Change {
 	var changes []Change
 	positions := make(map[int64]int)
 	for i := range t.Facts {
@@ -202,7 +202,7 @@ func (c *Change) locate(before, after *view, wanted bool) (seen bool, err error)
 			return node != nil, err
 		}
 	}
-	var old, now *located
+	var old, now *locatedNode
 	entity := c.Record.Entity
 	if c.Action != Removed {
 		if now, err = after.find(entity); err != nil {

@@ -25,7 +25,8 @@ type CopyOptions struct {
 	// Exact, with Merge, first removes what the source lacks or has as another kind. It applies to a
 	// copy that goes to the path of its source.
 	Exact bool
-	// Revision is that of the source, or zero. With it, an exact copy of a whole state makes up for unfinished runs.
+	// Revision is the source's revision, or zero. If it is set, an exact copy of a complete state ends the warning
+	// about unfinished runs at that path.
 	Revision int64
 }
 
@@ -75,7 +76,7 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 	if options != nil {
 		o = *options
 	}
-	if o.Merge { // it skips what is there already
+	if o.Merge { // a merge skips what is there already, so it must see the latest state
 		err := CatchUp(ctx, db)
 		if err != nil {
 			return new(CopyReport), err
@@ -104,7 +105,7 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 		}
 	}
 	if o.Revision != 0 && exact != nil {
-		ctx, err = restoring(ctx, db, o.Revision, exact)
+		ctx, err = contextForRestore(ctx, db, o.Revision, exact)
 		if err != nil {
 			return new(CopyReport), err
 		}
@@ -122,7 +123,7 @@ func (o *CopyOptions) checkTarget(kind stardust.RecordKind, to string) error {
 
 // copyJob is one file or directory to copy.
 type copyJob struct {
-	to             string // absolute
+	to             string // the copy's absolute path
 	isAtSourcePath bool   // the copy goes where the source was, and so keeps its hard links
 	// originals yields the node and its contents, in the order of [stardust.Tree.Walk].
 	originals iter.Seq2[original, error]
@@ -178,29 +179,29 @@ func runCopies(ctx context.Context, db *stardust.DB, jobs []copyJob, options Cop
 	return c.report, err
 }
 
-// target is the tree that a copy goes into: a [stardust.Tree], or a batchTarget.
-type target interface {
+// copyTarget is the tree that a copy goes into: a [stardust.Tree], or a batchTarget.
+type copyTarget interface {
 	Resolve(path string) (stardust.Record, error)
 	PathAttributes(path string) (*stardust.Document, error)
 }
 
-// copier is a copy under way.
+// copier holds the state of one call that copies or restores nodes.
 type copier struct {
 	*editor
-	now     target
+	now     copyTarget
 	options CopyOptions
 	report  *CopyReport
 
 	pending map[string]stardust.Record // the originals of new nodes that wait for their commit, by the copy's path
 	removed map[string]bool            // the paths that an exact copy has freed
-	made    []int64                    // the jobs' own nodes, once they are committed
+	made    []int64                    // the top entity of each committed copy, to remove after a failure
 }
 
 func (c *copier) walk(job *copyJob, first bool) error {
 	if err := c.removeSurplus(job); err != nil {
 		return err
 	}
-	skipped := "/" // begins the paths beneath the last conflict; no relative path begins so
+	skipped := "/" // the prefix of the paths beneath the last conflict; "/" matches no relative path
 	for node, err := range job.originals {
 		if err != nil {
 			return err
@@ -231,7 +232,7 @@ func (c *copier) walk(job *copyJob, first bool) error {
 	return nil
 }
 
-// removeSurplus adds the edits that remove what an exact copy must not leave, children first.
+// removeSurplus adds the edits that remove the nodes which the source of an exact copy lacks, children first.
 func (c *copier) removeSurplus(job *copyJob) error {
 	if job.differences == nil {
 		return nil
@@ -271,7 +272,7 @@ func (c *copier) occupant(at string) (stardust.Record, error) {
 	return there, err
 }
 
-// copy adds the edits that make a node at a path, or make the one that is there like it.
+// copy adds the edits that create a copy of node at a path, or that update the existing node there to match.
 func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Record, first bool) error {
 	if there == node.Record && !c.isForBatch { // in a batch, an edited node keeps its revision
 		c.count(there, there)
@@ -290,7 +291,7 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 		if err != nil {
 			return err
 		}
-		removeLater = func(restored attributeMap) { removeOthers(restored, present) }
+		removeLater = func(restored attributeMap) { removeAddedAttributes(restored, present) }
 	}
 	if err := c.addCopy(node, at, job.isAtSourcePath, stardust.PutOptions{New: !c.options.Merge}, removeLater); err != nil {
 		return err
@@ -298,7 +299,7 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 	if isNew {
 		c.pending[at] = node.Record
 	}
-	c.then(func(after stardust.Record) {
+	c.afterCommit(func(after stardust.Record) {
 		delete(c.pending, at)
 		c.count(there, after)
 		if isTop && isNew {
@@ -311,11 +312,11 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 	return c.commitIfFull()
 }
 
-// removeOthers makes a restore remove those present attributes of a program's that the restored node did not have.
-func removeOthers(restored, present attributeMap) {
+// removeAddedAttributes makes a restore remove the user attributes that were added after the restored version.
+func removeAddedAttributes(restored, present attributeMap) {
 	for name := range present {
 		if restored[name] == nil && isUserAttribute(name) {
-			restored[name] = nil // which is written as null
+			restored[name] = nil // nil is written as null, which removes the attribute
 		}
 	}
 }

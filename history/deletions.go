@@ -23,7 +23,7 @@ type Deletion struct {
 	// Path is where it would be now: its directory may have moved since. Both paths begin with
 	// a slash, and are relative to the scope's.
 	Path, From string
-	// Revision is the one that removed it.
+	// Revision is the commit that removed the node.
 	Revision int64
 }
 
@@ -35,24 +35,24 @@ type Deletion struct {
 // It ends at the first error, which is one of reading a tree. It is safe for concurrent use.
 func Deletions(ctx context.Context, db *stardust.DB, path string, scope Scope) iter.Seq2[Deletion, error] {
 	return func(yield func(Deletion, error) bool) {
-		nodes, err := atOnce(ctx, db, func() ([]*lost, error) { return lostBeneath(ctx, db, path) })
+		nodes, err := readConsistently(ctx, db, func() ([]*deletedNode, error) { return deletedBeneath(ctx, db, path) })
 		if err != nil {
 			yield(Deletion{}, err)
 			return
 		}
-		omitted := make(map[*lost]bool)
+		omitted := make(map[*deletedNode]bool)
 		for _, node := range nodes {
 			if omitted[node] {
 				continue
 			}
-			r, err := atOnce(ctx, db, func() (*removal, error) { return scope.removalOf(ctx, db, node) })
+			r, err := readConsistently(ctx, db, func() (*removal, error) { return scope.removalOf(ctx, db, node) })
 			if err != nil {
 				yield(Deletion{}, err)
 				return
 			}
 			for _, child := range node.children {
 				for inside := range child.all() {
-					if r == nil || r.shows(inside) {
+					if r == nil || r.hasLastContentOf(inside) {
 						omitted[inside] = true
 					}
 				}
@@ -64,10 +64,10 @@ func Deletions(ctx context.Context, db *stardust.DB, path string, scope Scope) i
 	}
 }
 
-// lostBeneath returns all lost nodes beneath a path that exists, the latest first. A directory
-// comes before its contents.
-func lostBeneath(ctx context.Context, db *stardust.DB, path string) ([]*lost, error) {
-	f, err := newLostFinder(ctx, db)
+// deletedBeneath returns all deleted nodes beneath an existing path, the most recently deleted first. A directory comes
+// before its contents.
+func deletedBeneath(ctx context.Context, db *stardust.DB, path string) ([]*deletedNode, error) {
+	f, err := newDeletionFinder(ctx, db)
 	if err != nil {
 		return nil, err
 	}
@@ -75,19 +75,19 @@ func lostBeneath(ctx context.Context, db *stardust.DB, path string) ([]*lost, er
 	if err != nil || record.Kind != stardust.KindDirectory {
 		return nil, err
 	}
-	directory, err := f.slotAt(path)
+	directory, err := f.historyAt(path)
 	if err != nil {
 		return nil, err
 	}
-	tops, err := f.lostIn(directory)
+	tops, err := f.deletedIn(directory)
 	if err != nil {
 		return nil, err
 	}
-	var nodes []*lost
+	var nodes []*deletedNode
 	for _, top := range tops {
 		nodes = slices.AppendSeq(nodes, top.all())
 	}
-	slices.SortFunc(nodes, func(a, b *lost) int {
+	slices.SortFunc(nodes, func(a, b *deletedNode) int {
 		return cmp.Or(cmp.Compare(b.last.Until, a.last.Until), strings.Compare(a.path, b.path))
 	})
 	return nodes, nil
@@ -104,9 +104,9 @@ func DeletionOf(db *stardust.DB, tree stardust.Tree, path string) (Deletion, err
 		return Deletion{}, err
 	}
 	defer unpin()
-	return atOnce(context.Background(), db, func() (Deletion, error) {
-		f := lostFinder{tree}
-		at, err := f.slotAt(path)
+	return readConsistently(context.Background(), db, func() (Deletion, error) {
+		f := deletionFinder{tree}
+		at, err := f.historyAt(path)
 		if err != nil {
 			return Deletion{}, err
 		}
@@ -137,7 +137,7 @@ func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope 
 		return new(CopyReport), err
 	}
 	defer unpin()
-	f, err := newLostFinder(ctx, db)
+	f, err := newDeletionFinder(ctx, db)
 	if err != nil {
 		return new(CopyReport), err
 	}
@@ -150,11 +150,11 @@ func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope 
 	var jobs []copyJob
 	var present int64
 	for _, path := range slices.Compact(sorted) {
-		at, err := f.slotAt(path)
+		at, err := f.historyAt(path)
 		if err != nil {
 			return new(CopyReport), err
 		}
-		if path == "" || at.taken() {
+		if path == "" || at.isTaken() {
 			present++
 			continue
 		}
@@ -169,10 +169,11 @@ func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope 
 	return report, err
 }
 
-// removalAt is [Scope.removalOf] for a slot. It returns StatusNotFound instead of nil.
-func (s Scope) removalAt(ctx context.Context, db *stardust.DB, f lostFinder, at slot) (*removal, error) {
+// removalAt returns the removal of the last node that had a name. It returns StatusNotFound if the node was not
+// removed within the scope.
+func (s Scope) removalAt(ctx context.Context, db *stardust.DB, f deletionFinder, at nameHistory) (*removal, error) {
 	if at.last.Removed {
-		node, err := f.lostAt(at)
+		node, err := f.deletedAt(at)
 		if err != nil {
 			return nil, err
 		}
@@ -181,7 +182,7 @@ func (s Scope) removalAt(ctx context.Context, db *stardust.DB, f lostFinder, at 
 			return r, err
 		}
 	}
-	path, _ := s.beneath(at.path)
+	path, _ := s.relativePath(at.path)
 	return nil, &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("%q is not among the deleted files and directories", path)}
 }
 
@@ -204,7 +205,7 @@ func Deleted(tree stardust.Tree, top string) iter.Seq2[DeletedPath, error] {
 		defer unpin()
 		past, err := tree.PathHistory(0, top)
 		if err == nil && len(past.Versions()) == 0 {
-			_, err = tree.Resolve(top) // only the root passes
+			_, err = tree.Resolve(top) // fails for every path without versions, except the root
 		}
 		if err != nil {
 			yield(DeletedPath{}, err)
@@ -234,22 +235,22 @@ func walkDeleted(past stardust.PathHistory, at string, yield func(DeletedPath, e
 	return true
 }
 
-// lost is a node that was removed, and was the last to have its name.
-type lost struct {
-	path string // absolute, where it would be now
+// deletedNode is a node that was removed, and whose name no other node has taken since.
+type deletedNode struct {
+	path string // the absolute path that the node would have now
 	last stardust.PathVersion
-	// written is the revision since which it had its name and its content.
+	// written is the revision at which the node got its last name and content.
 	written int64
-	// children are what a directory lost at any time, in the order of their names.
-	children []*lost
+	// children are the nodes that were deleted from a directory at any time, sorted by name.
+	children []*deletedNode
 }
 
 // all yields the node and all beneath it, a directory before its contents.
-func (l *lost) all() iter.Seq[*lost] {
-	return func(yield func(*lost) bool) { l.visit(yield) }
+func (l *deletedNode) all() iter.Seq[*deletedNode] {
+	return func(yield func(*deletedNode) bool) { l.visit(yield) }
 }
 
-func (l *lost) visit(yield func(*lost) bool) (more bool) {
+func (l *deletedNode) visit(yield func(*deletedNode) bool) (more bool) {
 	if !yield(l) {
 		return false
 	}
@@ -261,75 +262,75 @@ func (l *lost) visit(yield func(*lost) bool) (more bool) {
 	return true
 }
 
-// slot is a name in a directory, with the nodes that have had it.
-type slot struct {
-	path string // absolute, where it would be now
+// nameHistory is a name in a directory, with the nodes that have had it.
+type nameHistory struct {
+	path string // the absolute path that the name has now
 	past stardust.PathHistory
-	last stardust.PathVersion // zero if no node has had it
+	last stardust.PathVersion // the name's last version; zero if no node has had the name
 }
 
-// child returns the slot of one of a directory's names.
-func (s slot) child(past stardust.PathHistory) slot {
-	child := slot{path: s.path + "/" + past.Name, past: past}
+// child returns the history of one name in this directory.
+func (s nameHistory) child(past stardust.PathHistory) nameHistory {
+	child := nameHistory{path: s.path + "/" + past.Name, past: past}
 	if versions := past.Versions(); len(versions) > 0 {
 		child.last = versions[len(versions)-1]
 	}
 	return child
 }
 
-// taken reports whether a node has the name now.
-func (s slot) taken() bool { return s.last.Record.Entity != 0 && s.last.Until == 0 }
+// isTaken reports whether a node has the name now.
+func (s nameHistory) isTaken() bool { return s.last.Record.Entity != 0 && s.last.Until == 0 }
 
-// lostFinder finds lost nodes as of one revision.
-type lostFinder struct{ tree stardust.Tree }
+// deletedFinder finds lost nodes as of one revision.
+type deletionFinder struct{ tree stardust.Tree }
 
-func newLostFinder(ctx context.Context, db *stardust.DB) (lostFinder, error) {
+func newDeletionFinder(ctx context.Context, db *stardust.DB) (deletionFinder, error) {
 	now, err := db.Snapshot()
 	if err != nil {
-		return lostFinder{}, err
+		return deletionFinder{}, err
 	}
-	return lostFinder{now.Tree().WithContext(ctx)}, nil
+	return deletionFinder{now.Tree().WithContext(ctx)}, nil
 }
 
-// slotAt returns the slot of a path, also of one in a directory that is lost.
-func (f lostFinder) slotAt(path string) (slot, error) {
+// historyAt returns the history of the last name of a path. The path may lie in a deleted directory.
+func (f deletionFinder) historyAt(path string) (nameHistory, error) {
 	root, err := f.tree.PathHistory(0, "")
 	if err != nil {
-		return slot{}, err
+		return nameHistory{}, err
 	}
-	found := slot{past: root}
+	found := nameHistory{past: root}
 	for name := range strings.FieldsFuncSeq(path, func(c rune) bool { return c == '/' }) {
 		found, err = f.lookUp(found, name)
 		if err != nil {
-			return slot{}, err
+			return nameHistory{}, err
 		}
 	}
 	return found, nil
 }
 
-func (f lostFinder) lookUp(directory slot, name string) (found slot, err error) {
-	sources, err := f.sources(directory)
+func (f deletionFinder) lookUp(directory nameHistory, name string) (found nameHistory, err error) {
+	sources, err := f.directoryHistories(directory)
 	if err != nil {
-		return slot{}, err
+		return nameHistory{}, err
 	}
 	for _, source := range sources {
 		past, err := source.Resolve(name)
 		if err != nil {
-			return slot{}, err
+			return nameHistory{}, err
 		}
 		child := directory.child(past)
-		if child.taken() || child.last.Until >= found.last.Until {
+		if child.isTaken() || child.last.Until >= found.last.Until {
 			found = child
 		}
 	}
 	return found, nil
 }
 
-// sources returns the histories whose names count as a directory's. A directory that was moved
-// here brings along what it lost elsewhere, unless it has moved on. The last is that of the path.
-func (f lostFinder) sources(directory slot) ([]stardust.PathHistory, error) {
+// directoryHistories returns the histories in which to look for a directory's children. A directory that was moved here brings
+// along the children deleted at its earlier paths, unless it has moved away again. The path's own history comes last.
+func (f deletionFinder) directoryHistories(directory nameHistory) ([]stardust.PathHistory, error) {
 	var sources []stardust.PathHistory
-	for _, stay := range stays(directory.past.Versions()) {
+	for _, stay := range splitIntoStays(directory.past.Versions()) {
 		first, last := stay[0], stay[len(stay)-1]
 		movedOn := last.Until != 0 && !last.Removed
 		if !isDirectory(last) || movedOn {
@@ -340,7 +341,7 @@ func (f lostFinder) sources(directory slot) ([]stardust.PathHistory, error) {
 			return nil, err
 		}
 		if own[0].Revision == first.Since {
-			continue // it was made here
+			continue // the directory was created at this path
 		}
 		anywhere, err := f.tree.PathHistory(last.Record.Entity, "")
 		if err != nil {
@@ -351,21 +352,21 @@ func (f lostFinder) sources(directory slot) ([]stardust.PathHistory, error) {
 	return append(sources, directory.past), nil
 }
 
-// lostIn returns what a directory has lost, and what the present directories beneath it have.
-func (f lostFinder) lostIn(directory slot) ([]*lost, error) {
-	sources, err := f.sources(directory)
+// deletedIn returns the nodes that were deleted from a directory, or from any existing directory beneath it.
+func (f deletionFinder) deletedIn(directory nameHistory) ([]*deletedNode, error) {
+	sources, err := f.directoryHistories(directory)
 	if err != nil {
 		return nil, err
 	}
-	var found []*lost
-	free := make(map[string]slot)
+	var found []*deletedNode
+	free := make(map[string]nameHistory)
 	for i, source := range sources {
 		for past, err := range source.Children("") {
 			if err != nil {
 				return nil, err
 			}
 			child := directory.child(past)
-			if !child.taken() {
+			if !child.isTaken() {
 				if child.last.Until >= free[past.Name].last.Until {
 					free[past.Name] = child
 				}
@@ -375,7 +376,7 @@ func (f lostFinder) lostIn(directory slot) ([]*lost, error) {
 			if i < len(sources)-1 || !isDirectory(child.last) {
 				continue
 			}
-			beneath, err := f.lostIn(child)
+			beneath, err := f.deletedIn(child)
 			if err != nil {
 				return nil, err
 			}
@@ -386,7 +387,7 @@ func (f lostFinder) lostIn(directory slot) ([]*lost, error) {
 		if !free[name].last.Removed {
 			continue
 		}
-		node, err := f.lostAt(free[name])
+		node, err := f.deletedAt(free[name])
 		if err != nil {
 			return nil, err
 		}
@@ -395,10 +396,10 @@ func (f lostFinder) lostIn(directory slot) ([]*lost, error) {
 	return found, nil
 }
 
-// lostAt returns the last node of a slot, which must have been removed.
-func (f lostFinder) lostAt(s slot) (node *lost, err error) {
-	node = &lost{path: s.path, last: s.last}
-	all := stays(s.past.Versions())
+// deletedAt returns the last node that had a name, with its deleted children. That node must have been removed.
+func (f deletionFinder) deletedAt(s nameHistory) (node *deletedNode, err error) {
+	node = &deletedNode{path: s.path, last: s.last}
+	all := splitIntoStays(s.past.Versions())
 	for _, v := range slices.Backward(all[len(all)-1]) {
 		if v.Record.Digest != s.last.Record.Digest {
 			break
@@ -406,17 +407,17 @@ func (f lostFinder) lostAt(s slot) (node *lost, err error) {
 		node.written = v.Since
 	}
 	if isDirectory(s.last) {
-		node.children, err = f.lostIn(s)
+		node.children, err = f.deletedIn(s)
 	}
 	return node, err
 }
 
-// stay is the versions of one node from its arrival at a path until it left. It is not empty.
-type stay []stardust.PathVersion
+// stayAtPath is the versions of one node from its arrival at a path until it left. It is not empty.
+type stayAtPath []stardust.PathVersion
 
-// stays divides the versions of a path among the nodes that came and went.
-func stays(versions []stardust.PathVersion) []stay {
-	var all []stay
+// splitIntoStays divides the versions of a path among the nodes that came and went.
+func splitIntoStays(versions []stardust.PathVersion) []stayAtPath {
+	var all []stayAtPath
 	start := 0
 	for i, v := range versions {
 		next := i + 1

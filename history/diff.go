@@ -20,8 +20,8 @@ type Difference struct {
 	Action Action
 	// Before and After are the node in each tree, with its absolute path; nil where it is not.
 	Before, After *stardust.Entry
-	// Attributes names those that differ, sorted, when the action is Patched. When it is Changed, it names only a
-	// program's own attributes and the tags, since the others change along with the content.
+	// Attributes names the attributes that differ, sorted, when the action is Patched. When it is Changed, it names
+	// only a program's own attributes and the tags, since the others change along with the content.
 	Attributes []string
 }
 
@@ -71,14 +71,14 @@ type comparison struct {
 	changed        []Difference
 }
 
-// compare looks at two nodes of the same path, or at one that moved.
+// compare records how two nodes differ. They have the same path, or are one node before and after a move.
 func (c *comparison) compare(old, now stardust.Entry) error {
 	switch was, is := &old.Record, &now.Record; {
 	case was.Kind != is.Kind:
 		c.removed, c.added = append(c.removed, old), append(c.added, now)
 	case was.Digest != is.Digest:
 		names, err := c.differingAttributes(was.Entity, is.Entity)
-		names = slices.DeleteFunc(names, func(name string) bool { return !isChosen(name) })
+		names = slices.DeleteFunc(names, func(name string) bool { return !isExplicitAttribute(name) })
 		if len(names) == 0 {
 			names = nil
 		}
@@ -122,7 +122,8 @@ func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
 	return slices.Sorted(maps.Keys(differing)), nil
 }
 
-// pairMoves joins what was removed in one place and added in another, and returns everything.
+// pairMoves turns the removal and the addition of one entity into a move, and returns all differences in the order of
+// a walk.
 func (c *comparison) pairMoves() ([]Difference, error) {
 	removed := make(map[int64]*stardust.Entry, len(c.removed))
 	for i := range c.removed {

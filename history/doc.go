@@ -1,11 +1,16 @@
 // Package history works with the past of a database, in the same way for Go programs, the
-// command line and the HTTP API. It uses only the API of package stardust.
+// command line and the HTTP API.
 //
 //   - [Resolve] finds the revision that a number, a tag or a time names.
+//   - [Log] lists what was done, the oldest first, and [Runs] the newest first. Both give one entry for all commits
+//     of a run, such as one backup.
 //   - [ChangesOf] says what a commit did, and [Diff] how two revisions differ.
 //   - [Versions] lists what a path held, and [EntityVersions] what became of one node.
 //   - [Commits] lists what changed a directory, and [Deletions] what was removed from it.
 //   - [Wait] waits for the commits after a revision, from any process.
 //   - [Restore], [RestoreDeleted], [Copy] and [Undo] bring files and directories back, without moving content.
 //     [CopyInBatch] copies within a transaction.
+//
+// It reads and writes a database only through package stardust. Besides small helpers from internal/base, it imports
+// internal/db/tree, to mark the commit that restores what an unfinished run left incomplete.
 package history

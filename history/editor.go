@@ -7,7 +7,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// A copy makes a commit whenever it has so many nodes, or bytes of their attributes and paths.
+// A copy commits whenever it has collected this many nodes, or this many bytes of attributes and paths.
 const (
 	commitNodes = 32 << 10
 	commitBytes = 16 << 20
@@ -25,19 +25,19 @@ type edit func(*stardust.Batch) error
 
 // editor collects the edits of a copy or an undo. They are one commit if they fit, and else a run.
 type editor struct {
-	inRun   stardust.Tree
-	several bool // some were committed in the run
+	inRun            stardust.Tree
+	hasCommittedPart bool // some edits are committed already, as part of the run
 	// isForBatch is true if the edits go into a batch of the caller's. The editor then commits nothing.
 	isForBatch bool
 
 	edits []edit
-	// committed has what is told of an edit's node, by the edit's index.
+	// committed has the callbacks that receive an edited node's record after the commit, by the edit's index.
 	committed    map[int]func(stardust.Record)
 	nodes, bytes int
 }
 
-// withEditor commits the edits that plan adds. The command names their run; with named, it also names
-// a single commit.
+// withEditor commits the edits that plan adds. If they take several commits, the log shows a run of command. If named
+// is true, the log shows a single commit as such a run too.
 func withEditor(ctx context.Context, db *stardust.DB, command string, named bool, plan func(*editor) error) error {
 	return db.Run(ctx, &stardust.RunOptions{Command: command}, func(inRun context.Context) error {
 		e := &editor{inRun: db.Tree().WithContext(inRun), committed: make(map[int]func(stardust.Record))}
@@ -46,7 +46,7 @@ func withEditor(ctx context.Context, db *stardust.DB, command string, named bool
 		switch {
 		case err != nil:
 			return err
-		case e.several:
+		case e.hasCommittedPart:
 			return commit(inRun)
 		case named:
 			return db.Run(ctx, &stardust.RunOptions{Command: command, Stepwise: true}, commit)
@@ -57,15 +57,17 @@ func withEditor(ctx context.Context, db *stardust.DB, command string, named bool
 
 func (e *editor) add(one edit) { e.edits = append(e.edits, one) }
 
-// then has the record of the last edit's node passed to a function, after its commit.
-func (e *editor) then(committed func(stardust.Record)) { e.committed[len(e.edits)-1] = committed }
+// afterCommit registers a callback that receives the record of the last edit's node once that edit is committed.
+func (e *editor) afterCommit(committed func(stardust.Record)) {
+	e.committed[len(e.edits)-1] = committed
+}
 
 // addCopy adds the edit that makes the node at a path like an original. The options say what must be there now.
 // adjust, if not nil, may change the attributes that the edit sets; a null value removes one.
 func (e *editor) addCopy(from *original, to string, linked bool, options stardust.PutOptions, adjust func(attributeMap)) (err error) {
 	options.Attributes, err = from.attributes(linked)
 	if err == nil && adjust != nil {
-		options.Attributes, err = adjusted(options.Attributes, adjust)
+		options.Attributes, err = adjustAttributes(options.Attributes, adjust)
 	}
 	if err != nil {
 		return err
@@ -83,12 +85,13 @@ func (e *editor) addCopy(from *original, to string, linked bool, options stardus
 	return err
 }
 
-// commitIfFull is called wherever the edits so far may be seen without the rest.
+// commitIfFull commits the collected edits if they have reached the limits of one commit. Call it only where readers
+// may see those edits without the later ones.
 func (e *editor) commitIfFull() error {
 	if e.isForBatch || e.nodes < commitNodes && e.bytes < commitBytes {
 		return nil
 	}
-	e.several = true
+	e.hasCommittedPart = true
 	return e.commit(e.inRun)
 }
 
@@ -98,11 +101,11 @@ func (e *editor) commit(tree stardust.Tree) error {
 	}
 	batch := tree.NewBatch(&stardust.BatchOptions{MaxEdits: len(e.edits), Separable: true})
 	if err := e.addTo(batch); err != nil {
-		return withoutEdit(err)
+		return unwrapEditError(err)
 	}
 	result, err := batch.Commit()
 	if err != nil {
-		return withoutEdit(err)
+		return unwrapEditError(err)
 	}
 	for i, committed := range e.committed {
 		committed(result.Records[i])
@@ -122,8 +125,8 @@ func (e *editor) addTo(batch *stardust.Batch) error {
 	return nil
 }
 
-// withoutEdit drops the number of an edit, which means nothing to our caller.
-func withoutEdit(err error) error {
+// unwrapEditError drops the number of an edit, which means nothing to our caller.
+func unwrapEditError(err error) error {
 	failed, ok := errors.AsType[*stardust.EditError](err)
 	if ok {
 		return failed.Err

@@ -28,17 +28,17 @@ import (
 type lineage struct {
 	db     *stardust.DB
 	tree   stardust.Tree
-	treeAt func(*stardust.Snapshot) stardust.Tree // binds it to the search's context
+	treeAt func(*stardust.Snapshot) stardust.Tree // returns a snapshot's tree, bound to the search's context
 
 	found    []Version
-	pasts    map[string]*pathPast
+	pasts    map[string]*searchedPath
 	followed map[origin]bool
 }
 
-// pathPast is what a search knows of one path.
-type pathPast struct {
-	stays []stay
-	taken []bool // by stay
+// searchedPath is what a search knows of one path.
+type searchedPath struct {
+	stays []stayAtPath
+	taken []bool // whether the search has added each of stays
 	// origins are where the nodes came from that were moved here; valid once hasOrigins is set.
 	origins    []origin
 	hasOrigins bool
@@ -57,23 +57,23 @@ func lineageOf(ctx context.Context, db *stardust.DB, path string) ([]Version, er
 	if err != nil {
 		return nil, err
 	}
-	l := &lineage{db: db, pasts: make(map[string]*pathPast), followed: make(map[origin]bool)}
+	l := &lineage{db: db, pasts: make(map[string]*searchedPath), followed: make(map[origin]bool)}
 	l.treeAt = func(s *stardust.Snapshot) stardust.Tree { return s.Tree().WithContext(ctx) }
 	l.tree = l.treeAt(now)
 	past, err := l.pastOf(path)
 	if err != nil {
 		return nil, err
 	}
-	if err := l.take(origin{path, now.Revision()}, 0, len(past.stays)); err != nil {
+	if err := l.addStays(origin{path, now.Revision()}, 0, len(past.stays)); err != nil {
 		return nil, err
 	}
 	if len(past.stays) > 0 {
-		err = l.followOn(past.stays[len(past.stays)-1])
+		err = l.addLaterVersions(past.stays[len(past.stays)-1])
 	}
 	return l.found, err
 }
 
-func (l *lineage) pastOf(path string) (*pathPast, error) {
+func (l *lineage) pastOf(path string) (*searchedPath, error) {
 	if known := l.pasts[path]; known != nil {
 		return known, nil
 	}
@@ -81,13 +81,14 @@ func (l *lineage) pastOf(path string) (*pathPast, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := stays(past.Versions())
-	l.pasts[path] = &pathPast{stays: all, taken: make([]bool, len(all))}
+	all := splitIntoStays(past.Versions())
+	l.pasts[path] = &searchedPath{stays: all, taken: make([]bool, len(all))}
 	return l.pasts[path], nil
 }
 
-// take adds the stays at a path from one index up to another, and what preceded them elsewhere.
-func (l *lineage) take(at origin, from, to int) error {
+// addStays adds the versions of a path's stays[from:to] to the result, and the versions that those nodes had at earlier
+// paths.
+func (l *lineage) addStays(at origin, from, to int) error {
 	past := l.pasts[at.path]
 	for i := from; i < to; i++ {
 		past.taken[i] = true
@@ -99,7 +100,7 @@ func (l *lineage) take(at origin, from, to int) error {
 		arrival, known := past.stays[i][0], len(l.found)
 		earlier, moved, err := l.originOf(arrival)
 		if err == nil && moved {
-			err = l.follow(earlier)
+			err = l.followEarlierPath(earlier)
 		}
 		if err != nil {
 			return err
@@ -118,8 +119,8 @@ func (l *lineage) take(at origin, from, to int) error {
 	return l.followDirectories(at, since)
 }
 
-// follow adds what an earlier path had.
-func (l *lineage) follow(at origin) error {
+// followEarlierPath adds the versions that the file had at an earlier path.
+func (l *lineage) followEarlierPath(at origin) error {
 	if l.followed[at] {
 		return nil
 	}
@@ -128,7 +129,7 @@ func (l *lineage) follow(at origin) error {
 	if err != nil {
 		return err
 	}
-	to, _ := slices.BinarySearchFunc(past.stays, at.revision+1, func(s stay, revision int64) int { return cmp.Compare(s[0].Since, revision) })
+	to, _ := slices.BinarySearchFunc(past.stays, at.revision+1, func(s stayAtPath, revision int64) int { return cmp.Compare(s[0].Since, revision) })
 	from := to
 	for ; from > 0 && !past.taken[from-1]; from-- {
 		other, err := l.becameAnotherFile(past.stays[from-1:to], at.revision)
@@ -139,7 +140,7 @@ func (l *lineage) follow(at origin) error {
 			break
 		}
 	}
-	return l.take(at, from, to)
+	return l.addStays(at, from, to)
 }
 
 // followDirectories follows a path to where it was before each move of a directory above it,
@@ -154,7 +155,7 @@ func (l *lineage) followDirectories(at origin, since int64) error {
 			if earlier.revision < since || earlier.revision >= at.revision {
 				continue
 			}
-			if err := l.follow(origin{earlier.path + at.path[len(directory):], earlier.revision}); err != nil {
+			if err := l.followEarlierPath(origin{earlier.path + at.path[len(directory):], earlier.revision}); err != nil {
 				return err
 			}
 		}
@@ -187,7 +188,8 @@ func (l *lineage) originsOf(directory string) ([]origin, error) {
 	return past.origins, nil
 }
 
-// originOf returns where a node was before it arrived at a path, and whether it was anywhere.
+// originOf returns the path that a node had before it arrived at another. moved is false if the node was created on
+// arrival.
 func (l *lineage) originOf(arrival stardust.PathVersion) (earlier origin, moved bool, err error) {
 	before, err := l.db.KeptBefore(arrival.Since)
 	if err != nil {
@@ -203,9 +205,9 @@ func (l *lineage) originOf(arrival stardust.PathVersion) (earlier origin, moved 
 	return origin{"/" + strings.Join(names, "/"), before.Revision()}, err == nil, err
 }
 
-// becameAnotherFile reports whether the node of the first of some stays at a path had left it by
-// a revision, to be a file of its own. A node that an editor only set aside had not.
-func (l *lineage) becameAnotherFile(stays []stay, revision int64) (bool, error) {
+// becameAnotherFile reports whether the node of stays[0] had moved away by a revision and lives on as a separate
+// file. A node that an editor only set aside during a save does not count.
+func (l *lineage) becameAnotherFile(stays []stayAtPath, revision int64) (bool, error) {
 	left := stays[0][len(stays[0])-1]
 	if left.Removed || left.Until == 0 || left.Until > revision {
 		return false, nil
@@ -230,13 +232,13 @@ func (l *lineage) becameAnotherFile(stays []stay, revision int64) (bool, error) 
 	return !cameBack && !restored && !setAside, nil
 }
 
-// isBackupName reports whether editors give the old version of a file such a name.
+// isBackupName reports whether name is what editors call the backup of a file, such as "a.txt~" for "a.txt".
 func isBackupName(name, of string) bool {
 	return strings.HasPrefix(name, of+"~") || strings.HasPrefix(name, of+".") || strings.EqualFold(path.Ext(name), ".bak")
 }
 
-// followOn adds the versions that the node of a stay had from its end on, wherever it was.
-func (l *lineage) followOn(last stay) error {
+// addLaterVersions adds the versions that a node has had since it was moved away from the searched path.
+func (l *lineage) addLaterVersions(last stayAtPath) error {
 	v := last[len(last)-1]
 	if v.Until == 0 || v.Removed {
 		return nil
@@ -245,7 +247,7 @@ func (l *lineage) followOn(last stay) error {
 	if err != nil {
 		return err
 	}
-	for _, later := range ownVersions(own) {
+	for _, later := range wrapVersions(own) {
 		if later.Until == 0 || later.Until > v.Until {
 			later.Since = max(later.Since, v.Until)
 			l.found = append(l.found, later)

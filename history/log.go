@@ -14,10 +14,10 @@ import (
 
 // Entry is a line of the log: a commit, or all commits of one run.
 type Entry struct {
-	// Transaction is the last of them, and Run what it says of its run, if it has one.
+	// Transaction is the entry's last commit. Run describes that commit's run, or is nil.
 	Transaction stardust.Transaction
 	Run         *stardust.Run
-	// Changes are those of all of them.
+	// Changes are the changes of all the entry's commits.
 	Changes Changes
 	// Next is the time of the following commit, zero if there is none.
 	Next time.Time
@@ -44,15 +44,15 @@ func Log(ctx context.Context, db *stardust.DB, options *LogOptions) iter.Seq2[En
 		if options != nil {
 			o = *options
 		}
-		err := o.each(ctx, db, func(entry Entry) bool { return yield(entry, nil) })
+		err := o.eachEntry(ctx, db, func(entry Entry) bool { return yield(entry, nil) })
 		if err != nil {
 			yield(Entry{}, err)
 		}
 	}
 }
 
-// each calls yield with each entry, until that returns false.
-func (o *LogOptions) each(ctx context.Context, db *stardust.DB, yield func(Entry) bool) error {
+// eachEntry calls yield with each entry, until that returns false.
+func (o *LogOptions) eachEntry(ctx context.Context, db *stardust.DB, yield func(Entry) bool) error {
 	latest, err := db.Snapshot()
 	if err != nil {
 		return err
@@ -66,11 +66,11 @@ func (o *LogOptions) each(ctx context.Context, db *stardust.DB, yield func(Entry
 			l.runs[revision] = run[:after]
 		}
 	}
-	err = cmp.Or(err, o.narrow(ctx, db, l.runs))
+	err = cmp.Or(err, o.narrowToLast(ctx, db, l.runs))
 	if err != nil {
 		return err
 	}
-	var waiting *Entry // for the time of the next commit
+	var waiting *Entry // an entry that is held back until the next commit's time is known
 	for t, err := range db.Transactions(o.From) {
 		if waiting != nil {
 			waiting.Next = t.Time
@@ -82,7 +82,7 @@ func (o *LogOptions) each(ctx context.Context, db *stardust.DB, yield func(Entry
 		if err != nil || t.ID > o.Until {
 			return err
 		}
-		if !o.hasEntry(&t, l.runs) {
+		if !o.endsEntry(&t, l.runs) {
 			continue
 		}
 		entry := RunEntry{Entry: Entry{Transaction: t, Run: t.Run()}}
@@ -104,9 +104,9 @@ func (o *LogOptions) each(ctx context.Context, db *stardust.DB, yield func(Entry
 	return nil
 }
 
-// hasEntry reports whether an entry ends with a commit.
-func (o *LogOptions) hasEntry(t *stardust.Transaction, runs runIndex) bool {
-	return o.Commits || !t.Forgotten && runs.endsWith(t.ID)
+// endsEntry reports whether commit t is the last commit of a log entry.
+func (o *LogOptions) endsEntry(t *stardust.Transaction, runs runIndex) bool {
+	return o.Commits || !t.Forgotten && runs.isLastOfRun(t.ID)
 }
 
 // add adds the changes of one of the entry's transactions.
@@ -131,21 +131,21 @@ func (e *Entry) add(ctx context.Context, db *stardust.DB, t *stardust.Transactio
 	return nil
 }
 
-// narrow raises From to the end of the first of the last entries. It looks further and further
-// back, so it reads commits in proportion to those entries.
-func (o *LogOptions) narrow(ctx context.Context, db *stardust.DB, runs runIndex) error {
+// narrowToLast raises o.From so that only the newest o.Last entries remain. It searches backward in growing steps, so the
+// commits that it reads are in proportion to those entries.
+func (o *LogOptions) narrowToLast(ctx context.Context, db *stardust.DB, runs runIndex) error {
 	if o.Last == 0 {
 		return nil
 	}
 	for span := int64(min(o.Last, 1<<20)) * 4; ; span *= 4 {
 		from := max(o.From, o.Until-span)
 		var ends []int64
-		for t, err := range between(db, from-1, o.Until) {
+		for t, err := range transactionsBetween(db, from-1, o.Until) {
 			err = cmp.Or(err, ctx.Err())
 			if err != nil {
 				return err
 			}
-			if o.hasEntry(&t, runs) {
+			if o.endsEntry(&t, runs) {
 				ends = append(ends, t.ID)
 			}
 		}
@@ -181,7 +181,7 @@ type Commit struct {
 // safe for concurrent use.
 func Commits(ctx context.Context, db *stardust.DB, before int64, options *ChangesOptions) iter.Seq2[Commit, error] {
 	return func(yield func(Commit, error) bool) {
-		transactions := backward(ctx, db, before)
+		transactions := transactionsBackward(ctx, db, before)
 		if options != nil && absolute(options.Scope.Path) != "" {
 			revisions, all, err := revisionsBeneath(db.Tree().WithContext(ctx), options.Scope.Path)
 			if err != nil {
@@ -190,7 +190,7 @@ func Commits(ctx context.Context, db *stardust.DB, before int64, options *Change
 			}
 			if all {
 				n, _ := slices.BinarySearch(revisions, before)
-				transactions = backwardAmong(db, revisions[:n])
+				transactions = transactionsBackwardAmong(db, revisions[:n])
 			}
 		}
 		for t, err := range transactions {
@@ -205,8 +205,8 @@ func Commits(ctx context.Context, db *stardust.DB, before int64, options *Change
 	}
 }
 
-// revisionsBeneath returns the revisions that began or ended a version at or beneath a path, in
-// order, and whether those are all.
+// revisionsBeneath returns the revisions that began or ended a version at or beneath a path, in order. all is false
+// if it gave up after maxScopeVersions.
 func revisionsBeneath(tree stardust.Tree, path string) (revisions []int64, all bool, err error) {
 	tree, unpin, err := tree.Pin()
 	if err != nil {
@@ -238,8 +238,8 @@ func revisionsBeneath(tree stardust.Tree, path string) (revisions []int64, all b
 
 func isDirectory(v stardust.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }
 
-// transaction returns that of a revision; its ID is zero if the log has none.
-func transaction(db *stardust.DB, revision int64) (stardust.Transaction, error) {
+// transactionAt returns the transaction of a revision. Its ID is zero if the log has none.
+func transactionAt(db *stardust.DB, revision int64) (stardust.Transaction, error) {
 	for t, err := range db.Transactions(revision) {
 		if err != nil || t.ID == revision {
 			return t, err
@@ -249,19 +249,19 @@ func transaction(db *stardust.DB, revision int64) (stardust.Transaction, error) 
 	return stardust.Transaction{}, nil
 }
 
-// backwardAmong yields the transactions of some revisions, the last first.
-func backwardAmong(db *stardust.DB, revisions []int64) iter.Seq2[stardust.Transaction, error] {
+// transactionsBackwardAmong yields the transactions of some revisions, the last first.
+func transactionsBackwardAmong(db *stardust.DB, revisions []int64) iter.Seq2[stardust.Transaction, error] {
 	return func(yield func(stardust.Transaction, error) bool) {
 		for _, revision := range slices.Backward(revisions) {
-			if t, err := transaction(db, revision); (err != nil || t.ID != 0) && !yield(t, err) {
+			if t, err := transactionAt(db, revision); (err != nil || t.ID != 0) && !yield(t, err) {
 				return
 			}
 		}
 	}
 }
 
-// backward yields the transactions before a revision, the last first.
-func backward(ctx context.Context, db *stardust.DB, before int64) iter.Seq2[stardust.Transaction, error] {
+// transactionsBackward yields the transactions before a revision, the last first.
+func transactionsBackward(ctx context.Context, db *stardust.DB, before int64) iter.Seq2[stardust.Transaction, error] {
 	return func(yield func(stardust.Transaction, error) bool) {
 		// Entities take numbers too, and forgetting leaves gaps, so a span may be empty.
 		for end, span := before, int64(logPage); end > 1; {

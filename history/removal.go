@@ -29,30 +29,32 @@ import (
 // maxPause is the longest time between two deletions that belong together.
 const maxPause = time.Minute
 
-// removal is the deletion of a node, and of what went with it.
+// removal is the deletion of a node, together with the descendants that were deleted along with it.
 type removal struct {
 	Deletion
-	top *lost
-	// first is the revision of the first of those deletions.
+	top *deletedNode
+	// first is the revision of the earliest deletion that belongs to the removal.
 	first int64
-	// tree is that of the revision At.
+	// tree is the tree at the revision Deletion.At.
 	tree stardust.Tree
 }
 
-// took reports whether a node at or beneath the top went with it.
-func (r *removal) took(node *lost) bool { return node.last.Until >= r.first }
+// includes reports whether a node was deleted as part of this removal, and not earlier.
+func (r *removal) includes(node *deletedNode) bool { return node.last.Until >= r.first }
 
-// shows reports whether a node went with the top, and the revision At has its last content.
-func (r *removal) shows(node *lost) bool { return r.took(node) && node.last.Until > r.At }
+// hasLastContentOf reports whether a node is part of this removal, and the revision r.At has the node's last content.
+func (r *removal) hasLastContentOf(node *deletedNode) bool {
+	return r.includes(node) && node.last.Until > r.At
+}
 
-// removalOf returns the removal of a lost node, or nil if that did not happen within the scope.
-func (s Scope) removalOf(ctx context.Context, db *stardust.DB, top *lost) (*removal, error) {
-	path, within := s.beneath(top.path)
+// removalOf returns the removal of a deleted node, or nil if the node was deleted outside the scope.
+func (s Scope) removalOf(ctx context.Context, db *stardust.DB, top *deletedNode) (*removal, error) {
+	path, within := s.relativePath(top.path)
 	if !within {
 		return nil, nil
 	}
 	r := &removal{Deletion: Deletion{Path: path, Revision: top.last.Until}, top: top, first: top.last.Until}
-	seen, err := s.showBefore(ctx, db, r, r.Revision)
+	seen, err := s.setRevisionBefore(ctx, db, r, r.Revision)
 	if err != nil || !seen {
 		return nil, err
 	}
@@ -60,8 +62,8 @@ func (s Scope) removalOf(ctx context.Context, db *stardust.DB, top *lost) (*remo
 		return r, nil
 	}
 
-	revisions, written := removedAndWritten(top)
-	revisions, err = withoutPause(db, revisions, written)
+	revisions, written := removalsAndLastWrite(top)
+	revisions, err = lastBurst(db, revisions, written)
 	if err != nil {
 		return nil, err
 	}
@@ -74,14 +76,13 @@ func (s Scope) removalOf(ctx context.Context, db *stardust.DB, top *lost) (*remo
 	}
 	i, _ := slices.BinarySearch(revisions, complete.Revision()+1)
 	if i < len(revisions) {
-		_, err = s.showBefore(ctx, db, r, revisions[i])
+		_, err = s.setRevisionBefore(ctx, db, r, revisions[i])
 	}
 	return r, err
 }
 
-// showBefore makes the last kept revision before another the removal's At, if the scope has its
-// node then.
-func (s Scope) showBefore(ctx context.Context, db *stardust.DB, r *removal, revision int64) (seen bool, err error) {
+// setRevisionBefore sets r.At to the last kept revision before the given one, if the removed node was within the scope then.
+func (s Scope) setRevisionBefore(ctx context.Context, db *stardust.DB, r *removal, revision int64) (seen bool, err error) {
 	then, node, err := s.findBefore(ctx, db, r.top.last.Record.Entity, revision)
 	if node == nil {
 		return false, err
@@ -92,7 +93,7 @@ func (s Scope) showBefore(ctx context.Context, db *stardust.DB, r *removal, revi
 }
 
 // findBefore finds a node in the last kept revision before another; nil if the scope lacks it then.
-func (s Scope) findBefore(ctx context.Context, db *stardust.DB, entity, revision int64) (*stardust.Snapshot, *located, error) {
+func (s Scope) findBefore(ctx context.Context, db *stardust.DB, entity, revision int64) (*stardust.Snapshot, *locatedNode, error) {
 	then, err := db.KeptBefore(revision)
 	if err != nil {
 		return nil, nil, err
@@ -105,9 +106,9 @@ func (s Scope) findBefore(ctx context.Context, db *stardust.DB, entity, revision
 	return then, node, err
 }
 
-// removedAndWritten returns the revisions that removed a directory and its contents, in order,
+// removalsAndLastWrite returns the revisions that removed a directory and its contents, in order,
 // and the last one that wrote any of them.
-func removedAndWritten(top *lost) (removed []int64, written int64) {
+func removalsAndLastWrite(top *deletedNode) (removed []int64, written int64) {
 	for node := range top.all() {
 		removed = append(removed, min(node.last.Until, top.last.Until))
 		written = max(written, node.written)
@@ -116,8 +117,9 @@ func removedAndWritten(top *lost) (removed []int64, written int64) {
 	return slices.Compact(removed), written
 }
 
-// withoutPause returns the last of some ascending revisions, and those that belong together with it.
-func withoutPause(db *stardust.DB, revisions []int64, written int64) ([]int64, error) {
+// lastBurst returns the tail of some ascending revisions that counts as one deletion. The tail has no pause longer
+// than maxPause, and begins at most maxPause before the revision written.
+func lastBurst(db *stardust.DB, revisions []int64, written int64) ([]int64, error) {
 	lastWrite, err := timeOf(db, written)
 	if err != nil {
 		return nil, err
@@ -150,11 +152,11 @@ func timeOf(db *stardust.DB, revision int64) (time.Time, error) {
 // originals yields the nodes of a removal that the scope had when they were removed.
 func (s Scope) originals(ctx context.Context, db *stardust.DB, r *removal) iter.Seq2[original, error] {
 	return func(yield func(original, error) bool) {
-		for stack := []*lost{r.top}; len(stack) > 0; {
+		for stack := []*deletedNode{r.top}; len(stack) > 0; {
 			node := stack[len(stack)-1]
 			stack = stack[:len(stack)-1]
 			tree := r.tree
-			if !r.shows(node) {
+			if !r.hasLastContentOf(node) {
 				then, found, err := s.findBefore(ctx, db, node.last.Record.Entity, node.last.Until)
 				if err != nil {
 					yield(original{}, err)
@@ -170,7 +172,7 @@ func (s Scope) originals(ctx context.Context, db *stardust.DB, r *removal) iter.
 				return
 			}
 			for _, child := range slices.Backward(node.children) {
-				if r.took(child) {
+				if r.includes(child) {
 					stack = append(stack, child)
 				}
 			}

@@ -139,21 +139,22 @@ func previous(ctx context.Context, db *stardust.DB, path string) (revision int64
 	then = path
 	switch {
 	case err == nil && now.Kind == stardust.KindDirectory:
-		revision, err = beforeLastRun(ctx, db, path)
+		revision, err = revisionBeforeLastRun(ctx, db, path)
 	case err == nil || errors.Is(err, stardust.StatusNotFound):
 		revision, err = lastOtherVersion(ctx, db, path, &now)
 	}
 	if err == nil && revision == 0 && now.Kind == stardust.KindFile {
-		revision, then, err = beforeMove(ctx, db, path, &now)
+		revision, then, err = lastVersionBeforeMove(ctx, db, path, &now)
 	}
 	if err == nil && revision == 0 {
-		err = &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("the history has no earlier version of %q", "/"+trimmed(path))}
+		err = &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("the history has no earlier version of %q", "/"+relativePath(path))}
 	}
 	return revision, then, err
 }
 
-// beforeMove is lastOtherVersion among the versions that a file had under its earlier paths.
-func beforeMove(ctx context.Context, db *stardust.DB, path string, now *stardust.Record) (revision int64, then string, err error) {
+// lastVersionBeforeMove returns a readable revision at which a file last had other content under an earlier path, and that path.
+// The revision is zero if there is none.
+func lastVersionBeforeMove(ctx context.Context, db *stardust.DB, path string, now *stardust.Record) (revision int64, then string, err error) {
 	versions, err := Versions(ctx, db, path, Scope{})
 	if err != nil {
 		return 0, "", err
@@ -167,22 +168,23 @@ func beforeMove(ctx context.Context, db *stardust.DB, path string, now *stardust
 			return 0, "", err
 		}
 		if v.Until == 0 || first.Revision() < v.Until {
-			return first.Revision(), trimmed(v.Path), nil
+			return first.Revision(), relativePath(v.Path), nil
 		}
 	}
 	return 0, "", nil
 }
 
-func trimmed(path string) string {
+func relativePath(path string) string {
 	if whole := absolute(path); whole != "" {
 		return whole[1:]
 	}
 	return ""
 }
 
-// lastOtherVersion returns the last readable revision at which a path had something else than now, or zero.
+// lastOtherVersion returns the last readable revision at which a path had another kind or content than the node now,
+// or zero.
 func lastOtherVersion(ctx context.Context, db *stardust.DB, path string, now *stardust.Record) (int64, error) {
-	past, err := db.Tree().WithContext(ctx).PathHistory(0, trimmed(path))
+	past, err := db.Tree().WithContext(ctx).PathHistory(0, relativePath(path))
 	if err != nil {
 		return 0, err
 	}
@@ -201,8 +203,8 @@ func lastOtherVersion(ctx context.Context, db *stardust.DB, path string, now *st
 	return 0, nil
 }
 
-// beforeLastRun returns the last readable revision before the latest run that changed a directory, or zero.
-func beforeLastRun(ctx context.Context, db *stardust.DB, path string) (int64, error) {
+// revisionBeforeLastRun returns the last readable revision before the latest run that changed a directory, or zero.
+func revisionBeforeLastRun(ctx context.Context, db *stardust.DB, path string) (int64, error) {
 	latest, err := db.Snapshot()
 	if err != nil {
 		return 0, err
@@ -228,7 +230,7 @@ func beforeLastRun(ctx context.Context, db *stardust.DB, path string) (int64, er
 			if whole, err := isWhole(db, before.Revision(), path); whole || err != nil {
 				return before.Revision(), err
 			}
-			lastRun = run // it was cut short, so it goes too
+			lastRun = run // this run was interrupted, so go back before it too
 		}
 		first = c.Transaction.ID
 	}
@@ -239,8 +241,8 @@ func beforeLastRun(ctx context.Context, db *stardust.DB, path string) (int64, er
 func isWhole(db *stardust.DB, revision int64, path string) (bool, error) {
 	runs, err := db.UnfinishedRuns(revision)
 	return !slices.ContainsFunc(runs, func(run stardust.UnfinishedRun) bool {
-		_, beneath := Scope{Path: path}.beneath(absolute(run.Destination))
-		_, above := Scope{Path: run.Destination}.beneath(absolute(path))
+		_, beneath := Scope{Path: path}.relativePath(absolute(run.Destination))
+		_, above := Scope{Path: run.Destination}.relativePath(absolute(path))
 		return beneath || above
 	}), err
 }

@@ -50,7 +50,7 @@ func Runs(ctx context.Context, db *stardust.DB, before int64, options *ChangesOp
 	}
 }
 
-// runLog is a call of Runs.
+// runLog holds the runs and tags that one call of Runs or Log needs to build its entries.
 type runLog struct {
 	db      *stardust.DB
 	options ChangesOptions
@@ -58,11 +58,12 @@ type runLog struct {
 	tags    map[int64][]string
 }
 
-// runIndex is the result of [stardust.DB.RunRevisions].
+// runIndex maps each revision of a run to all revisions of that run; see [stardust.DB.RunRevisions].
 type runIndex map[int64][]int64
 
-// with returns the revisions of the run that has one, or else that one alone.
-func (r runIndex) with(revision int64) []int64 {
+// revisionsOfRun returns all revisions of the run that a revision belongs to. For a commit outside a run it returns only that
+// revision.
+func (r runIndex) revisionsOfRun(revision int64) []int64 {
 	if r[revision] == nil {
 		return []int64{revision}
 	}
@@ -85,11 +86,11 @@ func (l *runLog) candidates(ctx context.Context, before int64) (iter.Seq2[stardu
 		before = slices.Max(slices.AppendSeq([]int64{latest.Revision()}, maps.Keys(runs))) + 1
 	}
 	if absolute(l.options.Scope.Path) == "" {
-		return backward(ctx, l.db, before), nil
+		return transactionsBackward(ctx, l.db, before), nil
 	}
 	revisions, all, err := revisionsBeneath(l.db.Tree().WithContext(ctx), l.options.Scope.Path)
 	if err != nil || !all {
-		return backward(ctx, l.db, before), err
+		return transactionsBackward(ctx, l.db, before), err
 	}
 	ends := slices.Collect(maps.Keys(l.tags))
 	for _, revision := range revisions {
@@ -97,17 +98,17 @@ func (l *runLog) candidates(ctx context.Context, before int64) (iter.Seq2[stardu
 		if err != nil {
 			return nil, err
 		}
-		run := l.runs.with(kept.Revision())
+		run := l.runs.revisionsOfRun(kept.Revision())
 		ends = append(ends, run[len(run)-1])
 	}
 	slices.Sort(ends)
 	n, _ := slices.BinarySearch(ends, before)
-	return backwardAmong(l.db, slices.Compact(ends[:n])), nil
+	return transactionsBackwardAmong(l.db, slices.Compact(ends[:n])), nil
 }
 
-// endsWith reports whether a kept revision is the last of its run, or stands alone.
-func (r runIndex) endsWith(revision int64) bool {
-	run := r.with(revision)
+// isLastOfRun reports whether a kept revision is the last of its run, or stands alone.
+func (r runIndex) isLastOfRun(revision int64) bool {
+	run := r.revisionsOfRun(revision)
 	return run[len(run)-1] == revision
 }
 
@@ -122,7 +123,7 @@ func commitsOfRun(db *stardust.DB, run []int64, since int64) iter.Seq2[stardust.
 				yield(stardust.Transaction{}, err)
 				return
 			}
-			for t, err := range between(db, max(previous.Revision(), since), revision) {
+			for t, err := range transactionsBetween(db, max(previous.Revision(), since), revision) {
 				if !yield(t, err) || err != nil {
 					return
 				}
@@ -131,12 +132,12 @@ func commitsOfRun(db *stardust.DB, run []int64, since int64) iter.Seq2[stardust.
 	}
 }
 
-// addChanges adds those of all commits whose end is the entry's transaction.
+// addChanges adds to an entry the changes of all commits that are listed under it.
 func (l *runLog) addChanges(ctx context.Context, e *RunEntry) error {
-	if !l.runs.endsWith(e.Transaction.ID) {
+	if !l.runs.isLastOfRun(e.Transaction.ID) {
 		return nil
 	}
-	for t, err := range commitsOfRun(l.db, l.runs.with(e.Transaction.ID), l.options.Scope.Since) {
+	for t, err := range commitsOfRun(l.db, l.runs.revisionsOfRun(e.Transaction.ID), l.options.Scope.Since) {
 		if err == nil {
 			err = e.add(ctx, l.db, &t, l.options)
 		}
@@ -168,8 +169,8 @@ func (l *runLog) addTags(ctx context.Context, e *RunEntry) error {
 	return err
 }
 
-// between yields the transactions after one revision, up to and including another.
-func between(db *stardust.DB, after, last int64) iter.Seq2[stardust.Transaction, error] {
+// transactionsBetween yields the transactions after one revision, up to and including another.
+func transactionsBetween(db *stardust.DB, after, last int64) iter.Seq2[stardust.Transaction, error] {
 	return func(yield func(stardust.Transaction, error) bool) {
 		for t, err := range db.Transactions(after + 1) {
 			if t.ID > last || !yield(t, err) || t.ID == last {
@@ -184,15 +185,15 @@ func between(db *stardust.DB, after, last int64) iter.Seq2[stardust.Transaction,
 func IsIncomplete(db *stardust.DB, revision int64, path string) (bool, error) {
 	runs, err := db.UnfinishedRuns(revision)
 	return slices.ContainsFunc(runs, func(run stardust.UnfinishedRun) bool {
-		_, above := Scope{Path: run.Destination}.beneath(absolute(path))
-		_, beneath := Scope{Path: path}.beneath(absolute(run.Destination))
+		_, above := Scope{Path: run.Destination}.relativePath(absolute(path))
+		_, beneath := Scope{Path: path}.relativePath(absolute(run.Destination))
 		return above || beneath
 	}), err
 }
 
-// restoring returns the context for edits that restore some paths to a revision. If a path was complete at that
+// contextForRestore returns the context for edits that restore some paths to a revision. If a path was complete at that
 // revision, the edits end the warning about an unfinished run at or beneath it.
-func restoring(ctx context.Context, db *stardust.DB, revision int64, paths []string) (context.Context, error) {
+func contextForRestore(ctx context.Context, db *stardust.DB, revision int64, paths []string) (context.Context, error) {
 	now, err := db.Snapshot()
 	if err != nil {
 		return ctx, err
@@ -220,10 +221,11 @@ func restoring(ctx context.Context, db *stardust.DB, revision int64, paths []str
 	return tree.WithRestored(ctx, slices.Compact(restored)), nil
 }
 
-// undoing returns such a context for the undo of the run of a revision. before is the last kept revision before that run.
-// It leaves out destinations that are undone only in part, and those that another run has written to since.
-func undoing(ctx context.Context, db *stardust.DB, before, revision int64, o *UndoOptions) (context.Context, error) {
-	named, err := transaction(db, revision)
+// contextForUndo returns the context for edits that undo a revision's run, so that they end the warning if that run is
+// unfinished. before is the last kept revision before the run. The warning stays for destinations that are undone
+// only in part, and for those that another run has written to since.
+func contextForUndo(ctx context.Context, db *stardust.DB, before, revision int64, o *UndoOptions) (context.Context, error) {
+	named, err := transactionAt(db, revision)
 	undone := named.Run()
 	if err != nil || !o.Run || undone == nil {
 		return ctx, err
@@ -241,10 +243,10 @@ func undoing(ctx context.Context, db *stardust.DB, before, revision int64, o *Un
 			paths = slices.DeleteFunc(paths, func(path string) bool { return isWithin(other, path) || isWithin(path, other) })
 		}
 	}
-	return restoring(ctx, db, before, paths)
+	return contextForRestore(ctx, db, before, paths)
 }
 
 func isWithin(path, top string) bool {
-	_, within := Scope{Path: top}.beneath(absolute(path))
+	_, within := Scope{Path: top}.relativePath(absolute(path))
 	return within
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// saveTime is the longest pause between two steps of a save.
-const saveTime = time.Minute
+// maxSavePause is the longest pause between two steps by which an editor saves a file.
+const maxSavePause = time.Minute
 
 // Saves says what became of a file that programs have saved as new nodes.
 type Saves struct {
@@ -32,8 +32,8 @@ func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Tim
 	if err != nil {
 		return saves, err
 	}
-	all := stays(past.Versions())
-	i := slices.IndexFunc(all, func(s stay) bool { return s[0].Record.Entity == entity && s[len(s)-1].Until > after })
+	all := splitIntoStays(past.Versions())
+	i := slices.IndexFunc(all, func(s stayAtPath) bool { return s[0].Record.Entity == entity && s[len(s)-1].Until > after })
 	for ; i >= 0; i++ {
 		left := all[i][len(all[i])-1]
 		if left.Until == 0 || isDirectory(left) {
@@ -42,7 +42,7 @@ func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Tim
 		saves.Left = cmp.Or(saves.Left, left.Until)
 		check := saveCheck{db: db}
 		if i+1 == len(all) || !check.isSave(left, all[i+1][0], after) {
-			saves.Pending = check.isAside(left) && now.Sub(check.time(left.Until)).Abs() < saveTime
+			saves.Pending = check.wasRenamedInDirectory(left) && now.Sub(check.time(left.Until)).Abs() < maxSavePause
 			return saves, check.err
 		}
 		saves.Entity, saves.Revision = all[i+1][0].Record.Entity, all[i+1][0].Since
@@ -50,7 +50,7 @@ func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Tim
 	return saves, nil
 }
 
-// saveCheck looks at one change of the node at a path. It keeps its first error.
+// saveCheck decides whether one node replaced another because an editor saved the file. It keeps its first error.
 type saveCheck struct {
 	db  *stardust.DB
 	err error
@@ -68,14 +68,14 @@ func (c *saveCheck) versions(of stardust.PathVersion) []stardust.Version {
 	return own
 }
 
-// areClose reports whether two revisions may be steps of one save.
-func (c *saveCheck) areClose(a, b int64) bool {
+// areCloseInTime reports whether two revisions may be steps of one save.
+func (c *saveCheck) areCloseInTime(a, b int64) bool {
 	at := c.time(a)
-	return !at.IsZero() && c.time(b).Sub(at).Abs() < saveTime
+	return !at.IsZero() && c.time(b).Sub(at).Abs() < maxSavePause
 }
 
-// isAside reports whether a node left its path for another name in the same directory.
-func (c *saveCheck) isAside(left stardust.PathVersion) bool {
+// wasRenamedInDirectory reports whether a node left its path for another name in the same directory.
+func (c *saveCheck) wasRenamedInDirectory(left stardust.PathVersion) bool {
 	return slices.ContainsFunc(c.versions(left), func(v stardust.Version) bool {
 		return v.Revision == left.Until && v.Parent == left.Record.Parent
 	})
@@ -91,11 +91,11 @@ func (c *saveCheck) isSave(left, came stardust.PathVersion, after int64) bool {
 		return left.Until == came.Since
 	}
 	own := c.versions(left)
-	if len(own) == 0 || !c.areClose(left.Until, came.Since) {
+	if len(own) == 0 || !c.areCloseInTime(left.Until, came.Since) {
 		return false
 	}
 	end := own[len(own)-1]
-	isDiscarded := end.Removed && end.Until >= came.Since && c.areClose(left.Until, end.Until)
+	isDiscarded := end.Removed && end.Until >= came.Since && c.areCloseInTime(left.Until, end.Until)
 	return isDiscarded || isBackupName(end.Name, left.Record.Name)
 }
 
@@ -103,7 +103,7 @@ func (c *saveCheck) isSave(left, came stardust.PathVersion, after int64) bool {
 // shortly before it came to a path.
 func (c *saveCheck) isJustWritten(came stardust.PathVersion) bool {
 	_, err := c.db.AsOf(came.Since - 1)
-	if errors.Is(err, stardust.StatusNotFound) { // where it came from is forgotten
+	if errors.Is(err, stardust.StatusNotFound) { // the node's earlier path is forgotten
 		return false
 	}
 	c.err = cmp.Or(c.err, err)
@@ -111,7 +111,7 @@ func (c *saveCheck) isJustWritten(came stardust.PathVersion) bool {
 		if v.Revision >= came.Since || v.Size == 0 {
 			return false
 		}
-		return v.Digest != came.Record.Digest || !c.areClose(v.Revision, came.Since)
+		return v.Digest != came.Record.Digest || !c.areCloseInTime(v.Revision, came.Since)
 	})
 	return !hadOwnContent && c.err == nil
 }
@@ -131,7 +131,7 @@ type Revival struct {
 //
 // It returns the errors of reading a tree and those of after, and is safe for concurrent use.
 func FindRevival(db *stardust.DB, past stardust.PathHistory, entity int64, after func() (int64, error)) (Revival, error) {
-	all := stays(past.Versions())
+	all := splitIntoStays(past.Versions())
 	last := len(all) - 1
 	for last >= 0 && all[last][0].Record.Entity != entity {
 		last--
@@ -164,8 +164,8 @@ func FindRevival(db *stardust.DB, past stardust.PathHistory, entity int64, after
 	return Revival{}, nil
 }
 
-// repeatsContent reports whether two stays have a content in common. Without that, nothing more need be read.
-func repeatsContent(all []stay) bool {
+// repeatsContent reports whether two occupants of a path had the same content. If not, there is no revival.
+func repeatsContent(all []stayAtPath) bool {
 	firstStay := make(map[stardust.Digest]int)
 	for i, s := range all {
 		for _, v := range s {

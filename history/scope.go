@@ -10,7 +10,7 @@ import (
 
 // Scope is the part of the history that a caller may see. The zero value is all of it.
 type Scope struct {
-	// Path is a node's; only it and what is beneath it is seen.
+	// Path limits the scope to one node and all beneath it.
 	Path string
 	// Visible, if not nil, says whether anything of the tree at a revision is seen.
 	Visible func(stardust.Tree) (bool, error)
@@ -18,10 +18,12 @@ type Scope struct {
 	Since int64
 }
 
-func (s Scope) whole() bool { return absolute(s.Path) == "" && s.Visible == nil && s.Since == 0 }
+func (s Scope) isUnrestricted() bool {
+	return absolute(s.Path) == "" && s.Visible == nil && s.Since == 0
+}
 
-// beneath returns the part of an absolute path within the scope, and whether it lies there.
-func (s Scope) beneath(path string) (string, bool) {
+// relativePath returns the part of an absolute path within the scope, and whether it lies there.
+func (s Scope) relativePath(path string) (string, bool) {
 	rest, ok := strings.CutPrefix(path, absolute(s.Path))
 	return rest, ok && (rest == "" || rest[0] == '/')
 }
@@ -42,12 +44,12 @@ type view struct {
 	scope       Scope
 	tree        stardust.Tree
 	visible     bool
-	exact       bool             // it is the very revision whose facts are looked at
-	directories map[int64]string // absolute paths
+	exact       bool             // the tree is at the examined commit itself, and not at a later kept revision
+	directories map[int64]string // a cache of absolute paths, by entity
 }
 
-// located is a node with its path within the scope.
-type located struct {
+// locatedNode is a node with its path within the scope.
+type locatedNode struct {
 	record stardust.Record
 	path   string
 }
@@ -60,8 +62,8 @@ func (s Scope) view(ctx context.Context, at *stardust.Snapshot) (v *view, err er
 	return v, err
 }
 
-// find returns nil for a node that is not there, or not in the scope.
-func (v *view) find(entity int64) (*located, error) {
+// find returns the node of an entity with its path, or nil if the node is absent or outside the scope.
+func (v *view) find(entity int64) (*locatedNode, error) {
 	if !v.visible {
 		return nil, nil
 	}
@@ -75,7 +77,7 @@ func (v *view) find(entity int64) (*located, error) {
 	return v.locateByParent(record)
 }
 
-// top returns the scope's own node, or nil.
+// top returns the node at the scope's path, or nil.
 func (v *view) top() (*stardust.Record, error) {
 	record, err := v.tree.Resolve(v.scope.Path)
 	if !v.visible || isAbsent(err) || errors.Is(err, stardust.StatusInvalidArgument) { // a file may be in the way
@@ -85,7 +87,7 @@ func (v *view) top() (*stardust.Record, error) {
 }
 
 // locateByParent finds a node by its parent and name; nil if that is not in the scope.
-func (v *view) locateByParent(record stardust.Record) (*located, error) {
+func (v *view) locateByParent(record stardust.Record) (*locatedNode, error) {
 	if !v.visible {
 		return nil, nil
 	}
@@ -98,11 +100,11 @@ func (v *view) locateByParent(record stardust.Record) (*located, error) {
 		directory = "/" + strings.Join(names, "/")
 		v.directories[record.Parent] = directory
 	}
-	path, within := v.scope.beneath(directory + "/" + record.Name)
+	path, within := v.scope.relativePath(directory + "/" + record.Name)
 	if !within {
 		return nil, nil
 	}
-	return &located{record, path}, nil
+	return &locatedNode{record, path}, nil
 }
 
 // isAbsent reports whether an error says that a node is not there, and not that the revision is gone.

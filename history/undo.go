@@ -56,14 +56,14 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 	if err != nil {
 		return err
 	}
-	ctx, err = undoing(ctx, db, before.Revision(), revision, &o)
+	ctx, err = contextForUndo(ctx, db, before.Revision(), revision, &o)
 	if err != nil {
 		return err
 	}
 	selected := slices.DeleteFunc(changes, func(c Change) bool {
-		_, to := Scope{Path: o.Path}.beneath(c.Path)
-		_, from := Scope{Path: o.Path}.beneath(c.From)
-		return !to && !from || c.Path == "" // the scope's own node is its owner's to change
+		_, to := Scope{Path: o.Path}.relativePath(c.Path)
+		_, from := Scope{Path: o.Path}.relativePath(c.From)
+		return !to && !from || c.Path == "" // a caller who is confined to a scope may not change its top node
 	})
 	for range undoTries {
 		u := undo{
@@ -75,7 +75,7 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 		err = withEditor(ctx, db, commandUndo, true, func(e *editor) error {
 			u.editor = e
 			err := u.plan(selected)
-			if err == nil && len(e.edits) == 0 && !e.several {
+			if err == nil && len(e.edits) == 0 && !e.hasCommittedPart {
 				return nothingToUndo(revision)
 			}
 			return err
@@ -83,7 +83,7 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 		if !isLostRace(err) {
 			return err
 		}
-		if u.editor == nil || u.several { // a new plan would take the committed part for later work
+		if u.editor == nil || u.hasCommittedPart { // a new plan would take the committed part for later work
 			break
 		}
 	}
@@ -105,11 +105,11 @@ func undoneChanges(ctx context.Context, db *stardust.DB, revision int64, o *Undo
 	if o.Run {
 		runs, err = db.RunRevisions()
 	}
-	run := runs.with(revision)
+	run := runs.revisionsOfRun(revision)
 	after, errAfter := db.AsOf(run[len(run)-1])
 	before, errBefore := db.KeptBefore(run[0])
-	first, errFirst := transaction(db, run[0])
-	last, errLast := transaction(db, run[len(run)-1])
+	first, errFirst := transactionAt(db, run[0])
+	last, errLast := transactionAt(db, run[len(run)-1])
 	err = cmp.Or(err, errAfter, errBefore, errFirst, errLast)
 	if err != nil || first.ID == 0 {
 		return nil, nil, nil, cmp.Or(err, nothingToUndo(revision))
@@ -134,10 +134,11 @@ func undoneChanges(ctx context.Context, db *stardust.DB, revision int64, o *Undo
 	return before, after, changes.List, err
 }
 
-// joinedRun is the commits of a run as one.
+// joinedRun holds the facts of all commits of a run, as if they were one transaction.
 type joinedRun struct {
 	stardust.Transaction
-	// ofKept has the entities that its kept commits wrote, and ofOthers those that others wrote between them.
+	// ofKept has the entities that the run's kept commits wrote. ofOthers has the entities that other writers changed
+	// during the run.
 	ofKept, ofOthers map[int64]bool
 }
 
@@ -154,7 +155,7 @@ func joinRun(db *stardust.DB, run []int64) (*joinedRun, error) {
 			joined.ofKept[fact.Entity] = joined.ofKept[fact.Entity] || !t.Forgotten
 		}
 	}
-	for t, err := range between(db, run[0], run[len(run)-1]) {
+	for t, err := range transactionsBetween(db, run[0], run[len(run)-1]) {
 		if err != nil {
 			return nil, err
 		}
@@ -165,8 +166,8 @@ func joinRun(db *stardust.DB, run []int64) (*joinedRun, error) {
 	return joined, nil
 }
 
-// changesOfRun returns one change for each node. It refuses a node whose state before the run is not the run's to bring
-// back. What forgotten commits did away from the run's destinations was the work of others, and is left out.
+// changesOfRun returns a run's net change of each node. It refuses if another writer changed one of those nodes
+// during the run. Changes of forgotten commits outside the run's destinations were made by others, and are left out.
 func changesOfRun(ctx context.Context, db *stardust.DB, run []int64, destinations []string, before, after *stardust.Snapshot, scope Scope) (changes []Change, _ error) {
 	joined, errJoin := joinRun(db, run)
 	old, errOld := scope.view(ctx, before)
@@ -180,7 +181,7 @@ func changesOfRun(ctx context.Context, db *stardust.DB, run []int64, destination
 			return isWithin(at, top) || isWithin(from, top) || c.Action == Created && isWithin(top, at)
 		})
 	}
-	for _, c := range actions(&joined.Transaction, before.Revision()) {
+	for _, c := range changesFromFacts(&joined.Transaction, before.Revision()) {
 		seen, errSeen := c.locate(old, now, true)
 		was, errWas := old.find(c.Record.Entity)
 		switch {

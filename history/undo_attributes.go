@@ -13,7 +13,8 @@ import (
 // attributeStates has the attributes of a node before the undone commit, after it, and now.
 type attributeStates struct{ was, became, is attributeMap }
 
-// attributesOf reads the states of an entity that the commit has changed. now is the node that has its path now.
+// attributesOf reads the attributes of a changed entity before the undone commit, after it, and now. now is the node
+// that has the entity's path at present.
 func (u *undo) attributesOf(entity int64, now *stardust.Record) (attributeStates, error) {
 	was, errWas := otherAttributes(u.before, entity)
 	became, errBecame := otherAttributes(u.after, entity)
@@ -21,13 +22,14 @@ func (u *undo) attributesOf(entity int64, now *stardust.Record) (attributeStates
 	return attributeStates{was, became, is}, cmp.Or(errWas, errBecame, errIs)
 }
 
-// onlyChosen returns the states without the attributes that go with the content.
-func (s attributeStates) onlyChosen() attributeStates {
-	return attributeStates{chosen(s.was), chosen(s.became), chosen(s.is)}
+// onlyExplicit returns the states without the attributes that go with the content.
+func (s attributeStates) onlyExplicit() attributeStates {
+	return attributeStates{explicitAttributes(s.was), explicitAttributes(s.became), explicitAttributes(s.is)}
 }
 
-// takeBack returns the attributes to set, in which nil removes one. They are those that the commit changed and that lack
-// their former value. It refuses if a later commit has given a chosen attribute among them a third value.
+// takeBack returns the attributes that the undo must set; a nil value removes one. They are the attributes that the
+// commit changed and that lack their former value. It refuses if a later commit has given one of them a third value
+// on purpose (see isExplicitAttribute).
 func (s attributeStates) takeBack(path string) (attributeMap, error) {
 	back := make(attributeMap)
 	for _, state := range []attributeMap{s.was, s.became} {
@@ -35,7 +37,7 @@ func (s attributeStates) takeBack(path string) (attributeMap, error) {
 			if slices.Equal(s.was[name], s.became[name]) || slices.Equal(s.was[name], s.is[name]) {
 				continue
 			}
-			if isChosen(name) && !slices.Equal(s.is[name], s.became[name]) {
+			if isExplicitAttribute(name) && !slices.Equal(s.is[name], s.became[name]) {
 				return nil, changedSince(path)
 			}
 			back[name] = s.was[name]
@@ -49,7 +51,7 @@ func (s attributeStates) takeBack(path string) (attributeMap, error) {
 // The undo is refused if the undone commit and a later one have both changed a setting, to different values.
 func (s attributeStates) keepLaterMembers(path string, back attributeMap, contentReturns bool) error {
 	for _, name := range attributes.SharedNames() {
-		if isChosen(name) || slices.Equal(s.became[name], s.is[name]) {
+		if isExplicitAttribute(name) || slices.Equal(s.became[name], s.is[name]) {
 			continue
 		}
 		members := attributeStates{membersOf(s.was[name]), membersOf(s.became[name]), membersOf(s.is[name])}
@@ -108,9 +110,9 @@ func membersOf(value json.RawMessage) attributeMap {
 	return members
 }
 
-// isAsLeft reports whether the node has just the chosen attributes that the commit left.
-func (s attributeStates) isAsLeft() bool {
-	return maps.EqualFunc(chosen(s.became), chosen(s.is), slices.Equal[json.RawMessage])
+// isUnchangedSince reports whether the node's user attributes and tags are still as the undone commit left them.
+func (s attributeStates) isUnchangedSince() bool {
+	return maps.EqualFunc(explicitAttributes(s.became), explicitAttributes(s.is), slices.Equal[json.RawMessage])
 }
 
 // planState adds the edit that gives the node at a path the content of old, and the attributes in back. Each of those
@@ -118,7 +120,7 @@ func (s attributeStates) isAsLeft() bool {
 func (u *undo) planState(path string, now, old *stardust.Record, back attributeMap) error {
 	source := originalIn(u.now, stardust.Entry{Record: *now})
 	switch {
-	case !alike(now, old):
+	case !sameKindAndContent(now, old):
 		source = originalIn(u.before, stardust.Entry{Record: *old})
 	case len(back) == 0:
 		return nil
@@ -129,8 +131,8 @@ func (u *undo) planState(path string, now, old *stardust.Record, back attributeM
 	}
 	expected := stardust.PutOptions{ExpectedRevision: now.Revision, ExpectedEntity: now.Entity}
 	return u.addCopy(&source, at, true, expected, func(set attributeMap) {
-		// Later commits may have changed other chosen attributes.
-		maps.DeleteFunc(set, func(name string, _ json.RawMessage) bool { return isChosen(name) })
+		// Later commits may have changed other user attributes, or the tags.
+		maps.DeleteFunc(set, func(name string, _ json.RawMessage) bool { return isExplicitAttribute(name) })
 		maps.Copy(set, back)
 	})
 }
@@ -146,7 +148,7 @@ func (u *undo) isBroughtBack(entity int64) (bool, error) {
 		if err != nil || run == nil || run.Command != commandUndo && run.Command != commandRestore {
 			return false, err
 		}
-		for _, c := range actions(&t, u.revision) { // all at once, so that no commit is read twice
+		for _, c := range changesFromFacts(&t, u.revision) { // all at once, so that no commit is read twice
 			if c.Action == Created {
 				u.broughtBack[c.Record.Entity] = true
 			}

@@ -31,13 +31,13 @@ type undo struct {
 	*editor
 	db                 *stardust.DB
 	before, after, now stardust.Tree
-	revision           int64  // of after
-	top                string // the scope's path; the others are relative to it
-	parking            string // begins the absolute paths of parked nodes
+	revision           int64  // the revision of the tree after
+	top                string // the scope's path, to which the other paths are relative
+	parking            string // the prefix of the temporary names that moved nodes get in the root
 
-	freed    map[string]bool   // present paths, of what is removed or parked
+	freed    map[string]bool   // the present paths of the nodes that are removed or parked
 	moved    map[string]string // the present path of each parked node, by its former one
-	restored map[string]bool   // former paths, of what is made anew
+	restored map[string]bool   // the former paths of the nodes that are created again
 
 	broughtBack map[int64]bool // entities that a later undo or restore is known to have made
 }
@@ -57,7 +57,7 @@ func (u *undo) plan(changes []Change) error {
 		var err error
 		switch c.Action {
 		case Moved:
-			err = u.planReturn(c)
+			err = u.planMoveBack(c)
 		case Removed:
 			err = u.planRemoved(c)
 		}
@@ -68,8 +68,8 @@ func (u *undo) plan(changes []Change) error {
 	return nil
 }
 
-// present returns the node that has a path now, or nil.
-func (u *undo) present(path string) (*stardust.Record, error) {
+// currentNode returns the node that has a path now, or nil.
+func (u *undo) currentNode(path string) (*stardust.Record, error) {
 	record, err := u.now.Resolve(u.top + path)
 	switch {
 	case isAbsent(err):
@@ -80,10 +80,10 @@ func (u *undo) present(path string) (*stardust.Record, error) {
 	return &record, err
 }
 
-// occupant returns the node that will have a former path when its turn comes in step 2, or nil.
+// occupant returns the node that will be in the way when the plan puts something back at a former path, or nil.
 func (u *undo) occupant(former string) (*stardust.Record, error) {
 	was, is := "", ""
-	stays := true // the node that is at is now
+	stays := true // the plan leaves the node at the present path where it is
 	for name := range strings.SplitSeq(former[1:], "/") {
 		present, returned := u.moved[was]
 		if returned {
@@ -95,14 +95,14 @@ func (u *undo) occupant(former string) (*stardust.Record, error) {
 	if !stays {
 		return nil, nil
 	}
-	return u.present(is)
+	return u.currentNode(is)
 }
 
-func alike(a, b *stardust.Record) bool { return a.Kind == b.Kind && a.Digest == b.Digest }
+func sameKindAndContent(a, b *stardust.Record) bool { return a.Kind == b.Kind && a.Digest == b.Digest }
 
-// planPresent plans step 1 for a node.
+// planPresent plans the undo of a change to a node that is still in the tree: it removes, reverts or parks the node.
 func (u *undo) planPresent(c Change) error {
-	now, err := u.present(c.Path)
+	now, err := u.currentNode(c.Path)
 	if err != nil {
 		return err
 	}
@@ -131,21 +131,21 @@ func (u *undo) planChanged(c Change, now *stardust.Record) error {
 	switch {
 	case err != nil:
 		return err
-	case c.Action == Changed && alike(now, &old): // a later write has brought the content back, with what goes with it
-		states = states.onlyChosen()
-	case c.Action == Moved && now.Entity == old.Entity && alike(&old, &c.Record): // later content moves along
+	case c.Action == Changed && sameKindAndContent(now, &old): // a later write has restored the content, with its times and checksums
+		states = states.onlyExplicit()
+	case c.Action == Moved && now.Entity == old.Entity && sameKindAndContent(&old, &c.Record): // content written since the move moves back with the node
 		old = *now
-	case !alike(now, &c.Record):
+	case !sameKindAndContent(now, &c.Record):
 		return changedSince(c.Path)
 	}
 	back, err := states.takeBack(c.Path)
 	if err == nil {
-		err = states.keepLaterMembers(c.Path, back, !alike(now, &old))
+		err = states.keepLaterMembers(c.Path, back, !sameKindAndContent(now, &old))
 	}
-	if err != nil || len(back) == 0 && alike(now, &old) && c.Action != Moved {
+	if err != nil || len(back) == 0 && sameKindAndContent(now, &old) && c.Action != Moved {
 		return err
 	}
-	if now.Entity != c.Record.Entity && !states.isAsLeft() {
+	if now.Entity != c.Record.Entity && !states.isUnchangedSince() {
 		continues, err := u.isBroughtBack(now.Entity)
 		if err != nil || !continues {
 			return cmp.Or(err, changedSince(c.Path)) // another node has the path
@@ -154,7 +154,8 @@ func (u *undo) planChanged(c Change, now *stardust.Record) error {
 	return u.planState(c.Path, now, &old, back)
 }
 
-// commitIfFull never leaves a node parked.
+// commitIfFull commits the collected edits if they fill a commit, unless a node has been parked under a temporary
+// name.
 func (u *undo) commitIfFull() error {
 	if len(u.moved) > 0 {
 		return nil
@@ -173,21 +174,21 @@ func (u *undo) rename(from, to string, expected int64) {
 func (u *undo) planCreated(c Change, now *stardust.Record) error {
 	if now == nil {
 		if _, err := u.now.Get(c.Record.Entity); !isAbsent(err) {
-			return cmp.Or(err, changedSince(c.Path)) // it has moved
+			return cmp.Or(err, changedSince(c.Path)) // the created node has been moved
 		}
 		return nil
 	}
-	if !alike(now, &c.Record) {
+	if !sameKindAndContent(now, &c.Record) {
 		return changedSince(c.Path)
 	}
 	became, errBecame := otherAttributes(u.after, c.Record.Entity)
 	is, errIs := otherAttributes(u.now, now.Entity)
 	err := cmp.Or(errBecame, errIs)
-	isAsLeft := attributeStates{became: became, is: is}.isAsLeft()
+	isAsLeft := attributeStates{became: became, is: is}.isUnchangedSince()
 	switch {
 	case err != nil:
 		return err
-	case !isAsLeft && now.Kind == stardust.KindDirectory: // it stays, as for a later child
+	case !isAsLeft && now.Kind == stardust.KindDirectory: // the directory stays, as it would if it had a new child
 		return nil
 	case !isAsLeft:
 		return changedSince(c.Path)
@@ -205,8 +206,8 @@ func (u *undo) planCreated(c Change, now *stardust.Record) error {
 	return nil
 }
 
-// planReturn moves a parked node to its former path.
-func (u *undo) planReturn(c Change) error {
+// planMoveBack moves a parked node to its former path.
+func (u *undo) planMoveBack(c Change) error {
 	other, err := u.occupant(c.From)
 	if err != nil || other != nil {
 		return cmp.Or(err, changedSince(c.From))
@@ -217,7 +218,7 @@ func (u *undo) planReturn(c Change) error {
 	return nil
 }
 
-// planRemoved makes a node anew, with all that was in it and does not return by itself.
+// planRemoved creates a removed node again with all its descendants, except those that the undo moves back.
 func (u *undo) planRemoved(c Change) error {
 	if u.restored[c.Path] {
 		return nil
@@ -227,7 +228,7 @@ func (u *undo) planRemoved(c Change) error {
 		return err
 	}
 	if now != nil {
-		return u.planMadeAgain(c, now)
+		return u.planRecreated(c, now)
 	}
 	for node, err := range walkOriginals(u.before, c.Record.Entity) {
 		if err != nil {
@@ -249,14 +250,15 @@ func (u *undo) planRemoved(c Change) error {
 	return nil
 }
 
-// planMadeAgain gives the chosen attributes of a removed node to the like node that a later commit has put at its path.
-func (u *undo) planMadeAgain(c Change, now *stardust.Record) error {
-	if !alike(now, &c.Record) {
+// planRecreated handles a removed node that a later commit has created again with the same content: the new node gets
+// the user attributes and tags of the removed one.
+func (u *undo) planRecreated(c Change, now *stardust.Record) error {
+	if !sameKindAndContent(now, &c.Record) {
 		return changedSince(c.Path)
 	}
 	was, errWas := otherAttributes(u.before, c.Record.Entity)
 	is, errIs := otherAttributes(u.now, now.Entity)
-	back, errBack := attributeStates{was: was, is: is}.onlyChosen().takeBack(c.Path)
+	back, errBack := attributeStates{was: was, is: is}.onlyExplicit().takeBack(c.Path)
 	err := cmp.Or(errWas, errIs, errBack)
 	if err == nil {
 		err = u.planState(c.Path, now, now, back)

@@ -29,7 +29,7 @@ type Version struct {
 // A path that never existed has no versions. It returns StatusInvalidArgument for one that is
 // not made of names, and the errors of reading a tree. It is safe for concurrent use.
 func Versions(ctx context.Context, db *stardust.DB, path string, scope Scope) ([]Version, error) {
-	return atOnce(ctx, db, func() ([]Version, error) {
+	return readConsistently(ctx, db, func() ([]Version, error) {
 		all, err := lineageOf(ctx, db, absolute(path))
 		if err != nil {
 			return nil, err
@@ -39,8 +39,9 @@ func Versions(ctx context.Context, db *stardust.DB, path string, scope Scope) ([
 	})
 }
 
-// atOnce returns what a search finds while no forget comes between its looks. It may search again.
-func atOnce[T any](ctx context.Context, db *stardust.DB, search func() (T, error)) (found T, err error) {
+// readConsistently runs a search of several reads so that no forget takes effect between them. It may run the search more than
+// once.
+func readConsistently[T any](ctx context.Context, db *stardust.DB, search func() (T, error)) (found T, err error) {
 	err = db.ReadHistory(ctx, func() (err error) {
 		found, err = search()
 		return err
@@ -51,16 +52,16 @@ func atOnce[T any](ctx context.Context, db *stardust.DB, search func() (T, error
 // EntityVersions returns the versions of one node under all of its names, the oldest first.
 // It returns the errors of [stardust.Tree.History], and is safe for concurrent use.
 func EntityVersions(ctx context.Context, db *stardust.DB, entity int64, scope Scope) ([]Version, error) {
-	return atOnce(ctx, db, func() ([]Version, error) {
+	return readConsistently(ctx, db, func() ([]Version, error) {
 		own, err := db.Tree().WithContext(ctx).History(entity)
 		if err != nil {
 			return nil, err
 		}
-		return scope.locate(ctx, db, ownVersions(own))
+		return scope.locate(ctx, db, wrapVersions(own))
 	})
 }
 
-func ownVersions(own []stardust.Version) []Version {
+func wrapVersions(own []stardust.Version) []Version {
 	versions := make([]Version, len(own))
 	for i := range own {
 		versions[i] = Version{Version: own[i], Since: own[i].Revision}
@@ -68,8 +69,8 @@ func ownVersions(own []stardust.Version) []Version {
 	return versions
 }
 
-// locate gives versions their paths. One that moved with its directory is kept once: where the
-// scope first has it, and until the scope last has it.
+// locate fills in the paths and times of versions, and drops those outside the scope. A version that moved with its
+// directory is returned once: with its first path in the scope, and lasting until it last left the scope.
 func (s Scope) locate(ctx context.Context, db *stardust.DB, all []Version) ([]Version, error) {
 	var kept []Version
 	positions := make(map[[2]int64]int)

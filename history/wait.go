@@ -14,11 +14,12 @@ import (
 )
 
 const (
-	// waitPoll is the pause between two looks for new commits. Those of other processes announce nothing.
+	// waitPoll is the pause between two checks for new commits. Wait polls because other processes do not announce
+	// their commits.
 	waitPoll = 50 * time.Millisecond
-	// One look ends after so many commits, or with the commit that reaches so many changes.
-	lookCommits = 1000
-	lookChanges = 10_000
+	// One result of Wait has at most this many commits, and ends with the commit that reaches this many changes.
+	maxNewsCommits = 1000
+	maxNewsChanges = 10_000
 )
 
 // CommitsAfter yields the commits after a revision, the oldest first, up to the one that was the latest when it
@@ -30,7 +31,7 @@ func CommitsAfter(ctx context.Context, db *stardust.DB, after int64, options *Ch
 	return func(yield func(Commit, error) bool) {
 		last := after
 		for again := true; again; {
-			before, _ := db.LastPurge() // the transactions meet the same error
+			before, _ := db.LastPurge() // reading the transactions below reports the same error
 			for t, err := range db.Transactions(last + 1) {
 				c := Commit{Transaction: t}
 				if err == nil {
@@ -85,7 +86,7 @@ func Wait(ctx context.Context, db *stardust.DB, after int64, timeout time.Durati
 		if err := ctx.Err(); err != nil {
 			return News{}, &stardust.Error{Status: stardust.StatusCanceled, Op: "wait", Err: err}
 		}
-		news, err := look(ctx, db, after, options)
+		news, err := readNews(ctx, db, after, options)
 		if err != nil {
 			return news, err
 		}
@@ -109,8 +110,8 @@ func awaitCommit(ctx context.Context, db *stardust.DB, after int64) {
 	}
 }
 
-// look is one round of Wait.
-func look(ctx context.Context, db *stardust.DB, after int64, options *ChangesOptions) (News, error) {
+// readNews returns the commits after a revision, up to the limits of one result of Wait. It does not wait.
+func readNews(ctx context.Context, db *stardust.DB, after int64, options *ChangesOptions) (News, error) {
 	news := News{Revision: after}
 	commits, changes := 0, 0
 	for c, err := range CommitsAfter(ctx, db, after, options) {
@@ -126,7 +127,7 @@ func look(ctx context.Context, db *stardust.DB, after int64, options *ChangesOpt
 		}
 		commits++
 		changes += len(c.Changes.List)
-		if commits == lookCommits || changes >= lookChanges {
+		if commits == maxNewsCommits || changes >= maxNewsChanges {
 			break
 		}
 	}
@@ -197,5 +198,5 @@ func CatchUp(ctx context.Context, db *stardust.DB) error {
 	if ok && (refused.Code == stardust.CodeReadOnly || refused.Code == stardust.CodeWritesHeld) {
 		return nil
 	}
-	return withoutEdit(err)
+	return unwrapEditError(err)
 }

@@ -29,8 +29,8 @@ func (r *replayer) findTheirTags(context.Context) error {
 	return nil
 }
 
-// tags replays the tags that a commit set or removed.
-func (r *replayer) tags(ctx context.Context, t *stardust.Transaction) error {
+// replayTags replays the tags that a commit set or removed.
+func (r *replayer) replayTags(ctx context.Context, t *stardust.Transaction) error {
 	for _, fact := range t.Facts {
 		name, isTag := strings.CutPrefix(fact.Attribute, tagPrefix)
 		if !isTag || fact.Entity != 0 {
@@ -60,7 +60,7 @@ func (r *replayer) setTag(ctx context.Context, name string, revision int64) erro
 	if as == "" {
 		as = name
 		if theirs, err := r.to.TagRevision(name); contested && err == nil && theirs != revision {
-			as = asideName(name, stardust.MaxTagLength)
+			as = conflictName(name, stardust.MaxTagLength)
 			r.theirTags[name] = as
 			r.report.Conflicts = append(r.report.Conflicts, Conflict{Name: name, Tag: true, KeptAs: as})
 		} else {
@@ -101,18 +101,18 @@ func (r *replayer) removeTag(ctx context.Context, name string) error {
 	return nil
 }
 
-// attributePolicy is the root's attribute with the retention policies.
+// attributePolicy is the attribute of the root directory that holds the retention policies.
 const attributePolicy = "stardust/retention"
 
-// policy repeats the source's changes of retention policies, for each path whose policy the target has left alone.
-func (r *replayer) policy(ctx context.Context) error {
+// replayPolicies repeats the source's changes of retention policies, for each path whose policy the target has left alone.
+func (r *replayer) replayPolicies(ctx context.Context) error {
 	last, err := r.from.Replica().Annotation(ctx, attributePolicy, math.MaxInt64)
 	if err != nil || last.Revision <= r.common {
 		return err
 	}
-	base, errBase := byPath(r.basePolicies())
-	ours, errOurs := byPath(r.from.Retentions())
-	theirs, errTheirs := byPath(r.to.Retentions())
+	base, errBase := policiesByPath(r.basePolicies())
+	ours, errOurs := policiesByPath(r.from.Retentions())
+	theirs, errTheirs := policiesByPath(r.to.Retentions())
 	if err := cmp.Or(errBase, errOurs, errTheirs); err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (r *replayer) policy(ctx context.Context) error {
 	return nil
 }
 
-func byPath(policies []stardust.ForgetOptions, err error) (map[string]stardust.ForgetOptions, error) {
+func policiesByPath(policies []stardust.ForgetOptions, err error) (map[string]stardust.ForgetOptions, error) {
 	found := make(map[string]stardust.ForgetOptions)
 	for _, policy := range policies {
 		found[policy.In] = policy
@@ -145,11 +145,11 @@ func byPath(policies []stardust.ForgetOptions, err error) (map[string]stardust.F
 	return found, err
 }
 
-// attributeRoot is attributeFile for the root.
+// attributeRoot is the attribute that holds the root directory's permissions, times and owner.
 const attributeRoot = "stardust/root"
 
-// rootMetadata merges a commit's change of the root's owner, permissions and time into the target's.
-func (r *replayer) rootMetadata(ctx context.Context, t *stardust.Transaction) error {
+// replayRootMetadata merges a commit's change of the root's owner, permissions and time into the target's.
+func (r *replayer) replayRootMetadata(ctx context.Context, t *stardust.Transaction) error {
 	annotation := annotationOf(t, attributeRoot)
 	if annotation == nil {
 		return nil
@@ -159,10 +159,10 @@ func (r *replayer) rootMetadata(ctx context.Context, t *stardust.Transaction) er
 	if err := cmp.Or(errOurs, errTheirs); err != nil {
 		return err
 	}
-	before := members{} // not nil, so that the time is no conflict
+	before := members{} // not nil, so that differing modification times do not count as a conflict
 	maps.Copy(before, membersOf(r.root))
 	r.root = after
-	want, clash := merged(before, membersOf(after), membersOf(now))
+	want, clash := mergeMembers(before, membersOf(after), membersOf(now))
 	if clash {
 		r.addConflict(Conflict{Name: "/"})
 	}

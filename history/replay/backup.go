@@ -36,7 +36,7 @@ func Payloads(ctx context.Context, from, to *stardust.DB, digests []stardust.Dig
 	return backups.Payloads(ctx, from, to, digests)
 }
 
-// findBackups sets r.backups, and r.restorer if there are any.
+// findBackups lists the source's complete imports in r.backups, and prepares r.restorer if there are any.
 func (r *replayer) findBackups(ctx context.Context) error {
 	own, err := backups.ListCommits(ctx, r.from, r.common, nil)
 	if err != nil {
@@ -53,7 +53,7 @@ func (r *replayer) findBackups(ctx context.Context) error {
 	}
 	restorer := backups.NewRestorer(r.from, r.to, r.common, func(at string) { r.addConflict(Conflict{Name: at, Reason: ReasonBackup}) })
 	restorer.TargetPurges.Purge = r.theirPurge
-	restorer.Base = restorer.RootOf(ctx, r.hasBase, r.baseSnapshot)
+	restorer.Base = restorer.RootOf(ctx, r.baseDB, r.baseSnapshot)
 	restorer.Latest, err = restorer.CurrentRoot(ctx)
 	if err != nil {
 		return err
@@ -106,13 +106,14 @@ func (r *replayer) restore(ctx context.Context, first int64, last *stardust.Tran
 
 	// Forgotten commits before the run may have changed other paths.
 	r.restoring = s.Destinations
-	err := r.tree(commit.WithReplayMetadata(ctx, part), last)
+	err := r.replayTree(commit.WithReplayMetadata(ctx, part), last)
 	r.restoring = nil
 	if err != nil {
 		return err
 	}
 
-	// No retention rule counts the run that reinstates, since that run is never finished.
+	// The commits that put newer changes back on top form a run that is never finished, so no retention rule counts
+	// it.
 	back := stampOf(s, tree.RunInfo{ID: backups.CommandReplay + "-" + info.ID, Command: backups.CommandReplay, Stepwise: true}, "what is newer than the replayed backup")
 	back.Time = time.Time{}
 	whole := func(isLate bool) *commit.ReplayMetadata {
@@ -135,7 +136,7 @@ func stampOf(s *backups.Commit, run tree.RunInfo, message string) *commit.Replay
 		annotations[name], _ = json.Marshal(run) // a RunInfo cannot fail to marshal
 	}
 	if message != "" {
-		annotations[tree.AttributeMessage], _ = json.Marshal(message) // nor can a string
+		annotations[tree.AttributeMessage], _ = json.Marshal(message) // a string cannot fail to marshal
 	}
 	return &commit.ReplayMetadata{Time: s.Time, Annotations: annotations}
 }
@@ -179,7 +180,7 @@ func (r *replayer) matchByPath(ctx context.Context, s *backups.Commit) error {
 	for _, destination := range s.Destinations {
 		top, err := source.Resolve(destination)
 		if err != nil {
-			continue // the source has purged it
+			continue // the source has purged the destination
 		}
 		for entry, err := range source.Walk(top.Entity) {
 			if err == nil && entry.Record.Entity != 0 {
@@ -205,7 +206,7 @@ func (r *replayer) endReinstating(ctx context.Context) error {
 	return err
 }
 
-// reportOlderBackups fills the report's Older.
+// reportOlderBackups lists in Report.Older the backups that a newer backup of the other side supersedes.
 func (r *replayer) reportOlderBackups(context.Context) error {
 	if r.restorer == nil {
 		return nil

@@ -36,7 +36,7 @@ func (r *replayer) findBase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.hasBase, r.baseSnapshot = hasBase, base
+	r.baseDB, r.baseSnapshot = hasBase, base
 	r.basePolicies = base.Retentions
 	r.base, r.theirs = base.Tree().WithContext(ctx), theirs.Tree().WithContext(ctx)
 	r.root, err = hasBase.Replica().RootMetadata(ctx, r.common)

@@ -30,7 +30,8 @@ func annotationOf(t *stardust.Transaction, attribute string) *stardust.Document 
 	return nil
 }
 
-// tryBatch reports whether a step has a batch, also among its forgotten commits, and whether it clashes.
+// tryBatch reports whether the step replays a batch, which may be among its forgotten commits, and whether that batch
+// conflicts with the target.
 func (s *step) tryBatch(ctx context.Context, t *stardust.Transaction) (together, clashes bool, err error) {
 	reads := s.reads
 	if reads == nil {
@@ -38,20 +39,20 @@ func (s *step) tryBatch(ctx context.Context, t *stardust.Transaction) (together,
 	}
 	s.reads = nil
 	for _, c := range s.changes {
-		if s.merged && c.before != nil { // a forgotten batch may have read it
+		if s.includesForgotten && c.before != nil { // a forgotten batch may have read the node
 			reads.Nodes = append(reads.Nodes, c.entity)
 		}
 	}
 	clashes, err = s.readsAreStale(reads)
-	if err != nil || clashes || slices.ContainsFunc(s.changes, s.isOvertaken) {
+	if err != nil || clashes || slices.ContainsFunc(s.changes, s.buildsOnStaleState) {
 		return true, true, err
 	}
-	clashes, err = s.trial(ctx, t)
+	clashes, err = s.trialMerge(ctx, t)
 	return true, clashes, err
 }
 
-// isOvertaken reports whether a change builds on a state that the target does not have.
-func (s *step) isOvertaken(c *change) bool {
+// buildsOnStaleState reports whether a change builds on a state that the target does not have.
+func (s *step) buildsOnStaleState(c *change) bool {
 	switch {
 	case s.differs[c.entity], s.copies[c.entity], c.after != nil && s.copies[c.after.Parent]:
 		return true
@@ -60,23 +61,23 @@ func (s *step) isOvertaken(c *change) bool {
 	case c.now == nil:
 		return true
 	}
-	// Once a replayed swap has made the node anew, only its content tells.
+	// A replayed swap of names gives a node a new entity, so compare the content too.
 	rewrittenThere := c.theirs.rewritten || c.theirs.made || c.now.Digest != c.before.Digest
 	return c.rewritten() && rewrittenThere || c.after != nil && c.moved() && c.theirs.moved
 }
 
-// trial merges a commit without committing, and reports whether that meets a conflict.
-func (r *replayer) trial(ctx context.Context, t *stardust.Transaction) (bool, error) {
+// trialMerge merges a commit without committing, and reports whether that meets a conflict.
+func (r *replayer) trialMerge(ctx context.Context, t *stardust.Transaction) (bool, error) {
 	s, err := r.newStep(ctx, t)
 	if err != nil {
 		return false, err
 	}
-	s.merged = false // so that it commits no part
+	s.includesForgotten = false // so that the trial never commits early
 	known := make(map[int64]int64)
 	for _, c := range s.changes {
 		known[c.entity] = r.nodes[c.entity]
 	}
-	err = s.perform(ctx, s.merge())
+	err = s.perform(ctx, s.mergePhases())
 	for entity, counterpart := range known {
 		r.nodes[entity] = counterpart
 		if counterpart == 0 {
@@ -89,11 +90,11 @@ func (r *replayer) trial(ctx context.Context, t *stardust.Transaction) (bool, er
 	}), err
 }
 
-// setAside keeps what a batch made or wrote in conflict copies, and leaves out its other changes.
-func (s *step) setAside(context.Context) error {
+// keepAsConflictCopies keeps what a batch made or wrote in conflict copies, and leaves out its other changes.
+func (s *step) keepAsConflictCopies(context.Context) error {
 	s.reason = ReasonTransaction
 	for _, c := range s.changes {
-		if err := s.copyAside(c); err != nil {
+		if err := s.keepAsConflictCopy(c); err != nil {
 			return err
 		}
 		if err := s.commitPart(); err != nil {
@@ -103,7 +104,7 @@ func (s *step) setAside(context.Context) error {
 	return nil
 }
 
-func (s *step) copyAside(c *change) error {
+func (s *step) keepAsConflictCopy(c *change) error {
 	if c == nil || c.positioned || c.leftOut != "" {
 		return nil
 	}
@@ -116,7 +117,7 @@ func (s *step) copyAside(c *change) error {
 	if c.now != nil && s.copies[c.entity] {
 		return s.updateNode(c)
 	}
-	if err := s.copyAside(s.bySource[c.after.Parent]); err != nil {
+	if err := s.keepAsConflictCopy(s.bySource[c.after.Parent]); err != nil {
 		return err
 	}
 	to, gone, occupant, err := s.destination(c)
@@ -124,10 +125,10 @@ func (s *step) copyAside(c *change) error {
 		return err
 	}
 	if !s.copies[c.after.Parent] || gone || occupant != nil {
-		to.name = asideName(to.name, stardust.MaxNameLength)
+		to.name = conflictName(to.name, stardust.MaxNameLength)
 	}
 	s.copies[c.entity] = true
-	return s.makeAt(c, to, gone)
+	return s.createNodeAt(c, to, gone)
 }
 
 // recordReads remembers what a commit has read, if it is a batch, for the step that it is part of.
@@ -165,8 +166,8 @@ func (r *replayer) followsForgotten(t *stardust.Transaction) (bool, error) {
 	return false, err
 }
 
-// readsAreStale reports whether the target differs from the source in anything that a batch has read. If not,
-// the step carries that along: its commit may have to be replayed again.
+// readsAreStale reports whether the target differs from the source in anything that a batch has read. If not, the
+// step's commit records the same reads, since it may have to be replayed again.
 func (s *step) readsAreStale(reads *readset.Set) (stale bool, err error) {
 	stale = reads.Everything && s.targetEdited
 	s.carried.Everything = reads.Everything
@@ -213,7 +214,7 @@ func (s *step) targetEntity(entity int64) (int64, error) {
 	if now != nil {
 		return now.Entity, nil
 	}
-	if err != nil || !s.makes(entity) {
+	if err != nil || !s.createsNode(entity) {
 		return noEntity, err
 	}
 	made := s.bySource[entity].after
@@ -228,13 +229,13 @@ func (s *step) targetEntity(entity int64) (int64, error) {
 	return now.Entity, nil
 }
 
-// makes reports whether a node of the source is new in this step.
-func (s *step) makes(entity int64) bool {
+// createsNode reports whether a node of the source is new in this step.
+func (s *step) createsNode(entity int64) bool {
 	c := s.bySource[entity]
 	return c != nil && c.before == nil
 }
 
-// isStale reports whether a node is not in the target what it was for the source.
+// isStale reports whether a node that the source read is missing or different in the target.
 func (s *step) isStale(entity int64) (bool, error) {
 	ours, err := orNil(s.before.Get(entity))
 	if ours == nil {
@@ -254,8 +255,8 @@ func (s *step) isListingStale(source, target int64) (bool, error) {
 	}
 	ours := 0
 	for child, err := range s.before.Children(source) {
-		if s.makes(source) {
-			break // it had none
+		if s.createsNode(source) {
+			break // a new directory had no children
 		}
 		stale := false
 		if err == nil {

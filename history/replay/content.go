@@ -52,7 +52,7 @@ func (s *step) update(context.Context) error {
 func (s *step) updateNode(c *change) error {
 	before, err1 := attributesOf(s.before, c.before)
 	after, err2 := attributesOf(s.after, c.after)
-	now, err3 := attributesOf(s.target.Tree, s.target.committed(c.now))
+	now, err3 := attributesOf(s.target.Tree, s.target.withCommittedEntity(c.now))
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
@@ -60,8 +60,8 @@ func (s *step) updateNode(c *change) error {
 	if c.rewritten() && c.before != nil { // the time belongs to the content
 		before, target = withoutTime(before), withoutTime(maps.Clone(now))
 	}
-	want, clash := merged(before, after, target)
-	// If both made the node, the target was first, and nothing was changed.
+	want, clash := mergeMembers(before, after, target)
+	// If both sides created the node, the target's attributes stand, and that is no conflict.
 	c.dropped = c.dropped || clash && c.before != nil
 	if !c.rewritten() && maps.EqualFunc(want, now, sameValue) {
 		return nil
@@ -84,16 +84,16 @@ func (s *step) updateNode(c *change) error {
 		return err
 	}
 	if c.now.Kind == stardust.KindDirectory {
-		return s.target.edit().Mkdir(path, &stardust.MkdirOptions{Attributes: attributes})
+		return s.target.batchForEdit().Mkdir(path, &stardust.MkdirOptions{Attributes: attributes})
 	}
-	return s.target.edit().PutPublished(path, digest, &stardust.PutOptions{Attributes: attributes})
+	return s.target.batchForEdit().PutPublished(path, digest, &stardust.PutOptions{Attributes: attributes})
 }
 
 // attributeFile has a node's permissions, times and owner.
 const attributeFile = "stardust/file"
 
-// attributesOfNew returns the attributes of a node that is to be created. One whose directory is
-// gone is closed to others, since the directory may have been what kept it private.
+// attributesOfNew returns the attributes of a node that is to be created. If its directory is gone, the node loses
+// all permissions for group and others, since the directory may have been what kept it private.
 func (s *step) attributesOfNew(c *change, gone bool) (*stardust.Document, error) {
 	if !gone {
 		return s.after.AttributesToCopy(c.entity, true)
@@ -104,7 +104,7 @@ func (s *step) attributesOfNew(c *change, gone bool) (*stardust.Document, error)
 	}
 	kept, err := s.after.FileAttributes(c.entity)
 	if file := membersOf(all[attributeFile]); err == nil && kept.HasMode && file != nil {
-		file["mode"], _ = json.Marshal(fmt.Sprintf("%04o", uint32(kept.Mode.Perm()&0o700))) // a string
+		file["mode"], _ = json.Marshal(fmt.Sprintf("%04o", uint32(kept.Mode.Perm()&0o700))) // a string cannot fail to marshal
 		all[attributeFile], err = json.Marshal(file)
 	}
 	if err != nil {
@@ -113,10 +113,10 @@ func (s *step) attributesOfNew(c *change, gone bool) (*stardust.Document, error)
 	return document(all)
 }
 
-// members are those of a JSON object. A nil value is written as null.
+// members holds the members of a JSON object. A nil value is written as null.
 type members map[string]json.RawMessage
 
-// membersOf returns nil unless a value is an object.
+// membersOf returns the members of a JSON object, or nil for any other value.
 func membersOf(value json.RawMessage) (m members) {
 	if json.Unmarshal(value, &m) != nil {
 		return nil
@@ -149,8 +149,8 @@ func attributesOf(tree stardust.Tree, node *stardust.Record) (members, error) {
 	return m, err
 }
 
-// memberTime is the time of modification in attributeFile. It goes with the content, and both sides
-// change that of a directory whenever they add to it, so it is never a conflict.
+// memberTime is the time of modification in attributeFile. It goes with the content, and both sides change a
+// directory's time whenever they add to it, so it is never a conflict.
 const memberTime = "mtime"
 
 // withoutTime removes the time of modification from a node's attributes, and returns them.
@@ -159,14 +159,14 @@ func withoutTime(all members) members {
 	delete(file, memberTime)
 	delete(all, attributeFile)
 	if len(file) > 0 {
-		all[attributeFile], _ = json.Marshal(file) // of valid JSON
+		all[attributeFile], _ = json.Marshal(file) // valid JSON cannot fail to marshal
 	}
 	return all
 }
 
-// merged returns now with the changes that led from before to after. A member that now has changed
-// in another way stays as it is, and clash says that there was one.
-func merged(before, after, now members) (result members, clash bool) {
+// mergeMembers is a three-way merge: it applies to now the changes from before to after. A member that now has changed
+// differently keeps its value, and sets clash.
+func mergeMembers(before, after, now members) (result members, clash bool) {
 	result = members{}
 	maps.Copy(result, now)
 	changed := members{}
@@ -185,8 +185,8 @@ func merged(before, after, now members) (result members, clash bool) {
 			if base == nil && before != nil && name == attributeFile { // both gave the node its first time
 				base = members{}
 			}
-			inner, innerClash := merged(base, ours, theirs)
-			result[name], _ = json.Marshal(inner) // of valid JSON
+			inner, innerClash := mergeMembers(base, ours, theirs)
+			result[name], _ = json.Marshal(inner) // valid JSON cannot fail to marshal
 			clash = clash || innerClash
 		default:
 			clash = true

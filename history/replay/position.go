@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-// asideName returns a name of at most longest bytes for the source's side of a conflict.
-func asideName(name string, longest int) string {
+// conflictName returns a name of at most longest bytes for the source's side of a conflict.
+func conflictName(name string, longest int) string {
 	suffix := tree.ConflictInfix + strings.ToLower(rand.Text()[:8])
 	return strings.ToValidUTF8(name[:min(len(name), longest-len(suffix))], "") + suffix
 }
@@ -26,25 +26,26 @@ func (c *change) rewritten() bool {
 	return c.after != nil && c.after.Kind == stardust.KindFile && (c.before == nil || c.before.Digest != c.after.Digest)
 }
 
-// contested reports whether both sides gave a file new content, and not the same.
-func (c *change) contested() bool {
+// isRewrittenByBoth reports whether both sides gave a file new content, and not the same.
+func (c *change) isRewrittenByBoth() bool {
 	if !c.rewritten() || c.now.Digest == c.after.Digest {
 		return false
 	}
 	return c.theirs.made || c.theirs.rewritten || c.before == nil || c.now.Digest != c.before.Digest
 }
 
-// park moves the nodes that will get a new slot to the root. Then their names are free, and they are in no
-// directory that is removed or moved. A batch commits only the difference that it makes, so nobody sees them there.
-func (s *step) park(context.Context) error {
+// parkMovedNodes temporarily moves to the root each node that will get a new name or directory. Then their names are free, and
+// they are in no directory that is removed or moved. A batch commits only the difference that it makes, so nobody
+// sees them there.
+func (s *step) parkMovedNodes(context.Context) error {
 	for _, c := range s.changes {
-		if c.now == nil || c.after == nil || c.leftOut != "" || !c.moved() || c.contested() || c.theirs.made || c.theirs.moved {
+		if c.now == nil || c.after == nil || c.leftOut != "" || !c.moved() || c.isRewrittenByBoth() || c.theirs.made || c.theirs.moved {
 			continue
 		}
-		exists, err := s.willHave(c.after.Parent)
+		exists, err := s.willHaveDirectory(c.after.Parent)
 		if exists {
 			c.parked = new(slotOf(c.now))
-			c.now, err = s.target.move(c.now, slot{name: asideName(c.now.Name, stardust.MaxNameLength)})
+			c.now, err = s.target.move(c.now, slot{name: conflictName(c.now.Name, stardust.MaxNameLength)})
 		}
 		if err != nil {
 			return err
@@ -53,8 +54,8 @@ func (s *step) park(context.Context) error {
 	return nil
 }
 
-// willHave reports whether the target has a directory of the source, or gets it in this step.
-func (s *step) willHave(entity int64) (bool, error) {
+// willHaveDirectory reports whether the target has a directory of the source, or gets it in this step.
+func (s *step) willHaveDirectory(entity int64) (bool, error) {
 	c := s.bySource[entity]
 	if entity == 0 || c != nil && c.before == nil && c.leftOut == "" {
 		return true, nil
@@ -63,23 +64,23 @@ func (s *step) willHave(entity int64) (bool, error) {
 	return directory != nil, err
 }
 
-// move positions the nodes that the target has.
+// move gives their new name and directory to the changed nodes that exist in the target.
 func (s *step) move(context.Context) error {
 	for _, c := range s.changes {
 		if c.now == nil {
 			continue
 		}
-		if err := s.position(c); err != nil {
+		if err := s.placeNode(c); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// create positions the remaining nodes, which the target lacks.
+// create creates the changed nodes that the target lacks.
 func (s *step) create(context.Context) error {
 	for _, c := range s.changes {
-		if err := s.position(c); err != nil {
+		if err := s.placeNode(c); err != nil {
 			return err
 		}
 		if err := s.commitPart(); err != nil {
@@ -89,32 +90,32 @@ func (s *step) create(context.Context) error {
 	return nil
 }
 
-// position gives a node its name and directory in the target, once.
-func (s *step) position(c *change) error {
+// placeNode gives a node its name and directory in the target, once.
+func (s *step) placeNode(c *change) error {
 	if c == nil || c.positioned || c.after == nil || c.leftOut != "" {
 		return nil
 	}
 	c.positioned = true
 	switch {
 	case c.now == nil && c.before != nil && c.after.Kind != stardust.KindFile:
-		c.conflict = c.moved() // the target has removed all that was in it
+		c.conflict = c.moved() // the target has removed the directory with all its contents
 		return nil
 	case c.now == nil:
-		return s.make(c, c.before != nil)
-	case c.contested():
-		return s.make(c, true)
+		return s.createNode(c, c.before != nil)
+	case c.isRewrittenByBoth():
+		return s.createNode(c, true)
 	case c.moved():
 		return s.relocate(c)
 	}
 	return nil
 }
 
-// destination returns the name and directory that a node should have, and the node that has
-// them. The directory is the root if its own is gone.
+// destination returns the name and directory that a node should get in the target, and the node that has that name
+// now. If the directory is gone, it returns the root instead.
 func (s *step) destination(c *change) (to slot, gone bool, occupant *stardust.Record, err error) {
 	to.name = c.after.Name
 	if entity := c.after.Parent; entity != 0 {
-		if err := s.position(s.bySource[entity]); err != nil {
+		if err := s.placeNode(s.bySource[entity]); err != nil {
 			return to, false, nil, err
 		}
 		directory, err := s.counterpart(entity)
@@ -127,8 +128,9 @@ func (s *step) destination(c *change) (to slot, gone bool, occupant *stardust.Re
 	return to, false, occupant, err
 }
 
-// make creates a node, unless the target has made the same one. With aside it gets another name.
-func (s *step) make(c *change, aside bool) error {
+// createNode creates a node, unless the target has created an equal one. If aside is true, the node gets the name of a
+// conflict copy.
+func (s *step) createNode(c *change, aside bool) error {
 	to, gone, occupant, err := s.destination(c)
 	if err != nil {
 		return err
@@ -140,13 +142,13 @@ func (s *step) make(c *change, aside bool) error {
 	}
 	c.conflict = aside || gone || occupant != nil
 	if c.conflict {
-		to.name = asideName(to.name, stardust.MaxNameLength)
+		to.name = conflictName(to.name, stardust.MaxNameLength)
 	}
-	return s.makeAt(c, to, gone)
+	return s.createNodeAt(c, to, gone)
 }
 
-// makeAt creates a node under a name that is free. gone is that of destination.
-func (s *step) makeAt(c *change, to slot, gone bool) error {
+// createNodeAt creates a node under a name that is free. gone says that the node's own directory is missing in the target.
+func (s *step) createNodeAt(c *change, to slot, gone bool) error {
 	attributes, err := s.attributesOfNew(c, gone)
 	if err != nil {
 		return err
@@ -166,7 +168,7 @@ func (s *step) relocate(c *change) error {
 		return err
 	}
 	if gone {
-		return s.stay(c)
+		return s.cancelMove(c)
 	}
 	if c.theirs.made || c.theirs.moved {
 		c.dropped = true
@@ -174,17 +176,18 @@ func (s *step) relocate(c *change) error {
 	}
 	c.conflict = occupant != nil
 	if c.conflict {
-		to.name = asideName(to.name, stardust.MaxNameLength)
+		to.name = conflictName(to.name, stardust.MaxNameLength)
 	}
 	c.now, err = s.target.move(c.now, to)
 	if errors.Is(err, errIntoItself) { // the target has moved the directory into the node
-		return s.stay(c)
+		return s.cancelMove(c)
 	}
 	return err
 }
 
-// stay leaves a node that cannot move where it was. If that slot is gone or taken, the node stays in the root.
-func (s *step) stay(c *change) error {
+// cancelMove returns a node that cannot be moved to its old name. If that name is taken or its directory is gone, the node
+// stays parked in the root.
+func (s *step) cancelMove(c *change) error {
 	c.conflict = true
 	if c.parked == nil {
 		return nil

@@ -37,32 +37,33 @@ type purge struct {
 	purger, other *stardust.DB
 	common        int64
 	record        *tree.PurgedPaths
-	// asked is what the paths that matched, and the recorded nodes, take of the other side.
-	asked *tree.Purge
-	// wide is what those take together with all other paths that the purged nodes have had.
-	wide *tree.Purge
+	// requested is what a purge of the recorded nodes, and of the paths that the user's patterns matched, would remove
+	// from the other side.
+	requested *tree.Purge
+	// widened is what would be removed if the purge also covered every other path that the purged nodes have had.
+	widened *tree.Purge
 	// contents has the digests of the purged versions of common files, and whether the purger has seen each.
 	contents map[stardust.Digest]bool
 }
 
-// findPurge takes step 1. It returns nil if the purger has not purged since the base. The purge leaves the paths
-// that renewed covers to the recorded nodes.
+// findPurge works out what the purges of one side would remove from the other (step 1). It returns nil if the purger
+// has not purged since the base. At the paths that renewed covers, only the recorded nodes are removed.
 func (r *replayer) findPurge(ctx context.Context, purger, other *stardust.DB, renewed *tree.PurgedPaths) (*purge, error) {
 	record, err := purger.Replica().PurgedSince(ctx, r.common)
 	if err != nil || !record.Any {
 		return nil, err
 	}
 	p := &purge{purger: purger, other: other, common: r.common, record: record, contents: make(map[stardust.Digest]bool)}
-	p.asked, err = other.Replica().FindPurge(ctx, record.AsAsked(r.common, renewed))
+	p.requested, err = other.Replica().FindPurge(ctx, record.AsAsked(r.common, renewed))
 	if err != nil {
 		return nil, err
 	}
-	record.Add(p.asked.Paths...)
+	record.Add(p.requested.Paths...)
 	err = p.addMovedOut(ctx)
 	if err != nil {
 		return nil, err
 	}
-	p.wide, err = other.Replica().FindPurge(ctx, p.selection())
+	p.widened, err = other.Replica().FindPurge(ctx, p.selection())
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +76,9 @@ func (p *purge) selection() *tree.Selection {
 	return of
 }
 
-// addMovedOut adds the files that the record lists as gone with their directory, if the other side has forgotten
-// their time in there. Their versions after the base go, unless an import may have moved them out.
+// addMovedOut extends the purge to files that were purged with their directory, but that the other side has moved out
+// and has forgotten ever having there. Their versions after the base are removed, unless an import may have inferred
+// the move.
 func (p *purge) addMovedOut(ctx context.Context) error {
 	imports, err := p.other.Replica().Imports(ctx)
 	if err != nil {
@@ -88,7 +90,7 @@ func (p *purge) addMovedOut(ctx context.Context) error {
 			return err
 		}
 		first := slices.IndexFunc(versions, func(v stardust.Version) bool { return v.Revision > p.common })
-		if first < 0 || slices.ContainsFunc(versions, p.takes) {
+		if first < 0 || slices.ContainsFunc(versions, p.removesVersion) {
 			continue
 		}
 		for i, v := range versions[first:] {
@@ -104,19 +106,21 @@ func (p *purge) addMovedOut(ctx context.Context) error {
 				break
 			}
 			p.record.Add(at)
-			p.asked.Cut[idOf(v)] = true
+			p.requested.Cut[idOf(v)] = true
 		}
 	}
 	return nil
 }
 
-func (p *purge) takes(v stardust.Version) bool { return p.asked.Takes(v.Entity, v.Revision) }
+func (p *purge) removesVersion(v stardust.Version) bool {
+	return p.requested.Takes(v.Entity, v.Revision)
+}
 
-// judge returns the versions that go of each node that the wide purge touches. The map has no entry for a node that
-// goes whole. A node that the other side has made goes only if it has purged content, as a restored file does.
-func (p *purge) judge() (map[int64][]stardust.Version, error) {
-	touched := maps.Clone(p.wide.Entities)
-	for id := range p.wide.Cut {
+// versionsToPurge returns, for each affected node that is not purged whole, the versions to purge. A node that the other side
+// has created is purged only if it has purged content, as a restored file does.
+func (p *purge) versionsToPurge() (map[int64][]stardust.Version, error) {
+	touched := maps.Clone(p.widened.Entities)
+	for id := range p.widened.Cut {
 		touched[id.Entity] = true
 	}
 	going := make(map[int64][]stardust.Version)
@@ -135,7 +139,7 @@ func (p *purge) judge() (map[int64][]stardust.Version, error) {
 		if err != nil {
 			return nil, err
 		}
-		goes := slices.DeleteFunc(slices.Clone(versions), func(v stardust.Version) bool { return !p.takes(v) || p.isKeptIn(kept, v) })
+		goes := slices.DeleteFunc(slices.Clone(versions), func(v stardust.Version) bool { return !p.removesVersion(v) || p.isKeptIn(kept, v) })
 		if len(goes) < len(versions) {
 			going[entity] = goes
 		}
@@ -175,19 +179,19 @@ func Purges(ctx context.Context, from, to *stardust.DB, common int64) (*Report, 
 	return r.report, err
 }
 
-// repeatPurges takes step 2.
+// repeatPurges repeats the source's purges in the target, as one purge (step 2).
 func (r *replayer) repeatPurges(ctx context.Context) error {
 	p, err := r.findPurge(ctx, r.from, r.to, new(tree.PurgedPaths))
 	if err != nil || p == nil {
 		return err
 	}
-	going, err := p.judge()
+	going, err := p.versionsToPurge()
 	if err != nil {
 		return err
 	}
 	of := p.selection()
 	of.Exempt, of.NotExempt, of.Expired = slices.Sorted(maps.Keys(going)), make(map[catalog.VersionID]bool), true
-	of.Inherited = p.record.Without(p.wide.Paths)
+	of.Inherited = p.record.Without(p.widened.Paths)
 	for _, versions := range going {
 		for _, v := range versions {
 			of.NotExempt[idOf(v)] = true
@@ -259,7 +263,7 @@ func (r *replayer) reportSpared(p *purge, going map[int64][]stardust.Version) er
 		if err != nil {
 			return err
 		}
-		first := slices.IndexFunc(versions, p.takes)
+		first := slices.IndexFunc(versions, p.removesVersion)
 		if first < 0 || versions[first].Kind != stardust.KindFile {
 			continue
 		}
@@ -276,7 +280,8 @@ func (r *replayer) reportSpared(p *purge, going map[int64][]stardust.Version) er
 	return nil
 }
 
-// findTheirPurge finds what step 3 leaves out. That includes the source's new nodes at the purged paths.
+// findTheirPurge finds what the target's purges remove from the source's commits, including the source's new nodes at
+// the purged paths.
 func (r *replayer) findTheirPurge(ctx context.Context) error {
 	own, err := r.from.Replica().PurgedSince(ctx, r.common)
 	if err != nil {
@@ -286,25 +291,25 @@ func (r *replayer) findTheirPurge(ctx context.Context) error {
 	if err != nil || p == nil {
 		return err
 	}
-	staying, err := p.judge()
+	staying, err := p.versionsToPurge()
 	if err != nil {
 		return err
 	}
-	for entity := range p.wide.Entities {
+	for entity := range p.widened.Entities {
 		_, stays := staying[entity]
 		if !stays {
-			p.asked.Entities[entity] = true
+			p.requested.Entities[entity] = true
 		}
 	}
-	r.theirPurge = p.asked
-	for id := range p.asked.Cut {
-		r.cut[id.Entity] = !p.asked.Entities[id.Entity]
+	r.theirPurge = p.requested
+	for id := range p.requested.Cut {
+		r.partlyPurged[id.Entity] = !p.requested.Entities[id.Entity]
 	}
 	return nil
 }
 
-// skipPurged takes step 3. A file of which the purges take only some versions is removed where it moves into a
-// purged directory, and made where it leaves that.
+// skipPurged leaves out the changes to nodes that the target has purged (step 3). If only some versions of a file are
+// purged, its move into a purged directory becomes a removal, and its move out a creation.
 func (s *step) skipPurged(context.Context) error {
 	isPurged := func(r *stardust.Record) bool { return r != nil && s.theirPurge.Takes(r.Entity, r.Revision) }
 	for _, c := range s.changes {
@@ -314,7 +319,7 @@ func (s *step) skipPurged(context.Context) error {
 			if c.now == nil && isPurged(c.before) {
 				c.before = nil
 			}
-		case s.cut[c.entity] && c.now != nil && !c.rewritten():
+		case s.partlyPurged[c.entity] && c.now != nil && !c.rewritten():
 			c.after = nil
 		default:
 			c.leftOut = ReasonPurged
@@ -323,8 +328,8 @@ func (s *step) skipPurged(context.Context) error {
 	return nil
 }
 
-// reportUnproven takes step 4. Records of earlier releases list no nodes, and may lack paths. The nodes in doubt are
-// those of the other side that the purger has had, and no longer knows.
+// reportUnproven reports the nodes that may have been purged (step 4): those that the other side has, and that the
+// purger once had but has no trace of. Purge records of earlier releases list no nodes, and may lack paths.
 func (r *replayer) reportUnproven(ctx context.Context, p *purge) error {
 	first, err := p.other.KeptFrom(r.common)
 	if err != nil || p.record.IsComplete(first.Revision() == r.common) {
@@ -336,7 +341,7 @@ func (r *replayer) reportUnproven(ctx context.Context, p *purge) error {
 			return err
 		}
 		node := entry.Record
-		if node.Entity == 0 || node.Entity > r.common || p.asked.Takes(node.Entity, node.Revision) {
+		if node.Entity == 0 || node.Entity > r.common || p.requested.Takes(node.Entity, node.Revision) {
 			continue
 		}
 		known, err := historyOf(p.purger, node.Entity)

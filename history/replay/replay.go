@@ -1,5 +1,5 @@
-// Package replay repeats the commits of one database on another that began with the same
-// history, as a rebase does. It uses only the API of package stardust.
+// Package replay repeats the commits of one database on another that began with the same history, as a rebase does.
+// It reads and writes through package stardust, and shares the types of runs, purges and read sets with the engine.
 package replay
 
 import (
@@ -107,7 +107,7 @@ func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnam
 	r := newReplayer(from, to, common)
 	steps := []func(context.Context) error{
 		r.findBase, r.findTheirTags, r.findImports, r.findTheirPurge, r.repeatPurges, r.findTheirSwaps, r.findBackups,
-		r.policy, r.all, r.endReinstating, r.reportOlderBackups,
+		r.replayPolicies, r.replayAll, r.endReinstating, r.reportOlderBackups,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -122,8 +122,8 @@ func newReplayer(from, to *stardust.DB, common int64) *replayer {
 	return &replayer{
 		from: from, to: to, common: common, applied: common, report: new(Report),
 		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
-		told: make(map[Conflict]bool), theirPurge: new(tree.Purge), backups: make(map[int64]*backups.Commit),
-		cut: make(map[int64]bool), agreed: make(map[int64]bool),
+		reported: make(map[Conflict]bool), theirPurge: new(tree.Purge), backups: make(map[int64]*backups.Commit),
+		partlyPurged: make(map[int64]bool), agreed: make(map[int64]bool),
 		differs: make(map[int64]bool), copies: make(map[int64]bool), names: make(map[int64]map[readset.Name]string), origins: make(map[int64]int64),
 	}
 }
@@ -143,7 +143,7 @@ func OnlyRuns(db *stardust.DB, after int64) (only bool) {
 	return only
 }
 
-// replayer is one replay under way.
+// replayer holds the state of one replay from a source database to a target.
 type replayer struct {
 	from, to *stardust.DB
 	common   int64
@@ -154,8 +154,8 @@ type replayer struct {
 
 	// base is the tree of the common revision, and theirs the target's before the replay.
 	base, theirs stardust.Tree
-	// hasBase is the side that can read baseSnapshot.
-	hasBase      *stardust.DB
+	// baseDB is the database, source or target, that baseSnapshot belongs to.
+	baseDB       *stardust.DB
 	baseSnapshot *stardust.Snapshot
 	basePolicies func() ([]stardust.ForgetOptions, error)
 	// root is the metadata of the source's root, as far as it was replayed.
@@ -163,25 +163,27 @@ type replayer struct {
 	// targetEdited says that the target may have changed a node since the common revision.
 	targetEdited bool
 
-	// These lead from the source's numbers to the target's. Up to common, both have the same.
+	// nodes and revisions map the source's entities and revisions to the target's. Up to common, the numbers are
+	// equal.
 	nodes, revisions map[int64]int64
-	// theirTags has the tags that the target has changed, with the name that the source's then gets.
+	// theirTags maps each tag that the target has changed to the name under which the source's tag is kept.
 	theirTags map[string]string
-	// told has the conflicts of nodes that are in the report.
-	told map[Conflict]bool
-	// differs has the source's nodes that have met a conflict, and copies those of them that were made aside.
+	// reported has the conflicts that are in the report already.
+	reported map[Conflict]bool
+	// differs has the source's nodes that have met a conflict. copies has those that were kept as conflict copies.
 	differs, copies map[int64]bool
 	// origins has the first entity of each node that a swap in the target has made anew.
 	origins map[int64]int64
-	// reads is what the batches have read whose step is yet to come. It is nil if there are none.
+	// reads is the read set of the batches that the next step replays, or nil if it replays none.
 	reads *readset.Set
-	// names has what theirNames has found.
+	// names caches the results of theirNames, by directory.
 	names map[int64]map[readset.Name]string
 
-	// theirPurge is what the target's purges would take of the source, and cut has the files of which it leaves a part.
-	theirPurge *tree.Purge
-	cut        map[int64]bool
-	// imports are the source's.
+	// theirPurge is what the target's purges would remove from the source. partlyPurged has the files that would keep
+	// some versions.
+	theirPurge   *tree.Purge
+	partlyPurged map[int64]bool
+	// imports lists the source's imports.
 	imports tree.Imports
 
 	// backups has the source's imports that are whole states, by revision. restorer is nil if there are none.
@@ -190,23 +192,23 @@ type replayer struct {
 	// restoring has the destinations of the backup that is being restored.
 	restoring []string
 
-	// adjust is nil unless a Stepper is at work.
+	// adjust is the callback of Stepper.Step, or nil in an ordinary replay.
 	adjust func(*Change) error
-	// agreed has the target's nodes whose changes were the source's own.
+	// agreed has the target's nodes whose changes came from the source, and so are no conflicts.
 	agreed map[int64]bool
 }
 
 // addConflict reports a conflict once, however many commits meet it.
 func (r *replayer) addConflict(c Conflict) {
-	if !r.told[c] {
-		r.told[c] = true
+	if !r.reported[c] {
+		r.reported[c] = true
 		r.report.Conflicts = append(r.report.Conflicts, c)
 	}
 }
 
-// all replays each commit that stands alone, and each sequence of commits of one run.
-func (r *replayer) all(ctx context.Context) error {
-	var first int64 // of the run whose end is looked for, or zero
+// replayAll replays each commit that stands alone, and each sequence of commits of one run.
+func (r *replayer) replayAll(ctx context.Context) error {
+	var first int64 // the first revision of the current run, or zero
 	var last stardust.Transaction
 	for t, err := range r.from.Transactions(r.common + 1) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
@@ -214,28 +216,28 @@ func (r *replayer) all(ctx context.Context) error {
 		}
 		run := t.Run()
 		if first != 0 && (run == nil || run.ID != last.Run().ID) {
-			if err := r.run(ctx, first, &last); err != nil {
+			if err := r.replayRun(ctx, first, &last); err != nil {
 				return err
 			}
 			first = 0
 		}
 		if last = t; run != nil {
 			first = cmp.Or(first, t.ID)
-		} else if err := r.one(ctx, &t); err != nil {
+		} else if err := r.replayCommit(ctx, &t); err != nil {
 			return err
 		}
 	}
 	if first == 0 {
 		return nil
 	}
-	return r.run(ctx, first, &last)
+	return r.replayRun(ctx, first, &last)
 }
 
 // errUnfinished keeps a run from being marked as finished.
 var errUnfinished = errors.New("the run was cut short")
 
-// run replays consecutive commits of one run.
-func (r *replayer) run(ctx context.Context, first int64, last *stardust.Transaction) error {
+// replayRun replays consecutive commits of one run.
+func (r *replayer) replayRun(ctx context.Context, first int64, last *stardust.Transaction) error {
 	ctx = stardust.WithAuthor(ctx, last.Author())
 	backup := r.backups[last.ID]
 	if backup == nil {
@@ -265,7 +267,7 @@ func (r *replayer) runAsEdits(ctx context.Context, first int64, last *stardust.T
 		r.to.Replica().SetAddOnlyDestinations(ctx, func(at string) bool { return onlyAdds(last, at) })
 		for t, err := range r.commits(first, last.ID) {
 			if err == nil {
-				err = r.one(ctx, &t)
+				err = r.replayCommit(ctx, &t)
 			}
 			if err != nil {
 				return err
@@ -279,10 +281,10 @@ func (r *replayer) runAsEdits(ctx context.Context, first int64, last *stardust.T
 	if err != nil && !errors.Is(err, errUnfinished) {
 		return err
 	}
-	return r.reached(last.ID)
+	return r.mapRevision(last.ID)
 }
 
-// onlyAdds reports whether a commit's run leaves in a destination what its sources lack.
+// onlyAdds reports whether a commit's run only added to a destination, and did not delete what its sources lack.
 func onlyAdds(t *stardust.Transaction, destination string) bool {
 	mark := annotationOf(t, (&tree.RunInfo{Destinations: []string{destination}}).Attributes()[0])
 	if mark == nil {
@@ -309,12 +311,12 @@ func (r *replayer) findImports(ctx context.Context) (err error) {
 	return err
 }
 
-// one replays a commit. What forgotten ones did to the tree is part of the next that is kept.
-func (r *replayer) one(ctx context.Context, t *stardust.Transaction) error {
+// replayCommit replays a commit. The changes of a forgotten commit are replayed with the next kept commit.
+func (r *replayer) replayCommit(ctx context.Context, t *stardust.Transaction) error {
 	ctx = stardust.WithAuthor(ctx, t.Author())
 	err := r.recordReads(t)
 	if err == nil && !t.Forgotten {
-		err = r.tree(ctx, t)
+		err = r.replayTree(ctx, t)
 		r.report.Commits++
 	}
 	if err == nil {
@@ -323,11 +325,11 @@ func (r *replayer) one(ctx context.Context, t *stardust.Transaction) error {
 	if err != nil {
 		return fmt.Errorf("replay revision %d: %w", t.ID, err)
 	}
-	return r.reached(t.ID)
+	return r.mapRevision(t.ID)
 }
 
-// reached notes that the target's latest revision stands for one of the source.
-func (r *replayer) reached(revision int64) error {
+// mapRevision records that the target's latest revision corresponds to the given revision of the source.
+func (r *replayer) mapRevision(revision int64) error {
 	now, err := r.to.Snapshot()
 	if err == nil {
 		r.revisions[revision] = now.Revision()
@@ -347,9 +349,9 @@ func (r *replayer) lastOfTarget() (stardust.Transaction, error) {
 	return stardust.Transaction{}, nil
 }
 
-// ownMessage returns the message that the step of a commit records. The message of an import belongs to the end of its
+// stepMessage returns the message that the step of a commit records. The message of an import belongs to the end of its
 // run instead, and a Stepper's caller gives the messages itself.
-func (r *replayer) ownMessage(t *stardust.Transaction) string {
+func (r *replayer) stepMessage(t *stardust.Transaction) string {
 	run := t.Run()
 	if r.adjust != nil || run != nil && !run.Stepwise {
 		return ""
@@ -357,17 +359,17 @@ func (r *replayer) ownMessage(t *stardust.Transaction) string {
 	return t.Message()
 }
 
-// replayAnnotations replays what a commit did beside the tree.
+// replayAnnotations replays a commit's root metadata, tags and message.
 func (r *replayer) replayAnnotations(ctx context.Context, t *stardust.Transaction) error {
-	if err := r.rootMetadata(ctx, t); err != nil {
+	if err := r.replayRootMetadata(ctx, t); err != nil {
 		return err
 	}
-	err := r.tags(ctx, t)
+	err := r.replayTags(ctx, t)
 	if err != nil || t.Message() == "" || t.Forgotten || r.messageRecordedOf == t.ID {
 		return err
 	}
-	// An import of an empty directory records a message and nothing else. The run is for a commit
-	// that has none: the import would make one into the root, which retention counts.
+	// An import of an empty directory records a message and nothing else. Without a run around it, the import would
+	// record a backup of the root, which retention would count.
 	options := &stardust.ImportOptions{Message: t.Message(), EndsRun: t.Run() == nil || t.Run().Finished}
 	options.Only = []string{} // so that this import does not decide whether the run only adds
 	return r.to.Run(ctx, &stardust.RunOptions{Command: "import"}, func(ctx context.Context) error {

@@ -15,21 +15,22 @@ import (
 // single commit of the source stays one.
 const commitEdits = 4096
 
-// staged is the target as the edits of a step have left it so far. The edits go into a batch. A node
+// stagedTree is the target as the edits of a step have left it so far. The edits go into a batch. A node
 // that they make has a negative entity until the end.
-type staged struct {
+type stagedTree struct {
 	stardust.Tree
 	batch *stardust.Batch
-	edits int // in the batch
+	edits int // the number of edits in batch
 	// together says that the edits must stay together in a later replay, too.
 	together bool
-	// message is that of each commit. hasRecordedMessage says that a commit has it.
+	// message is the message for each commit. hasRecordedMessage says that one was committed with it.
 	message            string
 	hasRecordedMessage bool
 
-	nodes map[int64]*stardust.Record // those that were made, moved or removed; nil for the last
-	names map[slot]*stardust.Record  // the same, by where they are
-	// waiting has the index of the edit that made or moved a node, and made its entity after the commit.
+	nodes map[int64]*stardust.Record // the created, moved and removed nodes, by entity; nil if removed
+	names map[slot]*stardust.Record  // the created and moved nodes, by parent and name
+	// waiting maps a created or moved node to the index of its uncommitted edit. made maps it to its entity after the
+	// commit.
 	waiting map[int64]int
 	made    map[int64]int64
 }
@@ -40,15 +41,15 @@ type slot struct {
 	name   string
 }
 
-func newStaged(tree stardust.Tree) *staged {
-	return &staged{
+func newStagedTree(tree stardust.Tree) *stagedTree {
+	return &stagedTree{
 		Tree: tree, nodes: make(map[int64]*stardust.Record), names: make(map[slot]*stardust.Record),
 		waiting: make(map[int64]int), made: make(map[int64]int64),
 	}
 }
 
-// edit returns the batch, for one more edit.
-func (t *staged) edit() *stardust.Batch {
+// batchForEdit counts one more edit, and returns the batch to add it to.
+func (t *stagedTree) batchForEdit() *stardust.Batch {
 	if t.batch == nil {
 		t.batch = t.NewBatch(&stardust.BatchOptions{MaxEdits: math.MaxInt, Separable: !t.together, Message: t.message})
 	}
@@ -57,7 +58,7 @@ func (t *staged) edit() *stardust.Batch {
 }
 
 // commit commits the edits so far.
-func (t *staged) commit() error {
+func (t *stagedTree) commit() error {
 	if t.batch == nil {
 		return nil
 	}
@@ -75,14 +76,14 @@ func (t *staged) commit() error {
 }
 
 // close abandons the edits that were not committed.
-func (t *staged) close() {
+func (t *stagedTree) close() {
 	if t.batch != nil {
-		_ = t.batch.Close() // always nil
+		_ = t.batch.Close() // closing a batch cannot fail
 	}
 }
 
 // node returns the node of an entity, or nil.
-func (t *staged) node(entity int64) (*stardust.Record, error) {
+func (t *stagedTree) node(entity int64) (*stardust.Record, error) {
 	r, edited := t.nodes[entity]
 	if edited {
 		return r, nil
@@ -90,34 +91,34 @@ func (t *staged) node(entity int64) (*stardust.Record, error) {
 	return orNil(t.Get(entity))
 }
 
-// committed returns a node with the entity that the tree knows it by.
-func (t *staged) committed(r *stardust.Record) *stardust.Record {
+// withCommittedEntity returns a copy of r in which a provisional entity is replaced by the committed one.
+func (t *stagedTree) withCommittedEntity(r *stardust.Record) *stardust.Record {
 	known := *r
 	known.Entity = cmp.Or(t.made[r.Entity], r.Entity)
 	return &known
 }
 
 // occupant returns the node that has a name, or nil.
-func (t *staged) occupant(at slot) (*stardust.Record, error) {
+func (t *stagedTree) occupant(at slot) (*stardust.Record, error) {
 	r := t.names[at]
 	if r != nil || at.parent < 0 {
 		return r, nil
 	}
 	r, err := orNil(t.Lookup(cmp.Or(t.made[at.parent], at.parent), at.name))
-	if r == nil || t.hasLeft(r.Entity) {
+	if r == nil || t.isMovedOrRemoved(r.Entity) {
 		return nil, err
 	}
 	return r, nil
 }
 
-// hasLeft reports whether a node was moved or removed.
-func (t *staged) hasLeft(entity int64) bool {
+// isMovedOrRemoved reports whether a node was moved or removed.
+func (t *stagedTree) isMovedOrRemoved(entity int64) bool {
 	_, edited := t.nodes[entity]
 	return edited
 }
 
 // path returns the path of a name in a directory.
-func (t *staged) path(at slot) (string, error) {
+func (t *stagedTree) path(at slot) (string, error) {
 	names := []string{at.name}
 	for entity := at.parent; entity != 0; {
 		r, err := t.node(entity)
@@ -133,14 +134,14 @@ func (t *staged) path(at slot) (string, error) {
 func slotOf(r *stardust.Record) slot { return slot{r.Parent, r.Name} }
 
 // setSlot records a node's new parent and name.
-func (t *staged) setSlot(r stardust.Record, at slot) *stardust.Record {
+func (t *stagedTree) setSlot(r stardust.Record, at slot) *stardust.Record {
 	r.Parent, r.Name = at.parent, at.name
 	t.nodes[r.Entity], t.names[at] = &r, &r
 	return &r
 }
 
 // create makes a node of the same kind and content as another.
-func (t *staged) create(like stardust.Record, at slot, attributes *stardust.Document) (*stardust.Record, error) {
+func (t *stagedTree) create(like stardust.Record, at slot, attributes *stardust.Document) (*stardust.Record, error) {
 	path, err := t.path(at)
 	if err != nil {
 		return nil, err
@@ -148,10 +149,10 @@ func (t *staged) create(like stardust.Record, at slot, attributes *stardust.Docu
 	like.Entity = -int64(len(t.nodes) + 1)
 	t.waiting[like.Entity] = t.edits
 	if like.Kind == stardust.KindFile {
-		err = t.edit().PutPublished(path, like.Digest, &stardust.PutOptions{New: true, Attributes: attributes})
+		err = t.batchForEdit().PutPublished(path, like.Digest, &stardust.PutOptions{New: true, Attributes: attributes})
 	} else {
 		// Without New, which a later replay would take for a condition of the batch.
-		err = t.edit().Mkdir(path, &stardust.MkdirOptions{Attributes: attributes})
+		err = t.batchForEdit().Mkdir(path, &stardust.MkdirOptions{Attributes: attributes})
 	}
 	return t.setSlot(like, at), err
 }
@@ -160,7 +161,7 @@ func (t *staged) create(like stardust.Record, at slot, attributes *stardust.Docu
 var errIntoItself = errors.New("a directory cannot move into itself")
 
 // move gives a node a name that is free.
-func (t *staged) move(r *stardust.Record, to slot) (*stardust.Record, error) {
+func (t *stagedTree) move(r *stardust.Record, to slot) (*stardust.Record, error) {
 	old, errOld := t.path(slotOf(r))
 	next, errNext := t.path(to)
 	if err := cmp.Or(errOld, errNext); err != nil {
@@ -170,19 +171,19 @@ func (t *staged) move(r *stardust.Record, to slot) (*stardust.Record, error) {
 		return r, errIntoItself
 	}
 	delete(t.names, slotOf(r))
-	t.waiting[r.Entity] = t.edits // it gets a new entity if it is in a ring of names
-	return t.setSlot(*r, to), t.edit().Rename(old, next, &stardust.RenameOptions{New: true})
+	t.waiting[r.Entity] = t.edits // a node that swaps names with others may get a new entity
+	return t.setSlot(*r, to), t.batchForEdit().Rename(old, next, &stardust.RenameOptions{New: true})
 }
 
 // remove removes nodes. With a directory, all that is in it must be among them.
-func (t *staged) remove(nodes []*stardust.Record, goes map[int64]bool) error {
+func (t *stagedTree) remove(nodes []*stardust.Record, goes map[int64]bool) error {
 	for _, r := range nodes {
 		if goes[r.Parent] {
 			continue
 		}
 		path, err := t.path(slotOf(r))
 		if err == nil {
-			err = t.edit().Delete(path, &stardust.DeleteOptions{Recursive: true})
+			err = t.batchForEdit().Delete(path, &stardust.DeleteOptions{Recursive: true})
 		}
 		if err != nil {
 			return err

@@ -17,15 +17,15 @@ type change struct {
 	entity        int64
 	before, after *stardust.Record // in the source
 	now           *stardust.Record // in the target
-	theirs        theirChange      // what the target itself did to that
+	theirs        theirChange      // what the target itself did to the node
 
-	positioned bool  // its name and directory are decided, or being decided
-	made       bool  // it was created with its content and attributes
-	parked     *slot // where it was, while it waits in the root
+	positioned bool  // the node's name and directory are decided, or being decided
+	made       bool  // the step has created the node, with its content and attributes
+	parked     *slot // the node's old parent and name, while it waits in the root
 	conflict   bool
 	// leftOut is why the node is not brought to the target, or empty.
 	leftOut string
-	// dropped says that some of the change was left out for a change of the target.
+	// dropped says that part of the change was left out because the target changed the same thing.
 	dropped bool
 }
 
@@ -34,12 +34,12 @@ func (c *change) conflicts() bool { return c.conflict || c.dropped || c.leftOut 
 // step replays what one commit did to the tree, by comparing each node's three states.
 type step struct {
 	*replayer
-	before, after stardust.Tree // the source's
-	target        *staged
-	carried       *readset.Set // what its batch has read, by the target's entities
-	// merged says that it stands for forgotten commits too, and so may be too large for one.
-	merged bool
-	// reason is that of its conflicts which have none of their own.
+	before, after stardust.Tree // the source's trees around the commit
+	target        *stagedTree
+	carried       *readset.Set // what the replayed batch has read, by the target's entities
+	// includesForgotten says that the step also replays forgotten commits, and so may be too large for one commit.
+	includesForgotten bool
+	// reason is the default Reason of the step's conflicts.
 	reason string
 
 	changes  []*change
@@ -52,7 +52,7 @@ type step struct {
 // phase is one part of a step.
 type phase func(context.Context) error
 
-func (r *replayer) tree(ctx context.Context, t *stardust.Transaction) error {
+func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) error {
 	s, err := r.newStep(ctx, t)
 	if err != nil {
 		return err
@@ -63,12 +63,12 @@ func (r *replayer) tree(ctx context.Context, t *stardust.Transaction) error {
 	}
 	r.applied = t.ID
 	s.target.together = together && !clashes
-	edits := s.merge()
+	edits := s.mergePhases()
 	if clashes {
-		edits = []phase{s.skipPurged, s.upload, s.setAside}
+		edits = []phase{s.skipPurged, s.upload, s.keepAsConflictCopies}
 	}
-	s.target.message = r.ownMessage(t)
-	err = s.perform(ctx, append(edits, s.tell, s.commit))
+	s.target.message = r.stepMessage(t)
+	err = s.perform(ctx, append(edits, s.reportConflicts, s.commit))
 	if s.target.hasRecordedMessage {
 		r.messageRecordedOf = t.ID
 	}
@@ -88,14 +88,14 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step,
 	carried := new(readset.Set)
 	s := &step{
 		carried:  carried,
-		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStaged(r.to.Tree().WithContext(readset.Carry(ctx, carried))),
+		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStagedTree(r.to.Tree().WithContext(readset.Carry(ctx, carried))),
 		bySource: make(map[int64]*change), byTarget: make(map[int64]*change), skipped: make(map[int64]bool),
 	}
 	since := before.Revision()
 	if since <= r.common {
 		s.before = r.base
 	}
-	if err := s.gather(t, since); err != nil {
+	if err := s.collectChanges(t, since); err != nil {
 		return nil, err
 	}
 	s.joinSwapped()
@@ -107,10 +107,10 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step,
 	return s, nil
 }
 
-// merge returns the phases that merge node by node. What moves is parked first: it may leave a
+// mergePhases returns the phases that merge node by node. What moves is parked first: it may leave a
 // directory that is removed, and then take its name.
-func (s *step) merge() []phase {
-	return []phase{s.skipPurged, s.upload, s.park, s.remove, s.move, s.create, s.update}
+func (s *step) mergePhases() []phase {
+	return []phase{s.skipPurged, s.upload, s.parkMovedNodes, s.remove, s.move, s.create, s.update}
 }
 
 // perform runs phases, and abandons the edits that they do not commit.
@@ -124,14 +124,14 @@ func (s *step) perform(ctx context.Context, phases []phase) error {
 	return nil
 }
 
-// gather finds the nodes that changed since a revision.
-func (s *step) gather(t *stardust.Transaction, since int64) error {
+// collectChanges finds the nodes that changed since a revision.
+func (s *step) collectChanges(t *stardust.Transaction, since int64) error {
 	for next, err := range s.from.Transactions(since + 1) {
 		if err != nil {
 			return err
 		}
 		if next.ID != t.ID || since != s.applied {
-			return s.gatherAll() // forgotten commits have lost some of their facts
+			return s.collectChangesByWalk() // forgotten commits have lost some of their facts
 		}
 		break
 	}
@@ -143,8 +143,8 @@ func (s *step) gather(t *stardust.Transaction, since int64) error {
 	return nil
 }
 
-func (s *step) gatherAll() error {
-	s.merged = true
+func (s *step) collectChangesByWalk() error {
+	s.includesForgotten = true
 	for _, tree := range []stardust.Tree{s.before, s.after} {
 		for entry, err := range tree.Walk(0) {
 			if err == nil {
@@ -179,7 +179,7 @@ func (s *step) add(entity int64) (err error) {
 	}
 	contested := false
 	if s.adjust != nil {
-		contested, err = s.adjusted(c)
+		contested, err = s.applyAdjust(c)
 	}
 	if err != nil || c.before == c.after {
 		s.skipped[entity] = true
@@ -187,7 +187,7 @@ func (s *step) add(entity int64) (err error) {
 	}
 	c.now, err = s.counterpart(entity)
 	if c.now != nil && s.byTarget[c.now.Entity] != nil {
-		c.now = nil // it stands for two equal nodes of the source, and can follow only the first
+		c.now = nil // one target node matches two equal nodes of the source, and can follow only the first
 	}
 	if c.now != nil {
 		s.byTarget[c.now.Entity] = c
@@ -223,11 +223,11 @@ func orNil(r stardust.Record, err error) (*stardust.Record, error) {
 	return nil, err
 }
 
-// remove removes the nodes that hold nothing new in the target.
+// remove repeats the source's removals, except where the target has changed the node or something in it.
 func (s *step) remove(context.Context) error {
 	goes := make(map[int64]bool)
 	for _, c := range s.changes {
-		if _, err := s.goes(c, goes); err != nil {
+		if _, err := s.canRemove(c, goes); err != nil {
 			return err
 		}
 	}
@@ -247,8 +247,8 @@ func (s *step) remove(context.Context) error {
 	return s.target.remove(going, goes)
 }
 
-// goes reports whether a node can be removed with all that is in it, and remembers that.
-func (s *step) goes(c *change, known map[int64]bool) (goes bool, err error) {
+// canRemove reports whether a node can be removed with all its descendants. It caches the answer in known.
+func (s *step) canRemove(c *change, known map[int64]bool) (goes bool, err error) {
 	if c == nil || c.after != nil || c.now == nil {
 		return false, nil
 	}
@@ -262,8 +262,8 @@ func (s *step) goes(c *change, known map[int64]bool) (goes bool, err error) {
 	goes = !touched && !c.theirs.made && c.now.Digest == c.before.Digest && !s.isInMovedDirectory(c)
 	if goes && c.now.Kind != stardust.KindFile {
 		for child, err := range s.target.Children(c.now.Entity) {
-			if err == nil && !s.target.hasLeft(child.Entity) {
-				goes, err = s.goes(s.byTarget[child.Entity], known)
+			if err == nil && !s.target.isMovedOrRemoved(child.Entity) {
+				goes, err = s.canRemove(s.byTarget[child.Entity], known)
 			}
 			if err != nil {
 				return false, err
@@ -307,14 +307,14 @@ func (s *step) commit(context.Context) error {
 
 // commitPart commits the edits so far, if the step may be too large for one commit.
 func (s *step) commitPart() error {
-	if !s.merged || s.target.edits < commitEdits {
+	if !s.includesForgotten || s.target.edits < commitEdits {
 		return nil
 	}
 	return s.target.commit()
 }
 
-// tell reports the conflicts.
-func (s *step) tell(context.Context) error {
+// reportConflicts adds the step's conflicts to the report.
+func (s *step) reportConflicts(context.Context) error {
 	for _, c := range s.changes {
 		if c.made && (c.conflict || s.copies[c.after.Parent]) {
 			s.copies[c.entity] = true

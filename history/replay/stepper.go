@@ -53,13 +53,14 @@ func (s *Stepper) Step(ctx context.Context, since int64, last *stardust.Transact
 			break
 		}
 	}
-	err := r.tree(ctx, last)
+	err := r.replayTree(ctx, last)
 	return r.report.Conflicts, err
 }
 
-// adjusted lets the caller of a Stepper change a change, and reports whether it is contested.
-func (s *step) adjusted(c *change) (contested bool, err error) {
-	if c.after != nil && c.after.Revision <= s.common { // it differs only from a base that is too early
+// applyAdjust passes a change to the callback of Stepper.Step, which may alter it, and reports whether the callback
+// marked it as contested.
+func (s *step) applyAdjust(c *change) (contested bool, err error) {
+	if c.after != nil && c.after.Revision <= s.common { // the node only seems changed, because the base is older than the common revision
 		c.before, c.after = nil, nil
 		return false, nil
 	}
@@ -90,7 +91,7 @@ func (s *step) findByPath(entity int64) (*stardust.Record, error) {
 	}
 	at, errPath := pathOf(source, entity)
 	theirs, err := orNil(s.target.Resolve(at))
-	if errors.Is(err, stardust.StatusInvalidArgument) { // it lies beneath a file
+	if errors.Is(err, stardust.StatusInvalidArgument) { // the path lies beneath a file
 		err = nil
 	}
 	if theirs == nil || theirs.Kind != ours.Kind {
@@ -100,7 +101,8 @@ func (s *step) findByPath(entity int64) (*stardust.Record, error) {
 	return s.target.node(theirs.Entity)
 }
 
-// stepCounterpart is counterpart for a Stepper, given what the entity has led to.
+// stepCounterpart returns the target's node for a source entity during Stepper.Step. now is the node found by entity;
+// if it is nil, the node is looked up by path.
 func (s *step) stepCounterpart(entity int64, now *stardust.Record) (_ *stardust.Record, err error) {
 	if now == nil {
 		now, err = s.findByPath(entity)
@@ -115,7 +117,7 @@ func (s *step) stepCounterpart(entity int64, now *stardust.Record) (_ *stardust.
 	return now, err
 }
 
-// requireContent keeps a Stepper from committing a step in part.
+// requireContent fails a Stepper's step if some content has expired, so that no step is committed in part.
 func (s *step) requireContent() error {
 	if s.adjust == nil || !slices.ContainsFunc(s.changes, func(c *change) bool { return c.leftOut == ReasonExpired }) {
 		return nil

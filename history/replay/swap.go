@@ -12,10 +12,11 @@ import (
 // Where nodes take each other's names in a ring, a commit removes one of them and makes it anew
 // (docs/design/decisions/transactions.md). A replay follows that node as one that has moved.
 
-// swapped returns, for each node that some changes make anew, the removal of its former self.
-func swapped(changes []*change) map[*change]*change {
+// findSwaps finds the nodes that a swap of names has removed and created again. It maps each such creation to the
+// matching removal.
+func findSwaps(changes []*change) map[*change]*change {
 	left := make(map[slot]*change)
-	handedOver := make(map[[2]int64]bool) // from one directory to another
+	handedOver := make(map[[2]int64]bool) // the pairs of directories between which a node has moved
 	for _, c := range changes {
 		if c.before != nil {
 			left[slotOf(c.before)] = c
@@ -44,12 +45,12 @@ func swapped(changes []*change) map[*change]*change {
 	return former
 }
 
-// joinSwapped makes one move of the removal and the making of such a node in the source.
+// joinSwapped turns the removal and re-creation of a node, which a swap of names caused in the source, into one move.
 func (s *step) joinSwapped() {
-	if s.merged {
+	if s.includesForgotten {
 		return
 	}
-	for c, former := range swapped(s.changes) {
+	for c, former := range findSwaps(s.changes) {
 		if former.now == nil || s.differs[former.entity] {
 			continue
 		}
@@ -76,7 +77,7 @@ func (r *replayer) findTheirSwaps(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for c, former := range swapped(changes) {
+		for c, former := range findSwaps(changes) {
 			origin := r.originOf(former.entity)
 			if origin <= r.common {
 				r.origins[c.entity] = origin
