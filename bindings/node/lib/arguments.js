@@ -73,8 +73,8 @@ function writeFlags(given, { exclusive }) {
   return (flag[0] === "a" ? Flag.APPEND | Flag.SHARED : 0) | (flag[1] || exclusive ? Flag.EXCLUSIVE : 0);
 }
 
-// What any write takes, and the options of fs that make no difference here.
-const HARMLESS = new Set(["signal", "encoding", "highWaterMark", "mode", "flush", "autoClose", "emitClose", "start", "maxRetries", "retryDelay"]);
+// The options that cause no warning: those that every write takes, and those of fs that make no difference here.
+const HARMLESS_OPTIONS = new Set(["signal", "encoding", "highWaterMark", "mode", "flush", "autoClose", "emitClose", "start", "maxRetries", "retryDelay"]);
 /** @type {Set<string>} */
 const ignored = new Set();
 
@@ -83,13 +83,13 @@ const ignored = new Set();
  * @param {unknown} options
  * @param {string[]} taken
  */
-function warnOfOthers(options, ...taken) {
+function warnOfUnknownOptions(options, ...taken) {
   if (!options) return;
   const names = typeof options === "object"
     ? Object.entries(options).filter(([, value]) => value !== undefined).map(([name]) => name)
     : [`a ${typeof options} in place of the options`];
   for (const name of names) {
-    if (taken.includes(name) || HARMLESS.has(name) || ignored.has(name)) continue;
+    if (taken.includes(name) || HARMLESS_OPTIONS.has(name) || ignored.has(name)) continue;
     ignored.add(name);
     process.emitWarning(`this write ignores ${name}; stardust.d.ts lists its options`, {
       type: "IgnoredOptionWarning", code: "STARDUST_IGNORED_OPTION",
@@ -99,7 +99,7 @@ function warnOfOthers(options, ...taken) {
 
 /** @param {{recursive?: boolean}} [options] */
 function mkdirFlags(options) {
-  if (typeof options === "object") warnOfOthers(options, "recursive"); // fs also takes a mode
+  if (typeof options === "object") warnOfUnknownOptions(options, "recursive"); // fs also takes a mode
   return options?.recursive ? Flag.RECURSIVE : Flag.EXCLUSIVE;
 }
 
@@ -109,7 +109,7 @@ const renameFlags = (options) => (options?.exclusive ? Flag.EXCLUSIVE : 0);
 const rmFlags = (options) => (options?.recursive ? Flag.RECURSIVE : 0) | (options?.force ? Flag.IF_EXISTS : 0);
 
 /**
- * Refuses what is no object of options. Destructuring would take true or a path for none.
+ * Throws unless options is an object or undefined. Destructuring would silently treat true or a path as no options.
  * @template T
  * @param {T} options
  */
@@ -169,14 +169,14 @@ function revisionOf(revision) {
  * @param {unknown} data
  * @returns {data is api.Pieces}
  */
-const isPieces = (data) => !isData(data) && (Symbol.iterator in Object(data) || Symbol.asyncIterator in Object(data));
+const isIterableContent = (data) => !isData(data) && (Symbol.iterator in Object(data) || Symbol.asyncIterator in Object(data));
 
 /**
  * Reports whether content is a stream of Node's, or of a package that imitates them.
  * @param {any} data
  * @returns {data is NodeJS.ReadableStream}
  */
-const isStream = (data) => isPieces(data) && "pipe" in data && "on" in data;
+const isStream = (data) => isIterableContent(data) && "pipe" in data && "on" in data;
 
 /**
  * Returns the revision and the entity that a write or a removal expects.
@@ -184,7 +184,7 @@ const isStream = (data) => isPieces(data) && "pipe" in data && "on" in data;
  * @param {string[]} others the names of the call's other options
  */
 function conditionsOf(options, ...others) {
-  warnOfOthers(options, "expectedRevision", "expectedEntity", ...others);
+  warnOfUnknownOptions(options, "expectedRevision", "expectedEntity", ...others);
   return [integer(options?.expectedRevision ?? 0, "expectedRevision"), integer(options?.expectedEntity ?? 0, "expectedEntity")];
 }
 
@@ -220,6 +220,6 @@ function pageOf({ after = "", limit = Number.MAX_SAFE_INTEGER }) {
 }
 
 module.exports = {
-  bytesOf, conditionsOf, expectedOf, int32, integer, isPieces, isStream, localPath, mkdirFlags, objectText, optionsOf, pageOf,
-  patchText, plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfOthers, writeArguments, wrongType, wrongValue,
+  bytesOf, conditionsOf, expectedOf, int32, integer, isIterableContent, isStream, localPath, mkdirFlags, objectText, optionsOf, pageOf,
+  patchText, plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, writeArguments, wrongType, wrongValue,
 };

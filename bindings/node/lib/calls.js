@@ -11,7 +11,7 @@ const { Lane } = require("./lane");
 const { Format, c } = require("./library");
 
 /**
- * Ends a result and returns its document as a value.
+ * Releases the result of a library call, and returns its document as a value. Throws if the call failed.
  * @param {number} result
  * @returns {any}
  */
@@ -65,7 +65,7 @@ function parse(request) {
 }
 
 /**
- * Lends a request as a document.
+ * Calls use with the handle of a request as a document, and then releases the document.
  * @template T
  * @param {api.Request} request
  * @param {(document: number) => T} use
@@ -94,11 +94,11 @@ async function withRequestAsync(request, use) {
 }
 
 /**
- * Makes a call that waits for nothing, and reports whether it has succeeded. If not, make it again on the pool.
+ * Makes a nonblocking call, and reports whether it succeeded. If not, the caller repeats it on the thread pool.
  * @param {KoffiFunction} call
  * @param {unknown[]} values
  */
-function atOnce(call, ...values) {
+function tryNonblocking(call, ...values) {
   const result = call(...values);
   if (result !== 0) c.result_release(result);
   return result === 0;
@@ -108,11 +108,12 @@ const ANSWERS_IN_A_ROW = 256;
 let answers = 0;
 
 /**
- * Returns an answer from memory, now and then a turn of the event loop later. A loop that awaits only such would starve it.
+ * Returns a result that needed no I/O, but now and then yields to the event loop first. Otherwise a loop that awaits
+ * only such results would starve all other work.
  * @template T
  * @param {T} answer
  */
-function fairly(answer) {
+function yieldSometimes(answer) {
   answers = (answers + 1) % ANSWERS_IN_A_ROW;
   return answers === 0 ? setImmediate(answer) : answer;
 }
@@ -120,7 +121,7 @@ function fairly(answer) {
 const pool = new Lane(); // koffi refuses more than a fixed number of calls at once
 
 /**
- * Calls a function on a thread of Node's pool, and returns what it does.
+ * Calls a function on a thread of Node's pool, and returns its result.
  * @param {KoffiFunction} call
  * @param {unknown[]} values
  * @returns {Promise<number>}
@@ -154,4 +155,4 @@ async function outputAsync(call, ...values) {
   return Number(out[0]);
 }
 
-module.exports = { atOnce, done, doneAsync, fairly, onPool, output, outputAsync, valueOf, withRequest, withRequestAsync };
+module.exports = { tryNonblocking, done, doneAsync, yieldSometimes, onPool, output, outputAsync, valueOf, withRequest, withRequestAsync };

@@ -9,8 +9,8 @@
 
 const { pipeline } = require("node:stream/promises");
 const {
-  bytesOf, conditionsOf, expectedOf, int32, integer, isPieces, localPath, mkdirFlags, optionsOf, patchText,
-  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfOthers, writeArguments, wrongType, wrongValue,
+  bytesOf, conditionsOf, expectedOf, int32, integer, isIterableContent, localPath, mkdirFlags, optionsOf, patchText,
+  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, writeArguments, wrongType, wrongValue,
 } = require("./arguments");
 const { done, doneAsync, output, withRequest, withRequestAsync } = require("./calls");
 const { versionOf } = require("./entries");
@@ -25,8 +25,8 @@ const { Opened, openAsync, openSync } = require("./opening");
 const { Snapshot } = require("./snapshot");
 const { writeStream } = require("./streams");
 const { Transaction } = require("./transaction");
-const { exclusiveBatch, repeatedly } = require("./tries");
-const { ended, warnOfAll } = require("./unfinished");
+const { exclusiveBatch, retryOnConflict } = require("./tries");
+const { ended, warnOfUnfinished } = require("./unfinished");
 const { View } = require("./view");
 const { abortable, silentWatch, watched } = require("./watch");
 const { PIECE, Writer } = require("./writer");
@@ -73,7 +73,7 @@ class Database extends View {
     try {
       super.close();
     } finally {
-      warnOfAll(this);
+      warnOfUnfinished(this);
     }
   }
 
@@ -94,7 +94,7 @@ class Database extends View {
     try {
       await doneAsync(c.db_close, handle);
     } finally {
-      warnOfAll(this);
+      warnOfUnfinished(this);
     }
   }
 
@@ -103,14 +103,14 @@ class Database extends View {
   }
 
   /**
-   * Lends the writer of one call.
+   * Calls use with a new Writer, and closes that writer afterward.
    * @template T
    * @param {number} handle
    * @param {api.Abortable | undefined} options
    * @param {(writer: Writer) => Promise<T>} use
    * @param {Lane} lane
    */
-  async #writing(handle, options, use, lane = this.#lane) {
+  async #withWriter(handle, options, use, lane = this.#lane) {
     const writer = new Writer(handle, lane, options?.signal, this.#lookups.ended());
     try {
       return await use(writer);
@@ -127,31 +127,32 @@ class Database extends View {
    * @param {unknown[]} values
    */
   #write(handle, options, call, ...values) {
-    return this.#writing(handle, options, (writer) => writer.call(call, writer.handle, ...values));
+    return this.#withWriter(handle, options, (writer) => writer.call(call, writer.handle, ...values));
   }
 
   /**
-   * Is atPath for a write.
+   * Runs a write by path, after checking that it cannot deadlock with the caller's own transaction.
    * @template T
    * @param {string} path
    * @param {(handle: number) => Promise<T>} call
    */
-  #change(path, call) {
+  #writeAtPath(path, call) {
     this.#guard.beforeWrite();
     return this.atPath(path, call);
   }
 
   /**
-   * Runs a long write, which has a lane of its own so that it holds up no short one.
+   * Runs a long write in a queue of its own, so that it does not hold up short writes.
    * @param {api.Abortable | undefined} options
    * @param {(writer: Writer, document: number) => Promise<any>} call
    */
-  async #long({ signal, ...options } = {}, call) {
-    return this.#writing(this.live(), { signal }, (writer) => withRequestAsync(options, (given) => call(writer, given)), new Lane());
+  async #longWrite({ signal, ...options } = {}, call) {
+    return this.#withWriter(this.live(), { signal }, (writer) => withRequestAsync(options, (given) => call(writer, given)), new Lane());
   }
 
   /**
-   * Runs a transaction, which has a lane of its own: the writes in the database's may be waiting for its turn to end.
+   * Runs a transaction in a queue of its own: the database's queue may be full of writes that wait for this
+   * transaction.
    * @template T
    * @param {api.TransactionOptions | undefined} options
    * @param {boolean} isExclusive
@@ -161,13 +162,13 @@ class Database extends View {
     this.#guard.beforeWrite();
     const message = text(options?.message ?? "", "message");
     /** @param {Writer} writer */
-    const guarded = (writer) => this.#guard.during(isExclusive, (enter) => run(writer, { writer, enter, message, withState: this.#statesOf(writer.handle) }));
-    return this.track(this.#writing(this.live(), options, guarded, new Lane()));
+    const guarded = (writer) => this.#guard.during(isExclusive, (enter) => run(writer, { writer, enter, message, withState: this.#snapshotOpener(writer.handle) }));
+    return this.track(this.#withWriter(this.live(), options, guarded, new Lane()));
   }
 
   /** @type {api.Database["transaction"]} */
   async transaction(build, options) {
-    warnOfOthers(options, "exclusive", "message", ...(options?.exclusive ? ["timeout"] : []));
+    warnOfUnknownOptions(options, "exclusive", "message", ...(options?.exclusive ? ["timeout"] : []));
     return this.#transact(options, Boolean(options?.exclusive), async (writer, surroundings) => {
       const batch = options?.exclusive ? await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)) : output(c.db_batch, writer.handle, 0);
       return (await Transaction.run(batch, surroundings, build)).revision;
@@ -176,7 +177,7 @@ class Database extends View {
 
   /** @type {api.Database["exclusively"]} */
   async exclusively(build, options = {}) {
-    warnOfOthers(options, "timeout", "message");
+    warnOfUnknownOptions(options, "timeout", "message");
     const { value } = await this.#transact(options, true, async (writer, surroundings) =>
       Transaction.run(await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)), surroundings, build));
     return value;
@@ -184,9 +185,9 @@ class Database extends View {
 
   /** @type {api.Database["atomically"]} */
   async atomically(build, options = {}) {
-    warnOfOthers(options, "timeout", "message");
+    warnOfUnknownOptions(options, "timeout", "message");
     const { value } = await this.#transact(options, false, (writer, surroundings) =>
-      repeatedly(writer, this.#lane, timeoutOf(options.timeout), (batch) => Transaction.run(batch, surroundings, build)));
+      retryOnConflict(writer, this.#lane, timeoutOf(options.timeout), (batch) => Transaction.run(batch, surroundings, build)));
     return value;
   }
 
@@ -211,11 +212,11 @@ class Database extends View {
     const all = optionsOf(options);
     const terms = writeArguments(all, "flag");
     all.signal?.throwIfAborted();
-    await this.#change(path, async (handle) => {
-      if (isPieces(data)) return this.#writePieces(handle, path, data, terms, all);
+    await this.#writeAtPath(path, async (handle) => {
+      if (isIterableContent(data)) return this.#writePieces(handle, path, data, terms, all);
       const bytes = bytesOf(data, all.encoding);
       if (bytes.length <= PIECE) return this.#write(handle, all, c.db_write_file_with_attributes, path, bytes, bytes.length, ...terms);
-      return this.#writing(handle, all, async (writer) =>
+      return this.#withWriter(handle, all, async (writer) =>
         writer.upload(await writer.createFile(path, terms), [bytes], all));
     });
   }
@@ -232,7 +233,7 @@ class Database extends View {
     const open = () => writer.createFile(path, terms);
     const { stream, fate } = writeStream(this, path, writer, open, { encoding });
     try {
-      await pipeline(pieces, copies, stream, { signal });
+      await pipeline(pieces, copyPieces, stream, { signal });
     } catch (error) { // an abort ends the pipeline at once, also during the commit
       stream.destroy();
       const made = await fate();
@@ -256,17 +257,17 @@ class Database extends View {
     const writer = new Writer(this.handle, this.#lane, undefined, this.#lookups.ended());
     // The stream asks for its file a tick later. By then closeAsync may have begun, which waits for it.
     const opened = this.atPath(path, () => writer.createFile(path, terms));
-    return writeStream(this, path, writer, () => opened, all, () => this.#guard.beforeUpkeep()).stream;
+    return writeStream(this, path, writer, () => opened, all, () => this.#guard.beforeMaintenance()).stream;
   }
 
   /** @type {api.Database["mkdir"]} */
   async mkdir(path, options) {
-    await this.#change(path, (handle) => this.#write(handle, options, c.db_make_directory, path, mkdirFlags(options)));
+    await this.#writeAtPath(path, (handle) => this.#write(handle, options, c.db_make_directory, path, mkdirFlags(options)));
   }
 
   /** @type {api.Database["rename"]} */
   async rename(from, to, options) {
-    await this.#change(from, (handle) => this.#write(handle, options, c.db_move_if, from, text(to, "path"), renameFlags(options), expectedOf(options, "exclusive")));
+    await this.#writeAtPath(from, (handle) => this.#write(handle, options, c.db_move_if, from, text(to, "path"), renameFlags(options), expectedOf(options, "exclusive")));
   }
 
   /** @type {api.Database["rm"]} */
@@ -291,7 +292,7 @@ class Database extends View {
    * @param {string[]} others the names of the options that the flags stand for
    */
   async #remove(path, flags, options, ...others) {
-    return this.#change(path, (handle) => this.#write(handle, options, c.db_remove_if_entity, path, flags, ...conditionsOf(options, ...others)));
+    return this.#writeAtPath(path, (handle) => this.#write(handle, options, c.db_remove_if_entity, path, flags, ...conditionsOf(options, ...others)));
   }
 
   /** @type {api.Database["patch"]} */
@@ -313,11 +314,11 @@ class Database extends View {
   }
 
   /**
-   * Returns what lends the states of this database to the calls of a writer.
+   * Returns a function that opens a snapshot of a revision, passes its handle to a callback, and releases it.
    * @param {number} bound the writer's handle, which stays open while closeAsync waits for the writer
    * @returns {WithState}
    */
-  #statesOf(bound) {
+  #snapshotOpener(bound) {
     return async (at, signal, use) => {
       if (at === undefined || at === null) return use(0);
       if (at instanceof Snapshot) return use(at.live());
@@ -335,30 +336,30 @@ class Database extends View {
    * @param {api.Abortable | undefined} options
    * @param {(writer: Writer, snapshot: number) => Promise<any>} call
    */
-  #inHistory(path, at, options, call) {
+  #historyCall(path, at, options, call) {
     return this.atPath(path, (handle) =>
-      this.#writing(handle, options, (writer) => this.#statesOf(writer.handle)(at, options?.signal, (snapshot) => call(writer, snapshot)), new Lane()));
+      this.#withWriter(handle, options, (writer) => this.#snapshotOpener(writer.handle)(at, options?.signal, (snapshot) => call(writer, snapshot)), new Lane()));
   }
 
   /** @type {api.Database["copy"]} */
   async copy(from, to, options) {
-    warnOfOthers(options, "at", "exclusive");
+    warnOfUnknownOptions(options, "at", "exclusive");
     this.#guard.beforeWrite();
-    await this.#inHistory(from, options?.at, options, (writer, source) => writer.call(c.db_copy, writer.handle, from, text(to, "path"), source, renameFlags(options), 0));
+    await this.#historyCall(from, options?.at, options, (writer, source) => writer.call(c.db_copy, writer.handle, from, text(to, "path"), source, renameFlags(options), 0));
   }
 
   /** @type {api.Database["restore"]} */
   async restore(path, at, options) {
-    warnOfOthers(options, "exact");
+    warnOfUnknownOptions(options, "exact");
     this.#guard.beforeWrite();
-    return this.#inHistory(path, required(at), options, (writer, then) => writer.call(c.db_restore, writer.handle, path, then, options?.exact ? Flag.EXACT : 0, 0));
+    return this.#historyCall(path, requireRevision(at), options, (writer, then) => writer.call(c.db_restore, writer.handle, path, then, options?.exact ? Flag.EXACT : 0, 0));
   }
 
   /** @type {api.Database["diff"]} */
   async diff(before, options = {}) {
     const { after, path = "/", signal } = plainOptions(options);
-    return this.#inHistory(path, required(before), options, (writer, older) =>
-      this.#statesOf(writer.handle)(after, signal, (newer) => writer.call(c.db_diff, writer.handle, path, older, newer, 0)));
+    return this.#historyCall(path, requireRevision(before), options, (writer, older) =>
+      this.#snapshotOpener(writer.handle)(after, signal, (newer) => writer.call(c.db_diff, writer.handle, path, older, newer, 0)));
   }
 
   /** @type {api.Database["log"]} */
@@ -369,7 +370,7 @@ class Database extends View {
     for (let size = Math.min(left, FIRST_ENTRIES); size > 0;) {
       const values = [path, end, size, 0];
       /** @type {api.Run[]} */
-      const page = await this.#inHistory(path, undefined, options, (writer) => writer.call(c.db_log, writer.handle, ...values));
+      const page = await this.#historyCall(path, undefined, options, (writer) => writer.call(c.db_log, writer.handle, ...values));
       left -= page.length;
       size = page.length < size ? 0 : Math.min(left, 4 * size, MOST_ENTRIES);
       end = page.at(-1)?.revision ?? 0;
@@ -380,11 +381,11 @@ class Database extends View {
   /** @type {api.Database["undo"]} */
   async undo(revision, options = {}) {
     const { path = "/" } = plainOptions(options);
-    warnOfOthers(options, "path");
+    warnOfUnknownOptions(options, "path");
     this.#guard.beforeWrite();
     const undone = revisionOf(revision);
     const call = typeof undone === "string" ? c.db_undo_name : c.db_undo;
-    await this.#inHistory(path, undefined, options, (writer) => writer.call(call, writer.handle, path, undone, 0));
+    await this.#historyCall(path, undefined, options, (writer) => writer.call(call, writer.handle, path, undone, 0));
   }
 
   snapshot() {
@@ -401,18 +402,18 @@ class Database extends View {
   async setTag(name, revision = "latest", options = {}) {
     this.#guard.beforeWrite();
     text(name, "name");
-    warnOfOthers(options);
+    warnOfUnknownOptions(options);
     const given = revisionOf(revision);
-    await this.track(this.#writing(this.live(), options, async (writer) => {
+    await this.track(this.#withWriter(this.live(), options, async (writer) => {
       const mayWait = typeof given === "string" && c.db_is_live(writer.handle);
       const kept = mayWait ? new Snapshot(await this.#lookups.snapshotOf(this.handle, given, options?.signal)) : this.asOf(revision);
-      await writer.call(c.db_set_tag, writer.handle, name, kept.revision()).finally(() => kept.close()); // the tag keeps it from then on
+      await writer.call(c.db_set_tag, writer.handle, name, kept.revision()).finally(() => kept.close()); // the tag keeps the revision from then on
     }));
   }
 
   /** @type {api.Database["removeTag"]} */
   async removeTag(name, options) {
-    warnOfOthers(options);
+    warnOfUnknownOptions(options);
     this.#guard.beforeWrite();
     await this.track(this.#write(this.live(), options, c.db_remove_tag, text(name, "name")));
   }
@@ -426,8 +427,8 @@ class Database extends View {
 
   /** @type {api.Database["forget"]} */
   async forget(options) {
-    if (!options?.dryRun) this.#guard.beforeUpkeep();
-    return this.#long(options, (writer, given) => writer.call(c.db_forget, writer.handle, given, 0));
+    if (!options?.dryRun) this.#guard.beforeMaintenance();
+    return this.#longWrite(options, (writer, given) => writer.call(c.db_forget, writer.handle, given, 0));
   }
 
   /** @type {api.Database["setRetention"]} */
@@ -449,7 +450,7 @@ class Database extends View {
 
   /** @type {api.Database["erase"]} */
   async erase(path, options) {
-    return this.#change(path, () => this.#long(plainOptions(options), (writer, given) => writer.call(c.db_erase, writer.handle, path, given, 0)));
+    return this.#writeAtPath(path, () => this.#longWrite(plainOptions(options), (writer, given) => writer.call(c.db_erase, writer.handle, path, given, 0)));
   }
 
   /** @type {api.Database["changes"]} */
@@ -460,15 +461,15 @@ class Database extends View {
     const mayWait = this.isConsistent && typeof given === "string" && !/^\s*\d+\s*$/.test(given); // digits may be a cursor
     if (mayWait) given = await this.#lookups.revisionOf(this.live(), String(given), signal);
     const values = [text(path, "path"), typeof given === "string" ? output(c.db_find_revision, this.live(), given) : given, milliseconds, 0];
-    const news = await this.#long({ signal }, (writer) => writer.call(c.db_changes, writer.handle, ...values));
+    const news = await this.#longWrite({ signal }, (writer) => writer.call(c.db_changes, writer.handle, ...values));
     for (const commit of news.commits) commit.time = new Date(commit.time);
     return news;
   }
 
   /** @type {api.Database["compact"]} */
   async compact(options) {
-    this.#guard.beforeUpkeep();
-    return this.#long(options, (writer) => writer.call(c.db_compact, writer.handle, 0));
+    this.#guard.beforeMaintenance();
+    return this.#longWrite(options, (writer) => writer.call(c.db_compact, writer.handle, 0));
   }
 
   /** @type {api.Database["keys"]} */
@@ -478,19 +479,19 @@ class Database extends View {
 
   /** @type {api.Database["addPassphrase"]} */
   async addPassphrase(passphrase, label = "") {
-    this.#guard.beforeUpkeep();
+    this.#guard.beforeMaintenance();
     return doneAsync(c.db_add_passphrase, this.live(), text(passphrase, "passphrase"), text(label, "label"));
   }
 
   /** @type {api.Database["addRecipient"]} */
   async addRecipient(recipient) {
-    this.#guard.beforeUpkeep();
+    this.#guard.beforeMaintenance();
     return doneAsync(c.db_add_recipient, this.live(), text(recipient, "recipient"));
   }
 
   /** @type {api.Database["removeKey"]} */
   async removeKey(number) {
-    this.#guard.beforeUpkeep();
+    this.#guard.beforeMaintenance();
     await doneAsync(c.db_remove_key, this.live(), int32(number, "number"));
   }
 
@@ -555,7 +556,7 @@ class Database extends View {
   /** @type {api.Database["importAsync"]} */
   async importAsync(from, into = 0, options) {
     this.#guard.beforeWrite();
-    return this.#long(options, (writer, given) => {
+    return this.#longWrite(options, (writer, given) => {
       const { call, target } = importTo(into);
       return writer.call(call, writer.handle, localPath(from), target, given, null);
     });
@@ -566,7 +567,7 @@ class Database extends View {
  * Yields a copy of each piece. A stream writes a piece later, when a generator may have filled its buffer again.
  * @param {Iterable<any> | AsyncIterable<any>} pieces
  */
-async function* copies(pieces) {
+async function* copyPieces(pieces) {
   for await (const piece of pieces) yield ArrayBuffer.isView(piece) ? Buffer.from(bytesOf(piece)) : piece;
 }
 
@@ -574,13 +575,13 @@ async function* copies(pieces) {
  * Refuses a missing revision, which would stand for the latest.
  * @param {api.State} at
  */
-function required(at) {
+function requireRevision(at) {
   if (at === undefined || at === null) throw wrongType("revision must be a number, a string, a Date or a snapshot");
   return at;
 }
 
 /**
- * Returns the library's function for an import into a place, and its argument.
+ * Returns the library's function for an import into a path or an entity, and that function's argument.
  * @param {api.Place} into
  */
 function importTo(into) {

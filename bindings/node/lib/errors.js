@@ -31,7 +31,7 @@ function closed(message) {
 }
 
 /**
- * Returns the same error for another call.
+ * Returns a copy of an error, for another call to throw.
  * @param {StardustError} error
  */
 function copyOf({ status, reason, operation, message }) {
@@ -55,11 +55,11 @@ const SYSTEM_CODES = {
  * @param {T} error
  * @param {string} path
  */
-function aboutPath(error, path) {
+function asFsError(error, path) {
   if (error instanceof StardustError) {
     Object.assign(error, { code: SYSTEM_CODES[error.reason] ?? SYSTEM_CODES[error.status] ?? "EIO", path });
   }
   return error;
 }
 
-module.exports = { StardustError, aboutPath, closed, copyOf };
+module.exports = { StardustError, asFsError, closed, copyOf };

@@ -7,7 +7,7 @@ const { types } = require("node:util");
 const { integer, objectText, plainOptions, wrongType, wrongValue } = require("./arguments");
 const { doneAsync } = require("./calls");
 const { matchOf } = require("./entries");
-const { aboutPath } = require("./errors");
+const { asFsError } = require("./errors");
 const { Owner } = require("./handles");
 const { c } = require("./library");
 
@@ -22,7 +22,7 @@ const abandoned = new FinalizationRegistry(c.search_release);
 function checkCondition(name, value) {
   if (value === undefined) throw wrongValue(`filter: ${name} is undefined; leave it out, or use { $exists: false }`);
   if (types.isRegExp(value)) throw wrongValue(`filter: ${name} is a regular expression, which a filter does not have`);
-  // JSON.stringify makes an empty object, which is no condition, of a Promise and of most other instances.
+  // JSON.stringify turns a Promise and most other instances into {}, which would match everything.
   if (isInstance(value)) throw wrongType(`filter: ${name || "it"} is not a plain object`);
 }
 
@@ -51,7 +51,7 @@ function findArguments(filter, options) {
 }
 
 /**
- * Yields the matches of a search, and releases that.
+ * Yields the matches of a search, and then releases the search.
  * @param {number} handle
  * @param {string} path for an error
  * @param {AbortSignal} [signal]
@@ -65,7 +65,7 @@ async function* matches(handle, path, signal) {
   try {
     while (!isLast[0]) {
       signal?.throwIfAborted();
-      await doneAsync(c.search_next, search.handle, page, isLast).catch((error) => Promise.reject(aboutPath(error, path)));
+      await doneAsync(c.search_next, search.handle, page, isLast).catch((error) => Promise.reject(asFsError(error, path)));
       yield* JSON.parse(page[0]).map(matchOf);
     }
   } finally {

@@ -15,9 +15,9 @@ const entered = new AsyncLocalStorage();
 /** @type {Set<Scope>} */
 const underWay = new Set();
 
-const around = () => entered.getStore()?.filter((scope) => scope.isBuilding) ?? [];
+const enclosingTransactions = () => entered.getStore()?.filter((scope) => scope.isBuilding) ?? [];
 
-/** The checks of one database. Each throws ERR_INVALID_ARG_VALUE for a write that would wait for its own caller. */
+/** Checks the writes of one database for deadlocks. Each check throws ERR_INVALID_ARG_VALUE for a write that would wait for its own caller. */
 class Guard {
   #file;
 
@@ -27,17 +27,17 @@ class Guard {
   }
 
   /** @param {Scope} scope */
-  #holdsUp = (scope) => scope.isExclusive && scope.guard.#file === this.#file;
+  #blocksWrites = (scope) => scope.isExclusive && scope.guard.#file === this.#file;
 
-  /** Checks a write that no transaction could make in its place. */
-  beforeUpkeep() {
-    if (around().some(this.#holdsUp)) throw wrongValue("this write would wait for its caller's exclusive transaction; make it on tx, or after the transaction");
+  /** Checks a maintenance write, such as compact, which cannot be part of a transaction. */
+  beforeMaintenance() {
+    if (enclosingTransactions().some(this.#blocksWrites)) throw wrongValue("this write would wait for its caller's exclusive transaction; make it on tx, or after the transaction");
   }
 
-  /** Also warns, once for each transaction, since the write could pass for one of its edits. */
+  /** Checks an ordinary write. Inside a transaction it warns once, since the write could pass for one of its edits. */
   beforeWrite() {
-    this.beforeUpkeep();
-    const scope = around().findLast(({ guard }) => guard === this);
+    this.beforeMaintenance();
+    const scope = enclosingTransactions().findLast(({ guard }) => guard === this);
     if (!scope || scope.hasWarned) return;
     scope.hasWarned = true;
     process.emitWarning("this write is no part of the open transaction, and stays if that fails; make it on tx of: db.transaction((tx) => …)", {
@@ -47,7 +47,7 @@ class Guard {
 
   /** Checks a write that stops the event loop, and so every transaction of this thread. */
   beforeBlocking() {
-    if ([...underWay].some(this.#holdsUp)) throw wrongValue("this write would block the thread of an exclusive transaction, and wait for that; use a call that returns a promise");
+    if ([...underWay].some(this.#blocksWrites)) throw wrongValue("this write would block the thread of an exclusive transaction, and wait for that; use a call that returns a promise");
   }
 
   /**
@@ -62,13 +62,13 @@ class Guard {
     try {
       return await run((build) => {
         scope.isBuilding = true;
-        return entered.run([...around(), scope], build).finally(() => {
+        return entered.run([...enclosingTransactions(), scope], build).finally(() => {
           scope.isBuilding = false;
         });
       });
     } finally {
       underWay.delete(scope);
-      if (underWay.size === 0) entered.disable(); // it slows all promises of the program
+      if (underWay.size === 0) entered.disable(); // an enabled AsyncLocalStorage slows all promises of the program
     }
   }
 }

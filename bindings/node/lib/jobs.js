@@ -10,20 +10,20 @@ const { clearTimeout, setTimeout } = require("node:timers");
 const { onPool } = require("./calls");
 const { c } = require("./library");
 
-// In milliseconds.
+// In milliseconds: how long a thread of the pool waits for jobs, and the longest pause between polls after that.
 const POOL_WAIT = 20;
 const LONGEST_PAUSE = 50;
 
 /** @type {Map<number, (result: number) => void>} */
 const jobs = new Map();
-let seen = 0; // how many jobs of the process had ended at the last look
+let endedCount = 0; // how many jobs of the process had ended at the last poll
 let lastEvent = 0;
 let isOnPool = false;
 /** @type {NodeJS.Timeout | undefined} */
 let timer;
 
 /**
- * Returns the result of a call that may have given a job.
+ * Returns a promise of a call's final result. If the call started a background job, it resolves when the job ends.
  * @param {number} result
  * @returns {Promise<number>}
  */
@@ -32,7 +32,7 @@ function outcome(result) {
     jobs.set(result, resolve);
     lastEvent = performance.now();
     settle(result);
-    if (!isOnPool) look();
+    if (!isOnPool) pollJobs();
   });
 }
 
@@ -47,31 +47,32 @@ function settle(job) {
 }
 
 /**
- * Returns the jobs to poll after the count of ended jobs has grown. Those are all, if the library cannot tell which.
+ * Returns the jobs to poll after the count of ended jobs has grown. It returns all jobs if the library cannot tell
+ * which have ended.
  * @param {number} before
  * @returns {Iterable<number>}
  */
 function endedSince(before) {
-  if (seen - before >= jobs.size) return jobs.keys();
-  const ended = Array.from({ length: seen - before }, (_, index) => c.jobs_ended(before + 1 + index));
+  if (endedCount - before >= jobs.size) return jobs.keys();
+  const ended = Array.from({ length: endedCount - before }, (_, index) => c.jobs_ended(before + 1 + index));
   return ended.includes(0) ? jobs.keys() : ended;
 }
 
-function look() {
+function pollJobs() {
   clearTimeout(timer);
-  const before = seen;
-  seen = Number(c.jobs_wait(0, 0));
+  const before = endedCount;
+  endedCount = Number(c.jobs_wait(0, 0));
   for (const job of endedSince(before)) settle(job);
   if (jobs.size === 0 || isOnPool) return;
   const quiet = performance.now() - lastEvent;
   if (quiet >= POOL_WAIT) {
-    timer = setTimeout(look, Math.min(quiet / 10, LONGEST_PAUSE));
+    timer = setTimeout(pollJobs, Math.min(quiet / 10, LONGEST_PAUSE));
     return;
   }
   isOnPool = true;
-  onPool(c.jobs_wait, seen, POOL_WAIT).finally(() => {
+  onPool(c.jobs_wait, endedCount, POOL_WAIT).finally(() => {
     isOnPool = false;
-    look();
+    pollJobs();
   });
 }
 

@@ -1,7 +1,7 @@
 // A bound on the calls that are under way.
 "use strict";
 
-const WIDTH = 16;
+const MAX_RUNNING = 16;
 
 /** Lets a few calls run at a time. The others wait in order. */
 class Lane {
@@ -11,15 +11,15 @@ class Lane {
   /** @type {Lane | undefined} */
   #passing;
 
-  /** The lane beside this one, for the calls that wait for no turn. */
+  /** A second lane, for calls that need no write lock and so must not queue behind those that do. */
   get passing() {
     this.#passing ??= new Lane();
     return this.#passing;
   }
 
-  /** Takes a place at once and returns nothing, or returns a promise of one. */
+  /** Takes a free slot and returns undefined, or returns a promise that resolves when the caller has a slot. */
   enter() {
-    if (this.#running === WIDTH) return new Promise((resolve) => this.#waiting.add(resolve));
+    if (this.#running === MAX_RUNNING) return new Promise((resolve) => this.#waiting.add(resolve));
     this.#running++;
   }
 

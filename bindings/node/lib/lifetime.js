@@ -6,13 +6,13 @@ const { output } = require("./calls");
 const { Flag, c } = require("./library");
 
 /**
- * The handles of the open databases, each with the one that answers from memory.
+ * Maps the handle of each open database to its handle for nonblocking reads from memory.
  * @type {Map<number, number>}
  */
 const open = new Map();
 
 /** Returns the cancel handle to open a database with. A worker that is terminated runs no more JavaScript. */
-const ofThisThread = () => (isMainThread ? 0 : c.cancel_of_thread());
+const cancelOfThread = () => (isMainThread ? 0 : c.cancel_of_thread());
 
 function closeAll() {
   for (const handle of [...open].flat()) c.result_release(c.db_close(handle));
@@ -30,13 +30,13 @@ function listenLast() {
  */
 function onNewListener(event, listener) {
   if (event !== "exit") return;
-  if (String(listener).includes("db_close(")) return; // closeAll of any copy and release of this package, which would never yield
+  if (String(listener).includes("db_close(")) return; // another copy of this package: the two would keep moving behind each other
   process.off("exit", closeAll);
   queueMicrotask(listenLast);
 }
 
 /**
- * Returns the handle for a database's calls that wait for nothing.
+ * Registers a database to be closed at exit, and returns a second handle for its nonblocking calls.
  * @param {number} handle
  */
 function opened(handle) {
@@ -58,4 +58,4 @@ function closing(handle) {
 /** Counts the library's handles, and an open database as one. */
 const liveHandles = () => Number(c.live_handles()) - open.size;
 
-module.exports = { closing, liveHandles, ofThisThread, opened };
+module.exports = { closing, liveHandles, cancelOfThread, opened };

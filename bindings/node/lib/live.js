@@ -7,7 +7,7 @@ const { Flag, c } = require("./library");
 const { abortable } = require("./watch");
 
 /**
- * Lends a snapshot, once the database has caught up with its bucket.
+ * Calls use with a snapshot, once the database has caught up with its bucket.
  * @template T
  * @param {number} database
  * @param {string} name of a revision
@@ -24,7 +24,7 @@ async function withSnapshot(database, name, signal, use) {
 }
 
 /**
- * Is withSnapshot for a caller that releases it.
+ * Returns a snapshot, once the database has caught up with its bucket. The caller must release it.
  * @param {number} database
  * @param {string} name
  * @param {AbortSignal} [signal]
@@ -35,7 +35,7 @@ function snapshotOf(database, name, signal) {
 }
 
 /**
- * Makes a call that gives a handle through its last argument as a job, and returns that handle.
+ * Runs a call that creates a handle as a background job, and returns that handle.
  * @param {number} database
  * @param {AbortSignal | undefined} signal
  * @param {import("koffi").KoffiFunction} call
@@ -77,7 +77,7 @@ class Lookups {
     }
   }
 
-  /** Returns a promise of the end of those under way, if there are any. */
+  /** Returns a promise that settles when the running lookups have ended, or undefined if there are none. */
   ended() {
     return this.#underWay.size > 0 ? Promise.allSettled(this.#underWay) : undefined;
   }

@@ -11,15 +11,15 @@ const { c } = require("./library");
 const POLL = 250; // milliseconds
 
 /**
- * Calls back with the messages so far, and then with new ones. The function that it returns ends that;
- * call it before the handle is closed.
+ * Passes a database's log messages to a callback as they appear. Returns a function that stops this; call it before
+ * closing the handle.
  * @param {number} handle of a database
  * @param {(entry: api.LogEntry) => unknown} log
  */
 function follow(handle, log) {
   function fetch() {
     for (const entry of done(c.db_take_log(handle)) ?? []) {
-      queueMicrotask(() => log({ ...entry, time: new Date(entry.time) })); // what it throws must fail no open or close
+      queueMicrotask(() => log({ ...entry, time: new Date(entry.time) })); // an exception of the callback must not fail an open or a close
     }
   }
   const timer = setInterval(fetch, POLL).unref();

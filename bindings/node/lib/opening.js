@@ -37,7 +37,7 @@ const opening = new Map();
  * @param {string} path
  * @param {() => Promise<number>} open
  */
-async function inTurn(path, open) {
+async function serializeOpens(path, open) {
   const mine = (opening.get(path) ?? Promise.resolve()).then(open, open);
   opening.set(path, mine);
   try {
@@ -69,7 +69,7 @@ function logOf(options) {
 function openSync(path, options = PLUGINS) {
   const file = fileOf(path);
   const log = logOf(options);
-  const handle = withRequest(options, (given) => output(c.db_open_until, file, given, lifetime.ofThisThread()));
+  const handle = withRequest(options, (given) => output(c.db_open_until, file, given, lifetime.cancelOfThread()));
   return new Opened(handle, file, log);
 }
 
@@ -81,8 +81,8 @@ async function openAsync(path, options) {
   const file = fileOf(path);
   const log = logOf(options);
   const handle = await withRequestAsync({ ...PLUGINS, ...options }, (given) => {
-    const open = () => outputAsync(c.db_open_until, file, given, lifetime.ofThisThread());
-    return options?.readOnly || options?.temporary ? open() : inTurn(resolve(file), open);
+    const open = () => outputAsync(c.db_open_until, file, given, lifetime.cancelOfThread());
+    return options?.readOnly || options?.temporary ? open() : serializeOpens(resolve(file), open);
   });
   return new Opened(handle, file, log);
 }

@@ -20,23 +20,23 @@ const { isStream } = require("./arguments");
 /** @typedef {{path: string, prefix: string, editBefore: Promise<unknown>, added: Promise<unknown>, hasEdited: boolean}} Upload */
 
 /**
- * The upload that is asking the code that is running for content.
+ * Tells running code which upload it is producing content for, if any.
  * @type {AsyncLocalStorage<Upload>}
  */
-const feeding = new AsyncLocalStorage();
+const currentUpload = new AsyncLocalStorage();
 let uploading = 0;
 
 const ignore = () => {};
-const SILENCE = 5; // seconds without a call or a piece, after which a transaction may be waiting for itself
+const STALL_SECONDS = 5; // seconds without a call or a piece, after which a transaction may be waiting for itself
 
 /**
- * Returns a path in a form that begins with those of the directories above it, and with no other.
+ * Returns a path with a slash at both ends, so that startsWith tests whether one path lies within another.
  * @param {string} path
  */
 const prefixOf = (path) => posix.join("/", path, "/");
 
 /**
- * Returns a source's pieces, which end only in their turn.
+ * Returns an iterator of a source's pieces. It does not end before the transaction's earlier calls have.
  * @param {api.Pieces} source
  * @param {Promise<unknown>} turn
  * @param {() => void} pass is called when the source has ended, or has no piece ready
@@ -46,7 +46,7 @@ function piecesOf(source, turn, pass, onPiece) {
   /** @type {unknown} */
   let failure;
   if (isStream(source)) {
-    source.on("error", (error) => { // one that nobody hears ends the process
+    source.on("error", (error) => { // an error event without a listener would end the process
       failure ??= error;
     });
   }
@@ -65,33 +65,33 @@ function piecesOf(source, turn, pass, onPiece) {
 
 class Order {
   /**
-   * All calls so far.
+   * Settles when all calls so far have ended.
    * @type {Promise<unknown>}
    */
   all = Promise.resolve();
-  /** The calls that are under way, or have failed. */
+  /** The number of calls that are running or have failed. */
   unfinished = 0;
-  /** The last edit that is no upload. */
+  /** Settles when the last edit other than an upload has been added. */
   #lastEdit = this.all;
   /** Settles when the next source may be read. */
   #lastSource = this.all;
   /** @type {Set<Upload>} */
   #uploads = new Set();
   /** @type {NodeJS.Timeout | undefined} */
-  #silence;
+  #stallTimer;
 
   /** @param {Promise<void>} call */
   #append(call) {
     this.unfinished++;
     call.then(() => this.unfinished--, ignore); // the commit reports a failure, also if nobody awaits the call
     this.all = call;
-    if (this.#uploads.size > 0) this.#silence ??= setTimeout(() => this.#warnOfSilence(), SILENCE * 1000);
-    this.#silence?.refresh();
+    if (this.#uploads.size > 0) this.#stallTimer ??= setTimeout(() => this.#warnOfStall(), STALL_SECONDS * 1000);
+    this.#stallTimer?.refresh();
     return call;
   }
 
-  /** Warns once. Whether the program awaits the later call, and so never ends the source, cannot be seen. */
-  #warnOfSilence() {
+  /** Warns once that later calls are waiting for an upload's content. That may be a deadlock, but we cannot see what the program awaits. */
+  #warnOfStall() {
     const [first] = this.#uploads;
     if (!first || first.added === this.all) return;
     this.close();
@@ -101,18 +101,18 @@ class Order {
   }
 
   close() {
-    clearTimeout(this.#silence);
+    clearTimeout(this.#stallTimer);
   }
 
-  /** Returns the upload whose source is running. The events of a parser inherit one that has ended. */
-  #feeder() {
-    const upload = feeding.getStore();
+  /** Returns the upload whose source is running now. It ignores ended uploads, whose context a parser's events may inherit. */
+  #runningUpload() {
+    const upload = currentUpload.getStore();
     return upload && this.#uploads.has(upload) && !upload.hasEdited ? upload : undefined;
   }
 
-  /** Has the later reads of a source that adds an edit wait for that. */
+  /** Notes that the running source has added an edit, so that its later reads wait for that edit. */
   #noteEdit() {
-    const feeder = this.#feeder();
+    const feeder = this.#runningUpload();
     if (feeder) feeder.hasEdited = true;
   }
 
@@ -137,7 +137,7 @@ class Order {
     this.#lastSource = new Promise((resolve) => {
       pass = () => resolve(undefined);
     });
-    const pieces = piecesOf(source, turn, pass, () => this.#silence?.refresh());
+    const pieces = piecesOf(source, turn, pass, () => this.#stallTimer?.refresh());
     const stored = begun.then(() => this.#feed(upload, () => add(pieces)));
     const added = this.#append(Promise.all([turn, stored]).then(ignore));
     /** @type {Upload} */
@@ -153,22 +153,22 @@ class Order {
   async #feed(upload, add) {
     uploading++;
     try {
-      await feeding.run(upload, add);
+      await currentUpload.run(upload, add);
       this.#uploads.delete(upload);
     } finally {
       uploading--;
-      if (uploading === 0) feeding.disable(); // it slows all promises of the program
+      if (uploading === 0) currentUpload.disable(); // an enabled AsyncLocalStorage slows all promises of the program
     }
   }
 
   /**
-   * A read that fails does not fail later calls.
+   * Runs a read after the earlier edits that affect its path. A failed read does not fail later calls.
    * @template T
    * @param {string} path
    * @param {() => Promise<T>} call
    */
   read(path, call) {
-    const feeder = this.#feeder();
+    const feeder = this.#runningUpload();
     const prefix = prefixOf(path);
     const awaited = [feeder?.editBefore ?? this.#lastEdit];
     for (const upload of this.#uploads) {

@@ -5,17 +5,17 @@
 
 const { posix } = require("node:path");
 const { optionsOf, pageOf, text } = require("./arguments");
-const { atOnce, doneAsync, fairly, outputAsync } = require("./calls");
+const { tryNonblocking, doneAsync, yieldSometimes, outputAsync } = require("./calls");
 const { NODE_SIZE, entriesOf, statsOf } = require("./entries");
-const { StardustError, aboutPath } = require("./errors");
+const { StardustError, asFsError } = require("./errors");
 const { findArguments, matches } = require("./find");
 const { Owner } = require("./handles");
 const { c } = require("./library");
 const { handleFromJob, withSnapshot } = require("./live");
 const { readStream } = require("./streams");
 
-/** What a file is read into. */
-class Room {
+/** A reusable buffer that the library reads a file into. */
+class ReadBuffer {
   /** A stardust_version: the size and the revision. */
   version = new BigInt64Array(new ArrayBuffer(16));
 
@@ -24,12 +24,12 @@ class Room {
     this.bytes = Buffer.allocUnsafeSlow(size);
   }
 
-  /** The size of the file that was read. If that is greater than the room, the room has nothing. */
+  /** The size of the file that was read. If that exceeds the buffer, nothing was copied. */
   size() {
     return Number(this.version[0]);
   }
 
-  /** @param {boolean} isKept whether the room is used again */
+  /** @param {boolean} isKept whether the buffer is used again */
   file(isKept) {
     const content = isKept ? Buffer.allocUnsafeSlow(this.size()) : this.bytes.subarray(0, this.size());
     if (isKept) this.bytes.copy(content);
@@ -37,18 +37,18 @@ class Room {
   }
 }
 
-// A few reads at a time get a room for most files. The others first ask for the size.
-const ROOMS = 16;
-const ROOM_SIZE = 128 << 10;
-/** @type {Room[]} */
-const freeRooms = [];
-let roomsMade = 0;
-const quickRoom = new Room(ROOM_SIZE); // for the answers from memory
+// Up to this many concurrent reads get a buffer that fits most files. Further reads first ask for the size.
+const MAX_BUFFERS = 16;
+const BUFFER_SIZE = 128 << 10;
+/** @type {ReadBuffer[]} */
+const freeBuffers = [];
+let buffersMade = 0;
+const quickBuffer = new ReadBuffer(BUFFER_SIZE); // for the answers from memory
 
-function takeRoom() {
-  if (freeRooms.length > 0 || roomsMade === ROOMS) return freeRooms.pop();
-  roomsMade++;
-  return new Room(ROOM_SIZE);
+function takeBuffer() {
+  if (freeBuffers.length > 0 || buffersMade === MAX_BUFFERS) return freeBuffers.pop();
+  buffersMade++;
+  return new ReadBuffer(BUFFER_SIZE);
 }
 
 /**
@@ -90,7 +90,8 @@ class Reader extends Owner {
   }
 
   /**
-   * Is atPath for a read. It gets a handle that does not wait for a bucket, and the prefix of its functions.
+   * Runs a read by path. The callback gets a handle that does not wait for a bucket, and the prefix of that handle's
+   * functions.
    * @protected
    * @template T
    * @param {string} path
@@ -114,7 +115,7 @@ class Reader extends Owner {
     try {
       return await this.schedule(path, call);
     } catch (error) {
-      throw aboutPath(error, path);
+      throw asFsError(error, path);
     }
   }
 
@@ -169,9 +170,9 @@ class Reader extends Owner {
 
   /** @type {api.Reader["readVersion"]} */
   async readVersion(path) {
-    const { bytes, version } = quickRoom;
-    const isKnown = this.#quick && this.handle && atOnce(c.db_read_file, this.#quick, text(path, "path"), bytes, bytes.length, version);
-    if (isKnown && quickRoom.size() <= bytes.length) return fairly(quickRoom.file(true));
+    const { bytes, version } = quickBuffer;
+    const isKnown = this.#quick && this.handle && tryNonblocking(c.db_read_file, this.#quick, text(path, "path"), bytes, bytes.length, version);
+    if (isKnown && quickBuffer.size() <= bytes.length) return yieldSometimes(quickBuffer.file(true));
     return this.#readOnPool(path);
   }
 
@@ -181,15 +182,15 @@ class Reader extends Owner {
    */
   #readOnPool(path, signal) {
     return this.readAtPath(path, async (handle, prefix) => {
-      const lent = takeRoom();
+      const lent = takeBuffer();
       try {
-        for (let room = lent ?? new Room(0); ;) {
-          await doneAsync(c[`${prefix}_read_file`], handle, path, room.bytes, room.bytes.length, room.version);
-          if (room.size() <= room.bytes.length) return room.file(room === lent);
-          room = new Room(room.size());
+        for (let buffer = lent ?? new ReadBuffer(0); ;) {
+          await doneAsync(c[`${prefix}_read_file`], handle, path, buffer.bytes, buffer.bytes.length, buffer.version);
+          if (buffer.size() <= buffer.bytes.length) return buffer.file(buffer === lent);
+          buffer = new ReadBuffer(buffer.size());
         }
       } finally {
-        if (lent) freeRooms.push(lent);
+        if (lent) freeBuffers.push(lent);
       }
     }, signal);
   }
@@ -202,8 +203,8 @@ class Reader extends Owner {
 
   /** @type {api.Reader["stat"]} */
   async stat(path) {
-    const isKnown = this.#quick && this.handle && atOnce(c.stat, this.#quick, text(path, "path"), 0, quickRoom.bytes);
-    if (isKnown) return fairly(statsOf(quickRoom.bytes, path));
+    const isKnown = this.#quick && this.handle && tryNonblocking(c.stat, this.#quick, text(path, "path"), 0, quickBuffer.bytes);
+    if (isKnown) return yieldSometimes(statsOf(quickBuffer.bytes, path));
     const node = Buffer.allocUnsafe(NODE_SIZE);
     await this.readAtPath(path, (handle) => doneAsync(c.stat, handle, path, 0, node));
     return statsOf(node, path);

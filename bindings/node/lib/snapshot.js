@@ -8,7 +8,7 @@ const { c } = require("./library");
 const { View } = require("./view");
 
 /**
- * Lends the handle of a snapshot of a revision, or 0 for none.
+ * Calls use with the handle of a snapshot of a revision, or with 0 if no revision is given.
  * @typedef {<T>(at: api.State | undefined, signal: AbortSignal | undefined, use: (snapshot: number) => Promise<T>) => Promise<T>} WithState
  */
 

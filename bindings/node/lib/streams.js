@@ -8,14 +8,14 @@
 const { Readable, Writable, addAbortSignal, finished } = require("node:stream");
 const { integer } = require("./arguments");
 const { onPool, outputAsync } = require("./calls");
-const { aboutPath } = require("./errors");
+const { asFsError } = require("./errors");
 const { c } = require("./library");
 const { watch } = require("./unfinished");
 
 // In bytes: enough that the trip to another thread costs little beside the work.
 const HIGH_WATER_MARK = 256 << 10;
 
-/** A stream of the library that one of Node's opens, uses and closes, one step at a time. */
+/** Holds the library's stream behind a Readable or Writable, which opens, uses and closes it one step at a time. */
 class File {
   handle = 0;
 
@@ -48,7 +48,7 @@ class File {
    * @param {Callback} callback
    */
   report(step, callback) {
-    step.then(() => callback(), (error) => callback(aboutPath(error, this.path)));
+    step.then(() => callback(), (error) => callback(asFsError(error, this.path)));
   }
 }
 
@@ -58,7 +58,7 @@ class File {
  * @param {() => unknown} end
  * @returns {(callback?: Callback) => void}
  */
-const closing = (stream, end) => (callback) => {
+const closeMethod = (stream, end) => (callback) => {
   if (callback) finished(stream, (error) => callback(error?.code === "ERR_STREAM_PREMATURE_CLOSE" && stream instanceof Readable ? undefined : error));
   end();
 };
@@ -81,17 +81,17 @@ function readStream(path, open, { start = 0, end = Infinity, highWaterMark = HIG
         stream.bytesRead += count;
         // A copy of a short piece lets go of the large buffer.
         this.push(count === 0 ? null : count < buffer.length ? Buffer.from(buffer.subarray(0, count)) : buffer);
-      }, (error) => this.destroy(aboutPath(error, path)));
+      }, (error) => this.destroy(asFsError(error, path)));
     },
   });
-  const stream = Object.assign(readable, { bytesRead: 0, close: closing(readable, () => readable.destroy()) });
+  const stream = Object.assign(readable, { bytesRead: 0, close: closeMethod(readable, () => readable.destroy()) });
   return stream;
 }
 
 /** A stream whose end is a commit. It emits "finish" exactly if that was made, unless the outcome is unknown. */
-class Committing extends Writable {
+class CommittingStream extends Writable {
   bytesWritten = 0;
-  close = closing(this, () => this.end());
+  close = closeMethod(this, () => this.end());
   #writer;
   #beforeEnd;
   #isCommitting = false;
@@ -133,7 +133,8 @@ class Committing extends Writable {
   }
 
   /**
-   * During the commit it only asks that to stop. Node would call the stream failed at once, whatever comes of it.
+   * During the commit, only asks the commit to stop. Node would report a failure at once, even if the commit
+   * succeeds.
    * @param {Error} [error]
    * @param {() => void} [callback]
    */
@@ -160,7 +161,7 @@ function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_
   const file = new File(path, open);
   /** @type {Promise<boolean | Error>} */
   let fate = Promise.resolve(false);
-  const stream = new Committing({
+  const stream = new CommittingStream({
     ...file.lifecycle, highWaterMark, signal, defaultEncoding: encoding ?? undefined,
     writev(pieces, callback) {
       const data = pieces.length === 1 ? pieces[0].chunk : Buffer.concat(pieces.map(({ chunk }) => chunk));
@@ -183,7 +184,7 @@ function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_
       });
     },
   }, writer, beforeEnd);
-  watch(stream, path, database, freeing(file, writer));
+  watch(stream, path, database, finalizerOf(file, writer));
   return { stream, fate: () => fate };
 }
 
@@ -192,16 +193,17 @@ function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_
  * @param {Writable} stream
  */
 function unfinished(stream) {
-  if (!stream.writableEnded || stream.listenerCount("error") === 0) return null; // one that nobody hears ends the process
+  if (!stream.writableEnded || stream.listenerCount("error") === 0) return null; // an error event without a listener would end the process
   return Object.assign(new Error("the stream was destroyed before its commit, and has changed nothing"), { code: "ERR_STREAM_PREMATURE_CLOSE" });
 }
 
 /**
- * Returns what ends a stream that was collected. Made elsewhere, it would keep the stream alive.
+ * Returns the finalizer of a write stream. It is built here because a closure in writeStream would keep the stream
+ * alive.
  * @param {File} file
  * @param {Writer} writer
  */
-function freeing(file, writer) {
+function finalizerOf(file, writer) {
   return () => {
     file.free();
     writer.close();

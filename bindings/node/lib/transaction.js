@@ -9,11 +9,11 @@
 /** @import { Writer } from "./writer" */
 
 const {
-  bytesOf, conditionsOf, expectedOf, integer, isPieces, isStream, mkdirFlags, optionsOf, patchText, renameFlags, rmFlags, text,
-  warnOfOthers, writeArguments, wrongValue,
+  bytesOf, conditionsOf, expectedOf, integer, isIterableContent, isStream, mkdirFlags, optionsOf, patchText, renameFlags, rmFlags, text,
+  warnOfUnknownOptions, writeArguments, wrongValue,
 } = require("./arguments");
-const { atOnce, done, doneAsync, fairly, onPool, outputAsync, withRequestAsync } = require("./calls");
-const { StardustError, aboutPath, closed } = require("./errors");
+const { tryNonblocking, done, doneAsync, yieldSometimes, onPool, outputAsync, withRequestAsync } = require("./calls");
+const { StardustError, asFsError, closed } = require("./errors");
 const { Flag, c } = require("./library");
 const { Order } = require("./order");
 const { Reader } = require("./reader");
@@ -26,7 +26,7 @@ const ended = () => closed("the transaction has ended");
  * Returns the arguments of a write that follow its content.
  * @param {api.WriteOptions} options
  */
-function termsOf(options) {
+function checkedWriteArguments(options) {
   const terms = writeArguments(options, "flag");
   if (terms[0] & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
   options.signal?.throwIfAborted();
@@ -61,7 +61,7 @@ class Transaction extends Reader {
   }
 
   /**
-   * Commits the edits that build adds to a batch, and releases that.
+   * Commits the edits that build adds to a batch, and then releases the batch.
    * @template T
    * @param {number} batch
    * @param {Surroundings} surroundings
@@ -75,13 +75,14 @@ class Transaction extends Reader {
       const value = await enter(() => transaction.#build(build));
       /** @type {number} */
       const revision = await writer.call(c.batch_commit, batch, null).catch((error) => {
-        throw error instanceof StardustError ? aboutPath(error, error.report?.path) : error;
+        throw error instanceof StardustError ? asFsError(error, error.report?.path) : error;
       });
       return { value, revision };
     } finally {
       transaction.handle = 0;
       transaction.#order.close();
-      // A source may never end. The abort also ends the tries, since the next would take its rest for the whole file.
+      // A source may never end, so abort. That also stops retries, which would take the rest of the source for the
+      // whole file.
       if (transaction.#uploads.size > 0) writer.abort();
       await Promise.allSettled([onPool(c.batch_release, batch), ...transaction.#uploads]);
     }
@@ -113,14 +114,15 @@ class Transaction extends Reader {
   }
 
   /**
-   * Takes its place in the order at once, so that a later write can take its content from it.
+   * Opens the file at once, in the order of the transaction's calls, so that a later write can use the stream as its
+   * content.
    * @type {api.Transaction["createReadStream"]}
    */
   createReadStream(path, options) {
     const stream = readStream(text(path, "path"), () => opened, optionsOf(options));
     /** @type {Promise<number>} */
     const opened = this.atPath(path, (handle) => outputAsync(c.batch_open_file, handle, path));
-    opened.catch(() => {}); // the stream reports it
+    opened.catch(() => {}); // the stream emits the error
     return stream;
   }
 
@@ -139,7 +141,7 @@ class Transaction extends Reader {
       text(path, "path");
       await add();
     } catch (error) {
-      throw aboutPath(error, path);
+      throw asFsError(error, path);
     }
   }
 
@@ -147,37 +149,38 @@ class Transaction extends Reader {
    * @param {string} path
    * @param {() => unknown} add
    */
-  #inTurn(path, add) {
-    return this.#isOpen ? this.#order.edit(() => this.#add(path, add)) : Promise.reject(aboutPath(ended(), path));
+  #addInOrder(path, add) {
+    return this.#isOpen ? this.#order.edit(() => this.#add(path, add)) : Promise.reject(asFsError(ended(), path));
   }
 
   /**
-   * Adds an edit that has no content in its turn, on this thread: the library only records it. A bad argument fails the transaction, as any other error does.
+   * Adds an edit without content after the earlier calls. It runs on this thread, since the library only records it.
+   * A bad argument fails the transaction, as any other error does.
    * @param {KoffiFunction} call
    * @param {string} path
    * @param {() => unknown[]} rest returns the arguments behind the path
    */
   #edit(call, path, rest) {
-    return this.#inTurn(path, () => {
+    return this.#addInOrder(path, () => {
       done(call(this.live(), path, ...rest()));
-      return fairly(undefined);
+      return yieldSometimes(undefined);
     });
   }
 
   /** @type {api.Transaction["writeFile"]} */
   writeFile(path, data, options) {
-    if (!this.#isOpen) return Promise.reject(aboutPath(ended(), path));
+    if (!this.#isOpen) return Promise.reject(asFsError(ended(), path));
     try {
       text(path, "path");
       const all = optionsOf(options);
-      const terms = termsOf(all);
-      if (isPieces(data)) return this.#order.upload(path, data, (pieces) => this.#add(path, () => this.#upload(path, pieces, terms, all)));
+      const terms = checkedWriteArguments(all);
+      if (isIterableContent(data)) return this.#order.upload(path, data, (pieces) => this.#add(path, () => this.#upload(path, pieces, terms, all)));
       const bytes = bytesOf(data, all.encoding);
-      const isHeld = this.#order.unfinished === 0 && this.#hold(path, bytes, terms);
-      return isHeld ? Promise.resolve(fairly(undefined)) : this.#inTurn(path, () => this.#store(path, bytes, terms, all));
+      const isHeld = this.#order.unfinished === 0 && this.#tryAddSmallFile(path, bytes, terms);
+      return isHeld ? Promise.resolve(yieldSometimes(undefined)) : this.#addInOrder(path, () => this.#store(path, bytes, terms, all));
     } catch (error) {
-      if (isStream(data)) data.on("error", () => {}); // one that nobody hears ends the process
-      return this.#inTurn(path, () => Promise.reject(error));
+      if (isStream(data)) data.on("error", () => {}); // an error event without a listener would end the process
+      return this.#addInOrder(path, () => Promise.reject(error));
     }
   }
 
@@ -187,8 +190,8 @@ class Transaction extends Reader {
    * @param {Buffer} bytes
    * @param {WriteArguments} terms
    */
-  #hold(path, bytes, [flags, ...rest]) {
-    return atOnce(c.batch_write_file_with_attributes, this.live(), path, bytes, bytes.length, flags | Flag.AT_ONCE, ...rest);
+  #tryAddSmallFile(path, bytes, [flags, ...rest]) {
+    return tryNonblocking(c.batch_write_file_with_attributes, this.live(), path, bytes, bytes.length, flags | Flag.AT_ONCE, ...rest);
   }
 
   /**
@@ -200,8 +203,8 @@ class Transaction extends Reader {
   #store(path, bytes, terms, options) {
     options.signal?.throwIfAborted();
     if (bytes.length > PIECE) return this.#upload(path, [bytes], terms, options);
-    const isHeld = this.#hold(path, bytes, terms);
-    return isHeld ? fairly(undefined) : this.#writer.callOnPool(c.batch_write_file_with_attributes, this.live(), path, bytes, bytes.length, ...terms);
+    const isHeld = this.#tryAddSmallFile(path, bytes, terms);
+    return isHeld ? yieldSometimes(undefined) : this.#writer.callOnPool(c.batch_write_file_with_attributes, this.live(), path, bytes, bytes.length, ...terms);
   }
 
   /**
@@ -232,8 +235,8 @@ class Transaction extends Reader {
   copy(from, to, options) {
     const flags = renameFlags(options);
     const at = options?.at;
-    warnOfOthers(options, "at", "exclusive");
-    return this.#inTurn(from, () => this.#withState(at, options?.signal, (source) => doneAsync(c.batch_copy, this.live(), from, text(to, "path"), source, flags)));
+    warnOfUnknownOptions(options, "at", "exclusive");
+    return this.#addInOrder(from, () => this.#withState(at, options?.signal, (source) => doneAsync(c.batch_copy, this.live(), from, text(to, "path"), source, flags)));
   }
 
   /** @type {api.Transaction["rm"]} */
@@ -257,9 +260,9 @@ class Transaction extends Reader {
     try {
       const request = patchText(patch); // now, since the caller may change the object before this edit's turn
       const expected = expectedOf(typeof options === "number" || typeof options === "bigint" ? { expectedRevision: options } : options);
-      return this.#inTurn(path, () => withRequestAsync(request, (given) => doneAsync(c.batch_patch, this.live(), path, given, expected)));
+      return this.#addInOrder(path, () => withRequestAsync(request, (given) => doneAsync(c.batch_patch, this.live(), path, given, expected)));
     } catch (error) {
-      return this.#inTurn(path, () => Promise.reject(error));
+      return this.#addInOrder(path, () => Promise.reject(error));
     }
   }
 

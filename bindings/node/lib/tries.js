@@ -13,7 +13,7 @@ const { c } = require("./library");
 const SHORTEST_WAIT = 50; // milliseconds; a guest needs some to get a turn that is free
 
 /**
- * Returns a batch that has its turn.
+ * Waits for the write lock, and returns an exclusive batch.
  * @param {Writer} writer
  * @param {Lane} line where the database's writes wait
  * @param {number} [timeout] in milliseconds
@@ -21,7 +21,7 @@ const SHORTEST_WAIT = 50; // milliseconds; a guest needs some to get a turn that
  */
 function exclusiveBatch(writer, line, timeout) {
   if (timeout === undefined) return writer.callIn(line, c.db_batch_exclusive, writer.handle, 0, 0, null);
-  return writer.call(c.db_batch_exclusive, writer.handle, 0, Math.max(timeout, SHORTEST_WAIT), null); // the line has no deadline
+  return writer.call(c.db_batch_exclusive, writer.handle, 0, Math.max(timeout, SHORTEST_WAIT), null); // skips the queue, which has no timeout
 }
 
 /**
@@ -32,7 +32,7 @@ function exclusiveBatch(writer, line, timeout) {
  * @param {number | undefined} timeout in milliseconds
  * @param {(batch: number) => Promise<T>} run
  */
-async function repeatedly(writer, line, timeout, run) {
+async function retryOnConflict(writer, line, timeout, run) {
   const retry = output(c.db_retry, writer.handle, timeout === undefined ? 0 : Math.max(timeout, 1));
   const timer = timeout === undefined ? undefined : setTimeout(writer.abort, timeout); // for the waits outside the library
   /** @type {StardustError | undefined} */
@@ -57,4 +57,4 @@ async function repeatedly(writer, line, timeout, run) {
   }
 }
 
-module.exports = { exclusiveBatch, repeatedly };
+module.exports = { exclusiveBatch, retryOnConflict };

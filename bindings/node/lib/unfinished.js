@@ -55,10 +55,11 @@ function warnAtExit() {
 }
 
 /**
- * Warns of the streams of a database that has closed. One that was ended finishes, or has an error.
+ * Warns of the unfinished write streams of a closed database. A stream that was ended needs no warning: it finishes
+ * or emits an error.
  * @param {object} owner
  */
-function warnOfAll(owner) {
+function warnOfUnfinished(owner) {
   for (const watched of open) {
     const stream = watched.stream.deref();
     if (watched.owner === owner && !stream?.writableEnded && !stream?.destroyed) warn(watched);
@@ -80,4 +81,4 @@ async function ended(owner) {
   await Promise.all(ending);
 }
 
-module.exports = { ended, warnOfAll, watch };
+module.exports = { ended, warnOfUnfinished, watch };

@@ -6,7 +6,7 @@
 const { integer, localPath, pageOf, text } = require("./arguments");
 const { doneAsync, output, outputAsync, valueOf, withRequest, withRequestAsync } = require("./calls");
 const { entriesOf } = require("./entries");
-const { StardustError, aboutPath } = require("./errors");
+const { StardustError, asFsError } = require("./errors");
 const { c } = require("./library");
 const { snapshotOf } = require("./live");
 const { Reader, walk } = require("./reader");
@@ -18,7 +18,7 @@ const PAGE = 1000; // entries of a listing that one call fetches
 const abandoned = new FinalizationRegistry(c.snapshot_release);
 
 /**
- * Yields the entries of a directory that a snapshot has listed. An erase takes it from the snapshot too.
+ * Yields the entries of a directory in a snapshot, or nothing if an erase has removed the directory meanwhile.
  * @param {AsyncIterable<api.Dirent>} entries
  */
 async function* unlessErased(entries) {
@@ -30,7 +30,7 @@ async function* unlessErased(entries) {
 }
 
 /**
- * Returns the entity at a path. In a database, the path could lead elsewhere by the next call.
+ * Returns the entity at a path of a snapshot. In a database, the path could lead elsewhere by the next call.
  * @param {number} snapshot
  * @param {string} path
  */
@@ -38,7 +38,7 @@ function resolve(snapshot, path) {
   try {
     return output(c.snapshot_resolve, snapshot, text(path, "path"));
   } catch (error) {
-    throw aboutPath(error, path);
+    throw asFsError(error, path);
   }
 }
 
@@ -75,7 +75,7 @@ class View extends Reader {
   }
 
   /**
-   * Has closeAsync wait for a call.
+   * Registers a running call, so that closeAsync waits for it.
    * @protected
    * @template T
    * @param {Promise<T>} promise
@@ -122,7 +122,7 @@ class View extends Reader {
 
   /** @type {api.View["walk"]} */
   async *walk(path = "/") {
-    if (this.list !== View.prototype.list) { // a snapshot would bypass that of a subclass
+    if (this.list !== View.prototype.list) { // a snapshot would bypass a subclass's list
       yield* walk(this, path);
       return;
     }
@@ -146,7 +146,7 @@ class View extends Reader {
   }
 
   /**
-   * Lends a view of the same files that no writer changes.
+   * Returns a view of the same files that no writer changes, and a function that releases it.
    * @param {string} path for an error
    * @returns {Promise<{view: View, release: () => void}>}
    */

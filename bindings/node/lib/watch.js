@@ -16,7 +16,7 @@ const { CError, CProgress, ProblemFn, ProgressFn, c } = require("./library");
 const silentWatch = (cancel) => ({ progress: null, problem: null, context: null, cancel });
 
 /**
- * Runs a blocking call with callbacks, which C sees for its time only.
+ * Runs a blocking call with callbacks, which are registered with C only during that call.
  * @param {api.Watch | undefined} watch
  * @param {(watch: object) => number} call
  */

@@ -15,20 +15,21 @@ const { Cancel } = require("./handles");
 const { outcome } = require("./jobs");
 const { Flag, c } = require("./library");
 
-// The library copies the bytes of each job. This size and a lane bound the memory for that.
+// The most bytes in one background write. The library copies them, so this size and the limit on running calls bound
+// the memory.
 const PIECE = 4 << 20;
 
 const LAST_CHANCE = 50; // milliseconds for which a write goes on after its deadline
-const PATIENCE = 29_000; // milliseconds; nearly what the library waits for a turn
+const LOCK_WAIT_LIMIT = 29_000; // milliseconds; nearly what the library waits for a turn
 
-/** The calls of one write, stream or transaction. It must be closed. */
+/** Makes the library calls of one write, stream or transaction. It must be closed. */
 class Writer {
   #lane;
   #signal;
   #earlier;
   #cancel = new Cancel();
   #aborted = false;
-  #calls = 0; // under way
+  #calls = 0; // the number of running calls
   /** @type {NodeJS.Timeout | undefined} */
   #lastChance;
   /**
@@ -61,7 +62,8 @@ class Writer {
   #onSignal = () => this.abortFor(this.#signal?.reason);
 
   /**
-   * A signal does not tell its deadline beforehand. So when that has come, a turn is asked to yield, and the abort follows.
+   * Aborts the writer. A signal does not reveal its deadline beforehand, so on a timeout this first asks the owner of
+   * the write lock to yield, and aborts a moment later.
    * @param {any} reason a signal's, or an error that has it as its cause
    */
   abortFor(reason) {
@@ -87,7 +89,7 @@ class Writer {
   }
 
   /**
-   * Makes a call that may give a job, and returns its document.
+   * Makes a call that may run as a background job, and returns its document.
    * @param {KoffiFunction} call
    * @param {unknown[]} values
    */
@@ -111,8 +113,9 @@ class Writer {
         const since = performance.now();
         refusal = await this.#unlessAborted(place);
         place = undefined;
-        // The write before it has given up. One that has waited as long must not begin that wait anew.
-        if (refusal && performance.now() - since >= PATIENCE) throw copyOf(refusal);
+        // The previous write gave up waiting for the lock. If this write has queued as long, it fails too instead of
+        // waiting anew.
+        if (refusal && performance.now() - since >= LOCK_WAIT_LIMIT) throw copyOf(refusal);
         refusal = undefined;
       }
       return await this.#done(call(...values));
@@ -121,13 +124,14 @@ class Writer {
       throw error;
     } finally {
       this.#calls--;
-      if (place) place.then(lane.leave); // after an abort it is yet to come
+      if (place) place.then(lane.leave); // aborted while queued: free the slot when it is granted
       else lane.leave(refusal);
     }
   }
 
   /**
-   * Is call for one that gives a job only if it must wait, and otherwise does its work at once.
+   * Makes a call on the thread pool. It suits calls that do their work at once, and start a job only if they must
+   * wait.
    * @param {KoffiFunction} call
    * @param {unknown[]} values
    */
@@ -146,7 +150,7 @@ class Writer {
   }
 
   /**
-   * Waits for what may never come, such as the program's content, until an abort.
+   * Awaits a promise that may never settle, such as the program's content, and rejects on an abort.
    * @param {Promise<unknown>} work
    */
   #unlessAborted(work) {

@@ -1,7 +1,8 @@
 """How a task of asyncio waits for the library.
 
-What may wait for a turn or a holder is a job, and one thread notices the end of all jobs. Other calls take a
-thread of a pool. That is not the loop's, which the program may fill with calls that wait for a turn.
+A call that may wait for the write lock or for another process runs as a background job of the library, and one thread
+notices the end of all jobs. Other calls take a thread of a pool. The pool is not the loop's default pool, which the
+program may fill with calls that wait for a turn.
 
 A task that is cancelled stops its call, and still waits for its end. So nothing goes on behind its back.
 """
@@ -25,7 +26,7 @@ _T = TypeVar("_T")
 
 
 class _Workers:
-    """Has the pool, and while there are jobs their thread."""
+    """Owns the thread pool, and the thread that waits for the library's background jobs."""
 
     def __init__(self) -> None:
         self.reset()
@@ -62,7 +63,9 @@ class _Workers:
                     self._poll(job)
 
     def _ended_between(self, before: int, ended: int) -> list[int]:
-        """Returns the jobs to poll after the count of ended jobs has grown. Those are all, if the library cannot tell which."""
+        """Returns the jobs to poll after the count of ended jobs has grown. It returns all jobs if the library
+        cannot tell which have ended.
+        """
         if ended - before >= len(self._jobs):
             return list(self._jobs)
         jobs = [c.jobs_ended(number) for number in range(before + 1, ended + 1)]
@@ -73,22 +76,24 @@ _workers = _Workers()
 after_fork(_workers.reset)
 
 
-async def _outlast(future: asyncio.Future[Any]) -> None:
-    """Waits in a task that has been cancelled, and may be so again."""
+async def _wait_despite_cancel(future: asyncio.Future[Any]) -> None:
+    """Waits for a future in a task that has been cancelled, and ignores further cancellations."""
     while not future.done():
         with suppress(asyncio.CancelledError):
             await asyncio.wait([future])
 
 
 async def in_thread(function: Callable[..., _T], *arguments: object, undo: Undo | None = None, **keywords: object) -> _T:
-    """Makes a call that waits for no turn. undo gets its value, if the task is cancelled meanwhile."""
+    """Runs a call that needs no write lock on the thread pool. If the task is cancelled meanwhile, undo gets the
+    call's result.
+    """
     context = copy_context()
     context.run(aio_task.set, asyncio.current_task())
     future = asyncio.wrap_future(_workers.pool.submit(lambda: context.run(function, *arguments, **keywords)))
     try:
         await asyncio.wait([future])
     except asyncio.CancelledError:
-        await _outlast(future)
+        await _wait_despite_cancel(future)
         if not future.exception() and undo:
             await in_thread(undo, future.result())
         raise
@@ -96,7 +101,7 @@ async def in_thread(function: Callable[..., _T], *arguments: object, undo: Undo 
 
 
 async def as_job(waits: Waits, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
-    """Is Waits.call for a task."""
+    """Starts a background job of the library and awaits its result, as Waits.call does for a thread."""
     waits.raise_if_timed_out()
     began = time.monotonic()
     future = asyncio.wrap_future(_workers.result_of(function(*arguments)))
@@ -104,10 +109,10 @@ async def as_job(waits: Waits, function: Callable[..., int], *arguments: object,
         while not future.done():
             await asyncio.wait([future], timeout=None if waits.timeout is None else STEP / 1000)
             if not future.done():
-                waits.mind_timeout(began)
+                waits.check_timeout(began)
     except asyncio.CancelledError as cancelled:
         waits.cancel()
-        await _outlast(future)
+        await _wait_despite_cancel(future)
         drop(future.result(), cancelled, undo)
         raise
     return waits.value_of(future.result())

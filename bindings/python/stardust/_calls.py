@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def done(result: int) -> Any:
-    """Ends a result and returns its document as a Python value."""
+    """Releases the result of a library call, and returns its document as a Python value. Raises if the call failed."""
     if result == 0:
         return None
     try:
@@ -60,7 +60,7 @@ def value_of(handle: int) -> Any:
 
 
 def parse(request: Request) -> int:
-    """Returns a new document."""
+    """Parses a request, and returns the handle of a new document."""
     source = request if isinstance(request, str) else json.dumps(request, ensure_ascii=False, allow_nan=False)
     data = source.encode()
     return new_handle(c.document_parse, data, len(data), DUST)
@@ -68,7 +68,7 @@ def parse(request: Request) -> int:
 
 @contextmanager
 def document(request: Request) -> Iterator[int]:
-    """Lends a request as a document; None is none."""
+    """Yields the handle of a request as a document, or 0 for None."""
     handle = 0 if request is None else parse(request)
     try:
         yield handle
@@ -84,7 +84,9 @@ def patch_document(patch: Mapping[str, Any] | str) -> ContextManager[int]:
 
 
 def text(value: str | bytes, name: str) -> bytes:
-    """Returns a C string, which a NUL would cut short. The library refuses lone surrogates."""
+    """Encodes a value as a C string. Refuses a NUL, which would cut the string short. The library refuses lone
+    surrogates.
+    """
     if not isinstance(value, (str, bytes)):
         raise TypeError(f"{name} must be str, not {type(value).__name__}")
     data = value.encode("utf-8", "surrogatepass") if isinstance(value, str) else value
@@ -110,7 +112,10 @@ def local_path(path: Path) -> bytes:
 
 
 class tree_path:
-    """Lends a path in the database as a C string, and names it in errors. A contextmanager would take as long as a read."""
+    """A context manager that gives a database path as a C string, and adds the path to errors.
+
+    It is a class because @contextmanager would take as long as a small read.
+    """
 
     __slots__ = ("_path",)
 
@@ -155,7 +160,9 @@ def write_options(revision: int, entity: int, attributes: NewAttributes) -> Writ
 
 
 def with_attributes(attributes: NewAttributes) -> dict[str, NewAttributes]:
-    """Returns the keyword for a call of write_bytes. A subclass may have one that takes no attributes."""
+    """Returns the attributes keyword for write_bytes, or nothing for None: a subclass's write_bytes may lack that
+    keyword.
+    """
     return {} if attributes is None else {"attributes": attributes}
 
 
@@ -169,11 +176,13 @@ def as_bytes(data: Bytes) -> bytes:
     return bytes(data)
 
 
-ELSEWHERE = 1, -1  # Owner._held of one that was pickled in another process
+HELD_ELSEWHERE = 1, -1  # the value of Owner._held in an object that another process has pickled
 
 
 class Owner:
-    """Has a handle, which ends with close(), a with statement or the object. A forked child does not have it."""
+    """Owns a library handle, which is released by close(), a with statement or garbage collection. A forked child
+    does not inherit it.
+    """
 
     _held = 0, 0  # the handle, and c.forks in the process that it belongs to
 
@@ -187,18 +196,20 @@ class Owner:
         self._held = handle, c.forks
 
     def _is_inherited(self) -> bool:
-        """Reports whether it is open in another process, and not in this one."""
+        """Reports whether the handle was opened by another process, before a fork or a pickle."""
         return bool(self._held[0]) and not self._handle
 
     def _reopen(self) -> None:
-        """Gives an inherited one a handle."""
+        """Opens a new handle for an object that was inherited from another process."""
         raise closed(f"the {type(self).__name__.lower()} belongs to the process that forked this one")
 
     def _end(self, handle: int) -> None:
         raise NotImplementedError
 
     def _acquire(self, function: Callable[..., int], *arguments: object) -> None:
-        """Takes the handle that a function gives. An interrupt comes as the call returns, and must not lose it."""
+        """Calls a function that creates a handle, and owns that handle. A KeyboardInterrupt right after the call
+        does not leak it.
+        """
         handle = c_uint64()
         try:
             done(function(*arguments, byref(handle)))

@@ -11,7 +11,7 @@ from datetime import timedelta
 from typing import Any, Callable, Iterator, Mapping, Sequence, TypeVar, cast
 
 from ._calls import (
-    ELSEWHERE,
+    HELD_ELSEWHERE,
     Owner,
     as_bytes,
     conditions,
@@ -34,7 +34,7 @@ from ._calls import (
 from ._errors import Error, invalid
 from ._find import Search
 from ._library import DIRECTORY, EXACT, EXCLUSIVE, RECURSIVE, c
-from ._opening import Handle, Opening, close_database, reopening, seconds
+from ._opening import Handle, Opening, close_database, reopen_lock, seconds
 from ._raw import File, SmallFile, Upload, open_to_read
 from ._snapshot import Snapshot, is_path, name_of
 from ._stream import PIECE, Stream
@@ -60,12 +60,12 @@ from ._types import (
     Version,
     WriteOptions,
 )
-from ._view import _most, last_name, own, take_room
+from ._view import _checked_limit, last_name, own, take_buffer
 from ._waits import Waits, may_block
 from ._watch import Cancel, OnProblem, OnProgress
 
 _WRITES = "create", "update", "move", "remove"  # operations of the objects plugin
-_NO_PART = "this write would not be part of the open transaction; make it on tx of: with db.transaction() as tx"
+_OUTSIDE_TRANSACTION = "this write would not be part of the open transaction; make it on tx of: with db.transaction() as tx"
 
 _T = TypeVar("_T")
 
@@ -75,13 +75,13 @@ writers: weakref.WeakValueDictionary[str, Database] = weakref.WeakValueDictionar
 
 def _write_if_free(database: int, name: bytes, data: bytes, flags: int, options: WriteOptions) -> Node | None:
     """Stores a small file with one call of the library. Returns None, and does nothing, if the write would have to wait."""
-    room = take_room()
+    buffer = take_buffer()
     try:
-        done(c.db_write_file_if_free(database, name, data, len(data), flags, *options, room.address))
-        node = room.node(last_name(name))
+        done(c.db_write_file_if_free(database, name, data, len(data), flags, *options, buffer.address))
+        node = buffer.node(last_name(name))
         return node if node["entity"] else None
     finally:
-        room.give_back()
+        buffer.give_back()
 
 
 class Hold(Owner):
@@ -120,8 +120,8 @@ class Database(Writable):
         fast_commits: bool | None = None, checksum_reads: bool = False,
     ) -> None:
         patience = None if lock_timeout is None else timedelta(seconds=lock_timeout) // timedelta(milliseconds=1)
-        keys = _given(passphrase=passphrase, identities=identities, recipients=recipients)
-        more = _given(
+        keys = _without_none(passphrase=passphrase, identities=identities, recipients=recipients)
+        more = _without_none(
             readOnly=read_only or None, encryption=keys or None, lockTimeout=patience, shared=shared or None,
             maintain=maintain or None, fastCommits=fast_commits, checksumReads=checksum_reads or None,
         )
@@ -150,7 +150,7 @@ class Database(Writable):
         self._callbacks = threading.local()
         self._uploads: weakref.WeakSet[Upload] = weakref.WeakSet()  # the files that were opened for writing
         self._reads_only = False  # until the first write; see _reopen
-        self._earlier: Handle | None = None  # what it read with until then
+        self._read_only_handle: Handle | None = None  # the read-only handle that was used until the first write
 
     def _note_writer(self) -> None:
         if not self._opening.options.get("readOnly"):
@@ -162,39 +162,43 @@ class Database(Writable):
     def __setstate__(self, state: tuple[Opening, bool]) -> None:
         opening, is_open = state
         self._prepare(opening)
-        self._held = ELSEWHERE if is_open else (0, 0)
+        self._held = HELD_ELSEWHERE if is_open else (0, 0)
 
     def _reopen(self) -> None:
-        """Without shared, the first process may still be the file's writer. So this one only reads for as long as it can."""
-        with reopening():
+        """Opens the file in a child process. Unless it is shared, the parent may still be its writer, so the child
+        opens it read-only until its first write.
+        """
+        with reopen_lock():
             if self._is_inherited():
                 self._reads_only = not self._opening.options.get("shared")
-                self._handle = self._opening.again(self._reads_only).take()
+                self._handle = self._opening.reopen(self._reads_only).take()
                 self._note_bucket()
                 if not self._reads_only:
                     self._note_writer()
 
     def _writer(self) -> int:
         self._before_write()
-        return self._publisher()
+        return self._upload_handle()
 
-    def _publisher(self) -> int:
-        """Returns the handle for a write that needs no turn."""
+    def _upload_handle(self) -> int:
+        """Returns a handle that can write, without the checks for open transactions. That suits uploads, which need
+        no write lock.
+        """
         handle = self._live()
         if not self._reads_only or self._opening.options.get("readOnly"):
             return handle
-        with reopening():
+        with reopen_lock():
             if self._reads_only:
-                other = self._opening.again(reads_only=False)
+                other = self._opening.reopen(reads_only=False)
                 self._handle, other._handle = other._handle, self._handle
-                self._earlier, self._reads_only = other, False
+                self._read_only_handle, self._reads_only = other, False
                 self._note_writer()
         return self._live()
 
     def _end(self, handle: int) -> None:
         try:
-            if self._earlier:
-                self._earlier.close()
+            if self._read_only_handle:
+                self._read_only_handle.close()
             close_database(handle)
         finally:
             for upload in list(self._uploads):
@@ -224,18 +228,18 @@ class Database(Writable):
         with self._waits(handle) as waits:
             return waits.begin(function, *arguments)
 
-    def _long(self, handle: int, function: Callable[..., int], *arguments: object) -> Any:
+    def _call_untimed(self, handle: int, function: Callable[..., int], *arguments: object) -> Any:
         """Makes a call that write_timeout does not end. Its last argument is a cancel handle."""
         with Waits(handle, None) as waits:
             return waits.begin(function, *arguments, 0)
 
-    def _after_turns(self, handle: int) -> int:
+    def _wait_for_transactions(self, handle: int) -> int:
         """Returns the handle for a long write, once the transactions before it have ended. write_timeout limits that wait."""
         try:
             if self._opening.write_timeout is not None or "gevent" in sys.modules:
                 Transaction(self)._begin_in_turn(None).close()
         except Error as error:
-            if error.code in ("timed_out", "writes_held"):  # the write reports any other that applies to it
+            if error.code in ("timed_out", "writes_held"):  # the write itself reports any other error that applies to it
                 raise
         return handle
 
@@ -243,7 +247,7 @@ class Database(Writable):
         if operation not in _WRITES:
             return super().call(operation, request)
         with document(request) as given:
-            return self._write(self._writable_beside(), c.db_plugin_call, b"objects", text(operation, "operation"), given)
+            return self._write(self._writable_with_warning(), c.db_plugin_call, b"objects", text(operation, "operation"), given)
 
     def _create_file(self, name: bytes, flags: int, options: WriteOptions) -> Upload:
         waits = self._waits(self._writable())
@@ -251,13 +255,13 @@ class Database(Writable):
             return self._new_upload(waits.begin(c.db_create_file_with_attributes, name, flags, *options, None, undo=c.stream_close), waits)
         return self._new_upload(waits.handle(c.db_create_file_with_attributes, name, flags, *options), waits)
 
-    def _outside_callbacks(self, action: str) -> None:
-        if getattr(self._callbacks, "depth", 0):  # it would wait for itself
+    def _refuse_in_callback(self, action: str) -> None:
+        if getattr(self._callbacks, "depth", 0):  # the callback would wait for its own call
             raise invalid(f"a callback can't {action} the database that its call works on")
 
     def close(self) -> None:
         if self._handle and not sys.is_finalizing():  # gevent's thread-locals are gone by then, and so are all callbacks
-            self._outside_callbacks("close")
+            self._refuse_in_callback("close")
         super().close()
 
     def _payload(self, request: Request) -> Stream:
@@ -266,7 +270,7 @@ class Database(Writable):
 
     def upload(self) -> Stream:
         """Begins a payload without a name."""
-        waits = self._waits(self._publisher())
+        waits = self._waits(self._upload_handle())
         return Stream(waits.handle(c.db_plugin_stream_open, b"objects", b"upload", 0), True, self, waits)
 
     def put(self, data: Bytes) -> Report:
@@ -275,7 +279,7 @@ class Database(Writable):
             upload.write(data)
             return upload.finish()
 
-    def _at(self, function: Callable[..., int], path: Path, *arguments: object) -> Any:
+    def _write_at_path(self, function: Callable[..., int], path: Path, *arguments: object) -> Any:
         with tree_path(path) as name:
             return self._write(self._writable(), function, name, *arguments)
 
@@ -304,26 +308,31 @@ class Database(Writable):
         self._writable()
         return atomically(self, function, seconds(timeout, "timeout"), message)
 
-    def _entered(self) -> list[Transaction]:
+    def _entered_transactions(self) -> list[Transaction]:
         inside = [one for one in entered.get() if one._database is self and one._handle and not one._is_ending]
         return inside and not_inherited(inside)
 
     def _writable(self) -> int:
-        """Returns the handle for a write, which in the with statement of a transaction would pass for one of its edits."""
+        """Returns the handle for a write. Raises inside the with statement of a transaction, where the write would
+        look like one of its edits.
+        """
         self._before_write()
-        if self._entered():
-            raise invalid(_NO_PART)
-        return self._publisher()
+        if self._entered_transactions():
+            raise invalid(_OUTSIDE_TRANSACTION)
+        return self._upload_handle()
 
-    def _writable_beside(self, stacklevel: int = 3) -> int:
-        """Is _writable for the writes that programs for release 0.5 may make in a with statement. atomically would repeat them."""
+    def _writable_with_warning(self, stacklevel: int = 3) -> int:
+        """Returns the handle for a write that release 0.5 allowed inside a transaction's with statement.
+
+        There it only warns. Inside atomically it raises, since each retry would repeat the write.
+        """
         self._before_write()
-        inside = self._entered()
-        if any(one._is_repeated for one in inside):
-            raise invalid(_NO_PART)
+        inside = self._entered_transactions()
+        if any(one._is_retried for one in inside):
+            raise invalid(_OUTSIDE_TRANSACTION)
         if inside:
             warnings.warn("this write is no part of the open transaction, and stays if that fails", stacklevel=stacklevel)
-        return self._publisher()
+        return self._upload_handle()
 
     def write_bytes(
         self, path: Path, data: Bytes,
@@ -351,7 +360,7 @@ class Database(Writable):
         )
 
     def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> Node:
-        return cast(Node, self._at(c.db_make_directory, path, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
+        return cast(Node, self._write_at_path(c.db_make_directory, path, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
 
     def makedirs(self, path: Path, *, exist_ok: bool = False) -> Node:
         return self.mkdir(path, parents=True, exist_ok=exist_ok)
@@ -360,10 +369,10 @@ class Database(Writable):
         """Moves a node as os.replace does."""
         own.note_removal(source)
         with tree_path(target) as name:
-            return cast(Node, self._at(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
+            return cast(Node, self._write_at_path(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
 
     def _remove(self, path: Path, flags: int, expects: Conditions) -> None:
-        self._at(c.db_remove_if_entity, path, flags, *expects)
+        self._write_at_path(c.db_remove_if_entity, path, flags, *expects)
         own.note_removal(path)
 
     def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
@@ -385,7 +394,7 @@ class Database(Writable):
         """
         with patch_document(patch) as given:
             if is_path(path):
-                return cast(Attributes, self._at(c.db_patch_path, cast(Path, path), given, expected(expected_revision)))
+                return cast(Attributes, self._write_at_path(c.db_patch_path, cast(Path, path), given, expected(expected_revision)))
             return cast(Attributes, self._write(self._writable(), c.db_patch, self._entity(path), given, expected(expected_revision)))
 
     def history(self, path: Path) -> list[Version]:
@@ -404,9 +413,9 @@ class Database(Writable):
         other_kind. A transaction's copy makes all of its changes or none.
         """
         with tree_path(source) as name:
-            handle = self._after_turns(self._writable())
-            with self._state(at) as originals:
-                return cast(Node, self._long(handle, c.db_copy, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
+            handle = self._wait_for_transactions(self._writable())
+            with self._snapshot_handle(at) as originals:
+                return cast(Node, self._call_untimed(handle, c.db_copy, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
 
     def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False) -> Restored:
         """Gives a file or directory the content and attributes that it had at a revision, as a new commit.
@@ -415,14 +424,14 @@ class Database(Writable):
         in each other's way. It then commits the rest, and raises an Error with the code other_kind.
         """
         with tree_path(path) as name:
-            handle = self._after_turns(self._writable())
-            with self._state(at) as then:
-                return cast(Restored, self._long(handle, c.db_restore, name, then, EXACT if exact else 0))
+            handle = self._wait_for_transactions(self._writable())
+            with self._snapshot_handle(at) as then:
+                return cast(Restored, self._call_untimed(handle, c.db_restore, name, then, EXACT if exact else 0))
 
     def diff(self, before: Revision | Snapshot, after: Revision | Snapshot | None = None, *, path: Path = "/") -> list[Difference]:
         """Returns what differs at and beneath a path between two revisions, in the order of the paths. after is by default the latest."""
-        with tree_path(path) as name, self._state(before) as older, self._state(after) as newer:
-            return cast("list[Difference]", self._long(self._live(), c.db_diff, name, older, newer))
+        with tree_path(path) as name, self._snapshot_handle(before) as older, self._snapshot_handle(after) as newer:
+            return cast("list[Difference]", self._call_untimed(self._live(), c.db_diff, name, older, newer))
 
     def log(self, path: Path = "/", *, before: int | None = None, limit: int | None = None) -> Iterator[LogEntry]:
         """Yields what has changed a path or anything beneath it, the newest first. An entry is a commit, or all commits of a command.
@@ -432,7 +441,7 @@ class Database(Writable):
         pages = LogPages(before, limit)
         while pages.size:
             with tree_path(path) as name:
-                page = pages.take(self._long(self._live(), c.db_log, name, pages.before, pages.size))
+                page = pages.take(self._call_untimed(self._live(), c.db_log, name, pages.before, pages.size))
             yield from page
 
     def undo(self, revision: int | str, *, path: Path = "/") -> None:
@@ -442,9 +451,9 @@ class Database(Writable):
         It raises an Error with the code changed_since if a later commit has changed the same thing, or with nothing_to_undo.
         """
         with tree_path(path) as name:
-            handle = self._after_turns(self._writable())
+            handle = self._wait_for_transactions(self._writable())
             undone = name_of(revision)
-            self._long(handle, c.db_undo if isinstance(undone, int) else c.db_undo_name, name, undone)
+            self._call_untimed(handle, c.db_undo if isinstance(undone, int) else c.db_undo_name, name, undone)
 
     def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         """Waits until any process has changed something at or beneath a path, after a revision.
@@ -455,7 +464,7 @@ class Database(Writable):
         limit = seconds(timeout, "timeout")
         wait = -1 if limit is None else milliseconds(limit)
         with tree_path(path) as name:
-            return cast(News, self._long(self._live(), c.db_changes, name, self._revision(after), wait))
+            return cast(News, self._call_untimed(self._live(), c.db_changes, name, self._revision(after), wait))
 
     def forget(
         self, *, keep_last: int = 0, keep_hourly: int = 0, keep_daily: int = 0, keep_weekly: int = 0,
@@ -466,14 +475,14 @@ class Database(Writable):
 
         end_series has the ids of series to end first. The report lists the series.
         """
-        options = _given(
+        options = _without_none(
             keepLast=keep_last, keepHourly=keep_hourly, keepDaily=keep_daily, keepWeekly=keep_weekly,
             keepMonthly=keep_monthly, keepYearly=keep_yearly, keepWithin=_duration(keep_within),
             unnamed=unnamed, dryRun=dry_run, endSeries=[end_series] if isinstance(end_series, str) else end_series,
         )
         with document(options) as given:
-            handle = self._publisher() if dry_run else self._after_turns(self._writer())
-            return cast(Report, self._long(handle, c.db_forget, given))
+            handle = self._upload_handle() if dry_run else self._wait_for_transactions(self._writer())
+            return cast(Report, self._call_untimed(handle, c.db_forget, given))
 
     def set_retention(
         self, *, keep_last: int = 0, keep_hourly: int = 0, keep_daily: int = 0, keep_weekly: int = 0,
@@ -483,7 +492,7 @@ class Database(Writable):
 
         Without keep_within, maintain also keeps every state of the last day.
         """
-        policy = _given(
+        policy = _without_none(
             keepLast=keep_last, keepHourly=keep_hourly, keepDaily=keep_daily, keepWeekly=keep_weekly,
             keepMonthly=keep_monthly, keepYearly=keep_yearly, keepWithin=_duration(keep_within), unnamed=unnamed,
         )
@@ -507,12 +516,12 @@ class Database(Writable):
         """
         options = {"ifExists": missing_ok, "dryRun": dry_run, "noCompact": not compact}
         with tree_path(path) as name, document(options) as given:
-            handle = self._live() if dry_run else self._after_turns(self._writable())
-            return cast(Erased, self._long(handle, c.db_erase, name, given))
+            handle = self._live() if dry_run else self._wait_for_transactions(self._writable())
+            return cast(Erased, self._call_untimed(handle, c.db_erase, name, given))
 
     def compact(self) -> Report:
         """Gives free space back to the file system."""
-        return cast(Report, self._long(self._after_turns(self._writer()), c.db_compact))
+        return cast(Report, self._call_untimed(self._wait_for_transactions(self._writer()), c.db_compact))
 
     def keys(self) -> list[Key]:
         """Returns the keys that open the file; a plain one has none."""
@@ -556,12 +565,12 @@ class Database(Writable):
 
     def set_tag(self, name: str, revision: Revision = "latest") -> None:
         """Names a revision, which forget then keeps. A tag that exists is moved."""
-        handle = self._writable_beside()
-        with self.as_of(revision) as kept:  # until the tag keeps it
+        handle = self._writable_with_warning()
+        with self.as_of(revision) as kept:  # the snapshot pins the revision until the tag does
             self._write(handle, c.db_set_tag, text(name, "name"), kept.revision())
 
     def remove_tag(self, name: str) -> None:
-        self._write(self._writable_beside(), c.db_remove_tag, text(name, "name"))
+        self._write(self._writable_with_warning(), c.db_remove_tag, text(name, "name"))
 
     def tags(self) -> list[Tag]:
         """Returns the tags in the order of their names."""
@@ -574,7 +583,7 @@ class Database(Writable):
 
     def check(self, progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None) -> Report:
         """Verifies the whole file. Damage is in the report, and raises nothing."""
-        self._outside_callbacks("check")
+        self._refuse_in_callback("check")
         handle = self._live()
         return cast(Report, self._watch(progress, problem, cancel).run(c.db_check, handle))
 
@@ -589,7 +598,7 @@ class Database(Writable):
         source = local_path(path)
         watch = self._watch(progress, problem, cancel)
         with document(options) as given:
-            handle = self._after_turns(self._writable_beside())
+            handle = self._wait_for_transactions(self._writable_with_warning())
             if is_path(into):
                 target = text(os.fspath(cast(Path, into)), "into")
                 return cast(Report, watch.run(c.db_import_path, handle, source, target, given))
@@ -600,9 +609,9 @@ class LogPages:
     """The arguments of the calls of stardust_db_log that read a log. Each call asks for more than the last."""
 
     def __init__(self, before: int | None, limit: int | None) -> None:
-        self._left = _most(limit)
+        self._left = _checked_limit(limit)
         self.before = integer(before or 0, "before")
-        self.size = min(self._left, 32)  # 0 after the last page
+        self.size = min(self._left, 32)  # the size of the next page; 0 after the last
 
     def take(self, page: list[LogEntry]) -> list[LogEntry]:
         self._left -= len(page)
@@ -611,7 +620,7 @@ class LogPages:
         return page
 
 
-def _given(**members: object) -> dict[str, object]:
+def _without_none(**members: object) -> dict[str, object]:
     return {name: value for name, value in members.items() if value is not None}
 
 

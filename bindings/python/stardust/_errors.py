@@ -30,8 +30,8 @@ class Error(OSError):
         self.name: str = _NAMES[error.status] if 0 <= error.status < len(_NAMES) else "unknown"
         self.code: str = error.code.decode()
         self.operation: str = error.operation.decode()
-        self.report = report  # of a long call that was stopped, or of a transaction's edit
-        self.errno, self.strerror = _kind(error)[1], message
+        self.report = report  # describes the long call that was stopped, or the transaction's failed edit
+        self.errno, self.strerror = _class_and_errno(error)[1], message
 
     def __str__(self) -> str:
         return self.strerror
@@ -99,14 +99,14 @@ _BY_STATUS: dict[int, tuple[type[Error], int]] = {
 }
 
 
-def _kind(error: CError) -> tuple[type[Error], int]:
+def _class_and_errno(error: CError) -> tuple[type[Error], int]:
     by_status = _BY_STATUS.get(error.status, (Error, errno.EIO))
     return _BY_CODE.get(error.code.decode(), by_status)
 
 
 def error_of(error: CError, report: Report | None = None) -> Error:
     """Returns the most specific exception for an error of the library."""
-    return _kind(error)[0](error, report)
+    return _class_and_errno(error)[0](error, report)
 
 
 def _restore(status: int, code: str, operation: str, message: str) -> Error:

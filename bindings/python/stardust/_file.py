@@ -34,8 +34,8 @@ class Written(io.BufferedIOBase):
     raw: Upload
     _flushed = 0.0
     _wrapper_is_collected = False
-    _with: FrameType | None = None  # that is in its with statement
-    _handled_before: BaseException | None = None  # the exception that was being handled when it, or its with, began
+    _with_frame: FrameType | None = None  # the frame that is inside this file's with statement
+    _handled_before: BaseException | None = None  # the exception in flight when the file was opened or entered
 
     def commit(self) -> None:
         """Closes the file and stores it, unless it is closed."""
@@ -50,21 +50,23 @@ class Written(io.BufferedIOBase):
         """Closes the file and stores nothing."""
         self.raw.discard()
 
-    def _keep_turn(self) -> None:
-        """Passes the bytes on each second, since the library takes a turn without any for abandoned."""
+    def _keep_turn_alive(self) -> None:
+        """Flushes once a second in an exclusive transaction, since the library ends such a transaction if it seems
+        idle.
+        """
         if self.raw.is_in_turn and time.monotonic() - self._flushed >= 1:
             self.flush()
             self._flushed = time.monotonic()
 
-    def _give_up(self, failure: type[BaseException]) -> None:
+    def _discard_after(self, failure: type[BaseException]) -> None:
         try:
-            if issubclass(failure, (SystemExit, GeneratorExit)):  # which nobody will see
+            if issubclass(failure, (SystemExit, GeneratorExit)):  # these print no traceback, so the loss would go unnoticed
                 self.raw.warn_if_open(f"was left by {failure.__name__}", "close it first to store it")
         finally:
             self.discard()
 
     def _finish(self) -> None:
-        """Is the close that the program has asked for."""
+        """Handles a close that the program asked for, as opposed to cleanup after an exception."""
         self.commit()
 
     def close(self) -> None:
@@ -73,11 +75,11 @@ class Written(io.BufferedIOBase):
             self._wrapper_is_collected = False
         elif error is None or error is self._handled_before or self.closed:
             self._finish()
-        elif self._with:
-            if is_called_by(self._with):  # else it may be a wrapper's cleanup, and the end of the with decides
+        elif self._with_frame:
+            if is_called_by(self._with_frame):  # else it may be a wrapper's cleanup, and the end of the with decides
                 self._finish()
         elif has_reached_a_library(error):
-            self._give_up(type(error))
+            self._discard_after(type(error))
         else:
             self._finish()
 
@@ -88,15 +90,15 @@ class Written(io.BufferedIOBase):
     def __enter__(self) -> Any:
         if self.closed:
             raise invalid("the file is closed")
-        self._with, self._handled_before = caller(), sys.exc_info()[1]
+        self._with_frame, self._handled_before = caller(), sys.exc_info()[1]
         return self
 
     def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
-        self._with = self._handled_before = None
+        self._with_frame = self._handled_before = None
         if not failure:
             self._finish()
         elif not self.closed:
-            self._give_up(failure)
+            self._discard_after(failure)
 
     def __del__(self) -> None:
         self.raw.drop()
@@ -108,14 +110,14 @@ class _Writer(Written, io.BufferedWriter):  # type: ignore[misc]
 
 class _TurnWriter(_Writer):
     def write(self, data: Any) -> int:
-        self._keep_turn()
+        self._keep_turn_alive()
         return super().write(data)
 
 
 class _Updater(Written, io.BufferedRandom):  # type: ignore[misc]
     def write(self, data: Any) -> int:
         self.raw._worth_a_warning = True  # the bytes may stay in the buffer
-        self._keep_turn()
+        self._keep_turn_alive()
         return super().write(data)
 
 
@@ -124,11 +126,11 @@ class Text(io.TextIOWrapper):
 
     def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
         if failure and isinstance(self.buffer, Written) and not self.closed:
-            self.buffer._give_up(failure)
+            self.buffer._discard_after(failure)
         self.close()
 
     def __del__(self) -> None:
-        """Leaves the file's end to the buffer, which has all that was written."""
+        """Does not close the file: the buffer has all that was written, and warns when it is collected."""
 
 
 @lru_cache
@@ -154,7 +156,7 @@ def open_file(
     size = buffering if buffering > 1 else _BUFFER
     binary: Any
     if how != "rb":
-        binary = open_written(view, path, how, _old(view, path, how), _FLAGS[how[0]], options, size)
+        binary = open_written(view, path, how, _open_old_content(view, path, how), _FLAGS[how[0]], options, size)
     elif options != PLAIN_WRITE:
         raise invalid("expected_revision and attributes are for a file that is written")
     else:
@@ -168,7 +170,7 @@ def open_file(
     return file
 
 
-def _old(view: Opener, path: Path, mode: str) -> File | None:
+def _open_old_content(view: Opener, path: Path, mode: str) -> File | None:
     if mode not in ("rb+", "ab+"):
         return None
     view._catch_up()
@@ -181,14 +183,14 @@ def _old(view: Opener, path: Path, mode: str) -> File | None:
 
 
 def open_written(view: Opener, path: Path, mode: str, old: File | None, flags: int, options: WriteOptions, size: int = _BUFFER) -> Written:
-    """Opens a file with a raw_mode. old has its content so far."""
+    """Opens a binary file for writing. mode is a result of raw_mode, and old has the file's present content."""
     with tree_path(path) as name:
         raw = view._create_file(name, flags, options)
     frame = caller()
     raw.path, raw.opened_at = path, (frame.f_code.co_filename, frame.f_lineno)
     raw.begin(mode, old, options)
     if mode[0] == "r" and options[2] is not None:  # the close must store the attributes, even if nothing is written
-        raw.take_in(raw.size())
+        raw.copy_old_content(raw.size())
     writer = _TurnWriter if raw.is_in_turn else _Writer
     file = cast(Written, _Updater(raw, size) if "+" in mode else writer(raw, size))
     file._handled_before = sys.exc_info()[1]

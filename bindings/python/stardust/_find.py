@@ -17,7 +17,9 @@ Kind = Literal["file", "directory", "symlink"]
 def find_arguments(
     filter: Filter, where: str | Sequence[str] | None, digest: str | Mapping[str, str] | None, limit: int | None, **others: object,
 ) -> tuple[bytes | None, bytes | None]:
-    """Returns the filter and the options of stardust_find. The others have the library's names, and None is left out."""
+    """Returns the filter and the options of stardust_find. The keywords in others are spelled as in C, and dropped
+    if None.
+    """
     if limit is not None and integer(limit, "limit") < 1:
         raise invalid(f"limit: {limit}; it must be at least 1")
     options: dict[str, Any] = {
@@ -29,12 +31,12 @@ def find_arguments(
 
 
 class Search(Owner):
-    """A query under way."""
+    """A running query, which returns its matches a page at a time."""
 
     is_done = False
 
     def __init__(self, source: Owner) -> None:
-        self._source = source  # which would close when nothing refers to it
+        self._source = source  # keeps the database or snapshot from being collected and closed
 
     def _end(self, handle: int) -> None:
         c.search_release(handle)

@@ -1,4 +1,4 @@
-"""The files of fsspec whose close is not their end."""
+"""Written files of fsspec that are compressed, or that are committed later than their close."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ._file import Written
 
 
 class Output(Written):
-    """Stands before a written file, to compress it, or to leave its commit to a transaction."""
+    """Wraps a written file, to compress it, or to leave its commit to a transaction."""
 
     def __init__(self, file: Written, mode: str, autocommit: bool) -> None:
         self.file, self.raw, self.mode = file, file.raw, mode
@@ -78,11 +78,13 @@ class Output(Written):
         io.BufferedIOBase.close(self)
 
     def __del__(self) -> None:
-        """Leaves the end to the file, which another Output may go on with."""
+        """Does not close the wrapped file, since another Output may append to it."""
 
 
 class _Compressed(io.RawIOBase):
-    """What a compressor writes to. One that is collected still writes and closes, which must neither fail nor commit."""
+    """The file that a compressor writes to. A collected compressor still writes and closes, which must neither fail
+    nor commit.
+    """
 
     def __init__(self, file: Written) -> None:
         self._file = file

@@ -1,4 +1,4 @@
-"""Which paths an argument of fsspec means. A name that exists is no pattern."""
+"""Expands fsspec's path arguments. A name that exists is taken literally, even if it has wildcards."""
 
 from __future__ import annotations
 
@@ -27,13 +27,15 @@ def normalize(path: Any) -> Any:
     return "/" + "/".join(name for name in names if name not in ("", "."))
 
 
-def above(path: str) -> list[str]:
+def ancestors(path: str) -> list[str]:
     """Returns the directories that a path lies in, without the root."""
     return [path[:end] for end in range(1, len(path)) if path[end] == "/"]
 
 
 def pattern_of(fs: AbstractFileSystem, path: Any) -> str | None:
-    """Returns a path as a pattern, in which the beginning that exists stands for itself. It returns None if that is all."""
+    """Returns a path as a glob pattern, with the part that exists escaped. Returns None if the whole path is
+    literal.
+    """
     whole = top = str(fs._strip_protocol(path))
     while glob.has_magic(top) and not fs.exists(top):
         top = posixpath.dirname(top)
@@ -41,7 +43,7 @@ def pattern_of(fs: AbstractFileSystem, path: Any) -> str | None:
 
 
 def expand(fs: AbstractFileSystem, paths: Any, recursive: bool = False, maxdepth: int | None = None) -> Found:
-    """Is fsspec's expand_path."""
+    """Expands patterns and directories as fsspec's expand_path does, but takes existing names literally."""
     if maxdepth is not None and maxdepth < 1:
         raise ValueError("maxdepth must be at least 1")
     found: Found = {}
@@ -59,10 +61,10 @@ def expand(fs: AbstractFileSystem, paths: Any, recursive: bool = False, maxdepth
     return dict(sorted(found.items()))
 
 
-def copies(
+def plan_copy(
     fs: AbstractFileSystem, source: Any, target: Any, is_directory: Callable[[str], bool], recursive: bool, maxdepth: int | None,
 ) -> tuple[Found, list[str], list[str]]:
-    """Returns what a copy from a file system finds, its sources and their targets. These are the rules of fsspec's own."""
+    """Plans a copy by fsspec's rules. Returns the details of the files found, their paths, and their target paths."""
     if isinstance(source, list) and isinstance(target, list):
         return {}, source, target
     found = expand(fs, source, recursive, maxdepth)
@@ -76,7 +78,7 @@ def copies(
     return found, sources, sources and other_paths(sources, target, exists=goes_inside, flatten=not is_one)
 
 
-def for_the_library(pattern: str) -> str:
+def to_library_pattern(pattern: str) -> str:
     """Returns a pattern of fsspec as stardust_batch_glob spells it."""
     def translate(match: re.Match[str]) -> str:
         if match[2] is None:
@@ -88,7 +90,9 @@ def for_the_library(pattern: str) -> str:
 
 
 class Matches(_Protocol):
-    """Has only what the library has matched, so that fsspec's own glob can decide about it."""
+    """A file system of only the paths that the library's glob has matched, to which fsspec's glob then applies its
+    own rules.
+    """
 
     _strip_protocol = staticmethod(normalize)
 

@@ -25,13 +25,13 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
     def __init__(self, fs: Any, **options: object) -> None:
         super().__init__(fs, **options)
         self._lock = threading.RLock()
-        self._depth = 0  # of with blocks
+        self._depth = 0  # how deeply the with blocks are nested
         self._failure: type[BaseException] | None = None
         self._edits: Edits | None = None
-        self._ending = ExitStack()  # of their batch and database
+        self._ending = ExitStack()  # closes the batch, and gives the database back
         self._has_read = False
         self._seen = threading.local()  # how many of a thread's own writes the batch has seen
-        self._appends: dict[str, Output] = {}  # not added yet, so that the next need not copy the file again
+        self._appends: dict[str, Output] = {}  # appended files stay open here, so that the next append need not copy them again
 
     def __enter__(self) -> FileSystemTransaction:  # noqa: PYI034 (Self needs Python 3.11)
         if self._depth == 0:
@@ -49,12 +49,14 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
         if self._failure and kind is None:
             raise invalid("nothing was committed, since a block within the transaction has failed")
 
-    def _current(self, reads: bool) -> Edits:
-        """Returns the edits. They see the latest revision at their first read, and after the caller's writes beside them."""
+    def _current_edits(self, reads: bool) -> Edits:
+        """Returns the transaction's Edits. Their view moves to the latest revision at the first read, and after the
+        caller writes outside the transaction.
+        """
         if self._edits is None:
             batch = self._ending.enter_context(self.fs._borrow(write=True)).transaction()
             self._ending.callback(batch.close)
-            self._edits = Edits(batch, self.fs._twin(batch), is_single=False)
+            self._edits = Edits(batch, self.fs._with_view(batch), is_single=False)
         if reads and (not self._has_read or getattr(self._seen, "writes", own.writes) != own.writes):
             self._edits.batch._refresh()
         if reads:
@@ -66,11 +68,11 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
         with self._lock:
             for path in [path for path, file in self._appends.items() if file.closed]:
                 self._appends.pop(path).commit()
-            yield self._current(reads)
+            yield self._current_edits(reads)
 
     def open(self, path: str, mode: str, behind_output: bool, attributes: NewAttributes = None) -> Written:
         with self._lock:
-            for _ in range(len(self.files)):  # in place, since fsspec adds to it without the lock
+            for _ in range(len(self.files)):  # drop closed files in place, since fsspec appends to the deque without the lock
                 file = self.files.popleft()
                 if not file.closed:
                     self.files.append(file)
@@ -78,14 +80,14 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
             if last and not last.closed:
                 raise invalid(f"{path}: the transaction is appending to it; close that file first")
             if "a" in mode:
-                file = last.file if last and not last.file.closed else self._current(reads=True).open(path, "a+b", attributes)
+                file = last.file if last and not last.file.closed else self._current_edits(reads=True).open(path, "a+b", attributes)
                 file.seek(0, 2)
                 self._appends[path] = Output(file, mode, autocommit=False)
                 return self._appends[path]
             if last:
                 self._appends.pop(path).commit()
-            file = self._current(reads="r" in mode).open(path, mode, attributes)
-            if "r" in mode:  # fsspec adds the others
+            file = self._current_edits(reads="r" in mode).open(path, mode, attributes)
+            if "r" in mode:  # fsspec registers the files of the other modes itself
                 self.files.append(file)
             return Output(file, mode, autocommit=True) if behind_output else file
 

@@ -18,17 +18,19 @@ from ._database import Database, writers
 from ._library import after_fork, c
 from ._opening import before_writing
 
-_SWEEP = 0.1  # seconds between two looks at the databases that are kept open
+_SWEEP_INTERVAL = 0.1  # seconds between two checks for idle databases
 # A program that has not asked to share the file may rely on having it to itself.
 _WRITER = {"shared": True, "sharedOnly": True}
 
 
 class Loan:
-    """Keeps a database open until it is given back. One that an interrupt loses ends when it is collected."""
+    """Keeps a database open until it is given back. A loan that a KeyboardInterrupt has leaked ends when it is
+    collected.
+    """
 
-    _lent: _Lent | None = None
+    _lent: _SharedDatabase | None = None
 
-    def __init__(self, database: Database, lent: _Lent | None = None, keep_open: float = 0) -> None:
+    def __init__(self, database: Database, lent: _SharedDatabase | None = None, keep_open: float = 0) -> None:
         self.database = database
         self._keep_open = keep_open
         self._lent = lent
@@ -53,15 +55,15 @@ class Loan:
         self.give_back()
 
 
-class _Lent:
+class _SharedDatabase:
     def __init__(self, database: Database) -> None:
         self.database = database
         self.loans: weakref.WeakSet[Loan] = weakref.WeakSet()
-        self.until = float("-inf")  # by time.monotonic; it stays open so long without a loan
+        self.until = float("-inf")  # the time.monotonic until which the database stays open without a loan
 
 
 _lock = threading.RLock()  # the collector may end a file while this thread borrows a database
-_lent: dict[tuple[str, int, str, bool], _Lent] = {}  # by path, inode, options, and whether it is written
+_lent: dict[tuple[str, int, str, bool], _SharedDatabase] = {}  # by path, inode, options, and whether it is written
 _sweeper: threading.Thread | None = None
 
 
@@ -78,10 +80,10 @@ def borrow(path: str, write: bool, options: dict[str, Any], lock_timeout: float 
         lent = _lent.get((*known, True)) or _lent.get((*known, write))
         if lent is not None:
             return Loan(lent.database, lent, keep_open)
-        _close_unused(path)  # perhaps of a file that this one has replaced
-        lent = _Lent(_open(path, write, lock_timeout, **options))
+        _close_unused(path)  # an idle database may belong to a file that has since been replaced
+        lent = _SharedDatabase(_open(path, write, lock_timeout, **options))
         if writers.get(path) is lent.database:
-            del writers[path]  # it is lent only by a loan
+            del writers[path]  # or it would pass for a database that the program has opened
         loan = Loan(lent.database, lent, keep_open)
         _lent[path, _inode(path), repr(options), write] = lent
         return loan
@@ -112,14 +114,16 @@ def _close_unused(path: str | None = None, when_due: bool = False) -> None:
                     lent.database.close()
 
 
-def _make_way(path: str) -> bool:
-    """Closes the idle databases of a path, for which the program's own would wait. It reports whether a writer is left."""
+def _close_idle_for_writer(path: str) -> bool:
+    """Closes fsspec's idle databases at a path, so that the program's own open need not wait. Reports whether fsspec
+    still writes there.
+    """
     with _lock:
         _close_unused(path)
         return any(key[0] == path and key[3] for key in _lent)
 
 
-before_writing.append(_make_way)
+before_writing.append(_close_idle_for_writer)
 
 
 def _start_sweeper() -> None:
@@ -132,7 +136,7 @@ def _start_sweeper() -> None:
 def _sweep() -> None:
     global _sweeper
     while True:
-        time.sleep(_SWEEP)
+        time.sleep(_SWEEP_INTERVAL)
         with _lock:
             _close_unused(when_due=True)
             if not _lent:
@@ -164,7 +168,7 @@ def _admits_writers(database: Database) -> bool:
     return bool(shares or c.db_is_guest(database._handle))
 
 
-class _Exit:
+class _ExitDelay:
     """Holds the interpreter's exit back until a moment after the last file has ended.
 
     pyarrow lets go of a file that it has read, and then of its file system, on a thread of its own
@@ -198,21 +202,23 @@ class _Exit:
         return end
 
     def _wait(self) -> None:
-        with self._ended:  # which also waits for an end that has begun
-            self._ended.wait_for(lambda: self._open <= 0, 3 * self._GRACE)  # the program may have left one open
+        with self._ended:  # taking the lock also waits for a file that is being closed
+            self._ended.wait_for(lambda: self._open <= 0, 3 * self._GRACE)  # the program may have left a file open
         time.sleep(max(self._last_end + self._GRACE - time.monotonic(), 0))
         _close_unused()
 
 
-before_exit = _Exit()
+before_exit = _ExitDelay()
 
 
-def _forget_the_parent() -> None:
-    """Its databases are not open here, and the lock may be that of a thread which is gone."""
+def _reset_after_fork() -> None:
+    """Resets this module in a forked child. The parent's databases are not open here, and a thread that is gone may
+    hold the lock.
+    """
     global _lock
     _lock = threading.RLock()
     _lent.clear()
     before_exit.reset()
 
 
-after_fork(_forget_the_parent)
+after_fork(_reset_after_fork)

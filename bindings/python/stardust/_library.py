@@ -188,7 +188,7 @@ def _file_of(library: ctypes.CDLL) -> str | None:
     """Returns the file that a library was loaded from, where a forked child can load a copy of it."""
     if sys.platform != "linux":
         return None
-    link_map = POINTER(c_char_p)()  # its second member is the name
+    link_map = POINTER(c_char_p)()  # the second member of struct link_map is the file's name
     loader = ctypes.CDLL(None)
     if not hasattr(loader, "dlinfo") or loader.dlinfo(c_void_p(library._handle), _RTLD_DI_LINKMAP, ctypes.byref(link_map)):
         return None
@@ -196,7 +196,9 @@ def _file_of(library: ctypes.CDLL) -> str | None:
 
 
 def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
-    """Loads the library again, since the threads of the parent's are gone. docs/design/decisions/c-library.md says why that is sound."""
+    """Loads the library again, since its threads do not survive a fork. docs/design/decisions/c-library.md says why
+    that is sound.
+    """
     refusal = "stardust was used before fork(), and its threads are gone: start workers by 'spawn'"
     create = file and getattr(ctypes.CDLL(None, use_errno=True), "memfd_create", None)  # some builds of Python lack os.memfd_create
     if not file or not create:
@@ -208,7 +210,8 @@ def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
         with open(descriptor, "wb") as copy, open(file, "rb") as source:
             shutil.copyfileobj(source, copy, 1 << 20)
             copy.flush()
-            # The loader would answer the name of an ancestor's copy with that copy.
+            # Each generation needs its own path: for a name that it knows, the loader would return the ancestor's
+            # copy.
             return ctypes.CDLL(f"/proc/self/fd/{'./' * forks}{copy.fileno()}")
     except OSError as error:
         raise RuntimeError(f"{refusal} (a copy of the library could not be loaded: {error})") from error
@@ -226,7 +229,7 @@ def _functions(library: ctypes.CDLL) -> dict[str, Any]:
 
 
 def after_fork(reset: Callable[[], None]) -> None:
-    """Has a function called in each forked child."""
+    """Registers a function to be called in each forked child."""
     if sys.platform != "win32":
         os.register_at_fork(after_in_child=reset)
 
@@ -235,12 +238,12 @@ class _Library:
     """Loads the library at the first call, and again at the first call of a forked child."""
 
     def __init__(self) -> None:
-        self.forks = 0  # between the program's first process and this one
-        self._loaded_in: int | None = None  # the value of forks in the process that loaded it first
+        self.forks = 0  # the number of forks between the program's first process and this one
+        self._loaded_in: int | None = None  # the value of forks in the process that first loaded the library
         self._file: str | None = None
         self._loading = threading.RLock()
         if sys.platform != "win32":  # no child gets a library that is half loaded
-            os.register_at_fork(before=self._loading.acquire, after_in_parent=self._loading.release, after_in_child=self._forget)
+            os.register_at_fork(before=self._loading.acquire, after_in_parent=self._loading.release, after_in_child=self._reset_after_fork)
 
     def __getattr__(self, name: str) -> Any:
         if name not in _prototypes():
@@ -258,7 +261,7 @@ class _Library:
         self._loaded_in = self.forks
         return library
 
-    def _forget(self) -> None:
+    def _reset_after_fork(self) -> None:
         for name in vars(self).keys() - {"forks", "_loaded_in", "_file", "_loading"}:
             delattr(self, name)
         self.forks += 1

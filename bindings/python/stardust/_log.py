@@ -26,19 +26,19 @@ _logger = logging.getLogger("stardust")
 _logger.addHandler(logging.NullHandler())
 
 
-class _Follower:
-    """Knows the handles of the open databases, and has the thread while there are any."""
+class _LogPoller:
+    """Polls the open databases for log messages, on a thread that runs while any is open."""
 
     def __init__(self) -> None:
         self.reset()
 
     def reset(self) -> None:
         self._handles: set[int] = set()
-        self._lock = threading.RLock()  # the collector may close a database while this thread has it
+        self._lock = threading.RLock()  # reentrant: the collector may close a database while this thread holds the lock
         self._is_running = False
 
     def follow(self, handle: int) -> None:
-        """Logs what the open has said, and from now on the rest."""
+        """Logs the messages from opening a database, and begins to poll it for more."""
         _emit(_fetch(handle))
         with self._lock:
             self._handles.add(handle)
@@ -64,7 +64,7 @@ class _Follower:
                     self._is_running = False
                     return
             entries = [entry for handle in self._handles.copy() for entry in _fetch(handle)]
-            if entries:  # logging would make threading list this thread for good
+            if entries:  # emit on another thread: logging would add this one to threading.enumerate() for good
                 with suppress(RuntimeError):  # the interpreter is exiting
                     threading.Thread(target=_emit, args=(entries,), name="stardust-log", daemon=True).start()
 
@@ -72,7 +72,7 @@ class _Follower:
 def _fetch(handle: int) -> list[Any]:
     try:
         return done(c.db_take_log(handle)) or []
-    except Error:  # another thread has closed it
+    except Error:  # another thread has closed the database
         return []
 
 
@@ -81,5 +81,5 @@ def _emit(entries: list[Any]) -> None:
         _logger.log(_LEVELS[entry["level"]], "%s", entry["message"])
 
 
-log = _Follower()
+log = _LogPoller()
 after_fork(log.reset)

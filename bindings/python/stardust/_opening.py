@@ -16,7 +16,8 @@ from ._log import log
 
 _LOCK_TIMEOUT, _LOCK_STEP = 5000, 250  # milliseconds; Ctrl-C is noticed between two steps
 
-# Told the real path of a database that is about to be opened for writing. Each reports whether fsspec is writing it.
+# Hooks that get the real path of a database before it is opened for writing. Each reports whether fsspec is writing
+# that file.
 before_writing: list[Callable[[str], bool]] = []
 
 _reopening = threading.RLock()
@@ -25,12 +26,12 @@ _temporary: weakref.WeakSet[Owner] = weakref.WeakSet()
 
 @atexit.register
 def _close_temporary() -> None:
-    """Python does not promise to collect what is left at its exit."""
+    """Closes the temporary databases at exit, since Python does not promise to collect them."""
     for database in list(_temporary):
         database.close()
 
 
-def reopening() -> ContextManager[object]:
+def reopen_lock() -> ContextManager[object]:
     """Returns the lock under which a handle of another process is replaced."""
     return _reopening
 
@@ -57,7 +58,7 @@ def close_database(handle: int) -> None:
 
 
 class Handle(Owner):
-    """The handle of a database that no Database has."""
+    """Owns a database handle until a Database takes it over."""
 
     def _end(self, handle: int) -> None:
         close_database(handle)
@@ -82,10 +83,12 @@ class Opening:
             self.real_path = os.path.realpath(done(c.db_info(owner._handle))["path"])
             _temporary.add(owner)
 
-    def again(self, reads_only: bool) -> Handle:
-        """Opens the same file, whatever the working directory is by now, and makes none."""
+    def reopen(self, reads_only: bool) -> Handle:
+        """Opens the same file again by its real path, since the working directory may have changed. It never creates
+        the file.
+        """
         options = {**self.options, "mustExist": True}
-        options.pop("compression", None)  # the file has it, and it would keep this one from being a guest
+        options.pop("compression", None)  # the file stores this setting, and passing it would prevent opening as a guest
         if reads_only:
             options["readOnly"] = True
             options.pop("maintain", None)
@@ -94,7 +97,7 @@ class Opening:
         return handle
 
     def _acquire(self, owner: Owner, file: bytes, options: dict[str, Any]) -> None:
-        """Waits for another writer in short steps."""
+        """Opens the file for owner. Waits for another writer's lock in short steps, so that Ctrl-C is noticed."""
         timeout = options.get("lockTimeout", _LOCK_TIMEOUT)
         is_lent = not options.get("readOnly") and any(prepare(self.real_path) for prepare in before_writing)
         if is_lent and timeout and not options.get("shared"):  # the caller might wait for its own open file

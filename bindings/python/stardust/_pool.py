@@ -18,20 +18,20 @@ from functools import partial
 from importlib import import_module
 from typing import Any, Iterator, NamedTuple
 
-_LOOKS = 1000  # for the task of a step, a millisecond apart
+_TASK_LOOKUPS = 1000  # how often to look for the task that awaits a pool call, a millisecond apart
 
 _loop: Any = None
-_limiter: Any = None  # of that loop's pool
+_limiter: Any = None  # the CapacityLimiter of _loop's thread pool
 
 # The task for which a thread of stardust.aio makes a call.
 aio_task: ContextVar[object] = ContextVar("aio_task", default=None)
 
 
 class Step(NamedTuple):
-    """A call on a thread of the pool."""
+    """One call that runs on a thread of AnyIO's pool, such as a dependency or a handler."""
 
     future: Any
-    task: object  # that waits for it, or None
+    task: object  # the task that awaits the call, or None
 
 
 def current_step() -> Step | None:
@@ -47,8 +47,8 @@ def current_step() -> Step | None:
             frame = frame.f_back
         future = frame.f_locals["future"]
         current_task = partial(import_module("asyncio").current_task, future.get_loop())
-        running = current_task()  # perhaps the step's own, which is about to await it
-        for _ in range(_LOOKS):
+        running = current_task()  # perhaps the task that started this call, and is about to await it
+        for _ in range(_TASK_LOOKUPS):
             if not running or _task_awaiting(future) or current_task() is not running:
                 break
             time.sleep(0.001)
@@ -73,7 +73,7 @@ def waiting_task() -> object:
     return step.task if step else aio_task.get()
 
 
-def _is_unknown() -> bool:
+def _is_pool_unknown() -> bool:
     is_known = _loop and _loop.is_running()
     return not is_known and "anyio" in sys.modules
 
@@ -81,21 +81,23 @@ def _is_unknown() -> bool:
 async def find() -> None:
     """Remembers the pool of the running loop, if the program uses AnyIO."""
     global _loop, _limiter
-    if _is_unknown():
+    if _is_pool_unknown():
         _limiter = import_module("anyio.to_thread").current_default_thread_limiter()
         _loop = import_module("asyncio").get_running_loop()
 
 
 def find_from_thread() -> None:
-    """Is find for a thread of the pool. It waits for the loop, so the caller must not be in the line yet."""
-    if _is_unknown():
-        with suppress(RuntimeError):  # it is another thread
+    """Remembers AnyIO's pool, from one of its threads. This waits for the loop, so call it before queueing for the
+    write lock.
+    """
+    if _is_pool_unknown():
+        with suppress(RuntimeError):  # this thread is not of AnyIO's pool
             import_module("anyio.from_thread").run(find)
 
 
 @contextmanager
-def another_place() -> Iterator[None]:
-    """Enlarges the pool for a while, if one was found."""
+def extra_thread() -> Iterator[None]:
+    """Adds one thread to the limit of AnyIO's pool for the with block, if a pool is known."""
     loop, limiter = _loop, _limiter
 
     def resize(change: int) -> None:

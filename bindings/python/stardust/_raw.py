@@ -1,4 +1,4 @@
-"""The raw files beneath those that are opened by path."""
+"""The unbuffered files beneath the file objects that open() returns."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ._errors import DataDroppedWarning, Error, invalid, read_only
 from ._library import c
 from ._stream import PIECE, Stream
 from ._types import Path, WriteOptions
-from ._view import Reader, take_room
+from ._view import Reader, take_buffer
 
 _SMALL = 32 << 10  # bytes of a file that is read whole when it is opened
 
@@ -60,7 +60,7 @@ class SmallFile(Owner, io.BytesIO):  # type: ignore[misc]
     def __init__(self, content: bytes, path: Path, snapshot: int, source: Owner) -> None:
         io.BytesIO.__init__(self, content)
         self._held, self._size, self.path = (snapshot, c.forks), len(content), path
-        self._source: Owner | None = source  # which would close when nothing refers to it
+        self._source: Owner | None = source  # keeps the database from being collected and closed
 
     @property
     def name(self) -> Name:  # type: ignore[override]
@@ -92,21 +92,21 @@ class SmallFile(Owner, io.BytesIO):  # type: ignore[misc]
 
 def open_to_read(database: Reader, path: Path) -> File | SmallFile:
     """Opens a file, a small one with one call of the library. A stream would take twice as long."""
-    room, snapshot = take_room(), c_uint64()
-    try:  # tree_path would take a tenth of the time
-        done(c.db_read_and_keep(database._live(), text(os.fspath(path), "path"), room.address, _SMALL, room.for_a_file[2], byref(snapshot)))
-        size = room.version.size
+    buffer, snapshot = take_buffer(), c_uint64()
+    try:  # without tree_path, which would cost a tenth of this call's time
+        done(c.db_read_and_keep(database._live(), text(os.fspath(path), "path"), buffer.address, _SMALL, buffer.for_a_file[2], byref(snapshot)))
+        size = buffer.version.size
         if size > _SMALL:  # from the snapshot, so that a live database catches up only once
             large = File(new_handle(c.snapshot_open_file, snapshot.value, text(os.fspath(path), "path")), False, database)
             large.path = path
             return large
-        file, snapshot.value = SmallFile(room.bytes[:size], path, snapshot.value, database), 0
+        file, snapshot.value = SmallFile(buffer.bytes[:size], path, snapshot.value, database), 0
         return file
     except Error as error:
         error.filename = os.fspath(path)
         raise
     finally:
-        room.give_back()
+        buffer.give_back()
         if snapshot:
             c.snapshot_release(snapshot)
 
@@ -114,26 +114,26 @@ def open_to_read(database: Reader, path: Path) -> File | SmallFile:
 class Upload(File):
     """A file that is written, and can seek as a local one does. Its close stores it.
 
-    The old content of one that is updated or appended to stays where it is, until a call changes it.
+    The old content of a file that is updated or appended to stays where it is, until a call changes it.
     """
 
     _source: Opener
     opened_at = ("", 0)  # the program's file and line
-    is_in_turn = False  # of an exclusive transaction
+    is_in_turn = False  # whether the file belongs to an exclusive transaction
     _options = PLAIN_WRITE
     _old: File | None = None
     _kept = 0  # bytes of the old content that the stream lacks
     _size = _position = 0
-    _is_whole = False  # the stream is no append, whatever the mode
+    _is_whole = False  # the stream replaces the whole file, even in append mode
     _is_written = _worth_a_warning = True
 
     def begin(self, mode: str, old: File | None, options: WriteOptions) -> None:
-        """Gives it a binary mode, as a local file spells it, and the content that it has so far."""
+        """Sets the file's binary mode, such as "rb+", and its present content."""
         self.mode, self._old, self._options = mode, old, options
         self._kept = self._size = old.size() if old else super().size()
         self._position = self._size if mode[0] == "a" else 0
         self._is_written = mode[0] != "r"
-        self._worth_a_warning = mode not in ("rb+", "ab+")  # which may only be read
+        self._worth_a_warning = mode not in ("rb+", "ab+")  # a file in these modes may be opened just to read
 
     def size(self) -> int:
         self._live()
@@ -171,7 +171,7 @@ class Upload(File):
         start = max(offset, self._kept)
         if start >= end:
             return data
-        if self.mode[0] != "a" or self._is_whole:  # the first read may wait for a holder, and is no job
+        if self.mode[0] != "a" or self._is_whole:  # a stream's first read may wait for another process, so make an interruptible call first
             self._write(c.stream_truncate, self._live(), self._size)
         return data + super().read_at(end - start, start - self._kept)
 
@@ -181,7 +181,7 @@ class Upload(File):
         if self.mode[0] == "a":
             self._position = self._size
         elif self._kept:
-            self.take_in(self._kept)
+            self.copy_old_content(self._kept)
         if self._position == self._size:
             super().write(data)
         else:
@@ -201,20 +201,22 @@ class Upload(File):
             return size
         self._is_written = self._worth_a_warning = True
         if self.mode[0] == "a" and not self._is_whole:
-            self._become_whole(min(size, self._size))
+            self._replace_append(min(size, self._size))
         elif self._kept:
-            self.take_in(min(size, self._kept))
+            self.copy_old_content(min(size, self._kept))
         if size != self._size:
             self._write(c.stream_truncate, self._live(), size)
         self._size = size
         return size
 
-    def take_in(self, size: int) -> None:
-        """Writes the beginning of the old content to the stream, which is empty and no append, and drops the rest."""
+    def copy_old_content(self, size: int) -> None:
+        """Copies the first size bytes of the old content to the stream, and drops the rest. The stream must be
+        empty, and not an append.
+        """
         self._copy(self, size)
         self._kept, self._size, self._is_whole, self._is_written = 0, size, True, True
 
-    def _become_whole(self, size: int) -> None:
+    def _replace_append(self, size: int) -> None:
         """Replaces the stream of an append by that of a whole file."""
         with tree_path(self.path) as name:
             whole = self._source._create_file(name, 0, self._options)
@@ -230,12 +232,12 @@ class Upload(File):
             for offset in range(0, size, PIECE):
                 Stream.write(to, self.read_at(min(PIECE, size - offset), offset))
         except BaseException:
-            self.discard()  # or a close would store the part
+            self.discard()  # or a close would store the partial copy
             raise
 
     def close(self) -> None:
         try:
-            if self._held[0] and self._is_written:  # one of the parent of a fork raises
+            if self._held[0] and self._is_written:  # in a forked child, this raises for a file that the parent opened
                 self._source._before_write()
                 self.finish()
         finally:
@@ -276,7 +278,7 @@ def _offset(value: int) -> int:
 
 
 class Opener(Reader):
-    """Opens raw files. One that can be written to overrides _create_file."""
+    """Opens raw files. A writable subclass overrides _create_file."""
 
     def _open_file(self, path: Path) -> File:
         with tree_path(path) as name:

@@ -8,11 +8,11 @@ from contextlib import nullcontext
 from datetime import date, datetime, timezone
 from typing import IO, Any, BinaryIO, Callable, ContextManager, Iterator, Literal, Mapping, NoReturn, TextIO, cast, overload
 
-from ._calls import ELSEWHERE, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of, write_options
+from ._calls import HELD_ELSEWHERE, document, done, integer, local_path, new_handle, number, parse, text, tree_path, value_of, write_options
 from ._errors import Error, invalid
 from ._file import open_file
 from ._library import c
-from ._opening import reopening
+from ._opening import reopen_lock
 from ._raw import File, Opener
 from ._stream import Stream
 from ._types import Attributes, NewAttributes, Node, Path, Place, Report, Request, Revision
@@ -52,7 +52,9 @@ class View(Opener):
         return Watch(counted(progress) if progress else None, counted(problem) if problem else None, cancel)
 
     def _entity(self, place: Place) -> int:
-        """Only a snapshot resolves a path: in a database, it could lead elsewhere by the next call."""
+        """Returns the entity for an entity or a path. Only a snapshot resolves a path: in a database, it could lead
+        elsewhere by the next call.
+        """
         if not is_path(place):
             return integer(cast(int, place), "entity")
         with tree_path(cast(Path, place)) as name:
@@ -161,7 +163,7 @@ def name_of(revision: Revision) -> int | bytes:
 
 
 def _names_payload(request: object) -> bool:
-    """Tells a request of the operation open, which may be DUST text, from a path."""
+    """Reports whether the argument of open() is a request for a payload, which may be DUST text, rather than a path."""
     if isinstance(request, str):
         try:
             request = "digest" in request and value_of(parse(request))
@@ -182,11 +184,11 @@ class Snapshot(View):
         self._number = number(c.snapshot_revision, handle)
 
     def __reduce_ex__(self, _: object) -> Any:
-        held = ELSEWHERE if self._held[0] else (0, 0)
+        held = HELD_ELSEWHERE if self._held[0] else (0, 0)
         return object.__new__, (type(self),), {"_held": held, "_database": self._database, "_number": self._number}
 
     def _reopen(self) -> None:
-        with reopening():
+        with reopen_lock():
             if self._is_inherited():
                 self._callbacks = self._database._callbacks
                 self._handle = new_handle(c.db_as_of, self._database._live(), self._number)

@@ -14,7 +14,7 @@ from ._library import c
 from ._types import Report
 from ._waits import Waits
 
-PIECE = 4 << 20  # the most bytes for one job, which copies them
+PIECE = 4 << 20  # the most bytes that one write passes to the library, which copies them
 
 
 class Stream(Owner, io.RawIOBase):
@@ -23,7 +23,7 @@ class Stream(Owner, io.RawIOBase):
     def __init__(self, handle: int, upload: bool, source: Owner | None = None, waits: Waits | None = None) -> None:
         io.RawIOBase.__init__(self)
         self._handle, self._upload = handle, upload
-        self._source = source  # which would close when nothing refers to it
+        self._source = source  # keeps the database or snapshot from being collected and closed
         self._waits = waits
         self.mode = "wb" if upload else "rb"
 
@@ -65,7 +65,7 @@ class Stream(Owner, io.RawIOBase):
         return count.value
 
     def read(self, size: int | None = -1) -> bytes:
-        left = max(self.size() - self.tell(), 1)  # the library refuses an upload only if it is asked for a byte
+        left = max(self.size() - self.tell(), 1)  # at least 1, so that the library refuses a read of an upload
         buffer = bytearray(left if size is None or size < 0 else min(size, left))
         del buffer[self.readinto(buffer):]
         return bytes(buffer)

@@ -35,7 +35,7 @@ from ._raw import File, Opener, Upload
 from ._snapshot import Snapshot, View
 from ._stream import PIECE
 from ._types import Attributes, Bytes, NewAttributes, Node, Path, Revision, WriteOptions
-from ._view import own, take_room
+from ._view import own, take_buffer
 from ._waits import Waits, blocked_loop, in_turn, may_block
 
 if TYPE_CHECKING:
@@ -47,11 +47,12 @@ _T = TypeVar("_T")
 
 # The transactions whose with statements this thread or task is in.
 entered: ContextVar[tuple[Transaction, ...]] = ContextVar("entered", default=())
-# The exclusive ones that it has begun, perhaps for another's with statement.
+# The exclusive transactions that this thread or task has begun, perhaps for a with statement elsewhere.
 _begun: ContextVar[tuple[weakref.ref[Transaction], ...]] = ContextVar("begun", default=())
-# The exclusive ones in a with statement, each with its task's loop or None. A blocking write stops all tasks of its loop.
+# The exclusive transactions in a with statement, each with its task's loop or None. A blocking write stops all tasks
+# of its loop.
 _turns: dict[Transaction, object] = {}
-# Those of them that began in a step of AnyIO's pool.
+# The exclusive transactions whose with statements began on a thread of AnyIO's pool.
 _turns_of_steps: set[Transaction] = set()
 
 
@@ -63,7 +64,9 @@ class Writable(View):
     _has_bucket = _is_consistent = False
 
     def _note_bucket(self) -> None:
-        """Chooses how calls wait. Their results are right even if the holder restarts with another setting."""
+        """Notes whether the database is a live replica, which decides how calls wait. Results stay right if the
+        holder restarts with another setting.
+        """
         self._has_bucket = bool(c.db_is_live(self._handle))
         self._is_consistent = bool(c.db_is_consistent(self._handle))
         self._reads_by_snapshot = self._is_consistent and "gevent" in sys.modules
@@ -83,7 +86,7 @@ class Writable(View):
     def as_of(self, revision: Revision) -> Snapshot:
         raise NotImplementedError
 
-    def _writable_beside(self, stacklevel: int = 3) -> int:
+    def _writable_with_warning(self, stacklevel: int = 3) -> int:
         raise NotImplementedError
 
     def _revision_of(self, at: Revision | Snapshot) -> Revision:
@@ -95,8 +98,8 @@ class Writable(View):
         return at.revision()
 
     @contextmanager
-    def _state(self, at: Revision | Snapshot | None) -> Iterator[int]:
-        """Lends the handle of a snapshot of a revision, or 0 for None."""
+    def _snapshot_handle(self, at: Revision | Snapshot | None) -> Iterator[int]:
+        """Yields the handle of a snapshot of a revision, or 0 for None."""
         if at is None:
             yield 0
             return
@@ -104,10 +107,10 @@ class Writable(View):
             yield snapshot._live()
 
     def _new_transaction(self, exclusive: bool, timeout: float | None, message: str) -> Transaction:
-        """Returns one that is yet to begin."""
+        """Returns a transaction that has not begun yet."""
         if seconds(timeout, "timeout") is not None and not exclusive:
             raise invalid("timeout: only an exclusive transaction waits for its turn")
-        waits = Waits(self._writable_beside(stacklevel=4), self._opening.write_timeout)
+        waits = Waits(self._writable_with_warning(stacklevel=4), self._opening.write_timeout)
         transaction = Transaction(self, waits, message)
         transaction._is_exclusive = exclusive
         return transaction
@@ -116,7 +119,7 @@ class Writable(View):
         own.writes += 1
         if not _turns and not _begun.get():
             return
-        mine = [one for one in entered.get() if one in _turns] + [one for one in _open_ones(_begun.get()) if one not in _turns]
+        mine = [one for one in entered.get() if one in _turns] + [one for one in _open_transactions(_begun.get()) if one not in _turns]
         mine = not_inherited(mine)
         task = _pool.waiting_task()
         mine += [one for one in _turns_of_steps.copy() if task and one._step and one._step.task is task]
@@ -151,7 +154,7 @@ def not_inherited(transactions: list[Transaction]) -> list[Transaction]:
     return own_ones if first_context.get(_probe) is marker else transactions
 
 
-def _open_ones(references: tuple[weakref.ref[Transaction], ...]) -> list[Transaction]:
+def _open_transactions(references: tuple[weakref.ref[Transaction], ...]) -> list[Transaction]:
     return [one for one in (reference() for reference in references) if one and one._handle]
 
 
@@ -167,19 +170,19 @@ class Transaction(Opener):
     """
 
     _prefix = "batch_"
-    revision = 0  # after the commit; 0 if nothing changed
-    _is_repeated = False  # after a conflict
+    revision = 0  # the committed revision; 0 if nothing changed
+    _is_retried = False  # whether atomically runs the transaction again after a conflict
     _is_exclusive = False
-    _is_async = False  # stardust.aio closes it, on another thread than the loop's
-    _is_waiting = False  # for its turn
-    _is_ending = False  # it waits for none of the tasks that its with statement has started
-    _step: _pool.Step | None = None  # in which its with statement began
+    _is_async = False  # whether stardust.aio closes the transaction, off the loop's thread
+    _is_waiting = False  # whether the transaction is waiting for the write lock
+    _is_ending = False  # once true, tasks that the with statement has started may write outside the transaction
+    _step: _pool.Step | None = None  # the call of AnyIO's pool in which the with statement began
 
     def __init__(self, database: Writable, waits: Waits | None = None, message: str = "") -> None:
         self._database = database
         self._message = text(message, "message")
         self._failure: BaseException | None = None
-        self._thread = threading.get_ident()  # that has begun it, or is in its with statement
+        self._thread = threading.get_ident()  # the thread that began the transaction, or is in its with statement
         self._waits = waits or Waits(database._writer(), database._opening.write_timeout)
 
     def _begin(self) -> Self:
@@ -188,7 +191,9 @@ class Transaction(Opener):
 
     @contextmanager
     def _awaiting_turn(self, timeout: float | None) -> Iterator[int]:
-        """Lends the milliseconds for that wait, which the library ends itself."""
+        """Surrounds the wait for the write lock, and yields its limit in milliseconds. The library enforces that
+        limit.
+        """
         each, self._waits.timeout = self._waits.timeout, None
         wait = each if timeout is None else timeout
         self._is_exclusive = self._is_waiting = True
@@ -207,9 +212,9 @@ class Transaction(Opener):
         try:
             with self._awaiting_turn(timeout) as limit:
                 self._handle = self._waits.begin(c.db_batch_exclusive, 0, limit, None, undo=c.batch_release)
-            begun: list[Transaction] = [*_open_ones(_begun.get()), self]
+            begun: list[Transaction] = [*_open_transactions(_begun.get()), self]
             _begun.set(tuple(weakref.ref(one) for one in begun))
-        except BaseException:  # an interrupt's traceback would keep the turn
+        except BaseException:  # the traceback of an interrupt would keep the transaction, and its write lock, alive
             self.close()
             raise
         return self
@@ -227,7 +232,7 @@ class Transaction(Opener):
     def _end(self, handle: int) -> None:
         c.batch_release(handle)
         in_turn.discard(self._waits)
-        if not self._is_repeated:
+        if not self._is_retried:
             self._waits.close()
 
     def __enter__(self) -> Self:
@@ -245,7 +250,9 @@ class Transaction(Opener):
         return self
 
     def _loop_of_next_step(self) -> object:
-        """Returns the loop without which it cannot end, if it has outlasted its step as a dependency's does."""
+        """Returns the event loop that must run for the transaction to end, or None. That applies once it has
+        outlived its pool call, as in a FastAPI dependency.
+        """
         return self._step.future.get_loop() if self._step and self._step.future.done() else None
 
     def _leave(self) -> None:
@@ -254,7 +261,7 @@ class Transaction(Opener):
         _turns_of_steps.discard(self)
 
     def _is_unfinished(self) -> bool:
-        """Reports whether the end of its with statement has edits to commit, or an error to raise."""
+        """Reports whether the end of the transaction's with statement has edits to commit, or an error to raise."""
         return bool(self._held[0] or self._failure)
 
     def __exit__(self, failure: object = None, *_: object) -> None:
@@ -289,7 +296,7 @@ class Transaction(Opener):
         return self.revision
 
     def _commit_and_go_on(self) -> None:
-        """Commits the edits so far, of a try of atomically."""
+        """Commits the edits so far, and begins a new batch within the same attempt of atomically."""
         self.commit()
         self._begin()
 
@@ -300,8 +307,8 @@ class Transaction(Opener):
     def _fail(self, failure: BaseException) -> None:
         """Drops the edits, and has the commit raise an error."""
         self._failure = failure
-        if self._is_async and self._handle and blocked_loop():  # to free the content would block the loop
-            self._waits.cancel()  # which frees the turn
+        if self._is_async and self._handle and blocked_loop():  # closing frees the written content, which would block the loop
+            self._waits.cancel()  # releases the write lock
         else:
             self.close()
 
@@ -344,7 +351,7 @@ class Transaction(Opener):
 
         After an Error with the code other_kind, it has copied nothing.
         """
-        with self._edit(source) as name, self._database._state(at) as originals:
+        with self._edit(source) as name, self._database._snapshot_handle(at) as originals:
             done(c.batch_copy(self._handle, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
 
     def open(
@@ -369,14 +376,14 @@ class Transaction(Opener):
 
     @contextmanager
     def _peek(self, path: str) -> Iterator[tuple[Node | None, File | None]]:
-        """Lends the node and the content of a file, if there is one. The commit does not check this read."""
-        room, stream = take_room(), c_uint64()
+        """Yields the node and the content of a file, if there is one. The commit does not check this read."""
+        buffer, stream = take_buffer(), c_uint64()
         try:
             with tree_path(path) as name:
-                done(c.batch_peek(self._live(), name, room.address, byref(stream)))
-            node = room.node("")
+                done(c.batch_peek(self._live(), name, buffer.address, byref(stream)))
+            node = buffer.node("")
         finally:
-            room.give_back()
+            buffer.give_back()
         with File(stream.value, False, self) as file:
             yield (node, file) if stream.value else (None, None)
 
@@ -439,7 +446,9 @@ class Transaction(Opener):
 
 
 class _Edit:
-    """Lends an edit's path, as tree_path does. Any error fails the transaction, since a program that swallows it must not commit the rest."""
+    """A context manager that gives an edit's path as a C string. Any error fails the transaction, since a program
+    that swallows it must not commit the rest.
+    """
 
     __slots__ = ("_path", "_transaction")
 
@@ -462,14 +471,14 @@ class _Edit:
 
 
 class _Retry(Owner):
-    """The tries of one transaction."""
+    """Owns the library's retry state for one call of atomically."""
 
     def _end(self, handle: int) -> None:
         c.retry_release(handle)
 
 
 def atomically(database: Writable, function: Callable[[Transaction], _T], timeout: float | None, message: str = "") -> _T:
-    """Is Database.atomically. The library decides whether there is another try, and when."""
+    """Implements Database.atomically. The library decides whether there is another try, and when."""
     if inspect.iscoroutinefunction(function):
         raise TypeError("function: it must not be async, since the transaction would end before it runs")
     with Waits(database._writer(), database._opening.write_timeout) as waits, closing(_Retry()) as retry:
@@ -478,7 +487,7 @@ def atomically(database: Writable, function: Callable[[Transaction], _T], timeou
         conflict: Error | None = None
         while True:
             transaction = Transaction(database, waits, message)
-            transaction._is_repeated = True
+            transaction._is_retried = True
             try:
                 transaction._handle = waits.call(c.retry_next, retry._handle, None, undo=c.batch_release)
             except Error as error:
@@ -489,10 +498,10 @@ def atomically(database: Writable, function: Callable[[Transaction], _T], timeou
                 with transaction:
                     return function(transaction)
             except Error as error:
-                if conflict and error.code == "timed_out" and not waits.timed_out:  # not by write_timeout
+                if conflict and error.code == "timed_out" and not waits.timed_out:  # atomically's own timeout has passed, not write_timeout
                     raise conflict from error
-                if error.code == "used_up":  # quoted as in Python's own errors
+                if error.code == "used_up":  # quote the path as Python's own errors do
                     error.strerror = re.sub('"(.*)" would be empty', r"'\1' would be empty", str(error))
-                if error.code != "stale_revision" or transaction.revision:  # the function may have committed it
+                if error.code != "stale_revision" or transaction.revision:  # the function may have committed the transaction itself
                     raise
                 conflict = error

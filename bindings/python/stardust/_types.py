@@ -14,7 +14,7 @@ Revision = Union[int, str, date]  # a number, "latest", a tag or a time
 Attributes = Dict[str, Any]
 Bytes = Union[bytes, bytearray, memoryview]
 Filter = Optional[Union[str, Mapping[str, Any]]]  # a str is DUST
-NewAttributes = Optional[Union[str, Mapping[str, Any]]]  # those that a write sets; a str is DUST
+NewAttributes = Optional[Union[str, Mapping[str, Any]]]  # the attributes that a write sets; a str is DUST
 Conditions = Tuple[int, int]  # the revision and the entity that a write expects; 0 allows any
 WriteOptions = Tuple[int, int, Optional[bytes]]  # the Conditions of a file's write, and the attributes that it sets
 

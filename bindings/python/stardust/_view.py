@@ -20,13 +20,13 @@ from ._find import Kind, Search, find_arguments
 from ._library import IF_EXISTS, NAMES, CListing, CVersion, c
 from ._types import Filter, Match, Node, Path, Stat
 
-_ROOM = 256 << 10  # bytes; enough for a page of a listing, and for most files
+_BUFFER_SIZE = 256 << 10  # bytes; enough for a page of a listing, and for most files
 _NODE = struct.Struct("=4q12xi64s8x40s")  # stardust_node, without the time's numbers
 _KINDS = None, "file", "directory"
 
 
-class Room:
-    """What the library writes an answer into."""
+class ResultBuffer:
+    """A reusable buffer that the library writes a result into."""
 
     def __init__(self, size: int) -> None:
         self.size = size
@@ -36,21 +36,21 @@ class Room:
         self.for_a_file = self.address, size, ctypes.addressof(self.version)
 
     def give_back(self) -> None:
-        if self.size == _ROOM:
-            _rooms.append(self)
+        if self.size == _BUFFER_SIZE:
+            _free_buffers.append(self)
 
     def node(self, name: str) -> Stat:
         return _node(name, *_NODE.unpack_from(self.bytes))
 
 
-_rooms: list[Room] = []  # those that no thread is using
+_free_buffers: list[ResultBuffer] = []  # the buffers that no thread is using
 
 
-def take_room() -> Room:
+def take_buffer() -> ResultBuffer:
     try:
-        return _rooms.pop()
+        return _free_buffers.pop()
     except IndexError:
-        return Room(_ROOM)
+        return ResultBuffer(_BUFFER_SIZE)
 
 
 def _node(name: str, entity: int, parent: int, revision: int, size: int, kind: int, digest: bytes, modified: bytes) -> Stat:
@@ -62,42 +62,46 @@ def _node(name: str, entity: int, parent: int, revision: int, size: int, kind: i
     return node  # type: ignore[no-any-return]
 
 
-def from_the_root(path: Path) -> str:
+def absolute_path(path: Path) -> str:
     return "/" + "/".join(name for name in os.fsdecode(path).split("/") if name not in ("", "."))
 
 
 def last_name(path: bytes) -> str:
     """Returns the name of the node at a path."""
     last = path.rpartition(b"/")[2].decode("utf-8", "replace")
-    return last if last not in ("", ".") else posixpath.basename(from_the_root(path.decode("utf-8", "replace")))
+    return last if last not in ("", ".") else posixpath.basename(absolute_path(path.decode("utf-8", "replace")))
 
 
 _task_removals: ContextVar[tuple[weakref.ref[set[str]], ...]] = ContextVar("removals", default=())
 
 
 def removals_of_task() -> set[str]:
-    """Is own.removals for this task and those that it starts, whose calls run on any thread."""
+    """Returns a set that collects the paths removed by this asyncio task and the tasks that it starts, on any
+    thread.
+    """
     removed: set[str] = set()
     in_use = [reference for reference in _task_removals.get() if reference() is not None]
     _task_removals.set((*in_use, weakref.ref(removed)))
     return removed
 
 
-class _Own(threading.local):
-    """What this thread has done, for the readers of one revision that must know of it."""
+class _ThreadActivity(threading.local):
+    """Tracks this thread's writes and removals, which walks and transactions at a fixed revision must take into
+    account.
+    """
 
     def __init__(self) -> None:
         self.writes = 0
-        self._removals: dict[int, set[str]] = {}  # one for each walk under way
+        self._removals: dict[int, set[str]] = {}  # the removed paths, in one set for each running walk
 
     def note_removal(self, path: Path) -> None:
         for removed in [*self._removals.values(), *(reference() for reference in _task_removals.get())]:
             if removed is not None:
-                removed.add(from_the_root(path))
+                removed.add(absolute_path(path))
 
     @contextmanager
     def removals(self) -> Iterator[set[str]]:
-        """Lends the paths that this thread tries to remove meanwhile, in any database."""
+        """Yields a set that collects the paths that this thread tries to remove meanwhile, in any database."""
         walks, removed = self._removals, cast("set[str]", set())
         walks[id(removed)] = removed
         try:
@@ -106,20 +110,20 @@ class _Own(threading.local):
             del walks[id(removed)]
 
 
-own = _Own()
+own = _ThreadActivity()
 
 
 class Reader(Owner):
     """Reads files and directories. Paths begin at the root, with or without a slash."""
 
-    _prefix: str  # of its functions in the library
-    _reads_by_snapshot = False  # since the wait for one lets other greenlets run
+    _prefix: str  # the prefix of this class's functions in the C library, such as "db_"
+    _reads_by_snapshot = False  # whether reads first take a snapshot, since other greenlets can run during that wait
 
     def _function(self, name: str) -> Callable[..., int]:
         return cast("Callable[..., int]", getattr(c, self._prefix + name))
 
     def _at_one_revision(self) -> ContextManager[Reader]:
-        """Lends a reader of the same files that no other writer changes."""
+        """Yields a reader of the same files that no other writer changes."""
         return nullcontext(self)
 
     def read_bytes(self, path: Path) -> bytes:
@@ -131,20 +135,20 @@ class Reader(Owner):
             with tree_path(path), self._at_one_revision() as view:
                 return view.read_version(path)
         read = getattr(c, self._prefix + "read_file")
-        room = take_room()
-        try:  # tree_path would take a fifth of the time
+        buffer = take_buffer()
+        try:  # without tree_path, which would cost a fifth of this call's time
             name = text(os.fspath(path), "path")
             while True:
-                done(read(self._live(), name, *room.for_a_file))
-                size = room.version.size
-                if size <= room.size:
-                    return room.bytes[:size], room.version.revision
-                room = Room(size)
+                done(read(self._live(), name, *buffer.for_a_file))
+                size = buffer.version.size
+                if size <= buffer.size:
+                    return buffer.bytes[:size], buffer.version.revision
+                buffer = ResultBuffer(size)
         except Error as error:
             error.filename = os.fspath(path)
             raise
         finally:
-            room.give_back()
+            buffer.give_back()
 
     def read_text(self, path: Path, encoding: str | None = None, errors: str | None = None) -> str:
         return io.TextIOWrapper(io.BytesIO(self.read_bytes(path)), encoding or "utf-8", errors).read()
@@ -153,29 +157,29 @@ class Reader(Owner):
         if self._reads_by_snapshot:
             with tree_path(path), self._at_one_revision() as view:
                 return view.stat(path)
-        room = take_room()
+        buffer = take_buffer()
         try:
             with tree_path(path) as name:
-                done(c.stat(self._live(), name, 0, room.address))
-            return room.node(last_name(name))
+                done(c.stat(self._live(), name, 0, buffer.address))
+            return buffer.node(last_name(name))
         finally:
-            room.give_back()
+            buffer.give_back()
 
     def _kind(self, path: Path) -> str | None:
         if self._reads_by_snapshot:
             with tree_path(path), self._at_one_revision() as view:
                 return view._kind(path)
-        room = take_room()
+        buffer = take_buffer()
         try:
             with tree_path(path) as name:
-                done(c.stat(self._live(), name, IF_EXISTS, room.address))
-            return _KINDS[_NODE.unpack_from(room.bytes)[4]]
+                done(c.stat(self._live(), name, IF_EXISTS, buffer.address))
+            return _KINDS[_NODE.unpack_from(buffer.bytes)[4]]
         except NotADirectoryError as error:
             if isinstance(error, Error) and error.report:
                 raise  # an earlier edit has failed
             return None
         finally:
-            room.give_back()
+            buffer.give_back()
 
     def exists(self, path: Path) -> bool:
         return self._kind(path) is not None
@@ -191,17 +195,17 @@ class Reader(Owner):
         if self._reads_by_snapshot:
             with tree_path(path), self._at_one_revision() as view:
                 return view._fetch(path, after, limit, flags)
-        room = take_room()
+        buffer = take_buffer()
         with tree_path(path) as name:
             while True:
-                done(c.list(self._live(), name, text(after, "after"), limit, flags, room.address, room.size, ctypes.byref(room.listing)))
-                count, size = room.listing.count, room.listing.size
-                if size <= room.size:
+                done(c.list(self._live(), name, text(after, "after"), limit, flags, buffer.address, buffer.size, ctypes.byref(buffer.listing)))
+                count, size = buffer.listing.count, buffer.listing.size
+                if size <= buffer.size:
                     break
-                room = Room(size + size // 8)  # it may be growing
+                buffer = ResultBuffer(size + size // 8)  # with slack, since the directory may be growing
         structures = 0 if flags else count * _NODE.size
-        fetched = room.bytes[:structures], room.bytes[structures:size].decode().split("\0")[:-1]
-        room.give_back()
+        fetched = buffer.bytes[:structures], buffer.bytes[structures:size].decode().split("\0")[:-1]
+        buffer.give_back()
         return fetched
 
     def _page(self, path: Path, after: str, limit: int) -> list[Node]:
@@ -216,11 +220,11 @@ class Reader(Owner):
 
         It begins behind the name after, which need not exist, and ends after limit nodes.
         """
-        yield from self._list(path, after, _most(limit))
+        yield from self._list(path, after, _checked_limit(limit))
 
     def listdir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> list[str]:
         if type(self).scandir is Reader.scandir:
-            return self._fetch(path, after, _most(limit), NAMES)[1]
+            return self._fetch(path, after, _checked_limit(limit), NAMES)[1]
         whole = not after and limit is None  # a subclass may have a scandir that takes only a path
         nodes = self.scandir(path) if whole else self.scandir(path, after=after, limit=limit)
         return [node["name"] for node in nodes]
@@ -265,7 +269,7 @@ class Reader(Owner):
 
     def _is_gone(self, path: str, removed: set[str]) -> bool:
         """Reports whether a path is missing after a removal of it, or of a directory above it."""
-        above = from_the_root(path)
+        above = absolute_path(path)
         while above and above not in removed:
             above = above.rpartition("/")[0]
         return bool(above) and not self.exists(path)
@@ -273,7 +277,7 @@ class Reader(Owner):
     def _walk(self, top: Path, removed: set[str]) -> Iterator[tuple[str, list[str], list[str]]]:
         with tree_path(top) as name:
             waiting = [name.decode()]
-        overridden = type(self).scandir is not Reader.scandir  # a snapshot would bypass it
+        overridden = type(self).scandir is not Reader.scandir  # a snapshot would bypass a subclass's scandir
         view, is_stale = self, True
         with ExitStack() as held:
             while waiting:
@@ -285,20 +289,20 @@ class Reader(Owner):
                 files: list[str] = []
                 try:
                     for node in view.scandir(path):
-                        whole = posixpath.join(from_the_root(path), node["name"]) if removed else ""
+                        whole = posixpath.join(absolute_path(path), node["name"]) if removed else ""
                         if whole not in removed or self.exists(whole):
                             (files if node["kind"] == "file" else directories).append(node["name"])
                 except FileNotFoundError as error:
                     if view is self or is_stale or getattr(error, "code", "") == "forgotten":
                         raise
-                    continue  # an erase has taken it from the snapshot too
+                    continue  # an erase has removed the directory from the snapshot too
                 listed = set(directories)
                 yield path, directories, files
                 is_stale = not listed.issuperset(directories)
                 waiting.extend(posixpath.join(path, directory) for directory in reversed(directories))
 
 
-def _most(limit: int | None) -> int:
+def _checked_limit(limit: int | None) -> int:
     most = sys.maxsize if limit is None else min(integer(limit, "limit"), sys.maxsize)
     if most < 1:
         raise invalid(f"limit: {limit}; it must be at least 1")

@@ -21,11 +21,11 @@ from ._library import BACKGROUND, IF_FREE, c
 from ._watch import Cancel
 
 _FIRST_STEP, STEP = 2, 50  # milliseconds; most writes end within the first
-_GREEN_STEP = 0.002  # seconds
+_GEVENT_STEP = 0.002  # seconds
 
 Undo = Callable[[Any], object]
 
-# Those of this process's exclusive transactions that have their turns.
+# The Waits of this process's exclusive transactions that hold a write lock.
 in_turn: weakref.WeakSet[Waits] = weakref.WeakSet()
 
 
@@ -34,7 +34,7 @@ def blocked_loop() -> object:
     asyncio = sys.modules.get("asyncio")
     try:
         return asyncio.get_running_loop() if asyncio else None
-    except (RuntimeError, AttributeError):  # another thread may be importing it
+    except (RuntimeError, AttributeError):  # another thread may still be importing asyncio
         return None
 
 
@@ -44,7 +44,9 @@ def may_block() -> bool:
 
 
 def drop(result: int, interrupt: BaseException, undo: Undo | None) -> None:
-    """Ends the result of a call that was interrupted. The interrupt, too, must say if the write may have been made."""
+    """Releases the result of an interrupted call. If the write's outcome is unknown, that error becomes the
+    interrupt's cause.
+    """
     try:
         value = done(result)
     except Error as error:
@@ -55,22 +57,22 @@ def drop(result: int, interrupt: BaseException, undo: Undo | None) -> None:
         undo(value)
 
 
-def _step(job: c_uint64) -> bool:
-    """Waits a little for a job, and reports whether its result has taken its place."""
+def _poll_job(job: c_uint64) -> bool:
+    """Waits briefly for a job, and reports whether it has ended. job then holds the handle of its result."""
     gevent = sys.modules.get("gevent")
-    if not gevent or sys.is_finalizing() or gevent.getcurrent() is gevent.get_hub():  # the hub cannot sleep
+    if not gevent or sys.is_finalizing() or gevent.getcurrent() is gevent.get_hub():  # gevent's hub must not sleep
         return bool(c.result_wait(byref(job), STEP))
-    gevent.sleep(_GREEN_STEP)
+    gevent.sleep(_GEVENT_STEP)
     return bool(c.result_wait(byref(job), 0))
 
 
 class Waits:
-    """The calls of one write, file or transaction. A timeout or Ctrl-C ends them all.
+    """Makes and awaits the library calls of one write, file or transaction. A timeout or Ctrl-C ends them all.
 
     timeout is in seconds, for each call.
     """
 
-    skips_jobs = False  # where the library need not wait; never for calls that a loop of asyncio makes
+    skips_jobs = False  # whether calls that need not wait run on the caller's thread; never on an asyncio loop
 
     def __init__(self, database: int, timeout: float | None) -> None:
         self.timeout = timeout
@@ -83,7 +85,7 @@ class Waits:
 
     @contextmanager
     def bound(self) -> Iterator[int]:
-        """Lends the handle of the database for these calls."""
+        """Yields a database handle whose calls run as background jobs that this object can cancel."""
         handle = self._bind()
         try:
             yield handle
@@ -99,13 +101,15 @@ class Waits:
             done(c.db_close(handle))
 
     def handle(self, function: Callable[..., int], *arguments: object) -> int:
-        """Is begin for a function that gives a handle through its last argument."""
+        """Calls a function on the database, and returns the new handle that it gives through its last argument."""
         handle = c_uint64()
         self.begin(function, *arguments, byref(handle))
         return handle.value
 
     def call(self, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
-        """Makes a call on what begin has opened. undo gets its value, if an interrupt keeps the caller from getting that."""
+        """Calls a function on a stream or batch from begin(), and waits for it. If an interrupt keeps the result
+        from the caller, undo gets it.
+        """
         self.raise_if_timed_out()
         job = c_uint64()
         try:
@@ -130,15 +134,17 @@ class Waits:
     def _wait(self, job: c_uint64) -> None:
         began = time.monotonic()
         while not in_turn:
-            if _step(job):
+            if _poll_job(job):
                 return
-            self.mind_timeout(began)
-        with _pool.another_place():
-            while not _step(job):
-                self.mind_timeout(began)
+            self.check_timeout(began)
+        with _pool.extra_thread():
+            while not _poll_job(job):
+                self.check_timeout(began)
 
-    def mind_timeout(self, began: float) -> None:
-        """Is called after each step of a wait. As the library does before a deadline, it first asks a turn to yield."""
+    def check_timeout(self, began: float) -> None:
+        """Cancels the calls once the timeout has passed. Shortly before that, it asks the owner of the write lock to
+        yield, as the library does before a deadline.
+        """
         if self.timeout is None:
             return
         left = began + self.timeout - time.monotonic()
@@ -149,7 +155,7 @@ class Waits:
             c.db_hurry(self._database)
 
     def cancel(self) -> None:
-        """Ends all calls, and the turn that one may have got."""
+        """Cancels all calls, and releases the write lock if one of them has taken it."""
         self._cancel.now()
 
     def _give_up(self, job: c_uint64, interrupt: BaseException, undo: Undo | None) -> None:
@@ -159,7 +165,9 @@ class Waits:
         drop(job.value, interrupt, undo)
 
     def raise_if_timed_out(self) -> None:
-        """A call may succeed just as its timeout passes. That still ends all later calls, which must say why."""
+        """Raises if the timeout has passed. A call may succeed just as that happens, and later calls must say why
+        they fail.
+        """
         if self.timed_out:
             raise timed_out()
 

@@ -43,7 +43,7 @@ class Watch:
     def __init__(self, progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None) -> None:
         self._progress, self._problem = progress, problem
         self._raised: BaseException | None = None
-        self._run_callback: Callable[[Callable[[], object]], bool] = self._guarded
+        self._run_callback: Callable[[Callable[[], object]], bool] = self._call_guarded
         self._own_cancel = Cancel()
         self._c = CWatch(cancel=(cancel or self._own_cancel)._handle)
         if progress or cancel:  # others may share the caller's cancel, so only a callback can stop this call
@@ -55,7 +55,7 @@ class Watch:
         """Calls a function whose last argument is a watch."""
         call = partial(function, *arguments, byref(self._c))
         with self._own_cancel:
-            result = self._beside(call) if threading.current_thread() is threading.main_thread() else call()
+            result = self._run_on_worker(call) if threading.current_thread() is threading.main_thread() else call()
         try:
             value = done(result)
         except Error as error:
@@ -76,7 +76,7 @@ class Watch:
             return self._raised is not None
         return self._run_callback(partial(self._problem, os.fsdecode(path), bool(skipped), error_of(error.contents)))
 
-    def _guarded(self, callback: Callable[[], object]) -> bool:
+    def _call_guarded(self, callback: Callable[[], object]) -> bool:
         """Runs a callback, and returns whether the call is to stop."""
         try:
             return callback() is False
@@ -84,7 +84,7 @@ class Watch:
             self._raised = raised
             return True
 
-    def _beside(self, call: Callable[[], int]) -> int:
+    def _run_on_worker(self, call: Callable[[], int]) -> int:
         callbacks: queue.SimpleQueue[Callable[[], object] | None] = queue.SimpleQueue()
         answers: queue.SimpleQueue[bool] = queue.SimpleQueue()
         result: Future[int] = Future()
@@ -104,7 +104,7 @@ class Watch:
         self._run_callback = ask
         try:
             if not _start(work):
-                self._run_callback = self._guarded
+                self._run_callback = self._call_guarded
                 work()
             for callback in iter(callbacks.get, None):
                 answers.put(callback() is False)

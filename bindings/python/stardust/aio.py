@@ -130,7 +130,7 @@ class _View(Generic[_Sync]):
         self.sync: _Sync = sync
 
     async def _reader(self) -> ContextManager[_Reader]:
-        """Lends what has the latest state without a wait for a bucket."""
+        """Returns a context manager for a view of the latest state, whose reads do not wait for a bucket."""
         return nullcontext(self.sync)
 
     async def _read(self, read: Callable[[_Reader], _T], undo: Undo | None = None) -> _T:
@@ -268,7 +268,7 @@ class Transaction(_View[_transaction.Transaction]):
         try:
             with self.sync._edit(path) as name:
                 yield name
-        except asyncio.CancelledError:  # from the commit, it would pass for a cancellation of that task, which nobody reports
+        except asyncio.CancelledError:  # the commit must not raise CancelledError: that would pass for a silent cancellation of its task
             self.sync._fail(canceled("an edit was cancelled, so the transaction has changed nothing"))
             raise
 
@@ -286,7 +286,7 @@ class Transaction(_View[_transaction.Transaction]):
         """Drops the edits, unless they are committed."""
         self.sync._is_ending = True
         if self.sync._handle:
-            self.sync._waits.cancel()  # which frees the turn at once
+            self.sync._waits.cancel()  # releases the write lock at once
             await in_thread(self.sync.close)
 
     async def write_bytes(
@@ -361,7 +361,7 @@ class Database(_View[_database.Database]):
         sync = await in_thread(self.sync._new_transaction, exclusive, timeout, message)
         sync._is_async = True
         transaction = Transaction(sync)
-        sync.__enter__()  # already, since a blocking write on this thread would wait behind it in the line
+        sync.__enter__()  # before the wait: a blocking write on this thread would queue behind the transaction, and must raise
         try:
             if exclusive:
                 await _pool.find()
@@ -385,15 +385,15 @@ class Database(_View[_database.Database]):
         if not self.sync._is_consistent:
             return await super()._search(*arguments)
         search = Search(self.sync)
-        search._handle = await self._long(await in_thread(self.sync._live), c.find, *arguments, None, undo=c.search_release)
+        search._handle = await self._call_untimed(await in_thread(self.sync._live), c.find, *arguments, None, undo=c.search_release)
         return search
 
-    async def _long(self, database: int, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
+    async def _call_untimed(self, database: int, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
         """Makes a call that write_timeout does not end."""
         with Waits(database, None) as waits, waits.bound() as handle:
             return await as_job(waits, function, handle, *arguments, undo=undo)
 
-    async def _long_writer(self) -> int:
+    async def _wait_for_transactions(self) -> int:
         """Returns the handle for a long write, once the transactions before it have ended. write_timeout limits that wait."""
         handle = await in_thread(self.sync._writable)
         if self.sync._opening.write_timeout is not None:
@@ -402,8 +402,8 @@ class Database(_View[_database.Database]):
         return handle
 
     @asynccontextmanager
-    async def _state(self, at: Revision | Snapshot | None) -> AsyncGenerator[int, None]:
-        """Lends the handle of a snapshot of a revision, or 0 for None."""
+    async def _snapshot_handle(self, at: Revision | Snapshot | None) -> AsyncGenerator[int, None]:
+        """Yields the handle of a snapshot of a revision, or 0 for None."""
         if at is None:
             yield 0
             return
@@ -415,7 +415,7 @@ class Database(_View[_database.Database]):
         if not self.sync._has_bucket or isinstance(name, int):
             return await in_thread(self.sync.as_of, revision, undo=_snapshot.Snapshot.close)
         database = self.sync._handle or await in_thread(self.sync._live)
-        return _snapshot.Snapshot(await self._long(database, c.db_as_of_name, name, None, undo=c.snapshot_release), self.sync)
+        return _snapshot.Snapshot(await self._call_untimed(database, c.db_as_of_name, name, None, undo=c.snapshot_release), self.sync)
 
     async def _create_file(self, name: bytes, flags: int, options: WriteOptions) -> _raw.Upload:
         if not self.sync._has_bucket:
@@ -425,7 +425,7 @@ class Database(_View[_database.Database]):
             stream = await as_job(waits, c.db_create_file_with_attributes, handle, name, flags, *options, None, undo=c.stream_close)
             return self.sync._new_upload(stream, waits)
 
-    async def _at(self, function: Callable[..., int], path: Path, *arguments: object) -> Any:
+    async def _write_at_path(self, function: Callable[..., int], path: Path, *arguments: object) -> Any:
         with tree_path(path) as name, self.sync._waits(await in_thread(self.sync._writable)) as waits, waits.bound() as handle:
             return await as_job(waits, function, handle, name, *arguments)
 
@@ -437,7 +437,7 @@ class Database(_View[_database.Database]):
         if len(whole) > PIECE:
             return await self._write_file(path, whole, expected_revision, expected_entity, exclusive, attributes)
         options = write_options(expected_revision, expected_entity, attributes)
-        return cast(Node, await self._at(c.db_write_file_with_attributes, path, whole, len(whole), EXCLUSIVE if exclusive else 0, *options))
+        return cast(Node, await self._write_at_path(c.db_write_file_with_attributes, path, whole, len(whole), EXCLUSIVE if exclusive else 0, *options))
 
     async def write_text(
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
@@ -463,7 +463,7 @@ class Database(_View[_database.Database]):
             await in_thread(upload.close)
 
     async def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> Node:
-        return cast(Node, await self._at(c.db_make_directory, path, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
+        return cast(Node, await self._write_at_path(c.db_make_directory, path, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
 
     async def makedirs(self, path: Path, *, exist_ok: bool = False) -> Node:
         return await self.mkdir(path, parents=True, exist_ok=exist_ok)
@@ -471,11 +471,11 @@ class Database(_View[_database.Database]):
     async def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
         own.note_removal(source)
         with tree_path(target) as name:
-            return cast(Node, await self._at(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
+            return cast(Node, await self._write_at_path(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
 
     async def _remove(self, path: Path, flags: int, revision: int, entity: int) -> None:
         own.note_removal(path)
-        await self._at(c.db_remove_if_entity, path, flags, *conditions(revision, entity))
+        await self._write_at_path(c.db_remove_if_entity, path, flags, *conditions(revision, entity))
 
     async def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
         await self._remove(path, 0, expected_revision, expected_entity)
@@ -488,41 +488,41 @@ class Database(_View[_database.Database]):
 
     async def patch(self, path: Path, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> Attributes:
         with patch_document(patch) as given:
-            return cast(Attributes, await self._at(c.db_patch_path, path, given, expected(expected_revision)))
+            return cast(Attributes, await self._write_at_path(c.db_patch_path, path, given, expected(expected_revision)))
 
     async def history(self, path: Path) -> list[Version]:
         return await in_thread(self.sync.history, path)
 
     async def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> Node:
         with tree_path(source) as name:
-            database, flags = await self._long_writer(), EXCLUSIVE if exclusive else 0
-            async with self._state(at) as originals:
-                return cast(Node, await self._long(database, c.db_copy, name, text(os.fspath(target), "target"), originals, flags, 0))
+            database, flags = await self._wait_for_transactions(), EXCLUSIVE if exclusive else 0
+            async with self._snapshot_handle(at) as originals:
+                return cast(Node, await self._call_untimed(database, c.db_copy, name, text(os.fspath(target), "target"), originals, flags, 0))
 
     async def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False) -> Restored:
         with tree_path(path) as name:
-            database = await self._long_writer()
-            async with self._state(at) as then:
-                return cast(Restored, await self._long(database, c.db_restore, name, then, EXACT if exact else 0, 0))
+            database = await self._wait_for_transactions()
+            async with self._snapshot_handle(at) as then:
+                return cast(Restored, await self._call_untimed(database, c.db_restore, name, then, EXACT if exact else 0, 0))
 
     async def diff(self, before: Revision | Snapshot, after: Revision | Snapshot | None = None, *, path: Path = "/") -> list[Difference]:
         with tree_path(path) as name:
-            async with self._state(before) as older, self._state(after) as newer:
-                return cast("list[Difference]", await self._long(await in_thread(self.sync._live), c.db_diff, name, older, newer, 0))
+            async with self._snapshot_handle(before) as older, self._snapshot_handle(after) as newer:
+                return cast("list[Difference]", await self._call_untimed(await in_thread(self.sync._live), c.db_diff, name, older, newer, 0))
 
     async def log(self, path: Path = "/", *, before: int | None = None, limit: int | None = None) -> AsyncIterator[LogEntry]:
         pages = _database.LogPages(before, limit)
         while pages.size:
             with tree_path(path) as name:
-                page = pages.take(await self._long(await in_thread(self.sync._live), c.db_log, name, pages.before, pages.size, 0))
+                page = pages.take(await self._call_untimed(await in_thread(self.sync._live), c.db_log, name, pages.before, pages.size, 0))
             for entry in page:
                 yield entry
 
     async def undo(self, revision: int | str, *, path: Path = "/") -> None:
         with tree_path(path) as name:
-            database = await self._long_writer()
+            database = await self._wait_for_transactions()
             undone = _snapshot.name_of(revision)
-            await self._long(database, c.db_undo if isinstance(undone, int) else c.db_undo_name, name, undone, 0)
+            await self._call_untimed(database, c.db_undo if isinstance(undone, int) else c.db_undo_name, name, undone, 0)
 
     async def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         limit = seconds(timeout, "timeout")
@@ -532,7 +532,7 @@ class Database(_View[_database.Database]):
                 after = latest.revision()
         database, revision = await in_thread(lambda: (self.sync._live(), self.sync._revision(after)))
         with tree_path(path) as name:
-            return cast(News, await self._long(database, c.db_changes, name, revision, wait, 0))
+            return cast(News, await self._call_untimed(database, c.db_changes, name, revision, wait, 0))
 
     @asynccontextmanager
     async def as_of(self, revision: Revision = "latest") -> AsyncGenerator[Snapshot, None]:

@@ -46,7 +46,7 @@ class StardustFile(File):  # type: ignore[misc]
 
     def __init__(self, storage: StardustStorage, name: str, mode: str) -> None:
         self._storage = storage
-        super().__init__(storage.database.open(storage._place(name), mode), name)
+        super().__init__(storage.database.open(storage._path_of(name), mode), name)
         self.mode = mode
 
     def open(self, mode: str | None = None, *arguments: Any, **options: Any) -> StardustFile:
@@ -56,7 +56,7 @@ class StardustFile(File):  # type: ignore[misc]
             self.seek(0)
             return self
         self.close()
-        self.file = self._storage.database.open(self._storage._place(self.name), mode, *arguments, **options)
+        self.file = self._storage.database.open(self._storage._path_of(self.name), mode, *arguments, **options)
         self.mode = mode
         return self
 
@@ -105,7 +105,7 @@ class StardustStorage(Storage):  # type: ignore[misc]
     def database(self) -> Database:
         """The open database, for all that a storage does not offer."""
         if "_database" not in self.__dict__:
-            # Threads that meet here each open one, and keep the first. A lock could be held at a fork.
+            # Racing threads each open a database, and all keep the first. A lock instead could be held during a fork.
             opened, has_policy = self._open_database()
             if self.__dict__.setdefault("_database", opened) is not opened:
                 opened.close()
@@ -114,26 +114,26 @@ class StardustStorage(Storage):  # type: ignore[misc]
         return cast(Database, self.__dict__["_database"])
 
     def _open_database(self) -> tuple[Database, bool]:
-        """Also reports whether the policy is stored."""
+        """Opens the database, and reports whether the retention policy has been stored."""
         if not self._options.get("read_only"):
             os.makedirs(os.path.dirname(self._file), exist_ok=True)
         database = Database(self._file, **self._options)
         try:
-            return database, self._retention is None or _store_at_once(database, self._retention)
+            return database, self._retention is None or _try_store_policy(database, self._retention)
         except BaseException:
             database.close()
             raise
 
-    def _place(self, name: Path) -> str:
+    def _path_of(self, name: Path) -> str:
         """Returns the path in the database of a name, which must not lead out of the location."""
         relative = posixpath.normpath(os.fsdecode(name))
         if relative.split("/")[0] in ("", ".."):
             raise SuspiciousFileOperation(f"{name!r} is outside of the storage")
         return posixpath.normpath(posixpath.join(self.location, relative))
 
-    def _place_below(self, name: Path) -> str:
-        """Is _place for a removal, which an empty name must not turn on the whole storage."""
-        path = self._place(name or "")
+    def _path_to_remove(self, name: Path) -> str:
+        """Returns the database path of a name to remove. Refuses an empty name, which would mean the whole storage."""
+        path = self._path_of(name or "")
         if path == self.location:
             raise ValueError("the name of a file or directory must be given")
         return path
@@ -144,7 +144,7 @@ class StardustStorage(Storage):  # type: ignore[misc]
     def get_available_name(self, name: str, max_length: int | None = None) -> str:
         chooser: Any = _Overwriting() if self._allow_overwrite else super()
         if not self._allow_overwrite and self.exists(name):  # another machine may have freed the name
-            with suppress(Error):  # the write reports it
+            with suppress(Error):  # the write will report the same error
                 self.database._catch_up()
         return cast(str, chooser.get_available_name(name, max_length))
 
@@ -158,19 +158,19 @@ class StardustStorage(Storage):  # type: ignore[misc]
                 try:
                     return cast(str, super().save(name, file, max_length))
                 except Error as error:
-                    if error.code != "name_taken":  # by another upload, since Django chose it
+                    if error.code != "name_taken":  # another upload has taken the name since Django chose it
                         raise
             return cast(str, super().save(name, file, max_length))
 
     def _save(self, name: str, content: Any) -> str:
-        path = self._place(name)
+        path = self._path_of(name)
         with self.database.open(path, "wb" if self._allow_overwrite else "xb") as file:
             _copy(content, file)
         return posixpath.relpath(path, self.location)
 
     def delete(self, name: Path) -> None:
         """Removes a file or an empty directory, if it is there. History keeps it; see erase."""
-        path = self._place_below(name)
+        path = self._path_to_remove(name)
         with suppress(FileNotFoundError):
             try:
                 self.database.remove(path)
@@ -179,28 +179,28 @@ class StardustStorage(Storage):  # type: ignore[misc]
 
     def erase(self, name: Path, *, missing_ok: bool = False) -> Erased:
         """Removes a file or directory for good, with all its versions; see Database.erase."""
-        return self.database.erase(self._place_below(name), missing_ok=missing_ok)
+        return self.database.erase(self._path_to_remove(name), missing_ok=missing_ok)
 
     def exists(self, name: Path) -> bool:
-        place = self._place(name)
+        place = self._path_of(name)
         if not ("_database" in self.__dict__ or self._options.get("read_only") or os.path.lexists(self._file)):
             return False  # without making the file, which may yet be restored
         return "\0" not in place and self.database.exists(place)
 
     def listdir(self, path: Path) -> tuple[list[str], list[str]]:
-        place = self._place(path)
+        place = self._path_of(path)
         directories: list[str] = []
         files: list[str] = []
         try:
             for node in self.database.scandir(place):
                 (files if node["kind"] == "file" else directories).append(node["name"])
         except FileNotFoundError:
-            if place != self.location:  # which the first file makes
+            if place != self.location:  # the storage's directory does not exist until the first file is saved
                 raise
         return directories, files
 
     def size(self, name: Path) -> int:
-        return self.database.stat(self._place(name))["size"]
+        return self.database.stat(self._path_of(name))["size"]
 
     def url(self, name: Path) -> str:
         base = settings.MEDIA_URL if self._base_url is None else self._base_url
@@ -209,7 +209,7 @@ class StardustStorage(Storage):  # type: ignore[misc]
         return f"{base.rstrip('/')}/{filepath_to_uri(name).lstrip('/')}"
 
     def get_modified_time(self, name: Path) -> datetime:
-        modified = self.database.stat(self._place(name)).get("modified")
+        modified = self.database.stat(self._path_of(name)).get("modified")
         if modified is None:
             raise NotImplementedError(f"the database has no time for {name!r}")
         time = cast(datetime, parse_datetime(modified))
@@ -228,7 +228,7 @@ def serve(request: Any, path: str, storage: str | StardustStorage = "default") -
     files = storages[storage] if isinstance(storage, str) else storage
     with files.database.snapshot() as fixed:
         try:
-            place = files._place(path)
+            place = files._path_of(path)
             node, file = fixed.stat(place), fixed.open(place, "rb")
         except (FileNotFoundError, ValueError, IsADirectoryError, NotADirectoryError, SuspiciousFileOperation) as error:
             raise Http404("there is no such file") from error
@@ -237,7 +237,7 @@ def serve(request: Any, path: str, storage: str | StardustStorage = "default") -
     response = get_conditional_response(request, etag, modified) or _content(request, node, file, etag)
     if not response.streaming:
         file.close()
-    is_pdf = response.get("Content-Type") == "application/pdf"  # which browsers do not show in a sandbox
+    is_pdf = response.get("Content-Type") == "application/pdf"  # browsers do not show a PDF in a sandbox
     response["Content-Security-Policy"] = "script-src 'none'" if is_pdf else "script-src 'none'; sandbox"
     response["X-Content-Type-Options"] = "nosniff"
     response["Accept-Ranges"], response["ETag"] = "bytes", etag
@@ -286,7 +286,7 @@ class _Response(FileResponse):  # type: ignore[misc]
 
 
 class _Body:
-    """The next bytes of a file."""
+    """A response body that reads at most size bytes from a file's position."""
 
     def __init__(self, file: IO[bytes], size: int) -> None:
         self._file, self._left = file, size
@@ -300,7 +300,7 @@ class _Body:
 
 @contextmanager
 def _rereadable(content: Any) -> Iterator[Any]:
-    """Lends a file whose chunks can be read several times. A second try would find a pipe or a response empty."""
+    """Yields a file whose chunks can be read several times. A second try would find a pipe or a response empty."""
     file = content if hasattr(content, "chunks") else File(content)
     try:
         file.seek(0)
@@ -319,11 +319,11 @@ def _copy(content: Any, to: IO[bytes]) -> None:
         to.write(chunk.encode() if isinstance(chunk, str) else chunk)
 
 
-def _store_at_once(database: Database, policy: Mapping[str, Any]) -> bool:
+def _try_store_policy(database: Database, policy: Mapping[str, Any]) -> bool:
     """Stores a policy unless that would wait for a turn, which a first read must not. No other thread has the database yet."""
     usual, database._opening.write_timeout = database._opening.write_timeout, 0.2
     try:
-        Context().run(database.set_retention, **policy)  # the turn may be the caller's own
+        Context().run(database.set_retention, **policy)  # in an empty context, since the caller itself may be in a transaction
     except Error as error:
         if error.code not in ("timed_out", "unknown_outcome"):
             raise

@@ -30,7 +30,7 @@ from ._errors import invalid, read_only
 from ._file import Text, open_file, raw_mode
 from ._fsspec_edits import Edits
 from ._fsspec_output import Output
-from ._fsspec_paths import Found, Matches, above, copies, expand, for_the_library, normalize, pattern_of
+from ._fsspec_paths import Found, Matches, ancestors, expand, normalize, pattern_of, plan_copy, to_library_pattern
 from ._fsspec_transaction import FileSystemTransaction
 from ._lending import Loan, before_exit, borrow
 from ._opening import seconds
@@ -40,19 +40,20 @@ from ._transaction import Transaction, atomically
 from ._types import NewAttributes, Path, Revision
 from ._view import own
 
-# What fsspec and its users give to every file system. This one caches no listings.
-_COMMON = {"asynchronous", "loop", "batch_size", "use_listings_cache", "listings_expiry_time", "max_paths", "auto_mkdir"}
+# The options that fsspec and its users pass to every file system. They are ignored, since this one caches no
+# listings.
+_COMMON_OPTIONS = {"asynchronous", "loop", "batch_size", "use_listings_cache", "listings_expiry_time", "max_paths", "auto_mkdir"}
 
 
-class _Unshared:
-    """Keeps attributes out of the __dict__ that a file system shares with its twins; see _twin."""
+class _PerCloneState:
+    """Keeps attributes out of the __dict__ that a file system shares with its clones; see _with_view."""
 
     __slots__ = ("_listed", "_snapshot")
-    _snapshot: Opener | None  # what a twin reads: a snapshot, or a batch
-    _listed: Found  # what its copy has found
+    _snapshot: Opener | None  # what a clone reads: a snapshot, or a transaction
+    _listed: Found  # the details of the files that a running copy has listed
 
 
-class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
+class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[misc]
     """The files of a database. Any thread may use it.
 
     database is the path of its file, or an open Database. A file is closed after each use, or
@@ -73,7 +74,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     ) -> None:
         self._snapshot, self._listed = None, {}
         super().__init__()
-        unknown = sorted(set(common) - _COMMON)
+        unknown = sorted(set(common) - _COMMON_OPTIONS)
         if unknown:
             raise TypeError(f"unexpected option {unknown[0]!r}")
         if target_protocol not in (None, "file", "local"):  # fsspec gives what follows :: as fo and target_protocol
@@ -101,7 +102,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
 
     @property
     def _fs_token(self) -> str:
-        """Is what fsspec compares. Its own differs in each thread and process."""
+        """The token by which fsspec compares file systems. The default would differ in each thread and process."""
         file = self._database if isinstance(self._database, str) else self._database._opening.real_path
         return cast(str, tokenize(type(self), file, self._revision, self._options))
 
@@ -119,13 +120,13 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     def _edit(self, change: Callable[[Edits], None], reads: bool = True) -> None:
         """Makes a change in the open transaction, or else in one of its own."""
         if self._intrans:
-            with self.transaction.editing(reads) as edits, edits.as_a_whole():
+            with self.transaction.editing(reads) as edits, edits.all_or_nothing():
                 return change(edits)
         if not self._has_file():
-            raise FileNotFoundError(self._database)  # and none is made
+            raise FileNotFoundError(self._database)  # instead of creating an empty database
         with self._borrow(write=True) as db:
-            db._writable_beside()
-            atomically(db, lambda batch: change(Edits(batch, self._twin(batch), is_single=True)), None)
+            db._writable_with_warning()
+            atomically(db, lambda batch: change(Edits(batch, self._with_view(batch), is_single=True)), None)
 
     def _has_file(self) -> bool:
         return not isinstance(self._database, str) or os.path.exists(self._database)
@@ -139,11 +140,13 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
             if self._revision is None:
                 yield db
             else:
-                with _past(db, self._revision) as past:
+                with _snapshot_at(db, self._revision) as past:
                     yield past
 
-    def _twin(self, view: Any) -> StardustFileSystem:
-        """Returns a file system that reads a snapshot or a batch. What a subclass sets on it stays."""
+    def _with_view(self, view: Any) -> StardustFileSystem:
+        """Returns a clone of this file system that reads a snapshot or a transaction. The two share their __dict__,
+        so a subclass's state stays.
+        """
         twin: StardustFileSystem = object.__new__(type(self))
         twin.__dict__ = self.__dict__
         twin._snapshot, twin._listed = view, {}
@@ -151,16 +154,16 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
 
     @contextmanager
     def _at_one_revision(self) -> Iterator[StardustFileSystem]:
-        """Lends a twin whose reads no other writer changes."""
+        """Yields a clone of this file system whose reads no other writer changes."""
         if self._snapshot or not self._has_file():
             yield self
             return
         with self._view() as view, view._at_one_revision() as snapshot:
-            yield self._twin(snapshot)
+            yield self._with_view(snapshot)
 
     @contextmanager
     def _as_source(self) -> Iterator[StardustFileSystem]:
-        """Is _at_one_revision for a copy, which is an edit and so sees those before it."""
+        """Yields a fixed view for the source of a copy. In a transaction, the view includes the earlier edits."""
         if not self._intrans:
             if self._has_file():
                 with self._view() as view:
@@ -169,17 +172,17 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
                 yield fixed
             return
         with self.transaction.editing() as edits:
-            yield self if isinstance(self._snapshot, Transaction) else self._twin(edits.batch)
+            yield self if isinstance(self._snapshot, Transaction) else self._with_view(edits.batch)
 
     def _kind_of_target(self, path: str) -> str | None:
         if not self._intrans:
             return self._kind(path)
         with self.transaction.editing(reads=False) as edits, suppress(NotADirectoryError):
-            return cast("str | None", edits.glance(path))
+            return cast("str | None", edits.peek_kind(path))
         return None
 
     def _read_many(self, name: str, *arguments: Any, **options: Any) -> Any:
-        """Calls a method of fsspec's own that makes several reads."""
+        """Calls an inherited method that makes several reads, so that they all see one revision."""
         with self._at_one_revision() as fixed:
             return getattr(AbstractFileSystem, name)(fixed, *arguments, **options)
 
@@ -196,8 +199,8 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     get_file = partialmethod(_read_many, "get_file", is_copied=True)
 
     def glob(self, path: str, maxdepth: int | None = None, **options: Any) -> Any:
-        if isinstance(self._snapshot, Transaction) and has_magic(path):  # which then depends on the matches alone
-            nodes = self._snapshot._glob(for_the_library(normalize(path)))
+        if isinstance(self._snapshot, Transaction) and has_magic(path):  # so that the transaction depends only on the matches
+            nodes = self._snapshot._glob(to_library_pattern(normalize(path)))
             return Matches({name: _details(name, node) for name, node in nodes.items()}).glob(path, maxdepth, **options)
         return self._read_many("glob", path, maxdepth, **options)
 
@@ -208,7 +211,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     def get(self, rpath: Any, lpath: Any, recursive: bool = False, *more: Any, **options: Any) -> None:
         with self._at_one_revision() as fixed:
             if isinstance(rpath, str) and isinstance(lpath, str) and has_magic(rpath) and not pattern_of(fixed, rpath):
-                _, rpath, lpath = copies(fixed, rpath, make_path_posix(lpath), os.path.isdir, recursive, options.get("maxdepth"))
+                _, rpath, lpath = plan_copy(fixed, rpath, make_path_posix(lpath), os.path.isdir, recursive, options.get("maxdepth"))
             AbstractFileSystem.get(fixed, rpath, lpath, recursive, *more, **options)
 
     def pipe(self, path: Any, value: Any = None, **options: Any) -> None:
@@ -220,7 +223,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     ) -> None:
         source = make_path_posix(lpath) if isinstance(lpath, str) else lpath
         with self._kept_open():
-            _, sources, targets = copies(LocalFileSystem(), source, rpath, self._is_target_directory, recursive, maxdepth)
+            _, sources, targets = plan_copy(LocalFileSystem(), source, rpath, self._is_target_directory, recursive, maxdepth)
             super().put(sources, normalize(targets), **options, **({"callback": callback} if callback else {}))
 
     def put_file(self, lpath: Any, rpath: Any, callback: Any = None, mode: str = "overwrite", **options: Any) -> None:
@@ -237,14 +240,14 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
 
     def copy(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, *more: Any, **options: Any) -> None:
         with self._kept_open(), self._as_source() as fixed:
-            listed, sources, targets = copies(fixed, path1, path2, fixed._is_target_directory, recursive, maxdepth)
+            listed, sources, targets = plan_copy(fixed, path1, path2, fixed._is_target_directory, recursive, maxdepth)
             reads_own_target = not listed and not set(normalize(sources)).isdisjoint(normalize(targets))
-            copier = self if reads_own_target or not fixed._snapshot else fixed._twin(fixed._snapshot)
+            copier = self if reads_own_target or not fixed._snapshot else fixed._with_view(fixed._snapshot)
             copier._listed = {} if copier is self else listed
             AbstractFileSystem.copy(copier, sources, targets, recursive, maxdepth, *more, **options)
 
     def cp_file(self, path1: str, path2: str, **_: object) -> None:
-        with self._kept_open(), self._as_source() as fixed:  # which keeps the content
+        with self._kept_open(), self._as_source() as fixed:  # the fixed view keeps the content from being forgotten
             source = self._listed.get(path1) or fixed.info(path1)
             if source["type"] == "directory":
                 self.makedirs(path2, exist_ok=True)
@@ -267,7 +270,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         with self._view() as view:
             try:
                 return _details(path, view.stat(path))
-            except NotADirectoryError as error:  # fsspec's callers know only one way of not being there
+            except NotADirectoryError as error:  # fsspec's callers only expect FileNotFoundError
                 raise FileNotFoundError(path) from error
 
     def exists(self, path: str, **_: object) -> bool:
@@ -280,7 +283,9 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         return self._kind(path) == "directory"
 
     def _kind(self, path: str) -> str | None:
-        """Returns None for what is missing. fsspec's own methods would also take a wrong passphrase for that."""
+        """Returns "file", "directory", or None for a missing path. fsspec's own methods would also report a wrong
+        passphrase as missing.
+        """
         try:
             return cast(str, self.info(path)["type"])
         except FileNotFoundError:
@@ -306,7 +311,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
     def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = None, **options: Any) -> Any:
         """Reads one revision, without what the caller has removed since."""
         def is_gone(path: str) -> bool:
-            return not removed.isdisjoint([path, *above(path)]) and not self.exists(path)
+            return not removed.isdisjoint([path, *ancestors(path)]) and not self.exists(path)
 
         with self._at_one_revision() as fixed, own.removals() as removed:
             for top, directories, files in AbstractFileSystem.walk(fixed, path, maxdepth, topdown, on_error or _omit_missing, **options):
@@ -354,7 +359,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
         loan = self._borrow(writes)
         db, ended = loan.database, before_exit.watch(loan)
         try:
-            view = db if writes else self._snapshot or (db if self._revision is None else _past(db, self._revision))
+            view = db if writes else self._snapshot or (db if self._revision is None else _snapshot_at(db, self._revision))
             file: Any
             if is_copied:
                 file = io.BufferedReader(view._open_file(path).verified())
@@ -365,7 +370,7 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
             ended()
             raise
         if not writes:
-            file.size = file.raw.size()  # fsspec's callers expect it
+            file.size = file.raw.size()  # fsspec's callers expect this attribute
         return Output(file, mode, autocommit) if writes and (behind_output or not autocommit) else file
 
     def _make_directory(self, path: str, parents: bool, exist_ok: bool) -> None:
@@ -410,13 +415,17 @@ class StardustFileSystem(AbstractFileSystem, _Unshared):  # type: ignore[misc]
 
 
 def _omit_missing(error: OSError) -> None:
-    """fsspec's walk would also leave out, without a word, a directory that is damaged."""
+    """Lets a walk skip a missing directory, and raises any other error. fsspec's default would silently skip a
+    damaged directory too.
+    """
     if not isinstance(error, FileNotFoundError):
         raise error
 
 
-def _past(db: Database, revision: int) -> Snapshot:
-    """Raises no FileNotFoundError for a forgotten revision, which fsspec would show as an empty directory."""
+def _snapshot_at(db: Database, revision: int) -> Snapshot:
+    """Returns a snapshot of a revision. A forgotten revision raises ValueError, since fsspec would show
+    FileNotFoundError as an empty directory.
+    """
     try:
         return db.as_of(revision)
     except FileNotFoundError as error:
