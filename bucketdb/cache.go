@@ -201,7 +201,7 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 		switch {
 		case err == nil:
 			return db, nil
-		case hasCode(err, stardust.CodeInUse):
+		case status.HasCode(err, stardust.CodeInUse):
 			if err := clock.Sleep(ctx, lockPollInterval); err != nil {
 				return nil, err
 			}
@@ -225,11 +225,6 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 func isDiskFull(err error) bool {
 	full := status.HasCause(err, stardust.CodeNoSpace) || system.IsFull(err)
 	return full && !errors.Is(err, objectstore.ErrNoSpace)
-}
-
-func hasCode(err error, code string) bool {
-	e, ok := errors.AsType[*stardust.Error](err)
-	return ok && e.Code == code
 }
 
 // ErrWasEncrypted means that a write was refused because an unencrypted database has replaced an encrypted one at
@@ -336,7 +331,7 @@ func (c *Cache) hasEncryptedFile() bool {
 	if err == nil {
 		_ = db.Close() // nothing was written
 	}
-	return hasCode(err, stardust.CodeKeyRequired)
+	return status.HasCode(err, stardust.CodeKeyRequired)
 }
 
 // AllowPlain deletes the cache's record that the URL was encrypted. It returns the errors of writing and removing
@@ -449,7 +444,7 @@ func (s replicaStatus) lostCommitsError() error {
 // errUnusableReplica, or the bucket's error.
 func compareCachedReplica(ctx context.Context, store objectstore.Store, dir string) (replicaStatus, error) {
 	db, err := stardust.Open(replicaPathIn(dir), cachedReplicaOptions(stardust.Options{ReadOnly: true}, store))
-	if isKeyError(err) || hasCode(err, stardust.CodeNotEncrypted) {
+	if isKeyError(err) || status.HasCode(err, stardust.CodeNotEncrypted) {
 		return replicaStatus{}, ErrOtherDatabase
 	}
 	if err != nil {
@@ -467,7 +462,7 @@ func compareCachedReplica(ctx context.Context, store objectstore.Store, dir stri
 }
 
 func isKeyError(err error) bool {
-	return hasCode(err, stardust.CodeKeyRequired) || hasCode(err, stardust.CodeWrongKey)
+	return status.HasCode(err, stardust.CodeKeyRequired) || status.HasCode(err, stardust.CodeWrongKey)
 }
 
 // compareLiveReplica compares an open replica with the bucket. All of the replica's commits must once have been in
@@ -735,7 +730,7 @@ func (r *resender) sendLostCommits(ctx context.Context, dir string, s replicaSta
 			pushed, err := Push(ctx, lost, r.store, &PushOptions{skipsAudit: true, isAtomic: true})
 			r.report.Commits += pushed.Transactions
 			stays = dir == r.cache.replicaDir()
-			if !hasCode(err, stardust.CodeForgotten) {
+			if !status.HasCode(err, stardust.CodeForgotten) {
 				return err
 			}
 		}

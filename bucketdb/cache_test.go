@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/rescue"
 	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -312,7 +313,7 @@ func TestALossThatWasSeenBeforeATrimIsStillRepaired(t *testing.T) {
 	must(t, b.cache.archiveReplica(lostCommitsDirPrefix, strings.Repeat("0", 32))) // as if a loss had been seen before the trim
 	b.mustFind(1)
 	report, err := b.cache.Resend(t.Context(), b.store)
-	if report.Commits == 0 || err != nil && !isCode(err, stardust.CodeForgotten) { // the content of the oldest is gone
+	if report.Commits == 0 || err != nil && !status.HasCode(err, stardust.CodeForgotten) { // the content of the oldest is gone
 		t.Fatalf("%+v, %v", report, err)
 	}
 	repaired := mustClone(t, b.store)

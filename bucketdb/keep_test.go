@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -77,11 +78,6 @@ func readFile(db *stardust.DB, name string) ([]byte, error) {
 	return data, errors.Join(err, reader.Close())
 }
 
-func isCode(err error, code string) bool {
-	e, ok := errors.AsType[*stardust.Error](err)
-	return ok && e.Code == code
-}
-
 // TestALazyCloneFetchesWhatIsRead checks that content is fetched once and kept, and that
 // everything else is available without the bucket.
 func TestALazyCloneFetchesWhatIsRead(t *testing.T) {
@@ -103,7 +99,7 @@ func TestALazyCloneFetchesWhatIsRead(t *testing.T) {
 	db := openDB(t, path)
 	mustEqual(t, origin, db)
 	_, err := readFile(db, "large")
-	if !errors.Is(err, stardust.StatusUnavailable) || !isCode(err, stardust.CodeNotLocal) {
+	if !errors.Is(err, stardust.StatusUnavailable) || !status.HasCode(err, stardust.CodeNotLocal) {
 		t.Fatalf("without the bucket: %v", err)
 	}
 	f := mustFetch(t, db, store)
@@ -125,7 +121,7 @@ func TestALazyCloneFetchesWhatIsRead(t *testing.T) {
 			t.Errorf("%s, which was read before: %v", name, err)
 		}
 	}
-	if _, err := readFile(db, "f5"); !isCode(err, stardust.CodeNotLocal) {
+	if _, err := readFile(db, "f5"); !status.HasCode(err, stardust.CodeNotLocal) {
 		t.Errorf("what was not read: %v", err)
 	}
 	info, err := db.Info()
@@ -348,7 +344,7 @@ func TestALiveDatabaseMayKeepLess(t *testing.T) {
 	for name, data := range want {
 		got, err := readFile(small.DB, name)
 		switch {
-		case isCode(err, stardust.CodeNotLocal) && strings.Contains(err.Error(), "the network is away"):
+		case status.HasCode(err, stardust.CodeNotLocal) && strings.Contains(err.Error(), "the network is away"):
 			missing++
 		case err != nil || !bytes.Equal(got, data):
 			t.Errorf("%s: %v", name, err)

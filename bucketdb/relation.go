@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/replica"
 )
 
@@ -136,7 +137,7 @@ func hasPayloads(ctx context.Context, old, successor *stardust.DB, digests []sta
 			_, err = io.Copy(io.Discard, reader)
 			_ = reader.Close() // nothing was written
 		}
-		if !hasCode(err, stardust.CodeForgotten) {
+		if !status.HasCode(err, stardust.CodeForgotten) {
 			return false, err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -241,7 +242,7 @@ func (r *Replica) openCached(ctx context.Context) error {
 	defer stop()
 	r.Path, o.Database = replicaPathIn(cache.replicaDir()), *cachedReplicaOptions(o.Database, store)
 	err = r.lockAndOpen(ctx, store)
-	for hasCode(err, stardust.CodeInUse) && clock.Sleep(waiting, lockPollInterval) == nil {
+	for status.HasCode(err, stardust.CodeInUse) && clock.Sleep(waiting, lockPollInterval) == nil {
 		err = r.lockAndOpen(ctx, store)
 	}
 	if err != nil {
@@ -274,7 +275,7 @@ func (r *Replica) lockAndOpen(ctx context.Context, store objectstore.Store) erro
 func (r *Replica) openLocked(ctx context.Context, store objectstore.Store) error {
 	cache, reads := &r.options.Cache, r.options.Database.ReadOnly
 	err := r.update(ctx, cache.consumeCleanCloseStamp())
-	if hasCode(err, stardust.CodeInUse) && reads {
+	if status.HasCode(err, stardust.CodeInUse) && reads {
 		return r.openAsReader() // the process that is writing the replica keeps it up to date
 	}
 	if err != nil && ctx.Err() == nil && mayBeCausedByReplica(err) {
@@ -355,7 +356,7 @@ func (r *Replica) switchToNewReplica(ctx context.Context, other *Replica, b *buc
 // it.
 func mayBeCausedByReplica(err error) bool {
 	_, ofStore := errors.AsType[*objectstore.Error](err)
-	return errors.Is(err, ErrDamaged) || !ofStore && !objectstore.IsTransient(err) && !hasCode(err, stardust.CodeInUse) && !isDiskFull(err)
+	return errors.Is(err, ErrDamaged) || !ofStore && !objectstore.IsTransient(err) && !status.HasCode(err, stardust.CodeInUse) && !isDiskFull(err)
 }
 
 // update brings the cached replica up to date, after a full check unless trusted is true. It leaves the file open

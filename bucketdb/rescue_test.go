@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/rescue"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -499,7 +500,7 @@ func (w *rescueWorld) repair(host int) {
 	untraceable := w.untraceable(host)
 	report, err := w.caches[host].Resend(w.Context(), w.store)
 	w.Logf("host %d repairs: %+v, %v", host, report, err)
-	if !isCode(err, stardust.CodeForgotten) {
+	if !status.HasCode(err, stardust.CodeForgotten) {
 		must(w, err)
 	}
 	after := w.pastOfBucket()

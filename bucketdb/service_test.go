@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/resend"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -203,7 +204,7 @@ func TestWhatLeadsToAWriteSeesTheLatestState(t *testing.T) {
 				return errOf(tree.Put(r.Name, strings.NewReader("next"), &stardust.PutOptions{ExpectedRevision: r.Revision}))
 			},
 			"a taken name": func(r stardust.Record) error {
-				if err := tree.CheckPut(r.Name, &stardust.PutOptions{New: true}); !isCode(err, stardust.CodeNameTaken) {
+				if err := tree.CheckPut(r.Name, &stardust.PutOptions{New: true}); !status.HasCode(err, stardust.CodeNameTaken) {
 					return fmt.Errorf("it is not refused: %w", err)
 				}
 				return nil

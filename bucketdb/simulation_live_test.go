@@ -22,6 +22,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -312,7 +313,7 @@ func (h *registerHistory) act(m server) (err error) {
 		}
 	}
 	op.Return = time.Now().UnixNano()
-	if op.Input != nil && isCode(err, CodeUnknownOutcome) && mayFail {
+	if op.Input != nil && status.HasCode(err, CodeUnknownOutcome) && mayFail {
 		op.Return, err = math.MaxInt64, nil
 	}
 	h.mu.Lock()
@@ -510,7 +511,7 @@ func simulateRollback(t *testing.T, random *rand.Rand) {
 	for _, w := range all {
 		for name, answer := range w.answers {
 			there := errOf(readFile(clone, name)) == nil
-			if answer == nil && !there || isCode(answer, CodeNotWritten) && there {
+			if answer == nil && !there || status.HasCode(answer, CodeNotWritten) && there {
 				t.Errorf("%s is there: %v; its writer was told: %v", name, there, answer)
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -153,7 +154,7 @@ func TestALiveDatabaseThatSleptThroughATrimAcknowledgesNothingStale(t *testing.T
 	inWrite, idle := openLive(t, racer, nil), openLive(t, s.store, nil)
 	racer.first = func() { s.run(4) }
 	_, err := inWrite.Tree().Create(stardust.NewNode{Name: "lost"})
-	if !isCode(err, CodeUnknownOutcome) {
+	if !status.HasCode(err, CodeUnknownOutcome) {
 		t.Errorf("a write that slept: %v", err)
 	}
 	s.run(1) // which deletes the stray
@@ -162,7 +163,7 @@ func TestALiveDatabaseThatSleptThroughATrimAcknowledgesNothingStale(t *testing.T
 		t.Errorf("a sync: %v", err)
 	}
 	_, err = idle.Tree().Create(stardust.NewNode{Name: "lost"})
-	if !isCode(err, CodeNotWritten) || errors.Is(err, ErrDamaged) {
+	if !status.HasCode(err, CodeNotWritten) || errors.Is(err, ErrDamaged) {
 		t.Errorf("a write after the sleep: %v", err)
 	}
 	s.mustBeRestorable()

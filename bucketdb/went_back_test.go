@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -67,7 +68,7 @@ func TestWhatARestoredBucketLacksIsNotEvicted(t *testing.T) {
 			if problem := pull(); problem != nil {
 				t.Fatal(problem)
 			}
-			if _, err := readFile(db, "only"); !isCode(err, stardust.CodeNotLocal) {
+			if _, err := readFile(db, "only"); !status.HasCode(err, stardust.CodeNotLocal) {
 				t.Errorf("content that the bucket has again was not evicted: %v", err)
 			}
 			defer mustFetch(t, db, store).Close()
@@ -160,7 +161,7 @@ func TestALostPackDoesNotKeepOthersFromBeingEvicted(t *testing.T) {
 		t.Fatal(err)
 	}
 	content(t, db, "a")
-	if _, err := readFile(db, "b"); !isCode(err, stardust.CodeNotLocal) {
+	if _, err := readFile(db, "b"); !status.HasCode(err, stardust.CodeNotLocal) {
 		t.Errorf("b was not evicted: %v", err)
 	}
 }
@@ -196,7 +197,7 @@ func TestNoWriteToABucketThatWentBackIsAcknowledged(t *testing.T) {
 				put(t, openLive(t, store, nil).DB, "more", []byte("3"))
 			}
 			_, err := db.Tree().Create(stardust.NewNode{Name: "next"})
-			if !isCode(err, CodeNotWritten) || !errors.Is(err, ErrDamaged) {
+			if !status.HasCode(err, CodeNotWritten) || !errors.Is(err, ErrDamaged) {
 				t.Fatalf("with another's batch %v: %v", replaced, err)
 			}
 			if !replaced {

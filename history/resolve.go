@@ -227,7 +227,8 @@ func revisionBeforeLastRun(ctx context.Context, db *stardust.DB, path string) (i
 			if err != nil {
 				return 0, err
 			}
-			if whole, err := isWhole(db, before.Revision(), path); whole || err != nil {
+			incomplete, err := IsIncomplete(db, before.Revision(), path)
+			if !incomplete || err != nil {
 				return before.Revision(), err
 			}
 			lastRun = run // this run was interrupted, so go back before it too
@@ -235,14 +236,4 @@ func revisionBeforeLastRun(ctx context.Context, db *stardust.DB, path string) (i
 		first = c.Transaction.ID
 	}
 	return 0, nil
-}
-
-// isWhole reports whether a revision has no unfinished run into, above or beneath a path.
-func isWhole(db *stardust.DB, revision int64, path string) (bool, error) {
-	runs, err := db.UnfinishedRuns(revision)
-	return !slices.ContainsFunc(runs, func(run stardust.UnfinishedRun) bool {
-		_, beneath := Scope{Path: path}.relativePath(absolute(run.Destination))
-		_, above := Scope{Path: run.Destination}.relativePath(absolute(path))
-		return beneath || above
-	}), err
 }

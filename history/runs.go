@@ -209,11 +209,11 @@ func contextForRestore(ctx context.Context, db *stardust.DB, revision int64, pat
 	}
 	var restored []string
 	for _, path := range paths {
-		whole, err := isWhole(db, revision, path)
+		incomplete, err := IsIncomplete(db, revision, path)
 		if err != nil {
 			return ctx, err
 		}
-		if whole {
+		if !incomplete {
 			restored = append(restored, cmp.Or(absolute(path), "/"))
 		}
 	}

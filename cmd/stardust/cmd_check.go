@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -118,17 +119,17 @@ func (c *checking) file(ctx context.Context, e *env, file, other string) error {
 		}
 		return err
 	})
-	unreadable := errors.Is(err, stardust.StatusEvaluationFailed) || hasCode(err, stardust.CodeNotDatabase)
+	unreadable := errors.Is(err, stardust.StatusEvaluationFailed) || status.HasCode(err, stardust.CodeNotDatabase)
 	switch {
-	case hasCode(err, stardust.CodeLogMissing) && !e.AcceptMissingLog:
+	case status.HasCode(err, stardust.CodeLogMissing) && !e.AcceptMissingLog:
 		return err
-	case hasCode(err, stardust.CodeLogMissing) && !c.repair:
+	case status.HasCode(err, stardust.CodeLogMissing) && !c.repair:
 		return fmt.Errorf("%s; run stardust check --repair --accept-missing-log %s", diagnosis(err), ui.ShellWord(file))
 	case err == nil && c.repair && e.AcceptMissingLog:
 		return e.Write(ctx, file, false, func(*open.Session) error { return nil }) // a writer makes that state the file's own
 	case !damaged && !unreadable || ctx.Err() != nil:
 		return err
-	case !c.repair && hasCode(err, stardust.CodeNotDatabase):
+	case !c.repair && status.HasCode(err, stardust.CodeNotDatabase):
 		return fmt.Errorf("%s; if it was one, run %s", ui.Explain(err), next)
 	case !c.repair:
 		return fmt.Errorf("%s; run %s", diagnosis(err), next)
@@ -223,7 +224,7 @@ func repair(ctx context.Context, e *env, file, other string) error {
 	b := e.NewBar("repair", 0)
 	report, err := repairWith(ctx, e, file, other, &stardust.RepairOptions{Encryption: keys, Logger: e.Logger(), Progress: b.Salvage})
 	b.Done(0)
-	if hasCode(err, stardust.CodeNotLocal) {
+	if status.HasCode(err, stardust.CodeNotLocal) {
 		return fmt.Errorf("%s has only a part of its content, and a repair would drop the rest: clone the bucket again; stardust salvage saves what was not pushed", ui.Quote(file))
 	}
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 func newExportCommand(e *env) *cobra.Command {
@@ -79,9 +80,9 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 				}
 				err = flags.runExport(cmd.Context(), e, s, path, args[len(args)-1], &options)
 				switch {
-				case hasCode(err, stardust.CodeOwnDirectory):
+				case status.HasCode(err, stardust.CodeOwnDirectory):
 					return ui.Usagef("%s", ui.Explain(err))
-				case hasCode(err, stardust.CodeUnfinishedRun):
+				case status.HasCode(err, stardust.CodeUnfinishedRun):
 					return fmt.Errorf("nothing was removed, since that run is unfinished; --at %d removes the local files that it lacks anyway", at.unfinished)
 				}
 				return err

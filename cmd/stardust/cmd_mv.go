@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
 func newMvCommand(e *env) *cobra.Command {
@@ -56,7 +57,7 @@ directory.`,
 // warnOfPolicies tells of those that no longer hold for what was moved away from a path.
 func warnOfPolicies(e *env, policies []stardust.ForgetOptions, from string) {
 	for _, policy := range policies {
-		if policy.In != "" && isAtOrBeneath(policy.In, from) {
+		if policy.In != "" && treepath.Within(policy.In, from) {
 			e.Warn("warning: the policy of %s stays with that path, and keeps the earlier backups; forget --in PATH --save stores one for the new path", ui.Quote(policy.In))
 		}
 	}

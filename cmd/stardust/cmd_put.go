@@ -21,6 +21,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/transfer"
@@ -230,7 +231,7 @@ func (p *putting) store(e *env, s *open.Session, path string, source io.Reader, 
 		return err
 	}
 	r, err := s.Tree.PutUpload(path, upload, p.options(known))
-	if p.keep && hasCode(err, stardust.CodeNameTaken) {
+	if p.keep && status.HasCode(err, stardust.CodeNameTaken) {
 		return ui.About(absolute(path), errKept)
 	}
 	if err != nil || !p.json {

@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 var errRoot = errors.New("is the root directory, which cannot be moved or removed")
@@ -60,7 +61,7 @@ func (r removal) remove(e *env, tree stardust.Tree, paths []string) error {
 			trees = append(trees, path)
 		default:
 			err = tree.Delete(path, &stardust.DeleteOptions{IfExists: r.force})
-			if hasCode(err, stardust.CodeNotEmpty) {
+			if status.HasCode(err, stardust.CodeNotEmpty) {
 				err = errors.New("is a directory that is not empty; -r removes it with everything in it")
 			}
 			if err != nil {

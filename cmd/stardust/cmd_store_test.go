@@ -256,7 +256,7 @@ func TestS3Scripts(t *testing.T) {
 	server := s3test.Start(t, nil)
 	testscript.Run(t, testscript.Params{
 		Dir:                "testdata/s3",
-		Cmds:               map[string]func(*testscript.TestScript, bool, []string){"status": status},
+		Cmds:               map[string]func(*testscript.TestScript, bool, []string){"status": expectStatus},
 		RequireUniqueNames: true,
 		Setup: func(env *testscript.Env) error {
 			bucket := server.Bucket(t, filepath.Base(env.WorkDir))

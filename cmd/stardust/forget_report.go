@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
@@ -24,7 +25,7 @@ const maxRemnantNotices = 20
 
 // notice says what a forget has left that its user may not expect.
 func (f *forget) notice(e *env, report *stardust.PurgeReport) {
-	hasRuns := func(s stardust.Series) bool { return isAtOrBeneath(s.Destination, f.In) }
+	hasRuns := func(s stardust.Series) bool { return treepath.Within(s.Destination, f.In) }
 	if f.In != "" && report.Forgotten == 0 && !slices.ContainsFunc(report.Series, hasRuns) {
 		e.Notice("no series has its destination in %s; stardust info lists the series", ui.Quote(f.In))
 	}
@@ -54,10 +55,6 @@ func (f *forget) notice(e *env, report *stardust.PurgeReport) {
 			e.Notice("%s keeps its versions, since only an import took it for a purged file that moved; purge this path too if it must go", ui.Quote(r.Path))
 		}
 	}
-}
-
-func isAtOrBeneath(path, top string) bool {
-	return strings.HasPrefix(path+"/", strings.TrimSuffix(top, "/")+"/")
 }
 
 func describeKeeper(r stardust.Remnant) string {
@@ -262,7 +259,7 @@ func (f *forget) noticeSeries(e *env, all []stardust.Series) {
 			continue
 		}
 		// Ending a job that may be healthy is too high a price for another job's file.
-		if s.Idle || isOwn(&s, s.Deleted) {
+		if s.Idle || treepath.Within(s.Deleted, s.Destination) {
 			keepers = append(keepers, s.ID)
 		}
 		if notices < maxDeletedNotices {
@@ -291,7 +288,7 @@ func (f *forget) noticeDeleted(e *env, s *stardust.Series) {
 		run = "put"
 	}
 	why := ""
-	if !isOwn(s, s.Deleted) {
+	if !treepath.Within(s.Deleted, s.Destination) {
 		why = ", since a kept run keeps the whole tree of its time"
 	}
 	e.Notice("%s was deleted, but the last %s of %s still has it%s; to purge it from all history: %s",
@@ -309,11 +306,6 @@ func (f *forget) warnOfLostPuts(e *env, paths []string) {
 	}
 	e.Warn("warning: %s, deleted after a single put, %s for good; one put is no series, so give it --series NAME to keep it",
 		what, f.tense("went", "would go"))
-}
-
-// isOwn reports whether a path is a series' destination, or beneath it.
-func isOwn(s *stardust.Series, path string) bool {
-	return strings.HasPrefix(path+"/", strings.TrimSuffix(s.Destination, "/")+"/")
 }
 
 // patternOf returns the pattern that matches just one path of the tree.

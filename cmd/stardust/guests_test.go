@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
@@ -405,7 +406,7 @@ func TestASharedProgramStartsBesideACommandAndOthersWait(t *testing.T) {
 	tree := openShared(t, dir)
 	_, beside := tree.WriteFile("/beside", nil, nil)
 	_, err := stardust.Open(filepath.Join(dir, "db"), &stardust.Options{Guest: true})
-	if !hasCode(err, stardust.CodeInUse) {
+	if !status.HasCode(err, stardust.CodeInUse) {
 		t.Errorf("a program without the option: %v", err)
 	}
 	ended := errors.Join(put.stdin.Close(), put.Wait())

@@ -24,7 +24,6 @@ import (
 	"time"
 	_ "time/tzdata" // a small image has no zone files, and retention counts days in the zone of TZ
 
-	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
@@ -93,12 +92,6 @@ type env struct {
 // newEnv returns the process's own streams, clock and environment.
 func newEnv() *env {
 	return &env{Opener: open.New(ui.Standard()), indexes: indexDir()}
-}
-
-// hasCode reports whether an error is the database's, with a code.
-func hasCode(err error, code string) bool {
-	e, ok := errors.AsType[*stardust.Error](err)
-	return ok && e.Code == code
 }
 
 // isMissing reports whether an error says that a node or file does not exist.

@@ -61,7 +61,7 @@ func runScripts(t *testing.T, patterns ...string) {
 		Files: files,
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"damage": damage,
-			"status": status,
+			"status": expectStatus,
 		},
 		RequireUniqueNames: true,
 		Setup: func(env *testscript.Env) error {
@@ -109,7 +109,7 @@ func damage(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 // status CODE COMMAND... runs a command that must exit with that code.
-func status(ts *testscript.TestScript, _ bool, args []string) {
+func expectStatus(ts *testscript.TestScript, _ bool, args []string) {
 	want := args[0]
 	err := ts.Exec(args[1], args[2:]...)
 	got := "0"

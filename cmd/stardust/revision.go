@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -212,7 +213,7 @@ func (r *revision) warnRescued(db *stardust.DB, number int64, say func(string, .
 	}
 	outside := func(path string) bool {
 		return !slices.ContainsFunc(destinations, func(top string) bool {
-			return top == "/" || strings.HasPrefix("/"+cleanPath(path)+"/", top+"/")
+			return treepath.Within("/"+cleanPath(path), top)
 		})
 	}
 	if slices.ContainsFunc(r.paths, outside) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
@@ -102,7 +103,7 @@ func (t *transferFlags) summarize(ctx context.Context, e *env, verb, where strin
 		if failed := e.PrintJSON(newOutcome(r)); failed != nil {
 			return failed
 		}
-	} else if err == nil || hasCode(err, stardust.CodeUnfinishedRun) {
+	} else if err == nil || status.HasCode(err, stardust.CodeUnfinishedRun) {
 		rare := ""
 		if r.Moved > 0 {
 			rare += fmt.Sprintf("%d moved, ", r.Moved)

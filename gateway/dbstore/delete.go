@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -82,7 +83,7 @@ func (s *Store) removeOnce(ctx context.Context, path objectstore.Path, etag stri
 	switch {
 	case err == nil:
 		s.removeEmptyParents(ctx, tree, s.in(path))
-	case isCode(err, stardust.CodeNotEmpty):
+	case status.HasCode(err, stardust.CodeNotEmpty):
 		err = s.deleteFolderObject(ctx, tree, record.Record, s.in(path))
 	}
 	return record.Entity, err
@@ -93,12 +94,7 @@ func deleteUnchanged(tree stardust.Tree, in string, seen stardust.Record) error 
 	return tree.Delete(in, &stardust.DeleteOptions{ExpectedRevision: seen.Revision, ExpectedEntity: seen.Entity})
 }
 
-func isStale(err error) bool { return isCode(err, stardust.CodeStaleRevision) }
-
-func isCode(err error, code string) bool {
-	own, ok := errors.AsType[*stardust.Error](err)
-	return ok && own.Code == code
-}
+func isStale(err error) bool { return status.HasCode(err, stardust.CodeStaleRevision) }
 
 // attributeVersioning is true for a bucket's directory once a client has enabled versioning.
 const attributeVersioning = fileattributes.NameVersioning

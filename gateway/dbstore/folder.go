@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -57,7 +58,7 @@ func (s *Store) putFolder(ctx context.Context, w write, size int64) (*objectstor
 	var record stardust.Record
 	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
 		record, err = s.putFolderOnce(ctx, w)
-		return isStale(err) || isCode(err, stardust.CodeNameTaken) || errors.Is(err, stardust.StatusNotFound), err
+		return isStale(err) || status.HasCode(err, stardust.CodeNameTaken) || errors.Is(err, stardust.StatusNotFound), err
 	})
 	if err != nil {
 		return nil, err

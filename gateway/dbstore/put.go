@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -122,7 +123,7 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 	case errors.Is(err, stardust.StatusNotFound):
 		_, noBucket := s.root(tree)
 		return nil, cmp.Or(noBucket, err)
-	case errors.Is(err, stardust.StatusInvalidArgument), isCode(err, stardust.CodeOtherKind):
+	case errors.Is(err, stardust.StatusInvalidArgument), status.HasCode(err, stardust.CodeOtherKind):
 		return nil, cmp.Or(s.obstacle(tree, w.path), err)
 	}
 	return nil, err

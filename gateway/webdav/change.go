@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/webdav"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 var errIfFails = errors.New("the header If does not hold: the lock has ended, or the file has changed")
@@ -144,7 +145,7 @@ func writeXML(w http.ResponseWriter, status int, element, inner string) {
 // copy answers COPY. The protocol's library copies file by file, so it is given one revision to read.
 func (f *files) copy(w http.ResponseWriter, r *http.Request, name, destination string) {
 	unpin, err := f.fixSource(name)
-	for isCode(err, stardust.CodeForgotten) { // a later one has replaced it meanwhile
+	for status.HasCode(err, stardust.CodeForgotten) { // a later one has replaced it meanwhile
 		unpin, err = f.fixSource(name)
 	}
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/public"
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // files is the tree for one request; only its goroutine uses it.
@@ -43,11 +44,6 @@ type files struct {
 	reason string
 }
 
-func isCode(err error, code string) bool {
-	e, ok := errors.AsType[*stardust.Error](err)
-	return ok && e.Code == code
-}
-
 // fail returns an error as a file system gives it.
 func (f *files) fail(op, name string, err error) error {
 	if err == nil {
@@ -58,11 +54,11 @@ func (f *files) fail(op, name string, err error) error {
 		return &fs.PathError{Op: op, Path: name, Err: fs.ErrNotExist}
 	case errors.Is(err, stardust.StatusInvalidArgument):
 		f.failed = http.StatusConflict
-	case isCode(err, stardust.CodeStaleRevision) && len(f.conditions) > 0:
+	case status.HasCode(err, stardust.CodeStaleRevision) && len(f.conditions) > 0:
 		f.failed = http.StatusPreconditionFailed
 	case errors.Is(err, stardust.StatusConflict):
 		f.failed = http.StatusConflict
-	case errors.Is(err, stardust.StatusUnavailable) && !isCode(err, stardust.CodeNotLocal):
+	case errors.Is(err, stardust.StatusUnavailable) && !status.HasCode(err, stardust.CodeNotLocal):
 		f.failed = http.StatusForbidden
 	case errors.Is(err, stardust.StatusUnavailable), errors.Is(err, stardust.StatusOutOfMemory), public.IsOverload(err):
 		f.failed = http.StatusServiceUnavailable
@@ -131,7 +127,7 @@ func (f *files) Mkdir(_ context.Context, name string, _ os.FileMode) error {
 		return f.fail("mkdir", name, err)
 	}
 	_, err = f.replace(name, stardust.KindDirectory, func(b *stardust.Batch, path string) error { return b.Mkdir(path, options) })
-	if errors.Is(err, stardust.StatusConflict) && !isCode(err, stardust.CodeStaleRevision) {
+	if errors.Is(err, stardust.StatusConflict) && !status.HasCode(err, stardust.CodeStaleRevision) {
 		return &fs.PathError{Op: "mkdir", Path: name, Err: fs.ErrExist} // 405, as RFC 4918 says
 	}
 	return f.fail("mkdir", name, err)
@@ -184,7 +180,7 @@ func (f *files) remove(path string, found stardust.Record) error {
 	options := &stardust.DeleteOptions{Recursive: true}
 	if len(f.conditions) > 0 {
 		_, err := f.commit(func(b *stardust.Batch) error { return b.Delete(path, options) })
-		if !isCode(err, stardust.CodeTooLarge) {
+		if !status.HasCode(err, stardust.CodeTooLarge) {
 			return err
 		}
 		options.ExpectedRevision, options.ExpectedEntity = found.Revision, found.Entity

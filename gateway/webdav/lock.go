@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // maxTimeout is the longest that a lock lasts without renewal, whatever the client
@@ -146,7 +147,7 @@ func (f *files) lock(w http.ResponseWriter, r *http.Request, name string) {
 func (f *files) makeEmpty(w http.ResponseWriter, name string) bool {
 	_, err := f.tree.WriteFile(f.grant.Path(name), nil, &stardust.PutOptions{New: true})
 	switch {
-	case err == nil, isCode(err, stardust.CodeNameTaken):
+	case err == nil, status.HasCode(err, stardust.CodeNameTaken):
 		return true
 	case errors.Is(err, stardust.StatusNotFound):
 		http.Error(w, "the directory is missing", http.StatusConflict)

@@ -137,6 +137,12 @@ func (e *Error) Is(target error) bool {
 	return false
 }
 
+// HasCode reports whether the outermost Error in an error's chain has a code.
+func HasCode(err error, code string) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Code == code
+}
+
 // HasCause reports whether an error, or any Error that it wraps, has a code.
 func HasCause(err error, code string) bool {
 	e, ok := errors.AsType[*Error](err)

@@ -26,9 +26,10 @@ func Compare(a, b string) int {
 	return cmp.Compare(len(a), len(b))
 }
 
-// Within reports whether a path is another, or lies beneath it. Both begin with a slash, and only the root's ends with one.
+// Within reports whether a path is another, or lies beneath it. Both begin with a slash, and top may end with one.
 func Within(at, top string) bool {
-	return top == "/" || at == top || strings.HasPrefix(at, top+"/")
+	rest, ok := strings.CutPrefix(at, strings.TrimSuffix(top, "/"))
+	return top == "/" || ok && (rest == "" || rest[0] == '/')
 }
 
 // Topmost returns some paths in sorted order, each once, without those whose directory is among them.

@@ -190,6 +190,7 @@ func (r Rules) policyOf(scope string) Policy {
 	return r.In[scope]
 }
 
+// isAtOrBeneath differs from treepath.Within for the empty path, which means "no path" here and is not beneath the root.
 func isAtOrBeneath(path, top string) bool {
 	return path == top || strings.HasPrefix(path, strings.TrimSuffix(top, "/")+"/")
 }

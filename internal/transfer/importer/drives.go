@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
@@ -152,11 +153,7 @@ func (p Past) isFile(path string) bool {
 }
 
 // overlap reports whether one of two paths in the tree is the other, or lies beneath it.
-func overlap(a, b string) bool { return encloses(a, b) || encloses(b, a) }
-
-func encloses(outer, inner string) bool {
-	return outer == inner || outer == "/" || strings.HasPrefix(inner, outer+"/")
-}
+func overlap(a, b string) bool { return treepath.Within(b, a) || treepath.Within(a, b) }
 
 // any reports whether some holding meets a condition.
 func (h holdings) any(meets func(treePath, drive string) bool) bool {
@@ -246,7 +243,7 @@ func (s *Source) driveDirectory(held holdings, past Past) string {
 	drive := driveOf(s.Local)
 	directory := path.Join(s.Under, drive)
 	exists, _ := past.Look(directory)
-	isOwn := held.any(func(treePath, holder string) bool { return holder == drive && encloses(directory, treePath) })
+	isOwn := held.any(func(treePath, holder string) bool { return holder == drive && treepath.Within(treePath, directory) })
 	if exists && !isOwn {
 		return directory + driveSuffix
 	}
@@ -259,7 +256,7 @@ func layoutOf(sources []Source, held holdings) (layout DriveLayout) {
 	addDirectory := func(under, treePath, drive string) {
 		for _, directory := range (drivePath{drive: drive}).directories() {
 			top, _, _ := strings.Cut(directory, "/")
-			if encloses(path.Join(under, directory), treePath) {
+			if treepath.Within(treePath, path.Join(under, directory)) {
 				layout.directories = append(layout.directories, transfer.LocalForm(path.Join(under, top)))
 			}
 		}

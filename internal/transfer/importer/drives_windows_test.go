@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
 // pastOf reads runs such as "C:\a D:\b > /pc/a /pc/b", the newest first. A name with a dot is a file.
@@ -18,7 +20,7 @@ func pastOf(runs ...string) (past Past) {
 	}
 	past.Look = func(treePath string) (exists, isFile bool) {
 		isFile = strings.Contains(path.Base(treePath), ".")
-		return isFile || slices.ContainsFunc(present, func(p string) bool { return encloses(treePath, p) }), isFile
+		return isFile || slices.ContainsFunc(present, func(p string) bool { return treepath.Within(p, treePath) }), isFile
 	}
 	return past
 }

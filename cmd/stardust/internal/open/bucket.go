@@ -55,7 +55,7 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 	switch {
 	case err == nil:
 		return db, nil
-	case hasCode(err, stardust.CodeInUse):
+	case status.HasCode(err, stardust.CodeInUse):
 		err = errors.New("another command on this machine is writing to it; --lock-timeout says how long to wait for that")
 	case isFull(err):
 		err = fullCache(err)
@@ -173,11 +173,6 @@ func fullCache(err error) error {
 func isFull(err error) bool {
 	full := status.HasCause(err, stardust.CodeNoSpace) || system.IsFull(err)
 	return full && !errors.Is(err, objectstore.ErrNoSpace)
-}
-
-func hasCode(err error, code string) bool {
-	e, ok := errors.AsType[*stardust.Error](err)
-	return ok && e.Code == code
 }
 
 // Cache returns what this machine remembers of a bucket, whose store is given. Without a directory for caches, that is nothing.

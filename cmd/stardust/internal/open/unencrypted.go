@@ -7,6 +7,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -94,7 +95,7 @@ func (o *Opener) GuardPush(ctx context.Context, to Remote, store objectstore.Sto
 	if db != nil && db.Encrypted() && !plain {
 		store, err = bucketdb.Encrypt(ctx, store, &stardust.Encryption{Like: db})
 	}
-	if hasCode(err, stardust.CodeNotEncrypted) {
+	if status.HasCode(err, stardust.CodeNotEncrypted) {
 		err = bucketdb.ErrEncrypted
 	}
 	if err != nil {
