@@ -25,18 +25,18 @@ func setText(into **C.stardust_const_char, text *C.stardust_const_char) {
 	*(*uintptr)(unsafe.Pointer(into)) = uintptr(unsafe.Pointer(text))
 }
 
-// number converts a possibly invalid C pointer to an integer.
-func number(p unsafe.Pointer) C.uintptr_t { return C.uintptr_t(uintptr(p)) }
+// addressOf converts a possibly invalid C pointer to an integer.
+func addressOf(p unsafe.Pointer) C.uintptr_t { return C.uintptr_t(uintptr(p)) }
 
-// view returns the caller's bytes without copying, valid for the duration of the call.
-func view(data C.uintptr_t, length C.size_t) ([]byte, error) {
+// callerBytes returns the caller's bytes without copying, valid for the duration of the call.
+func callerBytes(data C.uintptr_t, length C.size_t) ([]byte, error) {
 	switch {
 	case length == 0:
 		return nil, nil
 	case data == 0:
 		return nil, isNull("data")
 	case uint64(length) > math.MaxInt:
-		return nil, refused(stardust.StatusInvalidArgument, "length: exceeds the address space")
+		return nil, newError(stardust.StatusInvalidArgument, "length: exceeds the address space")
 	}
 	start := *(*unsafe.Pointer)(unsafe.Pointer(&data))
 	return unsafe.Slice((*byte)(start), int(length)), nil
@@ -44,12 +44,12 @@ func view(data C.uintptr_t, length C.size_t) ([]byte, error) {
 
 // isNull returns the error for an argument that is NULL.
 func isNull(name string) error {
-	return refused(stardust.StatusInvalidArgument, name+": it is NULL")
+	return newError(stardust.StatusInvalidArgument, name+": it is NULL")
 }
 
 // readOptions calls set with each member of a document of options, which may be 0.
 func readOptions(handle C.stardust_document, set func(name string, value stardust.Value) error) error {
-	given, err := borrow(handle, true)
+	given, err := borrowDocument(handle, true)
 	if err != nil || given == nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func readOptions(handle C.stardust_document, set func(name string, value stardus
 		return err
 	}
 	if root.Kind() != stardust.ValueObject {
-		return refused(stardust.StatusInvalidArgument, "options: must be an object, not "+root.Kind().String())
+		return newError(stardust.StatusInvalidArgument, "options: must be an object, not "+root.Kind().String())
 	}
 	for name, value := range root.Members() {
 		if err := set(name, value); err != nil {
@@ -69,15 +69,15 @@ func readOptions(handle C.stardust_document, set func(name string, value stardus
 }
 
 func unknownOption(name string) error {
-	return refused(stardust.StatusInvalidArgument, "options: "+strconv.Quote(name)+" is not known")
+	return newError(stardust.StatusInvalidArgument, "options: "+strconv.Quote(name)+" is not known")
 }
 
-// checkOption returns the error for a value that is not ok.
+// checkOption returns an error that names an option and its value, unless ok is true.
 func checkOption(name string, value stardust.Value, ok bool) error {
 	if ok {
 		return nil
 	}
-	return refused(stardust.StatusInvalidArgument, "options: "+name+" can't be "+value.String())
+	return newError(stardust.StatusInvalidArgument, "options: "+name+" can't be "+value.String())
 }
 
 // textsOf returns the texts of an array, and whether the value is an array of texts.

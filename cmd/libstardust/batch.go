@@ -21,14 +21,14 @@ type batch struct {
 	entry
 	edits *stardust.Batch
 	of    *database
-	ctx   context.Context //nolint:containedctx // of its cancel handle
-	// disown lets the thread that began it write again. It may be called again.
+	ctx   context.Context //nolint:containedctx // the context of the batch's cancel handle
+	// disown lets the thread that began an exclusive batch write outside the batch again. It is idempotent.
 	disown func()
 
 	mu sync.Mutex
 	// unfinished counts the files that were begun and not added, by their paths.
 	unfinished map[string]int
-	// err is the first refusal of an argument, which the Batch has not seen.
+	// err is the first invalid argument of an edit. Such an edit never reaches the stardust.Batch.
 	err error
 }
 
@@ -43,7 +43,7 @@ func (*batch) kind() kind { return kindBatch }
 
 func (b *batch) discard() {
 	b.disown()
-	_ = b.edits.Close() // always nil
+	_ = b.edits.Close() // this Close cannot fail
 }
 
 func (b *batch) countFile(path string, change int) {
@@ -55,12 +55,13 @@ func (b *batch) countFile(path string, change int) {
 	}
 }
 
-// incomplete returns why the batch lacks an edit that its caller meant it to have, or nil.
-func (b *batch) incomplete() error {
+// checkComplete returns an error if the batch lacks an edit that its caller intended: a refused edit, or an unfinished
+// file.
+func (b *batch) checkComplete() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for path := range b.unfinished {
-		return cmp.Or(b.err, b.edits.Err(), objectPath{path: path}.refuse("", "the file was begun in this batch, and not finished"))
+		return cmp.Or(b.err, b.edits.Err(), objectPath{path: path}.invalidError("", "the file was begun in this batch, and not finished"))
 	}
 	return b.err
 }
@@ -85,39 +86,40 @@ func stardust_db_batch(handle C.stardust_db, cancel C.stardust_cancel, into *C.s
 	return hand(into, newBatch(ctx, d, edits))
 }
 
-// inBatch checks the arguments that edits share, and calls add.
-func inBatch(handle C.stardust_batch, path *C.stardust_const_char, flags, allowed C.stardust_flags, add func(*batch, objectPath) error) C.stardust_result {
+// editBatch checks the arguments that edits share, and calls add.
+func editBatch(handle C.stardust_batch, path *C.stardust_const_char, flags, allowed C.stardust_flags, add func(*batch, objectPath) error) C.stardust_result {
 	b, err := get[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	p, err := b.of.at(path, flags, allowed)
+	p, err := b.of.checkedPath(path, flags, allowed)
 	if err == nil {
 		err = add(b, p)
 	}
-	return b.outcome(err)
+	return b.editResult(err)
 }
 
-// outcome returns the result of an edit. Any error ends the batch.
-func (b *batch) outcome(err error) C.stardust_result {
+// editResult returns the result of an edit. Any error ends the batch.
+func (b *batch) editResult(err error) C.stardust_result {
 	if err == nil {
 		return 0
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.err = cmp.Or(b.err, b.edits.Err(), err) // a read may have ended it
+	b.err = cmp.Or(b.err, b.edits.Err(), err) // a failed read may have ended the batch earlier
 	b.disown()
 	b.edits.Fail()
 	return failEdit(b.err)
 }
 
-// failEdit is fail, with a report if the error is of one edit.
+// failEdit returns the result for an error. If one edit caused the error, the result has a report with its number and
+// path.
 func failEdit(err error) C.stardust_result {
 	edit, ok := errors.AsType[*stardust.EditError](err)
 	if !ok {
 		return fail(err)
 	}
-	report, _ := documentOf(map[string]any{"edit": edit.Index + 1, "path": edit.Path}) // the error says it too
+	report, _ := documentOf(map[string]any{"edit": edit.Index + 1, "path": edit.Path}) // without the report, the error's text still names the edit
 	return give(report, err)
 }
 
@@ -127,17 +129,17 @@ func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_cons
 	if err != nil {
 		return fail(err)
 	}
-	p, badPath := b.of.at(path, flags, C.STARDUST_EXCLUSIVE|C.STARDUST_AT_ONCE)
-	source, badData := view(data, length)
+	p, badPath := b.of.checkedPath(path, flags, C.STARDUST_EXCLUSIVE|C.STARDUST_AT_ONCE)
+	source, badData := callerBytes(data, length)
 	options, badAttributes := putOptions(flags, expected, entity, attributes)
 	if err := cmp.Or(badPath, badData, badAttributes); err != nil {
-		return b.outcome(err)
+		return b.editResult(err)
 	}
 	atOnce, isGuest := flags&C.STARDUST_AT_ONCE != 0, b.of.db.IsGuest()
 	if atOnce || isGuest {
 		held, err := b.edits.HoldFile(p.path, source, options)
 		if held {
-			return b.outcome(err)
+			return b.editResult(err)
 		}
 	}
 	if atOnce {
@@ -147,8 +149,8 @@ func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_cons
 	if isGuest {
 		runner = b.of
 	}
-	source, _ = runner.keep(data, length) // view has taken them
-	return runner.run(func() C.stardust_result { return b.outcome(b.edits.WriteFile(p.path, source, options)) })
+	source, _ = runner.bytesForJob(data, length) // the same bytes were checked above
+	return runner.run(func() C.stardust_result { return b.editResult(b.edits.WriteFile(p.path, source, options)) })
 }
 
 //export stardust_batch_create_file
@@ -164,7 +166,7 @@ func stardust_batch_create_file_if_entity(handle C.stardust_batch, path *C.stard
 //export stardust_batch_create_file_with_attributes
 func stardust_batch_create_file_with_attributes(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char, into *C.stardust_stream) C.stardust_result {
 	var w *fileWriter
-	result := inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) (err error) {
+	result := editBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) (err error) {
 		if into == nil {
 			return isNull("stream")
 		}
@@ -196,7 +198,7 @@ func stardust_batch_write_published(handle C.stardust_batch, path, digest *C.sta
 
 //export stardust_batch_write_published_with_attributes
 func stardust_batch_write_published_with_attributes(handle C.stardust_batch, path, digest *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) C.stardust_result {
-	return inBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) error {
+	return editBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) error {
 		content, badDigest := stardust.ParseDigest(C.GoString(digest))
 		options, badAttributes := putOptions(flags, expected, entity, attributes)
 		if err := cmp.Or(badDigest, badAttributes); err != nil {
@@ -213,20 +215,20 @@ func stardust_batch_set_message(handle C.stardust_batch, message *C.stardust_con
 		return fail(err)
 	}
 	if message == nil {
-		return b.outcome(isNull("message"))
+		return b.editResult(isNull("message"))
 	}
-	return b.outcome(b.edits.SetMessage(C.GoString(message)))
+	return b.editResult(b.edits.SetMessage(C.GoString(message)))
 }
 
 //export stardust_batch_make_directory
 func stardust_batch_make_directory(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags) C.stardust_result {
-	return inBatch(handle, path, flags, mkdirFlags, func(b *batch, p objectPath) error { return b.edits.Mkdir(p.path, mkdirOptions(flags)) })
+	return editBatch(handle, path, flags, mkdirFlags, func(b *batch, p objectPath) error { return b.edits.Mkdir(p.path, mkdirOptions(flags)) })
 }
 
 //export stardust_batch_move
 func stardust_batch_move(handle C.stardust_batch, from, to *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
-	return inBatch(handle, from, flags, C.STARDUST_EXCLUSIVE, func(b *batch, source objectPath) error {
-		target, err := b.of.at(to, 0, 0)
+	return editBatch(handle, from, flags, C.STARDUST_EXCLUSIVE, func(b *batch, source objectPath) error {
+		target, err := b.of.checkedPath(to, 0, 0)
 		if err != nil {
 			return err
 		}
@@ -241,15 +243,15 @@ func stardust_batch_remove(handle C.stardust_batch, path *C.stardust_const_char,
 
 //export stardust_batch_remove_if_entity
 func stardust_batch_remove_if_entity(handle C.stardust_batch, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
-	return inBatch(handle, path, flags, deleteFlags, func(b *batch, p objectPath) error {
+	return editBatch(handle, path, flags, deleteFlags, func(b *batch, p objectPath) error {
 		return b.edits.Delete(p.path, deleteOptions(flags, expected, entity))
 	})
 }
 
 //export stardust_batch_patch
 func stardust_batch_patch(handle C.stardust_batch, path *C.stardust_const_char, patch C.stardust_document, expected C.int64_t) C.stardust_result {
-	return inBatch(handle, path, 0, 0, func(b *batch, p objectPath) error {
-		given, err := borrow(patch, false)
+	return editBatch(handle, path, 0, 0, func(b *batch, p objectPath) error {
+		given, err := borrowDocument(patch, false)
 		if err != nil {
 			return err
 		}
@@ -259,12 +261,12 @@ func stardust_batch_patch(handle C.stardust_batch, path *C.stardust_const_char, 
 
 //export stardust_batch_require
 func stardust_batch_require(handle C.stardust_batch, path *C.stardust_const_char, revision C.int64_t) C.stardust_result {
-	return inBatch(handle, path, 0, 0, func(b *batch, p objectPath) error { return b.edits.Require(p.path, int64(revision)) })
+	return editBatch(handle, path, 0, 0, func(b *batch, p objectPath) error { return b.edits.Require(p.path, int64(revision)) })
 }
 
 //export stardust_batch_require_free
 func stardust_batch_require_free(handle C.stardust_batch, path *C.stardust_const_char) C.stardust_result {
-	return inBatch(handle, path, 0, 0, func(b *batch, p objectPath) error { return b.edits.RequireFree(p.path) })
+	return editBatch(handle, path, 0, 0, func(b *batch, p objectPath) error { return b.edits.RequireFree(p.path) })
 }
 
 //export stardust_batch_commit
@@ -273,7 +275,7 @@ func stardust_batch_commit(handle C.stardust_batch, revision *C.int64_t) C.stard
 	if err != nil {
 		return fail(err)
 	}
-	if b.of.skipsJobIfFree && b.incomplete() == nil {
+	if b.of.skipsJobIfFree && b.checkComplete() == nil {
 		result, isFree, err := b.edits.CommitIfFree()
 		if isFree {
 			return giveRevision(result.Revision, err)
@@ -300,7 +302,7 @@ func giveRevision(revision int64, err error) C.stardust_result {
 func (b *batch) commit() (revision int64, err error) {
 	b.disown()
 	defer b.discard()
-	if err := b.incomplete(); err != nil {
+	if err := b.checkComplete(); err != nil {
 		return 0, err
 	}
 	result, err := b.edits.Commit()
@@ -323,7 +325,7 @@ func stardust_db_batch_exclusive(handle C.stardust_db, cancel C.stardust_cancel,
 		return fail(err)
 	}
 	if milliseconds < 0 {
-		return fail(negativeMilliseconds())
+		return fail(negativeMillisecondsError())
 	}
 	ctx, err := d.contextOf(cancel)
 	if err != nil {
@@ -343,14 +345,14 @@ func stardust_db_batch_exclusive(handle C.stardust_db, cancel C.stardust_cancel,
 		}
 		b := newBatch(ctx, d, edits)
 		if !d.background {
-			b.disown = d.own()
+			b.disown = d.ownExclusiveBatch()
 		}
 		return b, nil
 	})
 }
 
-// handBatch gives the handle of the batch that begin returns. With STARDUST_BACKGROUND the handle is the result's
-// document, and begin runs as a job if needsJob is set.
+// handBatch calls begin, and gives the caller the new batch's handle. With STARDUST_BACKGROUND the handle is the
+// result's document, and begin runs as a job if needsJob is set.
 func (d *database) handBatch(into *C.stardust_batch, needsJob bool, begin func() (*batch, error)) C.stardust_result {
 	if d.background {
 		into = new(C.stardust_batch)
@@ -375,15 +377,17 @@ func (d *database) handBatch(into *C.stardust_batch, needsJob bool, begin func()
 	return d.run(call)
 }
 
-// own has the calling thread's writes refused until disown is called, since they would wait for its batch.
-func (o *opened) own() (disown func()) {
+// ownExclusiveBatch marks the calling thread as the owner of the exclusive batch. Until disown is called, that thread's other
+// writes are refused, since they would deadlock.
+func (o *sharedDatabase) ownExclusiveBatch() (disown func()) {
 	thread := new(thisThread())
 	o.owner.Store(thread)
 	return func() { o.owner.CompareAndSwap(thread, nil) }
 }
 
-// knowingOwner returns the context for the calls of a handle. Those of a job belong to no thread.
-func (d *database) knowingOwner(ctx context.Context) context.Context {
+// withDeadlockCheck returns a context in which a write fails if its thread owns the exclusive batch. Background jobs
+// belong to no thread, so they get no such check.
+func (d *database) withDeadlockCheck(ctx context.Context) context.Context {
 	if d.background {
 		return ctx
 	}

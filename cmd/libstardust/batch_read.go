@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// readBatch checks the arguments that a batch's reads share, and calls read. Unlike that of an
-// edit, an error does not end the batch by itself.
+// readBatch checks the arguments that a batch's reads share, and calls read. Unlike a failed edit, a failed read does
+// not end the batch by itself.
 func readBatch(handle C.stardust_batch, path *C.stardust_const_char, read func(*batch, objectPath) (C.stardust_result, error)) C.stardust_result {
 	b, err := get[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	p, err := b.of.at(path, 0, 0)
+	p, err := b.of.checkedPath(path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
@@ -39,7 +39,7 @@ func stardust_batch_stat(handle C.stardust_batch, path *C.stardust_const_char) C
 		if err != nil {
 			return 0, err
 		}
-		return giveValue(p.dated(&info)), nil
+		return giveValue(p.withModTime(&info)), nil
 	})
 }
 
@@ -59,7 +59,8 @@ func stardust_batch_list(handle C.stardust_batch, path *C.stardust_const_char) C
 	return stardust_batch_list_page(handle, path, nil, 0)
 }
 
-// pageSize returns a limit for [stardust.Batch.ListPage]. One that no batch could hold stands for all.
+// pageSize returns a limit for [stardust.Batch.ListPage]. A limit that no batch could reach becomes 0, which means
+// all.
 func pageSize(limit C.size_t) int {
 	if limit >= math.MaxInt32 {
 		return 0
@@ -99,7 +100,7 @@ func stardust_batch_refresh(handle C.stardust_batch) C.stardust_result {
 	if err != nil {
 		return fail(err)
 	}
-	return b.outcome(b.edits.Refresh())
+	return b.editResult(b.edits.Refresh())
 }
 
 //export stardust_batch_peek
@@ -131,7 +132,7 @@ func stardust_batch_open_file(handle C.stardust_batch, path *C.stardust_const_ch
 		if err != nil {
 			return 0, err
 		}
-		return hand(into, &stream{content: &fileReader{file, func() {}}}), nil // the batch has the pin
+		return hand(into, &stream{content: &fileReader{file, func() {}}}), nil // no unpin: the batch pins the revision
 	})
 }
 
@@ -140,7 +141,7 @@ func libstardust_batch_read_file(handle C.stardust_batch, path *C.stardust_const
 	if into == nil {
 		return fail(isNull("version"))
 	}
-	destination, err := view(buffer, length)
+	destination, err := callerBytes(buffer, length)
 	if err != nil {
 		return fail(err)
 	}

@@ -22,7 +22,7 @@ type watcher struct {
 	stop   context.CancelFunc
 	mu     sync.Mutex // one callback at a time
 	events chan func()
-	done   chan struct{} // a callback returned
+	done   chan struct{} // signals that a callback has returned
 }
 
 // callbacks are a caller's stardust_watch.
@@ -38,13 +38,13 @@ func callbacksOf(given *C.stardust_const_watch) callbacks {
 	if given == nil {
 		return callbacks{}
 	}
-	return callbacks{progress: given.progress, problem: given.problem, context: number(given.context), cancel: given.cancel}
+	return callbacks{progress: given.progress, problem: given.problem, context: addressOf(given.context), cancel: given.cancel}
 }
 
-func (c callbacks) none() bool { return c.progress == nil && c.problem == nil }
+func (c callbacks) isEmpty() bool { return c.progress == nil && c.problem == nil }
 
-// watched runs a call with a caller's callbacks and cancel handle.
-func watched(d *database, calls callbacks, call func(context.Context, *watcher) (*stardust.Document, error)) C.stardust_result {
+// runWithCallbacks runs a call with a caller's callbacks and cancel handle.
+func runWithCallbacks(d *database, calls callbacks, call func(context.Context, *watcher) (*stardust.Document, error)) C.stardust_result {
 	w := &watcher{of: d, calls: calls, events: make(chan func()), done: make(chan struct{})}
 	parent, err := d.contextOf(w.calls.cancel)
 	if err != nil {
@@ -53,7 +53,7 @@ func watched(d *database, calls callbacks, call func(context.Context, *watcher) 
 	ctx, stop := context.WithCancel(parent)
 	defer stop()
 	w.stop = stop
-	if calls.none() {
+	if calls.isEmpty() {
 		return give(call(ctx, w))
 	}
 	var document *stardust.Document
@@ -68,8 +68,8 @@ func watched(d *database, calls callbacks, call func(context.Context, *watcher) 
 	return give(document, err)
 }
 
-// onCaller runs fn, which returns a callback's result, on the caller's thread.
-func (w *watcher) onCaller(fn func() C.int) {
+// onCallerThread runs fn, which returns a callback's result, on the caller's thread.
+func (w *watcher) onCallerThread(fn func() C.int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.events <- func() {
@@ -82,7 +82,7 @@ func (w *watcher) onCaller(fn func() C.int) {
 
 func (w *watcher) progress(p C.stardust_progress) {
 	if w.calls.progress != nil {
-		w.onCaller(func() C.int { return C.stardust_run_progress(w.calls.progress, w.calls.context, &p) })
+		w.onCallerThread(func() C.int { return C.stardust_run_progress(w.calls.progress, w.calls.context, &p) })
 	}
 }
 
@@ -99,15 +99,15 @@ func (w *watcher) problem(path string, skipped bool, err error) {
 	if skipped {
 		left = 1
 	}
-	w.onCaller(func() C.int {
+	w.onCallerThread(func() C.int {
 		var told C.stardust_error
 		texts.fill(&told, e.Status)
 		return C.stardust_run_problem(w.calls.problem, w.calls.context, name, left, &told)
 	})
 }
 
-// transferred returns the progress callback of an import or export.
-func (w *watcher) transferred() func(stardust.Progress) {
+// transferProgress returns the progress callback of an import or export.
+func (w *watcher) transferProgress() func(stardust.Progress) {
 	if w.calls.progress == nil {
 		return nil
 	}
@@ -116,33 +116,35 @@ func (w *watcher) transferred() func(stardust.Progress) {
 	}
 }
 
-// left returns the callback for what an import or export leaves out.
-func (w *watcher) left() func(stardust.Problem) {
+// transferProblem returns the callback for what an import or export leaves out.
+func (w *watcher) transferProblem() func(stardust.Problem) {
 	if w.calls.problem == nil {
 		return nil
 	}
 	return func(p stardust.Problem) { w.problem(p.Path, p.Skipped, p.Err) }
 }
 
-// checked returns the progress callback of a check.
-func (w *watcher) checked() func(stardust.CheckProgress) {
+// checkProgress returns the progress callback of a check.
+func (w *watcher) checkProgress() func(stardust.CheckProgress) {
 	if w.calls.progress == nil {
 		return nil
 	}
-	return func(p stardust.CheckProgress) { w.progress(chunksDone(p.Chunks, p.TotalChunks, p.Bytes, p.TotalBytes)) }
+	return func(p stardust.CheckProgress) {
+		w.progress(chunkProgress(p.Chunks, p.TotalChunks, p.Bytes, p.TotalBytes))
+	}
 }
 
-// copied returns the progress callback of a backup.
-func (w *watcher) copied() func(stardust.BackupProgress) {
+// backupProgress returns the progress callback of a backup.
+func (w *watcher) backupProgress() func(stardust.BackupProgress) {
 	if w.calls.progress == nil {
 		return nil
 	}
 	return func(p stardust.BackupProgress) {
-		w.progress(chunksDone(p.Chunks, p.TotalChunks, p.Bytes, p.TotalBytes))
+		w.progress(chunkProgress(p.Chunks, p.TotalChunks, p.Bytes, p.TotalBytes))
 	}
 }
 
-func chunksDone(chunks, total, bytes, totalBytes int64) C.stardust_progress {
+func chunkProgress(chunks, total, bytes, totalBytes int64) C.stardust_progress {
 	return C.stardust_progress{
 		chunks: C.int64_t(chunks), total_chunks: C.int64_t(total),
 		bytes: C.int64_t(bytes), total_bytes: C.int64_t(totalBytes),

@@ -24,7 +24,7 @@ func (d *database) snapshotOf(handle C.stardust_snapshot) (*stardust.Snapshot, e
 		return nil, err
 	}
 	if s.of.db != d.db {
-		return nil, refused(stardust.StatusInvalidArgument, "the snapshot is of another database")
+		return nil, newError(stardust.StatusInvalidArgument, "the snapshot is of another database")
 	}
 	return s.view, nil
 }
@@ -37,15 +37,15 @@ func (d *database) treeAt(ctx context.Context, at *stardust.Snapshot) stardust.T
 	return at.Tree().WithContext(ctx)
 }
 
-// longCall has the arguments that the calls on a path's history share.
-type longCall struct {
+// historyCall has the arguments that the calls on a path's history share.
+type historyCall struct {
 	objectPath
-	ctx context.Context    //nolint:containedctx // of the one call that it serves
+	ctx context.Context    //nolint:containedctx // it lives only as long as the call
 	at  *stardust.Snapshot // nil if the snapshot's handle is 0
 }
 
-func newLongCall(handle C.stardust_db, path *C.stardust_const_char, at C.stardust_snapshot, cancel C.stardust_cancel) (c longCall, err error) {
-	c.objectPath, err = inDatabase(handle, path, 0, 0)
+func newHistoryCall(handle C.stardust_db, path *C.stardust_const_char, at C.stardust_snapshot, cancel C.stardust_cancel) (c historyCall, err error) {
+	c.objectPath, err = pathInDatabase(handle, path, 0, 0)
 	if err != nil {
 		return c, err
 	}
@@ -53,13 +53,14 @@ func newLongCall(handle C.stardust_db, path *C.stardust_const_char, at C.stardus
 	c.at, badSnapshot = c.of.snapshotOf(at)
 	c.ctx, badCancel = c.of.contextOf(cancel)
 	if _, err := tree.SplitPath(c.path); err != nil {
-		return c, refused(stardust.StatusInvalidArgument, err.Error())
+		return c, newError(stardust.StatusInvalidArgument, err.Error())
 	}
 	return c, cmp.Or(badSnapshot, badCancel)
 }
 
-// copyTo copies the call's path. Its error is also that of the first file and directory in each other's way.
-func (c *longCall) copyTo(to string, options *history.CopyOptions) (*history.CopyReport, error) {
+// copyTo copies the call's path to another. It also returns an error if a file and a directory were in each other's
+// way.
+func (c *historyCall) copyTo(to string, options *history.CopyOptions) (*history.CopyReport, error) {
 	report, err := history.Copy(c.ctx, c.db, c.of.treeAt(c.ctx, c.at), c.path, to, options)
 	return report, cmp.Or(err, cmp.Or(report.Conflicts...))
 }
@@ -70,8 +71,8 @@ func copyOptions(flags C.stardust_flags) *history.CopyOptions {
 
 //export stardust_db_copy
 func stardust_db_copy(handle C.stardust_db, from, to *C.stardust_const_char, source C.stardust_snapshot, flags C.stardust_flags, cancel C.stardust_cancel) C.stardust_result {
-	c, badSource := newLongCall(handle, from, source, cancel)
-	target, badTarget := inDatabase(handle, to, flags, C.STARDUST_EXCLUSIVE)
+	c, badSource := newHistoryCall(handle, from, source, cancel)
+	target, badTarget := pathInDatabase(handle, to, flags, C.STARDUST_EXCLUSIVE)
 	if err := cmp.Or(badSource, badTarget); err != nil {
 		return fail(err)
 	}
@@ -83,8 +84,8 @@ func stardust_db_copy(handle C.stardust_db, from, to *C.stardust_const_char, sou
 
 //export stardust_batch_copy
 func stardust_batch_copy(handle C.stardust_batch, from, to *C.stardust_const_char, source C.stardust_snapshot, flags C.stardust_flags) C.stardust_result {
-	return inBatch(handle, from, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) error {
-		target, badTarget := b.of.at(to, 0, 0)
+	return editBatch(handle, from, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) error {
+		target, badTarget := b.of.checkedPath(to, 0, 0)
 		at, badSnapshot := b.of.snapshotOf(source)
 		if err := cmp.Or(badTarget, badSnapshot); err != nil {
 			return err
@@ -99,7 +100,7 @@ func stardust_batch_copy(handle C.stardust_batch, from, to *C.stardust_const_cha
 
 //export stardust_db_restore
 func stardust_db_restore(handle C.stardust_db, path *C.stardust_const_char, source C.stardust_snapshot, flags C.stardust_flags, cancel C.stardust_cancel) C.stardust_result {
-	c, err := newLongCall(handle, path, source, cancel)
+	c, err := newHistoryCall(handle, path, source, cancel)
 	if err == nil && c.at == nil {
 		err = isNull("source")
 	}
@@ -115,7 +116,7 @@ func stardust_db_restore(handle C.stardust_db, path *C.stardust_const_char, sour
 
 //export stardust_db_undo
 func stardust_db_undo(handle C.stardust_db, path *C.stardust_const_char, revision C.int64_t, cancel C.stardust_cancel) C.stardust_result {
-	c, err := newLongCall(handle, path, 0, cancel)
+	c, err := newHistoryCall(handle, path, 0, cancel)
 	if err != nil {
 		return fail(err)
 	}
@@ -124,8 +125,8 @@ func stardust_db_undo(handle C.stardust_db, path *C.stardust_const_char, revisio
 
 //export stardust_db_undo_name
 func stardust_db_undo_name(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
-	c, badPath := newLongCall(handle, path, 0, cancel)
-	_, text, badName := withName(handle, name)
+	c, badPath := newHistoryCall(handle, path, 0, cancel)
+	_, text, badName := databaseAndName(handle, name)
 	err := cmp.Or(badPath, badName)
 	if err != nil {
 		return fail(err)
@@ -139,6 +140,6 @@ func stardust_db_undo_name(handle C.stardust_db, path, name *C.stardust_const_ch
 	})
 }
 
-func (c *longCall) undo(revision int64) C.stardust_result {
+func (c *historyCall) undo(revision int64) C.stardust_result {
 	return fail(history.Undo(c.ctx, c.db, revision, &history.UndoOptions{Path: c.path, Run: true}))
 }

@@ -22,27 +22,27 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// database is what a handle of a database stands for. See stardust_db_bind for those that are bound.
+// database is the object behind a database handle. stardust_db_bind makes further handles for the same open database.
 type database struct {
 	entry
-	*opened
-	ctx               context.Context //nolint:containedctx // of the cancel handle that it is bound to
+	*sharedDatabase
+	ctx               context.Context //nolint:containedctx // the context of the cancel handle that this handle is bound to
 	bound, background bool
 	skipsJobIfFree    bool // see STARDUST_IF_FREE
 }
 
-// opened is an open database, with the threads that run callbacks of calls on
-// it: those may not close it, as they would wait for themselves.
-type opened struct {
+// sharedDatabase is the state that all handles of one open database share. It tracks the threads that are in its callbacks,
+// which may not close the database: they would wait for themselves.
+type sharedDatabase struct {
 	db       *stardust.DB
-	dir      string // of its file
+	dir      string // the directory of the database's file
 	appender *appends.Appender
 	log      *logqueue.Queue
 	closed   atomic.Bool
 	owner    atomic.Pointer[uintptr] // the thread that has begun the exclusive batch, or nil
-	// unbind keeps the cancel handle that it was opened with from closing it.
+	// unbind stops the cancel handle of stardust_db_open_until from closing the database.
 	unbind func() bool
-	// unlist tells forks that it is closed. It may be called again.
+	// unlist removes the file from the list of those that a forked child closes. It is idempotent.
 	unlist func()
 
 	mu          sync.Mutex
@@ -54,11 +54,11 @@ func (*database) kind() kind { return kindDB }
 
 func (d *database) discard() {
 	if !d.bound {
-		_ = d.close() // nobody is left to tell
+		_ = d.close() // there is no caller to report an error to
 	}
 }
 
-func (o *opened) close() error {
+func (o *sharedDatabase) close() error {
 	o.mu.Lock()
 	o.closed.Store(true)
 	stop := o.stopLeaving
@@ -127,15 +127,15 @@ func stardust_db_open_until(path *C.stardust_const_char, options C.stardust_docu
 	if err != nil {
 		return fail(err)
 	}
-	absolute, _ := filepath.Abs(file) // Open has done the same
+	absolute, _ := filepath.Abs(file) // cannot fail, since Open has resolved the same path
 	d := new(database)
-	d.ctx = d.knowingOwner(context.Background())
-	d.opened = &opened{db: db, dir: filepath.Dir(absolute), appender: appends.New(db), log: log, unlist: sync.OnceFunc(unlist)}
+	d.ctx = d.withDeadlockCheck(context.Background())
+	d.sharedDatabase = &sharedDatabase{db: db, dir: filepath.Dir(absolute), appender: appends.New(db), log: log, unlist: sync.OnceFunc(unlist)}
 	d.unbind = context.AfterFunc(lifetime, d.discard)
 	return hand(into, d)
 }
 
-// openFile opens a database, and returns its file, which for a temporary one is known only then.
+// openFile opens a database, and returns the path of its file. A temporary database's path is not known earlier.
 func openFile(path string, options *stardust.Options) (db *stardust.DB, file string, unlist func(), err error) {
 	if !options.Temporary {
 		db, unlist, err = openUnshared(path, func() (*stardust.DB, error) { return stardust.Open(path, options) })
@@ -153,13 +153,13 @@ func openFile(path string, options *stardust.Options) (db *stardust.DB, file str
 	return db, info.Path, unlist, err
 }
 
-// defaultLockTimeout is that of the commands.
+// defaultLockTimeout is how long an open waits for another writer. The command line has the same default.
 const defaultLockTimeout = 5 * time.Second
 
 // openOptions reads the options of a database, which may be 0. Unless they say otherwise, a
 // program meets another writer as a command does: it writes through it, or waits for it.
 func openOptions(handle C.stardust_document) (*stardust.Options, error) {
-	given, err := borrow(handle, true)
+	given, err := borrowDocument(handle, true)
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +190,7 @@ func openOptions(handle C.stardust_document) (*stardust.Options, error) {
 func stardust_db_close(handle C.stardust_db) C.stardust_result {
 	d, err := openDatabase(handle)
 	if err == nil && !d.bound && d.inCallback() {
-		return fail(refused(stardust.StatusInvalidArgument, "a callback can't close the database that its call works on"))
+		return fail(newError(stardust.StatusInvalidArgument, "a callback can't close the database that its call works on"))
 	}
 	if err == nil {
 		d, err = end[*database](table, uint64(handle))
@@ -212,11 +212,11 @@ func stardust_db_plugin_call(handle C.stardust_db, plugin, operation *C.stardust
 	if err != nil {
 		return fail(err)
 	}
-	r, err := borrow(request, false)
+	r, err := borrowDocument(request, false)
 	if err != nil {
 		return fail(err)
 	}
-	return d.run(func() C.stardust_result { return give(callOf(d, d.objects())(name, op, r)) })
+	return d.run(func() C.stardust_result { return give(pluginCaller(d, d.objects())(name, op, r)) })
 }
 
 //export stardust_db_call
@@ -228,7 +228,7 @@ func stardust_db_call(handle C.stardust_db, plugin, operation *C.stardust_const_
 	if err != nil {
 		return fail(err)
 	}
-	returned, err := pluginCall(callOf(d, d.objects()), plugin, operation, request)
+	returned, err := pluginCall(pluginCaller(d, d.objects()), plugin, operation, request)
 	if err != nil {
 		return fail(err)
 	}
@@ -245,11 +245,11 @@ func stardust_db_plugin_call_cancelable(handle C.stardust_db, plugin, operation 
 	if err != nil {
 		return fail(err)
 	}
-	return give(pluginCall(callOf(d, d.db.Objects().WithContext(ctx)), plugin, operation, request))
+	return give(pluginCall(pluginCaller(d, d.db.Objects().WithContext(ctx)), plugin, operation, request))
 }
 
-// callOf returns a plugin call on some objects of a database.
-func callOf(d *database, objects stardust.Objects) func(string, string, *stardust.Document) (*stardust.Document, error) {
+// pluginCaller returns a function that runs a plugin's operation on objects, a view of the database.
+func pluginCaller(d *database, objects stardust.Objects) func(string, string, *stardust.Document) (*stardust.Document, error) {
 	return func(plugin, operation string, request *stardust.Document) (*stardust.Document, error) {
 		if plugin != stardust.PluginObjects {
 			return d.db.Call(plugin, operation, request) // which reports that there is no such plugin
@@ -263,7 +263,7 @@ func pluginCall(call func(string, string, *stardust.Document) (*stardust.Documen
 	if err != nil {
 		return nil, err
 	}
-	r, err := borrow(request, false)
+	r, err := borrowDocument(request, false)
 	if err != nil {
 		return nil, err
 	}
@@ -315,9 +315,9 @@ func stardust_db_bind(handle C.stardust_db, cancel C.stardust_cancel, flags C.st
 	if flags&C.STARDUST_AT_ONCE != 0 {
 		ctx = catalog.WithMemoryOnly(ctx)
 	}
-	bound := &database{opened: d.opened, bound: true, background: flags&C.STARDUST_BACKGROUND != 0}
+	bound := &database{sharedDatabase: d.sharedDatabase, bound: true, background: flags&C.STARDUST_BACKGROUND != 0}
 	bound.skipsJobIfFree = bound.background && flags&C.STARDUST_IF_FREE != 0
-	bound.ctx = bound.knowingOwner(ctx)
+	bound.ctx = bound.withDeadlockCheck(ctx)
 	return hand(into, bound)
 }
 
@@ -325,7 +325,7 @@ func checkFlags(flags, allowed C.stardust_flags) error {
 	if flags&^allowed == 0 {
 		return nil
 	}
-	return refused(stardust.StatusInvalidArgument, "flags: this call does not take "+strconv.Itoa(int(flags&^allowed)))
+	return newError(stardust.StatusInvalidArgument, "flags: this call does not take "+strconv.Itoa(int(flags&^allowed)))
 }
 
 // objects returns the operations of a database, which end with its cancel handle.
@@ -372,7 +372,7 @@ func stardust_db_leave(handle C.stardust_db) C.stardust_status {
 	return C.STARDUST_OK
 }
 
-// hold is a hold of a database's writes.
+// hold is the object behind a stardust_hold, which makes a database refuse writes until it is released.
 type hold struct {
 	entry
 	release func()

@@ -10,7 +10,7 @@
 //   - The handles are a table from the numbers that C holds to Go's objects, of
 //     which there is one for each type of the header.
 //   - A result carries a call's document, error, or both.
-//   - A place is a path in a database or a snapshot.
+//   - An objectPath is a path in a database or a snapshot.
 //   - A search is a query under way, which gives its matches a page at a time.
 //   - A job is a call that goes on in the background.
 //   - A watcher brings callbacks back to the thread that made the call.

@@ -25,7 +25,7 @@ type document struct {
 // formats is how many formats there are.
 const formats = C.STARDUST_JSON_INDENTED + 1
 
-// text is in C's memory and has a NUL byte at its end.
+// text is a NUL-terminated string in C's memory.
 type text struct {
 	data   *C.char
 	length C.size_t
@@ -35,8 +35,8 @@ func (*document) kind() kind { return kindDocument }
 
 func (d *document) discard() { _ = d.value.Close() }
 
-// borrow returns the document of a handle; 0 is nil where none is needed.
-func borrow(handle C.stardust_document, optional bool) (*stardust.Document, error) {
+// borrowDocument returns the document of a handle. If optional is true, the handle 0 gives nil.
+func borrowDocument(handle C.stardust_document, optional bool) (*stardust.Document, error) {
 	if handle == 0 && optional {
 		return nil, nil
 	}
@@ -52,7 +52,7 @@ func libstardust_document_parse(data C.uintptr_t, length C.size_t, format C.star
 	if into == nil {
 		return fail(isNull("document"))
 	}
-	source, err := view(data, length)
+	source, err := callerBytes(data, length)
 	if err != nil {
 		return fail(err)
 	}
@@ -63,7 +63,7 @@ func libstardust_document_parse(data C.uintptr_t, length C.size_t, format C.star
 	case C.STARDUST_JSON:
 		written = stardust.JSON
 	default:
-		return fail(refused(stardust.StatusInvalidArgument, "format: documents are read as STARDUST_DUST or STARDUST_JSON"))
+		return fail(newError(stardust.StatusInvalidArgument, "format: documents are read as STARDUST_DUST or STARDUST_JSON"))
 	}
 	d, err := stardust.Parse(source, written)
 	if err != nil {
@@ -96,10 +96,10 @@ func (d *document) text(format C.stardust_format) (text, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.released {
-		return text{}, refused(stardust.StatusClosed, "a document was already closed or released")
+		return text{}, newError(stardust.StatusClosed, "a document was already closed or released")
 	}
 	if format < 0 || format >= formats {
-		return text{}, refused(stardust.StatusInvalidArgument, "format: must be STARDUST_DUST, STARDUST_JSON or STARDUST_JSON_INDENTED")
+		return text{}, newError(stardust.StatusInvalidArgument, "format: must be STARDUST_DUST, STARDUST_JSON or STARDUST_JSON_INDENTED")
 	}
 	if d.texts == nil {
 		d.texts = new([formats]text)
@@ -142,7 +142,7 @@ func stardust_document_release(handle C.stardust_document) C.stardust_status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.released = true
-	if d.texts != nil { // a cgo call costs as much as the rest
+	if d.texts != nil { // skip the calls of C.free, each of which costs as much as the rest of this function
 		for _, t := range d.texts {
 			C.free(unsafe.Pointer(t.data))
 		}

@@ -21,7 +21,7 @@ import (
 
 //export stardust_db_open_file
 func stardust_db_open_file(handle C.stardust_db, path *C.stardust_const_char, into *C.stardust_stream) C.stardust_result {
-	p, err := inDatabase(handle, path, 0, 0)
+	p, err := pathInDatabase(handle, path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
@@ -30,7 +30,7 @@ func stardust_db_open_file(handle C.stardust_db, path *C.stardust_const_char, in
 
 //export stardust_snapshot_open_file
 func stardust_snapshot_open_file(handle C.stardust_snapshot, path *C.stardust_const_char, into *C.stardust_stream) C.stardust_result {
-	p, err := inSnapshot(handle, path)
+	p, err := pathInSnapshot(handle, path)
 	if err != nil {
 		return fail(err)
 	}
@@ -61,7 +61,7 @@ type fileReader struct {
 
 //export stardust_stream_verify_digests
 func stardust_stream_verify_digests(handle C.stardust_stream) C.stardust_result {
-	s, err := openStream(handle)
+	s, err := streamOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -77,16 +77,16 @@ func (f *fileReader) Close() error {
 	return f.File.Close()
 }
 
-func (f *fileReader) Write([]byte) (int, error)           { return 0, readOnlyStream() }
-func (f *fileReader) Finish() (*stardust.Document, error) { return nil, readOnlyStream() }
+func (f *fileReader) Write([]byte) (int, error)           { return 0, readOnlyStreamError() }
+func (f *fileReader) Finish() (*stardust.Document, error) { return nil, readOnlyStreamError() }
 
-func readOnlyStream() error {
-	return refused(stardust.StatusInvalidArgument, "the stream reads a payload and cannot write one")
+func readOnlyStreamError() error {
+	return newError(stardust.StatusInvalidArgument, "the stream reads a payload and cannot write one")
 }
 
 //export libstardust_db_read_file
 func libstardust_db_read_file(handle C.stardust_db, path *C.stardust_const_char, buffer C.uintptr_t, length C.size_t, into *C.stardust_version) C.stardust_result {
-	p, err := inDatabase(handle, path, 0, 0)
+	p, err := pathInDatabase(handle, path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
@@ -95,7 +95,7 @@ func libstardust_db_read_file(handle C.stardust_db, path *C.stardust_const_char,
 
 //export libstardust_snapshot_read_file
 func libstardust_snapshot_read_file(handle C.stardust_snapshot, path *C.stardust_const_char, buffer C.uintptr_t, length C.size_t, into *C.stardust_version) C.stardust_result {
-	p, err := inSnapshot(handle, path)
+	p, err := pathInSnapshot(handle, path)
 	if err != nil {
 		return fail(err)
 	}
@@ -120,7 +120,7 @@ func (p objectPath) read(buffer C.uintptr_t, length C.size_t, into *C.stardust_v
 	if into == nil {
 		return isNull("version")
 	}
-	destination, err := view(buffer, length)
+	destination, err := callerBytes(buffer, length)
 	if err != nil {
 		return err
 	}
@@ -144,11 +144,11 @@ func putOptions(flags C.stardust_flags, expected, entity C.int64_t, attributes *
 
 //export libstardust_db_write_file
 func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) C.stardust_result {
-	p, err := inDatabase(handle, path, flags, writeFlags)
+	p, err := pathInDatabase(handle, path, flags, writeFlags)
 	if err != nil {
 		return fail(err)
 	}
-	source, badData := p.of.keep(data, length)
+	source, badData := p.of.bytesForJob(data, length)
 	options, badAttributes := putOptions(flags, expected, entity, attributes)
 	if err := cmp.Or(badData, badAttributes); err != nil {
 		return fail(err)
@@ -161,8 +161,8 @@ func libstardust_db_write_file_if_free(handle C.stardust_db, path *C.stardust_co
 	if into == nil {
 		return fail(isNull("node"))
 	}
-	p, badPath := inDatabase(handle, path, flags, C.STARDUST_EXCLUSIVE)
-	source, badData := view(data, length)
+	p, badPath := pathInDatabase(handle, path, flags, C.STARDUST_EXCLUSIVE)
+	source, badData := callerBytes(data, length)
 	options, badAttributes := putOptions(flags, expected, entity, attributes)
 	err := cmp.Or(badPath, badData, badAttributes)
 	if err != nil {
@@ -200,7 +200,7 @@ func (p objectPath) putError(err error, expected int64) error {
 	case errors.Is(precise, stardust.StatusInvalidArgument):
 		return precise
 	case strings.HasSuffix(p.path, "/"):
-		return p.refuse(stardust.CodeIsDirectory, "names a directory; the path of a file ends in its name")
+		return p.invalidError(stardust.CodeIsDirectory, "names a directory; the path of a file ends in its name")
 	}
 	return err
 }
@@ -222,7 +222,7 @@ func stardust_db_create_file_if_entity(handle C.stardust_db, path *C.stardust_co
 
 //export stardust_db_create_file_with_attributes
 func stardust_db_create_file_with_attributes(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char, into *C.stardust_stream) C.stardust_result {
-	p, badPath := inDatabase(handle, path, flags, writeFlags)
+	p, badPath := pathInDatabase(handle, path, flags, writeFlags)
 	options, badAttributes := putOptions(flags, expected, entity, attributes)
 	if err := cmp.Or(badPath, badAttributes); err != nil {
 		return fail(err)
@@ -231,7 +231,7 @@ func stardust_db_create_file_with_attributes(handle C.stardust_db, path *C.stard
 	case into != nil:
 		return p.create(flags, options, into)
 	case p.of.background:
-		return p.of.handLater(func(into *C.stardust_stream) C.stardust_result { return p.create(flags, options, into) })
+		return p.of.handleFromJob(func(into *C.stardust_stream) C.stardust_result { return p.create(flags, options, into) })
 	}
 	return fail(isNull("stream"))
 }

@@ -28,17 +28,17 @@ import (
 // The bytes of an append wait in a spool.
 type fileWriter struct {
 	target objectPath
-	ctx    context.Context //nolint:containedctx // that of the target's tree
+	ctx    context.Context //nolint:containedctx // the context of the target's tree
 	size   atomic.Int64
-	batch  *stardust.Batch // that it will be added to, or nil
+	batch  *stardust.Batch // the batch that the file will be added to, or nil
 
 	mu      sync.Mutex
 	upload  *stardust.Upload
 	store   func(*stardust.Upload) (*stardust.Document, error)
-	rewrite *rewrite.File   // or nil
-	written *stardust.File  // the rewrite's base, or nil
-	base    *stardust.Batch // has that content, and is never committed
-	spool   *spool.Spool    // nil unless it appends
+	rewrite *rewrite.File   // nil while the file is written from start to end
+	written *stardust.File  // the bytes uploaded before the rewrite began, or nil
+	base    *stardust.Batch // makes the uploaded bytes readable; never committed
+	spool   *spool.Spool    // the appended bytes; nil unless the file is opened to append
 	add     func(*io.SectionReader) (*stardust.Document, error)
 	// err ends the writer. After a write that failed, the file could only be stored with a gap.
 	err error
@@ -46,15 +46,15 @@ type fileWriter struct {
 
 func (w *fileWriter) Size() int64 { return w.size.Load() }
 
-// use makes a call whose error ends the writer.
-func (w *fileWriter) use(call func() error) error {
+// runOrFail runs a call under the writer's lock. If the call fails, all later calls fail too.
+func (w *fileWriter) runOrFail(call func() error) error {
 	if w.batch != nil {
-		_ = w.batch.Err() // any call keeps the batch's turn; the finish reports the error
+		_ = w.batch.Err() // shows that an exclusive batch is not idle; Finish reports its error
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.err == nil && w.target.of.closed.Load() {
-		w.err = refused(stardust.StatusClosed, "the database is closed")
+		w.err = newError(stardust.StatusClosed, "the database is closed")
 	}
 	if w.err == nil {
 		w.err = call()
@@ -63,7 +63,7 @@ func (w *fileWriter) use(call func() error) error {
 }
 
 func (w *fileWriter) Write(p []byte) (n int, err error) {
-	err = w.use(func() (err error) {
+	err = w.runOrFail(func() (err error) {
 		switch {
 		case w.spool != nil:
 			n, err = w.spool.Write(p)
@@ -78,15 +78,16 @@ func (w *fileWriter) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// edit is use for a call on the rewrite, of some bytes at an offset.
-func (w *fileWriter) edit(offset int64, length int, call func() error) error {
+// withRandomAccess runs a call that needs random access to a range of the file. The first such call turns the upload into a
+// rewrite.
+func (w *fileWriter) withRandomAccess(offset int64, length int, call func() error) error {
 	if w.spool != nil {
-		return w.target.refuse("", "an append changes only the end of its file")
+		return w.target.invalidError("", "an append changes only the end of its file")
 	}
 	if offset < 0 || offset > math.MaxInt64/2-int64(length) {
-		return w.target.refuse("", "the offset is negative or too large")
+		return w.target.invalidError("", "the offset is negative or too large")
 	}
-	return w.use(func() (err error) {
+	return w.runOrFail(func() (err error) {
 		if w.rewrite == nil {
 			err = w.beginRewrite()
 		}
@@ -98,7 +99,8 @@ func (w *fileWriter) edit(offset int64, length int, call func() error) error {
 	})
 }
 
-// beginRewrite ends the upload. Only a batch can read content that is not committed.
+// beginRewrite switches from sequential writes to random access. The bytes so far go into a batch, since only a batch
+// can read uncommitted content.
 func (w *fileWriter) beginRewrite() (err error) {
 	if w.Size() > 0 {
 		name := rand.Text()
@@ -111,21 +113,21 @@ func (w *fileWriter) beginRewrite() (err error) {
 	}
 	cipher := seal.NewKey().Files()
 	w.rewrite, err = rewrite.New(w.target.of.dir, cipher, w.written, w.Size())
-	if errors.Is(err, fs.ErrPermission) { // a guest need not be allowed to make files there
+	if errors.Is(err, fs.ErrPermission) { // a guest may lack the right to create files beside the database
 		w.rewrite, err = rewrite.New(os.TempDir(), cipher, w.written, w.Size())
 	}
 	return err
 }
 
 func (w *fileWriter) writeAt(p []byte, offset int64) error {
-	return w.edit(offset, len(p), func() error {
+	return w.withRandomAccess(offset, len(p), func() error {
 		_, err := w.rewrite.WriteAt(p, offset)
 		return err
 	})
 }
 
 func (w *fileWriter) truncate(size int64) error {
-	return w.edit(size, 0, func() error {
+	return w.withRandomAccess(size, 0, func() error {
 		w.rewrite.Truncate(size)
 		return nil
 	})
@@ -133,14 +135,14 @@ func (w *fileWriter) truncate(size int64) error {
 
 // ReadAt reads what was written. The offsets of an append count from its first byte.
 func (w *fileWriter) ReadAt(p []byte, offset int64) (n int, err error) {
-	var failure error // which does not end the writer
+	var failure error // a failed read does not end the writer
 	if w.spool != nil && offset >= 0 {
-		err = w.use(func() error {
+		err = w.runOrFail(func() error {
 			n, failure = w.spool.ReadAt(p, offset)
 			return nil
 		})
 	} else {
-		err = w.edit(offset, len(p), func() error {
+		err = w.withRandomAccess(offset, len(p), func() error {
 			n, failure = w.rewrite.ReadAt(p, offset)
 			return nil
 		})
@@ -166,7 +168,7 @@ func (w *fileWriter) finish() (_ *stardust.Document, err error) {
 		return w.add(w.spool.Reader())
 	}
 	if w.rewrite != nil {
-		_ = w.upload.Close() // always nil
+		_ = w.upload.Close() // this Close cannot fail
 		w.upload, err = w.target.tree().Waiting().Upload()
 		if err == nil {
 			_, err = w.upload.ReadFrom(io.NewSectionReader(w.rewrite, 0, w.Size()))
@@ -187,8 +189,8 @@ func (w *fileWriter) Close() error {
 
 // end frees all that the writer holds. It may be called again.
 func (w *fileWriter) end(why string) {
-	w.err = refused(stardust.StatusClosed, why)
-	_ = w.upload.Close() // always nil, as are the others
+	w.err = newError(stardust.StatusClosed, why)
+	_ = w.upload.Close() // none of these can fail
 	if w.spool != nil {
 		w.spool.Close()
 	}
@@ -203,9 +205,9 @@ func (w *fileWriter) end(why string) {
 	}
 }
 
-func (w *fileWriter) Read([]byte) (int, error)       { return 0, w.noPosition() }
-func (w *fileWriter) Seek(int64, int) (int64, error) { return 0, w.noPosition() }
+func (w *fileWriter) Read([]byte) (int, error)       { return 0, w.noPositionError() }
+func (w *fileWriter) Seek(int64, int) (int64, error) { return 0, w.noPositionError() }
 
-func (w *fileWriter) noPosition() error {
-	return w.target.refuse("", "the stream writes a file, and has no position; read and write it at offsets")
+func (w *fileWriter) noPositionError() error {
+	return w.target.invalidError("", "the stream writes a file, and has no position; read and write it at offsets")
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// openUnshared opens a database of which a forked child keeps nothing, until forget is called. See fork_linux.c.
+// openUnshared opens a database so that a forked child inherits none of its files and locks. Call forget after
+// closing the database. See fork_linux.c.
 func openUnshared(file string, open func() (*stardust.DB, error)) (db *stardust.DB, forget func(), err error) {
 	path := C.CString(realPath(file))
 	defer C.free(unsafe.Pointer(path))
@@ -33,7 +34,7 @@ func realPath(file string) string {
 	resolved, err := filepath.EvalSymlinks(file)
 	if err != nil {
 		dir, name := filepath.Split(file)
-		dir, _ = filepath.EvalSymlinks(dir + ".") // or else the open fails
+		dir, _ = filepath.EvalSymlinks(dir + ".") // if this fails, so does the open
 		resolved = filepath.Join(dir, name)
 	}
 	if filepath.IsAbs(resolved) {

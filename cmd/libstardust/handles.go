@@ -56,7 +56,7 @@ type handles struct {
 	segments [indexBits]atomic.Pointer[[]slot]
 
 	jobsEnded endedJobs
-	keys      stardust.KeyCache // of the databases that are opened with remember
+	keys      stardust.KeyCache // the derived keys of databases opened with the option remember
 
 	mu   sync.Mutex
 	free []uint64 // indexes of slots without an object
@@ -103,8 +103,7 @@ func (h *handles) slot(index uint64) *slot {
 	return &(*segment)[index-firstSlots*(1<<i-1)]
 }
 
-// put gives an object its handle, once. It returns 0 when 1<<indexBits are
-// live.
+// put adds an object to the table, at most once, and returns its handle. It returns 0 if the table is full.
 func (h *handles) put(o object) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -144,8 +143,8 @@ func (h *handles) freeSlot() (uint64, bool) {
 	return index, true
 }
 
-// live returns how many handles there are.
-func (h *handles) live() (n int) {
+// liveCount returns how many handles there are.
+func (h *handles) liveCount() (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for index := range h.made {
@@ -166,7 +165,7 @@ func get[T object](h *handles, handle uint64) (T, error) {
 		}
 	}
 	var none T
-	return none, h.refuse(handle, none.kind())
+	return none, h.badHandleError(handle, none.kind())
 }
 
 // end removes the object of type T from the table and returns it. If several calls end
@@ -181,7 +180,7 @@ func end[T object](h *handles, handle uint64) (T, error) {
 		}
 	}
 	var none T
-	return none, h.refuse(handle, none.kind())
+	return none, h.badHandleError(handle, none.kind())
 }
 
 // release makes the slot of a handle that ended free for others, if it has a
@@ -195,27 +194,27 @@ func (h *handles) release(handle uint64) {
 	h.mu.Unlock()
 }
 
-// refuse says what is wrong with a handle that is not a live one of a kind.
-func (h *handles) refuse(handle uint64, want kind) error {
+// badHandleError returns the error for a handle that is released, was never issued, or is of the wrong kind.
+func (h *handles) badHandleError(handle uint64, want kind) error {
 	got := kindOf(handle)
 	switch {
 	case handle == 0:
-		return refused(stardust.StatusInvalidArgument, "the handle of "+want.String()+" is 0, which is never valid")
-	case got == 0 || got > kindSearch || !h.gave(handle):
-		return refused(stardust.StatusInvalidArgument, "the handle of "+want.String()+" was not issued by this library")
+		return newError(stardust.StatusInvalidArgument, "the handle of "+want.String()+" is 0, which is never valid")
+	case got == 0 || got > kindSearch || !h.wasIssued(handle):
+		return newError(stardust.StatusInvalidArgument, "the handle of "+want.String()+" was not issued by this library")
 	case got != want:
-		return refused(stardust.StatusInvalidArgument, "the handle refers to "+got.String()+", where "+want.String()+" is needed")
+		return newError(stardust.StatusInvalidArgument, "the handle refers to "+got.String()+", where "+want.String()+" is needed")
 	}
-	return refused(stardust.StatusClosed, want.String()+" was already closed or released")
+	return newError(stardust.StatusClosed, want.String()+" was already closed or released")
 }
 
-// gave reports whether a handle may have been issued.
-func (h *handles) gave(handle uint64) bool {
+// wasIssued reports whether a handle may have been issued.
+func (h *handles) wasIssued(handle uint64) bool {
 	s := h.slot(indexOf(handle))
 	generation := handle >> (indexBits + kindBits)
 	return s != nil && generation > h.first && generation <= s.generation.Load()
 }
 
-func refused(status stardust.Status, message string) error {
+func newError(status stardust.Status, message string) error {
 	return &stardust.Error{Status: status, Message: message}
 }

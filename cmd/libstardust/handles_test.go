@@ -28,8 +28,8 @@ func TestNoHandleIsGivenTwice(t *testing.T) {
 			t.Fatalf("handle %#x is live after its end", handle)
 		}
 	}
-	if h.made > 2 || h.live() != 1 {
-		t.Errorf("%d slots for 2 live handles, %d live", h.made, h.live())
+	if h.made > 2 || h.liveCount() != 1 {
+		t.Errorf("%d slots for 2 live handles, %d live", h.made, h.liveCount())
 	}
 }
 

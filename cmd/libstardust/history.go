@@ -16,7 +16,7 @@ import (
 	"github.com/stardustdb/stardust/history"
 )
 
-// version is a node's version as documents show it.
+// version is the JSON form of one version of a node.
 type version struct {
 	node
 	Path    string    `json:"path"`
@@ -28,7 +28,7 @@ type version struct {
 
 //export stardust_db_history
 func stardust_db_history(handle C.stardust_db, path *C.stardust_const_char) C.stardust_result {
-	p, err := inDatabase(handle, path, 0, 0)
+	p, err := pathInDatabase(handle, path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
@@ -42,7 +42,7 @@ func stardust_db_history(handle C.stardust_db, path *C.stardust_const_char) C.st
 
 func (p objectPath) history() ([]version, error) {
 	if strings.Trim(p.path, "/") == "" {
-		return nil, p.refuse("", "the root has no versions")
+		return nil, p.invalidError("", "the root has no versions")
 	}
 	all, err := history.Versions(context.Background(), p.db, p.path, history.Scope{})
 	if err != nil {
@@ -50,7 +50,7 @@ func (p objectPath) history() ([]version, error) {
 	}
 	versions := make([]version, len(all))
 	for i, v := range all {
-		kept, err := p.db.KeptFrom(v.Since) // so that stardust_db_as_of takes it
+		kept, err := p.db.KeptFrom(v.Since) // a readable revision, which stardust_db_as_of accepts
 		if err != nil {
 			return nil, err
 		}
@@ -59,7 +59,7 @@ func (p objectPath) history() ([]version, error) {
 	return versions, nil
 }
 
-// difference is a [history.Difference] as documents show it.
+// difference is the JSON form of a [history.Difference].
 type difference struct {
 	change
 	Attributes []string `json:"attributes,omitempty"`
@@ -67,7 +67,7 @@ type difference struct {
 
 //export stardust_db_diff
 func stardust_db_diff(handle C.stardust_db, path *C.stardust_const_char, before, after C.stardust_snapshot, cancel C.stardust_cancel) C.stardust_result {
-	c, err := newLongCall(handle, path, before, cancel)
+	c, err := newHistoryCall(handle, path, before, cancel)
 	if err != nil {
 		return fail(err)
 	}
@@ -92,7 +92,7 @@ func stardust_db_diff(handle C.stardust_db, path *C.stardust_const_char, before,
 // maxLoggedChanges is how many changes an entry of the log lists.
 const maxLoggedChanges = 1000
 
-// runEntry is a [history.RunEntry] as documents show it.
+// runEntry is the JSON form of a [history.RunEntry].
 type runEntry struct {
 	Revision int64     `json:"revision"`
 	First    int64     `json:"first"`
@@ -107,9 +107,9 @@ type runEntry struct {
 
 //export stardust_db_log
 func stardust_db_log(handle C.stardust_db, path *C.stardust_const_char, before C.int64_t, limit C.size_t, cancel C.stardust_cancel) C.stardust_result {
-	c, err := newLongCall(handle, path, 0, cancel)
+	c, err := newHistoryCall(handle, path, 0, cancel)
 	if err == nil && before < 0 {
-		err = refused(stardust.StatusInvalidArgument, "before: it cannot be negative")
+		err = newError(stardust.StatusInvalidArgument, "before: it cannot be negative")
 	}
 	if err != nil {
 		return fail(err)
@@ -125,7 +125,7 @@ func stardust_db_log(handle C.stardust_db, path *C.stardust_const_char, before C
 }
 
 // log returns the runs and commits that end before a revision and have changed the call's path, the newest first.
-func (c *longCall) log(before int64, limit uint64) ([]runEntry, error) {
+func (c *historyCall) log(before int64, limit uint64) ([]runEntry, error) {
 	entries := []runEntry{}
 	for run, err := range history.Runs(c.ctx, c.db, before, &history.ChangesOptions{Scope: history.Scope{Path: c.path}, Limit: maxLoggedChanges}) {
 		if err != nil {
@@ -147,7 +147,7 @@ func (c *longCall) log(before int64, limit uint64) ([]runEntry, error) {
 	return entries, nil
 }
 
-// news is what a wait has found, as documents show it.
+// news is the JSON form of a [history.News].
 type news struct {
 	Revision int64    `json:"revision"`
 	Cursor   int64    `json:"cursor,omitempty"`
@@ -172,21 +172,21 @@ type change struct {
 
 //export stardust_db_changes
 func stardust_db_changes(handle C.stardust_db, at *C.stardust_const_char, after, milliseconds C.int64_t, cancel C.stardust_cancel) C.stardust_result {
-	p, err := newLongCall(handle, at, 0, cancel)
+	p, err := newHistoryCall(handle, at, 0, cancel)
 	if err != nil {
 		return fail(err)
 	}
 	options := &history.ChangesOptions{Scope: history.Scope{Path: p.path}}
 	return p.of.run(func() C.stardust_result {
 		found, err := history.Wait(p.ctx, p.db, int64(after), duration(max(milliseconds, -1)), options)
-		if len(found.Commits) == 0 && int64(after) <= found.Revision { // an empty report keeps its form for those who give no cursor
+		if len(found.Commits) == 0 && int64(after) <= found.Revision { // a caller that passes no cursor gets none in an empty result
 			found.Cursor = 0
 		}
 		return giveValue(newNews(found, p.path), err)
 	})
 }
 
-// newNews converts what a wait has found beneath a path.
+// newNews converts the result of [history.Wait] for the path top to its JSON form.
 func newNews(found history.News, top string) news {
 	shown := news{found.Revision, found.Cursor, []commit{}}
 	for _, c := range found.Commits {

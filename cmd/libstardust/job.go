@@ -42,8 +42,8 @@ func (j *job) end(outcome C.stardust_result) {
 	}
 }
 
-// run makes the part of a call that may wait: at once, or as a job if the handle is bound so. That
-// part must use no memory of the caller's; see keep. A nil database runs it at once.
+// run runs the part of a call that may block: as a job if the handle is bound with STARDUST_BACKGROUND, and
+// otherwise, or for a nil database, directly. That part must not use the caller's memory; see bytesForJob.
 func (d *database) run(call func() C.stardust_result) C.stardust_result {
 	if d == nil || !d.background {
 		return call()
@@ -60,9 +60,9 @@ func (d *database) run(call func() C.stardust_result) C.stardust_result {
 	return handle
 }
 
-// keep is view for bytes that are used in run.
-func (d *database) keep(data C.uintptr_t, length C.size_t) ([]byte, error) {
-	source, err := view(data, length)
+// bytesForJob returns the caller's bytes, or a copy if they are for a background job, which outlives the call.
+func (d *database) bytesForJob(data C.uintptr_t, length C.size_t) ([]byte, error) {
+	source, err := callerBytes(data, length)
 	if d != nil && d.background {
 		source = bytes.Clone(source)
 	}
@@ -135,7 +135,7 @@ type endedJobs struct {
 	mu      sync.Mutex
 	recent  [1024]uint64 // the handle of job number n is at n modulo the length
 	count   uint64
-	changed chan struct{} // nil while nobody has asked
+	changed chan struct{} // closed when the next job ends; nil while nobody waits
 }
 
 func (c *endedJobs) add(job uint64) {
@@ -168,10 +168,10 @@ func (c *endedJobs) read() (count uint64, changed <-chan struct{}) {
 	return c.count, c.changed
 }
 
-// cancelHandle stops the calls that have it.
+// cancelHandle is the object behind a stardust_cancel, which cancels the calls that it was passed to.
 type cancelHandle struct {
 	entry
-	ctx    context.Context //nolint:containedctx // what C's handle is for
+	ctx    context.Context //nolint:containedctx // the handle is C's name for this context
 	cancel context.CancelFunc
 }
 
@@ -190,7 +190,7 @@ func contextOf(handle C.stardust_cancel) (context.Context, error) {
 	return c.ctx, nil
 }
 
-// contextOf returns the context of a cancel handle, or for 0 that which the database is bound to.
+// contextOf returns the context of a cancel handle, or for 0 the context that the database handle is bound to.
 func (d *database) contextOf(handle C.stardust_cancel) (context.Context, error) {
 	if handle == 0 {
 		return d.ctx, nil
@@ -199,7 +199,7 @@ func (d *database) contextOf(handle C.stardust_cancel) (context.Context, error) 
 	if err != nil {
 		return nil, err
 	}
-	return d.knowingOwner(ctx), nil
+	return d.withDeadlockCheck(ctx), nil
 }
 
 //export stardust_cancel_new
@@ -219,8 +219,7 @@ func stardust_cancel_now(handle C.stardust_cancel) C.stardust_status {
 
 //export stardust_cancel_release
 func stardust_cancel_release(handle C.stardust_cancel) C.stardust_status {
-	// Calls that have its context go on, so it is not canceled; without a parent
-	// it holds nothing that would need it.
+	// Calls that use the handle's context go on, so the context is not canceled. It has no parent, so nothing leaks.
 	_, err := end[*cancelHandle](table, uint64(handle))
 	return statusOf(err)
 }

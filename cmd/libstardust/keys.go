@@ -31,8 +31,8 @@ func stardust_db_add_passphrase(handle C.stardust_db, passphrase, label *C.stard
 		return fail(err)
 	}
 	secret := C.GoString(passphrase)
-	if !utf8.ValidString(secret) { // no document could hold it, to open the file with
-		return fail(refused(stardust.StatusInvalidArgument, "passphrase: it is not UTF-8"))
+	if !utf8.ValidString(secret) { // the options of an open could never carry such a passphrase
+		return fail(newError(stardust.StatusInvalidArgument, "passphrase: it is not UTF-8"))
 	}
 	return giveValue(d.db.AddPassphrase(secret, C.GoString(label)))
 }

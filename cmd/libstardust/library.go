@@ -40,4 +40,4 @@ func stardust_status_name(status C.stardust_status) *C.stardust_const_char {
 }
 
 //export stardust_live_handles
-func stardust_live_handles() C.uint64_t { return C.uint64_t(table.live() + takenSuccesses()) }
+func stardust_live_handles() C.uint64_t { return C.uint64_t(table.liveCount() + takenSuccesses()) }

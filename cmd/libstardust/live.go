@@ -41,12 +41,12 @@ func localLatest(ctx context.Context, db *stardust.DB) (*stardust.Snapshot, erro
 		if !errors.Is(err, stardust.StatusNotFound) || at.Transaction == forgotten {
 			return s, err
 		}
-		forgotten = at.Transaction // the last revision is another by now
+		forgotten = at.Transaction // forgotten meanwhile, so there is a newer revision
 	}
 }
 
-// handLater makes a job of a call that gives a handle through its last argument. The job returns that as a document.
-func (d *database) handLater(call func(into *C.uint64_t) C.stardust_result) C.stardust_result {
+// handleFromJob runs a call that creates a handle as a job. The job's result has the handle as its document.
+func (d *database) handleFromJob(call func(into *C.uint64_t) C.stardust_result) C.stardust_result {
 	return d.run(func() C.stardust_result {
 		var handle C.uint64_t
 		failed := call(&handle)

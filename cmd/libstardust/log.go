@@ -31,7 +31,7 @@ func libstardust_db_set_log(handle C.stardust_db, log C.stardust_log_fn, context
 	return 0
 }
 
-// logEntry is a message as documents show it.
+// logEntry is the JSON form of a log message.
 type logEntry struct {
 	Time    time.Time `json:"time"`
 	Level   string    `json:"level"`

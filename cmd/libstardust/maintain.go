@@ -21,12 +21,12 @@ func stardust_db_backup(handle C.stardust_db, path *C.stardust_const_char, watch
 		return fail(err)
 	}
 	to := C.GoString(path)
-	return watched(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
-		return nil, d.db.Backup(ctx, to, &stardust.BackupOptions{Progress: w.copied()})
+	return runWithCallbacks(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+		return nil, d.db.Backup(ctx, to, &stardust.BackupOptions{Progress: w.backupProgress()})
 	})
 }
 
-// checkReport is a report as documents show it.
+// checkReport is the JSON form of a [stardust.CheckReport].
 type checkReport struct {
 	Chunks       int64    `json:"chunks"`
 	TotalChunks  int64    `json:"totalChunks"`
@@ -48,10 +48,10 @@ func stardust_db_check(handle C.stardust_db, watch *C.stardust_const_watch) C.st
 	}
 	if d.inCallback() {
 		// A check waits for the one before it, which may wait for this callback.
-		return fail(refused(stardust.StatusInvalidArgument, "a callback can't check the database that its call works on"))
+		return fail(newError(stardust.StatusInvalidArgument, "a callback can't check the database that its call works on"))
 	}
-	return watched(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
-		options := &stardust.CheckOptions{Progress: w.checked()}
+	return runWithCallbacks(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+		options := &stardust.CheckOptions{Progress: w.checkProgress()}
 		if w.calls.problem != nil {
 			options.Problem = func(err error) { w.problem("", false, err) }
 		}
@@ -84,7 +84,7 @@ func withReport(report any, err error) (*stardust.Document, error) {
 	return document, err
 }
 
-// compactReport is a report as documents show it.
+// compactReport is the JSON form of a [stardust.CompactReport].
 type compactReport struct {
 	SizeBefore   int64 `json:"sizeBefore"`
 	SizeAfter    int64 `json:"sizeAfter"`

@@ -15,23 +15,23 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// nodes is what a database, a snapshot and a batch have in common.
+// nodes has the reads that a database, a snapshot and a batch have in common.
 type nodes interface {
 	Stat(path string) (stardust.FileInfo, error)
 	Search(path string, filter stardust.Filter, options *stardust.FindOptions) (*stardust.Search, error)
 }
 
-// inView is readBatch for the handle of a database, a snapshot or a batch.
-func inView(handle C.stardust_view, path *C.stardust_const_char, read func(nodes, objectPath) error) C.stardust_result {
+// readView resolves the handle of a database, a snapshot or a batch, checks the path, and calls read.
+func readView(handle C.stardust_view, path *C.stardust_const_char, read func(nodes, objectPath) error) C.stardust_result {
 	var p objectPath
 	var err error
-	switch kindOf(uint64(handle)) { //nolint:exhaustive // inDatabase refuses the rest
+	switch kindOf(uint64(handle)) { //nolint:exhaustive // pathInDatabase refuses the rest
 	case kindBatch:
 		return readBatch(handle, path, func(b *batch, p objectPath) (C.stardust_result, error) { return 0, read(b.edits, p) })
 	case kindSnapshot:
-		p, err = inSnapshot(handle, path)
+		p, err = pathInSnapshot(handle, path)
 	default:
-		p, err = inDatabase(handle, path, 0, 0)
+		p, err = pathInDatabase(handle, path, 0, 0)
 	}
 	if err != nil {
 		return fail(err)
@@ -47,7 +47,7 @@ func stardust_stat(handle C.stardust_view, path *C.stardust_const_char, flags C.
 	if err := checkFlags(flags, C.STARDUST_IF_EXISTS); err != nil {
 		return fail(err)
 	}
-	return inView(handle, path, func(view nodes, p objectPath) error {
+	return readView(handle, path, func(view nodes, p objectPath) error {
 		info, err := view.Stat(p.path)
 		if flags != 0 && isAbsent(err) {
 			*into = C.stardust_node{}
@@ -56,7 +56,7 @@ func stardust_stat(handle C.stardust_view, path *C.stardust_const_char, flags C.
 		if err != nil {
 			return err
 		}
-		dated, err := p.dated(&info)
+		dated, err := p.withModTime(&info)
 		if err == nil {
 			setNode(into, &info.Record, dated.Modified)
 		}
@@ -82,7 +82,7 @@ func setNode(into *C.stardust_node, r *stardust.Record, modified time.Time) {
 	}
 	if !modified.IsZero() {
 		into.seconds, into.nanoseconds = C.int64_t(modified.Unix()), C.int32_t(modified.Nanosecond())
-		var text [len(into.modified)]byte // a format leaves digits behind its end
+		var text [len(into.modified)]byte // not in place: AppendFormat leaves trimmed digits behind its result
 		copy(charsOf(into.modified[:]), modified.AppendFormat(text[:0], time.RFC3339Nano))
 	}
 }
@@ -96,11 +96,11 @@ func libstardust_list(handle C.stardust_view, path, after *C.stardust_const_char
 	if into == nil {
 		return fail(isNull("listing"))
 	}
-	destination, badBuffer := view(buffer, length)
+	destination, badBuffer := callerBytes(buffer, length)
 	if err := cmp.Or(badBuffer, checkFlags(flags, C.STARDUST_NAMES)); err != nil {
 		return fail(err)
 	}
-	return inView(handle, path, func(view nodes, p objectPath) error {
+	return readView(handle, path, func(view nodes, p objectPath) error {
 		children := p.tree().ListAfter(p.path, C.GoString(after))
 		edits, isBatch := view.(*stardust.Batch)
 		if isBatch {
@@ -155,7 +155,7 @@ func stardust_db_patch(handle C.stardust_db, entity C.int64_t, patch C.stardust_
 	if err != nil {
 		return fail(err)
 	}
-	given, err := borrow(patch, false)
+	given, err := borrowDocument(patch, false)
 	if err != nil {
 		return fail(err)
 	}
@@ -166,7 +166,7 @@ func stardust_db_patch(handle C.stardust_db, entity C.int64_t, patch C.stardust_
 
 //export stardust_db_path_attributes
 func stardust_db_path_attributes(handle C.stardust_db, path *C.stardust_const_char) C.stardust_result {
-	p, err := inDatabase(handle, path, 0, 0)
+	p, err := pathInDatabase(handle, path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
@@ -175,7 +175,7 @@ func stardust_db_path_attributes(handle C.stardust_db, path *C.stardust_const_ch
 
 //export stardust_snapshot_path_attributes
 func stardust_snapshot_path_attributes(handle C.stardust_snapshot, path *C.stardust_const_char) C.stardust_result {
-	p, err := inSnapshot(handle, path)
+	p, err := pathInSnapshot(handle, path)
 	if err != nil {
 		return fail(err)
 	}
@@ -184,11 +184,11 @@ func stardust_snapshot_path_attributes(handle C.stardust_snapshot, path *C.stard
 
 //export stardust_db_patch_path
 func stardust_db_patch_path(handle C.stardust_db, path *C.stardust_const_char, patch C.stardust_document, expectedRevision C.int64_t) C.stardust_result {
-	p, err := inDatabase(handle, path, 0, 0)
+	p, err := pathInDatabase(handle, path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
-	given, err := borrow(patch, false)
+	given, err := borrowDocument(patch, false)
 	if err != nil {
 		return fail(err)
 	}

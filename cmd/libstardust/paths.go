@@ -24,23 +24,23 @@ type objectPath struct {
 	path    string
 }
 
-// inDatabase checks the arguments that calls by path share.
-func inDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, allowed C.stardust_flags) (objectPath, error) {
+// pathInDatabase checks the arguments that calls by path share.
+func pathInDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, allowed C.stardust_flags) (objectPath, error) {
 	d, err := openDatabase(handle)
 	if err != nil {
 		return objectPath{}, err
 	}
-	return d.at(path, flags, allowed)
+	return d.checkedPath(path, flags, allowed)
 }
 
-func (d *database) at(path *C.stardust_const_char, flags, allowed C.stardust_flags) (objectPath, error) {
+func (d *database) checkedPath(path *C.stardust_const_char, flags, allowed C.stardust_flags) (objectPath, error) {
 	if path == nil {
 		return objectPath{}, isNull("path")
 	}
 	return objectPath{d.db, d, d.objects(), withoutDots(C.GoString(path))}, checkFlags(flags, allowed)
 }
 
-func inSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (objectPath, error) {
+func pathInSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (objectPath, error) {
 	s, err := get[*snapshot](table, uint64(handle))
 	switch {
 	case err != nil:
@@ -67,13 +67,15 @@ func withoutDots(path string) string {
 
 func (p objectPath) tree() stardust.Tree { return p.objects.Tree() }
 
-func (p objectPath) refuse(code, why string) error {
+func (p objectPath) invalidError(code, why string) error {
 	return &stardust.Error{Status: stardust.StatusInvalidArgument, Code: code, Message: "path " + tree.Quote(p.path) + ": " + why}
 }
 
-func (p objectPath) isDirectory() error { return p.refuse(stardust.CodeIsDirectory, "is a directory") }
-func (p objectPath) notDirectory() error {
-	return p.refuse(stardust.CodeNotDirectory, "is not a directory")
+func (p objectPath) isDirectoryError() error {
+	return p.invalidError(stardust.CodeIsDirectory, "is a directory")
+}
+func (p objectPath) notDirectoryError() error {
+	return p.invalidError(stardust.CodeNotDirectory, "is not a directory")
 }
 
 func (p objectPath) resolve() (stardust.Record, error) {
@@ -84,7 +86,7 @@ func (p objectPath) resolve() (stardust.Record, error) {
 func (p objectPath) resolveFile() (stardust.Record, error) {
 	r, err := p.resolve()
 	if err == nil && r.Kind == stardust.KindDirectory {
-		err = p.isDirectory()
+		err = p.isDirectoryError()
 	}
 	return r, err
 }
@@ -92,12 +94,12 @@ func (p objectPath) resolveFile() (stardust.Record, error) {
 func (p objectPath) resolveDirectory() (stardust.Record, error) {
 	r, err := p.resolve()
 	if err == nil && r.Kind != stardust.KindDirectory {
-		err = p.notDirectory()
+		err = p.notDirectoryError()
 	}
 	return r, err
 }
 
-// node is a record to which a document can add members.
+// node is the JSON form of a record. Other types embed it to add members.
 type node struct {
 	Entity   int64               `json:"entity"`
 	Parent   int64               `json:"parent"`
@@ -108,7 +110,7 @@ type node struct {
 	Digest   stardust.Digest     `json:"digest,omitzero"`
 }
 
-// giveValue is give for what encoding/json can write.
+// giveValue returns a result with v as its document, encoded by encoding/json, or with the error.
 func giveValue(v any, err error) C.stardust_result {
 	if err != nil {
 		return fail(err)
@@ -127,7 +129,7 @@ func nodeDocument(r stardust.Record, err error) (*stardust.Document, error) {
 
 //export stardust_db_resolve
 func stardust_db_resolve(handle C.stardust_db, path *C.stardust_const_char, into *C.int64_t) C.stardust_result {
-	p, err := inDatabase(handle, path, 0, 0)
+	p, err := pathInDatabase(handle, path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
@@ -136,7 +138,7 @@ func stardust_db_resolve(handle C.stardust_db, path *C.stardust_const_char, into
 
 //export stardust_snapshot_resolve
 func stardust_snapshot_resolve(handle C.stardust_snapshot, path *C.stardust_const_char, into *C.int64_t) C.stardust_result {
-	p, err := inSnapshot(handle, path)
+	p, err := pathInSnapshot(handle, path)
 	if err != nil {
 		return fail(err)
 	}
@@ -156,7 +158,7 @@ func (p objectPath) entity(into *C.int64_t) error {
 
 //export stardust_db_stat
 func stardust_db_stat(handle C.stardust_db, path *C.stardust_const_char) C.stardust_result {
-	p, err := inDatabase(handle, path, 0, 0)
+	p, err := pathInDatabase(handle, path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
@@ -165,7 +167,7 @@ func stardust_db_stat(handle C.stardust_db, path *C.stardust_const_char) C.stard
 
 //export stardust_snapshot_stat
 func stardust_snapshot_stat(handle C.stardust_snapshot, path *C.stardust_const_char) C.stardust_result {
-	p, err := inSnapshot(handle, path)
+	p, err := pathInSnapshot(handle, path)
 	if err != nil {
 		return fail(err)
 	}
@@ -182,15 +184,15 @@ func (p objectPath) stat() (datedNode, error) {
 	if err != nil {
 		return datedNode{}, err
 	}
-	return p.dated(&info)
+	return p.withModTime(&info)
 }
 
-func (p objectPath) dated(info *stardust.FileInfo) (_ datedNode, err error) {
+func (p objectPath) withModTime(info *stardust.FileInfo) (_ datedNode, err error) {
 	r, modified := info.Record, info.ModTime()
 	year := modified.UTC().Year()
 	if year < 0 || year > 9999 { // RFC 3339 has four digits
 		if modified, err = p.db.RevisionTime(r.Revision); errors.Is(err, stardust.StatusNotFound) {
-			err = nil // the log has forgotten it
+			err = nil // the log has forgotten the revision's time
 		}
 	}
 	return datedNode{node(r), modified.UTC()}, err
@@ -198,7 +200,7 @@ func (p objectPath) dated(info *stardust.FileInfo) (_ datedNode, err error) {
 
 //export stardust_db_list
 func stardust_db_list(handle C.stardust_db, path, after *C.stardust_const_char, limit C.size_t) C.stardust_result {
-	p, err := inDatabase(handle, path, 0, 0)
+	p, err := pathInDatabase(handle, path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
@@ -207,7 +209,7 @@ func stardust_db_list(handle C.stardust_db, path, after *C.stardust_const_char, 
 
 //export stardust_snapshot_list
 func stardust_snapshot_list(handle C.stardust_snapshot, path, after *C.stardust_const_char, limit C.size_t) C.stardust_result {
-	p, err := inSnapshot(handle, path)
+	p, err := pathInSnapshot(handle, path)
 	if err != nil {
 		return fail(err)
 	}
@@ -218,7 +220,7 @@ func (p objectPath) list(after string, limit uint64) ([]node, error) {
 	return firstNodes(p.tree().ListAfter(p.path, after), limit)
 }
 
-// firstNodes returns those of a listing up to a limit, or all for 0.
+// firstNodes returns the first limit nodes of a listing, or all for 0.
 func firstNodes(listing iter.Seq2[stardust.Record, error], limit uint64) ([]node, error) {
 	page := []node{}
 	for r, err := range listing {
@@ -260,7 +262,7 @@ func deleteOptions(flags C.stardust_flags, expected, entity C.int64_t) *stardust
 
 //export stardust_db_make_directory
 func stardust_db_make_directory(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags) C.stardust_result {
-	p, err := inDatabase(handle, path, flags, mkdirFlags)
+	p, err := pathInDatabase(handle, path, flags, mkdirFlags)
 	if err != nil {
 		return fail(err)
 	}
@@ -274,8 +276,8 @@ func stardust_db_move(handle C.stardust_db, from, to *C.stardust_const_char, fla
 
 //export stardust_db_move_if
 func stardust_db_move_if(handle C.stardust_db, from, to *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
-	source, badFrom := inDatabase(handle, from, flags, C.STARDUST_EXCLUSIVE)
-	target, badTo := inDatabase(handle, to, 0, 0)
+	source, badFrom := pathInDatabase(handle, from, flags, C.STARDUST_EXCLUSIVE)
+	target, badTo := pathInDatabase(handle, to, 0, 0)
 	if err := cmp.Or(badFrom, badTo); err != nil {
 		return fail(err)
 	}
@@ -296,7 +298,7 @@ func stardust_db_remove_if(handle C.stardust_db, path *C.stardust_const_char, fl
 
 //export stardust_db_remove_if_entity
 func stardust_db_remove_if_entity(handle C.stardust_db, path *C.stardust_const_char, flags C.stardust_flags, expected, entity C.int64_t) C.stardust_result {
-	p, err := inDatabase(handle, path, flags, deleteFlags)
+	p, err := pathInDatabase(handle, path, flags, deleteFlags)
 	if err != nil {
 		return fail(err)
 	}

@@ -23,7 +23,7 @@ type result struct {
 	mu       sync.Mutex
 	document *document // gets a handle when it is taken
 	err      *stardust.Error
-	texts    *errorTexts // made when they are asked for
+	texts    *errorTexts // the error's C strings, made on first use
 	released bool
 }
 
@@ -35,7 +35,7 @@ func give(d *stardust.Document, err error) C.stardust_result {
 		return 0
 	}
 	if err == nil {
-		if handle := succeed(d); handle != 0 {
+		if handle := newSuccess(d); handle != 0 {
 			return handle
 		}
 	}
@@ -69,10 +69,10 @@ func hand[T ~uint64](into *T, o interface {
 	return 0
 }
 
-// fail is give without a document.
+// fail returns the result of a call that has only an error, or 0 for nil.
 func fail(err error) C.stardust_result { return give(nil, err) }
 
-// asError gives causes that come from elsewhere a status.
+// asError converts any error to a *stardust.Error, so that it has a status.
 func asError(err error) *stardust.Error {
 	if err == nil {
 		return nil
@@ -81,7 +81,7 @@ func asError(err error) *stardust.Error {
 		return &stardust.Error{Status: stardust.StatusUnavailable, Code: "would_wait", Err: catalog.ErrWouldWait}
 	}
 	if e, ok := errors.AsType[*stardust.Error](err); ok {
-		return withTimeout(e)
+		return withTimeoutCode(e)
 	}
 	if system.IsFull(err) {
 		return &stardust.Error{Status: stardust.StatusIO, Code: stardust.CodeNoSpace, Err: err}
@@ -89,8 +89,8 @@ func asError(err error) *stardust.Error {
 	return &stardust.Error{Status: stardust.StatusIO, Err: err}
 }
 
-// withTimeout gives a code to the error of a call whose milliseconds are over.
-func withTimeout(e *stardust.Error) *stardust.Error {
+// withTimeoutCode gives the code timed_out to an error that a deadline has caused.
+func withTimeoutCode(e *stardust.Error) *stardust.Error {
 	if e.Status != stardust.StatusCanceled || e.Code != "" || !errors.Is(e, context.DeadlineExceeded) {
 		return e
 	}
@@ -124,19 +124,19 @@ func (t *errorTexts) free() {
 //export libstardust_result_error
 func libstardust_result_error(handle C.stardust_result, into *C.stardust_error) C.stardust_status {
 	if handle == tableFullResult {
-		return plain(into, C.STARDUST_OUT_OF_MEMORY)
+		return bareStatus(into, C.STARDUST_OUT_OF_MEMORY)
 	}
 	r, err := get[*result](table, uint64(handle))
 	if err != nil {
-		return plain(into, statusOf(err))
+		return bareStatus(into, statusOf(err))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case r.released: // since it was looked up
-		return plain(into, C.STARDUST_CLOSED)
+	case r.released: // another thread has released the result since the lookup
+		return bareStatus(into, C.STARDUST_CLOSED)
 	case r.err == nil:
-		return plain(into, C.STARDUST_OK)
+		return bareStatus(into, C.STARDUST_OK)
 	case into != nil:
 		if r.texts == nil {
 			r.texts = newErrorTexts(r.err)
@@ -146,9 +146,9 @@ func libstardust_result_error(handle C.stardust_result, into *C.stardust_error) 
 	return C.stardust_status(r.err.Status)
 }
 
-// plain returns a status, after stardust_plain filled in the corresponding error, if
-// the caller wants one: a cgo call costs as much as the rest.
-func plain(into *C.stardust_error, status C.stardust_status) C.stardust_status {
+// bareStatus returns a status, and fills in a generic error for it if into is not nil. The test saves a cgo call, which
+// costs as much as all the rest.
+func bareStatus(into *C.stardust_error, status C.stardust_status) C.stardust_status {
 	if into != nil {
 		C.stardust_plain(into, status)
 	}
@@ -198,7 +198,7 @@ func libstardust_result_release(handle C.stardust_result) C.stardust_status {
 	return C.STARDUST_OK
 }
 
-// statusOf returns the status of a call that needs to say no more.
+// statusOf returns the status of an error, for the functions that return no result handle.
 func statusOf(err error) C.stardust_status {
 	if err == nil {
 		return C.STARDUST_OK
@@ -206,16 +206,16 @@ func statusOf(err error) C.stardust_status {
 	return C.stardust_status(asError(err).Status)
 }
 
-// successes returns the results that have a document and no error. They are kept in C's
-// memory, so that asking for the error, taking the document and releasing the result do not
-// enter Go. The handle of one is its document's with the kind changed. Its place holds that
-// handle, plus STARDUST_TAKEN once the document is taken, and 0 after the release.
+// successes returns the results that have a document and no error. They are kept in C's memory, so that asking for
+// the error, taking the document and releasing the result do not enter Go. Such a result's handle is its document's,
+// with the kind changed. Its slot holds that handle, plus STARDUST_TAKEN once the document is taken, and 0 after the
+// release.
 func successes() *[C.STARDUST_SUCCESSES]atomic.Uint64 {
 	return (*[C.STARDUST_SUCCESSES]atomic.Uint64)(unsafe.Pointer(&C.libstardust_successes))
 }
 
-// succeed returns the handle of a new success, or 0 when its place is in use.
-func succeed(d *stardust.Document) C.stardust_result {
+// newSuccess stores a successful result in C's memory, and returns its handle. It returns 0 if the slot is in use.
+func newSuccess(d *stardust.Document) C.stardust_result {
 	held := table.put(&document{value: d})
 	if held == 0 {
 		return 0
@@ -228,7 +228,8 @@ func succeed(d *stardust.Document) C.stardust_result {
 	return 0
 }
 
-// takenSuccesses counts the successes for which no document stands in the table.
+// takenSuccesses counts the unreleased successful results whose document has been taken. The handle table does not
+// count them.
 func takenSuccesses() (n int) {
 	for i := range successes() {
 		if successes()[i].Load()&C.STARDUST_TAKEN != 0 {

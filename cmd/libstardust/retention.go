@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/retain"
 )
 
-// forgetReport is a report as documents show it.
+// forgetReport is the JSON form of a [stardust.ForgetReport].
 type forgetReport struct {
 	Kept         int64 `json:"kept"`
 	Forgotten    int64 `json:"forgotten"`
@@ -38,7 +38,7 @@ func stardust_db_forget(handle C.stardust_db, options C.stardust_document, cance
 	if err != nil {
 		return fail(err)
 	}
-	given := &forgetting{ForgetOptions: stardust.ForgetOptions{Zone: time.Local}}
+	given := &forgetRequest{ForgetOptions: stardust.ForgetOptions{Zone: time.Local}}
 	if err := readOptions(options, given.set); err != nil {
 		return fail(err)
 	}
@@ -51,13 +51,13 @@ func stardust_db_forget(handle C.stardust_db, options C.stardust_document, cance
 	})
 }
 
-// forgetting has the options of a forget.
-type forgetting struct {
+// forgetRequest has the options of a forget.
+type forgetRequest struct {
 	stardust.ForgetOptions
 	endSeries []string
 }
 
-func (f *forgetting) set(name string, value stardust.Value) error {
+func (f *forgetRequest) set(name string, value stardust.Value) error {
 	ok := false
 	switch name {
 	case "dryRun":
@@ -70,7 +70,7 @@ func (f *forgetting) set(name string, value stardust.Value) error {
 	return checkOption(name, value, ok)
 }
 
-func (f *forgetting) run(ctx context.Context, db *stardust.DB) (*stardust.ForgetReport, error) {
+func (f *forgetRequest) run(ctx context.Context, db *stardust.DB) (*stardust.ForgetReport, error) {
 	if len(f.endSeries) > 0 {
 		return db.EndSeries(ctx, f.endSeries, &f.ForgetOptions)
 	}
@@ -97,7 +97,7 @@ func setRule(o *stardust.ForgetOptions, name string, value stardust.Value) (err 
 			break
 		}
 		if o.KeepWithin, err = parse.Retention(text); err != nil {
-			return refused(stardust.StatusInvalidArgument, "options: keepWithin: "+err.Error())
+			return newError(stardust.StatusInvalidArgument, "options: keepWithin: "+err.Error())
 		}
 	default:
 		return unknownOption(name)
@@ -111,7 +111,7 @@ func stardust_db_set_retention(handle C.stardust_db, policy C.stardust_document)
 	if err != nil {
 		return fail(err)
 	}
-	if _, err := borrow(policy, false); err != nil {
+	if _, err := borrowDocument(policy, false); err != nil {
 		return fail(err)
 	}
 	given := new(stardust.ForgetOptions)
@@ -131,7 +131,7 @@ func stardust_db_remove_retention(handle C.stardust_db) C.stardust_result {
 	return d.run(func() C.stardust_result { return fail(d.db.RemoveRetention(d.ctx, "")) })
 }
 
-// storedPolicy is a policy as documents show it.
+// storedPolicy is the JSON form of a retention policy.
 type storedPolicy struct {
 	KeepLast    int    `json:"keepLast,omitempty"`
 	KeepHourly  int    `json:"keepHourly,omitempty"`
@@ -165,7 +165,7 @@ func stardust_db_retention(handle C.stardust_db) C.stardust_result {
 
 //export stardust_db_erase
 func stardust_db_erase(handle C.stardust_db, path *C.stardust_const_char, options C.stardust_document, cancel C.stardust_cancel) C.stardust_result {
-	p, err := inDatabase(handle, path, 0, 0)
+	p, err := pathInDatabase(handle, path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}

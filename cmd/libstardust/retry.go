@@ -23,11 +23,11 @@ func libstardust_db_atomically(handle C.stardust_db, build C.stardust_build_fn, 
 	case build == nil:
 		return fail(isNull("build"))
 	case milliseconds < 0:
-		return fail(negativeMilliseconds())
+		return fail(negativeMillisecondsError())
 	}
-	ctx, cancel := limited(d.ctx, milliseconds)
+	ctx, cancel := withOptionalTimeout(d.ctx, milliseconds)
 	defer cancel()
-	var returned C.stardust_result // by the last call of build
+	var returned C.stardust_result // the result of the last call of build
 	var itsError error
 	result, err := d.db.Tree().WithContext(ctx).Atomically(func(edits *stardust.Batch) error {
 		C.stardust_result_release(returned)
@@ -37,15 +37,15 @@ func libstardust_db_atomically(handle C.stardust_db, build C.stardust_build_fn, 
 		if hand(&lent, b) != 0 {
 			return errorOf(tableFullResult)
 		}
-		defer func() { _, _ = end[*batch](table, uint64(lent)) }() // build may have ended it
+		defer func() { _, _ = end[*batch](table, uint64(lent)) }() // build may have released the batch itself
 		returned = C.stardust_run_build(build, own, lent)
 		itsError = errorOf(returned)
 		if itsError != nil {
 			return itsError
 		}
-		return b.incomplete()
+		return b.checkComplete()
 	})
-	if err != nil && err == itsError { // this very one, whose result may have a report
+	if err != nil && err == itsError { // return build's own result, which may have a report
 		return returned
 	}
 	C.stardust_result_release(returned)
@@ -55,19 +55,19 @@ func libstardust_db_atomically(handle C.stardust_db, build C.stardust_build_fn, 
 	return failEdit(err)
 }
 
-func negativeMilliseconds() error {
-	return refused(stardust.StatusInvalidArgument, "milliseconds: it cannot be negative")
+func negativeMillisecondsError() error {
+	return newError(stardust.StatusInvalidArgument, "milliseconds: it cannot be negative")
 }
 
-// limited is context.WithTimeout, for which 0 is none.
-func limited(ctx context.Context, milliseconds C.int64_t) (context.Context, context.CancelFunc) {
+// withOptionalTimeout returns a context that ends after some milliseconds. 0 means no timeout.
+func withOptionalTimeout(ctx context.Context, milliseconds C.int64_t) (context.Context, context.CancelFunc) {
 	if milliseconds == 0 {
 		return ctx, func() {}
 	}
 	return context.WithTimeout(ctx, duration(milliseconds))
 }
 
-// errorOf returns the error of a result, which stays live.
+// errorOf returns the error of a result, without releasing the result.
 func errorOf(handle C.stardust_result) error {
 	status := stardust.Status(C.stardust_result_error(handle, nil))
 	if status == C.STARDUST_OK {
@@ -75,7 +75,7 @@ func errorOf(handle C.stardust_result) error {
 	}
 	r, err := get[*result](table, uint64(handle))
 	if err != nil {
-		return refused(status, C.GoString(C.stardust_text_result(C.stardust_status(status))))
+		return newError(status, C.GoString(C.stardust_text_result(C.stardust_status(status))))
 	}
 	return r.err
 }
@@ -96,11 +96,11 @@ func stardust_batch_backoff(handle C.stardust_batch, conflicts C.int32_t, micros
 	return 0
 }
 
-// retry is the tries of one transaction.
+// retry is the object behind a stardust_retry, which hands out a batch for each attempt of one transaction.
 type retry struct {
 	entry
 	of     *database
-	ctx    context.Context //nolint:containedctx // of all its batches
+	ctx    context.Context //nolint:containedctx // the context of every attempt's batch
 	cancel context.CancelFunc
 
 	hasTried atomic.Bool
@@ -112,7 +112,7 @@ type retry struct {
 func (*retry) kind() kind { return kindRetry }
 
 func (r *retry) discard() {
-	r.cancel() // which ends the wait of a call that has the lock
+	r.cancel() // ends the wait of a call that holds r.mu
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.tries.Close()
@@ -127,9 +127,9 @@ func stardust_db_retry(handle C.stardust_db, milliseconds C.int64_t, into *C.sta
 	case into == nil:
 		return fail(isNull("retry"))
 	case milliseconds < 0:
-		return fail(negativeMilliseconds())
+		return fail(negativeMillisecondsError())
 	}
-	timed, stopTimer := limited(d.ctx, milliseconds)
+	timed, stopTimer := withOptionalTimeout(d.ctx, milliseconds)
 	ctx, cancel := context.WithCancel(timed)
 	r := &retry{of: d, ctx: ctx, tries: d.db.Tree().WithContext(ctx).NewRetry()}
 	r.cancel = func() {

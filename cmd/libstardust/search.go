@@ -18,7 +18,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/dust"
 )
 
-// search is a query under way.
+// search is the object behind a stardust_search: a running query.
 type search struct {
 	entry
 
@@ -63,11 +63,11 @@ func parseText(argument string, text *C.stardust_const_char) (*stardust.Document
 	}
 	parsed, err := stardust.Parse([]byte(C.GoString(text)), stardust.DUST)
 	if err != nil {
-		return nil, refused(stardust.StatusInvalidArgument, argument+": "+asError(err).Message)
+		return nil, newError(stardust.StatusInvalidArgument, argument+": "+asError(err).Message)
 	}
 	root, err := parsed.Root()
 	if err == nil && root.Kind() != stardust.ValueObject {
-		err = refused(stardust.StatusInvalidArgument, argument+": must be an object, not "+root.Kind().String())
+		err = newError(stardust.StatusInvalidArgument, argument+": must be an object, not "+root.Kind().String())
 	}
 	return parsed, err
 }
@@ -95,7 +95,7 @@ func parseSearchOptions(text *C.stardust_const_char) (*stardust.FindOptions, err
 	decoder.DisallowUnknownFields()
 	var options searchOptions
 	if err := cmp.Or(err, decoder.Decode(&options)); err != nil {
-		return nil, refused(stardust.StatusInvalidArgument, "options: "+err.Error())
+		return nil, newError(stardust.StatusInvalidArgument, "options: "+err.Error())
 	}
 	return new(stardust.FindOptions(options)), nil
 }
@@ -108,7 +108,7 @@ func stardust_find(handle C.stardust_view, path, filterText, optionsText *C.star
 		return fail(err)
 	}
 	var begun C.stardust_result
-	failed := inView(handle, path, func(view nodes, p objectPath) (err error) {
+	failed := readView(handle, path, func(view nodes, p objectPath) (err error) {
 		begin := func(into *C.stardust_search) (C.stardust_result, error) {
 			pages, err := view.Search(p.path, filter, options)
 			if err != nil {
@@ -120,7 +120,7 @@ func stardust_find(handle C.stardust_view, path, filterText, optionsText *C.star
 		case into != nil:
 			begun, err = begin(into)
 		case kindOf(uint64(handle)) == kindDB && p.of.background:
-			begun = p.of.handLater(func(into *C.stardust_search) C.stardust_result {
+			begun = p.of.handleFromJob(func(into *C.stardust_search) C.stardust_result {
 				handed, err := begin(into)
 				return cmp.Or(handed, fail(err))
 			})
@@ -144,7 +144,7 @@ func stardust_search_next(handle C.stardust_search, into **C.stardust_const_char
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.pages == nil {
-		return fail(refused(stardust.StatusClosed, "a search was already closed or released"))
+		return fail(newError(stardust.StatusClosed, "a search was already closed or released"))
 	}
 	page, count := s.nextPage()
 	if count == 0 && s.err != nil {

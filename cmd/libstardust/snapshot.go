@@ -26,9 +26,9 @@ func (*snapshot) kind() kind { return kindSnapshot }
 
 func (s *snapshot) discard() { s.unpin() }
 
-// pinned returns a view with its revision pinned. It asks for the view again if a forget came
-// between, since the latest revision is then another.
-func pinned(view func() (*stardust.Snapshot, error)) (s *stardust.Snapshot, unpin func(), err error) {
+// pinSnapshot returns a view with its revision pinned. It asks for the view again if its revision was forgotten before the
+// pin, since there is then a newer one.
+func pinSnapshot(view func() (*stardust.Snapshot, error)) (s *stardust.Snapshot, unpin func(), err error) {
 	for forgotten := int64(-1); ; forgotten = s.Revision() {
 		s, err = view()
 		if err != nil {
@@ -48,22 +48,22 @@ func stardust_db_as_of(handle C.stardust_db, revision C.int64_t, into *C.stardus
 
 //export stardust_db_as_of_name
 func stardust_db_as_of_name(handle C.stardust_db, name *C.stardust_const_char, into *C.stardust_snapshot) C.stardust_result {
-	d, text, err := withName(handle, name)
+	d, text, err := databaseAndName(handle, name)
 	if err != nil {
 		return fail(err)
 	}
 	if into != nil || !d.background {
 		return newSnapshot(handle, into, func(db *stardust.DB) (*stardust.Snapshot, error) { return asOfName(context.Background(), db, text) })
 	}
-	return d.handLater(func(into *C.stardust_snapshot) C.stardust_result {
-		return d.handSnapshot(into, func(db *stardust.DB) (*stardust.Snapshot, error) { return asOfName(d.ctx, db, text) })
+	return d.handleFromJob(func(into *C.stardust_snapshot) C.stardust_result {
+		return d.giveSnapshot(into, func(db *stardust.DB) (*stardust.Snapshot, error) { return asOfName(d.ctx, db, text) })
 	})
 }
 
 func asOfName(ctx context.Context, db *stardust.DB, name string) (s *stardust.Snapshot, err error) {
-	err = db.Replica().BeforeDecision(ctx) // another machine may have made what it names
+	err = db.Replica().BeforeDecision(ctx) // another machine may have made the named tag or revision
 	if ctx.Err() != nil {
-		return nil, refused(stardust.StatusCanceled, "the wait for the bucket was canceled")
+		return nil, newError(stardust.StatusCanceled, "the wait for the bucket was canceled")
 	}
 	if err != nil {
 		return nil, err
@@ -94,11 +94,11 @@ func newSnapshot(handle C.stardust_db, into *C.stardust_snapshot, view func(*sta
 	if err != nil {
 		return fail(err)
 	}
-	return d.handSnapshot(into, view)
+	return d.giveSnapshot(into, view)
 }
 
-func (d *database) handSnapshot(into *C.stardust_snapshot, view func(*stardust.DB) (*stardust.Snapshot, error)) C.stardust_result {
-	s, unpin, err := pinned(func() (*stardust.Snapshot, error) { return view(d.db) })
+func (d *database) giveSnapshot(into *C.stardust_snapshot, view func(*stardust.DB) (*stardust.Snapshot, error)) C.stardust_result {
+	s, unpin, err := pinSnapshot(func() (*stardust.Snapshot, error) { return view(d.db) })
 	if err != nil {
 		return fail(err)
 	}
@@ -124,7 +124,7 @@ func stardust_snapshot_plugin_call(handle C.stardust_snapshot, plugin, operation
 	if err != nil {
 		return fail(err)
 	}
-	return give(pluginCall(callOf(s.of, s.view.Objects()), plugin, operation, request))
+	return give(pluginCall(pluginCaller(s.of, s.view.Objects()), plugin, operation, request))
 }
 
 //export stardust_snapshot_call
@@ -136,7 +136,7 @@ func stardust_snapshot_call(handle C.stardust_snapshot, plugin, operation *C.sta
 	if err != nil {
 		return fail(err)
 	}
-	returned, err := pluginCall(callOf(s.of, s.view.Objects()), plugin, operation, request)
+	returned, err := pluginCall(pluginCaller(s.of, s.view.Objects()), plugin, operation, request)
 	if err != nil {
 		return fail(err)
 	}
@@ -161,8 +161,8 @@ func stardust_snapshot_release(handle C.stardust_snapshot) C.stardust_status {
 	return statusOf(err)
 }
 
-// withName checks the arguments that the calls on tags and revision names share.
-func withName(handle C.stardust_db, name *C.stardust_const_char) (*database, string, error) {
+// databaseAndName checks the arguments that the calls on tags and revision names share.
+func databaseAndName(handle C.stardust_db, name *C.stardust_const_char) (*database, string, error) {
 	d, err := openDatabase(handle)
 	if err != nil {
 		return nil, "", err
@@ -178,7 +178,7 @@ func stardust_db_find_revision(handle C.stardust_db, name *C.stardust_const_char
 	if into == nil {
 		return fail(isNull("revision"))
 	}
-	d, text, err := withName(handle, name)
+	d, text, err := databaseAndName(handle, name)
 	if err != nil {
 		return fail(err)
 	}
@@ -192,7 +192,7 @@ func stardust_db_find_revision(handle C.stardust_db, name *C.stardust_const_char
 
 //export stardust_db_set_tag
 func stardust_db_set_tag(handle C.stardust_db, name *C.stardust_const_char, revision C.int64_t) C.stardust_result {
-	d, tag, err := withName(handle, name)
+	d, tag, err := databaseAndName(handle, name)
 	if err != nil {
 		return fail(err)
 	}
@@ -201,7 +201,7 @@ func stardust_db_set_tag(handle C.stardust_db, name *C.stardust_const_char, revi
 
 //export stardust_db_remove_tag
 func stardust_db_remove_tag(handle C.stardust_db, name *C.stardust_const_char) C.stardust_result {
-	d, tag, err := withName(handle, name)
+	d, tag, err := databaseAndName(handle, name)
 	if err != nil {
 		return fail(err)
 	}

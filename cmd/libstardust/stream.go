@@ -17,7 +17,7 @@ type stream struct {
 	entry
 	content
 	of *database // nil for the reader of a file
-	// position is held while a call moves it: one read in C may take several in Go.
+	// position is held while a call moves the stream's position: one read in C may take several in Go.
 	position sync.Mutex
 }
 
@@ -34,7 +34,7 @@ func (*stream) kind() kind { return kindStream }
 
 func (s *stream) discard() { _ = s.Close() }
 
-func openStream(handle C.stardust_stream) (*stream, error) {
+func streamOf(handle C.stardust_stream) (*stream, error) {
 	return get[*stream](table, uint64(handle))
 }
 
@@ -51,7 +51,7 @@ func stardust_db_plugin_stream_open(handle C.stardust_db, plugin, operation *C.s
 	if err != nil {
 		return fail(err)
 	}
-	r, err := borrow(request, true)
+	r, err := borrowDocument(request, true)
 	if err != nil {
 		return fail(err)
 	}
@@ -64,11 +64,11 @@ func stardust_db_plugin_stream_open(handle C.stardust_db, plugin, operation *C.s
 
 //export libstardust_stream_write
 func libstardust_stream_write(handle C.stardust_stream, data C.uintptr_t, length C.size_t) C.stardust_result {
-	s, err := openStream(handle)
+	s, err := streamOf(handle)
 	if err != nil {
 		return fail(err)
 	}
-	source, err := s.of.keep(data, length)
+	source, err := s.of.bytesForJob(data, length)
 	if err != nil {
 		return fail(err)
 	}
@@ -80,11 +80,11 @@ func libstardust_stream_write(handle C.stardust_stream, data C.uintptr_t, length
 
 //export libstardust_stream_write_at
 func libstardust_stream_write_at(handle C.stardust_stream, data C.uintptr_t, length C.size_t, offset C.int64_t) C.stardust_result {
-	w, err := openWriter(handle)
+	w, err := fileWriterOf(handle)
 	if err != nil {
 		return fail(err)
 	}
-	source, err := w.target.of.keep(data, length)
+	source, err := w.target.of.bytesForJob(data, length)
 	if err != nil {
 		return fail(err)
 	}
@@ -93,28 +93,28 @@ func libstardust_stream_write_at(handle C.stardust_stream, data C.uintptr_t, len
 
 //export stardust_stream_truncate
 func stardust_stream_truncate(handle C.stardust_stream, size C.int64_t) C.stardust_result {
-	w, err := openWriter(handle)
+	w, err := fileWriterOf(handle)
 	if err != nil {
 		return fail(err)
 	}
 	return w.target.of.run(func() C.stardust_result { return fail(w.truncate(int64(size))) })
 }
 
-func openWriter(handle C.stardust_stream) (*fileWriter, error) {
-	s, err := openStream(handle)
+func fileWriterOf(handle C.stardust_stream) (*fileWriter, error) {
+	s, err := streamOf(handle)
 	if err != nil {
 		return nil, err
 	}
 	w, writes := s.content.(*fileWriter)
 	if !writes {
-		return nil, refused(stardust.StatusInvalidArgument, "the stream does not write a file")
+		return nil, newError(stardust.StatusInvalidArgument, "the stream does not write a file")
 	}
 	return w, nil
 }
 
 //export stardust_stream_finish
 func stardust_stream_finish(handle C.stardust_stream) C.stardust_result {
-	s, err := openStream(handle)
+	s, err := streamOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -142,17 +142,17 @@ func read(handle C.stardust_stream, buffer C.uintptr_t, length C.size_t, count *
 		return fail(isNull("count"))
 	}
 	*count = 0
-	s, err := openStream(handle)
+	s, err := streamOf(handle)
 	if err != nil {
 		return fail(err)
 	}
-	into, err := view(buffer, length)
+	into, err := callerBytes(buffer, length)
 	if err != nil {
 		return fail(err)
 	}
 	n, err := fn(s, into)
 	*count = C.size_t(n)
-	if err == io.EOF || err == io.ErrUnexpectedEOF { // a wrapped one is a failed fetch
+	if err == io.EOF || err == io.ErrUnexpectedEOF { // not errors.Is: a wrapped EOF means that a fetch failed
 		return 0 // count tells the caller about the end
 	}
 	return fail(err)
@@ -160,7 +160,7 @@ func read(handle C.stardust_stream, buffer C.uintptr_t, length C.size_t, count *
 
 //export stardust_stream_seek
 func stardust_stream_seek(handle C.stardust_stream, offset C.int64_t, whence C.stardust_whence, position *C.int64_t) C.stardust_result {
-	s, err := openStream(handle)
+	s, err := streamOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -181,7 +181,7 @@ func stardust_stream_size(handle C.stardust_stream, size *C.int64_t) C.stardust_
 	if size == nil {
 		return fail(isNull("size"))
 	}
-	s, err := openStream(handle)
+	s, err := streamOf(handle)
 	if err != nil {
 		return fail(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
-// transferReport is a report as documents show it.
+// transferReport is the JSON form of a [stardust.TransferReport].
 type transferReport struct {
 	Directories int64     `json:"directories"`
 	Files       int64     `json:"files"`
@@ -33,7 +33,7 @@ type transferReport struct {
 	Warnings    []warning `json:"warnings,omitempty"`
 }
 
-// warning is the objection of a guard that did not refuse.
+// warning is the JSON form of a safety check that warned about a transfer without stopping it.
 type warning struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
@@ -56,18 +56,18 @@ func newTransferReport(r *stardust.TransferReport) *transferReport {
 		r.Moved, r.Removed, r.Excluded, nil,
 	}
 	for _, err := range r.Warnings {
-		objection, _ := errors.AsType[*stardust.Error](err) // each is one
-		shown.Warnings = append(shown.Warnings, warning{objection.Code, escaped(objection.Message)})
+		objection, _ := errors.AsType[*stardust.Error](err) // every warning is an *Error
+		shown.Warnings = append(shown.Warnings, warning{objection.Code, escapeInvalidUTF8(objection.Message)})
 	}
 	for _, p := range r.Problems {
-		shown.Problems = append(shown.Problems, problem{escaped(p.Path), escaped(p.Err.Error()), p.Skipped})
+		shown.Problems = append(shown.Problems, problem{escapeInvalidUTF8(p.Path), escapeInvalidUTF8(p.Err.Error()), p.Skipped})
 	}
 	return shown
 }
 
-// escaped returns text that documents can hold; bytes that are not UTF-8 are written as
+// escapeInvalidUTF8 returns text that documents can hold; bytes that are not UTF-8 are written as
 // \x and two digits.
-func escaped(s string) string {
+func escapeInvalidUTF8(s string) string {
 	if utf8.ValidString(s) {
 		return s
 	}
@@ -82,7 +82,7 @@ func stardust_db_import(handle C.stardust_db, from *C.stardust_const_char, into 
 
 //export stardust_db_import_path
 func stardust_db_import_path(handle C.stardust_db, from, into *C.stardust_const_char, options C.stardust_document, watch *C.stardust_const_watch) C.stardust_result {
-	p, err := inDatabase(handle, into, 0, 0)
+	p, err := pathInDatabase(handle, into, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
@@ -98,7 +98,8 @@ func (p objectPath) directoryToFill() (int64, error) {
 	return r.Entity, err
 }
 
-// importInto asks for the target last, so that no directory is made for an import that is refused.
+// importInto imports a local directory. It calls target last, so that no directory is made for an import that is
+// refused.
 func importInto(handle C.stardust_db, from *C.stardust_const_char, target func() (int64, error), options C.stardust_document, watch *C.stardust_const_watch) C.stardust_result {
 	if from == nil {
 		return fail(isNull("from"))
@@ -113,7 +114,7 @@ func importInto(handle C.stardust_db, from *C.stardust_const_char, target func()
 	}
 	source, calls := C.GoString(from), callbacksOf(watch)
 	run := func() C.stardust_result { return d.importFrom(source, target, given, calls) }
-	if calls.none() {
+	if calls.isEmpty() {
 		return d.run(run)
 	}
 	return run()
@@ -125,13 +126,13 @@ func (d *database) importFrom(source string, target func() (int64, error), given
 		return fail(sourceError(err))
 	}
 	defer root.Close()
-	return watched(d, calls, func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+	return runWithCallbacks(d, calls, func(ctx context.Context, w *watcher) (*stardust.Document, error) {
 		into, err := target()
 		if err != nil {
 			return withReport(newTransferReport(nil), err)
 		}
 		report, err := d.db.Tree().Import(ctx, root.FS(), into, &stardust.ImportOptions{
-			Workers: given.workers, Host: given.host, Progress: w.transferred(), Problem: w.left(),
+			Workers: given.workers, Host: given.host, Progress: w.transferProgress(), Problem: w.transferProblem(),
 			Exclude: given.exclude, Delete: given.delete, DeleteExcluded: given.deleteExcluded, Guards: given.guards,
 		})
 		return withReport(newTransferReport(report), err)
@@ -164,9 +165,9 @@ func export(d *database, objects stardust.Objects, entity C.int64_t, to *C.stard
 		return fail(err)
 	}
 	target := C.GoString(to)
-	return watched(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+	return runWithCallbacks(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
 		report, err := objects.Tree().Export(ctx, int64(entity), target, &stardust.ExportOptions{
-			Workers: given.workers, Replace: given.replace, Progress: w.transferred(), Problem: w.left(),
+			Workers: given.workers, Replace: given.replace, Progress: w.transferProgress(), Problem: w.transferProblem(),
 			Exclude: given.exclude, Delete: given.delete, DeleteExcluded: given.deleteExcluded, Guards: given.guards,
 		})
 		return withReport(newTransferReport(report), err)

@@ -20,7 +20,7 @@ import (
 type Appender struct {
 	db *stardust.DB
 	// Appends to one path take turns, or all but one would do their work in vain.
-	turns [64]chan struct{} // each has a token while it is taken
+	turns [64]chan struct{} // locks, chosen by the path's hash; a full channel is locked
 	seed  maphash.Seed
 }
 
@@ -49,14 +49,14 @@ func (a *Appender) Append(ctx context.Context, name string, more *io.SectionRead
 	}
 	var written stardust.Record
 	err := a.db.RetryInTurn(ctx, func(ctx context.Context) (overtaken bool, err error) {
-		written, overtaken, err = try(ctx, a.db.Tree().WithContext(ctx), name, io.NewSectionReader(more, 0, more.Size()), options)
+		written, overtaken, err = tryAppend(ctx, a.db.Tree().WithContext(ctx), name, io.NewSectionReader(more, 0, more.Size()), options)
 		return overtaken && !hasCondition(&options), err
 	})
 	return written, err
 }
 
-// try also reports whether it failed because of another write to the path.
-func try(ctx context.Context, tree stardust.Tree, name string, content io.Reader, options stardust.PutOptions) (_ stardust.Record, overtaken bool, _ error) {
+// tryAppend makes one attempt to append. overtaken reports that it failed because of another write to the path.
+func tryAppend(ctx context.Context, tree stardust.Tree, name string, content io.Reader, options stardust.PutOptions) (_ stardust.Record, overtaken bool, _ error) {
 	var old stardust.Record
 	file, err := tree.OpenFile(name)
 	if err == nil {
@@ -76,8 +76,8 @@ func try(ctx context.Context, tree stardust.Tree, name string, content io.Reader
 
 func hasCondition(o *stardust.PutOptions) bool { return o.New || o.ExpectedRevision != 0 }
 
-// RequireUnchanged gives options that have no condition the one that a file is still as it was. The
-// zero Record stands for no file. An expected revision is always that of this file, and of no other.
+// RequireUnchanged makes a put conditional on the file still being the version was, unless the options have a
+// condition already. The zero Record stands for no file. An expected revision is also tied to that file's entity.
 func RequireUnchanged(o *stardust.PutOptions, was stardust.Record) {
 	if !hasCondition(o) {
 		o.New, o.ExpectedRevision = was.Entity == 0, was.Revision
