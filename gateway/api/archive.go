@@ -24,7 +24,7 @@ const (
 	typeTar = "application/x-tar"
 	typeZip = "application/zip"
 
-	// The content of up to so many entries is fetched from a bucket together.
+	// groupEntries is the most entries of an archive whose content is fetched from a bucket together.
 	groupEntries = 2048
 )
 
@@ -39,7 +39,7 @@ func (h *Handler) archive(w http.ResponseWriter, r *http.Request, directory star
 	header := w.Header()
 	header.Set("Cache-Control", "no-cache")
 	header.Set("Content-Disposition", disposition("attachment", cmp.Or(directory.Name, "files")+"."+format))
-	sent := &sentWriter{w: w}
+	sent := &countingWriter{w: w}
 	var archive archiveWriter
 	if format == "tar" {
 		header.Set("Content-Type", typeTar)
@@ -53,18 +53,18 @@ func (h *Handler) archive(w http.ResponseWriter, r *http.Request, directory star
 		err = archive.Close()
 	}
 	if err != nil && sent.err == nil {
-		h.brokenOff(w, r, sent.n == 0, err)
+		h.abortResponse(w, r, sent.n == 0, err)
 	}
 }
 
-// sentWriter notes whether anything was sent, and whether that failed.
-type sentWriter struct {
+// countingWriter counts the bytes of a response that were sent, and keeps the error of a failed write.
+type countingWriter struct {
 	w   io.Writer
 	n   int64
 	err error
 }
 
-func (s *sentWriter) Write(p []byte) (int, error) {
+func (s *countingWriter) Write(p []byte) (int, error) {
 	n, err := s.w.Write(p)
 	s.n += int64(n)
 	if err != nil {
@@ -73,7 +73,7 @@ func (s *sentWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// archiveWriter is a format of archives.
+// archiveWriter writes an archive in one format, tar or zip.
 type archiveWriter interface {
 	// add begins an entry, and returns where a regular file's content goes.
 	add(e *archiveEntry) (io.Writer, error)
@@ -82,11 +82,11 @@ type archiveWriter interface {
 
 // archiveEntry is a file, directory or symbolic link in an archive.
 type archiveEntry struct {
-	path     string // of a directory, with a slash at the end
+	path     string // a directory's path ends in a slash
 	mode     fs.FileMode
 	modified time.Time
-	size     int64  // of a regular file
-	target   string // of a link
+	size     int64  // only for a regular file
+	target   string // only for a symbolic link
 }
 
 // writeArchive writes everything beneath a directory, or only some paths there.
@@ -94,7 +94,7 @@ func (h *Handler) writeArchive(ctx context.Context, tree stardust.Tree, director
 	if len(only) == 0 {
 		return h.writeTrees(ctx, tree, []int64{directory.Entity}, []string{""}, archive)
 	}
-	// All are looked up first: once the answer has begun, an error can only break it off.
+	// All paths are looked up first: once the answer has begun, an error can only break it off.
 	names, entities, seen := make([]string, 0, len(only)), make([]int64, 0, len(only)), make(map[int64]bool)
 	for _, name := range only {
 		node, err := lookUp(tree, directory, name)
@@ -102,7 +102,7 @@ func (h *Handler) writeArchive(ctx context.Context, tree stardust.Tree, director
 			return err
 		}
 		if !seen[node.Entity] {
-			names, entities, seen[node.Entity] = append(names, trim(name)), append(entities, node.Entity), true
+			names, entities, seen[node.Entity] = append(names, trimSlashes(name)), append(entities, node.Entity), true
 		}
 	}
 	return h.writeTrees(ctx, tree, entities, names, archive)
@@ -110,7 +110,7 @@ func (h *Handler) writeArchive(ctx context.Context, tree stardust.Tree, director
 
 // lookUp returns the node at a path beneath a directory.
 func lookUp(tree stardust.Tree, node stardust.Record, path string) (_ stardust.Record, err error) {
-	for name := range strings.SplitSeq(trim(path), "/") {
+	for name := range strings.SplitSeq(trimSlashes(path), "/") {
 		if node, err = tree.Lookup(node.Entity, name); err != nil {
 			break
 		}
@@ -118,8 +118,8 @@ func lookUp(tree stardust.Tree, node stardust.Record, path string) (_ stardust.R
 	return node, err
 }
 
-// writeTrees writes nodes and what is beneath them, each under a name; the empty one leaves
-// the node itself out.
+// writeTrees adds nodes and their descendants to an archive, each under a name. For an empty name it adds only the
+// descendants.
 func (h *Handler) writeTrees(ctx context.Context, tree stardust.Tree, entities []int64, names []string, archive archiveWriter) error {
 	var group []stardust.Entry
 	for i, name := range names {
@@ -181,7 +181,7 @@ func (h *Handler) writeEntry(ctx context.Context, tree stardust.Tree, entry star
 	if err != nil {
 		return err
 	}
-	defer func() { _ = content.Close() }() // always nil
+	defer func() { _ = content.Close() }() // this Close cannot fail
 	if kept.Symlink && e.size <= attributes.MaxTarget {
 		target, err := io.ReadAll(content)
 		if err != nil {
@@ -203,7 +203,7 @@ func (t *tarWriter) add(e *archiveEntry) (io.Writer, error) {
 	if e.target != "" {
 		header.Typeflag, header.Linkname = tar.TypeSymlink, e.target
 	}
-	return t.Writer, t.WriteHeader(&header) // which tells files from directories by the name
+	return t.Writer, t.WriteHeader(&header) // package tar recognizes a directory by its trailing slash
 }
 
 type zipWriter struct{ *zip.Writer }
@@ -233,7 +233,7 @@ func (h *Handler) addArchives() {
 			queryParam("format", &huma.Schema{Type: "string", Enum: []any{"tar", "zip"}}, "The default is zip."),
 		},
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/x-www-form-urlencoded": {Schema: h.schema(ArchiveForm{})}}},
-		Responses:   map[string]*huma.Response{"200": {Description: "The archive", Content: binary(typeTar, typeZip)}, "default": h.problem()},
+		Responses:   map[string]*huma.Response{"200": {Description: "The archive", Content: binaryContent(typeTar, typeZip)}, "default": h.problem()},
 	}, func(w http.ResponseWriter, r *http.Request) {
 		if err := h.postArchive(w, r); err != nil {
 			writeProblem(w, r, err)
@@ -259,8 +259,8 @@ func (h *Handler) postArchive(w http.ResponseWriter, r *http.Request) error {
 	} else if r.ContentLength >= 0 {
 		most = r.ContentLength
 	}
-	if most > freeDocument { // the paths stay in memory while the archive is sent
-		release, err := h.documentBytes.reserve(r.Context(), most)
+	if most > maxUnreservedDocument { // the paths stay in memory while the archive is sent
+		release, err := h.documentBudget.reserve(r.Context(), most)
 		if err != nil {
 			return err
 		}
@@ -273,8 +273,8 @@ func (h *Handler) postArchive(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// maxOnly bounds the paths of an ArchiveForm.
-const maxOnly = 1 << 20
+// maxArchivePaths bounds the paths of an ArchiveForm.
+const maxArchivePaths = 1 << 20
 
 // pathsOfForm reads the paths of an ArchiveForm.
 func pathsOfForm(body io.Reader) (only []string, err error) {
@@ -284,7 +284,7 @@ func pathsOfForm(body io.Reader) (only []string, err error) {
 	}
 	form, err := url.ParseQuery(string(text))
 	list := []byte(form.Get("only"))
-	if err != nil || len(form) != 1 || countValues(list) > maxOnly+1 || json.Unmarshal(list, &only) != nil || len(only) == 0 {
+	if err != nil || len(form) != 1 || countValues(list) > maxArchivePaths+1 || json.Unmarshal(list, &only) != nil || len(only) == 0 {
 		return nil, badRequest("only: give a form with this one field, a JSON array of at most 1048576 paths")
 	}
 	return only, nil

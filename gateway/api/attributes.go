@@ -61,7 +61,7 @@ func (a shownAttributes) size() (bytes int) {
 	return bytes
 }
 
-func linkShowsNoAttributes() error {
+func linkAttributesError() error {
 	return newProblem(stardust.StatusUnavailable, codeBounded, "a link shows no attributes", http.StatusForbidden)
 }
 
@@ -75,7 +75,7 @@ func attributesToWrite(ctx context.Context, text string) (*stardust.Document, er
 		return nil, nil
 	}
 	if isLink(ctx) {
-		return nil, linkShowsNoAttributes()
+		return nil, linkAttributesError()
 	}
 	document, err := stardust.Parse([]byte(text), stardust.JSON)
 	if err != nil {
@@ -90,13 +90,13 @@ func attributesToWrite(ctx context.Context, text string) (*stardust.Document, er
 
 func serveAttributes(find func(http.ResponseWriter, *http.Request) (shownAttributes, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		fresh(func(r *http.Request) (shownAttributes, error) { return find(w, r) })(w, r)
+		serveUncached(func(r *http.Request) (shownAttributes, error) { return find(w, r) })(w, r)
 	}
 }
 
 func (h *Handler) readAttributes(w http.ResponseWriter, r *http.Request) (shownAttributes, error) {
 	if isLink(r.Context()) {
-		return nil, linkShowsNoAttributes()
+		return nil, linkAttributesError()
 	}
 	snapshot, err := h.snapshot(r) // so that the revision is that of the attributes
 	if err != nil {
@@ -112,17 +112,17 @@ func (h *Handler) readAttributes(w http.ResponseWriter, r *http.Request) (shownA
 		return nil, err
 	}
 	w.Header().Set("Stardust-Revision", strconv.FormatInt(record.Revision, 10))
-	return show(grant.From(r.Context()), all)
+	return readableAttributes(grant.From(r.Context()), all)
 }
 
 func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shownAttributes, error) {
 	ctx := r.Context()
-	done, err := h.admit(w, r, documentRoute{may: mayWrite})
+	done, err := h.admitDocument(w, r, documentRoute{authorize: mayWrite})
 	defer done()
 	if err != nil {
 		return nil, err
 	}
-	matched, err := expected(h.now(ctx), r)
+	matched, err := ifMatchRecord(h.currentTree(ctx), r)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shown
 		return nil, err
 	}
 	defer patch.Close()
-	record, err := h.now(ctx).Resolve(pathOf(r))
+	record, err := h.currentTree(ctx).Resolve(pathOf(r))
 	if err != nil {
 		return nil, err
 	}
@@ -153,11 +153,11 @@ func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shown
 	if err != nil {
 		return nil, preconditionFailed(r, err)
 	}
-	return show(grant.From(ctx), all)
+	return readableAttributes(grant.From(ctx), all)
 }
 
-// expectedRevision returns the revision that the node must have by that parameter, or else the one
-// that If-Match has matched.
+// expectedRevision returns the query parameter expectedRevision or, without it, the revision that If-Match has
+// matched.
 func expectedRevision(r *http.Request, matched int64) (int64, error) {
 	query := r.URL.Query()
 	if !query.Has("expectedRevision") {
@@ -181,7 +181,7 @@ func checkPatch(g *grant.Grant, kind stardust.RecordKind, patch *stardust.Docume
 			continue
 		}
 		if err := tree.CheckAttribute(name); err != nil && name != catalog.AttributeDigest {
-			return badRequest(err.Error()) // nobody may
+			return badRequest(err.Error()) // no account may set this attribute
 		}
 		message := tree.Quote(name) + ": this user or token may not change that attribute; names without a slash are free"
 		return newProblem(stardust.StatusUnavailable, codeForbidden, message, http.StatusForbidden)
@@ -189,8 +189,8 @@ func checkPatch(g *grant.Grant, kind stardust.RecordKind, patch *stardust.Docume
 	return nil
 }
 
-// mayPatch lists what is an account's own to change. Whatever it does not list is refused, so
-// an attribute to which Stardust gives a meaning is safe without a change here.
+// mayPatch reports whether an account may change an attribute. Whatever is not listed here is refused, so an
+// attribute to which Stardust gives a meaning is safe without a change here.
 func mayPatch(g *grant.Grant, kind stardust.RecordKind, name string) bool {
 	switch name {
 	case attributes.NameHTTP, attributes.NameMetadata, attributes.NameTags:
@@ -205,7 +205,7 @@ func mayPatch(g *grant.Grant, kind stardust.RecordKind, name string) bool {
 	return !g.Bounded() && namespace != "stardust" && namespace != "object-store"
 }
 
-// mayRead lists what an account is shown.
+// mayRead reports whether an account may see an attribute.
 func mayRead(g *grant.Grant, name string) bool {
 	switch name {
 	case catalog.AttributeDigest, catalog.AttributeName, catalog.AttributeParent,
@@ -215,8 +215,8 @@ func mayRead(g *grant.Grant, name string) bool {
 	return !g.Bounded() || !strings.Contains(name, "/")
 }
 
-// show returns the attributes that an account may read, and closes the document.
-func show(g *grant.Grant, all *stardust.Document) (shownAttributes, error) {
+// readableAttributes returns the attributes that an account may read, and closes the document.
+func readableAttributes(g *grant.Grant, all *stardust.Document) (shownAttributes, error) {
 	defer all.Close()
 	var shown shownAttributes
 	if err := all.Decode(&shown); err != nil {

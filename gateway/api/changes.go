@@ -49,7 +49,7 @@ func (h *Handler) changes(w http.ResponseWriter, r *http.Request) {
 	next, err := h.firstChange(r)
 	var since int64
 	if err == nil {
-		_, since, err = h.visible(r.Context(), next-1)
+		_, since, err = h.visibleHistory(r.Context(), next-1)
 	}
 	if err != nil {
 		writeProblem(w, r, err)
@@ -66,10 +66,10 @@ func (h *Handler) changes(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Accel-Buffering", "no") // a proxy's buffer would delay events
 	w.WriteHeader(http.StatusOK)
 	_, err = fmt.Fprintf(w, "id: %d\nevent: ready\ndata: {\"revision\":%d}\n\n", id, next-1)
-	h.follow(w, r, next, err)
+	h.streamChanges(w, r, next, err)
 }
 
-func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err error) {
+func (h *Handler) streamChanges(w http.ResponseWriter, r *http.Request, next int64, err error) {
 	flush := http.NewResponseController(w)
 	poll := time.NewTicker(changePoll)
 	defer poll.Stop()
@@ -90,7 +90,7 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 			}
 			stamp := h.stampHistory(r.Context(), known)
 			if stamp.forgets != known.forgets || stamp.tags != known.tags {
-				_, _ = fmt.Fprint(w, ": history changed\n\n") // the flush fails too
+				_, _ = fmt.Fprint(w, ": history changed\n\n") // if this fails, the next flush reports it
 			}
 			known = stamp
 			if !h.db.Replica().MayHaveCommitsAfter(r.Context(), next-1) {
@@ -98,13 +98,14 @@ func (h *Handler) follow(w http.ResponseWriter, r *http.Request, next int64, err
 			}
 			var broken error
 			if next, broken, err = h.sendChanges(w, r, next); broken != nil {
-				h.brokenOff(w, r, false, broken)
+				h.abortResponse(w, r, false, broken)
 			}
 		}
 	}
 }
 
-// historyStamp has what no event tells of, as of a revision.
+// historyStamp records the state of the tags and forgets at a revision, so that a stream notices changes that have no
+// event.
 type historyStamp struct {
 	revision, forgets int64
 	tags              string
@@ -122,7 +123,7 @@ func (h *Handler) stampHistory(ctx context.Context, stamp historyStamp) historyS
 
 // eventID returns the id of the event of a revision.
 func (h *Handler) eventID(r *http.Request, revision int64) (int64, error) {
-	if flag(r, "cursors") {
+	if boolParam(r, "cursors") {
 		return history.Cursor(h.db, revision)
 	}
 	return revision, nil
@@ -162,11 +163,11 @@ func (h *Handler) sendChanges(w http.ResponseWriter, r *http.Request, from int64
 	if err != nil || latest.Revision() < from {
 		return from, err, nil
 	}
-	top, err := h.root(r.Context()) // after the snapshot, so that it is no older than the commits
+	top, err := h.grantRoot(r.Context()) // after the snapshot, so that it is no older than the commits
 	if err != nil {
 		return from, err, nil
 	}
-	options := &history.ChangesOptions{Scope: top.scope(trim(pathOf(r))), Limit: maxChanges}
+	options := &history.ChangesOptions{Scope: top.scope(trimSlashes(pathOf(r))), Limit: maxChanges}
 	for c, err := range history.CommitsAfter(r.Context(), h.db, from-1, options) {
 		t := &c.Transaction
 		if err != nil || t.ID > latest.Revision() {

@@ -65,8 +65,8 @@ func (h *Handler) author(ctx context.Context, revision int64) (string, error) {
 	return h.db.RevisionAuthor(revision)
 }
 
-// maxPassedOver bounds how many commits that did nothing at its path one request reads.
-const maxPassedOver = 5000
+// maxSkippedCommits is the most commits that one request skips because they changed nothing at its path.
+const maxSkippedCommits = 5000
 
 func (h *Handler) addCommits() {
 	h.describe(huma.Operation{
@@ -118,20 +118,20 @@ func (h *Handler) commitsPage(r *http.Request) (page []Commit, next int64, err e
 	if at := grant.From(r.Context()).At; at != 0 {
 		before = min(cmp.Or(before, at+1), at+1)
 	}
-	if flag(r, "runs") {
+	if boolParam(r, "runs") {
 		text := cmp.Or(r.URL.Query().Get("changes"), strconv.Itoa(maxChanges))
 		changes, err := strconv.Atoi(text)
 		if err != nil || changes < 1 || changes > maxAskedChanges {
 			return nil, 0, badRequest(fmt.Sprintf("changes: %q is not a number from 1 to %d", text, maxAskedChanges))
 		}
-		return h.runsBefore(r.Context(), trim(pathOf(r)), before, limit, changes)
+		return h.runsBefore(r.Context(), trimSlashes(pathOf(r)), before, limit, changes)
 	}
 	before = cmp.Or(before, latest.Revision()+1)
-	return h.commitsBefore(r.Context(), trim(pathOf(r)), before, limit)
+	return h.commitsBefore(r.Context(), trimSlashes(pathOf(r)), before, limit)
 }
 
 func (h *Handler) commitsBefore(ctx context.Context, path string, before int64, limit int) (page []Commit, next int64, err error) {
-	top, since, err := h.visible(ctx, 0)
+	top, since, err := h.visibleHistory(ctx, 0)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -142,7 +142,7 @@ func (h *Handler) commitsBefore(ctx context.Context, path string, before int64, 
 			return nil, 0, err
 		case id <= since:
 			return page, 0, nil
-		case c.Changes.Total == 0 && passed < maxPassedOver:
+		case c.Changes.Total == 0 && passed < maxSkippedCommits:
 			passed++
 		case c.Changes.Total == 0, len(page) == limit:
 			return page, id + 1, nil
@@ -153,12 +153,13 @@ func (h *Handler) commitsBefore(ctx context.Context, path string, before int64, 
 	return page, 0, nil
 }
 
-// maxCounted is the number of changes after which a page of runs ends.
-const maxCounted = 20_000
+// maxChangesPerPage is the number of changes after which a page of runs ends.
+const maxChangesPerPage = 20_000
 
-// runsBefore is commitsBefore by whole runs. It lists so many changes of each.
+// runsBefore returns a page of the log before a revision, with one entry for each run. changes limits the changes
+// listed per entry.
 func (h *Handler) runsBefore(ctx context.Context, path string, before int64, limit, changes int) (page []Commit, next int64, err error) {
-	top, since, err := h.visible(ctx, 0)
+	top, since, err := h.visibleHistory(ctx, 0)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -177,7 +178,7 @@ func (h *Handler) runsBefore(ctx context.Context, path string, before int64, lim
 			page = append(page, c)
 			counted += run.Changes.Total
 		}
-		if err != nil || len(page) == limit || passed == maxPassedOver || counted >= maxCounted {
+		if err != nil || len(page) == limit || passed == maxSkippedCommits || counted >= maxChangesPerPage {
 			return page, c.Revision, err
 		}
 	}
@@ -257,11 +258,11 @@ func (h *Handler) addHistory() {
 			queryParam("entity", &huma.Schema{Type: "boolean"}, "Follow the node that has the path, now or at the revision, instead of the path."),
 		},
 		Responses: h.responses(h.schema([]Version{}), "200"),
-	}, fresh(h.versions))
+	}, serveUncached(h.versions))
 }
 
 func (h *Handler) transactions(ctx context.Context, first revisionName, limit int) ([]Transaction, error) {
-	if err := whole(ctx); err != nil {
+	if err := requireWholeTree(ctx); err != nil {
 		return nil, err
 	}
 	from, err := h.revision("from", first, http.StatusUnprocessableEntity)
@@ -290,7 +291,7 @@ func newTransaction(t *stardust.Transaction) Transaction {
 	return out
 }
 
-// timedVersion is a Version with what the database has.
+// timedVersion has the JSON form of Version, but holds the database's own types.
 type timedVersion struct {
 	timedRecord
 	Path    string `json:"path"`
@@ -303,18 +304,18 @@ type timedVersion struct {
 func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
 	ctx, g := r.Context(), grant.From(r.Context())
 	_, record, absent := h.resolve(r)
-	if absent != nil && (flag(r, "entity") || r.URL.Query().Has("at") || g.At != 0) {
+	if absent != nil && (boolParam(r, "entity") || r.URL.Query().Has("at") || g.At != 0) {
 		return nil, absent
 	}
 	if pathOf(r) == "" {
 		return nil, badRequest("path: the root has no versions; see /v1/commits/")
 	}
-	top, err := h.root(ctx)
+	top, err := h.grantRoot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var all []history.Version
-	if flag(r, "entity") {
+	if boolParam(r, "entity") {
 		all, err = history.EntityVersions(ctx, h.db, record.Entity, top.scope(top.path))
 	} else {
 		all, err = history.Versions(ctx, h.db, pathOf(r), top.scope(top.path))
@@ -322,7 +323,7 @@ func (h *Handler) versions(r *http.Request) ([]timedVersion, error) {
 	if err != nil || len(all) == 0 {
 		return []timedVersion{}, cmp.Or(absent, err)
 	}
-	since, err := h.since(ctx, top, all[0].Since)
+	since, err := h.firstVisibleRevision(ctx, top, all[0].Since)
 	if err != nil {
 		return nil, err
 	}

@@ -46,13 +46,13 @@ func (h *Handler) addDirectories() {
 		"One commit; the node keeps its entity and history."),
 		func(ctx context.Context, in *struct{ Body MoveRequest }) (*recordOutput, error) {
 			record, err := h.move(ctx, &in.Body)
-			return answer(record, err)
+			return recordResponse(record, err)
 		})
 	huma.Register(h.api, h.operation("copy", "/v1/copy", CopyRequest{}, "Copy a file or directory by path, also from the past.",
 		"No bytes are stored again; permissions and times are as they were. One commit, or several when there are more than 4096 files and directories: if one fails, the partial copy is removed."),
 		func(ctx context.Context, in *struct{ Body CopyRequest }) (*recordOutput, error) {
 			record, err := h.copy(ctx, &in.Body)
-			return answer(record, err)
+			return recordResponse(record, err)
 		})
 }
 
@@ -69,7 +69,7 @@ func (h *Handler) operation(id, path string, request any, summary, description s
 	}
 }
 
-func answer(record stardust.Record, err error) (*recordOutput, error) {
+func recordResponse(record stardust.Record, err error) (*recordOutput, error) {
 	if err != nil {
 		return nil, problemOf(err)
 	}
@@ -104,15 +104,15 @@ func (h *Handler) makeDirectory(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) makeDirectories(ctx context.Context, path string) (record stardust.Record, made bool, err error) {
-	record, made, err = h.now(ctx).MakeDirectories(path)
+	record, made, err = h.currentTree(ctx).MakeDirectories(path)
 	if made || err != nil {
 		return record, made, err
 	}
-	err = history.CatchUp(ctx, h.db) // another machine may just have removed it
+	err = history.CatchUp(ctx, h.db) // another machine may just have removed the directory
 	if err != nil {
 		return record, false, err
 	}
-	return h.now(ctx).MakeDirectories(path)
+	return h.currentTree(ctx).MakeDirectories(path)
 }
 
 func (h *Handler) move(ctx context.Context, in *MoveRequest) (record stardust.Record, err error) {
@@ -122,9 +122,9 @@ func (h *Handler) move(ctx context.Context, in *MoveRequest) (record stardust.Re
 	if strings.Trim(in.From, "/") == "" {
 		return record, badRequest("from: the root cannot be moved")
 	}
-	tree := h.now(ctx)
+	tree := h.currentTree(ctx)
 	from := grant.From(ctx).Path(in.From)
-	_, err = tree.Resolve(from) // if it is gone, that is no conflict
+	_, err = tree.Resolve(from) // a missing source is reported as not found, and not as a conflict
 	if err := cmp.Or(err, checkDestination(ctx, tree, in.To)); err != nil {
 		return record, err
 	}
@@ -132,7 +132,8 @@ func (h *Handler) move(ctx context.Context, in *MoveRequest) (record stardust.Re
 	return tree.Rename(from, to, &stardust.RenameOptions{New: !in.Replace, ExpectedRevision: in.ExpectedRevision})
 }
 
-// checkDestination refuses a path that is in no directory, in the words of a request.
+// checkDestination refuses a destination whose parent is not a directory, with a message that names the request's
+// member.
 func checkDestination(ctx context.Context, tree stardust.Tree, path string) error {
 	if strings.Trim(path, "/") == "" {
 		return badRequest("to: the root cannot be the destination")
@@ -162,7 +163,7 @@ func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Re
 	if g.Path(in.From) == "" {
 		return record, badRequest("from: the root cannot be copied")
 	}
-	if err := checkDestination(ctx, h.now(ctx), in.To); err != nil {
+	if err := checkDestination(ctx, h.currentTree(ctx), in.To); err != nil {
 		return record, err
 	}
 	report, err := history.Copy(ctx, h.db, past.Tree(), g.Path(in.From), g.Path(in.To), &history.CopyOptions{Merge: in.Replace})
@@ -175,7 +176,7 @@ func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Re
 func (h *Handler) copyInto(ctx context.Context, in *CopyIntoRequest) error {
 	g, pairs := grant.From(ctx), make([]history.Pair, len(in.Paths))
 	for i, from := range in.Paths {
-		if trim(from) == "" {
+		if trimSlashes(from) == "" {
 			return badRequest("paths: the root cannot be copied")
 		}
 		pairs[i] = history.Pair{From: g.Path(from), To: g.Path(in.Into + "/" + path.Base(from))}
@@ -191,7 +192,7 @@ func (h *Handler) restore(ctx context.Context, in *RestoreRequest) error {
 	slices.SortFunc(paths, treepath.Compare)
 	var pairs []history.Pair
 	for _, one := range paths {
-		if n := len(pairs); n == 0 || pairs[n-1].To != "" && !strings.HasPrefix(one+"/", pairs[n-1].To+"/") { // or it comes with that
+		if n := len(pairs); n == 0 || pairs[n-1].To != "" && !strings.HasPrefix(one+"/", pairs[n-1].To+"/") { // a path within the previous one is restored with it
 			pairs = append(pairs, history.Pair{From: one, To: one})
 		}
 	}
@@ -260,31 +261,31 @@ func removalOf(revisions []int64) *removalOutput {
 	return &removalOutput{Revisions: strings.Join(texts, ",")}
 }
 
-// withoutAnswer makes an operation one that answers without a document.
-func (h *Handler) withoutAnswer(op huma.Operation) huma.Operation {
+// withNoContent makes an operation one that answers without a document.
+func (h *Handler) withNoContent(op huma.Operation) huma.Operation {
 	op.DefaultStatus, op.Responses = http.StatusNoContent, h.responses(nil, "204")
 	return op
 }
 
-func (h *Handler) addSeveral() {
-	huma.Register(h.api, h.withoutAnswer(h.operation("remove", "/v1/remove", RemoveRequest{}, "Remove several files and directories.",
+func (h *Handler) addBulkOperations() {
+	huma.Register(h.api, h.withNoContent(h.operation("remove", "/v1/remove", RemoveRequest{}, "Remove several files and directories.",
 		"One commit removes all of them or none, unless a recursive removal is too large for that. Earlier versions stay readable.")),
 		func(ctx context.Context, in *struct{ Body RemoveRequest }) (*removalOutput, error) {
 			out, err := h.removeSeveral(ctx, &in.Body)
 			return out, problemOrNil(err)
 		})
-	huma.Register(h.api, h.withoutAnswer(h.operation("move-into", "/v1/move-into", MoveIntoRequest{}, "Move several files and directories into a directory.",
+	huma.Register(h.api, h.withNoContent(h.operation("move-into", "/v1/move-into", MoveIntoRequest{}, "Move several files and directories into a directory.",
 		"One commit: all of them move or none. A name that is taken there is a conflict.")),
 		func(ctx context.Context, in *struct{ Body MoveIntoRequest }) (*revisionOutput, error) {
 			out, err := h.moveInto(ctx, &in.Body)
 			return out, problemOrNil(err)
 		})
-	huma.Register(h.api, h.withoutAnswer(h.operation("copy-into", "/v1/copy-into", CopyIntoRequest{}, "Copy several files and directories into a directory.",
+	huma.Register(h.api, h.withNoContent(h.operation("copy-into", "/v1/copy-into", CopyIntoRequest{}, "Copy several files and directories into a directory.",
 		"No bytes are stored again. A name that is taken there is a conflict, and then no copy remains.")),
 		func(ctx context.Context, in *struct{ Body CopyIntoRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.copyInto(ctx, &in.Body))
 		})
-	huma.Register(h.api, h.withoutAnswer(h.operation("restore", "/v1/restore", RestoreRequest{}, "Give paths the state that they had at a revision.",
+	huma.Register(h.api, h.withNoContent(h.operation("restore", "/v1/restore", RestoreRequest{}, "Give paths the state that they had at a revision.",
 		"Missing directories above them are made. Files that exist get a new version, and what was added since stays, unless exact is set.")),
 		func(ctx context.Context, in *struct{ Body RestoreRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.restore(ctx, &in.Body))
@@ -304,7 +305,7 @@ func (h *Handler) removeSeveral(ctx context.Context, in *RemoveRequest) (*remova
 	if err != nil {
 		return nil, err
 	}
-	revisions, err := h.now(ctx).DeleteAll(paths, &stardust.DeleteOptions{Recursive: in.Recursive})
+	revisions, err := h.currentTree(ctx).DeleteAll(paths, &stardust.DeleteOptions{Recursive: in.Recursive})
 	e, failed := errors.AsType[*stardust.Error](err)
 	if failed && e.Code == stardust.CodeNotEmpty {
 		e.Message += ": set recursive to remove its contents"
@@ -317,10 +318,10 @@ func (h *Handler) moveInto(ctx context.Context, in *MoveIntoRequest) (*revisionO
 	if err != nil {
 		return nil, err
 	}
-	// What lies in another of them leaves that first.
+	// Move the deepest paths first, so that a node leaves its directory before that directory moves.
 	slices.SortStableFunc(paths, func(a, b string) int { return strings.Count(b, "/") - strings.Count(a, "/") })
-	b := h.now(ctx).NewBatch(&stardust.BatchOptions{Separable: true})
-	defer func() { _ = b.Close() }() // always nil
+	b := h.currentTree(ctx).NewBatch(&stardust.BatchOptions{Separable: true})
+	defer func() { _ = b.Close() }() // this Close cannot fail
 	for _, from := range paths {
 		to := grant.From(ctx).Path(in.Into) + "/" + path.Base(from)
 		_ = b.Rename(from, to, &stardust.RenameOptions{New: true}) // the commit returns its error
@@ -343,7 +344,7 @@ func changedPaths(ctx context.Context, given []string) (paths []string, _ error)
 	}
 	seen := make(map[string]bool)
 	for _, one := range given {
-		if trim(one) == "" {
+		if trimSlashes(one) == "" {
 			return nil, badRequest("paths: the root cannot be moved or removed")
 		}
 		one = strings.Join(split(grant.From(ctx).Path(one)), "/")

@@ -39,7 +39,7 @@ func readDocument(body []byte, contentType string) (*stardust.Document, error) {
 
 // encode returns a document in the format that the client asks for.
 func encode(d *stardust.Document, accept string) (text []byte, contentType string, err error) {
-	defer func() { _ = d.Close() }() // always nil
+	defer func() { _ = d.Close() }() // this Close cannot fail
 	if asksForDUST(accept) {
 		text, err = d.DUST()
 		return text, typeDUST, err
@@ -89,8 +89,8 @@ func writeValue(w http.ResponseWriter, r *http.Request, status int, v any) {
 	_, _ = w.Write(text) // fails only if the client is gone
 }
 
-// fresh serves what a function returns, and tells caches to revalidate it.
-func fresh[T any](find func(*http.Request) (T, error)) http.HandlerFunc {
+// serveUncached serves what a function returns, and tells caches to revalidate it.
+func serveUncached[T any](find func(*http.Request) (T, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		found, err := find(r)
 		if err != nil {
@@ -106,7 +106,7 @@ func fresh[T any](find func(*http.Request) (T, error)) http.HandlerFunc {
 type call struct {
 	name, summary string
 	request       any
-	result        any // nil: no document
+	result        any // nil if the operation returns no document
 	writes        bool
 }
 
@@ -141,12 +141,12 @@ func (h *Handler) addCalls() {
 		if c.result != nil {
 			schema = h.schema(c.result)
 		}
-		h.documents["/v1/objects/"+c.name] = documentRoute{may: c.allowed}
+		h.documents["/v1/objects/"+c.name] = documentRoute{authorize: c.checkAllowed}
 		huma.Register(h.api, huma.Operation{
 			OperationID: "objects-" + c.name, Method: http.MethodPost, Path: "/v1/objects/" + c.name,
 			Summary: c.summary, Tags: []string{"objects"},
 			MaxBodyBytes: h.options.MaxDocument, SkipValidateBody: true,
-			RequestBody: &huma.RequestBody{Required: true, Content: documents(h.schema(c.request))},
+			RequestBody: &huma.RequestBody{Required: true, Content: documentContent(h.schema(c.request))},
 			Responses:   h.responses(schema, "200"),
 		}, func(ctx context.Context, in *callInput) (*documentOutput, error) {
 			return h.call(ctx, &c, in)
@@ -156,16 +156,16 @@ func (h *Handler) addCalls() {
 	}
 }
 
-// allowed refuses a request that may not make the call.
-func (c *call) allowed(ctx context.Context) error {
-	if err := whole(ctx); err != nil || !c.writes {
+// checkAllowed refuses a request that may not make the call.
+func (c *call) checkAllowed(ctx context.Context) error {
+	if err := requireWholeTree(ctx); err != nil || !c.writes {
 		return err
 	}
 	return mayWrite(ctx)
 }
 
 func (h *Handler) call(ctx context.Context, c *call, in *callInput) (*documentOutput, error) {
-	if err := c.allowed(ctx); err != nil {
+	if err := c.checkAllowed(ctx); err != nil {
 		return nil, problemOf(err)
 	}
 	request, err := readDocument(in.RawBody, in.ContentType)

@@ -51,7 +51,7 @@ func (h *Handler) addFiles() {
 			pathParam(), headerParam("If-Match"), headerParam("If-None-Match"), headerParam("Content-Digest"), headerParam(modifiedHeader),
 			queryParam("attributes", &huma.Schema{Type: "string"}, "A JSON object with attributes to set in the same commit. A null member removes one."),
 		},
-		RequestBody: &huma.RequestBody{Required: true, Content: binary()},
+		RequestBody: &huma.RequestBody{Required: true, Content: binaryContent()},
 		Responses:   h.responses(h.schema(Record{}), "200", "201"),
 	}, h.putFile)
 	h.describe(huma.Operation{
@@ -70,9 +70,9 @@ func (h *Handler) fileResponses() map[string]*huma.Response {
 	responses := h.bytesResponses("The file's bytes, a directory's records, or its archive")
 	content := responses["200"].Content
 	content[typeJSON] = &huma.MediaType{Schema: h.schema([]TimedRecord{})}
-	maps.Copy(content, binary(typeTar, typeZip))
-	maps.Copy(content, binary(shownTypes()...))
-	maps.Copy(responses["206"].Content, binary(shownTypes()...))
+	maps.Copy(content, binaryContent(typeTar, typeZip))
+	maps.Copy(content, binaryContent(inlineTypes()...))
+	maps.Copy(responses["206"].Content, binaryContent(inlineTypes()...))
 	return responses
 }
 
@@ -88,7 +88,7 @@ func (h *Handler) getFile(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Cache-Control", "no-cache")
-	h.serve(w, r, tree, record.Digest, record.Name)
+	h.servePayload(w, r, tree, record.Digest, record.Name)
 }
 
 func (h *Handler) getDirectory(w http.ResponseWriter, r *http.Request, tree stardust.Tree, record stardust.Record) {
@@ -102,13 +102,13 @@ func (h *Handler) getDirectory(w http.ResponseWriter, r *http.Request, tree star
 	}
 }
 
-// flag reads a parameter that is on or off.
-func flag(r *http.Request, name string) bool {
+// boolParam reads a parameter that is on or off.
+func boolParam(r *http.Request, name string) bool {
 	on, _ := strconv.ParseBool(r.URL.Query().Get(name))
 	return on
 }
 
-// disposition names a file to save or show.
+// disposition returns a Content-Disposition header with a file's name. kind is "inline" or "attachment".
 func disposition(kind, name string) string {
 	value := mime.FormatMediaType(kind, map[string]string{"filename": name})
 	if value == "" {
@@ -117,18 +117,18 @@ func disposition(kind, name string) string {
 	return value
 }
 
-// binaryType is the type of files that are only saved.
+// binaryType is the content type of files that a browser should download and not display.
 const binaryType = "application/octet-stream"
 
-// shownTypes returns the media ranges of what shown returns.
-func shownTypes() []string {
+// inlineTypes returns the media ranges of the files that a browser may display.
+func inlineTypes() []string {
 	return []string{"image/*", "audio/*", "video/*", "application/pdf", "text/plain"}
 }
 
-// shown returns the content type for displaying a file in a browser, based on its name.
+// inlineType returns the content type for displaying a file in a browser, based on its name.
 // It is never a type that the browser would execute, whatever the content. Files of
 // other types are download-only.
-func shown(name string) string {
+func inlineType(name string) string {
 	switch strings.ToLower(path.Ext(name)) {
 	case ".png":
 		return "image/png"
@@ -195,12 +195,12 @@ func (h *Handler) put(w http.ResponseWriter, r *http.Request) (record stardust.R
 	if err != nil {
 		return record, false, err
 	}
-	tree := h.now(r.Context())
+	tree := h.currentTree(r.Context())
 	options := &stardust.PutOptions{Parents: true}
 	if options.New, err = mustBeNew(r.Header); err != nil {
 		return record, false, err
 	}
-	matched, err := expected(tree, r)
+	matched, err := ifMatchRecord(tree, r)
 	if err != nil {
 		return record, false, err
 	}
@@ -245,8 +245,7 @@ func mustBeNew(header http.Header) (bool, error) {
 	return value == "*", nil
 }
 
-// body returns the bytes of a request: at most as many as the handler accepts,
-// and exactly those that the request promises.
+// body returns a request's body. Reading it fails beyond MaxUpload, and if the bytes do not match Content-Digest.
 func (h *Handler) body(w http.ResponseWriter, r *http.Request) (io.Reader, error) {
 	if h.options.MaxUpload > 0 {
 		if r.ContentLength > h.options.MaxUpload {
@@ -257,15 +256,15 @@ func (h *Handler) body(w http.ResponseWriter, r *http.Request) (io.Reader, error
 	if r.Header.Get("Content-Digest") == "" {
 		return r.Body, nil
 	}
-	want, err := promisedDigest(r.Header)
+	want, err := contentDigest(r.Header)
 	if err != nil {
 		return nil, err
 	}
-	return newPromisedReader(r.Body, want), nil
+	return newVerifyingReader(r.Body, want), nil
 }
 
-// promisedDigest reads Content-Digest.
-func promisedDigest(header http.Header) ([]byte, error) {
+// contentDigest returns the SHA-256 in the header Content-Digest, or nil if there is none.
+func contentDigest(header http.Header) ([]byte, error) {
 	for one := range strings.SplitSeq(header.Get("Content-Digest"), ",") {
 		name, value, _ := strings.Cut(strings.TrimSpace(one), "=")
 		if !strings.EqualFold(name, "sha-256") {
@@ -280,18 +279,18 @@ func promisedDigest(header http.Header) ([]byte, error) {
 	return nil, badRequest("Content-Digest: give sha-256=:BASE64:")
 }
 
-// promisedReader fails at its end when the bytes are not those promised.
-type promisedReader struct {
+// verifyingReader returns an error instead of io.EOF if the bytes read do not have the expected SHA-256.
+type verifyingReader struct {
 	from io.Reader
 	hash hash.Hash
 	want []byte
 }
 
-func newPromisedReader(from io.Reader, want []byte) *promisedReader {
-	return &promisedReader{from, sha256.New(), want}
+func newVerifyingReader(from io.Reader, want []byte) *verifyingReader {
+	return &verifyingReader{from, sha256.New(), want}
 }
 
-func (p *promisedReader) Read(b []byte) (int, error) {
+func (p *verifyingReader) Read(b []byte) (int, error) {
 	n, err := p.from.Read(b)
 	p.hash.Write(b[:n])
 	if err == io.EOF && subtle.ConstantTimeCompare(p.hash.Sum(nil), p.want) == 0 {
@@ -300,9 +299,9 @@ func (p *promisedReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// expected returns the file that If-Match names, or the zero Record without
+// ifMatchRecord returns the file that If-Match names, or the zero Record without
 // the header.
-func expected(tree stardust.Tree, r *http.Request) (none stardust.Record, _ error) {
+func ifMatchRecord(tree stardust.Tree, r *http.Request) (none stardust.Record, _ error) {
 	match := r.Header.Get("If-Match")
 	if match == "" {
 		return none, nil
@@ -361,12 +360,12 @@ func (h *Handler) remove(r *http.Request) (revisions []int64, _ error) {
 	if strings.Trim(r.PathValue("path"), "/") == "" {
 		return nil, badRequest("path: the root cannot be removed")
 	}
-	tree := h.now(r.Context())
-	matched, err := expected(tree, r)
+	tree := h.currentTree(r.Context())
+	matched, err := ifMatchRecord(tree, r)
 	if err != nil {
 		return nil, err
 	}
-	options := &stardust.DeleteOptions{Recursive: flag(r, "recursive"), ExpectedRevision: matched.Revision, ExpectedEntity: matched.Entity}
+	options := &stardust.DeleteOptions{Recursive: boolParam(r, "recursive"), ExpectedRevision: matched.Revision, ExpectedEntity: matched.Entity}
 	revisions, err = tree.DeleteAll([]string{pathOf(r)}, options)
 	if matched.Revision != 0 {
 		err = preconditionFailed(r, err)

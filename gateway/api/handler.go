@@ -62,15 +62,15 @@ type Handler struct {
 	mux     *router
 	api     huma.API
 	times   committed.Times
-	area    *staging.Area // nil when there is none
+	area    *staging.Area // holds resumable uploads; nil if they are disabled
 
-	// documents has the paths that take a large document. documentBytes counts the large ones in memory.
-	documents     map[string]documentRoute
-	documentBytes *documentBytes
+	// documents has the paths that take a large document. documentBudget counts the large ones in memory.
+	documents      map[string]documentRoute
+	documentBudget *documentBudget
 
-	outlines outlines
-	orders   orders
-	growth   growth
+	outlines  outlineCache
+	sortCache sortCache
+	growth    growth
 }
 
 // New returns the handler of a database, with paths that begin with /v1/.
@@ -85,18 +85,18 @@ func New(db *stardust.DB, options *Options) *Handler {
 	if h.options.Logger == nil {
 		h.options.Logger = slog.New(slog.DiscardHandler)
 	}
-	h.documents, h.documentBytes = make(map[string]documentRoute), newDocumentBytes(h.options.MaxDocument)
+	h.documents, h.documentBudget = make(map[string]documentRoute), newDocumentBudget(h.options.MaxDocument)
 	config := huma.DefaultConfig("Stardust", "1")
 	config.Info.Description = "Files for programs: immutable payloads by digest, a tree of files and directories, and every earlier version of it."
 	config.OpenAPIPath = openAPIPath
-	config.DocsPath, config.SchemasPath = "", "" // their pages load scripts from elsewhere
+	config.DocsPath, config.SchemasPath = "", "" // huma's documentation pages would load scripts from other sites
 	config.CreateHooks = nil                     // no $schema member in answers
 	config.Transformers = []huma.Transformer{problemTransformer}
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
 		"token":    {Type: "http", Scheme: "bearer"},
 		"password": {Type: "http", Scheme: "basic"},
 	}
-	config.Security = []map[string][]string{{"token": {}}, {"password": {}}, {}} // a server may ask for neither
+	config.Security = []map[string][]string{{"token": {}}, {"password": {}}, {}} // a server may need neither a token nor a password
 	// No answer has this schema, but generated clients have a type for it. huma drops one that nothing refers to.
 	config.Extensions = map[string]any{"x-unused": config.Components.Schemas.Schema(reflect.TypeFor[huma.ErrorModel](), true, "")}
 	h.api = humago.New(h.mux, config)
@@ -106,7 +106,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 	h.addAttributes()
 	h.addUploads()
 	h.addDirectories()
-	h.addSeveral()
+	h.addBulkOperations()
 	h.addOutlines()
 	h.addListings()
 	h.addArchives()
@@ -144,7 +144,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if route, ok := h.documents[r.URL.Path]; ok && r.Method == http.MethodPost {
-		done, err := h.admit(w, r, route)
+		done, err := h.admitDocument(w, r, route)
 		defer done()
 		if err != nil {
 			writeProblem(w, r, err)

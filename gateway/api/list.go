@@ -39,7 +39,7 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request, tree stardust.Tre
 	for child, err := range tree.ChildrenAfter(directory.Entity, query.Get("after")) {
 		if err == nil {
 			var item any
-			if item, err = h.item(child, flag(r, "times")); err == nil {
+			if item, err = h.listItem(child, boolParam(r, "times")); err == nil {
 				err = l.add(item)
 			}
 		}
@@ -47,7 +47,7 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request, tree stardust.Tre
 			return // the client has gone
 		}
 		if err != nil {
-			h.brokenOff(w, r, l.n == 0, err)
+			h.abortResponse(w, r, l.n == 0, err)
 			return
 		}
 	}
@@ -74,7 +74,7 @@ func (h *Handler) listPage(w http.ResponseWriter, r *http.Request, limit int) {
 		}
 		var item any
 		if err == nil {
-			item, err = h.item(child, flag(r, "times"))
+			item, err = h.listItem(child, boolParam(r, "times"))
 		}
 		if err != nil {
 			writeProblem(w, r, err)
@@ -131,7 +131,7 @@ func newTimedRecord(record stardust.Record, at time.Time) timedRecord {
 	return t
 }
 
-func (h *Handler) item(record stardust.Record, times bool) (any, error) {
+func (h *Handler) listItem(record stardust.Record, times bool) (any, error) {
 	if !times {
 		return record, nil
 	}
@@ -169,9 +169,9 @@ func (l *listWriter) end() {
 	_, _ = l.w.Write([]byte(end)) // fails only if the client is gone
 }
 
-// brokenOff reports an error in the middle of an answer: as an error if nothing
+// abortResponse reports an error in the middle of an answer: as an error if nothing
 // was sent, and otherwise by breaking the connection.
-func (h *Handler) brokenOff(w http.ResponseWriter, r *http.Request, nothingSent bool, err error) {
+func (h *Handler) abortResponse(w http.ResponseWriter, r *http.Request, nothingSent bool, err error) {
 	if nothingSent {
 		writeProblem(w, r, err)
 		return
@@ -218,7 +218,7 @@ func (h *Handler) addListings() {
 			queryParam("find", &huma.Schema{Type: "string"}, "Say where the child of this name is."),
 		},
 		Responses: h.responses(h.schema(Listing{}), "200"),
-	}, fresh(h.listing))
+	}, serveUncached(h.listing))
 }
 
 // listingPart reads which part of which order a query asks for.
@@ -257,7 +257,7 @@ func (h *Handler) listing(r *http.Request) (*Listing, error) {
 	if out.Node, err = h.entry(tree, node); err != nil || node.Kind == stardust.KindFile {
 		return out, err
 	}
-	sorted, err := h.order(r.Context(), tree, orderKey{node.Entity, out.Revision, by, flag(r, "descending")})
+	sorted, err := h.sortDirectory(r.Context(), tree, sortKey{node.Entity, out.Revision, by, boolParam(r, "descending")})
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +267,7 @@ func (h *Handler) listing(r *http.Request) (*Listing, error) {
 			out.Position = new(i)
 		}
 	}
-	for i, names := offset, flag(r, "names"); i < out.Count && i-offset < limit; i++ {
+	for i, names := offset, boolParam(r, "names"); i < out.Count && i-offset < limit; i++ {
 		if names {
 			out.Names = append(out.Names, string(sorted.name(i)))
 			continue
@@ -302,74 +302,74 @@ const (
 )
 
 const (
-	// smallOrder is the number of children up to which an order is made at once, and not kept.
-	smallOrder = 1000
-	// maxOrderBytes bounds the orders that are kept, except for the latest.
-	maxOrderBytes = 16 << 20
+	// maxUncachedChildren is the most children for which a directory is sorted on each request, without the cache.
+	maxUncachedChildren = 1000
+	// maxSortCacheBytes limits the memory of the cached sorted directories, not counting the newest.
+	maxSortCacheBytes = 16 << 20
 )
 
-// order is the children of a directory, sorted. It does not change.
-type order struct {
-	key         orderKey
-	text        []byte // their names, one after the other
-	ends        []int  // where each ends
-	directories int    // which come first
-	bytes       int64  // of the files
+// sortedDirectory holds the names of a directory's children in sorted order. It is immutable.
+type sortedDirectory struct {
+	key         sortKey
+	text        []byte // all names, concatenated
+	ends        []int  // the offset in text at which each name ends
+	directories int    // the number of directories, which sort first
+	bytes       int64  // the total size of the files
 }
 
-type orderKey struct {
+type sortKey struct {
 	entity, revision int64
 	by               string
 	descending       bool
 }
 
-func (o *order) name(i int) []byte {
+func (o *sortedDirectory) name(i int) []byte {
 	if i == 0 {
 		return o.text[:o.ends[0]]
 	}
 	return o.text[o.ends[i-1]:o.ends[i]]
 }
 
-// orders keeps the orders of large directories, whose pages are asked for one by one.
-type orders struct {
+// sortCache caches large sorted directories, since clients ask for them a page at a time.
+type sortCache struct {
 	sorting sync.Mutex // one large directory at a time, which bounds the memory
 
 	mu   sync.Mutex
-	kept []*order // the oldest first
+	kept []*sortedDirectory // the oldest first
 }
 
-func (o *orders) find(key orderKey) *order {
+func (o *sortCache) find(key sortKey) *sortedDirectory {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if i := slices.IndexFunc(o.kept, func(one *order) bool { return one.key == key }); i >= 0 {
+	if i := slices.IndexFunc(o.kept, func(one *sortedDirectory) bool { return one.key == key }); i >= 0 {
 		return o.kept[i]
 	}
 	return nil
 }
 
-func (o *orders) add(made *order) {
+func (o *sortCache) add(made *sortedDirectory) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.kept = append(o.kept, made)
 	for i, size := len(o.kept)-2, 0; i >= 0; i-- {
-		if size += len(o.kept[i].text) + 8*len(o.kept[i].ends); size > maxOrderBytes {
+		if size += len(o.kept[i].text) + 8*len(o.kept[i].ends); size > maxSortCacheBytes {
 			o.kept = slices.Delete(o.kept, 0, i+1)
 			break
 		}
 	}
 }
 
-// order returns the order of a directory of a tree, which is that of the key's revision.
-func (h *Handler) order(ctx context.Context, tree stardust.Tree, key orderKey) (*order, error) {
-	if known := h.orders.find(key); known != nil {
+// sortDirectory returns a directory's children in the order that key asks for. tree must be at the key's revision.
+func (h *Handler) sortDirectory(ctx context.Context, tree stardust.Tree, key sortKey) (*sortedDirectory, error) {
+	if known := h.sortCache.find(key); known != nil {
 		return known, nil
 	}
 	s := sorter{collator: collate.New(language.Und, collate.Loose)}
 	for child, err := range tree.DescribedChildren(key.entity) {
-		if len(s.children) == smallOrder {
-			h.orders.sorting.Lock()
-			defer h.orders.sorting.Unlock() //nolint:gocritic // the loop comes here once
-			if known := h.orders.find(key); known != nil {
+		if len(s.children) == maxUncachedChildren {
+			h.sortCache.sorting.Lock()
+			defer h.sortCache.sorting.Unlock() //nolint:gocritic // the loop comes here once
+			if known := h.sortCache.find(key); known != nil {
 				return known, nil
 			}
 		}
@@ -383,13 +383,13 @@ func (h *Handler) order(ctx context.Context, tree stardust.Tree, key orderKey) (
 		s.add(&child.Record, rank)
 	}
 	made := s.sort(key)
-	if len(made.ends) > smallOrder {
-		h.orders.add(made)
+	if len(made.ends) > maxUncachedChildren {
+		h.sortCache.add(made)
 	}
 	return made, nil
 }
 
-// rank returns what a child is sorted by before its name.
+// rank returns a child's primary sort key: its size or its time. The name breaks ties.
 func (h *Handler) rank(child *stardust.Described, by string) (int64, error) {
 	switch by {
 	case bySize:
@@ -413,20 +413,20 @@ type sorter struct {
 type sortedChild struct {
 	rank         int64
 	start        int
-	name, keyEnd int32 // where they end, from start
+	name, keyEnd int32 // where the name and the collation key end, relative to start
 	file         bool
 }
 
 func (s *sorter) add(r *stardust.Record, rank int64) {
 	start := len(s.text)
 	s.scratch.Reset()
-	s.text = append(append(s.text, r.Name...), s.collator.Key(&s.scratch, withLengths(r.Name))...)
+	s.text = append(append(s.text, r.Name...), s.collator.Key(&s.scratch, withNumberLengths(r.Name))...)
 	s.children = append(s.children, sortedChild{rank, start, int32(len(r.Name)), int32(len(s.text) - start), r.Kind == stardust.KindFile})
 	s.bytes += r.Size
 }
 
-// withLengths puts its length before each number in a name, so that 2 sorts before 10.
-func withLengths(name string) (text []byte) {
+// withNumberLengths prefixes each number in a name with its count of digits, so that 2 sorts before 10.
+func withNumberLengths(name string) (text []byte) {
 	isDigit := func(i int) bool { return i < len(name) && '0' <= name[i] && name[i] <= '9' }
 	for i := 0; i < len(name); {
 		if !isDigit(i) {
@@ -440,14 +440,14 @@ func withLengths(name string) (text []byte) {
 		for isDigit(i) {
 			i++
 		}
-		// Nines, and then a smaller digit, add up to the length.
+		// The count is written as nines and one smaller digit that add up to it, so counts sort correctly too.
 		text = append(text, bytes.Repeat([]byte{'9'}, (i-start)/9)...)
 		text = append(strconv.AppendInt(text, int64((i-start)%9), 10), name[start:i]...)
 	}
 	return text
 }
 
-func (s *sorter) sort(key orderKey) *order {
+func (s *sorter) sort(key sortKey) *sortedDirectory {
 	collated := func(c *sortedChild) []byte { return s.text[c.start+int(c.name) : c.start+int(c.keyEnd)] }
 	slices.SortFunc(s.children, func(a, b sortedChild) int {
 		switch {
@@ -460,7 +460,7 @@ func (s *sorter) sort(key orderKey) *order {
 		}
 		return cmp.Or(cmp.Compare(a.rank, b.rank), bytes.Compare(collated(&a), collated(&b)), cmp.Compare(a.start, b.start))
 	})
-	made := &order{key: key, bytes: s.bytes, ends: make([]int, len(s.children))}
+	made := &sortedDirectory{key: key, bytes: s.bytes, ends: make([]int, len(s.children))}
 	for i, c := range s.children {
 		made.text = append(made.text, s.text[c.start:c.start+int(c.name)]...)
 		if made.ends[i] = len(made.text); !c.file {

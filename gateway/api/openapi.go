@@ -48,8 +48,8 @@ func integerSchema(least float64) *huma.Schema {
 	return &huma.Schema{Type: "integer", Format: "int64", Minimum: &least}
 }
 
-// binary is content of bytes, of no particular type or of some others.
-func binary(others ...string) map[string]*huma.MediaType {
+// binaryContent describes a body of raw bytes, with the type application/octet-stream or any of others.
+func binaryContent(others ...string) map[string]*huma.MediaType {
 	content := make(map[string]*huma.MediaType)
 	for _, kind := range append(others, binaryType) {
 		content[kind] = &huma.MediaType{Schema: &huma.Schema{Type: "string", Format: "binary"}}
@@ -57,36 +57,35 @@ func binary(others ...string) map[string]*huma.MediaType {
 	return content
 }
 
-// bytesResponses describe answers with bytes.
+// bytesResponses describes the responses of a route that serves raw bytes, with ranges.
 func (h *Handler) bytesResponses(description string) map[string]*huma.Response {
 	return map[string]*huma.Response{
-		"200":     {Description: description, Content: binary()},
-		"206":     {Description: "The range or ranges asked for", Content: binary("multipart/byteranges")},
+		"200":     {Description: description, Content: binaryContent()},
+		"206":     {Description: "The range or ranges asked for", Content: binaryContent("multipart/byteranges")},
 		"304":     {Description: "The client has it already"},
 		"default": h.problem(),
 	}
 }
 
-// documents is content of a schema in both formats. Generators join the types of all
-// formats, so one without a schema would leave the whole body untyped.
-func documents(schema *huma.Schema) map[string]*huma.MediaType {
+// documentContent describes a body of a schema, as JSON or DUST. Generators join the types of all formats, so one without a
+// schema would leave the whole body untyped.
+func documentContent(schema *huma.Schema) map[string]*huma.MediaType {
 	return map[string]*huma.MediaType{typeJSON: {Schema: schema}, typeDUST: {Schema: schema}}
 }
 
-// responses are those of an operation that answers with a document, or with
-// nothing.
+// responses describes the responses of an operation that answers with a document, or with no body if schema is nil.
 func (h *Handler) responses(schema *huma.Schema, statuses ...string) map[string]*huma.Response {
 	responses := map[string]*huma.Response{"default": h.problem()}
 	for _, status := range statuses {
 		responses[status] = &huma.Response{Description: "Done"}
 		if schema != nil {
-			responses[status].Content = documents(schema)
+			responses[status].Content = documentContent(schema)
 		}
 	}
 	return responses
 }
 
-// headerResponses are those of an operation whose answer is in its headers.
+// headerResponses describes the responses of an operation that answers only with headers.
 func (h *Handler) headerResponses(status string, names ...string) map[string]*huma.Response {
 	responses := h.responses(nil, status)
 	responses[status].Headers = make(map[string]*huma.Header)
@@ -261,7 +260,7 @@ func (h *Handler) addSessions(site *Site) {
 		RequestBody: jsonBody(schema), Responses: h.headerResponses("204", "Set-Cookie"),
 	}, func(w http.ResponseWriter, r *http.Request) {
 		var login Login
-		if err := h.readSmall(w, r, schema, &login); err != nil {
+		if err := h.readSmallJSON(w, r, schema, &login); err != nil {
 			writeProblem(w, r, err)
 			return
 		}

@@ -33,13 +33,13 @@ func (h *Handler) addPayloads() {
 		Description: "The body's bytes become a payload once all of them have arrived; a body that is cut short publishes nothing. " +
 			"Content-Digest: sha-256=:BASE64: says what the body must be.",
 		Parameters:  []*huma.Param{headerParam("Content-Digest")},
-		RequestBody: &huma.RequestBody{Required: true, Content: binary()},
+		RequestBody: &huma.RequestBody{Required: true, Content: binaryContent()},
 		Responses:   h.responses(h.schema(Published{}), "201"),
 	}, h.upload)
 }
 
 func (h *Handler) getPayload(w http.ResponseWriter, r *http.Request) {
-	err := whole(r.Context())
+	err := requireWholeTree(r.Context())
 	var d stardust.Digest
 	if err == nil {
 		d, err = stardust.ParseDigest(r.PathValue("digest"))
@@ -49,23 +49,23 @@ func (h *Handler) getPayload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Cache-Control", immutable)
-	h.serve(w, r, h.now(r.Context()), d, "")
+	h.servePayload(w, r, h.currentTree(r.Context()), d, "")
 }
 
-// serve sends a payload, or as much as the request's range and conditions
+// servePayload sends a payload, or as much as the request's range and conditions
 // select. The name decides its type.
-func (h *Handler) serve(w http.ResponseWriter, r *http.Request, tree stardust.Tree, d stardust.Digest, name string) {
+func (h *Handler) servePayload(w http.ResponseWriter, r *http.Request, tree stardust.Tree, d stardust.Digest, name string) {
 	reader, err := tree.Waiting().Open(d)
 	if err != nil {
 		writeProblem(w, r, err)
 		return
 	}
-	defer func() { _ = reader.Close() }() // always nil
+	defer func() { _ = reader.Close() }() // this Close cannot fail
 	header := w.Header()
 	header.Set("ETag", etag(d))
 	header.Set("Content-Type", binaryType)
 	kind := "attachment"
-	if show := shown(name); flag(r, "inline") && show != binaryType {
+	if show := inlineType(name); boolParam(r, "inline") && show != binaryType {
 		kind = "inline"
 		header.Set("Content-Type", show)
 		if show == "application/pdf" {
@@ -76,7 +76,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, tree stardust.Tr
 	if name != "" {
 		header.Set("Content-Disposition", disposition(kind, name))
 	}
-	if err := download.Serve(&rangeProblem{ResponseWriter: w, r: r}, r, time.Time{}, reader); err != nil {
+	if err := download.Serve(&rangeProblemWriter{ResponseWriter: w, r: r}, r, time.Time{}, reader); err != nil {
 		h.options.Logger.Error("read aborted", "digest", d.String(), "error", err)
 		unsent, ok := errors.AsType[*download.UnsentError](err)
 		if !ok {
@@ -86,8 +86,8 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, tree stardust.Tr
 	}
 }
 
-// rangeProblem turns a rejected range or condition into a problem document.
-type rangeProblem struct {
+// rangeProblemWriter turns a rejected range or condition into a problem document.
+type rangeProblemWriter struct {
 	http.ResponseWriter
 
 	r       *http.Request
@@ -95,9 +95,9 @@ type rangeProblem struct {
 }
 
 // Unwrap lets http.ResponseController and io.Copy reach the connection.
-func (p *rangeProblem) Unwrap() http.ResponseWriter { return p.ResponseWriter }
+func (p *rangeProblemWriter) Unwrap() http.ResponseWriter { return p.ResponseWriter }
 
-func (p *rangeProblem) WriteHeader(status int) {
+func (p *rangeProblemWriter) WriteHeader(status int) {
 	switch status {
 	case http.StatusRequestedRangeNotSatisfiable:
 		p.refused = true
@@ -110,7 +110,7 @@ func (p *rangeProblem) WriteHeader(status int) {
 	}
 }
 
-func (p *rangeProblem) Write(b []byte) (int, error) {
+func (p *rangeProblemWriter) Write(b []byte) (int, error) {
 	if p.refused {
 		return len(b), nil
 	}
@@ -132,14 +132,14 @@ func (h *Handler) upload(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) publish(w http.ResponseWriter, r *http.Request) (published stardust.Published, err error) {
-	if err := errors.Join(whole(r.Context()), mayWrite(r.Context())); err != nil {
+	if err := errors.Join(requireWholeTree(r.Context()), mayWrite(r.Context())); err != nil {
 		return published, err
 	}
 	body, err := h.body(w, r)
 	if err != nil {
 		return published, err
 	}
-	published, err = h.now(r.Context()).Publish(body)
+	published, err = h.currentTree(r.Context()).Publish(body)
 	return published, bodyError(err)
 }
 

@@ -30,7 +30,7 @@ type Problem struct {
 	Detail  string `json:"detail" doc:"As in RFC 9457: the message."`
 
 	http  int
-	cause error // what the message is still to be made of, for the client who gets it
+	cause error // the error from which Message is built, once the client's rights are known
 }
 
 // Error implements error.
@@ -84,8 +84,8 @@ func problemOf(err error) *Problem {
 // loggerKey holds the handler's logger in a request's context.
 type loggerKey struct{}
 
-// told returns the document as a request's client gets it, and logs what that leaves out.
-func (p *Problem) told(ctx context.Context) *Problem {
+// forClient returns the problem with a message that this request's client may see, and logs what the message withholds.
+func (p *Problem) forClient(ctx context.Context) *Problem {
 	if p.cause == nil {
 		return p
 	}
@@ -98,7 +98,7 @@ func (p *Problem) told(ctx context.Context) *Problem {
 	return &told
 }
 
-// isBusy reports whether a document found no room.
+// isBusy reports whether a request was refused because too many large documents are in memory.
 func isBusy(err error) bool {
 	return errors.Is(err, errBusy)
 }
@@ -130,7 +130,7 @@ func httpStatus(e *stardust.Error) int {
 // problemTransformer gives the errors that huma answers with their final form.
 func problemTransformer(ctx huma.Context, _ string, v any) (any, error) {
 	if p, ok := v.(*Problem); ok {
-		return p.told(ctx.Context()), nil
+		return p.forClient(ctx.Context()), nil
 	}
 	model, ok := v.(*huma.ErrorModel)
 	if !ok {
@@ -139,7 +139,7 @@ func problemTransformer(ctx huma.Context, _ string, v any) (any, error) {
 	var message strings.Builder
 	message.WriteString(model.Detail)
 	for _, detail := range model.Errors[:min(len(model.Errors), 5)] {
-		fmt.Fprintf(&message, "; %.200s", detail.Error()) // it quotes the request
+		fmt.Fprintf(&message, "; %.200s", detail.Error()) // truncated, since the detail quotes the request
 	}
 	code := ""
 	if model.Status == http.StatusRequestEntityTooLarge {
@@ -150,7 +150,7 @@ func problemTransformer(ctx huma.Context, _ string, v any) (any, error) {
 
 // writeProblem answers with an error. Nothing may have been sent yet.
 func writeProblem(w http.ResponseWriter, r *http.Request, err error) {
-	p := problemOf(err).told(r.Context())
+	p := problemOf(err).forClient(r.Context())
 	header := w.Header()
 	for _, name := range []string{"ETag", "Content-Disposition", "Cache-Control", "Last-Modified", "Content-Length", "Content-Encoding", "Link"} {
 		header.Del(name)

@@ -106,9 +106,9 @@ func (h *Handler) checkMembers(text []byte, schema *huma.Schema) error {
 	return nil
 }
 
-// readSmall reads a request's JSON into the struct that v points to. It takes any content
+// readSmallJSON reads a request's JSON into the struct that v points to. It takes any content
 // type, since curl -d calls everything a form.
-func (h *Handler) readSmall(w http.ResponseWriter, r *http.Request, schema *huma.Schema, v any) error {
+func (h *Handler) readSmallJSON(w http.ResponseWriter, r *http.Request, schema *huma.Schema, v any) error {
 	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxSmallDocument))
 	if err != nil {
 		return bodyError(err)
@@ -132,9 +132,9 @@ func jsonBody(schema *huma.Schema) *huma.RequestBody {
 }
 
 const (
-	// freeDocument is the size in bytes up to which a document waits for no others.
-	freeDocument = 16 << 10
-	// documentWait bounds how long a larger one waits.
+	// maxUnreservedDocument is the size in bytes up to which a request's document needs no reservation of memory.
+	maxUnreservedDocument = 16 << 10
+	// documentWait is the longest time that a large document waits for memory.
 	documentWait = 30 * time.Second
 	// maxValues bounds the names and values of a document, each of which takes far more
 	// memory than text. The largest Create has about 37,000.
@@ -143,29 +143,29 @@ const (
 
 // documentRoute is a route that takes a document.
 type documentRoute struct {
-	may func(context.Context) error // refuses those who may not send one
+	authorize func(context.Context) error // returns an error if the request may not use the route
 	// members is the schema of a document that huma decodes; the database checks the others.
 	members *huma.Schema
 }
 
-// admit reads a request's document, if the request may send one and parsing it takes bounded
-// memory. Large documents wait for room. The caller calls done, also after an error.
-func (h *Handler) admit(w http.ResponseWriter, r *http.Request, route documentRoute) (done func(), err error) {
+// admitDocument reads a request's document, if the request may send one and parsing it takes bounded memory. Large documents
+// wait for memory. The caller calls done, also after an error.
+func (h *Handler) admitDocument(w http.ResponseWriter, r *http.Request, route documentRoute) (done func(), err error) {
 	done = func() {}
-	if err := route.may(r.Context()); err != nil {
+	if err := route.authorize(r.Context()); err != nil {
 		return done, err
 	}
 	most := h.options.MaxDocument
 	body := http.MaxBytesReader(w, r.Body, most)
 	var text bytes.Buffer
-	if _, err = io.CopyN(&text, body, freeDocument); err == nil {
+	if _, err = io.CopyN(&text, body, maxUnreservedDocument); err == nil {
 		if r.ContentLength > 0 {
 			most = min(most, r.ContentLength)
 		}
-		if done, err = h.documentBytes.reserve(r.Context(), most); err != nil {
+		if done, err = h.documentBudget.reserve(r.Context(), most); err != nil {
 			return done, err
 		}
-		text.Grow(int(min(most, max(r.ContentLength, 0)))) // doubling would take three times as much
+		text.Grow(int(min(most, max(r.ContentLength, 0)))) // growing by doubling would take three times the memory
 		_, err = text.ReadFrom(body)
 	}
 	document, undecoded := decodeText(text.Bytes())
@@ -188,20 +188,20 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, route documentRo
 
 var errBusy = errors.New("too many large documents are under way: try again in a moment")
 
-// documentBytes bounds the large documents in memory. Each account may hold half of the
+// documentBudget bounds the large documents in memory. Each account may hold half of the
 // room, so that one that is slow cannot keep the others waiting.
-type documentBytes struct {
+type documentBudget struct {
 	each int64
 	all  *semaphore.Weighted
-	own  sync.Map // of *semaphore.Weighted, by the grant's name
+	own  sync.Map // a *semaphore.Weighted for each account, by the grant's name
 }
 
-func newDocumentBytes(each int64) *documentBytes {
-	return &documentBytes{each: each, all: semaphore.NewWeighted(max(each, 2*each))}
+func newDocumentBudget(each int64) *documentBudget {
+	return &documentBudget{each: each, all: semaphore.NewWeighted(max(each, 2*each))}
 }
 
 // reserve waits for room for n bytes. release may be called after an error, too.
-func (d *documentBytes) reserve(ctx context.Context, n int64) (release func(), err error) {
+func (d *documentBudget) reserve(ctx context.Context, n int64) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, documentWait)
 	defer cancel()
 	value, _ := d.own.LoadOrStore(grant.From(ctx).Name, semaphore.NewWeighted(d.each))

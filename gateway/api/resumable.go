@@ -49,7 +49,7 @@ func (h *Handler) addUploads() {
 		return
 	}
 	options := &staging.Options{Keep: h.options.KeepUploads, Logger: h.options.Logger}
-	if h.db != nil { // a handler without one still describes its routes
+	if h.db != nil { // a handler without a database still describes its routes
 		options.Cipher = h.db.Sealing().TempFileCipher()
 	}
 	area, err := staging.Open(h.options.Uploads, options)
@@ -80,7 +80,7 @@ func (h *Handler) addResumable(area *staging.Area) error {
 		GracefulRequestCompletionTimeout: tusGrace,
 		Logger:                           slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{Level: slog.Level(math.MaxInt32)})),
 		PreUploadCreateCallback:          store.accept,
-		PreFinishResponseCallback:        store.tell,
+		PreFinishResponseCallback:        store.finalHeaders,
 	})
 	if err != nil {
 		return err
@@ -89,13 +89,14 @@ func (h *Handler) addResumable(area *staging.Area) error {
 		inner := protocol.Middleware(serve)
 		one := http.StripPrefix(uploadsPath+"/", inner)
 		return func(w http.ResponseWriter, r *http.Request) {
-			// Before the protocol's handler takes the upload's lock, which interrupts its holder.
-			if u, err := area.Get(r.PathValue("id")); err == nil && !owns(grant.From(r.Context()), &u) {
+			// Check the owner before the tus handler takes the upload's lock, since that interrupts the request that
+			// holds it.
+			if u, err := area.Get(r.PathValue("id")); err == nil && !ownsUpload(grant.From(r.Context()), &u) {
 				writeProblem(w, r, newProblem(stardust.StatusNotFound, "", staging.ErrNotFound.Error(), http.StatusNotFound))
 				return
 			}
-			r = withWritten(r)
-			answer := &tusAnswer{ResponseWriter: w, r: r, area: area}
+			r = withWrittenRecord(r)
+			answer := &tusResponseWriter{ResponseWriter: w, r: r, area: area}
 			defer answer.end()
 			if r.PathValue("id") != "" {
 				one.ServeHTTP(answer, r) // the protocol's handler takes the whole path for the id
@@ -168,26 +169,26 @@ func (h *Handler) describeResumable(create, offset, add, cancel http.HandlerFunc
 func (s *tusStore) list(g *grant.Grant) []Unfinished {
 	list := []Unfinished{}
 	for _, u := range s.area.List() {
-		if !owns(g, &u) {
+		if !ownsUpload(g, &u) {
 			continue
 		}
 		list = append(list, Unfinished{
-			ID: u.ID, Path: trim(u.Path[len(g.Path("")):]), Size: u.Size, Offset: safe(&u), Metadata: u.Metadata,
+			ID: u.ID, Path: trimSlashes(u.Path[len(g.Path("")):]), Size: u.Size, Offset: reportedOffset(&u), Metadata: u.Metadata,
 			Active: u.Active, Expires: s.area.Expires(&u).UTC(),
 		})
 	}
 	return list
 }
 
-// owns reports whether the caller has this upload.
-func owns(g *grant.Grant, u *staging.Upload) bool {
-	return g.Write && g.At == 0 && u.Owner == g.Name+g.Account && u.Root == trim(g.Root)
+// ownsUpload reports whether an upload belongs to the account of a grant.
+func ownsUpload(g *grant.Grant, u *staging.Upload) bool {
+	return g.Write && g.At == 0 && u.Owner == g.Name+g.Account && u.Root == trimSlashes(g.Root)
 }
 
-// safe is the offset reported to a client. The last byte counts only once the file
+// reportedOffset is the offset reported to a client. The last byte counts only once the file
 // is stored: a client that has sent everything and lost the answer sends it again,
 // and learns what became of the file.
-func safe(u *staging.Upload) int64 {
+func reportedOffset(u *staging.Upload) int64 {
 	if !u.Done && u.Offset == u.Size && u.Size > 0 {
 		return u.Size - 1
 	}
@@ -246,14 +247,14 @@ func (s *tusStore) accept(event handler.HookEvent) (handler.HTTPResponse, handle
 			changes.Storage[storedReplaces] = d.String()
 		}
 		if header.Get("Content-Digest") != "" {
-			want, err := promisedDigest(header)
+			want, err := contentDigest(header)
 			if err != nil {
 				return err
 			}
 			changes.Storage[storedPromised] = hex.EncodeToString(want)
 		}
 		u := &staging.Upload{Path: path, Metadata: event.Upload.MetaData, New: changes.Storage[storedNew] != "", Replaces: changes.Storage[storedReplaces]}
-		tree := s.h.now(ctx)
+		tree := s.h.currentTree(ctx)
 		options, err := tusOptions(tree, u)
 		if err == nil {
 			err = tree.CheckPut(path, options)
@@ -269,7 +270,7 @@ func tusPath(ctx context.Context, metadata handler.MetaData) (string, error) {
 	if path == "" {
 		path = metadata["filename"]
 	}
-	if trim(path) == "" {
+	if trimSlashes(path) == "" {
 		return "", badRequest("Upload-Metadata: give the file's path: path BASE64")
 	}
 	return grant.From(ctx).Path(path), nil
@@ -286,7 +287,7 @@ func (s *tusStore) NewUpload(ctx context.Context, info handler.FileInfo) (handle
 	}
 	g := grant.From(ctx)
 	u, err := s.area.Create(staging.Upload{
-		Owner: g.Name + g.Account, Root: trim(g.Root), Path: path, Size: info.Size, Metadata: info.MetaData,
+		Owner: g.Name + g.Account, Root: trimSlashes(g.Root), Path: path, Size: info.Size, Metadata: info.MetaData,
 		New: info.Storage[storedNew] != "", Replaces: info.Storage[storedReplaces], Promised: info.Storage[storedPromised],
 	})
 	if err != nil {
@@ -299,7 +300,7 @@ func (s *tusStore) NewUpload(ctx context.Context, info handler.FileInfo) (handle
 // found.
 func (s *tusStore) GetUpload(ctx context.Context, id string) (handler.Upload, error) {
 	u, err := s.area.Get(id)
-	if err != nil || !owns(grant.From(ctx), &u) {
+	if err != nil || !ownsUpload(grant.From(ctx), &u) {
 		return nil, tusError(ctx, staging.ErrNotFound)
 	}
 	return &tusUpload{s, id}, nil
@@ -307,32 +308,32 @@ func (s *tusStore) GetUpload(ctx context.Context, id string) (handler.Upload, er
 
 // AsTerminatableUpload implements handler.TerminaterDataStore.
 func (s *tusStore) AsTerminatableUpload(u handler.Upload) handler.TerminatableUpload {
-	return u.(*tusUpload) // the store makes no others
+	return u.(*tusUpload) // GetUpload returns no other type
 }
 
 type writtenKey struct{}
 
-// withWritten gives a request a place for the version that it writes. The path may have another
-// writer's version by the time of the answer.
-func withWritten(r *http.Request) *http.Request {
+// withWrittenRecord adds a record to a request's context, in which the upload stores the version that it writes. By the
+// time of the answer, the path may have another writer's version.
+func withWrittenRecord(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), writtenKey{}, new(stardust.Record)))
 }
 
-// writtenBy returns that place.
-func writtenBy(ctx context.Context) *stardust.Record {
-	return ctx.Value(writtenKey{}).(*stardust.Record) // every request of the protocol has it
+// writtenRecord returns the record in which a tus request stores the version that it has written.
+func writtenRecord(ctx context.Context) *stardust.Record {
+	return ctx.Value(writtenKey{}).(*stardust.Record) // every tus request has this value
 }
 
-// tell adds information about the stored file to the final response.
-func (s *tusStore) tell(event handler.HookEvent) (handler.HTTPResponse, error) {
-	record := writtenBy(event.Context)
+// finalHeaders adds information about the stored file to the final response.
+func (s *tusStore) finalHeaders(event handler.HookEvent) (handler.HTTPResponse, error) {
+	record := writtenRecord(event.Context)
 	if record.Entity == 0 {
-		return handler.HTTPResponse{}, nil // an earlier request stored it
+		return handler.HTTPResponse{}, nil // an earlier request stored the file
 	}
 	return tusHeader("ETag", etag(record.Digest)).MergeWith(tusHeader("Stardust-Revision", revisionHeader(record.Revision))), nil
 }
 
-// tusUpload is one upload.
+// tusUpload gives the tus handler access to one upload in the staging area.
 type tusUpload struct {
 	store *tusStore
 	id    string
@@ -341,7 +342,7 @@ type tusUpload struct {
 // GetInfo implements handler.Upload.
 func (u *tusUpload) GetInfo(ctx context.Context) (handler.FileInfo, error) {
 	got, err := u.store.area.Get(u.id)
-	return handler.FileInfo{ID: got.ID, Size: got.Size, Offset: safe(&got), MetaData: got.Metadata}, tusError(ctx, err)
+	return handler.FileInfo{ID: got.ID, Size: got.Size, Offset: reportedOffset(&got), MetaData: got.Metadata}, tusError(ctx, err)
 }
 
 // WriteChunk implements handler.Upload.
@@ -375,7 +376,7 @@ func (u *tusUpload) Terminate(ctx context.Context) error {
 // FinishUpload implements handler.Upload: the file is written in one commit.
 func (u *tusUpload) FinishUpload(ctx context.Context) error {
 	// All bytes are here: a client that disconnects now need not send any again.
-	tree := u.store.h.now(context.WithoutCancel(ctx))
+	tree := u.store.h.currentTree(context.WithoutCancel(ctx))
 	err := u.store.area.Finish(u.id, func(whole *staging.Upload, from io.Reader) error {
 		options, err := tusOptions(tree, whole)
 		if err == nil {
@@ -384,11 +385,11 @@ func (u *tusUpload) FinishUpload(ctx context.Context) error {
 		if err == nil && whole.Promised != "" {
 			var want []byte
 			if want, err = hex.DecodeString(whole.Promised); err == nil {
-				from = newPromisedReader(from, want)
+				from = newVerifyingReader(from, want)
 			}
 		}
 		if err == nil {
-			*writtenBy(ctx), err = tree.Put(whole.Path, from, options)
+			*writtenRecord(ctx), err = tree.Put(whole.Path, from, options)
 		}
 		return tusCondition(whole, err)
 	})
@@ -398,7 +399,7 @@ func (u *tusUpload) FinishUpload(ctx context.Context) error {
 	return tusError(ctx, err)
 }
 
-// tusOptions are those of the write that an upload becomes.
+// tusOptions returns the options of the put that stores a finished upload.
 func tusOptions(tree stardust.Tree, u *staging.Upload) (*stardust.PutOptions, error) {
 	file, err := withModified(tree, u.Path, u.Metadata[strings.ToLower(modifiedHeader)])
 	options := &stardust.PutOptions{Parents: true, New: u.New, File: file}
@@ -441,7 +442,7 @@ func tusError(ctx context.Context, err error) error {
 	case system.IsFull(err):
 		err = newProblem(stardust.StatusIO, stardust.CodeNoSpace, "there is no space for more of this upload: the bytes received so far are kept", http.StatusInsufficientStorage)
 	}
-	p := problemOf(err).told(ctx)
+	p := problemOf(err).forClient(ctx)
 	text, failed := json.Marshal(p)
 	if failed != nil {
 		return failed
@@ -457,23 +458,23 @@ const (
 	tusVersion = "1.0.0"
 )
 
-// tusAnswer makes the tus handler's responses consistent with the rest of the API: a
+// tusResponseWriter makes the tus handler's responses consistent with the rest of the API: a
 // Location that works under any prefix, the time at which an upload expires, and
 // problem documents.
-type tusAnswer struct {
+type tusResponseWriter struct {
 	http.ResponseWriter
 
 	r       *http.Request
 	area    *staging.Area
-	refused int // the status of an error that is no document yet
+	refused int // the HTTP status of a plain-text error that end must turn into a problem document
 	message bytes.Buffer
 }
 
 // Unwrap lets http.ResponseController reach the connection.
-func (a *tusAnswer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *tusResponseWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
 // WriteHeader implements http.ResponseWriter.
-func (a *tusAnswer) WriteHeader(status int) {
+func (a *tusResponseWriter) WriteHeader(status int) {
 	header := a.Header()
 	location := header.Get("Location")
 	address := cmp.Or(location, a.r.URL.Path)
@@ -501,15 +502,15 @@ func (a *tusAnswer) WriteHeader(status int) {
 }
 
 // Write implements http.ResponseWriter.
-func (a *tusAnswer) Write(p []byte) (int, error) {
+func (a *tusResponseWriter) Write(p []byte) (int, error) {
 	if a.refused != 0 {
 		return a.message.Write(p)
 	}
 	return a.ResponseWriter.Write(p)
 }
 
-// end answers with the error that the handler reported in its own way.
-func (a *tusAnswer) end() {
+// end sends the tus handler's plain-text error, if there was one, as a problem document.
+func (a *tusResponseWriter) end() {
 	if a.refused == 0 {
 		return
 	}

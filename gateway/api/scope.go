@@ -33,9 +33,9 @@ func mayWrite(ctx context.Context) error {
 	return nil
 }
 
-// whole refuses calls by entity or digest from a request that is bounded to a
+// requireWholeTree refuses calls by entity or digest from a request that is bounded to a
 // part of the tree: only paths can be checked.
-func whole(ctx context.Context) error {
+func requireWholeTree(ctx context.Context) error {
 	if grant.From(ctx).Bounded() {
 		return newProblem(stardust.StatusUnavailable, codeBounded,
 			"this user, token or link is limited to part of the database: use paths rather than entities, digests and transactions", http.StatusForbidden)
@@ -73,18 +73,18 @@ func (h *Handler) view(ctx context.Context, asked int64) (stardust.Objects, erro
 	if revision == 0 {
 		return h.db.Objects().WithContext(ctx), nil
 	}
-	snapshot, err := h.past(ctx, revision)
+	snapshot, err := h.pastSnapshot(ctx, revision)
 	if err != nil {
 		return stardust.Objects{}, err
 	}
 	return snapshot.Objects().WithContext(ctx), nil
 }
 
-// now returns the current tree, for writes.
-func (h *Handler) now(ctx context.Context) stardust.Tree { return h.db.Tree().WithContext(ctx) }
+// currentTree returns the current tree, for writes.
+func (h *Handler) currentTree(ctx context.Context) stardust.Tree { return h.db.Tree().WithContext(ctx) }
 
-// at returns the tree at the revision that a request asks for.
-func (h *Handler) at(r *http.Request) (stardust.Tree, error) {
+// requestedTree returns the tree at the revision that a request asks for.
+func (h *Handler) requestedTree(r *http.Request) (stardust.Tree, error) {
 	revision, err := h.revisionOf(r, "at")
 	if err != nil {
 		return stardust.Tree{}, err
@@ -93,7 +93,7 @@ func (h *Handler) at(r *http.Request) (stardust.Tree, error) {
 	return objects.Tree(), err
 }
 
-// snapshot is like at, for a response that takes several reads of one revision.
+// snapshot returns a snapshot of the revision that a request asks for, for a response that takes several reads.
 func (h *Handler) snapshot(r *http.Request) (*stardust.Snapshot, error) {
 	at, err := h.revisionOf(r, "at")
 	if err != nil {
@@ -109,7 +109,7 @@ func (h *Handler) snapshotAt(ctx context.Context, asked int64) (*stardust.Snapsh
 	case at == 0:
 		return h.db.Snapshot()
 	default:
-		return h.past(ctx, at)
+		return h.pastSnapshot(ctx, at)
 	}
 }
 
@@ -118,7 +118,7 @@ func pathOf(r *http.Request) string { return grant.From(r.Context()).Path(r.Path
 
 // resolve returns the record at a request's path, and the tree it is in.
 func (h *Handler) resolve(r *http.Request) (stardust.Tree, stardust.Record, error) {
-	tree, err := h.at(r)
+	tree, err := h.requestedTree(r)
 	if err != nil {
 		return tree, stardust.Record{}, err
 	}
@@ -126,7 +126,7 @@ func (h *Handler) resolve(r *http.Request) (stardust.Tree, stardust.Record, erro
 	return tree, record, err
 }
 
-func trim(path string) string { return strings.Trim(path, "/") }
+func trimSlashes(path string) string { return strings.Trim(path, "/") }
 
 // revisionName is a revision in a query, as history.Resolve takes it.
 type revisionName string
@@ -147,29 +147,29 @@ func (h *Handler) revision(parameter string, name revisionName, refusal int) (in
 	if name == "" {
 		return 0, nil
 	}
-	number, err := history.Resolve(h.db, string(name), time.Now()) //nolint:forbidigo // the present of whoever asks
+	number, err := history.Resolve(h.db, string(name), time.Now()) //nolint:forbidigo // "yesterday" is relative to the time of the request
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Status == stardust.StatusInvalidArgument {
 		return 0, newProblem(e.Status, "", parameter+": "+e.Message, refusal)
 	}
 	return number, err
 }
 
-// revisionOf is revision for a parameter that huma does not read.
+// revisionOf resolves the revision named by a query parameter, on a route that huma does not parse.
 func (h *Handler) revisionOf(r *http.Request, parameter string) (int64, error) {
 	return h.revision(parameter, revisionName(r.URL.Query().Get(parameter)), http.StatusBadRequest)
 }
 
-// past returns the tree at a revision, if a request may see its root there.
-func (h *Handler) past(ctx context.Context, revision int64) (*stardust.Snapshot, error) {
+// pastSnapshot returns the tree at a revision, if a request may see its root there.
+func (h *Handler) pastSnapshot(ctx context.Context, revision int64) (*stardust.Snapshot, error) {
 	then, err := h.db.AsOf(revision)
 	if err != nil || grant.From(ctx).At != 0 {
 		return then, err
 	}
-	top, since, err := h.visible(ctx, revision)
+	top, since, err := h.visibleHistory(ctx, revision)
 	if err != nil {
 		return nil, err
 	}
-	switch same, err := top.in(then.Tree().WithContext(ctx)); {
+	switch same, err := top.isIn(then.Tree().WithContext(ctx)); {
 	case err != nil:
 		return nil, err
 	case since > revision:
@@ -180,26 +180,27 @@ func (h *Handler) past(ctx context.Context, revision int64) (*stardust.Snapshot,
 	return then, nil
 }
 
-// visible returns a request's root, and [Handler.since] for it.
-func (h *Handler) visible(ctx context.Context, after int64) (top root, since int64, err error) {
-	if top, err = h.root(ctx); err == nil {
-		since, err = h.since(ctx, top, after)
+// visibleHistory returns the node that a request is confined to, and the first revision that it may see; see
+// [Handler.firstVisibleRevision].
+func (h *Handler) visibleHistory(ctx context.Context, after int64) (top grantRoot, since int64, err error) {
+	if top, err = h.grantRoot(ctx); err == nil {
+		since, err = h.firstVisibleRevision(ctx, top, after)
 	}
 	return top, since, err
 }
 
-// root is the node that a grant is confined to. Another that had its path earlier may have
-// been somebody else's.
-type root struct {
+// grantRoot is the node that a grant is confined to. It is known by its entity, since an earlier node at the same path may
+// have been somebody else's.
+type grantRoot struct {
 	path   string // empty for the whole tree
 	entity int64  // noEntity if nothing is there
 }
 
 const noEntity = -1
 
-func (h *Handler) root(ctx context.Context) (root, error) {
+func (h *Handler) grantRoot(ctx context.Context) (grantRoot, error) {
 	g := grant.From(ctx)
-	top, tree := root{path: g.Path("")}, h.now(ctx)
+	top, tree := grantRoot{path: g.Path("")}, h.currentTree(ctx)
 	if top.path == "" {
 		return top, nil
 	}
@@ -215,8 +216,8 @@ func (h *Handler) root(ctx context.Context) (root, error) {
 	return top, err
 }
 
-// in reports whether the root is at its path in a tree.
-func (r root) in(tree stardust.Tree) (bool, error) {
+// isIn reports whether the root is at its path in a tree.
+func (r grantRoot) isIn(tree stardust.Tree) (bool, error) {
 	if r.path == "" {
 		return true, nil
 	}
@@ -225,11 +226,11 @@ func (r root) in(tree stardust.Tree) (bool, error) {
 }
 
 // scope returns what the root lets a request see of the history of a path beneath it.
-func (r root) scope(path string) history.Scope {
+func (r grantRoot) scope(path string) history.Scope {
 	if r.path == "" {
 		return history.Scope{Path: path}
 	}
-	return history.Scope{Path: path, Visible: r.in}
+	return history.Scope{Path: path, Visible: r.isIn}
 }
 
 func entityAt(tree stardust.Tree, path string) (int64, error) {
@@ -240,9 +241,9 @@ func entityAt(tree stardust.Tree, path string) (int64, error) {
 	return record.Entity, err
 }
 
-// since returns the first revision that a request may see. Only the commits after a revision
+// firstVisibleRevision returns the first revision that a request may see. Only the commits after a revision
 // are looked at, so a result up to that revision may be too low.
-func (h *Handler) since(ctx context.Context, top root, after int64) (int64, error) {
+func (h *Handler) firstVisibleRevision(ctx context.Context, top grantRoot, after int64) (int64, error) {
 	g := grant.From(ctx)
 	since := g.Since
 	if !g.HideRemoved {
@@ -256,7 +257,7 @@ func (h *Handler) since(ctx context.Context, top root, after int64) (int64, erro
 		if err != nil {
 			return 0, err
 		}
-		if removes, err := h.removes(ctx, &t, after, top); err != nil {
+		if removes, err := h.removesBeneath(ctx, &t, after, top); err != nil {
 			return 0, err
 		} else if removes {
 			kept, err := h.db.KeptFrom(t.ID)
@@ -273,9 +274,9 @@ func (h *Handler) since(ctx context.Context, top root, after int64) (int64, erro
 // attributeParent is the attribute that a node loses when it is removed, and changes when it moves.
 const attributeParent = "stardust/object/parent"
 
-// removes reports whether a transaction, which follows a revision, deleted something beneath
+// removesBeneath reports whether a transaction, which follows a revision, deleted something beneath
 // a root or moved it out.
-func (h *Handler) removes(ctx context.Context, t *stardust.Transaction, previous int64, top root) (bool, error) {
+func (h *Handler) removesBeneath(ctx context.Context, t *stardust.Transaction, previous int64, top grantRoot) (bool, error) {
 	moves := func(fact stardust.Fact) bool { return fact.Attribute == attributeParent && fact.Entity <= previous }
 	if !slices.ContainsFunc(t.Facts, moves) {
 		return false, nil

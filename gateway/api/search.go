@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxSearch bounds how long one search goes on.
-	maxSearch = 10 * time.Second
+	// maxSearchTime bounds how long one search goes on.
+	maxSearchTime = 10 * time.Second
 	// maxFoundAttributeBytes ends an answer early, when the attributes in it are larger.
 	maxFoundAttributeBytes = 8 << 20
 )
@@ -57,7 +57,7 @@ func (h *Handler) addSearch() {
 			queryParam("limit", integerSchema(1), "The most to return; the default is 100."),
 		},
 		Responses: h.responses(h.schema(Findings{}), "200"),
-	}, fresh(h.search))
+	}, serveUncached(h.search))
 }
 
 type found struct {
@@ -91,7 +91,7 @@ func (h *Handler) parseSearch(r *http.Request) (*searchRequest, error) {
 		return nil, badRequest("name: give a part of the name to look for, or a condition in where")
 	}
 	if !s.options.OmitAttributes && isLink(r.Context()) {
-		return nil, linkShowsNoAttributes()
+		return nil, linkAttributesError()
 	}
 	query, err := stardust.ParseQuery(nil, &s.options)
 	if err != nil {
@@ -124,9 +124,9 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 		return nil, err
 	}
 	view := snapshot.Tree().WithContext(r.Context())
-	bounded, cancel := context.WithTimeout(r.Context(), maxSearch)
+	bounded, cancel := context.WithTimeout(r.Context(), maxSearchTime)
 	defer cancel()
-	top := strings.TrimSuffix("/"+trim(pathOf(r)), "/")
+	top := strings.TrimSuffix("/"+trimSlashes(pathOf(r)), "/")
 	result := &findings{Found: []found{}}
 	attributeBytes := 0
 	for match, err := range view.WithContext(bounded).Find(top, nil, &s.options) {
@@ -158,12 +158,12 @@ func (h *Handler) newFound(view stardust.Tree, g *grant.Grant, top string, match
 	entry, err := h.entry(view, match.Record)
 	one := found{Path: match.Path[len(top):], Record: match.Record, Modified: entry.Modified, Symlink: entry.Symlink}
 	if err == nil && match.Attributes != nil {
-		one.Attributes, err = show(g, match.Attributes)
+		one.Attributes, err = readableAttributes(g, match.Attributes)
 	}
 	return one, err
 }
 
-// isTimeUp reports whether a search has reached maxSearch while its request still waits.
+// isTimeUp reports whether a search has reached maxSearchTime while its request still waits.
 func isTimeUp(request, bounded context.Context) bool {
 	return errors.Is(bounded.Err(), context.DeadlineExceeded) && request.Err() == nil
 }

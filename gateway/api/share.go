@@ -73,7 +73,7 @@ func (h *Handler) addShares() {
 		Summary:     "List the links that work, the oldest first.",
 		Description: "A caller who may write to the whole database sees all of them, and others their own.",
 		Responses:   h.responses(h.schema([]Share{}), "200"),
-	}, fresh(h.shares))
+	}, serveUncached(h.shares))
 	h.describe(huma.Operation{
 		OperationID: "share-revoke", Method: http.MethodDelete, Path: sharesPath + "/{id}", Tags: []string{"access"},
 		Summary:    "Revoke a link that the caller may list.",
@@ -105,7 +105,7 @@ func (h *Handler) share(w http.ResponseWriter, r *http.Request, schema *huma.Sch
 		return nil, err
 	}
 	var in ShareRequest
-	if err := h.readSmall(w, r, schema, &in); err != nil {
+	if err := h.readSmallJSON(w, r, schema, &in); err != nil {
 		return nil, err
 	}
 	if in.At < 0 || in.Seconds < 0 {
@@ -120,7 +120,7 @@ func (h *Handler) share(w http.ResponseWriter, r *http.Request, schema *huma.Sch
 		return nil, err
 	}
 	g := grant.From(ctx)
-	path := g.Path(trim(in.Path))
+	path := g.Path(trimSlashes(in.Path))
 	record, err := view.Tree().Resolve(path)
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (h *Handler) share(w http.ResponseWriter, r *http.Request, schema *huma.Sch
 	case errors.Is(err, accounts.ErrLink):
 		return nil, newProblem(stardust.StatusUnavailable, codeForbidden, "this user or token may no longer read it", http.StatusForbidden)
 	case err != nil:
-		return nil, notKept(err)
+		return nil, explainReadOnlyAccounts(err)
 	}
 	return &NewShare{newShare(g, link), site.Prefix + LinkPath + text + "/"}, nil
 }
@@ -187,11 +187,12 @@ func (h *Handler) revoke(r *http.Request) error {
 	if errors.Is(err, accounts.ErrLink) {
 		return newProblem(stardust.StatusNotFound, "", "id: there is no such link; GET "+sharesPath+" lists them", http.StatusNotFound)
 	}
-	return notKept(err)
+	return explainReadOnlyAccounts(err)
 }
 
-// notKept names the cause of an error, which may be nil, if the accounts file cannot be replaced.
-func notKept(err error) error {
+// explainReadOnlyAccounts explains that links cannot be stored, if err says that the accounts file is read-only. It returns other
+// errors, and nil, unchanged.
+func explainReadOnlyAccounts(err error) error {
 	if !system.IsReadOnly(err) {
 		return err
 	}

@@ -20,9 +20,9 @@ import (
 // No index leads from a chunk to its files, so a comparison walks the tree, within these
 // limits (docs/design/decisions/chunks.md).
 const (
-	maxOwnChunks = 8192    // of the file in question
-	maxCompared  = 100_000 // nodes and their chunks
-	maxNamed     = 8       // files in each list of the answer
+	maxOwnChunks   = 8192    // the most chunks of the requested file that are compared
+	maxCompared    = 100_000 // the most nodes and chunks of other files that are visited
+	maxListedFiles = 8       // the most files in each list of the answer
 )
 
 // Sharing says which other files have a file's chunks.
@@ -56,7 +56,7 @@ func (h *Handler) addSharing() {
 			queryParam("effort", integerSchema(1), "Look at no more than this many nodes and chunks; 100000 is the default and the most."),
 		},
 		Responses: h.responses(h.schema(Sharing{}), "200"),
-	}, fresh(h.sharing))
+	}, serveUncached(h.sharing))
 }
 
 func (h *Handler) sharing(r *http.Request) (*Sharing, error) {
@@ -72,7 +72,7 @@ func (h *Handler) sharing(r *http.Request) (*Sharing, error) {
 	if err != nil {
 		return nil, err
 	}
-	near := path.Dir("/" + trim(r.PathValue("path")))
+	near := path.Dir("/" + trimSlashes(r.PathValue("path")))
 	err = c.search(r.Context(), near, "")
 	if err == nil && c.left >= 0 && near != "/" {
 		err = c.search(r.Context(), "/", near+"/")
@@ -91,13 +91,14 @@ type comparison struct {
 	order  []*ownChunk
 	left   int // nodes and chunks that may still be looked at; negative once one was refused
 	result Sharing
-	// appended says that the file has a small chunk of a size that appends cut. A small file may have the same among several.
+	// appended says that the file has a small chunk such as appends produce. Then small files may share it too, and
+	// their manifests must be read.
 	appended bool
 }
 
 type ownChunk struct {
-	bytes  int64 // of all its occurrences in the file
-	seenIn int64 // the entity of the latest other file that had it
+	bytes  int64 // the total size of the chunk's occurrences in the file
+	seenIn int64 // the entity of the last other file found to have the chunk
 }
 
 func newComparison(tree stardust.Tree, name string, effort int) (*comparison, error) {
@@ -131,8 +132,8 @@ func newComparison(tree stardust.Tree, name string, effort int) (*comparison, er
 	return c, nil
 }
 
-// spend reports whether one more node or chunk may be looked at.
-func (c *comparison) spend() bool {
+// spendEffort counts one node or chunk against the limit of work, and reports whether the comparison may go on.
+func (c *comparison) spendEffort() bool {
 	if c.left--; c.left < 0 {
 		c.result.Complete = false
 	}
@@ -152,9 +153,9 @@ func (c *comparison) search(ctx context.Context, directory, done string) error {
 		}
 		name, other := path.Join(directory, entry.Path), entry.Record
 		if done != "" && strings.HasPrefix(name, done) {
-			continue // it was counted the first time
+			continue // the earlier pass has counted this node
 		}
-		if !c.spend() {
+		if !c.spendEffort() {
 			break
 		}
 		if other.Kind == stardust.KindFile && other.Entity != c.file.Entity {
@@ -171,7 +172,7 @@ func (c *comparison) compare(name string, other stardust.Record) error {
 	result := &c.result
 	result.Compared++
 	if other.Digest == c.file.Digest {
-		if len(result.Copies) < maxNamed {
+		if len(result.Copies) < maxListedFiles {
 			result.Copies = append(result.Copies, name)
 		}
 		return nil
@@ -180,7 +181,7 @@ func (c *comparison) compare(name string, other stardust.Record) error {
 	if shared > 0 {
 		result.Files = append(result.Files, SharedFile{name, shared})
 		slices.SortStableFunc(result.Files, func(a, b SharedFile) int { return cmp.Compare(b.Bytes, a.Bytes) })
-		result.Files = result.Files[:min(len(result.Files), maxNamed)]
+		result.Files = result.Files[:min(len(result.Files), maxListedFiles)]
 	}
 	return err
 }
@@ -198,7 +199,7 @@ func (c *comparison) sharedBytes(other stardust.Record) (shared int64, err error
 		return shared, nil
 	}
 	for piece, err := range c.tree.Chunks(other.Digest) {
-		if err != nil || !c.spend() {
+		if err != nil || !c.spendEffort() {
 			return shared, err
 		}
 		mark(piece.Digest)

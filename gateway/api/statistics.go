@@ -34,17 +34,17 @@ const maxPoints = 400
 // attributeDigest is the attribute whose facts say that a file has new content.
 const attributeDigest = "stardust/object/digest"
 
-// growth is what is known of the history so far. It continues from there, until
-// some of it is forgotten.
+// growth caches the database's growth over the commits read so far. A request reads only newer commits, unless a
+// forget has changed the history.
 type growth struct {
 	mu     sync.Mutex
 	now    GrowthPoint
 	points []GrowthPoint
 	every  int // commits per point kept
-	since  int // commits since the last
+	since  int // commits since the last point
 
-	payloadBytes int64 // when it was last asked for
-	oldest       int64 // the first revision that was kept then
+	payloadBytes int64 // the size of all payloads at the last request
+	oldest       int64 // the first kept revision at the last request
 }
 
 func (h *Handler) addGrowth() {
@@ -53,13 +53,13 @@ func (h *Handler) addGrowth() {
 		Summary:     "Say how the database grew over its revisions.",
 		Description: "The history is read once, for ten seconds at most a request, and remembered.",
 		Responses:   h.responses(h.schema(Growth{}), "200"),
-	}, fresh(h.grow))
+	}, serveUncached(h.readGrowth))
 }
 
-// grow reads the commits that were not read yet.
-func (h *Handler) grow(r *http.Request) (*Growth, error) {
+// readGrowth returns how the database has grown, after adding the commits that the cache lacks.
+func (h *Handler) readGrowth(r *http.Request) (*Growth, error) {
 	ctx := r.Context()
-	if err := whole(ctx); err != nil {
+	if err := requireWholeTree(ctx); err != nil {
 		return nil, err
 	}
 	g := &h.growth
@@ -69,11 +69,11 @@ func (h *Handler) grow(r *http.Request) (*Growth, error) {
 	if err != nil {
 		return nil, err
 	}
-	if h.forgot(g) || g.every == 0 || info.PayloadBytes < g.payloadBytes {
+	if h.isGrowthStale(g) || g.every == 0 || info.PayloadBytes < g.payloadBytes {
 		g.now, g.points, g.every, g.since = GrowthPoint{}, nil, 1, 0
 	}
 	g.payloadBytes = info.PayloadBytes
-	until := time.Now().Add(maxSearch) //nolint:forbidigo // bounds the work, decides nothing
+	until := time.Now().Add(maxSearchTime) //nolint:forbidigo // bounds the work, decides nothing
 	complete := true
 	for t, err := range h.db.Transactions(g.now.Revision + 1) {
 		if err == nil {
@@ -82,14 +82,14 @@ func (h *Handler) grow(r *http.Request) (*Growth, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := h.count(ctx, &t); err != nil {
+		if err := h.countGrowth(ctx, &t); err != nil {
 			return nil, err
 		}
 		if g.since++; g.since == g.every {
 			g.since = 0
-			g.keep()
+			g.addPoint()
 		}
-		if time.Now().After(until) { //nolint:forbidigo // as above
+		if time.Now().After(until) { //nolint:forbidigo // only limits the work
 			complete = false
 			break
 		}
@@ -101,18 +101,18 @@ func (h *Handler) grow(r *http.Request) (*Growth, error) {
 	return out, nil
 }
 
-// forgot reports whether the oldest revision that was read has been forgotten since.
-func (h *Handler) forgot(g *growth) bool {
+// isGrowthStale reports whether the oldest revision that was read has been forgotten since.
+func (h *Handler) isGrowthStale(g *growth) bool {
 	first, err := h.db.KeptFrom(1)
 	if err != nil {
-		return false // there is none yet
+		return false // the database has no revision yet
 	}
 	was := g.oldest
 	g.oldest = first.Revision()
 	return was != g.oldest
 }
 
-func (g *growth) keep() {
+func (g *growth) addPoint() {
 	g.points = append(g.points, g.now)
 	if len(g.points) < maxPoints {
 		return
@@ -123,9 +123,9 @@ func (g *growth) keep() {
 	g.points, g.every = g.points[:maxPoints/2], g.every*2
 }
 
-// count adds what a commit did.
-func (h *Handler) count(ctx context.Context, t *stardust.Transaction) error {
-	before, after, err := h.around(ctx, t)
+// countGrowth adds a commit's changes of files and bytes to the cached growth.
+func (h *Handler) countGrowth(ctx context.Context, t *stardust.Transaction) error {
+	before, after, err := h.treesAround(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -137,11 +137,11 @@ func (h *Handler) count(ctx context.Context, t *stardust.Transaction) error {
 			continue
 		}
 		seen[fact.Entity] = true
-		was, err := file(before, fact.Entity)
+		was, err := fileOrNil(before, fact.Entity)
 		if err != nil {
 			return err
 		}
-		is, err := file(after, fact.Entity)
+		is, err := fileOrNil(after, fact.Entity)
 		if err != nil {
 			return err
 		}
@@ -160,9 +160,9 @@ func (h *Handler) count(ctx context.Context, t *stardust.Transaction) error {
 	return nil
 }
 
-// around returns the trees before and after a transaction, as far as they were
+// treesAround returns the trees before and after a transaction, as far as they were
 // not forgotten.
-func (h *Handler) around(ctx context.Context, t *stardust.Transaction) (before, after stardust.Tree, err error) {
+func (h *Handler) treesAround(ctx context.Context, t *stardust.Transaction) (before, after stardust.Tree, err error) {
 	old, err := h.db.KeptBefore(t.ID)
 	if err != nil {
 		return before, after, err
@@ -174,8 +174,8 @@ func (h *Handler) around(ctx context.Context, t *stardust.Transaction) (before, 
 	return old.Tree().WithContext(ctx), now.Tree().WithContext(ctx), nil
 }
 
-// file returns a file, nil when there is none.
-func file(tree stardust.Tree, entity int64) (*stardust.Record, error) {
+// fileOrNil returns an entity's record, or nil if the entity is missing or is a directory.
+func fileOrNil(tree stardust.Tree, entity int64) (*stardust.Record, error) {
 	record, err := tree.Get(entity)
 	if isNotFound(err) || err == nil && record.Kind != stardust.KindFile {
 		return nil, nil
@@ -190,7 +190,7 @@ func (h *Handler) addLargest() {
 		Description: "It looks at every file, for ten seconds at most, and says whether it has seen all.",
 		Parameters:  []*huma.Param{pathParam(), atParam(), queryParam("limit", integerSchema(1), "The most to return; the default is 20.")},
 		Responses:   h.responses(h.schema(Findings{}), "200"),
-	}, fresh(h.largest))
+	}, serveUncached(h.largest))
 }
 
 func (h *Handler) largest(r *http.Request) (*findings, error) {
@@ -227,7 +227,7 @@ func (h *Handler) largest(r *http.Request) (*findings, error) {
 // walk visits a node and what is beneath it, for as long as a search may take or until
 // see has seen enough. It reports whether it visited everything.
 func walk(ctx context.Context, tree stardust.Tree, node stardust.Record, see func(stardust.Entry) (more bool)) (all bool, err error) {
-	bounded, cancel := context.WithTimeout(ctx, maxSearch)
+	bounded, cancel := context.WithTimeout(ctx, maxSearchTime)
 	defer cancel()
 	for entry, err := range tree.WithContext(bounded).Walk(node.Entity) {
 		switch {
@@ -258,9 +258,9 @@ const outlineStep = 1000
 // maxOutlines bounds how many outlines are remembered.
 const maxOutlines = 8
 
-// outlines caches the outlines of the most recently requested directories: clients ask
+// outlineCache caches the outlines of the most recently requested directories: clients ask
 // again when they scroll, and a million children take a second.
-type outlines struct {
+type outlineCache struct {
 	mu   sync.Mutex
 	keys []outlineKey // the oldest first
 	byID map[outlineKey]*Outline
@@ -268,13 +268,13 @@ type outlines struct {
 
 type outlineKey struct{ entity, revision int64 }
 
-func (o *outlines) find(key outlineKey) *Outline {
+func (o *outlineCache) find(key outlineKey) *Outline {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.byID[key]
 }
 
-func (o *outlines) add(key outlineKey, outline *Outline) {
+func (o *outlineCache) add(key outlineKey, outline *Outline) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.byID == nil {
@@ -297,7 +297,7 @@ func (h *Handler) addOutlines() {
 		Description: "With it, a client shows any part of a large directory: the page that begins after a name of this document is file-read with after and limit=1000.",
 		Parameters:  []*huma.Param{pathParam(), atParam()},
 		Responses:   h.responses(h.schema(Outline{}), "200"),
-	}, fresh(h.outline))
+	}, serveUncached(h.outline))
 }
 
 func (h *Handler) outline(r *http.Request) (*Outline, error) {

@@ -19,7 +19,7 @@ type UndoRequest struct {
 }
 
 func (h *Handler) addUndo() {
-	huma.Register(h.api, h.withoutAnswer(h.operation("undo", "/v1/undo", UndoRequest{}, "Take back what a commit did, by new commits.",
+	huma.Register(h.api, h.withNoContent(h.operation("undo", "/v1/undo", UndoRequest{}, "Take back what a commit did, by new commits.",
 		"It is a conflict, with the code changed_since, if a later commit changed the same files, and with nothing_to_undo if nothing is left to take back.")),
 		func(ctx context.Context, in *struct{ Body UndoRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.undo(ctx, &in.Body))
@@ -31,7 +31,7 @@ func (h *Handler) undo(ctx context.Context, in *UndoRequest) error {
 	if in.Run { // the run may begin far earlier
 		after = 0
 	}
-	top, since, err := h.visible(ctx, after)
+	top, since, err := h.visibleHistory(ctx, after)
 	if err != nil {
 		return err
 	}
@@ -74,8 +74,8 @@ func (h *Handler) addDeleted() {
 			"A name that is in use again is left out: versions-list has its past. Links see none.",
 		Parameters: []*huma.Param{pathParam(), queryParam("limit", integerSchema(1), "The most to return; the default is 1000.")},
 		Responses:  h.responses(h.schema(Deletions{}), "200"),
-	}, fresh(h.deleted))
-	huma.Register(h.api, h.withoutAnswer(h.operation("deleted-restore", "/v1/restore-deleted", RestoreDeletedRequest{}, "Bring deleted files and directories back.",
+	}, serveUncached(h.deleted))
+	huma.Register(h.api, h.withNoContent(h.operation("deleted-restore", "/v1/restore-deleted", RestoreDeletedRequest{}, "Bring deleted files and directories back.",
 		"A directory comes back with what was deleted from it just before. Missing directories above are made. A path that exists is left as it is.")),
 		func(ctx context.Context, in *struct{ Body RestoreDeletedRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.restoreDeleted(ctx, &in.Body))
@@ -84,7 +84,7 @@ func (h *Handler) addDeleted() {
 
 // deletionScope returns the part of the history whose deletions a request may see.
 func (h *Handler) deletionScope(ctx context.Context) (history.Scope, error) {
-	top, since, err := h.visible(ctx, 0)
+	top, since, err := h.visibleHistory(ctx, 0)
 	scope := top.scope(top.path)
 	scope.Since = since
 	return scope, err
@@ -94,7 +94,7 @@ func (h *Handler) restoreDeleted(ctx context.Context, in *RestoreDeletedRequest)
 	if err := mayWrite(ctx); err != nil {
 		return err
 	}
-	err := history.CatchUp(ctx, h.db) // a path that exists is left as it is
+	err := history.CatchUp(ctx, h.db) // paths that exist are skipped, so see the latest state
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (h *Handler) deleted(r *http.Request) (*Deletions, error) {
 	if err != nil {
 		return nil, err
 	}
-	var last Deletion // those of one commit follow each other
+	var last Deletion // the previous deletion, since those of one commit are adjacent
 	for d, err := range history.Deletions(ctx, h.db, pathOf(r), scope) {
 		if err != nil {
 			return nil, err
