@@ -40,13 +40,13 @@ import (
 const (
 	// cacheTime is how long the kernel may cache a name, and the attributes of a file that is not open.
 	cacheTime = 10 * time.Minute
-	// calmTime is how long nothing new is cached after a name was dropped. A writer that keeps changing what programs
+	// cachePause is how long nothing new is cached after a name was dropped. A writer that keeps changing what programs
 	// read would otherwise wait for them each time. It also keeps the kernel's lock from being awaited often: some kernels
 	// do not let a killed process leave that wait.
-	calmTime = 2 * time.Second
-	// dropPatience bounds a writer's wait in step 2. A request can keep a directory locked while it waits for a turn,
-	// which that very writer may have.
-	dropPatience = 10 * time.Second
+	cachePause = 2 * time.Second
+	// dropTimeout limits how long a writer waits for the kernel to drop stale names. A request can keep a directory
+	// locked while it waits for a turn, which that very writer may have.
+	dropTimeout = 10 * time.Second
 )
 
 // nameCache knows what the kernel caches. It is safe for concurrent use.
@@ -55,7 +55,7 @@ type nameCache struct {
 	log     *slog.Logger
 	seesAll func() bool
 	unwatch func()
-	// dropping has the goroutines of step 2.
+	// dropping tracks the goroutines that tell the kernel to drop stale names.
 	dropping sync.WaitGroup
 
 	mu sync.Mutex
@@ -68,11 +68,11 @@ type nameCache struct {
 	// writes counts the writes under way, and foreignWrites those among them that are not the mount's own. A
 	// write is under way until its names are dropped.
 	writes, foreignWrites int
-	calmUntil             time.Time
+	pausedUntil           time.Time
 	closed                bool
 }
 
-// cachedName is an entry of a directory. name is the stored one.
+// cachedName is an entry of a directory. name is in the database's form, not the kernel's.
 type cachedName struct {
 	parent *directory
 	name   string
@@ -97,8 +97,8 @@ func (c *nameCache) close() {
 // ownWrite is the key of a context's value that marks the writes of a mount.
 type ownWrite struct{ cache *nameCache }
 
-// own returns the context for a write that the kernel has asked for.
-func (c *nameCache) own(ctx context.Context) context.Context {
+// markOwnWrite marks a context as that of the mount's own write, for which the kernel's cache needs no invalidation.
+func (c *nameCache) markOwnWrite(ctx context.Context) context.Context {
 	return context.WithValue(ctx, ownWrite{c}, true)
 }
 
@@ -112,7 +112,7 @@ func (c *nameCache) beginRead() (epoch int64) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.writes > 0 || c.closed || kernelNow().Before(c.calmUntil) {
+	if c.writes > 0 || c.closed || kernelNow().Before(c.pausedUntil) {
 		return noEpoch
 	}
 	return c.epoch
@@ -129,9 +129,9 @@ func (c *nameCache) admit(epoch, entity int64, name cachedName) bool {
 	return true
 }
 
-func kernelNow() time.Time { return time.Now() } //nolint:forbidigo // the kernel knows no other clock
+func kernelNow() time.Time { return time.Now() } //nolint:forbidigo // the kernel's timeouts run on the real clock
 
-// add notes a name. The caller holds mu.
+// add records that the kernel may cache a name of an entity. The caller holds mu.
 func (c *nameCache) add(entity int64, name cachedName) {
 	now := kernelNow()
 	if now.Sub(c.recentSince) > 2*cacheTime { // the kernel starts its clock only when it has the answer
@@ -173,17 +173,17 @@ func (c *nameCache) willRename(entity int64, to cachedName) {
 // beginWrite is the mount's [commit.Watcher].
 func (c *nameCache) beginWrite(ctx context.Context) (end func(commit.Touched)) {
 	if ctx.Value(ownWrite{c}) != nil {
-		c.count(1, 0)
-		return func(commit.Touched) { c.count(-1, 0) }
+		c.countWrites(1, 0)
+		return func(commit.Touched) { c.countWrites(-1, 0) }
 	}
-	c.count(1, 1)
+	c.countWrites(1, 1)
 	return func(touched commit.Touched) {
-		defer c.count(-1, -1)
+		defer c.countWrites(-1, -1)
 		dropped := c.invalidate(touched)
 		if dropped == nil {
 			return
 		}
-		patience := time.NewTimer(dropPatience)
+		patience := time.NewTimer(dropTimeout)
 		defer patience.Stop()
 		select {
 		case <-dropped:
@@ -193,8 +193,8 @@ func (c *nameCache) beginWrite(ctx context.Context) (end func(commit.Touched)) {
 	}
 }
 
-// count adds to the numbers of writes under way.
-func (c *nameCache) count(writes, foreignWrites int) {
+// countWrites adds to the numbers of writes under way.
+func (c *nameCache) countWrites(writes, foreignWrites int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.epoch++
@@ -208,8 +208,9 @@ type staleName struct {
 	entity int64
 }
 
-// invalidate makes step 1, and starts step 2. It returns a channel that is closed when that has ended, or nil if there
-// is no name to drop. It never waits for the kernel's locks.
+// invalidate expires the attributes of the nodes that a commit touched, and starts a goroutine that drops their
+// names. It returns a channel that is closed when the names are dropped, or nil if there are none. It never waits for
+// the kernel's locks.
 func (c *nameCache) invalidate(touched commit.Touched) (dropped <-chan struct{}) {
 	stale := c.expireAttributes(c.entitiesOf(touched))
 	c.mu.Lock()
@@ -223,7 +224,7 @@ func (c *nameCache) invalidate(touched commit.Touched) (dropped <-chan struct{})
 	done := make(chan struct{})
 	c.dropping.Go(func() {
 		defer close(done)
-		defer c.count(-1, -1)
+		defer c.countWrites(-1, -1)
 		for len(stale) > 0 { // a rename that had a directory's lock first may have moved a cached entry
 			stale = c.expireAttributes(c.drop(stale))
 		}
@@ -240,7 +241,8 @@ func (c *nameCache) entitiesOf(touched commit.Touched) []int64 {
 	return slices.AppendSeq(slices.Collect(maps.Keys(c.recent)), maps.Keys(c.older))
 }
 
-// expireAttributes is step 1. It returns the names for step 2.
+// expireAttributes tells the kernel that the cached attributes of some entities are out of date. It returns the names
+// that must be dropped too.
 func (c *nameCache) expireAttributes(entities []int64) (stale []staleName) {
 	for _, entity := range entities {
 		c.mu.Lock()
@@ -253,7 +255,7 @@ func (c *nameCache) expireAttributes(entities []int64) (stale []staleName) {
 		for _, name := range names {
 			node := name.parent.GetChild(localname.Unescape(name.name))
 			if node != nil {
-				expire(node)
+				expireNodeAttributes(node)
 			}
 			staysInPlace := err == nil && now.Kind == stardust.KindDirectory && now.Parent == name.parent.entity && now.Name == name.name
 			if !staysInPlace {
@@ -264,18 +266,18 @@ func (c *nameCache) expireAttributes(entities []int64) (stale []staleName) {
 	return stale
 }
 
-// expire has the kernel ask for a node's attributes again. It never blocks.
-func expire(node *fs.Inode) {
+// expireNodeAttributes has the kernel ask for a node's attributes again. It never blocks.
+func expireNodeAttributes(node *fs.Inode) {
 	_ = node.NotifyContent(-1, 0) // it fails if the kernel has forgotten the node
 }
 
-// drop is step 2. It returns the entities of the names.
+// drop tells the kernel to forget some names, and returns their entities. It may wait for a directory's lock.
 func (c *nameCache) drop(stale []staleName) (entities []int64) {
 	for _, s := range stale {
 		_ = s.parent.NotifyEntry(localname.Unescape(s.name)) // it fails if the kernel has let the name go
 		entities = append(entities, s.entity)
 		c.mu.Lock()
-		c.calmUntil = kernelNow().Add(calmTime)
+		c.pausedUntil = kernelNow().Add(cachePause)
 		for _, names := range [...]map[int64][]cachedName{c.recent, c.older} {
 			rest := slices.DeleteFunc(names[s.entity], func(name cachedName) bool { return name == s.cachedName })
 			delete(names, s.entity)

@@ -30,7 +30,7 @@ func (f *fixture) warm() {
 func (c *nameCache) endCalm() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.calmUntil = kernelNow()
+	c.pausedUntil = kernelNow()
 }
 
 func (f *fixture) rename(from, to string) {

@@ -34,19 +34,19 @@ func (d *directory) newName(local string) (string, syscall.Errno) {
 		return "", syscall.EROFS
 	}
 	name, errno := storedName(local)
-	if errno == 0 && d.view.waiting(d.entity, name) != nil {
+	if errno == 0 && d.view.pendingFile(d.entity, name) != nil {
 		errno = syscall.EEXIST
 	}
 	return name, errno
 }
 
-// make makes a node that is whole from the start.
-func (d *directory) make(name string, digest *stardust.Digest, m *meta) (*stardust.Record, syscall.Errno) {
-	made, err := d.view.tree.Create(stardust.NewNode{Name: name, Parent: d.entity, Digest: digest, File: m.kept()})
+// createNode commits a new node that needs no later writes, such as a directory or a link.
+func (d *directory) createNode(name string, digest *stardust.Digest, m *meta) (*stardust.Record, syscall.Errno) {
+	made, err := d.view.tree.Create(stardust.NewNode{Name: name, Parent: d.entity, Digest: digest, File: m.fileAttributes()})
 	if err != nil {
 		return nil, errnoOf(err)
 	}
-	d.view.touch(d.entity)
+	d.view.touchDirectory(d.entity)
 	m.revision = made[0].Revision
 	return &made[0], 0
 }
@@ -57,8 +57,8 @@ func (d *directory) Create(ctx context.Context, name string, flags, mode uint32,
 		return nil, nil, 0, syscall.ESTALE
 	}
 	f, errno := d.createFile(name, mode)
-	if errno == syscall.EEXIST && flags&syscall.O_EXCL == 0 { // another writer's, which the kernel opens instead
-		d.view.refused.Store(threadOf(ctx), true)
+	if errno == syscall.EEXIST && flags&syscall.O_EXCL == 0 { // another writer has created the file; ESTALE makes the kernel open that one
+		d.view.retriedOpens.Store(threadOf(ctx), true)
 		errno = syscall.ESTALE
 	}
 	if errno != 0 {
@@ -66,7 +66,7 @@ func (d *directory) Create(ctx context.Context, name string, flags, mode uint32,
 	}
 	f.setWriter(threadOf(ctx))
 	m := f.stat()
-	node := d.view.node(ctx, d.EmbeddedInode(), f.who, &m, out)
+	node := d.view.node(ctx, d.EmbeddedInode(), f.identity, &m, out)
 	return node, newHandle(f, node, flags), 0, 0
 }
 
@@ -83,8 +83,8 @@ func (d *directory) createFile(local string, mode uint32) (*file, syscall.Errno)
 		return nil, errno
 	}
 	now := d.view.now()
-	d.view.touch(d.entity)
-	return d.view.conceive(d.entity, name, mode&0o7777, now), 0
+	d.view.touchDirectory(d.entity)
+	return d.view.newPendingFile(d.entity, name, mode&0o7777, now), 0
 }
 
 // Mknod implements fs.NodeMknoder, for regular files. Nothing closes them, so they
@@ -99,11 +99,11 @@ func (d *directory) Mknod(ctx context.Context, name string, mode, _ uint32, out 
 	}
 	defer f.release()
 	if err := f.commit(ctx); err != nil {
-		f.giveUp()
+		f.discardChanges()
 		return nil, errnoOf(err)
 	}
 	m := f.stat()
-	return d.view.node(ctx, d.EmbeddedInode(), f.who, &m, out), 0
+	return d.view.node(ctx, d.EmbeddedInode(), f.identity, &m, out), 0
 }
 
 // Mkdir implements fs.NodeMkdirer.
@@ -113,7 +113,7 @@ func (d *directory) Mkdir(ctx context.Context, local string, mode uint32, out *f
 		return nil, errno
 	}
 	m := meta{directory: true, mode: mode & 0o7777, mtime: d.view.now()}
-	record, errno := d.make(name, nil, &m)
+	record, errno := d.createNode(name, nil, &m)
 	if errno != 0 {
 		return nil, errno
 	}
@@ -134,7 +134,7 @@ func (d *directory) Symlink(ctx context.Context, target, local string, out *fuse
 		return nil, errnoOf(err)
 	}
 	m := meta{symlink: true, size: published.Size, mode: 0o777, mtime: d.view.now()}
-	record, errno := d.make(name, &published.Digest, &m)
+	record, errno := d.createNode(name, &published.Digest, &m)
 	if errno != 0 {
 		return nil, errno
 	}
@@ -165,12 +165,12 @@ func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 	if errno != 0 {
 		return errno
 	}
-	if f := d.view.waiting(d.entity, name); f != nil {
+	if f := d.view.pendingFile(d.entity, name); f != nil {
 		if isDirectory {
 			return syscall.ENOTDIR
 		}
-		if f.unbornRemoved() {
-			d.view.touch(d.entity)
+		if f.removeIfPending() {
+			d.view.touchDirectory(d.entity)
 			return 0
 		}
 	}
@@ -183,17 +183,17 @@ func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 		return syscall.ENOTDIR
 	case !isDirectory && kind:
 		return syscall.EISDIR
-	case kind && len(d.view.allWaiting(record.Entity)) > 0:
+	case kind && len(d.view.pendingFilesIn(record.Entity)) > 0:
 		return syscall.ENOTEMPTY
 	}
-	undo := d.unlinking(&record)
+	undo := d.prepareUnlink(&record)
 	remove := func(path string, revision int64) error {
 		return d.view.tree.Delete(path, &stardust.DeleteOptions{ExpectedRevision: revision, ExpectedEntity: record.Entity})
 	}
 	whileNamed := func() error {
 		d.view.renaming.RLock()
 		defer d.view.renaming.RUnlock()
-		return d.view.whileNamed(record, remove)
+		return d.view.changeByPath(record, remove)
 	}
 	err = whileNamed()
 	if errnoOf(err) == syscall.ENOSPC && d.view.discard(record.Entity) {
@@ -204,14 +204,14 @@ func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 		undo()
 		return errnoOf(err)
 	}
-	d.view.gone(&record)
-	d.view.touch(d.entity)
+	d.view.noteRemoved(&record)
+	d.view.touchDirectory(d.entity)
 	return 0
 }
 
-// whileNamed changes a node unless it has lost its path, which another writer may have done since
-// the lookup. change must go by the path, and expect the revision. v.renaming is held.
-func (v *view) whileNamed(record stardust.Record, change func(path string, revision int64) error) error {
+// changeByPath calls change with a node's path and revision, unless another writer has moved or removed the node since
+// its lookup. change must address the node by that path, and expect that revision. The caller holds v.renaming.
+func (v *view) changeByPath(record stardust.Record, change func(path string, revision int64) error) error {
 	directory, err := v.pathOf(record.Parent)
 	if err != nil {
 		return err
@@ -239,7 +239,7 @@ func (v *view) move(record stardust.Record, parent int64, name string, replace b
 		return err
 	}
 	target := directory + "/" + name
-	return v.whileNamed(record, func(path string, revision int64) error {
+	return v.changeByPath(record, func(path string, revision int64) error {
 		_, err := v.tree.Rename(path, target, &stardust.RenameOptions{New: !replace, ExpectedRevision: revision})
 		if err == nil {
 			v.followRename(path, target)
@@ -248,26 +248,26 @@ func (v *view) move(record stardust.Record, parent int64, name string, replace b
 	})
 }
 
-// gone notes that a node no longer has a name.
-func (v *view) gone(record *stardust.Record) {
+// noteRemoved notes that a node no longer has a name.
+func (v *view) noteRemoved(record *stardust.Record) {
 	if record.Kind == stardust.KindDirectory {
-		v.untouch(record.Entity)
+		v.clearDirectoryTime(record.Entity)
 		return
 	}
-	v.forget(record.Entity)
+	v.noteUnlinked(record.Entity)
 }
 
-// unlinking prepares a node for losing its name: an open file's mode and time are read before the
+// prepareUnlink prepares a node for losing its name: an open file's mode and time are read before the
 // database forgets them, and a commit that misses the file is no conflict. undo is for when it
 // keeps its name after all.
-func (d *directory) unlinking(record *stardust.Record) (undo func()) {
+func (d *directory) prepareUnlink(record *stardust.Record) (undo func()) {
 	if f := d.view.openFile(record.Entity); f != nil {
 		f.stat()
 	}
 	if child := d.GetChild(localname.Unescape(record.Name)); child != nil {
-		if r, ok := child.Operations().(*regular); ok && r.who.entity.Load() == record.Entity {
-			r.who.unlinked.Store(true)
-			return func() { r.who.unlinked.Store(false) }
+		if r, ok := child.Operations().(*regularFile); ok && r.identity.entity.Load() == record.Entity {
+			r.identity.unlinked.Store(true)
+			return func() { r.identity.unlinked.Store(false) }
 		}
 	}
 	return func() {}
@@ -277,20 +277,20 @@ func (d *directory) unlinking(record *stardust.Record) (undo func()) {
 // whether there were any.
 func (v *view) discard(entity int64) bool {
 	f := v.openFile(entity)
-	return f != nil && f.giveUp()
+	return f != nil && f.discardChanges()
 }
 
-// forget notes that a file, which may be open, no longer has a name.
-func (v *view) forget(entity int64) {
+// noteUnlinked notes that a file, which may be open, no longer has a name.
+func (v *view) noteUnlinked(entity int64) {
 	if f := v.openFile(entity); f != nil {
 		f.remove()
-		f.end()
+		f.freeIfUnused()
 	}
 }
 
-// drafted returns the file of a name if the database lacks it or its latest content, or nil.
-func (v *view) drafted(parent int64, name string) *file {
-	f := v.waiting(parent, name)
+// uncommittedFile returns the file at a name if it has uncommitted content or is not in the database yet, or else nil.
+func (v *view) uncommittedFile(parent int64, name string) *file {
+	f := v.pendingFile(parent, name)
 	if f != nil {
 		return f
 	}
@@ -317,7 +317,7 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 		return syscall.EROFS
 	}
 	if flags&^unix.RENAME_NOREPLACE != 0 {
-		return syscall.EINVAL // exchanging two takes more than one commit
+		return syscall.EINVAL // RENAME_EXCHANGE would take more than one commit
 	}
 	name, errno := storedName(local)
 	if errno != 0 {
@@ -327,9 +327,9 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 	if errno != 0 {
 		return errno
 	}
-	if f := d.view.drafted(d.entity, name); f != nil {
-		// Commit it under its original name first, then rename it.
-		commit := f.commit // what replaces a file is whole, also after a crash
+	if f := d.view.uncommittedFile(d.entity, name); f != nil {
+		// Commit the file under its old name first, and then rename it.
+		commit := f.commit // a file that replaces another must be complete, also after a crash
 		if _, err := d.view.tree.Lookup(to.entity, newName); errnoOf(err) == syscall.ENOENT {
 			commit = f.commitName
 		}
@@ -343,7 +343,7 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 	if err != nil {
 		return errnoOf(err)
 	}
-	over, unlock := to.view.held(to.entity, newName)
+	over, unlock := to.view.lockPendingFile(to.entity, newName)
 	defer unlock()
 	replaced, err := d.view.tree.Lookup(to.entity, newName)
 	there := err == nil || over != nil
@@ -354,28 +354,28 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 		return syscall.EISDIR
 	case there && record.Kind == stardust.KindDirectory && (err != nil || replaced.Kind != record.Kind):
 		return syscall.ENOTDIR
-	case err == nil && replaced.Kind == stardust.KindDirectory && len(d.view.allWaiting(replaced.Entity)) > 0:
+	case err == nil && replaced.Kind == stardust.KindDirectory && len(d.view.pendingFilesIn(replaced.Entity)) > 0:
 		return syscall.ENOTEMPTY
 	}
 	undo := func() {}
 	if err == nil && replaced.Entity != record.Entity {
-		undo = to.unlinking(&replaced)
+		undo = to.prepareUnlink(&replaced)
 	}
 	d.view.cache.willRename(record.Entity, cachedName{to, newName})
 	if err := d.view.move(record, to.entity, newName, flags&unix.RENAME_NOREPLACE == 0); err != nil {
 		undo()
 		return errnoOf(err)
 	}
-	d.view.touch(d.entity)
-	d.view.touch(to.entity)
+	d.view.touchDirectory(d.entity)
+	d.view.touchDirectory(to.entity)
 	if f := d.view.openFile(record.Entity); f != nil {
-		f.renamed()
+		f.noteRenamed()
 	}
 	switch {
 	case over != nil:
-		over.bury()
+		over.removePending()
 	case err == nil && replaced.Entity != record.Entity:
-		d.view.gone(&replaced)
+		d.view.noteRemoved(&replaced)
 	}
 	return 0
 }
@@ -401,7 +401,7 @@ func (d *directory) Setattr(_ context.Context, _ fs.FileHandle, in *fuse.SetAttr
 			return errnoOf(err)
 		}
 		if c.mtime != nil {
-			d.view.untouch(d.entity)
+			d.view.clearDirectoryTime(d.entity)
 		}
 	}
 	return d.view.getattr(d.entity, out)

@@ -14,16 +14,15 @@ import (
 	"github.com/stardustdb/stardust/internal/db/payload"
 )
 
-// flush is commit for a program that closes a descriptor, unless more is to come.
-// Shells open a file for a command, duplicate the descriptor and close the first one: a
-// file that was only made or emptied waits for the last close. Child processes also
-// close the descriptors they inherit.
+// flush commits a file when a program closes a descriptor, unless more writes are likely to come. Shells open a file
+// for a command, duplicate the descriptor and close the first one: a file that was only made or emptied waits for the
+// last close. Child processes also close the descriptors they inherit.
 func (f *file) flush(request context.Context) error {
 	thread := threadOf(request)
 	f.mu.RLock()
-	edited, unsaved, writer := f.edited, f.unsaved() || f.untold != nil, f.writer
+	edited, unsaved, writer := f.edited, f.isDirty() || f.unreportedErr != nil, f.writer
 	f.mu.RUnlock()
-	if !unsaved || isOther(thread, writer) || !edited && hasOther(thread, number(f.who.number, 0)) {
+	if !unsaved || isOtherProcess(thread, writer) || !edited && hasOtherDescriptor(thread, inodeNumber(f.identity.number, 0)) {
 		return nil
 	}
 	return f.commit(request)
@@ -32,26 +31,27 @@ func (f *file) flush(request context.Context) error {
 // commit writes all pending changes to the database in one commit. After an error other
 // than errConflict they remain pending.
 func (f *file) commit(request context.Context) error {
-	if err := f.turn.take(request); err != nil {
+	if err := f.turn.lock(request); err != nil {
 		return err
 	}
-	defer f.turn.end()
+	defer f.turn.unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	untold := f.untold
-	if f.untold = nil; !f.unsaved() {
+	untold := f.unreportedErr
+	if f.unreportedErr = nil; !f.isDirty() {
 		return untold
 	}
-	err := cmp.Or(f.save(request), untold)
+	err := cmp.Or(f.commitLocked(request), untold)
 	f.interrupted = errnoOf(err) == syscall.EINTR
-	if f.failed = nil; f.unsaved() && !f.interrupted {
+	if f.failed = nil; f.isDirty() && !f.interrupted {
 		f.failed = err
 	}
 	return err
 }
 
-// save is commit for a caller who holds the turn and mu. It lets go of mu for the long part.
-func (f *file) save(request context.Context) error {
+// commitLocked commits the file's pending changes. The caller holds f.turn and f.mu. f.mu is released while the content is
+// stored.
+func (f *file) commitLocked(request context.Context) error {
 	if f.view.ending.Load() && f.onlyLengthened() {
 		return errLengthened
 	}
@@ -59,9 +59,9 @@ func (f *file) save(request context.Context) error {
 		return errPurged
 	}
 	digest, base, err := f.publish(request)
-	if !f.unsaved() { // it was removed meanwhile
+	if !f.isDirty() { // the file was removed during the upload
 		if base != nil {
-			_ = base.Close() // it was not read
+			_ = base.Close() // closing a reader loses nothing
 		}
 		return nil
 	}
@@ -70,23 +70,23 @@ func (f *file) save(request context.Context) error {
 	}
 	defer f.expireAttributes() // a commit sets the change time
 	defer f.freeze()()
-	if f.who.entity.Load() == 0 {
-		err = f.bear(digest)
-		f.see()
+	if f.identity.entity.Load() == 0 {
+		err = f.commitNew(digest)
+		f.recordPath()
 	} else {
 		err = f.update(digest)
 	}
 	if err != nil && !errors.Is(err, errConflict) {
 		if base != nil {
-			_ = base.Close() // it was not read
+			_ = base.Close() // closing a reader loses nothing
 		}
 		return err
 	}
-	f.pending, f.edited, f.emptied, f.looks = change{}, false, false, 0
+	f.pending, f.edited, f.emptied, f.dirtyChecks = change{}, false, false, 0
 	f.refreshRevision()
 	if digest != nil {
 		f.meta.digest = *digest
-		f.who.content.Store(digest)
+		f.identity.content.Store(digest)
 	}
 	if f.written {
 		f.written = false
@@ -95,17 +95,17 @@ func (f *file) save(request context.Context) error {
 	return err
 }
 
-// freeze lets listings pass a file while mu is held for a write of the database, which may
-// wait for other writes or a bucket.
+// freeze publishes a copy of the file's metadata, so that listings need not wait for f.mu during a commit. A commit
+// may wait long, for other writes or a bucket.
 func (f *file) freeze() (thaw func()) {
-	f.describe()
+	f.loadAttributes()
 	f.frozen.Store(new(f.meta))
 	return func() { f.frozen.Store(nil) }
 }
 
 // refreshRevision makes the change time that of the file's last commit. The caller holds mu.
 func (f *file) refreshRevision() {
-	if record, err := f.view.tree.Get(f.who.entity.Load()); err == nil {
+	if record, err := f.view.tree.Get(f.identity.entity.Load()); err == nil {
 		f.meta.revision, f.meta.changed = record.Revision, time.Time{}
 	}
 }
@@ -114,7 +114,7 @@ func (f *file) refreshRevision() {
 // and a reader of it. An empty content needs no reader.
 func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Reader, error) {
 	if !f.written {
-		if f.who.entity.Load() != 0 {
+		if f.identity.entity.Load() != 0 {
 			return nil, nil, nil
 		}
 		digest, err := f.view.emptyPayload()
@@ -126,10 +126,10 @@ func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Rea
 	if f.draft.IsAppend() {
 		ctx = payload.WithAppend(ctx)
 	}
-	content := io.NewSectionReader(draftOf{f}, 0, f.draft.Size())
+	content := io.NewSectionReader(draftReader{f}, 0, f.draft.Size())
 	f.mu.Unlock()
 	defer func() { f.mu.Lock(); f.stopCommit = nil }()
-	published, err := upload(f.view.tree.WithContext(f.view.cache.own(ctx)), content)
+	published, err := upload(f.view.tree.WithContext(f.view.cache.markOwnWrite(ctx)), content)
 	if err != nil || published.Size == 0 {
 		return &published.Digest, nil, err
 	}
@@ -137,27 +137,27 @@ func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Rea
 	return &published.Digest, base, err
 }
 
-// rebase makes what was committed the base of what comes next.
+// rebase makes the newly committed content the base for further writes.
 func (f *file) rebase(base *stardust.Reader) {
 	if f.base != nil {
-		_ = f.base.Close() // it was read only
+		_ = f.base.Close() // closing a reader loses nothing
 	}
 	f.base = base
-	f.draft.Rebase(f.stored())
+	f.draft.Rebase(f.committedContent())
 }
 
-// stored returns the committed content, or nil if there is none. The caller holds mu.
-func (f *file) stored() io.ReaderAt {
+// committedContent returns the committed content, or nil if there is none. The caller holds mu.
+func (f *file) committedContent() io.ReaderAt {
 	if f.base == nil {
-		return nil // of the interface
+		return nil // a nil interface, not a nil pointer in one
 	}
 	return f.base
 }
 
-// draftOf reads the draft of a file that may be freed meanwhile.
-type draftOf struct{ *file }
+// draftReader reads the draft of a file that may be freed meanwhile.
+type draftReader struct{ *file }
 
-func (f draftOf) ReadAt(p []byte, offset int64) (int, error) {
+func (f draftReader) ReadAt(p []byte, offset int64) (int, error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if f.draft == nil {
@@ -178,27 +178,27 @@ func upload(tree stardust.Tree, content io.Reader) (stardust.Published, error) {
 	return upload.Finish()
 }
 
-// longZeros is how many bytes of zeros take too long to wait for when a program or the mount is stopped.
-const longZeros = 1 << 30
+// maxAwaitedZeros is how many bytes of zeros take too long to wait for when a program or the mount is stopped.
+const maxAwaitedZeros = 1 << 30
 
 var errLengthened = errors.New("the mount ended before the file's new length was committed; nothing had been written to it")
 
 // onlyLengthened reports whether a commit would be long, and bring nothing but zeros that no
 // program wrote. The caller holds mu.
 func (f *file) onlyLengthened() bool {
-	return f.written && f.draft.AddedZeros() > longZeros
+	return f.written && f.draft.AddedZeros() > maxAwaitedZeros
 }
 
-// stop ends the commit that is reading the file, if any. The caller holds mu.
-func (f *file) stop() {
+// cancelCommit ends the commit that is reading the file, if any. The caller holds mu.
+func (f *file) cancelCommit() {
 	if f.stopCommit != nil {
 		f.stopCommit()
 	}
 }
 
-// leave is release for a request that must not wait for a long commit: one that is under way, or
-// that was interrupted.
-func (f *file) leave() {
+// releaseWithoutWaiting releases an open file. If a commit of the file is running or was interrupted, it does so in the background,
+// so that the request need not wait.
+func (f *file) releaseWithoutWaiting() {
 	f.mu.RLock()
 	long := f.stopCommit != nil || f.interrupted
 	f.mu.RUnlock()
@@ -227,8 +227,8 @@ func (f *file) release() {
 	unwanted := f.interrupted && f.onlyLengthened()
 	f.mu.RUnlock()
 	if unwanted {
-		if f.giveUp() {
-			f.view.log.Error("a file keeps its old length, since the commit of the new one was interrupted", "file", f.what())
+		if f.discardChanges() {
+			f.view.log.Error("a file keeps its old length, since the commit of the new one was interrupted", "file", f.label())
 		}
 		return
 	}
@@ -238,19 +238,19 @@ func (f *file) release() {
 	switch {
 	case err == nil, errors.Is(err, errConflict):
 	case errnoOf(err) == syscall.ENOSPC:
-		if f.giveUp() {
-			f.view.log.Error("no space to commit closed file; writes since its last commit are lost", "file", f.what(), "error", err)
+		if f.discardChanges() {
+			f.view.log.Error("no space to commit closed file; writes since its last commit are lost", "file", f.label(), "error", err)
 		}
 		return
 	default:
-		f.view.log.Error("cannot commit closed file; will retry at unmount", "file", f.what(), "error", err)
+		f.view.log.Error("cannot commit closed file; will retry at unmount", "file", f.label(), "error", err)
 	}
-	f.end()
+	f.freeIfUnused()
 }
 
-// giveUp discards what is not committed, and frees the file. It reports false if a program has
+// discardChanges discards what is not committed, and frees the file. It reports false if a program has
 // the file open: that one may have seen the draft, and its release decides.
-func (f *file) giveUp() bool {
+func (f *file) discardChanges() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.view.mu.Lock()
@@ -259,12 +259,12 @@ func (f *file) giveUp() bool {
 		return false
 	}
 	f.failed, f.written, f.pending = nil, false, change{}
-	if f.who.entity.Load() == 0 {
+	if f.identity.entity.Load() == 0 {
 		f.meta.removed = true
-		f.view.unborn.drop(f)
+		f.view.pendingFiles.drop(f)
 	}
 	f.view.unlist(f)
-	f.stop()
+	f.cancelCommit()
 	f.close()
 	f.expireAttributes()
 	return true
@@ -274,16 +274,16 @@ func (f *file) giveUp() bool {
 func (f *file) expireAttributes() {
 	node := f.node.Load()
 	if node != nil {
-		expire(node)
+		expireNodeAttributes(node)
 	}
 }
 
-// end frees a file that nobody has open, unless it waits to be committed.
-func (f *file) end() {
+// freeIfUnused frees a file that nobody has open, unless it waits to be committed.
+func (f *file) freeIfUnused() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.view.mu.Lock()
-	done := f.opens == 0 && !f.unsaved()
+	done := f.opens == 0 && !f.isDirty()
 	if done && f.view.live {
 		f.view.unlist(f)
 	}
@@ -293,16 +293,16 @@ func (f *file) end() {
 	}
 }
 
-// defaultWriteBack is the default of Options.WriteBack. With the time between two looks and
-// that of a commit, it stays within the 30 s after which Linux writes files back.
+// defaultWriteBack is the default of Options.WriteBack. With the time between two checks and the time of a commit, it
+// stays within the 30 s after which Linux writes files back.
 const defaultWriteBack = 20 * time.Second
 
-// looksPerWriteBack is how often files are looked at within Options.WriteBack.
-const looksPerWriteBack = 4
+// checksPerWriteBack is how often open files are checked for uncommitted writes within Options.WriteBack.
+const checksPerWriteBack = 4
 
 // writeBack commits the files that have had uncommitted writes for a while, until ctx ends.
-func (s *shared) writeBack(ctx context.Context, after time.Duration) {
-	tick := time.NewTicker(max(after/looksPerWriteBack, time.Millisecond))
+func (s *mountState) writeBack(ctx context.Context, after time.Duration) {
+	tick := time.NewTicker(max(after/checksPerWriteBack, time.Millisecond))
 	defer tick.Stop()
 	for {
 		select {
@@ -311,40 +311,40 @@ func (s *shared) writeBack(ctx context.Context, after time.Duration) {
 		case <-tick.C:
 		}
 		for f := range s.allFiles() {
-			if f.waited() > looksPerWriteBack {
-				f.commitUnasked()
+			if f.countDirtyCheck() > checksPerWriteBack {
+				f.commitInBackground()
 			}
 		}
 	}
 }
 
-// waited counts a look at the file, and returns how many have found uncommitted writes. A file
-// that was only emptied waits for its content.
-func (f *file) waited() int {
+// countDirtyCheck counts one periodic check of the file, and returns how many in a row have found uncommitted writes. A file
+// that was only emptied does not count: it waits for its content.
+func (f *file) countDirtyCheck() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.looks++; !f.unsaved() || !f.edited || f.stopCommit != nil {
-		f.looks = 0
+	if f.dirtyChecks++; !f.isDirty() || !f.edited || f.stopCommit != nil {
+		f.dirtyChecks = 0
 	}
-	return f.looks
+	return f.dirtyChecks
 }
 
-// commitUnasked commits for no program, so a conflict is kept for the next close or fsync. Those
-// find any other failure by trying again.
-func (f *file) commitUnasked() {
-	if f.turn.take(context.Background()) != nil {
+// commitInBackground commits a file for the periodic write-back. No program is there to hear of a conflict, so that is
+// kept for the next close or fsync. Those calls find any other failure by trying again.
+func (f *file) commitInBackground() {
+	if f.turn.lock(context.Background()) != nil {
 		return
 	}
-	defer f.turn.end()
+	defer f.turn.unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.looks = 0; !f.unsaved() {
+	if f.dirtyChecks = 0; !f.isDirty() {
 		return
 	}
-	switch err := f.save(context.Background()); {
+	switch err := f.commitLocked(context.Background()); {
 	case errors.Is(err, errConflict):
-		f.untold = err
+		f.unreportedErr = err
 	case err != nil:
-		f.view.log.Warn("cannot commit open file", "file", f.what(), "error", err)
+		f.view.log.Warn("cannot commit open file", "file", f.label(), "error", err)
 	}
 }

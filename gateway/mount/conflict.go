@@ -31,7 +31,7 @@ var errPurged = fmt.Errorf("the file was purged while it was open: %w", syscall.
 // dropIfPurged treats a file as unlinked if a purge has taken it, and reports whether it has. The
 // caller holds f.mu.
 func (f *file) dropIfPurged() bool {
-	entity := f.who.entity.Load()
+	entity := f.identity.entity.Load()
 	if entity == 0 {
 		return false
 	}
@@ -44,25 +44,25 @@ func (f *file) dropIfPurged() bool {
 	f.view.log.Error("a file was purged while it was open; what is written to it is dropped", "entity", entity)
 	f.detach()
 	f.meta.removed = true
-	f.aside.Store(true) // so that no close succeeds
+	f.isConflictCopy.Store(true) // so that no close succeeds
 	return true
 }
 
-// current returns the state of an entity that is open, or nil. If another writer has replaced
+// currentFile returns the state of an entity that is open, or nil. If another writer has replaced
 // its content or removed it, the state is detached first, unless it has writes of its own.
-func (v *view) current(entity int64) *file {
+func (v *view) currentFile(entity int64) *file {
 	f := v.openFile(entity)
 	if f == nil || f.frozen.Load() != nil {
 		return f
 	}
-	f.mu.RLock() // no commit of its own is under way
+	f.mu.RLock() // waits until no commit of this file is running
 	defer f.mu.RUnlock()
-	if f.unsaved() {
+	if f.isDirty() {
 		return f
 	}
 	record, err := v.tree.Get(entity)
 	replaced := err == nil && record.Digest != f.meta.digest
-	removed := errors.Is(err, stardust.StatusNotFound) && !f.who.unlinked.Load()
+	removed := errors.Is(err, stardust.StatusNotFound) && !f.identity.unlinked.Load()
 	if !replaced && !removed {
 		return f
 	}
@@ -70,19 +70,19 @@ func (v *view) current(entity int64) *file {
 	return nil
 }
 
-// detach leaves a file to those who have it open: its name leads to another node from now on.
-// The caller holds f.mu.
+// detach separates an open file from its name, which from now on leads to a new kernel node. Programs that have the
+// file open keep their version. The caller holds f.mu.
 func (f *file) detach() {
 	v := f.view
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.stateOf(f.who) != f {
-		return // it is detached already, or has ended
+	if v.stateOf(f.identity) != f {
+		return // the file is detached already, or has been freed
 	}
 	v.unlist(f)
-	v.unborn.drop(f)
-	v.detached[f], f.who.stale = true, true
-	if entity := f.who.entity.Load(); entity != 0 {
+	v.pendingFiles.drop(f)
+	v.detached[f], f.identity.stale = true, true
+	if entity := f.identity.entity.Load(); entity != 0 {
 		v.lastMade--
 		next := &identity{number: v.lastMade, lasting: true}
 		next.entity.Store(entity)
@@ -90,18 +90,18 @@ func (f *file) detach() {
 	}
 }
 
-// isNew reports whether another writer gave the file a content that the kernel has not opened yet.
-func (f *file) isNew() bool {
+// hasNewContent reports whether another writer gave the file a content that the kernel has not opened yet.
+func (f *file) hasNewContent() bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	known := f.who.content.Swap(new(f.meta.digest))
+	known := f.identity.content.Swap(new(f.meta.digest))
 	return known != nil && *known != f.meta.digest
 }
 
-// outcome returns the result of a close or fsync. After a conflict none succeeds, since nothing
+// closeErrno returns the result of a close or fsync. After a conflict none succeeds, since nothing
 // that was written is under the file's name.
-func (f *file) outcome(err error) syscall.Errno {
-	if err == nil && f.aside.Load() {
+func (f *file) closeErrno(err error) syscall.Errno {
+	if err == nil && f.isConflictCopy.Load() {
 		return syscall.ESTALE
 	}
 	return errnoOf(err)
@@ -112,9 +112,9 @@ func (f *file) outcome(err error) syscall.Errno {
 func (f *file) update(digest *stardust.Digest) error {
 	f.view.renaming.RLock()
 	defer f.view.renaming.RUnlock()
-	entity := f.who.entity.Load()
-	var commitElsewhere func() error // runs after the turn, which is for the patch alone
-	err := f.view.db.RetryInTurn(f.view.cache.own(context.Background()), func(ctx context.Context) (bool, error) {
+	entity := f.identity.entity.Load()
+	var commitElsewhere func() error // runs after the write lock is released, which covers only the patch
+	err := f.view.db.RetryInTurn(f.view.cache.markOwnWrite(context.Background()), func(ctx context.Context) (bool, error) {
 		record, errRecord := f.view.tree.Get(entity)
 		now, errPath := f.view.pathOf(entity)
 		seen := f.path.Load()
@@ -122,9 +122,9 @@ func (f *file) update(digest *stardust.Digest) error {
 		switch {
 		case err != nil:
 		case seen != nil && *seen != now:
-			commitElsewhere = func() error { return f.commitWhereSeen(digest, *seen) }
+			commitElsewhere = func() error { return f.commitAtOldPath(digest, *seen) }
 		case digest != nil && !f.emptied && record.Digest != f.meta.digest && record.Digest != *digest:
-			commitElsewhere = func() error { return f.keepAside(digest, record.Parent, record.Name) }
+			commitElsewhere = func() error { return f.commitConflictCopy(digest, record.Parent, record.Name) }
 		default:
 			err = f.patchAt(ctx, now, &record, digest)
 		}
@@ -135,13 +135,13 @@ func (f *file) update(digest *stardust.Digest) error {
 		return commitElsewhere()
 	case !errors.Is(err, stardust.StatusNotFound):
 		return err
-	case digest == nil || f.who.unlinked.Load():
+	case digest == nil || f.identity.unlinked.Load():
 		return nil // nothing is to be kept of a file that is gone
 	case f.dropIfPurged():
 		return errPurged
 	}
-	last, _ := f.view.lastVersion(entity) // if that is forgotten, the root will do
-	return f.keepAside(digest, last.Record.Parent, last.Record.Name)
+	last, _ := f.view.lastVersion(entity) // if the last version is forgotten, the conflict copy goes into the root
+	return f.commitConflictCopy(digest, last.Record.Parent, last.Record.Name)
 }
 
 func isStale(err error) bool {
@@ -160,27 +160,28 @@ func (f *file) patchAt(ctx context.Context, at string, record *stardust.Record, 
 	return err
 }
 
-// commitWhereSeen is update for a file that another writer has moved away from a path. What was written
-// anew takes that path, as if it had been opened after the move. The caller holds f.mu.
-func (f *file) commitWhereSeen(digest *stardust.Digest, seen string) error {
+// commitAtOldPath commits a file that another writer has moved away from the path seen. Newly written content goes to
+// that path, as if the file had been opened after the move. The caller holds f.mu.
+func (f *file) commitAtOldPath(digest *stardust.Digest, seen string) error {
 	if digest == nil {
-		return nil // as for a file that is gone
+		return nil // a change of metadata alone is dropped, as for a removed file
 	}
 	directory, _ := f.view.tree.Resolve(path.Dir(seen))
 	if directory.Kind != stardust.KindDirectory {
-		return f.keepAside(digest, goneDirectory, path.Base(seen))
+		return f.commitConflictCopy(digest, goneDirectory, path.Base(seen))
 	}
 	if !f.emptied {
-		return f.keepAside(digest, directory.Entity, path.Base(seen))
+		return f.commitConflictCopy(digest, directory.Entity, path.Base(seen))
 	}
-	made, err := f.view.tree.PutPublished(seen, *digest, &stardust.PutOptions{File: f.meta.kept()})
+	made, err := f.view.tree.PutPublished(seen, *digest, &stardust.PutOptions{File: f.meta.fileAttributes()})
 	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) {
-		return f.keepAside(digest, directory.Entity, path.Base(seen))
+		return f.commitConflictCopy(digest, directory.Entity, path.Base(seen))
 	}
 	if err == nil {
 		f.detach()
-		f.who.entity.Store(made.Entity)
-		// The kernel knows nothing of this write to another node. A request may not wait for it to drop the name.
+		f.identity.entity.Store(made.Entity)
+		// The kernel knows nothing of this write to another node. A request may not wait for the kernel to drop the
+		// name.
 		f.view.cache.invalidate(commit.Touched{Entities: []int64{made.Entity}})
 	}
 	return err
@@ -189,16 +190,16 @@ func (f *file) commitWhereSeen(digest *stardust.Digest, seen string) error {
 // goneDirectory is an entity that no node has.
 const goneDirectory = math.MaxInt64
 
-// keepAside commits a file under a new name beside the one that it lost, or in the root if the
+// commitConflictCopy commits a file under a new name beside the one that it lost, or in the root if the
 // directory is gone, and returns errConflict. Its later writes go there. The caller holds f.mu.
-func (f *file) keepAside(digest *stardust.Digest, parent int64, name string) error {
+func (f *file) commitConflictCopy(digest *stardust.Digest, parent int64, name string) error {
 	suffix := ".conflict-" + strings.ToLower(rand.Text()[:8])
 	local := localname.Unescape(name)
 	if maxStem := maxName - len(suffix); len(local) > maxStem {
 		local = strings.ToValidUTF8(local[:maxStem], "")
 	}
 	name = localname.Escape(local + suffix)
-	node := stardust.NewNode{Name: name, Parent: parent, Digest: digest, File: f.meta.kept()}
+	node := stardust.NewNode{Name: name, Parent: parent, Digest: digest, File: f.meta.fileAttributes()}
 	made, err := f.view.tree.Create(node)
 	if errors.Is(err, stardust.StatusNotFound) {
 		node.Parent = 0
@@ -210,8 +211,8 @@ func (f *file) keepAside(digest *stardust.Digest, parent int64, name string) err
 	}
 	f.view.log.Error("another writer changed the file; this version is kept under another name", "name", name, "directory", node.Parent)
 	f.detach()
-	f.aside.Store(true)
-	f.who.entity.Store(made[0].Entity)
+	f.isConflictCopy.Store(true)
+	f.identity.entity.Store(made[0].Entity)
 	f.path.Store(nil)
 	return errConflict
 }

@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// isOther reports whether the closing thread belongs to a different process than the
+// isOtherProcess reports whether the closing thread belongs to a different process than the
 // writer, and the writer is still running. It reports false if it cannot tell.
-func isOther(closer, writer uint32) bool {
+func isOtherProcess(closer, writer uint32) bool {
 	if closer == writer || closer == 0 || writer == 0 {
 		return false
 	}
@@ -24,9 +24,9 @@ func isOther(closer, writer uint32) bool {
 	return err == nil
 }
 
-// hasOther reports whether a thread's process has another descriptor for inode ino,
+// hasOtherDescriptor reports whether a thread's process has another descriptor for inode ino,
 // besides the one it is closing. It reports false if it cannot tell.
-func hasOther(thread uint32, ino uint64) bool {
+func hasOtherDescriptor(thread uint32, ino uint64) bool {
 	dir := filepath.Join("/proc", fmt.Sprint(thread), "fdinfo")
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -34,7 +34,7 @@ func hasOther(thread uint32, ino uint64) bool {
 	}
 	want := fmt.Sprintf("\nino:\t%d\n", ino)
 	for _, entry := range entries {
-		// It may be closed meanwhile.
+		// The descriptor may have been closed meanwhile.
 		if text, err := os.ReadFile(filepath.Join(dir, entry.Name())); err == nil && strings.Contains(string(text), want) {
 			return true
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
-// directory is a directory's node.
+// directory is the FUSE node of a directory.
 type directory struct {
 	fs.Inode
 	view   *view
@@ -35,23 +35,23 @@ func (d *directory) Lookup(ctx context.Context, local string, out *fuse.EntryOut
 	if errno != 0 {
 		return nil, errno
 	}
-	if f := d.view.waiting(d.entity, name); f != nil {
+	if f := d.view.pendingFile(d.entity, name); f != nil {
 		m := f.stat()
-		return d.view.node(ctx, d.EmbeddedInode(), f.who, &m, out), 0
+		return d.view.node(ctx, d.EmbeddedInode(), f.identity, &m, out), 0
 	}
 	epoch := d.view.beginRead()
 	record, err := d.view.tree.Lookup(d.entity, name)
 	if errnoOf(err) == syscall.ENOENT && d.IsRoot() && name == pastName {
-		p := &past{shared: d.view.shared}
+		p := &revisionsDirectory{shared: d.view.mountState}
 		p.fill(&out.Attr)
 		return d.NewInode(ctx, p, fs.StableAttr{Mode: syscall.S_IFDIR, Ino: pastNumber}), 0
 	}
 	if err != nil {
-		d.view.refused.Delete(threadOf(ctx)) // no open follows
+		d.view.retriedOpens.Delete(threadOf(ctx)) // no open follows
 		return nil, errnoOf(err)
 	}
 	var m meta
-	if f := d.view.current(record.Entity); f != nil {
+	if f := d.view.currentFile(record.Entity); f != nil {
 		m = f.stat()
 	} else if m, err = d.view.metaOf(&record); err != nil {
 		return nil, errnoOf(err)
@@ -77,7 +77,7 @@ func (d *directory) allowCaching(epoch int64, record *stardust.Record, out *fuse
 func (d *directory) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	errno := d.view.getattr(d.entity, out)
 	if errno == syscall.ENOENT {
-		// It was removed, and a program has it open or works in it.
+		// The directory was removed, but a program has it open or as its working directory.
 		d.view.fill(d.entity, &meta{directory: true, removed: true, mode: 0o755, mtime: d.view.now()}, &out.Attr)
 		errno = 0
 	}
@@ -102,7 +102,7 @@ type listing struct {
 
 	mu sync.Mutex
 	at uint64
-	// epoch is that in which the list began.
+	// epoch is the name cache's epoch when the listing began.
 	epoch int64
 	// made are the files that were not in the database when the list began: they
 	// come first, and not again if they came into the database since.
@@ -111,7 +111,8 @@ type listing struct {
 	next    func() (stardust.Described, error, bool)
 	stop    func()
 	failed  syscall.Errno // why next has ended early
-	// last is what Lookup is asked for next, if it is of the database.
+	// last is the entry just listed, which the kernel looks up next. It is nil for a file that is not in the database
+	// yet.
 	last *stardust.Described
 }
 
@@ -139,11 +140,11 @@ func (l *listing) step() (*fuse.DirEntry, syscall.Errno) {
 		l.waiting = l.waiting[1:]
 		l.at++
 		l.last = nil
-		return &fuse.DirEntry{Name: localname.Unescape(f.name), Mode: syscall.S_IFREG, Ino: number(f.who.number, 0), Off: l.at}, 0
+		return &fuse.DirEntry{Name: localname.Unescape(f.name), Mode: syscall.S_IFREG, Ino: inodeNumber(f.identity.number, 0), Off: l.at}, 0
 	}
 	record, err, ok := l.next()
-	for ok && err == nil && (tooLong(record.Name) || l.made[record.Name]) {
-		if tooLong(record.Name) {
+	for ok && err == nil && (isNameTooLong(record.Name) || l.made[record.Name]) {
+		if isNameTooLong(record.Name) {
 			l.view.log.Warn("name too long for the mount", "entity", record.Entity, "directory", l.directory.entity)
 		}
 		record, err, ok = l.next()
@@ -162,25 +163,25 @@ func (l *listing) step() (*fuse.DirEntry, syscall.Errno) {
 		mode = syscall.S_IFLNK
 	}
 	l.last = &record
-	return &fuse.DirEntry{Name: localname.Unescape(record.Name), Mode: mode, Ino: number(l.view.numberOf(record.Entity), l.view.revision), Off: l.at}, 0
+	return &fuse.DirEntry{Name: localname.Unescape(record.Name), Mode: mode, Ino: inodeNumber(l.view.numberOf(record.Entity), l.view.revision), Off: l.at}, 0
 }
 
-// tooLong reports whether the kernel would refuse a listing with a stored name.
-func tooLong(stored string) bool { return len(localname.Unescape(stored)) > maxName }
+// isNameTooLong reports whether the kernel would refuse a listing with a stored name.
+func isNameTooLong(stored string) bool { return len(localname.Unescape(stored)) > maxName }
 
 func (l *listing) begin() {
 	l.epoch = l.view.beginRead()
 	l.made, l.waiting = make(map[string]bool), nil
-	for name, f := range l.view.allWaiting(l.directory.entity) {
+	for name, f := range l.view.pendingFilesIn(l.directory.entity) {
 		l.made[name] = true
 		l.waiting = append(l.waiting, f)
 	}
 	l.next, l.stop = iter.Pull2(l.view.tree.DescribedChildren(l.directory.entity))
 }
 
-// maxDescribed is how many entries of a listing come with their attributes. Each takes a
+// maxEntriesWithAttributes is how many entries of a listing come with their attributes. Each takes a
 // node, which stays in memory until the kernel forgets it.
-const maxDescribed = 4096
+const maxEntriesWithAttributes = 4096
 
 // Lookup implements fs.FileLookuper. An entry of the present comes with its attributes only if the kernel may cache it.
 func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
@@ -188,7 +189,7 @@ func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (
 	defer l.mu.Unlock()
 	isLast := l.last != nil && localname.Unescape(l.last.Name) == name
 	switch {
-	case l.at > maxDescribed, l.view.live && !(isLast && l.directory.allowCaching(l.epoch, &l.last.Record, out)):
+	case l.at > maxEntriesWithAttributes, l.view.live && !(isLast && l.directory.allowCaching(l.epoch, &l.last.Record, out)):
 		return nil, syscall.ENODATA // the name is still listed, and looked up when needed
 	case !isLast:
 		return l.directory.Lookup(ctx, name, out)
@@ -200,7 +201,7 @@ func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (
 // Fsyncdir implements fs.FileFsyncdirer: the names of files that are still open come
 // into the database, too.
 func (l *listing) Fsyncdir(ctx context.Context, _ uint32) syscall.Errno {
-	for _, f := range l.view.allWaiting(l.directory.entity) {
+	for _, f := range l.view.pendingFilesIn(l.directory.entity) {
 		if err := f.commitName(ctx); err != nil {
 			return errnoOf(err)
 		}

@@ -22,57 +22,57 @@ import (
 // file is the state of a file that is open or not committed yet, shared by all
 // who have it open.
 type file struct {
-	view *view
-	who  *identity
-	// parent and name are where an unborn file will be created.
+	view     *view
+	identity *identity
+	// parent and name say where a new file will be created, until its first commit.
 	parent int64
 	name   string
 
-	opens   int // guarded by shared.mu
+	opens   int // guarded by mountState.mu
 	writers atomic.Int32
-	// aside says that its commits go to another name, after a conflict.
-	aside atomic.Bool
-	// path is where the mount saw it when a program last began to change it, or nil.
+	// isConflictCopy says that the file's commits go to a conflict copy under another name.
+	isConflictCopy atomic.Bool
+	// path is the file's path when a program last began to change it, or nil.
 	path atomic.Pointer[string]
-	// node is the kernel's, once a program has opened it for writing.
+	// node is the kernel's inode, once a program has opened the file for writing.
 	node atomic.Pointer[fs.Inode]
 
 	// turn is held to change the content or to commit it, and taken before mu.
-	turn turn
-	// frozen is meta while mu is held for a write of the database.
+	turn interruptibleLock
+	// frozen is a copy of meta that can be read while a commit holds mu.
 	frozen atomic.Pointer[meta]
 
-	mu      sync.RWMutex // reads share it
-	meta    meta         // with what is not committed yet
+	mu      sync.RWMutex // readers hold it shared
+	meta    meta         // includes uncommitted changes
 	base    *stardust.Reader
 	draft   *rewrite.File // nil until something is written
-	written bool          // the content is not committed
-	emptied bool          // since the last commit, so that the draft builds on nothing
-	// described says that meta has the mode and the time that are kept.
-	described bool
-	pending   change // other uncommitted changes: mode and mtime
-	edited    bool   // written to since the last commit, not only opened
-	writer    uint32 // the thread that did it last, or made or emptied the file
-	failed    error  // of the last commit, until there is something new
-	looks     int    // of writeBack, since the last commit
-	untold    error  // of a commit that no program asked for
-	// interrupted says that the last commit was, until there is something new.
+	written bool          // the content has uncommitted changes
+	emptied bool          // truncated to zero since the last commit, so the draft uses no old content
+	// described says that the stored mode and time have been read into meta.
+	described     bool
+	pending       change // other uncommitted changes: mode and mtime
+	edited        bool   // written to since the last commit, not only opened
+	writer        uint32 // the thread that last wrote, created or emptied the file
+	failed        error  // the last commit's error, until the file changes again
+	dirtyChecks   int    // how many write-back checks in a row have found uncommitted writes
+	unreportedErr error  // the conflict of a background commit, for the next close or fsync
+	// interrupted says that a signal stopped the last commit. The next change clears it.
 	interrupted bool
 	stopCommit  context.CancelFunc // not nil while a commit reads the content
 }
 
 // newFile returns the state of a file that is open once.
 func newFile(v *view, who *identity) *file {
-	return &file{view: v, who: who, opens: 1, turn: make(turn, 1)}
+	return &file{view: v, identity: who, opens: 1, turn: make(interruptibleLock, 1)}
 }
 
-// open returns the state of a file, which release ends.
+// open returns the shared state of a file, and counts one more open. The caller must call release.
 func (v *view) open(who *identity) (*file, error) {
 	if !v.live {
 		f := newFile(v, who)
 		return f, f.load()
 	}
-	v.current(who.entity.Load())
+	v.currentFile(who.entity.Load())
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if now := v.made[who.entity.Load()]; who.stale || now != nil && now.number != who.number {
@@ -91,7 +91,7 @@ func (v *view) open(who *identity) (*file, error) {
 }
 
 // stateOf returns the state of a file that has one, or nil. The caller holds
-// shared.mu.
+// mountState.mu.
 func (v *view) stateOf(who *identity) *file {
 	if entity := who.entity.Load(); entity != 0 {
 		return v.files[entity]
@@ -99,10 +99,10 @@ func (v *view) stateOf(who *identity) *file {
 	return v.files[who.number]
 }
 
-// unlist forgets the state of a file. The caller holds shared.mu.
+// unlist forgets the state of a file. The caller holds mountState.mu.
 func (v *view) unlist(f *file) {
 	delete(v.detached, f)
-	for _, key := range []int64{f.who.number, f.who.entity.Load()} {
+	for _, key := range []int64{f.identity.number, f.identity.entity.Load()} {
 		if v.files[key] == f {
 			delete(v.files, key)
 		}
@@ -110,14 +110,14 @@ func (v *view) unlist(f *file) {
 }
 
 func (f *file) load() error {
-	entity := f.who.entity.Load()
+	entity := f.identity.entity.Load()
 	if entity == 0 {
-		return syscall.ESTALE // it was made, removed and closed
+		return syscall.ESTALE // the file was created, removed and closed without a commit
 	}
 	record, err := f.view.tree.Get(entity)
-	f.meta = f.view.metaWith(&record, &stardust.FileAttributes{ModTime: f.view.started}) // until describe
+	f.meta = f.view.metaWith(&record, &stardust.FileAttributes{ModTime: f.view.started}) // a placeholder until the stored attributes are read
 	if errnoOf(err) == syscall.ENOENT {
-		f.meta, err = f.view.statRemoved(f.who)
+		f.meta, err = f.view.statRemoved(f.identity)
 		f.described = true
 	}
 	if err == nil && f.meta.size > 0 {
@@ -133,14 +133,14 @@ func (f *file) close() {
 		f.draft = nil
 	}
 	if f.base != nil {
-		_ = f.base.Close() // it was read only
+		_ = f.base.Close() // closing a reader loses nothing
 		f.base = nil
 	}
 }
 
-// unsaved says that there is something to commit. The caller holds mu.
-func (f *file) unsaved() bool {
-	return !f.meta.removed && (f.written || f.pending != change{} || f.who.entity.Load() == 0)
+// isDirty reports whether the file has changes to commit. The caller holds mu.
+func (f *file) isDirty() bool {
+	return !f.meta.removed && (f.written || f.pending != change{} || f.identity.entity.Load() == 0)
 }
 
 // awaitsClose reports whether a program that has the file open will commit this
@@ -148,12 +148,12 @@ func (f *file) unsaved() bool {
 func (f *file) awaitsClose() bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.writers.Load() > 0 && (f.written || f.who.entity.Load() == 0)
+	return f.writers.Load() > 0 && (f.written || f.identity.entity.Load() == 0)
 }
 
-// what names the file in messages.
-func (f *file) what() string {
-	if entity := f.who.entity.Load(); entity != 0 {
+// label names the file in messages.
+func (f *file) label() string {
+	if entity := f.identity.entity.Load(); entity != 0 {
 		return fmt.Sprintf("entity %d", entity)
 	}
 	return fmt.Sprintf("%q in directory %d", f.name, f.parent)
@@ -171,19 +171,19 @@ func (f *file) stat() meta {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.describe()
+	f.loadAttributes()
 	return f.meta
 }
 
-// describe reads the mode and the time that are kept, which most readers never
-// ask for. The caller holds mu.
-func (f *file) describe() {
+// loadAttributes loads the file's stored mode and time. That is put off until needed, since most readers never ask. The
+// caller holds mu.
+func (f *file) loadAttributes() {
 	if f.described {
 		return
 	}
-	kept, err := f.view.tree.FileAttributes(f.who.entity.Load())
+	kept, err := f.view.tree.FileAttributes(f.identity.entity.Load())
 	if err != nil {
-		f.view.log.Warn("cannot read file attributes", "file", f.what(), "error", err)
+		f.view.log.Warn("cannot read file attributes", "file", f.label(), "error", err)
 		return
 	}
 	f.described = true
@@ -210,15 +210,15 @@ func (f *file) readAt(p []byte, offset int64) (n int, err error) {
 	return n, err
 }
 
-// writeAt writes to the draft; at its end with fusemount.Append.
+// writeAt writes to the file's draft. The offset fusemount.Append means the end.
 func (f *file) writeAt(request context.Context, p []byte, offset int64) (int, error) {
-	if err := f.turn.take(request); err != nil {
+	if err := f.turn.lock(request); err != nil {
 		return 0, err
 	}
-	defer f.turn.end()
+	defer f.turn.unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.edit(); err != nil {
+	if err := f.beginEdit(); err != nil {
 		return 0, err
 	}
 	if offset == fusemount.Append {
@@ -238,10 +238,10 @@ func (f *file) writeAt(request context.Context, p []byte, offset int64) (int, er
 const maxSize = 16 << 40
 
 func (f *file) truncate(request context.Context, size int64) error {
-	if err := f.turn.take(request); err != nil {
+	if err := f.turn.lock(request); err != nil {
 		return err
 	}
-	defer f.turn.end()
+	defer f.turn.unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if size > maxSize {
@@ -252,7 +252,7 @@ func (f *file) truncate(request context.Context, size int64) error {
 		f.touch(f.view.now())
 		return nil
 	}
-	if err := f.edit(); err != nil {
+	if err := f.beginEdit(); err != nil {
 		return err
 	}
 	f.draft.Truncate(size)
@@ -260,10 +260,10 @@ func (f *file) truncate(request context.Context, size int64) error {
 	return nil
 }
 
-// edit makes the draft. The caller holds mu.
-func (f *file) edit() error {
+// beginEdit prepares the file for a write, and creates its draft if there is none. The caller holds mu.
+func (f *file) beginEdit() error {
 	if f.draft == nil {
-		d, err := rewrite.New(f.view.drafts, f.view.db.Sealing().TempFileCipher(), f.stored(), f.meta.size)
+		d, err := rewrite.New(f.view.drafts, f.view.db.Sealing().TempFileCipher(), f.committedContent(), f.meta.size)
 		if err != nil {
 			return err
 		}
@@ -274,18 +274,18 @@ func (f *file) edit() error {
 	return nil
 }
 
-// willChange prepares for something new to commit. The caller holds mu.
+// willChange updates the change time and clears the last commit's failure, before a new change. The caller holds mu.
 func (f *file) willChange() {
-	f.describe()
+	f.loadAttributes()
 	f.failed, f.interrupted = nil, false
 	f.meta.changed = f.view.now()
 }
 
-// renamed moves the change time of a file that is open.
-func (f *file) renamed() {
+// noteRenamed updates the change time of an open file after a rename.
+func (f *file) noteRenamed() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.meta.changed = f.view.now(); !f.unsaved() {
+	if f.meta.changed = f.view.now(); !f.isDirty() {
 		f.refreshRevision()
 	}
 }
@@ -297,7 +297,7 @@ func (f *file) touch(t time.Time) {
 	f.pending.mtime = &t
 }
 
-// setMode and setTime change what the next commit brings.
+// setMode changes the file's permissions, which the next commit stores.
 func (f *file) setMode(mode uint32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -324,5 +324,5 @@ func (f *file) remove() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.meta.removed = true
-	f.stop()
+	f.cancelCommit()
 }

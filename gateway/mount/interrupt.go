@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// patience is how long a request runs before a signal can end it, and pollEvery how
+	// interruptDelay is how long a request runs before a signal can end it, and pollEvery how
 	// often signals are looked for from then on.
-	patience  = time.Second
-	pollEvery = 200 * time.Millisecond
+	interruptDelay = time.Second
+	pollEvery      = 200 * time.Millisecond
 )
 
 // interruptible returns a context that ends when the program behind a request is killed, or
@@ -26,7 +26,7 @@ func interruptible(request context.Context) (context.Context, context.CancelFunc
 	ctx, cancel := context.WithCancel(context.Background())
 	thread, signaled := threadOf(request), request.Done()
 	if signaled == nil {
-		return ctx, cancel // no program asked
+		return ctx, cancel // not a program's request, so no signal can end it
 	}
 	var look func()
 	look = func() {
@@ -44,7 +44,7 @@ func interruptible(request context.Context) (context.Context, context.CancelFunc
 			time.AfterFunc(pollEvery, look)
 		}
 	}
-	first := time.AfterFunc(patience, look)
+	first := time.AfterFunc(interruptDelay, look)
 	return ctx, func() { first.Stop(); cancel() }
 }
 
@@ -58,7 +58,7 @@ func isStopped(thread uint32) (stopped, known bool) {
 	mask := func(name string) uint64 {
 		_, rest, _ := strings.Cut(string(status), "\n"+name+":\t")
 		digits, _, _ := strings.Cut(rest, "\n")
-		bits, _ := strconv.ParseUint(digits, 16, 64) // or none is set
+		bits, _ := strconv.ParseUint(digits, 16, 64) // an unreadable mask counts as empty
 		return bits
 	}
 	const stopping = 1<<(syscall.SIGKILL-1) | 1<<(syscall.SIGINT-1) | 1<<(syscall.SIGQUIT-1)
@@ -67,7 +67,7 @@ func isStopped(thread uint32) (stopped, known bool) {
 
 // isDying reports whether a thread has the flag PF_SIGNALED.
 func isDying(thread uint32) bool {
-	const signaled, flagsAt = 0x400, 6 // of the fields after the name, which may have spaces
+	const signaled, flagsAt = 0x400, 6 // flagsAt counts the fields after the program's name, which may have spaces
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", thread))
 	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 	if len(fields) <= flagsAt {
@@ -77,10 +77,10 @@ func isDying(thread uint32) bool {
 	return flags&signaled != 0
 }
 
-// turn is a lock for which a program stops waiting when it is interrupted.
-type turn chan struct{}
+// interruptibleLock is a lock for which a program stops waiting when it is interrupted.
+type interruptibleLock chan struct{}
 
-func (t turn) try() bool {
+func (t interruptibleLock) tryLock() bool {
 	select {
 	case t <- struct{}{}:
 		return true
@@ -89,9 +89,9 @@ func (t turn) try() bool {
 	}
 }
 
-// take returns EINTR if it has not taken the turn.
-func (t turn) take(request context.Context) error {
-	if t.try() {
+// lock waits for the lock. It returns EINTR if the requesting program is stopped first.
+func (t interruptibleLock) lock(request context.Context) error {
+	if t.tryLock() {
 		return nil
 	}
 	ctx, cancel := interruptible(request)
@@ -104,4 +104,4 @@ func (t turn) take(request context.Context) error {
 	}
 }
 
-func (t turn) end() { <-t }
+func (t interruptibleLock) unlock() { <-t }

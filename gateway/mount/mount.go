@@ -50,7 +50,7 @@ type Options struct {
 
 // Mount is a mounted database.
 type Mount struct {
-	shared *shared
+	shared *mountState
 	mount  *fusemount.Mount
 }
 
@@ -68,11 +68,11 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := newShared(db, info.Path, options)
-	top := &view{shared: s, tree: db.Tree().WithContext(s.cache.own(context.Background())), live: true, writable: !options.ReadOnly}
+	s := newMountState(db, info.Path, options)
+	top := &view{mountState: s, tree: db.Tree().WithContext(s.cache.markOwnWrite(context.Background())), live: true, writable: !options.ReadOnly}
 	if options.Snapshot != nil {
-		top = s.past(options.Snapshot)
-		top.revision = 0 // its nodes have the inode numbers of the latest state
+		top = s.snapshotView(options.Snapshot)
+		top.revision = 0 // a mounted snapshot uses the same inode numbers as the latest state
 	}
 	if top.live {
 		s.cache.watch(db)
@@ -93,7 +93,7 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 		// No EntryTimeout: each answer says whether its name may be cached; see cache.go.
 		AttrTimeout: &second, NullPermissions: true,
 		UID: s.uid, GID: s.gid,
-		RootStableAttr: &fs.StableAttr{Ino: number(0, 0)},
+		RootStableAttr: &fs.StableAttr{Ino: inodeNumber(0, 0)},
 	})
 	if err != nil {
 		s.cache.close()
@@ -123,7 +123,7 @@ func (m *Mount) Unmount() error {
 	for f := range m.shared.allFiles() {
 		f.mu.RLock()
 		if f.onlyLengthened() {
-			f.stop()
+			f.cancelCommit()
 		}
 		f.mu.RUnlock()
 		if node := f.node.Load(); node != nil {
@@ -144,24 +144,24 @@ func (m *Mount) Unmount() error {
 }
 
 // finish commits what is left after the mount has ended.
-func (s *shared) finish() error {
+func (s *mountState) finish() error {
 	s.cache.close()
 	s.stopWriteBack()
 	s.releasing.Wait()
 	return s.commitAll()
 }
 
-// shared is what all nodes of a mount have in common.
-type shared struct {
+// mountState is what all nodes of a mount have in common.
+type mountState struct {
 	db       *stardust.DB
-	path     string // of the database
+	path     string // the path of the database's file
 	drafts   string
 	uid, gid uint32
 	now      func() time.Time
 	started  time.Time // used for unknown timestamps
 	log      *slog.Logger
 
-	stopWriteBack func()         // waits for it to end
+	stopWriteBack func()         // stops the periodic write-back, and waits for its end
 	releasing     sync.WaitGroup // releases that no request waits for
 	ending        atomic.Bool    // Unmount was called
 
@@ -171,23 +171,23 @@ type shared struct {
 
 	// renaming is held by a rename, and shared by all that go by a node's path. It is taken after a file's mu.
 	renaming sync.RWMutex
-	// refused has the threads whose open is being repeated.
-	refused sync.Map
+	// retriedOpens has the threads whose open was answered with ESTALE, which makes the kernel repeat it.
+	retriedOpens sync.Map
 
-	mu       sync.Mutex
-	files    map[int64]*file // open or not committed, by entity and by number, of the latest state
-	detached map[*file]bool  // open, while their names lead to other versions
-	unborn   unborn
-	made     map[int64]*identity // of the files that this mount made and the kernel knows, by entity
-	lastMade int64               // the number of the last one
-	moved    map[int64]time.Time // when entries of directories changed, by entity
+	mu             sync.Mutex
+	files          map[int64]*file // the open or uncommitted files of the latest state, by entity and by number
+	detached       map[*file]bool  // open files whose names now lead to other versions
+	pendingFiles   pendingFiles
+	made           map[int64]*identity // the files that this mount created and the kernel still knows, by entity
+	lastMade       int64               // the number of the last file that this mount created; negative
+	directoryTimes map[int64]time.Time // when entries of directories changed, by entity
 }
 
-func newShared(db *stardust.DB, path string, options *Options) *shared {
-	s := &shared{
+func newMountState(db *stardust.DB, path string, options *Options) *mountState {
+	s := &mountState{
 		db: db, path: path, drafts: options.Drafts, log: options.Log, now: options.Now,
 		uid: uint32(os.Getuid()), gid: uint32(os.Getgid()), files: make(map[int64]*file),
-		detached: make(map[*file]bool), unborn: make(unborn), made: make(map[int64]*identity), moved: make(map[int64]time.Time),
+		detached: make(map[*file]bool), pendingFiles: make(pendingFiles), made: make(map[int64]*identity), directoryTimes: make(map[int64]time.Time),
 	}
 	if s.now == nil {
 		s.now = time.Now //nolint:forbidigo // the default clock
@@ -204,7 +204,7 @@ func newShared(db *stardust.DB, path string, options *Options) *shared {
 }
 
 // allFiles returns the files that are open or not committed.
-func (s *shared) allFiles() map[*file]bool {
+func (s *mountState) allFiles() map[*file]bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := maps.Clone(s.detached)
@@ -215,23 +215,23 @@ func (s *shared) allFiles() map[*file]bool {
 }
 
 // commitAll commits the files that programs have open.
-func (s *shared) commitAll() error {
+func (s *mountState) commitAll() error {
 	var failed []error
 	for f := range s.allFiles() {
 		if err := f.commit(context.Background()); err != nil {
-			failed = append(failed, fmt.Errorf("%s: %w", f.what(), err))
+			failed = append(failed, fmt.Errorf("%s: %w", f.label(), err))
 		}
 	}
-	if err := s.keepMoved(); err != nil {
+	if err := s.storeDirectoryTimes(); err != nil {
 		failed = append(failed, err)
 	}
 	return errors.Join(failed...)
 }
 
 // emptyPayload returns the digest of the payload without bytes, published.
-func (s *shared) emptyPayload() (*stardust.Digest, error) {
+func (s *mountState) emptyPayload() (*stardust.Digest, error) {
 	if s.empty.Load() == nil {
-		published, err := publish(s.db.Tree().WithContext(s.cache.own(context.Background())), nil)
+		published, err := publish(s.db.Tree().WithContext(s.cache.markOwnWrite(context.Background())), nil)
 		if err != nil {
 			return nil, err
 		}

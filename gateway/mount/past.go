@@ -23,42 +23,42 @@ import (
 // it out, and a node of the tree with this name takes precedence.
 const pastName = ".stardust"
 
-// past is the directory of revisions. Each is a directory by its number, and
+// revisionsDirectory is the directory of revisions. Each is a directory by its number, and
 // runsName and tagsName have links to them.
-type past struct {
+type revisionsDirectory struct {
 	fs.Inode
-	shared *shared
+	shared *mountState
 }
 
 var (
-	_ fs.NodeLookuper  = (*past)(nil)
-	_ fs.NodeReaddirer = (*past)(nil)
-	_ fs.NodeGetattrer = (*past)(nil)
+	_ fs.NodeLookuper  = (*revisionsDirectory)(nil)
+	_ fs.NodeReaddirer = (*revisionsDirectory)(nil)
+	_ fs.NodeGetattrer = (*revisionsDirectory)(nil)
 )
 
-// The inode numbers of it and of its directories of names, which no entity has.
+// The inode numbers of .stardust and of its directories runs and tags. No entity has them.
 const (
 	pastNumber = 1<<63 - 1 - iota
 	runsNumber
 	tagsNumber
 )
 
-func (p *past) fill(out *fuse.Attr) {
-	view := &view{shared: p.shared}
+func (p *revisionsDirectory) fill(out *fuse.Attr) {
+	view := &view{mountState: p.shared}
 	view.fill(0, &meta{directory: true, mode: 0o555, mtime: p.shared.started}, out)
 	out.Ino = pastNumber
 }
 
 // Getattr implements fs.NodeGetattrer.
-func (p *past) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
+func (p *revisionsDirectory) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	p.fill(&out.Attr)
 	return 0
 }
 
 // Lookup implements fs.NodeLookuper.
-func (p *past) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
+func (p *revisionsDirectory) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	if name == runsName || name == tagsName {
-		n, ino := &named{past: p, list: runsByTime}, uint64(runsNumber)
+		n, ino := &revisionLinks{past: p, list: runsByTime}, uint64(runsNumber)
 		if name == tagsName {
 			n.list, ino = tagsByName, tagsNumber
 		}
@@ -73,7 +73,7 @@ func (p *past) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs
 	if err != nil {
 		return nil, syscall.ENOENT
 	}
-	v := p.shared.past(snapshot)
+	v := p.shared.snapshotView(snapshot)
 	v.revision = revision
 	m, err := v.stat(0)
 	if err != nil {
@@ -85,7 +85,7 @@ func (p *past) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs
 
 // Readdir implements fs.NodeReaddirer: there are as many revisions as commits,
 // so it lists the latest alone.
-func (p *past) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
+func (p *revisionsDirectory) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
 	var latest *stardust.Snapshot
 	latest, err := p.shared.db.Snapshot()
 	if err != nil {
@@ -93,7 +93,7 @@ func (p *past) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
 	}
 	var list []fuse.DirEntry
 	if revision := latest.Revision(); revision > 0 {
-		list = append(list, fuse.DirEntry{Name: strconv.FormatInt(revision, 10), Mode: syscall.S_IFDIR, Ino: number(0, revision)})
+		list = append(list, fuse.DirEntry{Name: strconv.FormatInt(revision, 10), Mode: syscall.S_IFDIR, Ino: inodeNumber(0, revision)})
 	}
 	list = append(list, fuse.DirEntry{Name: runsName, Mode: syscall.S_IFDIR, Ino: runsNumber}, fuse.DirEntry{Name: tagsName, Mode: syscall.S_IFDIR, Ino: tagsNumber})
 	return fs.NewListDirStream(list), 0
@@ -105,21 +105,21 @@ const (
 	tagsName = "tags"
 )
 
-// named is a directory of symbolic links to revisions.
-type named struct {
+// revisionLinks is a directory of symbolic links to revisions.
+type revisionLinks struct {
 	fs.Inode
-	past *past
+	past *revisionsDirectory
 	list func(*stardust.DB) (map[string]int64, error)
 
 	mu     sync.Mutex
-	read   time.Time // when names was, so that a listing with each entry's lookup reads them once
+	read   time.Time // when byName was loaded; a listing and its lookups share one load
 	byName map[string]int64
 }
 
 var (
-	_ fs.NodeLookuper  = (*named)(nil)
-	_ fs.NodeReaddirer = (*named)(nil)
-	_ fs.NodeGetattrer = (*named)(nil)
+	_ fs.NodeLookuper  = (*revisionLinks)(nil)
+	_ fs.NodeReaddirer = (*revisionLinks)(nil)
+	_ fs.NodeGetattrer = (*revisionLinks)(nil)
 )
 
 // runsByTime names the finished runs by their local time.
@@ -136,7 +136,8 @@ func runsByTime(db *stardust.DB) (map[string]int64, error) {
 	return names, err
 }
 
-// tagsByName escapes what a file's name cannot have, as a URL does.
+// tagsByName returns the revision of each tag, by a file name. Characters that a file name cannot have are escaped as
+// in a URL.
 func tagsByName(db *stardust.DB) (map[string]int64, error) {
 	tags, err := db.Tags()
 	names := make(map[string]int64, len(tags))
@@ -150,7 +151,7 @@ func tagsByName(db *stardust.DB) (map[string]int64, error) {
 	return names, err
 }
 
-func (n *named) names(fresh bool) (_ map[string]int64, err error) {
+func (n *revisionLinks) names(fresh bool) (_ map[string]int64, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if now := n.past.shared.now(); fresh || n.byName == nil || now.Sub(n.read).Abs() > time.Second {
@@ -161,14 +162,14 @@ func (n *named) names(fresh bool) (_ map[string]int64, err error) {
 }
 
 // Getattr implements fs.NodeGetattrer.
-func (n *named) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
+func (n *revisionLinks) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	n.past.fill(&out.Attr)
 	out.Ino = n.StableAttr().Ino
 	return 0
 }
 
 // Lookup implements fs.NodeLookuper.
-func (n *named) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
+func (n *revisionLinks) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	names, err := n.names(false)
 	if _, known := names[name]; err == nil && !known {
 		names, err = n.names(true)
@@ -187,7 +188,7 @@ func (n *named) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*f
 }
 
 // Readdir implements fs.NodeReaddirer.
-func (n *named) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
+func (n *revisionLinks) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
 	names, err := n.names(true)
 	if err != nil {
 		return nil, errnoOf(err)

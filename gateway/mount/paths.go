@@ -42,8 +42,8 @@ func (v *view) catchUp(flags uint32, entity int64) (moved bool) {
 
 // hasLeftCachedPath reports whether the kernel has reached a file by a path that the file has lost, in a commit that
 // has not returned yet.
-func (r *regular) hasLeftCachedPath() bool {
-	entity := r.who.entity.Load()
+func (r *regularFile) hasLeftCachedPath() bool {
+	entity := r.identity.entity.Load()
 	if entity == 0 || !r.view.cache.isBehind() {
 		return false
 	}
@@ -60,18 +60,18 @@ func (v *view) pathOf(entity int64) (string, error) {
 	return "/" + strings.Join(names, "/"), err
 }
 
-// see records the path of a file that a program is about to change.
-func (f *file) see() {
+// recordPath records the path of a file that a program is about to change.
+func (f *file) recordPath() {
 	f.view.renaming.RLock()
 	defer f.view.renaming.RUnlock()
-	path, err := f.view.pathOf(f.who.entity.Load())
-	if err == nil { // otherwise the commit finds that it is gone
+	path, err := f.view.pathOf(f.identity.entity.Load())
+	if err == nil { // otherwise the commit finds that the file is gone
 		f.path.Store(&path)
 	}
 }
 
 // followRename gives the open files the paths that a rename by this mount has given them. s.renaming is held.
-func (s *shared) followRename(from, to string) {
+func (s *mountState) followRename(from, to string) {
 	for f := range s.allFiles() {
 		path := f.path.Load()
 		if path != nil && (*path == from || strings.HasPrefix(*path, from+"/")) {
@@ -85,37 +85,37 @@ func (s *shared) followRename(from, to string) {
 // attribute when the mount ends, not with each change, which would then change two
 // nodes.
 
-// touch says that entries of a directory changed.
-func (v *view) touch(directory int64) {
+// touchDirectory records the present time as that of the last change of a directory's entries.
+func (v *view) touchDirectory(directory int64) {
 	now := v.now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.moved[directory] = now
+	v.directoryTimes[directory] = now
 }
 
-// untouch says that a directory got another time, or is gone.
-func (s *shared) untouch(directory int64) {
+// clearDirectoryTime forgets when a directory's entries changed, because its time was set or it was removed.
+func (s *mountState) clearDirectoryTime(directory int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.moved, directory)
+	delete(s.directoryTimes, directory)
 }
 
-// movedAt returns when entries of a directory changed, zero if its stored time counts.
-func (v *view) movedAt(directory int64) time.Time {
+// directoryTime returns when entries of a directory changed, zero if its stored time counts.
+func (v *view) directoryTime(directory int64) time.Time {
 	if !v.live {
 		return time.Time{}
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.moved[directory]
+	return v.directoryTimes[directory]
 }
 
-// keepMoved stores directory times as attributes. The root has none.
-func (s *shared) keepMoved() error {
+// storeDirectoryTimes stores directory times as attributes. The root has none.
+func (s *mountState) storeDirectoryTimes() error {
 	s.mu.Lock()
-	all := maps.Clone(s.moved)
+	all := maps.Clone(s.directoryTimes)
 	s.mu.Unlock()
-	v := &view{shared: s}
+	v := &view{mountState: s}
 	for directory, t := range all {
 		if directory != 0 {
 			err := v.apply(directory, &change{mtime: &t})
@@ -123,8 +123,8 @@ func (s *shared) keepMoved() error {
 				return fmt.Errorf("the time of directory %d: %w", directory, err)
 			}
 			s.mu.Lock()
-			if s.moved[directory].Equal(t) {
-				delete(s.moved, directory)
+			if s.directoryTimes[directory].Equal(t) {
+				delete(s.directoryTimes, directory)
 			}
 			s.mu.Unlock()
 		}

@@ -11,11 +11,11 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// regular is a file's node.
-type regular struct {
+// regularFile is the FUSE node of a regular file.
+type regularFile struct {
 	fs.Inode
-	view *view
-	who  *identity
+	view     *view
+	identity *identity
 }
 
 // handle is a file that a program opened.
@@ -34,60 +34,61 @@ func newHandle(f *file, node *fs.Inode, flags uint32) *handle {
 }
 
 var (
-	_ fs.NodeOpener      = (*regular)(nil)
-	_ fs.NodeReader      = (*regular)(nil)
-	_ fs.NodeWriter      = (*regular)(nil)
-	_ fs.NodeFlusher     = (*regular)(nil)
-	_ fs.NodeFsyncer     = (*regular)(nil)
-	_ fs.NodeReleaser    = (*regular)(nil)
-	_ fs.NodeGetattrer   = (*regular)(nil)
-	_ fs.NodeSetattrer   = (*regular)(nil)
-	_ fs.NodeStatfser    = (*regular)(nil)
-	_ fs.NodeOnForgetter = (*regular)(nil)
+	_ fs.NodeOpener      = (*regularFile)(nil)
+	_ fs.NodeReader      = (*regularFile)(nil)
+	_ fs.NodeWriter      = (*regularFile)(nil)
+	_ fs.NodeFlusher     = (*regularFile)(nil)
+	_ fs.NodeFsyncer     = (*regularFile)(nil)
+	_ fs.NodeReleaser    = (*regularFile)(nil)
+	_ fs.NodeGetattrer   = (*regularFile)(nil)
+	_ fs.NodeSetattrer   = (*regularFile)(nil)
+	_ fs.NodeStatfser    = (*regularFile)(nil)
+	_ fs.NodeOnForgetter = (*regularFile)(nil)
 )
 
 // Open implements fs.NodeOpener.
-func (r *regular) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
+func (r *regularFile) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32, syscall.Errno) {
 	// After ESTALE the kernel looks the path up and repeats the request, but only once.
-	_, repeated := r.view.refused.LoadAndDelete(threadOf(ctx))
+	_, repeated := r.view.retriedOpens.LoadAndDelete(threadOf(ctx))
 	h, how, errno := r.open(ctx, flags, repeated)
 	if errno == syscall.ESTALE && !repeated {
-		r.view.refused.Store(threadOf(ctx), true)
+		r.view.retriedOpens.Store(threadOf(ctx), true)
 	}
 	return h, how, errno
 }
 
-func (r *regular) open(ctx context.Context, flags uint32, repeated bool) (fs.FileHandle, uint32, syscall.Errno) {
+func (r *regularFile) open(ctx context.Context, flags uint32, repeated bool) (fs.FileHandle, uint32, syscall.Errno) {
 	reads, empties := flags&syscall.O_ACCMODE == syscall.O_RDONLY, flags&syscall.O_TRUNC != 0
 	if (!reads || empties) && !r.view.writable {
 		return nil, 0, syscall.EROFS
 	}
-	if !repeated && (r.view.catchUp(flags, r.who.entity.Load()) || (!reads || empties) && r.hasLeftCachedPath()) {
+	if !repeated && (r.view.catchUp(flags, r.identity.entity.Load()) || (!reads || empties) && r.hasLeftCachedPath()) {
 		return nil, 0, syscall.ESTALE
 	}
-	f, err := r.view.open(r.who)
+	f, err := r.view.open(r.identity)
 	if err != nil {
 		return nil, 0, errnoOf(err)
 	}
-	// The kernel would cut new content at the old size. Reads heed a notice, but sendfile needs another lookup.
-	isNew := f.isNew() && !empties
+	// The kernel would cut new content at the old size. For reads it is enough to expire the attributes, but sendfile
+	// needs another lookup.
+	isNew := f.hasNewContent() && !empties
 	if isNew || r.view.live && r.view.cache.isBehind() {
-		expire(r.EmbeddedInode())
+		expireNodeAttributes(r.EmbeddedInode())
 	}
 	if isNew && !repeated {
-		f.leave()
+		f.releaseWithoutWaiting()
 		return nil, 0, syscall.ESTALE
 	}
 	if !reads || empties {
-		f.see()
+		f.recordPath()
 	}
 	if empties {
 		err := f.truncate(ctx, 0)
 		if f.setWriter(threadOf(ctx)); err == nil && reads && !f.awaitsClose() {
-			err = f.commit(ctx) // a reader's close does not
+			err = f.commit(ctx) // commit the truncation now, since closing a read-only file commits nothing
 		}
 		if err != nil {
-			f.leave()
+			f.releaseWithoutWaiting()
 			return nil, 0, errnoOf(err)
 		}
 	}
@@ -102,7 +103,7 @@ func (r *regular) open(ctx context.Context, flags uint32, repeated bool) (fs.Fil
 }
 
 // Read implements fs.NodeReader.
-func (r *regular) Read(_ context.Context, h fs.FileHandle, p []byte, offset int64) (fuse.ReadResult, syscall.Errno) {
+func (r *regularFile) Read(_ context.Context, h fs.FileHandle, p []byte, offset int64) (fuse.ReadResult, syscall.Errno) {
 	n, err := h.(*handle).file.readAt(p, offset)
 	if err != nil {
 		return nil, errnoOf(err)
@@ -111,7 +112,7 @@ func (r *regular) Read(_ context.Context, h fs.FileHandle, p []byte, offset int6
 }
 
 // Write implements fs.NodeWriter.
-func (r *regular) Write(ctx context.Context, h fs.FileHandle, p []byte, offset int64) (uint32, syscall.Errno) {
+func (r *regularFile) Write(ctx context.Context, h fs.FileHandle, p []byte, offset int64) (uint32, syscall.Errno) {
 	n, err := h.(*handle).file.writeAt(ctx, p, offset)
 	if n > 0 {
 		return uint32(n), 0
@@ -120,12 +121,12 @@ func (r *regular) Write(ctx context.Context, h fs.FileHandle, p []byte, offset i
 }
 
 // Flush implements fs.NodeFlusher: it is what close waits for.
-func (r *regular) Flush(ctx context.Context, h fs.FileHandle) syscall.Errno {
+func (r *regularFile) Flush(ctx context.Context, h fs.FileHandle) syscall.Errno {
 	opened := h.(*handle)
 	if !opened.writes {
 		return 0
 	}
-	return opened.file.outcome(opened.file.flush(ctx))
+	return opened.file.closeErrno(opened.file.flush(ctx))
 }
 
 // threadOf returns the number of the thread that made a request.
@@ -137,46 +138,46 @@ func threadOf(ctx context.Context) uint32 {
 }
 
 // OnForget implements fs.NodeOnForgetter.
-func (r *regular) OnForget() { r.view.forgotten(r.who) }
+func (r *regularFile) OnForget() { r.view.forgetIdentity(r.identity) }
 
 // Fsync implements fs.NodeFsyncer.
-func (r *regular) Fsync(ctx context.Context, h fs.FileHandle, _ uint32) syscall.Errno {
+func (r *regularFile) Fsync(ctx context.Context, h fs.FileHandle, _ uint32) syscall.Errno {
 	f := h.(*handle).file
-	return f.outcome(f.commit(ctx))
+	return f.closeErrno(f.commit(ctx))
 }
 
 // Release implements fs.NodeReleaser.
-func (r *regular) Release(_ context.Context, h fs.FileHandle) syscall.Errno {
+func (r *regularFile) Release(_ context.Context, h fs.FileHandle) syscall.Errno {
 	opened := h.(*handle)
 	if opened.writes {
 		opened.file.writers.Add(-1)
 	}
-	opened.file.leave()
+	opened.file.releaseWithoutWaiting()
 	return 0
 }
 
 // Getattr implements fs.NodeGetattrer.
-func (r *regular) Getattr(_ context.Context, h fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
+func (r *regularFile) Getattr(_ context.Context, h fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	var m meta
 	if opened, ok := h.(*handle); ok {
 		m = opened.file.stat()
 	} else {
-		entity := r.who.entity.Load()
+		entity := r.identity.entity.Load()
 		mayCache := r.view.beginRead() != noEpoch && r.view.openFile(entity) == nil && r.view.cache.has(entity)
 		var err error
-		if m, err = r.view.statFile(r.who); err != nil {
+		if m, err = r.view.statFile(r.identity); err != nil {
 			return errnoOf(err)
 		}
 		if mayCache { // the kernel discards this answer if the attributes are expired meanwhile
 			out.SetTimeout(cacheTime)
 		}
 	}
-	r.view.fill(r.who.number, &m, &out.Attr)
+	r.view.fill(r.identity.number, &m, &out.Attr)
 	return 0
 }
 
 // Setattr implements fs.NodeSetattrer.
-func (r *regular) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
+func (r *regularFile) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
 	if errno := r.view.mayChange(in); errno != 0 {
 		return errno
 	}
@@ -185,12 +186,12 @@ func (r *regular) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.SetAttr
 		f = opened.file
 	} else {
 		var err error
-		if f, err = r.view.open(r.who); err != nil {
+		if f, err = r.view.open(r.identity); err != nil {
 			return errnoOf(err)
 		}
-		defer f.leave()
+		defer f.releaseWithoutWaiting()
 		if !f.awaitsClose() {
-			f.see()
+			f.recordPath()
 		}
 	}
 	if size, ok := in.GetSize(); ok {
@@ -211,12 +212,12 @@ func (r *regular) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.SetAttr
 		}
 	}
 	m := f.stat()
-	r.view.fill(r.who.number, &m, &out.Attr)
+	r.view.fill(r.identity.number, &m, &out.Attr)
 	return 0
 }
 
 // Statfs implements fs.NodeStatfser.
-func (r *regular) Statfs(_ context.Context, out *fuse.StatfsOut) syscall.Errno {
+func (r *regularFile) Statfs(_ context.Context, out *fuse.StatfsOut) syscall.Errno {
 	return r.view.statfs(out)
 }
 
@@ -251,7 +252,7 @@ func timeOf(in *fuse.SetAttrIn) (time.Time, bool) {
 }
 
 // statfs describes the disk that the database is on, which fills up first.
-func (s *shared) statfs(out *fuse.StatfsOut) syscall.Errno {
+func (s *mountState) statfs(out *fuse.StatfsOut) syscall.Errno {
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(s.path, &disk); err != nil {
 		return errnoOf(err)

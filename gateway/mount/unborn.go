@@ -12,18 +12,18 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// unborn are the files that programs made and that are not in the database yet, by
-// directory and name. shared.mu guards them.
-type unborn map[int64]map[string]*file
+// pendingFiles are the files that programs made and that are not in the database yet, by
+// directory and name. mountState.mu guards them.
+type pendingFiles map[int64]map[string]*file
 
-func (u unborn) add(f *file) {
+func (u pendingFiles) add(f *file) {
 	if u[f.parent] == nil {
 		u[f.parent] = make(map[string]*file)
 	}
 	u[f.parent][f.name] = f
 }
 
-func (u unborn) drop(f *file) {
+func (u pendingFiles) drop(f *file) {
 	if u[f.parent][f.name] != f {
 		return
 	}
@@ -33,77 +33,76 @@ func (u unborn) drop(f *file) {
 	}
 }
 
-// waiting returns the unborn file of a name, or nil.
-func (v *view) waiting(parent int64, name string) *file {
+// pendingFile returns the new file at a name that is not in the database yet, or nil.
+func (v *view) pendingFile(parent int64, name string) *file {
 	if !v.live {
 		return nil
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.unborn[parent][name]
+	return v.pendingFiles[parent][name]
 }
 
-// held returns the unborn file of a name, or nil. It doesn't come into the database
-// until unlock is called.
-func (v *view) held(parent int64, name string) (f *file, unlock func()) {
-	if f = v.waiting(parent, name); f == nil {
+// lockPendingFile returns the new file at a name that is not in the database yet, or nil. The file cannot be committed until
+// unlock is called.
+func (v *view) lockPendingFile(parent int64, name string) (f *file, unlock func()) {
+	if f = v.pendingFile(parent, name); f == nil {
 		return nil, func() {}
 	}
 	f.mu.Lock()
-	if f.meta.removed || f.who.entity.Load() != 0 {
+	if f.meta.removed || f.identity.entity.Load() != 0 {
 		f.mu.Unlock()
 		return nil, func() {}
 	}
 	return f, f.mu.Unlock
 }
 
-// allWaiting returns the unborn files of a directory.
-func (v *view) allWaiting(parent int64) map[string]*file {
+// pendingFilesIn returns the new files of a directory that are not in the database yet.
+func (v *view) pendingFilesIn(parent int64) map[string]*file {
 	if !v.live {
 		return nil
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return maps.Clone(v.unborn[parent])
+	return maps.Clone(v.pendingFiles[parent])
 }
 
-// conceive makes a file that is open and not in the database.
-func (v *view) conceive(parent int64, name string, mode uint32, now time.Time) *file {
+// newPendingFile makes a file that is open and not in the database.
+func (v *view) newPendingFile(parent int64, name string, mode uint32, now time.Time) *file {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.lastMade--
 	f := newFile(v, &identity{number: v.lastMade})
 	f.parent, f.name, f.described = parent, name, true
 	f.meta = meta{mode: mode, mtime: now, changed: now}
-	v.files[f.who.number] = f
-	v.unborn.add(f)
+	v.files[f.identity.number] = f
+	v.pendingFiles.add(f)
 	return f
 }
 
-// bear brings an unborn file into the database, with what it has by now, in one
-// commit. The caller holds f.mu.
-func (f *file) bear(digest *stardust.Digest) error {
-	made, err := f.view.tree.Create(stardust.NewNode{Name: f.name, Parent: f.parent, Digest: digest, File: f.meta.kept()})
+// commitNew creates a new file in the database, with its content so far, in one commit. The caller holds f.mu.
+func (f *file) commitNew(digest *stardust.Digest) error {
+	made, err := f.view.tree.Create(stardust.NewNode{Name: f.name, Parent: f.parent, Digest: digest, File: f.meta.fileAttributes()})
 	if errno := errnoOf(err); errno == syscall.EEXIST || errno == syscall.ENOENT {
-		return f.keepAside(digest, f.parent, f.name)
+		return f.commitConflictCopy(digest, f.parent, f.name)
 	}
 	if err != nil {
 		return err
 	}
 	f.view.mu.Lock()
 	defer f.view.mu.Unlock()
-	f.who.entity.Store(made[0].Entity)
-	f.view.made[made[0].Entity] = f.who
+	f.identity.entity.Store(made[0].Entity)
+	f.view.made[made[0].Entity] = f.identity
 	f.view.files[made[0].Entity] = f
-	f.view.unborn.drop(f)
+	f.view.pendingFiles.drop(f)
 	return nil
 }
 
 // largeFile is the size from which a commit is too long for a directory to wait for it.
 const largeFile = 64 << 20
 
-// commitName is commit for a request during which the kernel lets nobody list the directory. Of
-// a large file it commits only the name, as an empty file, if the database lacks it.
+// commitName commits a file for a request during which the kernel lets nobody list the directory. Of a large file it
+// commits only the name, as an empty file, if the database lacks it.
 func (f *file) commitName(request context.Context) error {
 	if f.stat().size < largeFile {
 		return f.commit(request)
@@ -111,39 +110,39 @@ func (f *file) commitName(request context.Context) error {
 	empty, err := f.view.emptyPayload()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err != nil || f.meta.removed || f.who.entity.Load() != 0 {
+	if err != nil || f.meta.removed || f.identity.entity.Load() != 0 {
 		return err
 	}
 	defer f.freeze()()
-	if err = f.bear(empty); err == nil || errors.Is(err, errConflict) {
-		f.see()
+	if err = f.commitNew(empty); err == nil || errors.Is(err, errConflict) {
+		f.recordPath()
 		f.meta.digest = *empty
-		f.who.content.Store(empty)
+		f.identity.content.Store(empty)
 	}
 	return err
 }
 
-// unbornRemoved removes a file that is not in the database yet, and returns false if it
+// removeIfPending removes a file that is not in the database yet, and returns false if it
 // has been committed in the meantime.
-func (f *file) unbornRemoved() bool {
+func (f *file) removeIfPending() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.who.entity.Load() != 0 {
+	if f.identity.entity.Load() != 0 {
 		return false
 	}
-	f.bury()
+	f.removePending()
 	return true
 }
 
-// bury takes away the name of an unborn file. The caller holds f.mu.
-func (f *file) bury() {
+// removePending removes the name of a new file that is not in the database yet. The caller holds f.mu.
+func (f *file) removePending() {
 	f.meta.removed = true
-	f.stop()
+	f.cancelCommit()
 	f.view.mu.Lock()
 	defer f.view.mu.Unlock()
-	f.view.unborn.drop(f)
+	f.view.pendingFiles.drop(f)
 	if f.opens == 0 {
-		delete(f.view.files, f.who.number)
+		delete(f.view.files, f.identity.number)
 		f.close()
 	}
 }

@@ -21,16 +21,16 @@ import (
 
 // view is a tree that nodes belong to.
 type view struct {
-	*shared
+	*mountState
 	tree     stardust.Tree
-	live     bool // it changes
+	live     bool // the view shows the latest state
 	writable bool
-	revision int64 // of a past one beneath .stardust; otherwise 0
+	revision int64 // the revision of a view beneath .stardust; otherwise 0
 }
 
-// past returns the view of a snapshot.
-func (s *shared) past(snapshot *stardust.Snapshot) *view {
-	return &view{shared: s, tree: snapshot.Tree(), revision: snapshot.Revision()}
+// snapshotView returns the view of a snapshot.
+func (s *mountState) snapshotView(snapshot *stardust.Snapshot) *view {
+	return &view{mountState: s, tree: snapshot.Tree(), revision: snapshot.Revision()}
 }
 
 // beginRead returns the epoch for what the caller is about to read; see [nameCache.admit].
@@ -48,7 +48,7 @@ type meta struct {
 	size      int64
 	mode      uint32 // permissions
 	mtime     time.Time
-	changed   time.Time // of what is not committed; zero if the revision has the last change
+	changed   time.Time // the time of the last uncommitted change, or zero
 	digest    stardust.Digest
 	revision  int64
 	removed   bool
@@ -71,7 +71,7 @@ func (v *view) metaWith(record *stardust.Record, kept *stardust.FileAttributes) 
 	}
 	m.symlink = kept.Symlink && !m.directory
 	if m.directory {
-		m.changed = v.movedAt(record.Entity)
+		m.changed = v.directoryTime(record.Entity)
 		m.mtime = cmp.Or(m.changed, m.mtime)
 	}
 	return m
@@ -93,8 +93,8 @@ func (v *view) changeTime(m *meta) time.Time {
 	return cmp.Or(committed, v.started)
 }
 
-// kept returns the attributes to store for a node.
-func (m *meta) kept() *stardust.FileAttributes {
+// fileAttributes returns the attributes to store for a node.
+func (m *meta) fileAttributes() *stardust.FileAttributes {
 	return &stardust.FileAttributes{HasMode: !m.symlink, Mode: attributes.FileMode(m.mode), ModTime: m.mtime, Symlink: m.symlink}
 }
 
@@ -104,7 +104,7 @@ const rootMode = 0o755
 // stat returns the stored metadata of a directory or link.
 func (v *view) stat(entity int64) (meta, error) {
 	if entity == 0 {
-		moved := v.movedAt(0)
+		moved := v.directoryTime(0)
 		return meta{directory: true, mode: rootMode, mtime: cmp.Or(moved, v.started), changed: moved}, nil
 	}
 	record, err := v.tree.Get(entity)
@@ -126,7 +126,7 @@ func (v *view) statFile(who *identity) (meta, error) {
 	}
 	entity := who.entity.Load()
 	if entity == 0 {
-		return meta{}, syscall.ESTALE // it was made, removed and closed
+		return meta{}, syscall.ESTALE // the file was created, removed and closed without a commit
 	}
 	m, err := v.stat(entity)
 	if errnoOf(err) == syscall.ENOENT {
@@ -150,7 +150,7 @@ func (v *view) statRemoved(who *identity) (meta, error) {
 	if err != nil {
 		return meta{}, err
 	}
-	m, err := v.past(then).metaOf(&last.Record)
+	m, err := v.snapshotView(then).metaOf(&last.Record)
 	m.removed = true
 	return m, err
 }
@@ -173,10 +173,10 @@ func (v *view) openFile(entity int64) *file {
 	return v.files[entity]
 }
 
-// number is the inode number of an entity, or of a file that the mount made. Nodes of
+// inodeNumber is the inode number of an entity, or of a file that the mount made. Nodes of
 // past revisions get different numbers, since programs treat two directories with the
 // same number as a loop.
-func number(entity, revision int64) uint64 {
+func inodeNumber(entity, revision int64) uint64 {
 	switch {
 	case revision == 0 && entity >= 0:
 		return uint64(entity) + 1
@@ -186,7 +186,7 @@ func number(entity, revision int64) uint64 {
 	h := fnv.New64a()
 	for _, n := range []int64{revision, entity} {
 		for shift := 0; shift < 64; shift += 8 {
-			_, _ = h.Write([]byte{byte(n >> shift)}) // it can't fail
+			_, _ = h.Write([]byte{byte(n >> shift)}) // writing to a hash cannot fail
 		}
 	}
 	return h.Sum64() | 1<<63
@@ -204,7 +204,7 @@ func (m *meta) kind() uint32 {
 
 // fill fills in the attributes for the kernel.
 func (v *view) fill(entity int64, m *meta, out *fuse.Attr) {
-	out.Ino = number(entity, v.revision)
+	out.Ino = inodeNumber(entity, v.revision)
 	out.Mode = m.kind() | m.mode
 	if m.symlink {
 		out.Mode = m.kind() | 0o777
@@ -232,7 +232,7 @@ func (v *view) node(ctx context.Context, parent *fusefs.Inode, who *identity, m 
 		ops = &link{view: v, entity: who.number}
 	default:
 		who.content.CompareAndSwap(nil, new(m.digest))
-		ops = &regular{view: v, who: who}
+		ops = &regularFile{view: v, identity: who}
 	}
 	if !v.live {
 		out.SetEntryTimeout(time.Hour)
@@ -252,7 +252,7 @@ type change struct {
 func (v *view) apply(entity int64, c *change) error {
 	patch, err := c.patch()
 	if err == nil {
-		_, err = v.db.PatchContext(v.cache.own(context.Background()), entity, patch, 0)
+		_, err = v.db.PatchContext(v.cache.markOwnWrite(context.Background()), entity, patch, 0)
 	}
 	return err
 }
@@ -284,13 +284,14 @@ type identity struct {
 	number int64
 	// entity is zero until the file is in the database.
 	entity atomic.Int64
-	// content is that of which the kernel was last given the size for certain.
+	// content is the digest of the last version whose size the kernel is known to have.
 	content atomic.Pointer[stardust.Digest]
-	// unlinked says that a program here has asked to take its name away.
+	// unlinked says that a program has asked this mount to remove or replace the file.
 	unlinked atomic.Bool
-	// stale says that another node has taken the file's place. shared.mu guards it.
+	// stale says that another node has taken the file's place. mountState.mu guards it.
 	stale bool
-	// lasting says that the entity's own number is that of such a stale node.
+	// lasting says that a stale node has the entity's own number, so this identity must be kept after the kernel
+	// forgets it.
 	lasting bool
 }
 
@@ -325,8 +326,8 @@ func (v *view) numberOf(entity int64) int64 {
 	return entity
 }
 
-// forgotten notes that the kernel no longer knows a file.
-func (v *view) forgotten(who *identity) {
+// forgetIdentity notes that the kernel no longer knows a file.
+func (v *view) forgetIdentity(who *identity) {
 	if who.number >= 0 || who.lasting {
 		return
 	}
