@@ -20,24 +20,24 @@ import (
 
 var errIfFails = errors.New("the header If does not hold: the lock has ended, or the file has changed")
 
-// lockPath returns the path by which locks know a name of the request.
-func (f *files) lockPath(name string) string { return path.Join("/", f.grant.Path(name)) }
+// lockPath converts a name in a request to the path from the database's root, by which locks are kept.
+func (f *fileSystem) lockPath(name string) string { return path.Join("/", f.grant.Path(name)) }
 
-// href is the reverse of lockPath, as a URL. A path outside of the grant becomes the grant's top.
-func (f *files) href(lockPath string) string {
+// href returns the URL of a locked path. A path outside the grant becomes the grant's top.
+func (f *fileSystem) href(lockPath string) string {
 	name, _ := f.grant.Relative(lockPath)
 	return escape((&url.URL{Path: f.handler.options.Prefix + name}).EscapedPath())
 }
 
 // exists reports whether there is a node at a lock path. In doubt it reports true.
-func (f *files) exists(lockPath string) bool {
+func (f *fileSystem) exists(lockPath string) bool {
 	_, err := f.tree.Resolve(lockPath)
 	return !errors.Is(err, stardust.StatusNotFound) && !errors.Is(err, stardust.StatusInvalidArgument)
 }
 
 // changeOf returns what a request would change of a name and its destination, if its header If
 // holds. Whoever adds or removes a name changes its directory, too.
-func (f *files) changeOf(r *http.Request, name, destination string) (*change, error) {
+func (f *fileSystem) changeOf(r *http.Request, name, destination string) (*change, error) {
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	c := &change{user: f.grant.Name, client: fmt.Sprintf("%q %q %q", f.grant.Name, host, r.UserAgent()), exists: f.exists}
 	add := func(lockPath string, deep, ofDirectory bool) {
@@ -70,7 +70,7 @@ func (f *files) changeOf(r *http.Request, name, destination string) (*change, er
 		}
 	}
 	holds := func(look lookup) bool {
-		return slices.ContainsFunc(lists, func(list ifList) bool { return f.holds(list, name, c, held, look) })
+		return slices.ContainsFunc(lists, func(list ifList) bool { return f.ifListHolds(list, name, c, held, look) })
 	}
 	if !holds(f.tree.Resolve) {
 		return c, errIfFails
@@ -79,9 +79,9 @@ func (f *files) changeOf(r *http.Request, name, destination string) (*change, er
 	return c, nil
 }
 
-// holds evaluates a list of the header If. It looks at a file only for an entity tag, so that a
+// ifListHolds evaluates a list of the header If. It looks at a file only for an entity tag, so that a
 // commit depends on nothing else.
-func (f *files) holds(list ifList, own string, c *change, held []lock, look lookup) bool {
+func (f *fileSystem) ifListHolds(list ifList, own string, c *change, held []lock, look lookup) bool {
 	name, served := own, true
 	if list.resource != "" {
 		u, err := url.Parse(list.resource)
@@ -94,7 +94,7 @@ func (f *files) holds(list ifList, own string, c *change, held []lock, look look
 		var is bool
 		if term.token == "" && served {
 			record, _ := look(f.grant.Path(name)) // what is missing has no entity tag
-			is = record.Entity != 0 && strings.TrimPrefix(term.etag, "W/") == tag(record)
+			is = record.Entity != 0 && strings.TrimPrefix(term.etag, "W/") == etagOf(record)
 		} else if i := slices.IndexFunc(held, func(one lock) bool { return one.Token == term.token }); i >= 0 && served {
 			// Clients name the locks of a destination or a directory without their URLs, too.
 			is = held[i].covers(f.lockPath(name)) || list.resource == "" && c.touches(held[i].scope)
@@ -107,7 +107,7 @@ func (f *files) holds(list ifList, own string, c *change, held []lock, look look
 }
 
 // refuseChange answers with an error of conditions or locks.
-func (f *files) refuseChange(w http.ResponseWriter, err error) {
+func (f *fileSystem) refuseChange(w http.ResponseWriter, err error) {
 	if locked, ok := errors.AsType[*lockedError](err); ok {
 		reason := "lock-token-submitted"
 		if f.method == "LOCK" {
@@ -139,14 +139,14 @@ func (f *files) refuseChange(w http.ResponseWriter, err error) {
 func writeXML(w http.ResponseWriter, status int, element, inner string) {
 	w.Header().Set("Content-Type", "application/xml; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = io.WriteString(w, `<?xml version="1.0" encoding="utf-8"?>`+"\n<D:"+element+` xmlns:D="DAV:">`+inner+"</D:"+element+">") // the client has gone, then
+	_, _ = io.WriteString(w, `<?xml version="1.0" encoding="utf-8"?>`+"\n<D:"+element+` xmlns:D="DAV:">`+inner+"</D:"+element+">") // fails only if the client is gone
 }
 
 // copy answers COPY. The protocol's library copies file by file, so it is given one revision to read.
-func (f *files) copy(w http.ResponseWriter, r *http.Request, name, destination string) {
-	unpin, err := f.fixSource(name)
-	for status.HasCode(err, stardust.CodeForgotten) { // a later one has replaced it meanwhile
-		unpin, err = f.fixSource(name)
+func (f *fileSystem) copy(w http.ResponseWriter, r *http.Request, name, destination string) {
+	unpin, err := f.pinSource(name)
+	for status.HasCode(err, stardust.CodeForgotten) { // a newer revision has replaced the forgotten one
+		unpin, err = f.pinSource(name)
 	}
 	if err != nil {
 		f.refuse(w, "copy", name, err)
@@ -156,8 +156,9 @@ func (f *files) copy(w http.ResponseWriter, r *http.Request, name, destination s
 	f.write(w, r, name, destination)
 }
 
-// fixSource makes the latest revision the source. The copy of a directory may take long, so it pins that revision.
-func (f *files) fixSource(name string) (unpin func(), _ error) {
+// pinSource makes the latest revision the source of a COPY. Copying a directory may take long, so then it pins that
+// revision.
+func (f *fileSystem) pinSource(name string) (unpin func(), _ error) {
 	now, err := f.handler.db.Snapshot()
 	if err != nil {
 		return nil, err
@@ -171,7 +172,7 @@ func (f *files) fixSource(name string) (unpin func(), _ error) {
 }
 
 // write has the protocol's library make a change that no lock forbids, and makes the locks follow it.
-func (f *files) write(w http.ResponseWriter, r *http.Request, name, destination string) {
+func (f *fileSystem) write(w http.ResponseWriter, r *http.Request, name, destination string) {
 	h := f.handler
 	c, err := f.changeOf(r, name, destination)
 	if err == nil {
@@ -183,9 +184,9 @@ func (f *files) write(w http.ResponseWriter, r *http.Request, name, destination 
 	}
 	defer h.locks.end(c)
 	r.Header.Del("If")
-	answer := &answer{ResponseWriter: w, files: f}
+	answer := &statusWriter{ResponseWriter: w, files: f}
 	(&webdav.Handler{
-		Prefix: h.options.Prefix, FileSystem: f, LockSystem: admitted{},
+		Prefix: h.options.Prefix, FileSystem: f, LockSystem: noLockSystem{},
 		Logger: func(r *http.Request, err error) {
 			if err != nil {
 				h.options.Logger.Debug("webdav", "method", r.Method, "path", r.URL.Path, "error", err)
@@ -195,38 +196,38 @@ func (f *files) write(w http.ResponseWriter, r *http.Request, name, destination 
 	switch {
 	case !answer.succeeded:
 	case r.Method == http.MethodDelete:
-		err = h.locks.removed(f.lockPath(name))
+		err = h.locks.afterRemove(f.lockPath(name))
 	case r.Method == "MOVE":
-		err = h.locks.replaced(f.lockPath(name), f.lockPath(destination), c.client)
+		err = h.locks.afterReplace(f.lockPath(name), f.lockPath(destination), c.client)
 	case r.Method == "COPY":
-		err = h.locks.replaced("", f.lockPath(destination), c.client)
+		err = h.locks.afterReplace("", f.lockPath(destination), c.client)
 	}
 	if err != nil {
 		h.options.Logger.Error("webdav: cannot save locks", "error", err)
 	}
 }
 
-// admitted is the library's lock system for a request that [locks.begin] has admitted. Its own
-// knows nothing of what a move or delete does to locks.
-type admitted struct{}
+// noLockSystem is a webdav.LockSystem that allows everything, for a request that has passed our own locks. The library's
+// lock system does not handle moves and deletes.
+type noLockSystem struct{}
 
-func (admitted) Create(time.Time, webdav.LockDetails) (string, error) { return "", nil }
-func (admitted) Unlock(time.Time, string) error                       { return nil }
+func (noLockSystem) Create(time.Time, webdav.LockDetails) (string, error) { return "", nil }
+func (noLockSystem) Unlock(time.Time, string) error                       { return nil }
 
-func (admitted) Confirm(time.Time, string, string, ...webdav.Condition) (func(), error) {
+func (noLockSystem) Confirm(time.Time, string, string, ...webdav.Condition) (func(), error) {
 	return func() {}, nil
 }
 
-func (admitted) Refresh(time.Time, string, time.Duration) (webdav.LockDetails, error) {
+func (noLockSystem) Refresh(time.Time, string, time.Duration) (webdav.LockDetails, error) {
 	return webdav.LockDetails{}, webdav.ErrNoSuchLock
 }
 
-// errWithin says that a copy or move would never end, or remove its own source.
-var errWithin = errors.New("a directory cannot be copied or moved into itself, nor over one that it is in")
+// errNestedCopy says that a copy or move would never end, or remove its own source.
+var errNestedCopy = errors.New("a directory cannot be copied or moved into itself, nor over one that it is in")
 
 var (
-	errElsewhere = errors.New("the URL is not of this WebDAV server")
-	errDots      = errors.New(`a path cannot have "." or ".." as a name`)
+	errForeignURL = errors.New("the URL is not of this WebDAV server")
+	errDots       = errors.New(`a path cannot have "." or ".." as a name`)
 )
 
 // nameOf returns the name that the path of a URL stands for.
@@ -234,7 +235,7 @@ func (h *Handler) nameOf(urlPath string) (string, error) {
 	name, ok := strings.CutPrefix(urlPath, h.options.Prefix)
 	switch {
 	case !ok || name != "" && name[0] != '/' && !strings.HasSuffix(h.options.Prefix, "/"):
-		return "", errElsewhere
+		return "", errForeignURL
 	case strings.Contains("/"+name+"/", "/../"), strings.Contains("/"+name+"/", "/./"):
 		return name, errDots
 	}
@@ -245,7 +246,7 @@ func (h *Handler) nameOf(urlPath string) (string, error) {
 // error comes with its status.
 func (h *Handler) namesOf(r *http.Request) (name, destination string, status int, err error) {
 	switch name, err = h.nameOf(r.URL.Path); {
-	case errors.Is(err, errElsewhere):
+	case errors.Is(err, errForeignURL):
 		return "", "", http.StatusNotFound, err
 	case err != nil:
 		return "", "", http.StatusConflict, err // as for other names that the tree refuses
@@ -257,22 +258,22 @@ func (h *Handler) namesOf(r *http.Request) (name, destination string, status int
 		return "", "", http.StatusBadRequest, errors.New("the header Destination must be a URL, and Overwrite T or F")
 	}
 	switch destination, err = h.nameOf(to.Path); {
-	case errors.Is(err, errElsewhere), to.Host != "" && to.Host != r.Host:
-		return "", "", http.StatusBadGateway, errElsewhere
-	case !apart(r, name, destination):
-		return "", "", http.StatusForbidden, errWithin
+	case errors.Is(err, errForeignURL), to.Host != "" && to.Host != r.Host:
+		return "", "", http.StatusBadGateway, errForeignURL
+	case !areDisjoint(r, name, destination):
+		return "", "", http.StatusForbidden, errNestedCopy
 	}
 	return name, destination, http.StatusConflict, err
 }
 
-// apart reports whether a copy or move is not between a directory and its contents. The protocol's
+// areDisjoint reports whether a copy or move is not between a directory and its contents. The protocol's
 // library copies a directory into itself until the client disconnects, and removes the
 // old destination before it moves anything there, the source with it.
-func apart(r *http.Request, from, to string) bool {
+func areDisjoint(r *http.Request, from, to string) bool {
 	withSlashes := func(name string) string { return strings.TrimSuffix(path.Clean("/"+name), "/") + "/" }
 	source, destination := withSlashes(from), withSlashes(to)
 	if source != destination && r.Method == "COPY" && r.Header.Get("Depth") == "0" && strings.HasPrefix(destination, source) {
-		return true // of the directory alone
+		return true // Depth 0 copies the directory without its contents
 	}
 	return !strings.HasPrefix(destination, source) && !strings.HasPrefix(source, destination)
 }

@@ -19,8 +19,8 @@ type condition func(lookup) bool
 // errPrecondition says that a file is not as the client knows it.
 var errPrecondition = errors.New("the file does not satisfy If-Match, If-None-Match or If-Unmodified-Since: read it again")
 
-// check returns a conflict unless all conditions of the request hold.
-func (f *files) check(look lookup) error {
+// checkConditions returns a conflict unless all conditions of the request hold.
+func (f *fileSystem) checkConditions(look lookup) error {
 	for _, holds := range f.conditions {
 		if !holds(look) {
 			return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Op: "webdav", Message: "a condition of the request does not hold: read the file again"}
@@ -31,11 +31,11 @@ func (f *files) check(look lookup) error {
 
 // commit makes edits one revision, if the conditions of the request hold then. Only the first commit
 // of a request depends on them, since it may itself make them false.
-func (f *files) commit(edit func(*stardust.Batch) error) (result stardust.BatchResult, _ error) {
+func (f *fileSystem) commit(edit func(*stardust.Batch) error) (result stardust.BatchResult, _ error) {
 	b := f.tree.NewBatch(&stardust.BatchOptions{Separable: true})
-	defer func() { _ = b.Close() }() // always nil
+	defer func() { _ = b.Close() }() // this Close cannot fail
 
-	err := f.check(func(path string) (stardust.Record, error) {
+	err := f.checkConditions(func(path string) (stardust.Record, error) {
 		found, err := b.Stat(path)
 		return found.Record, err
 	})
@@ -56,11 +56,11 @@ func (f *files) commit(edit func(*stardust.Batch) error) (result stardust.BatchR
 	return result, err
 }
 
-// expect adds the condition of If-Match, If-None-Match and If-Unmodified-Since, if it holds now.
-func (f *files) expect(r *http.Request, name string) error {
+// addPreconditions adds the condition of If-Match, If-None-Match and If-Unmodified-Since, if it holds now.
+func (f *fileSystem) addPreconditions(r *http.Request, name string) error {
 	match, none := r.Header.Get("If-Match"), r.Header.Get("If-None-Match")
-	since, _ := http.ParseTime(r.Header.Get("If-Unmodified-Since")) // one that is not valid is ignored
-	if reads(r.Method) || match == "" && none == "" && since.IsZero() {
+	since, _ := http.ParseTime(r.Header.Get("If-Unmodified-Since")) // an invalid date is ignored
+	if isReadMethod(r.Method) || match == "" && none == "" && since.IsZero() {
 		return nil
 	}
 	first, err := f.resolve(name)
@@ -84,7 +84,7 @@ func (f *files) expect(r *http.Request, name string) error {
 		}
 		// The move of a directory can bring another file of the same revision.
 		modified := dated && (record.Revision != first.Revision || record.Entity != first.Entity)
-		return !modified && (match == "" || names(match, record)) && !names(none, record)
+		return !modified && (match == "" || listsETag(match, record)) && !listsETag(none, record)
 	}
 	if !holds(f.tree.Resolve) {
 		return errPrecondition
@@ -93,9 +93,9 @@ func (f *files) expect(r *http.Request, name string) error {
 	return nil
 }
 
-// names reports whether a list of entity tags includes the file's tag.
-func names(tags string, record stardust.Record) bool {
-	etag := tag(record)
+// listsETag reports whether a list of entity tags includes the file's tag.
+func listsETag(tags string, record stardust.Record) bool {
+	etag := etagOf(record)
 	for tag := range strings.SplitSeq(tags, ",") {
 		if tag = strings.TrimSpace(tag); tag == "*" || tag == etag {
 			return true
@@ -107,7 +107,7 @@ func names(tags string, record stardust.Record) bool {
 // ifList is a list of the header If (RFC 4918, section 10.4). It holds if all of its terms do, and
 // the header holds if any list does.
 type ifList struct {
-	resource string // the URL that it is about; empty for the request's own
+	resource string // the URL that the list applies to; empty for the request's own
 	terms    []ifTerm
 }
 
@@ -119,10 +119,10 @@ type ifTerm struct {
 
 var errIfHeader = errors.New(`the header If must have lists such as (<lock token>) or <URL> (["entity tag"])`)
 
-// parseIf parses that header. An empty one has no lists.
+// parseIf parses the header If. An empty header has no lists.
 func parseIf(text string) (lists []ifList, err error) {
 	p, resource := ifParser{text}, ""
-	for !p.ends() {
+	for !p.atEnd() {
 		if url, ok := p.between("<", ">"); ok {
 			resource = url
 		}
@@ -145,23 +145,23 @@ func parseIf(text string) (lists []ifList, err error) {
 	return lists, nil
 }
 
-// ifParser has the rest of a header. Its methods pass over spaces first.
+// ifParser holds the unparsed rest of an If header. Its methods skip leading spaces.
 type ifParser struct{ rest string }
 
-func (p *ifParser) ends() bool {
+func (p *ifParser) atEnd() bool {
 	p.rest = strings.TrimLeft(p.rest, " \t")
 	return p.rest == ""
 }
 
 func (p *ifParser) take(word string) bool {
-	if p.ends() || len(p.rest) < len(word) || !strings.EqualFold(p.rest[:len(word)], word) {
+	if p.atEnd() || len(p.rest) < len(word) || !strings.EqualFold(p.rest[:len(word)], word) {
 		return false
 	}
 	p.rest = p.rest[len(word):]
 	return true
 }
 
-// between takes a text in brackets, or nothing.
+// between consumes and returns a text between two brackets. If there is none, it consumes nothing.
 func (p *ifParser) between(opening, closing string) (string, bool) {
 	q := *p
 	if !q.take(opening) {

@@ -20,7 +20,7 @@ import (
 
 // file is a file or directory open for reading.
 type file struct {
-	files  *files
+	files  *fileSystem
 	name   string
 	record stardust.Record
 	reader *stardust.Reader
@@ -102,12 +102,12 @@ func (f *file) Close() error {
 
 // newFile is a file that is put, or the copy of another.
 type newFile struct {
-	files  *files
+	files  *fileSystem
 	name   string
 	parent stardust.Record
 	base   string
 	record stardust.Record
-	done   bool // written, or failed
+	done   bool // the file was stored, or that failed
 }
 
 // ReadFrom implements io.ReaderFrom: the file appears once all of it was read.
@@ -128,13 +128,13 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 // put stores a body. The commit begins after its last byte, so that conditions meet the tree as it is then.
 func (n *newFile) put(body io.Reader) (none stardust.Record, _ error) {
 	f := n.files
-	timed, err := f.timed(n.name)
+	timed, err := f.attributesWithTime(n.name)
 	if err != nil {
 		return none, err
 	}
 	options := &stardust.PutOptions{File: timed}
 	path := f.grant.Path(n.name)
-	err = f.tree.CheckPut(path, options) // before anything is read
+	err = f.tree.CheckPut(path, options) // refuse before reading the body
 	if err != nil {
 		return none, err
 	}
@@ -142,7 +142,7 @@ func (n *newFile) put(body io.Reader) (none stardust.Record, _ error) {
 	if err != nil {
 		return none, err
 	}
-	defer func() { _ = upload.Close() }() // always nil
+	defer func() { _ = upload.Close() }() // this Close cannot fail
 	_, err = upload.ReadFrom(body)
 	if err != nil {
 		return none, err
@@ -206,7 +206,7 @@ type info struct {
 	modified time.Time
 }
 
-func (f *files) info(tree stardust.Tree, record stardust.Record) (os.FileInfo, error) {
+func (f *fileSystem) info(tree stardust.Tree, record stardust.Record) (os.FileInfo, error) {
 	attributes, err := tree.FileAttributes(record.Entity)
 	if err != nil {
 		return nil, f.fail("stat", record.Name, err)
@@ -219,7 +219,7 @@ func (f *files) info(tree stardust.Tree, record stardust.Record) (os.FileInfo, e
 }
 
 // modifiedAt returns a node's stored modification time, or else its commit time.
-func (f *files) modifiedAt(node *stardust.Described) (time.Time, error) {
+func (f *fileSystem) modifiedAt(node *stardust.Described) (time.Time, error) {
 	return f.handler.times.Modified(f.handler.db, &node.File, node.Revision)
 }
 
@@ -248,7 +248,7 @@ func contentType(record stardust.Record) string {
 
 // get answers GET and HEAD. The protocol's library reads a file's beginning to guess
 // its type, and reports a temporarily unreadable file as missing.
-func (f *files) get(w http.ResponseWriter, r *http.Request, name string) {
+func (f *fileSystem) get(w http.ResponseWriter, r *http.Request, name string) {
 	record, err := f.resolve(name)
 	if err == nil && record.Kind == stardust.KindDirectory {
 		http.Error(w, "use PROPFIND to list a directory", http.StatusMethodNotAllowed)
@@ -263,14 +263,14 @@ func (f *files) get(w http.ResponseWriter, r *http.Request, name string) {
 }
 
 // refuse answers a read with the status of its error.
-func (f *files) refuse(w http.ResponseWriter, op, name string, err error) {
+func (f *fileSystem) refuse(w http.ResponseWriter, op, name string, err error) {
 	f.failed = 0
 	err = f.fail(op, name, err)
 	http.Error(w, err.Error(), cmp.Or(f.failed, http.StatusNotFound))
 }
 
 // send sends a file. If it returns an error, nothing was sent.
-func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Record) error {
+func (f *fileSystem) send(w http.ResponseWriter, r *http.Request, record stardust.Record) error {
 	about, err := f.info(f.tree, record)
 	if err != nil {
 		return err
@@ -279,9 +279,9 @@ func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Rec
 	if err != nil {
 		return err
 	}
-	defer func() { _ = reader.Close() }() // always nil
+	defer func() { _ = reader.Close() }() // this Close cannot fail
 	header := w.Header()
-	header.Set("ETag", tag(record))
+	header.Set("ETag", etagOf(record))
 	header.Set("Content-Type", contentType(record))
 	if err := download.Serve(w, r, about.ModTime(), reader); err != nil {
 		unsent, ok := errors.AsType[*download.UnsentError](err)
@@ -294,8 +294,8 @@ func (f *files) send(w http.ResponseWriter, r *http.Request, record stardust.Rec
 	return nil
 }
 
-// tag is a file's entity tag: the digest, as everywhere.
-func tag(record stardust.Record) string { return `"` + record.Digest.String() + `"` }
+// etagOf returns a file's entity tag, which is its digest, as in the HTTP API.
+func etagOf(record stardust.Record) string { return `"` + record.Digest.String() + `"` }
 
 // ETag implements webdav.ETager.
-func (i *info) ETag(context.Context) (string, error) { return tag(i.record), nil }
+func (i *info) ETag(context.Context) (string, error) { return etagOf(i.record), nil }

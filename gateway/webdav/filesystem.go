@@ -18,34 +18,33 @@ import (
 	"github.com/stardustdb/stardust/internal/base/status"
 )
 
-// files is the tree for one request; only its goroutine uses it.
-type files struct {
+// fileSystem is the webdav.FileSystem of one request. Only that request's goroutine uses it.
+type fileSystem struct {
 	handler   *Handler
 	grant     *grant.Grant
 	method    string
-	ctx       context.Context //nolint:containedctx // of the one request that it serves
+	ctx       context.Context //nolint:containedctx // the file system lives only as long as its request
 	tree      stardust.Tree   // bound to ctx
-	source    stardust.Tree   // of what is opened for reading: in a COPY one revision, and otherwise tree
-	modified  time.Time       // of the uploaded file; zero if not given
-	existed   bool            // the request's file, before a PUT or LOCK
-	overwrite bool            // what is at the destination of a move or copy
+	source    stardust.Tree   // the tree that files are read from: one fixed revision in a COPY, and otherwise tree
+	modified  time.Time       // the modification time that the client gives an upload, or zero
+	existed   bool            // whether the request's file existed before a PUT or LOCK
+	overwrite bool            // whether a move or copy may replace its destination
 
 	// conditions are what the next commit depends on.
 	conditions []condition
-	// replaced is the path of a node that the request has removed to put another
-	// there, and that is still there: the new one replaces it in one commit.
+	// replaced is the path of a node whose removal is put off, so that a move or copy replaces it in one commit.
 	replaced string
 	// opened is the node that was last opened for reading: in a COPY, the source of the
 	// next Mkdir.
 	opened int64
 	// failed is the HTTP status of what went wrong, zero when it has none.
 	failed int
-	// reason says what that was; it may be empty.
+	// reason is the message for the failure. It may be empty.
 	reason string
 }
 
 // fail returns an error as a file system gives it.
-func (f *files) fail(op, name string, err error) error {
+func (f *fileSystem) fail(op, name string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -75,7 +74,7 @@ func (f *files) fail(op, name string, err error) error {
 		case errors.As(err, &e):
 			f.failed = http.StatusInternalServerError
 		default:
-			f.failed = http.StatusBadRequest // of the body
+			f.failed = http.StatusBadRequest // reading the request's body failed
 		}
 	}
 	f.reason = err.Error()
@@ -85,24 +84,24 @@ func (f *files) fail(op, name string, err error) error {
 			f.handler.options.Logger.Error("webdav", "op", op, "path", name, "error", err)
 		}
 	}
-	return &fs.PathError{Op: op, Path: name, Err: &toldError{f.reason, err}}
+	return &fs.PathError{Op: op, Path: name, Err: &clientError{f.reason, err}}
 }
 
-// toldError is an error in the words that the client gets.
-type toldError struct {
+// clientError is an error in the words that the client gets.
+type clientError struct {
 	message string
 	cause   error
 }
 
-func (e *toldError) Error() string { return e.message }
-func (e *toldError) Unwrap() error { return e.cause }
+func (e *clientError) Error() string { return e.message }
+func (e *clientError) Unwrap() error { return e.cause }
 
-func (f *files) resolve(name string) (stardust.Record, error) {
+func (f *fileSystem) resolve(name string) (stardust.Record, error) {
 	return f.tree.Resolve(f.grant.Path(name))
 }
 
 // parent returns the directory that a path is in, and its name there.
-func (f *files) parent(name string) (stardust.Record, string, error) {
+func (f *fileSystem) parent(name string) (stardust.Record, string, error) {
 	clean := strings.Trim(name, "/")
 	if clean == "" {
 		return stardust.Record{}, "", fs.ErrInvalid
@@ -117,7 +116,7 @@ func (f *files) parent(name string) (stardust.Record, string, error) {
 }
 
 // Mkdir implements webdav.FileSystem.
-func (f *files) Mkdir(_ context.Context, name string, _ os.FileMode) error {
+func (f *fileSystem) Mkdir(_ context.Context, name string, _ os.FileMode) error {
 	_, _, err := f.parent(name)
 	options := &stardust.MkdirOptions{New: true}
 	if err == nil && f.method == "COPY" {
@@ -134,7 +133,7 @@ func (f *files) Mkdir(_ context.Context, name string, _ os.FileMode) error {
 }
 
 // OpenFile implements webdav.FileSystem.
-func (f *files) OpenFile(_ context.Context, name string, flag int, _ os.FileMode) (webdav.File, error) {
+func (f *fileSystem) OpenFile(_ context.Context, name string, flag int, _ os.FileMode) (webdav.File, error) {
 	if flag&(os.O_WRONLY|os.O_RDWR) != 0 && flag&os.O_CREATE != 0 {
 		parent, base, err := f.parent(name)
 		if err != nil {
@@ -144,7 +143,7 @@ func (f *files) OpenFile(_ context.Context, name string, flag int, _ os.FileMode
 	}
 	record, err := f.source.Resolve(f.grant.Path(name))
 	if err == nil && f.method == "COPY" {
-		err = f.check(f.source.Resolve) // what is copied may be older than what the commit sees
+		err = f.checkConditions(f.source.Resolve) // what is copied may be older than what the commit sees
 	}
 	if err != nil {
 		return nil, f.fail("open", name, err)
@@ -155,28 +154,28 @@ func (f *files) OpenFile(_ context.Context, name string, flag int, _ os.FileMode
 
 // RemoveAll implements webdav.FileSystem. When a move or copy will put another node in
 // the place of this one, the removal waits for that: the source may be gone.
-func (f *files) RemoveAll(_ context.Context, name string) error {
+func (f *fileSystem) RemoveAll(_ context.Context, name string) error {
 	record, err := f.resolve(name)
 	switch {
 	case errors.Is(err, stardust.StatusNotFound) && f.method != http.MethodDelete:
 		return nil
-	case err == nil && record.Entity == 0, err == nil && clean(name) == "":
+	case err == nil && record.Entity == 0, err == nil && trimSlashes(name) == "":
 		err = &stardust.Error{Status: stardust.StatusUnavailable, Op: "webdav", Message: "the root cannot be removed"}
 	case err == nil && (f.method == "MOVE" || f.method == "COPY"):
-		f.replaced = clean(name)
+		f.replaced = trimSlashes(name)
 		return nil
 	case err == nil:
 		err = f.remove(f.grant.Path(name), record)
 	}
 	if errors.Is(err, stardust.StatusNotFound) {
-		f.failed = http.StatusNotFound // another request has removed it first
+		f.failed = http.StatusNotFound // another request has removed the node first
 	}
 	return f.fail("remove", name, err)
 }
 
 // remove removes a node with all that is in it. If that takes several commits, a conditional
 // request can only require that the node is still the one which it has found.
-func (f *files) remove(path string, found stardust.Record) error {
+func (f *fileSystem) remove(path string, found stardust.Record) error {
 	options := &stardust.DeleteOptions{Recursive: true}
 	if len(f.conditions) > 0 {
 		_, err := f.commit(func(b *stardust.Batch) error { return b.Delete(path, options) })
@@ -190,11 +189,11 @@ func (f *files) remove(path string, found stardust.Record) error {
 
 // replace commits an edit that puts a node at a name. If that takes the removal which RemoveAll has put
 // off, the same commit makes it. It returns the node's record.
-func (f *files) replace(name string, kind stardust.RecordKind, edit func(b *stardust.Batch, path string) error) (stardust.Record, error) {
-	path := f.grant.Path(clean(name))
-	removes := f.replaced != "" && f.replaced == clean(name)
+func (f *fileSystem) replace(name string, kind stardust.RecordKind, edit func(b *stardust.Batch, path string) error) (stardust.Record, error) {
+	path := f.grant.Path(trimSlashes(name))
+	removes := f.replaced != "" && f.replaced == trimSlashes(name)
 	f.replaced = ""
-	if removes && kind == stardust.KindFile { // which replaces a file by itself, and continues its history
+	if removes && kind == stardust.KindFile { // a file overwrites a file without a removal, and so continues its history
 		old, err := f.resolve(name)
 		removes = err == nil && old.Kind != stardust.KindFile
 	}
@@ -211,22 +210,22 @@ func (f *files) replace(name string, kind stardust.RecordKind, edit func(b *star
 }
 
 // Rename implements webdav.FileSystem.
-func (f *files) Rename(_ context.Context, from, to string) error {
+func (f *fileSystem) Rename(_ context.Context, from, to string) error {
 	record, err := f.resolve(from)
 	if err != nil {
-		f.failed = http.StatusNotFound // unless it is another error
+		f.failed = http.StatusNotFound // fail sets another status for other errors
 		return f.fail("rename", from, err)
 	}
 	_, _, err = f.parent(to)
 	if err != nil {
-		f.failed = http.StatusConflict // the directory is missing, unless it is another error
+		f.failed = http.StatusConflict // the directory is missing; fail sets another status for other errors
 	} else {
 		// With Overwrite, also replace a node that someone else just put there.
 		_, err = f.replace(to, record.Kind, func(b *stardust.Batch, path string) error {
 			return b.Rename(f.grant.Path(from), path, &stardust.RenameOptions{New: !f.overwrite})
 		})
 		if errors.Is(err, stardust.StatusNotFound) {
-			f.failed = http.StatusNotFound // another request has moved it first
+			f.failed = http.StatusNotFound // another request has moved the source first
 		}
 	}
 	if errors.Is(err, fs.ErrExist) && !f.overwrite {
@@ -237,8 +236,8 @@ func (f *files) Rename(_ context.Context, from, to string) error {
 }
 
 // Stat implements webdav.FileSystem.
-func (f *files) Stat(_ context.Context, name string) (os.FileInfo, error) {
-	if f.replaced != "" && f.replaced == clean(name) {
+func (f *fileSystem) Stat(_ context.Context, name string) (os.FileInfo, error) {
+	if f.replaced != "" && f.replaced == trimSlashes(name) {
 		return nil, f.fail("stat", name, fs.ErrNotExist)
 	}
 	record, err := f.resolve(name)
@@ -248,4 +247,4 @@ func (f *files) Stat(_ context.Context, name string) (os.FileInfo, error) {
 	return f.info(f.tree, record)
 }
 
-func clean(name string) string { return strings.Trim(name, "/") }
+func trimSlashes(name string) string { return strings.Trim(name, "/") }

@@ -25,9 +25,9 @@ import (
 const (
 	// maxBody bounds the properties that a client sets, in bytes of XML.
 	maxBody = 1 << 20
-	// maxQuestion bounds other XML. What PROPFIND names is answered for each file, and
-	// what LOCK says is kept.
-	maxQuestion = 16 << 10
+	// maxQueryBody limits the XML of PROPFIND and LOCK, in bytes. It is small because each property that PROPFIND
+	// names is answered for every file, and a lock's owner is stored.
+	maxQueryBody = 16 << 10
 )
 
 var errTooLarge = errors.New("the file exceeds the upload limit")
@@ -88,13 +88,13 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; sandbox")
 	g := grant.From(r.Context())
 	switch {
-	case !reads(r.Method) && !g.Write:
+	case !isReadMethod(r.Method) && !g.Write:
 		http.Error(w, "this user, token or link is read-only", http.StatusForbidden)
 		return
 	case r.Method == "PROPPATCH":
 		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 	case r.Method != http.MethodPut:
-		r.Body = http.MaxBytesReader(w, r.Body, maxQuestion)
+		r.Body = http.MaxBytesReader(w, r.Body, maxQueryBody)
 	case h.options.MaxUpload > 0:
 		if r.ContentLength > h.options.MaxUpload {
 			http.Error(w, errTooLarge.Error(), http.StatusRequestEntityTooLarge)
@@ -114,16 +114,16 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "PUT does not support Content-Range; send the whole file", http.StatusBadRequest)
 		return
 	}
-	files, err := h.files(r, g)
+	files, err := h.newFileSystem(r, g)
 	if err != nil {
 		files.refuse(w, "open", name, err)
 		return
 	}
-	if files.modified, err = modified(r); err != nil {
+	if files.modified, err = requestedModTime(r); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	err = files.expect(r, name)
+	err = files.addPreconditions(r, name)
 	switch {
 	case errors.Is(err, errPrecondition):
 		http.Error(w, err.Error(), http.StatusPreconditionFailed)
@@ -136,7 +136,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-OC-Mtime", "accepted")
 	}
 	if r.Method == "MOVE" && r.Header.Get("Overwrite") == "" {
-		r.Header.Set("Overwrite", "T") // what RFC 4918 says of a request without it
+		r.Header.Set("Overwrite", "T") // the default, by RFC 4918
 	}
 	files.overwrite = r.Header.Get("Overwrite") != "F"
 	switch r.Method {
@@ -155,8 +155,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// reads reports whether a method changes nothing.
-func reads(method string) bool {
+// isReadMethod reports whether a method changes nothing.
+func isReadMethod(method string) bool {
 	switch method {
 	case http.MethodGet, http.MethodHead, http.MethodOptions, "PROPFIND":
 		return true
@@ -164,9 +164,9 @@ func reads(method string) bool {
 	return false
 }
 
-// files returns the tree that a request works on. After an error it can only refuse.
-func (h *Handler) files(r *http.Request, g *grant.Grant) (*files, error) {
-	f := &files{handler: h, grant: g, method: r.Method, ctx: r.Context(), tree: h.db.Tree().WithContext(r.Context())}
+// newFileSystem returns the file system for a request. After an error, the result serves only to send that error.
+func (h *Handler) newFileSystem(r *http.Request, g *grant.Grant) (*fileSystem, error) {
+	f := &fileSystem{handler: h, grant: g, method: r.Method, ctx: r.Context(), tree: h.db.Tree().WithContext(r.Context())}
 	f.source = f.tree
 	if g.At != 0 {
 		past, err := h.db.AsOf(g.At)
@@ -179,20 +179,20 @@ func (h *Handler) files(r *http.Request, g *grant.Grant) (*files, error) {
 	return f, nil
 }
 
-// answer gives an error of the tree its HTTP status and text: the protocol's library uses
+// statusWriter gives an error of the tree its HTTP status and text: the protocol's library uses
 // one status for all errors.
-type answer struct {
+type statusWriter struct {
 	http.ResponseWriter
 
-	files     *files
-	sent      bool // the whole answer; what the library writes is the text of its own status
+	files     *fileSystem
+	sent      bool // the response is complete, so the library's text for its own status is dropped
 	succeeded bool
 }
 
 // Unwrap lets http.ResponseController reach the connection.
-func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *statusWriter) Unwrap() http.ResponseWriter { return a.ResponseWriter }
 
-func (a *answer) WriteHeader(status int) {
+func (a *statusWriter) WriteHeader(status int) {
 	if failed := a.files.failed; failed != 0 && (status == http.StatusMethodNotAllowed || status == http.StatusNotFound || status == http.StatusForbidden || status == http.StatusInternalServerError) {
 		a.sent = true
 		http.Error(a.ResponseWriter, cmp.Or(a.files.reason, http.StatusText(failed)), failed)
@@ -204,11 +204,11 @@ func (a *answer) WriteHeader(status int) {
 	a.ResponseWriter.WriteHeader(status)
 }
 
-func (a *answer) Write(p []byte) (int, error) {
+func (a *statusWriter) Write(p []byte) (int, error) {
 	if a.sent {
 		return len(p), nil
 	}
 	return a.ResponseWriter.Write(p)
 }
 
-var _ webdav.FileSystem = (*files)(nil)
+var _ webdav.FileSystem = (*fileSystem)(nil)

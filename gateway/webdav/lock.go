@@ -36,7 +36,7 @@ type lockinfo struct {
 	Owner     owner     `xml:"owner"`
 }
 
-// owner is what a client says of itself, as XML that needs no declaration of the request's.
+// owner is a client's description of a lock's owner, as XML that needs none of the request's namespace declarations.
 type owner string
 
 // UnmarshalXML implements xml.Unmarshaler.
@@ -63,8 +63,8 @@ func (o *owner) UnmarshalXML(d *xml.Decoder, _ xml.StartElement) error {
 	}
 }
 
-// timeout reads the header of that name.
-func timeout(header string) (time.Duration, error) {
+// parseTimeout parses the header Timeout of a LOCK.
+func parseTimeout(header string) (time.Duration, error) {
 	first, _, _ := strings.Cut(header, ",")
 	if first = strings.TrimSpace(first); first == "" || first == "Infinite" {
 		return maxTimeout, nil
@@ -77,9 +77,9 @@ func timeout(header string) (time.Duration, error) {
 	return time.Duration(min(seconds, uint64(maxTimeout/time.Second))) * time.Second, nil
 }
 
-// readLock reads a LOCK. The info is nil for one that refreshes.
+// readLock parses a LOCK request. info is nil if the request refreshes a lock.
 func readLock(r *http.Request) (info *lockinfo, lasts time.Duration, err error) {
-	if lasts, err = timeout(r.Header.Get("Timeout")); err != nil {
+	if lasts, err = parseTimeout(r.Header.Get("Timeout")); err != nil {
 		return nil, 0, err
 	}
 	body, err := io.ReadAll(r.Body)
@@ -103,7 +103,7 @@ func readLock(r *http.Request) (info *lockinfo, lasts time.Duration, err error) 
 }
 
 // lock answers LOCK. It makes an empty file where there is none.
-func (f *files) lock(w http.ResponseWriter, r *http.Request, name string) {
+func (f *fileSystem) lock(w http.ResponseWriter, r *http.Request, name string) {
 	info, lasts, err := readLock(r)
 	switch {
 	case err != nil:
@@ -133,7 +133,7 @@ func (f *files) lock(w http.ResponseWriter, r *http.Request, name string) {
 	status := http.StatusOK
 	if info != nil && !f.existed {
 		if status = http.StatusCreated; !f.makeEmpty(w, name) {
-			_ = locks.removed(one.Root) // or it ends for want of a file
+			_ = locks.afterRemove(one.Root) // on failure the lock still ends, since its file is missing
 			return
 		}
 	}
@@ -144,7 +144,7 @@ func (f *files) lock(w http.ResponseWriter, r *http.Request, name string) {
 }
 
 // makeEmpty makes the file that a lock is for, or answers why not.
-func (f *files) makeEmpty(w http.ResponseWriter, name string) bool {
+func (f *fileSystem) makeEmpty(w http.ResponseWriter, name string) bool {
 	_, err := f.tree.WriteFile(f.grant.Path(name), nil, &stardust.PutOptions{New: true})
 	switch {
 	case err == nil, status.HasCode(err, stardust.CodeNameTaken):
@@ -158,10 +158,10 @@ func (f *files) makeEmpty(w http.ResponseWriter, name string) bool {
 }
 
 // unlock answers UNLOCK. Any name will do, since the file may have moved.
-func (f *files) unlock(w http.ResponseWriter, r *http.Request) {
+func (f *fileSystem) unlock(w http.ResponseWriter, r *http.Request) {
 	p := ifParser{r.Header.Get("Lock-Token")}
 	token, ok := p.between("<", ">")
-	if !ok || !p.ends() {
+	if !ok || !p.atEnd() {
 		http.Error(w, "the header Lock-Token must have a token between < and >", http.StatusBadRequest)
 	} else if err := f.handler.locks.unlock(token, f.grant.Name, scope{Root: f.lockPath("")}); err != nil {
 		f.refuseChange(w, err)
@@ -172,7 +172,7 @@ func (f *files) unlock(w http.ResponseWriter, r *http.Request) {
 
 // activeLock describes a lock. Only its holder sees the token, and nobody sees an owner from
 // outside of their grant.
-func (f *files) activeLock(one *lock, now time.Time) string {
+func (f *fileSystem) activeLock(one *lock, now time.Time) string {
 	var b strings.Builder
 	depth := "infinity"
 	if one.ZeroDepth {
@@ -191,8 +191,8 @@ func (f *files) activeLock(one *lock, now time.Time) string {
 	return b.String()
 }
 
-// discovery returns a function that describes the lock of a name as it is now, "" for none.
-func (f *files) discovery() func(name string) string {
+// lockDiscovery returns a function that describes the lock of a name as it is now, "" for none.
+func (f *fileSystem) lockDiscovery() func(name string) string {
 	now, byRoot := f.handler.locks.now(), make(map[string]*lock)
 	for _, one := range f.handler.locks.all() {
 		byRoot[one.Root] = &one

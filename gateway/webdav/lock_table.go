@@ -17,8 +17,8 @@ import (
 const (
 	// maxLocks is how many locks there may be.
 	maxLocks = 4096
-	// movedFor is how long a lock that has moved waits for its token to be used again.
-	movedFor = time.Minute
+	// movedLockLifetime is how long a lock that has moved waits for its token to be used again.
+	movedLockLifetime = time.Minute
 )
 
 var (
@@ -44,14 +44,14 @@ func (s scope) covers(path string) bool {
 
 func (s scope) overlaps(other scope) bool { return s.covers(other.Root) || other.covers(s.Root) }
 
-// lock is what a client holds.
+// lock is an exclusive WebDAV write lock.
 type lock struct {
 	scope
 	Token string    `json:"token"`
-	Owner string    `json:"owner,omitempty"` // XML
+	Owner string    `json:"owner,omitempty"` // the client's description of the owner, as XML
 	User  string    `json:"user,omitempty"`  // who alone may use the token; empty for anybody
 	Ends  time.Time `json:"ends"`
-	// Account is that of the user's grant. It is nil in files of earlier releases.
+	// Account is the account of the user's grant. It is nil in files of earlier releases.
 	Account *string `json:"account,omitempty"`
 
 	// mover is the client that moved the file, until the token is used again; Ends then
@@ -68,12 +68,12 @@ func (o *lock) backedBy(g *grant.Grant) bool {
 	return (o.Account == nil || *o.Account == g.Account) && g.Write && inside
 }
 
-// change is a request that writes, as locks concern it.
+// change describes a writing request for the check against locks.
 type change struct {
 	user   string
 	client string // tells clients apart as far as a request does
 	scopes []scope
-	tokens []string // that it submits
+	tokens []string // the lock tokens that the request submits
 	exists func(path string) bool
 }
 
@@ -81,14 +81,13 @@ func (c *change) touches(s scope) bool { return slices.ContainsFunc(c.scopes, s.
 
 // locks are the locks of clients, all exclusive. It is safe for concurrent use.
 type locks struct {
-	path     string // of the file that keeps them, if any
+	path     string // the file that stores the locks, or empty
 	now      func() time.Time
 	accounts Accounts // may be nil
 
 	mu   sync.Mutex
 	held []*lock
-	// changes are under way. They keep others from locking, but don't exclude each other, since
-	// no client asked for that.
+	// changes are the running writes. They block new locks, but not each other, since no client asked for that.
 	changes map[*change]bool
 }
 
@@ -97,7 +96,7 @@ func (l *locks) all() []lock {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var all []lock
-	ended := l.ended()
+	ended := l.endedFunc()
 	for _, one := range l.held {
 		if !ended(one) {
 			all = append(all, *one)
@@ -106,8 +105,8 @@ func (l *locks) all() []lock {
 	return all
 }
 
-// ended returns a function that reports whether a lock has expired by now, or has lost its account.
-func (l *locks) ended() func(*lock) bool {
+// endedFunc returns a function that reports whether a lock has expired by now, or has lost its account.
+func (l *locks) endedFunc() func(*lock) bool {
 	now := l.now()
 	grants := make(map[string][]*grant.Grant)
 	return func(one *lock) bool {
@@ -124,8 +123,8 @@ func (l *locks) ended() func(*lock) bool {
 	}
 }
 
-// busy reports whether a change of a scope is under way. The caller holds mu.
-func (l *locks) busy(s scope) bool {
+// isBeingChanged reports whether a change of a scope is under way. The caller holds mu.
+func (l *locks) isBeingChanged(s scope) bool {
 	for c := range l.changes {
 		if c.touches(s) {
 			return true
@@ -136,7 +135,7 @@ func (l *locks) busy(s scope) bool {
 
 // drop removes the locks that have ended, and those that a function names. The caller holds mu.
 func (l *locks) drop(ends func(*lock) bool) (changed bool) {
-	ended, before := l.ended(), len(l.held)
+	ended, before := l.endedFunc(), len(l.held)
 	l.held = slices.DeleteFunc(l.held, func(one *lock) bool { return ended(one) || ends(one) })
 	return len(l.held) < before
 }
@@ -152,8 +151,8 @@ func (l *locks) begin(c *change, wanted *lock) error {
 		if !c.touches(one.scope) && !conflicts(one) {
 			return false
 		}
-		// Other doors remove and move files without regard to locks.
-		return one.mover == c.client && !submits(one) || !l.busy(one.scope) && !c.exists(one.Root)
+		// Other front ends remove and move files without regard to locks.
+		return one.mover == c.client && !submits(one) || !l.isBeingChanged(one.scope) && !c.exists(one.Root)
 	})
 	for _, one := range l.held {
 		if conflicts(one) || c.touches(one.scope) && !submits(one) {
@@ -168,7 +167,7 @@ func (l *locks) begin(c *change, wanted *lock) error {
 		if changed {
 			_ = l.save() // a full disk must not keep a file from being deleted
 		}
-	case l.busy(wanted.scope):
+	case l.isBeingChanged(wanted.scope):
 		return &lockedError{wanted.Root}
 	case len(l.held) >= maxLocks:
 		return errTooManyLocks
@@ -183,15 +182,15 @@ func (l *locks) begin(c *change, wanted *lock) error {
 	return nil
 }
 
-// end undoes begin.
+// end records that a change which begin admitted has finished.
 func (l *locks) end(c *change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.changes, c)
 }
 
-// removed ends the locks of a path and of all beneath it.
-func (l *locks) removed(path string) error {
+// afterRemove ends the locks of a path and of all beneath it.
+func (l *locks) afterRemove(path string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.drop(func(one *lock) bool { return scope{Root: path}.covers(one.Root) }) {
@@ -200,10 +199,10 @@ func (l *locks) removed(path string) error {
 	return nil
 }
 
-// replaced follows a move of a client to a path, or a copy if from is empty. The path keeps its
-// own lock, which is what a save through a temporary file holds; those beneath it end. The
-// source's locks move along, unless that lock or one above it is in their way.
-func (l *locks) replaced(from, to, client string) error {
+// afterReplace updates the locks after a client's move to a path, or after a copy if from is empty. The path keeps its
+// own lock, which is what a save through a temporary file holds; those beneath it end. The source's locks move along,
+// unless that lock or one above it is in their way.
+func (l *locks) afterReplace(from, to, client string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	changed := l.drop(func(one *lock) bool { return one.Root != to && scope{Root: to}.covers(one.Root) })
@@ -214,7 +213,7 @@ func (l *locks) replaced(from, to, client string) error {
 		}
 		changed, one.Root = true, to+one.Root[len(from):]
 		one.mover, one.granted = client, one.Ends
-		if soon := l.now().Add(movedFor); soon.Before(one.Ends) {
+		if soon := l.now().Add(movedLockLifetime); soon.Before(one.Ends) {
 			one.Ends = soon
 		}
 		return slices.ContainsFunc(over, func(other *lock) bool { return other.overlaps(one.scope) })
@@ -225,11 +224,11 @@ func (l *locks) replaced(from, to, client string) error {
 	return nil
 }
 
-// refresh gives a new end to the lock of a path whose token a change submits.
+// refresh extends the lock of a path, if the request submits its token.
 func (l *locks) refresh(c *change, path string, ends time.Time) (lock, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.drop(func(one *lock) bool { return one.covers(path) && !l.busy(one.scope) && !c.exists(one.Root) })
+	l.drop(func(one *lock) bool { return one.covers(path) && !l.isBeingChanged(one.scope) && !c.exists(one.Root) })
 	for _, one := range l.held {
 		if one.covers(path) && one.heldBy(c.user) && slices.Contains(c.tokens, one.Token) {
 			one.Ends, one.mover = ends, ""
@@ -245,7 +244,7 @@ func (l *locks) unlock(token, user string, within scope) error {
 	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.held, func(one *lock) bool { return one.Token == token && within.covers(one.Root) })
 	switch {
-	case i < 0 || l.ended()(l.held[i]):
+	case i < 0 || l.endedFunc()(l.held[i]):
 		return errNoSuchLock
 	case !l.held[i].heldBy(user):
 		return errNotHolder
@@ -254,7 +253,7 @@ func (l *locks) unlock(token, user string, within scope) error {
 	return l.save()
 }
 
-// openLocks reads the locks that a file keeps, if it is named. With an error there are none.
+// openLocks loads the locks stored in a file, unless path is empty. After an error it returns an empty table.
 func openLocks(path string) (*locks, error) {
 	l := &locks{path: path, now: time.Now, changes: make(map[*change]bool)} //nolint:forbidigo // clients count in real seconds
 	if path == "" {
@@ -273,14 +272,14 @@ func openLocks(path string) (*locks, error) {
 	}
 	for _, one := range kept {
 		if !wellFormed(ownerName, one.Owner) {
-			one.Owner = escape(one.Owner) // or it would spoil the listing of its directory
+			one.Owner = escape(one.Owner) // malformed XML would spoil the listing of the whole directory
 		}
 		l.held = append(l.held, &one)
 	}
 	return l, nil
 }
 
-// save writes the file, if there is one. The caller holds mu.
+// save writes the locks to their file, if there is one. The caller holds mu.
 func (l *locks) save() error {
 	if l.path == "" {
 		return nil

@@ -56,12 +56,12 @@ func liveProperties(record stardust.Record, modified time.Time, activeLock strin
 	add("resourcetype", "")
 	add("getcontentlength", strconv.FormatInt(record.Size, 10))
 	add("getcontenttype", escape(contentType(record)))
-	add("getetag", tag(record))
+	add("getetag", etagOf(record))
 	return list
 }
 
 // properties returns a node's client-defined properties. The root has none.
-func (f *files) properties(record stardust.Record) (map[xml.Name]webdav.Property, error) {
+func (f *fileSystem) properties(record stardust.Record) (map[xml.Name]webdav.Property, error) {
 	if record.Entity == 0 {
 		return nil, nil
 	}
@@ -69,7 +69,7 @@ func (f *files) properties(record stardust.Record) (map[xml.Name]webdav.Property
 	if err != nil {
 		return nil, f.fail("properties", record.Name, err)
 	}
-	defer func() { _ = document.Close() }() // always nil
+	defer func() { _ = document.Close() }() // this Close cannot fail
 	all, err := document.Root()
 	if err != nil {
 		return nil, f.fail("properties", record.Name, err)
@@ -80,7 +80,7 @@ func (f *files) properties(record stardust.Record) (map[xml.Name]webdav.Property
 	}
 	var kept map[string]property
 	if text, err := value.MarshalJSON(); err != nil || json.Unmarshal(text, &kept) != nil {
-		return nil, nil // of another form
+		return nil, nil // the attribute has a form that WebDAV did not write
 	}
 	properties := make(map[xml.Name]webdav.Property, len(kept))
 	for key, p := range kept {
@@ -98,7 +98,7 @@ func (f *files) properties(record stardust.Record) (map[xml.Name]webdav.Property
 }
 
 // patch sets and removes properties, all or none.
-func (f *files) patch(name string, record stardust.Record, patches []webdav.Proppatch) ([]webdav.Propstat, error) {
+func (f *fileSystem) patch(name string, record stardust.Record, patches []webdav.Proppatch) ([]webdav.Propstat, error) {
 	changes := map[string]any{}
 	members := map[string]any{attribute: changes}
 	done := webdav.Propstat{Status: http.StatusOK}
@@ -131,7 +131,7 @@ func (f *files) patch(name string, record stardust.Record, patches []webdav.Prop
 	}
 	err := f.merge(name, members)
 	switch {
-	case errors.Is(err, stardust.StatusInvalidArgument): // too much, or no text
+	case errors.Is(err, stardust.StatusInvalidArgument): // the properties are too large, or not valid text
 		done.Status = http.StatusInsufficientStorage
 	case err != nil:
 		return nil, f.fail("properties", record.Name, err)
@@ -139,7 +139,7 @@ func (f *files) patch(name string, record stardust.Record, patches []webdav.Prop
 	return []webdav.Propstat{done}, nil
 }
 
-// document returns members as the database takes them.
+// document converts a value to a stardust.Document, by way of JSON.
 func document(members any) (*stardust.Document, error) {
 	text, err := json.Marshal(members)
 	if err != nil {
@@ -149,13 +149,13 @@ func document(members any) (*stardust.Document, error) {
 }
 
 // merge merges members into the attributes of a node.
-func (f *files) merge(name string, members any) error {
+func (f *fileSystem) merge(name string, members any) error {
 	patch, err := document(members)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = patch.Close() }() // always nil
-	_, err = f.commit(func(b *stardust.Batch) error { return b.Patch(f.grant.Path(clean(name)), patch, 0) })
+	defer func() { _ = patch.Close() }() // this Close cannot fail
+	_, err = f.commit(func(b *stardust.Batch) error { return b.Patch(f.grant.Path(trimSlashes(name)), patch, 0) })
 	return err
 }
 
@@ -172,8 +172,8 @@ func parseSeconds(text string) (time.Time, bool) {
 	return time.Unix(int64(whole), int64(fraction*1e9)), err == nil && seconds >= 0 && seconds <= 253402300799 // the end of the year 9999
 }
 
-// modified returns the time that a client gives a file, zero when it gives none.
-func modified(r *http.Request) (time.Time, error) {
+// requestedModTime returns the time that a client gives a file, zero when it gives none.
+func requestedModTime(r *http.Request) (time.Time, error) {
 	text := r.Header.Get("X-OC-Mtime")
 	if text == "" {
 		return time.Time{}, nil
@@ -185,7 +185,7 @@ func modified(r *http.Request) (time.Time, error) {
 	return at, nil
 }
 
-// parseTime parses the value of one of those properties.
+// parseTime parses the value of a property that sets the modification time.
 func parseTime(name xml.Name, value string) (time.Time, bool) {
 	if value = strings.TrimSpace(value); name == ownCloudTime {
 		return parseSeconds(value)
@@ -205,9 +205,9 @@ func formatTime(name xml.Name, at time.Time) string {
 // storedTime is a time as the attribute of a file has it.
 func storedTime(at time.Time) string { return at.UTC().Format(time.RFC3339Nano) }
 
-// timed returns the attributes that give a file the request's time, nil if it has none. They
-// replace the permissions too, so they repeat them.
-func (f *files) timed(name string) (*stardust.FileAttributes, error) {
+// attributesWithTime returns the attributes that give a file the request's time, nil if it has none. A write replaces all file
+// attributes, so the result includes the old permissions.
+func (f *fileSystem) attributesWithTime(name string) (*stardust.FileAttributes, error) {
 	if f.modified.IsZero() {
 		return nil, nil
 	}
@@ -222,7 +222,7 @@ func (f *files) timed(name string) (*stardust.FileAttributes, error) {
 }
 
 // withTime returns the attributes for a copy, with the request's time if it has one.
-func (f *files) withTime(all *stardust.Document) (*stardust.Document, error) {
+func (f *fileSystem) withTime(all *stardust.Document) (*stardust.Document, error) {
 	if f.modified.IsZero() {
 		return all, nil
 	}

@@ -44,7 +44,7 @@ func parsePropfind(body []byte) (*propfind, error) {
 	if all && names || (all || names) == some || q.Include != nil && !all || some && len(q.Some.List) == 0 {
 		return nil, errors.New("a propfind must have one of allprop, propname and prop")
 	}
-	for _, name := range q.named() {
+	for _, name := range q.requestedNames() {
 		if !wellFormed(name, "") {
 			return nil, fmt.Errorf("%q is not the name of a property", name.Local)
 		}
@@ -52,8 +52,8 @@ func parsePropfind(body []byte) (*propfind, error) {
 	return q, nil
 }
 
-// named returns the properties that are asked for by name.
-func (q *propfind) named() (names []xml.Name) {
+// requestedNames returns the properties that are asked for by name.
+func (q *propfind) requestedNames() (names []xml.Name) {
 	if given := cmp.Or(q.Some, q.Include); given != nil {
 		for _, p := range given.List {
 			names = append(names, p.XMLName)
@@ -65,7 +65,7 @@ func (q *propfind) named() (names []xml.Name) {
 // propfind answers PROPFIND from one revision, as a stream. The protocol's library
 // holds a whole directory in memory, and silently omits entries it cannot read, which a
 // client that synchronizes takes for deletions.
-func (f *files) propfind(w http.ResponseWriter, r *http.Request, name string) {
+func (f *fileSystem) propfind(w http.ResponseWriter, r *http.Request, name string) {
 	depth, known := map[string]int{"0": 0, "1": 1, "infinity": math.MaxInt, "": math.MaxInt}[r.Header.Get("Depth")]
 	if !known {
 		http.Error(w, "Depth must be 0, 1 or infinity", http.StatusBadRequest)
@@ -80,7 +80,7 @@ func (f *files) propfind(w http.ResponseWriter, r *http.Request, name string) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	l := listing{files: f, question: q, named: q.named(), out: &multistatus{w: w}, lockOf: f.discovery()}
+	l := listing{fileSystem: f, question: q, named: q.requestedNames(), out: &multistatus{w: w}, lockOf: f.lockDiscovery()}
 	switch err := l.run(name, depth); {
 	case err == nil:
 	case !l.out.begun:
@@ -93,9 +93,9 @@ func (f *files) propfind(w http.ResponseWriter, r *http.Request, name string) {
 	}
 }
 
-// listing is one PROPFIND under way.
+// listing holds the state of one PROPFIND while its answer is written.
 type listing struct {
-	*files
+	*fileSystem
 	question *propfind
 	named    []xml.Name
 	out      *multistatus
@@ -117,8 +117,8 @@ func (l *listing) run(name string, depth int) (err error) {
 	if top.File, err = l.tree.FileAttributes(top.Entity); err != nil {
 		return err
 	}
-	if clean(name) == "" {
-		top.Name = "" // of a directory that the client does not see
+	if trimSlashes(name) == "" {
+		top.Name = "" // hide the name of the directory that the client is confined to
 	}
 	if err := l.walk(path.Join("/", l.handler.options.Prefix, name), &top, depth); err != nil {
 		return err
@@ -146,7 +146,7 @@ func (l *listing) walk(href string, node *stardust.Described, depth int) error {
 	return nil
 }
 
-// describe answers the question for one node.
+// describe adds the requested properties of one node to the answer.
 func (l *listing) describe(href string, node *stardust.Described) error {
 	modified, err := l.modifiedAt(node)
 	if err != nil {

@@ -102,7 +102,7 @@ func wellFormed(name xml.Name, value string) bool {
 	d := xml.NewDecoder(strings.NewReader("<" + name.Local + ">" + value + "</" + name.Local + ">"))
 	type element struct {
 		name     xml.Name
-		prefixes []string // that it declares
+		prefixes []string // the namespace prefixes that the element declares
 	}
 	open := []element{{prefixes: []string{"", "xml"}}}
 	known := func(prefix string) bool {
@@ -114,7 +114,7 @@ func wellFormed(name xml.Name, value string) bool {
 			return errors.Is(err, io.EOF) && ended
 		}
 		if ended {
-			return false // it closed its enclosing element and continued
+			return false // the value closed its enclosing element and continued
 		}
 		switch token := token.(type) {
 		case xml.StartElement:
