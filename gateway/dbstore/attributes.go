@@ -18,22 +18,22 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// kept is an object's metadata as stored in database attributes; see
+// storedMetadata is an object's metadata as stored in database attributes; see
 // docs/reference/attributes.md. Null and empty ones are removed.
-type kept struct {
-	HTTP     *http             `json:"stardust/http"`
+type storedMetadata struct {
+	HTTP     *httpHeaders      `json:"stardust/http"`
 	Metadata map[string]string `json:"stardust/metadata"`
 	Tags     map[string]string `json:"stardust/tags"`
 }
 
-// written is what a write gives a file.
-type written struct {
-	kept
-	ETag   *keptETag       `json:"object-store/etag"`
+// writtenAttributes holds all attributes that an S3 write sets on a file.
+type writtenAttributes struct {
+	storedMetadata
+	ETag   *storedETag     `json:"object-store/etag"`
 	Folder json.RawMessage `json:"object-store/folder,omitempty"`
 }
 
-type http struct {
+type httpHeaders struct {
 	ContentType        string `json:"contentType,omitempty"`
 	ContentEncoding    string `json:"contentEncoding,omitempty"`
 	ContentDisposition string `json:"contentDisposition,omitempty"`
@@ -41,7 +41,7 @@ type http struct {
 	CacheControl       string `json:"cacheControl,omitempty"`
 }
 
-// checkText refuses what JSON would not keep as it is.
+// checkText refuses metadata and tags that would not survive encoding as JSON.
 func checkText(a objectstore.Attributes, tags map[string]string) error {
 	texts := []string{a.ContentType, a.ContentEncoding, a.ContentDisposition, a.ContentLanguage, a.CacheControl}
 	for _, m := range []map[string]string{a.Metadata, tags} {
@@ -57,14 +57,14 @@ func checkText(a objectstore.Attributes, tags map[string]string) error {
 	return nil
 }
 
-// toWrite returns attributes, tags and ETag as a write stores them: missing ones are null, so
-// that none of the old object's stay. It differs each time, or writing the same again would
-// make no version and leave the time.
-func toWrite(a objectstore.Attributes, tags map[string]string, etag keptETag) written {
+// attributesToWrite returns attributes, tags and ETag as a write stores them: missing ones are null, so that none of the old
+// object's stay. The result differs on each call, so that writing the same content again still makes a new version
+// with a new time.
+func attributesToWrite(a objectstore.Attributes, tags map[string]string, etag storedETag) writtenAttributes {
 	a = a.Clone()
-	k := kept{Metadata: a.Metadata, Tags: tags}
-	h := http{a.ContentType, a.ContentEncoding, a.ContentDisposition, a.ContentLanguage, a.CacheControl}
-	if h != (http{}) {
+	k := storedMetadata{Metadata: a.Metadata, Tags: tags}
+	h := httpHeaders{a.ContentType, a.ContentEncoding, a.ContentDisposition, a.ContentLanguage, a.CacheControl}
+	if h != (httpHeaders{}) {
 		k.HTTP = &h
 	}
 	if len(k.Metadata) == 0 {
@@ -73,11 +73,11 @@ func toWrite(a objectstore.Attributes, tags map[string]string, etag keptETag) wr
 	if len(k.Tags) == 0 {
 		k.Tags = nil
 	}
-	etag.Write = rand.Text()[:writeDigits]
-	return written{kept: k, ETag: &etag}
+	etag.Write = rand.Text()[:writeTokenLength]
+	return writtenAttributes{storedMetadata: k, ETag: &etag}
 }
 
-// document returns members as the database takes them.
+// document converts a value to a stardust.Document, by way of JSON.
 func document(members any) (*stardust.Document, error) {
 	text, err := json.Marshal(members)
 	if err != nil {
@@ -86,9 +86,9 @@ func document(members any) (*stardust.Document, error) {
 	return stardust.Parse(text, stardust.JSON)
 }
 
-// replace gives a node attributes in place of those of their names, unless it has changed
-// since tree had the record.
-func (s *Store) replace(ctx context.Context, tree stardust.Tree, r stardust.Record, members any) error {
+// replaceAttributes replaces some attributes of a node whole, without merging their members. It fails if the node has changed
+// since the record r.
+func (s *Store) replaceAttributes(ctx context.Context, tree stardust.Tree, r stardust.Record, members any) error {
 	text, err := json.Marshal(members)
 	var patch map[string]any
 	if err == nil {
@@ -106,7 +106,7 @@ func (s *Store) replace(ctx context.Context, tree stardust.Tree, r stardust.Reco
 		if err != nil {
 			return err
 		}
-		for member := range old.Members() { // a patch would merge them
+		for member := range old.Members() { // remove old members explicitly, since a patch merges
 			if _, stays := object[member]; !stays {
 				object[member] = nil
 			}
@@ -143,9 +143,9 @@ func attributes(tree stardust.Tree, r stardust.Record) (a objectstore.Attributes
 	if err != nil {
 		return a, nil, err
 	}
-	var k kept
+	var k storedMetadata
 	if json.Unmarshal(text, &k) != nil {
-		return a, nil, nil // another program's attribute of another form
+		return a, nil, nil // another program has written the attribute in another form
 	}
 	a.Metadata = k.Metadata
 	if h := k.HTTP; h != nil {
@@ -155,25 +155,25 @@ func attributes(tree stardust.Tree, r stardust.Record) (a objectstore.Attributes
 	return a, k.Tags, nil
 }
 
-// attributeETag holds a [keptETag].
+// attributeETag holds a [storedETag].
 const attributeETag = fileattributes.NameETag
 
-// keptETag is an ETag and the content that it stands for. Other writers may leave the attribute
+// storedETag is an ETag and the content that it stands for. Other writers may leave the attribute
 // as it is, so it counts only while the file has that content.
-type keptETag struct {
+type storedETag struct {
 	ETag   string `json:"etag,omitempty"`
 	SHA256 string `json:"sha256,omitempty"`
 	// Size stands in for SHA256, which is not known before parts are joined. New content removes it.
 	Size *int64 `json:"size,omitempty"`
-	// Write tells a write from an earlier one of the same content.
+	// Write is a token that differs between two writes of the same content.
 	Write string `json:"write,omitempty"`
-	// Version and Time are those of an earlier record, which was tagged or became the object again.
+	// Version and Time keep the id and time of an earlier version that was tagged or became current again.
 	Version string    `json:"version,omitempty"`
 	Time    time.Time `json:"time,omitzero"`
 }
 
-// writeDigits is the length of keptETag.Write.
-const writeDigits = 8
+// writeTokenLength is the length of storedETag.Write.
+const writeTokenLength = 8
 
 // folderETag is the MD5 of no bytes.
 const folderETag = "d41d8cd98f00b204e9800998ecf8427e"
@@ -181,14 +181,14 @@ const folderETag = "d41d8cd98f00b204e9800998ecf8427e"
 // etagDigits is how many bytes of its digest a derived ETag shows.
 const etagDigits = 16
 
-// derivedETag is the ETag of a version that has none kept: what it holds, and which commit
-// made it. The hyphen tells S3 clients that it is no MD5.
+// derivedETag is the ETag of a version without a stored ETag: a part of its digest, and its revision. The hyphen
+// tells S3 clients that it is no MD5.
 func derivedETag(r stardust.Record) string {
 	return hex.EncodeToString(r.Digest[:etagDigits]) + "-" + strconv.FormatInt(r.Revision, 10)
 }
 
-// identify returns a record with its ETag and version id, given a tree that has it.
-func identify(tree stardust.Tree, r stardust.Record) (object, error) {
+// objectOf returns a record with its ETag and version id, given a tree that has it.
+func objectOf(tree stardust.Tree, r stardust.Record) (object, error) {
 	o := object{Record: r, etag: derivedETag(r), version: versionOf(r)}
 	if r.Entity == 0 { // a delete marker
 		return o, nil
@@ -215,7 +215,7 @@ func identify(tree stardust.Tree, r stardust.Record) (object, error) {
 	return o, err
 }
 
-// partsETag is the ETag of an object in parts, as S3 makes it: the MD5 of theirs, and their number.
+// partsETag is the ETag of an object in parts, as S3 makes it: the MD5 of the parts' MD5s, and the number of parts.
 func partsETag(parts []part) string {
 	all := newMD5()
 	for _, p := range parts {
@@ -224,11 +224,11 @@ func partsETag(parts []part) string {
 	return hex.EncodeToString(all.Sum(nil)) + "-" + strconv.Itoa(len(parts))
 }
 
-func newMD5() hash.Hash { return md5.New() } //nolint:gosec // see the import
+func newMD5() hash.Hash { return md5.New() } //nolint:gosec // S3 defines ETags by MD5
 
 // Tags implements objectstore.TagReader.
 func (s *Store) Tags(ctx context.Context, path objectstore.Path) (map[string]string, error) {
-	_, tags, err := s.get(ctx, path, &objectstore.GetOptions{Head: true}, s.at)
+	_, tags, err := s.get(ctx, path, &objectstore.GetOptions{Head: true}, s.recordAt)
 	return tags, s.fail(objectstore.OpTags, path, err)
 }
 
@@ -238,9 +238,10 @@ func (s *Store) GetTagged(ctx context.Context, path objectstore.Path, options *o
 	return result, tags, s.fail(objectstore.OpGet, path, err)
 }
 
-// lastTagged is at, but of the records that tagging made of one version, it returns the last.
+// lastTagged returns the record of an object's version that has its latest tags. Each change of tags makes a new
+// record of the same version.
 func (s *Store) lastTagged(ctx context.Context, path objectstore.Path, version string) (stardust.Tree, stardust.Record, error) {
-	tree, record, err := s.at(ctx, path, version)
+	tree, record, err := s.recordAt(ctx, path, version)
 	if err != nil || version == "" {
 		return tree, record, err
 	}
@@ -263,7 +264,7 @@ func (s *Store) SetTags(ctx context.Context, path objectstore.Path, tags map[str
 	if len(tags) == 0 {
 		tags = nil
 	}
-	err = check(ctx, path)
+	err = checkKeys(ctx, path)
 	if err == nil {
 		err = s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
 			version, err = s.setTags(ctx, path, tags)
@@ -274,7 +275,7 @@ func (s *Store) SetTags(ctx context.Context, path objectstore.Path, tags map[str
 }
 
 func (s *Store) setTags(ctx context.Context, path objectstore.Path, tags map[string]string) (version string, err error) {
-	tree, record, err := s.at(ctx, path, "")
+	tree, record, err := s.recordAt(ctx, path, "")
 	if err != nil {
 		return "", err
 	}
@@ -284,10 +285,10 @@ func (s *Store) setTags(ctx context.Context, path objectstore.Path, tags map[str
 	}
 	members := map[string]any{
 		"stardust/tags": tags,
-		attributeETag:   keptETag{ETag: meta.ETag, SHA256: record.Digest.String(), Version: meta.Version, Time: meta.LastModified},
+		attributeETag:   storedETag{ETag: meta.ETag, SHA256: record.Digest.String(), Version: meta.Version, Time: meta.LastModified},
 	}
 	if isFolder(path) {
-		members[attributeFolder] = true // or a child would hide it, and its tags
+		members[attributeFolder] = true // otherwise the directory would stop being an object once it has a child
 	}
-	return meta.Version, s.replace(ctx, tree, record, members)
+	return meta.Version, s.replaceAttributes(ctx, tree, record, members)
 }

@@ -42,20 +42,20 @@ func (s *Store) DeleteVersioned(ctx context.Context, path objectstore.Path, etag
 
 // remove deletes an object and returns its entity.
 func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) (int64, error) {
-	entity, err := s.removeKnown(ctx, path, etag)
+	entity, err := s.removeLocally(ctx, path, etag)
 	if !errors.Is(classify(err), objectstore.ErrNotFound) && !errors.Is(err, objectstore.ErrPrecondition) {
 		return entity, err
 	}
-	err = history.CatchUp(ctx, s.db) // another machine may just have written it
+	err = history.CatchUp(ctx, s.db) // another machine may just have written the object
 	if err != nil {
 		return 0, err
 	}
-	return s.removeKnown(ctx, path, etag)
+	return s.removeLocally(ctx, path, etag)
 }
 
-// removeKnown is remove for an object that this replica has.
-func (s *Store) removeKnown(ctx context.Context, path objectstore.Path, etag string) (int64, error) {
-	if err := check(ctx, path); err != nil {
+// removeLocally deletes an object without first catching up with the bucket.
+func (s *Store) removeLocally(ctx context.Context, path objectstore.Path, etag string) (int64, error) {
+	if err := checkKeys(ctx, path); err != nil {
 		return 0, err
 	}
 	var entity int64
@@ -66,7 +66,8 @@ func (s *Store) removeKnown(ctx context.Context, path objectstore.Path, etag str
 	return entity, err
 }
 
-// removeOnce is one try of removeKnown. Its error has CodeStaleRevision if the object was written meanwhile.
+// removeOnce makes one attempt to delete an object. Its error has CodeStaleRevision if the object was written
+// meanwhile.
 func (s *Store) removeOnce(ctx context.Context, path objectstore.Path, etag string) (int64, error) {
 	tree, err := s.tree(ctx)
 	if err != nil {
@@ -79,12 +80,12 @@ func (s *Store) removeOnce(ctx context.Context, path objectstore.Path, etag stri
 	if !objectstore.MatchETag(etag, record.etag) {
 		return 0, fmt.Errorf("%w: ETag is %q, not %q", objectstore.ErrPrecondition, record.etag, etag)
 	}
-	err = deleteUnchanged(tree, s.in(path), record.Record)
+	err = deleteUnchanged(tree, s.treePath(path), record.Record)
 	switch {
 	case err == nil:
-		s.removeEmptyParents(ctx, tree, s.in(path))
+		s.removeEmptyParents(ctx, tree, s.treePath(path))
 	case status.HasCode(err, stardust.CodeNotEmpty):
-		err = s.deleteFolderObject(ctx, tree, record.Record, s.in(path))
+		err = s.deleteFolderObject(ctx, tree, record.Record, s.treePath(path))
 	}
 	return record.Entity, err
 }
@@ -101,7 +102,7 @@ const attributeVersioning = fileattributes.NameVersioning
 
 // DeleteMarker implements s3.MarkerStore.
 func (s *Store) DeleteMarker(ctx context.Context, path objectstore.Path) (id string, err error) {
-	if isFolder(path) || check(ctx, path) != nil {
+	if isFolder(path) || checkKeys(ctx, path) != nil {
 		return "", nil
 	}
 	tree, err := s.view(ctx)
@@ -128,7 +129,7 @@ func (s *Store) EnableVersioning(ctx context.Context) error {
 	tree := s.db.Tree().WithContext(ctx)
 	directory, err := s.root(tree)
 	if err == nil && directory != 0 {
-		err = s.replace(ctx, tree, stardust.Record{Entity: directory}, map[string]bool{attributeVersioning: true})
+		err = s.replaceAttributes(ctx, tree, stardust.Record{Entity: directory}, map[string]bool{attributeVersioning: true})
 	}
 	return s.fail(opSetting, "", err)
 }
@@ -167,7 +168,7 @@ func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Pat
 	s.retiring.Lock()
 	defer s.retiring.Unlock()
 	for path, ids := range versions {
-		records, err := s.retire(ctx, path, ids)
+		records, err := s.prepareVersionDeletion(ctx, path, ids)
 		if err != nil {
 			failures[path] = s.fail(objectstore.OpDelete, path, err)
 			continue
@@ -189,9 +190,9 @@ func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Pat
 	return failures
 }
 
-// retire makes the newest version that stays the current one, and returns the records to hide.
-func (s *Store) retire(ctx context.Context, path objectstore.Path, ids []string) ([]stardust.Record, error) {
-	if err := check(ctx, path); err != nil {
+// prepareVersionDeletion makes the newest version that stays the current one, and returns the records to hide.
+func (s *Store) prepareVersionDeletion(ctx context.Context, path objectstore.Path, ids []string) ([]stardust.Record, error) {
+	if err := checkKeys(ctx, path); err != nil {
 		return nil, err
 	}
 	if i := slices.IndexFunc(ids, func(id string) bool { return !isVersionID(id) }); i >= 0 {
@@ -199,18 +200,18 @@ func (s *Store) retire(ctx context.Context, path objectstore.Path, ids []string)
 	}
 	var going []stardust.Record
 	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
-		going, err = s.retireOnce(ctx, path, ids)
+		going, err = s.tryVersionDeletion(ctx, path, ids)
 		return isStale(err) || errors.Is(classify(err), objectstore.ErrAlreadyExists), err
 	})
 	return going, err
 }
 
-func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []string) (going []stardust.Record, err error) {
+func (s *Store) tryVersionDeletion(ctx context.Context, path objectstore.Path, ids []string) (going []stardust.Record, err error) {
 	now, err := s.view(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if isFolder(path) { // it has one version, and no history
+	if isFolder(path) { // a directory has one version, and no history
 		if folder, err := s.find(now, path); err != nil || !slices.ContainsFunc(ids, func(id string) bool { return hasVersion(now, folder, id) }) {
 			return nil, nil
 		}
@@ -221,32 +222,32 @@ func (s *Store) retireOnce(ctx context.Context, path objectstore.Path, ids []str
 	if err != nil {
 		return nil, err
 	}
-	r, err := planRetiring(l, ids)
+	r, err := planVersionDeletion(l, ids)
 	if err != nil {
 		return nil, err
 	}
 	live := s.db.Tree().WithContext(ctx)
 	switch {
 	case r.returning != nil:
-		err = s.bringBack(live, path, r.returning.pathVersion, r.current)
+		err = s.restoreVersion(live, path, r.returning.pathVersion, r.current)
 	case r.latestGoes && r.current.Entity != 0:
-		err = deleteUnchanged(live, s.in(path), r.current)
+		err = deleteUnchanged(live, s.treePath(path), r.current)
 		if err == nil {
-			s.removeEmptyParents(ctx, live, s.in(path))
+			s.removeEmptyParents(ctx, live, s.treePath(path))
 		}
 	}
 	return r.going, err
 }
 
-// retirement is what deleting some versions of a key comes to.
-type retirement struct {
+// versionDeletion is the plan for deleting some versions of a key.
+type versionDeletion struct {
 	going      []stardust.Record
 	current    stardust.Record // zero if the latest version is a delete marker
 	latestGoes bool
-	returning  *keyRecord // takes its place; nil if a marker or nothing does
+	returning  *keyRecord // the version that becomes current; nil if a marker or nothing does
 }
 
-func planRetiring(l *ledger, ids []string) (r retirement, err error) {
+func planVersionDeletion(l *ledger, ids []string) (r versionDeletion, err error) {
 	goes := make(map[string]bool)
 	for _, id := range ids {
 		goes[id] = true
@@ -269,8 +270,8 @@ func planRetiring(l *ledger, ids []string) (r retirement, err error) {
 
 // findNewest returns the newest version that stays, or nil if that is a marker or there is none. It
 // notes what becomes of the latest one.
-func (r *retirement) findNewest(l *ledger, goes map[string]bool) *keyRecord {
-	for record, marker := range l.shown {
+func (r *versionDeletion) findNewest(l *ledger, goes map[string]bool) *keyRecord {
+	for record, marker := range l.visibleRecords {
 		switch {
 		case marker != 0 && !goes[markerID(marker)]:
 			return nil
@@ -293,11 +294,11 @@ func (r *retirement) findNewest(l *ledger, goes map[string]bool) *keyRecord {
 func (s *Store) VersionsToDelete(ctx context.Context, path objectstore.Path, ids []string) ([]objectstore.ObjectVersion, error) {
 	s.retiring.Lock()
 	defer s.retiring.Unlock()
-	list, err := s.named(ctx, path, ids)
-	if len(list) < len(ids) { // another machine may just have written one
+	list, err := s.versionsWithIDs(ctx, path, ids)
+	if len(list) < len(ids) { // another machine may just have written a missing version
 		err = history.CatchUp(ctx, s.db)
 		if err == nil {
-			list, err = s.named(ctx, path, ids)
+			list, err = s.versionsWithIDs(ctx, path, ids)
 		}
 	}
 	if err != nil && !errors.Is(err, objectstore.ErrNotFound) {
@@ -306,7 +307,7 @@ func (s *Store) VersionsToDelete(ctx context.Context, path objectstore.Path, ids
 	return list, nil
 }
 
-func (s *Store) named(ctx context.Context, path objectstore.Path, ids []string) (list []objectstore.ObjectVersion, err error) {
+func (s *Store) versionsWithIDs(ctx context.Context, path objectstore.Path, ids []string) (list []objectstore.ObjectVersion, err error) {
 	now, err := s.view(ctx)
 	if err != nil || checkPath(path) != nil {
 		return nil, err
@@ -343,8 +344,8 @@ func (s *Store) named(ctx context.Context, path objectstore.Path, ids []string) 
 	return list, nil
 }
 
-// bringBack writes an earlier version as the current one, with its id, time and ETag.
-func (s *Store) bringBack(live stardust.Tree, path objectstore.Path, v pathVersion, current stardust.Record) error {
+// restoreVersion writes an earlier version as the current one, with its id, time and ETag.
+func (s *Store) restoreVersion(live stardust.Tree, path objectstore.Path, v pathVersion, current stardust.Record) error {
 	attributes, err := v.tree.AttributesToCopy(v.record.Entity, true)
 	if err != nil {
 		return err
@@ -361,13 +362,13 @@ func (s *Store) bringBack(live stardust.Tree, path objectstore.Path, v pathVersi
 	for name, value := range own {
 		members[name] = value
 	}
-	members[attributeETag] = keptETag{ETag: v.ETag, SHA256: v.record.Digest.String(), Version: v.Version, Time: v.LastModified}
+	members[attributeETag] = storedETag{ETag: v.ETag, SHA256: v.record.Digest.String(), Version: v.Version, Time: v.LastModified}
 	if attributes, err = document(members); err != nil {
 		return err
 	}
 	options := s.putOptions()
 	options.Attributes, options.New = attributes, current.Entity == 0
 	options.ExpectedRevision, options.ExpectedEntity = current.Revision, current.Entity
-	_, err = live.PutPublished(s.in(path), v.record.Digest, &options)
+	_, err = live.PutPublished(s.treePath(path), v.record.Digest, &options)
 	return err
 }

@@ -22,12 +22,13 @@ const attributeFolder = "object-store/folder"
 type folderState string
 
 const (
-	// folderPut is an object "a/".
+	// folderPut marks a directory that was put as the object "a/".
 	folderPut folderState = "true"
-	// folderDeleted was one, and goes with the last object in it.
+	// folderDeleted marks a directory whose object "a/" was deleted. The directory is removed with the last object in
+	// it.
 	folderDeleted folderState = "false"
-	// folderEmptied is another program's, whose last object was deleted. It stays, but as no
-	// object: whoever deletes all that is listed expects nothing to be left.
+	// folderEmptied marks a directory that another program made, and whose last object was deleted. It stays, but is
+	// not listed: whoever deletes all that is listed expects nothing to be left.
 	folderEmptied folderState = `"emptied"`
 )
 
@@ -82,15 +83,15 @@ func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Rec
 	if err != nil {
 		return record, err
 	}
-	members := toWrite(w.attributes, w.tags, keptETag{})
+	members := attributesToWrite(w.attributes, w.tags, storedETag{})
 	members.Folder = json.RawMessage(folderPut)
-	record, missing, err := deepest(now, s.in(w.path))
+	record, missing, err := deepestExisting(now, s.treePath(w.path))
 	if err != nil {
-		return record, cmp.Or(s.obstacle(now, w.path), err)
+		return record, cmp.Or(s.kindConflictError(now, w.path), err)
 	}
 	live := s.db.Tree().WithContext(ctx)
 	if len(missing) == 0 {
-		if err := s.replace(ctx, now, record, members); err != nil {
+		if err := s.replaceAttributes(ctx, now, record, members); err != nil {
 			return record, err
 		}
 		return live.Get(record.Entity)
@@ -110,8 +111,8 @@ func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Rec
 	return made[len(made)-1], nil
 }
 
-// deepest returns the last directory of a path that exists, and the names after it.
-func deepest(tree stardust.Tree, in string) (directory stardust.Record, missing []string, err error) {
+// deepestExisting returns the last directory of a path that exists, and the names after it.
+func deepestExisting(tree stardust.Tree, in string) (directory stardust.Record, missing []string, err error) {
 	for missing = strings.Split(in, "/"); len(missing) > 0; missing = missing[1:] {
 		child, err := tree.Lookup(directory.Entity, missing[0])
 		switch {
@@ -129,18 +130,17 @@ func deepest(tree stardust.Tree, in string) (directory stardust.Record, missing 
 
 // deleteFolderObject deletes the object "a/" of a directory that has children, which stay.
 func (s *Store) deleteFolderObject(ctx context.Context, tree stardust.Tree, directory stardust.Record, in string) error {
-	err := s.replace(ctx, tree, directory, written{Folder: json.RawMessage(folderDeleted)})
+	err := s.replaceAttributes(ctx, tree, directory, writtenAttributes{Folder: json.RawMessage(folderDeleted)})
 	if err == nil {
 		s.removeEmpty(ctx, tree, in) // the last child may have gone meanwhile
 	}
 	return err
 }
 
-// removeEmpty removes a directory and those above it while they are empty, up
-// to the request's root and those that somebody wanted. It is best effort: another
-// writer may be faster.
+// removeEmpty removes a directory and those above it while they are empty, and stops at the request's root or at a
+// directory that was made on purpose. It is best effort: another writer may be faster.
 func (s *Store) removeEmpty(ctx context.Context, tree stardust.Tree, dir string) {
-	top := s.top(ctx) // its versions would be lost to the request with it
+	top := s.requestRoot(ctx) // never removed, or the request would lose the versions beneath it
 	for ; dir != top && dir != s.dir && dir != "."; dir = path.Dir(dir) {
 		record, err := tree.Resolve(dir)
 		if err != nil {
@@ -150,17 +150,17 @@ func (s *Store) removeEmpty(ctx context.Context, tree stardust.Tree, dir string)
 		if has, _ := hasChildren(tree, record); has || err != nil || state == folderPut || state == folderEmptied {
 			return
 		}
-		if state != folderDeleted && !s.madeOnTheWay(tree, record) {
-			_ = s.replace(ctx, tree, record, map[string]json.RawMessage{attributeFolder: json.RawMessage(folderEmptied)})
+		if state != folderDeleted && !s.isImplicitDirectory(tree, record) {
+			_ = s.replaceAttributes(ctx, tree, record, map[string]json.RawMessage{attributeFolder: json.RawMessage(folderEmptied)})
 			return
 		}
-		if deleteUnchanged(tree, dir, record) != nil { // it checks again for children
+		if deleteUnchanged(tree, dir, record) != nil { // the delete checks again for children
 			return
 		}
 	}
 }
 
-// removeHidden removes the directories beneath one that lists no object.
+// removeHidden removes the unlisted empty directories beneath a directory that has no objects.
 func removeHidden(tree stardust.Tree, entity int64) error {
 	for child, err := range tree.Children(entity) {
 		if err != nil || child.Kind != stardust.KindDirectory {
@@ -179,14 +179,14 @@ func removeHidden(tree stardust.Tree, entity int64) error {
 	return nil
 }
 
-// removeEmptyParents is removeEmpty of the directory that a path is in.
+// removeEmptyParents removes the directories above a path that have become empty; see removeEmpty.
 func (s *Store) removeEmptyParents(ctx context.Context, tree stardust.Tree, in string) {
 	s.removeEmpty(ctx, tree, path.Dir(in))
 }
 
-// madeOnTheWay reports whether a directory was made only to hold something: it had a child
+// isImplicitDirectory reports whether a directory was made only to hold something: it had a child
 // from the start, and nobody has renamed it or given it attributes.
-func (s *Store) madeOnTheWay(tree stardust.Tree, directory stardust.Record) bool {
+func (s *Store) isImplicitDirectory(tree stardust.Tree, directory stardust.Record) bool {
 	if _, has, err := attribute(tree, directory.Entity, fileattributes.NameFile); has || err != nil {
 		return false
 	}
@@ -197,7 +197,7 @@ func (s *Store) madeOnTheWay(tree stardust.Tree, directory stardust.Record) bool
 	if err != nil {
 		return false
 	}
-	if had, err := hasChildren(first.Tree(), directory); had || err != nil { // in doubt it stays
+	if had, err := hasChildren(first.Tree(), directory); had || err != nil { // in doubt the directory stays
 		return had
 	}
 	// The child's version may have been forgotten. Its id, the next one, is then missing in that commit.

@@ -14,7 +14,7 @@ import (
 // Get implements objectstore.Store. A version can be read by its id even after the object
 // was replaced or deleted.
 func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	result, _, err := s.get(ctx, path, options, s.at)
+	result, _, err := s.get(ctx, path, options, s.recordAt)
 	return result, s.fail(objectstore.OpGet, path, err)
 }
 
@@ -25,7 +25,7 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 	if options == nil {
 		options = &objectstore.GetOptions{}
 	}
-	if err := check(ctx, path); err != nil {
+	if err := checkKeys(ctx, path); err != nil {
 		return nil, nil, err
 	}
 	tree, record, err := find(ctx, path, options.Version)
@@ -56,13 +56,13 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 		if err != nil {
 			return nil, nil, err
 		}
-		result.Body = &body{io.NewSectionReader(reader, start, end-start), reader, s.db, original{tree, record}}
+		result.Body = &body{io.NewSectionReader(reader, start, end-start), reader, s.db, copySource{tree, record}}
 	}
 	return result, tags, nil
 }
 
-// at returns the object as it is now, or as it was at a version.
-func (s *Store) at(ctx context.Context, path objectstore.Path, version string) (stardust.Tree, stardust.Record, error) {
+// recordAt returns the object as it is now, or as it was at a version.
+func (s *Store) recordAt(ctx context.Context, path objectstore.Path, version string) (stardust.Tree, stardust.Record, error) {
 	now, err := s.view(ctx)
 	if err != nil {
 		return now, stardust.Record{}, err
@@ -84,7 +84,7 @@ type body struct {
 	*io.SectionReader
 	payload *stardust.Reader
 	db      *stardust.DB
-	of      original
+	of      copySource
 }
 
 // WriteN writes up to n bytes to w without a buffer of the caller's; the S3 endpoint looks
@@ -100,9 +100,9 @@ func (b *body) WriteN(w io.Writer, n int64) (int64, error) {
 
 func (b *body) Close() error { return b.payload.Close() }
 
-// published returns the file that a body to be written is, if it is all of what a Get
-// returned from this database. Such a copy moves no bytes, also between buckets.
-func (s *Store) published(content io.Reader) (from original, ok bool) {
+// sourceOfBody returns the stored file that an upload's body reads, if the body is the whole result of a Get from this
+// database. Such a copy moves no bytes, also between buckets.
+func (s *Store) sourceOfBody(content io.Reader) (from copySource, ok bool) {
 	section, ok := content.(interface {
 		Outer() (io.ReaderAt, int64, int64)
 	})
@@ -128,23 +128,23 @@ func markerID(revision int64) string { return versionOf(stardust.Record{Revision
 // revisionOf returns the revision in a version's id.
 func revisionOf(id string) int64 {
 	digits, _, _ := strings.Cut(id, ".")
-	revision, _ := strconv.ParseInt(digits, 10, 64) // or no version has the id
+	revision, _ := strconv.ParseInt(digits, 10, 64) // a malformed id gives a revision that no version has
 	return revision
 }
 
 // isVersionID reports whether text has the form of what versionOf returns.
 func isVersionID(text string) bool { return strings.Trim(text, "0123456789") == "." }
 
-// expects reports whether an object is the version that an update is to replace.
-func expects(v objectstore.UpdateVersion, o object) bool {
+// matchesUpdate reports whether an object is the version that an update is to replace.
+func matchesUpdate(v objectstore.UpdateVersion, o object) bool {
 	return (v.ETag == "" || v.ETag == o.etag) && (v.Version == "" || v.Version == o.version)
 }
 
-// object is a record with what S3 knows it by.
+// object is a record with its S3 ETag and version id.
 type object struct {
 	stardust.Record
 	etag, version string
-	modified      time.Time // zero unless it differs from the revision's
+	modified      time.Time // zero if the object's time is that of its revision
 }
 
 // latest returns the object at a path as it is now, with the errors of find.
@@ -154,14 +154,14 @@ func (s *Store) latest(ctx context.Context, path objectstore.Path) (o object, er
 		o.Record, err = s.find(tree, path)
 	}
 	if err == nil {
-		o, err = identify(tree, o.Record)
+		o, err = objectOf(tree, o.Record)
 	}
 	return o, err
 }
 
 // meta describes a record as an object, given a tree that has it.
 func (s *Store) meta(tree stardust.Tree, path objectstore.Path, r stardust.Record) (objectstore.ObjectMeta, error) {
-	o, err := identify(tree, r)
+	o, err := objectOf(tree, r)
 	if err == nil && o.modified.IsZero() {
 		o.modified, err = s.times.Of(s.db, r.Revision)
 	}
@@ -170,6 +170,6 @@ func (s *Store) meta(tree stardust.Tree, path objectstore.Path, r stardust.Recor
 
 // hasVersion reports whether a record of a tree has a version id.
 func hasVersion(tree stardust.Tree, r stardust.Record, id string) bool {
-	o, err := identify(tree, r)
+	o, err := objectOf(tree, r)
 	return err == nil && o.version == id
 }

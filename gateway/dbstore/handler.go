@@ -47,7 +47,7 @@ func NewHandler(db *stardust.DB, options s3.Options) (*s3.Handler, error) {
 	options.CatchUp = func(ctx context.Context, name string) error {
 		return newStore(db, name, &b.shared, b.now).fail(objectstore.OpOpen, "", db.Replica().BeforeDecision(ctx))
 	}
-	options.Versioned = true // history keeps them
+	options.Versioned = true // the database's history keeps every version
 	return s3.NewHandler(nil, options)
 }
 

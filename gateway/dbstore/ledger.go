@@ -19,8 +19,8 @@ import (
 // anew after a forget, after its top has moved, or when that is less work.
 
 const (
-	shortLedger = 4       // records; a shorter one is not remembered
-	maxLedgers  = 1 << 16 // records in all, besides those of the last ledger
+	minLedgerRecords = 4       // a ledger with fewer records is not cached
+	maxLedgerRecords = 1 << 16 // the most cached records, besides those of the last ledger
 )
 
 // ledgerKey has all that the history of a key depends on; see Store.history.
@@ -30,30 +30,30 @@ type ledgerKey struct {
 	bounded  bool
 }
 
-// ledger is the records that files had at one key.
+// ledger is the cached history of one key: every record that a file has had there.
 type ledger struct {
 	store    *Store
 	path     objectstore.Path
 	at       *stardust.Snapshot
-	forgets  int64        // how many the database had made
+	forgets  int64        // the database's count of forgets when the ledger was read
 	records  []*keyRecord // the oldest first
 	byID     map[string][]*keyRecord
-	byRecord map[stardust.VersionMark][]*keyRecord // without a Key
+	byRecord map[stardust.VersionMark][]*keyRecord // keyed by marks whose Key is empty
 }
 
-// keyRecord is one stay of a record at a key.
+// keyRecord is a record together with the revisions in which it was at a key.
 type keyRecord struct {
-	stay
+	revisionSpan
 	pathVersion
 }
 
-// ledgers are those that are remembered.
-type ledgers struct {
+// ledgerCache caches the histories of keys with many versions.
+type ledgerCache struct {
 	byKey   map[ledgerKey]*ledger
 	records int
 }
 
-func (c *ledgers) take(key ledgerKey) *ledger {
+func (c *ledgerCache) take(key ledgerKey) *ledger {
 	l := c.byKey[key]
 	if l != nil {
 		delete(c.byKey, key)
@@ -62,24 +62,24 @@ func (c *ledgers) take(key ledgerKey) *ledger {
 	return l
 }
 
-func (c *ledgers) put(key ledgerKey, l *ledger) {
-	if len(l.records) < shortLedger {
+func (c *ledgerCache) put(key ledgerKey, l *ledger) {
+	if len(l.records) < minLedgerRecords {
 		return
 	}
-	if c.byKey == nil || c.records > maxLedgers {
-		*c = ledgers{byKey: make(map[ledgerKey]*ledger)}
+	if c.byKey == nil || c.records > maxLedgerRecords {
+		*c = ledgerCache{byKey: make(map[ledgerKey]*ledger)}
 	}
 	c.byKey[key] = l
 	c.records += len(l.records)
 }
 
-// ledger returns the present one of a key that is no folder's. The caller holds s.retiring.
+// ledger returns the current history of a key, which must not name a directory. The caller holds s.retiring.
 func (s *Store) ledger(ctx context.Context, path objectstore.Path) (*ledger, error) {
 	position, err := s.db.Replica().Position(ctx)
 	if err != nil {
 		return nil, err
 	}
-	key := ledgerKey{s.dir, s.top(ctx), path, grant.From(ctx).Bounded()}
+	key := ledgerKey{s.dir, s.requestRoot(ctx), path, grant.From(ctx).Bounded()}
 	l := s.ledgers.take(key)
 	if l == nil || l.forgets != position.Forgets || !l.catchUp(ctx, position.Transaction) {
 		l = &ledger{store: s, path: path, forgets: position.Forgets}
@@ -111,7 +111,7 @@ func (l *ledger) read(ctx context.Context) (err error) {
 			continue
 		}
 		err := l.add(ctx, at)
-		if err != nil && !errors.Is(err, stardust.StatusNotFound) { // or it was forgotten meanwhile
+		if err != nil && !errors.Is(err, stardust.StatusNotFound) { // a version that was forgotten meanwhile is skipped
 			return err
 		}
 	}
@@ -129,7 +129,7 @@ func (l *ledger) add(ctx context.Context, at stardust.PathVersion) error {
 	if earlier != nil {
 		earlier[len(earlier)-1].repeated = true
 	}
-	r := &keyRecord{stay{from: at.Since, until: at.Until, deleted: deleted}, v}
+	r := &keyRecord{revisionSpan{from: at.Since, until: at.Until, deleted: deleted}, v}
 	mark := stardust.VersionMark{Entity: at.Record.Entity, Revision: at.Record.Revision}
 	l.records = append(l.records, r)
 	l.byID[v.Version] = append(earlier, r)
@@ -137,15 +137,15 @@ func (l *ledger) add(ctx context.Context, at stardust.PathVersion) error {
 	return nil
 }
 
-// catchUp follows the commits up to a revision, and reports whether it could. Reading the history
-// tells of any lasting failure.
+// catchUp applies the commits up to a revision to the ledger, and reports whether it could. If not, the caller reads
+// the history anew, which reports any lasting error.
 func (l *ledger) catchUp(ctx context.Context, revision int64) bool {
 	behind := revision - l.at.Revision()
 	if behind == 0 || behind > int64(len(l.records)) {
 		return behind == 0
 	}
 	for t, err := range l.store.db.Transactions(l.at.Revision() + 1) {
-		if err != nil || l.follow(ctx, &t) != nil {
+		if err != nil || l.applyCommit(ctx, &t) != nil {
 			return false
 		}
 		if t.ID >= revision {
@@ -157,8 +157,8 @@ func (l *ledger) catchUp(ctx context.Context, revision int64) bool {
 
 var errTopMoved = errors.New("the top is another directory")
 
-// follow takes the ledger through the next commit.
-func (l *ledger) follow(ctx context.Context, t *stardust.Transaction) (err error) {
+// applyCommit applies the next commit to the ledger.
+func (l *ledger) applyCommit(ctx context.Context, t *stardust.Transaction) (err error) {
 	before := l.tree(ctx)
 	l.at, err = l.store.db.AsOf(t.ID)
 	if err != nil {
@@ -185,7 +185,7 @@ func (l *ledger) follow(ctx context.Context, t *stardust.Transaction) (err error
 func (l *ledger) followFile(ctx context.Context, t *stardust.Transaction) error {
 	last := l.records[len(l.records)-1]
 	var now stardust.Record
-	if !onlyRemoves(t, last.record.Entity) { // to find nothing, a look at the past tries every version
+	if !onlyRemoves(t, last.record.Entity) { // looking up a missing name in a past revision scans all its versions
 		found, err := l.store.find(l.tree(ctx), l.path)
 		switch {
 		case err == nil:
@@ -220,12 +220,12 @@ func onlyRemoves(t *stardust.Transaction, entity int64) (removes bool) {
 	return removes
 }
 
-// shown yields the records that are not deleted, the latest first. Each comes with the revision of
+// visibleRecords yields the records that are not deleted, the latest first. Each comes with the revision of
 // the delete marker that follows it, or zero.
-func (l *ledger) shown(yield func(r *keyRecord, marker int64) bool) {
+func (l *ledger) visibleRecords(yield func(r *keyRecord, marker int64) bool) {
 	var markers markerFinder
 	for _, r := range slices.Backward(l.records) {
-		marker := markers.next(r.stay)
+		marker := markers.next(r.revisionSpan)
 		if !r.deleted && !yield(r, marker) {
 			return
 		}
@@ -244,7 +244,7 @@ func (l *ledger) marker(id string) (before *keyRecord, revision int64) {
 	if revision == 0 || id != markerID(revision) {
 		return nil, 0
 	}
-	for r, marker := range l.shown {
+	for r, marker := range l.visibleRecords {
 		if marker == revision {
 			return r, revision
 		}

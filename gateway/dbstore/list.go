@@ -64,7 +64,7 @@ var errStop = errors.New("the list is not wanted any more")
 type lister struct {
 	bounds
 	store   *Store
-	ctx     context.Context //nolint:containedctx // no longer than a list
+	ctx     context.Context //nolint:containedctx // a lister lives only as long as one call
 	tree    stardust.Tree
 	shallow bool // yield directories rather than what is in them
 	yield   func(objectstore.ObjectMeta) bool
@@ -86,7 +86,7 @@ func (l *lister) run() error {
 	if checkPath(objectstore.Path(base)) != nil {
 		return nil // no object is there
 	}
-	record, err := l.tree.Resolve(l.store.in(objectstore.Path(base)))
+	record, err := l.tree.Resolve(l.store.treePath(objectstore.Path(base)))
 	switch {
 	case errors.Is(err, stardust.StatusNotFound), errors.Is(err, stardust.StatusInvalidArgument), err == nil && record.Kind != stardust.KindDirectory:
 		return nil
@@ -114,10 +114,10 @@ func (l *lister) directory(record stardust.Record, base string) error {
 // the order of its names; a directory "a" has the key "a/", after a file "a.b",
 // and is held back until then.
 func (l *lister) walk(entity int64, base string) error {
-	var held directories
-	from := l.first(base)
-	for _, name := range from.earlier() {
-		if err := l.lookup(entity, base, name, &held); err != nil {
+	var held directoryHeap
+	from := l.startIn(base)
+	for _, name := range from.earlierDirectories() {
+		if err := l.holdIfWanted(entity, base, name, &held); err != nil {
 			return err
 		}
 	}
@@ -126,7 +126,7 @@ func (l *lister) walk(entity int64, base string) error {
 		return err
 	}
 	if record != nil {
-		if err := l.meet(base, *record, &held); err != nil {
+		if err := l.visitChild(base, *record, &held); err != nil {
 			return err
 		}
 	}
@@ -134,14 +134,14 @@ func (l *lister) walk(entity int64, base string) error {
 		if err != nil {
 			return err
 		}
-		if beyond(base+record.Name, l.prefix) {
+		if isPastPrefix(base+record.Name, l.prefix) {
 			break
 		}
-		if err := l.meet(base, record, &held); err != nil {
+		if err := l.visitChild(base, record, &held); err != nil {
 			return err
 		}
 	}
-	return l.release(base, "", &held)
+	return l.listHeld(base, "", &held)
 }
 
 // child returns a directory's child by name, nil when there is none.
@@ -156,9 +156,9 @@ func (l *lister) child(entity int64, name string) (*stardust.Record, error) {
 	return &record, err
 }
 
-// lookup holds back the directory of that name, if it exists and may contain
+// holdIfWanted holds back the directory of that name, if it exists and may contain
 // what is wanted.
-func (l *lister) lookup(entity int64, base, name string, held *directories) error {
+func (l *lister) holdIfWanted(entity int64, base, name string, held *directoryHeap) error {
 	record, err := l.child(entity, name)
 	if err == nil && record != nil && record.Kind == stardust.KindDirectory && l.wantsBelow(base+name+"/") {
 		heap.Push(held, *record)
@@ -166,9 +166,10 @@ func (l *lister) lookup(entity int64, base, name string, held *directories) erro
 	return err
 }
 
-// meet takes the next child in the order of names.
-func (l *lister) meet(base string, record stardust.Record, held *directories) error {
-	if err := l.release(base, record.Name, held); err != nil {
+// visitChild handles the next child of a directory, in the order of names: it yields a file, or holds a directory back
+// until its key is due.
+func (l *lister) visitChild(base string, record stardust.Record, held *directoryHeap) error {
+	if err := l.listHeld(base, record.Name, held); err != nil {
 		return err
 	}
 	if record.Kind == stardust.KindDirectory {
@@ -183,8 +184,8 @@ func (l *lister) meet(base string, record stardust.Record, held *directories) er
 	return l.emit(base+record.Name, record)
 }
 
-// release lists the directories held that come before a name; all, for "".
-func (l *lister) release(base, before string, held *directories) error {
+// listHeld lists the held-back directories whose keys sort before a name, or all of them for "".
+func (l *lister) listHeld(base, before string, held *directoryHeap) error {
 	for len(*held) > 0 && (before == "" || (*held)[0].Name+"/" < before) {
 		record := heap.Pop(held).(stardust.Record)
 		key := base + record.Name + "/"
@@ -225,7 +226,7 @@ func (l *lister) emit(key string, record stardust.Record) error {
 		return err
 	}
 	if len(key) > objectstore.MaxPathLength {
-		return nil // no client could ask for it
+		return nil // no client could ask for so long a key
 	}
 	meta, err := l.store.meta(l.tree, objectstore.Path(key), record)
 	if err == nil && !l.yield(meta) {
@@ -234,14 +235,14 @@ func (l *lister) emit(key string, record stardust.Record) error {
 	return err
 }
 
-// directories are held in the order of their keys.
-type directories []stardust.Record
+// directoryHeap is a min-heap of directories, ordered by their keys.
+type directoryHeap []stardust.Record
 
-func (d directories) Len() int           { return len(d) }
-func (d directories) Less(i, j int) bool { return d[i].Name+"/" < d[j].Name+"/" }
-func (d directories) Swap(i, j int)      { d[i], d[j] = d[j], d[i] }
-func (d *directories) Push(x any)        { *d = append(*d, x.(stardust.Record)) }
-func (d *directories) Pop() any {
+func (d directoryHeap) Len() int           { return len(d) }
+func (d directoryHeap) Less(i, j int) bool { return d[i].Name+"/" < d[j].Name+"/" }
+func (d directoryHeap) Swap(i, j int)      { d[i], d[j] = d[j], d[i] }
+func (d *directoryHeap) Push(x any)        { *d = append(*d, x.(stardust.Record)) }
+func (d *directoryHeap) Pop() any {
 	last := (*d)[len(*d)-1]
 	*d = (*d)[:len(*d)-1]
 	return last
@@ -264,16 +265,16 @@ func (b bounds) wantsBelow(key string) bool {
 		(key > b.offset || strings.HasPrefix(b.offset, key))
 }
 
-// beyond reports whether no key from here on has the prefix.
-func beyond(key, prefix string) bool {
+// isPastPrefix reports whether no key from here on has the prefix.
+func isPastPrefix(key, prefix string) bool {
 	return key > prefix && !strings.HasPrefix(key, prefix) && !strings.HasPrefix(prefix, key)
 }
 
-// start is where a walk of a directory begins.
-type start struct{ name string }
+// walkStart is where a walk of a directory begins.
+type walkStart struct{ name string }
 
-// first returns the least name in a directory that may be wanted.
-func (b bounds) first(base string) start {
+// startIn returns the least name in a directory that may be wanted.
+func (b bounds) startIn(base string) walkStart {
 	after := func(bound string) string {
 		rest, ok := strings.CutPrefix(bound, base)
 		if !ok {
@@ -282,12 +283,12 @@ func (b bounds) first(base string) start {
 		name, _, _ := strings.Cut(rest, "/")
 		return name
 	}
-	return start{max(after(b.prefix), after(b.offset))}
+	return walkStart{max(after(b.prefix), after(b.offset))}
 }
 
-// earlier returns the names before the first that, as directories, come after it:
-// "a" before "a-b", since its key is "a/".
-func (s start) earlier() []string {
+// earlierDirectories returns the names that sort before the start, but whose keys as directories sort after it: "a" for "a-b",
+// since its key is "a/".
+func (s walkStart) earlierDirectories() []string {
 	var names []string
 	for i := 1; i < len(s.name); i++ {
 		if s.name[i] < '/' {

@@ -26,17 +26,17 @@ type uploads struct {
 	byID map[string]*upload
 }
 
-// upload is guarded by uploads.mu.
+// upload is a multipart upload in progress. uploads.mu guards it.
 type upload struct {
 	id        string
 	path      objectstore.Path
 	initiated time.Time
 	options   objectstore.MultipartOptions
 	parts     map[int]part
-	scratch   stardust.Scratch // holds their payloads
+	scratch   stardust.Scratch // holds the payloads of the parts
 }
 
-// part is a payload that no file names.
+// part is an uploaded part, stored as a payload that no file names.
 type part struct {
 	objectstore.Part
 	digest stardust.Digest
@@ -54,7 +54,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 	if options == nil {
 		options = &objectstore.MultipartOptions{}
 	}
-	if err := errors.Join(check(ctx, path), checkText(options.Attributes, options.Tags)); err != nil {
+	if err := errors.Join(checkKeys(ctx, path), checkText(options.Attributes, options.Tags)); err != nil {
 		return "", s.fail(op, path, err)
 	}
 	if _, err := s.tree(ctx); err != nil {
@@ -92,7 +92,7 @@ func (s *Store) UploadPart(ctx context.Context, path objectstore.Path, id string
 }
 
 func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (p part, err error) {
-	if err := errors.Join(check(ctx, path), body.Validate()); err != nil {
+	if err := errors.Join(checkKeys(ctx, path), body.Validate()); err != nil {
 		return p, err
 	}
 	if err := objectstore.CheckPartNumber(number); err != nil {
@@ -105,7 +105,7 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 		return p, err
 	}
 	sum := newMD5()
-	published, err := s.db.Tree().WithContext(u.scratch.Context(ctx)).Publish(io.TeeReader(&exact{r: body.Open(), left: body.Size()}, sum))
+	published, err := s.db.Tree().WithContext(u.scratch.Context(ctx)).Publish(io.TeeReader(&exactSizeReader{r: body.Open(), left: body.Size()}, sum))
 	if err != nil {
 		return p, err
 	}
@@ -114,7 +114,7 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 	s.uploads.mu.Lock()
 	defer s.uploads.mu.Unlock()
 	if _, err := s.uploads.find(path, id); err != nil {
-		return p, err // it was ended meanwhile
+		return p, err // the upload was completed or aborted meanwhile
 	}
 	u.parts[number] = p
 	return p, nil
@@ -134,14 +134,14 @@ func (s *Store) CompleteMultipart(ctx context.Context, path objectstore.Path, id
 }
 
 func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
-	if err := errors.Join(check(ctx, path), options.Mode.Validate(options.UpdateVersion)); err != nil {
+	if err := errors.Join(checkKeys(ctx, path), options.Mode.Validate(options.UpdateVersion)); err != nil {
 		return nil, err
 	}
 	s.uploads.mu.Lock()
 	u, err := s.uploads.find(path, id)
 	var chosen []part
 	if err == nil {
-		chosen, err = u.choose(parts)
+		chosen, err = u.selectParts(parts)
 	}
 	s.uploads.mu.Unlock()
 	if err != nil {
@@ -154,7 +154,7 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 		size, digests[i] = size+p.Size, p.digest
 	}
 	result, err := s.write(ctx, w, func(to *target) (stardust.Record, error) {
-		if err := to.keep(keptETag{ETag: partsETag(chosen), Size: &size}); err != nil {
+		if err := to.setETag(storedETag{ETag: partsETag(chosen), Size: &size}); err != nil {
 			return stardust.Record{}, err
 		}
 		if len(chosen) == 1 {
@@ -172,8 +172,8 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	return result, nil
 }
 
-// choose returns the parts that a completion names. The lock is held.
-func (u *upload) choose(parts []objectstore.Part) ([]part, error) {
+// selectParts returns the parts that a completion names. The lock is held.
+func (u *upload) selectParts(parts []objectstore.Part) ([]part, error) {
 	err := objectstore.CheckParts(parts, 0, func(number int) (objectstore.Part, bool, error) {
 		p, ok := u.parts[number]
 		return p.Part, ok, nil

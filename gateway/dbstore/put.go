@@ -20,7 +20,7 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	if options == nil {
 		options = &objectstore.PutOptions{}
 	}
-	err := errors.Join(check(ctx, path), options.Mode.Validate(options.UpdateVersion), body.Validate())
+	err := errors.Join(checkKeys(ctx, path), options.Mode.Validate(options.UpdateVersion), body.Validate())
 	if err != nil {
 		return nil, s.fail(objectstore.OpPut, path, err)
 	}
@@ -30,10 +30,10 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	result, err := s.write(ctx, write, func(to *target) (stardust.Record, error) {
 		content := body.Open()
-		if from, ok := s.published(content); ok {
+		if from, ok := s.sourceOfBody(content); ok {
 			return from.put(to)
 		}
-		return s.upload(ctx, to, &exact{r: content, left: body.Size()})
+		return s.upload(ctx, to, &exactSizeReader{r: content, left: body.Size()})
 	}, body.Size())
 	if err != nil {
 		return nil, s.fail(objectstore.OpPut, path, err)
@@ -59,16 +59,16 @@ type target struct {
 	etag    string
 }
 
-// keep makes the options store an ETag with the write's attributes.
-func (t *target) keep(etag keptETag) (err error) {
+// setETag makes the options store an ETag with the write's attributes.
+func (t *target) setETag(etag storedETag) (err error) {
 	t.etag = etag.ETag
-	t.options.Attributes, err = document(toWrite(t.attributes, t.tags, etag))
+	t.options.Attributes, err = document(attributesToWrite(t.attributes, t.tags, etag))
 	return err
 }
 
 // upload puts a body, whose MD5 becomes the ETag.
 func (s *Store) upload(ctx context.Context, to *target, body io.Reader) (record stardust.Record, err error) {
-	if err := to.tree.CheckPut(to.in, &to.options); err != nil { // before anything is read
+	if err := to.tree.CheckPut(to.in, &to.options); err != nil { // refuse before reading the body
 		return record, err
 	}
 	sum := newMD5()
@@ -82,7 +82,7 @@ func (s *Store) upload(ctx context.Context, to *target, body io.Reader) (record 
 	}
 	digest, err := upload.Digest()
 	if err == nil {
-		err = to.keep(keptETag{ETag: hex.EncodeToString(sum.Sum(nil)), SHA256: digest.String()})
+		err = to.setETag(storedETag{ETag: hex.EncodeToString(sum.Sum(nil)), SHA256: digest.String()})
 	}
 	if err != nil {
 		return record, err
@@ -90,7 +90,7 @@ func (s *Store) upload(ctx context.Context, to *target, body io.Reader) (record 
 	return to.tree.PutUpload(to.in, upload, &to.options)
 }
 
-// write stores an object with the content that put brings, after it has called keep.
+// write stores an object. put commits the content, and must first call target.setETag.
 func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.Record, error), size int64) (*objectstore.PutResult, error) {
 	tree, err := s.tree(ctx)
 	if err == nil {
@@ -102,11 +102,11 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 	if isFolder(w.path) {
 		return s.putFolder(ctx, w, size)
 	}
-	to := &target{write: w, tree: tree, in: s.in(w.path), options: s.putOptions()}
+	to := &target{write: w, tree: tree, in: s.treePath(w.path), options: s.putOptions()}
 	to.options.New = w.mode == objectstore.Create
 	if w.mode == objectstore.Update {
 		current, err := s.latest(ctx, w.path)
-		if errors.Is(err, objectstore.ErrNotFound) || err == nil && !expects(w.update, current) {
+		if errors.Is(err, objectstore.ErrNotFound) || err == nil && !matchesUpdate(w.update, current) {
 			return nil, fmt.Errorf("%w: the object has changed or is missing", objectstore.ErrPrecondition)
 		}
 		if err != nil {
@@ -124,24 +124,25 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 		_, noBucket := s.root(tree)
 		return nil, cmp.Or(noBucket, err)
 	case errors.Is(err, stardust.StatusInvalidArgument), status.HasCode(err, stardust.CodeOtherKind):
-		return nil, cmp.Or(s.obstacle(tree, w.path), err)
+		return nil, cmp.Or(s.kindConflictError(tree, w.path), err)
 	}
 	return nil, err
 }
 
-// putOptions make the directories of a key, but never the bucket, which may have been deleted meanwhile.
+// putOptions returns options that create the directories of a key, but never the bucket, which may have been deleted
+// meanwhile.
 func (s *Store) putOptions() stardust.PutOptions {
 	names := strings.FieldsFunc(s.dir, func(c rune) bool { return c == '/' })
 	return stardust.PutOptions{Parents: true, ExistingParents: len(names)}
 }
 
-// exact reads a body of just the promised size.
-type exact struct {
+// exactSizeReader reads a body, and fails if it is shorter or longer than its declared size.
+type exactSizeReader struct {
 	r    io.Reader
 	left int64
 }
 
-func (e *exact) Read(p []byte) (int, error) {
+func (e *exactSizeReader) Read(p []byte) (int, error) {
 	n, err := e.r.Read(p)
 	e.left -= int64(n)
 	switch {
@@ -159,12 +160,12 @@ func (s *Store) Copy(ctx context.Context, from, to objectstore.Path, options *ob
 	return s.fail(objectstore.OpCopy, from, err)
 }
 
-// copy returns the ETag of what it has copied.
+// copy copies an object, and returns the source's ETag.
 func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) (etag string, _ error) {
 	if options == nil {
 		options = &objectstore.CopyOptions{}
 	}
-	if err := check(ctx, from, to); err != nil {
+	if err := checkKeys(ctx, from, to); err != nil {
 		return "", err
 	}
 	if options.Mode == objectstore.Update {
@@ -194,22 +195,22 @@ func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *ob
 		_, err = s.Put(ctx, to, objectstore.Bytes(nil), &objectstore.PutOptions{Mode: w.mode, Attributes: w.attributes, Tags: w.tags})
 		return source.ETag, err
 	}
-	_, err = s.write(ctx, w, original{tree, record}.put, record.Size)
+	_, err = s.write(ctx, w, copySource{tree, record}.put, record.Size)
 	return source.ETag, err
 }
 
-// original is a file to be copied, and the state of the tree that it was found in.
-type original struct {
+// copySource is a file to be copied, and the state of the tree that it was found in.
+type copySource struct {
 	tree   stardust.Tree
 	record stardust.Record
 }
 
 // put writes the copy. It has the original's permissions and time, since S3 clients rename
 // by copying, and its ETag.
-func (from original) put(to *target) (stardust.Record, error) {
-	o, err := identify(from.tree, from.record)
+func (from copySource) put(to *target) (stardust.Record, error) {
+	o, err := objectOf(from.tree, from.record)
 	if err == nil {
-		err = to.keep(keptETag{ETag: o.etag, SHA256: from.record.Digest.String()})
+		err = to.setETag(storedETag{ETag: o.etag, SHA256: from.record.Digest.String()})
 	}
 	if err != nil {
 		return stardust.Record{}, err
@@ -220,7 +221,7 @@ func (from original) put(to *target) (stardust.Record, error) {
 	}
 	itself := to.update.Version == o.version
 	if !itself && (file.HasMode || file.Symlink || !file.ModTime.IsZero()) {
-		file.Mode &= fs.ModePerm // as cp does
+		file.Mode &= fs.ModePerm // drop setuid, setgid and sticky bits, as cp does
 		to.options.File = &file
 	}
 	return to.tree.PutPublished(to.in, from.record.Digest, &to.options)
@@ -232,7 +233,7 @@ func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *
 	if err == nil && from != to {
 		_, err = s.remove(ctx, from, etag)
 		if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrPrecondition) {
-			err = nil // another has deleted it, or written a new one
+			err = nil // another writer has deleted or replaced the source
 		}
 	}
 	return s.fail(objectstore.OpRename, from, err)

@@ -32,7 +32,7 @@ type shared struct {
 	times committed.Times
 	// retiring is held while versions are deleted: one call could bring back what another deletes.
 	retiring sync.Mutex
-	ledgers  ledgers // guarded by retiring
+	ledgers  ledgerCache // guarded by retiring
 }
 
 // Options are the options of [New].
@@ -131,14 +131,14 @@ func classify(err error) error {
 	return fmt.Errorf("%w: %w", sentinel, err)
 }
 
-// tree returns the present state, to write to, once the directory is there.
+// tree returns the latest tree, for writes. It fails if the store's directory is missing.
 func (s *Store) tree(ctx context.Context) (stardust.Tree, error) {
 	tree := s.db.Tree().WithContext(ctx)
 	_, err := s.root(tree)
 	return tree, err
 }
 
-// view returns a state that does not change.
+// view returns a snapshot of the latest tree. It fails if the store's directory is missing.
 func (s *Store) view(ctx context.Context) (stardust.Tree, error) {
 	snapshot, err := s.db.Snapshot()
 	if err != nil {
@@ -161,9 +161,9 @@ func (s *Store) root(tree stardust.Tree) (int64, error) {
 	return record.Entity, nil
 }
 
-// check returns ErrInvalidPath for a key that cannot be a tree path, and the error of
+// checkKeys returns ErrInvalidPath for a key that cannot be a tree path, and the error of
 // an ended context.
-func check(ctx context.Context, paths ...objectstore.Path) error {
+func checkKeys(ctx context.Context, paths ...objectstore.Path) error {
 	return objectstore.CheckPaths(ctx, checkPath, paths...)
 }
 
@@ -184,16 +184,16 @@ func invalidKey(format string, args ...any) error {
 	return &s3.KeyError{Err: objectstore.ErrInvalidPath, Reason: fmt.Sprintf(format, args...)}
 }
 
-// obstacle returns the ErrUnsupported of a key that another node is in the way of: a file in place of one of
+// kindConflictError returns the ErrUnsupported of a key that another node is in the way of: a file in place of one of
 // the key's directories, or a directory in place of its file. It returns nil if it finds neither.
-func (s *Store) obstacle(tree stardust.Tree, path objectstore.Path) error {
+func (s *Store) kindConflictError(tree stardust.Tree, path objectstore.Path) error {
 	const rule = "a database has no file and directory of one name"
 	for end := 1; end <= len(path); end++ {
 		isLast := end == len(path)
 		if !isLast && path[end] != '/' {
 			continue
 		}
-		record, err := tree.Resolve(s.in(path[:end]))
+		record, err := tree.Resolve(s.treePath(path[:end]))
 		isDirectory := record.Kind == stardust.KindDirectory
 		switch {
 		case err != nil:
@@ -210,8 +210,8 @@ func (s *Store) obstacle(tree stardust.Tree, path objectstore.Path) error {
 // isFolder reports whether a path names a directory.
 func isFolder(path objectstore.Path) bool { return strings.HasSuffix(string(path), "/") }
 
-// in returns the path in the database.
-func (s *Store) in(path objectstore.Path) string {
+// treePath returns the path in the database for an object's key.
+func (s *Store) treePath(path objectstore.Path) string {
 	p := strings.TrimSuffix(string(path), "/")
 	if s.dir == "" {
 		return p
@@ -222,7 +222,7 @@ func (s *Store) in(path objectstore.Path) string {
 // find returns the record of an object: a file or, for a path that ends in "/", a
 // directory that is an object. It returns ErrNotFound when there is none.
 func (s *Store) find(tree stardust.Tree, path objectstore.Path) (stardust.Record, error) {
-	record, err := tree.Resolve(s.in(path))
+	record, err := tree.Resolve(s.treePath(path))
 	switch {
 	case errors.Is(err, stardust.StatusNotFound), errors.Is(err, stardust.StatusInvalidArgument):
 		return record, objectstore.ErrNotFound // a file may be in the way
@@ -251,7 +251,7 @@ type setting struct {
 	attribute string
 }
 
-// load returns what save kept, nil for nothing.
+// load returns a bucket's stored configuration, or nil if it has none.
 func (b setting) load(ctx context.Context, name string) ([]byte, error) {
 	s := newStore(b.db, name, &b.shared, b.now)
 	tree := b.db.Tree().WithContext(ctx)
@@ -265,12 +265,12 @@ func (b setting) load(ctx context.Context, name string) ([]byte, error) {
 	}
 	text, ok := value.Text()
 	if !ok || text == "" {
-		return nil, nil // or another program's attribute of another form
+		return nil, nil // absent, or written by another program in another form
 	}
 	return []byte(text), nil
 }
 
-// save keeps the configuration, or none.
+// save stores a bucket's configuration. nil removes it.
 func (b setting) save(ctx context.Context, name string, document []byte) error {
 	s := newStore(b.db, name, &b.shared, b.now)
 	directory, err := s.root(b.db.Tree().WithContext(ctx))

@@ -48,7 +48,7 @@ func (l *versionLister) run(ctx context.Context) (err error) {
 	history, err := l.store.history(ctx, l.tree, objectstore.Path(base))
 	switch {
 	case errors.Is(err, stardust.StatusInvalidArgument), errors.Is(err, stardust.StatusNotFound):
-		return nil // nor there
+		return nil // no object was ever beneath the prefix
 	case err != nil:
 		return err
 	}
@@ -74,8 +74,8 @@ func (l *versionLister) walk(in stardust.PathHistory, base string) error {
 		}
 		return err
 	}
-	from := l.first(base)
-	for _, name := range from.earlier() {
+	from := l.startIn(base)
+	for _, name := range from.earlierDirectories() {
 		if h, err := in.Resolve(name); err == nil {
 			hold(h)
 		} else if !errors.Is(err, stardust.StatusInvalidArgument) {
@@ -86,7 +86,7 @@ func (l *versionLister) walk(in stardust.PathHistory, base string) error {
 		if err != nil {
 			return err
 		}
-		if beyond(base+h.Name, l.prefix) {
+		if isPastPrefix(base+h.Name, l.prefix) {
 			break
 		}
 		if err := release(h.Name); err != nil {
@@ -157,9 +157,9 @@ type pathVersion struct {
 	since  int64 // the revision that brought the record to the path
 }
 
-// stay is the revisions in which a record was at a key.
-type stay struct {
-	from, until int64 // until is zero while it lasts
+// revisionSpan is the revisions in which a record was at a key.
+type revisionSpan struct {
+	from, until int64 // until is zero while the record is at the key
 	deleted     bool
 	repeated    bool // a later record has the same id
 }
@@ -167,11 +167,11 @@ type stay struct {
 // markerFinder goes through the stays at a key, the latest first, and places the delete markers.
 type markerFinder struct {
 	later   int64 // when the stay after this one began
-	removal int64 // whose marker waits for a version to be shown with
+	removal int64 // the revision of a delete marker that waits for a version to be shown with
 }
 
 // next returns the revision of the marker that is shown with a stay, or zero.
-func (m *markerFinder) next(s stay) (marker int64) {
+func (m *markerFinder) next(s revisionSpan) (marker int64) {
 	if s.until != m.later {
 		m.removal = s.until
 	}
@@ -188,7 +188,7 @@ func (m *markerFinder) next(s stay) (marker int64) {
 
 // deletion returns the mark that says that a record was deleted as a version of a key.
 func (s *Store) deletion(key objectstore.Path, r stardust.Record) stardust.VersionMark {
-	return stardust.VersionMark{Entity: r.Entity, Revision: r.Revision, Key: s.in(key)}
+	return stardust.VersionMark{Entity: r.Entity, Revision: r.Revision, Key: s.treePath(key)}
 }
 
 // versionsOf yields the records and delete markers that a key shows, the latest first.
@@ -202,13 +202,13 @@ func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.P
 			}
 			v, deleted, err := s.describeVersion(now, key, at)
 			if errors.Is(err, stardust.StatusNotFound) {
-				continue // it was forgotten meanwhile
+				continue // the version was forgotten meanwhile
 			}
 			if err != nil {
 				yield(v, err)
 				return
 			}
-			removal := markers.next(stay{at.Since, at.Until, deleted, seen[v.Version]})
+			removal := markers.next(revisionSpan{at.Since, at.Until, deleted, seen[v.Version]})
 			seen[v.Version] = true
 			if deleted {
 				continue
@@ -240,7 +240,7 @@ func (s *Store) describeVersion(now stardust.Tree, key objectstore.Path, at star
 // isDeleted reports whether a client has deleted a record after it came to a key.
 func (s *Store) isDeleted(now stardust.Tree, key objectstore.Path, r stardust.Record, since int64) (bool, error) {
 	marked, err := now.MarkedAt(s.deletion(key, r))
-	return marked > since, err // its directory may have brought it back since
+	return marked > since, err // a move of its directory may have brought the record back since the mark
 }
 
 // marker returns the delete marker of a revision.
@@ -259,7 +259,7 @@ func (s *Store) allVersions(now stardust.Tree, key objectstore.Path, h stardust.
 		}
 		i, listed := index[v.Version]
 		switch {
-		case listed && list[i].record != v.record: // else its directory came back, and that counts
+		case listed && list[i].record != v.record: // an equal record came back with its directory, and keeps that later arrival
 			list[i].since = v.since
 		case !listed:
 			index[v.Version] = len(list)
@@ -278,9 +278,9 @@ func (s *Store) allVersions(now stardust.Tree, key objectstore.Path, h stardust.
 	return list, nil
 }
 
-// top returns the path in the database of the directory that a request is confined to: the
+// requestRoot returns the path in the database of the directory that a request is confined to: the
 // root of its grant if that lies within the store, or else the store's own.
-func (s *Store) top(ctx context.Context) string {
+func (s *Store) requestRoot(ctx context.Context) string {
 	root := strings.Trim(path.Clean("/"+grant.From(ctx).Root), "/")
 	if s.dir == "" || strings.HasPrefix(root, s.dir+"/") {
 		return root
@@ -290,8 +290,8 @@ func (s *Store) top(ctx context.Context) string {
 
 // history returns the history of a key beneath the directory that is the request's top now.
 func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore.Path) (stardust.PathHistory, error) {
-	top := &grant.Grant{Root: s.top(ctx)}
-	beneath, inside := top.Relative(s.in(key))
+	top := &grant.Grant{Root: s.requestRoot(ctx)}
+	beneath, inside := top.Relative(s.treePath(key))
 	if !inside {
 		return stardust.PathHistory{}, objectstore.ErrPermissionDenied
 	}
@@ -312,7 +312,7 @@ func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore
 
 // version returns the version of an object that has an id, and a tree that has it.
 func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore.Path, id string) (stardust.Tree, stardust.Record, error) {
-	// Unless a directory above it was moved since, it is found without the history.
+	// Unless a directory above the object has moved since, the version is found without reading the history.
 	snapshot, err := s.db.KeptFrom(revisionOf(id))
 	if err == nil {
 		then := snapshot.Tree().WithContext(ctx)
@@ -344,7 +344,7 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 // sameRoot reports whether a request's top is one directory in both trees. An earlier one of
 // its name may have been somebody else's.
 func (s *Store) sameRoot(ctx context.Context, then, now stardust.Tree) bool {
-	was, err1 := then.Resolve(s.top(ctx))
-	is, err2 := now.Resolve(s.top(ctx))
+	was, err1 := then.Resolve(s.requestRoot(ctx))
+	is, err2 := now.Resolve(s.requestRoot(ctx))
 	return err1 == nil && err2 == nil && was.Entity == is.Entity
 }
