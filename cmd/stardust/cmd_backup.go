@@ -24,7 +24,7 @@ appears only when complete. To back up a directory, use stardust import.`,
 		Example: `  stardust backup photos.stardust /mnt/backup/photos-2026-12.stardust`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if err := arguments(2, 2)(cmd, args); err != nil {
-				return ui.Usagef("%w; %s", err, backupOfDirectory(args))
+				return ui.Usagef("%w; %s", err, directoryBackupAdvice(args))
 			}
 			return nil
 		},
@@ -55,7 +55,7 @@ appears only when complete. To back up a directory, use stardust import.`,
 				return nil
 			})
 			if err != nil && ctx.Err() == nil && slices.ContainsFunc(args, isLocalDirectory) {
-				return fmt.Errorf("%s; %s", ui.Explain(err), backupOfDirectory(args))
+				return fmt.Errorf("%s; %s", ui.Explain(err), directoryBackupAdvice(args))
 			}
 			return err
 		},
@@ -69,8 +69,8 @@ func isLocalDirectory(path string) bool {
 	return err == nil && info.IsDir() && !open.IsBucket(path)
 }
 
-// backupOfDirectory is for those who take backup for what other programs call so.
-func backupOfDirectory(args []string) string {
+// directoryBackupAdvice returns advice for a user who gave backup a directory, as other backup programs expect.
+func directoryBackupAdvice(args []string) string {
 	file, dirs := "FILE", []string(nil)
 	for _, arg := range args {
 		if isLocalDirectory(arg) {

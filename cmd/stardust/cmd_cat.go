@@ -9,12 +9,12 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
-// reading is the range of bytes that cat prints.
-type reading struct{ offset, length int64 }
+// catRange is the range of bytes that cat prints.
+type catRange struct{ offset, length int64 }
 
 func newCatCommand(e *env) *cobra.Command {
 	var at revision
-	r := reading{length: -1}
+	r := catRange{length: -1}
 	cmd := &cobra.Command{
 		Use:   "cat FILE PATH...",
 		Short: "Print files to standard output",
@@ -29,7 +29,7 @@ verified against its digest before it is printed.`,
 			if r.offset < 0 || r.length < -1 {
 				return ui.Usagef("--offset and --length cannot be negative")
 			}
-			return e.Read(cmd.Context(), args[0], at.looking(args[1:]...), func(s *open.Session) error {
+			return e.Read(cmd.Context(), args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
 				for _, path := range args[1:] {
 					if err := r.print(e, s, path); err != nil {
 						return err
@@ -46,7 +46,7 @@ verified against its digest before it is printed.`,
 	return cmd
 }
 
-func (r reading) print(e *env, s *open.Session, path string) error {
+func (r catRange) print(e *env, s *open.Session, path string) error {
 	record, err := fileAt(s, path)
 	if err != nil {
 		return err

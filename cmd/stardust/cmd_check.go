@@ -28,16 +28,16 @@ type checkOutcome struct {
 	Nodes        int64    `json:"nodes"`
 	Versions     int64    `json:"versions"`
 	Transactions int64    `json:"transactions"`
-	Missing      int64    `json:"missing,omitempty"` // in the bucket only
+	Missing      int64    `json:"missing,omitempty"` // chunks that only the bucket has
 	Damaged      int64    `json:"damaged"`
 	Problems     []string `json:"problems,omitempty"`
 }
 
-// checking holds the flags of check.
-type checking struct{ json, repair, read bool }
+// checkFlags holds the flags of check.
+type checkFlags struct{ json, repair, read bool }
 
 func newCheckCommand(e *env) *cobra.Command {
-	var c checking
+	var c checkFlags
 	cmd := &cobra.Command{
 		Use:   "check FILE [COPY]",
 		Short: "Verify a database in a file or a bucket, or repair it",
@@ -81,11 +81,11 @@ programs do not, so check their buckets regularly.`,
 			case err != nil:
 				return err
 			case isBucket:
-				return c.bucket(cmd.Context(), e, at, argument(args, 1))
+				return c.checkBucket(cmd.Context(), e, at, argument(args, 1))
 			case c.repair && c.json:
 				return ui.Usage(errors.New("--repair and --json: choose one of them"))
 			}
-			return c.file(cmd.Context(), e, args[0], argument(args, 1))
+			return c.checkFile(cmd.Context(), e, args[0], argument(args, 1))
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
@@ -95,7 +95,7 @@ programs do not, so check their buckets regularly.`,
 	return cmd
 }
 
-func (c *checking) bucket(ctx context.Context, e *env, at open.Remote, other string) error {
+func (c *checkFlags) checkBucket(ctx context.Context, e *env, at open.Remote, other string) error {
 	f := fsck{read: c.read, json: c.json}
 	if info, err := os.Stat(other); err == nil && info.IsDir() {
 		return ui.Usagef("a bucket is mended from a database file; run stardust import originals.stardust %s, and name that file", ui.ShellWord(other))
@@ -107,7 +107,7 @@ func (c *checking) bucket(ctx context.Context, e *env, at open.Remote, other str
 	return f.check(ctx, e, at)
 }
 
-func (c *checking) file(ctx context.Context, e *env, file, other string) error {
+func (c *checkFlags) checkFile(ctx context.Context, e *env, file, other string) error {
 	e.AcceptMissingContent = true
 	damaged := false
 	next := "stardust check --repair " + ui.ShellWord(file)
@@ -115,7 +115,7 @@ func (c *checking) file(ctx context.Context, e *env, file, other string) error {
 		report, err := runCheck(ctx, e, s, c.json)
 		damaged = report.Damaged > 0
 		if damaged {
-			next = nextAfterCheck(ctx, s.DB, file, report)
+			next = adviceAfterCheck(ctx, s.DB, file, report)
 		}
 		return err
 	})
@@ -126,7 +126,7 @@ func (c *checking) file(ctx context.Context, e *env, file, other string) error {
 	case status.HasCode(err, stardust.CodeLogMissing) && !c.repair:
 		return fmt.Errorf("%s; run stardust check --repair --accept-missing-log %s", diagnosis(err), ui.ShellWord(file))
 	case err == nil && c.repair && e.AcceptMissingLog:
-		return e.Write(ctx, file, false, func(*open.Session) error { return nil }) // a writer makes that state the file's own
+		return e.Write(ctx, file, false, func(*open.Session) error { return nil }) // opening for writing makes the state without the lost log permanent
 	case !damaged && !unreadable || ctx.Err() != nil:
 		return err
 	case !c.repair && status.HasCode(err, stardust.CodeNotDatabase):
@@ -138,10 +138,10 @@ func (c *checking) file(ctx context.Context, e *env, file, other string) error {
 	return repair(ctx, e, file, other)
 }
 
-// nextAfterCheck returns the command to run for a damaged file.
-func nextAfterCheck(ctx context.Context, db *stardust.DB, file string, report *stardust.CheckReport) string {
+// adviceAfterCheck returns the command to run for a damaged file.
+func adviceAfterCheck(ctx context.Context, db *stardust.DB, file string, report *stardust.CheckReport) string {
 	mend := "stardust check --repair " + ui.ShellWord(file)
-	origin, _ := bucketdb.Origin(ctx, db) // what cannot be read is no advice
+	origin, _ := bucketdb.Origin(ctx, db) // an unreadable origin is left out of the advice
 	pushed, _ := bucketdb.Pushes(db)
 	switch {
 	case len(report.DamagedPayloads) == 0 && report.Missing > 0 && origin != "":
@@ -187,7 +187,7 @@ func runCheck(ctx context.Context, e *env, s *open.Session, asJSON bool) (*stard
 		}
 		err = e.PrintJSON(outcome)
 	} else if report.Damaged == 0 {
-		e.Println(checked(report))
+		e.Println(checkSummary(report))
 	}
 	if err == nil && report.Damaged > 0 {
 		err = errors.New(ui.Plural(report.Damaged, "thing is damaged", "things are damaged"))
@@ -195,8 +195,8 @@ func runCheck(ctx context.Context, e *env, s *open.Session, asJSON bool) (*stard
 	return report, err
 }
 
-// checked says what a check without problems saw.
-func checked(r *stardust.CheckReport) string {
+// checkSummary returns the summary of a check that found no problems.
+func checkSummary(r *stardust.CheckReport) string {
 	text := "No damage: " + ui.Plural(r.Chunks, "chunk", "chunks") + " (" + ui.Size(r.Bytes) + ") of " +
 		ui.Plural(r.Payloads, "payload", "payloads") + ", " +
 		ui.Plural(r.Nodes, "file and directory", "files and directories") + " with " +
@@ -208,8 +208,8 @@ func checked(r *stardust.CheckReport) string {
 	return text
 }
 
-// repair mends a damaged database from a copy, which may be empty. If damage remains, it puts what
-// is left in the database's place, and keeps the damaged one beside it.
+// repair mends a damaged database from the copy named by other, if any. If damage remains, it puts what is left in
+// the database's place, and keeps the damaged one beside it.
 func repair(ctx context.Context, e *env, file, other string) error {
 	if whole, err := mendContent(ctx, e, file, other); err != nil {
 		return err
@@ -232,7 +232,7 @@ func repair(ctx context.Context, e *env, file, other string) error {
 	}
 	lost := reportSalvage(e, &report.SalvageReport, file, false)
 	aside := report.Original
-	if _, err := os.Readlink(file); err != nil { // as it was typed
+	if _, err := os.Readlink(file); err != nil { // show the directory as the user typed it
 		aside = filepath.Join(filepath.Dir(file), filepath.Base(aside))
 	}
 	e.Printf("%s is repaired; the damaged one is %s.\n", e.Name(file), e.Name(aside))
@@ -300,7 +300,7 @@ func mendContent(ctx context.Context, e *env, file, other string) (whole bool, e
 func makeReadable(ctx context.Context, e *env, file string) error {
 	read := func() error { return e.Read(ctx, file, nil, func(*open.Session) error { return nil }) }
 	err := read()
-	for range 2 { // its head promises one length, and its tables may need more
+	for range 2 { // twice: the header promises one length, and the tables may need more
 		short, ok := errors.AsType[*container.TruncatedError](err)
 		if !ok {
 			break
@@ -313,8 +313,8 @@ func makeReadable(ctx context.Context, e *env, file string) error {
 	return err
 }
 
-// refetch reads the damaged content of a file with a bucket, by default its own, which replaces the damaged
-// chunks, and reports whether the file is whole then. Any other file is only read.
+// refetch replaces a file's damaged chunks with those from a bucket, by default the file's own, and reports whether
+// the file is whole then. A file without a bucket is only read.
 func refetch(ctx context.Context, e *env, file, bucket string) (whole bool, err error) {
 	var url string
 	var report *stardust.CheckReport

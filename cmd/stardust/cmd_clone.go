@@ -16,7 +16,7 @@ import (
 func newCloneCommand(e *env) *cobra.Command {
 	var at revision
 	var asJSON, lazy, plain, salvage bool
-	var keep keeping
+	var keep keepFlag
 	cmd := &cobra.Command{
 		Use:   "clone FROM FILE",
 		Short: "Create a database file from a bucket or another file",
@@ -61,7 +61,7 @@ is then 1. FILE is then a new database, which cannot push to that bucket or pull
 			if salvage {
 				return ui.Stopped(ctx, open.OnFullDisk(args[1], salvageClone(ctx, e, from, args[1], asJSON, &options)), "run the same command again to continue")
 			}
-			if options.At, err = at.in(ctx, e, from, nil); err != nil {
+			if options.At, err = at.resolveAtRemote(ctx, e, from, nil); err != nil {
 				return err
 			}
 			if options.URL, err = from.Absolute(); err != nil {
@@ -95,7 +95,7 @@ func runClone(ctx context.Context, e *env, from open.Remote, file string, asJSON
 					return err
 				}
 			}
-			return carry(e, "clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+			return runReplication(e, "clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 				options.Progress = progress
 				return bucketdb.CloneFile(ctx, other, file, options)
 			})
@@ -105,14 +105,14 @@ func runClone(ctx context.Context, e *env, from open.Remote, file string, asJSON
 		if err := checkPlainClone(ctx, e, store, file, options); err != nil {
 			return err
 		}
-		return carry(e, "clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+		return runReplication(e, "clone", "Cloned", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			options.Progress = progress
 			return bucketdb.Clone(ctx, store, file, options)
 		})
 	})
 }
 
-// checkPlainClone asks before a key that was given goes unused, since the bucket is not encrypted.
+// checkPlainClone warns or refuses if a key was given for a clone that will not be encrypted.
 func checkPlainClone(ctx context.Context, e *env, store objectstore.Store, file string, options *bucketdb.PullOptions) error {
 	_, encrypted := store.(*bucketdb.EncryptedStore)
 	if options.Encryption == nil && !options.Plain && !encrypted && e.Keys.Given() && open.CheckDatabase(ctx, store) == nil {
@@ -121,7 +121,7 @@ func checkPlainClone(ctx context.Context, e *env, store objectstore.Store, file 
 	return nil
 }
 
-// salvageClone is clone --salvage.
+// salvageClone runs clone --salvage.
 func salvageClone(ctx context.Context, e *env, from open.Remote, file string, asJSON bool, options *bucketdb.PullOptions) (err error) {
 	if from.File != "" {
 		return ui.Usagef("--salvage is for a bucket; stardust salvage reads a damaged file")
@@ -141,13 +141,13 @@ func salvageClone(ctx context.Context, e *env, from open.Remote, file string, as
 		}
 		if asJSON {
 			err = e.PrintJSON(struct {
-				carried
+				replicationOutcome
 				Damaged int64         `json:"damaged"`
 				Lost    []lostVersion `json:"lost,omitempty"`
-			}{carriedReport(&r.Report), r.Check.Damaged, lostVersions(r.Check)})
+			}{newReplicationOutcome(&r.Report), r.Check.Damaged, lostVersions(r.Check)})
 		} else {
 			printLost(e, r.Check)
-			e.Println(carriedText("clone", "Cloned", e.Name(open.Redacted(from.Text)), &r.Report))
+			e.Println(replicationSummary("clone", "Cloned", e.Name(open.Redacted(from.Text)), &r.Report))
 		}
 		switch {
 		case err != nil || r.Whole:

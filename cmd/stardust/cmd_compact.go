@@ -12,7 +12,7 @@ import (
 )
 
 func newCompactCommand(e *env) *cobra.Command {
-	var g collecting
+	var g gcFlags
 	cmd := &cobra.Command{
 		Use:   "compact FILE",
 		Short: "Give back the space of what was forgotten, in a file or a bucket",
@@ -44,7 +44,7 @@ frees the space.`,
 }
 
 // compact gives back the free space of a file or a bucket.
-func compact(ctx context.Context, e *env, file string, g *collecting) error {
+func compact(ctx context.Context, e *env, file string, g *gcFlags) error {
 	at, isBucket, err := bucketAt(file)
 	if err != nil {
 		return err
@@ -52,7 +52,7 @@ func compact(ctx context.Context, e *env, file string, g *collecting) error {
 	if isBucket {
 		return g.run(ctx, e, at)
 	}
-	if usual := usualCollecting(); g.dryRun || g.keep != usual.keep || g.repack != usual.repack {
+	if usual := defaultGCFlags(); g.dryRun || g.keep != usual.keep || g.repack != usual.repack {
 		return ui.Usagef("--dry-run, --keep and --repack are for a bucket; %s is a file", ui.Quote(file))
 	}
 	return e.Write(ctx, file, false, func(s *open.Session) error { return runCompact(ctx, s, e, g.json) })

@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/history"
 )
 
-// copyToOrFromDisk is for those who take cp for a way into or out of the database.
-const copyToOrFromDisk = "cp works within the database; put stores local files, and get copies files out"
+// cpAdvice is the advice for a user who tries to copy into or out of the database with cp.
+const cpAdvice = "cp works within the database; put stores local files, and get copies files out"
 
 func newCpCommand(e *env) *cobra.Command {
 	var at revision
@@ -32,7 +32,7 @@ existing file gets a new version, and an existing directory keeps its other entr
 		Args: func(cmd *cobra.Command, args []string) error {
 			err := arguments(3, -1)(cmd, args)
 			if err != nil {
-				return ui.Usagef("%w; %s", err, copyToOrFromDisk)
+				return ui.Usagef("%w; %s", err, cpAdvice)
 			}
 			return nil
 		},
@@ -50,7 +50,7 @@ existing file gets a new version, and an existing directory keeps its other entr
 }
 
 func runCp(ctx context.Context, e *env, s *open.Session, at *revision, sources []string, to string) error {
-	then, err := at.looking(sources...).View(s.DB, &e.Terminal)
+	then, err := at.forPaths(sources...).View(s.DB, &e.Terminal)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func runCp(ctx context.Context, e *env, s *open.Session, at *revision, sources [
 			return err
 		}
 	}
-	copied, conflicts := filled{}, int64(0)
+	copied, conflicts := placedSources{}, int64(0)
 	for i, pair := range pairs {
 		report, err := history.Copy(ctx, s.DB, from.Tree, pair.From, pair.To, &history.CopyOptions{Merge: true})
 		if err != nil {
@@ -87,7 +87,7 @@ func runCp(ctx context.Context, e *env, s *open.Session, at *revision, sources [
 // pairToCopy checks that a source exists, and returns it with the path of its copy.
 func pairToCopy(from *open.Session, source string, d destination, isFromPast bool) (history.Pair, error) {
 	r, err := resolvePath(from, source)
-	pair := history.Pair{From: source, To: d.at(r.Name)}
+	pair := history.Pair{From: source, To: d.pathFor(r.Name)}
 	if err == nil && pair.From == cleanPath(pair.To) && !isFromPast {
 		err = ui.About(absolute(source), errors.New("would be copied onto itself"))
 	}

@@ -48,7 +48,7 @@ without a key.`,
 	cmd.Flags().BoolVar(&plain, "plain", false, "for a bucket: accept a plain database there, although this machine knew the URL as encrypted")
 	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
 	cmd.Flags().StringVar(&compression, "compression", string(stardust.CompressionZstd), "how content is stored: zstd, or none")
-	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(compressions(), cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(compressions(), cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 	return cmd
 }
 

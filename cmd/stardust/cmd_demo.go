@@ -52,7 +52,8 @@ func runDemo(ctx context.Context, e *env, source string, f *demoFlags) error {
 			return err
 		}
 	}
-	// Its databases are plain, and what it imports is removed with its directory: no key, no index.
+	// The demo's commands get no key and no import index: its databases are not encrypted, and its files are
+	// temporary.
 	inner := func(t ui.Terminal) *env {
 		return &env{Opener: open.Opener{Terminal: t, LockTimeout: defaultLockTimeout}}
 	}

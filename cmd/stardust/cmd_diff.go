@@ -18,7 +18,7 @@ import (
 func newDiffCommand(e *env) *cobra.Command {
 	var asJSON bool
 	var size sizes
-	var local importing
+	var local importFlags
 	cmd := &cobra.Command{
 		Use:   "diff FILE REVISION1 REVISION2 [PATH]",
 		Short: "Show what changed between two revisions, or in a local directory",
@@ -50,7 +50,7 @@ extended attributes are compared only if --preserve lists them.`,
 			}
 			ctx := cmd.Context()
 			return e.Read(ctx, args[0], nil, func(s *open.Session) error {
-				if _, err := from.of(s.DB); len(args) < 3 && errors.Is(err, stardust.StatusInvalidArgument) {
+				if _, err := from.resolve(s.DB); len(args) < 3 && errors.Is(err, stardust.StatusInvalidArgument) {
 					return ui.Usagef("%s is not a local directory, and %s", ui.Quote(args[1]), ui.Explain(err))
 				}
 				differences, err := diffRevisions(ctx, e, s, &from, &to, cleanPath(argument(args, 3)))
@@ -78,7 +78,7 @@ extended attributes are compared only if --preserve lists them.`,
 type difference struct {
 	Change     history.Action `json:"change"`
 	Path       string         `json:"path"`
-	From       string         `json:"from,omitempty"` // where it was, when it moved
+	From       string         `json:"from,omitempty"` // the old path of a moved node
 	Before     *node          `json:"before,omitempty"`
 	After      *node          `json:"after,omitempty"`
 	Attributes []string       `json:"attributes,omitempty"`
@@ -129,11 +129,11 @@ func (d *difference) print(e *env, size *sizes, asJSON bool) error {
 
 // diffRevisions compares a part of the tree at two revisions.
 func diffRevisions(ctx context.Context, e *env, s *open.Session, from, to *revision, path string) ([]history.Difference, error) {
-	old, err := from.looking(path).View(s.DB, &e.Terminal)
+	old, err := from.forPaths(path).View(s.DB, &e.Terminal)
 	if err != nil {
 		return nil, err
 	}
-	now, err := to.looking(path).View(s.DB, &e.Terminal)
+	now, err := to.forPaths(path).View(s.DB, &e.Terminal)
 	if err != nil {
 		return nil, err
 	}

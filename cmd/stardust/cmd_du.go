@@ -28,8 +28,8 @@ the parts may add up to more than the total.`,
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return e.Read(ctx, args[0], at.looking(args[1:]...), func(s *open.Session) error {
-				all, err := measure(s.Tree.WithContext(ctx), cleanPath(argument(args, 1)), summary)
+			return e.Read(ctx, args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
+				all, err := diskUsage(s.Tree.WithContext(ctx), cleanPath(argument(args, 1)), summary)
 				if err != nil {
 					return err
 				}
@@ -45,9 +45,9 @@ the parts may add up to more than the total.`,
 	return cmd
 }
 
-// measure returns the usage of the directories in a path, unless only a summary is wanted, and
+// diskUsage returns the usage of the directories in a path, unless only a summary is wanted, and
 // then its own. The paths are absolute.
-func measure(tree stardust.Tree, path string, summary bool) ([]stardust.Usage, error) {
+func diskUsage(tree stardust.Tree, path string, summary bool) ([]stardust.Usage, error) {
 	top, err := tree.Resolve(path)
 	if err != nil {
 		return nil, err

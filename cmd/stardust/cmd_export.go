@@ -64,17 +64,17 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 			if len(args) == 3 {
 				path = cleanPath(args[1])
 			}
-			return e.Read(cmd.Context(), args[0], at.copying(path), func(s *open.Session) (err error) {
+			return e.Read(cmd.Context(), args[0], at.forCopyOf(path), func(s *open.Session) (err error) {
 				exclude.protect = options.Delete || options.DeleteExcluded
-				if options.Exclude, err = exclude.under(&e.Terminal, args[len(args)-1], localname.Unescape(path), hasBelow(s, path)); err != nil {
+				if options.Exclude, err = exclude.relativeTo(&e.Terminal, args[len(args)-1], localname.Unescape(path), hasBelow(s, path)); err != nil {
 					return err
 				}
 				keep.Owner = keep.Owner || options.NumericOwners
 				options.Preserve = keep.Preserve
 				options.KeyFiles = append([]string{e.Keys.PassphraseFile}, e.Keys.IdentityFiles...)
-				options.Source, options.Guards.OwnDirs = open.Redacted(args[0]), ownDirs(e, args[0])
+				options.Source, options.Guards.OwnDirs = open.Redacted(args[0]), databaseDirs(e, args[0])
 				options.Guards.Refuse = []string{stardust.CodeEmptySource, stardust.CodeOwnDirectory}
-				options.Guards.Warning = func(error) {} // of an unfinished run that --at names by its number
+				options.Guards.Warning = func(error) {} // no warning about an unfinished run that --at names by its number
 				if at.unfinished != 0 {
 					options.Guards.Refuse = stardust.AllGuards()
 				}
@@ -113,7 +113,7 @@ func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, 
 	}
 	defer collectLessOften()()
 	b := e.NewBar("export", 0)
-	summed := sum(ctx, s, r.Entity, b)
+	summed := countExportBytes(ctx, s, r.Entity, b)
 	options.Workers, options.Progress, options.Problem = t.workers, t.progress(b), t.problem(b)
 	options.Change = t.change(e, func(path string) string { return filepath.Join(to, path) }, options.DryRun)
 	verb, removed := "Exported", "removed"
@@ -145,9 +145,9 @@ func noticeMetadata(e *env, report *stardust.TransferReport, options *stardust.E
 	}
 }
 
-// sum counts the bytes for the bar, if it is shown, while the export goes on.
-// The caller calls the function returned to end it and wait for it.
-func sum(ctx context.Context, s *open.Session, entity int64, b *ui.Bar) (end func()) {
+// countExportBytes adds up the size of an export in the background, as the total of a visible progress bar. The caller must call
+// end, which stops the count and waits for it.
+func countExportBytes(ctx context.Context, s *open.Session, entity int64, b *ui.Bar) (end func()) {
 	if !b.Visible() {
 		return func() {}
 	}

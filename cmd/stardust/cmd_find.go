@@ -21,7 +21,7 @@ import (
 func newFindCommand(e *env) *cobra.Command {
 	var at revision
 	var l listing
-	var c conditions
+	var c findConditions
 	cmd := &cobra.Command{
 		Use:   "find FILE [PATH]",
 		Short: "Find files and directories by attribute, name, size, digest or age",
@@ -51,7 +51,7 @@ With all 64 digits, --digest uses an index to find the files that hold a payload
 				return ui.Usagef("--since latest: nothing is newer than that")
 			}
 			ctx := cmd.Context()
-			return e.Read(ctx, args[0], at.looking(args[1:]...), func(s *open.Session) error {
+			return e.Read(ctx, args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
 				return runFind(ctx, e, s, cleanPath(argument(args, 1)), &c, &l)
 			})
 		},
@@ -63,12 +63,12 @@ With all 64 digits, --digest uses an index to find the files that hold a payload
 	return cmd
 }
 
-func runFind(ctx context.Context, e *env, s *open.Session, path string, c *conditions, l *listing) error {
+func runFind(ctx context.Context, e *env, s *open.Session, path string, c *findConditions, l *listing) error {
 	_, err := resolvePath(s, path)
 	if err != nil && !c.deleted {
 		return suggestDeleted(err)
 	}
-	c.options.Since, err = c.since.of(s.DB)
+	c.options.Since, err = c.since.resolve(s.DB)
 	if err != nil {
 		return err
 	}
@@ -147,15 +147,15 @@ func findDeleted(ctx context.Context, e *env, s *open.Session, path string, opti
 	return nil
 }
 
-// conditions are the flags that say what find looks for.
-type conditions struct {
-	options    stardust.FindOptions // check adds what kind and size say
+// findConditions are the flags that say what find looks for.
+type findConditions struct {
+	options    stardust.FindOptions // completed from kind and size by check
 	kind, size string
 	since      revision
 	deleted    bool
 }
 
-func (c *conditions) addFlags(cmd *cobra.Command) {
+func (c *findConditions) addFlags(cmd *cobra.Command) {
 	o := &c.options
 	cmd.Flags().StringArrayVar(&o.Where, "where", nil, "only entries whose attributes meet this condition, such as owner=ada")
 	cmd.Flags().StringVar(&o.Name, "name", "", "match names against this pattern")
@@ -169,7 +169,7 @@ func (c *conditions) addFlags(cmd *cobra.Command) {
 }
 
 // check completes c.options, and refuses conditions that make no sense.
-func (c *conditions) check() error {
+func (c *findConditions) check() error {
 	switch c.kind {
 	case "":
 	case "f", "file":
@@ -188,7 +188,7 @@ func (c *conditions) check() error {
 	return c.parseSize()
 }
 
-func (c *conditions) parseSize() error {
+func (c *findConditions) parseSize() error {
 	if c.size == "" {
 		return nil
 	}

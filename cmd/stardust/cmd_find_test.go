@@ -8,7 +8,7 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-func isFound(t *testing.T, c *conditions, path string, r *stardust.Record) bool {
+func isFound(t *testing.T, c *findConditions, path string, r *stardust.Record) bool {
 	t.Helper()
 	query, err := stardust.ParseQuery(nil, &c.options)
 	if err != nil {
@@ -48,7 +48,7 @@ func TestSizesOfFind(t *testing.T) {
 		{text: "1k ", bytes: 1024},
 		{text: "1,500", bad: true},
 	} {
-		c := conditions{size: test.text}
+		c := findConditions{size: test.text}
 		err := c.check()
 		if (err != nil) != test.bad {
 			t.Errorf("%q: %v", test.text, err)
@@ -69,25 +69,25 @@ func TestFindNeedsEveryCondition(t *testing.T) {
 	file := stardust.Record{Name: "Photo.JPG", Kind: stardust.KindFile, Size: 2048, Revision: 7}
 	directory := stardust.Record{Name: "photos", Kind: stardust.KindDirectory, Revision: 3}
 	for _, test := range []struct {
-		c               conditions
+		c               findConditions
 		file, directory bool
 	}{
-		{conditions{}, true, true},
-		{conditions{options: options{Name: "*.JPG"}}, true, false},
-		{conditions{options: options{Name: "*.jpg"}}, false, false},
-		{conditions{options: options{IName: "PHOTO*"}}, true, true},
-		{conditions{options: options{IName: "*.{png,jpg}"}}, true, false},
-		{conditions{options: options{Path: "/a/*"}}, true, true},
-		{conditions{options: options{Path: "/**/Photo.*"}}, true, false},
-		{conditions{options: options{Path: "/*"}}, false, false},
-		{conditions{kind: "f"}, true, false},
-		{conditions{kind: "directory"}, false, true},
-		{conditions{size: "2K"}, true, false},
-		{conditions{size: "+2K"}, false, false},
-		{conditions{size: "-1M"}, true, false},
-		{conditions{size: "-1M", options: options{Name: "x"}}, false, false},
-		{conditions{options: options{Since: 3}}, true, false},
-		{conditions{options: options{Since: 7}}, false, false},
+		{findConditions{}, true, true},
+		{findConditions{options: options{Name: "*.JPG"}}, true, false},
+		{findConditions{options: options{Name: "*.jpg"}}, false, false},
+		{findConditions{options: options{IName: "PHOTO*"}}, true, true},
+		{findConditions{options: options{IName: "*.{png,jpg}"}}, true, false},
+		{findConditions{options: options{Path: "/a/*"}}, true, true},
+		{findConditions{options: options{Path: "/**/Photo.*"}}, true, false},
+		{findConditions{options: options{Path: "/*"}}, false, false},
+		{findConditions{kind: "f"}, true, false},
+		{findConditions{kind: "directory"}, false, true},
+		{findConditions{size: "2K"}, true, false},
+		{findConditions{size: "+2K"}, false, false},
+		{findConditions{size: "-1M"}, true, false},
+		{findConditions{size: "-1M", options: options{Name: "x"}}, false, false},
+		{findConditions{options: options{Since: 3}}, true, false},
+		{findConditions{options: options{Since: 7}}, false, false},
 	} {
 		if err := test.c.check(); err != nil {
 			t.Fatal(err)

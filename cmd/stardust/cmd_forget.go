@@ -24,12 +24,12 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// forget holds the flags of the command.
-type forget struct {
+// forgetCommand holds the flags and arguments of the forget command.
+type forgetCommand struct {
 	stardust.ForgetOptions
-	file        string           // without credentials
-	remotes     []stardust.Place // as they were before
-	paths       []purged
+	file        string           // the FILE argument, without credentials
+	remotes     []stardust.Place // the file's remotes before the command
+	paths       []purgeArgument
 	endSeries   []string
 	revision    revision
 	save, clear bool
@@ -42,7 +42,7 @@ type forget struct {
 }
 
 func newForgetCommand(e *env) *cobra.Command {
-	var f forget
+	var f forgetCommand
 	cmd := &cobra.Command{
 		Use:   "forget FILE [REMOTE]",
 		Short: "Forget old revisions, and free the space that only they used",
@@ -118,7 +118,7 @@ counts the bytes before compression.`,
 			if err := e.Write(ctx, args[0], false, run); err != nil || !f.compact {
 				return err
 			}
-			g := usualCollecting()
+			g := defaultGCFlags()
 			g.json = f.json
 			return compact(ctx, e, args[0], &g)
 		},
@@ -150,20 +150,20 @@ counts the bytes before compression.`,
 	return cmd
 }
 
-func (f *forget) parseArguments(args []string) error {
+func (f *forgetCommand) parseArguments(args []string) error {
 	f.file = open.Redacted(args[0])
 	f.DetachFrom = argument(args, 1)
 	switch {
 	case len(args) == 2 && !f.Detach:
 		return ui.Usagef("a second argument is the REMOTE of --detach; --path removes files from the history")
-	case len(args) == 2 && f.DetachFrom == "": // as from a variable that is not set
+	case len(args) == 2 && f.DetachFrom == "": // probably a shell variable that is not set
 		return ui.Usagef(`REMOTE is empty; stardust info lists the remotes, in the lines that begin with "place"`)
 	}
 	return nil
 }
 
-// parse completes the options.
-func (f *forget) parse(flags *pflag.FlagSet) error {
+// parse checks the flags of forget, and completes its options from them.
+func (f *forgetCommand) parse(flags *pflag.FlagSet) error {
 	flags.Visit(func(flag *pflag.Flag) {
 		f.given = f.given || strings.HasPrefix(flag.Name, "keep-") || slices.Contains([]string{"unnamed", "path", "pattern", "revision", "end-series"}, flag.Name)
 	})
@@ -184,7 +184,7 @@ func (f *forget) parse(flags *pflag.FlagSet) error {
 		}
 	}
 	switch {
-	case flags.Changed("in") && f.In == "": // as from a variable that is not set
+	case flags.Changed("in") && f.In == "": // probably a shell variable that is not set
 		return ui.Usagef("--in is empty; it takes a path in the database, such as /laptop2")
 	case f.In != "" && (f.paths != nil || f.oneRevision || f.Unnamed):
 		return ui.Usagef("--in limits the --keep rules; it does not go with --path, --revision or --unnamed")
@@ -202,12 +202,12 @@ func (f *forget) parse(flags *pflag.FlagSet) error {
 }
 
 // hasRules reports whether a --keep flag keeps anything.
-func (f *forget) hasRules() bool {
+func (f *forgetCommand) hasRules() bool {
 	return f.ForgetOptions != stardust.ForgetOptions{In: f.In, Unnamed: f.Unnamed, Detach: f.Detach, DetachFrom: f.DetachFrom, DryRun: f.DryRun}
 }
 
-// options returns those of the flags, which stand for the stored policies if they ask for nothing.
-func (f *forget) options(db *stardust.DB) (*stardust.ForgetOptions, error) {
+// options returns the options that the flags ask for. Flags that select nothing mean the stored policies.
+func (f *forgetCommand) options(db *stardust.DB) (*stardust.ForgetOptions, error) {
 	o := new(f.ForgetOptions)
 	o.Zone = time.Local
 	selects := f.hasRules() || f.Unnamed || f.paths != nil || f.oneRevision || f.endSeries != nil
@@ -236,7 +236,7 @@ func (f *forget) options(db *stardust.DB) (*stardust.ForgetOptions, error) {
 }
 
 // apply forgets or purges.
-func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.PurgeReport, error) {
+func (f *forgetCommand) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.PurgeReport, error) {
 	patterns, err := f.patterns(ctx, e, db)
 	if err != nil {
 		return nil, err
@@ -265,7 +265,7 @@ func (f *forget) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust
 	return &stardust.PurgeReport{ForgetReport: *report}, nil
 }
 
-func (f *forget) forgetOrEnd(ctx context.Context, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.ForgetReport, error) {
+func (f *forgetCommand) forgetOrEnd(ctx context.Context, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.ForgetReport, error) {
 	if f.endSeries != nil {
 		return db.EndSeries(ctx, f.endSeries, o)
 	}
@@ -273,7 +273,7 @@ func (f *forget) forgetOrEnd(ctx context.Context, db *stardust.DB, o *stardust.F
 }
 
 // checkNames refuses an unknown series or remote, before a policy is saved.
-func (f *forget) checkNames(ctx context.Context, db *stardust.DB) error {
+func (f *forgetCommand) checkNames(ctx context.Context, db *stardust.DB) error {
 	if f.endSeries == nil && f.DetachFrom == "" {
 		return nil
 	}
@@ -281,9 +281,9 @@ func (f *forget) checkNames(ctx context.Context, db *stardust.DB) error {
 	return err
 }
 
-// checkOthers refuses "--in /" in a bucket whose machines have directories of their own. That is what a
-// host name looks like that came out empty.
-func (f *forget) checkOthers(ctx context.Context, db *stardust.DB) error {
+// checkRootScope refuses "--in /" in a bucket whose machines have directories of their own. It is probably "--in /$HOST"
+// with an empty variable.
+func (f *forgetCommand) checkRootScope(ctx context.Context, db *stardust.DB) error {
 	if !f.inBucket || f.In != "/" {
 		return nil
 	}
@@ -297,7 +297,7 @@ func (f *forget) checkOthers(ctx context.Context, db *stardust.DB) error {
 }
 
 // clearPolicy removes one policy. The others may be other machines', and stay.
-func (f *forget) clearPolicy(ctx context.Context, e *env, db *stardust.DB) error {
+func (f *forgetCommand) clearPolicy(ctx context.Context, e *env, db *stardust.DB) error {
 	stored, unreadable := db.Retentions()
 	for i := range stored {
 		if stored[i].In != f.In {
@@ -313,11 +313,11 @@ func (f *forget) clearPolicy(ctx context.Context, e *env, db *stardust.DB) error
 	return db.RemoveRetention(ctx, f.In)
 }
 
-func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
+func (f *forgetCommand) run(ctx context.Context, e *env, s *open.Session) error {
 	if f.clear {
 		return f.clearPolicy(ctx, e, s.DB)
 	}
-	if err := f.checkOthers(ctx, s.DB); err != nil {
+	if err := f.checkRootScope(ctx, s.DB); err != nil {
 		return err
 	}
 	if err := f.readRemotes(ctx, s.DB); err != nil {
@@ -343,8 +343,9 @@ func (f *forget) run(ctx context.Context, e *env, s *open.Session) error {
 	return nil
 }
 
-// countInBucket replaces the bytes that a report has counted in the cache by those of the content.
-func (f *forget) countInBucket(db *stardust.DB, report *stardust.PurgeReport) error {
+// countInBucket corrects a report for a bucket: it gives the size of the forgotten content, not of what the local
+// cache held.
+func (f *forgetCommand) countInBucket(db *stardust.DB, report *stardust.PurgeReport) error {
 	if !f.inBucket {
 		return nil
 	}
@@ -376,8 +377,8 @@ func describeForget(f *bucketdb.Forget) string {
 	return fmt.Sprintf("%s  at revision %d: %s", f.Time.Local().Format(time.DateTime), f.Revision, strings.Join(parts, "; "))
 }
 
-// forgets ends the log of a bucket with the forgets that can still be undone, since these make no revision.
-func (h *logFlags) forgets(ctx context.Context, e *env, db *stardust.DB, file string) error {
+// printForgets ends the log of a bucket with the forgets that can still be undone, since these make no revision.
+func (h *logFlags) printForgets(ctx context.Context, e *env, db *stardust.DB, file string) error {
 	at, isBucket, err := bucketAt(file)
 	if err != nil || !isBucket {
 		return err
@@ -397,20 +398,20 @@ func (h *logFlags) forgets(ctx context.Context, e *env, db *stardust.DB, file st
 	})
 }
 
-// purged is an argument of --path or --pattern. Their order matters, since the last one that matches decides.
-type purged struct {
+// purgeArgument is an argument of --path or --pattern. Their order matters, since the last one that matches decides.
+type purgeArgument struct {
 	text      string
-	isPattern bool // it is never taken for a stored path
+	isPattern bool // given with --pattern, so never taken for a literal path
 }
 
-// purgeFlag implements pflag.Value for one of the two flags.
+// purgeFlag implements pflag.Value for --path or --pattern, which share one list.
 type purgeFlag struct {
-	all       *[]purged
+	all       *[]purgeArgument
 	isPattern bool
 }
 
 func (f purgeFlag) Set(text string) error {
-	*f.all = append(*f.all, purged{text, f.isPattern})
+	*f.all = append(*f.all, purgeArgument{text, f.isPattern})
 	return nil
 }
 
@@ -418,8 +419,8 @@ func (purgeFlag) String() string { return "" }
 
 func (purgeFlag) Type() string { return "stringArray" }
 
-// patterns returns those of the purge.
-func (f *forget) patterns(ctx context.Context, e *env, db *stardust.DB) (patterns []string, err error) {
+// patterns returns the patterns to purge, from --path and --pattern.
+func (f *forgetCommand) patterns(ctx context.Context, e *env, db *stardust.DB) (patterns []string, err error) {
 	for _, one := range f.paths {
 		pattern := one.text
 		if !one.isPattern {
@@ -484,7 +485,7 @@ func matchesOthers(ctx context.Context, db *stardust.DB, pattern, exact string) 
 	switch {
 	case errors.Is(err, stardust.StatusNotFound):
 		return false, nil
-	case errors.Is(err, stardust.StatusInvalidArgument): // it has found files, and refuses to take them
+	case errors.Is(err, stardust.StatusInvalidArgument): // the purge has found files, and refuses to remove them
 		return true, nil
 	}
 	return err == nil, err
@@ -492,7 +493,7 @@ func matchesOthers(ctx context.Context, db *stardust.DB, pattern, exact string) 
 
 // readRemotes reads the file's remotes, and finds REMOTE among them. The remotes of a bucket's cache are not the
 // user's.
-func (f *forget) readRemotes(ctx context.Context, db *stardust.DB) (err error) {
+func (f *forgetCommand) readRemotes(ctx context.Context, db *stardust.DB) (err error) {
 	if !f.inBucket {
 		f.remotes, err = db.Places(ctx)
 	}
@@ -508,7 +509,7 @@ func recordedName(remotes []stardust.Place, text string) string {
 	spellings := []string{text}
 	typed, err := open.FindRemote(text)
 	if err == nil {
-		name, _ := typed.Absolute() // or it matches none
+		name, _ := typed.Absolute() // on failure the name matches no remote
 		spellings = append(spellings, name)
 	}
 	for _, remote := range remotes {
@@ -533,12 +534,12 @@ func describeRemote(e *env, remote stardust.Place) string {
 }
 
 // detaches reports whether the command detaches the file from a remote.
-func (f *forget) detaches(remote stardust.Place) bool {
+func (f *forgetCommand) detaches(remote stardust.Place) bool {
 	return f.Detach && (f.DetachFrom == "" || f.DetachFrom == remote.Name)
 }
 
 // noticeOrigin tells of an origin that could not be detached.
-func (f *forget) noticeOrigin(ctx context.Context, e *env, db *stardust.DB) {
+func (f *forgetCommand) noticeOrigin(ctx context.Context, e *env, db *stardust.DB) {
 	if !slices.ContainsFunc(f.remotes, func(p stardust.Place) bool { return p.Origin && f.detaches(p) }) {
 		return
 	}
@@ -548,7 +549,7 @@ func (f *forget) noticeOrigin(ctx context.Context, e *env, db *stardust.DB) {
 	}
 }
 
-func (f *forget) printRemotes(e *env) {
+func (f *forgetCommand) printRemotes(e *env) {
 	for _, remote := range f.remotes {
 		switch {
 		case f.detaches(remote):

@@ -35,7 +35,7 @@ type fsckOutcome struct {
 	Lost         []lostVersion `json:"lost,omitempty"`
 	// Repaired counts the problems that --repair has mended.
 	Repaired int64 `json:"repaired,omitempty"`
-	// Resent counts the lost commits that it has sent from the cache.
+	// Resent counts the lost commits that --repair has sent from the cache.
 	Resent int64 `json:"resent,omitempty"`
 	// NotRepeated has a command for each lost forget, purge and policy.
 	NotRepeated []string `json:"notRepeated,omitempty"`
@@ -48,7 +48,7 @@ type lostVersion struct {
 	Current  bool   `json:"current"`
 }
 
-// fsck holds the flags of the command.
+// fsck holds the flags of the fsck command.
 type fsck struct {
 	read, json bool
 	repair     string
@@ -95,7 +95,7 @@ content is sent again. A damaged log is replaced by a snapshot of the file's tab
 func (f *fsck) check(ctx context.Context, e *env, at open.Remote) error {
 	f.mends = f.mends || f.repair != ""
 	var cache *bucketdb.Cache
-	// The check says why the bucket does not open.
+	// If the bucket does not open, the check below reports why.
 	_ = at.InStore(ctx, &e.Opener, false, func(store objectstore.Store) error {
 		cache = at.Cache(store)
 		return nil
@@ -113,13 +113,13 @@ func (f *fsck) check(ctx context.Context, e *env, at open.Remote) error {
 	return e.ReadBeside(ctx, file, func(db *stardust.DB) error { return f.run(ctx, e, at, db) })
 }
 
-// next returns the command to run for the damage that is left.
-func (f *fsck) next(at open.Remote, left *bucketdb.CheckReport) string {
+// nextStepAdvice returns the command to run for the damage that is left.
+func (f *fsck) nextStepAdvice(at open.Remote, left *bucketdb.CheckReport) string {
 	url := ui.ShellWord(open.Redacted(at.Text))
-	if f.mends && onlyLost(left) {
+	if f.mends && hasOnlyLostCommits(left) {
 		return " still; run this again, or give up those commits with stardust check --accept-missing-log " + url
 	}
-	if onlyLost(left) {
+	if hasOnlyLostCommits(left) {
 		return ". " + ui.LostChoices(url)
 	}
 	if !f.mends {
@@ -132,12 +132,13 @@ func (f *fsck) next(at open.Remote, left *bucketdb.CheckReport) string {
 	return " still; unless another file has the content, take what is left: run stardust clone --salvage " + url + " rescued.stardust"
 }
 
-// onlyLost reports whether all that is wrong is that the cache has lost commits. They are the last problems.
-func onlyLost(r *bucketdb.CheckReport) bool {
+// hasOnlyLostCommits reports whether the only problem is that the bucket has lost commits which the cache has. A report lists
+// such problems last.
+func hasOnlyLostCommits(r *bucketdb.CheckReport) bool {
 	return len(r.Problems) > 0 && errors.Is(r.Problems[0], bucketdb.ErrLostCommits)
 }
 
-// run checks, or repairs. db may be nil.
+// run checks a bucket, or repairs it. db, which may be nil, is a file to repair from.
 func (f *fsck) run(ctx context.Context, e *env, at open.Remote, db *stardust.DB) error {
 	return at.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) (err error) {
 		b := e.NewBar("fsck", 0)
@@ -150,7 +151,7 @@ func (f *fsck) run(ctx context.Context, e *env, at open.Remote, db *stardust.DB)
 		} else {
 			done, err = bucketdb.Repair(ctx, db, store, options)
 		}
-		if err == nil && done.Found != done.Left && onlyLost(done.Left) { // only the mended log can take them
+		if err == nil && done.Found != done.Left && hasOnlyLostCommits(done.Left) { // lost commits can be sent only once the log is repaired
 			err = f.resolveLostCommits(ctx, e, options.Cache, store)
 			if err == nil {
 				done.Left, err = bucketdb.Check(ctx, store, options)
@@ -164,7 +165,7 @@ func (f *fsck) run(ctx context.Context, e *env, at open.Remote, db *stardust.DB)
 	})
 }
 
-// checkOptions returns those of a check that shows its progress and its problems.
+// checkOptions returns options with which a check shows its progress and its problems on a bar.
 func checkOptions(b *ui.Bar, read bool) *bucketdb.CheckOptions {
 	return &bucketdb.CheckOptions{
 		Read:    read,
@@ -189,7 +190,7 @@ func (f *fsck) report(e *env, at open.Remote, done *bucketdb.RepairReport) (err 
 		outcome := fsckOutcome{
 			r.Revision, r.Batches, r.Packs, r.Chunks, r.Payloads, r.Transactions,
 			r.Bytes, r.Stored, r.Unnamed, r.Bundles, r.Snapshots, r.Damaged, nil, lostVersions(r), max(0, done.Found.Damaged-r.Damaged),
-			f.resentCommits(), f.notRepeated(at),
+			f.resentCommits(), f.commandsToRepeat(at),
 		}
 		for _, problem := range r.Problems {
 			outcome.Problems = append(outcome.Problems, ui.Explain(problem))
@@ -204,13 +205,13 @@ func (f *fsck) report(e *env, at open.Remote, done *bucketdb.RepairReport) (err 
 			e.Println("A snapshot now stands for the damaged log.")
 		}
 		if printLost(e, r); r.Damaged == 0 {
-			e.Println(fscked(r, f.read))
+			e.Println(fsckSummary(r, f.read))
 		}
 	}
 	if err != nil || r.Damaged == 0 {
 		return err
 	}
-	return errors.New(ui.Plural(r.Damaged, "thing is damaged", "things are damaged") + f.next(at, r))
+	return errors.New(ui.Plural(r.Damaged, "thing is damaged", "things are damaged") + f.nextStepAdvice(at, r))
 }
 
 func lostVersions(r *bucketdb.CheckReport) (files []lostVersion) {
@@ -231,8 +232,8 @@ func printLost(e *env, r *bucketdb.CheckReport) {
 	}
 }
 
-// fscked says what a check without problems saw.
-func fscked(r *bucketdb.CheckReport, read bool) string {
+// fsckSummary returns the summary of a bucket's check that found no problems.
+func fsckSummary(r *bucketdb.CheckReport, read bool) string {
 	text := "No damage: " + ui.Plural(r.Batches, "batch", "batches") + " up to revision " + strconv.FormatInt(r.Revision, 10) + ", " +
 		ui.Plural(r.Packs, "pack", "packs") + " of " + ui.Plural(r.Chunks, "chunk", "chunks")
 	if read {
@@ -281,8 +282,8 @@ func (f *fsck) resentCommits() (n int64) {
 	return n
 }
 
-// notRepeated returns a command for each forget, purge and policy that a repair has left out.
-func (f *fsck) notRepeated(at open.Remote) (commands []string) {
+// commandsToRepeat returns a command for each forget, purge and policy that a repair has left out.
+func (f *fsck) commandsToRepeat(at open.Remote) (commands []string) {
 	forget := "stardust forget " + ui.ShellWord(open.Redacted(at.Text))
 	for _, report := range f.resent {
 		for _, path := range report.Purged {
@@ -299,7 +300,7 @@ func (f *fsck) notRepeated(at open.Remote) (commands []string) {
 	return commands
 }
 
-// flagsOfPolicy returns those of the forget that stores a policy, or removes it if it has no rules.
+// flagsOfPolicy returns the flags with which forget stores a policy, or removes it if it has no rules.
 func flagsOfPolicy(o *stardust.ForgetOptions) string {
 	var flags strings.Builder
 	if o.In != "" {
@@ -333,7 +334,7 @@ func (f *fsck) printResent(e *env, at open.Remote) {
 			printRescueConflict(e, c)
 		}
 	}
-	commands := f.notRepeated(at)
+	commands := f.commandsToRepeat(at)
 	if len(commands) > 0 {
 		e.Println("The bucket also lost a forget, a purge or a policy. A repair repeats none of these. If you still want them, run:")
 	}

@@ -16,14 +16,14 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// collected is a report of gc as --json prints it.
-type collected struct {
+// gcOutcome is a report of gc as --json prints it.
+type gcOutcome struct {
 	DryRun bool  `json:"dryRun"`
 	Packs  int64 `json:"packs"`
 	Bytes  int64 `json:"bytes"`
 	Young  int64 `json:"young"`
 	Named  int64 `json:"named"`
-	// Snapshots are old ones, which only save time.
+	// Snapshots counts the old snapshots that were deleted. They only save time.
 	Snapshots int64 `json:"snapshots"`
 	Bundles   int64 `json:"bundles,omitempty"`
 	Repacked  int64 `json:"repacked,omitempty"`
@@ -33,22 +33,22 @@ type collected struct {
 	Stay      int64 `json:"stay,omitempty"`
 	Spared    int64 `json:"spared,omitempty"`
 	Locked    int64 `json:"locked,omitempty"`
-	// Tombstones are old ones that were deleted.
+	// Tombstones counts the old tombstones that were deleted.
 	Tombstones int64 `json:"tombstones,omitempty"`
 	// Final are the forgets that cannot be undone any more.
 	Final []bucketdb.Forget `json:"final,omitempty"`
 }
 
-// collecting holds the flags of gc, which compact has too.
-type collecting struct {
+// gcFlags holds the flags of gc, which compact has too.
+type gcFlags struct {
 	dryRun, json bool
 	merge        bool
 	keep         time.Duration
 	repack       string
-	tombstones   time.Duration // as bucketdb.GCOptions.KeepTombstones has it
+	tombstones   time.Duration // the value for bucketdb.GCOptions.KeepTombstones
 }
 
-// tombstoneAge returns a flag as bucketdb.GCOptions.KeepTombstones has it. Without the flag they stay for good.
+// tombstoneAge converts a flag to bucketdb.GCOptions.KeepTombstones. Without the flag, tombstones are never deleted.
 func tombstoneAge(cmd *cobra.Command, flag string, age time.Duration) (time.Duration, error) {
 	switch {
 	case !cmd.Flags().Changed(flag):
@@ -59,12 +59,12 @@ func tombstoneAge(cmd *cobra.Command, flag string, age time.Duration) (time.Dura
 	return graceOf(age), nil
 }
 
-// usualCollecting is gc without flags.
-func usualCollecting() collecting { return collecting{keep: 24 * time.Hour, repack: "thin"} }
+// defaultGCFlags returns the default values of gc's flags.
+func defaultGCFlags() gcFlags { return gcFlags{keep: 24 * time.Hour, repack: "thin"} }
 
 // addFlags adds the flags, whose help begins with scope.
-func (g *collecting) addFlags(cmd *cobra.Command, scope string) {
-	usual := usualCollecting()
+func (g *gcFlags) addFlags(cmd *cobra.Command, scope string) {
+	usual := defaultGCFlags()
 	cmd.Flags().BoolVarP(&g.dryRun, "dry-run", "n", false, scope+"only report what would be deleted")
 	ageVar(cmd.Flags(), &g.keep, "keep", usual.keep, scope+"spare what was forgotten or written less than this long ago")
 	cmd.Flags().StringVar(&g.repack, "repack", usual.repack, scope+"which `packs` to rewrite without their forgotten content: thin, all or none")
@@ -72,7 +72,7 @@ func (g *collecting) addFlags(cmd *cobra.Command, scope string) {
 }
 
 // run collects the garbage of a bucket.
-func (g *collecting) run(ctx context.Context, e *env, at open.Remote) error {
+func (g *gcFlags) run(ctx context.Context, e *env, at open.Remote) error {
 	if g.keep < 0 {
 		return ui.Usagef("--keep %v: it cannot be negative", g.keep)
 	}
@@ -86,7 +86,7 @@ func (g *collecting) run(ctx context.Context, e *env, at open.Remote) error {
 }
 
 func newGCCommand(e *env) *cobra.Command {
-	var g collecting
+	var g gcFlags
 	cmd := &cobra.Command{
 		Use:   "gc URL",
 		Short: "Free the space of forgotten revisions and interrupted pushes in a bucket",
@@ -143,7 +143,7 @@ the bucket has locked against deletion stay until a later gc.`,
 	return cmd
 }
 
-func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb.Cache, g *collecting, packs bucketdb.Repack) error {
+func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb.Cache, g *gcFlags, packs bucketdb.Repack) error {
 	dryRun, asJSON := g.dryRun, g.json
 	b := e.NewBar("gc", 0)
 	options := &bucketdb.GCOptions{Grace: graceOf(g.keep), Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
@@ -161,8 +161,8 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 	}
 	options.Planned = func(plan bucketdb.GCReport) {
 		b.SetTotal(plan.Written)
-		if !dryRun && !asJSON && frees(&plan) {
-			e.Println("Will free " + ui.Size(freed(&plan)) + ".")
+		if !dryRun && !asJSON && gcChangesBucket(&plan) {
+			e.Println("Will free " + ui.Size(freedBytes(&plan)) + ".")
 			if plan.Repacked > 0 {
 				e.Println("Will " + rewriteText(&plan) + ".")
 			}
@@ -178,22 +178,22 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 		return ui.Stopped(ctx, err, "run the same command again to continue")
 	}
 	if asJSON {
-		return e.PrintJSON(collected{dryRun, r.Packs, r.Bytes, r.Young, r.Named, r.Snapshots, r.Bundles, r.Repacked, r.Written, r.Batches, r.LogBytes, r.Stay, r.Spared, r.Locked, r.Tombstones, final})
+		return e.PrintJSON(gcOutcome{dryRun, r.Packs, r.Bytes, r.Young, r.Named, r.Snapshots, r.Bundles, r.Repacked, r.Written, r.Batches, r.LogBytes, r.Stay, r.Spared, r.Locked, r.Tombstones, final})
 	}
 	e.Println(gcText(r, dryRun))
 	return nil
 }
 
-// graceOf returns --keep as bucketdb.GCOptions has it, where zero means the default.
+// graceOf converts --keep for bucketdb.GCOptions, where zero would mean the default.
 func graceOf(keep time.Duration) time.Duration { return cmp.Or(keep, -1) }
 
-// frees reports whether a gc changes anything.
-func frees(r *bucketdb.GCReport) bool {
+// gcChangesBucket reports whether a gc changes anything.
+func gcChangesBucket(r *bucketdb.GCReport) bool {
 	return r.Packs+r.Batches+r.Snapshots+r.Bundles+r.Tombstones+r.Written > 0
 }
 
-// freed returns by how many bytes a gc shrinks the bucket.
-func freed(r *bucketdb.GCReport) int64 { return max(0, r.Bytes+r.LogBytes-r.Written) }
+// freedBytes returns by how many bytes a gc shrinks the bucket.
+func freedBytes(r *bucketdb.GCReport) int64 { return max(0, r.Bytes+r.LogBytes-r.Written) }
 
 // rewriteText says what a plan will cost in traffic.
 func rewriteText(plan *bucketdb.GCReport) string {
@@ -240,7 +240,7 @@ func gcText(r *bucketdb.GCReport, dryRun bool) string {
 		text += "\n" + tense("Deleted ", "Would delete ") + ui.Plural(r.Tombstones, "old tombstone", "old tombstones") + "."
 	}
 	if r.Written > 0 {
-		text += "\n" + tense("Freed ", "Would free ") + ui.Size(freed(r)) + " in all, after writing " + ui.Size(r.Written) + "."
+		text += "\n" + tense("Freed ", "Would free ") + ui.Size(freedBytes(r)) + " in all, after writing " + ui.Size(r.Written) + "."
 	}
 	if r.Spared > 0 {
 		text += "\n" + ui.Plural(r.Spared, "forget is", "forgets are") + " newer than --keep, and can still be undone; a later run frees the space."

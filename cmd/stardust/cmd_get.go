@@ -42,7 +42,7 @@ printed.`,
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			return e.Read(ctx, args[0], at.looking(args[1]), func(s *open.Session) (err error) {
+			return e.Read(ctx, args[0], at.forPaths(args[1]), func(s *open.Session) (err error) {
 				if deleted {
 					if s, err = withDeleted(ctx, e, s, args[1]); err != nil {
 						return err
@@ -157,7 +157,7 @@ func saveLocal(content contentFunc, b *ui.Bar, directory, name string, kept *att
 	write := func(w io.Writer) (int64, error) {
 		if old != nil {
 			similar, err := localfs.OpenRegular(root, name, old)
-			if err == nil { // or else all is fetched
+			if err == nil { // without the old file to reuse, all content is fetched
 				defer similar.Close()
 				return content(w, similar)
 			}

@@ -23,15 +23,15 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// importing holds the flags of import.
-type importing struct {
+// importFlags holds the flags of import.
+type importFlags struct {
 	transferFlags
 	file       string // the database, as it was given
 	delete     bool
 	patterns   patterns
 	skipCaches bool
 	oneDevice  bool
-	excluded   bool // removed, too
+	excluded   bool // excluded files are deleted too
 	allowEmpty bool
 	strict     bool
 	dryRun     bool
@@ -40,12 +40,12 @@ type importing struct {
 	tag        string
 	job        jobFlags
 	preserve   preserve
-	time       time.Time // of the commits; zero means the present
+	time       time.Time // the time to give the commits; zero means the present
 	detailed   bool      // exit with ui.ExitPartial
 }
 
 func newImportCommand(e *env) *cobra.Command {
-	im := importing{preserve: preserve{Preserve: stardust.PreserveAll()}}
+	im := importFlags{preserve: preserve{Preserve: stardust.PreserveAll()}}
 	var under, when string
 	cmd := &cobra.Command{
 		Use:   "import FILE DIR [PATH]",
@@ -122,7 +122,7 @@ func pastTime(text string, now time.Time) (time.Time, error) {
 	when, err := parse.Time(text, now)
 	switch {
 	case err != nil:
-	case when.After(now.Add(time.Second)): // a second means its end
+	case when.After(now.Add(time.Second)): // a time given to the second means the end of that second
 		err = fmt.Errorf("means %s, which is still to come", when.Format(time.DateTime))
 	case when.Unix() <= 0:
 		err = errors.New("is not after the start of 1970")
@@ -131,7 +131,7 @@ func pastTime(text string, now time.Time) (time.Time, error) {
 }
 
 // addSelection adds the flags that select which files and metadata are imported.
-func (im *importing) addSelection(cmd *cobra.Command) {
+func (im *importFlags) addSelection(cmd *cobra.Command) {
 	im.patterns.addFlags(cmd)
 	cmd.Flags().BoolVar(&im.skipCaches, "exclude-caches", false, "skip the contents of directories that have a CACHEDIR.TAG")
 	cmd.Flags().BoolVarP(&im.oneDevice, "one-file-system", "x", false, "stay on DIR's file system")
@@ -141,7 +141,7 @@ func (im *importing) addSelection(cmd *cobra.Command) {
 }
 
 // run imports sources as one run.
-func (im *importing) run(ctx context.Context, e *env, file string, list *sourceList) error {
+func (im *importFlags) run(ctx context.Context, e *env, file string, list *sourceList) error {
 	im.quiet, im.file = e.Quiet, file
 	if err := im.check(); err != nil {
 		return err
@@ -172,7 +172,7 @@ func (im *importing) run(ctx context.Context, e *env, file string, list *sourceL
 	if err != nil {
 		return err
 	}
-	if err = leftOut(report); err != nil && im.detailed {
+	if err = failedFilesError(report); err != nil && im.detailed {
 		return ui.Partial(err)
 	}
 	return err
@@ -188,9 +188,9 @@ func indexDir() string {
 	return filepath.Join(caches, "stardust", "imports")
 }
 
-// scan counts the bytes for the bar, if it is shown, while the import goes on.
-// The caller calls the function returned to end it and wait for it.
-func scan(ctx context.Context, list *sourceList, b *ui.Bar) (end func()) {
+// countImportBytes adds up the size of an import in the background, as the total of a visible progress bar. The caller must call
+// end, which stops the count and waits for it.
+func countImportBytes(ctx context.Context, list *sourceList, b *ui.Bar) (end func()) {
 	if !b.Visible() {
 		return func() {}
 	}
@@ -220,9 +220,9 @@ func scan(ctx context.Context, list *sourceList, b *ui.Bar) (end func()) {
 }
 
 // store imports the sources as one run, and says what that did.
-func (im *importing) store(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
+func (im *importFlags) store(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
 	before, err := s.DB.Snapshot()
-	if err := cmp.Or(err, checkWay(s, list.into)); err != nil {
+	if err := cmp.Or(err, checkNoFileInPath(s, list.into)); err != nil {
 		return nil, err
 	}
 	defer collectLessOften()()
@@ -230,7 +230,7 @@ func (im *importing) store(ctx context.Context, e *env, s *open.Session, list *s
 	if err == nil {
 		err = im.setTag(ctx, e, s, report)
 	}
-	err = im.summarize(ctx, e, "Imported", list.where(report), report, err)
+	err = im.summarize(ctx, e, "Imported", list.describeDestinations(report), report, err)
 	switch {
 	case im.json || err != nil || report.Failed > 0:
 	case report.Revision == before.Revision():
@@ -241,19 +241,19 @@ func (im *importing) store(ctx context.Context, e *env, s *open.Session, list *s
 	return report, err
 }
 
-// plan is store for a dry run.
-func (im *importing) plan(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
-	if err := checkWay(s, list.into); err != nil {
+// plan prints what an import would do, for --dry-run.
+func (im *importFlags) plan(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
+	if err := checkNoFileInPath(s, list.into); err != nil {
 		return nil, err
 	}
 	report, err := im.transfer(ctx, e, s, list)
 	if err != nil && report.Files == 0 {
 		return nil, err
 	}
-	return report, im.summarize(ctx, e, "Would import", list.where(report), report, err)
+	return report, im.summarize(ctx, e, "Would import", list.describeDestinations(report), report, err)
 }
 
-func (im *importing) setTag(ctx context.Context, e *env, s *open.Session, report *stardust.TransferReport) error {
+func (im *importFlags) setTag(ctx context.Context, e *env, s *open.Session, report *stardust.TransferReport) error {
 	switch {
 	case im.tag == "":
 		return nil
@@ -267,8 +267,8 @@ func (im *importing) setTag(ctx context.Context, e *env, s *open.Session, report
 	})
 }
 
-// checkWay returns an error if a path, or one above it, is a file's.
-func checkWay(s *open.Session, path string) error {
+// checkNoFileInPath returns an error if a file is at a path, or in place of one of its directories.
+func checkNoFileInPath(s *open.Session, path string) error {
 	for ; path != ""; path, _ = splitPath(path) {
 		if r, err := s.Tree.Resolve(path); err == nil && !isDirectory(r) {
 			return ui.About(absolute(path), open.ErrNotDirectory)
@@ -280,8 +280,8 @@ func checkWay(s *open.Session, path string) error {
 // namedDestinations is how many destinations a summary names.
 const namedDestinations = 8
 
-// where says where the sources go.
-func (l *sourceList) where(report *stardust.TransferReport) string {
+// describeDestinations describes the destinations of an import, for its summary.
+func (l *sourceList) describeDestinations(report *stardust.TransferReport) string {
 	paths := report.Destinations
 	if len(paths) == 0 {
 		paths = append(paths, absolute(l.into))
@@ -292,8 +292,8 @@ func (l *sourceList) where(report *stardust.TransferReport) string {
 	return "into " + strings.Join(paths, ", ")
 }
 
-// options are those of the import that the flags ask for, without callbacks.
-func (im *importing) options(e *env) *stardust.ImportOptions {
+// options returns the import options that the flags ask for, without callbacks.
+func (im *importFlags) options(e *env) *stardust.ImportOptions {
 	return &stardust.ImportOptions{
 		Workers: im.workers, Delete: im.delete, DeleteExcluded: im.excluded, SkipCaches: im.skipCaches, OneFileSystem: im.oneDevice,
 		ReadAll: im.readAll, DryRun: im.dryRun, IndexDir: e.indexes,
@@ -303,9 +303,9 @@ func (im *importing) options(e *env) *stardust.ImportOptions {
 }
 
 // transfer imports the sources, with a bar.
-func (im *importing) transfer(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
+func (im *importFlags) transfer(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
 	b := e.NewBar("import", 0)
-	scanned := scan(ctx, list, b)
+	scanned := countImportBytes(ctx, list, b)
 	options := im.options(e)
 	options.Progress, options.Problem = im.progress(b), im.problem(b)
 	options.Change = im.change(e, absolute, im.dryRun)
@@ -320,10 +320,10 @@ func allowEmptyFlag(cmd *cobra.Command, allow *bool, source string) {
 	cmd.Flags().BoolVar(allow, "allow-empty", false, "with --delete, go on although "+source+" has no files")
 }
 
-// guards returns those of an import into a database.
-func (im *importing) guards(e *env, file string) stardust.Guards {
+// guards returns the safety checks for an import into a database.
+func (im *importFlags) guards(e *env, file string) stardust.Guards {
 	g := stardust.Guards{
-		Refuse: []string{stardust.CodeEmptySource}, AllowEmpty: im.allowEmpty, OwnDirs: ownDirs(e, file),
+		Refuse: []string{stardust.CodeEmptySource}, AllowEmpty: im.allowEmpty, OwnDirs: databaseDirs(e, file),
 		SpareOtherHosts: e.Upstream != "",
 		Warning:         func(err error) { e.Warn("warning: %s", ui.Explain(err)) },
 	}
@@ -342,10 +342,10 @@ func isRefusal(err error) bool {
 	return ok && e.Code != stardust.CodeUnfinishedRun && slices.Contains(stardust.AllGuards(), e.Code)
 }
 
-// ownDirs returns the local directories in which a command's database lives, without links in their
+// databaseDirs returns the local directories in which a command's database lives, without links in their
 // paths: its bucket, and the cache of replicas. As with a database's file, an import never stores
 // them, and an export never changes them.
-func ownDirs(e *env, file string) (dirs []string) {
+func databaseDirs(e *env, file string) (dirs []string) {
 	locations := []string{e.Upstream}
 	if e.UsesBucket(file) {
 		locations = append(locations, file)
@@ -369,16 +369,16 @@ type sourceList struct {
 	// shared says that each source lies at its own path beneath into, as with --into.
 	shared  bool
 	sources []stardust.ImportSource
-	err     error // why they cannot be imported
+	err     error // why the sources cannot be imported
 }
 
-// oneSource is the list for DIR and PATH.
+// oneSource returns the sources of "import FILE DIR PATH".
 func oneSource(local, into string) *sourceList {
 	source, err := stardust.SourceInto(into, local)
 	return &sourceList{into: into, sources: []stardust.ImportSource{source}, err: err}
 }
 
-// sourcesUnder is the list for --into.
+// sourcesUnder returns the sources of "import FILE --into PATH DIR...".
 func sourcesUnder(into string, locals []string) *sourceList {
 	sources, err := stardust.SourcesUnder(into, locals...)
 	if errors.Is(err, stardust.StatusInvalidArgument) {
@@ -396,7 +396,7 @@ func reportSecondSource(e *env, dir, path string) {
 		return
 	}
 	if full, err := filepath.Abs(dir); err == nil && filepath.Base(full) == filepath.Base(path) {
-		return // it gets its own name
+		return // the directory is imported under its own name
 	}
 	kind := "file"
 	if other.IsDir() {

@@ -28,7 +28,7 @@ func newInfoCommand(e *env) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if e.UsesBucket(args[0]) { // the rest is about the replica in the cache
+				if e.UsesBucket(args[0]) { // these fields would describe the replica in the cache, not the bucket
 					info.Path, info.Identity, info.Format, info.FileSize = open.Redacted(args[0]), "", 0, 0
 					info.Compression, info.StoredBytes, info.MissingChunks, info.MissingBytes = "", 0, 0, 0
 				}
@@ -58,13 +58,14 @@ func newInfoCommand(e *env) *cobra.Command {
 
 // reportUnfinishedUploads tells of the space in a bucket that no policy frees.
 func reportUnfinishedUploads(ctx context.Context, e *env, db *stardust.DB) {
-	size, _ := db.UnfinishedBytes(ctx) // damage is for a check to find
+	size, _ := db.UnfinishedBytes(ctx) // reporting damage is left to check
 	if size > 0 {
 		e.Notice("%s belong to unfinished uploads; stardust forget --unnamed frees that, once no machine is importing", ui.Size(size))
 	}
 }
 
-// reportQuietSeries keeps a job from passing for one that has stopped, if its newest run is older than a day.
+// reportQuietSeries explains that a job without changes records no run, if a series' newest run is older than a day.
+// The job would otherwise seem to have stopped.
 func reportQuietSeries(e *env, all []stardust.Series) {
 	if slices.ContainsFunc(all, func(s stardust.Series) bool { return e.Now().Sub(s.NewestTime) > 24*time.Hour }) {
 		e.Notice(unchangedJobs)
@@ -85,7 +86,8 @@ type policyInfo struct {
 	text    string
 }
 
-// readRetention only tells of a failure, since the rest of info may help with it.
+// readRetention reads the policies, series and remotes for info. A failure is only printed, since the rest of info
+// may help with it.
 func readRetention(ctx context.Context, e *env, db *stardust.DB) (r retentionInfo) {
 	policies, err := db.Retentions()
 	if err == nil {
@@ -129,9 +131,9 @@ func printInfo(e *env, info *stardust.Info, size *sizes) {
 		{"last revision", fmt.Sprint(info.LastRevision)},
 		{"files", fmt.Sprint(info.Files)},
 		{"directories", fmt.Sprint(info.Directories)},
-		{"payloads", fmt.Sprintf("%d (%s)", info.Payloads, unit(size.format(e, info.PayloadBytes)))},
-		{"chunks", fmt.Sprintf("%d (%s)", info.Chunks, unit(size.format(e, info.ChunkBytes)))},
-		{"stored", unit(size.format(e, info.StoredBytes))},
+		{"payloads", fmt.Sprintf("%d (%s)", info.Payloads, withByteUnit(size.format(e, info.PayloadBytes)))},
+		{"chunks", fmt.Sprintf("%d (%s)", info.Chunks, withByteUnit(size.format(e, info.ChunkBytes)))},
+		{"stored", withByteUnit(size.format(e, info.StoredBytes))},
 		{"compression", string(info.Compression)},
 		{"encrypted", yesOrNo(info.Encrypted)},
 	} {
@@ -144,7 +146,7 @@ func printInfo(e *env, info *stardust.Info, size *sizes) {
 		e.Println(fmt.Sprintf("%-14s %s", "fast commits", "on"))
 	}
 	if info.MissingChunks > 0 {
-		e.Println(fmt.Sprintf("%-14s %s (%s)", "in bucket only", ui.Plural(info.MissingChunks, "chunk", "chunks"), unit(size.format(e, info.MissingBytes))))
+		e.Println(fmt.Sprintf("%-14s %s (%s)", "in bucket only", ui.Plural(info.MissingChunks, "chunk", "chunks"), withByteUnit(size.format(e, info.MissingBytes))))
 	}
 }
 
@@ -155,8 +157,8 @@ func yesOrNo(yes bool) string {
 	return "no"
 }
 
-// unit adds the unit to a plain number of bytes.
-func unit(size string) string {
+// withByteUnit adds the unit to a plain number of bytes.
+func withByteUnit(size string) string {
 	if last := size[len(size)-1]; last >= '0' && last <= '9' {
 		return size + " bytes"
 	}

@@ -42,7 +42,7 @@ got keys of its own with --encrypt. Give the bucket's URL as FILE to add a key t
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.WithKeyring(cmd.Context(), args[0], true, func(keys open.Keyring) error {
 				if keys == nil {
-					return errPlain(args[0])
+					return notEncryptedError(args[0])
 				}
 				key, err := addKey(cmd.Context(), e, keys, label, file, recipient)
 				if err == nil {
@@ -61,8 +61,8 @@ got keys of its own with --encrypt. Give the bucket's URL as FILE to add a key t
 	return cmd
 }
 
-// errPlain is the error of a change to keys that are not there.
-func errPlain(text string) error {
+// notEncryptedError returns the error for changing the keys of a database that is not encrypted.
+func notEncryptedError(text string) error {
 	return fmt.Errorf("%s is not encrypted; clone it to an encrypted one", ui.Quote(text))
 }
 
@@ -140,7 +140,7 @@ comes from a file or a variable, the command removes it and warns.`,
 			inUse := e.KeyInUse()
 			return e.WithKeyring(cmd.Context(), args[0], true, func(keys open.Keyring) error {
 				if keys == nil {
-					return errPlain(args[0])
+					return notEncryptedError(args[0])
 				}
 				if number == inUse() && e.Keys.Asked != "" {
 					return fmt.Errorf("key %d is the passphrase that you typed; type one that stays, so that you are not locked out", number)

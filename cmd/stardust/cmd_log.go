@@ -29,7 +29,7 @@ type logFlags struct {
 	commits bool
 	json    bool
 	sizes
-	tags map[int64][]string // names of revisions
+	tags map[int64][]string // the tags of each revision
 }
 
 func newLogCommand(e *env) *cobra.Command {
@@ -65,13 +65,13 @@ that is at PATH now, or at the revision of --at.`,
 					}
 				}
 				if len(args) == 2 {
-					return h.versions(ctx, e, s, cleanPath(args[1]), at.set)
+					return h.printVersions(ctx, e, s, cleanPath(args[1]), at.set)
 				}
-				err := h.transactions(ctx, e, s, &at)
+				err := h.printLog(ctx, e, s, &at)
 				if err != nil || h.json || at.set {
 					return err
 				}
-				return h.forgets(ctx, e, s.DB, args[0])
+				return h.printForgets(ctx, e, s.DB, args[0])
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
@@ -87,8 +87,8 @@ that is at PATH now, or at the revision of --at.`,
 	return cmd
 }
 
-// transactions prints the history of the whole database.
-func (h *logFlags) transactions(ctx context.Context, e *env, s *open.Session, at *revision) error {
+// printLog prints the history of the whole database.
+func (h *logFlags) printLog(ctx context.Context, e *env, s *open.Session, at *revision) error {
 	tags, err := s.DB.Tags()
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (h *logFlags) transactions(ctx context.Context, e *env, s *open.Session, at
 	}
 	for entry, err := range history.Log(ctx, s.DB, &options) {
 		if err == nil {
-			err = h.entry(e, &entry)
+			err = h.printEntry(e, &entry)
 		}
 		if err != nil {
 			return err
@@ -115,12 +115,12 @@ func (h *logFlags) transactions(ctx context.Context, e *env, s *open.Session, at
 	return nil
 }
 
-// entry prints a run or a commit.
-func (h *logFlags) entry(e *env, entry *history.Entry) error {
+// printEntry prints a run or a commit.
+func (h *logFlags) printEntry(e *env, entry *history.Entry) error {
 	t, changes := &entry.Transaction, &entry.Changes
 	show := newChanges(changes.List)
 	if entry.Run != nil && entry.Run.Stepwise {
-		entry.Run = nil // its changes say all that there is to say
+		entry.Run = nil // the list of changes describes a stepwise run well enough
 	}
 	if h.json {
 		return e.PrintJSON(struct {
@@ -215,8 +215,8 @@ type version struct {
 	Removed bool      `json:"removed,omitempty"`
 }
 
-// versions prints the history of a path or of its node, also after the revision of --at.
-func (h *logFlags) versions(ctx context.Context, e *env, s *open.Session, path string, mustExist bool) error {
+// printVersions prints the history of a path or of its node, also after the revision of --at.
+func (h *logFlags) printVersions(ctx context.Context, e *env, s *open.Session, path string, mustExist bool) error {
 	if path == "" {
 		return ui.About("/", errors.New("the root directory has no versions; leave the path out to see the whole history"))
 	}
@@ -242,15 +242,15 @@ func (h *logFlags) versions(ctx context.Context, e *env, s *open.Session, path s
 			continue
 		}
 		replaced := i+1 < len(versions) && versions[i+1].Since == versions[i].Until
-		if err := h.version(e, s, &versions[i], replaced); err != nil {
+		if err := h.printVersion(e, s, &versions[i], replaced); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// version prints one. A file that another replaced, as in a save by rename, is not called removed.
-func (h *logFlags) version(e *env, s *open.Session, v *history.Version, replaced bool) error {
+// printVersion prints one version of a path. A file that another replaced, as in a save by rename, is not called removed.
+func (h *logFlags) printVersion(e *env, s *open.Session, v *history.Version, replaced bool) error {
 	if h.json {
 		return e.PrintJSON(version{newNode(cleanPath(v.Path), v.Record), v.Time, v.Since, v.Until, v.Removed})
 	}

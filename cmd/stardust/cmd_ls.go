@@ -57,7 +57,7 @@ Ambiguous names are quoted on a terminal, but not in a pipe.`,
 			if len(paths) == 0 {
 				paths = []string{""}
 			}
-			return e.Read(cmd.Context(), args[0], at.looking(args[1:]...), func(s *open.Session) error {
+			return e.Read(cmd.Context(), args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
 				return l.list(e, s, paths)
 			})
 		},
@@ -91,14 +91,14 @@ func (l *listing) list(e *env, s *open.Session, paths []string) error {
 			}
 			e.Println(e.Name(absolute(directory.Path)) + ":")
 		}
-		if err := l.directory(e, s, directory); err != nil {
+		if err := l.printDirectory(e, s, directory); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *listing) directory(e *env, s *open.Session, d stardust.Entry) error {
+func (l *listing) printDirectory(e *env, s *open.Session, d stardust.Entry) error {
 	for child, err := range s.Tree.Children(d.Record.Entity) {
 		if err == nil {
 			err = l.print(e, join(d.Path, child.Name), child.Name, child)

@@ -80,7 +80,7 @@ func (f *mirrorFlags) check() error {
 func (f *mirrorFlags) nested() bool {
 	l, _ := open.Locate(f.upstream, false) // opening it reports what is wrong
 	dir, _ := filepath.Abs(f.dir)
-	inside := func(inner, outer string) bool { return lies(filepath.ToSlash(inner), filepath.ToSlash(outer)) }
+	inside := func(inner, outer string) bool { return isStoreWithin(filepath.ToSlash(inner), filepath.ToSlash(outer)) }
 	return l.Directory() != "" && (inside(dir, l.Directory()) || inside(withoutLinks(dir), withoutLinks(l.Directory())))
 }
 

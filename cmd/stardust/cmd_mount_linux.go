@@ -75,7 +75,7 @@ func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 	switch {
 	case f.at.set:
 		return e.Read(ctx, file, nil, func(s *open.Session) error {
-			snapshot, err := f.at.looking().View(s.DB, &e.Terminal)
+			snapshot, err := f.at.forPaths().View(s.DB, &e.Terminal)
 			if err != nil {
 				return err
 			}
@@ -120,7 +120,7 @@ func localPaths(stores ...string) (paths []string) {
 		if store == "" {
 			continue
 		}
-		text, _ := open.Remote{Text: store}.Absolute() // opening it has said what is wrong
+		text, _ := open.Remote{Text: store}.Absolute() // opening the store has reported any error
 		if filepath.IsAbs(text) {
 			paths = append(paths, text)
 		} else if u, err := url.Parse(text); err == nil && u.Scheme == "file" {

@@ -33,8 +33,8 @@ directory.`,
 				if err != nil {
 					return err
 				}
-				moved := filled{}
-				policies, _ := s.DB.Retentions() // one that cannot be read is applied by nobody
+				moved := placedSources{}
+				policies, _ := s.DB.Retentions() // an unreadable policy is never applied, so it needs no warning
 				for _, given := range sources {
 					source := cleanPath(given)
 					err := moveNodes(s, source, d, replace)
@@ -42,7 +42,7 @@ directory.`,
 						return err
 					}
 					_, name := splitPath(source)
-					moved.add(e, d.at(name), given)
+					moved.add(e, d.pathFor(name), given)
 					warnOfPolicies(e, policies, absolute(source))
 				}
 				return nil
@@ -54,7 +54,7 @@ directory.`,
 	return cmd
 }
 
-// warnOfPolicies tells of those that no longer hold for what was moved away from a path.
+// warnOfPolicies warns of the retention policies that stop applying to what was moved away from a path.
 func warnOfPolicies(e *env, policies []stardust.ForgetOptions, from string) {
 	for _, policy := range policies {
 		if policy.In != "" && treepath.Within(policy.In, from) {
@@ -71,9 +71,9 @@ func moveNodes(s *open.Session, source string, d destination, replace bool) erro
 	if r.Entity == 0 {
 		return ui.About("/", errRoot)
 	}
-	_, err = s.Tree.Rename(source, d.at(r.Name), &stardust.RenameOptions{New: !replace})
+	_, err = s.Tree.Rename(source, d.pathFor(r.Name), &stardust.RenameOptions{New: !replace})
 	if e := (*stardust.Error)(nil); errors.As(err, &e) && e.Code == stardust.CodeNameTaken {
-		return ui.About(absolute(d.at(r.Name)), errors.New("already exists; --replace replaces it"))
+		return ui.About(absolute(d.pathFor(r.Name)), errors.New("already exists; --replace replaces it"))
 	}
 	if err != nil {
 		return ui.About(absolute(source), err)

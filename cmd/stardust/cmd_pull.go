@@ -18,7 +18,7 @@ import (
 func newPullCommand(e *env) *cobra.Command {
 	var at revision
 	var asJSON, plain, replay bool
-	var keep keeping
+	var keep keepFlag
 	cmd := &cobra.Command{
 		Use:   "pull FILE [FROM]",
 		Short: "Fetch new commits into a database",
@@ -66,7 +66,7 @@ FILE could. It says so; forget again then.
 				if from.File != "" && options.Keep != 0 {
 					return ui.Usagef("--keep is for a bucket; %s is a file", ui.Quote(from.Text))
 				}
-				if options.At, err = at.in(ctx, e, from, s.DB); err != nil {
+				if options.At, err = at.resolveAtRemote(ctx, e, from, s.DB); err != nil {
 					return err
 				}
 				if len(args) > 1 {
@@ -97,23 +97,23 @@ FILE could. It says so; forget again then.
 func runPull(ctx context.Context, e *env, db *stardust.DB, from open.Remote, asJSON bool, options *bucketdb.PullOptions) error {
 	if from.File != "" {
 		return from.InFile(ctx, &e.Opener, false, func(other *stardust.DB) error {
-			return carry(e, "pull", "Pulled", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+			return runReplication(e, "pull", "Pulled", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 				options.Progress = progress
 				return bucketdb.Copy(ctx, other, db, options)
 			})
 		})
 	}
 	return from.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) error {
-		return carry(e, "pull", "Pulled", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+		return runReplication(e, "pull", "Pulled", from, asJSON, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			options.Progress = progress
 			return bucketdb.Pull(ctx, db, store, options)
 		})
 	})
 }
 
-// replayed is the report of pull --replay as --json prints it.
-type replayed struct {
-	carried
+// replayOutcome is the report of pull --replay as --json prints it.
+type replayOutcome struct {
+	replicationOutcome
 	Replayed  int64             `json:"replayed"`
 	Conflicts []replay.Conflict `json:"conflicts"`
 	Purged    []string          `json:"purged,omitempty"`
@@ -127,7 +127,7 @@ func divergedByRuns(db *stardust.DB, err error) bool {
 	return ok && replay.OnlyRuns(db, diverged.Revision)
 }
 
-// runReplay is pull --replay. Without keepOld, the file as it was is removed, if the new one has all of it.
+// runReplay runs pull --replay. Without keepOld, the old file is removed, if the new one has all of it.
 func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOptions, asJSON, keepOld bool) error {
 	file := args[0]
 	var from open.Remote
@@ -188,7 +188,7 @@ func warnStranded(e *env, name string) {
 }
 
 func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bool) error {
-	out := replayed{carried: carriedReport(&r.Report), Conflicts: []replay.Conflict{}, Original: r.Original}
+	out := replayOutcome{replicationOutcome: newReplicationOutcome(&r.Report), Conflicts: []replay.Conflict{}, Original: r.Original}
 	if r.Replayed != nil {
 		out.Replayed, out.Conflicts = r.Replayed.Commits, append(out.Conflicts, r.Replayed.Conflicts...)
 		out.Purged, out.Older = r.Replayed.Purged, r.Replayed.Older
@@ -196,8 +196,8 @@ func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bo
 	if asJSON {
 		return e.PrintJSON(out)
 	}
-	e.Println(carriedText("pull", "Pulled", e.Name(open.Redacted(from.Text)), &r.Report))
-	tellConflicts(e, func(format string, args ...any) { e.Printf(format+"\n", args...) }, out.Conflicts)
+	e.Println(replicationSummary("pull", "Pulled", e.Name(open.Redacted(from.Text)), &r.Report))
+	printConflicts(e, func(format string, args ...any) { e.Printf(format+"\n", args...) }, out.Conflicts)
 	for _, path := range out.Purged {
 		e.Printf("purged again: %s\n", e.Name(path))
 	}
@@ -223,8 +223,8 @@ func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bo
 	return nil
 }
 
-// tellConflicts says one line for each conflict.
-func tellConflicts(e *env, say func(format string, args ...any), conflicts []replay.Conflict) {
+// printConflicts says one line for each conflict.
+func printConflicts(e *env, say func(format string, args ...any), conflicts []replay.Conflict) {
 	for _, c := range conflicts {
 		name := e.Name(c.Name)
 		if c.Tag {

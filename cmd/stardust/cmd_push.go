@@ -23,8 +23,8 @@ import (
 func newPushCommand(e *env) *cobra.Command {
 	var at revision
 	var follow bool
-	var pace following
-	p := pushing{env: e}
+	var pace followFlags
+	p := pushCommand{env: e}
 	cmd := &cobra.Command{
 		Use:   "push FILE [TO]",
 		Short: "Send new commits to a bucket or another file",
@@ -56,7 +56,7 @@ more. If that does not succeed within --stop-timeout, the exit code is 1.`,
 			if follow {
 				err = p.follow(cmd.Context(), args, &pace)
 			} else {
-				err = p.once(cmd.Context(), args, &at)
+				err = p.pushOnce(cmd.Context(), args, &at)
 			}
 			return ui.Stopped(cmd.Context(), err, "what was pushed so far is kept; run the same command again to continue")
 		},
@@ -81,7 +81,7 @@ func chooseRemote(ctx context.Context, db *stardust.DB, args []string) (open.Rem
 			return open.Remote{}, err
 		}
 		if origin == "" {
-			return onlyPush(db, args[0])
+			return solePushTarget(db, args[0])
 		}
 		return open.FindRemote(origin)
 	}
@@ -92,16 +92,16 @@ func chooseRemote(ctx context.Context, db *stardust.DB, args []string) (open.Rem
 	return p, err
 }
 
-// wholeName is the length in bytes up to which bucketdb.Pushes returns a name as it was recorded.
-const wholeName = 400
+// maxRecordedName is the length in bytes up to which bucketdb.Pushes returns a name as it was recorded.
+const maxRecordedName = 400
 
-// onlyPush returns the remote that a file was pushed to, if there is just one.
-func onlyPush(db *stardust.DB, file string) (open.Remote, error) {
+// solePushTarget returns the remote that a file was pushed to, if there is just one.
+func solePushTarget(db *stardust.DB, file string) (open.Remote, error) {
 	remotes, err := bucketdb.Pushes(db)
 	switch {
 	case err != nil:
 		return open.Remote{}, err
-	case len(remotes) == 0, len(remotes) == 1 && (len(remotes[0]) > wholeName || !strings.ContainsAny(remotes[0], `/\`)):
+	case len(remotes) == 0, len(remotes) == 1 && (len(remotes[0]) > maxRecordedName || !strings.ContainsAny(remotes[0], `/\`)):
 		return open.Remote{}, ui.Usagef("%s has no recorded origin; name a remote, such as s3://bucket/path", ui.Quote(file))
 	case len(remotes) > 1:
 		return open.Remote{}, ui.Usagef("%s was pushed to several places; name one of %q", ui.Quote(file), remotes)
@@ -109,8 +109,8 @@ func onlyPush(db *stardust.DB, file string) (open.Remote, error) {
 	return open.FindRemote(remotes[0])
 }
 
-// pushing is a push command.
-type pushing struct {
+// pushCommand holds the flags and state of the push command.
+type pushCommand struct {
 	env   *env
 	at    int64 // zero means the latest
 	json  bool
@@ -123,9 +123,9 @@ type pushing struct {
 	record func()
 }
 
-// carry runs a push. The remote is recorded as soon as it has anything, since a push may be killed.
-func (p *pushing) carry(to open.Remote, push func(progress func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
-	return carry(p.env, "push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+// runPush runs a push. The remote is recorded as soon as it has anything, since a push may be killed.
+func (p *pushCommand) runPush(to open.Remote, push func(progress func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
+	return runReplication(p.env, "push", "Pushed", to, p.json, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 		report, err := push(func(done bucketdb.Progress) {
 			p.record()
 			progress(done)
@@ -138,7 +138,7 @@ func (p *pushing) carry(to open.Remote, push func(progress func(bucketdb.Progres
 }
 
 // open calls fn with the file and the remote that the arguments name.
-func (p *pushing) open(ctx context.Context, args []string, fn func(*stardust.DB, open.Remote) error) error {
+func (p *pushCommand) open(ctx context.Context, args []string, fn func(*stardust.DB, open.Remote) error) error {
 	p.toOrigin = len(args) < 2
 	return p.env.ReadBeside(ctx, args[0], func(db *stardust.DB) error {
 		to, err := chooseRemote(ctx, db, args)
@@ -154,18 +154,18 @@ func (p *pushing) open(ctx context.Context, args []string, fn func(*stardust.DB,
 	})
 }
 
-// once pushes what the file has, up to a revision.
-func (p *pushing) once(ctx context.Context, args []string, at *revision) error {
+// pushOnce pushes what the file has, up to a revision.
+func (p *pushCommand) pushOnce(ctx context.Context, args []string, at *revision) error {
 	return p.open(ctx, args, func(db *stardust.DB, to open.Remote) (err error) {
-		p.at, err = at.of(db)
+		p.at, err = at.resolve(db)
 		if err != nil {
 			return err
 		}
 		if to.File != "" {
-			return p.toFile(ctx, args[0], db, to)
+			return p.pushToFile(ctx, args[0], db, to)
 		}
 		return p.inBucket(ctx, db, to, func(store objectstore.Store) error {
-			return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+			return p.runPush(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 				return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Place: p.remoteName, Plain: p.plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
 			})
 		})
@@ -173,7 +173,7 @@ func (p *pushing) once(ctx context.Context, args []string, at *revision) error {
 }
 
 // inBucket calls fn with the store that a push writes to.
-func (p *pushing) inBucket(ctx context.Context, db *stardust.DB, to open.Remote, fn func(objectstore.Store) error) error {
+func (p *pushCommand) inBucket(ctx context.Context, db *stardust.DB, to open.Remote, fn func(objectstore.Store) error) error {
 	return to.InStore(ctx, &p.env.Opener, !p.env.NoCreate, func(store objectstore.Store) error {
 		if p.toOrigin && !p.env.NoCreate && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here or was pushed here, but the database is gone; name the URL to start a new one")
@@ -192,8 +192,8 @@ func (p *pushing) inBucket(ctx context.Context, db *stardust.DB, to open.Remote,
 	})
 }
 
-// checkNewBucket refuses to begin a database in a store against what the flags say. decided says that
-// a key which was given is not needed for that. The advice is for one that would go unused.
+// checkNewBucket refuses to create a database in a store if --no-create forbids that, or if a given key would go
+// unused. decided says that the encryption is settled without that key. advice goes into the error about the key.
 func checkNewBucket(ctx context.Context, e *env, to open.Remote, store objectstore.Store, decided bool, advice string) error {
 	unusedKey := e.Keys.Given() && !e.Keys.Encrypt && !decided
 	if !e.NoCreate && !unusedKey || !errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
@@ -203,8 +203,8 @@ func checkNewBucket(ctx context.Context, e *env, to open.Remote, store objectsto
 	return cmp.Or(e.MayCreate(name), e.RefusePlain(name, advice))
 }
 
-// toFile makes a missing file a clone.
-func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to open.Remote) error {
+// pushToFile pushes to another database file. It creates a missing file as a clone.
+func (p *pushCommand) pushToFile(ctx context.Context, file string, db *stardust.DB, to open.Remote) error {
 	if _, err := os.Stat(to.File); isMissing(err) {
 		if err := p.env.MayCreate(to.Text); err != nil {
 			return err
@@ -214,7 +214,7 @@ func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to o
 				return err
 			}
 		}
-		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+		return p.runPush(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			origin, err := open.Remote{Text: file, File: file}.Absolute()
 			if err != nil {
 				return new(bucketdb.Report), err
@@ -223,18 +223,18 @@ func (p *pushing) toFile(ctx context.Context, file string, db *stardust.DB, to o
 		})
 	}
 	return to.InFile(ctx, &p.env.Opener, true, func(other *stardust.DB) error {
-		return p.carry(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
+		return p.runPush(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 			return bucketdb.Copy(ctx, db, other, &bucketdb.PullOptions{At: p.at, Plain: p.plain, Progress: progress})
 		})
 	})
 }
 
 // follow pushes until it is told to stop, which is not a failure, and then once more.
-func (p *pushing) follow(ctx context.Context, args []string, pace *following) error {
+func (p *pushCommand) follow(ctx context.Context, args []string, pace *followFlags) error {
 	if err := pace.check(); err != nil {
 		return err
 	}
-	ctx, restore := stopOnSignal(ctx, syscall.SIGQUIT) // some images stop their programs with it
+	ctx, restore := stopOnSignal(ctx, syscall.SIGQUIT) // some container images stop their programs with SIGQUIT
 	defer restore()
 	// A stop that comes early must leave time to open both sides for the last push.
 	opening, cancel := clock.Linger(ctx, pace.stopTimeout)
@@ -269,13 +269,13 @@ func (p *pushing) follow(ctx context.Context, args []string, pace *following) er
 }
 
 // report prints what a push has sent.
-func (p *pushing) report(to open.Remote, s bucketdb.Status) {
+func (p *pushCommand) report(to open.Remote, s bucketdb.Status) {
 	switch {
 	case s.Report == nil, s.Err != nil:
 	case p.json:
-		_ = p.env.PrintJSON(carriedReport(s.Report)) // see Flush
+		_ = p.env.PrintJSON(newReplicationOutcome(s.Report)) // a broken pipe also fails the next write
 	case s.Report.Batches > 0:
-		p.env.Println(carriedText("push", "Pushed", p.env.Name(open.Redacted(to.Text)), s.Report))
+		p.env.Println(replicationSummary("push", "Pushed", p.env.Name(open.Redacted(to.Text)), s.Report))
 	}
-	_ = p.env.Out.Flush() // a reader of the pipe waits for it; a broken pipe also fails the next write
+	_ = p.env.Out.Flush() // a pipe's reader is waiting for this line
 }

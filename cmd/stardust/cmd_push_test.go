@@ -100,7 +100,7 @@ func TestACloneIsNeverNothing(t *testing.T) {
 		{"clone", bucketdb.Report{Revision: 7}, "Cloned there, up to revision 7."},
 		{"pull", bucketdb.Report{Revision: 7}, "Nothing to pull: it is the same as there, at revision 7."},
 	} {
-		if got := carriedText(test.label, "", "there", &test.report); got != test.want {
+		if got := replicationSummary(test.label, "", "there", &test.report); got != test.want {
 			t.Errorf("%s, not %s", got, test.want)
 		}
 	}

@@ -28,8 +28,8 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// putting holds the flags of put.
-type putting struct {
+// putFlags holds the flags of put.
+type putFlags struct {
 	parents  bool
 	keep     bool
 	json     bool
@@ -43,7 +43,7 @@ type putting struct {
 }
 
 func newPutCommand(e *env) *cobra.Command {
-	var p putting
+	var p putFlags
 	cmd := &cobra.Command{
 		Use:        "put FILE LOCAL... DEST",
 		SuggestFor: []string{"copy", "add", "store"},
@@ -100,7 +100,7 @@ closed too. To store an empty file, redirect with </dev/null.`,
 }
 
 // parseAttributes sets p.attributes from the flag.
-func (p *putting) parseAttributes() (err error) {
+func (p *putFlags) parseAttributes() (err error) {
 	if p.attributesText == "" {
 		return nil
 	}
@@ -108,9 +108,9 @@ func (p *putting) parseAttributes() (err error) {
 	return err
 }
 
-func (p *putting) run(ctx context.Context, e *env, file string, locals []string, to string) error {
+func (p *putFlags) run(ctx context.Context, e *env, file string, locals []string, to string) error {
 	total := int64(0)
-	for _, local := range locals { // before a database is made for nothing
+	for _, local := range locals { // check the sources before creating a database
 		if p.symlink(local) != nil {
 			continue
 		}
@@ -136,11 +136,11 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 		}
 		b := e.NewBar("put", total)
 		failed := 0
-		stored := filled{}
+		stored := placedSources{}
 		for _, local := range locals {
 			err = p.put(ctx, e, s, b, local, d)
 			if err == nil {
-				stored.add(e, d.at(localname.Escape(filepath.Base(local))), local)
+				stored.add(e, d.pathFor(localname.Escape(filepath.Base(local))), local)
 			}
 			if errors.Is(err, errOwnFile) && len(locals) > 1 {
 				e.Notice("%s", ui.Explain(err)) // as tar leaves out its own archive
@@ -148,7 +148,7 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 			}
 			if err != nil && len(locals) > 1 && ctx.Err() == nil {
 				failed++
-				b.Printf("failed: %s: %s", ui.Quote(local), explainWithout(local, err))
+				b.Printf("failed: %s: %s", ui.Quote(local), explainWithoutPath(local, err))
 				err = nil
 			}
 			if err != nil {
@@ -167,12 +167,12 @@ func (p *putting) run(ctx context.Context, e *env, file string, locals []string,
 	return ui.Stopped(ctx, err, outcome)
 }
 
-func (p *putting) runOptions() stardust.RunOptions {
+func (p *putFlags) runOptions() stardust.RunOptions {
 	return *p.job.runOptions("put")
 }
 
 // makeParents makes the directories on the way to the destination.
-func (p *putting) makeParents(s *open.Session, to string, several bool) error {
+func (p *putFlags) makeParents(s *open.Session, to string, several bool) error {
 	directory := cleanPath(to)
 	if !several && to != "" && to[len(to)-1] != '/' {
 		directory, _ = splitPath(directory)
@@ -182,7 +182,7 @@ func (p *putting) makeParents(s *open.Session, to string, several bool) error {
 }
 
 // put stores one file.
-func (p *putting) put(ctx context.Context, e *env, s *open.Session, b *ui.Bar, local string, d destination) error {
+func (p *putFlags) put(ctx context.Context, e *env, s *open.Session, b *ui.Bar, local string, d destination) error {
 	name := localname.Escape(filepath.Base(local))
 	if local == "-" && d.name == "" {
 		return errors.New("standard input has no name; give the path of a file, not of a directory")
@@ -190,9 +190,9 @@ func (p *putting) put(ctx context.Context, e *env, s *open.Session, b *ui.Bar, l
 	if old, found, err := d.existing(s, name); err != nil {
 		return err
 	} else if found && isDirectory(old) {
-		return ui.About(absolute(d.at(name)), errIsDirectory)
+		return ui.About(absolute(d.pathFor(name)), errIsDirectory)
 	} else if found && p.keep {
-		return ui.About(absolute(d.at(name)), errKept)
+		return ui.About(absolute(d.pathFor(name)), errKept)
 	}
 	if info := p.symlink(local); info != nil {
 		return p.putSymlink(e, s, d, local, info)
@@ -203,8 +203,8 @@ func (p *putting) put(ctx context.Context, e *env, s *open.Session, b *ui.Bar, l
 	}
 	defer end()
 	var lost error
-	err = p.store(e, s, d.at(name), b.Reader(source), func() (known *attributes.File, _ error) {
-		known, lost = p.knownOf(local)
+	err = p.store(e, s, d.pathFor(name), b.Reader(source), func() (known *attributes.File, _ error) {
+		known, lost = p.metadataOf(local)
 		return known, nil
 	})
 	if err != nil || lost == nil {
@@ -215,9 +215,9 @@ func (p *putting) put(ctx context.Context, e *env, s *open.Session, b *ui.Bar, l
 
 var errKept = errors.New("already exists, and --keep says to leave it")
 
-// store puts what a reader yields at a path, in one commit, and prints the outcome. It calls ended
-// after the last byte. That returns the file's metadata, if any, or why nothing is to be stored.
-func (p *putting) store(e *env, s *open.Session, path string, source io.Reader, ended func() (*attributes.File, error)) error {
+// store puts what a reader yields at a path, in one commit, and prints the outcome. After the last byte it calls
+// ended, which returns the file's metadata, if any, or why nothing is to be stored.
+func (p *putFlags) store(e *env, s *open.Session, path string, source io.Reader, ended func() (*attributes.File, error)) error {
 	upload, err := s.Tree.Upload()
 	if err != nil {
 		return err
@@ -245,7 +245,7 @@ func (p *putting) store(e *env, s *open.Session, path string, source io.Reader, 
 
 // symlink describes a symbolic link that is not to be followed, and returns nil for
 // anything else.
-func (p *putting) symlink(local string) os.FileInfo {
+func (p *putFlags) symlink(local string) os.FileInfo {
 	if !p.symlinks || local == "-" {
 		return nil
 	}
@@ -256,20 +256,20 @@ func (p *putting) symlink(local string) os.FileInfo {
 }
 
 // putSymlink stores a symbolic link: its content is the target.
-func (p *putting) putSymlink(e *env, s *open.Session, d destination, local string, info os.FileInfo) error {
+func (p *putFlags) putSymlink(e *env, s *open.Session, d destination, local string, info os.FileInfo) error {
 	target, err := os.Readlink(local)
 	if err != nil {
 		return err
 	}
 	known := transfer.DescribeSymlink(info, transfer.Preserve(p.preserve.Preserve))
-	return p.store(e, s, d.at(localname.Escape(info.Name())), strings.NewReader(target), func() (*attributes.File, error) { return &known, nil })
+	return p.store(e, s, d.pathFor(localname.Escape(info.Name())), strings.NewReader(target), func() (*attributes.File, error) { return &known, nil })
 }
 
-// knownOf returns the file system metadata of a regular file. The error says which
+// metadataOf returns the file system metadata of a regular file. The error says which
 // metadata cannot be kept.
-func (p *putting) knownOf(local string) (*attributes.File, error) {
+func (p *putFlags) metadataOf(local string) (*attributes.File, error) {
 	if info, err := os.Stat(local); local == "-" || err != nil || !system.IsRegular(info) {
-		return nil, nil // its content is stored all the same
+		return nil, nil // no metadata, but the content is still stored
 	}
 	file, err := os.Open(local)
 	if err != nil {
@@ -281,7 +281,7 @@ func (p *putting) knownOf(local string) (*attributes.File, error) {
 }
 
 // options returns the options that keep a file's metadata, which may be nil.
-func (p *putting) options(f *attributes.File) *stardust.PutOptions {
+func (p *putFlags) options(f *attributes.File) *stardust.PutOptions {
 	if f == nil {
 		return &stardust.PutOptions{New: p.keep, Attributes: p.attributes}
 	}
@@ -321,12 +321,12 @@ func openLocal(ctx context.Context, e *env, s *open.Session, local string) (r io
 			return nil, nil, err
 		}
 		f, ok := e.In.(*os.File)
-		if ok && owns(s, f) {
+		if ok && isDatabaseFile(s, f) {
 			return nil, nil, ui.About("standard input", errOwnFile)
 		}
 		r = interruptible(ctx, e.In)
 		if !ok || !isRegular(f) {
-			r = refuseOwn(s, "standard input", r)
+			r = refuseDatabaseStream(s, "standard input", r)
 		}
 		return r, func() {}, nil
 	}
@@ -338,14 +338,14 @@ func openLocal(ctx context.Context, e *env, s *open.Session, local string) (r io
 		return nil, nil, err
 	}
 	end = func() { _ = f.Close() } // only read from
-	if owns(s, f) {
+	if isDatabaseFile(s, f) {
 		end()
 		return nil, nil, ui.About(ui.Quote(local), errOwnFile)
 	}
 	if isRegular(f) {
 		return contextReader(ctx, localfs.Reader(f)), end, nil
 	}
-	return refuseOwn(s, ui.Quote(local), interruptible(ctx, f)), end, nil
+	return refuseDatabaseStream(s, ui.Quote(local), interruptible(ctx, f)), end, nil
 }
 
 func isRegular(f *os.File) bool {
@@ -357,8 +357,8 @@ func isRegular(f *os.File) bool {
 const commandGrace = 10 * time.Second
 
 // runCommand stores what a command prints at a path, unless it fails.
-func (p *putting) runCommand(ctx context.Context, e *env, file, to string, words []string) error {
-	if _, err := exec.LookPath(words[0]); err != nil { // before a database is made for nothing
+func (p *putFlags) runCommand(ctx context.Context, e *env, file, to string, words []string) error {
+	if _, err := exec.LookPath(words[0]); err != nil { // check the command before creating a database
 		return fmt.Errorf("%s: no such command", ui.Quote(words[0]))
 	}
 	err := writeAsOneRun(ctx, e, file, true, p.runOptions(), func(ctx context.Context, s *open.Session) error {
@@ -377,7 +377,7 @@ func (p *putting) runCommand(ctx context.Context, e *env, file, to string, words
 		if _, found, err := d.existing(s, d.name); err != nil {
 			return err
 		} else if found && p.keep {
-			return ui.About(absolute(d.at("")), errKept)
+			return ui.About(absolute(d.pathFor("")), errKept)
 		}
 		b := e.NewBar("put", 0)
 		err = p.storeOutput(ctx, e, s, b, d, words)
@@ -388,7 +388,7 @@ func (p *putting) runCommand(ctx context.Context, e *env, file, to string, words
 }
 
 // storeOutput runs a command and publishes its output once it has succeeded.
-func (p *putting) storeOutput(ctx context.Context, e *env, s *open.Session, b *ui.Bar, d destination, words []string) error {
+func (p *putFlags) storeOutput(ctx context.Context, e *env, s *open.Session, b *ui.Bar, d destination, words []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
@@ -410,7 +410,7 @@ func (p *putting) storeOutput(ctx context.Context, e *env, s *open.Session, b *u
 		}
 		return nil, nil
 	}
-	err = p.store(e, s, d.at(d.name), b.Reader(refuseOwn(s, "the command's output", out)), wait)
+	err = p.store(e, s, d.pathFor(d.name), b.Reader(refuseDatabaseStream(s, "the command's output", out)), wait)
 	if !waited {
 		cancel()
 		_ = out.Close() // ends a command that ignores the signal and keeps writing
@@ -423,15 +423,15 @@ func (p *putting) storeOutput(ctx context.Context, e *env, s *open.Session, b *u
 // stored itself.
 var errOwnFile = errors.New("is the database; not stored")
 
-func owns(s *open.Session, f *os.File) bool {
+func isDatabaseFile(s *open.Session, f *os.File) bool {
 	info, err := f.Stat()
 	return err == nil && s.DB.Owns(info)
 }
 
-// refuseOwn returns a reader of a stream that fails with errOwnFile if the stream begins
+// refuseDatabaseStream returns a reader of a stream that fails with errOwnFile if the stream begins
 // like the database and outgrows the size that the file had at first: it is then reading
 // back what is being stored.
-func refuseOwn(s *open.Session, name string, stream io.Reader) io.Reader {
+func refuseDatabaseStream(s *open.Session, name string, stream io.Reader) io.Reader {
 	r := bufio.NewReader(stream)
 	var read, limit int64
 	return readerFunc(func(p []byte) (n int, err error) {

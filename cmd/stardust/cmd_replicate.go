@@ -23,7 +23,7 @@ import (
 )
 
 func newReplicateCommand(e *env) *cobra.Command {
-	r := replicating{env: e}
+	r := replicateCommand{env: e}
 	cmd := &cobra.Command{
 		Use:   "replicate FILE URL -- COMMAND...",
 		Short: "Run a service, and keep its database in a bucket",
@@ -96,7 +96,7 @@ With --gc-every it also frees the space of what FILE has forgotten, as stardust 
 }
 
 // check refuses arguments and flags that make no sense.
-func (r *replicating) check(cmd *cobra.Command) error {
+func (r *replicateCommand) check(cmd *cobra.Command) error {
 	needsLive := r.consistent || r.keep.Keep != 0
 	switch {
 	case open.IsBucket(r.file):
@@ -113,7 +113,7 @@ func (r *replicating) check(cmd *cobra.Command) error {
 		return ui.Usagef("--gc-keep requires --gc-every")
 	case r.gcEvery == 0 && r.gcTombstones != 0:
 		return ui.Usagef("--gc-keep-tombstones requires --gc-every")
-	case r.env.Keys.Encrypt && r.env.OpensWithoutKey(r.file): // its restore would be encrypted, which the service does not expect
+	case r.env.Keys.Encrypt && r.env.OpensWithoutKey(r.file): // a restored file would be encrypted, which the service does not expect
 		return ui.Usagef("%s is not encrypted; stardust clone --encrypt makes a file that is", ui.Quote(r.file))
 	}
 	return cmp.Or(open.CheckNewPath(r.file), r.pace.check())
@@ -122,19 +122,20 @@ func (r *replicating) check(cmd *cobra.Command) error {
 // The exit codes with which a shell reports a program that it cannot start.
 const exitNotExecutable, exitNotFound = 126, 127
 
-// replicating is a replicate command. It writes only to standard error: standard output is the program's.
-type replicating struct {
+// replicateCommand holds the flags and state of the replicate command. It writes only to standard error: standard output
+// is the program's.
+type replicateCommand struct {
 	env              *env
 	file             string
 	to               open.Remote
-	pace             following
+	pace             followFlags
 	live, consistent bool
-	keep             keeping
+	keep             keepFlag
 	gcEvery, gcKeep  time.Duration
-	gcTombstones     time.Duration // as bucketdb.GCOptions.KeepTombstones has it
+	gcTombstones     time.Duration // the value for bucketdb.GCOptions.KeepTombstones
 }
 
-func (r *replicating) run(ctx context.Context, args []string) error {
+func (r *replicateCommand) run(ctx context.Context, args []string) error {
 	program, err := child.New(args)
 	if err != nil {
 		return cannotRun(err)
@@ -176,10 +177,10 @@ func (r *replicating) run(ctx context.Context, args []string) error {
 	return ui.Exit(ui.ExitFailed, fmt.Errorf("%s was stopped: %w", args[0], r.explain(err)))
 }
 
-// options returns those of the flags, with callbacks that keep the log. The caller calls end.
-func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions, end func(), err error) {
+// options returns the replication options that the flags ask for, with callbacks that log. The caller must call end.
+func (r *replicateCommand) options(ctx context.Context) (_ *bucketdb.ReplicateOptions, end func(), err error) {
 	e := r.env
-	options := &bucketdb.ReplicateOptions{Live: r.live, Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.collected, Replayed: r.replayed}
+	options := &bucketdb.ReplicateOptions{Live: r.live, Open: e.Options(true), GCEvery: r.gcEvery, Collected: r.logGC, Replayed: r.logReplay}
 	options.Consistent, options.Keep = r.consistent, r.keep.Keep
 	if r.live {
 		options.Open.Logger = e.ServiceLogger() // the holder warns of old workers, long turns and wipes that stay local
@@ -212,7 +213,7 @@ func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions
 	options.Progress, endProgress = r.showRestore(ctx)
 	options.Ready = func(start bucketdb.Start) {
 		endProgress()
-		r.ready(start)
+		r.logStart(start)
 	}
 	return options, func() {
 		endProgress()
@@ -224,8 +225,8 @@ func (r *replicating) options(ctx context.Context) (_ *bucketdb.ReplicateOptions
 const restoreLogEvery = 10 * time.Second
 
 // showRestore returns a function that shows the progress of the start: as a bar on a terminal, and otherwise in the log.
-func (r *replicating) showRestore(ctx context.Context) (show func(bucketdb.Progress), end func()) {
-	var bar *ui.Bar // it appears with the first bytes, after any prompt for a passphrase
+func (r *replicateCommand) showRestore(ctx context.Context) (show func(bucketdb.Progress), end func()) {
+	var bar *ui.Bar // created with the first bytes, after any prompt for a passphrase
 	var latest atomic.Pointer[bucketdb.Progress]
 	latest.Store(new(bucketdb.Progress))
 	ctx, stop := context.WithCancel(ctx)
@@ -256,7 +257,7 @@ func (r *replicating) showRestore(ctx context.Context) (show func(bucketdb.Progr
 }
 
 // connect implements bucketdb.ConnectFunc, with the checks of push and clone.
-func (r *replicating) connect(ctx context.Context, db *stardust.DB, patient bool) (objectstore.Store, func() error, error) {
+func (r *replicateCommand) connect(ctx context.Context, db *stardust.DB, patient bool) (objectstore.Store, func() error, error) {
 	store, end, err := r.to.Connect(ctx, &r.env.Opener, patient)
 	if ui.IsUsage(err) {
 		err = &settingError{err}
@@ -272,13 +273,13 @@ func (r *replicating) connect(ctx context.Context, db *stardust.DB, patient bool
 	return store, end, nil
 }
 
-func (r *replicating) unlock(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
+func (r *replicateCommand) unlock(ctx context.Context, store objectstore.Store, db *stardust.DB) (objectstore.Store, error) {
 	e := r.env
 	if err := checkNewBucket(ctx, e, r.to, store, db != nil && db.Encrypted(), "add --encrypt, or leave the key out"); err != nil {
 		return nil, &settingError{err}
 	}
 	var err error
-	if db == nil || !db.Encrypted() { // or else GuardPush takes the file's key
+	if db == nil || !db.Encrypted() { // for an encrypted file, GuardPush uses that file's key
 		store, err = e.UnlockNew(ctx, store, db)
 	}
 	if err != nil {
@@ -299,7 +300,7 @@ func (s *settingError) Unwrap() error        { return s.error }
 func (s *settingError) Is(target error) bool { return target == objectstore.ErrInvalidOption }
 
 // explain says whether an error is about the file or about the bucket.
-func (r *replicating) explain(err error) error {
+func (r *replicateCommand) explain(err error) error {
 	if errors.Is(err, bucketdb.ErrEncrypted) {
 		return fmt.Errorf("%s is encrypted, and the database in %s is not", ui.Quote(r.file), r.name())
 	}
@@ -310,9 +311,9 @@ func (r *replicating) explain(err error) error {
 	return open.AboutStore(r.to.Text, err)
 }
 
-func (r *replicating) name() string { return r.env.Name(open.Redacted(r.to.Text)) }
+func (r *replicateCommand) name() string { return r.env.Name(open.Redacted(r.to.Text)) }
 
-func (r *replicating) ready(start bucketdb.Start) {
+func (r *replicateCommand) logStart(start bucketdb.Start) {
 	switch {
 	case start.First:
 		r.env.Warn("first start: %s had no database, so %s begins empty", r.name(), ui.Quote(r.file))
@@ -325,7 +326,7 @@ func (r *replicating) ready(start bucketdb.Start) {
 	}
 }
 
-func (r *replicating) replayed(report *bucketdb.ReplayReport) {
+func (r *replicateCommand) logReplay(report *bucketdb.ReplayReport) {
 	if report.Replayed == nil {
 		return
 	}
@@ -333,19 +334,19 @@ func (r *replicating) replayed(report *bucketdb.ReplayReport) {
 	if report.StillRead {
 		warnStillRead(r.env, r.file)
 	}
-	tellConflicts(r.env, r.env.Warn, report.Replayed.Conflicts)
+	printConflicts(r.env, r.env.Warn, report.Replayed.Conflicts)
 	if !report.Superseded {
 		r.env.Warn("only %s has what was left out", ui.Quote(report.Original))
 	}
 }
 
-func (r *replicating) collected(report *bucketdb.GCReport, err error) {
+func (r *replicateCommand) logGC(report *bucketdb.GCReport, err error) {
 	r.pace.collector.ListenToGC(report, err)
 	switch {
 	case err != nil:
 		r.env.Warn("gc failed, and runs again in %v: %v", r.gcEvery, open.AboutStore(r.to.Text, err))
-	case frees(report):
-		r.env.Notice("gc freed %s in %s", ui.Size(freed(report)), r.name())
+	case gcChangesBucket(report):
+		r.env.Notice("gc freed %s in %s", ui.Size(freedBytes(report)), r.name())
 	}
 }
 

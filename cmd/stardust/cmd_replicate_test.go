@@ -417,7 +417,7 @@ func TestCommandsAreGuestsOfALiveService(t *testing.T) {
 func TestALongRestoreLogsItsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		r := replicating{env: newEnv(), file: "db"}
+		r := replicateCommand{env: newEnv(), file: "db"}
 		r.env.Err, r.env.ErrTerminal = &log, false
 		show, end := r.showRestore(t.Context())
 		show(bucketdb.Progress{Chunks: 3, TotalChunks: 10})

@@ -13,8 +13,8 @@ import (
 	"github.com/stardustdb/stardust/history"
 )
 
-// restoreToDisk is for those who take restore for what other backup programs call so.
-const restoreToDisk = "to write files to a local directory, run stardust export FILE [PATH] DIR"
+// restoreAdvice is the advice for a user who expects restore to write local files, as in other backup programs.
+const restoreAdvice = "to write files to a local directory, run stardust export FILE [PATH] DIR"
 
 func newRestoreCommand(e *env) *cobra.Command {
 	var at revision
@@ -43,7 +43,7 @@ that were deleted just before it.`,
   stardust restore notes.stardust essays --deleted`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if err := arguments(2, 2)(cmd, args); err != nil {
-				return ui.Usagef("%w; %s", err, restoreToDisk)
+				return ui.Usagef("%w; %s", err, restoreAdvice)
 			}
 			return nil
 		},
@@ -62,7 +62,7 @@ that were deleted just before it.`,
 				})
 				return ui.Stopped(ctx, err, "what was restored so far is kept; find --deleted lists the rest")
 			case !named && !previous:
-				return ui.Usagef("restore needs --at REVISION, --previous or --deleted, and works within the database; %s", restoreToDisk)
+				return ui.Usagef("restore needs --at REVISION, --previous or --deleted, and works within the database; %s", restoreAdvice)
 			case to == "":
 				to = args[1]
 			}
@@ -71,7 +71,7 @@ that were deleted just before it.`,
 				if err != nil {
 					return err
 				}
-				at.copying(path).warn(s.DB, revision, &e.Terminal)
+				at.forCopyOf(path).warn(s.DB, revision, &e.Terminal)
 				return runRestore(ctx, s, e, path, revision, cleanPath(to))
 			})
 			return ui.Stopped(ctx, err, "what was restored so far is kept; run the same command again to continue")
@@ -82,7 +82,7 @@ that were deleted just before it.`,
 	cmd.Flags().BoolVar(&previous, "previous", false, "restore the version before the latest change")
 	cmd.Flags().StringVar(&to, "to", "", "restore it at this path in the database instead")
 	cmd.Flags().BoolVar(&deleted, "deleted", false, "bring back a deleted PATH, with what was deleted from it just before")
-	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return ui.Usagef("%w; %s", err, restoreToDisk) })
+	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return ui.Usagef("%w; %s", err, restoreAdvice) })
 	return cmd
 }
 

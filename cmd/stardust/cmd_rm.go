@@ -14,11 +14,11 @@ import (
 
 var errRoot = errors.New("is the root directory, which cannot be moved or removed")
 
-// removal holds the flags of rm.
-type removal struct{ recursive, force bool }
+// rmFlags holds the flags of rm.
+type rmFlags struct{ recursive, force bool }
 
 func newRmCommand(e *env) *cobra.Command {
-	var r removal
+	var r rmFlags
 	cmd := &cobra.Command{
 		Use:   "rm FILE PATH...",
 		Short: "Remove files and directories",
@@ -46,7 +46,7 @@ for that is split, and says so.`,
 	return cmd
 }
 
-func (r removal) remove(e *env, tree stardust.Tree, paths []string) error {
+func (r rmFlags) remove(e *env, tree stardust.Tree, paths []string) error {
 	var trees []string
 	for _, path := range paths {
 		path = cleanPath(path)

@@ -35,7 +35,7 @@ type lostFile struct {
 	Entity int64  `json:"entity"`
 	Path   string `json:"path"`
 	Digest string `json:"digest,omitempty"`
-	// Earlier is the revision of the version that takes its place.
+	// Earlier is the revision of the older version that replaces the lost file.
 	Earlier int64 `json:"earlier,omitempty"`
 }
 

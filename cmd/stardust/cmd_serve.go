@@ -160,7 +160,7 @@ func serveDatabases(ctx context.Context, e *env, files []string, f *databaseServ
 	}
 	defer func() {
 		for _, listener := range listeners {
-			_ = listener.Close() // serving closes it, too
+			_ = listener.Close() // the server may have closed it already
 		}
 	}()
 	defer f.limitMemory()()
@@ -254,14 +254,14 @@ func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags
 		if !f.readOnly {
 			site.Uploads, site.Locks = db.File+uploadsSuffix, db.File+locksSuffix
 			if db.Encrypted() {
-				site.Locks = "" // the file would tell names
+				site.Locks = "" // the file of locks would reveal names
 			}
 		}
 		if endpoint != nil {
 			site.S3 = endpoint
 		}
 		sites = append(sites, server.NewSite(db.DB, site))
-		stops = append(stops, sites[i].KeepLinked()) // before the policy is applied
+		stops = append(stops, sites[i].KeepLinked()) // pin the linked revisions before the retention policy is applied
 		if !f.readOnly {
 			stops = append(stops, e.Hold(ctx, db.DB))
 		}
@@ -269,7 +269,7 @@ func newSites(ctx context.Context, e *env, files []string, f *databaseServeFlags
 	return sites, end, nil
 }
 
-// listeners opens all of them, or none.
+// listeners opens a listener for each address. If one fails, it closes the others.
 func (f *databaseServeFlags) listeners(ctx context.Context) (listeners []net.Listener, err error) {
 	defer func() {
 		if err != nil {
@@ -403,7 +403,7 @@ func s3Handler(e *env, databases map[string]*stardust.DB, f *databaseServeFlags,
 		if _, g, ok := people.Key(access, e.Now()); ok {
 			return grant.With(ctx, g)
 		}
-		return ctx // Authorize refuses it
+		return ctx // Authorize refuses an unknown key
 	}
 	if single != nil {
 		return dbstore.NewHandler(single, options)

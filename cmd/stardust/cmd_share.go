@@ -112,8 +112,8 @@ func revokeLink(people *accounts.File, link string) error {
 	return fmt.Errorf("there is no such link; share --list shows their IDs")
 }
 
-// endingLinks runs a change of accounts, and says so if it ended links that nobody can list.
-func endingLinks(e *env, people *accounts.File, change func() error) error {
+// changeAccounts runs a change of accounts, and says so if it ended links that nobody can list.
+func changeAccounts(e *env, people *accounts.File, change func() error) error {
 	had := people.HasSignedLinks()
 	err := change()
 	if had && !people.HasSignedLinks() {

@@ -32,7 +32,7 @@ and versions they have, and, in the latest state, their attributes.`,
 		Args:    arguments(2, -1),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.Read(cmd.Context(), args[0], at.looking(args[1:]...), func(s *open.Session) error {
+			return e.Read(cmd.Context(), args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
 				for i, path := range args[1:] {
 					d, err := detailsOf(s, cleanPath(path), !at.set)
 					if err != nil {

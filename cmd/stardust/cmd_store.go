@@ -55,9 +55,9 @@ func newStoreLsCommand(e *env) *cobra.Command {
 			return e.WithPrefix(cmd.Context(), args[0], false, func(store objectstore.Store) error {
 				l := storeListing{e, &size, asJSON}
 				if recursive {
-					return l.all(cmd.Context(), store)
+					return l.printAll(cmd.Context(), store)
 				}
-				return l.level(cmd.Context(), store)
+				return l.printLevel(cmd.Context(), store)
 			})
 		},
 	}
@@ -83,19 +83,19 @@ type objectLine struct {
 	ETag         string     `json:"etag,omitempty"`
 }
 
-func (l storeListing) all(ctx context.Context, store objectstore.Store) error {
+func (l storeListing) printAll(ctx context.Context, store objectstore.Store) error {
 	for meta, err := range open.Listed(ctx, store) {
 		if err != nil {
 			return err
 		}
-		if err := l.object(meta); err != nil {
+		if err := l.printObject(meta); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l storeListing) level(ctx context.Context, store objectstore.Store) error {
+func (l storeListing) printLevel(ctx context.Context, store objectstore.Store) error {
 	result, err := store.ListWithDelimiter(ctx, nil)
 	if err != nil {
 		return err
@@ -108,14 +108,14 @@ func (l storeListing) level(ctx context.Context, store objectstore.Store) error 
 		}
 	}
 	for _, meta := range result.Objects {
-		if err := l.object(meta); err != nil {
+		if err := l.printObject(meta); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l storeListing) object(m objectstore.ObjectMeta) error {
+func (l storeListing) printObject(m objectstore.ObjectMeta) error {
 	if l.json {
 		return l.e.PrintJSON(objectLine{Path: m.Path.String(), Size: &m.Size, LastModified: &m.LastModified, ETag: m.ETag})
 	}
@@ -211,7 +211,7 @@ func uploadObject(ctx context.Context, e *env, local, rawURL string, create bool
 		}
 		return e.WithObject(ctx, rawURL, "", true, func(store objectstore.Store, path objectstore.Path) error {
 			w := partWriter{store: store, path: path, mode: mode, bar: e.NewBar("put", 0)}
-			err := w.unknown(ctx, interruptible(ctx, e.In))
+			err := w.writeUnsized(ctx, interruptible(ctx, e.In))
 			w.bar.Done(w.bar.Count())
 			return ui.Stopped(ctx, err, "nothing was stored")
 		})
@@ -232,38 +232,38 @@ func uploadObject(ctx context.Context, e *env, local, rawURL string, create bool
 	return e.WithObject(ctx, rawURL, filepath.Base(local), true, func(store objectstore.Store, path objectstore.Path) error {
 		w := partWriter{store: store, path: path, mode: mode, bar: e.NewBar("put", info.Size())}
 		var err error
-		if info.Size() == 0 { // as the files of /proc claim
-			err = w.unknown(ctx, file)
+		if info.Size() == 0 { // files in /proc claim to be empty
+			err = w.writeUnsized(ctx, file)
 		} else {
-			err = w.file(ctx, file, info.Size())
+			err = w.writeFile(ctx, file, info.Size())
 		}
 		w.bar.Done(w.bar.Count())
 		return ui.Stopped(ctx, err, "nothing was stored")
 	})
 }
 
-// file writes the first size bytes of r: in one request, or in parts.
-func (w *partWriter) file(ctx context.Context, r io.ReaderAt, size int64) error {
+// writeFile writes the first size bytes of r: in one request, or in parts.
+func (w *partWriter) writeFile(ctx context.Context, r io.ReaderAt, size int64) error {
 	if size > multipartSize {
-		return w.sections(ctx, r, size)
+		return w.writeSections(ctx, r, size)
 	}
-	return w.whole(ctx, objectstore.ReaderAt(r, size))
+	return w.writeWhole(ctx, objectstore.ReaderAt(r, size))
 }
 
-// unknown writes what r yields, which may be more than fits into one request.
-func (w *partWriter) unknown(ctx context.Context, r io.Reader) error {
+// writeUnsized writes what r yields, which may be more than fits into one request.
+func (w *partWriter) writeUnsized(ctx context.Context, r io.Reader) error {
 	data, err := io.ReadAll(io.LimitReader(r, multipartSize+1))
 	if err != nil {
 		return err
 	}
 	if len(data) <= multipartSize {
-		return w.whole(ctx, objectstore.Bytes(data))
+		return w.writeWhole(ctx, objectstore.Bytes(data))
 	}
 	return w.stream(ctx, io.MultiReader(bytes.NewReader(data), r), growingPartSize)
 }
 
-// whole writes an object in one request.
-func (w *partWriter) whole(ctx context.Context, body objectstore.Body) error {
+// writeWhole writes an object in one request.
+func (w *partWriter) writeWhole(ctx context.Context, body objectstore.Body) error {
 	_, err := w.store.Put(ctx, w.path, body, &objectstore.PutOptions{Mode: w.mode, Attributes: w.attributes})
 	if err == nil && w.bar != nil {
 		w.bar.Add(body.Size())
@@ -288,8 +288,8 @@ type partWriter struct {
 	bar        *ui.Bar // may be nil
 }
 
-// sections writes the first size bytes of r.
-func (w *partWriter) sections(ctx context.Context, r io.ReaderAt, size int64) error {
+// writeSections writes the first size bytes of r.
+func (w *partWriter) writeSections(ctx context.Context, r io.ReaderAt, size int64) error {
 	step := partSizeOf(size)
 	return w.upload(ctx, func(ctx context.Context, put func(number int, body objectstore.Body)) error {
 		for number, off := 1, int64(0); off < size && ctx.Err() == nil; number, off = number+1, off+step {
@@ -332,7 +332,7 @@ func readPart(r io.Reader, part []byte) (n int, err error) {
 	return n, err
 }
 
-// maxParts is S3's limit.
+// maxParts is the most parts that S3 allows in one upload.
 const maxParts = 10_000
 
 // partSizeOf makes the parts of a huge object larger, so that they do not become
@@ -420,7 +420,7 @@ func copyAll(ctx context.Context, e *env, fromURL, toURL string) error {
 	source := file.Options{MustExist: true, Unlisted: func(name string, reason error) { unlisted[name] = reason }}
 	return e.WithPrefixOptions(ctx, fromURL, source, func(from objectstore.Store) error {
 		return e.WithPrefix(ctx, toURL, true, func(to objectstore.Store) error {
-			if lies(to.String(), from.String()) {
+			if isStoreWithin(to.String(), from.String()) {
 				return ui.Usagef("%s is inside %s: the copy would never end", open.Redacted(toURL), open.Redacted(fromURL))
 			}
 			if err := checkOverlap(ctx, from, to); err != nil {
@@ -442,17 +442,17 @@ func copyAll(ctx context.Context, e *env, fromURL, toURL string) error {
 	})
 }
 
-// lies reports whether one store is another, or a part of it.
-func lies(inner, outer string) bool {
+// isStoreWithin reports whether one store is another, or a part of it.
+func isStoreWithin(inner, outer string) bool {
 	innerPath, innerEndpoint, _ := strings.Cut(inner, "?endpoint=")
 	outerPath, outerEndpoint, _ := strings.Cut(outer, "?endpoint=")
 	return innerEndpoint == outerEndpoint && strings.HasPrefix(innerPath+"/", outerPath+"/")
 }
 
-// checkOverlap refuses a copy into an enclosing place if it would write into its own source,
-// as that of a/a/x from a/ to the top does.
+// checkOverlap refuses a copy to an enclosing prefix if it would write into its own source. For example, copying a/
+// to the top would write a/a/x to a/x.
 func checkOverlap(ctx context.Context, from, to objectstore.Store) error {
-	if !lies(from.String(), to.String()) {
+	if !isStoreWithin(from.String(), to.String()) {
 		return nil
 	}
 	below := strings.TrimPrefix(open.WithoutQuery(from.String()), open.WithoutQuery(to.String())+"/")
@@ -488,8 +488,7 @@ type copier struct {
 	bar     *ui.Bar
 }
 
-// copyAll copies everything, several objects at a time, and returns how many
-// were.
+// copyAll copies all objects, several at a time, and returns their number.
 func (c copier) copyAll(ctx context.Context) (count int64, err error) {
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(partsAtOnce)

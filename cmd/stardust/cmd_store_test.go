@@ -244,7 +244,7 @@ func TestCopiesIntoThemselvesAreFound(t *testing.T) {
 		{"s3://b/p?endpoint=http://x", "s3://b?endpoint=http://y", false},
 		{"s3://b/p", "s3://b?endpoint=http://y", false},
 	} {
-		if got := lies(c.inner, c.outer); got != c.want {
+		if got := isStoreWithin(c.inner, c.outer); got != c.want {
 			t.Errorf("%s in %s: %t", c.inner, c.outer, got)
 		}
 	}

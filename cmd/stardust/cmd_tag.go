@@ -47,14 +47,14 @@ moved; its old position stays in the history.`,
 }
 
 func setTag(ctx context.Context, e *env, s *open.Session, name string, at *revision) error {
-	view, err := at.looking().View(s.DB, &e.Terminal)
+	view, err := at.forPaths().View(s.DB, &e.Terminal)
 	if err != nil {
 		return err
 	}
 	return moveTag(ctx, e, s.DB, name, view.Revision())
 }
 
-// moveTag sets a tag, and warns if that takes it from another revision, which it kept.
+// moveTag sets a tag, and warns if that takes the tag from another revision, which may then be forgotten.
 func moveTag(ctx context.Context, e *env, db *stardust.DB, name string, revision int64) error {
 	old, missing := db.TagRevision(name)
 	if err := db.SetTag(ctx, name, revision); err != nil {

@@ -31,7 +31,7 @@ when unpacked. Use export or get to restore holes.`,
 			if e.OutTerminal {
 				return errors.New("standard output is a terminal; send the archive to a file or a pipe")
 			}
-			return e.Read(ctx, args[0], at.copying(argument(args, 1)), func(s *open.Session) error {
+			return e.Read(ctx, args[0], at.forCopyOf(argument(args, 1)), func(s *open.Session) error {
 				r, err := s.Tree.Resolve(cleanPath(argument(args, 1)))
 				if err != nil {
 					return err

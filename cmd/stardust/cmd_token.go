@@ -76,7 +76,7 @@ func newTokenRmCommand(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return endingLinks(e, people, func() error { return people.RemoveToken(args[1]) })
+			return changeAccounts(e, people, func() error { return people.RemoveToken(args[1]) })
 		},
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
-// drawing is one picture of a tree.
-type drawing struct {
+// treePrinter holds the flags and totals of the tree command.
+type treePrinter struct {
 	depth int
 	json  bool
 	sizes
@@ -21,7 +21,7 @@ type drawing struct {
 
 func newTreeCommand(e *env) *cobra.Command {
 	var at revision
-	var d drawing
+	var d treePrinter
 	cmd := &cobra.Command{
 		Use:   "tree FILE [PATH]",
 		Short: "Draw a directory and everything in it",
@@ -30,7 +30,7 @@ func newTreeCommand(e *env) *cobra.Command {
 		Args:    arguments(1, 2),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return e.Read(cmd.Context(), args[0], at.looking(args[1:]...), func(s *open.Session) error {
+			return e.Read(cmd.Context(), args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
 				return d.draw(e, s, cleanPath(argument(args, 1)))
 			})
 		},
@@ -67,7 +67,7 @@ func (b *branch) step() (err error) {
 
 // draw draws the tree beneath a path. It keeps one branch a level, and never
 // recurses.
-func (d *drawing) draw(e *env, s *open.Session, path string) error {
+func (d *treePrinter) draw(e *env, s *open.Session, path string) error {
 	top, err := s.Tree.Resolve(path)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (d *drawing) draw(e *env, s *open.Session, path string) error {
 }
 
 // node draws one node and returns the indent of what is beneath it.
-func (d *drawing) node(e *env, b *branch, r stardust.Record) (indent string, err error) {
+func (d *treePrinter) node(e *env, b *branch, r stardust.Record) (indent string, err error) {
 	if isDirectory(r) {
 		d.directories++
 	} else {

@@ -52,7 +52,7 @@ func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, ke
 	if f, ok := e.In.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return ui.Usagef("standard input is a terminal; give the archive there: stardust untar FILE [PATH] <ARCHIVE")
 	}
-	// What is refused at once makes neither the database nor PATH.
+	// Check the archive's beginning first, so that a refusal creates neither the database nor PATH.
 	in, err := tarfile.Check(interruptible(ctx, e.In))
 	if err != nil {
 		return ui.Stopped(ctx, ui.About("standard input", err), "nothing was stored")

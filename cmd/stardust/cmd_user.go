@@ -69,7 +69,7 @@ and --root / lift them.`,
 			if err != nil {
 				return err
 			}
-			return endingLinks(e, people, func() error {
+			return changeAccounts(e, people, func() error {
 				user, err := people.UpdateUser(args[1], password, func(u *accounts.User) {
 					if cmd.Flags().Changed("read-only") {
 						u.Write = !f.readOnly
@@ -130,7 +130,7 @@ func newUserRmCommand(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return endingLinks(e, people, func() error { return people.RemoveUser(args[1]) })
+			return changeAccounts(e, people, func() error { return people.RemoveUser(args[1]) })
 		},
 	}
 }

@@ -16,7 +16,7 @@ type build struct {
 	Revision string `json:"revision,omitempty"`
 	Time     string `json:"time,omitempty"`
 	Modified bool   `json:"modified,omitempty"`
-	Format   int    `json:"format"` // the newest one that it reads and writes
+	Format   int    `json:"format"` // the newest file format that this program reads and writes
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
 }

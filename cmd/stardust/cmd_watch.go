@@ -27,19 +27,19 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/watch"
 )
 
-// How long watch waits: for more changes, for a database that is in use.
+// The longest that watch collects changes for one batch, and its pause before it retries a database that is in use.
 const (
-	watchMost  = 10 * time.Second
-	watchRetry = 2 * time.Second
+	maxWatchDelay = 10 * time.Second
+	watchRetry    = 2 * time.Second
 )
 
-// watching holds the flags of watch.
-type watching struct {
-	importing
+// watchCommand holds the flags of watch.
+type watchCommand struct {
+	importFlags
 	quietTime time.Duration
 	from      string
 	into      string
-	start     fs.FileInfo // of from
+	start     fs.FileInfo // the watched directory when the command began
 	list      *sourceList
 	// The database as the last batch left it; nil before the first.
 	last     fs.FileInfo
@@ -49,7 +49,7 @@ type watching struct {
 }
 
 func newWatchCommand(e *env) *cobra.Command {
-	var w watching
+	var w watchCommand
 	w.preserve.Preserve = stardust.PreserveAll()
 	cmd := &cobra.Command{
 		Use:   "watch FILE DIR [PATH]",
@@ -79,7 +79,7 @@ When interrupted, watch finishes the batch, stores pending changes, and exits wi
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			w.file, w.from, w.into = args[0], args[1], cleanPath(argument(args, 2))
-			w.turn(len(args))
+			w.acceptSwappedArguments(len(args))
 			return w.watch(cmd.Context(), e)
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal, completePath),
@@ -93,8 +93,8 @@ When interrupted, watch finishes the batch, stores pending changes, and exits wi
 	return cmd
 }
 
-// turn takes the arguments in the other order: DIR FILE[:/PATH].
-func (w *watching) turn(args int) {
+// acceptSwappedArguments also accepts the arguments in the other order: DIR FILE[:/PATH].
+func (w *watchCommand) acceptSwappedArguments(args int) {
 	one, err := os.Stat(w.file)
 	two, missing := os.Stat(w.from)
 	if args != 2 || err != nil || !one.IsDir() || missing == nil && two.IsDir() {
@@ -105,13 +105,13 @@ func (w *watching) turn(args int) {
 	w.file, w.from, w.into = drive+file, w.file, cleanPath(path)
 }
 
-func (w *watching) watch(ctx context.Context, e *env) error {
+func (w *watchCommand) watch(ctx context.Context, e *env) error {
 	w.quiet = e.Quiet
 	if err := w.check(); err != nil {
 		return err
 	}
-	if w.quietTime < 0 || w.quietTime > watchMost {
-		return ui.Usagef("--settle %v: must be 0 to %v", w.quietTime, watchMost)
+	if w.quietTime < 0 || w.quietTime > maxWatchDelay {
+		return ui.Usagef("--settle %v: must be 0 to %v", w.quietTime, maxWatchDelay)
 	}
 	if err := checkNotDirectory(e, w.file); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 	if err := w.patterns.apply(&e.Terminal, w.list); err != nil {
 		return err
 	}
-	rules, err := transfer.NewRules(w.list.sources[0].Exclude, w.from, ownDirs(e, w.file))
+	rules, err := transfer.NewRules(w.list.sources[0].Exclude, w.from, databaseDirs(e, w.file))
 	if err != nil {
 		return err
 	}
@@ -138,27 +138,27 @@ func (w *watching) watch(ctx context.Context, e *env) error {
 	w.session = watchSession{e: e, file: w.file, dismissing: dismissing}
 	err = watch.Run(ctx, watch.Options{
 		Rescan: watch.SystemRescan(),
-		Dir:    w.from, Skip: w.skipper(rules, e.indexes), Quiet: w.quietTime, Most: max(watchMost, w.quietTime), Retry: watchRetry, Now: e.Now,
-	}, func(ctx context.Context, b watch.Batch) ([]string, error) { return w.batch(ctx, e, b) })
+		Dir:    w.from, Skip: w.skipFilter(rules, e.indexes), Quiet: w.quietTime, Most: max(maxWatchDelay, w.quietTime), Retry: watchRetry, Now: e.Now,
+	}, func(ctx context.Context, b watch.Batch) ([]string, error) { return w.importBatch(ctx, e, b) })
 	dismiss()
 	err = cmp.Or(err, w.session.wait())
 	if limit, ok := errors.AsType[*watch.LimitError](err); ok {
 		return fmt.Errorf("%w (such as: sysctl %s=1048576), with --exclude", limit, limit.Limit)
 	}
-	if ctx.Err() != nil && interrupted(err) {
+	if ctx.Err() != nil && isInterruption(err) {
 		e.Notice("interrupted during the first scan; what was read is stored, and the next watch continues from there")
 		return nil
 	}
 	return err
 }
 
-func interrupted(err error) bool {
+func isInterruption(err error) bool {
 	return errors.Is(err, context.Canceled) || errors.Is(err, stardust.StatusCanceled)
 }
 
-// skipper returns a filter for paths not worth a batch: excluded paths, files that
+// skipFilter returns a filter for paths not worth a batch: excluded paths, files that
 // exports are writing, and the database and the indexes, which change with every batch.
-func (w *watching) skipper(rules *ignore.Rules, indexes string) func(string, bool) bool {
+func (w *watchCommand) skipFilter(rules *ignore.Rules, indexes string) func(string, bool) bool {
 	own := make(map[string]bool)
 	file, dir := localfs.Resolved(w.file), localfs.Resolved(w.from)
 	for _, suffix := range append(container.AuxiliarySuffixes(), "") {
@@ -179,17 +179,17 @@ func (w *watching) skipper(rules *ignore.Rules, indexes string) func(string, boo
 	}
 }
 
-// hasLinked reports whether a file at one of the paths has other names, which change with it
+// hasHardLinks reports whether a file at one of the paths has other names, which change with it
 // and get no event.
-func hasLinked(root *os.Root, paths []string) bool {
+func hasHardLinks(root *os.Root, paths []string) bool {
 	return slices.ContainsFunc(paths, func(path string) bool {
 		info, err := root.Lstat(filepath.FromSlash(path))
 		return err == nil && localfs.HasOtherNames(info)
 	})
 }
 
-// batch stores what changed.
-func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []string, err error) {
+// importBatch opens the database and imports one batch of changes. It returns the paths to look at again.
+func (w *watchCommand) importBatch(ctx context.Context, e *env, b watch.Batch) (again []string, err error) {
 	root, err := openLocalDirectory(w.from)
 	if err != nil {
 		return nil, err
@@ -208,8 +208,8 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 		}
 	}
 	err = w.session.run(ctx, w.last == nil, func(s *open.Session) error {
-		s = &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx), File: s.File} // it may be open since an earlier batch
-		b.All = b.All || hasLinked(root, b.Paths)
+		s = &open.Session{DB: s.DB, Tree: s.Tree.WithContext(ctx), File: s.File} // the session may date from an earlier batch, with that batch's context
+		b.All = b.All || hasHardLinks(root, b.Paths)
 		again, err = w.store(ctx, e, s, b)
 		if err == nil {
 			w.expiry.apply(ctx, e, s.DB)
@@ -225,27 +225,27 @@ func (w *watching) batch(ctx context.Context, e *env, b watch.Batch) (again []st
 }
 
 // store imports a batch as one run, and returns the paths of the files that kept changing.
-func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.Batch) (again []string, err error) {
+func (w *watchCommand) store(ctx context.Context, e *env, s *open.Session, b watch.Batch) (again []string, err error) {
 	options := w.options(e)
-	if w.last != nil { // a watched directory may well become empty, and warnings were given
+	if w.last != nil { // after the first batch, the directory may well become empty, and the warnings have been given
 		options.Guards.AllowEmpty, options.Guards.Warning = true, func(error) {}
 		options.Guards.SpareOtherHosts = options.Guards.SpareOtherHosts || slices.Contains(options.Guards.Refuse, stardust.CodeOtherHost)
 		options.Guards.Refuse = nil
 	}
-	if err := checkWay(s, w.into); err != nil {
+	if err := checkNoFileInPath(s, w.into); err != nil {
 		return nil, err
 	}
 	before, err := s.DB.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	another, err := w.replaced(s.File, before.Revision())
+	another, err := w.isDatabaseReplaced(s.File, before.Revision())
 	if err != nil {
 		return nil, err
 	}
 	all := b.All || another
 	if !all {
-		options.Only = w.inTree(b.Paths)
+		options.Only = w.treePaths(b.Paths)
 	}
 	show := w.problem(e.NewBar("watch", 0))
 	options.Problem = func(p stardust.Problem) {
@@ -258,13 +258,13 @@ func (w *watching) store(ctx context.Context, e *env, s *open.Session, b watch.B
 	report, err := s.Tree.ImportSources(ctx, w.list.sources, options)
 	w.revision = max(report.Revision, before.Revision())
 	if err == nil && (all || report.Revision != before.Revision()) {
-		w.say(e, report, len(again))
+		w.printOutcome(e, report, len(again))
 	}
 	return again, err
 }
 
-// inTree returns where paths in the watched directory go. The result is never nil, which would mean all.
-func (w *watching) inTree(paths []string) []string {
+// treePaths returns where paths in the watched directory go. The result is never nil, which would mean all.
+func (w *watchCommand) treePaths(paths []string) []string {
 	treePaths := make([]string, len(paths))
 	for i, p := range paths {
 		treePaths[i] = path.Join(transfer.LocalForm(w.into), p)
@@ -272,9 +272,9 @@ func (w *watching) inTree(paths []string) []string {
 	return treePaths
 }
 
-// replaced reports whether another database (such as a backup) has replaced the one the
+// isDatabaseReplaced reports whether another database (such as a backup) has replaced the one the
 // last batch used: it may lack anything, so that everything must be looked at.
-func (w *watching) replaced(file string, revision int64) (bool, error) {
+func (w *watchCommand) isDatabaseReplaced(file string, revision int64) (bool, error) {
 	now, err := os.Stat(file)
 	if err != nil {
 		return false, err
@@ -284,15 +284,15 @@ func (w *watching) replaced(file string, revision int64) (bool, error) {
 	return another, nil
 }
 
-// say prints the outcome of a batch, at once.
-func (w *watching) say(e *env, r *stardust.TransferReport, changing int) {
+// printOutcome prints the outcome of a batch, at once.
+func (w *watchCommand) printOutcome(e *env, r *stardust.TransferReport, changing int) {
 	if w.json {
-		_ = e.PrintJSON(newOutcome(r)) // a broken stream shows below
+		_ = e.PrintJSON(newTransferOutcome(r)) // a broken pipe is reported when the command ends
 	} else {
 		e.Printf("Revision %d: %d new, %d changed, %d moved, %d removed, %d failed.\n",
 			r.Revision, r.Created, r.Updated, r.Moved, r.Removed, r.Failed-int64(changing))
 	}
-	_ = e.Out.Flush() // shows at the end
+	_ = e.Out.Flush() // a broken pipe is reported when the command ends
 }
 
 // watchSession opens the database for a batch of watch, and closes it afterward. Commands that
@@ -301,11 +301,11 @@ func (w *watching) say(e *env, r *stardust.TransferReport, changing int) {
 type watchSession struct {
 	e          *env
 	file       string
-	dismissing context.Context //nolint:containedctx // guests are disconnected when it ends; a batch's does not
+	dismissing context.Context //nolint:containedctx // outlives the batches; guests are disconnected when it ends
 
 	// While the database is open:
 	batches chan watchBatch
-	closed  chan error // gets the error of opening or closing it
+	closed  chan error // gets the error of opening or closing the database
 }
 
 type watchBatch struct {
@@ -313,8 +313,8 @@ type watchBatch struct {
 	done  chan error
 }
 
-// run calls store with the open database. It may also return the error of closing that after
-// the batch before.
+// run calls store with the open database. It may also return the error of closing the database after the previous
+// batch.
 func (w *watchSession) run(ctx context.Context, create bool, store func(*open.Session) error) error {
 	batch := watchBatch{store, make(chan error, 1)}
 	for {
@@ -376,8 +376,8 @@ func (w *watchSession) wait() error {
 
 // The pace at which watch applies the retention policy.
 const (
-	expiryRest    = 4                // times as long as it took
-	expiryWarning = 10 * time.Minute // between warnings
+	expiryPauseFactor = 4                // the pause after applying the policy, as a multiple of the time that took
+	expiryWarning     = 10 * time.Minute // the least time between two warnings
 )
 
 // expiry applies the stored policy after the batches of watch, which has the database open
@@ -391,7 +391,7 @@ func (x *expiry) apply(ctx context.Context, e *env, db *stardust.DB) {
 	}
 	err := db.Expire(ctx, &stardust.MaintainOptions{Zone: time.Local, Logger: e.ServiceLogger()})
 	now := e.Now()
-	x.next = now.Add(expiryRest * now.Sub(began))
+	x.next = now.Add(expiryPauseFactor * now.Sub(began))
 	if err == nil || ctx.Err() != nil || now.Before(x.nextWarning) {
 		return
 	}

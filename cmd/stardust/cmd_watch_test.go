@@ -172,7 +172,7 @@ func TestWatchSkipsWhatTheDatabaseWrites(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w := watching{importing: importing{file: filepath.Join(dir, "db")}, from: dir}
+		w := watchCommand{importFlags: importFlags{file: filepath.Join(dir, "db")}, from: dir}
 		db, err := stardust.Open(w.file, &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}})
 		if err != nil {
 			t.Fatal(err)
@@ -185,7 +185,7 @@ func TestWatchSkipsWhatTheDatabaseWrites(t *testing.T) {
 		if err != nil || len(entries) < 3 {
 			t.Fatalf("beside the database are %v, %v", entries, err)
 		}
-		skip := w.skipper(new(ignore.Rules), "")
+		skip := w.skipFilter(new(ignore.Rules), "")
 		for _, entry := range entries {
 			if name := entry.Name(); name != stranger && !skip(name, false) {
 				t.Errorf("with the stranger's %q, %s is worth a batch", stranger, name)
@@ -199,8 +199,8 @@ func TestWatchSkipsADatabaseBehindALinkAndEntersIncludedDirectories(t *testing.T
 	if err := errors.Join(os.Symlink(dir, link), rules.Add("*.d"), rules.Add("!*/")); err != nil {
 		t.Fatal(err)
 	}
-	for _, w := range []watching{{importing: importing{file: filepath.Join(dir, "db")}, from: link}, {importing: importing{file: filepath.Join(link, "db")}, from: dir}} {
-		if skip := w.skipper(rules, ""); !skip("db", false) || !skip("a.d", false) || skip("a.d", true) {
+	for _, w := range []watchCommand{{importFlags: importFlags{file: filepath.Join(dir, "db")}, from: link}, {importFlags: importFlags{file: filepath.Join(link, "db")}, from: dir}} {
+		if skip := w.skipFilter(rules, ""); !skip("db", false) || !skip("a.d", false) || skip("a.d", true) {
 			t.Errorf("%s in %s: skips the database %v, the file %v, the directory %v", w.file, w.from, skip("db", false), skip("a.d", false), skip("a.d", true))
 		}
 	}

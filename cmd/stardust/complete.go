@@ -29,12 +29,12 @@ func completeFile(*env, *cobra.Command, []string, string) ([]cobra.Completion, c
 	return nil, cobra.ShellCompDirectiveDefault
 }
 
-// completeLocal does the same for arguments that are not a database.
+// completeLocal lets the shell complete a local path that is not a database.
 func completeLocal(e *env, cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return completeFile(e, cmd, args, typed)
 }
 
-// completeNothing is for arguments that only the person knows.
+// completeNothing offers no completions, for arguments that only the user knows.
 func completeNothing(*env, *cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return nil, cobra.ShellCompDirectiveNoFileComp
 }
@@ -81,7 +81,7 @@ func completeInTree(s *open.Session, directory int64, prefix string) (names []st
 			return nil, true, err
 		}
 		if len(names) == maxCompletions {
-			names, err = branchesOf(s, directory, prefix)
+			names, err = prefixContinuations(s, directory, prefix)
 			return names, false, err
 		}
 		name := child.Name
@@ -112,9 +112,9 @@ func beginningWith(s *open.Session, directory int64, prefix string) iter.Seq2[st
 	}
 }
 
-// branchesOf returns the common prefix of the names that begin with prefix, once for each
+// prefixContinuations returns the common prefix of the names that begin with prefix, once for each
 // letter that follows it, with that letter appended. It reads one name per letter.
-func branchesOf(s *open.Session, directory int64, prefix string) ([]string, error) {
+func prefixContinuations(s *open.Session, directory int64, prefix string) ([]string, error) {
 	var found []string
 	for len(found) < 2 {
 		found = found[:0]
@@ -122,7 +122,7 @@ func branchesOf(s *open.Session, directory int64, prefix string) ([]string, erro
 			found = append(found, prefix)
 		}
 		for at := prefix; len(found) < maxCompletions; {
-			next, err := first(s.Tree.ChildrenAfter(directory, at))
+			next, err := firstName(s.Tree.ChildrenAfter(directory, at))
 			if err != nil || !strings.HasPrefix(next, prefix) || next == "" {
 				if len(found) == 0 {
 					return nil, err
@@ -145,8 +145,8 @@ func branchesOf(s *open.Session, directory int64, prefix string) ([]string, erro
 	return found, nil
 }
 
-// first returns the first name of a listing, or none.
-func first(children iter.Seq2[stardust.Record, error]) (string, error) {
+// firstName returns the first name of a listing, or none.
+func firstName(children iter.Seq2[stardust.Record, error]) (string, error) {
 	for child, err := range children {
 		return child.Name, err
 	}

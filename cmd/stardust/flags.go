@@ -18,15 +18,15 @@ import (
 	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
-// useReaders gives every duration and whole number of a command, and of those below it, the
+// useOwnParsers gives every duration and whole number of a command, and of those below it, the
 // grammar of package parse in place of pflag's, which knows no days and takes 010 for eight.
-func useReaders(cmd *cobra.Command) {
+func useOwnParsers(cmd *cobra.Command) {
 	replace := func(f *pflag.Flag) {
 		switch f.Value.Type() {
 		case "duration":
 			f.Value = &durationFlag{Value: f.Value, isAge: f.Annotations[ageAnnotation] != nil}
 			if f.DefValue == "0s" {
-				f.DefValue = "0" // which the help leaves out: a typed zero may mean something else than no flag
+				f.DefValue = "0" // the help omits this default: a typed zero may differ from no flag
 			}
 		case "int", "int64":
 			f.Value = integerFlag{f.Value}
@@ -35,7 +35,7 @@ func useReaders(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(replace)
 	cmd.PersistentFlags().VisitAll(replace)
 	for _, below := range cmd.Commands() {
-		useReaders(below)
+		useOwnParsers(below)
 	}
 }
 
@@ -76,18 +76,18 @@ func (f *durationFlag) Set(text string) error {
 	return f.Value.Set(d.String())
 }
 
-func (f *durationFlag) reading(time.Time) string {
+func (f *durationFlag) interpretation(time.Time) string {
 	if !f.isAge {
 		return ""
 	}
-	return minutesReading(f.text)
+	return minutesNote(f.text)
 }
 
 // retention is a flag that says for how long revisions are kept.
 type retention time.Duration
 
 func (r *retention) Set(text string) error {
-	if text == "" { // as from a variable that is not set
+	if text == "" { // probably a shell variable that is not set
 		*r = 0
 		return nil
 	}
@@ -108,25 +108,25 @@ func (r *retention) String() string {
 
 func (r *retention) Type() string { return "period" }
 
-// doubtful is a flag that takes values which could be meant otherwise, since scripts rely on them.
-type doubtful interface {
-	// reading says how such a value is read; it is empty for all others.
-	reading(now time.Time) string
+// ambiguousFlag is a flag that accepts values with two possible meanings, because scripts rely on them.
+type ambiguousFlag interface {
+	// interpretation says how an ambiguous value is understood. It is empty for other values.
+	interpretation(now time.Time) string
 }
 
-// sayReadings tells how the doubtful values of a command line are read.
-func sayReadings(e *env, cmd *cobra.Command) {
+// printInterpretations prints how each ambiguous value on a command line is understood.
+func printInterpretations(e *env, cmd *cobra.Command) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if value, ok := f.Value.(doubtful); ok {
-			if text := value.reading(e.Now()); text != "" {
+		if value, ok := f.Value.(ambiguousFlag); ok {
+			if text := value.interpretation(e.Now()); text != "" {
 				e.Notice("--%s %s", f.Name, text)
 			}
 		}
 	})
 }
 
-// minutesReading is the reading of a duration whose m could be months.
-func minutesReading(text string) string {
+// minutesNote returns a note that the m of a duration means minutes, if it could be meant as months.
+func minutesNote(text string) string {
 	_, err := parse.Retention(text)
 	_, refused := parse.Duration(text)
 	if two, ok := errors.AsType[*parse.AmbiguousError](err); ok && refused == nil {
@@ -140,7 +140,7 @@ func minutesReading(text string) string {
 func arguments(low, high int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
-		case len(args) == 0 && cmd.Flags().Changed("human"): // -h alone
+		case len(args) == 0 && cmd.Flags().Changed("human"): // a lone -h asks for help
 			return pflag.ErrHelp
 		case len(args) < low:
 			return ui.Usagef("too few arguments; it takes %s", cmd.Use)
@@ -237,16 +237,16 @@ func (s *sizes) phrase(n int64) string {
 	return ui.Size(n)
 }
 
-// keeping is the flag --keep.
-type keeping struct{ bucketdb.Keep }
+// keepFlag is the flag --keep.
+type keepFlag struct{ bucketdb.Keep }
 
-func (k *keeping) addFlag(cmd *cobra.Command) {
+func (k *keepFlag) addFlag(cmd *cobra.Command) {
 	cmd.Flags().Var(k, "keep", "how much content the file holds: all, read (what was read), packs (and its whole packs), or a size such as 20GB")
-	_ = cmd.RegisterFlagCompletionFunc("keep", cobra.FixedCompletions([]string{"all", "read", "packs"}, cobra.ShellCompDirectiveNoFileComp)) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("keep", cobra.FixedCompletions([]string{"all", "read", "packs"}, cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 }
 
 // String implements pflag.Value.
-func (k *keeping) String() string {
+func (k *keepFlag) String() string {
 	switch {
 	case k.Keep == bucketdb.KeepAll:
 		return "all"
@@ -261,7 +261,7 @@ func (k *keeping) String() string {
 }
 
 // Set implements pflag.Value.
-func (k *keeping) Set(text string) error {
+func (k *keepFlag) Set(text string) error {
 	switch strings.ToLower(strings.TrimSpace(text)) {
 	case "all":
 		k.Keep = bucketdb.KeepAll
@@ -284,7 +284,7 @@ func (k *keeping) Set(text string) error {
 }
 
 // Type implements pflag.Value.
-func (k *keeping) Type() string { return "SIZE" }
+func (k *keepFlag) Type() string { return "SIZE" }
 
 // addBandwidthFlags adds the limits that hold for every store that a command opens.
 func addBandwidthFlags(e *env, flags *pflag.FlagSet) {
@@ -295,8 +295,8 @@ func addBandwidthFlags(e *env, flags *pflag.FlagSet) {
 
 const outageFlag = "outage-timeout"
 
-// outageOf returns how a command waits for its bucket. Without the flag only jobs do. Somebody waits
-// for the other commands, and those that follow or serve have their own ways.
+// outageOf returns how a command waits for its bucket. Without --outage-timeout, only long jobs such as import wait.
+// Other commands have a user waiting for them, and those that follow or serve retry by themselves.
 func outageOf(e *env, cmd *cobra.Command) (*open.Outage, error) {
 	timeout := e.outageTimeout
 	if timeout < 0 {

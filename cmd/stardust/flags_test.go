@@ -105,8 +105,8 @@ func TestNoFlagForAnAgeTakes6mInSilence(t *testing.T) {
 		}
 		ages++
 		refused := f.Value.Set("6m") != nil
-		explaining, canExplain := f.Value.(doubtful)
-		if !refused && (!canExplain || !strings.Contains(explaining.reading(time.Now()), "minutes")) {
+		explaining, canExplain := f.Value.(ambiguousFlag)
+		if !refused && (!canExplain || !strings.Contains(explaining.interpretation(time.Now()), "minutes")) {
 			t.Errorf("%s takes 6m without a word", name)
 		}
 	})

@@ -24,7 +24,7 @@ import (
 const maxRemnantNotices = 20
 
 // notice says what a forget has left that its user may not expect.
-func (f *forget) notice(e *env, report *stardust.PurgeReport) {
+func (f *forgetCommand) notice(e *env, report *stardust.PurgeReport) {
 	hasRuns := func(s stardust.Series) bool { return treepath.Within(s.Destination, f.In) }
 	if f.In != "" && report.Forgotten == 0 && !slices.ContainsFunc(report.Series, hasRuns) {
 		e.Notice("no series has its destination in %s; stardust info lists the series", ui.Quote(f.In))
@@ -49,7 +49,7 @@ func (f *forget) notice(e *env, report *stardust.PurgeReport) {
 			break
 		}
 		if r.Chunks > 0 {
-			e.Notice("purged content stays, %s in %s: %s", f.phrase(r.Bytes), ui.Plural(r.Chunks, "chunk", "chunks"), describeKeeper(r))
+			e.Notice("purged content stays, %s in %s: %s", f.phrase(r.Bytes), ui.Plural(r.Chunks, "chunk", "chunks"), describeRemnant(r))
 		}
 		if r.Moved {
 			e.Notice("%s keeps its versions, since only an import took it for a purged file that moved; purge this path too if it must go", ui.Quote(r.Path))
@@ -57,7 +57,7 @@ func (f *forget) notice(e *env, report *stardust.PurgeReport) {
 	}
 }
 
-func describeKeeper(r stardust.Remnant) string {
+func describeRemnant(r stardust.Remnant) string {
 	switch {
 	case r.Path == "":
 		return fmt.Sprintf("the payload %s, which no file names, has it too; forget --unnamed frees that", r.Digest)
@@ -80,14 +80,14 @@ func describePolicy(e *env, o *stardust.ForgetOptions) string {
 }
 
 // tense returns what the command did, or in a dry run what it would do.
-func (f *forget) tense(did, would string) string {
+func (f *forgetCommand) tense(did, would string) string {
 	if f.DryRun {
 		return would
 	}
 	return did
 }
 
-func (f *forget) print(e *env, s *open.Session, report *stardust.PurgeReport) {
+func (f *forgetCommand) print(e *env, s *open.Session, report *stardust.PurgeReport) {
 	for _, path := range report.Paths {
 		if _, other := slices.BinarySearch(report.OtherPaths, path); other {
 			e.Println("- " + e.Name(path) + "  (another name of what matches)")
@@ -119,7 +119,7 @@ func (f *forget) print(e *env, s *open.Session, report *stardust.PurgeReport) {
 	}
 }
 
-func (f *forget) printTotals(e *env, report *stardust.PurgeReport) {
+func (f *forgetCommand) printTotals(e *env, report *stardust.PurgeReport) {
 	if report.Forgotten == 0 && report.Payloads+report.Chunks == 0 && report.Paths == nil {
 		e.Printf("Nothing to forget: %s kept.\n", ui.Plural(report.Kept, "revision is", "revisions are"))
 		return
@@ -138,14 +138,14 @@ func (f *forget) printTotals(e *env, report *stardust.PurgeReport) {
 		f.phrase(report.LeftBytes), stay)
 }
 
-// forgetFate is a revision as --json prints it.
-type forgetFate struct {
+// revisionOutcome is a revision as --json prints it.
+type revisionOutcome struct {
 	Revision int64     `json:"revision"`
 	Time     time.Time `json:"time"`
 	Kept     []string  `json:"kept,omitempty"`
 }
 
-func (f *forget) printJSON(e *env, report *stardust.PurgeReport) error {
+func (f *forgetCommand) printJSON(e *env, report *stardust.PurgeReport) error {
 	out := struct {
 		DryRun       bool               `json:"dryRun"`
 		Kept         int64              `json:"kept"`
@@ -156,7 +156,7 @@ func (f *forget) printJSON(e *env, report *stardust.PurgeReport) error {
 		Chunks       int64              `json:"chunks"`
 		ChunkBytes   int64              `json:"chunkBytes"`
 		LeftBytes    int64              `json:"leftBytes"`
-		Revisions    []forgetFate       `json:"revisions,omitempty"`
+		Revisions    []revisionOutcome  `json:"revisions,omitempty"`
 		Paths        []string           `json:"paths,omitempty"`
 		Series       []stardust.Series  `json:"series,omitempty"`
 		Remnants     []stardust.Remnant `json:"remnants,omitempty"`
@@ -169,7 +169,7 @@ func (f *forget) printJSON(e *env, report *stardust.PurgeReport) error {
 		report.LostPuts,
 	}
 	for _, r := range report.Revisions {
-		out.Revisions = append(out.Revisions, forgetFate{r.ID, r.Time, r.Reasons})
+		out.Revisions = append(out.Revisions, revisionOutcome{r.ID, r.Time, r.Reasons})
 	}
 	if err := e.PrintJSON(out); err != nil {
 		return fmt.Errorf("print the report: %w", err)
@@ -188,7 +188,7 @@ func (j *jobFlags) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&j.series, "series", "", "give the job this `name`; forget counts runs with one name together, whatever their host and destination")
 }
 
-// runOptions returns those of a command's run.
+// runOptions returns the options of a command's run, with the host and series from the flags.
 func (j *jobFlags) runOptions(command string, destinations ...string) *stardust.RunOptions {
 	return &stardust.RunOptions{Command: command, Host: j.host, Series: j.series, Destinations: destinations}
 }
@@ -207,7 +207,7 @@ func checkSeries(e *env, cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	var ids []string
-	_ = e.Read(cmd.Context(), args[0], nil, func(s *open.Session) error { // the list is only a help
+	_ = e.Read(cmd.Context(), args[0], nil, func(s *open.Session) error { // on failure the message just lacks the list
 		all, err := s.DB.Series(cmd.Context(), nil)
 		for i := range all {
 			ids = append(ids, strconv.Quote(all[i].ID))
@@ -246,7 +246,7 @@ func describeSeries(e *env, s *stardust.Series) string {
 const maxDeletedNotices = 3
 
 // noticeSeries tells of the series that keep what their owner may believe to be gone.
-func (f *forget) noticeSeries(e *env, all []stardust.Series) {
+func (f *forgetCommand) noticeSeries(e *env, all []stardust.Series) {
 	var keepers, idle []string
 	notices := 0
 	idleRevisions := make(map[int64]bool)
@@ -258,7 +258,7 @@ func (f *forget) noticeSeries(e *env, all []stardust.Series) {
 		if s.Deleted == "" {
 			continue
 		}
-		// Ending a job that may be healthy is too high a price for another job's file.
+		// Do not advise ending a job that may be healthy, only because it keeps another job's file.
 		if s.Idle || treepath.Within(s.Deleted, s.Destination) {
 			keepers = append(keepers, s.ID)
 		}
@@ -282,7 +282,7 @@ func (f *forget) noticeSeries(e *env, all []stardust.Series) {
 	e.Notice("a job whose host or destination changes begins a series each time, unless it is run with --series NAME")
 }
 
-func (f *forget) noticeDeleted(e *env, s *stardust.Series) {
+func (f *forgetCommand) noticeDeleted(e *env, s *stardust.Series) {
 	run := "import"
 	if s.File {
 		run = "put"
@@ -296,7 +296,7 @@ func (f *forget) noticeDeleted(e *env, s *stardust.Series) {
 }
 
 // warnOfLostPuts tells of deleted files that their owner may believe a series to keep.
-func (f *forget) warnOfLostPuts(e *env, paths []string) {
+func (f *forgetCommand) warnOfLostPuts(e *env, paths []string) {
 	if len(paths) == 0 {
 		return
 	}
@@ -318,8 +318,8 @@ func patternOf(path string) string {
 	return pattern
 }
 
-// command returns a forget of the same database for a shell, with a flag for each value.
-func (f *forget) command(flag string, values ...string) string {
+// command returns a forget command line for the same database, with the flag once for each value.
+func (f *forgetCommand) command(flag string, values ...string) string {
 	words := []string{"stardust", "forget", ui.ShellWord(f.file)}
 	for _, value := range values {
 		words = append(words, flag, ui.ShellWord(value))

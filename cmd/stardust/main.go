@@ -43,9 +43,9 @@ func main() {
 // ends the process as usual.
 func run(ctx context.Context, e *env, args []string) int {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP
 		signals = append(signals, syscall.SIGHUP)
-		// A terminal that closes sends two, and the second means no hurry.
+		// A closing terminal sends SIGHUP twice, and the second must not kill the process.
 		again := make(chan os.Signal, 1)
 		signal.Notify(again, syscall.SIGHUP)
 		defer signal.Stop(again)
@@ -99,9 +99,9 @@ func isMissing(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
 var errIsDirectory = errors.New("is a directory, not a file")
 
-// sameSignal is how long after a signal another is taken for its repetition: timeout(1) signals
+// repeatedSignalWindow is how long after a signal another is taken for its repetition: timeout(1) signals
 // a command and then its process group.
-const sameSignal = 250 * time.Millisecond
+const repeatedSignalWindow = 250 * time.Millisecond
 
 // stopOnSignal returns a context that ends at the first of the signals. A later one has its usual
 // effect, unless it only repeats the first. The caller calls stop.
@@ -110,9 +110,10 @@ func stopOnSignal(ctx context.Context, signals ...os.Signal) (_ context.Context,
 	return ctx, restoreLater(ctx, restore)
 }
 
-// restoreLater calls restore sameSignal after ctx ends, or at stop if that comes before ctx's end.
+// restoreLater calls restore a moment after ctx ends, to swallow a repeated signal. If stop comes first, it calls
+// restore at once.
 func restoreLater(ctx context.Context, restore func()) (stop func()) {
-	disarm := context.AfterFunc(ctx, func() { time.AfterFunc(sameSignal, restore) })
+	disarm := context.AfterFunc(ctx, func() { time.AfterFunc(repeatedSignalWindow, restore) })
 	return func() {
 		if disarm() {
 			restore()
@@ -125,12 +126,12 @@ func restoreLater(ctx context.Context, restore func()) (stop func()) {
 // unlike a higher GOGC, this costs a large heap no more than a small one. Call it once the
 // database is open, or it adds to the memory that deriving a key takes.
 func collectLessOften() (undo func()) {
-	untouched := make([]byte, 48<<20) // counts as live
+	untouched := make([]byte, 48<<20) // ballast: the collector counts it as live, but its pages are never touched
 	return func() { runtime.KeepAlive(untouched) }
 }
 
-// setLocalZone makes the variable TZ count where package time takes it for UTC. It must be
-// called before any other goroutine starts.
+// setLocalZone sets the local time zone from a TZ that package time would take for UTC. It must be called before any
+// other goroutine starts.
 func setLocalZone(warnings io.Writer) {
 	name := os.Getenv("TZ")
 	if name == "" || name == ":" {

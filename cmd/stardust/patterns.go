@@ -29,8 +29,8 @@ const longestPatternFile = 64 << 20
 type patterns struct {
 	list     []pattern
 	excludes bool // a flag that excludes has been seen
-	// exports says that they are those of an export. With protect, they keep local files from
-	// being deleted, so that none may be misread.
+	// exports says that the patterns are for an export. With protect, they keep local files from being deleted, so
+	// none may be misread.
 	exports bool
 	protect bool
 }
@@ -38,7 +38,7 @@ type patterns struct {
 // pattern is a line of a gitignore file, as it was given. One from a flag has slashes, also on Windows.
 type pattern struct {
 	text  string
-	where string // its file and line; empty for a flag
+	where string // the file and line of the pattern; empty for a flag
 }
 
 func (p *patterns) addFlags(cmd *cobra.Command) {
@@ -110,10 +110,10 @@ func (p *patterns) read(name string, from io.Reader) error {
 	return err
 }
 
-// under returns the patterns for a transfer between a local directory and a path of the
+// relativeTo returns the patterns for a transfer between a local directory and a path of the
 // database, with those that are written as paths made relative. stored, if not nil, tells
 // whether the database has a path below that one.
-func (p *patterns) under(t *ui.Terminal, dir, path string, stored func(string) bool) ([]string, error) {
+func (p *patterns) relativeTo(t *ui.Terminal, dir, path string, stored func(string) bool) ([]string, error) {
 	if err := p.checkTyped(); err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func (p *patterns) warnOfRsyncRules(t *ui.Terminal) {
 
 // newTop returns what patterns that are written as paths start from.
 func newTop() ignore.Top {
-	working, _ := os.Getwd() // without one, no relative path can be opened either
+	working, _ := os.Getwd() // without a working directory, no relative path can be opened either
 	return ignore.Top{Working: working, Home: homeDir()}
 }
 
@@ -197,8 +197,8 @@ func (p *patterns) apply(t *ui.Terminal, list *sourceList) (err error) {
 		return p.applyShared(t, list)
 	}
 	source := &list.sources[0]
-	if source.Path == absolute(list.into) { // a file lies beneath, and takes no patterns
-		source.Exclude, err = p.under(t, source.Local, localname.Unescape(list.into), nil)
+	if source.Path == absolute(list.into) { // a directory; a single file lies beneath the destination, and takes no patterns
+		source.Exclude, err = p.relativeTo(t, source.Local, localname.Unescape(list.into), nil)
 	}
 	return err
 }
@@ -206,12 +206,12 @@ func (p *patterns) apply(t *ui.Terminal, list *sourceList) (err error) {
 // sharedPattern is a pattern of an import with --into, and what it has come to so far.
 type sharedPattern struct {
 	*pattern
-	full    *ignore.FullPath // nil unless it is one
-	applies bool             // to some source
+	full    *ignore.FullPath // nil unless the pattern is a full path
+	applies bool             // the pattern applies to some source
 	doubt   error
 }
 
-// applyShared is apply for sources that share a tree. A full path means that path alone; every
+// applyShared gives their patterns to the sources of an import with --into. A full path means that path alone; every
 // other pattern holds in each source.
 func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
 	if err := p.checkTyped(); err != nil || len(p.list) == 0 {
@@ -242,7 +242,7 @@ func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
 // match returns the patterns that hold within a source, and notes whether it is excluded itself.
 func (l *sourceList) match(t *ui.Terminal, s *stardust.ImportSource, top *ignore.Top, all []sharedPattern) (lines []string) {
 	names := l.fullPaths(s)
-	var by *pattern // the last that names the source itself
+	var by *pattern // the last pattern that names the source itself
 	for i := range all {
 		one := &all[i]
 		within, itself := one.within(top, names)

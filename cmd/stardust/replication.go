@@ -20,8 +20,8 @@ import (
 	"github.com/stardustdb/stardust/internal/base/clock"
 )
 
-// carried is a report of push, pull or clone as --json prints it.
-type carried struct {
+// replicationOutcome is a report of push, pull or clone as --json prints it.
+type replicationOutcome struct {
 	Revision     int64  `json:"revision"`
 	Transactions int64  `json:"transactions"`
 	Payloads     int64  `json:"payloads"`
@@ -33,12 +33,12 @@ type carried struct {
 	Forgot       bool   `json:"forgot,omitempty"`
 }
 
-func carriedReport(r *bucketdb.Report) carried {
-	return carried{r.Revision, r.Transactions, r.Payloads, r.Chunks, r.Bytes, r.Stored, r.Identity, r.Unpushed, r.Forgot}
+func newReplicationOutcome(r *bucketdb.Report) replicationOutcome {
+	return replicationOutcome{r.Revision, r.Transactions, r.Payloads, r.Chunks, r.Bytes, r.Stored, r.Identity, r.Unpushed, r.Forgot}
 }
 
-// carry runs a push, pull or clone with a bar, and says what it did.
-func carry(e *env, label, did string, other open.Remote, asJSON bool, run func(func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
+// runReplication runs a push, pull or clone with a bar, and says what it did.
+func runReplication(e *env, label, did string, other open.Remote, asJSON bool, run func(func(bucketdb.Progress)) (*bucketdb.Report, error)) error {
 	b := e.NewBar(label, 0)
 	report, err := run(showProgress(b))
 	b.Done(report.Bytes)
@@ -49,26 +49,26 @@ func carry(e *env, label, did string, other open.Remote, asJSON bool, run func(f
 		e.Notice("the bucket has forgotten some of this since, and a pull would erase it here too; to keep it, export it, or push the file to a new remote")
 	}
 	if asJSON {
-		return e.PrintJSON(carriedReport(report))
+		return e.PrintJSON(newReplicationOutcome(report))
 	}
-	e.Println(carriedText(label, did, e.Name(open.Redacted(other.Text)), report))
+	e.Println(replicationSummary(label, did, e.Name(open.Redacted(other.Text)), report))
 	return nil
 }
 
 func showProgress(b *ui.Bar) func(bucketdb.Progress) {
 	return func(p bucketdb.Progress) {
 		if p.Chunks > 0 {
-			b.SetTotal(p.Bytes / p.Chunks * max(p.Chunks, p.TotalChunks)) // as if they were all alike
+			b.SetTotal(p.Bytes / p.Chunks * max(p.Chunks, p.TotalChunks)) // an estimate, from the average chunk so far
 		}
 		b.Set(p.Bytes)
 	}
 }
 
-func carriedText(label, did, other string, r *bucketdb.Report) string {
+func replicationSummary(label, did, other string, r *bucketdb.Report) string {
 	switch {
 	case r.Batches == 0 && label == "clone" && r.Revision == 0:
 		return fmt.Sprintf("Cloned %s, which has no commits so far: the new file is empty.", other)
-	case r.Batches == 0 && label == "clone": // everything was there when the last one was interrupted
+	case r.Batches == 0 && label == "clone": // an interrupted clone had fetched everything already
 		return fmt.Sprintf("Cloned %s, up to revision %d.", other, r.Revision)
 	case r.Unpushed:
 		return fmt.Sprintf("Nothing to pull: %s ends at revision %d, and lacks the file's later ones; stardust push sends them.", other, r.Revision)
@@ -91,21 +91,21 @@ func carriedText(label, did, other string, r *bucketdb.Report) string {
 // defaultStopTimeout ends before the 30 seconds after which Kubernetes kills a container.
 const defaultStopTimeout = 20 * time.Second
 
-// following holds the flags that push --follow and replicate share.
-type following struct {
+// followFlags holds the flags that push --follow and replicate share.
+type followFlags struct {
 	every, stopTimeout time.Duration
 	metrics            string
 	collector          *bucketmetrics.Collector // set by watch
 }
 
 // addFlags adds the flags, whose help begins with scope.
-func (f *following) addFlags(cmd *cobra.Command, scope string) {
+func (f *followFlags) addFlags(cmd *cobra.Command, scope string) {
 	cmd.Flags().DurationVar(&f.every, "every", time.Second, scope+"how often to check for new commits")
 	cmd.Flags().DurationVar(&f.stopTimeout, "stop-timeout", defaultStopTimeout, scope+"how long the last push may take")
 	cmd.Flags().StringVar(&f.metrics, "metrics", "", scope+"serve Prometheus metrics at /metrics on this address")
 }
 
-func (f *following) check() error {
+func (f *followFlags) check() error {
 	if f.stopTimeout <= 0 {
 		return ui.Usagef("--stop-timeout %v: it must be more than 0", f.stopTimeout)
 	}
@@ -114,7 +114,7 @@ func (f *following) check() error {
 
 // watch returns options whose Status shows a bucket that falls behind, in the metrics and through say,
 // until end is called.
-func (f *following) watch(ctx context.Context, e *env, to open.Remote, say func(string, ...any)) (_ bucketdb.FollowOptions, end func(), _ error) {
+func (f *followFlags) watch(ctx context.Context, e *env, to open.Remote, say func(string, ...any)) (_ bucketdb.FollowOptions, end func(), _ error) {
 	f.collector = bucketmetrics.NewCollector(e.Now)
 	stopServing, err := f.serveMetrics(ctx, e, f.collector)
 	if err != nil {
@@ -145,7 +145,7 @@ func (f *following) watch(ctx context.Context, e *env, to open.Remote, say func(
 }
 
 // serveMetrics serves the metrics until stop is called, if that is asked for.
-func (f *following) serveMetrics(ctx context.Context, e *env, collector prometheus.Collector) (stop func(), err error) {
+func (f *followFlags) serveMetrics(ctx context.Context, e *env, collector prometheus.Collector) (stop func(), err error) {
 	if f.metrics == "" {
 		return func() {}, nil
 	}
@@ -163,11 +163,11 @@ func (f *following) serveMetrics(ctx context.Context, e *env, collector promethe
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = server.Serve(listener) // it ends with Close
+		_ = server.Serve(listener) // returns when the server is closed
 	}()
 	e.Notice("metrics at http://%s/metrics", listener.Addr())
 	return func() {
-		_ = server.Close() // nothing is lost
+		_ = server.Close() // closing the metrics server loses nothing
 		<-done
 	}, nil
 }
@@ -182,8 +182,8 @@ type lagLog struct {
 	say       func(format string, args ...any)
 
 	mu    sync.Mutex
-	since time.Time // as in bucketdb.Status
-	told  time.Time // when it last said that the bucket is behind; zero once that has caught up
+	since time.Time // since when the bucket is behind; see bucketdb.Status
+	told  time.Time // when the lag was last logged; zero once the bucket has caught up
 }
 
 func (l *lagLog) listen(s bucketdb.Status) {
@@ -192,9 +192,9 @@ func (l *lagLog) listen(s bucketdb.Status) {
 	l.since = s.Since
 	switch {
 	case s.Report == nil:
-	case s.Err != nil && !s.Again: // it is the command's own error
+	case s.Err != nil && !s.Again: // the command itself returns this error
 	case s.Err != nil:
-		l.behind(ui.Explain(open.AboutStore(l.url, s.Err)) + "; trying again")
+		l.logLag(ui.Explain(open.AboutStore(l.url, s.Err)) + "; trying again")
 	case !l.told.IsZero() && !l.isSlow():
 		l.told = time.Time{}
 		l.say("%s has caught up, to revision %d", l.name, s.Pushed)
@@ -206,13 +206,13 @@ func (l *lagLog) tick() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isSlow() && l.now().Sub(l.told) >= slowLagEvery {
-		l.behind("still pushing")
+		l.logLag("still pushing")
 	}
 }
 
 func (l *lagLog) isSlow() bool { return !l.since.IsZero() && l.now().Sub(l.since) >= slowLag }
 
-func (l *lagLog) behind(why string) {
+func (l *lagLog) logLag(why string) {
 	l.told = l.now()
 	l.say("%s has been behind since %s: %s", l.name, l.since.UTC().Format(time.RFC3339), why)
 }

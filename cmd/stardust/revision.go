@@ -56,28 +56,28 @@ func (r *revision) String() string { return r.text }
 
 func (r *revision) Type() string { return "revision" }
 
-func (r *revision) reading(now time.Time) string {
+func (r *revision) interpretation(now time.Time) string {
 	if age := int64(now.Year()) - r.number; 0 <= age && age < 10 {
 		return fmt.Sprintf("%s is read as a revision, not as a year (write %d-12-31)", r.text, r.number)
 	}
-	return minutesReading(r.text)
+	return minutesNote(r.text)
 }
 
-// of returns the number of a revision of a database; zero when none was given.
-func (r *revision) of(db *stardust.DB) (int64, error) {
+// resolve returns the number of a revision of a database; zero when none was given.
+func (r *revision) resolve(db *stardust.DB) (int64, error) {
 	if !r.set {
 		return 0, nil
 	}
 	return history.Resolve(db, r.text, time.Now())
 }
 
-// in is of for the database at another place. db, if not nil, may have the key to it.
-func (r *revision) in(ctx context.Context, e *env, from open.Remote, db *stardust.DB) (number int64, err error) {
+// resolveAtRemote returns the number of a revision of the database at a remote. db, if not nil, may have that remote's key.
+func (r *revision) resolveAtRemote(ctx context.Context, e *env, from open.Remote, db *stardust.DB) (number int64, err error) {
 	if _, ok := history.Number(r.text); ok || !r.set {
 		return r.number, nil
 	}
 	resolve := func(other *stardust.DB) error {
-		found, err := r.of(other)
+		found, err := r.resolve(other)
 		if err == nil {
 			number = found
 		}
@@ -87,7 +87,7 @@ func (r *revision) in(ctx context.Context, e *env, from open.Remote, db *stardus
 		err = from.InFile(ctx, &e.Opener, false, resolve)
 	} else {
 		err = from.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) error {
-			err := withTables(ctx, store, 0, resolve)
+			err := withMetadataClone(ctx, store, 0, resolve)
 			if isForgotten(err) {
 				return resolveBeforeForgets(ctx, store, resolve, err)
 			}
@@ -111,7 +111,7 @@ func resolveBeforeForgets(ctx context.Context, store objectstore.Store, resolve 
 	}
 	for len(points) > 0 {
 		middle := len(points) / 2
-		switch err := withTables(ctx, store, points[middle], resolve); {
+		switch err := withMetadataClone(ctx, store, points[middle], resolve); {
 		case err == nil:
 			points, failure = points[middle+1:], nil
 		case errors.Is(err, stardust.StatusNotFound):
@@ -123,9 +123,9 @@ func resolveBeforeForgets(ctx context.Context, store objectstore.Store, resolve 
 	return failure
 }
 
-// withTables calls fn with a temporary clone, without content, of a revision or zero for the latest:
+// withMetadataClone calls fn with a temporary clone, without content, of a revision or zero for the latest:
 // a bucket has no other index of tags and times. It is encrypted if the bucket is.
-func withTables(ctx context.Context, store objectstore.Store, at int64, fn func(*stardust.DB) error) error {
+func withMetadataClone(ctx context.Context, store objectstore.Store, at int64, fn func(*stardust.DB) error) error {
 	dir, err := os.MkdirTemp("", "stardust-")
 	if err != nil {
 		return err
@@ -149,9 +149,9 @@ func withTables(ctx context.Context, store objectstore.Store, at int64, fn func(
 	return db.Close()
 }
 
-// looking names the typed paths that a command reads, so that it hears of unfinished runs there.
+// forPaths names the typed paths that a command reads, so that it hears of unfinished runs there.
 // None means the root.
-func (r *revision) looking(paths ...string) *revision {
+func (r *revision) forPaths(paths ...string) *revision {
 	r.paths = []string{""}
 	if len(paths) > 0 {
 		r.paths = paths
@@ -159,11 +159,11 @@ func (r *revision) looking(paths ...string) *revision {
 	return r
 }
 
-// copying is looking for a command whose result would pass for a whole backup. --quiet does not
-// hide its warning.
-func (r *revision) copying(path string) *revision {
+// forCopyOf names the path that a command copies, whose result would pass for a whole backup. --quiet then does not
+// hide the warning of an unfinished run.
+func (r *revision) forCopyOf(path string) *revision {
 	r.copies = true
-	return r.looking(path)
+	return r.forPaths(path)
 }
 
 // View returns the database as it was at the revision.
@@ -172,7 +172,7 @@ func (r *revision) View(db *stardust.DB, t *ui.Terminal) (view *stardust.Snapsho
 		return db.Snapshot()
 	}
 	if r.set {
-		r.number, err = r.of(db)
+		r.number, err = r.resolve(db)
 		if err != nil {
 			return nil, err
 		}
@@ -202,7 +202,7 @@ func (r *revision) warn(db *stardust.DB, number int64, t *ui.Terminal) {
 
 // warnRescued says if a repair has brought a revision back, unless the command reads only where its run wrote.
 func (r *revision) warnRescued(db *stardust.DB, number int64, say func(string, ...any)) {
-	annotation, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescuing, number) // damage is the command's to find
+	annotation, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescuing, number) // the command's own reads report damage
 	if annotation.Value == nil {
 		return
 	}
@@ -224,7 +224,7 @@ func (r *revision) warnRescued(db *stardust.DB, number int64, say func(string, .
 
 // warnUnfinished says if a revision lies in the middle of a run into what the command reads.
 func (r *revision) warnUnfinished(db *stardust.DB, number int64, say func(string, ...any)) {
-	runs, _ := db.UnfinishedRuns(number) // damage is the command's to find
+	runs, _ := db.UnfinishedRuns(number) // the command's own reads report damage
 	runs = slices.DeleteFunc(runs, func(run stardust.UnfinishedRun) bool {
 		return !slices.ContainsFunc(r.paths, func(path string) bool { return overlap(cleanPath(path), cleanPath(run.Destination)) })
 	})
@@ -262,8 +262,8 @@ func revisionTimestamp(s *open.Session, revision int64, committed time.Time) str
 	return history.Timestamp(s.DB, revision, committed.Local())
 }
 
-// warnMissed says if a time has selected a revision that was committed while an earlier one was lost, and so
-// lacks its files. Damage is the command's to find.
+// warnMissed says if a time has selected a revision that was committed while an earlier one was lost, and so lacks
+// its files. It ignores damage, which the command's own reads report.
 func (r *revision) warnMissed(db *stardust.DB, number int64, say func(string, ...any)) {
 	repairs, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescued, math.MaxInt64)
 	if !r.set || repairs.Value == nil {
@@ -273,16 +273,16 @@ func (r *revision) warnMissed(db *stardust.DB, number int64, say func(string, ..
 	if err == nil {
 		return
 	}
-	missed := missedBy(db, number, r.paths)
+	missed := missedRepairedRevision(db, number, r.paths)
 	if missed != 0 {
 		say("warning: %s is revision %d, which lacks an earlier backup that a repair brought back; --at %d reads that one", r.text, number, missed)
 	}
 }
 
-// missedBy returns the newest repaired revision whose files the given revision lacks. Such a revision has a higher
+// missedRepairedRevision returns the newest repaired revision whose files the given revision lacks. Such a revision has a higher
 // number but no later time, and wrote to one of the paths. It returns zero if there is none, or if a newer import
 // has replaced it.
-func missedBy(db *stardust.DB, number int64, paths []string) int64 {
+func missedRepairedRevision(db *stardust.DB, number int64, paths []string) int64 {
 	when, _ := db.RevisionTime(number)
 	var missed stardust.Transaction
 	for t, err := range db.Transactions(number + 1) {
@@ -368,7 +368,7 @@ func withDeleted(ctx context.Context, e *env, s *open.Session, path string) (*op
 	_, err := resolvePath(s, cleanPath(path))
 	removed, ok := errors.AsType[*removedError](err)
 	if !ok {
-		return s, nil // the error is met again
+		return s, nil // the caller's own read reports any error
 	}
 	if removed.directory {
 		return nil, ui.About(absolute(cleanPath(path)), fmt.Errorf("was a directory; stardust export --at %d copies what was in it", removed.shownAt))

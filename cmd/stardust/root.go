@@ -75,7 +75,7 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 	flags.BoolVar(&e.AcceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
 	flags.StringVar(&e.Upstream, "upstream", "", "use FILE as a replica of the database at this bucket URL; writes reach the bucket before the command exits")
 	flags.DurationVar(&e.outageTimeout, outageFlag, open.DefaultOutageTimeout, "wait this long for a bucket that does not answer; without it only jobs wait, such as import, export or push, for 10m")
-	flags.Lookup(outageFlag).DefValue = "0" // which the help leaves out
+	flags.Lookup(outageFlag).DefValue = "0" // the help omits this default
 	e.Keys.AddFlags(flags)
 	addBandwidthFlags(e, flags)
 	flags.BoolVarP(&e.Quiet, "quiet", "q", false, "hide the progress bar and notices")
@@ -98,7 +98,7 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 		root.AddCommand(cmd)
 	}
 	addNoCreate(e, root)
-	useReaders(root)
+	useOwnParsers(root)
 	checkBeforeRunning(e, root)
 	return root
 }
@@ -123,7 +123,7 @@ func commands() []func(*env) *cobra.Command {
 	}
 }
 
-// runGroup is what a group of commands does: it prints help.
+// runGroup runs a command that only groups others: it prints help, or reports an unknown subcommand.
 func runGroup(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		cmd.SetOut(cmd.ErrOrStderr())
@@ -133,7 +133,7 @@ func runGroup(cmd *cobra.Command, args []string) error {
 		return ui.Usagef("a subcommand is required")
 	}
 	text := fmt.Sprintf("there is no command %q", args[0])
-	if instead := otherName(cmd, args[0]); instead != "" {
+	if instead := equivalentCommand(cmd, args[0]); instead != "" {
 		return ui.Usagef("%s; did you mean %s?", text, instead)
 	}
 	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
@@ -146,8 +146,8 @@ func runGroup(cmd *cobra.Command, args []string) error {
 	return ui.Usagef("%s", text)
 }
 
-// otherName returns the commands of a group that do what other backup programs call name.
-func otherName(group *cobra.Command, name string) string {
+// equivalentCommand returns the commands of a group that do what other backup programs call name.
+func equivalentCommand(group *cobra.Command, name string) string {
 	return map[string]string{
 		"stardust init": "create", "stardust snapshots": "log or tag", "stardust history": "log", "stardust list": "ls or log",
 		"stardust extract": "export or get", "stardust verify": "check",
@@ -166,7 +166,7 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 			if err := checkFlagGroups(cmd); err != nil {
 				return err
 			}
-			sayReadings(e, cmd)
+			printInterpretations(e, cmd)
 			e.TakesBuckets = takesBuckets(cmd)
 			if err := checkSeries(e, cmd, args); err != nil {
 				return err
@@ -176,7 +176,7 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 			if err := cmp.Or(err, checkNewPaths(cmd, args)); err != nil {
 				return err
 			}
-			return takeBackslashes(e, cmd, args)
+			return convertBackslashes(e, cmd, args)
 		}
 		checkBeforeRunning(e, cmd)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
-// transferFlags are those that import and export share.
+// transferFlags are the flags that import and export share.
 type transferFlags struct {
 	workers  int
 	problems int
@@ -63,12 +63,12 @@ func (t *transferFlags) problem(b *ui.Bar) func(stardust.Problem) {
 		if *count++; t.problems > 0 && *count > t.problems {
 			return
 		}
-		b.Printf("%s: %s: %s", what, ui.Quote(p.Path), explainWithout(p.Path, p.Err))
+		b.Printf("%s: %s: %s", what, ui.Quote(p.Path), explainWithoutPath(p.Path, p.Err))
 	}
 }
 
-// unlisted says how many problems were not printed.
-func (t *transferFlags) unlisted(r *stardust.TransferReport) string {
+// describeUnlisted says how many problems were not printed.
+func (t *transferFlags) describeUnlisted(r *stardust.TransferReport) string {
 	var parts []string
 	for _, kind := range []struct {
 		count     int64
@@ -81,26 +81,27 @@ func (t *transferFlags) unlisted(r *stardust.TransferReport) string {
 	return strings.Join(parts, " and ")
 }
 
-// explainWithout explains an error without its path, which was printed already.
-func explainWithout(path string, err error) string {
+// explainWithoutPath explains an error without its path, which was printed already.
+func explainWithoutPath(path string, err error) string {
 	return strings.TrimPrefix(ui.Explain(err), path+": ")
 }
 
 // finish prints what a transfer did and returns the error that it ends with.
 func (t *transferFlags) finish(ctx context.Context, e *env, verb, where string, r *stardust.TransferReport, err error) error {
-	return cmp.Or(t.summarize(ctx, e, verb, where, r, err), leftOut(r))
+	return cmp.Or(t.summarize(ctx, e, verb, where, r, err), failedFilesError(r))
 }
 
-// summarize is finish without the error for single files that failed.
+// summarize prints what a transfer did. It returns an error only if the transfer as a whole failed, and not for
+// single files.
 func (t *transferFlags) summarize(ctx context.Context, e *env, verb, where string, r *stardust.TransferReport, err error) error {
 	if isRefusal(err) {
 		return err
 	}
-	if more := t.unlisted(r); more != "" {
+	if more := t.describeUnlisted(r); more != "" {
 		e.Notice("and %s not listed; --problems 0 lists all", more)
 	}
 	if t.json {
-		if failed := e.PrintJSON(newOutcome(r)); failed != nil {
+		if failed := e.PrintJSON(newTransferOutcome(r)); failed != nil {
 			return failed
 		}
 	} else if err == nil || status.HasCode(err, stardust.CodeUnfinishedRun) {
@@ -116,26 +117,28 @@ func (t *transferFlags) summarize(ctx context.Context, e *env, verb, where strin
 			excluded = " " + ui.Plural(r.Excluded, "path", "paths") + " excluded."
 		}
 		e.Printf("%s %s (%s) %s: %d new, %d changed, %s%d unchanged, %d skipped, %d failed.%s\n",
-			verb, ui.Files(done(r)), ui.Size(r.Bytes), ui.Printable(where),
+			verb, ui.Files(filesDone(r)), ui.Size(r.Bytes), ui.Printable(where),
 			r.Created, r.Updated, rare, r.Unchanged, r.Skipped, r.Failed, excluded)
 	}
 	if err != nil {
-		outcome := fmt.Sprintf("%s done so far; run the same command again to continue", ui.Files(done(r)))
+		outcome := fmt.Sprintf("%s done so far; run the same command again to continue", ui.Files(filesDone(r)))
 		return ui.Stopped(ctx, err, outcome)
 	}
 	return nil
 }
 
-// leftOut returns the error of a transfer that came to its end, if something failed on the way.
-func leftOut(r *stardust.TransferReport) error {
+// failedFilesError returns the error of a transfer that came to its end, if something failed on the way.
+func failedFilesError(r *stardust.TransferReport) error {
 	if r.Failed > 0 {
 		return errors.New(ui.Plural(r.Failed, "thing", "things") + " failed; everything else is done")
 	}
 	return nil
 }
 
-// done returns how many files a transfer has done.
-func done(r *stardust.TransferReport) int64 { return r.Created + r.Updated + r.Moved + r.Unchanged }
+// filesDone returns how many files a transfer has created, updated, moved or found unchanged.
+func filesDone(r *stardust.TransferReport) int64 {
+	return r.Created + r.Updated + r.Moved + r.Unchanged
+}
 
 // changeLine formats a change as log and diff print it. displayPath returns the path to print for a path within the
 // transfer.
@@ -159,8 +162,8 @@ func (t *transferFlags) change(e *env, displayPath func(string) string, dry bool
 	return func(c stardust.TransferChange) { e.Println(changeLine(e, displayPath, &c)) }
 }
 
-// outcome is a transfer's report as --json prints it.
-type outcome struct {
+// transferOutcome is a transfer's report as --json prints it.
+type transferOutcome struct {
 	Directories   int64            `json:"directories"`
 	Files         int64            `json:"files"`
 	Bytes         int64            `json:"bytes"`
@@ -188,8 +191,8 @@ type outcomeProblem struct {
 	Skipped bool   `json:"skipped"`
 }
 
-func newOutcome(r *stardust.TransferReport) outcome {
-	o := outcome{
+func newTransferOutcome(r *stardust.TransferReport) transferOutcome {
+	o := transferOutcome{
 		Directories: r.Directories, Files: r.Files, Bytes: r.Bytes,
 		Created: r.Created, Updated: r.Updated, Unchanged: r.Unchanged,
 		Moved: r.Moved, Removed: r.Removed, Skipped: r.Skipped, Failed: r.Failed, Revision: r.Revision,
@@ -198,7 +201,7 @@ func newOutcome(r *stardust.TransferReport) outcome {
 	}
 	for _, p := range r.Problems {
 		o.Problems = append(o.Problems, outcomeProblem{
-			ui.Printable(p.Path), ui.Printable(explainWithout(p.Path, p.Err)), p.Skipped,
+			ui.Printable(p.Path), ui.Printable(explainWithoutPath(p.Path, p.Err)), p.Skipped,
 		})
 	}
 	return o
@@ -208,7 +211,7 @@ func newOutcome(r *stardust.TransferReport) outcome {
 // is a pflag.Value.
 type preserve struct {
 	stardust.Preserve
-	given bool // by the flag, and not by default
+	given bool // --preserve was given
 }
 
 // preserveKinds returns the words of the flag.
@@ -219,7 +222,7 @@ func preserveKinds() []string {
 // preserveFlag adds the flag; verb is what the command does with the rest.
 func preserveFlag(cmd *cobra.Command, p *preserve, verb string) {
 	cmd.Flags().Var(p, "preserve", verb+" extra metadata (comma-separated): owner, xattrs, hardlinks, privileges, all, none")
-	_ = cmd.RegisterFlagCompletionFunc("preserve", completePreserve) // the flag exists
+	_ = cmd.RegisterFlagCompletionFunc("preserve", completePreserve) // fails only for an unknown flag
 }
 
 func completePreserve(_ *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -287,8 +290,8 @@ func (p *preserve) filtered(known *stardust.FileAttributes) (*attributes.File, s
 	return &kept, stardust.Omitted(omitted)
 }
 
-// noticeOmitted says which recorded metadata was not restored, and what restores it. Again are the
-// further flags that it takes now that the files exist.
+// noticeOmitted says which recorded metadata was not restored, and what restores it. again has the further flags that
+// a second run needs, now that the files exist.
 func (p *preserve) noticeOmitted(e *env, omitted stardust.Omitted, again string) {
 	var lost []string
 	needed := *p

@@ -76,7 +76,7 @@ type removedError struct {
 	err            error
 	until, shownAt int64
 	directory      bool
-	flag           string // another way to it, for the end of the message
+	flag           string // a flag that reaches the removed path, for the end of the message
 }
 
 func (r *removedError) Unwrap() error { return r.err }
@@ -114,13 +114,14 @@ func suggestDeleted(err error) error {
 // have a backslash in it, as some from Linux do. So on Windows a backslash is a separator, unless the
 // database has, or had, the name as it is typed.
 
-// takeBackslashes rewrites the paths in the database that a command line names.
-func takeBackslashes(e *env, cmd *cobra.Command, args []string) error {
+// convertBackslashes rewrites the paths in the database that a command line names.
+func convertBackslashes(e *env, cmd *cobra.Command, args []string) error {
 	if !system.Windows {
 		return nil
 	}
 	name := strings.TrimPrefix(cmd.CommandPath(), "stardust ")
-	// An import has never stored anything beneath such a name, and accounts come without a database.
+	// For these commands a backslash is always a separator: an import has never stored anything beneath such a name,
+	// and accounts come without a database.
 	mayBeNames := !slices.Contains([]string{"import", "watch", "share", "user add", "token add"}, name)
 	paths := treeArguments(cmd, name, args)
 	flags := make(map[string]*string)
@@ -186,22 +187,23 @@ func treeFlags(name string) []string {
 	return map[string][]string{"import": {"into"}, "forget": {"in"}, "restore": {"to"}, "user add": {"root"}, "token add": {"root"}}[name]
 }
 
-// separateByTree rewrites paths by the names in a database. It reports whether it could read that.
+// separateByTree turns the backslashes of paths into slashes, except in the names that a database has. It reports
+// whether it could read the database.
 func separateByTree(ctx context.Context, e *env, file string, paths []*string) bool {
 	quiet := e.Quiet
-	e.Quiet = true // the command opens it again, and says what there is to say
+	e.Quiet = true // the command opens the database again, and prints any notices then
 	defer func() { e.Quiet = quiet }()
 	err := e.Read(ctx, file, nil, func(s *open.Session) error {
 		for _, path := range paths {
-			*path = separate(s.Tree, *path)
+			*path = backslashesToSlashes(s.Tree, *path)
 		}
 		return nil
 	})
 	return err == nil
 }
 
-// separate turns the backslashes of a path into slashes, except in the names that a tree knows.
-func separate(tree stardust.Tree, path string) string {
+// backslashesToSlashes turns the backslashes of a path into slashes, except in the names that a tree knows.
+func backslashesToSlashes(tree stardust.Tree, path string) string {
 	names := strings.Split(path, "/")
 	for i, name := range names {
 		if strings.Contains(name, `\`) && !knowsName(tree, cleanPath(strings.Join(names[:i+1], "/"))) {
@@ -217,7 +219,8 @@ func knowsName(tree stardust.Tree, path string) bool {
 	if err == nil && (!isDirectory(r) || hasChildren(tree, r.Entity)) {
 		return true
 	}
-	// What is gone, or is the empty directory of an import that failed, yields to the other reading.
+	// If the name is gone, or is the empty directory of a failed import, prefer reading its backslashes as
+	// separators.
 	directory, name := splitPath(path)
 	_, other := tree.Resolve(cleanPath(join(directory, filepath.ToSlash(name))))
 	if other == nil {
@@ -273,7 +276,7 @@ func checkNewPaths(cmd *cobra.Command, args []string) error {
 // destination is where put and mv place things: into a directory, under the name that
 // each thing has already, or under name if that is set.
 type destination struct {
-	directory string // its path
+	directory string // the directory's path
 	entity    int64
 	name      string
 }
@@ -300,19 +303,19 @@ func findDestination(s *open.Session, raw string, several bool) (destination, er
 	return destination{}, err
 }
 
-// at returns the path that a thing called name gets.
-func (d destination) at(name string) string {
+// pathFor returns the path that a thing called name gets.
+func (d destination) pathFor(name string) string {
 	if d.name != "" {
 		name = d.name
 	}
 	return join(d.directory, name)
 }
 
-// filled has the source that one command has last placed at each path.
-type filled map[string]string
+// placedSources has the source that one command has last placed at each path.
+type placedSources map[string]string
 
 // add records that a source is now at a path, and warns if it has replaced another of the same command.
-func (f filled) add(e *env, path, source string) {
+func (f placedSources) add(e *env, path, source string) {
 	earlier, taken := f[path]
 	if taken && earlier != source {
 		e.Warn("warning: %s has replaced %s at %s, since they have the same name", ui.Quote(source), ui.Quote(earlier), absolute(path))
@@ -336,7 +339,7 @@ func (d destination) existing(s *open.Session, name string) (r stardust.Record, 
 func makeDirectories(s *open.Session, p string) (int64, error) {
 	r, _, err := s.Tree.MakeDirectories(p)
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Code == stardust.CodeOtherKind {
-		err = open.ErrNotDirectory // more can be said where a directory and a file swap
+		err = open.ErrNotDirectory // the original message is meant for a directory and a file that swap
 	}
 	return r.Entity, ui.About(absolute(p), err)
 }
@@ -348,8 +351,7 @@ func inRun(ctx context.Context, s *open.Session, options *stardust.RunOptions, f
 	})
 }
 
-// writeAsOneRun is Write for a command whose commits, however many its arguments make, count as
-// one run.
+// writeAsOneRun opens a database for writing, and calls fn so that all its commits count as one run.
 func writeAsOneRun(ctx context.Context, e *env, file string, create bool, run stardust.RunOptions, fn func(context.Context, *open.Session) error) error {
 	run.Stepwise = true
 	return e.Write(ctx, file, create, func(s *open.Session) error { return inRun(ctx, s, &run, fn) })

@@ -10,5 +10,5 @@ import (
 // program's orphans: those that nobody reaps would pass for workers that still run.
 func bind(attributes *syscall.SysProcAttr) {
 	attributes.Pdeathsig = syscall.SIGTERM
-	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // or else process 1 reaps them
+	_ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) // on failure, process 1 reaps the orphans
 }

@@ -43,7 +43,7 @@ func (p *Program) Run(ctx context.Context) (code int, err error) { return p.run(
 // Close gives signals their usual effect again.
 func (p *Program) Close() { signal.Stop(p.signals) }
 
-// catch leaves out the signals that are ignored, as under nohup, so that the program inherits that.
+// catch subscribes to signals, except those that are ignored, as under nohup: the program must inherit that.
 func (p *Program) catch(signals ...os.Signal) {
 	for _, s := range signals {
 		if !signal.Ignored(s) {

@@ -9,7 +9,7 @@ func (p *Program) run(ctx context.Context) (int, error) {
 	if err := p.cmd.Start(); err != nil {
 		return 0, err
 	}
-	disarm := context.AfterFunc(ctx, func() { _ = p.cmd.Process.Kill() }) // it may have ended
+	disarm := context.AfterFunc(ctx, func() { _ = p.cmd.Process.Kill() }) // the program may have ended
 	defer disarm()
 	err := p.cmd.Wait()
 	if p.cmd.ProcessState == nil {

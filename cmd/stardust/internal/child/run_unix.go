@@ -28,13 +28,13 @@ const (
 // group is the processes of a program that was started.
 type group struct {
 	leader   int  // the program, and the id of the group
-	terminal bool // it is in the foreground of a terminal
-	ended    bool // the leader has
+	terminal bool // the group is in the foreground of a terminal
+	ended    bool // the leader has ended
 	code     int
 }
 
 func (p *Program) run(ctx context.Context) (int, error) {
-	runtime.LockOSThread() // Linux takes the end of this thread for that of the parent
+	runtime.LockOSThread() // Linux sends Pdeathsig when the starting thread ends
 	defer runtime.UnlockOSThread()
 	p.catch(syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGALRM)
 	changes := make(chan os.Signal, 1)
@@ -47,7 +47,7 @@ func (p *Program) run(ctx context.Context) (int, error) {
 	if err := p.cmd.Start(); err != nil {
 		return 0, err
 	}
-	defer func() { _ = p.cmd.Process.Release() }() // reap has waited for it
+	defer func() { _ = p.cmd.Process.Release() }() // reap has waited for the process
 	g.leader = p.cmd.Process.Pid
 	if g.terminal {
 		signal.Ignore(syscall.SIGTTOU) // or using the terminal from the background would stop this process
@@ -70,7 +70,8 @@ func (p *Program) awaitProgram(ctx context.Context, g *group, changes <-chan os.
 		case <-changes:
 			g.reap(-g.leader)
 		case <-orphans.C:
-			// Not at each SIGCHLD, which would take the status of a helper for credentials from whoever waits for it.
+			// Reap other children only now and then. At each SIGCHLD it would steal the exit status of a credential
+			// helper.
 			g.reap(-1)
 		case <-stop:
 			send(g.leader, syscall.SIGTERM)
@@ -84,16 +85,16 @@ func (p *Program) awaitProgram(ctx context.Context, g *group, changes <-chan os.
 
 func (p *Program) awaitWorkers(g *group) {
 	send(-g.leader, syscall.SIGTERM)
-	if p.emptied(g, p.Timeout) {
+	if p.awaitEmpty(g, p.Timeout) {
 		return
 	}
 	p.Warn("workers of %s have not ended %v after it; killing them", p.cmd.Args[0], p.Timeout)
 	send(-g.leader, syscall.SIGKILL)
-	p.emptied(g, time.Second) // one that hangs in the kernel acknowledges nothing more
+	p.awaitEmpty(g, time.Second) // a worker that hangs in the kernel can acknowledge no more writes
 }
 
-// emptied reports whether all processes of the group have ended within a time.
-func (p *Program) emptied(g *group, within time.Duration) bool {
+// awaitEmpty reports whether all processes of the group have ended within a time.
+func (p *Program) awaitEmpty(g *group, within time.Duration) bool {
 	deadline := time.After(within)
 	for {
 		g.reap(-g.leader)
@@ -133,7 +134,7 @@ func (g *group) reap(which int) {
 
 // send signals a process, or with a negative id a group.
 func send(id int, s os.Signal) {
-	_ = syscall.Kill(id, s.(syscall.Signal)) // it may have ended
+	_ = syscall.Kill(id, s.(syscall.Signal)) // the process may have ended
 }
 
 // inForeground reports whether standard input is a terminal that this process may read.

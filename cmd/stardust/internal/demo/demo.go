@@ -61,7 +61,7 @@ func servePage(ctx context.Context, s *script) error {
 	s.prompt("stardust serve " + demoDatabase)
 	return s.Serve(ctx, s.terminal, s.path(demoDatabase), func(address string) {
 		s.say("Open %s in a browser. Ctrl-C ends it%s.", address, map[bool]string{false: " and removes the directory"}[s.Keep])
-		s.show()
+		s.flush()
 	})
 }
 

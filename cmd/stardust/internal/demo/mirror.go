@@ -16,7 +16,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore/throttle"
 )
 
-// What the mirror's part reads, and from how far away.
+// The objects and reads of the mirror's demo, and the simulated latency.
 const (
 	demoObjects = 16
 	demoSize    = 1 << 20
@@ -42,13 +42,13 @@ func showMirror(ctx context.Context, s *script) (err error) {
 	}
 	slow := throttle.New(far, &throttle.Options{Latency: demoLatency})
 	s.say("%d objects of %s lie in it. %d reads of %s each, direct:\n", demoObjects, ui.Size(demoSize), demoReads, ui.Size(demoRange))
-	s.show()
+	s.flush()
 	direct, err := timeReads(ctx, slow)
 	if err != nil {
 		return err
 	}
 	s.say("  direct    %v", direct.Round(time.Millisecond))
-	s.show()
+	s.flush()
 
 	began := time.Now()
 	m, err := mirror.Open(ctx, filepath.Join(s.dir, "mirror"), slow, &mirror.KeepAll{WithoutWarming: true}, &mirror.Options{Verify: true})
@@ -82,7 +82,7 @@ func showMirror(ctx context.Context, s *script) (err error) {
 	return nil
 }
 
-// fillBucket puts the objects there, without the latency.
+// fillBucket writes the demo's objects to a store, without the simulated latency.
 func fillBucket(ctx context.Context, store objectstore.Store) error {
 	for i := range demoObjects {
 		data := make([]byte, demoSize)

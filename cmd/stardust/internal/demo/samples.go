@@ -18,11 +18,11 @@ import (
 
 // How much the demo copies of a directory, and the disk image that it adds.
 const (
-	propFiles = 3000
-	propBytes = 64 << 20
-	imageSize = 16 << 20
-	imageName = "disk.img"
-	imageCopy = "disk-copy.img"
+	maxSampleFiles = 3000
+	maxSampleBytes = 64 << 20
+	imageSize      = 16 << 20
+	imageName      = "disk.img"
+	imageCopy      = "disk-copy.img"
 )
 
 // editLine is what the demo writes at the beginning of the files that it edits.
@@ -32,7 +32,7 @@ const editLine = "This line is new in the second version.\n"
 // directory of its own.
 type samples struct {
 	dir    string
-	origin string   // whose files they are, for a sentence
+	origin string   // where the files came from, in words
 	files  []string // paths below dir, sorted, without the disk image
 
 	edited  []string
@@ -53,7 +53,7 @@ func newSamples(ctx context.Context, dir, source string) (*samples, error) {
 		}
 	}
 	if len(p.files) < 8 {
-		if err := p.invent(); err != nil {
+		if err := p.generate(); err != nil {
 			return nil, err
 		}
 	}
@@ -62,7 +62,7 @@ func newSamples(ctx context.Context, dir, source string) (*samples, error) {
 	return p, p.write(imageName, image())
 }
 
-// choose gives files their parts in the demo: spread over the tree.
+// choose picks the files that the demo edits, renames and removes, spread over the tree.
 func (p *samples) choose() {
 	part := func(i int) string { return p.files[i*len(p.files)/8] }
 	p.edited = []string{part(1), part(3), part(5)}
@@ -89,10 +89,10 @@ func (p *samples) copy(ctx context.Context, source string) error {
 			return nil
 		}
 		info, err := entry.Info()
-		if err != nil || info.Size() > propBytes/8 {
+		if err != nil || info.Size() > maxSampleBytes/8 {
 			return nil
 		}
-		if total += info.Size(); total > propBytes || len(p.files) == propFiles {
+		if total += info.Size(); total > maxSampleBytes || len(p.files) == maxSampleFiles {
 			return fs.SkipAll
 		}
 		data, err := root.ReadFile(filepath.FromSlash(name))
@@ -104,8 +104,8 @@ func (p *samples) copy(ctx context.Context, source string) error {
 	})
 }
 
-// invent writes files for when there are no others.
-func (p *samples) invent() error {
+// generate writes files for when there are no others.
+func (p *samples) generate() error {
 	for i := range 24 {
 		name := fmt.Sprintf("essays/%d/chapter-%02d.txt", 2024+i/8, i%8+1)
 		var text strings.Builder

@@ -10,19 +10,18 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 )
 
-// script is a demo under way.
+// script prints and runs the steps of a demo.
 type script struct {
 	Options
 	terminal ui.Terminal
-	dir      string // in which its commands work
+	dir      string // the demo's temporary directory
 }
 
 // say prints a line of explanation.
 func (s *script) say(format string, args ...any) { s.terminal.Println(fmt.Sprintf(format, args...)) }
 
-// show lets people see what was said so far, before something slow. A
-// broken stream shows at the end.
-func (s *script) show() { s.terminal.Out.Flush() }
+// flush flushes the output before a slow step. A broken pipe is reported at the end.
+func (s *script) flush() { s.terminal.Out.Flush() }
 
 // prompt prints a command line as a person would type it.
 func (s *script) prompt(line string) { s.terminal.Println("$ " + line) }

@@ -50,7 +50,7 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 	db := &Database{ends: []func() error{end}}
 	err = checkBucket(ctx, store) // before anybody is asked for a passphrase
 	if err == nil {
-		err = o.openReplica(ctx, db, at, store, o.unlocking(store), options)
+		err = o.openReplica(ctx, db, at, store, o.unlockFunc(store), options)
 	}
 	switch {
 	case err == nil:
@@ -58,7 +58,7 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 	case status.HasCode(err, stardust.CodeInUse):
 		err = errors.New("another command on this machine is writing to it; --lock-timeout says how long to wait for that")
 	case isFull(err):
-		err = fullCache(err)
+		err = fullCacheError(err)
 	}
 	return nil, AboutStore(text, errors.Join(err, db.Close()))
 }
@@ -74,7 +74,7 @@ func (o *Opener) openReplica(ctx context.Context, db *Database, at Remote, raw o
 		return store, err
 	}
 	r, err := bucketdb.OpenReplica(ctx, recordingEncryption, bucketdb.ReplicaOptions{
-		Cache: *at.Cache(raw), Path: db.File, Database: *options, OpenFile: o.openAsking, Timeout: o.Outage.silence(),
+		Cache: *at.Cache(raw), Path: db.File, Database: *options, OpenFile: o.openAsking, Timeout: o.Outage.stallTimeout(),
 		Problem: func(err error) { log.Warn("bucket", "error", err) },
 		Warning: func(err error) { o.Warn("warning: %s", ui.Explain(at.WithChoices(err))) },
 	})
@@ -127,7 +127,7 @@ func (o *Opener) CreateBucket(ctx context.Context, text string, plain bool) erro
 		}
 		err := o.pushEmpty(ctx, at, store, options, plain)
 		if err == nil && plain {
-			_ = cache.AcceptPlain(ctx, store) // a machine without a cache objects to nothing
+			_ = cache.AcceptPlain(ctx, store) // without a cache, nothing remembers the URL as encrypted
 		}
 		return err
 	})
@@ -163,9 +163,9 @@ func ReplicasDir() (string, error) {
 
 var errCacheGone = errors.New("the cache was deleted while this command used it; what it had committed is in the bucket, so run it again for the rest")
 
-// fullCache says what to do about a cache without room.
-func fullCache(err error) error {
-	dir, _ := ReplicasDir() // without one, the error names the temporary directory
+// fullCacheError says what to do about a cache without room.
+func fullCacheError(err error) error {
+	dir, _ := ReplicasDir() // without a cache directory, the error names the temporary one
 	return fmt.Errorf("the cache in %s is full; make room there, or name another with XDG_CACHE_HOME: %s", ui.Quote(dir), ui.Explain(err))
 }
 
@@ -212,7 +212,7 @@ func (db *Database) WatchBucket(ctx context.Context) (behind func() bool) {
 	}
 	db.heard.Store(new(time.Now()))
 	silentFor := func() time.Duration { return time.Since(*db.heard.Load()) }
-	stop := every(ctx, probeEvery, func(ctx context.Context) {
+	stop := runEvery(ctx, probeEvery, func(ctx context.Context) {
 		if silentFor() < probeEvery {
 			return
 		}
@@ -223,7 +223,7 @@ func (db *Database) WatchBucket(ctx context.Context) (behind func() bool) {
 		}
 		restart := db.restartTracking.Load()
 		if restart != nil && silentFor() > maxSilence {
-			(*restart)() // its request may be on a dead connection
+			(*restart)() // the tracker's request may be on a dead connection
 		}
 		db.heard.Store(new(time.Now()))
 	})
@@ -234,8 +234,8 @@ func (db *Database) WatchBucket(ctx context.Context) (behind func() bool) {
 	return func() bool { return db.behind.Load() || silentFor() > maxSilence }
 }
 
-// every repeats a job in the background, each time after a pause. stop waits for it.
-func every(ctx context.Context, pause time.Duration, job func(context.Context)) (stop func()) {
+// runEvery repeats a job in the background, each time after a pause. stop waits for it.
+func runEvery(ctx context.Context, pause time.Duration, job func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var work sync.WaitGroup
 	work.Go(func() {
@@ -291,7 +291,7 @@ func (o *Opener) track(ctx context.Context, db *Database, url string) {
 	db.ends = append(db.ends, func() error { stop(); work.Wait(); return failure })
 }
 
-// trackOnce is a Track with a store of its own.
+// trackOnce opens a store, and runs [bucketdb.Track] on it until that ends.
 func (o *Opener) trackOnce(ctx context.Context, db *Database, url string, options *bucketdb.TrackOptions) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

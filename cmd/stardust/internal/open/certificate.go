@@ -15,7 +15,7 @@ import (
 // certificate is a server's chain and private key. The files are compared by their content, since a
 // renewal may keep their times, or swap a link above them.
 type certificate struct {
-	files, texts [2]string // of the chain and the key
+	files, texts [2]string // the paths and contents of the chain and the key
 	current      atomic.Pointer[tls.Certificate]
 }
 
@@ -30,7 +30,7 @@ func (o *Opener) TLS(ctx context.Context, chainFile, keyFile string) (config *tl
 		return nil, nil, ui.About("the TLS certificate", err)
 	}
 	var last error
-	stop = every(ctx, time.Second, func(context.Context) {
+	stop = runEvery(ctx, time.Second, func(context.Context) {
 		renewed, err := c.load()
 		isTold := err != nil && last != nil && err.Error() == last.Error()
 		last = err

@@ -23,20 +23,20 @@ const NewPassphraseFlag = "new-passphrase-file"
 // KeySources say where the keys of encrypted databases come from.
 type KeySources struct {
 	PassphraseFile string
-	command        string // prints the passphrase
+	command        string // the shell command that prints the passphrase
 	IdentityFiles  []string
 	Variable       string // the value of PassphraseVariable
 	// What follows is for a new database.
 	Encrypt    bool
 	recipients []string
-	newFile    string // with its passphrase
+	newFile    string // the file with the new database's passphrase
 
-	// What was read from those.
+	// The keys that were read from the sources above.
 	passphrase *passphrase
 	identities []string
 
 	Asked  string // the passphrase that was typed
-	other  string // the file that it did not open, while that one's is asked for
+	other  string // the database to name in the prompt, after the typed passphrase failed to open it
 	Silent bool   // nobody is to be asked
 
 	opened func(number int) // is told which key opened a database; may be nil
@@ -114,9 +114,9 @@ func (o *Opener) Encryption(ctx context.Context) (*stardust.Encryption, error) {
 	with := &stardust.Encryption{Optional: true, Identities: k.identities, Opened: k.opened}
 	switch {
 	case k.passphrase != nil:
-		k.passphrase.give(with)
+		k.passphrase.addTo(with)
 	case !k.Silent:
-		o.giveTyped(ctx, with)
+		o.enablePrompt(ctx, with)
 	}
 	return with, nil
 }
@@ -205,9 +205,9 @@ func (o *Opener) WithKeyring(ctx context.Context, text string, write bool, fn fu
 	})
 }
 
-// bucketKeys are those of a bucket, for one command.
+// bucketKeys is the Keyring of a database in a bucket.
 type bucketKeys struct {
-	ctx   context.Context //nolint:containedctx // it is the command's, and so is this
+	ctx   context.Context //nolint:containedctx // the keyring lives only as long as its command
 	store *bucketdb.EncryptedStore
 }
 
@@ -231,7 +231,7 @@ func (o *Opener) unlock(ctx context.Context, store objectstore.Store, db *stardu
 		if !isKeyError(err) {
 			return unlocked, err
 		}
-		o.Keys.Asked = "" // it opened the file, and the bucket has another key
+		o.Keys.Asked = "" // the typed passphrase opened the file, but the bucket has another key
 	}
 	with, err := o.Encryption(ctx)
 	if err != nil {
@@ -240,8 +240,8 @@ func (o *Opener) unlock(ctx context.Context, store objectstore.Store, db *stardu
 	return bucketdb.Encrypt(ctx, store, with)
 }
 
-// unlocking returns a function that unlocks a store.
-func (o *Opener) unlocking(store objectstore.Store) bucketdb.StoreFunc {
+// unlockFunc returns a function that unlocks a store.
+func (o *Opener) unlockFunc(store objectstore.Store) bucketdb.StoreFunc {
 	return func(ctx context.Context, db *stardust.DB) (objectstore.Store, error) { return o.unlock(ctx, store, db) }
 }
 
@@ -255,7 +255,7 @@ func (o *Opener) UnlockNew(ctx context.Context, store objectstore.Store, db *sta
 		return o.unlock(ctx, store, db)
 	}
 	unlocked, err := bucketdb.Encrypt(ctx, store, with)
-	if isKeyError(err) { // it is there, and recipients alone open nothing
+	if isKeyError(err) { // the database exists, and recipients alone cannot open it
 		return o.unlock(ctx, store, db)
 	}
 	return unlocked, err

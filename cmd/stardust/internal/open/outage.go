@@ -30,7 +30,7 @@ type Outage struct {
 
 	mu           sync.Mutex
 	told, gaveUp time.Time
-	hung         error // what it gave up with, if that was silence
+	hung         error // the error that the job gave up with, if the server was silent
 }
 
 // NewOutage returns the Outage of a job that ends with ctx.
@@ -46,14 +46,14 @@ func (w *Outage) retry(url string, retries objectstore.Retries) *retry.Options {
 	}
 	return &retry.Options{
 		MaxRetries: objectstore.RetryForever, Timeout: -1, Backoff: objectstore.Backoff{Max: longestWait},
-		Failing: func(since time.Duration, err error) error { return w.failing(url, since, err) },
+		Failing: func(since time.Duration, err error) error { return w.onFailure(url, since, err) },
 		Admit:   w.admit,
 	}
 }
 
-// failing implements retry.Options.Failing. Once one call has given up, those after it do so at
+// onFailure implements retry.Options.Failing. Once one call has given up, those after it do so at
 // once, or each file of an export would wait anew.
-func (w *Outage) failing(url string, since time.Duration, err error) error {
+func (w *Outage) onFailure(url string, since time.Duration, err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	select {
@@ -96,8 +96,8 @@ func (w *Outage) requestSilence() time.Duration {
 	return max(w.timeout/time.Duration(attempts), shortestSilence)
 }
 
-// silence returns how long a read or a commit may go without progress; zero means the usual time. w may be nil.
-func (w *Outage) silence() time.Duration {
+// stallTimeout returns how long a read or a commit may go without progress; zero means the usual time. w may be nil.
+func (w *Outage) stallTimeout() time.Duration {
 	if w == nil {
 		return 0
 	}

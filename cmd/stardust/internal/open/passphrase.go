@@ -29,7 +29,7 @@ const passphraseTries = 3
 
 // passphrase is a passphrase from a file, a variable or the terminal.
 type passphrase struct {
-	from string // for messages
+	from string // the passphrase's source, for messages
 	text string // as it would be typed; empty if it cannot be decoded
 	raw  string // the bytes as they were saved, which an existing key may be made of
 }
@@ -103,21 +103,21 @@ func spelling(all []string, i int) string {
 	return ""
 }
 
-// give puts the passphrase into the keys that open databases.
-func (p passphrase) give(with *stardust.Encryption) {
+// addTo puts the passphrase into the keys that open databases.
+func (p passphrase) addTo(with *stardust.Encryption) {
 	all := p.spellings()
 	with.Passphrase = all[0]
 	with.AnotherPassphrase = func(failed int) (string, error) { return spelling(all, failed), nil }
 }
 
-// giveTyped lets the keys ask the terminal for a passphrase, and again after a wrong one.
-func (o *Opener) giveTyped(ctx context.Context, with *stardust.Encryption) {
-	var left []string // spellings of the last answer
-	var prompts int   // that are left
+// enablePrompt lets the keys ask the terminal for a passphrase, and again after a wrong one.
+func (o *Opener) enablePrompt(ctx context.Context, with *stardust.Encryption) {
+	var left []string // the untried spellings of the last answer
+	var prompts int   // how many more times to ask
 	with.AskPassphrase = func(fresh bool) (string, error) {
 		prompts = passphraseTries - 1
 		if o.Keys.Asked != "" {
-			prompts = 0 // it was typed for another database, so it is not mistyped
+			prompts = 0 // this passphrase was typed for another database, so it is not mistyped
 		}
 		typed, err := o.AskPassphrase(ctx, fresh)
 		left = passphraseOf("", typed).spellings()
@@ -260,7 +260,7 @@ func readKeyFile(file string) (string, error) {
 func ReadSecretLine(from io.Reader) (string, error) {
 	in := bufio.NewReader(from)
 	data, err := in.ReadBytes('\n')
-	if err == nil && (!utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0) { // that byte may be half a character
+	if err == nil && (!utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0) { // in UTF-16, the line feed's byte may be half a character
 		var rest []byte
 		rest, err = io.ReadAll(in)
 		data = append(data, rest...)

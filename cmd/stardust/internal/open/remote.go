@@ -18,8 +18,8 @@ import (
 // Remote is where push, clone and pull find the other database: in a file, or in a
 // store.
 type Remote struct {
-	Text string // as it was given
-	File string // of a database, or empty
+	Text string // the URL or path as the user gave it
+	File string // the path of a database file; empty for a store
 }
 
 // FindRemote tells files from stores: a URL is a store and so is a directory; every
@@ -118,7 +118,7 @@ func (p Remote) InBucket(ctx context.Context, o *Opener, db *stardust.DB, fn fun
 			return err
 		}
 		if isEncrypted(store) {
-			_ = p.Cache(store).Observe(store) // it objects only to a plain one
+			_ = p.Cache(store).Observe(store) // only an unencrypted store can fail this
 		}
 		return fn(store)
 	})

@@ -71,7 +71,8 @@ func (o *Opener) pinnedView(ctx context.Context, db *stardust.DB, at Revision) (
 			return nil, nil, err
 		}
 		unpin, err = view.Pin(ctx)
-		// If it was forgotten just now, the latest state is another one, and an older one says so.
+		// Retry if the revision was forgotten just now: the latest state is then a newer one, and an older state
+		// returns its error.
 		if e, ok := errors.AsType[*stardust.Error](err); !ok || e.Code != stardust.CodeForgotten {
 			return view, unpin, err
 		}
@@ -145,7 +146,7 @@ func (o *Opener) write(ctx context.Context, file string, create bool, as role, f
 		return errCacheGone
 	}
 	if db.File != file && isFull(err) {
-		return fullCache(err)
+		return fullCacheError(err)
 	}
 	return OnFullDisk(file, err)
 }
@@ -170,7 +171,7 @@ func Failure(file string, err error) error {
 	var e *stardust.Error
 	info, failed := os.Stat(file)
 	if errors.Is(err, fs.ErrNotExist) && failed != nil {
-		if strings.Contains(file, "://") || IsBucket(file) { // its directory would be no URL, and keep its credentials
+		if strings.Contains(file, "://") || IsBucket(file) { // naming a URL's directory, as below, would show its credentials
 			return fmt.Errorf("%s: is a URL, and this command takes a database file; stardust clone makes one", Redacted(file))
 		}
 		dir := filepath.Dir(file)
@@ -183,10 +184,10 @@ func Failure(file string, err error) error {
 		return fmt.Errorf("%s: is a directory; the database file comes first on the command line", ui.Quote(file))
 	}
 	if errors.As(err, &e) && e.Code == stardust.CodeLogMissing {
-		return advise(*e, "unless you can put that log back, run stardust check --repair --accept-missing-log "+ui.ShellWord(file))
+		return withAdvice(*e, "unless you can put that log back, run stardust check --repair --accept-missing-log "+ui.ShellWord(file))
 	}
 	if errors.As(err, &e) && errors.Is(e, container.ErrTruncated) {
-		return advise(*e, "unless you have a backup, run stardust check --repair "+ui.ShellWord(file))
+		return withAdvice(*e, "unless you have a backup, run stardust check --repair "+ui.ShellWord(file))
 	}
 	if errors.As(err, &e) && e.Code == stardust.CodeReadOnly && e.Message == "" {
 		return fmt.Errorf("%s: cannot be written, or its directory is read-only; commands that only read still work", ui.Quote(file))
@@ -194,8 +195,8 @@ func Failure(file string, err error) error {
 	return err
 }
 
-// advise returns an error with the advice for the command line in place of the library's.
-func advise(e stardust.Error, advice string) error {
+// withAdvice returns an error with the advice for the command line in place of the library's.
+func withAdvice(e stardust.Error, advice string) error {
 	e.Message = advice
 	return &e
 }
@@ -236,7 +237,7 @@ func CheckNewPath(path string) error {
 	return checkLocal(path)
 }
 
-// checkLocal is CheckNewPath, whether or not something has that name.
+// checkLocal refuses a local path that was probably meant as another place, such as user@host:dir, even if it exists.
 func checkLocal(path string) error {
 	if err := parse.LocalPath(path); err != nil {
 		return ui.Usagef("%s %w", ui.Quote(Redacted(path)), err)
@@ -283,7 +284,7 @@ func LeaveAfter(ctx context.Context, grace time.Duration, db *stardust.DB) (stop
 // all of its content accepts none: they could not keep what they fetch.
 func (o *Opener) AcceptGuests(ctx context.Context, db *stardust.DB) (stop func(context.Context)) {
 	keep, err := bucketdb.Kept(ctx, db)
-	if err == nil && keep == bucketdb.KeepAll && !system.Windows { // there the writer that is refused is told
+	if err == nil && keep == bucketdb.KeepAll && !system.Windows { // Windows has no guests, and tells the refused writer so
 		stop, err = db.AcceptGuests()
 	}
 	if err != nil && ctx.Err() == nil {
@@ -298,8 +299,8 @@ func (o *Opener) AcceptGuests(ctx context.Context, db *stardust.DB) (stop func(c
 // jobPoll is how long one try to open a file for a job waits for its lock.
 const jobPoll = 100 * time.Millisecond
 
-// openForJob is openToWrite for a server or a mount, unless the job is zero. Beside shared programs it becomes one
-// of them. Only one process at a time has each job, since it keeps files of its own beside the database.
+// openForJob opens a database for writing, for a server or a mount if job is not zero. Beside shared programs it
+// becomes one of them. Only one process at a time has each job, since it keeps files of its own beside the database.
 func (o *Opener) openForJob(ctx context.Context, file string, job container.Job, options *stardust.Options) (db *Database, err error) {
 	if job == 0 || o.Upstream != "" || o.UsesBucket(file) || system.Windows {
 		return o.openToWrite(ctx, file, options)

@@ -52,14 +52,13 @@ func (o *Opener) openStore(ctx context.Context, text, storeURL string, exists bo
 	return err
 }
 
-// openURL is openStore for a store that the caller closes. Failed calls are
-// repeated up to retries times.
+// openURL opens the store at storeURL, which the caller must close. Failed calls are repeated up to retries times.
 func (o *Opener) openURL(ctx context.Context, text, storeURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
 	store, closer, err := registry(files, o.Bandwidth, o.Outage.requestSilence()).Open(ctx, storeURL, &storeurl.Options{
 		Retry: o.Outage.retry(text, retries),
 	})
 	if err != nil {
-		return nil, nil, aboutOpening(text, err)
+		return nil, nil, openingError(text, err)
 	}
 	return store, closer.Close, nil
 }
@@ -83,8 +82,8 @@ func (o *Opener) WithPrefixOptions(ctx context.Context, rawURL string, files fil
 	return AboutStore(rawURL, err)
 }
 
-// openPrefix is WithPrefixOptions for a store that the caller closes. Failed calls are
-// repeated up to retries times.
+// openPrefix opens everything under a URL as a store, which the caller must close. Failed calls are repeated up to
+// retries times.
 func (o *Opener) openPrefix(ctx context.Context, rawURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
 	l, err := Locate(rawURL, false)
 	if err != nil {
@@ -183,9 +182,8 @@ func AboutStore(subject string, err error) error {
 	return &storeError{Redacted(subject), err}
 }
 
-// aboutOpening is AboutStore for a store that does not open. A URL that makes
-// no sense is a usage error.
-func aboutOpening(rawURL string, err error) error {
+// openingError adds the URL to the error of a store that does not open. A URL that makes no sense is a usage error.
+func openingError(rawURL string, err error) error {
 	named := AboutStore(rawURL, err)
 	if errors.Is(err, objectstore.ErrInvalidOption) || errors.Is(err, objectstore.ErrInvalidPath) {
 		return ui.Usage(named)

@@ -20,7 +20,7 @@ import (
 // Location is a URL divided into a store's URL and a path in it: of an object,
 // or of the prefix that objects share, which may be empty.
 type Location struct {
-	text  string // as it was given
+	text  string // the URL as the user gave it
 	store string
 	path  string
 }
@@ -36,7 +36,7 @@ func Locate(rawURL string, object bool) (Location, error) {
 	if err != nil {
 		return Location{}, ui.Usagef("not a URL: %w", err)
 	}
-	if u.ForceQuery || strings.HasSuffix(rawURL, "#") { // it would name another object
+	if u.ForceQuery || strings.HasSuffix(rawURL, "#") { // dropping the ? or # would name another object
 		return Location{}, ui.Usagef("%s: in a URL, a name's ? is written %%3F and its # %%23", Redacted(rawURL))
 	}
 	file := fileurl.Path(u)

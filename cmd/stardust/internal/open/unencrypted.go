@@ -45,7 +45,7 @@ func plainError(name, source, advice string) error {
 	return ui.Usagef("%s would not be encrypted, since %s only opens databases that are: %s", ui.Quote(name), source, advice)
 }
 
-// refusePlainFile is RefusePlain for a file that a command makes from nothing.
+// refusePlainFile refuses to create an unencrypted database file if a key was given.
 func (o *Opener) refusePlainFile(file string) error {
 	return o.RefusePlain(file, "make it with stardust create --encrypt, or leave the key out")
 }

@@ -178,7 +178,7 @@ func (o *Opener) fetchFor(ctx context.Context, db *Database) error {
 	}
 	log := o.ServiceLogger()
 	f, err := bucketdb.Fetch(ctx, db.DB, o.storeOnDemand(url, db), &bucketdb.FetchOptions{
-		Timeout: o.Outage.silence(),
+		Timeout: o.Outage.stallTimeout(),
 		Problem: func(err error) { log.Warn("content from the bucket", "error", err) },
 	})
 	if err != nil {
@@ -299,7 +299,7 @@ func (o *Opener) writeUpstream(ctx context.Context, file string, options *stardu
 	if err := o.checkCreation(ctx, store, file, options); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	if err := o.openReplica(ctx, db, Remote{Text: o.Upstream}, store, o.unlocking(store), options); err != nil {
+	if err := o.openReplica(ctx, db, Remote{Text: o.Upstream}, store, o.unlockFunc(store), options); err != nil {
 		return nil, errors.Join(o.upstreamFailure(file, err), db.Close())
 	}
 	if db.replica.Cloned {

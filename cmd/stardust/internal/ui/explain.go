@@ -85,7 +85,7 @@ func explainStatus(e *stardust.Error) string {
 	case (e.Code == stardust.CodeKeyRequired || e.Code == stardust.CodeWrongKey) && e.Err != nil:
 		text = Explain(e.Err)
 	case (e.Code == stardust.CodeLogMissing || errors.Is(e.Err, container.ErrTruncated)) && e.Err != nil && text != "":
-		text = Explain(e.Err) + "; " + text // which is the advice
+		text = Explain(e.Err) + "; " + text // the cause first, and then the advice
 	case text == "" && e.Err != nil:
 		text = Explain(e.Err)
 		if e.Status == stardust.StatusEvaluationFailed {

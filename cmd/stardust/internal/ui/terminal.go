@@ -76,7 +76,7 @@ func (t *Terminal) PrintJSON(v any) error {
 // text returns the writer for a result that is not a file's content. A pipe gets the result as it is.
 func (t *Terminal) text() io.Writer {
 	if t.OutTerminal {
-		return escaping{t.Out}
+		return escapingWriter{t.Out}
 	}
 	return t.Out
 }

@@ -32,12 +32,12 @@ func Printable(s string) string {
 	return b.String()
 }
 
-// escaping writes text for a terminal. It escapes what [Printable] does, except line feeds and tabs. Its escapes
+// escapingWriter writes text for a terminal. It escapes what [Printable] does, except line feeds and tabs. Its escapes
 // are those of JSON, so a document keeps its meaning. Each write must end with a whole character.
-type escaping struct{ out io.Writer }
+type escapingWriter struct{ out io.Writer }
 
 // Write implements io.Writer.
-func (e escaping) Write(text []byte) (int, error) {
+func (e escapingWriter) Write(text []byte) (int, error) {
 	escaped := make([]byte, 0, len(text))
 	for rest := text; len(rest) > 0; {
 		r, size := utf8.DecodeRune(rest)
