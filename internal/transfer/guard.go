@@ -93,7 +93,7 @@ func (s Selection) Empties(from, to fs.FS, deleteExcluded bool) bool {
 // the first. What cannot be read counts as one.
 func (s Selection) hasFiles(in fs.FS) (found bool) {
 	var top uint64
-	_ = fs.WalkDir(in, ".", func(path string, entry fs.DirEntry, err error) error { // it returns no error
+	_ = fs.WalkDir(in, ".", func(path string, entry fs.DirEntry, err error) error { // the callback returns no error
 		var info fs.FileInfo
 		if err == nil {
 			info, err = entry.Info()

@@ -32,7 +32,7 @@ type Preserve struct {
 // PreserveAll selects everything.
 func PreserveAll() Preserve { return Preserve{true, true, true, true} }
 
-// String returns the selection as a part of what an index keeps.
+// String describes the selection, as an import's index records it.
 func (p Preserve) String() string {
 	var b strings.Builder
 	for _, part := range []struct {
@@ -54,7 +54,7 @@ func (p Preserve) CheckReadable() error {
 	return fmt.Errorf("owners, hard links and extended attributes are not recorded on %s", runtime.GOOS)
 }
 
-// Members are those that an import with the selection is responsible for.
+// Members returns the members of a file's attributes that an import with this selection sets or removes.
 func (p Preserve) Members() attributes.Members {
 	m := attributes.Basic | attributes.MemberParentMode
 	if p.Owner {
@@ -136,10 +136,10 @@ func Private(mode fs.FileMode) fs.FileMode {
 // Omitted counts the files and directories that were written without metadata that is recorded,
 // because [Preserve] did not select it.
 type Omitted struct {
-	Owners     int64 // recorded for another user or group than the process's
-	Xattrs     int64 // with extended attributes of users
+	Owners     int64 // nodes whose recorded user or group is not the process's
+	Xattrs     int64 // nodes with extended attributes of users
 	HardLinks  int64 // names that became files of their own
-	Privileges int64 // with special bits, an access list, or other extended attributes of the system
+	Privileges int64 // nodes with special bits, an access list, or other extended attributes of the system
 }
 
 // Add adds other counts to these.

@@ -10,14 +10,14 @@ import (
 type Progress struct {
 	Directories int64 // made, or there already
 	Files       int64 // done, whatever the outcome was
-	Bytes       int64 // of file content read or written so far
+	Bytes       int64 // the file content read or written so far
 }
 
 // Problem is a file or directory that was left out.
 type Problem struct {
 	Path    string // slash-separated
 	Err     error
-	Skipped bool // of a kind that is never transferred; otherwise it failed
+	Skipped bool // the file is of a kind that is never transferred; otherwise it failed
 }
 
 // maxProblems bounds the failures that a report keeps, and the skipped things;
@@ -89,11 +89,11 @@ type Collector struct {
 	mu      sync.Mutex
 	report  Report
 	skipped []Problem
-	changes bool  // there was one
+	changes bool  // Changed has been called
 	lost    int64 // bytes transferred for files that ultimately failed
 }
 
-// NewCollector returns one for a transfer with these options.
+// NewCollector returns a Collector for a transfer with these options.
 func NewCollector(options Options) Collector { return Collector{Options: options} }
 
 // Update changes the report and tells the caller.
@@ -221,12 +221,12 @@ func (s *SourceError) Unwrap() error { return s.Err }
 // NoSourceError says that none of several sources can be imported.
 type NoSourceError struct {
 	Count int
-	First error // why the first cannot
+	First error // why the first source cannot be imported
 }
 
 func (e *NoSourceError) Error() string {
 	return fmt.Sprintf("none of the %d sources can be imported; the first is %v", e.Count, e.First)
 }
 
-// Unwrap returns the error of the first.
+// Unwrap returns the error of the first source.
 func (e *NoSourceError) Unwrap() error { return e.First }

@@ -24,37 +24,37 @@ func (n *Node) release() {
 	}
 }
 
-// expectedAtOnce is how many nodes are announced together. The walk is up to twice as many ahead.
-const expectedAtOnce = 8192
+// prefetchGroupSize is how many nodes are announced together. The walk is up to twice as many ahead.
+const prefetchGroupSize = 8192
 
-// step is what a walk yields.
-type step struct {
+// walkResult is one result of a walk: a node or an error.
+type walkResult struct {
 	node Node
 	err  error
 }
 
-// ahead returns a walk that announces the files whose content is needed before it yields them. The
+// withPrefetch returns a walk that announces the files whose content is needed before it yields them. The
 // caller releases each node. Without a function, it is the walk itself.
-func (expect ExpectFunc) ahead(walk iter.Seq2[Node, error], needed func(*Node) bool) iter.Seq2[Node, error] {
+func (expect ExpectFunc) withPrefetch(walk iter.Seq2[Node, error], needed func(*Node) bool) iter.Seq2[Node, error] {
 	if expect == nil {
 		return walk
 	}
 	return func(yield func(Node, error) bool) {
-		var queue []*step
+		var queue []*walkResult
 		var files []*Node
 		walked := 0
 		for node, err := range walk {
-			next := &step{node, err}
+			next := &walkResult{node, err}
 			queue = append(queue, next)
 			if err == nil && node.File && node.Size > 0 && needed(&next.node) {
 				files = append(files, &next.node)
 			}
 			walked++
-			if walked%expectedAtOnce == 0 {
+			if walked%prefetchGroupSize == 0 {
 				expect(files)
 				files = nil
 			}
-			if len(queue) < 2*expectedAtOnce {
+			if len(queue) < 2*prefetchGroupSize {
 				continue
 			}
 			if !yield(queue[0].node, queue[0].err) {
@@ -71,8 +71,7 @@ func (expect ExpectFunc) ahead(walk iter.Seq2[Node, error], needed func(*Node) b
 	}
 }
 
-// firstNames returns a function that reports, for the files of a walk, whether each is not a
-// further name of an earlier one.
+// firstNames returns a filter for the files of a walk that accepts each hard-linked file only under its first name.
 func firstNames(preserve transfer.Preserve) func(*Node) bool {
 	seen := make(map[linkGroup]bool)
 	return func(node *Node) bool {
@@ -86,18 +85,18 @@ func firstNames(preserve transfer.Preserve) func(*Node) bool {
 	}
 }
 
-// worthReadingBack is the size from which a file that is there already is announced, as a source of
+// minReadBackSize is the size from which a file that is there already is announced, as a source of
 // chunks for others.
-const worthReadingBack = 256 << 10
+const minReadBackSize = 256 << 10
 
-// announces reports whether a file will probably be written, or is there and may have chunks of others. So a second
+// shouldAnnounce reports whether a file will probably be written, or is there and may have chunks of others. So a second
 // export downloads only what the first has left out. It sets Old, New and Present. A wrong guess only costs time.
-func (ex *exporter) announces(ctx context.Context, node *Node) bool {
+func (ex *exporter) shouldAnnounce(ctx context.Context, node *Node) bool {
 	if ex.local != nil {
 		node.New = &readBack{root: ex.local, path: node.Path}
 	}
 	switch {
-	case node.Attributes.Type == attributes.Symlink: // its target is always compared
+	case node.Attributes.Type == attributes.Symlink: // a link's target is always read, to compare it
 		return true
 	case ex.Options.DryRun, ex.madeTop:
 		return ex.madeTop
@@ -115,7 +114,7 @@ func (ex *exporter) announces(ctx context.Context, node *Node) bool {
 		node.Old = &readBack{root: ex.local, path: node.Path}
 	}
 	if same {
-		return node.Size >= worthReadingBack
+		return node.Size >= minReadBackSize
 	}
 	return ex.replace
 }

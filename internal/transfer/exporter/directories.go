@@ -17,8 +17,8 @@ import (
 // ownerAll are the permissions that a directory needs while it is written.
 const ownerAll = 0o700
 
-// A directory with a stored mode is made with the mode 1700, and gets its own as the last of its metadata.
-// So nobody else can enter it meanwhile, and the next export knows those of one that was killed.
+// A directory with a stored mode is made with the mode 1700, and gets its own as the last of its metadata. So nobody
+// else can enter it meanwhile, and the next export recognizes the directories that a killed export left unfinished.
 
 // isUnfinished reports whether an export has made a directory, and has not given it its mode.
 func (ex *exporter) isUnfinished(info fs.FileInfo, kept *attributes.File) bool {
@@ -33,25 +33,25 @@ func (ex *exporter) isUnfinished(info fs.FileInfo, kept *attributes.File) bool {
 	return ours && (has == ownerAll || afterACL)
 }
 
-// unfinished is a directory that gets its attributes once everything is in it.
-type unfinished struct {
+// unfinishedDirectory is a directory that gets its attributes once everything is in it.
+type unfinishedDirectory struct {
 	path   string
 	kept   attributes.File
 	chmod  bool
-	mode   fs.FileMode // if chmod
+	mode   fs.FileMode // the permissions to set, if chmod is true
 	made   bool
 	access *access
 }
 
 // directory makes a directory of the tree. The error ends the export.
 func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) error {
-	info, err := in.there(node.Name)
+	info, err := in.lookUp(node.Name)
 	other := err == nil && info != nil && !info.IsDir()
-	if other && !ex.givesWay(node.Path, info) {
+	if other && !ex.mayReplaceWithDirectory(node.Path, info) {
 		if ex.Options.DryRun {
 			ex.barred = node.Path + "/"
 		}
-		ex.lost(node, fmt.Errorf("a %s of that name is in the way of the directory", localfs.KindOf(info.Mode())))
+		ex.reportFailed(node, fmt.Errorf("a %s of that name is in the way of the directory", localfs.KindOf(info.Mode())))
 		return nil
 	}
 	if other {
@@ -61,11 +61,11 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 	}
 	made := info == nil || other
 	if !made && !ex.isUnfinished(info, &node.Attributes) && ex.keepsOtherMetadata(info, &node.Attributes) {
-		ex.keepMetadata()
+		ex.countOtherMetadata()
 	}
 	if !ex.Options.DryRun {
 		if made, err = ex.makeDirectory(in, node, info); err != nil {
-			ex.lost(node, err)
+			ex.reportFailed(node, err)
 			return nil
 		}
 	} else if made && in != nil {
@@ -87,11 +87,11 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 
 // keepsOtherMetadata reports whether a directory that exists is left with other permissions or another owner.
 func (ex *exporter) keepsOtherMetadata(info fs.FileInfo, kept *attributes.File) bool {
-	return ex.keepsOtherOwner(info, kept) || !ex.replaceMetadata && ex.otherMode(info, kept) && !isOpenedUp(info, kept)
+	return ex.keepsOtherOwner(info, kept) || !ex.replaceMetadata && ex.modeDiffers(info, kept) && !wasLeftWritable(info, kept)
 }
 
-// givesWay reports whether a directory may take the place of a local entry of another kind.
-func (ex *exporter) givesWay(path string, info fs.FileInfo) bool {
+// mayReplaceWithDirectory reports whether a directory may take the place of a local entry of another kind.
+func (ex *exporter) mayReplaceWithDirectory(path string, info fs.FileInfo) bool {
 	if !ex.deleteExcluded && ex.rules.Match(path, false) || ex.protected.has(info) {
 		return false
 	}
@@ -112,7 +112,7 @@ func (ex *exporter) makeDirectory(in *openDir, node *Node, info fs.FileInfo) (ma
 	}
 	child, err := openChild(in.root, node.Name)
 	if err != nil {
-		return false, nil // writing into it will report the error
+		return false, nil // writing into the directory will report the error
 	}
 	return false, errors.Join(localfs.RemoveTemporaries(child), child.Close())
 }
@@ -131,9 +131,9 @@ func (ex *exporter) enterTop(top *openDir, node *Node) error {
 		return err
 	}
 	if !ex.madeTop {
-		if !ex.replaceMetadata && !ex.isUnfinished(info, kept) { // it may be somebody's home, or /tmp
+		if !ex.replaceMetadata && !ex.isUnfinished(info, kept) { // the target may be somebody's home, or /tmp
 			if kept.Owner != nil && !ex.Owns(info, kept.Owner) {
-				ex.keepMetadata()
+				ex.countOtherMetadata()
 			}
 			kept.Owner, kept.Xattrs = nil, nil
 		}
@@ -145,12 +145,12 @@ func (ex *exporter) enterTop(top *openDir, node *Node) error {
 	return nil
 }
 
-// finishLater notes a directory that was made.
+// finishLater remembers a new directory, which gets its metadata once its contents are written.
 func (ex *exporter) finishLater(path string, node *Node) {
 	kept := &node.Attributes
 	ex.modeless.add(node, fs.ModePerm)
 	if kept.HasMode || !kept.MTime.IsZero() || kept.Owner != nil || kept.Xattrs != nil {
-		ex.unfinished = append(ex.unfinished, unfinished{path, *kept, kept.HasMode, kept.FileMode().Perm(), true, node.access})
+		ex.unfinished = append(ex.unfinished, unfinishedDirectory{path, *kept, kept.HasMode, kept.FileMode().Perm(), true, node.access})
 	}
 }
 
@@ -160,18 +160,18 @@ func (ex *exporter) finishLater(path string, node *Node) {
 func (ex *exporter) adopt(in *os.Root, path string, info fs.FileInfo, node *Node) {
 	kept := &node.Attributes
 	if ex.isUnfinished(info, kept) {
-		_ = in.Chmod(transfer.BaseOf(path), info.Mode()|ownerAll) // finishing it reports a failure
+		_ = in.Chmod(transfer.BaseOf(path), info.Mode()|ownerAll) // finishDirectory reports a failure
 		ex.finishLater(path, node)
 		return
 	}
-	d := unfinished{access: node.access, path: path, kept: attributes.File{MTime: kept.MTime}, mode: info.Mode()}
-	if ex.refreshes() {
+	d := unfinishedDirectory{access: node.access, path: path, kept: attributes.File{MTime: kept.MTime}, mode: info.Mode()}
+	if ex.updatesOwners() {
 		d.kept.Owner, d.kept.Xattrs = kept.Owner, kept.Xattrs
 	}
 	has, stored := info.Mode().Perm(), kept.FileMode().Perm()
 	switch {
-	case ex.replaceMetadata && ex.otherMode(info, kept):
-		// A refusal is reported when it is finished.
+	case ex.replaceMetadata && ex.modeDiffers(info, kept):
+		// finishDirectory reports a failure.
 		_ = in.Chmod(transfer.BaseOf(path), d.mode|ownerAll)
 		d.chmod, d.mode = true, stored
 		d.kept.HasMode, d.kept.Mode = true, kept.Mode
@@ -181,7 +181,7 @@ func (ex *exporter) adopt(in *os.Root, path string, info fs.FileInfo, node *Node
 		}
 	case has&ownerAll != ownerAll && (ex.replace || ex.replaceMetadata || kept.HasMode && has == stored):
 		d.chmod = in.Chmod(transfer.BaseOf(path), d.mode|ownerAll) == nil
-	case isOpenedUp(info, kept):
+	case wasLeftWritable(info, kept):
 		d.chmod, d.mode = true, d.mode&^fs.ModePerm|stored|kept.FileMode()&fs.ModeSticky
 	}
 	if d.chmod || d.access != nil || !d.kept.MTime.IsZero() || d.kept.Owner != nil || d.kept.Xattrs != nil {
@@ -189,8 +189,8 @@ func (ex *exporter) adopt(in *os.Root, path string, info fs.FileInfo, node *Node
 	}
 }
 
-// isOpenedUp reports whether a directory is a read-only one that a killed export has left writable.
-func isOpenedUp(info fs.FileInfo, kept *attributes.File) bool {
+// wasLeftWritable reports whether a directory is a read-only one that a killed export has left writable.
+func wasLeftWritable(info fs.FileInfo, kept *attributes.File) bool {
 	has, stored := info.Mode().Perm(), kept.FileMode().Perm()
 	return kept.HasMode && has != stored && has == stored|ownerAll
 }
@@ -206,7 +206,7 @@ func (ex *exporter) finishDirectories(to string, whole bool) error {
 	if err != nil {
 		return err
 	}
-	path := newChain(newOpenDir(root))
+	path := newDirectoryChain(newOpenDir(root))
 	defer path.close()
 	for i := range slices.Backward(ex.unfinished) {
 		d := &ex.unfinished[i]
@@ -224,11 +224,11 @@ func (ex *exporter) finishDirectories(to string, whole bool) error {
 	return nil
 }
 
-func (ex *exporter) finishDirectory(in *os.Root, d *unfinished) error {
+func (ex *exporter) finishDirectory(in *os.Root, d *unfinishedDirectory) error {
 	name := transfer.BaseOf(d.path)
 	err := localfs.SetTime(in, name, d.kept.MTime)
 	if !d.made && errors.Is(err, fs.ErrPermission) {
-		err = nil // somebody else's
+		err = nil // the directory is another user's
 	}
 	if !d.chmod && d.access == nil && d.kept.Owner == nil && d.kept.Xattrs == nil {
 		return err
@@ -239,7 +239,7 @@ func (ex *exporter) finishDirectory(in *os.Root, d *unfinished) error {
 	}
 	open, failed := child.Open(".")
 	if failed == nil {
-		failed = errors.Join(d.access.revokeOthers(open), localfs.LostAttributes(ex.Restore(open, d.chmod, d.mode, &d.kept)), open.Close())
+		failed = errors.Join(d.access.revokeForeignGrants(open), localfs.LostAttributes(ex.Restore(open, d.chmod, d.mode, &d.kept)), open.Close())
 	}
 	return errors.Join(err, failed, child.Close())
 }

@@ -64,7 +64,7 @@ func Export(ctx context.Context, from Source, entity int64, to string, options O
 		delete:  options.Delete || options.DeleteExcluded, deleteExcluded: options.DeleteExcluded,
 		rules: options.Exclude, guard: options.Guard, sparse: options.Sparse, expect: options.Expect,
 		preserve: options.Preserve, links: make(map[linkGroup]*linkedNames),
-		to: to, protected: findProtected(options.Protected), modeless: make(modeless),
+		to: to, protected: findProtected(options.Protected), modeless: make(modelessDirectories),
 		files: make(chan exportFile, 4*options.Workers), writing: semaphore.NewWeighted(allWrites),
 		numericOwners: options.NumericOwners, linksSeen: make(map[string]bool),
 	}
@@ -101,7 +101,7 @@ type exporter struct {
 	sparse        bool
 	preserve      transfer.Preserve
 	numericOwners bool
-	linksSeen     map[string]bool // without Preserve.HardLinks
+	linksSeen     map[string]bool // the hard-linked files seen so far, without Preserve.HardLinks
 	from          Source
 	expect        ExpectFunc
 	// links are files with several names; linkOrder lists those with names still to be
@@ -111,28 +111,28 @@ type exporter struct {
 	// directories are those that were made or found, with Delete.
 	directories []Node
 	files       chan exportFile
-	writing     *semaphore.Weighted // held for each of files until it is written
-	siblings    []*siblings         // of the directories that the walk is in, the innermost last
-	unfinished  []unfinished
+	writing     *semaphore.Weighted // counts the queued files that are not written yet
+	siblings    []*siblings         // the accepted names in each directory that the walk is in, the innermost last
+	unfinished  []unfinishedDirectory
 	madeTop     bool
 
 	to         string
-	local      *os.Root   // of to, for what the source reads back; nil in a dry run, or if it expects nothing
-	fileSystem fileSystem // of the top, with Delete
+	local      *os.Root   // the target, from which the source may read chunks back; nil in a dry run, or without Expect
+	fileSystem fileSystem // the target's file system, with Delete
 	protected  protectedFiles
-	modeless   modeless // of the directories that were made
+	modeless   modelessDirectories // the new directories that have no stored mode
 }
 
 // exportFile is a file to write into an open directory.
 type exportFile struct {
 	node Node
-	dir  *openDir // nil in a dry run that did not make it
-	// group is what it belongs to when it has several names.
+	dir  *openDir // nil if a dry run did not make the directory
+	// group has the file's other names, if it has hard links.
 	group *linkedNames
 }
 
 func (ex *exporter) run(caller context.Context, entity int64, to string) error {
-	top, err := ex.top(entity, to)
+	top, err := ex.openTop(entity, to)
 	if err != nil {
 		return err
 	}
@@ -162,12 +162,12 @@ func (ex *exporter) run(caller context.Context, entity int64, to string) error {
 	if err == nil && ex.delete {
 		err = ex.prune(caller, to)
 	}
-	return cmp.Or(err, ex.finishDirectories(to, err == nil && !ex.incomplete.Load())) // after an error, too: some were read-only
+	return cmp.Or(err, ex.finishDirectories(to, err == nil && !ex.incomplete.Load())) // also after an error, to lock read-only directories again
 }
 
-// top opens the directory to export into, and makes it when it is missing; a dry
+// openTop opens the directory to export into, and makes it when it is missing; a dry
 // run returns nil then.
-func (ex *exporter) top(entity int64, to string) (*openDir, error) {
+func (ex *exporter) openTop(entity int64, to string) (*openDir, error) {
 	if !ex.Options.DryRun {
 		var err error
 		if ex.madeTop, err = ex.makeTop(entity, to); err != nil {
@@ -188,7 +188,7 @@ func (ex *exporter) top(entity int64, to string) (*openDir, error) {
 	}
 	top := newOpenDir(root)
 	if !ex.madeTop && !ex.Options.DryRun {
-		ex.clean(top, "")
+		ex.removeTemporaries(top, "")
 	}
 	return top, nil
 }
@@ -196,7 +196,7 @@ func (ex *exporter) top(entity int64, to string) (*openDir, error) {
 // makeTop makes the directory to export into and its parents, and reports whether it was missing.
 func (ex *exporter) makeTop(entity int64, to string) (made bool, err error) {
 	if _, err := os.Stat(to); err == nil {
-		return false, os.MkdirAll(to, 0o777) // which refuses a file
+		return false, os.MkdirAll(to, 0o777) // fails if the target is a file
 	}
 	hasMode := false
 	for node := range ex.from.Walk(entity) {
@@ -212,14 +212,14 @@ func (ex *exporter) makeTop(entity int64, to string) (made bool, err error) {
 	if err == nil {
 		err = errors.Join(localfs.MakeSticky(in, name, ownerAll), in.Close())
 	}
-	if err != nil { // such as a parent that can only be written to
+	if err != nil { // for example, the parent is write-only
 		err = os.MkdirAll(to, ownerAll)
 	}
 	return true, err
 }
 
-// clean removes what killed exports left in a directory.
-func (ex *exporter) clean(d *openDir, path string) {
+// removeTemporaries removes what killed exports left in a directory.
+func (ex *exporter) removeTemporaries(d *openDir, path string) {
 	if err := localfs.RemoveTemporaries(d.root); err != nil {
 		ex.Failed(path, err)
 	}
@@ -228,17 +228,17 @@ func (ex *exporter) clean(d *openDir, path string) {
 // walk follows the tree, keeps the directories on the current path open, and sends
 // files to the workers.
 func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error {
-	var path *chain
+	var path *directoryChain
 	if top != nil {
-		path = newChain(top)
+		path = newDirectoryChain(top)
 		defer path.close()
 	}
 	isFirst := firstNames(ex.preserve)
-	needed := func(node *Node) bool { return isFirst(node) && ex.announces(ctx, node) }
-	for node, err := range ex.expect.ahead(ex.selected(entity), needed) {
+	needed := func(node *Node) bool { return isFirst(node) && ex.shouldAnnounce(ctx, node) }
+	for node, err := range ex.expect.withPrefetch(ex.selected(entity), needed) {
 		lost, isLost := errors.AsType[*LostError](err)
 		if isLost {
-			ex.lost(&node, lost.Err)
+			ex.reportFailed(&node, lost.Err)
 			continue
 		}
 		if err != nil {
@@ -269,13 +269,13 @@ func (ex *exporter) selected(entity int64) iter.Seq2[Node, error] {
 }
 
 // visit makes a directory, or has a file written. The error ends the export.
-func (ex *exporter) visit(ctx context.Context, path *chain, node *Node) error {
+func (ex *exporter) visit(ctx context.Context, path *directoryChain, node *Node) error {
 	dir, err := ex.parent(path, node.Path)
 	if err == nil {
 		err = ex.narrowParent(dir, node)
 	}
 	if err == nil {
-		err = ex.claim(ctx, dir, node)
+		err = ex.claimName(ctx, dir, node)
 		if err != nil && !node.File {
 			ex.barred = node.Path + "/"
 		}
@@ -285,12 +285,12 @@ func (ex *exporter) visit(ctx context.Context, path *chain, node *Node) error {
 		return ctx.Err()
 	case err != nil:
 		node.release()
-		ex.lost(node, err)
+		ex.reportFailed(node, err)
 		return nil
 	case !node.File:
 		return ex.directory(ctx, dir, node)
 	}
-	group, later := ex.laterLink(node, dir)
+	group, later := ex.deferHardLink(node, dir)
 	if later {
 		node.release()
 		return nil
@@ -340,7 +340,7 @@ func (ex *exporter) excluded(node *Node) bool {
 
 // parent returns the directory containing a path, or nil when a dry run did not make
 // it.
-func (ex *exporter) parent(path *chain, name string) (*openDir, error) {
+func (ex *exporter) parent(path *directoryChain, name string) (*openDir, error) {
 	if ex.barred != "" && strings.HasPrefix(name, ex.barred) {
 		return nil, errors.New("its directory cannot be made")
 	}
@@ -350,8 +350,8 @@ func (ex *exporter) parent(path *chain, name string) (*openDir, error) {
 	return path.parent(name)
 }
 
-// lost reports a node that could not be made.
-func (ex *exporter) lost(node *Node, err error) {
+// reportFailed reports a node that could not be made.
+func (ex *exporter) reportFailed(node *Node, err error) {
 	ex.incomplete.Store(true)
 	ex.Failed(node.Path, err)
 	if node.File {
@@ -359,7 +359,7 @@ func (ex *exporter) lost(node *Node, err error) {
 	}
 }
 
-// write is a worker.
+// write writes the files that the walk has queued. Each worker runs it.
 func (ex *exporter) write(ctx context.Context) error {
 	for f := range ex.files {
 		outcome, err := ex.writeFile(ctx, &f)
@@ -369,15 +369,15 @@ func (ex *exporter) write(ctx context.Context) error {
 		if f.group != nil {
 			f.group.outcome = outcome
 		}
-		if end, err := ex.written(ctx, &f.node, outcome, err); end {
+		if end, err := ex.reportOutcome(ctx, &f.node, outcome, err); end {
 			return err
 		}
 	}
 	return nil
 }
 
-// written reports a file's outcome, and whether the export ends with err.
-func (ex *exporter) written(ctx context.Context, node *Node, outcome transfer.Outcome, err error) (end bool, _ error) {
+// reportOutcome reports a file's outcome, and whether the export ends with err.
+func (ex *exporter) reportOutcome(ctx context.Context, node *Node, outcome transfer.Outcome, err error) (end bool, _ error) {
 	if system.IsFull(err) {
 		err = &EndError{err} // no other file would fare better
 	}

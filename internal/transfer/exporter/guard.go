@@ -86,7 +86,7 @@ func (g *Guard) isNewer(path string, info fs.FileInfo) bool {
 	return !last.IsZero() && info.ModTime().After(last)
 }
 
-// What an export leaves alone, whatever its options say.
+// The errors for local files that an export leaves alone, whatever its options say.
 var (
 	errOtherFileSystem    = errors.New("is on another file system; nothing in it is removed")
 	errProtectedKeyFile   = errors.New("is a key file in use; not removed or overwritten")

@@ -34,20 +34,20 @@ func linkGroupOf(node *Node) (linkGroup, bool) {
 // others are linked once it exists.
 type linkedNames struct {
 	first   Node
-	outcome transfer.Outcome // of the first; known once the workers are done
+	outcome transfer.Outcome // the outcome of the first name; known once the workers are done
 	others  []otherName
 }
 
-// otherName is a name that is kept for later.
+// otherName is a further name of a file, which is linked after the first name is written.
 type otherName struct {
 	node     Node
 	siblings *siblings
 	absent   bool // a dry run did not make its directory
 }
 
-// laterLink returns the group of a file with several names, and reports whether
+// deferHardLink returns the group of a file with several names, and reports whether
 // this name is kept for later.
-func (ex *exporter) laterLink(node *Node, in *openDir) (group *linkedNames, later bool) {
+func (ex *exporter) deferHardLink(node *Node, in *openDir) (group *linkedNames, later bool) {
 	key, linked := linkGroupOf(node)
 	if !linked {
 		return nil, false
@@ -68,10 +68,10 @@ func (ex *exporter) laterLink(node *Node, in *openDir) (group *linkedNames, late
 // makeLinks makes the names that were kept for later.
 func (ex *exporter) makeLinks(ctx context.Context, to string) error {
 	root, err := os.OpenRoot(to)
-	var path *chain // nil in a dry run that did not make the top
+	var path *directoryChain // nil in a dry run that did not make the top
 	switch {
 	case err == nil:
-		path = newChain(newOpenDir(root))
+		path = newDirectoryChain(newOpenDir(root))
 		defer path.close()
 	case !ex.Options.DryRun || !errors.Is(err, fs.ErrNotExist):
 		return err
@@ -86,14 +86,14 @@ func (ex *exporter) makeLinks(ctx context.Context, to string) error {
 			if !other.absent && path != nil {
 				f.dir, err = path.parent(f.node.Path)
 				if err == nil {
-					err = other.siblings.checkRivals(f.dir, f.node.Name) // which were written meanwhile
+					err = other.siblings.checkCollision(f.dir, f.node.Name) // names that differ only in spelling may have been written meanwhile
 				}
 				if err != nil {
-					ex.lost(&f.node, err)
+					ex.reportFailed(&f.node, err)
 					continue
 				}
 			}
-			if err := ex.makeOther(ctx, root, &f); err != nil {
+			if err := ex.makeHardLink(ctx, root, &f); err != nil {
 				return err
 			}
 		}
@@ -101,9 +101,9 @@ func (ex *exporter) makeLinks(ctx context.Context, to string) error {
 	return nil
 }
 
-// makeOther makes one more name of a file. If linking is impossible, it writes a
+// makeHardLink makes one more name of a file. If linking is impossible, it writes a
 // separate file.
-func (ex *exporter) makeOther(ctx context.Context, top *os.Root, f *exportFile) error {
+func (ex *exporter) makeHardLink(ctx context.Context, top *os.Root, f *exportFile) error {
 	node, group := &f.node, f.group
 	var refused error
 	if group.outcome != transfer.Failed {
@@ -112,20 +112,20 @@ func (ex *exporter) makeOther(ctx context.Context, top *os.Root, f *exportFile) 
 			ex.Update(func(r *transfer.Report) { r.Bytes += node.Size })
 		}
 		if _, blocked := errors.AsType[*blockedError](err); err == nil || blocked {
-			_, err = ex.written(ctx, node, outcome, err)
+			_, err = ex.reportOutcome(ctx, node, outcome, err)
 			return err
 		}
 		refused = err
 	}
 	outcome, err := ex.writeFile(ctx, f)
-	if end, err := ex.written(ctx, node, outcome, err); end {
+	if end, err := ex.reportOutcome(ctx, node, outcome, err); end {
 		return err
 	}
 	switch {
 	case outcome == transfer.Failed:
 	case group.outcome == transfer.Failed:
 		group.first, group.outcome = *node, outcome
-	case node.Attributes.Type == attributes.Symlink: // not every system links those
+	case node.Attributes.Type == attributes.Symlink: // not every system can hard-link a symbolic link
 	case outcome != transfer.Unchanged:
 		ex.Failed(node.Path, fmt.Errorf("exists as a separate file, not as a link to %s: %w", group.first.Path, refused))
 	}
@@ -144,7 +144,7 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (
 	if err != nil {
 		return transfer.Failed, err
 	}
-	info, err := f.dir.there(node.Name)
+	info, err := f.dir.lookUp(node.Name)
 	outcome := transfer.Updated
 	switch {
 	case err != nil:
@@ -155,7 +155,7 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (
 	case node.Attributes.Type == attributes.Symlink && info.Mode().Type() == fs.ModeSymlink:
 		err = ex.mayReplace(info)
 	case !system.IsRegular(info):
-		if err = ex.makeWay(ctx, f.dir, node, info); err != nil {
+		if err = ex.removeObstacle(ctx, f.dir, node, info); err != nil {
 			err = &blockedError{err}
 		}
 	case perm&^info.Mode()&^ownerAll != 0 && !ex.replaceMetadata:
@@ -169,7 +169,7 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (
 	if ex.Options.DryRun {
 		return outcome, nil
 	}
-	return outcome, linkAside(top, f.group.first.Path, node.Path, f.dir.root, node.Name)
+	return outcome, linkAtomically(top, f.group.first.Path, node.Path, f.dir.root, node.Name)
 }
 
 // firstFile returns the file that the others are linked to, and its permissions. Of one
@@ -205,8 +205,8 @@ func (ex *exporter) firstFile(top *os.Root, group *linkedNames) (fs.FileInfo, fs
 	return info, perm, nil
 }
 
-// linkAside makes a link under a temporary name and then renames it.
-func linkAside(top *os.Root, first, path string, dir *os.Root, name string) error {
+// linkAtomically makes a link under a temporary name and then renames it.
+func linkAtomically(top *os.Root, first, path string, dir *os.Root, name string) error {
 	parent := transfer.ParentOf(path)
 	for {
 		temporary := localfs.TemporaryName()

@@ -50,7 +50,7 @@ func (s *listSource) Walk(int64) iter.Seq2[Node, error] {
 func (s *listSource) Names(_ context.Context, directory int64) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		for _, node := range s.nodes[1:] {
-			if above(node.Path) == s.nodes[directory].Path && !yield(node.Name, nil) {
+			if parentPath(node.Path) == s.nodes[directory].Path && !yield(node.Name, nil) {
 				return
 			}
 		}

@@ -14,10 +14,10 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// otherMode reports whether a local file's permissions are not the stored ones. Special bits
+// modeDiffers reports whether a local file's permissions are not the stored ones. Special bits
 // that the export does not restore are not compared.
-func (ex *exporter) otherMode(info fs.FileInfo, kept *attributes.File) bool {
-	if system.Windows { // where a file is read-only or not, and that is all
+func (ex *exporter) modeDiffers(info fs.FileInfo, kept *attributes.File) bool {
+	if system.Windows { // Windows only knows whether a file is read-only
 		return kept.HasMode && system.IsRegular(info) && (info.Mode()^kept.FileMode())&0o200 != 0
 	}
 	compared := fs.ModePerm
@@ -30,19 +30,19 @@ func (ex *exporter) otherMode(info fs.FileInfo, kept *attributes.File) bool {
 	return kept.HasMode && info.Mode().Type() != fs.ModeSymlink && (info.Mode()^kept.FileMode())&compared != 0
 }
 
-// otherMetadata reports whether a local file's permissions, owner or time are not the stored ones.
-func (ex *exporter) otherMetadata(info fs.FileInfo, kept *attributes.File) bool {
-	differs := ex.otherMode(info, kept) || ex.keepsOtherOwner(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Truncate(system.TimeStep).Equal(info.ModTime())
+// metadataDiffers reports whether a local file's permissions, owner or time are not the stored ones.
+func (ex *exporter) metadataDiffers(info fs.FileInfo, kept *attributes.File) bool {
+	differs := ex.modeDiffers(info, kept) || ex.keepsOtherOwner(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Truncate(system.TimeStep).Equal(info.ModTime())
 	return differs && !ex.protected.has(info) && !ex.from.Owns(info)
 }
 
-// keepMetadata counts a file or directory that is left with other metadata.
-func (ex *exporter) keepMetadata() { ex.Update(func(r *transfer.Report) { r.OtherMetadata++ }) }
+// countOtherMetadata counts a file or directory that is left with other metadata.
+func (ex *exporter) countOtherMetadata() { ex.Update(func(r *transfer.Report) { r.OtherMetadata++ }) }
 
-// existingMetadata gives a file or link that was there before the export its stored permissions
+// updateExistingMetadata gives a file or link that was there before the export its stored permissions
 // and time, if that was asked for, and returns its outcome. Like refresh, it returns
 // errOtherNames instead of changing a file that has several names.
-func (ex *exporter) existingMetadata(root *os.Root, node *Node, outcome transfer.Outcome) (transfer.Outcome, error) {
+func (ex *exporter) updateExistingMetadata(root *os.Root, node *Node, outcome transfer.Outcome) (transfer.Outcome, error) {
 	kept := &node.Attributes
 	info, err := root.Lstat(node.Name)
 	if err != nil {
@@ -50,10 +50,10 @@ func (ex *exporter) existingMetadata(root *os.Root, node *Node, outcome transfer
 	}
 	more := ex.grantsMore(root, node, info)
 	switch {
-	case !more && !ex.otherMetadata(info, kept):
+	case !more && !ex.metadataDiffers(info, kept):
 		return outcome, nil
 	case !ex.replaceMetadata:
-		ex.keepMetadata()
+		ex.countOtherMetadata()
 		return outcome, nil
 	case localfs.HasOtherNames(info):
 		return transfer.Failed, errOtherNames
@@ -67,31 +67,31 @@ func (ex *exporter) existingMetadata(root *os.Root, node *Node, outcome transfer
 		return transfer.Failed, err
 	}
 	defer func() { _ = file.Close() }() // nothing was written through it
-	if more || ex.otherMode(info, kept) {
-		err = errors.Join(node.access.revokeOthers(file), ex.Restore(file, true, kept.FileMode().Perm(), kept))
+	if more || ex.modeDiffers(info, kept) {
+		err = errors.Join(node.access.revokeForeignGrants(file), ex.Restore(file, true, kept.FileMode().Perm(), kept))
 	}
 	return transfer.Updated, localfs.LostAttributes(errors.Join(err, localfs.SetTime(root, node.Name, kept.MTime)))
 }
 
 // hasOwner reports whether a local file may keep its owner.
 func (ex *exporter) hasOwner(info fs.FileInfo, kept *attributes.File) bool {
-	return !ex.refreshes() || kept.Owner == nil || ex.Owns(info, kept.Owner)
+	return !ex.updatesOwners() || kept.Owner == nil || ex.Owns(info, kept.Owner)
 }
 
-// refreshes reports whether what exists gets the owner and the extended attributes that are restored.
-func (ex *exporter) refreshes() bool { return ex.replace || ex.replaceMetadata }
+// updatesOwners reports whether what exists gets the owner and the extended attributes that are restored.
+func (ex *exporter) updatesOwners() bool { return ex.replace || ex.replaceMetadata }
 
 // keepsOtherOwner reports whether a local file is left with another owner than the one to restore.
 func (ex *exporter) keepsOtherOwner(info fs.FileInfo, kept *attributes.File) bool {
-	return !ex.refreshes() && kept.Owner != nil && !ex.Owns(info, kept.Owner)
+	return !ex.updatesOwners() && kept.Owner != nil && !ex.Owns(info, kept.Owner)
 }
 
-// refresh gives a file whose content is right the owner and the extended attributes that are
+// updateOwnerAndXattrs gives a file whose content is right the owner and the extended attributes that are
 // kept, if the export refreshes. Its permissions stay. It returns errOtherNames instead of
 // changing a file that has several names: the others may lie outside the export.
-func (ex *exporter) refresh(root *os.Root, name string, info fs.FileInfo, kept *attributes.File) (transfer.Outcome, error) {
+func (ex *exporter) updateOwnerAndXattrs(root *os.Root, name string, info fs.FileInfo, kept *attributes.File) (transfer.Outcome, error) {
 	owned := ex.hasOwner(info, kept)
-	if owned && (!ex.refreshes() || kept.Xattrs == nil) {
+	if owned && (!ex.updatesOwners() || kept.Xattrs == nil) {
 		return transfer.Unchanged, nil
 	}
 	file, err := localfs.OpenRegular(root, name, info)

@@ -48,15 +48,15 @@ func (d *openDir) release() {
 	}
 }
 
-// asFile returns the directory for system calls that os.Root does not offer. It stays the directory's to close.
+// asFile returns the directory for system calls that os.Root does not offer. The caller must not close it.
 func (d *openDir) asFile() (*os.File, error) {
 	d.opening.Do(func() { d.file, d.fileErr = d.root.Open(".") })
 	return d.file, d.fileErr
 }
 
-// there returns the existing entry with that name in the directory, or nil. The
+// lookUp returns the existing entry with that name in the directory, or nil. The
 // directory itself is nil when a dry run did not make it.
-func (d *openDir) there(name string) (fs.FileInfo, error) {
+func (d *openDir) lookUp(name string) (fs.FileInfo, error) {
 	if d == nil || system.CheckName(name) != nil { // such a name would find another file
 		return nil, nil
 	}
@@ -69,7 +69,7 @@ func (d *openDir) there(name string) (fs.FileInfo, error) {
 
 // has reports whether the disk finds a name in the directory.
 func (d *openDir) has(name string) bool {
-	info, _ := d.there(name) // what cannot be looked at cannot be written or removed either
+	info, _ := d.lookUp(name) // what cannot be looked at cannot be written or removed either
 	return info != nil
 }
 
@@ -109,23 +109,23 @@ const (
 	openEvery  = 256
 )
 
-// chain holds the directories from the target's top to the walk's current position.
-type chain struct {
-	path  string     // of the innermost directory, from the top; "" is the top
+// directoryChain holds the directories from the target's top to the walk's current position.
+type directoryChain struct {
+	path  string     // the innermost directory's path from the top; "" is the top
 	names []string   // names[i] leads from dirs[i] to dirs[i+1]
 	dirs  []*openDir // nil where closed to save descriptors; dirs[0] is the top
 }
 
-func newChain(top *openDir) *chain {
-	return &chain{dirs: []*openDir{top}}
+func newDirectoryChain(top *openDir) *directoryChain {
+	return &directoryChain{dirs: []*openDir{top}}
 }
 
 // parent returns the open directory that holds the last name of a path. It is
 // valid until the next call unless retained.
-func (p *chain) parent(path string) (*openDir, error) {
-	directory := above(path)
-	rest, on := within(directory, p.path)
-	for ; !on; rest, on = within(directory, p.path) {
+func (p *directoryChain) parent(path string) (*openDir, error) {
+	directory := parentPath(path)
+	rest, on := relativePath(directory, p.path)
+	for ; !on; rest, on = relativePath(directory, p.path) {
 		p.leave()
 	}
 	if rest != "" {
@@ -147,27 +147,27 @@ func (p *chain) parent(path string) (*openDir, error) {
 			return nil, fmt.Errorf("its directory cannot be used: %w", err)
 		}
 		p.dirs[i+1] = newOpenDir(root)
-		p.thin(i + 1)
+		p.closeDistantAncestor(i + 1)
 	}
 	return p.dirs[depth], nil
 }
 
 // leave closes the innermost directory.
-func (p *chain) leave() {
+func (p *directoryChain) leave() {
 	last := len(p.names)
 	if d := p.dirs[last]; d != nil {
 		d.release()
 	}
-	p.path, p.names, p.dirs = above(p.path), p.names[:last-1], p.dirs[:last]
+	p.path, p.names, p.dirs = parentPath(p.path), p.names[:last-1], p.dirs[:last]
 }
 
-// above returns the path of the directory that a path is in.
-func above(path string) string { return path[:max(0, strings.LastIndexByte(path, '/'))] }
+// parentPath returns the path of the directory that a path is in.
+func parentPath(path string) string { return path[:max(0, strings.LastIndexByte(path, '/'))] }
 
-// within returns the path from a directory to another, which is the same or beneath
+// relativePath returns the path from a directory to another, which is the same or beneath
 // it, and whether it is. Whole strings are compared, so that a tree of n levels does
 // not take n² names.
-func within(path, directory string) (rest string, ok bool) {
+func relativePath(path, directory string) (rest string, ok bool) {
 	if directory == "" || path == directory {
 		return path[len(directory):], true
 	}
@@ -177,8 +177,8 @@ func within(path, directory string) (rest string, ok bool) {
 	return rest[1:], true
 }
 
-// thin closes the directory that is now too far out.
-func (p *chain) thin(newest int) {
+// closeDistantAncestor closes the ancestor that has just left the innermost openLevels, to save a descriptor.
+func (p *directoryChain) closeDistantAncestor(newest int) {
 	i := newest - openLevels
 	if i > 0 && i%openEvery != 0 && p.dirs[i] != nil {
 		p.dirs[i].release()
@@ -186,7 +186,7 @@ func (p *chain) thin(newest int) {
 	}
 }
 
-func (p *chain) close() {
+func (p *directoryChain) close() {
 	for _, d := range p.dirs {
 		if d != nil {
 			d.release()

@@ -21,17 +21,17 @@ type access struct {
 
 const setID = fs.ModeSetuid | fs.ModeSetgid
 
-// grants reports whether an extended attribute gives somebody rights.
-func grants(name string) bool {
+// grantsRights reports whether an extended attribute gives somebody rights.
+func grantsRights(name string) bool {
 	return name == attributes.XattrACL || name == attributes.XattrDefaultACL || name == "security.capability"
 }
 
-// others returns the extended attributes by which an open file grants other rights than the node.
-func (a *access) others(file *os.File) (names []string) {
+// foreignGrants returns the extended attributes by which an open file grants other rights than the node.
+func (a *access) foreignGrants(file *os.File) (names []string) {
 	if a == nil {
 		return nil
 	}
-	has, _ := localfs.ReadXattrs(file, grants) // what cannot be read cannot be removed
+	has, _ := localfs.ReadXattrs(file, grantsRights) // what cannot be read cannot be removed
 	for name, value := range has {
 		if !bytes.Equal(value, a.xattrs[name]) {
 			names = append(names, name)
@@ -40,9 +40,9 @@ func (a *access) others(file *os.File) (names []string) {
 	return names
 }
 
-// revokeOthers removes those.
-func (a *access) revokeOthers(file *os.File) error {
-	for _, name := range a.others(file) {
+// revokeForeignGrants removes the extended attributes by which an open file grants other rights than the node.
+func (a *access) revokeForeignGrants(file *os.File) error {
+	for _, name := range a.foreignGrants(file) {
 		if err := localfs.RemoveXattr(file, name); err != nil {
 			return fmt.Errorf("its extended attribute %q is not in the database, and cannot be removed: %w", name, err)
 		}
@@ -59,18 +59,18 @@ func (ex *exporter) grantsMore(root *os.Root, node *Node, info fs.FileInfo) bool
 	file, err := localfs.OpenRegular(root, node.Name, info)
 	if err == nil {
 		defer file.Close()
-		more = more || len(node.access.others(file)) > 0
+		more = more || len(node.access.foreignGrants(file)) > 0
 	}
 	return more && !ex.protected.has(info) && !ex.from.Owns(info)
 }
 
-// modeless are the directories of a walk that have no mode of their own, by path, with the
+// modelessDirectories are the directories of a walk that have no mode of their own, by path, with the
 // permissions that their children's ParentMode has left them so far.
-type modeless map[string]fs.FileMode
+type modelessDirectories map[string]fs.FileMode
 
 // add notes a directory that has no mode, and gets the usual one. The root counts even with a mode,
 // since other sources than the last may have gone there.
-func (m modeless) add(node *Node, usual fs.FileMode) {
+func (m modelessDirectories) add(node *Node, usual fs.FileMode) {
 	switch {
 	case !node.Attributes.HasMode:
 		m[node.Path] = usual
@@ -81,7 +81,7 @@ func (m modeless) add(node *Node, usual fs.FileMode) {
 
 const rootEntity = 0
 
-// walkFrom is the walk of a source, without the ParentMode that only repeats what the top has.
+// walkFrom walks a source from an entity. It clears each ParentMode that only repeats the top directory's mode.
 func walkFrom(from Source, entity int64) iter.Seq2[Node, error] {
 	return func(yield func(Node, error) bool) {
 		var top fs.FileMode
@@ -92,7 +92,7 @@ func walkFrom(from Source, entity int64) iter.Seq2[Node, error] {
 				node.Path = node.Name
 			case node.Path == "":
 				top = localfs.WithoutACL(kept.FileMode(), kept).Perm()
-			case above(node.Path) == "" && kept.ParentMode == uint32(top):
+			case parentPath(node.Path) == "" && kept.ParentMode == uint32(top):
 				kept.ParentMode = 0
 			}
 			if !yield(node, err) {
@@ -103,13 +103,13 @@ func walkFrom(from Source, entity int64) iter.Seq2[Node, error] {
 }
 
 // narrow returns the new permissions of a node's directory, if the node takes any away.
-func (m modeless) narrow(node *Node) (mode fs.FileMode, narrowed bool) {
-	old, found := m[above(node.Path)]
+func (m modelessDirectories) narrow(node *Node) (mode fs.FileMode, narrowed bool) {
+	old, found := m[parentPath(node.Path)]
 	mode = old & (fs.FileMode(node.Attributes.ParentMode) | ownerAll)
 	if !found || node.Path == "" || node.Attributes.ParentMode == 0 || mode == old {
 		return 0, false
 	}
-	m[above(node.Path)] = mode
+	m[parentPath(node.Path)] = mode
 	return mode, true
 }
 
@@ -119,7 +119,7 @@ func (ex *exporter) narrowParent(in *openDir, node *Node) error {
 	if !narrowed {
 		return nil
 	}
-	if above(node.Path) == "" && len(ex.unfinished) > 0 && ex.unfinished[0].path == "." {
+	if parentPath(node.Path) == "" && len(ex.unfinished) > 0 && ex.unfinished[0].path == "." {
 		ex.unfinished[0].mode &= mode
 	}
 	info, err := in.root.Stat(".")

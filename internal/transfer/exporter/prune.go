@@ -28,10 +28,10 @@ func (ex *exporter) prune(ctx context.Context, to string) error {
 	if err != nil {
 		return err
 	}
-	p := pruner{exporter: ex, chain: newChain(newOpenDir(root)), base: "."}
+	p := pruner{exporter: ex, chain: newDirectoryChain(newOpenDir(root)), base: "."}
 	defer p.chain.close()
 	for i := range ex.directories {
-		if err := p.one(ctx, &ex.directories[i]); err != nil {
+		if err := p.pruneDirectory(ctx, &ex.directories[i]); err != nil {
 			return err
 		}
 	}
@@ -41,14 +41,14 @@ func (ex *exporter) prune(ctx context.Context, to string) error {
 // pruner removes local files, without following links, and without recursion.
 type pruner struct {
 	*exporter
-	chain *chain
+	chain *directoryChain
 	// base is the path of the chain's top relative to the export's top; "." if they are
 	// the same.
 	base string
 }
 
-// one removes the entries of one directory that are not in the tree.
-func (p *pruner) one(ctx context.Context, node *Node) error {
+// pruneDirectory removes the entries of one directory that are not in the tree.
+func (p *pruner) pruneDirectory(ctx context.Context, node *Node) error {
 	known := make(map[string]bool)
 	for name, err := range p.from.Names(ctx, node.Entity) {
 		if err != nil {
@@ -72,7 +72,7 @@ func (p *pruner) one(ctx context.Context, node *Node) error {
 		p.Failed(node.Path, err)
 		return nil
 	}
-	in.retain() // the chain moves on
+	in.retain() // keep the directory open while the chain moves on
 	defer in.release()
 	spellings, err := otherSpellings(in, names, known)
 	if err != nil {
@@ -91,7 +91,7 @@ func (p *pruner) one(ctx context.Context, node *Node) error {
 		if _, swapped := p.swapped.Load(path); swapped {
 			continue
 		}
-		if known[name] { // but it may be excluded
+		if known[name] { // the tree has the name, but the rules may exclude it
 			info, err := in.root.Lstat(name)
 			if err != nil || !p.rules.Match(path, info.IsDir()) {
 				continue
@@ -112,8 +112,8 @@ func joinBelow(directory, name string) string {
 	return directory + "/" + name
 }
 
-// names returns the names in a directory; empty is the chain's top. With the names of one
-// that must not be pruned it returns errOtherFileSystem.
+// names returns the names in a directory; empty is the chain's top. For a directory on another file system, which
+// must not be pruned, it also returns errOtherFileSystem.
 func (p *pruner) names(path string) ([]string, error) {
 	dir, err := p.chain.parent(joinBelow(path, ""))
 	if err != nil {
@@ -140,9 +140,9 @@ type pruneStep struct {
 	path      string
 	directory bool
 	entered   bool
-	newer     bool // than the last import
-	stays     bool // something in it stays
-	parent    int  // on the stack, or -1
+	newer     bool // the file was modified after the last import
+	stays     bool // something in the directory is kept
+	parent    int  // the parent's index on the stack, or -1
 	// locked are the permissions of a read-only directory that was opened up, or zero.
 	locked fs.FileMode
 }
@@ -208,7 +208,7 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 		p.Skip(transfer.Join(p.base, s.path), errors.New("is the database being exported; not removed"))
 		return nil, nil
 	}
-	if p.besideDatabase(in, transfer.BaseOf(s.path)) {
+	if p.isDatabaseSideFile(in, transfer.BaseOf(s.path)) {
 		s.stays = true
 		p.Skip(transfer.Join(p.base, s.path), errors.New("belongs to the database being exported; not removed"))
 		return nil, nil
@@ -253,8 +253,8 @@ func (p *pruner) lockAgain(s *pruneStep) {
 	}
 }
 
-// besideDatabase reports whether a name is that of one of the database's auxiliary files.
-func (p *pruner) besideDatabase(in *openDir, name string) bool {
+// isDatabaseSideFile reports whether a name is that of one of the database's auxiliary files.
+func (p *pruner) isDatabaseSideFile(in *openDir, name string) bool {
 	for i, c := range name {
 		if i > 0 && (c == '.' || c == '-') && isAuxiliarySuffix(name[i:]) {
 			if info, err := in.root.Lstat(name[:i]); err == nil && p.from.Owns(info) {
@@ -320,9 +320,9 @@ func (p *pruner) remove(s *pruneStep) error {
 	return nil
 }
 
-// makeWay removes an entry of another kind that is in the way of a file or directory,
+// removeObstacle removes an entry of another kind that is in the way of a file or directory,
 // if the export is allowed to.
-func (ex *exporter) makeWay(ctx context.Context, in *openDir, node *Node, info fs.FileInfo) error {
+func (ex *exporter) removeObstacle(ctx context.Context, in *openDir, node *Node, info fs.FileInfo) error {
 	if !ex.delete && info.Mode().Type() == fs.ModeSymlink && node.Attributes.Type != attributes.Symlink && ex.leadsOutToDirectory(node.Path) {
 		return errLinkToDirectory
 	}
@@ -344,7 +344,7 @@ func (ex *exporter) makeWay(ctx context.Context, in *openDir, node *Node, info f
 // removeEntryFor removes the local entry that has a node's name in its directory.
 func (ex *exporter) removeEntryFor(ctx context.Context, in *openDir, node *Node) (gone bool, err error) {
 	in.retain()
-	p := pruner{exporter: ex, chain: newChain(in), base: transfer.ParentOf(node.Path)}
+	p := pruner{exporter: ex, chain: newDirectoryChain(in), base: transfer.ParentOf(node.Path)}
 	defer p.chain.close()
 	return p.clear(ctx, node.Name)
 }

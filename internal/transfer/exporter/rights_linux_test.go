@@ -78,7 +78,7 @@ func TestReplacingMetadataRemovesAccessThatWasGrantedLater(t *testing.T) {
 		for name, want := range map[string]fs.FileMode{"d": 0o750, "d/f": 0o640, "d/changed": 0o640, "d/removed": 0o640, "d/setuid": 0o640} {
 			file, err := os.Open(filepath.Join(out, name))
 			mustAll(t, err)
-			granted, err := localfs.ReadXattrs(file, grants)
+			granted, err := localfs.ReadXattrs(file, grantsRights)
 			mustAll(t, err, file.Close())
 			if len(granted) > 0 || modeAt(t, file.Name()) != want {
 				t.Errorf("preserving %q, %s has the mode %v and %q, want %v alone", preserve, name, modeAt(t, file.Name()), granted, want)

@@ -51,7 +51,7 @@ type Node struct {
 	Old, New io.ReaderAt
 	Present  bool
 
-	omitted transfer.Omitted // what the export does not restore of it
+	omitted transfer.Omitted // the node's metadata that the export does not restore
 	access  *access
 }
 

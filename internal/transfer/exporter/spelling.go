@@ -36,25 +36,26 @@ func fold(name string) string {
 type siblings struct {
 	path   string
 	byFold map[string][]string
-	listed map[string]bool // what the disk had when it was last asked
+	listed map[string]bool // the names in the local directory when it was last listed
 }
 
-// maxRivals bounds the spellings that a name is compared with. A disk that has accepted so many
+// maxSpellings bounds the spellings that a name is compared with. A disk that has accepted so many
 // tells them all apart.
-const maxRivals = 16
+const maxSpellings = 16
 
-// allWrites is the weight of the semaphore that each file on its way to the disk takes 1 of.
+// allWrites is the capacity of the semaphore that counts queued files. Acquiring all of it waits until they are
+// written.
 const allWrites = math.MaxInt32
 
-// siblingsOf returns the names beside the one that the walk is at.
+// siblingsOf returns the names that the export has accepted so far in a node's directory.
 func (ex *exporter) siblingsOf(node *Node) *siblings {
-	path := above(node.Path)
+	path := parentPath(node.Path)
 	for len(ex.siblings) > 0 {
 		last := ex.siblings[len(ex.siblings)-1]
 		if last.path == path {
 			return last
 		}
-		if _, inside := within(path, last.path); inside {
+		if _, inside := relativePath(path, last.path); inside {
 			break
 		}
 		ex.siblings = ex.siblings[:len(ex.siblings)-1]
@@ -64,8 +65,8 @@ func (ex *exporter) siblingsOf(node *Node) *siblings {
 	return s
 }
 
-// claim accepts a node's name in its directory, unless the disk takes it for one that came before.
-func (ex *exporter) claim(ctx context.Context, in *openDir, node *Node) error {
+// claimName accepts a node's name in its directory, unless the disk takes it for one that came before.
+func (ex *exporter) claimName(ctx context.Context, in *openDir, node *Node) error {
 	if err := system.CheckName(node.Name); err != nil {
 		return fmt.Errorf("%w; get it under another name", err)
 	}
@@ -77,11 +78,11 @@ func (ex *exporter) claim(ctx context.Context, in *openDir, node *Node) error {
 		if err := ex.awaitWrites(ctx); err != nil {
 			return err
 		}
-		if err := s.checkRivals(in, node.Name); err != nil {
+		if err := s.checkCollision(in, node.Name); err != nil {
 			return err
 		}
 	}
-	if len(s.byFold[key]) < maxRivals {
+	if len(s.byFold[key]) < maxSpellings {
 		s.byFold[key] = append(s.byFold[key], node.Name)
 	}
 	return nil
@@ -122,8 +123,8 @@ func (ex *exporter) checkShortName(ctx context.Context, in *openDir, node *Node)
 	return errors.New("this disk takes its name for the short name of another file; export it to another place")
 }
 
-// checkRivals returns an error if the disk has one file for a name and for another that was accepted.
-func (s *siblings) checkRivals(in *openDir, name string) error {
+// checkCollision returns an error if the disk has one file for a name and for another that was accepted.
+func (s *siblings) checkCollision(in *openDir, name string) error {
 	for _, rival := range s.byFold[fold(name)] {
 		if rival == name || !in.has(name) || !in.has(rival) || s.listed[name] && s.listed[rival] {
 			continue
@@ -153,7 +154,7 @@ var errUnknownSpelling = errors.New("the disk lists one of its files under anoth
 // otherSpellings returns the tree's names for those that a directory lists in another spelling.
 func otherSpellings(in *openDir, listed []string, known map[string]bool) (map[string]string, error) {
 	isListed := setOf(listed)
-	hidden := make(map[string]string) // by fold
+	hidden := make(map[string]string) // names that the disk finds but does not list, by their folded form
 	for name := range known {
 		if !isListed[name] && in.has(name) {
 			hidden[fold(name)] = name

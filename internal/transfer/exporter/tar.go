@@ -18,8 +18,8 @@ import (
 // WriteTar writes a node, with everything beneath it, as a tar archive in the PAX form.
 // An error ends it: an archive cannot record omissions. expect may be nil.
 func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, preserve transfer.Preserve, expect ExpectFunc) error {
-	w := &tarWriter{Writer: tar.NewWriter(to), from: from, links: make(map[linkGroup]string), modeless: make(modeless)}
-	for node, err := range expect.ahead(walkFrom(localSource{from}, entity), firstNames(preserve)) {
+	w := &tarWriter{Writer: tar.NewWriter(to), from: from, links: make(map[linkGroup]string), modeless: make(modelessDirectories)}
+	for node, err := range expect.withPrefetch(walkFrom(localSource{from}, entity), firstNames(preserve)) {
 		if err == nil {
 			err = ctx.Err()
 		}
@@ -35,19 +35,19 @@ func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, pres
 	return w.Close()
 }
 
-// tarWriter is an archive that is written.
+// tarWriter writes the nodes of a walk to a tar archive.
 type tarWriter struct {
 	*tar.Writer
 	from  Source
 	links map[linkGroup]string // the first names of files that have several
 
-	modeless modeless
+	modeless modelessDirectories
 }
 
 func (w *tarWriter) node(node *Node) error {
 	defer node.release()
 	if mode, narrowed := w.modeless.narrow(node); narrowed {
-		if err := w.permissions(above(node.Path), mode, node); err != nil {
+		if err := w.permissions(parentPath(node.Path), mode, node); err != nil {
 			return err
 		}
 	}
@@ -119,7 +119,7 @@ func tarDescribe(h *tar.Header, kept *attributes.File) {
 	if kept.HasMode {
 		h.Mode = int64(kept.Mode)
 	}
-	if kept.Owner == nil { // the header then names root
+	if kept.Owner == nil { // without an owner the header names root
 		h.Mode &^= int64(attributes.ModeBits(fs.ModeSetuid | fs.ModeSetgid))
 	}
 	if o := kept.Owner; o != nil {

@@ -27,7 +27,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 		return transfer.Created, nil // without a look at the name: saveSmall replaces nothing
 	}
 	outcome := transfer.Created
-	info, err := f.dir.there(node.Name)
+	info, err := f.dir.lookUp(node.Name)
 	if err != nil {
 		return transfer.Failed, err
 	}
@@ -45,23 +45,23 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 			return transfer.Failed, err
 		}
 		if same {
-			outcome, err = ex.refresh(root, node.Name, info, &node.Attributes)
+			outcome, err = ex.updateOwnerAndXattrs(root, node.Name, info, &node.Attributes)
 			if err == nil {
-				outcome, err = ex.existingMetadata(root, node, outcome)
+				outcome, err = ex.updateExistingMetadata(root, node, outcome)
 			}
 			if !errors.Is(err, errOtherNames) {
 				ex.Update(func(r *transfer.Report) { r.Bytes += node.Size })
 				return outcome, err
 			}
 		}
-		if !same || ex.replace { // otherwise it is written again only for its metadata
-			if err := ex.makeWay(ctx, f.dir, node, info); err != nil {
+		if !same || ex.replace { // otherwise the file is written again only for its metadata
+			if err := ex.removeObstacle(ctx, f.dir, node, info); err != nil {
 				return transfer.Failed, err
 			}
 		}
 		outcome = transfer.Updated
-		if !ex.replaceMetadata && system.IsRegular(info) && ex.otherMode(info, &node.Attributes) {
-			ex.keepMetadata()
+		if !ex.replaceMetadata && system.IsRegular(info) && ex.modeDiffers(info, &node.Attributes) {
+			ex.countOtherMetadata()
 		}
 	}
 	if ex.Options.DryRun {
@@ -89,7 +89,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 		return transfer.Failed, err
 	}
 	if err == nil && ex.replaceMetadata {
-		_, err = ex.existingMetadata(root, node, outcome)
+		_, err = ex.updateExistingMetadata(root, node, outcome)
 	}
 	return outcome, err
 }
@@ -124,7 +124,7 @@ func (ex *exporter) saveUnnamed(in *openDir, node *Node) error {
 	if err != nil {
 		return err
 	}
-	err = cmp.Or(ex.from.WriteContent(node, file), node.access.revokeOthers(file)) // such as an inherited access list
+	err = cmp.Or(ex.from.WriteContent(node, file), node.access.revokeForeignGrants(file)) // such as an inherited access list
 	if err == nil {
 		err = ex.Restore(file, kept.HasMode, mode, kept)
 	}
@@ -176,7 +176,7 @@ func (r *readBack) ReadAt(p []byte, offset int64) (int, error) {
 	var file *os.File
 	temporary := r.temporary.Load()
 	if temporary != nil {
-		file, _ = r.open(path.Join(path.Dir(r.path), *temporary)) // or it has its own name by now
+		file, _ = r.open(path.Join(path.Dir(r.path), *temporary)) // on failure, the file has its final name by now
 	}
 	if file == nil {
 		var err error
@@ -200,7 +200,8 @@ func (r *readBack) open(name string) (*os.File, error) {
 	return localfs.OpenRegular(r.root, name, info)
 }
 
-// writingTo tells a node's New where its content goes for now: to a writer of [localfs.Restorer.Save].
+// writingTo records the temporary file that a node is being written to, so that its chunks can be read back from
+// there.
 func (n *Node) writingTo(w io.Writer) {
 	back, ok := n.New.(*readBack)
 	if ok {
@@ -232,10 +233,10 @@ func (ex *exporter) writeLink(ctx context.Context, f *exportFile, info fs.FileIn
 			same = old == string(target.Text)
 		}
 		if same && ex.hasOwner(info, &node.Attributes) {
-			return ex.existingMetadata(root, node, transfer.Unchanged)
+			return ex.updateExistingMetadata(root, node, transfer.Unchanged)
 		}
-		if !same || ex.replace { // otherwise it is made again only for its owner
-			if err := ex.makeWay(ctx, f.dir, node, info); err != nil {
+		if !same || ex.replace { // otherwise the link is made again only for its owner
+			if err := ex.removeObstacle(ctx, f.dir, node, info); err != nil {
 				return transfer.Failed, err
 			}
 		}

@@ -30,7 +30,7 @@ type Entry struct {
 	Mode  uint32 // permissions, as package attributes has them
 
 	Entity   int64 // the node that it became
-	Revision int64 // the node's
+	Revision int64 // that node's revision
 }
 
 const racyBit = 0x80
@@ -55,7 +55,7 @@ func appendEntry(b []byte, e *Entry) []byte {
 
 var errDamaged = errors.New("the index is damaged")
 
-// decodeEntries decodes a block, whose names stay parts of it.
+// decodeEntries decodes a block. The entries' names share the block's memory.
 func decodeEntries(block string, into []Entry) ([]Entry, error) {
 	d := decoder{rest: block}
 	for d.rest != "" {

@@ -19,7 +19,7 @@ type Reader struct {
 	cipher      *seal.Cipher // nil for a plain index
 	binding     Binding
 	directories map[string]*directory
-	entries     []Entry // of the last directory
+	entries     []Entry // the entries of the directory that was read last
 }
 
 // Open opens an index with the cipher that it was made with. The caller closes it. An error
@@ -112,15 +112,15 @@ func (r *Reader) Directory(path string) (entries []Entry, complete bool) {
 	r.entries = entries
 	for i := 1; i < len(entries); i++ {
 		if entries[i-1].Name >= entries[i].Name {
-			entries = newest(entries)
+			entries = lastOfEachName(entries)
 			break
 		}
 	}
 	return entries, d.complete
 }
 
-// newest sorts entries and keeps the last of each name.
-func newest(entries []Entry) []Entry {
+// lastOfEachName sorts entries and keeps the last of each name.
+func lastOfEachName(entries []Entry) []Entry {
 	slices.SortStableFunc(entries, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
 	kept := entries[:0]
 	for i := range entries {

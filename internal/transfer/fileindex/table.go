@@ -9,7 +9,7 @@ import (
 // Binding says what an index is about. The entries are valid for a database only when
 // all of it matches.
 type Binding struct {
-	Identity string // the database's
+	Identity string // the database's identity
 	Revision int64  // its last revision when the index was made
 	Record   string // digest of that transaction's record
 	// Exact says that all revisions created during the import were its own, so that at

@@ -132,7 +132,7 @@ func (w *Writer) SetComplete(path string, complete bool) {
 
 // Abandon removes the unfinished index.
 func (w *Writer) Abandon() {
-	_ = w.file.Close()           // it is about to be removed
+	_ = w.file.Close()           // the file is about to be removed
 	_ = os.Remove(w.file.Name()) // a leftover is only a cache
 }
 

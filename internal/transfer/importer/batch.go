@@ -11,22 +11,23 @@ import (
 //
 // Each new file changes a random page of the index of digests, and a commit writes every changed page.
 // So that the writes for each file stay the same, a commit's items grow with the database: from
-// batchItems, by one for every batchPart entities, up to what memory allows.
+// batchItems, by one for every entitiesPerBatchItem entities, up to what memory allows.
 const (
-	batchItems     = 1024
-	batchPart      = 12
-	mostBatchItems = 16 * batchItems
-	// storedAhead is how many items wait while a commit is written, so that the workers go on meanwhile.
-	storedAhead = mostBatchItems / 8
+	batchItems           = 1024
+	entitiesPerBatchItem = 12
+	maxBatchItems        = 16 * batchItems
+	// storedQueueLength is how many items wait while a commit is written, so that the workers go on meanwhile.
+	storedQueueLength = maxBatchItems / 8
 	// batchBytes bounds the content that becomes durable with a commit.
 	batchBytes = 256 << 20
 	// batchMetadata bounds the names and attributes of more than batchItems items, in bytes.
 	batchMetadata = 4 << 20
-	// mostMetadata bounds those of fewer items too. It is half of what fits in a commit.
-	mostMetadata = 16 << 20
+	// maxMetadata limits the bytes of names and attributes in any commit, however few its items. It is half of what
+	// fits in a commit.
+	maxMetadata = 16 << 20
 )
 
-// nextCommit has the items that wait for one.
+// nextCommit collects the items for an import's next commit.
 type nextCommit struct {
 	items             []*Item
 	content, metadata int64 // in bytes
@@ -43,18 +44,18 @@ func (p *nextCommit) add(item *Item) {
 // isFull reports whether items should be committed without waiting for more.
 func (im *importer) isFull(p *nextCommit) bool {
 	switch {
-	case p.content >= batchBytes, p.metadata >= mostMetadata:
+	case p.content >= batchBytes, p.metadata >= maxMetadata:
 		return true
 	case len(p.items) < batchItems:
 		return false
 	}
-	return p.metadata >= batchMetadata || int64(len(p.items)) >= min(im.lastEntity/batchPart, mostBatchItems)
+	return p.metadata >= batchMetadata || int64(len(p.items)) >= min(im.lastEntity/entitiesPerBatchItem, maxBatchItems)
 }
 
-// batch commits the items from the walk and the workers, many at a time. When the
+// commitBatches commits the items from the walk and the workers, many at a time. When the
 // caller cancels, items already received are still committed, so that the next import
 // has less to do.
-func (im *importer) batch(ctx, caller context.Context) error {
+func (im *importer) commitBatches(ctx, caller context.Context) error {
 	var next nextCommit
 	last, stop := im.to.Outlast(caller)
 	defer stop()
@@ -84,26 +85,26 @@ func (im *importer) commitLast(ctx context.Context, items []*Item, last bool) er
 	// Saying that the import has finished costs no commit of its own if nothing else follows.
 	ends := last && len(im.late) == 0 && len(im.blocked) == 0 && len(im.postponed) == 0 && im.o.Message == ""
 	if ends && !im.o.Delete {
-		im.to.Ending(im.failures())
+		im.to.Ending(im.failureCount())
 	}
 	if !last || !im.o.Delete || len(im.late) > 0 || len(im.gone) > batchItems {
 		return im.commit(ctx, items, nil)
 	}
 	r := remover{importer: im, limit: batchItems}
-	if err := r.trees(ctx); err != nil {
+	if err := r.removeAll(ctx); err != nil {
 		return err
 	}
 	if len(r.batch) > batchItems {
 		return im.commit(ctx, items, nil)
 	}
 	if im.gone = nil; ends {
-		im.to.Ending(im.failures())
+		im.to.Ending(im.failureCount())
 	}
 	return im.commit(ctx, items, &r)
 }
 
-// failures returns how many things have failed so far.
-func (im *importer) failures() (n int64) {
+// failureCount returns how many things have failed so far.
+func (im *importer) failureCount() (n int64) {
 	im.Update(func(r *transfer.Report) { n = r.Failed })
 	return n
 }
@@ -133,23 +134,23 @@ func (im *importer) commit(ctx context.Context, items []*Item, r *remover) error
 			im.blocked = append(im.blocked, item)
 			continue
 		}
-		im.committed(item)
+		im.reportOutcome(item)
 		if item.Err == nil {
-			im.record(entries, item)
-			im.remember(item)
+			im.addIndexEntry(entries, item)
+			im.rememberInode(item)
 		}
 	}
 	if r != nil {
 		r.report(nodes)
 	}
-	for path, of := range entries { // none without a writer
+	for path, of := range entries { // entries is empty if no index is written
 		im.index.writer.Add(path, of)
 	}
 	return nil
 }
 
-// committed reports an item's outcome.
-func (im *importer) committed(item *Item) {
+// reportOutcome reports an item's outcome.
+func (im *importer) reportOutcome(item *Item) {
 	if item.aside && item.Err == nil {
 		return
 	}
@@ -167,7 +168,7 @@ func (im *importer) committed(item *Item) {
 		im.Done(item.Outcome)
 	}
 	if item.given && item.Outcome == transfer.Created {
-		return // it is where the changes go
+		return // creating the destination itself is not reported as a change
 	}
 	switch item.Outcome {
 	case transfer.Created:

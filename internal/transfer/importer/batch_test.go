@@ -9,7 +9,7 @@ func TestCommitsGrowWithTheDatabaseWithinBounds(t *testing.T) {
 	}{
 		{0, 100, 1024},
 		{120_000, 100, 10_000},
-		{10_000_000, 100, mostBatchItems},
+		{10_000_000, 100, maxBatchItems},
 		{10_000_000, 2048, 2048},
 		{10_000_000, 8 << 10, 1024},
 		{10_000_000, 64 << 10, 256},

@@ -40,8 +40,8 @@ type Past struct {
 	Look func(path string) (exists, isFile bool)
 }
 
-// maxRecorded is how many sources a run records.
-const maxRecorded = 64
+// maxRecordedSources is how many sources a run records.
+const maxRecordedSources = 64
 
 // driveSuffix ends the name of a drive's directory if its letter alone is taken.
 const driveSuffix = "-drive"
@@ -64,24 +64,26 @@ func (p drivePath) directories() []string { return []string{p.drive, p.drive + d
 
 // driveOf returns the drive that a local path lies on.
 func driveOf(local string) string {
-	full, _ := filepath.Abs(local) // the import says what is wrong
+	full, _ := filepath.Abs(local) // the import itself reports a bad path
 	return splitDrive(full).drive
 }
 
-// holdings maps each path in the tree that a drive holds to that drive.
-type holdings map[string]string
+// driveOwners maps each path in the tree that a drive holds to that drive.
+type driveOwners map[string]string
 
-// holdingsOf is step 1. sources are those of the import at hand.
-func holdingsOf(past Past, sources []Source) holdings {
-	held := make(holdings)
+// driveOwnersOf works out from the recorded runs which drive last imported to each path of the tree. sources are those
+// of the present import.
+func driveOwnersOf(past Past, sources []Source) driveOwners {
+	held := make(driveOwners)
 	for _, run := range past.Runs {
-		// The destinations of so long a list are only roughly known, and must not turn its own job away.
+		// A run with very many sources records only rough destinations, which must not displace the same job's
+		// sources.
 		isOwn := func(s Source) bool {
 			full, _ := filepath.Abs(s.Local)
 			return full == run.Sources[0]
 		}
-		guess := len(run.Sources) < maxRecorded || !slices.ContainsFunc(sources, isOwn)
-		for treePath, drive := range run.holdings(past, guess) {
+		guess := len(run.Sources) < maxRecordedSources || !slices.ContainsFunc(sources, isOwn)
+		for treePath, drive := range run.driveOwners(past, guess) {
 			exists, _ := past.Look(treePath)
 			if held[treePath] == "" && exists {
 				held[treePath] = drive
@@ -91,11 +93,11 @@ func holdingsOf(past Past, sources []Source) holdings {
 	return held
 }
 
-// holdings pairs a run's destinations with its sources, by how their paths end. With guess, a
+// driveOwners pairs a run's destinations with its sources, by how their paths end. With guess, a
 // destination that resembles none gets the drive of the first source that is left over.
-func (r PastRun) holdings(past Past, guess bool) holdings {
-	held := make(holdings)
-	paired := make(map[string]bool) // destinations
+func (r PastRun) driveOwners(past Past, guess bool) driveOwners {
+	held := make(driveOwners)
+	paired := make(map[string]bool) // the destinations that have a source
 	pair := func(ending, drive string) bool {
 		treePath, destination := r.endingIn(ending, past, held)
 		if treePath != "" {
@@ -108,7 +110,7 @@ func (r PastRun) holdings(past Past, guess bool) holdings {
 	for _, local := range r.Sources {
 		source := splitDrive(local)
 		if source.drive == "" {
-			return nil // another system has made the run
+			return nil // the run was not made on Windows
 		}
 		all = append(all, source)
 		beneathDrive := func(directory string) bool { return pair(path.Join("/", directory, source.rest), source.drive) }
@@ -116,7 +118,7 @@ func (r PastRun) holdings(past Past, guess bool) holdings {
 			driveless = append(driveless, source)
 		}
 	}
-	// The longest first, since /a also ends /b/a.
+	// Match the longest paths first, since /b/a also ends in /a.
 	slices.SortStableFunc(driveless, func(a, b drivePath) int { return cmp.Compare(len(b.rest), len(a.rest)) })
 	for _, source := range driveless {
 		if source.rest == "/" || !pair(source.rest, source.drive) {
@@ -134,7 +136,7 @@ func (r PastRun) holdings(past Past, guess bool) holdings {
 
 // endingIn returns a tree path that is not held yet and has the given ending, with its destination. The path is
 // that destination itself, or a file in it. Both are empty if there is no such path.
-func (r PastRun) endingIn(ending string, past Past, held holdings) (treePath, destination string) {
+func (r PastRun) endingIn(ending string, past Past, held driveOwners) (treePath, destination string) {
 	for _, destination := range r.Destinations {
 		if strings.HasSuffix(destination, ending) && held[destination] == "" {
 			return destination, destination
@@ -156,7 +158,7 @@ func (p Past) isFile(path string) bool {
 func overlap(a, b string) bool { return treepath.Within(b, a) || treepath.Within(a, b) }
 
 // any reports whether some holding meets a condition.
-func (h holdings) any(meets func(treePath, drive string) bool) bool {
+func (h driveOwners) any(meets func(treePath, drive string) bool) bool {
 	for treePath, drive := range h {
 		if meets(treePath, drive) {
 			return true
@@ -169,7 +171,7 @@ func (h holdings) any(meets func(treePath, drive string) bool) bool {
 type DriveLayout struct {
 	// Protected are the paths within the sources that other drives hold.
 	Protected []string
-	// directories are those of drives, in the directory that the sources go under.
+	// directories are the drives' own directories, such as /pc/D.
 	directories []string
 }
 
@@ -181,18 +183,18 @@ func LayOutDrives(sources []Source, past Past) (layout DriveLayout) {
 	if past.Look == nil {
 		past.Look = func(string) (bool, bool) { return false, false }
 	}
-	held := holdingsOf(past, sources)
-	wanted := make(map[string]holdings) // by the sources of each drive
+	held := driveOwnersOf(past, sources)
+	wanted := make(map[string]driveOwners) // the paths that each drive's sources want
 	var open []*Source
 	for i := range sources {
 		s := &sources[i]
 		drive := driveOf(s.Local)
-		if s.isMovable() && !s.goHome(held, drive) {
+		if s.isMovable() && !s.reuseEarlierPath(held, drive) {
 			s.Path = s.candidatePaths()[0]
 			open = append(open, s)
 		}
 		if wanted[drive] == nil {
-			wanted[drive] = make(holdings)
+			wanted[drive] = make(driveOwners)
 		}
 		wanted[drive][s.Path] = drive
 	}
@@ -210,7 +212,8 @@ func LayOutDrives(sources []Source, past Past) (layout DriveLayout) {
 	return layoutOf(sources, held)
 }
 
-// isMovable reports whether a source is as Under has made it of a path that begins at a drive's top.
+// isMovable reports whether a source's path in the tree may be changed: Under has derived it from a local path that
+// begins at a drive's top.
 func (s *Source) isMovable() bool {
 	rest := s.Local[len(filepath.VolumeName(s.Local)):]
 	fromTop := strings.HasPrefix(filepath.ToSlash(rest), "/") || filepath.IsAbs(s.Local)
@@ -227,8 +230,8 @@ func (s *Source) candidatePaths() []string {
 	return candidates
 }
 
-// goHome is step 2. It reports whether the source's drive holds one of the source's candidate paths.
-func (s *Source) goHome(held holdings, drive string) bool {
+// reuseEarlierPath gives a source the candidate path that its drive has imported to before, and reports whether there is one.
+func (s *Source) reuseEarlierPath(held driveOwners, drive string) bool {
 	for _, treePath := range slices.Backward(s.candidatePaths()) {
 		if held[treePath] == drive {
 			s.Path = treePath
@@ -238,8 +241,8 @@ func (s *Source) goHome(held holdings, drive string) bool {
 	return false
 }
 
-// driveDirectory returns the directory of step 4.
-func (s *Source) driveDirectory(held holdings, past Past) string {
+// driveDirectory returns the directory for a source's drive, such as /pc/D, or /pc/D-drive if that name is taken.
+func (s *Source) driveDirectory(held driveOwners, past Past) string {
 	drive := driveOf(s.Local)
 	directory := path.Join(s.Under, drive)
 	exists, _ := past.Look(directory)
@@ -250,9 +253,10 @@ func (s *Source) driveDirectory(held holdings, past Past) string {
 	return directory
 }
 
-// layoutOf is step 5, and finds the directories of drives.
-func layoutOf(sources []Source, held holdings) (layout DriveLayout) {
-	drives := make(holdings, len(sources))
+// layoutOf returns the paths of other drives that lie within the sources, which must be protected, and the drives'
+// own directories.
+func layoutOf(sources []Source, held driveOwners) (layout DriveLayout) {
+	drives := make(driveOwners, len(sources))
 	addDirectory := func(under, treePath, drive string) {
 		for _, directory := range (drivePath{drive: drive}).directories() {
 			top, _, _ := strings.Cut(directory, "/")

@@ -34,7 +34,7 @@ type Job struct {
 	Host   string
 	Path   string // from the root
 	Newest int64  // the revision of its last run
-	// Deletes says that it left nothing there but its own files.
+	// Deletes says that the job left nothing there but its own files.
 	Deletes bool
 	// Series says that the job is a series into that very path. Only such a job can be refused or protected as
 	// CodeOtherHost.
@@ -46,7 +46,7 @@ func (g *Guard) Check(from fs.FS, destination string) error {
 	if err := g.checkHosts(from, destination, destination, g.Options.Exclude); err != nil {
 		return err
 	}
-	return g.checkFilled(from, cmp.Or(DirOf(from), g.Options.Source, "the source"), destination, g.Options.Exclude)
+	return g.checkNotEmpty(from, cmp.Or(DirOf(from), g.Options.Source, "the source"), destination, g.Options.Exclude)
 }
 
 // CheckSources is Check for local sources. One that is refused for being empty fails alone, unless none is left.
@@ -59,14 +59,14 @@ func (g *Guard) CheckSources(sources *Sources) error {
 		if err := g.checkHosts(from, source.TreePath, ".", source.Exclude); err != nil {
 			return err
 		}
-		source.Err = g.checkFilled(from, source.Local, source.TreePath, source.Exclude)
+		source.Err = g.checkNotEmpty(from, source.Local, source.TreePath, source.Exclude)
 	}
-	return sources.checkAny()
+	return sources.checkAnyUsable()
 }
 
-// checkFilled objects to mirroring a directory without files into one with some. After a few such
+// checkNotEmpty objects to mirroring a directory without files into one with some. After a few such
 // imports and forgets, the history would have nothing else.
-func (g *Guard) checkFilled(from fs.FS, name, destination string, rules *ignore.Rules) error {
+func (g *Guard) checkNotEmpty(from fs.FS, name, destination string, rules *ignore.Rules) error {
 	stored := g.Stored(destination)
 	if g.AllowEmpty || stored == nil {
 		return nil
@@ -82,13 +82,13 @@ func (g *Guard) checkFilled(from fs.FS, name, destination string, rules *ignore.
 // top is the tree path from which the import's own paths begin.
 func (g *Guard) checkHosts(from fs.FS, destination, top string, rules *ignore.Rules) error {
 	told := make(map[string]bool)
-	var last Job // of the others whose files are at stake
+	var last Job // the last of the other hosts' jobs whose files are at stake
 	for _, job := range g.Jobs {
 		if job.Host == g.Host || told[job.Path] {
 			continue
 		}
 		rest, inside := transfer.Beneath(destination, job.Path)
-		removed := inside && g.removes(from, rest, rules) && g.Stored(job.Path) != nil
+		removed := inside && g.removesDirectory(from, rest, rules) && g.Stored(job.Path) != nil
 		switch {
 		case removed && job.Series:
 			told[job.Path] = true
@@ -96,7 +96,7 @@ func (g *Guard) checkHosts(from fs.FS, destination, top string, rules *ignore.Ru
 				return err
 			}
 		case job.Series || job.Host == "" || job.Newest < last.Newest:
-		case removed || g.shares(job, destination, rules):
+		case removed || g.sharesDestination(job, destination, rules):
 			last = job
 		}
 	}
@@ -107,9 +107,9 @@ func (g *Guard) checkHosts(from fs.FS, destination, top string, rules *ignore.Ru
 		last.Host, transfer.StoredForm(last.Path))
 }
 
-// shares reports whether another host's job has written at or beneath a destination since this host last deleted
+// sharesDestination reports whether another host's job has written at or beneath a destination since this host last deleted
 // there.
-func (g *Guard) shares(job Job, destination string, rules *ignore.Rules) bool {
+func (g *Guard) sharesDestination(job Job, destination string, rules *ignore.Rules) bool {
 	rest, inside := transfer.Beneath(destination, job.Path)
 	if inside {
 		excluded := rest != "." && !g.Options.DeleteExcluded && rules.MatchAny(rest, true)
@@ -134,10 +134,10 @@ func (g *Guard) lastDeleted(destination string) (revision int64) {
 	return revision
 }
 
-// removes reports whether the import removes a directory because its source lacks it.
-func (g *Guard) removes(from fs.FS, path string, rules *ignore.Rules) bool {
+// removesDirectory reports whether the import removes a directory because its source lacks it.
+func (g *Guard) removesDirectory(from fs.FS, path string, rules *ignore.Rules) bool {
 	source := importer{from: from, local: localDirOf(from)}
-	return source.missing(path) && (g.Options.DeleteExcluded || !rules.MatchAny(path, true))
+	return source.isMissing(path) && (g.Options.DeleteExcluded || !rules.MatchAny(path, true))
 }
 
 func (g *Guard) objectToRemoval(job Job, top string) error {

@@ -59,7 +59,7 @@ type Options struct {
 func Import(ctx context.Context, to Target, from fs.FS, into int64, options Options) (*transfer.Report, error) {
 	im := newImporter(to, from, into, options)
 	im.local = localDirOf(from)
-	return im.all(ctx)
+	return im.runWithIndex(ctx)
 }
 
 // ImportSources is Import for local sources, each to its place beneath the root.
@@ -67,18 +67,18 @@ func ImportSources(ctx context.Context, to Target, from *Sources, root int64, op
 	for _, source := range from.given {
 		from.addLevels(source)
 	}
-	options.Shown = from.shown
+	options.Shown = from.displayPath
 	im := newImporter(to, from, root, options)
 	im.local, im.sources = from, from
 	im.describeTop()
-	return im.all(ctx)
+	return im.runWithIndex(ctx)
 }
 
 func newImporter(to Target, from fs.FS, into int64, options Options) *importer {
 	im := &importer{
 		Collector: transfer.NewCollector(options.Options), o: options, to: localTarget{to}, from: from, into: into,
 		files:      make(chan *Item, 4*options.Workers),
-		stored:     make(chan *Item, storedAhead),
+		stored:     make(chan *Item, storedQueueLength),
 		incomplete: make(map[string]bool), left: make(map[string]bool), inodes: make(map[inode]inodeContent),
 	}
 	im.o.Delete = im.o.Delete || im.o.DeleteExcluded
@@ -86,8 +86,8 @@ func newImporter(to Target, from fs.FS, into int64, options Options) *importer {
 	return im
 }
 
-// all runs the import with its index.
-func (im *importer) all(ctx context.Context) (*transfer.Report, error) {
+// runWithIndex runs the import with its index.
+func (im *importer) runWithIndex(ctx context.Context) (*transfer.Report, error) {
 	if err := im.o.Preserve.CheckReadable(); err != nil && !im.o.OptionalXattrs {
 		im.Skip(".", err)
 	}
@@ -111,20 +111,20 @@ type importer struct {
 	o       Options
 	to      Target
 	from    fs.FS
-	links   bool     // from can read symbolic links
-	local   localDir // behind from; nil when it has none
+	links   bool     // the source file system can read symbolic links
+	local   localDir // the operating system's directory behind from, or nil
 	into    int64
-	sources *Sources   // from, if it is of that kind
+	sources *Sources   // the same as from if that is a *Sources, and otherwise nil
 	files   chan *Item // from the walk to the workers
 	stored  chan *Item // to the batcher; a directory comes before what is in it
 
-	entries []listed // of the directory that the walk is at, to be used again
-	known   []bool   // likewise
+	entries []listedEntry // a reused buffer for the entries of the current directory
+	known   []bool        // a reused buffer for the flags of its index entries
 	index   indexUse
 	gone    []goneNode      // what the walk did not find, with Delete
 	blocked []*Item         // files whose name is taken by a nonempty directory
 	left    map[string]bool // where files moved away from
-	// postponed are levels with their new times.
+	// postponed has the directories above sources whose new times are committed only if something else changes.
 	postponed []*Item
 	owners    localfs.Owners
 	// lastEntity is the last revision that a commit told of. Entities draw from the same ids.
@@ -134,7 +134,7 @@ type importer struct {
 
 	linking sync.Mutex
 	inodes  map[inode]inodeContent // files with several names
-	late    []*Item                // names of these that wait for another to be committed
+	late    []*Item                // hard links that wait until another name of their file is committed
 
 	failing    sync.Mutex
 	incomplete map[string]bool // directories that something was left out of
@@ -155,13 +155,13 @@ func (im *importer) run(caller context.Context) error {
 		defer close(im.stored)
 		return senders.Wait()
 	})
-	group.Go(func() error { return im.batch(ctx, caller) })
+	group.Go(func() error { return im.commitBatches(ctx, caller) })
 	err := group.Wait()
 	for item := range im.stored { // drain items left by an error
 		abandon([]*Item{item})
 	}
 	if err == nil {
-		err = im.storeLate(caller)
+		err = im.storeDeferredLinks(caller)
 	}
 	if err == nil && im.o.Delete {
 		err = im.remove(caller)
@@ -170,24 +170,24 @@ func (im *importer) run(caller context.Context) error {
 		err = im.commitPostponed(caller)
 	}
 	if err == nil && im.o.Message != "" {
-		im.to.Ending(im.failures())
+		im.to.Ending(im.failureCount())
 		err = im.to.Say(caller, im.o.Message)
 	}
 	if err == nil {
-		err = im.to.Finish(caller, im.failures())
+		err = im.to.Finish(caller, im.failureCount())
 	}
 	return err
 }
 
 // fail reports something that could not be imported.
 func (im *importer) fail(path string, err error) {
-	im.leftOut(path)
+	im.markIncomplete(path)
 	im.Failed(path, err)
 }
 
-// unreadable reports an error of the file system, and whether it counts as a failure: what was
+// reportUnreadable reports an error of the file system, and whether it counts as a failure: what was
 // removed since it was listed is only skipped.
-func (im *importer) unreadable(path string, err error) (failed bool) {
+func (im *importer) reportUnreadable(path string, err error) (failed bool) {
 	if errors.Is(err, fs.ErrNotExist) && path != "." && im.sources.at(path) == nil {
 		im.skip(path, errVanished)
 		return false
@@ -198,16 +198,16 @@ func (im *importer) unreadable(path string, err error) (failed bool) {
 
 // skip reports something of a kind that is never imported.
 func (im *importer) skip(path string, why error) {
-	im.leftOut(path)
+	im.markIncomplete(path)
 	im.Collector.Skip(path, why)
 }
 
-// leftOut notes that the tree may differ from a path's directory.
-func (im *importer) leftOut(path string) {
+// markIncomplete notes that the tree may differ from a path's directory.
+func (im *importer) markIncomplete(path string) {
 	im.failing.Lock()
 	defer im.failing.Unlock()
 	im.incomplete[transfer.ParentOf(path)] = true
-	im.incomplete[path] = true // it may be a directory
+	im.incomplete[path] = true // the path itself may be a directory
 }
 
 func send(ctx context.Context, to chan<- *Item, item *Item) error {
@@ -221,11 +221,11 @@ func send(ctx context.Context, to chan<- *Item, item *Item) error {
 
 // indexUse is an import's index state.
 type indexUse struct {
-	reader *fileindex.Reader // nil when there is none that fits
+	reader *fileindex.Reader // nil if no earlier index matches this import
 	exact  bool              // the tree is as the index says
-	writer *fileindex.Writer // nil when none is made
+	writer *fileindex.Writer // nil if no new index is written
 	// dir describes IndexDir, and dirName is its own name; nil when there is none.
 	dir     fs.FileInfo
 	dirName string
-	before  State // of the database when the import began
+	before  State // the database's state when the import began
 }

@@ -23,7 +23,7 @@ func (im *importer) openIndex() error {
 		return err
 	}
 	im.Update(func(r *transfer.Report) { r.Revision = im.index.before.Last })
-	defer im.findIndexDir() // once it is made
+	defer im.findIndexDir() // deferred, since creating the index may create the directory
 	if im.o.Index == "" {
 		return nil
 	}
@@ -31,7 +31,7 @@ func (im *importer) openIndex() error {
 		return nil // every file must be read
 	}
 	if !im.o.ReadAll {
-		im.index.reader = im.fittingIndex()
+		im.index.reader = im.matchingIndex()
 	}
 	if im.o.DryRun {
 		return nil
@@ -51,7 +51,7 @@ func (im *importer) findIndexDir() {
 	}
 	if err == nil {
 		im.index.dirName = filepath.Base(path)
-		im.index.dir, _ = os.Stat(path) // what is missing holds no index
+		im.index.dir, _ = os.Stat(path) // a missing directory holds no index
 	}
 }
 
@@ -64,9 +64,9 @@ func (im *importer) isIndexDir(path string) bool {
 	return err == nil && os.SameFile(info, im.index.dir)
 }
 
-// fittingIndex returns the index if it matches this database and this source. It
+// matchingIndex returns the index if it matches this database and this source. It
 // decides whether the index describes the tree as it is now.
-func (im *importer) fittingIndex() *fileindex.Reader {
+func (im *importer) matchingIndex() *fileindex.Reader {
 	r, err := fileindex.Open(im.o.Index, im.o.IndexCipher)
 	if err != nil {
 		return nil
@@ -86,21 +86,21 @@ func (im *importer) fittingIndex() *fileindex.Reader {
 	return nil
 }
 
-// kept names what imports keep of each file besides its content: an index of an
-// import that kept something else does not say what is missing.
-const kept = "mode,mtime,type,sparse,acl"
+// indexedMetadata lists the metadata that imports store. An index that was written with another list is not used, since its
+// files may lack some.
+const indexedMetadata = "mode,mtime,type,sparse,acl"
 
-// binding is what an index of this import is about.
+// binding returns the description of this import and of the database's state, which an index must match to be used.
 func (im *importer) binding(s State) fileindex.Binding {
 	return fileindex.Binding{
 		Identity: s.Identity, Revision: s.Last, Record: s.Record, Exact: s.Exact,
-		Source: localname.Escape(im.o.Source), Into: im.into, Rules: localname.Escape(im.rules()),
-		Keeps: fmt.Sprintf("%s%v,%o", kept, im.o.Preserve, im.parentMode),
+		Source: localname.Escape(im.o.Source), Into: im.into, Rules: localname.Escape(im.describeRules()),
+		Keeps: fmt.Sprintf("%s%v,%o", indexedMetadata, im.o.Preserve, im.parentMode),
 	}
 }
 
-// rules says what was left out on purpose.
-func (im *importer) rules() string {
+// describeRules describes the import's exclusions, for comparison with those that an index records.
+func (im *importer) describeRules() string {
 	text := im.o.Exclude.String() + im.sources.selection()
 	if im.o.DeleteExcluded {
 		text += "\x00deleted"
@@ -128,23 +128,23 @@ func (im *importer) closeIndex(finished bool) error {
 	if im.index.writer == nil {
 		return nil
 	}
-	// A source that is absent tonight need not be read again when it is back.
-	im.index.writer.KeepOthers(im.sources.outside)
+	// Keep the index entries of absent sources, so that they need not be read again when they are back.
+	im.index.writer.KeepOthers(im.sources.isOutside)
 	for path := range im.incomplete {
 		im.index.writer.SetComplete(path, false)
 	}
-	// An import that broke off has seen more than it has done, removals above all.
+	// An interrupted import has not committed all that it saw, above all its removals.
 	after.Exact = after.Exact && finished
 	_ = im.index.writer.Commit(im.binding(after))
 	return nil
 }
 
-// record notes an item's outcome.
-func (im *importer) record(entries map[string][]fileindex.Entry, item *Item) {
+// addIndexEntry adds a committed item to the entries for the new index.
+func (im *importer) addIndexEntry(entries map[string][]fileindex.Entry, item *Item) {
 	if im.index.writer == nil || item.Entity == 0 {
 		return
 	}
-	if !item.stat.Exact { // it gets no entry, so the index cannot tell when it is gone
+	if !item.stat.Exact { // the file gets no entry, so the index could not tell when it is gone
 		im.failing.Lock()
 		defer im.failing.Unlock()
 		im.incomplete[transfer.ParentOf(item.path)] = true
@@ -156,9 +156,9 @@ func (im *importer) record(entries map[string][]fileindex.Entry, item *Item) {
 	entries[parent] = append(entries[parent], e)
 }
 
-// missing reports whether the file system has nothing at a path.
-func (im *importer) missing(path string) bool {
-	_, err := im.look(path)
+// isMissing reports whether the file system has nothing at a path.
+func (im *importer) isMissing(path string) bool {
+	_, err := im.statPath(path)
 	return localfs.IsAbsent(err)
 }
 
@@ -186,12 +186,12 @@ func (im *importer) isCache(path string) bool {
 	return string(begin) == cacheSignature
 }
 
-// knowledge is what is known of one directory before it is listed: what an
+// knownDirectory is what is known of one directory before it is listed: what an
 // earlier import saw in it, and what the tree has of it now. It is empty for a
 // new directory, or if nothing was asked for.
-type knowledge struct {
+type knownDirectory struct {
 	im  *importer
-	dir *pending
+	dir *pendingDirectory
 	// entries are the index's entries, sorted by name; seen and same say of each
 	// whether the directory still lists it, and whether it is unchanged. Next is where
 	// the next name is expected.
@@ -206,10 +206,10 @@ type knowledge struct {
 	now map[string]Child
 }
 
-// knowledge returns what is known of a directory.
-func (im *importer) knowledge(ctx context.Context, at *pending) (*knowledge, error) {
-	k := &knowledge{im: im, dir: at}
-	if at.fresh || !at.there {
+// loadKnown loads what the index and the tree know of a directory.
+func (im *importer) loadKnown(ctx context.Context, at *pendingDirectory) (*knownDirectory, error) {
+	k := &knownDirectory{im: im, dir: at}
+	if at.fresh || !at.exists {
 		return k, nil
 	}
 	k.entries, k.complete = im.index.reader.Directory(at.path)
@@ -231,8 +231,8 @@ func (im *importer) knowledge(ctx context.Context, at *pending) (*knowledge, err
 	return k, nil
 }
 
-// see notes that the directory lists a name.
-func (k *knowledge) see(name string) {
+// markSeen notes that the directory lists a name.
+func (k *knownDirectory) markSeen(name string) {
 	if i := k.find(name); i >= 0 {
 		k.seen[i] = true
 	}
@@ -243,20 +243,20 @@ func (k *knowledge) see(name string) {
 }
 
 // inTree reports whether the tree is known to have a name that was seen.
-func (k *knowledge) inTree(name string) bool {
+func (k *knownDirectory) inTree(name string) bool {
 	_, read := k.now[name]
 	return read || k.find(name) >= 0
 }
 
-// keep notes that a name is left as it is in the tree.
-func (k *knowledge) keep(name string) {
+// markUnchanged notes that a name is left as it is in the tree.
+func (k *knownDirectory) markUnchanged(name string) {
 	if i := k.find(name); i >= 0 {
 		k.same[i] = true
 	}
 }
 
 // find returns where a name is among the entries, or -1.
-func (k *knowledge) find(name string) int {
+func (k *knownDirectory) find(name string) int {
 	if k.next < len(k.entries) && k.entries[k.next].Name == name {
 		return k.next
 	}
@@ -273,9 +273,9 @@ func (k *knowledge) find(name string) int {
 	return i
 }
 
-// trusted returns the index's entry of a name when the tree still has the
+// trustedEntry returns the index's entry of a name when the tree still has the
 // entry's node, or -1.
-func (k *knowledge) trusted(name string) int {
+func (k *knownDirectory) trustedEntry(name string) int {
 	i := k.find(name)
 	if i < 0 {
 		return -1
@@ -292,9 +292,9 @@ func (k *knowledge) trusted(name string) int {
 	return i
 }
 
-// unchanged reports whether a file need not be looked at further.
-func (k *knowledge) unchanged(e *listed) bool {
-	i := k.trusted(e.name)
+// isUnchanged reports whether a file need not be looked at further.
+func (k *knownDirectory) isUnchanged(e *listedEntry) bool {
+	i := k.trustedEntry(e.name)
 	if i < 0 || !e.stat.Unchanged(&k.entries[i]) {
 		return false
 	}
@@ -304,8 +304,8 @@ func (k *knowledge) unchanged(e *listed) bool {
 
 // directory returns the tree's directory of an item, and whether it is known to exist,
 // to be absent, and to be unchanged.
-func (k *knowledge) directory(ctx context.Context, item *Item) (entity int64, there, fresh, same bool, err error) {
-	if i := k.trusted(item.Name); i >= 0 && k.entries[i].Kind == fileindex.Directory {
+func (k *knownDirectory) directory(ctx context.Context, item *Item) (entity int64, there, fresh, same bool, err error) {
+	if i := k.trustedEntry(item.Name); i >= 0 && k.entries[i].Kind == fileindex.Directory {
 		k.same[i] = item.stat.SameDirectory(&k.entries[i])
 		return k.entries[i].Entity, true, false, k.same[i], nil
 	}
@@ -315,24 +315,24 @@ func (k *knowledge) directory(ctx context.Context, item *Item) (entity int64, th
 	case k.read:
 		child, ok := k.now[item.Name]
 		return child.Entity, ok && !child.File, !ok || child.File, false, nil
-	case k.dir.there && (k.im.index.reader != nil || k.im.o.Delete || item.given):
+	case k.dir.exists && (k.im.index.reader != nil || k.im.o.Delete || item.given):
 		child, ok, err := k.im.to.Child(ctx, k.dir.entity, item.Name)
 		return child.Entity, ok && !child.File, !ok || child.File, false, err
 	}
 	return 0, false, false, false, nil
 }
 
-// listed is called when a directory was listed, whole or in part: it records the
+// finishListing is called when a directory was listed, whole or in part: it records the
 // unchanged entries and finds the removed ones.
-func (im *importer) listed(at *pending, k *knowledge, whole bool) {
+func (im *importer) finishListing(at *pendingDirectory, k *knownDirectory, whole bool) {
 	if im.o.Delete && whole {
 		for i := range k.entries {
 			if e := &k.entries[i]; k.complete && !k.seen[i] {
-				im.vanished(at, Child{Name: e.Name, Entity: e.Entity, File: e.Kind != fileindex.Directory})
+				im.noteVanished(at, Child{Name: e.Name, Entity: e.Entity, File: e.Kind != fileindex.Directory})
 			}
 		}
 		for _, child := range k.children {
-			im.vanished(at, child)
+			im.noteVanished(at, child)
 		}
 	}
 	for i, same := range k.same {

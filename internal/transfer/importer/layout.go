@@ -18,7 +18,7 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// Source is stardust.ImportSource.
+// Source is a local file or directory to import; see stardust.ImportSource.
 type Source struct {
 	Local    string
 	Path     string
@@ -49,11 +49,11 @@ func Under(directory string, locals []string) ([]Source, error) {
 		_, failures[i] = localfs.StatSource(local)
 	}
 	layout := LayOutDrives(sources, Past{})
-	return sources, cmp.Or(checkLayout(sources, layout), checkAny(failures))
+	return sources, cmp.Or(checkLayout(sources, layout), checkAnyUsable(failures))
 }
 
-// checkAny takes the failure of each source, and returns an error if all have one.
-func checkAny(failures []error) error {
+// checkAnyUsable takes the failure of each source, and returns an error if all have one.
+func checkAnyUsable(failures []error) error {
 	switch {
 	case len(failures) == 0:
 		return &status.Error{Status: status.InvalidArgument, Message: "sources: there are none"}
@@ -79,7 +79,7 @@ func checkLayout(sources []Source, layout DriveLayout) error {
 	for i := range sources {
 		s := &sources[i]
 		outer := s.enclosing(byPath)
-		if outer != nil && !layout.separates(outer, s) && !outer.holds(s) {
+		if outer != nil && !layout.separates(outer, s) && !outer.contains(s) {
 			return sharedPathError(outer, s)
 		}
 	}
@@ -114,9 +114,9 @@ func (s *Source) enclosing(byPath map[string]*Source) (outer *Source) {
 	return outer
 }
 
-// holds reports whether a source lies in this one on the disk as it does in the tree, with no
+// contains reports whether a source lies in this one on the disk as it does in the tree, with no
 // link on the way. One that cannot be imported counts as such, since it fails alone.
-func (s *Source) holds(inner *Source) bool {
+func (s *Source) contains(inner *Source) bool {
 	meant, err := localfs.StatSource(inner.Local)
 	if err != nil {
 		return true
@@ -144,7 +144,7 @@ func (s *Sources) Run() (locals, destinations []string) {
 		}
 		locals = append(locals, source.absolute)
 		destination := source.TreePath
-		if source.isFile { // files of ever new names must not each begin a series
+		if source.isFile { // so that single files with ever new names do not each begin a series
 			destination = transfer.ParentOf(destination)
 		}
 		if !seen[destination] {
@@ -159,7 +159,7 @@ func (s *Sources) Run() (locals, destinations []string) {
 func (s *Sources) OfFiles() (destinations []string) {
 	for _, source := range s.given {
 		directory := transfer.ParentOf(source.TreePath)
-		if source.isFile && s.outside(directory) {
+		if source.isFile && s.isOutside(directory) {
 			destinations = append(destinations, transfer.StoredForm(directory))
 		}
 	}
@@ -182,9 +182,9 @@ func (s *Sources) IndexName() string {
 	return filepath.Dir(first.absolute) + transfer.StoredForm(into) + "/*"
 }
 
-// shown returns a path of the import as a message names it: from the directory if there is only
+// displayPath returns a path of the import as a message names it: from the directory if there is only
 // one, and otherwise as it is on the disk.
-func (s *Sources) shown(path string) string {
+func (s *Sources) displayPath(path string) string {
 	if len(s.given) > 1 || s.given[0].isFile {
 		return filepath.ToSlash(s.localPath(path))
 	}
@@ -193,7 +193,7 @@ func (s *Sources) shown(path string) string {
 }
 
 // visitLayoutNodes dispatches the sources and levels in a directory, and returns those that are to be listed.
-func (im *importer) visitLayoutNodes(ctx context.Context, in *pending, k *knowledge) (below []pending, _ error) {
+func (im *importer) visitLayoutNodes(ctx context.Context, in *pendingDirectory, k *knownDirectory) (below []pendingDirectory, _ error) {
 	here := im.sources.at(in.path)
 	if here == nil {
 		return nil, nil
@@ -201,20 +201,20 @@ func (im *importer) visitLayoutNodes(ctx context.Context, in *pending, k *knowle
 	for _, name := range here.children {
 		path := transfer.Join(in.path, name)
 		p := im.sources.at(path)
-		k.see(name) // so it stays, whatever becomes of it
-		e := listed{name: name}
+		k.markSeen(name) // so that the name is not deleted, even if its import fails
+		e := listedEntry{name: name}
 		e.stat, e.err = im.statLayoutNode(path)
 		if !p.usable && (p.source != nil || p.ofDrive || in.partial || e.err != nil) {
-			continue // its sources are reported already
+			continue // the failures of its sources are reported already
 		}
 		if p.source != nil && p.source.Excluded && im.o.DeleteExcluded {
 			im.Exclude()
-			if err := im.missed(ctx, in, path); err != nil {
+			if err := im.noteMissing(ctx, in, path); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		dir, err := im.found(ctx, in, k, &e)
+		dir, err := im.dispatch(ctx, in, k, &e)
 		if err != nil {
 			return nil, err
 		}
@@ -228,11 +228,11 @@ func (im *importer) visitLayoutNodes(ctx context.Context, in *pending, k *knowle
 // statLayoutNode returns the status of a source or level. Unlike look, it also checks whether the file system keeps
 // change times, since each source or level may lie on a file system of its own.
 func (im *importer) statLayoutNode(path string) (localfs.Stat, error) {
-	s, err := im.look(path)
+	s, err := im.statPath(path)
 	if err != nil || !s.Mode.IsDir() && !s.Mode.IsRegular() {
 		return s, err
 	}
-	if f, err := im.open(path); err == nil { // or it is read every time
+	if f, err := im.open(path); err == nil { // if this fails, the file is read at every import
 		file, local := f.(*os.File)
 		s.KeepsCTime = local && localfs.KeepsChangeTimes(file)
 		_ = f.Close() // nothing was read
@@ -244,7 +244,7 @@ func (im *importer) statLayoutNode(path string) (localfs.Stat, error) {
 // that are not imported, as it does in /tmp, so by itself it is no reason for a revision.
 func (im *importer) postponeTime(ctx context.Context, level *Item, entity int64) error {
 	text, err := im.to.Attributes(ctx, entity)
-	stored, _ := attributes.Decode(text) // one of another form has no time
+	stored, _ := attributes.Decode(text) // attributes of an unknown form have no time
 	if err != nil || stored.MTime.IsZero() || stored.MTime.Equal(level.stat.MTime) {
 		return err
 	}
@@ -264,7 +264,7 @@ func (im *importer) commitPostponed(ctx context.Context) error {
 	for levels := im.postponed; len(levels) > 0; {
 		n := min(len(levels), batchItems)
 		if n == len(levels) && im.o.Message == "" {
-			im.to.Ending(im.failures())
+			im.to.Ending(im.failureCount())
 		}
 		if err := im.commit(ctx, levels[:n], nil); err != nil {
 			return err

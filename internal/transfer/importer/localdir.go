@@ -29,7 +29,7 @@ type localDir interface {
 func localDirOf(from fs.FS) localDir {
 	switch v := reflect.ValueOf(from); v.Type() {
 	case reflect.TypeOf(os.DirFS(".")):
-		if dir := v.String(); dir != "" { // which it refuses
+		if dir := v.String(); dir != "" { // os.DirFS refuses an empty path
 			return pathDir(dir)
 		}
 	case reflect.TypeOf(new(os.Root).FS()):
@@ -77,7 +77,7 @@ func withName(name string, err error) error {
 	return err
 }
 
-// localName returns a path as im.local takes it, and whether it does. If not, im.from is asked.
+// localName converts a path for im.local. It reports false if the path must be opened through im.from instead.
 func (im *importer) localName(path string) (string, bool) {
 	if im.local == nil {
 		return "", false
@@ -101,36 +101,36 @@ func (im *importer) readLink(path string) (string, error) {
 	return fs.ReadLink(im.from, path)
 }
 
-// sortedRun is how many entries of a directory are read at a time. They are stored in
+// entriesPerRead is how many entries of a directory are read at a time. They are stored in
 // the order of their names, so that the rows of neighbors are near each other and a
 // listing reads few pages.
-const sortedRun = 64 << 10
+const entriesPerRead = 64 << 10
 
-// listed is a name in a directory, with what is known of it.
-type listed struct {
+// listedEntry is a name in a directory, with what is known of it.
+type listedEntry struct {
 	name string
 	stat localfs.Stat
-	err  error // why nothing is known
+	err  error // the error of its stat
 }
 
-// special reports whether the entry is of a kind that no tree has.
-func (e *listed) special() bool {
+// isSpecial reports whether the entry is of a kind that no tree has.
+func (e *listedEntry) isSpecial() bool {
 	return e.err == nil && e.stat.Mode&(fs.ModeNamedPipe|fs.ModeSocket|fs.ModeDevice) != 0
 }
 
 // list calls fn with a directory's entries, a few at a time so that a directory
 // of any size takes bounded memory. It reports whether it could read all of it;
 // the error ends the import.
-func (im *importer) list(ctx context.Context, path string, fn func(*listed) error) (whole bool, err error) {
+func (im *importer) list(ctx context.Context, path string, fn func(*listedEntry) error) (whole bool, err error) {
 	f, err := im.open(path)
 	if err != nil {
-		im.unreadable(path, err)
+		im.reportUnreadable(path, err)
 		return false, nil
 	}
 	defer func() { _ = f.Close() }() // only read from
 	for {
 		var err error
-		im.entries, err = readEntries(f, sortedRun, im.entries[:0])
+		im.entries, err = readEntries(f, entriesPerRead, im.entries[:0])
 		for i := range im.entries {
 			if err := fn(&im.entries[i]); err != nil {
 				return false, err
@@ -138,7 +138,7 @@ func (im *importer) list(ctx context.Context, path string, fn func(*listed) erro
 		}
 		entries := im.entries
 		if err != nil && err != io.EOF {
-			im.unreadable(path, err)
+			im.reportUnreadable(path, err)
 			return false, ctx.Err()
 		}
 		if err != nil || len(entries) == 0 {
@@ -149,7 +149,7 @@ func (im *importer) list(ctx context.Context, path string, fn func(*listed) erro
 
 // readEntries appends up to n entries, in the order of their names. It returns
 // io.EOF, or none, at the end.
-func readEntries(f fs.File, n int, entries []listed) ([]listed, error) {
+func readEntries(f fs.File, n int, entries []listedEntry) ([]listedEntry, error) {
 	if dir, names, err := localfs.ReadNames(f, n); dir != nil {
 		if !slices.IsSorted(names) {
 			slices.Sort(names)
@@ -158,7 +158,7 @@ func readEntries(f fs.File, n int, entries []listed) ([]listed, error) {
 		for _, name := range names {
 			st, failed := localfs.StatIn(dir, name)
 			st.KeepsCTime = keepsCTime
-			entries = append(entries, listed{name, st, failed})
+			entries = append(entries, listedEntry{name, st, failed})
 		}
 		return entries, err
 	}
@@ -169,7 +169,7 @@ func readEntries(f fs.File, n int, entries []listed) ([]listed, error) {
 	found, err := dir.ReadDir(n)
 	slices.SortFunc(found, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
 	for _, entry := range found {
-		e := listed{name: entry.Name()}
+		e := listedEntry{name: entry.Name()}
 		info, failed := entry.Info()
 		if e.err = failed; failed == nil {
 			e.stat = localfs.StatOf(info)
@@ -196,7 +196,7 @@ func (im *importer) open(path string) (fs.File, error) {
 	return f, nil
 }
 
-// openKind is open for a file whose mode must have the given type.
+// openKind opens a file or directory, and fails unless it has the given type.
 func (im *importer) openKind(path string, kind fs.FileMode) (fs.File, fs.FileInfo, error) {
 	f, err := im.open(path)
 	if err != nil {
@@ -204,7 +204,7 @@ func (im *importer) openKind(path string, kind fs.FileMode) (fs.File, fs.FileInf
 	}
 	info, err := f.Stat()
 	if err == nil && system.ModeOf(info).Type() != kind {
-		err = hasBecome(info.Mode())
+		err = kindChangedError(info.Mode())
 	}
 	if err != nil {
 		_ = f.Close() // nothing was read
@@ -229,13 +229,15 @@ func (im *importer) openFile(item *Item) (fs.File, fs.FileInfo, error) {
 		if try == readTries {
 			return nil, nil, localfs.ErrChangedMeanwhile
 		}
-		if item.stat, err = im.look(item.path); err != nil {
+		if item.stat, err = im.statPath(item.path); err != nil {
 			return nil, nil, err
 		}
 		if !item.stat.Mode.IsRegular() {
-			return nil, nil, hasBecome(item.stat.Mode)
+			return nil, nil, kindChangedError(item.stat.Mode)
 		}
 	}
 }
 
-func hasBecome(mode fs.FileMode) error { return fmt.Errorf("has become a %s", localfs.KindOf(mode)) }
+func kindChangedError(mode fs.FileMode) error {
+	return fmt.Errorf("has become a %s", localfs.KindOf(mode))
+}

@@ -80,12 +80,12 @@ func (im *importer) xattrsOfLink(path string) (map[string][]byte, error) {
 
 // describeDirectory describes a directory that is not open.
 func (im *importer) describeDirectory(item *Item) {
-	if !item.stat.Exact { // it has no extended attributes that could be read
+	if !item.stat.Exact { // no extended attributes can be read on this file system
 		im.describe(item, nil)
 		return
 	}
 	dir, _, err := im.openKind(item.path, fs.ModeDir)
-	if err != nil { // listing it reports the error, too
+	if err != nil { // listing the directory reports the error
 		im.describe(item, nil)
 		item.Speaks &^= attributes.MemberXattrs
 		return
@@ -94,14 +94,15 @@ func (im *importer) describeDirectory(item *Item) {
 	_ = dir.Close() // only read from
 }
 
-// describeTop records the directory of a source that is imported into the root, which is no item.
+// describeTop records the metadata of a source directory that is imported into the root. The walk yields no item for
+// the root.
 func (im *importer) describeTop() {
-	if im.sources.outside(".") || im.excluded(".", true) {
+	if im.sources.isOutside(".") || im.excluded(".", true) {
 		return
 	}
-	stat, err := im.look(".")
+	stat, err := im.statPath(".")
 	if err != nil {
-		return // listing it reports the error
+		return // listing the directory reports the error
 	}
 	top := &Item{path: ".", stat: stat}
 	im.describeDirectory(top)
@@ -117,7 +118,7 @@ func (im *importer) describeTop() {
 func privateMode(from fs.FS) fs.FileMode {
 	dir, err := from.Open(".")
 	if err != nil {
-		return 0 // listing it reports the error
+		return 0 // listing the directory reports the error
 	}
 	defer func() { _ = dir.Close() }() // only read from
 	info, err := dir.Stat()
@@ -139,7 +140,7 @@ func (im *importer) setParentMode(ctx context.Context, mode fs.FileMode) error {
 		return nil
 	}
 	text, err := im.to.Attributes(ctx, im.into)
-	if target, _ := attributes.Decode(text); !target.HasMode { // one of another form has none
+	if target, _ := attributes.Decode(text); !target.HasMode { // attributes of an unknown form have no mode
 		im.parentMode = uint32(mode)
 	}
 	return err

@@ -11,23 +11,23 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// only dispatches the entries at the selected paths, and returns the directories that
+// visitOnlyPaths dispatches the entries at the selected paths, and returns the directories that
 // are to be listed. If the file system has nothing at such a path, it was removed.
-func (im *importer) only(ctx context.Context, top pending) ([]pending, error) {
-	o := onlyPaths{importer: im, directories: map[string]*pending{".": &top}}
-	var below []pending
+func (im *importer) visitOnlyPaths(ctx context.Context, top pendingDirectory) ([]pendingDirectory, error) {
+	o := onlyPaths{importer: im, directories: map[string]*pendingDirectory{".": &top}}
+	var below []pendingDirectory
 	paths := slices.Clone(im.o.Only)
 	for i := range paths {
 		paths[i] = path.Clean(paths[i])
-		if im.o.SkipCaches && transfer.BaseOf(paths[i]) == cacheTag { // it decides about its whole directory
+		if im.o.SkipCaches && transfer.BaseOf(paths[i]) == cacheTag { // a CACHEDIR.TAG affects its whole directory
 			paths[i] = transfer.ParentOf(paths[i])
 		}
 	}
 	for _, path := range outermost(paths) {
 		if path == "." {
-			return []pending{top}, nil
+			return []pendingDirectory{top}, nil
 		}
-		found, err := o.bring(ctx, path)
+		found, err := o.visitPath(ctx, path)
 		if err != nil {
 			return nil, err
 		}
@@ -54,20 +54,20 @@ func outermost(paths []string) []string {
 // comparePaths orders paths so that a directory's contents follow it immediately.
 func comparePaths(a, b string) int {
 	if a == "." || b == "." {
-		return strings.Compare(a, b) // the others are inside it
+		return strings.Compare(a, b) // "." sorts first, since it contains all other paths
 	}
 	return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/"))
 }
 
-// onlyPaths finds the directories that lead to paths.
+// onlyPaths imports the paths of Options.Only, together with the directories that lead to them.
 type onlyPaths struct {
 	*importer
-	directories map[string]*pending // nil for one that is not there, or left out
+	directories map[string]*pendingDirectory // by path; nil for a directory that is missing or excluded
 }
 
-// bring dispatches the entry at a path. If it is a directory, bring returns it to be
+// visitPath dispatches the entry at a path. If it is a directory, bring returns it to be
 // listed.
-func (o *onlyPaths) bring(ctx context.Context, path string) (*pending, error) {
+func (o *onlyPaths) visitPath(ctx context.Context, path string) (*pendingDirectory, error) {
 	in, err := o.directory(ctx, transfer.ParentOf(path))
 	if in == nil || err != nil {
 		return nil, err
@@ -75,28 +75,28 @@ func (o *onlyPaths) bring(ctx context.Context, path string) (*pending, error) {
 	if in.hasIndexes && fileindex.IsName(transfer.BaseOf(path)) {
 		return nil, nil
 	}
-	e := listed{name: transfer.BaseOf(path)}
-	e.stat, e.err = o.look(path)
+	e := listedEntry{name: transfer.BaseOf(path)}
+	e.stat, e.err = o.statPath(path)
 	if localfs.IsAbsent(e.err) {
-		return nil, o.missed(ctx, in, path)
+		return nil, o.noteMissing(ctx, in, path)
 	}
 	if o.o.DeleteExcluded && o.excluded(path, e.stat.Mode.IsDir()) {
-		return nil, o.missed(ctx, in, path)
+		return nil, o.noteMissing(ctx, in, path)
 	}
-	if e.special() {
-		if err := o.missed(ctx, in, path); err != nil {
+	if e.isSpecial() {
+		if err := o.noteMissing(ctx, in, path); err != nil {
 			return nil, err
 		}
 	}
-	return o.found(ctx, in, &knowledge{im: o.importer, dir: in}, &e)
+	return o.dispatch(ctx, in, &knownDirectory{im: o.importer, dir: in}, &e)
 }
 
 // directory returns the directory at a path, and dispatches its ancestors, too.
-func (o *onlyPaths) directory(ctx context.Context, path string) (*pending, error) {
+func (o *onlyPaths) directory(ctx context.Context, path string) (*pendingDirectory, error) {
 	if d, known := o.directories[path]; known {
 		return d, nil
 	}
-	d, err := o.bring(ctx, path)
+	d, err := o.visitPath(ctx, path)
 	if d != nil && !d.partial && o.o.SkipCaches && o.isCache(path) {
 		d = nil
 	}
@@ -104,20 +104,20 @@ func (o *onlyPaths) directory(ctx context.Context, path string) (*pending, error
 	return d, err
 }
 
-// missed notes that the file system has nothing at a path. The removal spares what is excluded.
-func (im *importer) missed(ctx context.Context, in *pending, path string) error {
-	if !im.o.Delete || !in.there {
+// noteMissing notes that the file system has nothing at a path. The removal spares what is excluded.
+func (im *importer) noteMissing(ctx context.Context, in *pendingDirectory, path string) error {
+	if !im.o.Delete || !in.exists {
 		return nil
 	}
 	child, found, err := im.to.Child(ctx, in.entity, transfer.BaseOf(path))
 	if found && err == nil {
-		im.vanished(in, child)
+		im.noteVanished(in, child)
 	}
 	return err
 }
 
-// look describes the entry at a path, without following a link.
-func (im *importer) look(path string) (localfs.Stat, error) {
+// statPath describes the entry at a path, without following a link.
+func (im *importer) statPath(path string) (localfs.Stat, error) {
 	info, err := im.lstat(path)
 	if err != nil {
 		return localfs.Stat{}, err

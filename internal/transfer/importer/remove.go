@@ -15,10 +15,10 @@ type goneNode struct {
 	path string
 }
 
-// vanished notes a node that the file system no longer has.
-func (im *importer) vanished(at *pending, child Child) {
-	if len(im.o.Protected) > 0 { // it may stay, so the next import must find it again
-		im.leftOut(transfer.Join(at.path, child.Name))
+// noteVanished notes a node that the file system no longer has.
+func (im *importer) noteVanished(at *pendingDirectory, child Child) {
+	if len(im.o.Protected) > 0 { // a protected node may stay, so the next import must find it again
+		im.markIncomplete(transfer.Join(at.path, child.Name))
 	}
 	im.gone = append(im.gone, goneFrom(at.entity, at.path, &child))
 }
@@ -43,7 +43,7 @@ func (im *importer) remove(ctx context.Context) error {
 		im.gone = append(im.gone, beneath...)
 	}
 	r := remover{importer: im, occupied: make(map[int64]bool)}
-	if err := r.trees(ctx); err != nil {
+	if err := r.removeAll(ctx); err != nil {
 		return err
 	}
 	if err := r.flush(ctx); err != nil {
@@ -52,14 +52,14 @@ func (im *importer) remove(ctx context.Context) error {
 	im.blocked = slices.DeleteFunc(im.blocked, func(item *Item) bool {
 		if r.occupied[item.inTheWay] {
 			item.Err = errors.New("is a file, and a directory in the database that has excluded files in it")
-			im.committed(item)
+			im.reportOutcome(item)
 		}
 		return r.occupied[item.inTheWay]
 	})
 	if im.o.DryRun {
 		for _, item := range im.blocked { // a dry run removes nothing, but these would be created
 			item.Err, item.Outcome = nil, transfer.Created
-			im.committed(item)
+			im.reportOutcome(item)
 		}
 		return nil
 	}
@@ -94,23 +94,23 @@ type remover struct {
 	occupied map[int64]bool
 }
 
-// trees removes everything that is gone.
-func (r *remover) trees(ctx context.Context) error {
+// removeAll removes each vanished node with all its descendants.
+func (r *remover) removeAll(ctx context.Context) error {
 	slices.SortFunc(r.gone, func(a, b goneNode) int { return cmp.Compare(a.path, b.path) })
 	for i := range r.gone {
-		if err := r.tree(ctx, r.gone[i]); err != nil || r.limit > 0 && len(r.batch) > r.limit {
+		if err := r.removeTree(ctx, r.gone[i]); err != nil || r.limit > 0 && len(r.batch) > r.limit {
 			return err
 		}
 	}
 	return nil
 }
 
-// tree removes a node and all beneath it, without recursion.
-func (r *remover) tree(ctx context.Context, top goneNode) error {
+// removeTree removes a node and all beneath it, without recursion.
+func (r *remover) removeTree(ctx context.Context, top goneNode) error {
 	type step struct {
 		goneNode
 		entered bool
-		stays   bool // something in it is kept
+		stays   bool // something in the directory is kept
 		parent  int
 	}
 	stack := []step{{goneNode: top, parent: -1}}
@@ -194,7 +194,7 @@ func (r *remover) report(gone []Gone) {
 // isGone reports whether a path that was imported before is no longer in the
 // file system, so that a file may have moved away from it.
 func (im *importer) isGone(path string) bool {
-	return im.missing(path) && !im.isProtected(path) && !im.o.Exclude.MatchAny(path, false) && !im.sources.excludes(path, false, true)
+	return im.isMissing(path) && !im.isProtected(path) && !im.o.Exclude.MatchAny(path, false) && !im.sources.excludes(path, false, true)
 }
 
 // isProtected reports whether a path lies in a directory that is never removed.

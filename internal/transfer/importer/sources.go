@@ -49,7 +49,7 @@ type sourcePath struct {
 // Sources is a file system of local files and directories, for [ImportSources]. Unlike others, it takes
 // names that are not UTF-8. It is safe for concurrent use.
 type Sources struct {
-	nodes map[string]*layoutNode // of sources and levels, by path
+	nodes map[string]*layoutNode // the sources and the directories above them, by path
 	given []*sourcePath          // in the caller's order
 }
 
@@ -59,10 +59,10 @@ type layoutNode struct {
 	local    string      // empty for a level that stands for no local directory
 	children []string    // the names of the layout nodes in this directory
 	usable   bool        // a source at or beneath it has no Err
-	ofDrive  bool        // it is a drive's directory, and no part of a source around it
+	ofDrive  bool        // the node is a drive's directory, and no part of a source around it
 
-	info fs.FileInfo // of a source, when it was opened
-	root *os.Root    // of a source that is kept open
+	info fs.FileInfo // a source's status when it was opened
+	root *os.Root    // a source's directory, if that is kept open
 }
 
 // isLevel reports whether nothing but the node's child layout nodes can be imported.
@@ -84,7 +84,7 @@ func OpenSources(sources []Source, layout DriveLayout, patterns, own []string) (
 		return nil, err
 	}
 	s := &Sources{nodes: map[string]*layoutNode{".": {}}}
-	known := make(map[string]*ignore.Rules) // most sources have the same
+	known := make(map[string]*ignore.Rules) // parsed rules, since most sources have the same patterns
 	for _, source := range sources {
 		lines := slices.Concat(patterns, source.Exclude, transfer.PatternsFor(source.Local, own))
 		key := strings.Join(lines, "\x00")
@@ -109,16 +109,16 @@ func OpenSources(sources []Source, layout DriveLayout, patterns, own []string) (
 	for _, directory := range layout.directories {
 		s.add(directory).ofDrive = true
 	}
-	return s, s.checkAny()
+	return s, s.checkAnyUsable()
 }
 
-// checkAny returns an error if no source can be imported.
-func (s *Sources) checkAny() error {
+// checkAnyUsable returns an error if no source can be imported.
+func (s *Sources) checkAnyUsable() error {
 	failures := make([]error, len(s.given))
 	for i, source := range s.given {
 		failures[i] = source.Err
 	}
-	return checkAny(failures)
+	return checkAnyUsable(failures)
 }
 
 // add returns the layout node at a path, and makes the node if it is new.
@@ -131,7 +131,7 @@ func (s *Sources) add(path string) *layoutNode {
 	return s.nodes[path]
 }
 
-// addLevels says of the levels above a source which local directories they stand for.
+// addLevels records, for the directories above a source in the tree, which local directories they stand for.
 func (s *Sources) addLevels(source *sourcePath) {
 	path, local := source.TreePath, source.Local
 	for up := 0; ; up++ {
@@ -175,9 +175,9 @@ func (s *Sources) at(path string) *layoutNode {
 	return s.nodes[path]
 }
 
-// within returns the innermost source that has a path, and the path from there. It returns nil
+// enclosingSource returns the innermost source that has a path, and the path from there. It returns nil
 // if there is none.
-func (s *Sources) within(path string) (top *layoutNode, rest string) {
+func (s *Sources) enclosingSource(path string) (top *layoutNode, rest string) {
 	if s == nil {
 		return nil, ""
 	}
@@ -199,7 +199,7 @@ func (s *Sources) within(path string) (top *layoutNode, rest string) {
 // excludes reports whether a path is left out. With parents, that includes the paths beneath a
 // directory that is.
 func (s *Sources) excludes(path string, directory, parents bool) bool {
-	top, rest := s.within(path)
+	top, rest := s.enclosingSource(path)
 	switch {
 	case top == nil:
 		return false
@@ -211,9 +211,9 @@ func (s *Sources) excludes(path string, directory, parents bool) bool {
 	return top.source.Exclude.Match(rest, directory)
 }
 
-// outside reports whether a path lies in no source that can be read.
-func (s *Sources) outside(path string) bool {
-	top, _ := s.within(path)
+// isOutside reports whether a path lies in no source that can be read.
+func (s *Sources) isOutside(path string) bool {
+	top, _ := s.enclosingSource(path)
 	return s != nil && (top == nil || top.source.Err != nil)
 }
 
@@ -247,7 +247,7 @@ func (s *Sources) localPath(path string) string {
 	if p := s.nodes[path]; p != nil && p.local != "" {
 		return p.local
 	}
-	if top, rest := s.within(path); top != nil {
+	if top, rest := s.enclosingSource(path); top != nil {
 		return filepath.Join(top.local, filepath.FromSlash(rest))
 	}
 	return path
@@ -275,7 +275,7 @@ func (s *Sources) OpenFile(name string, flag int, perm fs.FileMode) (*os.File, e
 		return nil, errNoSource
 	case p != nil && (p.isLevel() || !p.info.IsDir()):
 		file, err := os.OpenFile(p.local, flag, perm)
-		return file, notGone(err)
+		return file, asSourceGone(err)
 	}
 	return inSource(s, name, func(root *os.Root, rest string) (*os.File, error) { return root.OpenFile(rest, flag, perm) })
 }
@@ -288,7 +288,7 @@ func (s *Sources) Lstat(name string) (fs.FileInfo, error) {
 		return bareLevel(name), nil
 	case p != nil && (p.isLevel() || !p.info.IsDir()):
 		info, err := os.Stat(p.local)
-		return info, notGone(err)
+		return info, asSourceGone(err)
 	}
 	return inSource(s, name, (*os.Root).Lstat)
 }
@@ -303,7 +303,7 @@ func (s *Sources) Readlink(name string) (string, error) {
 
 // inSource calls fn with the directory of the source that has a name, and the path from there.
 func inSource[T any](s *Sources, name string, fn func(*os.Root, string) (T, error)) (none T, _ error) {
-	top, rest := s.within(filepath.ToSlash(name))
+	top, rest := s.enclosingSource(filepath.ToSlash(name))
 	if top == nil || top.source.Err != nil {
 		return none, errNoSource
 	}
@@ -313,7 +313,7 @@ func inSource[T any](s *Sources, name string, fn func(*os.Root, string) (T, erro
 	}
 	root, err := os.OpenRoot(top.local)
 	if err != nil {
-		return none, notGone(err)
+		return none, asSourceGone(err)
 	}
 	defer func() { _ = root.Close() }() // nothing is written through it
 	if now, err := root.Stat("."); err != nil || !os.SameFile(now, top.info) {
@@ -322,8 +322,8 @@ func inSource[T any](s *Sources, name string, fn func(*os.Root, string) (T, erro
 	return fn(root, rest)
 }
 
-// notGone keeps a source that has vanished, as with its disk, from being taken for deleted.
-func notGone(err error) error {
+// asSourceGone keeps a source that has vanished, as with its disk, from being taken for deleted.
+func asSourceGone(err error) error {
 	if localfs.IsAbsent(err) {
 		return errSourceGone
 	}

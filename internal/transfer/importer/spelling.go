@@ -17,12 +17,12 @@ import (
 // leaves out a source that turns out to repeat another.
 func Respell(sources []Source, tree fs.FS) (respelled []Source) {
 	known := spellings{tree, make(map[string]map[string]string)}
-	typed := make(map[[2]string]string) // the first Local that has led to a local path and one in the tree
+	typed := make(map[[2]string]string) // the first spelling of each pair of a local path and a tree path
 	for _, s := range sources {
 		local := s.Local
 		s.respell(known)
 		key := [2]string{filepath.Clean(s.Local), s.Path}
-		if typed[key] == "" || typed[key] == local { // checkLayout refuses the latter
+		if typed[key] == "" || typed[key] == local { // an exact repeat is kept, for checkLayout to refuse
 			respelled = append(respelled, s)
 			typed[key] = local
 		}
@@ -36,14 +36,14 @@ type spellings struct {
 	names map[string]map[string]string
 }
 
-// of returns how a directory spells a name, or nothing if it lacks it.
-func (k spellings) of(directory, name string) string {
+// spellingOf returns how a directory spells a name, or nothing if it lacks it.
+func (k spellings) spellingOf(directory, name string) string {
 	if _, err := fs.Lstat(k.tree, path.Join(".", directory, name)); err == nil {
 		return name
 	}
 	if k.names[directory] == nil {
 		k.names[directory] = make(map[string]string)
-		entries, _ := fs.ReadDir(k.tree, path.Join(".", directory)) // it may be yet to be made
+		entries, _ := fs.ReadDir(k.tree, path.Join(".", directory)) // the directory may not exist yet
 		for _, entry := range entries {
 			k.names[directory][strings.ToUpper(entry.Name())] = entry.Name()
 		}
@@ -56,17 +56,17 @@ func (s *Source) respell(known spellings) {
 	if len(names) == 0 {
 		return
 	}
-	home := top // or that of its drive
+	home := top // on Windows this may become the drive's directory
 	if system.Windows && s.isMovable() {
 		for _, directory := range (drivePath{drive: driveOf(s.Local)}).directories() {
-			if known.of(path.Join(s.Under, directory), names[0]) != "" {
+			if known.spellingOf(path.Join(s.Under, directory), names[0]) != "" {
 				home = path.Join(s.Under, directory)
 			}
 		}
 	}
 	changed := false
 	for _, name := range names {
-		spelled := known.of(home, name)
+		spelled := known.spellingOf(home, name)
 		if spelled == "" {
 			known.names[home][strings.ToUpper(name)] = name
 		} else if spelled != name && isOneFile(filepath.Join(local, name), filepath.Join(local, spelled)) {

@@ -17,9 +17,9 @@ import (
 )
 
 var (
-	errOwn      = errors.New("is the database; not stored")
-	errVanished = errors.New("was removed during the import")
-	errLater    = errors.New("is being stored under another of its names")
+	errIsDatabase = errors.New("is the database; not stored")
+	errVanished   = errors.New("was removed during the import")
+	errLater      = errors.New("is being stored under another of its names")
 )
 
 // store is a worker: it reads files and stores their content.
@@ -49,13 +49,13 @@ func (im *importer) tryItem(ctx context.Context, item *Item) (stored bool, _ err
 	case err == nil:
 		return true, nil
 	case errors.Is(err, errLater):
-		im.later(item)
-	case errors.Is(err, errOwn):
-		im.skip(item.path, errOwn)
+		im.deferHardLink(item)
+	case errors.Is(err, errIsDatabase):
+		im.skip(item.path, errIsDatabase)
 	case item.stat.Size == 0 && system.HasNoFilter(err):
 		im.skip(item.path, errors.New("is the alias of an app or a link of WSL, which is not imported"))
 	case errors.As(err, &source):
-		if im.unreadable(item.path, source.Err) {
+		if im.reportUnreadable(item.path, source.Err) {
 			im.Done(transfer.Failed)
 		}
 	default:
@@ -84,7 +84,7 @@ func (im *importer) storeFile(ctx context.Context, item *Item) (content Content,
 	}
 	defer func() { _ = f.Close() }() // only read from
 	if im.to.Owns(before) {
-		return nil, errOwn
+		return nil, errIsDatabase
 	}
 	defer func() {
 		if err == nil {
@@ -194,7 +194,7 @@ func (im *importer) readFile(ctx context.Context, item *Item, f fs.File, before 
 		}
 		item.stat = localfs.StatOf(after)
 		switch {
-		case more == 0 && same(before, after, content.Size()):
+		case more == 0 && wasStableDuringRead(before, after, content.Size()):
 			return content, nil
 		case content.Size() == before.Size() && after.Size() > before.Size() && from.beginsWith(ctx, content):
 			item.stat = localfs.StatOf(before)
@@ -212,9 +212,9 @@ func (im *importer) readFile(ctx context.Context, item *Item, f fs.File, before 
 	}
 }
 
-// same reports whether a file did not change between two stats, and was read in full.
+// wasStableDuringRead reports whether a file did not change between two stats, and was read in full.
 // File systems that don't know a size say 0.
-func same(before, after fs.FileInfo, read int64) bool {
+func wasStableDuringRead(before, after fs.FileInfo, read int64) bool {
 	return before.Size() == after.Size() && (read == after.Size() || after.Size() == 0) &&
 		before.ModTime().Equal(after.ModTime()) && localfs.ChangeTime(before) == localfs.ChangeTime(after)
 }
@@ -222,22 +222,22 @@ func same(before, after fs.FileInfo, read int64) bool {
 // inode is a file with several names.
 type inode struct{ device, number uint64 }
 
-// inodeContent is the content of such a file as it was at a change.
+// inodeContent is the content that a file with several names had at one change time.
 type inodeContent struct {
-	committed bool // otherwise it is still being stored
+	committed bool // false while the content is still being stored
 	digest    digest.Digest
 	size      int64
 	ctime     int64
 	holes     bool
 }
 
-// worthWaiting is the size from which a file is not read under a second name
+// minDeferredLinkSize is the size from which a file is not read under a second name
 // while it is being stored under the first. Small ones are read faster than
 // remembered.
-const worthWaiting = 1 << 20
+const minDeferredLinkSize = 1 << 20
 
-// remember notes the content of a file with several names, once it is committed.
-func (im *importer) remember(item *Item) {
+// rememberInode notes the content of a file with several names, once it is committed.
+func (im *importer) rememberInode(item *Item) {
 	content, ok := item.Content.(interface{ Digest() digest.Digest })
 	if !ok || !item.stat.Linked() || item.looked.Sub(time.Unix(0, item.stat.CTime)) < localfs.Granularity {
 		return
@@ -262,7 +262,7 @@ func (im *importer) knownContent(item *Item) (content Content, later bool) {
 	case !found:
 		im.inodes[key] = inodeContent{}
 	case !c.committed:
-		return nil, s.Size >= worthWaiting && !item.late
+		return nil, s.Size >= minDeferredLinkSize && !item.late
 	case c.size == s.Size && c.ctime == s.CTime:
 		item.holes = c.holes
 		return im.to.Published(c.digest, c.size), false
@@ -270,16 +270,16 @@ func (im *importer) knownContent(item *Item) (content Content, later bool) {
 	return nil, false
 }
 
-// later defers a name of a file that is being stored under another name.
-func (im *importer) later(item *Item) {
+// deferHardLink defers a name of a file that is being stored under another name.
+func (im *importer) deferHardLink(item *Item) {
 	im.linking.Lock()
 	defer im.linking.Unlock()
 	item.late = true
 	im.late = append(im.late, item)
 }
 
-// storeLate stores the deferred names, when everything else is committed.
-func (im *importer) storeLate(ctx context.Context) error {
+// storeDeferredLinks stores the deferred names, when everything else is committed.
+func (im *importer) storeDeferredLinks(ctx context.Context) error {
 	for i := 0; i < len(im.late); i += batchItems {
 		items := im.late[i:min(len(im.late), i+batchItems)]
 		stored := items[:0:0]

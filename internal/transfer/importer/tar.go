@@ -58,7 +58,7 @@ func ReadTar(ctx context.Context, to Target, from io.Reader, into int64, options
 		stop()
 	}
 	if err == nil {
-		err = to.Finish(ctx, t.failures())
+		err = to.Finish(ctx, t.failureCount())
 	}
 	if state, failed := to.State(-1); failed == nil {
 		t.Update(func(r *transfer.Report) { r.Revision = state.Last })
@@ -72,7 +72,7 @@ type tarImport struct {
 	importer
 	directories map[string]*Directory
 	next        nextCommit
-	named       map[string]bool // paths of items
+	named       map[string]bool // the paths of the uncommitted items
 	targets     map[string]bool // files that are marked as linked
 }
 
@@ -84,7 +84,7 @@ func (t *tarImport) run(ctx context.Context, r *tarfile.Archive, joined bool) er
 		header, err := r.Next()
 		if err == io.EOF {
 			if !joined {
-				t.to.Ending(t.failures())
+				t.to.Ending(t.failureCount())
 			}
 			if err := t.flush(ctx); err != nil || !joined {
 				return err
@@ -124,7 +124,7 @@ func (t *tarImport) flush(ctx context.Context) error {
 func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader) error {
 	_, comment := h.PAXRecords["comment"]
 	if h.Typeflag == typeLabel || h.Typeflag == tar.TypeXGlobalHeader && comment && len(h.PAXRecords) == 1 {
-		return nil // about the archive, and no part of its tree
+		return nil // this entry describes the archive, and is no file
 	}
 	name := path.Clean("/" + h.Name)[1:]
 	if name == "" && h.Typeflag != tar.TypeDir && h.Typeflag != typeDumpDir {
@@ -135,7 +135,7 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 		top := &Item{path: "."}
 		t.describe(top, h)
 		t.to.DescribeTop(top)
-		return t.setParentMode(ctx, transfer.Private(attributes.FileMode(t.mode(h, false)))) // the top itself
+		return t.setParentMode(ctx, transfer.Private(attributes.FileMode(t.mode(h, false)))) // the entry is the archive's top directory
 	}
 	for part := range strings.SplitSeq(h.Name, "/") {
 		if part == ".." {
@@ -181,7 +181,7 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 	case tar.TypeXGlobalHeader:
 		t.skip(name, errors.New("is a global header, whose settings are not applied"))
 		return nil
-	default: // it may have content, so this is a loss
+	default: // the entry may have content, so it counts as a failure
 		t.fail(name, fmt.Errorf("is an entry of the unknown type %q; not imported", h.Typeflag))
 		return nil
 	}
@@ -202,7 +202,7 @@ func (t *tarImport) add(ctx context.Context, item *Item) error {
 		}
 		return err
 	}
-	item.Parent, item.again = parent, true // nothing makes way for it later
+	item.Parent, item.again = parent, true // an archive's blocked entry is not retried
 	t.named[item.path] = true
 	t.next.add(item)
 	return nil
@@ -238,7 +238,7 @@ func (t *tarImport) directory(ctx context.Context, item *Item) error {
 func (t *tarImport) link(ctx context.Context, item *Item, target string) error {
 	target = path.Clean("/" + target)[1:]
 	if t.named[target] || t.named[transfer.ParentOf(target)] {
-		if err := t.flush(ctx); err != nil { // so that the tree has it
+		if err := t.flush(ctx); err != nil { // commit, so that the link's target is in the tree
 			return err
 		}
 	}
@@ -273,7 +273,7 @@ func (t *tarImport) link(ctx context.Context, item *Item, target string) error {
 	if t.o.Preserve.HardLinks && known.Link == "" {
 		// The node's id identifies the file, as no other text in this database does.
 		known.Link = fmt.Sprintf("node:%d", child.Entity)
-		if err := t.say(ctx, target, &child, known.Link); err != nil {
+		if err := t.markLinked(ctx, target, &child, known.Link); err != nil {
 			return err
 		}
 	}
@@ -285,8 +285,8 @@ func (t *tarImport) link(ctx context.Context, item *Item, target string) error {
 	return t.add(ctx, item)
 }
 
-// say marks a file as having several names.
-func (t *tarImport) say(ctx context.Context, target string, child *Child, link string) error {
+// markLinked marks a file as having several names.
+func (t *tarImport) markLinked(ctx context.Context, target string, child *Child, link string) error {
 	text, err := (&attributes.File{Link: link}).Encode()
 	if err != nil || t.targets[target] {
 		return err
@@ -314,7 +314,7 @@ func (t *tarImport) describe(item *Item, h *tar.Header) {
 		}
 	}
 	if p.Xattrs && p.Privileges {
-		t.privileges(item.path, h, &f)
+		t.addPrivilegedXattrs(item.path, h, &f)
 	}
 	if f.HasMode {
 		f.Mode = t.mode(h, f.Xattrs[attributes.XattrACL] != nil)
@@ -336,7 +336,7 @@ func (t *tarImport) mode(h *tar.Header, withACL bool) uint32 {
 	mode := attributes.ModeWithACL(attributes.ModeBits(h.FileInfo().Mode()), acl)
 	switch {
 	case err != nil:
-		return mode &^ 0o077 // nobody knows whom it shut out
+		return mode &^ 0o077 // the unreadable access list may have shut anybody out
 	case withACL:
 		return mode
 	}
@@ -368,9 +368,9 @@ const (
 	paxLabel      = "RHT.security.selinux"
 )
 
-// privileges adds the extended attributes that a header has in records of their own, and
+// addPrivilegedXattrs adds the extended attributes that a header has in records of their own, and
 // reports the records that nothing is kept of.
-func (t *tarImport) privileges(path string, h *tar.Header, f *attributes.File) {
+func (t *tarImport) addPrivilegedXattrs(path string, h *tar.Header, f *attributes.File) {
 	for _, record := range slices.Sorted(maps.Keys(h.PAXRecords)) {
 		var name string
 		var value []byte
@@ -419,7 +419,7 @@ func (t *tarImport) acl(h *tar.Header, xattr, record string) ([]byte, error) {
 }
 
 const (
-	// maxACLText bounds the names that one entry of an archive has looked up.
+	// maxACLText limits the text of an entry's access list, and so the number of names that it makes us look up.
 	maxACLText = 64 << 10
 	// basicACLSize is the size of a list of only owner, group and others.
 	basicACLSize = 4 + 3*8
@@ -428,7 +428,7 @@ const (
 // isHandled reports whether a record is stored in some way, or tells nothing that a file
 // has once it is unpacked.
 func isHandled(h *tar.Header, record string) bool {
-	if name, ok := strings.CutPrefix(record, "LIBARCHIVE.xattr."); ok { // bsdtar writes each twice
+	if name, ok := strings.CutPrefix(record, "LIBARCHIVE.xattr."); ok { // bsdtar writes each extended attribute under two prefixes
 		_, twice := h.PAXRecords[tarfile.XattrPrefix+name]
 		return twice
 	}

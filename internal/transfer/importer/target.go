@@ -69,7 +69,7 @@ type Target interface {
 
 // State is a state of a database.
 type State struct {
-	Identity string // of the database
+	Identity string // the database's identity
 	Last     int64  // the last revision
 	Record   string // digest of that transaction's record; empty when there is none
 	// Forgotten says that a forget has dropped the revision, perhaps with its record.
@@ -115,8 +115,8 @@ type Content interface {
 type Item struct {
 	Parent  *Directory
 	Name    string
-	Made    *Directory // of a directory; nil for a file
-	Content Content    // of a file
+	Made    *Directory // the directory to make; nil for a file
+	Content Content    // nil for a directory
 	// Attributes is its file system metadata, as the value of the attribute
 	// attributes.NameFile; nil when there is none.
 	Attributes []byte
@@ -139,12 +139,12 @@ type Item struct {
 	path      string // its path in the source
 	stat      localfs.Stat
 	holes     bool      // the file had holes
-	late      bool      // it waited for another name of the file
+	late      bool      // the item waited for another hard link to the same file
 	looked    time.Time // when the stat was taken
-	inTheWay  int64     // what blocked it
-	again     bool      // it was blocked before
-	given     bool      // it is a source's own directory, or a level above one
-	endsBatch bool      // it is committed without waiting for more
+	inTheWay  int64     // the entity of the directory that blocked the item
+	again     bool      // the item was blocked before, and is not retried again
+	given     bool      // the item is a source's own directory, or one above it
+	endsBatch bool      // the item is committed without waiting for more
 	aside     bool      // not a separate file, and not reported
 }
 
@@ -152,13 +152,13 @@ type Item struct {
 // wait until it is made.
 type Directory struct {
 	Entity int64
-	Failed bool // it could not be made, so nothing can be in it
-	// Unreal says that it is only planned, by an import that changes nothing.
+	Failed bool // the directory could not be made, so nothing can be put into it
+	// Unreal says that the directory is only planned, by an import that changes nothing.
 	Unreal bool
 }
 
-// Transfers work with local names throughout. The two types here convert them on their way
-// into the database and out of it.
+// An import works with local names throughout. localTarget converts them on their way into the database and out of
+// it.
 
 // localTarget is a Target that takes and yields local names.
 type localTarget struct{ Target }

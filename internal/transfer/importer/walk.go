@@ -14,22 +14,22 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// pending is a directory that the walk has still to list.
-type pending struct {
+// pendingDirectory is a directory that the walk has still to list.
+type pendingDirectory struct {
 	path string
 	dir  *Directory
-	// entity is that of the tree's directory, when there is one. Fresh says that there
-	// was none before this import; neither is set if this is unknown.
+	// entity is the matching directory of the tree, if exists is true. fresh says that the tree had none before this
+	// import. Neither flag is set if this is unknown.
 	entity int64
-	there  bool
+	exists bool
 	fresh  bool
-	// hasIndexes says that it is IndexDir.
+	// hasIndexes says that the directory is Options.IndexDir.
 	hasIndexes bool
-	// partial says that only the sources and levels in it are imported.
+	// partial says that only the entries that lead to sources are imported.
 	partial bool
-	// cache says that it has a CACHEDIR.TAG, with SkipCaches.
+	// cache says that the directory has a CACHEDIR.TAG, and SkipCaches is set.
 	cache bool
-	// device is that of its source's top.
+	// device is the device of the source's top directory.
 	device uint64
 }
 
@@ -41,17 +41,17 @@ func (im *importer) walk(ctx context.Context) error {
 			im.fail(source.TreePath, source.Err)
 		}
 	}
-	top := pending{path: ".", dir: &Directory{Entity: im.into}, entity: im.into, there: true, hasIndexes: im.isIndexDir(".")}
-	top.partial = im.sources.outside(".")
+	top := pendingDirectory{path: ".", dir: &Directory{Entity: im.into}, entity: im.into, exists: true, hasIndexes: im.isIndexDir(".")}
+	top.partial = im.sources.isOutside(".")
 	if im.o.OneDevice {
 		if info, err := im.lstat("."); err == nil {
 			top.device = localfs.StatOf(info).Device
 		}
 	}
-	stack := []pending{top}
+	stack := []pendingDirectory{top}
 	if im.o.Only != nil {
 		var err error
-		if stack, err = im.only(ctx, top); err != nil {
+		if stack, err = im.visitOnlyPaths(ctx, top); err != nil {
 			return err
 		}
 	}
@@ -67,8 +67,8 @@ func (im *importer) walk(ctx context.Context) error {
 }
 
 // visit dispatches the entries of a directory, and returns those that are to be listed.
-func (im *importer) visit(ctx context.Context, dir *pending) ([]pending, error) {
-	k, err := im.knowledge(ctx, dir)
+func (im *importer) visit(ctx context.Context, dir *pendingDirectory) ([]pendingDirectory, error) {
+	k, err := im.loadKnown(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -78,14 +78,14 @@ func (im *importer) visit(ctx context.Context, dir *pending) ([]pending, error) 
 		return nil, err
 	}
 	if dir.partial {
-		im.listed(dir, k, false)
+		im.finishListing(dir, k, false)
 		return below, ctx.Err()
 	}
 	isLayoutNode := im.sources.at(dir.path) != nil
-	whole, err := im.list(ctx, dir.path, func(e *listed) error {
+	whole, err := im.list(ctx, dir.path, func(e *listedEntry) error {
 		if isLayoutNode && im.sources.at(transfer.Join(dir.path, e.name)) != nil {
 			im.checkNotShadowed(dir.path, e)
-			return nil // it was dispatched above
+			return nil // visitLayoutNodes has dispatched this entry
 		}
 		found, err := im.visitEntry(ctx, dir, k, e)
 		if found != nil {
@@ -96,37 +96,38 @@ func (im *importer) visit(ctx context.Context, dir *pending) ([]pending, error) 
 	if err != nil {
 		return nil, err
 	}
-	im.listed(dir, k, whole && !dir.cache)
+	im.finishListing(dir, k, whole && !dir.cache)
 	return below, nil
 }
 
 // checkNotShadowed fails an entry of a source that has the name of another drive's directory.
-func (im *importer) checkNotShadowed(directory string, e *listed) {
+func (im *importer) checkNotShadowed(directory string, e *listedEntry) {
 	path := transfer.Join(directory, e.name)
-	top, rest := im.sources.within(directory)
+	top, rest := im.sources.enclosingSource(directory)
 	if im.sources.at(path).ofDrive && top != nil && !top.source.Exclude.Match(transfer.Join(rest, e.name), e.stat.Mode.IsDir()) {
 		im.fail(path, fmt.Errorf("%s %w", filepath.Join(top.local, rest, e.name), errOtherDrive))
 	}
 }
 
-// visitEntry is found for an entry of a listing, which it also notes as seen.
-func (im *importer) visitEntry(ctx context.Context, dir *pending, k *knowledge, e *listed) (*pending, error) {
+// visitEntry dispatches an entry of a listing, and marks its name as seen. It returns a directory that is to be
+// listed.
+func (im *importer) visitEntry(ctx context.Context, dir *pendingDirectory, k *knownDirectory, e *listedEntry) (*pendingDirectory, error) {
 	if im.o.DeleteExcluded && im.excluded(transfer.Join(dir.path, e.name), e.stat.Mode.IsDir()) {
 		im.Exclude()
-		return nil, nil // as if it were not there
+		return nil, nil // not marked as seen, so the tree's node is deleted
 	}
 	if dir.hasIndexes && fileindex.IsName(e.name) {
-		return nil, nil // likewise
+		return nil, nil // an index is treated as absent
 	}
-	if !e.special() && !localfs.IsAbsent(e.err) { // or the tree would keep what had the name before
-		k.see(e.name)
+	if !e.isSpecial() && !localfs.IsAbsent(e.err) { // or the tree would keep what had the name before
+		k.markSeen(e.name)
 	}
 	if dir.cache && e.name != cacheTag {
 		im.Exclude()
-		k.keep(e.name)
+		k.markUnchanged(e.name)
 		return nil, nil
 	}
-	return im.found(ctx, dir, k, e)
+	return im.dispatch(ctx, dir, k, e)
 }
 
 // excluded reports whether a pattern leaves out a path, without considering the directories above it.
@@ -134,16 +135,16 @@ func (im *importer) excluded(path string, directory bool) bool {
 	return im.o.Exclude.Match(path, directory) || im.sources.excludes(path, directory, false)
 }
 
-// found dispatches a directory entry. If it is a directory, found returns it to be
+// dispatch dispatches a directory entry. If it is a directory, found returns it to be
 // listed, too.
-func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *listed) (*pending, error) {
+func (im *importer) dispatch(ctx context.Context, in *pendingDirectory, k *knownDirectory, e *listedEntry) (*pendingDirectory, error) {
 	item := &Item{path: transfer.Join(in.path, e.name), Name: e.name, Parent: in.dir, Replace: im.o.Delete, stat: e.stat}
 	p := im.sources.at(item.path)
 	leadsOn := p != nil && len(p.children) > 0
 	if !leadsOn && im.excluded(item.path, e.stat.Mode.IsDir()) {
 		im.Exclude()
-		if k.inTree(e.name) { // of the other kind, it may not be excluded
-			im.leftOut(item.path)
+		if k.inTree(e.name) { // the tree's node may be of the other kind, which the pattern may not exclude
+			im.markIncomplete(item.path)
 		}
 		return nil, nil
 	}
@@ -152,7 +153,7 @@ func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *lis
 		return nil, nil
 	}
 	if e.err != nil {
-		im.unreadable(item.path, e.err)
+		im.reportUnreadable(item.path, e.err)
 		return nil, nil
 	}
 	mode := e.stat.Mode
@@ -163,7 +164,7 @@ func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *lis
 		im.skip(item.path, errors.New("is left over from an interrupted export or get, and is not imported"))
 		return nil, nil
 	case mode.IsRegular(), mode.Type() == fs.ModeSymlink && im.links:
-		if k.unchanged(e) {
+		if k.isUnchanged(e) {
 			im.Update(func(r *transfer.Report) { r.Bytes += e.stat.Size; r.Files++; r.Unchanged++ })
 			return nil, nil
 		}
@@ -180,10 +181,10 @@ func (im *importer) found(ctx context.Context, in *pending, k *knowledge, e *lis
 }
 
 // foundDirectory sends a directory to the batcher, unless it is known to be unchanged.
-func (im *importer) foundDirectory(ctx context.Context, in *pending, k *knowledge, item *Item) (*pending, error) {
-	below := &pending{path: item.path, hasIndexes: im.isIndexDir(item.path), device: in.device}
+func (im *importer) foundDirectory(ctx context.Context, in *pendingDirectory, k *knownDirectory, item *Item) (*pendingDirectory, error) {
+	below := &pendingDirectory{path: item.path, hasIndexes: im.isIndexDir(item.path), device: in.device}
 	if below.hasIndexes {
-		item.stat.MTime = time.Time{} // every import changes it
+		item.stat.MTime = time.Time{} // every import changes the time of the indexes' directory
 	}
 	p := im.sources.at(item.path)
 	if p != nil && p.source != nil {
@@ -191,7 +192,7 @@ func (im *importer) foundDirectory(ctx context.Context, in *pending, k *knowledg
 	}
 	mountPoint := im.o.OneDevice && item.stat.Device != below.device
 	if p != nil {
-		leftOut := im.sources.outside(item.path) || im.excluded(item.path, true)
+		leftOut := im.sources.isOutside(item.path) || im.excluded(item.path, true)
 		below.partial = leftOut || p.isLevel() && (p.ofDrive || in.partial || in.cache || mountPoint)
 		item.given = p.source != nil || in.partial
 		item.Replace = item.Replace && !below.partial
@@ -201,24 +202,24 @@ func (im *importer) foundDirectory(ctx context.Context, in *pending, k *knowledg
 	}
 	if mountPoint && p == nil {
 		im.Exclude()
-		return nil, nil // it is left empty
+		return nil, nil // a mount point is imported as an empty directory
 	}
 	return below, nil
 }
 
 // sendDirectory finds a directory in the tree, and sends it to the batcher if it may differ.
-func (im *importer) sendDirectory(ctx context.Context, k *knowledge, item *Item, below *pending) error {
+func (im *importer) sendDirectory(ctx context.Context, k *knownDirectory, item *Item, below *pendingDirectory) error {
 	var same bool
 	var err error
-	if below.entity, below.there, below.fresh, same, err = k.directory(ctx, item); err != nil {
+	if below.entity, below.exists, below.fresh, same, err = k.directory(ctx, item); err != nil {
 		return err
 	}
-	if same || below.there && below.partial && item.stat.MTime.IsZero() {
+	if same || below.exists && below.partial && item.stat.MTime.IsZero() {
 		below.dir = &Directory{Entity: below.entity}
 		im.countDirectory(item)
 		return nil
 	}
-	if below.there && below.partial {
+	if below.exists && below.partial {
 		if err := im.postponeTime(ctx, item, below.entity); err != nil {
 			return err
 		}

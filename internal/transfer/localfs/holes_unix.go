@@ -23,7 +23,7 @@ type HolesReader struct {
 	Found     bool // there was a hole
 }
 
-// holesFile is an *os.File.
+// holesFile has the methods of *os.File that a HolesReader needs.
 type holesFile interface {
 	io.ReaderAt
 	io.Seeker
@@ -57,7 +57,7 @@ func (r *HolesReader) Read(p []byte) (int, error) {
 // next finds the next piece of data, or the end of the file.
 func (r *HolesReader) next() error {
 	data, err := r.File.Seek(r.at, unix.SEEK_DATA)
-	if errors.Is(err, unix.ENXIO) { // none follows
+	if errors.Is(err, unix.ENXIO) { // no more data follows
 		info, err := r.File.Stat()
 		if err != nil {
 			return err
@@ -70,7 +70,7 @@ func (r *HolesReader) next() error {
 	}
 	if err != nil {
 		r.data, r.end = r.at, math.MaxInt64
-		return nil // it knows of no holes
+		return nil // the file system cannot report holes
 	}
 	end, err := r.File.Seek(data, unix.SEEK_HOLE)
 	if err != nil {
@@ -80,7 +80,7 @@ func (r *HolesReader) next() error {
 	return nil
 }
 
-// Rewind begins again.
+// Rewind makes the next Read begin at the start of the file.
 func (r *HolesReader) Rewind() { *r = HolesReader{File: r.File} }
 
 // HasHoles reports whether a file takes up less than its size, so that looking

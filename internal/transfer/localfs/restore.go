@@ -29,7 +29,7 @@ func (r *Restorer) Restore(file *os.File, chmod bool, mode fs.FileMode, kept *at
 		}
 		mode |= special
 	}
-	// Before the permissions, which may forbid it.
+	// Set the extended attributes before the permissions, which may forbid that.
 	if err := SetXattrs(file, kept.Xattrs); err != nil {
 		lost = errors.Join(lost, err)
 		if ReadACL(file) == nil {
@@ -55,11 +55,11 @@ func (r *Restorer) chown(chown func(uid, gid int) error, to *attributes.Owner) (
 	}
 	// The group alone may be allowed.
 	_ = chown(-1, gid)
-	return false, fmt.Errorf("its owner, user %d and group %d: %w", uid, gid, bare(err))
+	return false, fmt.Errorf("its owner, user %d and group %d: %w", uid, gid, withoutPath(err))
 }
 
-// bare removes the path from an error: it is a temporary one.
-func bare(err error) error {
+// withoutPath removes the path from an error, since it names only a temporary file.
+func withoutPath(err error) error {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return e.Err
 	}

@@ -26,7 +26,7 @@ func Save(root *os.Root, name string, old fs.FileInfo, kept *attributes.File, wr
 func (r *Restorer) Save(root *os.Root, name string, old fs.FileInfo, kept *attributes.File, sparse bool, write func(io.Writer) error) (err error) {
 	mode := NewMode(kept)
 	if old != nil {
-		mode = 0o600 // until it has the old one's owner and access list
+		mode = 0o600 // private until the file has the old one's owner and access list
 	}
 	file, temporary, err := createTemporary(root, WithoutACL(mode, kept))
 	if err != nil {
@@ -97,15 +97,15 @@ func createTemporary(root *os.Root, mode fs.FileMode) (*os.File, string, error) 
 			return nil, "", err
 		}
 		err = system.TryLock(file) // on a file system without locks, nobody removes leftovers
-		if errors.Is(err, system.ErrLocked) || err == nil && !lies(root, name) {
-			_ = file.Close() // another run just mistook it for a leftover
+		if errors.Is(err, system.ErrLocked) || err == nil && !exists(root, name) {
+			_ = file.Close() // another export just took the file for a leftover
 			continue
 		}
 		return file, name, nil
 	}
 }
 
-func lies(root *os.Root, name string) bool {
+func exists(root *os.Root, name string) bool {
 	_, err := root.Lstat(name)
 	return err == nil
 }

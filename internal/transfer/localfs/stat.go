@@ -50,14 +50,16 @@ func (s *Stat) Entry(name string, now time.Time) fileindex.Entry {
 	return e
 }
 
-// realCTime reports whether an equal change time means an unchanged file. One in whole
+// hasReliableCTime reports whether an equal change time means an unchanged file. One in whole
 // seconds was probably given to it by a program that builds images.
-func (s *Stat) realCTime() bool { return s.Exact && s.KeepsCTime && s.CTime%int64(time.Second) != 0 }
+func (s *Stat) hasReliableCTime() bool {
+	return s.Exact && s.KeepsCTime && s.CTime%int64(time.Second) != 0
+}
 
 // Unchanged reports whether a file is as an index says, so that it need not be
 // read.
 func (s *Stat) Unchanged(e *fileindex.Entry) bool {
-	if !s.realCTime() || e.Racy || e.Size != s.Size || e.CTime != s.CTime || e.Inode != s.Inode || e.MTime != s.MTime.UnixNano() {
+	if !s.hasReliableCTime() || e.Racy || e.Size != s.Size || e.CTime != s.CTime || e.Inode != s.Inode || e.MTime != s.MTime.UnixNano() {
 		return false
 	}
 	if e.Mode != attributes.ModeBits(s.Mode) {
@@ -76,7 +78,7 @@ func (s *Stat) Unchanged(e *fileindex.Entry) bool {
 // SameDirectory reports whether a directory has the permissions and the time that
 // an index knows.
 func (s *Stat) SameDirectory(e *fileindex.Entry) bool {
-	return s.realCTime() && s.Mode.IsDir() && e.Kind == fileindex.Directory && e.CTime == s.CTime && e.Mode == attributes.ModeBits(s.Mode) &&
+	return s.hasReliableCTime() && s.Mode.IsDir() && e.Kind == fileindex.Directory && e.CTime == s.CTime && e.Mode == attributes.ModeBits(s.Mode) &&
 		e.MTime == s.MTime.UnixNano()
 }
 

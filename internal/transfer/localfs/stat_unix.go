@@ -23,7 +23,7 @@ func StatOf(info fs.FileInfo) Stat {
 	if st, ok := info.Sys().(*syscall.Stat_t); ok {
 		s.Exact, s.CTime, s.Inode, s.Device = true, changeTime(st), st.Ino, uint64(st.Dev) //nolint:unconvert // differs by system
 		s.UID, s.GID = st.Uid, st.Gid
-		s.links, s.blocks = uint64(st.Nlink), int64(st.Blocks) //nolint:unconvert // as above
+		s.links, s.blocks = uint64(st.Nlink), int64(st.Blocks) //nolint:unconvert // the types differ by system
 	}
 	return s
 }
@@ -45,7 +45,7 @@ func StatIn(dir *os.File, name string) (s Stat, err error) {
 		Mode: attributes.FileMode(mode), Size: st.Size, MTime: time.Unix(st.Mtim.Unix()),
 		Exact: true, CTime: st.Ctim.Nano(), Inode: st.Ino, Device: uint64(st.Dev), //nolint:unconvert // differs by system
 		UID: st.Uid, GID: st.Gid,
-		links: uint64(st.Nlink), blocks: int64(st.Blocks), //nolint:unconvert // as above
+		links: uint64(st.Nlink), blocks: int64(st.Blocks), //nolint:unconvert // the types differ by system
 	}
 	for _, kind := range [...]struct {
 		bits uint32

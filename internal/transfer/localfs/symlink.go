@@ -60,7 +60,7 @@ func (r *Restorer) MakeLink(root *os.Root, name, target string, kept *attributes
 			err = root.Rename(temporary, name)
 		}
 		if errors.Is(err, fs.ErrNotExist) && try < tries {
-			continue // another export took it for a leftover
+			continue // another export took the temporary link for a leftover
 		}
 		if err != nil {
 			return errors.Join(err, root.Remove(temporary))

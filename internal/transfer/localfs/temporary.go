@@ -17,21 +17,21 @@ import (
 // temporaryPrefix begins the names of files that are being written.
 const temporaryPrefix = ".stardust-export-"
 
-// TemporaryName returns a new name of that kind. It is short, since the final one
-// may be as long as a name can be.
+// TemporaryName returns a new name for a temporary file. It is short, since the final one may be as long as a name
+// can be.
 func TemporaryName() string {
 	var unique [8]byte
 	_, _ = rand.Read(unique[:]) // never fails
 	return fmt.Sprintf("%s%x", temporaryPrefix, unique)
 }
 
-// namesRead is how many names of a directory are read at a time.
-const namesRead = 1024
+// namesPerRead is how many names of a directory are read at a time.
+const namesPerRead = 1024
 
 // IsTemporary reports whether a name is one that exports and gets write under,
 // or that earlier versions did.
 func IsTemporary(name string) bool {
-	// Few names get as far as the expression.
+	// The prefix keeps most names from the slow regular expression.
 	return strings.HasPrefix(name, ".stardust-") && regexp.MustCompile(
 		`^\.stardust-(export-([0-9a-f]{16}|\d+-\d+)|get-\d+)$`).MatchString(name)
 }
@@ -46,7 +46,7 @@ func RemoveTemporaries(root *os.Root) error {
 	defer func() { _ = dir.Close() }() // only read from
 	var errs []error
 	for {
-		names, err := dir.Readdirnames(namesRead)
+		names, err := dir.Readdirnames(namesPerRead)
 		for _, name := range names {
 			if IsTemporary(name) {
 				errs = append(errs, removeLeftover(root, name))
@@ -65,14 +65,14 @@ func RemoveTemporaries(root *os.Root) error {
 func removeLeftover(root *os.Root, name string) error {
 	info, err := root.Lstat(name)
 	if err == nil && info.Mode().Type() == fs.ModeSymlink {
-		return removeIfOurs(root, name) // it cannot be locked; whoever was about to rename it makes another
+		return removeIfOurs(root, name) // a link cannot be locked; an export that was about to rename it makes another
 	}
 	if err != nil || !system.IsRegular(info) {
 		return nil // gone meanwhile, or not ours
 	}
 	file, err := OpenRegular(root, name, info)
 	if err != nil {
-		return nil // another user's, who will remove it, or gone
+		return nil // the file is gone, or is another user's to remove
 	}
 	defer func() { _ = file.Close() }() // nothing was written
 	if system.TryLock(file) != nil {

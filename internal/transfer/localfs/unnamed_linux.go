@@ -17,7 +17,7 @@ func CreateUnnamed(dir *os.File, mode os.FileMode) (*os.File, error) {
 	return os.NewFile(uintptr(fd), dir.Name()), nil
 }
 
-// NameUnnamed gives such a file its time, unless that is zero, and then a name that nothing has.
+// NameUnnamed gives a file from CreateUnnamed its time, unless that is zero, and then a name that nothing has.
 func NameUnnamed(file, dir *os.File, name string, when time.Time) error {
 	fd, in := int(file.Fd()), int(dir.Fd())
 	if !when.IsZero() {
@@ -32,6 +32,6 @@ func NameUnnamed(file, dir *os.File, name string, when time.Time) error {
 	if unix.Linkat(fd, "", in, name, unix.AT_EMPTY_PATH) == nil {
 		return nil
 	}
-	// Before Linux 6.10 that takes a privilege.
+	// Before Linux 6.10, AT_EMPTY_PATH needs a privilege.
 	return unix.Linkat(unix.AT_FDCWD, "/proc/self/fd/"+strconv.Itoa(fd), in, name, unix.AT_SYMLINK_FOLLOW)
 }

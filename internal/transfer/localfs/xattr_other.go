@@ -24,7 +24,7 @@ func SetXattrs(_ *os.File, xattrs map[string][]byte) error {
 // ReadLinkXattrs keeps none here.
 func ReadLinkXattrs(*os.File, string, func(string) bool) (map[string][]byte, error) { return nil, nil }
 
-// setLinkXattrs sets none here.
+// setLinkXattrs fails for any extended attribute, since this platform has none.
 func setLinkXattrs(_ *os.Root, _ string, xattrs map[string][]byte) error {
 	return SetXattrs(nil, xattrs)
 }

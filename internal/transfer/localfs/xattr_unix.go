@@ -69,7 +69,7 @@ func collectXattrs(listAll func([]byte) (int, error), get func(string, []byte) (
 
 // ReadACL returns the access list of an open file, or nil.
 func ReadACL(file *os.File) []byte {
-	acl, _ := readAll(func(to []byte) (int, error) { return unix.Fgetxattr(int(file.Fd()), attributes.XattrACL, to) }) // most have none
+	acl, _ := readAll(func(to []byte) (int, error) { return unix.Fgetxattr(int(file.Fd()), attributes.XattrACL, to) }) // most files have no access list
 	return acl
 }
 

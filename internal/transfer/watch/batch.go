@@ -19,18 +19,18 @@ type Batch struct {
 // everything.
 const maxPaths = 64 << 10
 
-// pending gathers a batch.
-type pending struct {
+// pendingBatch collects the changed paths for the next batch.
+type pendingBatch struct {
 	all   bool
 	paths map[string]bool
 	// first and last are when the oldest and the newest change was seen.
 	first, last time.Time
 }
 
-func (p *pending) empty() bool { return !p.all && len(p.paths) == 0 }
+func (p *pendingBatch) empty() bool { return !p.all && len(p.paths) == 0 }
 
 // add notes a change at a path.
-func (p *pending) add(path string, now time.Time) {
+func (p *pendingBatch) add(path string, now time.Time) {
 	p.seen(now)
 	if p.all {
 		return
@@ -44,12 +44,12 @@ func (p *pending) add(path string, now time.Time) {
 }
 
 // addAll notes that anything may have changed.
-func (p *pending) addAll(now time.Time) {
+func (p *pendingBatch) addAll(now time.Time) {
 	p.seen(now)
 	p.all, p.paths = true, nil
 }
 
-func (p *pending) seen(now time.Time) {
+func (p *pendingBatch) seen(now time.Time) {
 	if p.empty() {
 		p.first = now
 	}
@@ -57,7 +57,7 @@ func (p *pending) seen(now time.Time) {
 }
 
 // due returns when the batch is complete.
-func (p *pending) due(quiet, most time.Duration) time.Time {
+func (p *pendingBatch) due(quiet, most time.Duration) time.Time {
 	calm, late := p.last.Add(quiet), p.first.Add(most)
 	if late.Before(calm) {
 		return late
@@ -66,8 +66,8 @@ func (p *pending) due(quiet, most time.Duration) time.Time {
 }
 
 // take returns the batch and begins the next one.
-func (p *pending) take() Batch {
-	if p.hasTwins() {
+func (p *pendingBatch) take() Batch {
+	if p.hasCaseVariants() {
 		p.addAll(p.last)
 	}
 	b := Batch{All: p.all}
@@ -75,13 +75,13 @@ func (p *pending) take() Batch {
 		b.Paths = append(b.Paths, path)
 	}
 	slices.Sort(b.Paths)
-	*p = pending{}
+	*p = pendingBatch{}
 	return b
 }
 
-// hasTwins reports whether two paths differ only in case, as after a rename of a to A. A disk that
+// hasCaseVariants reports whether two paths differ only in case, as after a rename of a to A. A disk that
 // ignores case still finds the old path, so only a listing shows that it is gone.
-func (p *pending) hasTwins() bool {
+func (p *pendingBatch) hasCaseVariants() bool {
 	folded := make(map[string]bool, len(p.paths))
 	for path := range p.paths {
 		folded[strings.ToUpper(path)] = true

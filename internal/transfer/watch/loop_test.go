@@ -197,7 +197,7 @@ func TestErrorsEndTheWatch(t *testing.T) {
 }
 
 func TestManyPathsAreEverything(t *testing.T) {
-	var p pending
+	var p pendingBatch
 	for i := range maxPaths + 1 {
 		p.add(fmt.Sprint(i), time.Time{})
 	}
@@ -257,7 +257,7 @@ func TestARescanComesWithoutAnyEvent(t *testing.T) {
 
 func TestARenameOfCaseLooksAtEverything(t *testing.T) {
 	for to, want := range map[string]bool{"d/A": true, "d/b": false} {
-		var p pending
+		var p pendingBatch
 		p.add("d/a", time.Time{})
 		p.add(to, time.Time{})
 		got := p.take()

@@ -13,7 +13,7 @@ type marker struct {
 	path        string
 }
 
-// newMarker returns nil where there can be none.
+// newMarker returns a marker, or nil if no pipe can be made.
 func newMarker() *marker {
 	read, write, err := os.Pipe()
 	if err != nil {
@@ -27,4 +27,4 @@ func (m *marker) touch() error {
 	return err
 }
 
-func (m *marker) close() { _ = errors.Join(m.read.Close(), m.write.Close()) } // nobody reads it
+func (m *marker) close() { _ = errors.Join(m.read.Close(), m.write.Close()) } // the pipe holds no data that matters

@@ -2,7 +2,7 @@
 
 package watch
 
-// marker does not exist here.
+// marker is a stub: only Linux can watch a pipe.
 type marker struct{ path string }
 
 func newMarker() *marker { return nil }

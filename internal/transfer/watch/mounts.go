@@ -10,7 +10,7 @@ import (
 // mounts are the file systems that are mounted beneath a directory. Only Linux tells.
 type mounts struct {
 	prefix string          // the directory, without links and with a slash at its end
-	known  map[string]bool // by number, device and place
+	known  map[string]bool // the mounts seen so far, by number, device and mount point
 }
 
 func newMounts(dir string) *mounts {

@@ -23,14 +23,14 @@ var errGone = errors.New("the directory that is watched was moved, removed or un
 type tree struct {
 	dir  string
 	skip func(path string, directory bool) bool
-	top  fs.FileInfo // of dir
+	top  fs.FileInfo // the status of dir when watching began
 
 	watcher     *fsnotify.Watcher // nil when nothing is watched
-	marker      *marker           // nil where there is none
+	marker      *marker           // nil on systems without markers
 	out         chan change
 	stop        chan struct{}
 	pumps       sync.WaitGroup
-	directories map[string]bool // those that are watched, "." for dir
+	directories map[string]bool // the watched directories; "." is dir
 }
 
 // newTree watches a directory and all beneath it.
@@ -109,7 +109,7 @@ func (t *tree) pump(w *fsnotify.Watcher, known *mounts, stop <-chan struct{}) {
 			send(change{path: path, kind: appeared})
 		}
 	}
-	look := time.NewTicker(unmountLook)
+	look := time.NewTicker(unmountPoll)
 	defer look.Stop()
 	for {
 		select {
@@ -129,14 +129,14 @@ func (t *tree) pump(w *fsnotify.Watcher, known *mounts, stop <-chan struct{}) {
 	}
 }
 
-// unmountLook is how often to see whether the directory is still watched: when its disk is
+// unmountPoll is how often to see whether the directory is still watched: when its disk is
 // unmounted, the watcher drops it without a word.
-const unmountLook = 3 * time.Second
+const unmountPoll = 3 * time.Second
 
 // pumpErrors passes errors on at once, since the watcher waits until they are read.
 func (t *tree) pumpErrors(w *fsnotify.Watcher, stop <-chan struct{}) {
 	var waiting *change
-	look := time.NewTicker(unmountLook)
+	look := time.NewTicker(unmountPoll)
 	defer look.Stop()
 	for {
 		var out chan<- change
@@ -159,7 +159,7 @@ func (t *tree) pumpErrors(w *fsnotify.Watcher, stop <-chan struct{}) {
 		case out <- next:
 			waiting = nil
 		case <-stop:
-			for range w.Errors { // until it is closed
+			for range w.Errors { // drain until the watcher closes the channel
 			}
 			return
 		}
@@ -206,7 +206,7 @@ func (t *tree) observe(c change) (matters bool, err error) {
 	if t.skip != nil && t.skip(c.path, directory) {
 		return false, nil
 	}
-	if (c.kind == appeared || !known) && err == nil && directory { // it may have become readable
+	if (c.kind == appeared || !known) && err == nil && directory { // the directory may have become readable
 		return true, t.add(c.path)
 	}
 	return c.path != "." || c.kind != changed, nil
@@ -221,10 +221,10 @@ func (t *tree) add(path string) error {
 		stack = stack[:len(stack)-1]
 		err := t.watcher.Add(t.path(at))
 		if errors.Is(err, fs.ErrNotExist) && at != "." {
-			continue // its removal arrives as the next change
+			continue // the directory's removal arrives as the next change
 		}
 		if errors.Is(err, fs.ErrPermission) && at != "." {
-			continue // reading it will also fail, and be reported
+			continue // importing the directory will also fail, and be reported
 		}
 		if err != nil {
 			return limit(t.path(at), err)

@@ -98,7 +98,7 @@ type loop struct {
 	tree    watched
 	handle  Func
 
-	next  pending
+	next  pendingBatch
 	stale bool // not everything is watched: renew first
 	begun bool // a batch was handed over
 	ready bool // and one was stored
