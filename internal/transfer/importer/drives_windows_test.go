@@ -58,13 +58,13 @@ func TestADriveIsAddedToAPathOnlyWhereItMustBe(t *testing.T) {
 
 func TestAJobOfMoreSourcesThanARunRecordsKeepsItsPaths(t *testing.T) {
 	var locals []string
-	for i := range maxRecorded {
+	for i := range maxRecordedSources {
 		locals = append(locals, fmt.Sprint(`C:\homes\`, i))
 	}
 	past := pastOf(strings.Join(locals, " ") + " > /pc/data /pc/homes")
 	sources, _ := Under("pc", append(locals, `D:\data`))
 	LayOutDrives(sources, past)
-	if sources[maxRecorded].Path != "/pc/data" {
-		t.Errorf("the last source has moved to %s", sources[maxRecorded].Path)
+	if sources[maxRecordedSources].Path != "/pc/data" {
+		t.Errorf("the last source has moved to %s", sources[maxRecordedSources].Path)
 	}
 }

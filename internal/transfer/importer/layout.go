@@ -225,7 +225,7 @@ func (im *importer) visitLayoutNodes(ctx context.Context, in *pendingDirectory, 
 	return below, nil
 }
 
-// statLayoutNode returns the status of a source or level. Unlike look, it also checks whether the file system keeps
+// statLayoutNode returns the status of a source or level. Unlike statPath, it also checks whether the file system keeps
 // change times, since each source or level may lie on a file system of its own.
 func (im *importer) statLayoutNode(path string) (localfs.Stat, error) {
 	s, err := im.statPath(path)
