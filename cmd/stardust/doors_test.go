@@ -103,7 +103,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 			File: root + "internal/storage/container/pins.go", Right: "_ = c.locks.Set(at, false)", Wrong: "",
 		},
 		"a link keeps nothing": {
-			File: root + "gateway/server/link.go", Right: "link.At != 0 && !fate.gone", Wrong: "false && !fate.gone",
+			File: root + "gateway/server/link.go", Right: "link.At != 0 && !state.gone", Wrong: "false && !state.gone",
 		},
 		"the state shared with a replica goes": {
 			File: root + "internal/db/engine/pins.go", Right: "if !detached.includes(b) {", Wrong: "if false {",

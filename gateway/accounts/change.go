@@ -28,7 +28,7 @@ func (f *File) change(edit func(*content) error) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.Close() }() // and the lock is gone
+	defer func() { _ = lock.Close() }() // closing releases the lock
 	if err := system.Lock(lock); err != nil {
 		return fmt.Errorf("%s: %w", lock.Name(), err)
 	}

@@ -82,7 +82,7 @@ func (f *File) read() error {
 	if err != nil {
 		return err
 	}
-	if info.Mode().Perm()&0o077 != 0 && !system.Windows { // where the mode says nothing of who may read
+	if info.Mode().Perm()&0o077 != 0 && !system.Windows { // on Windows the mode does not say who may read
 		return fmt.Errorf("%s: others may read it, and it holds secrets: chmod 600 it", f.path)
 	}
 	text, err := os.ReadFile(f.path)
@@ -120,11 +120,11 @@ func (f *File) Refresh() {
 	f.reread()
 }
 
-// reread is Refresh while f.mu is held.
+// reread reads the file again if it has changed. The caller holds f.mu.
 func (f *File) reread() {
 	info, err := os.Stat(f.path)
 	if err == nil && (f.info == nil || !os.SameFile(info, f.info) || !info.ModTime().Equal(f.info.ModTime()) || info.Size() != f.info.Size()) {
-		_ = f.read() // an editor may be writing it: try again in a second
+		_ = f.read() // an editor may be writing the file: try again in a second
 	}
 }
 

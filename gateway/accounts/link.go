@@ -43,7 +43,7 @@ func (l *Link) MadeBy(g *grant.Grant) bool {
 // storedLink is a link in the file.
 type storedLink struct {
 	Link
-	SHA256 string `json:"sha256"` // of its text, in hexadecimal digits
+	SHA256 string `json:"sha256"` // the digest of the link's text, in hexadecimal digits
 }
 
 var (
@@ -73,7 +73,7 @@ func (f *File) AddLink(l *Link) (text string, err error) {
 			c.Links = slices.DeleteFunc(c.Links, func(old storedLink) bool { return old.Ended })
 		}
 		switch {
-		case !c.backs(l):
+		case !c.makerMayRead(l):
 			return ErrLink
 		case l.Maker != "" && c.countLinksBy(l) >= MaxLinks:
 			return ErrTooManyLinks
@@ -104,7 +104,7 @@ func (f *File) AllLinks(now time.Time) []Link {
 	c := f.current(now)
 	var links []Link
 	for i := range c.Links {
-		if l := &c.Links[i].Link; now.Before(l.Expires) && c.backs(l) {
+		if l := &c.Links[i].Link; now.Before(l.Expires) && c.makerMayRead(l) {
 			links = append(links, *l)
 		}
 	}
@@ -121,7 +121,7 @@ func (f *File) CheckLink(text, database string, now time.Time) (*Link, error) {
 			l = new(c.Links[i].Link)
 		}
 	}
-	if l == nil || l.Ended || l.Database != database || !now.Before(l.Expires) || !c.backs(l) {
+	if l == nil || l.Ended || l.Database != database || !now.Before(l.Expires) || !c.makerMayRead(l) {
 		return nil, ErrLink
 	}
 	return l, nil
@@ -188,8 +188,8 @@ func (f *File) Revoke() error {
 	})
 }
 
-// backs reports whether a link's maker still exists and may read what it shows.
-func (c *content) backs(l *Link) bool {
+// makerMayRead reports whether a link's maker still exists and may read what it shows.
+func (c *content) makerMayRead(l *Link) bool {
 	reads := func(g *grant.Grant) bool {
 		_, inside := g.Relative(l.Root)
 		return l.MadeBy(g) && inside
@@ -199,9 +199,9 @@ func (c *content) backs(l *Link) bool {
 		slices.ContainsFunc(c.Tokens, func(t Token) bool { return t.Name == l.Maker && reads(t.grant()) })
 }
 
-// endOrphanedLinks follows the loss of an account or of a part of its root. Its links must
-// not come back with a new account of its name, and any signed link may be its.
+// endOrphanedLinks ends the links of an account that was removed or restricted, so that they do not come back with a
+// new account of that name. Signed links end too, since their makers are unknown.
 func (c *content) endOrphanedLinks() {
-	c.Links = slices.DeleteFunc(c.Links, func(s storedLink) bool { return !c.backs(&s.Link) })
+	c.Links = slices.DeleteFunc(c.Links, func(s storedLink) bool { return !c.makerMayRead(&s.Link) })
 	c.LinkKey, c.Revoked = nil, nil
 }

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	rememberFor   = 5 * time.Minute
-	maxRemembered = 1024
+	passwordCacheTime = 5 * time.Minute
+	maxRemembered     = 1024
 	// parallelHashes bounds the memory and processor time that strangers can use
 	// by trying passwords.
 	parallelHashes = 2
@@ -71,7 +71,7 @@ func (l *Logins) Check(ctx context.Context, name, password string, now time.Time
 	if len(l.remembered) >= maxRemembered {
 		clear(l.remembered)
 	}
-	l.remembered[id] = now.Add(rememberFor)
+	l.remembered[id] = now.Add(passwordCacheTime)
 	return u.grant(), nil
 }
 

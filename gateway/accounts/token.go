@@ -52,7 +52,7 @@ func (f *File) RemoveToken(name string) error {
 
 // CheckToken returns the grant of the token with this secret, or nil if there is none.
 func (f *File) CheckToken(secret string, now time.Time) *grant.Grant {
-	want := digest(secret) // of 128 random bits: a plain digest and comparison leak nothing
+	want := digest(secret) // the secret has 128 random bits, so a plain digest and comparison leak nothing
 	for _, t := range f.current(now).Tokens {
 		if t.SHA256 == want {
 			return t.grant()

@@ -18,7 +18,7 @@ import (
 // A long body arrives intact, even in odd-sized pieces. If the body fails or ends early, or
 // the client disconnects, the result is an error along with what was already sent.
 func TestALongBodyIsSentWhileItIsRead(t *testing.T) {
-	content := noise.Bytes(1, aheadLeast+12345)
+	content := noise.Bytes(1, minReadAheadSize+12345)
 	failed := errors.New("failed")
 	for what, c := range map[string]struct {
 		body io.Reader
@@ -32,7 +32,7 @@ func TestALongBodyIsSentWhileItIsRead(t *testing.T) {
 		"failing":       {io.MultiReader(bytes.NewReader(content[:aheadBuffer]), iotest.ErrReader(failed)), aheadBuffer, failed},
 	} {
 		recorder := httptest.NewRecorder()
-		w := &response{w: recorder, timeout: -1, ahead: &aheadMemory{}}
+		w := &response{w: recorder, timeout: -1, ahead: &readAheadPool{}}
 		err := w.send(c.body, int64(len(content)))
 		if !errors.Is(err, c.err) || c.err == nil && err != nil {
 			t.Errorf("%s: %v", what, err)
@@ -41,7 +41,7 @@ func TestALongBodyIsSentWhileItIsRead(t *testing.T) {
 			t.Errorf("%s: %d bytes, sent %d", what, len(got), w.sent)
 		}
 	}
-	w := &response{w: gone{httptest.NewRecorder()}, timeout: -1, ahead: &aheadMemory{}}
+	w := &response{w: gone{httptest.NewRecorder()}, timeout: -1, ahead: &readAheadPool{}}
 	if err := w.send(bytes.NewReader(content), int64(len(content))); !errors.Is(err, io.ErrClosedPipe) || w.sent != 10 {
 		t.Errorf("a client that went away: %v, sent %d", err, w.sent)
 	}
@@ -54,7 +54,7 @@ func (gone) Write([]byte) (int, error) { return 10, io.ErrClosedPipe }
 
 func TestStalledClientsHoldBoundedMemoryAndAllAreServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		content := noise.Bytes(1, aheadLeast)
+		content := noise.Bytes(1, minReadAheadSize)
 		h, err := NewHandler(memory.New(nil), Options{Bucket: "bucket", Anonymous: true})
 		if err != nil {
 			t.Fatal(err)
@@ -62,13 +62,13 @@ func TestStalledClientsHoldBoundedMemoryAndAllAreServed(t *testing.T) {
 		for range 2 { // the second wave finds the buffers given back
 			resume := make(chan struct{})
 			var clients sync.WaitGroup
-			bodies := make([]*bytes.Reader, aheadBodies+3)
+			bodies := make([]*bytes.Reader, maxReadAheadBodies+3)
 			for i := range bodies {
 				bodies[i] = bytes.NewReader(content)
 				clients.Go(func() {
 					client := &stalled{httptest.NewRecorder(), resume, content}
 					w := &response{w: client, timeout: -1, buffers: &h.buffers, ahead: &h.ahead}
-					if err := w.send(bodies[i], aheadLeast); err != nil || len(client.wants) > 0 {
+					if err := w.send(bodies[i], minReadAheadSize); err != nil || len(client.wants) > 0 {
 						t.Errorf("%d bytes before the end: %v", len(client.wants), err)
 					}
 				})
@@ -78,7 +78,7 @@ func TestStalledClientsHoldBoundedMemoryAndAllAreServed(t *testing.T) {
 			for _, body := range bodies {
 				held += len(content) - body.Len()
 			}
-			if want := aheadBodies*aheadDepth*aheadBuffer + 3*copyBufferSize; held != want {
+			if want := maxReadAheadBodies*aheadDepth*aheadBuffer + 3*copyBufferSize; held != want {
 				t.Errorf("%d bytes were read and not sent, want %d", held, want)
 			}
 			close(resume)
@@ -107,8 +107,8 @@ func (s *stalled) Write(p []byte) (int, error) {
 func TestABodyThatFailsItsChecksumIsNotCompleted(t *testing.T) {
 	wrong := errors.New("wrong checksum")
 	buffers := &sync.Pool{New: func() any { return new(make([]byte, copyBufferSize)) }}
-	for _, size := range []int64{1000, aheadLeast} {
-		w := &response{w: httptest.NewRecorder(), timeout: -1, buffers: buffers, ahead: &aheadMemory{}}
+	for _, size := range []int64{1000, minReadAheadSize} {
+		w := &response{w: httptest.NewRecorder(), timeout: -1, buffers: buffers, ahead: &readAheadPool{}}
 		body := iotest.DataErrReader(io.MultiReader(bytes.NewReader(make([]byte, size)), iotest.ErrReader(wrong)))
 		if err := w.send(body, size); !errors.Is(err, wrong) || w.sent == size {
 			t.Errorf("%d of %d bytes were sent: %v", w.sent, size, err)

@@ -42,15 +42,15 @@ func (q *request) givenAttributes() (objectstore.Attributes, error) {
 		return a, err
 	}
 	if q.upstream() != nil {
-		return a, nil // the bucket keeps the rest
+		return a, nil // an upstream bucket stores the other attributes itself
 	}
-	reserve(&a, reservedExpires, q.r.Header.Get("Expires"))
+	setReserved(&a, reservedExpires, q.r.Header.Get("Expires"))
 	class := q.header("X-Amz-Storage-Class")
 	switch class {
 	case "", defaultStorageClass:
 	case "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER",
 		"DEEP_ARCHIVE", "OUTPOSTS", "GLACIER_IR", "SNOW", "EXPRESS_ONEZONE":
-		reserve(&a, reservedClass, class)
+		setReserved(&a, reservedClass, class)
 	default:
 		return a, s3err.StorageClassInvalid.New()
 	}
@@ -58,7 +58,7 @@ func (q *request) givenAttributes() (objectstore.Attributes, error) {
 	if redirect != "" && !strings.HasPrefix(redirect, "/") && !strings.HasPrefix(redirect, "http://") && !strings.HasPrefix(redirect, "https://") {
 		return a, s3err.RedirectInvalid.New()
 	}
-	reserve(&a, reservedRedirect, redirect)
+	setReserved(&a, reservedRedirect, redirect)
 	return a, nil
 }
 
@@ -98,8 +98,8 @@ func (q *request) userMetadata() (map[string]string, error) {
 	return metadata, nil
 }
 
-// reserve keeps a value under a reserved key, unless it is empty.
-func reserve(a *objectstore.Attributes, key, value string) {
+// setReserved stores a value in an object's metadata under a reserved key, unless the value is empty.
+func setReserved(a *objectstore.Attributes, key, value string) {
 	if value == "" {
 		return
 	}
@@ -114,7 +114,7 @@ func reserve(a *objectstore.Attributes, key, value string) {
 // buffered.
 func reserveChecksum(a *objectstore.Attributes, d checksum.Declared) {
 	if d.Value != "" {
-		reserve(a, reservedChecksum, objectSum{checksum: d.Algorithm, value: d.Value}.text())
+		setReserved(a, reservedChecksum, objectSum{checksum: d.Algorithm, value: d.Value}.text())
 	}
 }
 
@@ -181,9 +181,9 @@ func setObjectHeaders(h http.Header, meta objectstore.ObjectMeta, a objectstore.
 	}
 }
 
-// refuseAlways refuses headers that no operation on an object may ignore: a client's own key
+// refuseUnsafeHeaders refuses headers that no operation on an object may ignore: a client's own key
 // for encryption, and an offset, with which a piece would replace the whole.
-func (q *request) refuseAlways() error {
+func (q *request) refuseUnsafeHeaders() error {
 	for _, name := range [...]string{
 		"X-Amz-Server-Side-Encryption-Customer-Algorithm", "X-Amz-Server-Side-Encryption-Customer-Key",
 		"X-Amz-Copy-Source-Server-Side-Encryption-Customer-Key", "X-Amz-Write-Offset-Bytes", "Content-Range",
@@ -228,7 +228,7 @@ func (x *exchange) refuseUnsupported() error {
 	return s3err.LockNotConfigured.New()
 }
 
-// checksumOf returns a checksum as documents have it.
+// checksumOf returns a checksum in the form of S3's XML documents.
 func checksumOf(c checksum.Algorithm, value string) document.Checksum {
 	return document.Checksum{Value: document.NewElement(c.Element(), value), Kind: kindOf(value)}
 }

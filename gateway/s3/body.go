@@ -19,15 +19,15 @@ func (x *exchange) openPayload(limit int64) (*auth.Payload, error) {
 	return x.openPayloadWith(limit, x.lookup)
 }
 
-// openPayloadWith is openPayload with checksum headers taken from lookup.
+// openPayloadWith prepares the request's body, of at most limit bytes, with the checksum headers that lookup returns.
 func (x *exchange) openPayloadWith(limit int64, lookup func(string) (string, bool)) (*auth.Payload, error) {
 	return x.openBody(limit, lookup, true)
 }
 
-// openBody is openPayloadWith, which always needs the body's length. A caller that does not, must enforce the limit
-// if the payload's size is negative.
+// openBody prepares the request's body. Unless needsLength is true, it accepts a body of unknown length: the
+// payload's size is then negative, and the caller must enforce the limit.
 func (x *exchange) openBody(limit int64, lookup func(string) (string, bool), needsLength bool) (*auth.Payload, error) {
-	p, err := x.identity.Payload(x.r, x.raw(), lookup)
+	p, err := x.identity.Payload(x.r, x.rawBody(), lookup)
 	if err != nil {
 		return nil, err
 	}
@@ -39,35 +39,34 @@ func (x *exchange) openBody(limit int64, lookup func(string) (string, bool), nee
 			With("ProposedSize", strconv.FormatInt(p.Size(), 10)).With("MaxSizeAllowed", strconv.FormatInt(limit, 10))
 	}
 	x.payload = p
-	if x.expectsNothing() {
+	if x.expectsContinueForEmptyBody() {
 		x.w.WriteHeader(http.StatusContinue)
 		x.continued = true
 	}
 	return p, nil
 }
 
-// raw returns the request's body as it comes; the client may not stall, or lose its right to
-// write.
-func (x *exchange) raw() io.Reader {
+// rawBody returns the request's undecoded body. Reading it fails if the client stalls, or loses its right to write.
+func (x *exchange) rawBody() io.Reader {
 	body := io.Reader(x.r.Body)
 	if x.options.StallTimeout > 0 {
 		body = &stallingBody{Reader: body, control: http.NewResponseController(x.w), limit: x.options.StallTimeout}
 	}
 	if x.options.Authorize != nil {
-		body = allowedBody{body, x}
+		body = revocableBody{body, x}
 	}
 	return body
 }
 
-// allowedBody fails once its sender may no longer write the object.
-type allowedBody struct {
+// revocableBody fails once its sender may no longer write the object.
+type revocableBody struct {
 	io.Reader
 	x *exchange
 }
 
-func (b allowedBody) Read(p []byte) (int, error) {
+func (b revocableBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
-	if b.x.key != "" { // a form names it later
+	if b.x.key != "" { // a form upload names its key later
 		if denied := b.x.allow(b.x.bucketName, b.x.key, true); denied != nil {
 			return 0, denied
 		}
@@ -75,11 +74,11 @@ func (b allowedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// expectsNothing reports whether the client waits for 100 Continue before it
+// expectsContinueForEmptyBody reports whether the client waits for 100 Continue before it
 // sends an empty body. net/http answers for others when they are read; S3
 // answers all, and without that botocore misreads the next answer on the
 // connection.
-func (x *exchange) expectsNothing() bool {
+func (x *exchange) expectsContinueForEmptyBody() bool {
 	return x.r.ContentLength == 0 && x.r.ProtoMajor == 1 && !x.continued &&
 		strings.EqualFold(x.r.Header.Get("Expect"), "100-continue")
 }
@@ -111,11 +110,10 @@ func (x *exchange) takeMemory(n int64) (release func(), err error) {
 	return func() { x.h.memory.Release(n) }, nil
 }
 
-// takeForDocument is takeMemory for a multiple of the size of the request's XML body, unless
-// that is small.
+// takeForDocument reserves memory for a multiple of the size of the request's XML body, unless that body is small.
 func (x *exchange) takeForDocument(times int64) (release func(), err error) {
 	size := x.payload.Size()
-	if size <= freeDocument {
+	if size <= maxUnreservedDocument {
 		return func() {}, nil
 	}
 	return x.takeMemory(min(times*size, x.options.MaxBufferedBytes))
@@ -128,7 +126,7 @@ func (x *exchange) takeForDocument(times int64) (release func(), err error) {
 func (x *exchange) readDocument(root string, required bool, child func(xmlChild) error) error {
 	lookup := x.lookup
 	if root == "CompleteMultipartUpload" {
-		// Its x-amz-checksum- headers are about the object.
+		// This request's x-amz-checksum- headers describe the object, not the body.
 		lookup = func(string) (string, bool) { return "", false }
 	}
 	p, err := x.openPayloadWith(maxDocument, lookup)
@@ -154,7 +152,7 @@ func (x *exchange) readDocument(root string, required bool, child func(xmlChild)
 	return parseErr
 }
 
-// stallingBody gives every read of a request's body the same time.
+// stallingBody fails a read of a request's body if the client sends nothing for too long.
 type stallingBody struct {
 	io.Reader
 	control *http.ResponseController

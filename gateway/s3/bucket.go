@@ -24,7 +24,7 @@ type bucket struct {
 	uploads objectstore.MultipartStore
 	created time.Time
 	dynamic bool // made by Options.CreateBucket
-	// elsewhere says that Options.OpenBucket opened it, so it may have disappeared.
+	// elsewhere says that Options.OpenBucket opened the bucket, so another program may have deleted it.
 	elsewhere bool
 }
 
@@ -186,11 +186,11 @@ func allDigitsAndDots(name string) bool {
 // maxBuckets is the maximum number of entries in a page of ListBuckets.
 const maxBuckets = 10000
 
-// buckets are the operations on buckets themselves.
-type buckets struct{ *exchange }
+// bucketOps are the operations on buckets themselves.
+type bucketOps struct{ *exchange }
 
 // list serves ListBuckets.
-func (x buckets) list() error {
+func (x bucketOps) list() error {
 	limit := maxBuckets
 	if value := x.query.Get("max-buckets"); value != "" {
 		n, err := strconv.Atoi(value)
@@ -199,7 +199,7 @@ func (x buckets) list() error {
 		}
 		limit = n
 	}
-	after := x.query.Get("continuation-token") // the name of the last one
+	after := x.query.Get("continuation-token") // the name of the previous page's last bucket
 	prefix := x.query.Get("prefix")
 	d := document.ListAllMyBucketsResult{Owner: document.NewOwner(x.owner()), Prefix: prefix}
 	count, last, truncated := 0, "", false
@@ -227,7 +227,7 @@ func (x buckets) list() error {
 
 // head serves HeadBucket. It asks the Store for its first object, so that a
 // bucket elsewhere that does not exist, or denies access, is not said to be there.
-func (x buckets) head() error {
+func (x bucketOps) head() error {
 	for _, err := range x.bucket.store.List(x.r.Context(), &objectstore.ListOptions{Extensions: x.extensions()}) {
 		if err != nil {
 			return err
@@ -241,8 +241,8 @@ func (x buckets) head() error {
 }
 
 // create serves CreateBucket.
-func (x buckets) create() error {
-	// Buckets that have such a name are served, but it is no host name.
+func (x bucketOps) create() error {
+	// An existing bucket with such a name is served, but none is created, since the name is no valid host name.
 	if strings.Contains(x.bucketName, ".-") || strings.Contains(x.bucketName, "-.") {
 		return s3err.InvalidBucketName.New().With("BucketName", x.bucketName)
 	}
@@ -272,8 +272,8 @@ func (x buckets) create() error {
 	defer x.h.creating.Unlock()
 	if exists, err := x.exists(); err != nil {
 		return err
-	} else if exists && x.options.Region == "us-east-1" && len(tags) == 0 { // as on S3, in this region alone; tags would not be set
-		x.created()
+	} else if exists && x.options.Region == "us-east-1" && len(tags) == 0 { // S3 lets a bucket be created again in this region alone; tags would be lost
+		x.writeCreated()
 		return nil
 	} else if exists {
 		return s3err.BucketOwned.New()
@@ -294,18 +294,18 @@ func (x buckets) create() error {
 	if err != nil {
 		return err
 	}
-	x.created()
+	x.writeCreated()
 	return nil
 }
 
-func (x buckets) created() {
+func (x bucketOps) writeCreated() {
 	x.w.Header().Set("Location", "/"+x.bucketName)
 	x.w.Header().Set("X-Amz-Bucket-Arn", "arn:aws:s3:::"+x.bucketName)
 	x.writeEmpty()
 }
 
 // exists reports whether there is a bucket of the request's name.
-func (x buckets) exists() (bool, error) {
+func (x bucketOps) exists() (bool, error) {
 	b, err := x.h.buckets.get(x.bucketName)
 	if err == nil && !b.elsewhere {
 		return true, nil
@@ -321,7 +321,7 @@ func (x buckets) exists() (bool, error) {
 }
 
 // readConfiguration reads the optional document of a new bucket. It checks the region, and fills tags.
-func (x buckets) readConfiguration(tags map[string]string) error {
+func (x bucketOps) readConfiguration(tags map[string]string) error {
 	if x.r.ContentLength == 0 {
 		return nil
 	}
@@ -341,7 +341,7 @@ func (x buckets) readConfiguration(tags map[string]string) error {
 }
 
 // delete serves DeleteBucket.
-func (x buckets) delete() error {
+func (x bucketOps) delete() error {
 	if !x.bucket.dynamic || x.options.DeleteBucket == nil {
 		return s3err.BucketDeletionDenied.New()
 	}

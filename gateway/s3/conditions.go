@@ -38,8 +38,8 @@ func sourceConditions(header func(string) string) conditions {
 	return c
 }
 
-// none reports whether there are no conditions.
-func (c conditions) none() bool {
+// isEmpty reports whether there are no conditions.
+func (c conditions) isEmpty() bool {
 	return !c.hasIfMatch && !c.hasIfNoneMatch && c.ifModifiedSince == "" && c.ifUnmodifiedSince == ""
 }
 
@@ -122,7 +122,8 @@ func parseDigits(s string) (int64, bool) {
 type putCondition struct {
 	mode    objectstore.PutMode
 	version objectstore.UpdateVersion
-	// narrowed says that the client asked for less: the object is to stay as it was found.
+	// narrowed says that the client's condition was checked here, and replaced by one that the object stays as it was
+	// found.
 	narrowed bool
 }
 

@@ -62,11 +62,11 @@ func (x *exchange) checkSource(source copySource) error {
 	return err
 }
 
-// copies make objects and parts from other objects.
-type copies struct{ *exchange }
+// copyOps serves CopyObject and UploadPartCopy.
+type copyOps struct{ *exchange }
 
 // source finds the object that the request copies from.
-func (x copies) source() (*bucket, objectstore.Path, *objectstore.GetOptions, error) {
+func (x copyOps) source() (*bucket, objectstore.Path, *objectstore.GetOptions, error) {
 	source, err := parseCopySource(x.r.Header.Get("X-Amz-Copy-Source"))
 	if err != nil {
 		return nil, "", nil, err
@@ -117,7 +117,7 @@ func (q *request) directive(kind string) (replace bool, err error) {
 }
 
 // object serves CopyObject.
-func (x copies) object() error {
+func (x copyOps) object() error {
 	if err := x.refuseUnsupported(); err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (x copies) object() error {
 	if from == x.bucket && path == x.path && o.Version == "" && !changes {
 		return s3err.CopyOntoItself.New()
 	}
-	c := copying{from: from, path: path, get: o, put: put, replace: replace, replaceTags: replaceTags, asked: asked}
+	c := copyJob{from: from, path: path, get: o, put: put, replace: replace, replaceTags: replaceTags, asked: asked}
 	version, err := x.run(c)
 	if err != nil {
 		return x.writeError(err, condition)
@@ -171,42 +171,42 @@ func (x copies) object() error {
 	return x.writeDocument(http.StatusOK, d)
 }
 
-// copying is a copy to be made.
-type copying struct {
+// copyJob describes one copy of an object: its source, its conditions and the options of its write.
+type copyJob struct {
 	from        *bucket
 	path        objectstore.Path
 	get         *objectstore.GetOptions
 	put         *objectstore.PutOptions
-	replace     bool               // put's attributes, not those of the source
-	replaceTags bool               // put's tags
-	asked       checksum.Algorithm // to be computed, unless the source has it
+	replace     bool               // the copy gets put's attributes, not the source's
+	replaceTags bool               // the copy gets put's tags, not the source's
+	asked       checksum.Algorithm // the checksum to compute, unless the source has it
 	rewrite     bool               // the write must replace the very object that was read
 }
 
-// plain reports whether a Store's own Copy does everything that was asked for.
-func (c copying) plain(to *bucket, conditions conditions) bool {
+// isPlain reports whether a Store's own Copy does everything that was asked for.
+func (c copyJob) isPlain(to *bucket, conditions conditions) bool {
 	return c.asked == "" && c.from == to && c.put.Mode != objectstore.Update && c.get.Version == "" &&
-		!c.replaceTags && conditions.none()
+		!c.replaceTags && conditions.isEmpty()
 }
 
 // attributes returns the copy's attributes, given those of the source. A website redirect
 // is never copied: it comes from the request alone.
-func (c copying) attributes(source objectstore.Attributes) objectstore.Attributes {
+func (c copyJob) attributes(source objectstore.Attributes) objectstore.Attributes {
 	if c.replace {
 		a := c.put.Attributes.Clone()
-		reserve(&a, reservedChecksum, source.Metadata[reservedChecksum])
+		setReserved(&a, reservedChecksum, source.Metadata[reservedChecksum])
 		return a
 	}
 	a := source.Clone()
 	delete(a.Metadata, reservedPartSums) // too long for many Stores
 	delete(a.Metadata, reservedRedirect)
-	reserve(&a, reservedRedirect, c.put.Attributes.Metadata[reservedRedirect])
+	setReserved(&a, reservedRedirect, c.put.Attributes.Metadata[reservedRedirect])
 	return a
 }
 
-// inStore has the Store make the copy. It names attributes only if they differ from the
+// copyInStore has the Store make the copy. It names attributes only if they differ from the
 // source's, since not every Store can replace them.
-func (x copies) inStore(c copying) error {
+func (x copyOps) copyInStore(c copyJob) error {
 	ctx := x.r.Context()
 	source, err := c.from.store.Get(ctx, c.path, &objectstore.GetOptions{Head: true, Extensions: c.get.Extensions})
 	if err != nil {
@@ -219,37 +219,36 @@ func (x copies) inStore(c copying) error {
 	return x.bucket.store.Copy(ctx, c.path, x.path, o)
 }
 
-// run has the Store copy where it can. Otherwise the bytes go through here:
-// from one read under the conditions into one write. So it is with a Store that
-// keeps versions, since Copy does not tell which version it wrote.
-func (x copies) run(c copying) (version string, err error) {
-	if !x.options.Versioned && c.plain(x.bucket, sourceConditions(x.header)) {
-		if err := x.inStore(c); !errors.Is(err, objectstore.ErrUnsupported) {
+// run has the Store copy where it can. Otherwise it streams one conditional read into one write. It also streams for
+// a Store that keeps versions, since Copy does not tell which version it wrote.
+func (x copyOps) run(c copyJob) (version string, err error) {
+	if !x.options.Versioned && c.isPlain(x.bucket, sourceConditions(x.header)) {
+		if err := x.copyInStore(c); !errors.Is(err, objectstore.ErrUnsupported) {
 			return "", err
 		}
 	}
 	if c.from == x.bucket && c.path == x.path && c.get.Version == "" && c.put.Mode != objectstore.Create {
-		return x.ontoItself(c)
+		return x.copyOntoItself(c)
 	}
-	return x.through(c)
+	return x.copyByStreaming(c)
 }
 
 // maxRewrites bounds how often a copy onto itself begins again because others write the object.
 const maxRewrites = 32
 
-// ontoItself replaces only the object that it has read, or else it would undo another client's write.
-// After such a write it reads again, under the conditions of the request.
-func (x copies) ontoItself(c copying) (version string, err error) {
+// copyOntoItself copies an object onto its own key. It replaces only the version that it has read, or else it would undo
+// another client's write. After such a write it reads again, under the conditions of the request.
+func (x copyOps) copyOntoItself(c copyJob) (version string, err error) {
 	if c.put.Mode == objectstore.Update { // the request itself names what it replaces
 		c.rewrite = true
-		return x.through(c)
+		return x.copyByStreaming(c)
 	}
 	for range maxRewrites {
 		try := c
 		try.get, try.put, try.rewrite = new(*c.get), new(*c.put), true
-		version, err = x.through(try)
+		version, err = x.copyByStreaming(try)
 		if errors.Is(err, objectstore.ErrUnsupported) { // a Store without conditional writes
-			return x.through(c)
+			return x.copyByStreaming(c)
 		}
 		_, ofSource := errors.AsType[*Failure](err)
 		if ofSource || !errors.Is(err, objectstore.ErrPrecondition) {
@@ -259,14 +258,14 @@ func (x copies) ontoItself(c copying) (version string, err error) {
 	return "", s3err.ConditionalConflict.Wrap(err)
 }
 
-// through makes the copy with one read and one write.
-func (x copies) through(c copying) (version string, err error) {
+// copyByStreaming makes the copy with one read and one write.
+func (x copyOps) copyByStreaming(c copyJob) (version string, err error) {
 	ctx := x.r.Context()
 	sum, err := x.computeSum(c)
 	if err != nil {
 		return "", err
 	}
-	// Before the body is open: a Store may allow only one read at a time.
+	// Read the tags before opening the body: a Store may allow only one read at a time.
 	_, tagged := c.from.store.(TagStore)
 	if !c.replaceTags && !tagged && c.get.Version == "" {
 		// A Store without tags has none to copy, and those of older versions are not known.
@@ -302,7 +301,7 @@ func (x copies) through(c copying) (version string, err error) {
 // computeSum reads the source to compute a checksum that was asked for and that
 // it lacks. What is read for the copy must then be the same, which c makes sure
 // of.
-func (x copies) computeSum(c copying) (sum objectSum, err error) {
+func (x copyOps) computeSum(c copyJob) (sum objectSum, err error) {
 	if c.asked == "" {
 		return sum, nil
 	}
@@ -334,7 +333,7 @@ func bodyOf(r io.Reader, size int64) objectstore.Body {
 }
 
 // part serves UploadPartCopy.
-func (x copies) part() error {
+func (x copyOps) part() error {
 	id, number, err := x.partParameters()
 	if err != nil {
 		return err
@@ -354,7 +353,7 @@ func (x copies) part() error {
 	result, err := from.store.Get(ctx, path, o)
 	switch {
 	case errors.Is(err, objectstore.ErrInvalidRange):
-		return x.beyond(from, path, o, err)
+		return x.rangeBeyondSource(from, path, o, err)
 	case err != nil:
 		return sourceFailure(err, o)
 	}
@@ -364,7 +363,7 @@ func (x copies) part() error {
 	}
 	body, sum := bodyOf(result.Body, result.End-result.Start), hash.Hash(nil)
 	upload := completedUpload{x.bucket, x.path, id}
-	algorithm, _ := x.h.sums.wanted(upload)
+	algorithm, _ := x.h.sums.algorithmOf(upload)
 	if algorithm != "" {
 		sum = algorithm.New()
 		body = objectstore.Stream(io.TeeReader(result.Body, sum), result.End-result.Start)
@@ -388,8 +387,8 @@ func (x copies) part() error {
 	return x.writeDocument(http.StatusOK, d)
 }
 
-// beyond makes the failure of a range that is not within the source.
-func (x copies) beyond(from *bucket, path objectstore.Path, o *objectstore.GetOptions, err error) error {
+// rangeBeyondSource makes the failure of a range that is not within the source.
+func (x copyOps) rangeBeyondSource(from *bucket, path objectstore.Path, o *objectstore.GetOptions, err error) error {
 	result, headErr := from.store.Get(x.r.Context(), path, &objectstore.GetOptions{Head: true, Version: o.Version, Extensions: o.Extensions})
 	if headErr != nil {
 		return headErr

@@ -13,9 +13,9 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// configuration returns the CORS configuration of the request's bucket, nil when
+// corsConfiguration returns the CORS configuration of the request's bucket, nil when
 // there is none: the one that a client gave to it, or Options.CORSOrigins.
-func (x *exchange) configuration() (*cors.Configuration, error) {
+func (x *exchange) corsConfiguration() (*cors.Configuration, error) {
 	if x.options.LoadCORS != nil && x.bucketName != "" {
 		text, err := x.options.LoadCORS(x.r.Context(), x.bucketName)
 		if err != nil {
@@ -45,7 +45,7 @@ func (x *exchange) preflight() error {
 	if x.bucket, err = x.h.bucket(x.r.Context(), x.bucketName); err != nil {
 		return err
 	}
-	c, err := x.configuration()
+	c, err := x.corsConfiguration()
 	switch {
 	case err != nil:
 		return err
@@ -68,9 +68,9 @@ func (q *request) resource() string {
 	return "BUCKET"
 }
 
-// allowPage sets the headers that let a page of another site read the answer,
+// setCORSHeaders sets the headers that let a page of another site read the answer,
 // errors included, if the bucket's configuration allows it.
-func (x *exchange) allowPage() error {
+func (x *exchange) setCORSHeaders() error {
 	if x.r.Header.Get("Origin") == "" {
 		return nil
 	}
@@ -78,9 +78,9 @@ func (x *exchange) allowPage() error {
 	if err != nil {
 		return err
 	}
-	c, err := x.configuration()
+	c, err := x.corsConfiguration()
 	if errors.Is(err, objectstore.ErrNoBucket) {
-		return nil // only authorized requests are told about that
+		return nil // only an authorized request may learn that a bucket is missing
 	}
 	if err != nil {
 		return err
@@ -91,10 +91,10 @@ func (x *exchange) allowPage() error {
 	return nil
 }
 
-// allowUnsigned refuses an unsigned request that a stranger's page may have made a browser
+// checkUnsignedOrigin refuses an unsigned request that a stranger's page may have made a browser
 // send: one from an origin that CORS does not allow, or one that reached loopback by a name
-// that anybody can point there. It follows allowPage.
-func (x *exchange) allowUnsigned() error {
+// that anybody can point there. It follows setCORSHeaders.
+func (x *exchange) checkUnsignedOrigin() error {
 	if x.identity.AccessKey != "" {
 		return nil
 	}
@@ -108,8 +108,8 @@ func (x *exchange) allowUnsigned() error {
 }
 
 // getCORS serves GetBucketCors.
-func (x settings) getCORS() error {
-	c, err := x.configuration()
+func (x settingOps) getCORS() error {
+	c, err := x.corsConfiguration()
 	switch {
 	case err != nil:
 		return err
@@ -121,7 +121,7 @@ func (x settings) getCORS() error {
 }
 
 // putCORS serves PutBucketCors.
-func (x settings) putCORS() error {
+func (x settingOps) putCORS() error {
 	if x.options.SaveCORS == nil {
 		return s3err.NotImplemented.New()
 	}
@@ -158,7 +158,7 @@ func (x settings) putCORS() error {
 }
 
 // deleteCORS serves DeleteBucketCors.
-func (x settings) deleteCORS() error {
+func (x settingOps) deleteCORS() error {
 	if x.options.SaveCORS == nil {
 		return s3err.NotImplemented.New()
 	}

@@ -20,14 +20,14 @@ import (
 // maxDeletes is how many keys a DeleteObjects may name.
 const maxDeletes = 1000
 
-// answerGrowth bounds the memory that a DeleteObjects takes, in sizes of its body.
-const answerGrowth = 8
+// deleteMemoryFactor is the most memory that a DeleteObjects takes, as a multiple of its body's size.
+const deleteMemoryFactor = 8
 
-// deletes remove objects.
-type deletes struct{ *exchange }
+// deleteOps serves DeleteObject and DeleteObjects.
+type deleteOps struct{ *exchange }
 
-// one serves DeleteObject. Deleting a missing object succeeds.
-func (x deletes) one() error {
+// deleteObject serves DeleteObject. Deleting a missing object succeeds.
+func (x deleteOps) deleteObject() error {
 	condition, err := parseDeleteCondition(x.r.Header.Get("If-Match"), x.header("X-Amz-If-Match-Last-Modified-Time"), x.header("X-Amz-If-Match-Size"))
 	if err != nil {
 		return err
@@ -35,17 +35,17 @@ func (x deletes) one() error {
 	if named, err := x.namesVersion(x.query.Get("versionId")); err != nil {
 		return err
 	} else if named {
-		return x.oneVersion(x.query.Get("versionId"), condition)
+		return x.deleteVersion(x.query.Get("versionId"), condition)
 	}
 	store, marker := newDeleter(x.bucket.store)
-	if condition.none() {
+	if condition.isEmpty() {
 		if err := x.checkDelete(x.path); err != nil {
 			return err
 		}
 		if err := store.Delete(x.r.Context(), x.path); err != nil && !errors.Is(err, objectstore.ErrNotFound) {
 			return err
 		}
-	} else if err := x.matching(store, x.path, condition); err != nil {
+	} else if err := x.deleteIf(store, x.path, condition); err != nil {
 		return err
 	}
 	if id := marker(x.path); id != "" {
@@ -68,8 +68,8 @@ func unimplemented(header string) *Failure {
 	return s3err.NotImplemented.New().With("Header", header)
 }
 
-// many serves DeleteObjects.
-func (x deletes) many() error {
+// deleteObjects serves DeleteObjects.
+func (x deleteOps) deleteObjects() error {
 	var paths []objectstore.Path
 	conditions := make(map[objectstore.Path]deleteCondition)
 	versions := make(map[objectstore.Path][]namedVersion)
@@ -112,7 +112,7 @@ func (x deletes) many() error {
 			refused[object.Key] = asFailure(err)
 		case named:
 			versions[path] = append(versions[path], namedVersion{id, condition})
-		case condition.none():
+		case condition.isEmpty():
 			paths = append(paths, path)
 		default:
 			conditions[path] = condition
@@ -126,7 +126,7 @@ func (x deletes) many() error {
 		return malformedXML(errors.New("no keys"))
 	}
 	// The keys are kept until the client has read the answer, which repeats them escaped.
-	release, err := x.takeForDocument(answerGrowth)
+	release, err := x.takeForDocument(deleteMemoryFactor)
 	if err != nil {
 		return err
 	}
@@ -145,7 +145,7 @@ func (x deletes) many() error {
 			d.Deleted = append(d.Deleted, document.Deleted{Key: string(path), DeleteMarker: id != "", DeleteMarkerVersionID: id})
 		}
 	}
-	deleted, failures := x.versions(versions)
+	deleted, failures := x.deleteVersions(versions)
 	for _, f := range failures {
 		e := deleteError(string(f.path), x.failureOf(f.err))
 		e.VersionID = f.id
@@ -155,7 +155,7 @@ func (x deletes) many() error {
 		d.Deleted = deleted
 	}
 	for _, path := range slices.Sorted(maps.Keys(conditions)) {
-		done(path, x.matching(store, path, conditions[path]))
+		done(path, x.deleteIf(store, path, conditions[path]))
 	}
 	paths = slices.DeleteFunc(paths, func(path objectstore.Path) bool {
 		err := x.checkDelete(path)
@@ -177,17 +177,17 @@ func deleteError(key string, failure *Failure) document.DeleteError {
 // deleteCondition is what must hold of an object that is deleted. Zero fields ask
 // for nothing.
 type deleteCondition struct {
-	etag     string // a list
+	etag     string // a comma-separated list of ETags
 	modified *time.Time
 	size     *int64
 }
 
-func (c deleteCondition) none() bool { return c.etag == "" && c.modified == nil && c.size == nil }
+func (c deleteCondition) isEmpty() bool { return c.etag == "" && c.modified == nil && c.size == nil }
 
 // holds reports whether a version is as the condition asks. A delete marker has nothing to compare.
 func (c deleteCondition) holds(v objectstore.ObjectVersion) bool {
 	if v.DeleteMarker {
-		return c.none() || c == deleteCondition{etag: "*"}
+		return c.isEmpty() || c == deleteCondition{etag: "*"}
 	}
 	return (c.size == nil || v.Size == *c.size) &&
 		(c.modified == nil || v.LastModified.Unix() == c.modified.Unix()) &&
@@ -197,7 +197,7 @@ func (c deleteCondition) holds(v objectstore.ObjectVersion) bool {
 // parseDeleteCondition reads a condition from its three texts, "" for none.
 func parseDeleteCondition(etag, modified, size string) (c deleteCondition, err error) {
 	if etag != "" {
-		// A weak ETag matches nothing, and neither does this one.
+		// A weak ETag matches nothing. If all are weak, use a placeholder that matches nothing either.
 		c.etag = cmp.Or(strings.Join(objectstore.ParseETags(etag, false), ","), "none")
 	}
 	if modified != "" {
@@ -217,32 +217,33 @@ func parseDeleteCondition(etag, modified, size string) (c deleteCondition, err e
 	return c, nil
 }
 
-// matching deletes an object under a condition.
-func (x deletes) matching(store objectstore.Store, path objectstore.Path, c deleteCondition) error {
+// deleteIf deletes an object under a condition.
+func (x deleteOps) deleteIf(store objectstore.Store, path objectstore.Path, c deleteCondition) error {
 	conditional, ok := store.(objectstore.ConditionalDeleter)
 	if !ok {
 		return unimplemented("If-Match")
 	}
-	etag, err := x.compare(path, c)
+	etag, err := x.checkCondition(path, c)
 	_, isDatabase := x.bucket.store.(MarkerStore)
 	if isDatabase && errors.Is(err, objectstore.ErrNotFound) {
-		// A replica's reads may lag, but its deletes do not. This one matches no object.
+		// A replica's reads may lag, but its deletes do not. So ask again, with a delete whose condition matches no
+		// object.
 		err = conditional.DeleteMatching(x.r.Context(), path, "none")
 		if errors.Is(err, objectstore.ErrPrecondition) {
-			etag, err = x.compare(path, c)
+			etag, err = x.checkCondition(path, c)
 		}
 	}
 	if err == nil {
 		err = conditional.DeleteMatching(x.r.Context(), path, etag)
 	}
 	if errors.Is(err, objectstore.ErrNotFound) {
-		return x.absent(path, c, err)
+		return x.answerMissing(path, c, err)
 	}
 	return err
 }
 
-// compare checks what a Store cannot, and returns the ETag that the object must still have.
-func (x deletes) compare(path objectstore.Path, c deleteCondition) (etag string, err error) {
+// checkCondition checks what a Store cannot, and returns the ETag that the object must still have.
+func (x deleteOps) checkCondition(path objectstore.Path, c deleteCondition) (etag string, err error) {
 	if c.modified == nil && c.size == nil {
 		return c.etag, nil
 	}
@@ -256,10 +257,10 @@ func (x deletes) compare(path objectstore.Path, c deleteCondition) (etag string,
 	return result.Meta.ETag, nil
 }
 
-// absent answers a conditional delete of a missing object. It succeeds, so that it can be
+// answerMissing answers a conditional delete of a missing object. It succeeds, so that it can be
 // repeated, unless versioning was enabled and a delete marker fails the condition. Other Stores
 // may stand for a bucket elsewhere, whose answer to If-Match is passed on.
-func (x deletes) absent(path objectstore.Path, c deleteCondition, notFound error) error {
+func (x deleteOps) answerMissing(path objectstore.Path, c deleteCondition, notFound error) error {
 	store, ok := x.bucket.store.(MarkerStore)
 	if !ok && c.etag != "" {
 		return notFound
@@ -335,7 +336,8 @@ func (x *exchange) findVersion(key, id string) ([]objectstore.ObjectVersion, int
 	return nil, -1, nil
 }
 
-// markerFailure is versionFailure, except that it answers for a delete marker as S3 does.
+// markerFailure returns the answer to a failed read. It tells apart a missing object, a missing version and a delete
+// marker, as S3 does.
 func (x *exchange) markerFailure(err error, o *objectstore.GetOptions) error {
 	if x.options.Versioned && o.Version != "" && errors.Is(err, objectstore.ErrNotFound) {
 		versions, at, listErr := x.findVersion(string(x.path), o.Version)
@@ -361,7 +363,7 @@ type namedVersion struct {
 	condition deleteCondition
 }
 
-// failedVersion is one that was not.
+// failedVersion is a version that could not be deleted, with the reason.
 type failedVersion struct {
 	path objectstore.Path
 	id   string
@@ -369,7 +371,7 @@ type failedVersion struct {
 }
 
 // namesVersion reports whether a delete is of one version, and refuses that where the store cannot.
-func (x deletes) namesVersion(id string) (bool, error) {
+func (x deleteOps) namesVersion(id string) (bool, error) {
 	if id == "" || id == "null" {
 		return false, nil
 	}
@@ -379,9 +381,9 @@ func (x deletes) namesVersion(id string) (bool, error) {
 	return true, nil
 }
 
-// oneVersion serves DeleteObject with a version id.
-func (x deletes) oneVersion(id string, condition deleteCondition) error {
-	deleted, failures := x.versions(map[objectstore.Path][]namedVersion{x.path: {{id, condition}}})
+// deleteVersion serves DeleteObject with a version id.
+func (x deleteOps) deleteVersion(id string, condition deleteCondition) error {
+	deleted, failures := x.deleteVersions(map[objectstore.Path][]namedVersion{x.path: {{id, condition}}})
 	if len(failures) > 0 {
 		return failures[0].err
 	}
@@ -392,9 +394,9 @@ func (x deletes) oneVersion(id string, condition deleteCondition) error {
 	return nil
 }
 
-// versions deletes versions that namesVersion has accepted. A version never changes, so its
+// deleteVersions deletes versions that namesVersion has accepted. A version never changes, so its
 // condition can be checked before; one that is gone already meets any.
-func (x deletes) versions(named map[objectstore.Path][]namedVersion) (deleted []document.Deleted, failures []failedVersion) {
+func (x deleteOps) deleteVersions(named map[objectstore.Path][]namedVersion) (deleted []document.Deleted, failures []failedVersion) {
 	store, ok := x.bucket.store.(objectstore.VersionDeleter)
 	if !ok || len(named) == 0 {
 		return nil, nil
@@ -436,7 +438,7 @@ type versionFinder interface {
 }
 
 // findNamed returns the named versions that a path has, and perhaps others.
-func (x deletes) findNamed(path objectstore.Path, named []namedVersion) ([]objectstore.ObjectVersion, error) {
+func (x deleteOps) findNamed(path objectstore.Path, named []namedVersion) ([]objectstore.ObjectVersion, error) {
 	finder, ok := x.bucket.store.(versionFinder)
 	if !ok {
 		all, _, err := x.findVersion(string(path), "")

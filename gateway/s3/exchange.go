@@ -19,9 +19,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/uploads"
 )
 
-// exchange is one request and its response. Only one goroutine uses it. S3's
-// operations are methods of types around it, a file each: objects, copies,
-// deletes, tags, multiparts, lists, forms, buckets, settings and forwards.
+// exchange is one request and its response. Only one goroutine uses it. S3's operations are methods of types that
+// embed it, one for each group, such as objectOps and copyOps.
 type exchange struct {
 	request
 	response
@@ -56,7 +55,7 @@ func (x *exchange) serve() error {
 	if op.open {
 		return op.serve()
 	}
-	if err := x.allowPage(); err != nil {
+	if err := x.setCORSHeaders(); err != nil {
 		return err
 	}
 	if auth.IsV2(x.r, x.query) {
@@ -92,10 +91,10 @@ func (x *exchange) serve() error {
 		return forward()
 	}
 	if x.key != "" {
-		if err := x.refuseAlways(); err != nil {
+		if err := x.refuseUnsafeHeaders(); err != nil {
 			return err
 		}
-		x.tellEncryption()
+		x.setEncryptionHeader()
 	}
 	return op.serve()
 }
@@ -105,7 +104,7 @@ func (x *exchange) begin() error {
 	if x.options.Context != nil {
 		x.r = x.r.WithContext(x.options.Context(x.context(), x.identity.AccessKey))
 	}
-	err := x.allowUnsigned()
+	err := x.checkUnsignedOrigin()
 	if err == nil && x.options.CatchUp != nil && latest.IsNeeded(x.r) {
 		return x.options.CatchUp(x.context(), x.bucketName)
 	}
@@ -122,7 +121,7 @@ func (x *exchange) authorize() error {
 		key = x.query.Get("prefix")
 	}
 	if x.key == "" && x.r.Method == http.MethodPost && x.query.Has("delete") {
-		return nil // each of its keys is asked for
+		return nil // DeleteObjects authorizes each of its keys
 	}
 	return x.allow(x.bucketName, key, !read)
 }
@@ -131,7 +130,7 @@ func (x *exchange) authorize() error {
 // conditions.
 func (x *exchange) stat() (*objectstore.GetResult, error) { return x.statVersion(x.version()) }
 
-// statVersion is stat of a version, "" for the latest.
+// statVersion returns the metadata of a version of the request's object; "" means the latest.
 func (x *exchange) statVersion(version string) (*objectstore.GetResult, error) {
 	o := &objectstore.GetOptions{Head: true, Version: version, Extensions: x.extensions()}
 	result, err := x.bucket.store.Get(x.r.Context(), x.path, o)
@@ -147,7 +146,7 @@ func (x *exchange) fail(err error) *Failure {
 	case failure.Row == s3err.NotModified:
 		x.writeStatus(failure.Status())
 	default:
-		if x.expectsNothing() {
+		if x.expectsContinueForEmptyBody() {
 			x.w.Header().Set("Connection", "close")
 		}
 		if x.payload == nil || !x.payload.IsReceived() {
@@ -191,7 +190,7 @@ func (x *exchange) writeFailure(failure *Failure) {
 	for _, name := range slices.Sorted(maps.Keys(failure.Fields)) {
 		d.Fields = append(d.Fields, document.NewElement(name, failure.Fields[name]))
 	}
-	_ = x.writeDocument(failure.Status(), d) // strings alone, which encoding/xml takes
+	_ = x.writeDocument(failure.Status(), d) // a document of strings cannot fail to encode
 }
 
 // Failure is an error as S3 reports it to clients. Hooks may return one, made

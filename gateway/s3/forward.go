@@ -24,13 +24,13 @@ import (
 	"github.com/stardustdb/stardust/objectstore/retry"
 )
 
-// forwards are the requests that go to an Upstream; see upstream.go. They are sent with the
-// Store's credentials, which may reach further than its prefix. So every key that a request names, in
-// its path, a header or its body, gets the prefix here, and whatever else might name one is refused.
-type forwards struct{ *exchange }
+// forwardOps serves the requests that go to an Upstream; see upstream.go. They are sent with the Store's credentials,
+// which may reach further than its prefix. So every key that a request names, in its path, a header or its body, gets
+// the prefix here, and whatever else might name one is refused.
+type forwardOps struct{ *exchange }
 
 // object forwards a request for an object.
-func (x forwards) object() error {
+func (x forwardOps) object() error {
 	request, err := x.objectRequest()
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (x forwards) object() error {
 	response, err := x.upstream().ForwardS3(x.context(), request)
 	x.compareRead(response, err)
 	if err != nil {
-		x.changed(request, err)
+		x.invalidateAfter(request, err)
 		return err
 	}
 	defer response.Body.Close()
@@ -59,21 +59,21 @@ func (x forwards) object() error {
 		return x.relay(response)
 	}
 	answer, err := x.receive(response)
-	_ = response.Body.Close() // its call is over before the Store makes one
-	x.changed(request, err)
+	_ = response.Body.Close() // end the forwarded call before the Store makes another
+	x.invalidateAfter(request, err)
 	if err != nil {
 		return err
 	}
 	x.compareAttributes(answer)
 	if x.query.Has("uploads") || x.query.Has("uploadId") {
-		answer = x.renamed(answer).Document
+		answer = x.withClientNames(answer).Document
 	}
 	return x.relayDocument(response, answer)
 }
 
 // objectRequest returns the request for the bucket, without its body.
-func (x forwards) objectRequest() (*objectstore.S3Request, error) {
-	key, err := x.wholeKey(x.key)
+func (x forwardOps) objectRequest() (*objectstore.S3Request, error) {
+	key, err := x.upstreamKey(x.key)
 	if err != nil {
 		return nil, err
 	}
@@ -88,9 +88,9 @@ func (x forwards) objectRequest() (*objectstore.S3Request, error) {
 	for _, p := range x.query {
 		switch {
 		case isHeader(p.Key), isIncidental(p.Key):
-		case p.Key == "uploadId" && (leadsAway(p.Value) || strings.Trim(p.Value, `/\`) == ""):
+		case p.Key == "uploadId" && (hasPathTraversal(p.Value) || strings.Trim(p.Value, `/\`) == ""):
 			return nil, s3err.NoSuchUpload.New()
-		case p.Key == "versionId" && leadsAway(p.Value):
+		case p.Key == "versionId" && hasPathTraversal(p.Value):
 			return nil, s3err.NoSuchVersion.New()
 		case p.Key == "renameObject":
 			return nil, x.notImplemented()
@@ -107,7 +107,7 @@ func (x forwards) objectRequest() (*objectstore.S3Request, error) {
 }
 
 // objectOp returns the Store's name for what the request does to an object.
-func (x forwards) objectOp() string {
+func (x forwardOps) objectOp() string {
 	switch x.operation {
 	case "GetObject", "GetObject?torrent", "POSTObject?select":
 		return objectstore.OpGet
@@ -135,15 +135,15 @@ func (x forwards) objectOp() string {
 	return x.settingOp()
 }
 
-func (x forwards) settingOp() string {
+func (x forwardOps) settingOp() string {
 	if x.r.Method == http.MethodGet || x.r.Method == http.MethodHead {
 		return objectstore.OpGetSetting
 	}
 	return objectstore.OpSetSetting
 }
 
-// changed tells the Upstream what a request for an object may have done to it.
-func (x forwards) changed(request *objectstore.S3Request, err error) {
+// invalidateAfter tells the Upstream what a request for an object may have done to it.
+func (x forwardOps) invalidateAfter(request *objectstore.S3Request, err error) {
 	switch request.Op {
 	case objectstore.OpDelete:
 		if err == nil && !x.query.Has("versionId") {
@@ -162,7 +162,7 @@ func (x forwards) changed(request *objectstore.S3Request, err error) {
 }
 
 // compareRead tells the Upstream what the answer to a read says of the latest version.
-func (x forwards) compareRead(response *objectstore.S3Response, err error) {
+func (x forwardOps) compareRead(response *objectstore.S3Response, err error) {
 	if x.query.Has("versionId") {
 		return
 	}
@@ -178,8 +178,8 @@ func (x forwards) compareRead(response *objectstore.S3Response, err error) {
 	}
 }
 
-// compareAttributes is compareRead for the document of a GetObjectAttributes.
-func (x forwards) compareAttributes(answer []byte) {
+// compareAttributes tells the Upstream what the answer to a GetObjectAttributes says of the latest version.
+func (x forwardOps) compareAttributes(answer []byte) {
 	if !x.query.Has("attributes") || x.query.Has("versionId") {
 		return
 	}
@@ -189,12 +189,12 @@ func (x forwards) compareAttributes(answer []byte) {
 	}
 }
 
-func (x forwards) isUnsignedChange() bool {
+func (x forwardOps) isUnsignedChange() bool {
 	return x.identity.AccessKey == "" && x.settingOp() == objectstore.OpSetSetting
 }
 
 // setting forwards a request for a setting of the bucket.
-func (x forwards) setting(sub string) error {
+func (x forwardOps) setting(sub string) error {
 	if x.isUnsignedChange() {
 		return s3err.UnsignedSetting.New()
 	}
@@ -216,7 +216,7 @@ func (x forwards) setting(sub string) error {
 }
 
 // parameters returns the first of each of some parameters.
-func (x forwards) parameters(names ...string) (query []auth.Param) {
+func (x forwardOps) parameters(names ...string) (query []auth.Param) {
 	for _, name := range names {
 		if x.query.Has(name) {
 			query = append(query, auth.Param{Key: name, Value: x.query.Get(name)})
@@ -226,19 +226,19 @@ func (x forwards) parameters(names ...string) (query []auth.Param) {
 }
 
 // newRequest returns a request for the bucket with the client's method and headers.
-func (x forwards) newRequest(op string, query []auth.Param) (*objectstore.S3Request, error) {
+func (x forwardOps) newRequest(op string, query []auth.Param) (*objectstore.S3Request, error) {
 	header := x.headers(func(name string) bool {
 		return strings.HasPrefix(name, "X-Amz-") || strings.HasPrefix(name, "If-") || name == "Range" || name == "Content-Range" ||
-			describesObject(name) || protectsBody(name)
+			describesObject(name) || isBodyDigest(name)
 	})
 	for name := range header {
 		// S3 ignores Content-Range, and would replace the whole object by the piece.
-		if leavesKey(name) || name == "Content-Range" {
+		if writesOtherKeys(name) || name == "Content-Range" {
 			return nil, unimplemented(name)
 		}
 	}
 	if sources := header["X-Amz-Copy-Source"]; sources != nil {
-		source, err := x.wholeSource(sources[0])
+		source, err := x.upstreamCopySource(sources[0])
 		if err != nil {
 			return nil, err
 		}
@@ -255,8 +255,8 @@ func encodeQuery(query []auth.Param) string {
 	return strings.Join(pairs, "&")
 }
 
-// wholeKey returns the key that an object has in the Upstream.
-func (x forwards) wholeKey(key string) (objectstore.Path, error) {
+// upstreamKey returns the key that an object has in the Upstream.
+func (x forwardOps) upstreamKey(key string) (objectstore.Path, error) {
 	_, prefix := x.upstream().S3Location()
 	path, err := parseKey(prefix + key)
 	if err != nil {
@@ -265,14 +265,14 @@ func (x forwards) wholeKey(key string) (objectstore.Path, error) {
 	return path, objectstore.CheckDots(path)
 }
 
-// leadsAway reports whether the id of an upload or a version would name something else on a server
+// hasPathTraversal reports whether the id of an upload or a version would name something else on a server
 // that makes a file name of it.
-func leadsAway(id string) bool {
+func hasPathTraversal(id string) bool {
 	return objectstore.CheckDots(objectstore.Path(strings.ReplaceAll(id, `\`, "/"))) != nil
 }
 
-// wholeSource returns the x-amz-copy-source for the Upstream.
-func (x forwards) wholeSource(header string) (string, error) {
+// upstreamCopySource returns the x-amz-copy-source for the Upstream.
+func (x forwardOps) upstreamCopySource(header string) (string, error) {
 	source, err := parseCopySource(header)
 	if err != nil {
 		return "", err
@@ -284,7 +284,7 @@ func (x forwards) wholeSource(header string) (string, error) {
 	if source.bucket != x.bucketName {
 		return "", noSuchBucket(source.bucket)
 	}
-	key, err := x.wholeKey(source.key)
+	key, err := x.upstreamKey(source.key)
 	if err != nil {
 		return "", err
 	}
@@ -298,7 +298,7 @@ func (x forwards) wholeSource(header string) (string, error) {
 		return whole, nil
 	}
 	version, err = url.PathUnescape(version)
-	if err != nil || leadsAway(version) {
+	if err != nil || hasPathTraversal(version) {
 		return "", s3err.NoSuchVersion.New()
 	}
 	return whole + "?versionId=" + auth.Escape(version, false), nil
@@ -306,7 +306,7 @@ func (x forwards) wholeSource(header string) (string, error) {
 
 // attachBody gives a request the client's body, which is verified as it passes. release gives its
 // memory back.
-func (x forwards) attachBody(request *objectstore.S3Request) (release func(), err error) {
+func (x forwardOps) attachBody(request *objectstore.S3Request) (release func(), err error) {
 	_, copied := request.Header["X-Amz-Copy-Source"]
 	if copied || request.Op == objectstore.OpCreateMultipart || x.r.Method != http.MethodPut && x.r.Method != http.MethodPost {
 		return func() {}, nil
@@ -316,7 +316,7 @@ func (x forwards) attachBody(request *objectstore.S3Request) (release func(), er
 	case objectstore.OpPut, objectstore.OpUploadPart:
 		limit = x.options.MaxPutSize
 	case objectstore.OpCompleteMultipart:
-		lookup = func(string) (string, bool) { return "", false } // its checksums are about the object
+		lookup = func(string) (string, bool) { return "", false } // a completion's checksum headers describe the object, not the body
 	}
 	p, err := x.openPayloadWith(limit, lookup)
 	if err != nil {
@@ -355,7 +355,8 @@ func hasNoOutputLocation(body objectstore.Body) bool {
 // escaping may make six times as long.
 const maxAnswer = 32 << 20
 
-// relayHeader gives the client those headers of an answer that are not about its way here.
+// relayHeader copies the headers of the Upstream's answer to the client, except those that concern only that
+// connection.
 func (w *response) relayHeader(from map[string][]string) {
 	header := w.w.Header()
 	for name, values := range from {
@@ -373,7 +374,7 @@ func (w *response) relayHeader(from map[string][]string) {
 }
 
 // relay gives the client an answer as it arrives.
-func (x forwards) relay(response *objectstore.S3Response) error {
+func (x forwardOps) relay(response *objectstore.S3Response) error {
 	x.relayHeader(response.Header)
 	inert.AllowPDF(x.w.Header())
 	if length := response.Header["Content-Length"]; length != nil {
@@ -388,14 +389,14 @@ func (x forwards) relay(response *objectstore.S3Response) error {
 
 // receive reads the document of an answer. During a long copy or completion S3 sends white space
 // before it, which keeps the connection alive. That is passed on at once, with the header.
-func (x forwards) receive(response *objectstore.S3Response) ([]byte, error) {
+func (x forwardOps) receive(response *objectstore.S3Response) ([]byte, error) {
 	var answer bytes.Buffer
 	var piece [512]byte
 	for x.r.Method != http.MethodGet && response.Header["Content-Length"] == nil {
 		n, err := response.Body.Read(piece[:])
 		answer.Write(piece[:n])
 		if err != nil || !rename.IsProlog(answer.Bytes()) {
-			break // an error lasts
+			break // the next read returns the same error
 		}
 		if x.status == 0 {
 			x.relayHeader(response.Header)
@@ -416,7 +417,7 @@ func (x forwards) receive(response *objectstore.S3Response) ([]byte, error) {
 }
 
 // relayDocument gives the client an answer whose document was received.
-func (x forwards) relayDocument(response *objectstore.S3Response, answer []byte) error {
+func (x forwardOps) relayDocument(response *objectstore.S3Response, answer []byte) error {
 	if x.status == 0 {
 		x.relayHeader(response.Header)
 		if response.Status != http.StatusNoContent {
@@ -430,8 +431,8 @@ func (x forwards) relayDocument(response *objectstore.S3Response, answer []byte)
 	return nil
 }
 
-// renamed returns a document of the Upstream with the names that clients know.
-func (x forwards) renamed(answer []byte) rename.Result {
+// withClientNames returns a document of the Upstream with the names that clients know.
+func (x forwardOps) withClientNames(answer []byte) rename.Result {
 	_, prefix := x.upstream().S3Location()
 	return rename.Document(answer, rename.Names{Bucket: x.calledName, Prefix: prefix, Location: x.location()})
 }
@@ -468,7 +469,7 @@ func isTransferFailure(refusal *objectstore.S3Error) bool {
 
 // list forwards a listing of objects, versions or uploads. Other parameters than those of listings
 // are left out: to some server they may mean a setting of the whole bucket.
-func (x forwards) list() error {
+func (x forwardOps) list() error {
 	_, prefix := x.upstream().S3Location()
 	op, marker, query := objectstore.OpList, "marker", x.parameters("delimiter", "encoding-type", "max-keys")
 	switch x.operation {
@@ -489,7 +490,7 @@ func (x forwards) list() error {
 	}
 	response, page, err := x.listPage(op, query)
 	if err == nil && page.HadPrefixItself && after == "" {
-		// That object has no name here, and would take a place in the page.
+		// The object whose key is the prefix itself has no name for clients, and would waste an entry of the page.
 		response, page, err = x.listPage(op, fromMarker)
 	}
 	if err != nil {
@@ -499,7 +500,7 @@ func (x forwards) list() error {
 	return x.relayDocument(response, page.Document)
 }
 
-func (x forwards) listPage(op string, query []auth.Param) (*objectstore.S3Response, rename.Result, error) {
+func (x forwardOps) listPage(op string, query []auth.Param) (*objectstore.S3Response, rename.Result, error) {
 	request, err := x.newRequest(op, query)
 	if err != nil {
 		return nil, rename.Result{}, err
@@ -508,14 +509,14 @@ func (x forwards) listPage(op string, query []auth.Param) (*objectstore.S3Respon
 }
 
 // exchangeDocument sends a request for the bucket, and returns its answer under the names that clients know.
-func (x forwards) exchangeDocument(request *objectstore.S3Request) (*objectstore.S3Response, rename.Result, error) {
+func (x forwardOps) exchangeDocument(request *objectstore.S3Request) (*objectstore.S3Response, rename.Result, error) {
 	response, err := x.upstream().ForwardS3(x.context(), request)
 	if err != nil {
 		return nil, rename.Result{}, err
 	}
 	defer response.Body.Close()
 	answer, err := x.receive(response)
-	return response, x.renamed(answer), err
+	return response, x.withClientNames(answer), err
 }
 
 // deletion is the body of a DeleteObjects.
@@ -533,12 +534,12 @@ type deletedObject struct {
 
 // deleteMany forwards a DeleteObjects. Its body is written anew, so that the bucket cannot read
 // other keys in it than were read here.
-func (x forwards) deleteMany() error {
+func (x forwardOps) deleteMany() error {
 	asked, refused, err := x.readDeletion()
 	if err != nil {
 		return err
 	}
-	release, err := x.takeForDocument(answerGrowth)
+	release, err := x.takeForDocument(deleteMemoryFactor)
 	if err != nil {
 		return err
 	}
@@ -572,7 +573,7 @@ func (x forwards) deleteMany() error {
 }
 
 // readDeletion returns what the client asks for with whole keys, and the errors of the objects that it may not name.
-func (x forwards) readDeletion() (asked deletion, refused []document.DeleteError, _ error) {
+func (x forwardOps) readDeletion() (asked deletion, refused []document.DeleteError, _ error) {
 	err := x.readDocument("Delete", true, func(c xmlChild) error {
 		switch c.name() {
 		case "Quiet":
@@ -590,11 +591,11 @@ func (x forwards) readDeletion() (asked deletion, refused []document.DeleteError
 		if object.Key == "" || len(asked.Object)+len(refused) == maxDeletes {
 			return errors.New("an Object without Key, or more than 1000")
 		}
-		key, err := x.wholeKey(object.Key)
+		key, err := x.upstreamKey(object.Key)
 		if err == nil {
 			err = x.allow(x.bucketName, object.Key, true)
 		}
-		if err == nil && leadsAway(object.VersionID) {
+		if err == nil && hasPathTraversal(object.VersionID) {
 			err = s3err.NoSuchVersion.New()
 		}
 		if err == nil && object.VersionID == "" && object.ETag == "" {
@@ -614,7 +615,7 @@ func (x forwards) readDeletion() (asked deletion, refused []document.DeleteError
 	return asked, refused, err
 }
 
-func (x forwards) deletionRequest(asked deletion) (*objectstore.S3Request, error) {
+func (x forwardOps) deletionRequest(asked deletion) (*objectstore.S3Request, error) {
 	body, err := document.Marshal(asked)
 	if err != nil {
 		return nil, err
@@ -624,7 +625,7 @@ func (x forwards) deletionRequest(asked deletion) (*objectstore.S3Request, error
 		return nil, err
 	}
 	for name := range request.Header {
-		if protectsBody(name) {
+		if isBodyDigest(name) {
 			delete(request.Header, name)
 		}
 	}

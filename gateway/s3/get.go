@@ -19,16 +19,16 @@ func (q *request) getOptions() (*objectstore.GetOptions, error) {
 	return o, readConditions(q.r.Header).apply(o)
 }
 
-// objects are the reads and writes of single objects.
-type objects struct{ *exchange }
+// objectOps are the reads and writes of single objects.
+type objectOps struct{ *exchange }
 
 // get serves GetObject.
-func (x objects) get() error { return x.read(false) }
+func (x objectOps) get() error { return x.read(false) }
 
 // head serves HeadObject.
-func (x objects) head() error { return x.read(true) }
+func (x objectOps) head() error { return x.read(true) }
 
-func (x objects) read(head bool) error {
+func (x objectOps) read(head bool) error {
 	o, err := x.getOptions()
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func setChecksum(h http.Header, a objectstore.Attributes, part int, whole bool) 
 	}
 }
 
-// contentRange returns the header of that name.
+// contentRange returns the value of a Content-Range header.
 func contentRange(start, end, size int64) string {
 	b := append(make([]byte, 0, 48), "bytes "...)
 	b = append(strconv.AppendInt(b, start, 10), '-')
@@ -133,9 +133,9 @@ func contentRange(start, end, size int64) string {
 	return string(strconv.AppendInt(b, size, 10))
 }
 
-// partNumber reads the parameter of that name, 0 without it, and asks for the bytes of that part.
-// An object whose parts are not known has one.
-func (x objects) partNumber(o *objectstore.GetOptions) (int, error) {
+// partNumber reads the query parameter partNumber, 0 without it, and asks for the bytes of that part. An object whose
+// parts are not known has one.
+func (x objectOps) partNumber(o *objectstore.GetOptions) (int, error) {
 	if !x.query.Has("partNumber") {
 		return 0, nil
 	}
@@ -159,7 +159,7 @@ func (x objects) partNumber(o *objectstore.GetOptions) (int, error) {
 			o.Range = objectstore.Bounded(start, end)
 		}
 		if o.IfMatch == "" {
-			o.IfMatch = result.Meta.ETag // the parts are this object's
+			o.IfMatch = result.Meta.ETag // so that the part's range is read from the same version
 		}
 	case text == "" && number == 1:
 	default:
@@ -187,7 +187,7 @@ func (q *request) ifRange(meta objectstore.ObjectMeta) bool {
 }
 
 // readFailure turns a failed Get into S3's answer.
-func (x objects) readFailure(err error, o *objectstore.GetOptions) error {
+func (x objectOps) readFailure(err error, o *objectstore.GetOptions) error {
 	switch {
 	case errors.Is(err, objectstore.ErrInvalidRange):
 		size := int64(-1)
@@ -210,7 +210,7 @@ func (x objects) readFailure(err error, o *objectstore.GetOptions) error {
 	return x.markerFailure(err, o)
 }
 
-func (x objects) invalidRange(err error, size int64) error {
+func (x objectOps) invalidRange(err error, size int64) error {
 	failure := s3err.InvalidRange.Wrap(err).With("RangeRequested", x.r.Header.Get("Range"))
 	if size >= 0 {
 		failure = failure.With("ActualObjectSize", strconv.FormatInt(size, 10))
@@ -246,7 +246,7 @@ func (q *request) overrides() (map[string]string, error) {
 }
 
 // attributes serves GetObjectAttributes.
-func (x objects) attributes() error {
+func (x objectOps) attributes() error {
 	wanted := make(map[string]bool)
 	for _, value := range x.r.Header.Values("X-Amz-Object-Attributes") {
 		for name := range strings.SplitSeq(value, ",") {

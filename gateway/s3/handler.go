@@ -27,10 +27,10 @@ type Handler struct {
 	buckets *bucketSet
 	// creating is held while a bucket is made.
 	creating sync.Mutex
-	slots    *semaphore.Weighted // requests
+	slots    *semaphore.Weighted // limits the concurrent requests
 	memory   *semaphore.Weighted // bytes of buffered bodies
 	buffers  sync.Pool           // of *[]byte, copyBufferSize each
-	ahead    aheadMemory
+	ahead    readAheadPool
 	// completed are the latest completed multipart uploads.
 	completed completedUploads
 	// sums are the checksums of the parts of uploads in progress.

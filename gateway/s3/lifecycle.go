@@ -40,8 +40,8 @@ func (h *Handler) lifecycleOf(ctx context.Context, bucket string) (*lifecycle.Co
 	return &c, c.Check()
 }
 
-// inForce reports whether the key that set a bucket's rules could still set them.
-func (h *Handler) inForce(ctx context.Context, bucket string, c *lifecycle.Configuration) bool {
+// areRulesInForce reports whether the key that set a bucket's rules could still set them.
+func (h *Handler) areRulesInForce(ctx context.Context, bucket string, c *lifecycle.Configuration) bool {
 	if c.SetBy == "" {
 		return true
 	}
@@ -56,24 +56,24 @@ func (h *Handler) inForce(ctx context.Context, bucket string, c *lifecycle.Confi
 }
 
 // getLifecycle serves GetBucketLifecycleConfiguration.
-func (x settings) getLifecycle() error {
+func (x settingOps) getLifecycle() error {
 	c, err := x.h.lifecycleOf(x.r.Context(), x.bucketName)
 	if err != nil || c == nil {
 		return cmp.Or(err, error(s3err.NoSuchLifecycle.New()))
 	}
-	if !x.h.inForce(x.r.Context(), x.bucketName, c) {
+	if !x.h.areRulesInForce(x.r.Context(), x.bucketName, c) {
 		for i := range c.Rules {
 			c.Rules[i].Status = "Disabled"
 		}
 	}
 	c.SetBy = ""
 	c.XMLName = document.Name("LifecycleConfiguration")
-	x.tellTransitionMinimum()
+	x.setTransitionMinimum()
 	return x.writeDocument(http.StatusOK, c)
 }
 
 // putLifecycle serves PutBucketLifecycleConfiguration.
-func (x settings) putLifecycle() error {
+func (x settingOps) putLifecycle() error {
 	if x.options.SaveLifecycle == nil {
 		return s3err.LifecycleUnsupported.New("a lifecycle configuration")
 	}
@@ -99,20 +99,20 @@ func (x settings) putLifecycle() error {
 		err = x.options.SaveLifecycle(x.r.Context(), x.bucketName, text)
 	}
 	if err == nil {
-		x.tellTransitionMinimum()
+		x.setTransitionMinimum()
 		x.writeEmpty()
 	}
 	return err
 }
 
-// tellTransitionMinimum answers with S3's default for the smallest object that changes its
+// setTransitionMinimum answers with S3's default for the smallest object that changes its
 // storage class. None does here, but Terraform waits until it reads the default back.
-func (x settings) tellTransitionMinimum() {
+func (x settingOps) setTransitionMinimum() {
 	x.w.Header().Set("X-Amz-Transition-Default-Minimum-Object-Size", "all_storage_classes_128K")
 }
 
 // deleteLifecycle serves DeleteBucketLifecycle.
-func (x settings) deleteLifecycle() error {
+func (x settingOps) deleteLifecycle() error {
 	if x.options.SaveLifecycle == nil {
 		return s3err.LifecycleUnsupported.New("a lifecycle configuration")
 	}
@@ -166,7 +166,7 @@ func (h *Handler) expire(ctx context.Context, name string) (first error) {
 	if err != nil || c == nil {
 		return err
 	}
-	if !h.inForce(ctx, name, c) {
+	if !h.areRulesInForce(ctx, name, c) {
 		h.options.Logger.Warn("s3 lifecycle rules are disabled, since the key that set them has lost its access; set them again, or delete them", "bucket", name)
 		return nil
 	}
@@ -188,7 +188,7 @@ func (h *Handler) expire(ctx context.Context, name string) (first error) {
 	if !ok {
 		return cmp.Or(first, objectstore.ErrUnsupported)
 	}
-	// Deleting versions under a listing would change it, so each listing ends before.
+	// Deleting versions would change a running listing, so each listing ends before its deletes.
 	for after, more := objectstore.Path(""), true; more; {
 		going := make(map[objectstore.Path][]string)
 		more = false

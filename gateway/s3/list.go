@@ -28,7 +28,7 @@ const (
 // listing asks for one page of the objects of a store.
 type listing struct {
 	prefix, delimiter string
-	after             string // entries sort after it
+	after             string // the page begins after this name
 	limit             int
 	extensions        objectstore.Extensions
 	// printed says that names are sent as they are, and come back in markers: a
@@ -38,8 +38,8 @@ type listing struct {
 	versions bool
 }
 
-// full reports whether a page with n entries, the last of that name, is at its end.
-func (l listing) full(n int, last string) bool {
+// isFull reports whether a page with n entries, the last of that name, is at its end.
+func (l listing) isFull(n int, last string) bool {
 	return n >= l.limit && (!l.printed || document.Holds(last) || n >= l.limit+maxKeys)
 }
 
@@ -109,7 +109,7 @@ func (l listing) scan(ctx context.Context, store objectstore.Store, offset strin
 			}
 			return behind, true, nil
 		}
-		if l.full(p.size, p.last) {
+		if l.isFull(p.size, p.last) {
 			p.truncated = true
 			return "", false, l.checkEnd(p.last)
 		}
@@ -165,8 +165,8 @@ func (l listing) commonPrefix(key string) string {
 	return key[:len(l.prefix)+i+len(l.delimiter)]
 }
 
-// lists serve lists of objects, versions, parts and uploads.
-type lists struct{ *exchange }
+// listOps serve lists of objects, versions, parts and uploads.
+type listOps struct{ *exchange }
 
 // listParameters reads what all lists of names take, and the form in which these are
 // sent. most is the parameter that bounds a page.
@@ -208,7 +208,7 @@ func (q *request) encoder() (encode func(string) string, err error) {
 }
 
 // objects serves ListObjects, the first version.
-func (x lists) objects() error {
+func (x listOps) objects() error {
 	l, encode, err := x.listParameters("max-keys")
 	if err != nil {
 		return err
@@ -230,16 +230,16 @@ func (x lists) objects() error {
 }
 
 // objectsV2 serves ListObjectsV2.
-func (x lists) objectsV2() error {
+func (x listOps) objectsV2() error {
 	l, encode, err := x.listParameters("max-keys")
 	if err != nil {
 		return err
 	}
-	l.printed = false // the token is in letters and digits
+	l.printed = false // a continuation token can carry any name
 	startAfter := x.query.Get("start-after")
 	token := x.query.Get("continuation-token")
 	l.after = startAfter
-	if token != "" { // a loop may begin with an empty one
+	if token != "" { // some clients send an empty token for the first page
 		if l.after, err = parseToken(token); err != nil {
 			return err
 		}
@@ -279,7 +279,7 @@ func parseToken(token string) (string, error) {
 	return string(last), nil
 }
 
-// objects returns the objects of the page as documents have them.
+// objects returns the objects of the page in the form of S3's XML documents.
 func (p page) objects(encode func(string) string, owner *document.Owner) []document.Object {
 	var all []document.Object
 	for _, e := range p.entries {
@@ -293,7 +293,7 @@ func (p page) objects(encode func(string) string, owner *document.Owner) []docum
 	return all
 }
 
-// prefixes returns the common prefixes of the page as documents have them.
+// prefixes returns the common prefixes of the page in the form of S3's XML documents.
 func (p page) prefixes(encode func(string) string) []document.CommonPrefix {
 	var all []string
 	for _, e := range p.entries {

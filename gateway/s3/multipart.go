@@ -16,11 +16,11 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// multiparts are uploads in parts.
-type multiparts struct{ *exchange }
+// multipartOps serves the operations of multipart uploads.
+type multipartOps struct{ *exchange }
 
 // create serves CreateMultipartUpload.
-func (x multiparts) create() error {
+func (x multipartOps) create() error {
 	if err := x.refuseUnsupported(); err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (q *request) partParameters() (id string, number int, err error) {
 }
 
 // part serves UploadPart.
-func (x multiparts) part() error {
+func (x multipartOps) part() error {
 	id, number, err := x.partParameters()
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (x multiparts) part() error {
 	}
 	upload := completedUpload{x.bucket, x.path, id}
 	sum := p.Declared().Algorithm
-	switch wanted, kind := x.h.sums.wanted(upload); {
+	switch wanted, kind := x.h.sums.algorithmOf(upload); {
 	case wanted == "":
 	case sum == "" && kind == composite:
 		return s3err.ChecksumTypeMismatch.New(wanted, "null")
@@ -130,8 +130,8 @@ func (x multiparts) part() error {
 }
 
 // complete serves CompleteMultipartUpload.
-func (x multiparts) complete() error {
-	body, err := x.document()
+func (x multipartOps) complete() error {
+	body, err := x.readNamedParts()
 	if err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (x multiparts) complete() error {
 		if err != nil {
 			return err
 		}
-		sum, err := x.checkWhole(done, body, parts, promised)
+		sum, err := x.checkObjectChecksum(done, body, parts, promised)
 		if err != nil {
 			return err
 		}
@@ -184,8 +184,8 @@ type namedPart struct {
 	value    string
 }
 
-// document reads the parts that a completion names.
-func (x multiparts) document() ([]namedPart, error) {
+// readNamedParts reads the parts that a completion names.
+func (x multipartOps) readNamedParts() ([]namedPart, error) {
 	var parts []namedPart
 	err := x.readDocument("CompleteMultipartUpload", false, func(c xmlChild) error {
 		if c.name() != "Part" {
@@ -240,7 +240,7 @@ func (x multiparts) document() ([]namedPart, error) {
 
 // checkParts compares the parts that the client names with those uploaded, and
 // returns them with their sizes.
-func (x multiparts) checkParts(id string, named []namedPart) ([]objectstore.Part, error) {
+func (x multipartOps) checkParts(id string, named []namedPart) ([]objectstore.Part, error) {
 	parts := make([]objectstore.Part, len(named))
 	for i := range named {
 		parts[i] = named[i].Part
@@ -283,9 +283,9 @@ func (x multiparts) checkParts(id string, named []namedPart) ([]objectstore.Part
 	return parts, nil
 }
 
-// checkInitiated compares the time at which an upload was begun with the header of
-// that name; one in the future means nothing.
-func (x multiparts) checkInitiated() error {
+// checkInitiated compares the time at which an upload was begun with the request's condition on that time. A time in
+// the future is ignored.
+func (x multipartOps) checkInitiated() error {
 	want, ok := parseHTTPTime(x.header("X-Amz-If-Match-Initiated-Time"))
 	if !ok || want.After(x.options.Now()) {
 		return nil
@@ -302,7 +302,7 @@ func (x multiparts) checkInitiated() error {
 }
 
 // abort serves AbortMultipartUpload.
-func (x multiparts) abort() error {
+func (x multipartOps) abort() error {
 	if err := x.checkInitiated(); err != nil {
 		return err
 	}
@@ -327,7 +327,7 @@ type completedUploads struct {
 	next    int
 }
 
-// completion is the answer to a completion.
+// completion is the result of a CompleteMultipartUpload.
 type completion struct {
 	objectstore.PutResult
 	sum objectSum
@@ -360,7 +360,7 @@ func (c *completedUploads) get(u completedUpload) *completion {
 }
 
 // parts serves ListParts.
-func (x lists) parts() error {
+func (x listOps) parts() error {
 	id := x.query.Get("uploadId")
 	limit, err := x.limit("max-parts")
 	if err != nil {
@@ -396,7 +396,7 @@ func (x lists) parts() error {
 		StorageClass: defaultStorageClass, PartNumberMarker: marker, NextPartNumberMarker: marker,
 		MaxParts: limit, IsTruncated: truncated,
 	}
-	algorithm, kind, sums := x.h.sums.of(completedUpload{x.bucket, x.path, id})
+	algorithm, kind, sums := x.h.sums.get(completedUpload{x.bucket, x.path, id})
 	d.ChecksumAlgorithm, d.ChecksumType = string(algorithm), kind
 	for _, part := range parts {
 		d.NextPartNumberMarker = part.Number
@@ -425,14 +425,14 @@ type uploadListing struct {
 }
 
 // uploads serves ListMultipartUploads.
-func (x lists) uploads() error {
+func (x listOps) uploads() error {
 	parameters, encode, err := x.listParameters("max-uploads")
 	if err != nil {
 		return err
 	}
 	l := uploadListing{listing: parameters, keyMarker: x.query.Get("key-marker")}
 	if l.keyMarker != "" {
-		l.idMarker = x.query.Get("upload-id-marker") // without a key it means nothing
+		l.idMarker = x.query.Get("upload-id-marker") // an upload's marker counts only with a key's marker
 	}
 	if err := l.collect(x.exchange); err != nil {
 		return err
@@ -450,7 +450,7 @@ func (x lists) uploads() error {
 	}
 	owner := document.NewOwner(x.owner())
 	for _, upload := range l.uploads {
-		algorithm, kind := x.h.sums.wanted(completedUpload{x.bucket, upload.Path, upload.ID})
+		algorithm, kind := x.h.sums.algorithmOf(completedUpload{x.bucket, upload.Path, upload.ID})
 		d.Upload = append(d.Upload, document.Upload{
 			ChecksumAlgorithm: string(algorithm), ChecksumType: kind,
 			Key: encode(string(upload.Path)), UploadID: upload.ID, Initiator: owner, Owner: owner,
@@ -462,7 +462,7 @@ func (x lists) uploads() error {
 
 // collect fills the page, in the order of keys and then of time.
 func (l *uploadListing) collect(x *exchange) error {
-	var same []objectstore.MultipartUpload // of one key
+	var same []objectstore.MultipartUpload // the uploads of the current key
 	for upload, err := range x.bucket.uploads.ListMultiparts(x.r.Context(), l.prefix) {
 		if err != nil {
 			return err
@@ -491,7 +491,7 @@ func (l *uploadListing) add(same []objectstore.MultipartUpload) {
 		if prefix <= l.keyMarker || slices.Contains(l.prefixes[max(0, len(l.prefixes)-1):], prefix) {
 			return
 		}
-		if l.full() {
+		if l.isFull() {
 			return
 		}
 		l.prefixes = append(l.prefixes, prefix)
@@ -500,12 +500,12 @@ func (l *uploadListing) add(same []objectstore.MultipartUpload) {
 	}
 	slices.SortStableFunc(same, func(a, b objectstore.MultipartUpload) int { return a.Initiated.Compare(b.Initiated) })
 	if key == l.keyMarker {
-		// After the marker; all of the key when its upload has ended.
+		// Continue after the marker's upload. If that upload has ended, list all uploads of the key.
 		i := slices.IndexFunc(same, func(u objectstore.MultipartUpload) bool { return u.ID == l.idMarker })
 		same = same[i+1:]
 	}
 	for _, upload := range same {
-		if l.full() {
+		if l.isFull() {
 			return
 		}
 		l.uploads = append(l.uploads, upload)
@@ -513,7 +513,7 @@ func (l *uploadListing) add(same []objectstore.MultipartUpload) {
 	}
 }
 
-func (l *uploadListing) full() bool {
-	l.truncated = l.listing.full(len(l.uploads)+len(l.prefixes), l.nextKey)
+func (l *uploadListing) isFull() bool {
+	l.truncated = l.listing.isFull(len(l.uploads)+len(l.prefixes), l.nextKey)
 	return l.truncated
 }

@@ -32,8 +32,8 @@ type uploadSums struct {
 	parts int
 }
 
-// uploadSum is one upload's: the algorithm of its parts' checksums, "" if the
-// client did not say, and the kind of checksum of the whole.
+// uploadSum describes the checksums of one upload: the algorithm of its parts' checksums, "" if the client did not
+// say, and the kind of checksum of the whole.
 type uploadSum struct {
 	checksum checksum.Algorithm
 	kind     string
@@ -56,13 +56,13 @@ func (u *uploadSums) begin(id completedUpload, c checksum.Algorithm, kind string
 	if u.byID == nil {
 		u.byID = make(map[completedUpload]*uploadSum)
 	}
-	id.path = objectstore.Path(strings.Clone(string(id.path))) // or it keeps its whole request line
+	id.path = objectstore.Path(strings.Clone(string(id.path))) // a substring would keep the whole request line in memory
 	u.byID[id] = &uploadSum{checksum: c, kind: kind, parts: make(map[int]partSum)}
 	u.order = append(u.order, id)
 	u.trim()
 }
 
-// trim forgets the oldest while there are too many. The lock is held.
+// trim forgets the oldest uploads while there are too many. The caller holds mu.
 func (u *uploadSums) trim() {
 	for len(u.order) > 0 && (len(u.byID) > maxKnownUploads || u.parts > maxKnownParts || u.byID[u.order[0]] == nil) {
 		oldest := u.order[0]
@@ -77,8 +77,8 @@ func (u *uploadSums) trim() {
 	}
 }
 
-// of returns what is known of an upload: its checksum and kind, and its parts.
-func (u *uploadSums) of(id completedUpload) (c checksum.Algorithm, kind string, parts map[int]partSum) {
+// get returns what is known of an upload: its checksum and kind, and its parts.
+func (u *uploadSums) get(id completedUpload) (c checksum.Algorithm, kind string, parts map[int]partSum) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	known := u.byID[id]
@@ -90,9 +90,9 @@ func (u *uploadSums) of(id completedUpload) (c checksum.Algorithm, kind string, 
 	return known.checksum, known.kind, parts
 }
 
-// wanted returns the checksum that the parts of an upload come with, and the kind of
+// algorithmOf returns the checksum that the parts of an upload come with, and the kind of
 // the whole object's checksum.
-func (u *uploadSums) wanted(id completedUpload) (c checksum.Algorithm, kind string) {
+func (u *uploadSums) algorithmOf(id completedUpload) (c checksum.Algorithm, kind string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if known := u.byID[id]; known != nil {
@@ -127,9 +127,9 @@ func (u *uploadSums) end(id completedUpload) {
 	u.trim()
 }
 
-// whole returns the checksum of the object that the parts make, in the form of
+// combineChecksums returns the checksum of the object that the parts make, in the form of
 // a header; false if a part's is unknown, or they can't be combined.
-func whole(c checksum.Algorithm, kind string, parts []objectstore.Part, sums map[int]partSum) (string, bool) {
+func combineChecksums(c checksum.Algorithm, kind string, parts []objectstore.Part, sums map[int]partSum) (string, bool) {
 	all, sizes := make([][]byte, len(parts)), make([]int64, len(parts))
 	for i, part := range parts {
 		known, ok := sums[part.Number]
@@ -215,10 +215,10 @@ type objectSum struct {
 	parts    string // see sumsText
 }
 
-// text is how a checksum is kept with an object; storedChecksum reads it.
+// text encodes the checksum for an object's metadata. storedChecksum decodes it.
 func (s objectSum) text() string { return string(s.checksum) + " " + s.value }
 
-// metadata is what is kept with the object.
+// metadata returns the reserved metadata that records an object's checksum and parts.
 func (s objectSum) metadata(parts []objectstore.Part) map[string]string {
 	kept := make(map[string]string, 2)
 	if s.value != "" {
@@ -233,12 +233,12 @@ func (s objectSum) metadata(parts []objectstore.Part) map[string]string {
 	return kept
 }
 
-// checkWhole compares the checksums that a completion names, of parts and of the whole,
+// checkObjectChecksum compares the checksums that a completion names, of parts and of the whole,
 // with those of what was uploaded. A checksum that can't be compared, since this
 // endpoint was started after the parts were uploaded or they came without that
 // checksum, is refused: the client asked for the comparison.
-func (x multiparts) checkWhole(id completedUpload, named []namedPart, parts []objectstore.Part, promised objectSum) (sum objectSum, err error) {
-	c, kind, sums := x.h.sums.of(id)
+func (x multipartOps) checkObjectChecksum(id completedUpload, named []namedPart, parts []objectstore.Part, promised objectSum) (sum objectSum, err error) {
+	c, kind, sums := x.h.sums.get(id)
 	for _, part := range named {
 		known, ok := sums[part.Number]
 		switch {
@@ -260,7 +260,7 @@ func (x multiparts) checkWhole(id completedUpload, named []namedPart, parts []ob
 		}
 	}
 	digest, count, counted := strings.Cut(promised.value, "-")
-	if composed, ok := whole(c, kind, parts, sums); ok && kind == composite && !counted && promised.checksum == c && composed == digest+"-"+strconv.Itoa(len(parts)) {
+	if composed, ok := combineChecksums(c, kind, parts, sums); ok && kind == composite && !counted && promised.checksum == c && composed == digest+"-"+strconv.Itoa(len(parts)) {
 		// minio-go leaves the number of parts out.
 		promised.value, counted, count = composed, true, strconv.Itoa(len(parts))
 	}
@@ -278,7 +278,7 @@ func (x multiparts) checkWhole(id completedUpload, named []namedPart, parts []ob
 	if c == "" {
 		return sum, nil
 	}
-	value, ok := whole(c, kind, parts, sums)
+	value, ok := combineChecksums(c, kind, parts, sums)
 	switch {
 	case promised.value != "" && !ok:
 		return sum, s3err.ChecksumUnverifiable.New(c, c)
@@ -333,9 +333,9 @@ func sumsText(c checksum.Algorithm, parts []objectstore.Part, sums map[int]partS
 // storedParts is what is kept of the parts that an object was uploaded in.
 type storedParts struct {
 	sizes    string // see sizesText
-	count    int    // 0 if they are not known
+	count    int    // 0 if the parts are not known
 	checksum checksum.Algorithm
-	sums     []byte // empty if they are not known
+	sums     []byte // empty if the parts' checksums are not known
 }
 
 func partsOf(a objectstore.Attributes) storedParts {

@@ -289,7 +289,7 @@ func (b *bucket) getTagged(ctx context.Context, path objectstore.Path, o *object
 	return result, nil, err
 }
 
-// deleteMarker is the Store's DeleteMarker, if it has that.
+// deleteMarker returns the id of the delete marker at a path, or "" if there is none or the Store has no markers.
 func (b *bucket) deleteMarker(ctx context.Context, path objectstore.Path) (string, error) {
 	if store, ok := b.store.(MarkerStore); ok {
 		return store.DeleteMarker(ctx, path)

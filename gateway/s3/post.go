@@ -22,10 +22,10 @@ import (
 // maxForm bounds a form without its file, in bytes.
 const maxForm = 128 << 10
 
-// forms are uploads from forms of web pages.
-type forms struct{ *exchange }
+// formOps serves PostObject, an upload from a web page's form.
+type formOps struct{ *exchange }
 
-// form is a form up to its file.
+// form holds the fields of an upload form, and its unread file.
 type form struct {
 	fields map[string]string // by their names in lower case
 	file   io.Reader
@@ -33,8 +33,8 @@ type form struct {
 }
 
 // post serves PostObject. The signature is in the form.
-func (x forms) post() error {
-	if err := x.allowPage(); err != nil {
+func (x formOps) post() error {
+	if err := x.setCORSHeaders(); err != nil {
 		return err
 	}
 	f, err := x.read()
@@ -68,7 +68,7 @@ func (x forms) post() error {
 }
 
 // read reads the form up to its file.
-func (x forms) read() (f form, err error) {
+func (x formOps) read() (f form, err error) {
 	kind, parameters, err := mime.ParseMediaType(x.r.Header.Get("Content-Type"))
 	switch {
 	case kind != "multipart/form-data":
@@ -78,7 +78,7 @@ func (x forms) read() (f form, err error) {
 	case x.r.ContentLength < 0:
 		return f, s3err.ContentLengthMissing.New()
 	}
-	limit := &io.LimitedReader{R: x.raw(), N: maxForm}
+	limit := &io.LimitedReader{R: x.rawBody(), N: maxForm}
 	reader := multipart.NewReader(limit, parameters["boundary"])
 	f.fields = make(map[string]string)
 	for {
@@ -111,7 +111,7 @@ func (x forms) read() (f form, err error) {
 }
 
 // checkPolicy compares the form with its policy.
-func (x forms) checkPolicy(f *form) (err error) {
+func (x formOps) checkPolicy(f *form) (err error) {
 	if x.identity.AccessKey == "" {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (x forms) checkPolicy(f *form) (err error) {
 		if f.policy.Expiration.After(x.options.Now().Add(auth.LongestV2)) {
 			return s3err.PolicyFailed.New("The policy must expire within a week.")
 		}
-		delete(f.fields, "awsaccesskeyid") // no policy names these two
+		delete(f.fields, "awsaccesskeyid") // a policy never lists the key's id or the signature
 		delete(f.fields, "signature")
 	}
 	f.fields["bucket"] = x.calledName
@@ -131,7 +131,7 @@ func (x forms) checkPolicy(f *form) (err error) {
 
 // headers turns the fields into headers, so that they are read like those of a
 // PUT.
-func (x forms) headers(f *form) error {
+func (x formOps) headers(f *form) error {
 	h := make(http.Header)
 	for name, value := range f.fields {
 		if slices.Contains(auth.FormFields(), name) {
@@ -156,14 +156,14 @@ func (x forms) headers(f *form) error {
 }
 
 // store writes the file and answers.
-func (x forms) store(f *form) error {
+func (x formOps) store(f *form) error {
 	if err := x.headers(f); err != nil {
 		return err
 	}
 	if err := x.refuseUnsupported(); err != nil {
 		return err
 	}
-	if err := x.refuseAlways(); err != nil && x.upstream() != nil {
+	if err := x.refuseUnsafeHeaders(); err != nil && x.upstream() != nil {
 		return err
 	}
 	attributes, err := x.givenAttributes()
@@ -184,7 +184,7 @@ func (x forms) store(f *form) error {
 	if x.upstream() == nil {
 		reserveChecksum(&attributes, p.Declared())
 	}
-	x.tellEncryption()
+	x.setEncryptionHeader()
 	result, err := x.putUnsized(p, &objectstore.PutOptions{Attributes: attributes, Tags: tags, Extensions: x.writeExtensions(p)})
 	if err != nil {
 		return err
@@ -197,7 +197,7 @@ func (x forms) store(f *form) error {
 type formFile struct {
 	part   io.Reader
 	policy *policy.Policy // nil when nobody signed
-	size   int64          // that was read
+	size   int64          // the bytes read so far
 }
 
 // Read implements io.Reader.
@@ -211,7 +211,7 @@ func (f *formFile) Read(b []byte) (int, error) {
 }
 
 // answerForm answers as the form asks: with a redirect, a document or nothing.
-func (x forms) answerForm(f *form, result *objectstore.PutResult, declared checksum.Declared) error {
+func (x formOps) answerForm(f *form, result *objectstore.PutResult, declared checksum.Declared) error {
 	h := x.w.Header()
 	location := strings.TrimSuffix(x.location(), "/") + "/" + auth.Escape(x.key, true)
 	x.setWritten(result, declared)

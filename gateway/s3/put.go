@@ -14,7 +14,7 @@ import (
 )
 
 // put serves PutObject.
-func (x objects) put() error {
+func (x objectOps) put() error {
 	if err := x.refuseUnsupported(); err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (x objects) put() error {
 }
 
 // store writes the body of a PutObject.
-func (x objects) store(p *auth.Payload, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+func (x objectOps) store(p *auth.Payload, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	if p.Size() < 0 {
 		reserveChecksum(&options.Attributes, p.Declared())
 		return x.putUnsized(p, options)
@@ -99,7 +99,7 @@ const (
 // that fails its verification is not stored.
 func (x *exchange) putUnsized(p *auth.Payload, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	size := min(unsizedPiece, x.options.MaxBufferedBytes)
-	if x.r.ContentLength >= 0 { // that of a whole form
+	if x.r.ContentLength >= 0 { // a form's file is no longer than the whole form
 		size = min(size, x.r.ContentLength+1)
 	}
 	piece, last, err := x.fillPiece(p, make([]byte, 0, min(size, unsizedStart)))

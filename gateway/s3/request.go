@@ -15,15 +15,15 @@ import (
 // that more than one operation has.
 type request struct {
 	r       *http.Request
-	options *Options // of the Handler
+	options *Options // the Handler's options
 
 	query      auth.Query
 	bucketName string
-	calledName string // of the bucket, by the client; see ownName
+	calledName string // the bucket's name as the client gave it; see ownName
 	key        string
 	path       objectstore.Path // key, validated; empty for bucket operations
 	identity   auth.Identity
-	// provenOwner is that of the Handler when the request came.
+	// provenOwner is Handler.provenOwner as it was when the request arrived.
 	provenOwner string
 }
 
@@ -46,7 +46,7 @@ func (q *request) header(name string) string {
 	return value
 }
 
-// lookup is header, and also reports whether the header is there.
+// lookup returns a header of the request, or of a presigned URL's query, and whether it is there.
 func (q *request) lookup(name string) (string, bool) {
 	values := q.r.Header[name] // most names are given in canonical form
 	if values == nil {
@@ -93,7 +93,7 @@ func (q *request) extensions() (e objectstore.Extensions) {
 	return e
 }
 
-// subresource returns the first parameter that names one.
+// subresource returns the first query parameter that names a subresource, such as "acl".
 func (q *request) subresource(is func(string) bool) (string, bool) {
 	for _, p := range q.query {
 		if is(p.Key) {

@@ -22,17 +22,17 @@ import (
 // starts again: at 8 MiB a minute a client is slow but alive.
 const sendfileStep = 8 << 20
 
-// response is what the client gets.
+// response writes the answer to one request, and records its status and size.
 type response struct {
 	w       http.ResponseWriter
-	id      string // of the request, for the client and the log
+	id      string // the request's id, for the client and the log
 	head    bool   // no body is sent
 	http1   bool
 	timeout time.Duration
-	buffers *sync.Pool   // of the Handler
-	ahead   *aheadMemory // of the Handler
+	buffers *sync.Pool     // the Handler's buffers for copying
+	ahead   *readAheadPool // the Handler's buffers for reading ahead
 
-	status int   // sent, or 0
+	status int   // the status that was sent, or 0
 	sent   int64 // bytes of the body
 	broken bool  // the body cannot be completed
 }
@@ -82,7 +82,7 @@ func (w *response) send(body io.Reader, n int64) error {
 		}
 		return nil
 	}
-	if n >= aheadLeast {
+	if n >= minReadAheadSize {
 		return w.copyAhead(body, n)
 	}
 	return w.copyBody(body, n)
@@ -113,7 +113,7 @@ func (w *response) sendFile(file *os.File, n int64) error {
 		w.sent += sent
 		n -= sent
 		if err != nil {
-			return fmt.Errorf("sending the body: %w", ofClient(err))
+			return fmt.Errorf("sending the body: %w", asClientTimeout(err))
 		}
 	}
 	return nil
@@ -142,13 +142,13 @@ func (w *response) write(p []byte) error {
 	n, err := admission.Send(w.w, w.http1, w.timeout, p)
 	w.sent += int64(n)
 	if err != nil {
-		return fmt.Errorf("sending the body: %w", ofClient(err))
+		return fmt.Errorf("sending the body: %w", asClientTimeout(err))
 	}
 	return nil
 }
 
-// ofClient marks a write that timed out as the client's failure.
-func ofClient(err error) error {
+// asClientTimeout marks a write that timed out as the client's failure.
+func asClientTimeout(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return s3err.RequestTimeout.Wrap(err)
 	}
@@ -156,19 +156,19 @@ func ofClient(err error) error {
 }
 
 const (
-	// aheadLeast is the minimum size of a body that is read and sent concurrently.
+	// minReadAheadSize is the minimum size of a body that is read and sent concurrently.
 	// Verifying the data as it is read takes as long as sending it.
-	aheadLeast = 4 << 20
-	// Such a body goes through aheadDepth buffers of aheadBuffer bytes. With less, the
-	// reader and the sender spend their time waking each other (docs/design/decisions/sidecar.md).
+	minReadAheadSize = 4 << 20
+	// A body that is read ahead goes through aheadDepth buffers of aheadBuffer bytes. With less, the reader and the
+	// sender spend their time waking each other (docs/design/decisions/sidecar.md).
 	aheadDepth, aheadBuffer = 4, 512 << 10
-	// aheadBodies is how many bodies are read ahead at a time. Further ones take turns at
+	// maxReadAheadBodies is how many bodies are read ahead at a time. Further ones take turns at
 	// reading and sending: so many keep the cores busy anyway.
-	aheadBodies = 16
+	maxReadAheadBodies = 16
 )
 
-// aheadMemory has the buffers of the bodies that are read ahead. Its zero value is ready.
-type aheadMemory struct {
+// readAheadPool has the buffers of the bodies that are read ahead. Its zero value is ready.
+type readAheadPool struct {
 	taken atomic.Int32
 	pool  sync.Pool // of *aheadBuffers
 }
@@ -176,8 +176,8 @@ type aheadMemory struct {
 type aheadBuffers [aheadDepth][aheadBuffer]byte
 
 // take returns the buffers for one body, or nil if all are in use.
-func (m *aheadMemory) take() *aheadBuffers {
-	if m.taken.Add(1) > aheadBodies {
+func (m *readAheadPool) take() *aheadBuffers {
+	if m.taken.Add(1) > maxReadAheadBodies {
 		m.taken.Add(-1)
 		return nil
 	}
@@ -187,7 +187,7 @@ func (m *aheadMemory) take() *aheadBuffers {
 	return new(aheadBuffers)
 }
 
-func (m *aheadMemory) release(b *aheadBuffers) {
+func (m *readAheadPool) release(b *aheadBuffers) {
 	m.pool.Put(b)
 	m.taken.Add(-1)
 }
@@ -198,8 +198,8 @@ type piece struct {
 	err  error
 }
 
-// copyAhead is a copyBody that reads the next pieces while it sends one. It
-// returns once it no longer reads the body.
+// copyAhead sends n bytes of a body, and reads the next pieces while it sends one. It returns once it no longer reads
+// the body.
 func (w *response) copyAhead(body io.Reader, n int64) error {
 	buffers := w.ahead.take()
 	if buffers == nil {
@@ -213,9 +213,9 @@ func (w *response) copyAhead(body io.Reader, n int64) error {
 	go readAhead(body, n, free, full)
 	defer func() {
 		close(free)
-		for range free { // so that it begins no other read
+		for range free { // take the free buffers away, so that the reader starts no further read
 		}
-		for range full { // until it ends
+		for range full { // wait for the reader to end
 		}
 	}()
 	for n > 0 {

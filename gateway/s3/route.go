@@ -7,7 +7,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
 )
 
-// operation is one of S3's.
+// operation is an S3 operation, with the function that serves it.
 type operation struct {
 	name     string
 	serve    func() error
@@ -22,7 +22,7 @@ func (x *exchange) route() (operation, error) {
 		if x.r.Method != http.MethodGet {
 			return operation{}, x.methodNotAllowed("SERVICE")
 		}
-		return operation{name: "ListBuckets", serve: buckets{x}.list, noBucket: true}, nil
+		return operation{name: "ListBuckets", serve: bucketOps{x}.list, noBucket: true}, nil
 	case !ValidBucketName(x.bucketName):
 		return operation{}, s3err.InvalidBucketName.New().With("BucketName", x.bucketName)
 	case x.r.Method == http.MethodOptions:
@@ -44,26 +44,26 @@ func (x *exchange) routeBucket() (operation, error) {
 	}
 	switch x.r.Method {
 	case http.MethodHead:
-		return operation{name: "HeadBucket", serve: buckets{x}.head}, nil
+		return operation{name: "HeadBucket", serve: bucketOps{x}.head}, nil
 	case http.MethodPut:
-		return operation{name: "CreateBucket", serve: buckets{x}.create, noBucket: true}, nil
+		return operation{name: "CreateBucket", serve: bucketOps{x}.create, noBucket: true}, nil
 	case http.MethodDelete:
-		return operation{name: "DeleteBucket", serve: buckets{x}.delete}, nil
+		return operation{name: "DeleteBucket", serve: bucketOps{x}.delete}, nil
 	case http.MethodPost:
 		if x.query.Has("delete") {
-			return operation{name: "DeleteObjects", serve: deletes{x}.many}, nil
+			return operation{name: "DeleteObjects", serve: deleteOps{x}.deleteObjects}, nil
 		}
-		return operation{name: "PostObject", serve: forms{x}.post, open: true}, nil
+		return operation{name: "PostObject", serve: formOps{x}.post, open: true}, nil
 	case http.MethodGet:
 		switch {
 		case x.query.Has("uploads"):
-			return operation{name: "ListMultipartUploads", serve: lists{x}.uploads}, nil
+			return operation{name: "ListMultipartUploads", serve: listOps{x}.uploads}, nil
 		case x.query.Has("versions"):
-			return operation{name: "ListObjectVersions", serve: lists{x}.versions}, nil
+			return operation{name: "ListObjectVersions", serve: listOps{x}.versions}, nil
 		case x.query.Get("list-type") == "2":
-			return operation{name: "ListObjectsV2", serve: lists{x}.objectsV2}, nil
+			return operation{name: "ListObjectsV2", serve: listOps{x}.objectsV2}, nil
 		}
-		return operation{name: "ListObjects", serve: lists{x}.objects}, nil
+		return operation{name: "ListObjects", serve: listOps{x}.objects}, nil
 	}
 	return operation{}, x.methodNotAllowed("BUCKET")
 }
@@ -74,19 +74,19 @@ func (x *exchange) routeObject() (operation, error) {
 	}
 	_, copied := x.r.Header["X-Amz-Copy-Source"]
 	if !copied {
-		_, copied = x.query.LookupFold("X-Amz-Copy-Source") // of a presigned URL
+		_, copied = x.query.LookupFold("X-Amz-Copy-Source") // a presigned URL has the header in its query
 	}
 	switch upload := x.query.Has("uploadId"); x.r.Method {
 	case http.MethodHead:
-		return operation{name: "HeadObject", serve: objects{x}.head}, nil
+		return operation{name: "HeadObject", serve: objectOps{x}.head}, nil
 	case http.MethodGet:
 		if x.query.Has("versions") {
 			return operation{}, s3err.VersionsOfKey.New()
 		}
 		if upload {
-			return operation{name: "ListParts", serve: lists{x}.parts}, nil
+			return operation{name: "ListParts", serve: listOps{x}.parts}, nil
 		}
-		return operation{name: "GetObject", serve: objects{x}.get}, nil
+		return operation{name: "GetObject", serve: objectOps{x}.get}, nil
 	case http.MethodPut:
 		switch part := x.query.Has("partNumber"); {
 		case part && x.query.Get("uploadId") == "":
@@ -94,25 +94,25 @@ func (x *exchange) routeObject() (operation, error) {
 		case upload && !part:
 			return operation{}, x.methodNotAllowed("UPLOAD")
 		case part && copied:
-			return operation{name: "UploadPartCopy", serve: copies{x}.part}, nil
+			return operation{name: "UploadPartCopy", serve: copyOps{x}.part}, nil
 		case part:
-			return operation{name: "UploadPart", serve: multiparts{x}.part}, nil
+			return operation{name: "UploadPart", serve: multipartOps{x}.part}, nil
 		case copied:
-			return operation{name: "CopyObject", serve: copies{x}.object}, nil
+			return operation{name: "CopyObject", serve: copyOps{x}.object}, nil
 		}
-		return operation{name: "PutObject", serve: objects{x}.put}, nil
+		return operation{name: "PutObject", serve: objectOps{x}.put}, nil
 	case http.MethodPost:
 		switch {
 		case x.query.Has("uploads"):
-			return operation{name: "CreateMultipartUpload", serve: multiparts{x}.create}, nil
+			return operation{name: "CreateMultipartUpload", serve: multipartOps{x}.create}, nil
 		case upload:
-			return operation{name: "CompleteMultipartUpload", serve: multiparts{x}.complete}, nil
+			return operation{name: "CompleteMultipartUpload", serve: multipartOps{x}.complete}, nil
 		}
 	case http.MethodDelete:
 		if upload {
-			return operation{name: "AbortMultipartUpload", serve: multiparts{x}.abort}, nil
+			return operation{name: "AbortMultipartUpload", serve: multipartOps{x}.abort}, nil
 		}
-		return operation{name: "DeleteObject", serve: deletes{x}.one}, nil
+		return operation{name: "DeleteObject", serve: deleteOps{x}.deleteObject}, nil
 	}
 	return operation{}, x.methodNotAllowed("OBJECT")
 }
@@ -153,67 +153,67 @@ func (x *exchange) routeBucketSubresource(sub string) (operation, error) {
 	name := subresourceName(x.r.Method, "Bucket", sub)
 	switch {
 	case x.r.Method == http.MethodPut && sub == "cors":
-		return operation{name: name, serve: settings{x}.putCORS}, nil
+		return operation{name: name, serve: settingOps{x}.putCORS}, nil
 	case x.r.Method == http.MethodDelete && sub == "cors":
-		return operation{name: name, serve: settings{x}.deleteCORS}, nil
+		return operation{name: name, serve: settingOps{x}.deleteCORS}, nil
 	case x.r.Method == http.MethodPut && sub == "lifecycle":
-		return operation{name: name, serve: settings{x}.putLifecycle}, nil
+		return operation{name: name, serve: settingOps{x}.putLifecycle}, nil
 	case x.r.Method == http.MethodDelete && sub == "lifecycle":
-		return operation{name: name, serve: settings{x}.deleteLifecycle}, nil
+		return operation{name: name, serve: settingOps{x}.deleteLifecycle}, nil
 	case x.r.Method == http.MethodPut && sub == "tagging":
-		return operation{name: name, serve: settings{x}.putTags}, nil
+		return operation{name: name, serve: settingOps{x}.putTags}, nil
 	case x.r.Method == http.MethodDelete && sub == "tagging":
-		return operation{name: name, serve: settings{x}.deleteTags}, nil
+		return operation{name: name, serve: settingOps{x}.deleteTags}, nil
 	case x.r.Method == http.MethodPut && sub == "encryption":
-		return operation{name: name, serve: settings{x}.putEncryption}, nil
+		return operation{name: name, serve: settingOps{x}.putEncryption}, nil
 	case x.r.Method == http.MethodDelete && sub == "encryption":
-		return operation{name: name, serve: settings{x}.deleteEncryption}, nil
+		return operation{name: name, serve: settingOps{x}.deleteEncryption}, nil
 	case x.r.Method == http.MethodPut && sub == "acl":
-		return operation{name: name, serve: settings{x}.putACL}, nil
+		return operation{name: name, serve: settingOps{x}.putACL}, nil
 	case x.r.Method == http.MethodPut && sub == "versioning":
-		return operation{name: name, serve: settings{x}.putVersioning}, nil
+		return operation{name: name, serve: settingOps{x}.putVersioning}, nil
 	case x.r.Method != http.MethodGet:
 		return operation{name: name, serve: x.notImplemented}, nil
 	}
 	serve := x.notImplemented
 	switch sub {
 	case "location":
-		serve = settings{x}.location
+		serve = settingOps{x}.location
 	case "acl":
-		serve = settings{x}.acl
+		serve = settingOps{x}.acl
 	case "versioning":
-		serve = settings{x}.versioning
+		serve = settingOps{x}.versioning
 	case "accelerate":
-		serve = x.answer(document.NewEmpty("AccelerateConfiguration"))
+		serve = x.serveFixed(document.NewEmpty("AccelerateConfiguration"))
 	case "logging":
-		serve = x.answer(document.NewEmpty("BucketLoggingStatus"))
+		serve = x.serveFixed(document.NewEmpty("BucketLoggingStatus"))
 	case "notification":
-		serve = x.answer(document.NewEmpty("NotificationConfiguration"))
+		serve = x.serveFixed(document.NewEmpty("NotificationConfiguration"))
 	case "requestPayment":
-		serve = x.answer(document.RequestPaymentConfiguration{Payer: "BucketOwner"})
+		serve = x.serveFixed(document.RequestPaymentConfiguration{Payer: "BucketOwner"})
 	case "ownershipControls":
-		serve = x.answer(document.OwnershipControls{Ownership: "BucketOwnerEnforced"})
+		serve = x.serveFixed(document.OwnershipControls{Ownership: "BucketOwnerEnforced"})
 	case "policy", "policyStatus":
-		serve = missing(s3err.NoSuchPolicy)
+		serve = serveMissingSetting(s3err.NoSuchPolicy)
 	case "cors":
-		serve = settings{x}.getCORS
+		serve = settingOps{x}.getCORS
 	case "lifecycle":
-		serve = settings{x}.getLifecycle
+		serve = settingOps{x}.getLifecycle
 	case "website":
-		serve = missing(s3err.NoSuchWebsite)
+		serve = serveMissingSetting(s3err.NoSuchWebsite)
 	case "tagging":
-		serve = settings{x}.getTags
+		serve = settingOps{x}.getTags
 	case "encryption":
-		serve = settings{x}.getEncryption
+		serve = settingOps{x}.getEncryption
 	case "replication":
-		serve = missing(s3err.NoSuchReplication)
+		serve = serveMissingSetting(s3err.NoSuchReplication)
 	case "object-lock":
-		serve = missing(s3err.NoSuchBucketLock)
+		serve = serveMissingSetting(s3err.NoSuchBucketLock)
 	case "publicAccessBlock":
-		serve = missing(s3err.NoSuchPublicAccessBlock)
+		serve = serveMissingSetting(s3err.NoSuchPublicAccessBlock)
 	case "analytics", "inventory", "metrics", "intelligent-tiering":
 		if x.query.Has("id") {
-			serve = missing(s3err.NoSuchConfiguration)
+			serve = serveMissingSetting(s3err.NoSuchConfiguration)
 		}
 	}
 	return operation{name: name, serve: serve}, nil
@@ -224,19 +224,19 @@ func (x *exchange) routeObjectSubresource(sub string) (operation, error) {
 	serve := x.notImplemented
 	switch x.r.Method + " " + sub {
 	case "GET acl":
-		serve = settings{x}.acl
+		serve = settingOps{x}.acl
 	case "PUT acl":
-		serve = settings{x}.putACL
+		serve = settingOps{x}.putACL
 	case "GET attributes":
-		serve = objects{x}.attributes
+		serve = objectOps{x}.attributes
 	case "GET tagging":
-		serve = tags{x}.get
+		serve = tagOps{x}.get
 	case "PUT tagging":
-		serve = tags{x}.put
+		serve = tagOps{x}.put
 	case "DELETE tagging":
-		serve = tags{x}.delete
+		serve = tagOps{x}.delete
 	case "GET retention", "GET legal-hold", "PUT retention", "PUT legal-hold":
-		serve = missing(s3err.LockNotConfigured)
+		serve = serveMissingSetting(s3err.LockNotConfigured)
 	}
 	return operation{name: name, serve: serve}, nil
 }
@@ -254,12 +254,12 @@ func subresourceName(method, kind, sub string) string {
 	return verb + kind + "?" + sub
 }
 
-// answer serves a document with a fixed content.
-func (x *exchange) answer(d any) func() error {
+// serveFixed serves a document with a fixed content.
+func (x *exchange) serveFixed(d any) func() error {
 	return func() error { return x.writeDocument(http.StatusOK, d) }
 }
 
-// missing serves the error for a missing configuration.
-func missing(row s3err.Row) func() error {
+// serveMissingSetting serves the error for a missing configuration.
+func serveMissingSetting(row s3err.Row) func() error {
 	return func() error { return row.New() }
 }

@@ -64,13 +64,13 @@ func NewServer(handler http.Handler, options ServerOptions) *Server {
 		shutdown: options.ShutdownTimeout,
 		gate:     admission.New(1, options.Logger),
 	}
-	s.http.Handler = s.admitting(handler)
+	s.http.Handler = s.withAdmission(handler)
 	s.gate.Watch(s.http)
 	return s
 }
 
-// admitting returns a handler that refuses the requests for which no file descriptor is left.
-func (s *Server) admitting(handler http.Handler) http.Handler {
+// withAdmission returns a handler that refuses the requests for which no file descriptor is left.
+func (s *Server) withAdmission(handler http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		leave, reached := s.gate.Admit(r)
 		if leave != nil {

@@ -9,11 +9,11 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
 )
 
-// settings serve what a bucket or an object has besides its content.
-type settings struct{ *exchange }
+// settingOps serve what a bucket or an object has besides its content.
+type settingOps struct{ *exchange }
 
-// location serves GetBucketLocation; the first region has no name there.
-func (x settings) location() error {
+// location serves GetBucketLocation; S3 reports us-east-1 as an empty name.
+func (x settingOps) location() error {
 	region := x.options.Region
 	if region == "us-east-1" {
 		region = ""
@@ -23,7 +23,7 @@ func (x settings) location() error {
 
 // acl serves the access control list of a private bucket or object: its
 // owner may do everything.
-func (x settings) acl() error {
+func (x settingOps) acl() error {
 	if x.path != "" {
 		if _, err := x.stat(); err != nil {
 			return err
@@ -33,7 +33,7 @@ func (x settings) acl() error {
 }
 
 // putACL accepts the canned lists that change nothing.
-func (x settings) putACL() error {
+func (x settingOps) putACL() error {
 	if err := x.checkACL(); err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (x settings) putACL() error {
 
 // checkPolicyDocument accepts a list that gives the owner full control and
 // nobody else anything.
-func (x settings) checkPolicyDocument() error {
+func (x settingOps) checkPolicyDocument() error {
 	var list struct {
 		Grant []struct {
 			Grantee struct {
@@ -129,15 +129,15 @@ func (b *bucket) checkEncryption(algorithm, kmsKey string) error {
 	return nil
 }
 
-// tellEncryption says in the answer to a request for an object that the object is encrypted, if it is.
-func (x *exchange) tellEncryption() {
+// setEncryptionHeader says in the answer to a request for an object that the object is encrypted, if it is.
+func (x *exchange) setEncryptionHeader() {
 	if x.bucket.isEncrypted() {
 		x.w.Header().Set(encryptionHeader, aes256)
 	}
 }
 
 // getEncryption serves GetBucketEncryption.
-func (x settings) getEncryption() error {
+func (x settingOps) getEncryption() error {
 	if !x.bucket.isEncrypted() {
 		return s3err.NoSuchEncryption.New()
 	}
@@ -145,7 +145,7 @@ func (x settings) getEncryption() error {
 }
 
 // putEncryption serves PutBucketEncryption, which can only ask for the current state.
-func (x settings) putEncryption() error {
+func (x settingOps) putEncryption() error {
 	var rule struct {
 		Algorithm string `xml:"ApplyServerSideEncryptionByDefault>SSEAlgorithm"`
 		KMSKey    string `xml:"ApplyServerSideEncryptionByDefault>KMSMasterKeyID"`
@@ -173,7 +173,7 @@ func (x settings) putEncryption() error {
 }
 
 // deleteEncryption serves DeleteBucketEncryption. As on S3, that returns to the default, which is never left here.
-func (x settings) deleteEncryption() error {
+func (x settingOps) deleteEncryption() error {
 	_, isDatabase := x.bucket.store.(EncryptedStore)
 	if !isDatabase {
 		return x.notImplemented()
@@ -183,7 +183,7 @@ func (x settings) deleteEncryption() error {
 }
 
 // versioning serves GetBucketVersioning.
-func (x settings) versioning() error {
+func (x settingOps) versioning() error {
 	if !x.options.Versioned {
 		return x.writeDocument(http.StatusOK, document.NewEmpty("VersioningConfiguration"))
 	}
@@ -191,7 +191,7 @@ func (x settings) versioning() error {
 }
 
 // putVersioning serves PutBucketVersioning, which can only ask for the current state.
-func (x settings) putVersioning() error {
+func (x settingOps) putVersioning() error {
 	if !x.options.Versioned {
 		return x.notImplemented()
 	}

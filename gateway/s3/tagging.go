@@ -56,17 +56,17 @@ func checkTags(tags map[string]string) error {
 func checkTagTexts(tags map[string]string) error {
 	for key, value := range tags {
 		switch {
-		case key == "" || utf8.RuneCountInString(key) > maxTagKey || strings.ContainsFunc(key, notInTag) || strings.HasPrefix(key, "aws:"):
+		case key == "" || utf8.RuneCountInString(key) > maxTagKey || strings.ContainsFunc(key, isInvalidInTag) || strings.HasPrefix(key, "aws:"):
 			return s3err.TagKeyInvalid.New()
-		case utf8.RuneCountInString(value) > maxTagValue || strings.ContainsFunc(value, notInTag):
+		case utf8.RuneCountInString(value) > maxTagValue || strings.ContainsFunc(value, isInvalidInTag):
 			return s3err.TagValueInvalid.New()
 		}
 	}
 	return nil
 }
 
-// notInTag reports whether S3 refuses a character in tags.
-func notInTag(c rune) bool {
+// isInvalidInTag reports whether S3 refuses a character in tags.
+func isInvalidInTag(c rune) bool {
 	switch {
 	case c >= 0x80 && c != utf8.RuneError, 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
 		return false
@@ -83,11 +83,11 @@ func (x *exchange) tagsOf(b *bucket, path objectstore.Path) (map[string]string, 
 	return reader.Tags(x.r.Context(), path)
 }
 
-// tags are the tags of an object.
-type tags struct{ *exchange }
+// tagOps serves the operations on an object's tags.
+type tagOps struct{ *exchange }
 
 // get serves GetObjectTagging.
-func (x tags) get() error {
+func (x tagOps) get() error {
 	tags, err := x.read()
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func taggingOf(tags map[string]string) document.Tagging {
 }
 
 // read returns the tags of the version that the request is about.
-func (x tags) read() (map[string]string, error) {
+func (x tagOps) read() (map[string]string, error) {
 	if store, ok := x.bucket.store.(TagStore); ok {
 		o := &objectstore.GetOptions{Head: true, Version: x.version(), Extensions: x.extensions()}
 		result, tags, err := store.GetTagged(x.r.Context(), x.path, o)
@@ -115,7 +115,7 @@ func (x tags) read() (map[string]string, error) {
 		x.w.Header().Set("X-Amz-Version-Id", result.Meta.Version)
 		return tags, nil
 	}
-	if err := x.onlyLatest(); err != nil {
+	if err := x.requireLatest(); err != nil {
 		return nil, err
 	}
 	tags, err := x.tagsOf(x.bucket, x.path)
@@ -127,7 +127,7 @@ func (x tags) read() (map[string]string, error) {
 }
 
 // put serves PutObjectTagging.
-func (x tags) put() error {
+func (x tagOps) put() error {
 	tags := make(map[string]string)
 	if err := x.readDocument("Tagging", false, tagsInto(tags)); err != nil {
 		return err
@@ -184,7 +184,7 @@ func readTagSet(c xmlChild, tags map[string]string) error {
 }
 
 // delete serves DeleteObjectTagging.
-func (x tags) delete() error {
+func (x tagOps) delete() error {
 	if err := x.set(nil); err != nil {
 		return err
 	}
@@ -195,8 +195,8 @@ func (x tags) delete() error {
 // set replaces an object's tags. Most Stores take tags only with a write, so the object is
 // written again over the version that was read: a write in between is not lost but
 // makes this one fail.
-func (x tags) set(tags map[string]string) error {
-	if err := x.onlyLatest(); err != nil {
+func (x tagOps) set(tags map[string]string) error {
+	if err := x.requireLatest(); err != nil {
 		return err
 	}
 	if store, ok := x.bucket.store.(TagStore); ok {
@@ -228,11 +228,11 @@ func (x tags) set(tags map[string]string) error {
 	return err
 }
 
-// maxBucketTags is S3's limit.
+// maxBucketTags is the most tags that S3 allows on a bucket.
 const maxBucketTags = 50
 
 // getTags serves GetBucketTagging.
-func (x settings) getTags() error {
+func (x settingOps) getTags() error {
 	if x.options.LoadTags == nil {
 		return s3err.NoSuchTagSet.New()
 	}
@@ -252,7 +252,7 @@ func (x settings) getTags() error {
 }
 
 // putTags serves PutBucketTagging.
-func (x settings) putTags() error {
+func (x settingOps) putTags() error {
 	tags := make(map[string]string)
 	err := x.readDocument("Tagging", false, tagsInto(tags))
 	if err != nil {
@@ -262,9 +262,9 @@ func (x settings) putTags() error {
 }
 
 // deleteTags serves DeleteBucketTagging.
-func (x settings) deleteTags() error { return x.replaceTags(nil) }
+func (x settingOps) deleteTags() error { return x.replaceTags(nil) }
 
-func (x settings) replaceTags(tags map[string]string) error {
+func (x settingOps) replaceTags(tags map[string]string) error {
 	err := x.checkBucketTags(tags)
 	if err == nil {
 		err = x.saveBucketTags(tags)

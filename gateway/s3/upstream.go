@@ -54,7 +54,7 @@ func (x *exchange) forwarder() func() error {
 		x.r = x.r.WithContext(objectstore.WithRequesterPays(x.context()))
 	}
 	x.provenOwner, _ = x.h.provenOwner.Load().(string)
-	f := forwards{x}
+	f := forwardOps{x}
 	if x.key == "" {
 		return f.forBucket()
 	}
@@ -65,31 +65,31 @@ func (x *exchange) forwarder() func() error {
 			return f.read
 		}
 	case "PutObject":
-		if x.isPlainWrite(protectsBody) && isPlainCondition(x.r.Header) {
+		if x.isPlainWrite(isBodyDigest) && isPlainCondition(x.r.Header) {
 			return f.put
 		}
 	case "CreateMultipartUpload":
-		if x.isPlainWrite(choosesChecksum, "uploads") && readConditions(x.r.Header).none() {
+		if x.isPlainWrite(choosesChecksum, "uploads") && readConditions(x.r.Header).isEmpty() {
 			return f.create
 		}
 	case "UploadPart":
-		if x.knowsAll(protectsBody, "uploadId", "partNumber") && ownUpload() {
+		if x.hasOnlyKnown(isBodyDigest, "uploadId", "partNumber") && ownUpload() {
 			return f.part
 		}
 	case "CompleteMultipartUpload":
-		if x.knowsAll(protectsObject, "uploadId") && isPlainCondition(x.r.Header) && ownUpload() {
+		if x.hasOnlyKnown(isObjectCheck, "uploadId") && isPlainCondition(x.r.Header) && ownUpload() {
 			return f.complete
 		}
 	case "AbortMultipartUpload":
-		if x.knowsAll(none, "uploadId") && ownUpload() {
-			return multiparts{x}.abort
+		if x.hasOnlyKnown(noHeaders, "uploadId") && ownUpload() {
+			return multipartOps{x}.abort
 		}
 	}
 	return f.object
 }
 
-// forBucket is forwarder for a request without a key.
-func (x forwards) forBucket() func() error {
+// forBucket returns the function that forwards a request without a key, or nil if the usual operation serves it.
+func (x forwardOps) forBucket() func() error {
 	if sub, ok := x.subresource(bucketSubresource); ok {
 		if !x.forwardsSetting(sub) {
 			return nil
@@ -106,7 +106,7 @@ func (x forwards) forBucket() func() error {
 }
 
 // forwardsSetting reports whether a request for a setting of the bucket stays within what is served.
-func (x forwards) forwardsSetting(sub string) bool {
+func (x forwardOps) forwardsSetting(sub string) bool {
 	_, prefix := x.upstream().S3Location()
 	read := x.r.Method == http.MethodGet
 	switch sub {
@@ -117,16 +117,16 @@ func (x forwards) forwardsSetting(sub string) bool {
 	case "acl", "encryption", "object-lock", "ownershipControls", "publicAccessBlock", "requestPayment", "tagging", "versioning":
 		return read || prefix == ""
 	case "analytics", "inventory", "logging", "metadataConfiguration", "metadataTable", "notification", "replication":
-		return read && prefix == "" // they have the bucket write elsewhere
+		return read && prefix == "" // these settings make the bucket write elsewhere
 	}
-	return prefix == "" // they may name other keys
+	return prefix == "" // other settings may name keys outside the prefix
 }
 
 func (q *request) isPlainRead() bool {
 	header := q.r.Header
 	known := func(name string) bool { return name == "X-Amz-Checksum-Mode" }
 	version := q.query.Get("versionId")
-	return q.knowsAll(known, "versionId", "response-cache-control", "response-content-disposition", "response-content-encoding",
+	return q.hasOnlyKnown(known, "versionId", "response-cache-control", "response-content-disposition", "response-content-encoding",
 		"response-content-language", "response-content-type", "response-expires") &&
 		(!q.query.Has("versionId") || version != "" && version != "null") &&
 		header["If-Range"] == nil && (header["Range"] == nil || parseRange(header.Get("Range")) != nil)
@@ -134,17 +134,17 @@ func (q *request) isPlainRead() bool {
 
 // isPlainWrite reports whether a copy of what the request writes can answer reads as the bucket would.
 func (q *request) isPlainWrite(known func(name string) bool, parameters ...string) bool {
-	if !q.knowsAll(func(name string) bool { return describesObject(name) || known(name) }, parameters...) {
+	if !q.hasOnlyKnown(func(name string) bool { return describesObject(name) || known(name) }, parameters...) {
 		return false
 	}
 	for _, values := range q.headers(describesObject) {
 		if len(values) > 1 || strings.ContainsFunc(values[0], func(c rune) bool { return c < ' ' || c > '~' }) {
-			return false // the bucket may keep them in another form
+			return false // the bucket may store such characters in another form
 		}
 	}
 	_, err := q.givenAttributes()
 	class := q.header("X-Amz-Storage-Class")
-	return err == nil && class != "GLACIER" && class != "DEEP_ARCHIVE" // those cannot be read
+	return err == nil && class != "GLACIER" && class != "DEEP_ARCHIVE" // archived objects cannot be read
 }
 
 // isPlainCondition reports whether the condition of a write is one that a Store has.
@@ -160,9 +160,9 @@ func isPlainCondition(header http.Header) bool {
 	return noneMatch == "" && len(tags) == 1 && tags[0] != "*"
 }
 
-// knowsAll reports whether the request has no x-amz- headers and no parameters but some, and those
-// of every request.
-func (q *request) knowsAll(header func(name string) bool, parameters ...string) bool {
+// hasOnlyKnown reports whether all of a request's x-amz- headers and parameters are among the given ones, or are common
+// to all requests.
+func (q *request) hasOnlyKnown(header func(name string) bool, parameters ...string) bool {
 	for _, p := range q.query {
 		if !isHeader(p.Key) && !isIncidental(p.Key) && !slices.Contains(parameters, p.Key) {
 			return false
@@ -233,7 +233,7 @@ func (q *request) eachHeader(see func(name string, values []string)) {
 	}
 }
 
-// headers returns some of those of eachHeader.
+// headers returns the request's headers that wanted accepts, including those in a presigned URL.
 func (q *request) headers(wanted func(name string) bool) http.Header {
 	header := http.Header{}
 	q.eachHeader(func(name string, values []string) {
@@ -255,7 +255,7 @@ func isIncidental(parameter string) bool {
 	return parameter == "x-id" || parameter == "AWSAccessKeyId" || parameter == "Expires" || parameter == "Signature"
 }
 
-func none(string) bool { return false }
+func noHeaders(string) bool { return false }
 
 // describesObject reports whether a header of a write says how to keep the object, and nothing else.
 func describesObject(name string) bool {
@@ -264,12 +264,12 @@ func describesObject(name string) bool {
 		"X-Amz-Acl", "X-Amz-Storage-Class", "X-Amz-Tagging", "X-Amz-Website-Redirect-Location":
 		return true
 	}
-	return strings.HasPrefix(name, "X-Amz-Meta-") && !leavesKey(name) || strings.HasPrefix(name, "X-Amz-Grant-") || strings.HasPrefix(name, "X-Amz-Object-Lock-") ||
+	return strings.HasPrefix(name, "X-Amz-Meta-") && !writesOtherKeys(name) || strings.HasPrefix(name, "X-Amz-Grant-") || strings.HasPrefix(name, "X-Amz-Object-Lock-") ||
 		strings.HasPrefix(name, "X-Amz-Server-Side-Encryption") && !strings.Contains(name, "-Customer-")
 }
 
-// protectsBody reports whether a header is a digest of the request's body.
-func protectsBody(name string) bool {
+// isBodyDigest reports whether a header is a digest of the request's body.
+func isBodyDigest(name string) bool {
 	return name == "Content-Md5" || name == "X-Amz-Sdk-Checksum-Algorithm" || name == "X-Amz-Checksum-Algorithm" || algorithmOf(name) != ""
 }
 
@@ -278,8 +278,8 @@ func choosesChecksum(name string) bool {
 	return name == "X-Amz-Checksum-Algorithm" || name == "X-Amz-Sdk-Checksum-Algorithm" || name == "X-Amz-Checksum-Type"
 }
 
-// protectsObject reports whether a header of a completion is a check of the whole object.
-func protectsObject(name string) bool {
+// isObjectCheck reports whether a header of a completion is a check of the whole object.
+func isObjectCheck(name string) bool {
 	return name == "X-Amz-Mp-Object-Size" || choosesChecksum(name) || algorithmOf(name) != ""
 }
 
@@ -296,18 +296,18 @@ func algorithmOf(header string) checksum.Algorithm {
 	return algorithm
 }
 
-// leavesKey reports whether a header has some servers write other keys than the request names.
-func leavesKey(name string) bool {
+// writesOtherKeys reports whether a header has some servers write other keys than the request names.
+func writesOtherKeys(name string) bool {
 	return name == "X-Amz-Rename-Source" || strings.HasPrefix(name, "X-Amz-Meta-Snowball-") || strings.HasPrefix(name, "X-Amz-Meta-Minio-Snowball-")
 }
 
-// These are the requests that the Store gets in front of an Upstream. The bucket gets the headers
-// of a write as they came, and is the one to check them.
+// The methods below serve the requests that the Store gets in front of an Upstream. The bucket gets the headers of a
+// write as they came, and is the one to check them.
 
 // read serves a plain GetObject or HeadObject. A range that a copy does not have is left to the
 // bucket: the object may have grown, and servers differ about ranges of an empty one.
-func (x forwards) read() error {
-	err := objects(x).read(x.head)
+func (x forwardOps) read() error {
+	err := objectOps(x).read(x.head)
 	if _, refused := errors.AsType[*objectstore.S3Error](err); refused || x.status != 0 || !errors.Is(err, objectstore.ErrInvalidRange) {
 		return err
 	}
@@ -316,7 +316,7 @@ func (x forwards) read() error {
 }
 
 // put serves a plain PutObject.
-func (x forwards) put() error {
+func (x forwardOps) put() error {
 	attributes, err := x.givenAttributes()
 	if err != nil {
 		return err
@@ -352,7 +352,7 @@ func (q *request) writeExtensions(p *auth.Payload) objectstore.Extensions {
 	if !ok || q.upstream() == nil {
 		return e
 	}
-	maps.Copy(verbatim.Header, q.headers(protectsBody))
+	maps.Copy(verbatim.Header, q.headers(isBodyDigest))
 	return objectstore.WithExtension(e, q.verbatim(verbatim.Header, p))
 }
 
@@ -376,12 +376,12 @@ func (q *request) verbatim(header http.Header, p *auth.Payload) objectstore.S3Ve
 }
 
 // create serves a plain CreateMultipartUpload.
-func (x forwards) create() error {
+func (x forwardOps) create() error {
 	attributes, err := x.givenAttributes()
 	if err != nil {
 		return err
 	}
-	extensions := x.sending(func(name string) bool { return describesObject(name) || choosesChecksum(name) })
+	extensions := x.extensionsWithHeaders(func(name string) bool { return describesObject(name) || choosesChecksum(name) })
 	id, err := x.bucket.uploads.CreateMultipart(x.context(), x.path, &objectstore.MultipartOptions{Attributes: attributes, Extensions: extensions})
 	if err != nil {
 		return err
@@ -390,13 +390,13 @@ func (x forwards) create() error {
 	return x.writeDocument(http.StatusOK, document.InitiateMultipartUploadResult{Bucket: x.calledName, Key: x.key, UploadID: id})
 }
 
-// sending returns extensions with which the bucket gets some of the request's headers.
-func (x forwards) sending(wanted func(name string) bool) objectstore.Extensions {
+// extensionsWithHeaders returns extensions with which the bucket gets some of the request's headers.
+func (x forwardOps) extensionsWithHeaders(wanted func(name string) bool) objectstore.Extensions {
 	return objectstore.WithExtension(x.extensions(), objectstore.S3Verbatim{Header: x.headers(wanted)})
 }
 
 // part serves UploadPart for an upload that the Store has seen.
-func (x forwards) part() error {
+func (x forwardOps) part() error {
 	id, number, err := x.partParameters()
 	if err != nil {
 		return err
@@ -410,7 +410,7 @@ func (x forwards) part() error {
 		return err
 	}
 	defer release()
-	ctx := objectstore.WithS3Part(x.context(), x.verbatim(x.headers(protectsBody), p))
+	ctx := objectstore.WithS3Part(x.context(), x.verbatim(x.headers(isBodyDigest), p))
 	part, err := x.bucket.uploads.UploadPart(ctx, x.path, id, number, body)
 	if err != nil {
 		return err
@@ -421,8 +421,8 @@ func (x forwards) part() error {
 }
 
 // complete serves CompleteMultipartUpload for an upload that the Store has seen.
-func (x forwards) complete() error {
-	named, err := multiparts(x).document()
+func (x forwardOps) complete() error {
+	named, err := multipartOps(x).readNamedParts()
 	if err != nil {
 		return err
 	}
@@ -438,7 +438,7 @@ func (x forwards) complete() error {
 		return err
 	}
 	result, err := x.bucket.uploads.CompleteMultipart(x.context(), x.path, x.query.Get("uploadId"), parts, &objectstore.CompleteOptions{
-		Mode: condition.mode, UpdateVersion: condition.version, Extensions: x.sending(protectsObject),
+		Mode: condition.mode, UpdateVersion: condition.version, Extensions: x.extensionsWithHeaders(isObjectCheck),
 	})
 	if err != nil {
 		return err

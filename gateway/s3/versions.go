@@ -26,9 +26,9 @@ func versionFailure(err error, o *objectstore.GetOptions) error {
 	return err
 }
 
-// onlyLatest refuses a request for any version but the latest, where a Store has only
+// requireLatest refuses a request for any version but the latest, where a Store has only
 // that one.
-func (x *exchange) onlyLatest() error {
+func (x *exchange) requireLatest() error {
 	if x.version() == "" {
 		return nil
 	}
@@ -58,12 +58,12 @@ type objectVersion struct {
 	latest bool
 }
 
-func (p *versionPage) full() bool {
-	return p.listing.full(len(p.versions)+len(p.prefixes), p.nextKey)
+func (p *versionPage) isFull() bool {
+	return p.listing.isFull(len(p.versions)+len(p.prefixes), p.nextKey)
 }
 
 // versions serves ListObjectVersions.
-func (x lists) versions() error {
+func (x listOps) versions() error {
 	l, encode, err := x.listParameters("max-keys")
 	if err != nil {
 		return err
@@ -112,13 +112,13 @@ func (x lists) versions() error {
 
 // addChecksum adds a version's checksum, unless that takes a request to another server
 // per version.
-func (x lists) addChecksum(to *document.Version, meta objectstore.ObjectMeta) error {
+func (x listOps) addChecksum(to *document.Version, meta objectstore.ObjectMeta) error {
 	if !x.options.Versioned {
 		return nil
 	}
 	result, err := x.bucket.store.Get(x.r.Context(), meta.Path, &objectstore.GetOptions{Head: true, Version: meta.Version, Extensions: x.extensions()})
 	if errors.Is(err, objectstore.ErrNotFound) {
-		return nil // forgotten meanwhile
+		return nil // the version was forgotten meanwhile
 	}
 	if err != nil {
 		return err
@@ -131,7 +131,7 @@ func (x lists) addChecksum(to *document.Version, meta objectstore.ObjectMeta) er
 
 // collectVersions fills the page: what is left of the key at the marker, and
 // then the keys after it.
-func (x lists) collectVersions(l listing, idMarker string, p *versionPage) error {
+func (x listOps) collectVersions(l listing, idMarker string, p *versionPage) error {
 	if l.limit == 0 {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (x lists) collectVersions(l listing, idMarker string, p *versionPage) error
 		return err
 	}
 	for _, e := range keys.entries {
-		if p.full() {
+		if p.isFull() {
 			p.truncated = true
 			return nil
 		}
@@ -170,7 +170,7 @@ func (x lists) collectVersions(l listing, idMarker string, p *versionPage) error
 // add adds the versions of an object from a position on, as far as there is room.
 func (p *versionPage) add(versions []objectstore.ObjectVersion, from int) {
 	for i := from; i < len(versions); i++ {
-		if p.truncated = p.full(); p.truncated {
+		if p.truncated = p.isFull(); p.truncated {
 			return
 		}
 		p.versions = append(p.versions, objectVersion{versions[i], i == 0})

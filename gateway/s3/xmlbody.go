@@ -16,9 +16,9 @@ const (
 	// maxElements bounds the elements of a document: 10,000 parts with ten
 	// elements each.
 	maxElements = 120_000
-	// freeDocument is how long a body may be before its memory is charged to
+	// maxUnreservedDocument is how long a body may be before its memory is charged to
 	// Options.MaxBufferedBytes.
-	freeDocument = 64 << 10
+	maxUnreservedDocument = 64 << 10
 )
 
 func malformedXML(err error) *Failure { return s3err.MalformedXML.Wrap(err) }
@@ -109,12 +109,12 @@ const (
 // It need not recognize what is well-formed: what it misreads, encoding/xml refuses.
 type xmlGuard struct {
 	r        io.Reader
-	elements int // how many more may begin
+	elements int // how many more elements may begin
 
 	state guardState
 	token int    // bytes of the current tag, or since the latest one
 	tail  []byte // the latest bytes of the current token, at most len("<![CDATA[")
-	quote byte   // inside an attribute's value
+	quote byte   // the open quote inside an attribute's value, or 0
 	depth int
 	err   error
 }

@@ -99,22 +99,22 @@ func (s *Site) credential(r *http.Request, now time.Time) (credential, error) {
 	if basic {
 		return s.password(r, name, secret, now)
 	}
-	return nil, s.failures.judge(client(r), now, errToken)
+	return nil, s.failures.recordAttempt(clientKey(r), now, errToken)
 }
 
 // password returns the credential of a user with a password.
 func (s *Site) password(r *http.Request, name, password string, now time.Time) (credential, error) {
-	defer s.failures.turn(client(r))()
-	if err := s.failures.judge(client(r), now, nil); err != nil {
+	defer s.failures.awaitTurn(clientKey(r))()
+	if err := s.failures.recordAttempt(clientKey(r), now, nil); err != nil {
 		return nil, err
 	}
-	c := s.logins.Current(name, now) // first, so that a new password meanwhile ends it
+	c := s.logins.Current(name, now) // before the check, so that a change of password meanwhile ends the credential
 	g, err := s.logins.Check(r.Context(), name, password, now)
 	if err != nil && r.Context().Err() == nil {
 		s.options.Logger.Error("cannot check password", "user", name, "error", err)
 	}
 	if g == nil {
-		return nil, s.failures.judge(client(r), now, errPassword)
+		return nil, s.failures.recordAttempt(clientKey(r), now, errPassword)
 	}
 	return c, nil
 }
@@ -134,8 +134,8 @@ func (b revocableBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// client returns what the wrong guesses of a request's sender are counted under.
-func client(r *http.Request) string {
+// clientKey returns what the wrong guesses of a request's sender are counted under.
+func clientKey(r *http.Request) string {
 	return limitKey(cmp.Or(requestInfoOf(r.Context()).client, peer(r)))
 }
 
@@ -146,27 +146,29 @@ const (
 	maxAddresses = 10_000
 )
 
-// failures counts wrong passwords and tokens by address.
-type failures struct {
+// loginFailures counts wrong passwords and tokens by address.
+type loginFailures struct {
 	mu    sync.Mutex
 	since time.Time
 	count map[string]int
-	lines map[string]*line
+	lines map[string]*loginQueue
 }
 
-// line is the passwords from one address that wait to be checked.
-type line struct {
+// loginQueue is the queue of password checks from one address.
+type loginQueue struct {
 	first  sync.Mutex
 	length int // guarded by failures.mu
 }
 
-func newFailures() *failures { return &failures{count: map[string]int{}, lines: map[string]*line{}} }
+func newLoginFailures() *loginFailures {
+	return &loginFailures{count: map[string]int{}, lines: map[string]*loginQueue{}}
+}
 
-// turn waits until no other password from an address is being checked: guesses that are sent
+// awaitTurn waits until no other password from an address is being checked: guesses that are sent
 // together would otherwise all be tried before the first is counted.
-func (f *failures) turn(from string) (done func()) {
+func (f *loginFailures) awaitTurn(from string) (done func()) {
 	f.mu.Lock()
-	l := cmp.Or(f.lines[from], &line{})
+	l := cmp.Or(f.lines[from], &loginQueue{})
 	f.lines[from] = l
 	l.length++
 	f.mu.Unlock()
@@ -181,9 +183,9 @@ func (f *failures) turn(from string) (done func()) {
 	}
 }
 
-// judge counts an attempt that is wrong, and returns why it is. Once the address has had
-// its attempts it returns errGuessing instead, also for one that is right.
-func (f *failures) judge(from string, now time.Time, wrong error) error {
+// recordAttempt counts a failed login, and returns its error. Once an address has too many failures it returns errGuessing
+// instead, even for the right password.
+func (f *loginFailures) recordAttempt(from string, now time.Time, wrong error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if now.Sub(f.since) > failureSpan {

@@ -67,7 +67,8 @@ type quota struct {
 
 func newQuota(most int) *quota { return &quota{most: most, used: map[string]int{}} }
 
-// take returns a function that gives one back, or nil if the client at an address has its share.
+// take uses up one unit of a client's quota, and returns a function that gives it back. It returns nil if the client
+// has none left.
 func (q *quota) take(address string) (release func()) {
 	key := limitKey(address)
 	q.mu.Lock()

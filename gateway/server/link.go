@@ -38,7 +38,7 @@ func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
 	path = "/" + path
 	switch {
 	case strings.HasPrefix(path, "/v1/") && s.api != nil && !within(path, sharesPath) && path != api.SessionPath:
-		s.serve(s.api, w, s.revocable(r, g, link), path, g)
+		s.serve(s.api, w, s.withRevocation(r, g, link), path, g)
 	case s.page != nil && isPage(path):
 		s.serve(s.page, w, r, path, g)
 	default:
@@ -71,15 +71,15 @@ func (s *Site) linkNeeds() (needs []stardust.Need) {
 	links := slices.DeleteFunc(s.options.Accounts.Links(s.options.Now()), func(link accounts.Link) bool {
 		return link.Database != s.options.Name
 	})
-	s.fates.keepOnly(links)
-	for i, fate := range s.fatesOf(links) {
+	s.linkStates.keepOnly(links)
+	for i, state := range s.linkStatesOf(links) {
 		switch link := &links[i]; {
-		case fate.proof != 0: // until the accounts file says that it has ended
-			needs = append(needs, stardust.Need{Revision: fate.proof, Until: link.Expires})
-			if fate.source != 0 {
-				needs = append(needs, stardust.Need{Revision: fate.source, Until: link.Expires})
+		case state.proof != 0: // keep the proof until the accounts file records the link's end
+			needs = append(needs, stardust.Need{Revision: state.proof, Until: link.Expires})
+			if state.source != 0 {
+				needs = append(needs, stardust.Need{Revision: state.source, Until: link.Expires})
 			}
-		case link.At != 0 && !fate.gone:
+		case link.At != 0 && !state.gone:
 			needs = append(needs, stardust.Need{Revision: link.At, Until: link.Expires})
 		}
 	}
@@ -88,8 +88,8 @@ func (s *Site) linkNeeds() (needs []stardust.Need) {
 
 // workingLinks returns those of some links that show something.
 func (s *Site) workingLinks(links []accounts.Link) (working []accounts.Link) {
-	for i, fate := range s.fatesOf(links) {
-		if fate.gone {
+	for i, state := range s.linkStatesOf(links) {
+		if state.gone {
 			continue
 		}
 		// A link that cannot be checked is listed, so that it can be revoked.
@@ -107,15 +107,15 @@ func (s *Site) linkGrant(text string, now time.Time) *grant.Grant {
 		return nil
 	}
 	links := []accounts.Link{*link}
-	fate := s.fatesOf(links)[0]
-	if fate.ended && link.ID == "" {
-		_ = s.options.Accounts.RevokeLink(text) // a signed one; if this fails, the next request tries again
+	state := s.linkStatesOf(links)[0]
+	if state.ended && link.ID == "" {
+		_ = s.options.Accounts.RevokeLink(text) // a signed link; if this fails, the next request tries again
 	}
-	if fate.gone {
+	if state.gone {
 		return nil
 	}
 	g, err := s.openLink(&links[0])
-	if err := cmp.Or(fate.err, err); err != nil {
+	if err := cmp.Or(state.err, err); err != nil {
 		s.options.Logger.Error("cannot check share link", "error", err)
 		return nil
 	}
@@ -226,7 +226,7 @@ func (l *linkRevisions) at(db *stardust.DB, made time.Time) (int64, error) {
 	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
 		return 0, err
 	}
-	for later, err := range db.Transactions(revision + 1) { // they may be dated earlier
+	for later, err := range db.Transactions(revision + 1) { // later commits may have earlier times
 		if err != nil {
 			return 0, err
 		}

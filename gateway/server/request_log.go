@@ -36,23 +36,23 @@ func requestInfoOf(ctx context.Context) *requestInfo {
 // S3 handler, which authenticates its requests itself: call it from that handler's goroutine.
 func LogAs(ctx context.Context, user string) { requestInfoOf(ctx).user = user }
 
-// counted counts what is sent and stops sending to a client that has stopped reading.
-type counted struct {
+// countingWriter counts what is sent and stops sending to a client that has stopped reading.
+type countingWriter struct {
 	http.ResponseWriter
 
 	request *http.Request
-	body    *watched // nil if the request has none
+	body    *stallingBody // nil if the request has none
 	control *http.ResponseController
 	stall   time.Duration
 	status  int
 	bytes   int64
-	cut     bool // the client was idle
+	cut     bool // the response was cut off because the client stopped reading
 }
 
 // Unwrap lets http.ResponseController reach the connection.
-func (c *counted) Unwrap() http.ResponseWriter { return c.ResponseWriter }
+func (c *countingWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 
-func (c *counted) WriteHeader(status int) {
+func (c *countingWriter) WriteHeader(status int) {
 	if c.status == 0 || c.status < http.StatusOK {
 		c.begin(status)
 	}
@@ -61,7 +61,7 @@ func (c *counted) WriteHeader(status int) {
 
 // begin records the answer's status. net/http reads what is left of the body before it sends the answer: a refusal
 // must not wait for that, and nothing may wait for ever.
-func (c *counted) begin(status int) {
+func (c *countingWriter) begin(status int) {
 	c.status = status
 	if status == http.StatusServiceUnavailable && c.Header().Get("Retry-After") == "" {
 		c.Header().Set("Retry-After", "1")
@@ -75,7 +75,7 @@ func (c *counted) begin(status int) {
 	}
 }
 
-func (c *counted) Write(p []byte) (int, error) {
+func (c *countingWriter) Write(p []byte) (int, error) {
 	if c.status == 0 {
 		c.begin(http.StatusOK)
 	}
@@ -86,24 +86,24 @@ func (c *counted) Write(p []byte) (int, error) {
 }
 
 // FlushError is the Flush of http.ResponseController.
-func (c *counted) FlushError() error {
+func (c *countingWriter) FlushError() error {
 	_ = c.control.SetWriteDeadline(time.Now().Add(c.stall)) //nolint:forbidigo // the network knows no other clock
 	defer func() { _ = c.control.SetWriteDeadline(time.Time{}) }()
 	return c.control.Flush()
 }
 
-// watched is a body that ends when the client stops sending.
-type watched struct {
+// stallingBody is a body that ends when the client stops sending.
+type stallingBody struct {
 	body interface {
 		Read(p []byte) (int, error)
 		Close() error
 	}
 	control *http.ResponseController
 	stall   time.Duration
-	ended   atomic.Bool // all of it was read
+	ended   atomic.Bool // the whole body was read
 }
 
-func (b *watched) Read(p []byte) (int, error) {
+func (b *stallingBody) Read(p []byte) (int, error) {
 	_ = b.control.SetReadDeadline(time.Now().Add(b.stall)) //nolint:forbidigo // the network knows no other clock
 	n, err := b.body.Read(p)
 	if err == io.EOF {
@@ -115,7 +115,7 @@ func (b *watched) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (b *watched) Close() error { return b.body.Close() }
+func (b *stallingBody) Close() error { return b.body.Close() }
 
 // linkSecret matches the secret in a link's path, under any prefix: a request may be
 // refused before it is known to be a link's.
@@ -123,9 +123,9 @@ var linkSecret = regexp.MustCompile(linkPath + `[^/]{16,}`)
 
 // logRequest writes one line. It omits the query and headers, which may contain
 // secrets.
-func logRequest(log *slog.Logger, r *http.Request, n *requestInfo, c *counted, took time.Duration) {
+func logRequest(log *slog.Logger, r *http.Request, n *requestInfo, c *countingWriter, took time.Duration) {
 	path := r.URL.Path
-	if n.service != "api" && n.service != "webdav" { // their paths are those of files
+	if n.service != "api" && n.service != "webdav" { // these services' paths name files, never a link's secret
 		path = linkSecret.ReplaceAllLiteralString(path, linkPath+"…")
 	}
 	level, cut := slog.LevelInfo, slog.Attr{}

@@ -72,8 +72,8 @@ type Server struct {
 	metrics  *metrics
 	gate     *admission.Gate
 	requests chan struct{}
-	proxied  *quota // of the requests that proxies pass on
-	open     bool   // without accounts
+	proxied  *quota // limits each client's requests that come through a proxy
+	open     bool   // the server has no accounts
 	closing  atomic.Bool
 }
 
@@ -189,9 +189,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// for 100 Continue.
 	r = r.WithContext(context.WithValue(r.Context(), requestInfoKey{}, n))
 	control := http.NewResponseController(w)
-	c := &counted{ResponseWriter: w, request: r, control: control, stall: s.options.Stall}
+	c := &countingWriter{ResponseWriter: w, request: r, control: control, stall: s.options.Stall}
 	if r.Body != nil && r.Body != http.NoBody {
-		c.body = &watched{body: r.Body, control: control, stall: s.options.Stall}
+		c.body = &stallingBody{body: r.Body, control: control, stall: s.options.Stall}
 		r.Body = c.body
 	}
 	s.metrics.begin()
@@ -207,9 +207,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// knows reports whether a request names this server by a name that no stranger
+// isKnownHost reports whether a request names this server by a name that no stranger
 // can point at it.
-func (s *Server) knows(r *http.Request) bool {
+func (s *Server) isKnownHost(r *http.Request) bool {
 	host := hostname.Of(r)
 	return hostname.Fixed(host) || slices.Contains(s.options.Hosts, host) || overSocket(r)
 }
@@ -224,7 +224,7 @@ func (s *Server) ownPath(r *http.Request) string {
 }
 
 func (s *Server) route(w http.ResponseWriter, r *http.Request, n *requestInfo) {
-	if s.open && !s.knows(r) {
+	if s.open && !s.isKnownHost(r) {
 		s.sites[0].refuse(w, r, http.StatusForbidden, "host", "requests for the name "+r.Host+" are refused: add it with --host if it is this server's")
 		return
 	}
@@ -238,16 +238,16 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *requestInfo) {
 	}
 	switch s.ownPath(r) {
 	case healthPath:
-		plain(w, http.StatusOK, "ok")
+		writePlainText(w, http.StatusOK, "ok")
 		return
 	case "/readyz":
 		switch {
 		case s.closing.Load():
-			plain(w, http.StatusServiceUnavailable, "stopping")
+			writePlainText(w, http.StatusServiceUnavailable, "stopping")
 		case slices.ContainsFunc(s.sites, func(site *Site) bool { return site.options.Behind != nil && site.options.Behind() }):
-			plain(w, http.StatusServiceUnavailable, "behind")
+			writePlainText(w, http.StatusServiceUnavailable, "behind")
 		default:
-			plain(w, http.StatusOK, "ready")
+			writePlainText(w, http.StatusOK, "ready")
 		}
 		return
 	case "/metrics":
@@ -287,7 +287,7 @@ func (s *Server) site(path string) *Site {
 	return nil
 }
 
-func plain(w http.ResponseWriter, status int, text string) {
+func writePlainText(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)
 	_, _ = w.Write([]byte(text + "\n")) // fails only if the client is gone
@@ -335,7 +335,7 @@ func newMetrics() *metrics {
 
 func (m *metrics) begin() { m.active.Inc() }
 
-func (m *metrics) end(service string, c *counted, took time.Duration) {
+func (m *metrics) end(service string, c *countingWriter, took time.Duration) {
 	m.active.Dec()
 	m.requests.WithLabelValues(service, strconv.Itoa(c.status)).Inc()
 	m.sent.WithLabelValues(service).Add(float64(c.bytes))

@@ -62,26 +62,26 @@ type Options struct {
 // Site serves one database. It may be used concurrently. The database belongs to
 // the caller.
 type Site struct {
-	db       *stardust.DB
-	options  Options
-	base     string // of the server's paths, without a slash at the end
-	prefix   string // of the site's paths, likewise
-	api      *api.Handler
-	page     http.Handler
-	dav      http.Handler
-	logins   *accounts.Logins
-	sessions *sessions
-	failures *failures
-	origin   *http.CrossOriginProtection
-	links    linkRevisions
-	fates    linkFates
+	db         *stardust.DB
+	options    Options
+	base       string // the prefix of the server's paths, without a trailing slash
+	prefix     string // the prefix of this site's paths, without a trailing slash
+	api        *api.Handler
+	page       http.Handler
+	dav        http.Handler
+	logins     *accounts.Logins
+	sessions   *sessions
+	failures   *loginFailures
+	origin     *http.CrossOriginProtection
+	links      linkRevisions
+	linkStates linkStates
 	// keepsLinked says that KeepLinked is in force.
 	keepsLinked atomic.Bool
 }
 
 // NewSite returns the site of a database.
 func NewSite(db *stardust.DB, options *Options) *Site {
-	s := &Site{db: db, sessions: newSessions(), failures: newFailures(), origin: http.NewCrossOriginProtection()}
+	s := &Site{db: db, sessions: newSessions(), failures: newLoginFailures(), origin: http.NewCrossOriginProtection()}
 	if options != nil {
 		s.options = *options
 	}
@@ -176,7 +176,7 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if s.page != nil && isPage(path) {
-		info.service = "page"                                          // its files are no secret: what it shows comes through the API
+		info.service = "page"                                          // the page's files are public: its data comes through the API
 		if r.Method != http.MethodGet && r.Method != http.MethodHead { // a WebDAV client would take the page for an answer
 			w.Header().Set("Allow", "GET, HEAD")
 			s.refuse(w, r, http.StatusMethodNotAllowed, "", "this is the web page; WebDAV is under "+s.prefix+davPath+"/")
@@ -190,11 +190,11 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	info.user = g.Name
-	s.route(w, s.revocable(r, g, c), path, g)
+	s.route(w, s.withRevocation(r, g, c), path, g)
 }
 
-// revocable returns a request that is revoked once its credential grants anything else.
-func (s *Site) revocable(r *http.Request, g *grant.Grant, c credential) *http.Request {
+// withRevocation returns a request that is revoked once its credential grants anything else.
+func (s *Site) withRevocation(r *http.Request, g *grant.Grant, c credential) *http.Request {
 	holds := func() bool {
 		now := c(s.options.Now())
 		return now != nil && *now == *g
@@ -250,7 +250,7 @@ func (s *Site) serve(h http.Handler, w http.ResponseWriter, r *http.Request, pat
 
 // isS3 reports whether a request is for the S3 endpoint, which authenticates it itself.
 func (s *Site) isS3(r *http.Request) bool {
-	return s.options.S3 != nil && within(r.URL.Path, s.base) && (signed(r) || asksToSign(r) || s.postsForm(r))
+	return s.options.S3 != nil && within(r.URL.Path, s.base) && (isFromS3Client(r) || isS3Preflight(r) || s.postsForm(r))
 }
 
 // postsForm reports whether a request posts a form to a bucket; its signature is in the form.
@@ -265,15 +265,15 @@ func within(path, prefix string) bool {
 	return prefix == "" || ok && (rest == "" || rest[0] == '/')
 }
 
-// signed reports whether an S3 client signed a request, in any version, or an AWS SDK sent it
+// isFromS3Client reports whether an S3 client signed a request, in any version, or an AWS SDK sent it
 // unsigned. Each understands only S3's refusals.
-func signed(r *http.Request) bool {
+func isFromS3Client(r *http.Request) bool {
 	header, query := r.Header.Get("Authorization"), r.URL.Query()
 	return strings.HasPrefix(header, "AWS4-") || strings.HasPrefix(header, "AWS ") || query.Has("X-Amz-Signature") ||
 		query.Has("AWSAccessKeyId") || header == "" && r.Header.Get("Amz-Sdk-Invocation-Id") != ""
 }
 
-// asksToSign reports whether r is a CORS preflight for a signed request.
-func asksToSign(r *http.Request) bool {
+// isS3Preflight reports whether r is a CORS preflight for a signed request.
+func isS3Preflight(r *http.Request) bool {
 	return r.Method == http.MethodOptions && strings.Contains(strings.ToLower(r.Header.Get("Access-Control-Request-Headers")), "x-amz-")
 }

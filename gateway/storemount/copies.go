@@ -20,8 +20,9 @@ type Copies interface {
 // listTimeout is how long the lookup of a name that the copies know waits for the store's list.
 const listTimeout = time.Second
 
-// findOrRecall is find, but answers from the copies, which may be nil, when the list fails or is slow.
-func findOrRecall(ctx context.Context, store objectstore.Store, copies Copies, prefix, name string) (entry, bool, error) {
+// findWithFallback looks up a name beneath a prefix. If the store's list fails or is slow, it answers from the local
+// copies, which may be nil.
+func findWithFallback(ctx context.Context, store objectstore.Store, copies Copies, prefix, name string) (entry, bool, error) {
 	if copies == nil {
 		return find(ctx, store, prefix, name)
 	}

@@ -19,7 +19,7 @@ import (
 type directory struct {
 	fs.Inode
 	bucket *bucket
-	prefix string // of its keys: empty or ending in "/"
+	prefix string // the prefix of the directory's keys: empty, or ending in "/"
 }
 
 var (
@@ -35,12 +35,12 @@ func (d *directory) Lookup(ctx context.Context, name string, out *fuse.EntryOut)
 	case len(name) > maxName:
 		return nil, syscall.ENAMETOOLONG
 	case !utf8.ValidString(name) || len(d.prefix)+len(name) > objectstore.MaxPathLength:
-		return nil, syscall.ENOENT // no key is
+		return nil, syscall.ENOENT // no key can have this name
 	}
 	if listed, ok := d.bucket.recent.take(d.prefix+name, d.bucket.now()); ok {
 		return d.child(ctx, &listed, out), 0
 	}
-	found, ok, err := findOrRecall(ctx, d.bucket.store, d.bucket.copies, d.prefix, name)
+	found, ok, err := findWithFallback(ctx, d.bucket.store, d.bucket.copies, d.prefix, name)
 	switch {
 	case err != nil:
 		return nil, d.bucket.fail("look up", d.prefix+name, err)
@@ -55,22 +55,22 @@ func (d *directory) child(ctx context.Context, e *entry, out *fuse.EntryOut) *fs
 	key := d.prefix + e.name
 	if e.directory {
 		d.bucket.fillDirectory(&out.Attr)
-		return d.NewInode(ctx, &directory{bucket: d.bucket, prefix: key + "/"}, stableOf(key, syscall.S_IFDIR))
+		return d.NewInode(ctx, &directory{bucket: d.bucket, prefix: key + "/"}, stableAttrOf(key, syscall.S_IFDIR))
 	}
 	d.bucket.fillObject(&e.object, &out.Attr)
 	if known := d.GetChild(e.name); known != nil {
-		if o, ok := known.Operations().(*object); ok && o.learn(&e.object) {
+		if o, ok := known.Operations().(*object); ok && o.update(&e.object) {
 			return known
 		}
 	}
-	stable := stableOf(key, syscall.S_IFREG)
+	stable := stableAttrOf(key, syscall.S_IFREG)
 	stable.Gen += d.bucket.nodes.Add(1) // a node of another version may still be open
 	return d.NewInode(ctx, &object{bucket: d.bucket, key: objectstore.Path(key), meta: e.object, known: d.bucket.now()}, stable)
 }
 
-// stableOf is the identity of a node. Inode number and generation together hold enough
+// stableAttrOf is the identity of a node. Inode number and generation together hold enough
 // bits of a digest that no two keys share them.
-func stableOf(key string, kind uint32) fs.StableAttr {
+func stableAttrOf(key string, kind uint32) fs.StableAttr {
 	sum := sha256.Sum256([]byte(key))
 	ino := binary.LittleEndian.Uint64(sum[:])>>1 | 2 // not the root's, nor zero
 	return fs.StableAttr{Mode: kind, Ino: ino, Gen: binary.LittleEndian.Uint64(sum[8:])}

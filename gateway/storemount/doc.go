@@ -5,7 +5,7 @@
 //   - A level is what lies directly beneath a prefix: names of objects and of
 //     directories. A key "a/b" is the file b in the directory a.
 //   - A directory and an object are nodes, as the kernel knows them.
-//   - A reading is one version of an object that a program has open.
+//   - An objectReader reads one version of an object that a program has open.
 //
 // Not every key is a path. These are left out of the tree and logged: an object "a"
 // where there is "a/b", since a directory has the name; keys with an empty segment or

@@ -8,11 +8,11 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// entry is one name of a level.
+// entry is a file or directory directly beneath a prefix.
 type entry struct {
 	name      string
 	directory bool
-	object    objectstore.ObjectMeta // of an object
+	object    objectstore.ObjectMeta // only for a file
 	// hidden says why the tree can't show what is there, and is empty otherwise.
 	hidden string
 }
@@ -37,16 +37,16 @@ func whyHidden(name string) string {
 // list begins after them: a page of S3, which has arrived anyway.
 const skipAfter = 1000
 
-// level yields what lies directly beneath a prefix, which is empty or ends in "/",
+// listLevel yields what lies directly beneath a prefix, which is empty or ends in "/",
 // each name once and in no order that callers may rely on. It needs memory for one
 // page of the store's list, whatever the level's size. A yielded error ends it.
 //
 // Keys come in the order of their bytes, so "a" comes before "a.b" and both before
 // "a/b": whether a directory has the name of an object shows only later. Objects wait
 // for that; each waiting name is a prefix of the next.
-func level(ctx context.Context, store objectstore.Store, prefix string) iter.Seq2[entry, error] {
+func listLevel(ctx context.Context, store objectstore.Store, prefix string) iter.Seq2[entry, error] {
 	return func(yield func(entry, error) bool) {
-		l := leveller{prefix: prefix, yield: yield}
+		l := levelLister{prefix: prefix, yield: yield}
 		for offset, more := "", true; more && !l.ended; {
 			offset, more = l.pass(store.List(ctx, &objectstore.ListOptions{Prefix: prefix, Offset: offset}))
 		}
@@ -56,8 +56,8 @@ func level(ctx context.Context, store objectstore.Store, prefix string) iter.Seq
 	}
 }
 
-// leveller is the state of a level.
-type leveller struct {
+// levelLister turns a store's flat list of keys into the entries of one directory.
+type levelLister struct {
 	prefix  string
 	yield   func(entry, error) bool
 	ended   bool
@@ -67,7 +67,7 @@ type leveller struct {
 }
 
 // pass goes through a list, up to its end or to where it is better restarted.
-func (l *leveller) pass(list iter.Seq2[objectstore.ObjectMeta, error]) (offset string, more bool) {
+func (l *levelLister) pass(list iter.Seq2[objectstore.ObjectMeta, error]) (offset string, more bool) {
 	passed := 0
 	for meta, err := range list {
 		if err != nil {
@@ -100,7 +100,7 @@ func (l *leveller) pass(list iter.Seq2[objectstore.ObjectMeta, error]) (offset s
 
 // yieldReady yields the waiting objects whose name no directory can have any more,
 // now that rest has come.
-func (l *leveller) yieldReady(rest string) {
+func (l *levelLister) yieldReady(rest string) {
 	for !l.ended && len(l.waiting) > 0 {
 		after, longer := strings.CutPrefix(rest, l.waiting[len(l.waiting)-1].name)
 		if longer && after != "" && after[0] < '/' {
@@ -115,7 +115,7 @@ func (l *leveller) yieldReady(rest string) {
 }
 
 // pop yields the object that was added last.
-func (l *leveller) pop(hidden string) {
+func (l *levelLister) pop(hidden string) {
 	last := l.waiting[len(l.waiting)-1]
 	l.waiting = l.waiting[:len(l.waiting)-1]
 	if last.hidden == "" {
@@ -124,7 +124,7 @@ func (l *leveller) pop(hidden string) {
 	l.send(last)
 }
 
-func (l *leveller) send(e entry) {
+func (l *levelLister) send(e entry) {
 	if !l.ended && !l.yield(e, nil) {
 		l.ended = true
 	}

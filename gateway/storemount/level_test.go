@@ -35,7 +35,7 @@ func storeOf(t testing.TB, keys ...string) objectstore.Store {
 func namesOf(t testing.TB, store objectstore.Store, prefix string) []string {
 	t.Helper()
 	var names []string
-	for e, err := range level(t.Context(), store, prefix) {
+	for e, err := range listLevel(t.Context(), store, prefix) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +144,7 @@ func checkLevel(t *testing.T, store objectstore.Store, keys map[string]bool, pre
 		}
 	}
 	seen := map[string]int{}
-	for e, err := range level(t.Context(), store, prefix) {
+	for e, err := range listLevel(t.Context(), store, prefix) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -191,7 +191,7 @@ func TestAFailedListEndsALevelWithItsError(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var failed error
-	for _, err := range level(ctx, storeOf(t, "a", "b"), "") {
+	for _, err := range listLevel(ctx, storeOf(t, "a", "b"), "") {
 		failed = err
 	}
 	if !errors.Is(failed, context.Canceled) {

@@ -24,7 +24,7 @@ type listing struct {
 	mu     sync.Mutex
 	at     uint64
 	last   entry              // what Lookup is asked for next
-	hidden int                // so far
+	hidden int                // the number of unshowable keys so far
 	skip   uint64             // entries that a list which began again has yet to pass
 	next   <-chan listed      // nil when no list is under way
 	cancel context.CancelFunc // ends that list
@@ -64,7 +64,7 @@ func (l *listing) Readdirent(ctx context.Context) (*fuse.DirEntry, syscall.Errno
 	if l.last.directory {
 		kind = syscall.S_IFDIR
 	}
-	return &fuse.DirEntry{Name: l.last.name, Mode: kind, Ino: stableOf(l.directory.prefix+l.last.name, kind).Ino, Off: l.at}, 0
+	return &fuse.DirEntry{Name: l.last.name, Mode: kind, Ino: stableAttrOf(l.directory.prefix+l.last.name, kind).Ino, Off: l.at}, 0
 }
 
 // begin starts a list in a goroutine of its own, so that it outlasts a request that a signal interrupts.
@@ -75,7 +75,7 @@ func (l *listing) begin(request context.Context) {
 	l.skip, l.hidden = l.at, 0
 	go func() {
 		defer close(next)
-		for e, err := range level(ctx, l.directory.bucket.store, l.directory.prefix) {
+		for e, err := range listLevel(ctx, l.directory.bucket.store, l.directory.prefix) {
 			next <- listed{e, err}
 			if ctx.Err() != nil {
 				return
@@ -130,7 +130,7 @@ func (l *listing) step(request context.Context) (ok bool, errno syscall.Errno) {
 // node, which stays in memory until the kernel forgets it; each of the others may cost a request.
 const maxDescribed = 100_000
 
-// Lookup implements fs.FileLookuper: the list said everything.
+// Lookup implements fs.FileLookuper: it answers from the listed entry, without a request.
 func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

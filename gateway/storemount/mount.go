@@ -105,9 +105,9 @@ type bucket struct {
 	log       *slog.Logger
 	now       func() time.Time
 	started   time.Time     // stands for the times of directories
-	nodes     atomic.Uint64 // of objects, made so far
+	nodes     atomic.Uint64 // the number of object nodes made so far
 	described uint64        // see maxDescribed
-	recent    recent
+	recent    recentEntries
 	uid, gid  uint32
 }
 

@@ -22,8 +22,8 @@ type object struct {
 	key    objectstore.Path
 
 	mu    sync.Mutex
-	meta  objectstore.ObjectMeta // the latest that is known
-	known time.Time              // when it was
+	meta  objectstore.ObjectMeta // the object's latest known metadata
+	known time.Time              // when meta was fetched
 	pages objectstore.ObjectMeta // the version that the kernel may have pages of
 	opens int
 	stale bool // another node takes its place
@@ -37,16 +37,16 @@ var (
 	_ fs.NodeStatfser  = (*object)(nil)
 )
 
-// learn notes a description of the object, and reports whether the node can stand for it.
-func (o *object) learn(meta *objectstore.ObjectMeta) bool {
+// update notes a description of the object, and reports whether the node can stand for it.
+func (o *object) update(meta *objectstore.ObjectMeta) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.become(meta)
+	return o.updateLocked(meta)
 }
 
-// become is learn for a caller who holds mu.
-func (o *object) become(meta *objectstore.ObjectMeta) bool {
-	if o.stale = o.stale || o.opens > 0 && !same(&o.pages, meta); !o.stale {
+// updateLocked records an object's metadata, and reports whether this node can stand for that version. The caller holds mu.
+func (o *object) updateLocked(meta *objectstore.ObjectMeta) bool {
+	if o.stale = o.stale || o.opens > 0 && !isSameVersion(&o.pages, meta); !o.stale {
 		o.meta, o.known = *meta, o.bucket.now()
 	}
 	return !o.stale
@@ -54,7 +54,7 @@ func (o *object) become(meta *objectstore.ObjectMeta) bool {
 
 // Getattr implements fs.NodeGetattrer.
 func (o *object) Getattr(ctx context.Context, h fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
-	if r, ok := h.(*reading); ok {
+	if r, ok := h.(*objectReader); ok {
 		o.bucket.fillObject(&r.meta, &out.Attr)
 		return 0
 	}
@@ -66,7 +66,7 @@ func (o *object) Getattr(ctx context.Context, h fs.FileHandle, out *fuse.AttrOut
 		if meta, err = objectstore.Head(ctx, o.bucket.store, o.key); err != nil {
 			return o.bucket.fail("stat", string(o.key), err)
 		}
-		if !o.learn(&meta) {
+		if !o.update(&meta) {
 			return syscall.ESTALE
 		}
 	}
@@ -85,7 +85,7 @@ func (o *object) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32,
 	if flags&syscall.O_ACCMODE != syscall.O_RDONLY {
 		return nil, 0, syscall.EROFS
 	}
-	open := openReading
+	open := openReader
 	if copies := o.bucket.copies; copies != nil && !copies.Contains(o.key) {
 		open = openUncopied
 	}
@@ -96,16 +96,16 @@ func (o *object) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32,
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	listed := o.meta
-	if !o.become(&r.meta) {
+	if !o.updateLocked(&r.meta) {
 		r.close()
 		return nil, 0, syscall.ESTALE // the kernel looks the name up again
 	}
-	if !same(&listed, &r.meta) || o.pages.Path != "" && !same(&o.pages, &r.meta) {
+	if !isSameVersion(&listed, &r.meta) || o.pages.Path != "" && !isSameVersion(&o.pages, &r.meta) {
 		// The kernel has another version's size or pages, unless it never heard of the node.
 		_ = o.NotifyContent(0, 0)
 	}
 	var keep uint32
-	if same(&o.pages, &r.meta) {
+	if isSameVersion(&o.pages, &r.meta) {
 		keep = fuse.FOPEN_KEEP_CACHE
 	}
 	o.pages = r.meta
@@ -115,7 +115,7 @@ func (o *object) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32,
 
 // Read implements fs.NodeReader.
 func (o *object) Read(ctx context.Context, h fs.FileHandle, p []byte, offset int64) (fuse.ReadResult, syscall.Errno) {
-	n, err := h.(*reading).readAt(ctx, p, offset)
+	n, err := h.(*objectReader).readAt(ctx, p, offset)
 	if err != nil {
 		return nil, o.bucket.fail("read", string(o.key), err)
 	}
@@ -124,7 +124,7 @@ func (o *object) Read(ctx context.Context, h fs.FileHandle, p []byte, offset int
 
 // Release implements fs.NodeReleaser.
 func (o *object) Release(_ context.Context, h fs.FileHandle) syscall.Errno {
-	h.(*reading).close()
+	h.(*objectReader).close()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.opens--

@@ -14,10 +14,10 @@ const (
 	// window is how much of a stream is kept once it was read: the kernel asks for
 	// what comes next in several requests, which arrive in any order.
 	window = 4 << 20
-	// leastRange is the size of the first request for a program that seeks; one that
+	// minRange is the size of the first request for a program that seeks; one that
 	// reads sequentially gets four times as much each time, and then all the rest.
-	leastRange = 1 << 20
-	mostRange  = 64 << 20
+	minRange = 1 << 20
+	maxRange = 64 << 20
 	// maxTries is how many times a broken stream is restarted for one read.
 	maxTries = 3
 )
@@ -25,63 +25,63 @@ const (
 // errChanged says that an object is no longer the version that a program opened.
 var errChanged = errors.New("the object was replaced while it was read")
 
-// reading is an object that is open. Everything that it reads is of one version. Its
-// methods may be called concurrently.
-type reading struct {
+// objectReader reads an object that a program has open. Everything that it reads is of one version. Its methods may be
+// called concurrently.
+type objectReader struct {
 	store objectstore.Store
 	key   objectstore.Path
 	meta  objectstore.ObjectMeta
-	at    io.ReaderAt // of the whole object, where the store has one
+	at    io.ReaderAt // random access to the whole object, if the store offers it
 	// uncopied says that the store will keep a copy of the object if it is asked for all the rest.
 	uncopied bool
 
 	mu     sync.Mutex
-	body   io.ReadCloser // nil when there is none
+	body   io.ReadCloser // the open stream, or nil
 	cancel context.CancelFunc
-	kept   []byte // what was read last of body
-	head   int64  // where body stands, the end of kept
-	end    int64  // of body
-	size   int64  // of the range to ask for next
+	kept   []byte // the bytes most recently read from body
+	head   int64  // body's position in the object, which is the end of kept
+	end    int64  // the offset at which body ends
+	size   int64  // the size of the next range to request
 }
 
-// same reports whether two descriptions are of one version of an object.
-func same(a, b *objectstore.ObjectMeta) bool {
+// isSameVersion reports whether two descriptions are of one version of an object.
+func isSameVersion(a, b *objectstore.ObjectMeta) bool {
 	return a.Size == b.Size && a.ETag == b.ETag && a.LastModified.Truncate(time.Second).Equal(b.LastModified.Truncate(time.Second))
 }
 
-// within returns a context for a call that outlives the request it began in, once
+// detachableContext returns a context for a call that outlives the request it began in, once
 // kept was called. Until then the end of the request ends it.
-func within(request context.Context) (ctx context.Context, kept func() bool, cancel context.CancelFunc) {
+func detachableContext(request context.Context) (ctx context.Context, kept func() bool, cancel context.CancelFunc) {
 	ctx, cancel = context.WithCancel(context.WithoutCancel(request))
 	return ctx, context.AfterFunc(request, cancel), cancel
 }
 
-// openReading opens the current version of an object.
-func openReading(request context.Context, store objectstore.Store, key objectstore.Path) (*reading, error) {
-	ctx, kept, cancel := within(request)
+// openReader opens the current version of an object.
+func openReader(request context.Context, store objectstore.Store, key objectstore.Path) (*objectReader, error) {
+	ctx, kept, cancel := detachableContext(request)
 	result, err := store.Get(ctx, key, nil)
 	if err != nil {
 		cancel()
 		return nil, err
 	}
 	kept()
-	r := &reading{store: store, key: key, meta: result.Meta, body: result.Body, cancel: cancel, end: result.End, size: leastRange}
+	r := &objectReader{store: store, key: key, meta: result.Meta, body: result.Body, cancel: cancel, end: result.End, size: minRange}
 	r.at, _ = result.Body.(io.ReaderAt)
 	return r, nil
 }
 
-// openUncopied is openReading for a store that would download all of an object that is asked
+// openUncopied is openReader for a store that would download all of an object that is asked
 // for whole: a program may want only a few bytes.
-func openUncopied(request context.Context, store objectstore.Store, key objectstore.Path) (*reading, error) {
+func openUncopied(request context.Context, store objectstore.Store, key objectstore.Path) (*objectReader, error) {
 	meta, err := objectstore.Head(request, store, key)
 	if err != nil {
 		return nil, err
 	}
-	return &reading{store: store, key: key, meta: meta, size: leastRange, uncopied: true}, nil
+	return &objectReader{store: store, key: key, meta: meta, size: minRange, uncopied: true}, nil
 }
 
 // readAt fills p, or as much of it as the object has.
-func (r *reading) readAt(request context.Context, p []byte, offset int64) (int, error) {
+func (r *objectReader) readAt(request context.Context, p []byte, offset int64) (int, error) {
 	if offset >= r.meta.Size {
 		return 0, nil
 	}
@@ -106,7 +106,7 @@ func (r *reading) readAt(request context.Context, p []byte, offset int64) (int, 
 }
 
 // readPiece fills p, which must fit in the window, retrying if the connection breaks.
-func (r *reading) readPiece(request context.Context, p []byte, offset int64) error {
+func (r *objectReader) readPiece(request context.Context, p []byte, offset int64) error {
 	for try := 1; ; try++ {
 		err := r.readStream(request, p, offset)
 		if err == nil {
@@ -120,7 +120,7 @@ func (r *reading) readPiece(request context.Context, p []byte, offset int64) err
 }
 
 // readStream fills p from the stream, which it moves or begins again where it must.
-func (r *reading) readStream(request context.Context, p []byte, offset int64) error {
+func (r *objectReader) readStream(request context.Context, p []byte, offset int64) error {
 	if err := request.Err(); err != nil {
 		return err
 	}
@@ -129,13 +129,13 @@ func (r *reading) readStream(request context.Context, p []byte, offset int64) er
 	switch {
 	case r.body == nil || offset < from || offset > r.head+window:
 		if r.body != nil && offset != r.head {
-			r.size = leastRange // it jumps
+			r.size = minRange // the program has seeked
 		}
 		if err := r.begin(request, offset); err != nil {
 			return err
 		}
 	case offset > r.head:
-		// What is between comes in a request that is still on its way.
+		// The kernel's request for the bytes in between is still on its way.
 		if err := r.fill(request, offset); err != nil {
 			return err
 		}
@@ -149,7 +149,7 @@ func (r *reading) readStream(request context.Context, p []byte, offset int64) er
 }
 
 // fill reads on up to an offset of the object.
-func (r *reading) fill(request context.Context, to int64) error {
+func (r *objectReader) fill(request context.Context, to int64) error {
 	for r.head < to {
 		if r.head == r.end {
 			if err := r.resume(request); err != nil {
@@ -157,7 +157,7 @@ func (r *reading) fill(request context.Context, to int64) error {
 			}
 		}
 		n := min(to-r.head, r.end-r.head, window)
-		if len(r.kept) > 2*window { // now and then, since it moves them
+		if len(r.kept) > 2*window { // trim only now and then, since that copies the bytes
 			r.kept = append(r.kept[:0], r.kept[len(r.kept)-window:]...)
 		}
 		had := len(r.kept)
@@ -174,10 +174,10 @@ func (r *reading) fill(request context.Context, to int64) error {
 }
 
 // resume asks for the range that follows, with what was kept left as it is.
-func (r *reading) resume(request context.Context) error {
+func (r *objectReader) resume(request context.Context) error {
 	kept := r.kept
-	if r.uncopied && r.head == leastRange {
-		r.size = mostRange // the program reads from the first byte on
+	if r.uncopied && r.head == minRange {
+		r.size = maxRange // the program reads from the first byte on
 	}
 	if err := r.begin(request, r.head); err != nil {
 		return err
@@ -187,12 +187,12 @@ func (r *reading) resume(request context.Context) error {
 }
 
 // begin asks for the object from an offset on.
-func (r *reading) begin(request context.Context, offset int64) error {
+func (r *objectReader) begin(request context.Context, offset int64) error {
 	r.drop()
-	ctx, kept, cancel := within(request)
+	ctx, kept, cancel := detachableContext(request)
 	options := &objectstore.GetOptions{IfMatch: r.meta.ETag}
 	end := r.meta.Size
-	if r.size < mostRange {
+	if r.size < maxRange {
 		end = min(end, offset+r.size)
 		r.size *= 4
 	}
@@ -206,7 +206,7 @@ func (r *reading) begin(request context.Context, offset int64) error {
 	}
 	kept()
 	r.body, r.cancel, r.head, r.end = result.Body, cancel, result.Start, result.End
-	if !same(&result.Meta, &r.meta) || r.head != offset || r.end != end {
+	if !isSameVersion(&result.Meta, &r.meta) || r.head != offset || r.end != end {
 		r.drop()
 		return errChanged
 	}
@@ -214,16 +214,16 @@ func (r *reading) begin(request context.Context, offset int64) error {
 }
 
 // drop gives up the stream.
-func (r *reading) drop() {
+func (r *objectReader) drop() {
 	if r.body == nil {
 		return
 	}
 	r.cancel()
-	_ = r.body.Close() // it was read only
+	_ = r.body.Close() // closing a reader loses nothing
 	r.body, r.kept = nil, nil
 }
 
-func (r *reading) close() {
+func (r *objectReader) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.drop()

@@ -51,14 +51,14 @@ type breaks struct{}
 
 func (breaks) Read([]byte) (int, error) { return 0, io.ErrUnexpectedEOF }
 
-func openStreams(t *testing.T, size int) (*streams, *reading, []byte) {
+func openStreams(t *testing.T, size int) (*streams, *objectReader, []byte) {
 	t.Helper()
 	content := noise.Bytes(1, size)
 	store := &streams{Store: memory.New(nil)}
 	if _, err := store.Put(t.Context(), "a", objectstore.Bytes(content), nil); err != nil {
 		t.Fatal(err)
 	}
-	r, err := openReading(t.Context(), store, "a")
+	r, err := openReader(t.Context(), store, "a")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func openStreams(t *testing.T, size int) (*streams, *reading, []byte) {
 	return store, r, content
 }
 
-func checkRead(t *testing.T, r *reading, content []byte, offset, n int) {
+func checkRead(t *testing.T, r *objectReader, content []byte, offset, n int) {
 	t.Helper()
 	p := make([]byte, n)
 	got, err := r.readAt(t.Context(), p, int64(offset))

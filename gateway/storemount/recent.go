@@ -15,10 +15,10 @@ const (
 	keepRecent = time.Second
 )
 
-// recent holds the latest entries that were listed without their attributes, so that a
+// recentEntries holds the latest entries that were listed without their attributes, so that a
 // program that examines each name as it reads it costs no request per entry. It holds at
 // most twice maxRecent, and is safe for concurrent use.
-type recent struct {
+type recentEntries struct {
 	mu           sync.Mutex
 	newer, older map[string]*recentEntry // by key
 }
@@ -28,7 +28,7 @@ type recentEntry struct {
 	expires time.Time
 }
 
-func (r *recent) add(key string, e entry, expires time.Time) {
+func (r *recentEntries) add(key string, e entry, expires time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.newer == nil || len(r.newer) == maxRecent {
@@ -38,7 +38,7 @@ func (r *recent) add(key string, e entry, expires time.Time) {
 }
 
 // take returns an entry only once: if the kernel asks again, it doubts the first answer.
-func (r *recent) take(key string, now time.Time) (entry, bool) {
+func (r *recentEntries) take(key string, now time.Time) (entry, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	found := cmp.Or(r.newer[key], r.older[key])

@@ -9,12 +9,13 @@ import (
 )
 
 const (
-	// idleEnough is how long an idle connection is safe from being closed for a new one. Common
+	// minIdleTime is how long an idle connection is safe from being closed for a new one. Common
 	// servers keep none for longer, so clients expect it.
-	idleEnough = 5 * time.Second
+	minIdleTime = 5 * time.Second
 	// patience is how long a connection in a full lobby has to send its request.
 	patience = time.Second
-	// shortPatience replaces it while connections stay silent, since all new clients wait behind them.
+	// shortPatience replaces the usual time for sending a request while connections stay silent, since all new
+	// clients wait behind them.
 	shortPatience = 50 * time.Millisecond
 )
 
@@ -58,16 +59,16 @@ type conn struct {
 
 	gate     *Gate
 	share    Share
-	reached  Limit // why it went to the lobby
+	reached  Limit // the limit that kept the connection from being admitted
 	admitted atomic.Bool
 	idle     atomic.Int64 // how long a write may go without progress, in nanoseconds
 
 	// The gate's mutex guards these.
-	giveBack func() // its share, while it is admitted
+	giveBack func() // returns the connection to its client's quota
 	closed   bool
-	list     *list.List // which of the gate's lists has it, if any
+	list     *list.List // the gate's list that has the connection, or nil
 	element  *list.Element
-	since    time.Time // when it got there
+	since    time.Time // when the connection entered that list
 }
 
 // Close implements net.Conn.
@@ -114,8 +115,8 @@ func (g *Gate) move(c *conn, to *list.List) {
 	}
 }
 
-// first returns the connection that has been in a list for longest, or nil.
-func first(l *list.List) *conn {
+// oldestConn returns the connection that has been in a list for longest, or nil.
+func oldestConn(l *list.List) *conn {
 	if l.Len() == 0 {
 		return nil
 	}
@@ -143,7 +144,7 @@ func (g *Gate) admit(c *conn) Limit {
 		if idle == nil {
 			return reached
 		}
-		_ = idle.Close() // it has nothing to send
+		_ = idle.Close() // an idle connection has nothing left to send
 	}
 	return None
 }
@@ -164,8 +165,8 @@ func (g *Gate) tryAdmit(c *conn) (reached Limit, idle *conn) {
 	}
 	if g.connections >= g.maxConnections || g.connections+g.files >= g.pool {
 		giveBack()
-		idle = first(&g.idle)
-		if idle == nil || time.Since(idle.since) < idleEnough {
+		idle = oldestConn(&g.idle)
+		if idle == nil || time.Since(idle.since) < minIdleTime {
 			return Descriptors, nil
 		}
 		return Descriptors, idle
@@ -183,7 +184,7 @@ func (g *Gate) enterLobby(c *conn) {
 		leaving, wait := g.tryEnterLobby(c)
 		switch {
 		case leaving != nil:
-			_ = leaving.Close() // it has its answer, or has asked for none
+			_ = leaving.Close() // the connection has its answer, or sent no request
 		case wait > 0:
 			timer := time.NewTimer(wait)
 			select {
@@ -207,13 +208,13 @@ func (g *Gate) tryEnterLobby(c *conn) (leaving *conn, wait time.Duration) {
 		return nil, 0
 	}
 	if g.answered.Len() > 0 {
-		return first(&g.answered), 0
+		return oldestConn(&g.answered), 0
 	}
 	allowed := patience
 	if time.Since(g.lastSilent) < patience {
 		allowed = shortPatience
 	}
-	oldest := first(&g.waiting)
+	oldest := oldestConn(&g.waiting)
 	wait = allowed - time.Since(oldest.since)
 	if wait > 0 {
 		return nil, wait

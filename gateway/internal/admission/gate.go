@@ -39,7 +39,8 @@ import (
 const (
 	// reservePerStore is how many descriptors a database or a mirror may open beside those that it has at rest.
 	reservePerStore = 32
-	// reserveOfProcess is the same for all else, such as the file of accounts and name lookups.
+	// reserveOfProcess is how many descriptors are reserved for all else, such as the file of accounts and name
+	// lookups.
 	reserveOfProcess = 32
 	// largestLobby bounds the memory that refused connections take.
 	largestLobby = 2048
@@ -53,15 +54,15 @@ type Gate struct {
 	log *slog.Logger
 
 	pool           int // descriptors for admitted connections and their files
-	maxConnections int // of those, for connections
+	maxConnections int // how many descriptors of the pool connections may take
 	lobbySize      int
 
 	// Uploads that have their connection do not queue behind those that wait for one.
 	forConnection, forFiles queue
 
 	mu          sync.Mutex
-	connections int       // admitted ones
-	files       int       // that admitted requests may open
+	connections int       // the admitted connections
+	files       int       // the files that admitted requests may open
 	idle        list.List // of the admitted *conn between two requests, longest first
 	waiting     list.List // of the *conn in the lobby that have no answer yet, oldest first
 	queued      list.List // of the *conn in the lobby whose upload is in a queue
@@ -82,8 +83,8 @@ func newGate(descriptors int, log *slog.Logger) *Gate {
 	g := &Gate{log: log, moved: make(chan struct{}, 1), reports: make(map[Limit]*report)}
 	g.forConnection.head, g.forFiles.head = make(chan struct{}, 1), make(chan struct{}, 1)
 	g.lobbySize = min(max(descriptors/12, 2), largestLobby)
-	g.pool = max(descriptors-g.lobbySize, 1+mostFiles)
-	g.maxConnections = g.pool - max(g.pool/8, mostFiles)
+	g.pool = max(descriptors-g.lobbySize, 1+maxFilesPerRequest)
+	g.maxConnections = g.pool - max(g.pool/8, maxFilesPerRequest)
 	return g
 }
 
@@ -92,15 +93,15 @@ type connKey struct{}
 // Watch has a server tell the gate of its connections. Call it before the server starts.
 func (g *Gate) Watch(server *http.Server) {
 	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		return context.WithValue(ctx, connKey{}, ours(c))
+		return context.WithValue(ctx, connKey{}, gateConnOf(c))
 	}
 	server.ConnState = func(c net.Conn, state http.ConnState) {
-		g.setIdle(ours(c), state == http.StateIdle)
+		g.setIdle(gateConnOf(c), state == http.StateIdle)
 	}
 }
 
-// ours returns the connection that a listener of the gate has made, beneath any TLS.
-func ours(c net.Conn) *conn {
+// gateConnOf returns the connection that a listener of the gate has made, beneath any TLS.
+func gateConnOf(c net.Conn) *conn {
 	secure, ok := c.(*tls.Conn)
 	if ok {
 		c = secure.NetConn()
@@ -149,8 +150,8 @@ func (g *Gate) takeFiles(files int) Limit {
 	return None
 }
 
-// mostFiles is the largest result of filesOf.
-const mostFiles = 2
+// maxFilesPerRequest is the most files that one request may have open.
+const maxFilesPerRequest = 2
 
 // filesOf returns how many files a request may have open at a time.
 func filesOf(r *http.Request) int {
@@ -158,7 +159,7 @@ func filesOf(r *http.Request) int {
 	case r.Method == http.MethodGet, r.Method == http.MethodHead, r.Method == http.MethodOptions, r.Method == "PROPFIND":
 		return 0
 	case r.Header.Get("Tus-Resumable") != "":
-		return mostFiles // the bytes so far, and their description or a spool
+		return maxFilesPerRequest // the bytes so far, and their description or a spool
 	}
 	return 1
 }

@@ -152,7 +152,7 @@ func TestUploadsQueueForDescriptorsWhileOthersGetAnswers(t *testing.T) {
 func (w *world) uploadSlowly(conn net.Conn) {
 	defer conn.Close()
 	_, _ = io.WriteString(conn, "PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\n")
-	time.AfterFunc(queuePatience/2, func() { _, _ = io.WriteString(conn, "x") })
+	time.AfterFunc(queueTimeout/2, func() { _, _ = io.WriteString(conn, "x") })
 	status, _ := bufio.NewReader(conn).ReadString('\n')
 	if !strings.Contains(status, "200") {
 		w.t.Errorf("an upload got %q", status)
@@ -165,7 +165,7 @@ func TestAnIdleConnectionMakesRoomAfterAWhile(t *testing.T) {
 		w.want(200, conns[0], "GET", "the first")
 		w.want(200, conns[1], "GET", "the second")
 		w.want(503, w.dial(1)[0], "GET", "a new connection at once")
-		time.Sleep(idleEnough) //nolint:forbidigo // in a bubble
+		time.Sleep(minIdleTime) //nolint:forbidigo // in a bubble
 		w.want(200, w.dial(1)[0], "GET", "a new connection later")
 		w.want(0, conns[0], "GET", "the one that was idle for longest")
 		w.want(200, conns[1], "GET", "another")

@@ -6,9 +6,9 @@ import (
 )
 
 const (
-	// queuePatience is how long a queue may stand still before its uploads are refused. S3's clients
+	// queueTimeout is how long a queue may stand still before its uploads are refused. S3's clients
 	// wait for 30 seconds or more.
-	queuePatience = 15 * time.Second
+	queueTimeout = 15 * time.Second
 	// queuePoll is how often the head of a queue looks for room.
 	queuePoll = 5 * time.Millisecond
 )
@@ -28,7 +28,7 @@ func (q *queue) wait(ctx context.Context, try func() Limit) Limit {
 		if reached == None {
 			q.still = 0
 		}
-		if reached != Descriptors || q.still >= queuePatience || ctx.Err() != nil {
+		if reached != Descriptors || q.still >= queueTimeout || ctx.Err() != nil {
 			return reached
 		}
 		<-time.After(queuePoll)

@@ -16,9 +16,9 @@ type Limit int
 // The limits. None means that none is reached.
 const (
 	None        Limit = iota
-	Descriptors       // of the process
-	Connections       // of one address; behind a proxy, its requests
-	Requests          // of all clients
+	Descriptors       // the process's file descriptors
+	Connections       // the connections of one address; behind a proxy, its requests
+	Requests          // the concurrent requests of all clients
 )
 
 // Message returns what a client is told.
@@ -32,8 +32,8 @@ func (l Limit) Message() string {
 	return "the server has too many connections and uploads: try again in a second"
 }
 
-// advice returns what the log says.
-func (l Limit) advice() string {
+// logMessage returns the warning that tells an operator which limit was reached, and how to raise it.
+func (l Limit) logMessage() string {
 	switch l {
 	case Connections:
 		return "refusing requests: one address has too many connections; raise --max-connections, or name a proxy with --trusted-proxy"
@@ -46,7 +46,7 @@ func (l Limit) advice() string {
 // reportEvery is the least time between two warnings about one limit.
 const reportEvery = 10 * time.Second
 
-// report is what the log has been told of a limit.
+// report records when a limit was last logged, and how many requests it has refused.
 type report struct {
 	last    time.Time
 	refused int // since the start
@@ -64,13 +64,13 @@ func (g *Gate) report(reached Limit, client string) {
 		return
 	}
 	r.last = time.Now() //nolint:forbidigo // the network knows no other clock
-	g.log.Warn(reached.advice(), "client", client, "refused", r.refused)
+	g.log.Warn(reached.logMessage(), "client", client, "refused", r.refused)
 }
 
 // Refuse sends the short answer that write gives to a request that was not admitted. A status of 503
 // gets Retry-After, and a warning in the log that names the limit. A check of health may get another.
 func (g *Gate) Refuse(w http.ResponseWriter, r *http.Request, reached Limit, client string, write func(http.ResponseWriter)) {
-	answer := &held{header: w.Header()}
+	answer := &bufferedResponse{header: w.Header()}
 	write(answer)
 	if answer.status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")
@@ -97,18 +97,18 @@ func (g *Gate) Refuse(w http.ResponseWriter, r *http.Request, reached Limit, cli
 	g.move(c, &g.answered)
 }
 
-// held is an answer that is not sent yet.
-type held struct {
+// bufferedResponse is an http.ResponseWriter that buffers a short answer, so that its length can be sent first.
+type bufferedResponse struct {
 	header http.Header
 	status int
 	body   []byte
 }
 
-func (h *held) Header() http.Header { return h.header }
+func (h *bufferedResponse) Header() http.Header { return h.header }
 
-func (h *held) WriteHeader(status int) { h.status = status }
+func (h *bufferedResponse) WriteHeader(status int) { h.status = status }
 
-func (h *held) Write(p []byte) (int, error) {
+func (h *bufferedResponse) Write(p []byte) (int, error) {
 	h.body = append(h.body, p...)
 	return len(p), nil
 }

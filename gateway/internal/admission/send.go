@@ -33,7 +33,7 @@ func Send(w http.ResponseWriter, http1 bool, idle time.Duration, p []byte) (sent
 	}
 	control, size := http.NewResponseController(w), pieceSize
 	if !http1 {
-		defer func() { _ = control.SetWriteDeadline(time.Time{}) }() // it would also end a stream that waits for the server
+		defer func() { _ = control.SetWriteDeadline(time.Time{}) }() // a deadline left in place would also end a stream that waits for the server
 	} else if !system.Windows {
 		size = max(size, len(p))
 	}

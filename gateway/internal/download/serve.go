@@ -32,7 +32,7 @@ func Serve(w http.ResponseWriter, r *http.Request, modified time.Time, reader *s
 		return content.err
 	}
 	for _, name := range []string{"Cache-Control", "Content-Disposition", "Content-Length", "Content-Range", "Content-Type", "ETag", "Last-Modified"} {
-		w.Header().Del(name) // they describe the payload
+		w.Header().Del(name) // these headers describe the payload, not the error
 	}
 	return &UnsentError{content.err}
 }
@@ -77,7 +77,7 @@ func (c *content) writeN(w io.Writer, limit int64) (int64, error) {
 // only once it has bytes to send.
 type sender struct {
 	http.ResponseWriter
-	held int // the status that waits for them, or zero
+	held int // the status that is held back until the first bytes, or zero
 }
 
 func (s *sender) WriteHeader(status int) {

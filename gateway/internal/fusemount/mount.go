@@ -50,7 +50,7 @@ func New(dir string, uses []string, root fs.InodeEmbedder, options *fs.Options) 
 	}
 	server, err := fuse.NewServer(appending{fs.NewNodeFS(root, options)}, dir, &options.MountOptions)
 	if err == nil {
-		go server.Serve() // Wait waits for it
+		go server.Serve() // Mount.Wait waits for this goroutine
 		err = server.WaitMount()
 	}
 	if err != nil {
@@ -85,8 +85,8 @@ func within(path string, dir os.FileInfo) bool {
 // kernel's idea of its size may be out of date.
 const Append = -1
 
-// appending marks such writes. Only the request tells: a descriptor's flags can change, and
-// its mapped pages are written in place whatever they are.
+// appending gives the writes of O_APPEND the offset Append. Only the request tells: a descriptor's flags can change,
+// and its mapped pages are written in place whatever they are.
 type appending struct{ fuse.RawFileSystem }
 
 func (a appending) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {

@@ -27,8 +27,8 @@ import (
 	"github.com/stardustdb/stardust/history"
 )
 
-// fate is what the history says of a link.
-type fate struct {
+// linkState says whether a share link still works, as far as the history shows.
+type linkState struct {
 	// gone says that the link shows nothing, and ended that its target was seen to leave.
 	gone, ended bool
 	// proof is a revision that lacks the target, if that could come back; otherwise zero.
@@ -39,7 +39,7 @@ type fate struct {
 	left int64
 	// displaced is the node of a link to one revision, if that is not at the link's path.
 	displaced int64
-	// err says why the rest is not known.
+	// err says why the other fields are not known.
 	err error
 
 	// latest is the revision at which this was found, and stamp the [pathStamp] of the target then.
@@ -48,85 +48,85 @@ type fate struct {
 	saves history.Saves
 }
 
-// linkFates remembers the fates of stored links, by their IDs. It is safe for concurrent use.
-type linkFates struct {
+// linkStates remembers the states of stored links, by their IDs. It is safe for concurrent use.
+type linkStates struct {
 	mu    sync.Mutex
-	known map[string]fate
+	known map[string]linkState
 }
 
-func (l *linkFates) get(id string) fate {
+func (l *linkStates) get(id string) linkState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.known[id]
 }
 
-// set reports whether the fate is the first to say that the link has ended.
-func (l *linkFates) set(id string, f fate) (justEnded bool) {
+// set stores a link's state, and reports whether that is the first to say that the link has ended.
+func (l *linkStates) set(id string, f linkState) (justEnded bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if id == "" || f.err != nil || l.known[id].ended {
 		return false
 	}
 	if l.known == nil {
-		l.known = make(map[string]fate)
+		l.known = make(map[string]linkState)
 	}
 	l.known[id] = f
 	return f.ended
 }
 
-func (l *linkFates) keepOnly(links []accounts.Link) {
+func (l *linkStates) keepOnly(links []accounts.Link) {
 	ids := make(map[string]bool, len(links))
 	for i := range links {
 		ids[links[i].ID] = true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.known, func(id string, _ fate) bool { return !ids[id] })
+	maps.DeleteFunc(l.known, func(id string, _ linkState) bool { return !ids[id] })
 }
 
-// fatesOf returns the fate of each link, and notes new ends in the accounts file. It updates
+// linkStatesOf returns the state of each link, and notes new ends in the accounts file. It updates
 // the links that saves have passed on.
-func (s *Site) fatesOf(links []accounts.Link) []fate {
-	fates := make([]fate, len(links))
+func (s *Site) linkStatesOf(links []accounts.Link) []linkState {
+	states := make([]linkState, len(links))
 	now, err := s.db.Snapshot()
 	var ended []string
 	for i := range links {
-		link, f := &links[i], s.fates.get(links[i].ID)
+		link, f := &links[i], s.linkStates.get(links[i].ID)
 		switch {
 		case f.ended:
 		case err != nil:
 			f.err = err
 		default:
-			f = s.fateAfterSaves(link, now, f)
+			f = s.stateAfterSaves(link, now, f)
 		}
-		if s.fates.set(link.ID, f) {
+		if s.linkStates.set(link.ID, f) {
 			ended = append(ended, link.ID)
 		}
-		fates[i] = f
+		states[i] = f
 	}
 	if len(ended) == 0 {
-		return fates
+		return states
 	}
 	if err := s.options.Accounts.EndLinks(ended...); err != nil {
 		s.options.Logger.Warn("cannot note in the accounts file that share links have ended", "links", len(ended), "error", err)
-		return fates
+		return states
 	}
-	for i := range fates {
+	for i := range states {
 		if slices.Contains(ended, links[i].ID) {
-			fates[i].proof = 0
+			states[i].proof = 0
 		}
 	}
-	return fates
+	return states
 }
 
-// fateAfterSaves is the fate of a link once it has been passed on through the saves of its file.
-func (s *Site) fateAfterSaves(link *accounts.Link, now *stardust.Snapshot, known fate) fate {
+// stateAfterSaves returns a link's state, after moving the link to the nodes that editors have saved its file as.
+func (s *Site) stateAfterSaves(link *accounts.Link, now *stardust.Snapshot, known linkState) linkState {
 	if known.saves.Revision > link.Revision {
 		link.Entity, link.Revision = known.saves.Entity, known.saves.Revision
 	}
-	find := s.followingFate
+	find := s.liveLinkState
 	if link.At != 0 {
-		find = s.pinnedFate
+		find = s.pinnedLinkState
 	}
 	f := find(link, now, known)
 	f.saves = known.saves
@@ -137,41 +137,41 @@ func (s *Site) fateAfterSaves(link *accounts.Link, now *stardust.Snapshot, known
 	shared, errShared := s.sharedEntity(link)
 	made, errMade := s.madeAt(link)
 	saves, errSaves := history.FollowSaves(s.db, link.Root, cmp.Or(f.displaced, shared), made, s.options.Now())
-	now, errNow := s.db.Snapshot() // which has those saves
+	now, errNow := s.db.Snapshot() // a new snapshot, which includes those saves
 	err := cmp.Or(errShared, errMade, errSaves, errNow)
 	switch {
 	case err != nil:
-		return fate{err: err}
-	case link.At == 0 && saves.Left > f.left: // it had been away before
+		return linkState{err: err}
+	case link.At == 0 && saves.Left > f.left: // the target had left its path before the save
 		return f
 	case saves.Entity != 0:
 		if link.ID != "" {
-			_ = s.options.Accounts.PassLink(link.ID, saves.Entity, saves.Revision) // the history tells, too
+			_ = s.options.Accounts.PassLink(link.ID, saves.Entity, saves.Revision) // on failure, the history shows the save again
 		}
-		return s.fateAfterSaves(link, now, fate{saves: saves})
+		return s.stateAfterSaves(link, now, linkState{saves: saves})
 	case saves.Pending && f.ended:
-		return fate{gone: true, proof: f.proof, saves: known.saves}
+		return linkState{gone: true, proof: f.proof, saves: known.saves}
 	}
 	return f
 }
 
-// pinnedFate is that of a link to one revision. It ends if its node is deleted after the link was
-// made. One that was gone by then was shared on purpose.
-func (s *Site) pinnedFate(link *accounts.Link, now *stardust.Snapshot, known fate) fate {
+// pinnedLinkState returns the state of a link to one revision. The link ends if its node is deleted after the link was
+// made. A node that was gone by then was shared on purpose.
+func (s *Site) pinnedLinkState(link *accounts.Link, now *stardust.Snapshot, known linkState) linkState {
 	if link.At > now.Revision() {
-		return fate{} // a replica may yet get it
+		return linkState{} // a replica may not have that revision yet
 	}
 	pinned, err := s.db.AsOf(link.At)
 	if errors.Is(err, stardust.StatusNotFound) {
-		return fate{gone: true}
+		return linkState{gone: true}
 	}
 	if err != nil {
-		return fate{err: err}
+		return linkState{err: err}
 	}
 	if known.latest == now.Revision() {
 		return known
 	}
-	f := fate{latest: now.Revision()}
+	f := linkState{latest: now.Revision()}
 	shared, err := entityAt(pinned.Tree(), link.Root)
 	if err != nil || shared == noEntity || shared == 0 || link.Made.IsZero() {
 		f.gone, f.err = shared == noEntity, err
@@ -206,12 +206,12 @@ func (s *Site) deletedSince(link *accounts.Link, entity int64) (bool, error) {
 	return versions[len(versions)-1].Until > made, nil
 }
 
-// followingFate is that of a link to the present.
-func (s *Site) followingFate(link *accounts.Link, now *stardust.Snapshot, known fate) fate {
+// liveLinkState returns the state of a link that shows the latest revision.
+func (s *Site) liveLinkState(link *accounts.Link, now *stardust.Snapshot, known linkState) linkState {
 	if link.Made.IsZero() || known.latest == now.Revision() {
 		return known
 	}
-	f := fate{latest: now.Revision()}
+	f := linkState{latest: now.Revision()}
 	f.stamp, f.err = pathStamp(now, link.Root)
 	if f.err != nil || f.stamp == known.stamp {
 		return f
@@ -221,11 +221,11 @@ func (s *Site) followingFate(link *accounts.Link, now *stardust.Snapshot, known 
 		return f
 	}
 	if err != nil {
-		return fate{err: err}
+		return linkState{err: err}
 	}
-	f.proof, f.err = s.departure(link, past)
+	f.proof, f.err = s.findDeparture(link, past)
 	if f.proof == 0 && f.err == nil {
-		f.proof, f.source, f.err = s.revival(link, past)
+		f.proof, f.source, f.err = s.findRevival(link, past)
 	}
 	if f.proof == 0 {
 		return f
@@ -257,20 +257,20 @@ func pathStamp(now *stardust.Snapshot, path string) (stamp int64, err error) {
 	return stamp, nil
 }
 
-// departure returns a kept revision in which the target of a link to the present had left its
+// findDeparture returns a kept revision in which the target of a link to the present had left its
 // path, or zero if there is none.
-func (s *Site) departure(link *accounts.Link, past stardust.PathHistory) (int64, error) {
+func (s *Site) findDeparture(link *accounts.Link, past stardust.PathHistory) (int64, error) {
 	versions := past.Versions()
 	for i, v := range versions {
 		if link.Entity != 0 && v.Record.Entity != link.Entity {
 			continue
 		}
-		if i == 0 || !continues(versions[i-1], v) {
+		if i == 0 || !staysAtPath(versions[i-1], v) {
 			if proof, err := s.proofOfReturn(link, v); proof != 0 || err != nil {
 				return proof, err
 			}
 		}
-		if v.Until != 0 && (i == len(versions)-1 || !continues(v, versions[i+1])) {
+		if v.Until != 0 && (i == len(versions)-1 || !staysAtPath(v, versions[i+1])) {
 			if proof, err := s.proofOfLeaving(link, v); proof != 0 || err != nil {
 				return proof, err
 			}
@@ -279,9 +279,9 @@ func (s *Site) departure(link *accounts.Link, past stardust.PathHistory) (int64,
 	return 0, nil
 }
 
-// revival returns a kept revision in which the file of a link to the present had the content of an earlier file of
+// findRevival returns a kept revision in which the file of a link to the present had the content of an earlier file of
 // its path, and one with that earlier file. Both are zero if there is none.
-func (s *Site) revival(link *accounts.Link, past stardust.PathHistory) (proof, source int64, _ error) {
+func (s *Site) findRevival(link *accounts.Link, past stardust.PathHistory) (proof, source int64, _ error) {
 	shared, err := s.sharedEntity(link)
 	if err != nil {
 		return 0, 0, err
@@ -301,12 +301,13 @@ func (s *Site) revival(link *accounts.Link, past stardust.PathHistory) (proof, s
 	return after.Revision(), before.Revision(), nil
 }
 
-// continues reports whether a node stayed at its path from one version to the next.
-func continues(v, next stardust.PathVersion) bool {
+// staysAtPath reports whether a node stayed at its path from one version to the next.
+func staysAtPath(v, next stardust.PathVersion) bool {
 	return v.Until == next.Since && v.Record.Entity == next.Record.Entity
 }
 
-// proofOfLeaving is [Site.departure] for the version with which a node left the link's path.
+// proofOfLeaving returns a kept revision that lacks a link's target, or zero, given the version with which a node
+// left the link's path.
 func (s *Site) proofOfLeaving(link *accounts.Link, v stardust.PathVersion) (int64, error) {
 	made, err := s.madeAt(link)
 	if err != nil || v.Until <= made {
@@ -319,8 +320,8 @@ func (s *Site) proofOfLeaving(link *accounts.Link, v stardust.PathVersion) (int6
 	return s.proofIn(link, after)
 }
 
-// proofOfReturn is [Site.departure] for the version with which a node came to the link's path.
-// The version with which it had left may be forgotten.
+// proofOfReturn returns a kept revision that lacks a link's target, or zero, given the version with which a node came
+// to the link's path. The version with which it had left may be forgotten.
 func (s *Site) proofOfReturn(link *accounts.Link, v stardust.PathVersion) (int64, error) {
 	came, err := s.db.RevisionTime(v.Since)
 	if link.Revision == 0 && err == nil && !came.After(link.Made) {
