@@ -70,14 +70,14 @@ func (f *mirrorFlags) check() error {
 		return ui.Usagef("--dir is missing: the directory of the local copies")
 	case f.downloads < 1 || f.downloads > maxDownloads:
 		return ui.Usagef("--downloads %d: must be 1 to %d", f.downloads, maxDownloads)
-	case f.nested():
+	case f.isDirInUpstream():
 		return ui.Usagef("--dir %s is inside --upstream, and would mirror itself", ui.Quote(f.dir))
 	}
 	return nil
 }
 
-// nested reports whether the directory lies in an upstream that is a local directory.
-func (f *mirrorFlags) nested() bool {
+// isDirInUpstream reports whether the directory lies in an upstream that is a local directory.
+func (f *mirrorFlags) isDirInUpstream() bool {
 	l, _ := open.Locate(f.upstream, false) // opening it reports what is wrong
 	dir, _ := filepath.Abs(f.dir)
 	inside := func(inner, outer string) bool { return isStoreWithin(filepath.ToSlash(inner), filepath.ToSlash(outer)) }
@@ -99,8 +99,8 @@ func withoutLinks(path string) string {
 // maxDownloads bounds --downloads: each is a connection.
 const maxDownloads = 1024
 
-// look works on the local copies of an existing mirror: it opens it, or asks the process that has.
-func (f *mirrorFlags) look(ctx context.Context, e *env, fn func(sidecar.Maintainer) error) error {
+// withMaintainer works on the local copies of an existing mirror: it opens it, or asks the process that has.
+func (f *mirrorFlags) withMaintainer(ctx context.Context, e *env, fn func(sidecar.Maintainer) error) error {
 	if err := f.check(); err != nil {
 		return err
 	}
@@ -187,7 +187,7 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 		}
 	}
 	// The paths of objects have no slash in front.
-	p.prefix = fromTop(p.prefix)
+	p.prefix = trimPathPrefix(p.prefix)
 	for i, glob := range p.rules {
 		p.rules[i] = keyPattern(glob)
 	}
@@ -209,12 +209,12 @@ func (p *policyFlags) check(cmd *cobra.Command) error {
 	return nil
 }
 
-// fromTop removes the / or ./ that a path may begin with.
-func fromTop(path string) string { return strings.TrimLeft(strings.TrimPrefix(path, "./"), "/") }
+// trimPathPrefix removes the / or ./ that a path may begin with.
+func trimPathPrefix(path string) string { return strings.TrimLeft(strings.TrimPrefix(path, "./"), "/") }
 
 // keyPattern returns a glob as it matches keys. A folder stands for all that is in it.
 func keyPattern(glob string) string {
-	pattern := fromTop(glob)
+	pattern := trimPathPrefix(glob)
 	if pattern == "" || strings.HasSuffix(glob, "/") {
 		return pattern + "**"
 	}
@@ -330,15 +330,15 @@ func watchDownloads(ctx context.Context, e *env, m *mirror.Mirror) *downloadWatc
 	go func() {
 		defer close(w.ended)
 		for (mirror.SystemClock{}).Sleep(ctx, watchStep) == nil {
-			w.look()
+			w.updateBar()
 		}
 	}()
 	return w
 }
 
-// look updates the bar: the remaining bytes of running downloads count toward the
+// updateBar updates the bar: the remaining bytes of running downloads count toward the
 // total.
-func (w *downloadWatch) look() {
+func (w *downloadWatch) updateBar() {
 	stats := w.mirror.Handle().Stats()
 	total := stats.DownloadedBytes
 	for _, d := range stats.Downloads {

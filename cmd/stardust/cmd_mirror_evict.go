@@ -27,7 +27,7 @@ func newMirrorEvictCommand(e *env) *cobra.Command {
 					return ui.Usage(err)
 				}
 			}
-			return f.look(cmd.Context(), e, func(m sidecar.Maintainer) error {
+			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
 				removed, err := m.Evict(cmd.Context(), paths)
 				if removed > 0 || err == nil {
 					e.Printf("%s removed.\n", objects(int64(removed)))

@@ -20,7 +20,7 @@ type mirrorMountFlags struct {
 	refresh    time.Duration
 	unchecked  bool
 	allowOther bool
-	consistent bool // only to be refused
+	consistent bool // --consistent is accepted only to refuse it with a reason
 }
 
 func newMirrorMountCommand(e *env) *cobra.Command {
@@ -64,8 +64,8 @@ docs/mirror.md for keys that are not valid paths.`,
 	return cmd
 }
 
-// keep returns the policy.
-func (f *mirrorMountFlags) keep(e *env) (mirror.Policy, error) {
+// buildPolicy returns the policy that decides which objects the mount keeps locally.
+func (f *mirrorMountFlags) buildPolicy(e *env) (mirror.Policy, error) {
 	if f.policy.name != "slatedb" {
 		return f.policy.build()
 	}
@@ -79,7 +79,7 @@ func (f *mirrorMountFlags) keep(e *env) (mirror.Policy, error) {
 
 func (f *mirrorMountFlags) run(ctx context.Context, e *env, dir string) error {
 	e.QueueErr()
-	policy, err := f.keep(e)
+	policy, err := f.buildPolicy(e)
 	if err != nil {
 		return err
 	}

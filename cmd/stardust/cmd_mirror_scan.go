@@ -15,7 +15,7 @@ func newMirrorScanCommand(e *env) *cobra.Command {
 		Example: `  stardust mirror scan --upstream s3://bucket --dir /var/lib/mirror`,
 		Args:    arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.look(cmd.Context(), e, func(m sidecar.Maintainer) error {
+			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
 				result, err := m.Scan(cmd.Context())
 				if err != nil {
 					return open.AboutStore(f.upstream, err)

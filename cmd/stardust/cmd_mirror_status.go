@@ -18,7 +18,7 @@ status page, /status, with downloads and queues.`,
 		Example: `  stardust mirror status --upstream s3://bucket --dir /var/lib/mirror --json`,
 		Args:    arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.look(cmd.Context(), e, func(m sidecar.Maintainer) error {
+			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
 				stats, err := m.Usage(cmd.Context())
 				if err != nil {
 					return err
@@ -41,5 +41,5 @@ type mirrorStatus struct {
 	Objects   int64 `json:"objects"`
 	Bytes     int64 `json:"bytes"`
 	Invalid   int   `json:"invalidRemoved"`   // broken copies, cleaned up just now
-	Temporary int   `json:"temporaryRemoved"` // of downloads that were cut off
+	Temporary int   `json:"temporaryRemoved"` // the temporary files of interrupted downloads
 }

@@ -21,7 +21,7 @@ func newMirrorVerifyCommand(e *env) *cobra.Command {
 		Example: `  stardust mirror verify --upstream s3://bucket --dir /var/lib/mirror --repair`,
 		Args:    arguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.look(cmd.Context(), e, func(m sidecar.Maintainer) error {
+			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
 				return verifyMirror(cmd.Context(), e, m, repair, compare)
 			})
 		},

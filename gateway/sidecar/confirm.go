@@ -27,15 +27,15 @@ import (
 // bucket: a writer learns by them that it is fenced.
 
 const (
-	// confirmPatience is how long a question is repeated before its client gets the error. It is longer
-	// than it takes to notice an outage.
-	confirmPatience = 15 * time.Second
-	// outageLook is how often a question that has no answer yet looks whether the bucket is down. So it
-	// is also how long the bucket has, in an outage, to show that it is back.
-	outageLook = time.Second
+	// confirmTimeout is how long the HEAD that confirms a read is retried before the client gets the error. It is
+	// longer than it takes to notice an outage.
+	confirmTimeout = 15 * time.Second
+	// outagePoll is how often a read that waits for its confirmation checks whether the bucket is down. So it is also
+	// how long the bucket has, in an outage, to show that it is back.
+	outagePoll = time.Second
 )
 
-// confirmBackoff gives the pauses between the tries of a question.
+// confirmBackoff gives the pauses between the attempts to confirm a read.
 var confirmBackoff = objectstore.Backoff{Init: 100 * time.Millisecond, Max: 2 * time.Second}
 
 var errOutage = errors.New("the upstream does not answer")
@@ -48,7 +48,7 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 	if slatedb.IsBoundary(path) {
 		return c.upstream.Get(ctx, path, options)
 	}
-	asks := c.consistent || isQuestion(options) || isNumbered(path)
+	asks := c.consistent || asksCurrentState(options) || isNumberedFile(path)
 	if !asks || c.writeOnce || c.immutable(path) {
 		return c.readMirror(ctx, path, options)
 	}
@@ -90,7 +90,7 @@ func (c *fallback) readConfirmed(ctx context.Context, path objectstore.Path, opt
 	pinned.Extensions = objectstore.WithExtension(options.Extensions, mirror.Confirmed{})
 	result, err := c.readMirror(ctx, path, pinned)
 	if errors.Is(err, objectstore.ErrPrecondition) {
-		return c.upstream.Get(ctx, path, options) // it has changed again
+		return c.upstream.Get(ctx, path, options) // the object has changed again
 	}
 	if err == nil && result.Meta.Size == now.Meta.Size { // an ETag stands only for the bytes
 		result.Meta, result.Attributes, result.Headers = now.Meta, now.Attributes, now.Headers
@@ -98,7 +98,8 @@ func (c *fallback) readConfirmed(ctx context.Context, path objectstore.Path, opt
 	return result, err
 }
 
-// readUnconfirmed lets the copy answer a question, and keeps the answer for checkDelete.
+// readUnconfirmed answers a HEAD or conditional GET from the local copy without asking the bucket, and records that
+// answer for checkDelete.
 func (c *fallback) readUnconfirmed(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := c.readMirror(ctx, path, options)
 	if err == nil && options.Version == "" {
@@ -107,16 +108,16 @@ func (c *fallback) readUnconfirmed(ctx context.Context, path objectstore.Path, o
 	return result, err
 }
 
-// isQuestion reports whether a read asks what the object is now.
-func isQuestion(o *objectstore.GetOptions) bool {
+// asksCurrentState reports whether a read asks about the object's current state, as a HEAD or a conditional GET does.
+func asksCurrentState(o *objectstore.GetOptions) bool {
 	_, ranged := objectstore.ExtensionOf[ifRange](o.Extensions)
 	return o.Head || ranged || o.IfMatch != "" || o.IfNoneMatch != "" || !o.IfModifiedSince.IsZero() || !o.IfUnmodifiedSince.IsZero()
 }
 
-// isNumbered reports whether a path is that of a manifest, or another of SlateDB's numbered files.
-// Every read of one is a question. SlateDB looks for the newest by plain GETs and then writes the next,
-// and a database that is restored or made again uses the same numbers.
-func isNumbered(path objectstore.Path) bool {
+// isNumberedFile reports whether a path is that of a manifest, or another of SlateDB's numbered files. Every read of such
+// a file is confirmed with the bucket. SlateDB looks for the newest by plain GETs and then writes the next, and a
+// database that is restored or made again uses the same numbers.
+func isNumberedFile(path objectstore.Path) bool {
 	name, ok := slatedb.ParseName(path)
 	return ok && name.Kind != slatedb.KindCompacted
 }
@@ -129,14 +130,14 @@ func (c *fallback) confirm(ctx context.Context, path objectstore.Path, options *
 	defer looking.Wait()
 	defer cancel(nil)
 	looking.Go(func() {
-		for (mirror.SystemClock{}).Sleep(asking, outageLook) == nil {
-			c.outage.doubt()
+		for (mirror.SystemClock{}).Sleep(asking, outagePoll) == nil {
+			c.outage.requestProbe()
 			if c.outage.isDown() {
 				cancel(errOutage)
 			}
 		}
 	})
-	now, err := c.ask(asking, path, options)
+	now, err := c.headWithRetries(asking, path, options)
 	if errors.Is(err, errOutage) || errors.Is(err, context.Canceled) && errors.Is(context.Cause(asking), errOutage) {
 		c.metrics.unconfirmed.Inc()
 		c.logger.Warn("the upstream does not answer, so a copy does; if another client has changed the object, a move or a sync "+
@@ -146,10 +147,10 @@ func (c *fallback) confirm(ctx context.Context, path objectstore.Path, options *
 	return now, err
 }
 
-// ask repeats a HEAD until the bucket answers it, is down, or has failed it for confirmPatience.
-func (c *fallback) ask(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+// headWithRetries repeats a HEAD until the bucket answers it, is down, or has failed it for confirmTimeout.
+func (c *fallback) headWithRetries(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	clock := mirror.SystemClock{}
-	deadline := clock.Now().Add(confirmPatience)
+	deadline := clock.Now().Add(confirmTimeout)
 	once := &objectstore.GetOptions{Version: options.Version, Extensions: objectstore.WithExtension(options.Extensions, retry.Once{})}
 	for try := 0; ; try++ {
 		now, err := c.Confirm(ctx, path, once)

@@ -24,8 +24,8 @@ import (
 const (
 	// controlName is the file in a mirror's directory that says how to reach its process.
 	controlName = "CONTROL"
-	// controlInterval is how often that file is looked for: the disk may have been full, or
-	// the directory lost.
+	// controlInterval is how often the file CONTROL is checked and, if missing, written again: the disk may have been
+	// full, or the directory lost.
 	controlInterval = time.Second
 	// maxControlRequest bounds a request, in bytes.
 	maxControlRequest = 16 << 20
@@ -77,11 +77,11 @@ func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slo
 		logger.Warn("maintenance commands cannot reach this process until the disk works", "error", failed)
 	}
 	var work sync.WaitGroup
-	work.Go(func() { _ = server.Serve(listener) }) // until it is shut down
+	work.Go(func() { _ = server.Serve(listener) }) // returns when the server is shut down
 	work.Go(func() {
 		for (mirror.SystemClock{}).Sleep(ctx, controlInterval) == nil {
-			if m.Handle().DiskErr() == nil && !c.isIn(name) { // the directory may be another mirror's
-				_ = c.write(name) // it is tried again
+			if m.Handle().DiskErr() == nil && !c.isWrittenTo(name) { // the directory may be another mirror's
+				_ = c.write(name) // a failure is retried at the next check
 			}
 		}
 	})
@@ -89,15 +89,15 @@ func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slo
 		cancel()
 		_ = server.Close()
 		work.Wait()
-		if m.Handle().DiskErr() == nil && c.isIn(name) {
-			_ = os.Remove(name) // one that stays is read only while LOCK is held
+		if m.Handle().DiskErr() == nil && c.isWrittenTo(name) {
+			_ = os.Remove(name) // a leftover CONTROL is read only while LOCK is held
 		}
 	}
 }
 
-// isIn reports whether a file is this process's CONTROL.
-func (c control) isIn(name string) bool {
-	data, _ := os.ReadFile(name) // one that cannot be read is of no use
+// isWrittenTo reports whether a file is this process's CONTROL.
+func (c control) isWrittenTo(name string) bool {
+	data, _ := os.ReadFile(name) // an unreadable file counts as missing
 	return strings.Contains(string(data), c.Token)
 }
 
@@ -122,12 +122,12 @@ func (c control) write(name string) error {
 func (c control) handler(m maintainer) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+c.Token)) != 1 {
-			answer(w, http.StatusUnauthorized, "the token is not that of the directory's CONTROL\n")
+			writePlainText(w, http.StatusUnauthorized, "the token is not that of the directory's CONTROL\n")
 			return
 		}
 		var request controlRequest
 		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxControlRequest)).Decode(&request); err != nil {
-			answer(w, http.StatusBadRequest, err.Error()+"\n")
+			writePlainText(w, http.StatusBadRequest, err.Error()+"\n")
 			return
 		}
 		var result any
@@ -147,6 +147,6 @@ func (c control) handler(m maintainer) http.HandlerFunc {
 			http.NotFound(w, r)
 			return
 		}
-		_ = json.NewEncoder(w).Encode(controlAnswer[any]{result, textOf(err)}) // the client has gone
+		_ = json.NewEncoder(w).Encode(controlAnswer[any]{result, textOf(err)}) // fails only if the client is gone
 	}
 }

@@ -56,28 +56,28 @@ func withoutEndpoint(name string) string {
 type controlClient struct{ control }
 
 func (c controlClient) Usage(ctx context.Context) (Usage, error) {
-	usage, err := ask[Usage](ctx, c.control, "/usage", controlRequest{})
+	usage, err := callControl[Usage](ctx, c.control, "/usage", controlRequest{})
 	usage.Startup = mirror.StartupResult{}
 	return usage, err
 }
 
 func (c controlClient) Verify(ctx context.Context, repair bool) (Verification, error) {
-	return ask[Verification](ctx, c.control, "/verify", controlRequest{Repair: repair})
+	return callControl[Verification](ctx, c.control, "/verify", controlRequest{Repair: repair})
 }
 
 func (c controlClient) Compare(ctx context.Context, repair bool) (Verification, error) {
-	return ask[Verification](ctx, c.control, "/compare", controlRequest{Repair: repair})
+	return callControl[Verification](ctx, c.control, "/compare", controlRequest{Repair: repair})
 }
 
 func (c controlClient) Scan(ctx context.Context) (mirror.ScanResult, error) {
-	return ask[mirror.ScanResult](ctx, c.control, "/scan", controlRequest{})
+	return callControl[mirror.ScanResult](ctx, c.control, "/scan", controlRequest{})
 }
 
 func (c controlClient) Evict(ctx context.Context, paths []objectstore.Path) (int, error) {
-	return ask[int](ctx, c.control, "/evict", controlRequest{Paths: paths})
+	return callControl[int](ctx, c.control, "/evict", controlRequest{Paths: paths})
 }
 
-func ask[T any](ctx context.Context, c control, path string, request controlRequest) (none T, _ error) {
+func callControl[T any](ctx context.Context, c control, path string, request controlRequest) (none T, _ error) {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return none, err

@@ -24,7 +24,7 @@ import (
 type fallback struct {
 	*mirror.Mirror
 	upstream   objectstore.Store
-	identity   string // of the directory
+	identity   string // the identity that the mirror's directory records
 	writeOnce  bool   // Options.WriteOnce
 	consistent bool   // Options.Consistent
 	immutable  func(objectstore.Path) bool
@@ -32,8 +32,8 @@ type fallback struct {
 	metrics    *metrics
 	logger     *slog.Logger
 
-	outage      *outage // nil if no copy answers in one
-	unconfirmed *unconfirmed
+	outage      *outage // nil if local copies never answer during an outage
+	unconfirmed *unconfirmedAnswers
 }
 
 var _ objectstore.MultipartStore = (*fallback)(nil)
@@ -54,10 +54,10 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 		return nil, err
 	}
 	if options.Version == "" {
-		c.unconfirmed.shown(path, result.Meta.ETag)
+		c.unconfirmed.noteShown(path, result.Meta.ETag)
 	}
-	if isArriving(result.Body) {
-		result.Body = arrivingBody{result.Body}
+	if isFromNetwork(result.Body) {
+		result.Body = networkBody{result.Body}
 	}
 	return result, nil
 }
@@ -66,7 +66,7 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 // or if a download fails before its first byte.
 func (c *fallback) readMirror(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := c.Mirror.Get(ctx, path, options)
-	if err == nil && isArriving(result.Body) {
+	if err == nil && isFromNetwork(result.Body) {
 		if err := awaitFirstBytes(result); err != nil {
 			return c.upstream.Get(ctx, path, options) // the client has seen nothing, so a newer version will do
 		}
@@ -80,8 +80,8 @@ func (c *fallback) readMirror(ctx context.Context, path objectstore.Path, option
 	return c.upstream.Get(ctx, path, options)
 }
 
-// isArriving reports whether a body comes over the network, and not from a copy.
-func isArriving(body io.ReadCloser) bool {
+// isFromNetwork reports whether a body comes over the network, and not from a copy.
+func isFromNetwork(body io.ReadCloser) bool {
 	switch body.(type) {
 	case nil, io.ReaderAt, objectstore.FileBody:
 		return false
@@ -96,7 +96,7 @@ func awaitFirstBytes(result *objectstore.GetResult) error {
 	buffered := bufio.NewReaderSize(body, int(min(result.End-result.Start, arrivingBuffer)))
 	_, err := buffered.Peek(1)
 	if err != nil && err != io.EOF {
-		_ = body.Close() // it was only read
+		_ = body.Close() // closing a reader loses nothing
 		return err
 	}
 	result.Body = struct {
@@ -106,16 +106,16 @@ func awaitFirstBytes(result *objectstore.GetResult) error {
 	return nil
 }
 
-// arrivingBody is a body that comes over the network. The endpoint would wait for a full buffer
+// networkBody is a body that comes over the network. The endpoint would wait for a full buffer
 // of it, during which a client on a slow link sees silence and gives up.
-type arrivingBody struct{ io.ReadCloser }
+type networkBody struct{ io.ReadCloser }
 
-// arrivingBuffer is the most that is read of such a body at a time.
+// arrivingBuffer is the most that is read of a body from the network at a time.
 const arrivingBuffer = 256 << 10
 
 // WriteN writes up to n bytes to w, each as soon as it has arrived. The last ones wait for
 // the body's end, which may say that they are wrong.
-func (b arrivingBody) WriteN(w io.Writer, n int64) (written int64, err error) {
+func (b networkBody) WriteN(w io.Writer, n int64) (written int64, err error) {
 	buffer := make([]byte, min(n, arrivingBuffer))
 	for written < n {
 		got, err := b.Read(buffer[:min(n-written, int64(len(buffer)))])

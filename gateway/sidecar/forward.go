@@ -30,7 +30,7 @@ type mirroredBucket struct {
 	objectstore.S3Forwarder
 	*mirror.Mirror
 	metrics     *metrics
-	unconfirmed *unconfirmed
+	unconfirmed *unconfirmedAnswers
 }
 
 // ForwardS3 implements s3.Upstream.
@@ -49,7 +49,7 @@ func (b mirroredBucket) ForwardS3(ctx context.Context, request *objectstore.S3Re
 
 // CompareETag implements s3.Upstream.
 func (b mirroredBucket) CompareETag(path objectstore.Path, etag string) {
-	b.unconfirmed.shown(path, etag)
+	b.unconfirmed.noteShown(path, etag)
 	b.Mirror.CompareETag(path, etag)
 }
 
@@ -63,7 +63,7 @@ func (b mirroredBucket) Invalidate(ctx context.Context, path objectstore.Path, e
 	b.Mirror.Invalidate(ctx, path, err)
 }
 
-// forWrite is the extension of the calls that a request makes which changes something.
+// forWrite marks the store calls of a request that writes, so that its reads bypass the local copies.
 type forWrite struct {
 	tagging bool // an object is written again, for its tags
 }

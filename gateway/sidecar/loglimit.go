@@ -21,12 +21,12 @@ func limitLog(logger *slog.Logger, clock mirror.Clock) *slog.Logger {
 	if logger.Enabled(context.Background(), slog.LevelDebug) {
 		return logger
 	}
-	return slog.New(limitedHandler{logger.Handler(), &repeats{clock: clock, messages: map[string]*repeat{}}})
+	return slog.New(limitedHandler{logger.Handler(), &repeatCounter{clock: clock, messages: map[string]*repeat{}}})
 }
 
 type limitedHandler struct {
 	slog.Handler
-	repeats *repeats
+	repeats *repeatCounter
 }
 
 // Handle implements slog.Handler.
@@ -54,8 +54,8 @@ func (h limitedHandler) WithGroup(name string) slog.Handler {
 	return limitedHandler{h.Handler.WithGroup(name), h.repeats}
 }
 
-// repeats counts records by their messages, which are constants.
-type repeats struct {
+// repeatCounter counts records by their messages, which are constants.
+type repeatCounter struct {
 	clock mirror.Clock
 
 	mu       sync.Mutex
@@ -68,7 +68,7 @@ type repeat struct {
 }
 
 // admit reports whether a record is to be logged, and how many like it were not before it.
-func (r *repeats) admit(message string) (omitted int, ok bool) {
+func (r *repeatCounter) admit(message string) (omitted int, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now, seen := r.clock.Now(), r.messages[message]

@@ -86,7 +86,7 @@ func (m maintainer) tally(ctx context.Context, checks iter.Seq2[objectstore.Path
 		case !local && (errors.Is(err, objectstore.ErrPermissionDenied) || isUnmirrorable(err)):
 			refusal = cmp.Or(refusal, err)
 		case !local || errors.Is(err, mirror.ErrDiskStalled):
-			return v, err // it says nothing about the copy
+			return v, err // such an error says nothing about the copy
 		default:
 			damage := Damage{Path: path, Reason: causeOf(err)}
 			if repair {

@@ -52,11 +52,11 @@ func newMetrics(s *Sidecar) (*metrics, error) {
 			Name: "stardust_sidecar_unconfirmed_reads_total", Help: "HEADs and conditional GETs that a copy answered because the upstream was down.",
 		}),
 	}
-	ready := flag("stardust_sidecar_ready", "1 while everything that the policy keeps is local.", func() bool {
+	ready := boolGauge("stardust_sidecar_ready", "1 while everything that the policy keeps is local.", func() bool {
 		state := s.health().state
 		return state == warmed || state == idle
 	})
-	degraded := flag("stardust_sidecar_degraded", "1 while something that the policy keeps cannot be made local; /readyz says why.", func() bool {
+	degraded := boolGauge("stardust_sidecar_degraded", "1 while something that the policy keeps cannot be made local; /readyz says why.", func() bool {
 		return s.health().state == degraded
 	})
 	others := prometheus.NewCounterFunc(prometheus.CounterOpts{
@@ -80,8 +80,8 @@ func newMetrics(s *Sidecar) (*metrics, error) {
 	return m, nil
 }
 
-// flag returns a gauge that is 1 while a condition holds, and else 0.
-func flag(name, help string, holds func() bool) prometheus.Collector {
+// boolGauge returns a gauge that is 1 while a condition holds, and else 0.
+func boolGauge(name, help string, holds func() bool) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 {
 		if holds() {
 			return 1

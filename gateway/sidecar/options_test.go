@@ -21,7 +21,7 @@ func TestEncryptionAndStorageClassReachAnS3Upstream(t *testing.T) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			writes <- r.Header
 		}
-		answer(w, http.StatusOK, "<Result><UploadId>1</UploadId></Result>")
+		writePlainText(w, http.StatusOK, "<Result><UploadId>1</UploadId></Result>")
 	}))
 	defer bucket.Close()
 	_, client, _ := serve(t, mirroring(t, upstreamOf(t, bucket.URL, "bucket"), &mirror.KeepAll{WithoutWarming: true}))

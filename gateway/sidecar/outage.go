@@ -35,8 +35,9 @@ const (
 
 // outage knows whether the bucket is down. A nil outage never says so. It may be used concurrently.
 type outage struct {
-	bucket objectstore.Store // without limits and retries
-	// uncounted is the same for idle probes, whose refusals would raise an operator's alerts.
+	bucket objectstore.Store // the store to probe, without limits and retries
+	// uncounted is the store for idle probes. It bypasses the metrics, where their refusals would raise an operator's
+	// alerts.
 	uncounted objectstore.Store
 	calls     *objectmetrics.Collectors
 	after     time.Duration // outageAfter
@@ -47,8 +48,8 @@ type outage struct {
 	since   atomic.Pointer[time.Time] // when the probes began; nil while there are none
 }
 
-// doubt has the bucket probed.
-func (o *outage) doubt() {
+// requestProbe asks for the bucket to be probed, after a call has failed or taken long.
+func (o *outage) requestProbe() {
 	if o != nil {
 		o.doubted.Store(true)
 	}

@@ -94,7 +94,7 @@ func TestTheFirstReadInALongOutageDoesNotWait(t *testing.T) {
 				link.delay.Store(int64(time.Hour))
 			}
 			pass(15 * time.Second)
-			s.wantHead("the first", http.StatusOK, 0, outageLook)
+			s.wantHead("the first", http.StatusOK, 0, outagePoll)
 			if !strings.Contains(s.log.String(), "can now lose a file; --consistent prevents that\" path=gone") {
 				s.Errorf("no warning:\n%s", &s.log)
 			}
@@ -122,7 +122,7 @@ func TestASlowBucketIsNoOutage(t *testing.T) {
 			began := time.Now()
 			s.fault.Store(new(func(_, path string) error { return c.fault(time.Since(began), path) }))
 			for range 3 {
-				s.wantHead(name, c.status, 0, confirmPatience)
+				s.wantHead(name, c.status, 0, confirmTimeout)
 			}
 		})
 	}
@@ -156,7 +156,7 @@ func TestWithoutTheFallbackNoCopyAnswersAHead(t *testing.T) {
 		s.startWithStaleCopy()
 		s.fail("", errDown)
 		for range 3 {
-			s.wantHead("in an outage", http.StatusInternalServerError, 10*time.Second, confirmPatience)
+			s.wantHead("in an outage", http.StatusInternalServerError, 10*time.Second, confirmTimeout)
 		}
 		s.read(s.ssts[0])
 	})

@@ -22,7 +22,7 @@ func pageNames() []string {
 
 func (s *Sidecar) newPages(m *metrics) map[string]http.Handler {
 	return map[string]http.Handler{
-		"healthz": readOnly(func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, "ok\n") }),
+		"healthz": readOnly(func(w http.ResponseWriter, _ *http.Request) { writePlainText(w, http.StatusOK, "ok\n") }),
 		"readyz":  readOnly(s.serveReady),
 		"metrics": readOnly(promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{}).ServeHTTP),
 		"status": readOnly(func(w http.ResponseWriter, _ *http.Request) {
@@ -62,20 +62,20 @@ func (s *Sidecar) serveReady(w http.ResponseWriter, _ *http.Request) {
 	if h.notice != "" {
 		text += "notice: " + h.notice + "\n"
 	}
-	answer(w, status, text)
+	writePlainText(w, status, text)
 }
 
-func answer(w http.ResponseWriter, status int, text string) {
+func writePlainText(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = w.Write([]byte(text)) // the client has gone
+	_, _ = w.Write([]byte(text)) // fails only if the client is gone
 }
 
 func readOnly(serve http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !slices.Contains([]string{http.MethodGet, http.MethodHead}, r.Method) {
 			w.Header().Set("Allow", "GET, HEAD")
-			answer(w, http.StatusMethodNotAllowed, "this page can only be read\n")
+			writePlainText(w, http.StatusMethodNotAllowed, "this page can only be read\n")
 			return
 		}
 		w.Header().Set("Cache-Control", "no-store")

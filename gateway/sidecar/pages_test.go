@@ -28,10 +28,10 @@ func TestTheShareOfLocalReadsIsRoundedDown(t *testing.T) {
 }
 
 func TestTroubleStandsOut(t *testing.T) {
-	if row := trouble("a", 0); row != `  <tr><th scope="row">a</th><td class="n">0</td></tr>`+"\n" {
+	if row := warningRow("a", 0); row != `  <tr><th scope="row">a</th><td class="n">0</td></tr>`+"\n" {
 		t.Error(row)
 	}
-	if row := trouble("a", 1234); row != `  <tr><th scope="row">a</th><td class="n bad">1,234</td></tr>`+"\n" {
+	if row := warningRow("a", 1234); row != `  <tr><th scope="row">a</th><td class="n bad">1,234</td></tr>`+"\n" {
 		t.Error(row)
 	}
 }

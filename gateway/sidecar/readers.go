@@ -16,7 +16,8 @@ const (
 	refetchPrefix = ".stardust-mirror/refetch/"
 )
 
-// answerReader answers a read of one of those keys, and returns nil and no error for any other.
+// answerReader answers a read of one of the keys that the sidecar itself serves, and returns nil and no error for any
+// other.
 func (c *fallback) answerReader(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	doubted, refetch := strings.CutPrefix(string(path), refetchPrefix)
 	suspect, heal := strings.CutPrefix(string(path), healPrefix)

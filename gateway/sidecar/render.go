@@ -37,8 +37,8 @@ func renderStatus(s Status, nonce string) string {
 		scan = s.LastScan.UTC().Format("2006-01-02 15:04:05Z")
 	}
 	now := row("Objects that are not local", `class="n"`, humanize.Comma(int64(s.Missing))) +
-		trouble("Of those, failing", int64(s.Failing)) +
-		trouble("Objects that cannot be mirrored", int64(s.Unmirrorable)) +
+		warningRow("Of those, failing", int64(s.Failing)) +
+		warningRow("Objects that cannot be mirrored", int64(s.Unmirrorable)) +
 		row("Copies of immutable names", `class="n" id="immutable"`, humanize.Comma(s.ImmutableObjects)) +
 		row("Queued downloads", `class="n" id="queued"`, humanize.Comma(int64(s.QueuedDownloads))) +
 		row("Pending evictions", `class="n"`, humanize.Comma(int64(s.PendingEvictions))) +
@@ -52,11 +52,11 @@ func renderStatus(s Status, nonce string) string {
 		row("Downloads", `class="n" id="downloaded"`, humanize.Comma(c.Downloads)+" ("+size(c.DownloadedBytes)+")") +
 		row("Evictions", `class="n"`, humanize.Comma(c.Evictions)) +
 		row("Removed by upstream scans", `class="n"`, humanize.Comma(c.ScanRemoved)) +
-		trouble("Immutable names that were overwritten", c.ImmutableOverwrites) +
-		trouble("Failed downloads", c.DownloadFailures) +
-		trouble("Failed upstream scans", c.ScanFailures) +
-		trouble("Reads of damaged copies that failed", c.HealFailures) +
-		trouble("Failures of the local disk", c.LocalErrors)
+		warningRow("Immutable names that were overwritten", c.ImmutableOverwrites) +
+		warningRow("Failed downloads", c.DownloadFailures) +
+		warningRow("Failed upstream scans", c.ScanFailures) +
+		warningRow("Reads of damaged copies that failed", c.HealFailures) +
+		warningRow("Failures of the local disk", c.LocalErrors)
 	// One pass: what is filled in is not looked at again.
 	return strings.NewReplacer(
 		"{{state}}", html.EscapeString(s.State), "{{busy}}", busy, "{{error}}", failed,
@@ -105,9 +105,9 @@ func row(what, attributes, value string) string {
 	return `  <tr><th scope="row">` + what + "</th><td " + attributes + ">" + value + "</td></tr>\n"
 }
 
-// trouble is a row for something that should stay zero, and stands out when it
+// warningRow is a row for something that should stay zero, and stands out when it
 // doesn't.
-func trouble(what string, n int64) string {
+func warningRow(what string, n int64) string {
 	class := `class="n"`
 	if n > 0 {
 		class = `class="n bad"`

@@ -153,7 +153,7 @@ type arriving struct{ objectstore.Store }
 func (a arriving) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := a.Store.Get(ctx, path, options)
 	if err == nil && result.Body != nil {
-		result.Body = arrivingBody{result.Body}
+		result.Body = networkBody{result.Body}
 	}
 	return result, err
 }

@@ -26,7 +26,7 @@ type Sidecar struct {
 	mirror   *mirror.Mirror
 	database databasePolicy // nil with another policy
 	calls    *objectmetrics.Collectors
-	outage   *outage // nil if no copy answers in one
+	outage   *outage // nil if local copies never answer during an outage
 	endpoint *s3.Handler
 	pages    map[string]http.Handler
 
@@ -52,8 +52,8 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	}
 	options.Logger = limitLog(options.Logger, options.clock())
 	calls := objectmetrics.NewCollectors(prometheus.Labels{"store": "upstream"})
-	bare, counted := options.Upstream, options.counted(calls)
-	options.Upstream = options.bounded(counted)
+	bare, counted := options.Upstream, options.countedUpstream(calls)
+	options.Upstream = options.limitedUpstream(counted)
 	policy, database, err := options.policy()
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 		front := &fallback{
 			Mirror: m, upstream: options.Upstream, identity: cmp.Or(options.Mirror.Identity, options.Upstream.String()),
 			writeOnce: options.WriteOnce, consistent: options.Consistent, clock: options.clock(), metrics: metrics, logger: options.Logger,
-			immutable: options.isImmutable, outage: s.outage, unconfirmed: newUnconfirmed(options.clock()),
+			immutable: options.isImmutable, outage: s.outage, unconfirmed: newUnconfirmedAnswers(options.clock()),
 		}
 		s.endpoint, err = s3.NewHandler(front, options.endpoint(front, func(o s3.Observation) {
 			metrics.observe(o)

@@ -19,8 +19,8 @@ import (
 // unconfirmedLifetime is how long after an answer a DELETE may belong to the same move.
 const unconfirmedLifetime = time.Hour
 
-// unconfirmed are the answers that copies gave in the bucket's place. It is safe for concurrent use.
-type unconfirmed struct {
+// unconfirmedAnswers are the answers that copies gave in the bucket's place. It is safe for concurrent use.
+type unconfirmedAnswers struct {
 	clock mirror.Clock
 
 	mu      sync.Mutex
@@ -33,11 +33,11 @@ type unconfirmedAnswer struct {
 	expires time.Time
 }
 
-func newUnconfirmed(clock mirror.Clock) *unconfirmed {
-	return &unconfirmed{clock: clock, answers: map[objectstore.Path]unconfirmedAnswer{}}
+func newUnconfirmedAnswers(clock mirror.Clock) *unconfirmedAnswers {
+	return &unconfirmedAnswers{clock: clock, answers: map[objectstore.Path]unconfirmedAnswer{}}
 }
 
-func (u *unconfirmed) add(path objectstore.Path, etag string) {
+func (u *unconfirmedAnswers) add(path objectstore.Path, etag string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	now := u.clock.Now()
@@ -48,15 +48,15 @@ func (u *unconfirmed) add(path objectstore.Path, etag string) {
 	u.answers[path] = unconfirmedAnswer{etag, now.Add(unconfirmedLifetime)}
 }
 
-func (u *unconfirmed) find(path objectstore.Path) (etag string, found bool) {
+func (u *unconfirmedAnswers) find(path objectstore.Path) (etag string, found bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	a, found := u.answers[path]
 	return a.etag, found && u.clock.Now().Before(a.expires)
 }
 
-// shown notes the version that a client is told of.
-func (u *unconfirmed) shown(path objectstore.Path, etag string) {
+// noteShown records which version of an object a client was told of.
+func (u *unconfirmedAnswers) noteShown(path objectstore.Path, etag string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.answers[path].etag != etag {
@@ -64,7 +64,7 @@ func (u *unconfirmed) shown(path objectstore.Path, etag string) {
 	}
 }
 
-func (u *unconfirmed) forget(path objectstore.Path) {
+func (u *unconfirmedAnswers) forget(path objectstore.Path) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.answers, path)

@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore/throttle"
 )
 
-// counted returns the upstream with its calls counted and timed, and logged when the log is that detailed.
-func (o *Options) counted(collectors *objectmetrics.Collectors) objectstore.Store {
+// countedUpstream returns the upstream with its calls counted and timed, and logged when the log is that detailed.
+func (o *Options) countedUpstream(collectors *objectmetrics.Collectors) objectstore.Store {
 	store := objectmetrics.New(o.Upstream, collectors)
 	if o.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		store = logging.New(store, o.Logger)
@@ -21,9 +21,9 @@ func (o *Options) counted(collectors *objectmetrics.Collectors) objectstore.Stor
 	return store
 }
 
-// bounded returns the counted upstream as the sidecar calls it: within the bounds, and retried above
+// limitedUpstream returns the counted upstream as the sidecar calls it: within the bounds, and retried above
 // them. Time spent waiting for those bounds does not count toward a call's duration.
-func (o *Options) bounded(store objectstore.Store) objectstore.Store {
+func (o *Options) limitedUpstream(store objectstore.Store) objectstore.Store {
 	if o.UpstreamBytesPerSecond > 0 {
 		store = throttle.New(store, &throttle.Options{BytesPerSecond: o.UpstreamBytesPerSecond})
 	}

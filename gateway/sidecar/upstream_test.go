@@ -297,7 +297,7 @@ func TestTheUpstreamIsCalledWithinTheBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow, most := storetest.Slow(memory.New(nil), time.Second)
 		o := Options{Upstream: slow, UpstreamCalls: 2, UpstreamBytesPerSecond: 1 << 20, Logger: slog.New(slog.DiscardHandler)}
-		store := o.bounded(o.counted(objectmetrics.NewCollectors(nil)))
+		store := o.limitedUpstream(o.countedUpstream(objectmetrics.NewCollectors(nil)))
 		begin := time.Now()
 		var puts sync.WaitGroup
 		for i := range 6 {

@@ -15,7 +15,7 @@ import (
 // startup is how far the first warming has got.
 type startup struct {
 	ready bool
-	err   error // of a step that is repeated
+	err   error // the error of the warming step that is being retried
 }
 
 const (
@@ -38,7 +38,7 @@ func (s *Sidecar) warmUp(ctx context.Context) {
 		}
 		s.start.Store(&startup{err: err})
 		if objectstore.IsTransient(err) && clock.Now().Sub(began) >= outageAfter && s.servesAlone() {
-			s.admitted.Store(true) // as it would be without the restart
+			s.admitted.Store(true) // a sidecar that had not restarted would be ready too
 		}
 		s.options.Logger.Warn("warming failed; will retry", "error", err)
 		if clock.Sleep(ctx, warmPause) != nil {
@@ -46,7 +46,7 @@ func (s *Sidecar) warmUp(ctx context.Context) {
 		}
 	}
 	s.start.Store(&startup{})
-	for !s.triedAll() || s.mayGetFurther(ctx) {
+	for !s.hasTriedAllDownloads() || s.mayStillProgress(ctx) {
 		if clock.Sleep(ctx, warmPoll) != nil {
 			return
 		}
@@ -64,7 +64,7 @@ func (s *Sidecar) servesAlone() bool {
 // warmOnce reaches the upstream, and shows the policy the latest manifest if there is one.
 func (s *Sidecar) warmOnce(ctx context.Context) error {
 	// Even with nothing to warm: a sidecar that is ready has reached its upstream.
-	err := s.reach(ctx)
+	err := s.probeUpstream(ctx)
 	if err != nil || s.database == nil {
 		return err
 	}
@@ -81,8 +81,8 @@ func isUnmirrorable(err error) bool {
 	return errors.Is(err, objectstore.ErrInvalidOption) || errors.Is(err, objectstore.ErrArchived)
 }
 
-// triedAll reports whether waiting longer for the first downloads is of no use to clients.
-func (s *Sidecar) triedAll() bool {
+// hasTriedAllDownloads reports whether waiting longer for the first downloads is of no use to clients.
+func (s *Sidecar) hasTriedAllDownloads() bool {
 	handle := s.mirror.Handle()
 	w := handle.Warmth()
 	switch {
@@ -100,15 +100,15 @@ func (s *Sidecar) triedAll() bool {
 	return local || handle.Stats().Objects > 0
 }
 
-// mayGetFurther reports whether downloads that have failed for a passing reason deserve more time. They
+// mayStillProgress reports whether downloads that have failed for a passing reason deserve more time. They
 // do while the upstream is down, and as long as their retries bring any object.
-func (s *Sidecar) mayGetFurther(ctx context.Context) bool {
+func (s *Sidecar) mayStillProgress(ctx context.Context) bool {
 	handle := s.mirror.Handle()
 	before := handle.Warmth()
 	if before.Failing == 0 || !objectstore.IsTransient(before.Err) {
 		return false
 	}
-	if s.reach(ctx) != nil {
+	if s.probeUpstream(ctx) != nil {
 		_ = s.options.clock().Sleep(ctx, warmPause) // the caller sees the end of ctx
 		return true
 	}
@@ -120,10 +120,10 @@ func (s *Sidecar) mayGetFurther(ctx context.Context) bool {
 	return false
 }
 
-// reach asks the upstream for one object of those that are kept. It is not retried here, so that
+// probeUpstream asks the upstream for one object of those that are kept. It is not retried here, so that
 // the pages can show its error. An upstream that knows the credentials and denies the list was
 // reached: the program may have no right to list, or only elsewhere.
-func (s *Sidecar) reach(ctx context.Context) error {
+func (s *Sidecar) probeUpstream(ctx context.Context) error {
 	if o := s.options.Mirror; !o.WithoutStallTimeout {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, cmp.Or(o.StallTimeout, mirror.DefaultStallTimeout))

@@ -97,7 +97,7 @@ func (a *Area) load() error {
 	}
 	unread := make(map[string]bool) // not known to be bad, so kept for the next start
 	for _, entry := range entries {
-		if id, ok := strings.CutSuffix(entry.Name(), described); ok && validID(id) {
+		if id, ok := strings.CutSuffix(entry.Name(), descriptionSuffix); ok && validID(id) {
 			if err := a.loadOne(id); err != nil {
 				_, ofDisk := errors.AsType[*fs.PathError](err)
 				unread[id] = ofDisk && !errors.Is(err, fs.ErrNotExist)
@@ -108,23 +108,23 @@ func (a *Area) load() error {
 	for _, entry := range entries {
 		ending := filepath.Ext(entry.Name())
 		id := strings.TrimSuffix(entry.Name(), ending)
-		left := ending == unfinished || (ending == described || ending == content) && a.uploads[id] == nil
+		left := ending == unfinished || (ending == descriptionSuffix || ending == content) && a.uploads[id] == nil
 		if left && validID(id) && !unread[id] {
-			_ = os.Remove(filepath.Join(a.dir, entry.Name())) // it is only space
+			_ = os.Remove(filepath.Join(a.dir, entry.Name())) // a leftover only costs space
 		}
 	}
 	return nil
 }
 
 func (a *Area) loadOne(id string) error {
-	text, err := readBounded(a.file(id, described))
+	text, err := readBounded(a.file(id, descriptionSuffix))
 	if err != nil {
 		return err
 	}
 	var cipher *seal.Cipher
 	if a.options.Cipher != nil && !json.Valid(text) { // earlier releases wrote plain ones
 		cipher = a.options.Cipher
-		text, err = cipher.OpenAlone(text, []byte(id+described))
+		text, err = cipher.OpenAlone(text, []byte(id+descriptionSuffix))
 		if err != nil {
 			return err
 		}
@@ -139,7 +139,7 @@ func (a *Area) loadOne(id string) error {
 		if err != nil {
 			return err
 		}
-		defer func() { _ = file.Close() }() // it was read
+		defer func() { _ = file.Close() }() // closing a reader loses nothing
 		extent, err := file.Extent()
 		if err != nil {
 			return err
@@ -228,7 +228,7 @@ func (a *Area) Sweep() {
 	for id, u := range a.uploads {
 		if !u.Active && !now.Before(a.Expires(u)) {
 			if err := a.remove(id); err != nil {
-				a.options.Logger.Warn("cannot remove expired upload", "upload", a.file(id, described), "error", err)
+				a.options.Logger.Warn("cannot remove expired upload", "upload", a.file(id, descriptionSuffix), "error", err)
 			}
 		}
 	}

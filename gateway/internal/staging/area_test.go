@@ -178,7 +178,7 @@ func TestOneRequestAtATimeAddsToAnUpload(t *testing.T) {
 func TestWhatIsNoUploadStaysAlone(t *testing.T) {
 	dir := t.TempDir()
 	const id = "00112233445566778899aabbccddeeff"
-	for name, text := range map[string]string{"notes.txt": "x", id + described: "not JSON", id + content: "x", "short.part": "x"} {
+	for name, text := range map[string]string{"notes.txt": "x", id + descriptionSuffix: "not JSON", id + content: "x", "short.part": "x"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -186,7 +186,7 @@ func TestWhatIsNoUploadStaysAlone(t *testing.T) {
 	if a := open(t, dir, nil); len(a.List()) != 0 {
 		t.Error("it has uploads")
 	}
-	for name, there := range map[string]bool{"notes.txt": true, "short.part": true, id + described: false, id + content: false} {
+	for name, there := range map[string]bool{"notes.txt": true, "short.part": true, id + descriptionSuffix: false, id + content: false} {
 		if _, err := os.Stat(filepath.Join(dir, name)); (err == nil) != there {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -225,7 +225,7 @@ func TestAnUploadThatCannotBeReadNowIsKept(t *testing.T) {
 	a := open(t, t.TempDir(), nil)
 	id := create(t, a, Upload{Path: "f", Size: 6})
 	_, err := a.Append(id, 0, strings.NewReader("abc"))
-	if err := errors.Join(err, os.Remove(a.file(id, described)), os.Mkdir(a.file(id, described), 0o700)); err != nil {
+	if err := errors.Join(err, os.Remove(a.file(id, descriptionSuffix)), os.Mkdir(a.file(id, descriptionSuffix), 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(open(t, a.dir, nil).file(id, content)); err != nil {

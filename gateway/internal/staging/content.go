@@ -16,9 +16,9 @@ import (
 
 // File name suffixes of an upload.
 const (
-	described  = ".upload"
-	content    = ".part"
-	unfinished = ".new"
+	descriptionSuffix = ".upload"
+	content           = ".part"
+	unfinished        = ".new"
 )
 
 // syncEach is the number of bytes between syncs.
@@ -34,8 +34,8 @@ func (a *Area) openContent(u *Upload, flag int) (*seal.File, error) {
 	return seal.NewFile(disk, u.cipher, u.ID+content), nil
 }
 
-// take marks an upload as active, so that no other call changes it.
-func (a *Area) take(id string) (Upload, error) {
+// acquire marks an upload as active, so that no other call changes it.
+func (a *Area) acquire(id string) (Upload, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	u := a.uploads[id]
@@ -49,8 +49,8 @@ func (a *Area) take(id string) (Upload, error) {
 	return *u, nil
 }
 
-// keep puts back an upload that was taken.
-func (a *Area) keep(u *Upload) {
+// release stores an upload's new state, and lets other calls change it again.
+func (a *Area) release(u *Upload) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	kept := *u
@@ -63,11 +63,11 @@ func (a *Area) keep(u *Upload) {
 // It returns how many bytes are safe on disk, even after an error, so that the upload
 // can continue from there.
 func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err error) {
-	u, err := a.take(id)
+	u, err := a.acquire(id)
 	if err != nil {
 		return 0, err
 	}
-	defer func() { a.keep(&u) }()
+	defer func() { a.release(&u) }()
 	if offset < 0 || offset > u.Offset || u.Done {
 		return 0, errors.New("the upload is at a different offset")
 	}
@@ -145,22 +145,22 @@ func (a *Area) advance(u *Upload, file *seal.File, n int64) error {
 // returns nil the upload is done and its bytes are removed; after an error it may be
 // finished again.
 func (a *Area) Finish(id string, store func(u *Upload, from io.Reader) error) (err error) {
-	u, err := a.take(id)
+	u, err := a.acquire(id)
 	if err != nil {
 		return err
 	}
-	defer func() { a.keep(&u) }()
+	defer func() { a.release(&u) }()
 	if u.Done {
 		return nil
 	}
 	if u.Offset != u.Size {
 		return errors.New("bytes are missing")
 	}
-	file, err := a.openContent(&u, os.O_RDONLY|os.O_CREATE) // an empty one got no bytes
+	file, err := a.openContent(&u, os.O_RDONLY|os.O_CREATE) // an empty upload has no file yet
 	if err != nil {
 		return err
 	}
-	defer func() { _ = file.Close() }() // it was read
+	defer func() { _ = file.Close() }() // closing a reader loses nothing
 	if err := checkLength(&u, file); err != nil {
 		return err
 	}
@@ -168,10 +168,10 @@ func (a *Area) Finish(id string, store func(u *Upload, from io.Reader) error) (e
 	if err := store(&given, io.NewSectionReader(file, 0, u.Size)); err != nil {
 		return restartIfDamaged(&u, err)
 	}
-	// It is stored, whatever happens to what is kept of it here.
+	// The file is stored now, even if cleaning up the staged upload fails.
 	u.Done, u.Touched = true, a.options.Now().UTC()
 	if err := a.save(&u); err != nil {
-		a.options.Logger.Warn("cannot mark upload as finished", "upload", a.file(id, described), "error", err)
+		a.options.Logger.Warn("cannot mark upload as finished", "upload", a.file(id, descriptionSuffix), "error", err)
 	}
 	if err := os.Remove(a.file(id, content)); err != nil {
 		a.options.Logger.Warn("cannot remove staged data of finished upload", "upload", a.file(id, content), "error", err)
@@ -186,7 +186,7 @@ func (a *Area) save(u *Upload) error {
 		return err
 	}
 	if u.cipher != nil {
-		text = u.cipher.Alone(text, []byte(u.ID+described))
+		text = u.cipher.Alone(text, []byte(u.ID+descriptionSuffix))
 	}
 	if err := makeDirectory(a.dir); err != nil {
 		return err
@@ -198,10 +198,10 @@ func (a *Area) save(u *Upload) error {
 	}
 	_, err = file.Write(text)
 	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
-		err = system.Rename(temp, a.file(u.ID, described))
+		err = system.Rename(temp, a.file(u.ID, descriptionSuffix))
 	}
 	if err != nil {
-		_ = os.Remove(temp) // it is only space
+		_ = os.Remove(temp) // a leftover only costs space
 	}
 	return err
 }
@@ -210,7 +210,7 @@ func (a *Area) save(u *Upload) error {
 // holds mu.
 func (a *Area) remove(id string) error {
 	var all error
-	for _, ending := range []string{content, described} {
+	for _, ending := range []string{content, descriptionSuffix} {
 		if err := os.Remove(a.file(id, ending)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			all = errors.Join(all, err)
 		}
@@ -220,7 +220,7 @@ func (a *Area) remove(id string) error {
 	}
 	delete(a.uploads, id)
 	if len(a.uploads) == 0 {
-		_ = os.Remove(a.dir) // unless something else is in it
+		_ = os.Remove(a.dir) // fails if anything else is in the directory
 	}
 	return nil
 }
@@ -230,7 +230,7 @@ func readBounded(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = file.Close() }() // it was read
+	defer func() { _ = file.Close() }() // closing a reader loses nothing
 	return io.ReadAll(io.LimitReader(file, maxDescription))
 }
 
@@ -254,7 +254,7 @@ func makeDirectory(dir string) error {
 	defer made.Close()
 	opened, err := made.Stat()
 	named, missing := os.Lstat(dir)
-	if err == nil && missing == nil && named.IsDir() && os.SameFile(opened, named) { // and no link put in its place
+	if err == nil && missing == nil && named.IsDir() && os.SameFile(opened, named) { // make sure that no link has replaced the directory
 		newfile.OwnLike(made, above)
 	}
 	return nil

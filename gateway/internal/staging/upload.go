@@ -39,7 +39,7 @@ type Upload struct {
 	// Active says that bytes are arriving now.
 	Active bool `json:"-"`
 
-	cipher *seal.Cipher // of its two files; nil if they are plain
+	cipher *seal.Cipher // encrypts the upload's two files; nil if they are plain
 }
 
 // idSize is the length of an id in bytes, before it is text.

@@ -43,7 +43,7 @@ type authorization struct {
 	time          time.Time
 	timeText      string
 	presigned     bool
-	expires       time.Duration // of a presigned URL
+	expires       time.Duration // how long a presigned URL is valid
 }
 
 // parseAuthorization parses an Authorization header of Signature Version 4.
@@ -67,7 +67,7 @@ func parseAuthorization(header string) (authorization, error) {
 	for item := range strings.SplitSeq(rest, ",") {
 		key, value, ok := strings.Cut(strings.TrimSpace(item), "=")
 		if !ok {
-			return a, because(malformed, "the authorization component %q is malformed.", item)
+			return a, malformedError(malformed, "the authorization component %q is malformed.", item)
 		}
 		count++
 		switch key {
@@ -81,13 +81,13 @@ func parseAuthorization(header string) (authorization, error) {
 	}
 	switch missing := "missing %s."; {
 	case count != 3:
-		return a, because(malformed, "the authorization header requires three components: Credential, SignedHeaders, and Signature.")
+		return a, malformedError(malformed, "the authorization header requires three components: Credential, SignedHeaders, and Signature.")
 	case credential == "":
-		return a, because(malformed, missing, "Credential")
+		return a, malformedError(malformed, missing, "Credential")
 	case signedHeaders == "":
-		return a, because(malformed, missing, "SignedHeaders")
+		return a, malformedError(malformed, missing, "SignedHeaders")
 	case a.signature == "":
-		return a, because(malformed, missing, "Signature")
+		return a, malformedError(malformed, missing, "Signature")
 	}
 	var err error
 	if a.scope, err = parseCredential(credential, malformed); err != nil {
@@ -141,7 +141,7 @@ func parsePresigned(q Query) (authorization, error) {
 func parseCredential(s string, malformed s3err.Row) (scope, error) {
 	parts := strings.Split(s, "/")
 	if len(parts) < 5 || len(parts) > 5 && parts[len(parts)-1] != "aws4_request" {
-		return scope{}, because(malformed, "the Credential is mal-formed; expecting \"<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request\".")
+		return scope{}, malformedError(malformed, "the Credential is mal-formed; expecting \"<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request\".")
 	}
 	n := len(parts)
 	sc := scope{
@@ -152,14 +152,14 @@ func parseCredential(s string, malformed s3err.Row) (scope, error) {
 	}
 	switch {
 	case parts[n-1] != "aws4_request":
-		return sc, because(malformed, "incorrect terminal %q. This endpoint uses \"aws4_request\".", parts[n-1])
+		return sc, malformedError(malformed, "incorrect terminal %q. This endpoint uses \"aws4_request\".", parts[n-1])
 	case sc.service != "s3":
-		return sc, because(malformed, "incorrect service %q. This endpoint belongs to \"s3\".", sc.service)
+		return sc, malformedError(malformed, "incorrect service %q. This endpoint belongs to \"s3\".", sc.service)
 	case sc.accessKey == "":
-		return sc, because(malformed, "the access key is empty.")
+		return sc, malformedError(malformed, "the access key is empty.")
 	}
 	if _, err := time.Parse(signDayFormat, sc.day); err != nil || len(sc.day) != len(signDayFormat) {
-		return sc, because(malformed, "incorrect date format %q. This date in the credential must be in the format \"yyyyMMdd\".", sc.day)
+		return sc, malformedError(malformed, "incorrect date format %q. This date in the credential must be in the format \"yyyyMMdd\".", sc.day)
 	}
 	return sc, nil
 }
@@ -168,16 +168,16 @@ func parseCredential(s string, malformed s3err.Row) (scope, error) {
 func parseSignedHeaders(s string, malformed s3err.Row) ([]string, error) {
 	names := strings.Split(s, ";")
 	if len(names) > maxSignedHeaders {
-		return nil, because(malformed, "More than %d signed headers.", maxSignedHeaders)
+		return nil, malformedError(malformed, "More than %d signed headers.", maxSignedHeaders)
 	}
 	for i, name := range names {
 		if name == "" {
-			return nil, because(malformed, "SignedHeaders has an empty name.")
+			return nil, malformedError(malformed, "SignedHeaders has an empty name.")
 		}
 		names[i] = strings.ToLower(name)
 	}
 	if !slices.Contains(names, "host") {
-		return nil, because(malformed, "SignedHeaders must include the host header.")
+		return nil, malformedError(malformed, "SignedHeaders must include the host header.")
 	}
 	return names, nil
 }
@@ -189,7 +189,7 @@ func checkSignatureForm(signature string) error {
 	return nil
 }
 
-// because returns the Failure for a malformed signature, with what is wrong with it.
-func because(malformed s3err.Row, format string, args ...any) *s3err.Failure {
+// malformedError returns the Failure for a malformed signature, with what is wrong with it.
+func malformedError(malformed s3err.Row, format string, args ...any) *s3err.Failure {
 	return malformed.New(fmt.Sprintf(format, args...))
 }

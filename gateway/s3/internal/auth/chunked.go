@@ -64,7 +64,7 @@ func (s *chunkSigner) next(text []byte) string {
 type chunkedReader struct {
 	r      *bufio.Reader
 	signer *chunkSigner
-	digest hash.Hash // of the current chunk; nil without a signer
+	digest hash.Hash // the running SHA-256 of the current chunk; nil without a signer
 	want   string    // the signature of the current chunk
 	left   int64     // bytes of the current chunk not yet read
 	begun  bool      // inside a chunk's data or at its end

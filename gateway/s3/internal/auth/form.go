@@ -48,9 +48,9 @@ func (v *Verifier) VerifyForm(fields map[string]string) (Identity, error) {
 	sc, err := parseCredential(credential, s3err.FormCredential)
 	switch {
 	case err != nil:
-		return Identity{}, err.(*s3err.Failure).Argument("x-amz-credential", credential) //nolint:errorlint // because makes nothing else
+		return Identity{}, err.(*s3err.Failure).Argument("x-amz-credential", credential) //nolint:errorlint // malformedError returns only this type
 	case sc.region != v.options.Region:
-		return Identity{}, because(s3err.FormCredential, "the region %q is wrong; expecting %q", sc.region, v.options.Region).Argument("x-amz-credential", credential)
+		return Identity{}, malformedError(s3err.FormCredential, "the region %q is wrong; expecting %q", sc.region, v.options.Region).Argument("x-amz-credential", credential)
 	}
 	now := v.options.Now()
 	if at.Sub(now) > maxSkew || now.Sub(at) > maxPresignedSeconds*time.Second {
@@ -64,13 +64,13 @@ func (v *Verifier) VerifyForm(fields map[string]string) (Identity, error) {
 	if !equalSignatures(key.sign([]byte(fields["policy"])), signature) {
 		return Identity{}, s3err.SignatureDoesNotMatch.New().With("AWSAccessKeyId", sc.accessKey).
 			With("SignatureProvided", signature).With("StringToSign", fields["policy"]).
-			With("StringToSignBytes", spaced(fields["policy"]))
+			With("StringToSignBytes", spacedHex(fields["policy"]))
 	}
 	return Identity{AccessKey: sc.accessKey, secret: key.secret}, nil
 }
 
-// spaced returns the bytes of a text in hexadecimal digits, apart.
-func spaced(s string) string {
+// spacedHex returns the bytes of a text in hexadecimal digits, apart.
+func spacedHex(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
 		if i > 0 {

@@ -230,7 +230,7 @@ func (p *Payload) Read(b []byte) (int, error) {
 	case errors.Is(err, io.EOF):
 		err = p.verify()
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		err = p.cut().Wrap(err)
+		err = p.truncationError().Wrap(err)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		err = s3err.RequestTimeout.Wrap(err)
 	}
@@ -244,11 +244,11 @@ func (p *Payload) Explain(err error) *s3err.Failure {
 	if ok {
 		return failure
 	}
-	return p.cut().Wrap(err)
+	return p.truncationError().Wrap(err)
 }
 
-// cut is the row of a body that ends too early.
-func (p *Payload) cut() s3err.Row {
+// truncationError is the row of a body that ends too early.
+func (p *Payload) truncationError() s3err.Row {
 	switch {
 	case p.chunks != nil:
 		return s3err.ChunksCut

@@ -15,7 +15,7 @@ const maxQueryParams = 256
 // Query holds the parameters of a request, decoded once, in the order sent.
 type Query []Param
 
-// Param is one of them.
+// Param is one parameter of a query.
 type Param struct{ Key, Value string }
 
 // ParseQuery decodes a raw query. A "+" is a space, as in a form.

@@ -127,7 +127,7 @@ func headerValues(r *http.Request, name string) []string {
 	if name == "host" {
 		return []string{r.Host}
 	}
-	switch name { // of nearly every request, without making the canonical form
+	switch name { // nearly every request signs these, so skip making their canonical form
 	case "x-amz-date":
 		return r.Header["X-Amz-Date"]
 	case "x-amz-content-sha256":
@@ -142,7 +142,7 @@ func headerValues(r *http.Request, name string) []string {
 	case name == "transfer-encoding":
 		return r.TransferEncoding
 	case name == "expect":
-		// Some servers in front take it away; clients that sign it send this.
+		// Some proxies remove Expect. Clients that sign it always send this value.
 		return []string{"100-continue"}
 	}
 	return nil
@@ -191,7 +191,7 @@ func unsignedHeaders(r *http.Request, a authorization) []string {
 			continue
 		}
 		if a.presigned && lower == "x-amz-content-sha256" {
-			continue // it can only make the check of the body stricter
+			continue // this header can only make the check of the body stricter
 		}
 		names = append(names, lower)
 	}

@@ -44,7 +44,7 @@ type Identity struct {
 	Presigned bool   // by a URL, in whose query x-amz- headers may be
 	secret    string
 	payload   payloadKind
-	digest    []byte       // of a hashedPayload
+	digest    []byte       // the promised SHA-256, for a hashedPayload
 	signer    *chunkSigner // nil without a signature of Version 4
 }
 

@@ -56,7 +56,7 @@ func (v *Verifier) VerifyV2(r *http.Request, q Query, bucket, key string) (Ident
 	byLowerCase := func(a, b string) int { return strings.Compare(strings.ToLower(a), strings.ToLower(b)) }
 	for _, name := range slices.SortedFunc(maps.Keys(r.Header), byLowerCase) {
 		if strings.HasPrefix(name, "X-Amz-") {
-			r.Header.Set(name, strings.Join(r.Header[name], ",")) // so that it is read as it was signed
+			r.Header.Set(name, strings.Join(r.Header[name], ",")) // so that the header is read as it was signed
 			lines = append(lines, strings.ToLower(name)+":"+r.Header.Get(name))
 		}
 	}
