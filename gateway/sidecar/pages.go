@@ -1,15 +1,22 @@
 package sidecar
 
 import (
+	"cmp"
 	"crypto/rand"
 	_ "embed" // status.html
 	"encoding/json"
+	"fmt"
+	"html"
 	"io"
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/dustin/go-humanize"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/stardustdb/stardust/mirror"
 )
 
 //go:embed status.html
@@ -81,4 +88,183 @@ func readOnly(serve http.HandlerFunc) http.Handler {
 		w.Header().Set("Cache-Control", "no-store")
 		serve(w, r)
 	})
+}
+
+// state says how much of what the policy keeps is local.
+type state string
+
+const (
+	warming    state = "warming"         // the sidecar is not ready yet
+	warmed     state = "warm"            // all is local now
+	idle       state = "no database yet" // there is nothing to keep
+	catchingUp state = "catching up"     // what is missing is being downloaded
+	degraded   state = "degraded"        // something cannot be made local, and is tried again
+)
+
+// health is what the pages say of a sidecar.
+type health struct {
+	state   state
+	missing int
+	notice  string // for the operator, though nothing fails
+	err     error  // why something is not local, or else of the latest call to the upstream
+}
+
+// health returns how the sidecar is doing now.
+func (s *Sidecar) health() health {
+	start, warmth := s.start.Load(), s.mirror.Handle().Warmth()
+	h := health{missing: warmth.Missing, err: cmp.Or(start.err, s.mirror.Handle().DiskErr(), s.manifestErr(), warmth.Err)}
+	if s.database != nil {
+		h.notice = s.database.Notice()
+	}
+	if warmth.Unmirrorable > 0 {
+		h.notice = fmt.Sprintf("objects that cannot be mirrored: %d; the last: %v", warmth.Unmirrorable, warmth.Refusal)
+	}
+	switch {
+	case !start.ready && !s.admitted.Load():
+		h.state = warming
+	case h.err != nil:
+		h.state = degraded
+	case h.missing > 0 || !warmth.Listed:
+		h.state = catchingUp
+	case s.database != nil && !s.database.hasDatabase(s.mirror.Handle()):
+		h.state = idle
+	default:
+		h.state = warmed
+	}
+	h.err = cmp.Or(h.err, s.calls.Failure())
+	return h
+}
+
+// manifestErr says why the database's newest manifest is not mirrored; nil if it is.
+func (s *Sidecar) manifestErr() error {
+	if s.database == nil {
+		return nil
+	}
+	return s.database.Err()
+}
+
+// renderStatus fills in status.html. nonce is that of the page's own script, as
+// in the policy. It does without html/template, whose reflection would keep
+// every exported method of the whole program: a quarter of its size.
+func renderStatus(s Status, nonce string) string {
+	c := &s.Counters
+	busy, unhealed, failed := "", "", ""
+	if s.State != string(warmed) && s.State != string(idle) {
+		busy = " busy"
+	}
+	if c.HealFailures > 0 {
+		unhealed = ` class="bad"`
+	}
+	if s.Error != "" {
+		failed = `<p class="bad" id="error">Failed and will be retried: ` + html.EscapeString(s.Error) + `</p>`
+	}
+	if s.Notice != "" {
+		failed += `<p id="notice">Notice: ` + html.EscapeString(s.Notice) + `</p>`
+	}
+	if s.LastImmutableOverwrite != "" {
+		failed += `<p class="bad" id="overwritten">An immutable name was overwritten: ` + html.EscapeString(s.LastImmutableOverwrite) + `</p>`
+	}
+	scan := "none yet"
+	if !s.LastScan.IsZero() {
+		scan = s.LastScan.UTC().Format("2006-01-02 15:04:05Z")
+	}
+	now := row("Objects that are not local", `class="n"`, humanize.Comma(int64(s.Missing))) +
+		warningRow("Of those, failing", int64(s.Failing)) +
+		warningRow("Objects that cannot be mirrored", int64(s.Unmirrorable)) +
+		row("Copies of immutable names", `class="n" id="immutable"`, humanize.Comma(s.ImmutableObjects)) +
+		row("Queued downloads", `class="n" id="queued"`, humanize.Comma(int64(s.QueuedDownloads))) +
+		row("Pending evictions", `class="n"`, humanize.Comma(int64(s.PendingEvictions))) +
+		row("Paths with an operation in line", `class="n"`, humanize.Comma(int64(s.BusyPaths))) +
+		row("Open files", `class="n"`, humanize.Comma(int64(s.OpenFiles))) +
+		row("Latest upstream scan", `class="n"`, scan)
+	counters := row("Reads that read through", `class="n"`, humanize.Comma(c.ReadThroughs)) +
+		row("Reads that were not local", `class="n"`, humanize.Comma(c.NotLocal)) +
+		row("Reads from upstream, by rule", `class="n"`, humanize.Comma(c.RemoteReads)) +
+		row("Mirrored writes", `class="n"`, humanize.Comma(c.MirrorWrites)) +
+		row("Downloads", `class="n" id="downloaded"`, humanize.Comma(c.Downloads)+" ("+size(c.DownloadedBytes)+")") +
+		row("Evictions", `class="n"`, humanize.Comma(c.Evictions)) +
+		row("Removed by upstream scans", `class="n"`, humanize.Comma(c.ScanRemoved)) +
+		warningRow("Immutable names that were overwritten", c.ImmutableOverwrites) +
+		warningRow("Failed downloads", c.DownloadFailures) +
+		warningRow("Failed upstream scans", c.ScanFailures) +
+		warningRow("Reads of damaged copies that failed", c.HealFailures) +
+		warningRow("Failures of the local disk", c.LocalErrors)
+	// One pass: what is filled in is not looked at again.
+	return strings.NewReplacer(
+		"{{state}}", html.EscapeString(s.State), "{{busy}}", busy, "{{error}}", failed,
+		"{{bucket}}", html.EscapeString(s.Bucket), "{{upstream}}", html.EscapeString(s.Upstream),
+		"{{bytes}}", size(s.Bytes), "{{objects}}", humanize.Comma(s.Objects),
+		"{{share}}", localShare(*c), "{{hits}}", humanize.Comma(c.Hits), "{{misses}}", humanize.Comma(misses(*c)),
+		"{{unhealed}}", unhealed, "{{heals}}", humanize.Comma(c.Heals),
+		"{{database}}", renderDatabase(s.Database)+renderDatabases(s.Databases), "{{downloads}}", renderDownloads(s.Downloads),
+		"{{now}}", now, "{{counters}}", counters, "{{nonce}}", nonce,
+	).Replace(statusPage)
+}
+
+func renderDatabase(d *DatabaseStatus) string {
+	switch {
+	case d == nil:
+		return ""
+	case !d.RootKnown:
+		return `<p id="database">No SlateDB has been seen yet.</p>`
+	}
+	return fmt.Sprintf(`<p id="database">SlateDB at <span class="path">/%s</span>, manifest %d, %d SSTs retained, %d checkpoints.</p>`,
+		html.EscapeString(d.Root), d.ManifestID, d.Retained, d.Checkpoints)
+}
+
+func renderDownloads(downloads []Download) string {
+	if len(downloads) == 0 {
+		return `<span class="soft">None under way.</span>`
+	}
+	var b strings.Builder
+	b.WriteString(`<table id="downloads">
+  <tr><th scope="col">Object</th><th scope="col" class="n">Size</th><th scope="col">Progress</th><th scope="col" class="n">Retries</th></tr>
+`)
+	for _, d := range downloads {
+		path, of, done := html.EscapeString(d.Path), "…", percent(d.Done, d.Size)
+		if d.Size >= 0 {
+			of = size(d.Size)
+		}
+		fmt.Fprintf(&b, `  <tr><td class="path">%s</td><td class="n">%s</td><td class="progress"><progress max="100" value="%d" aria-label="%s"></progress> %d %%</td><td class="n">%d</td></tr>
+`, path, of, done, path, done, d.Retries)
+	}
+	b.WriteString("</table>")
+	return b.String()
+}
+
+// row is a row of one of the page's tables. Its texts are the page's own.
+func row(what, attributes, value string) string {
+	return `  <tr><th scope="row">` + what + "</th><td " + attributes + ">" + value + "</td></tr>\n"
+}
+
+// warningRow is a row for something that should stay zero, and stands out when it
+// doesn't.
+func warningRow(what string, n int64) string {
+	class := `class="n"`
+	if n > 0 {
+		class = `class="n bad"`
+	}
+	return row(what, class, humanize.Comma(n))
+}
+
+func size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
+
+func percent(done, size int64) int64 {
+	if size <= 0 {
+		return 0
+	}
+	return min(100, done*100/size)
+}
+
+// misses counts the mirrored reads that found no local copy.
+func misses(c mirror.Counters) int64 { return c.ReadThroughs + c.NotLocal }
+
+// localShare says how many of the mirrored reads were local. It rounds down, so
+// that 100 % means all.
+func localShare(c mirror.Counters) string {
+	reads := c.Hits + misses(c)
+	if reads == 0 {
+		return "–"
+	}
+	return strconv.FormatInt(percent(c.Hits, reads), 10) + " %"
 }
