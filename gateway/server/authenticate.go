@@ -157,7 +157,7 @@ type loginFailures struct {
 // loginQueue is the queue of password checks from one address.
 type loginQueue struct {
 	first  sync.Mutex
-	length int // guarded by failures.mu
+	length int // guarded by loginFailures.mu
 }
 
 func newLoginFailures() *loginFailures {

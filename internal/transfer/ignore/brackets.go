@@ -44,7 +44,7 @@ func translateBracket(out *strings.Builder, text string) (rest string, ok bool) 
 		out.WriteByte('^')
 		text = text[1:]
 	}
-	out.WriteByte(0) // in no name, and keeps the expression from being empty
+	out.WriteByte(0) // NUL matches no name, and keeps the expression from being empty
 	for first := true; text != ""; first = false {
 		if text[0] == ']' && !first {
 			out.WriteByte(']')

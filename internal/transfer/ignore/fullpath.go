@@ -15,7 +15,7 @@ type FullPath struct {
 	// Includes says that the pattern is an exception to earlier ones.
 	Includes  bool
 	directory bool
-	spellings [][]string // its names as written, and with the links in it resolved
+	spellings [][]string // the path's names as written, and with symlinks resolved
 }
 
 // ParseFullPath returns nil for a line that is no full path, or is not well formed. A line whose
@@ -75,12 +75,12 @@ func (f *FullPath) Beneath(tops []string) (patterns []string, itself bool) {
 
 // restsAfter returns what can be left of a pattern once its first names have matched those of a directory.
 func restsAfter(pattern, directory []string) (rests []string) {
-	positions := []int{0} // in the pattern, ascending
+	positions := []int{0} // indexes into pattern, ascending
 	for _, name := range directory {
 		var next []int
 		for _, at := range positions {
 			for ; at < len(pattern) && pattern[at] == "**"; at++ {
-				next = append(next, at) // it takes the name, or none
+				next = append(next, at) // ** may consume this name, or match nothing
 			}
 			if at < len(pattern) && matchesName(pattern[at], name) {
 				next = append(next, at+1)

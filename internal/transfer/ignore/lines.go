@@ -24,7 +24,7 @@ func Lines(data []byte) ([]string, error) {
 	})
 	lines := strings.Split(text, "\n")
 	for i := range lines {
-		line := strings.TrimLeft(lines[i], parse.ByteOrderMark) // of files that were joined
+		line := strings.TrimLeft(lines[i], parse.ByteOrderMark) // concatenated files have one on later lines too
 		if !strings.HasPrefix(line, "#") && strings.ContainsRune(line, 0) {
 			return nil, fmt.Errorf("line %d is not text in UTF-8 or UTF-16; save the file as UTF-8", i+1)
 		}

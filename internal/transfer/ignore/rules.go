@@ -102,7 +102,7 @@ func translate(pattern string) string {
 	parts := strings.Split(pattern, "/")
 	for i, part := range parts {
 		if strings.Trim(part, "*") == "" && len(part) > 1 {
-			parts[i] = "**" // of any number of parts
+			parts[i] = "**" // matches any number of path elements
 			continue
 		}
 		parts[i] = translatePart(part)

@@ -175,7 +175,7 @@ func (t *Top) below(full string) (rest string, inside bool) {
 		return rest, true
 	}
 	top, err := os.Stat(dir)
-	for i := 1; err == nil && i <= len(names); i++ { // either may lead through a link
+	for i := 1; err == nil && i <= len(names); i++ { // either path may lead through a symlink
 		var info os.FileInfo
 		if info, err = os.Stat(strings.Join(names[:i], "/") + "/"); err == nil && os.SameFile(info, top) {
 			return strings.Join(names[i:], "/"), true

@@ -101,7 +101,7 @@ func (a *Archive) NextArchive() (*tar.Header, error) {
 		if err != nil {
 			return nil, err
 		}
-		_, _ = a.from.Discard(tarBlock) // it is in the buffer
+		_, _ = a.from.Discard(tarBlock) // cannot fail: the block is buffered
 		a.read += tarBlock
 	}
 	a.Reader = tar.NewReader(archiveBytes{a})
@@ -128,7 +128,7 @@ const (
 func (a *Archive) checkCompressed() error {
 	begin, _ := a.from.Peek(tarBlock) // any error surfaces on the next read
 	if len(begin) == tarBlock && bytes.HasPrefix(begin[257:], []byte("ustar")) {
-		return nil // whatever its first name looks like
+		return nil // a tar header, even if its file name looks like a compressor's magic
 	}
 	for _, kind := range []struct{ magic, program string }{
 		{"\x1f\x8b", "gzip"}, {"BZh", "bzip2"}, {"\xfd7zXZ\x00", "xz"}, {"\x28\xb5\x2f\xfd", "zstd"},

@@ -82,11 +82,11 @@ type change struct {
 	err      error
 }
 
-// kind is what happened.
+// kind says what happened at a changed path.
 type kind int
 
 const (
-	changed kind = iota // or nothing known
+	changed kind = iota // also when the kind is unknown
 	appeared
 	left // moved away
 	ended
@@ -101,13 +101,13 @@ type loop struct {
 	next  pendingBatch
 	stale bool // not everything is watched: renew first
 	begun bool // a batch was handed over
-	ready bool // and one was stored
-	busy  bool // handle runs
+	ready bool // a batch was stored
+	busy  bool // a batch is being handled
 	wait  time.Time
 	done  chan outcome
 }
 
-// outcome is the outcome of a batch.
+// outcome is what the handler returned for a batch.
 type outcome struct {
 	batch Batch
 	again []string
@@ -191,7 +191,7 @@ func (l *loop) begin(ctx context.Context) error {
 	if l.ready {
 		ctx = context.WithoutCancel(ctx)
 	}
-	go func() { // ended waits for it
+	go func() { // reports to l.done, which the loop reads before it returns
 		again, err := l.handle(ctx, b)
 		l.done <- outcome{b, again, err}
 	}()

@@ -31,11 +31,11 @@ type Database struct {
 	*stardust.DB
 	// File is its local path. For a bucket that is the replica in the cache.
 	File string
-	ends []func() error // the last one first
-	// replica and bucket are nil unless it was opened by a URL or with --upstream.
+	ends []func() error // cleanups, which Close calls in reverse order
+	// replica and bucket are nil unless the database was opened by a URL or with --upstream.
 	replica *bucketdb.Replica
 	bucket  objectstore.Store
-	// behind is set while it should follow --upstream, and cannot.
+	// behind is set while the database should follow --upstream, and cannot.
 	behind          atomic.Bool
 	heard           atomic.Pointer[time.Time] // when the bucket last answered
 	restartTracking atomic.Pointer[context.CancelFunc]
@@ -165,7 +165,7 @@ func (o *Opener) noReplica(file string) error {
 func (o *Opener) fetchFor(ctx context.Context, db *Database) error {
 	url := o.Upstream
 	if db.Replica().IsLive() && container.AcceptsGuests(db.File, container.RankAny) {
-		return nil // its holder fetches
+		return nil // the process that holds the file fetches the content
 	}
 	if url == "" {
 		keep, err := bucketdb.Kept(ctx, db.DB)

@@ -69,7 +69,7 @@ func (b *Bar) Printf(format string, args ...any) {
 			return
 		}
 	}
-	_, _ = b.out.Write(line) // nowhere left to say it
+	_, _ = b.out.Write(line) // a failure of standard error cannot be reported
 }
 
 // Done ends the bar at what was reached, n bytes.

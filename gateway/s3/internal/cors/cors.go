@@ -84,8 +84,8 @@ func Origins(origins ...string) *Configuration {
 // Request is what a browser says of a page.
 type Request struct {
 	Origin  string
-	Method  string   // that the page wants to use
-	Headers []string // that it wants to send
+	Method  string   // the method that the page wants to use
+	Headers []string // the headers that the page wants to send
 }
 
 // Read reads what a browser says, by the headers of its request; method is that of the

@@ -97,7 +97,7 @@ func (r *Rule) check() error {
 		return s3err.MalformedXML.New()
 	case len(r.Other) > 0:
 		return s3err.LifecycleUnsupported.New(r.Other[0].XMLName.Local)
-	case r.Filter != nil && len(r.Filter.Other) > 0: // leaving it out would expire too much
+	case r.Filter != nil && len(r.Filter.Other) > 0: // ignoring an unknown filter would expire too much
 		return s3err.LifecycleUnsupported.New(r.Filter.Other[0].XMLName.Local)
 	case e == nil && old == nil && uploads == nil:
 		return s3err.LifecycleInvalid.New("A rule needs at least one action.")

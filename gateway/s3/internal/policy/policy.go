@@ -28,12 +28,12 @@ type Policy struct {
 	Least, Most int64
 }
 
-// condition is one on a field.
+// condition is what a policy requires of one form field.
 type condition struct {
-	prefix bool // the value only begins so
+	prefix bool // the field need only start with value
 	field  string
 	value  string
-	text   string // as errors name it
+	text   string // the condition as error messages quote it
 }
 
 // Parse parses a policy in Base64.
@@ -159,7 +159,7 @@ func number(raw json.RawMessage) (int64, error) {
 
 func compact(raw json.RawMessage) string {
 	var list []json.RawMessage
-	_ = json.Unmarshal(raw, &list) // it was one before
+	_ = json.Unmarshal(raw, &list) // the caller has parsed raw as a list already
 	parts := make([]string, len(list))
 	for i, item := range list {
 		parts[i] = strings.TrimSpace(string(item))

@@ -10,10 +10,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// Names are what clients know.
+// Names are the bucket, prefix and URL with which a document is rewritten for clients.
 type Names struct {
 	Bucket   string
-	Prefix   string // of the keys in the document, which clients do not see
+	Prefix   string // removed from the keys in the document
 	Location string // the URL of a completed upload
 }
 
@@ -50,13 +50,13 @@ type editor struct {
 
 	depth  int
 	leaf   string // the element that was opened last, until another tag comes
-	textAt int    // where its text begins in Document
+	textAt int    // where the text of leaf begins in Document
 	entry  entry
 }
 
 // entry is a child of the root.
 type entry struct {
-	at      int // where it begins in Document
+	at      int // where the entry begins in Document
 	object  objectstore.ObjectMeta
 	latest  bool
 	outside bool
@@ -112,7 +112,7 @@ func (e *editor) editLeaf(text string) {
 		case "ETag":
 			object.ETag = strings.Trim(unescape(text), `"`)
 		case "Size":
-			object.Size, _ = strconv.ParseInt(text, 10, 64) // it is only a hint
+			object.Size, _ = strconv.ParseInt(text, 10, 64) // the size is only a hint
 		case "VersionId":
 			object.Version = unescape(text)
 		case "IsLatest":
