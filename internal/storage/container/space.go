@@ -3,7 +3,9 @@ package container
 import (
 	"cmp"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -197,6 +199,31 @@ func (c *Container) ReadPieces(off int64, pieces ...[]byte) error {
 // Sync makes all earlier writes durable. After an error, anything written since the last successful Sync may be
 // lost, even if a later Sync succeeds.
 func (c *Container) Sync() error { return c.disk.sync(SyncRecords) }
+
+// FreeSpace returns how many bytes may still be written on the file's volume, or math.MaxInt64 if that is unknown.
+func (c *Container) FreeSpace() int64 {
+	bytes, known := system.FreeSpace(c.dir())
+	if !known {
+		return math.MaxInt64
+	}
+	return int64(min(bytes, math.MaxInt64))
+}
+
+// ReservePages grows the file until SQLite's database can have so many pages. If the disk has no room for them, the
+// file gives back what it has taken.
+func (c *Container) ReservePages(pages int64) error {
+	before, _, err := c.Sizes()
+	if err != nil {
+		return err
+	}
+	err = c.growPages(pages * PageSize)
+	if !isNoSpace(err) {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return errors.Join(err, c.disk.truncate(max(before, c.tail)))
+}
 
 // growPages adds an extent so that SQLite's database can have need bytes. The new pages are on the disk before the
 // superblock references them, and the superblock is on the disk before SQLite uses them.

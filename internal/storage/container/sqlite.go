@@ -97,7 +97,7 @@ func (c *Container) checkpoint() error {
 }
 
 // containerVFS is the SQLite VFS of one Container. The main database is in the Container's extents, and the WAL and
-// the shared-memory file are next to the Container's file. Temporary files go to the default VFS.
+// the shared-memory file are next to the Container's file. Temporary files go to a scratchVFS.
 type containerVFS struct{ c *Container }
 
 var _ vfs.VFSFilename = (*containerVFS)(nil)
@@ -158,11 +158,13 @@ func (d *containerVFS) OpenFilename(name *vfs.Filename, flags vfs.OpenFlag) (vfs
 		return newWALFile(d.c), flags, nil
 	case flags&(vfs.OPEN_MAIN_JOURNAL|vfs.OPEN_SUPER_JOURNAL) != 0:
 		return nil, 0, sqlite3.CANTOPEN // the database is always in WAL mode
-	case d.c.keys != nil:
-		// A temporary file may hold all of the tables, so encrypt it with a random key that is never stored.
-		return vfsutil.WrapOpenFilename(xts.Wrap(d.defaultVFS(), nil), name, flags)
 	}
-	return vfsutil.WrapOpenFilename(d.defaultVFS(), name, flags)
+	var scratch vfs.VFS = scratchVFS{d.defaultVFS(), d.c.dir()}
+	if d.c.keys != nil {
+		// A temporary file may hold all of the tables, so encrypt it with a random key that is never stored.
+		scratch = xts.Wrap(scratch, nil)
+	}
+	return vfsutil.WrapOpenFilename(scratch, name, flags)
 }
 
 func (d *containerVFS) openMain(name *vfs.Filename, flags vfs.OpenFlag) (vfs.File, vfs.OpenFlag, error) {
