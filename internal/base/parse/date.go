@@ -52,6 +52,9 @@ func eitherOrder(first, second, year string) (time.Time, error) {
 	return time.Time{}, &AmbiguousError{one.Format(reading), other.Format(reading)}
 }
 
+// DayStart returns when a date, given as its midnight in UTC, begins in a zone.
+func DayStart(date time.Time, zone *time.Location) time.Time { return dayAfter(date.Add(-day), zone) }
+
 // dayAfter returns when the day after a date, given in UTC, begins in a zone. time.Date cannot
 // tell: where clocks change at midnight, there may be no midnight, or two.
 func dayAfter(date time.Time, zone *time.Location) time.Time {

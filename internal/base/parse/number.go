@@ -121,6 +121,31 @@ func Integer(text string) (int64, error) {
 	return n, err
 }
 
+// Number reads a number such as 03, -.5, 9,5 or 1,234.5, and returns it exactly, as JSON writes it.
+func Number(text string) (string, error) {
+	if len(text) > longestValue {
+		return "", errTooLong
+	}
+	errDecimal := errors.New("is not a plain number such as 1234.5")
+	unsigned, negative := cutSign(tidy(text))
+	digits, rest := cutNumeral(unsigned)
+	if digits == "" || rest != "" {
+		return "", errDecimal
+	}
+	value, err := number(digits)
+	if errors.Is(err, errNumber) {
+		err = errDecimal
+	}
+	if err != nil {
+		return "", err
+	}
+	if negative {
+		value.Neg(value)
+	}
+	places, _ := value.FloatPrec() // a decimal fraction always ends
+	return value.FloatString(places), nil
+}
+
 // count returns the value of a numeral that counts things, which have no fractions.
 func count(digits string) (int64, error) {
 	if matches(thousands, digits) {

@@ -32,39 +32,60 @@ const clock = `^(?:(?P<date>.*?)(?:,? at |[ t_]))??` +
 //
 // Without an offset, the zone is that of now.
 func Time(text string, now time.Time) (time.Time, error) {
+	_, last, err := TimeSpan(text, now)
+	return last, err
+}
+
+// TimeSpan is like [Time], but also returns the first instant of what is named.
+func TimeSpan(text string, now time.Time) (first, last time.Time, err error) {
 	if len(text) > longestValue {
-		return time.Time{}, errTooLong
+		return first, last, errTooLong
 	}
 	text = tidy(text)
-	lower := strings.ToLower(text)
+	lower, zone := strings.ToLower(text), now.Location()
 	switch lower {
 	case "":
-		return time.Time{}, ErrTime
+		return first, last, ErrTime
 	case "now":
-		return now, nil
+		return now, now, nil
 	}
 	if digits, ok := strings.CutPrefix(lower, "@"); ok {
 		seconds, err := strconv.ParseUint(digits, 10, 36) // milliseconds would be more
 		if err != nil {
-			return time.Time{}, ErrTime
+			return first, last, ErrTime
 		}
-		return time.Unix(int64(seconds)+1, -1).In(now.Location()), nil
+		first = time.Unix(int64(seconds), 0).In(zone)
+		return first, first.Add(time.Second - 1), nil
 	}
 	pattern := regexp.MustCompile(clock)
 	if m := pattern.FindStringSubmatch(lower); m != nil {
-		return readClock(func(name string) string { return m[pattern.SubexpIndex(name)] }, now)
+		part := func(name string) string { return m[pattern.SubexpIndex(name)] }
+		last, err = readClock(part, now)
+		return last.Add(1 - clockPrecision(part)), last, err
 	}
-	if first, err := time.Parse("2006-01", lower); err == nil {
-		return dayAfter(first.AddDate(0, 1, -1), now.Location()).Add(-1), nil
+	if month, err := time.Parse("2006-01", lower); err == nil {
+		return DayStart(month, zone), DayStart(month.AddDate(0, 1, 0), zone).Add(-1), nil
 	}
 	date, err := readDate(lower, now)
 	if err == nil {
-		return dayAfter(date, now.Location()).Add(-1), nil
+		return DayStart(date, zone), dayAfter(date, zone).Add(-1), nil
 	}
-	if !errors.Is(err, ErrTime) {
-		return time.Time{}, err
+	if errors.Is(err, ErrTime) {
+		last, err = readAgo(text, now)
 	}
-	return readAgo(text, now)
+	return last, last, err
+}
+
+// clockPrecision returns the unit of the last digit of what the pattern clock matched; part returns its groups.
+func clockPrecision(part func(string) string) time.Duration {
+	if part("second") == "" {
+		return time.Minute
+	}
+	unit := time.Second
+	for range part("fraction") {
+		unit /= 10
+	}
+	return unit
 }
 
 func readAgo(text string, now time.Time) (time.Time, error) {

@@ -105,4 +105,4 @@ func matchesName(pattern, name string) bool {
 }
 
 // sameName reports whether two names are equal but for their Unicode form and, on Windows, their case.
-func sameName(a, b string) bool { return a == b || normalize(a) == normalize(b) }
+func sameName(a, b string) bool { return a == b || spell(a).Normal == spell(b).Normal }

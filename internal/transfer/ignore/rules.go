@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
-	"golang.org/x/text/unicode/norm"
 
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/base/spelling"
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
@@ -25,10 +25,10 @@ type Rules struct {
 // rule is one pattern.
 type rule struct {
 	pattern   string
-	normal    string // the pattern after normalize
-	anywhere  bool   // matches names in any directory
-	include   bool   // negated: matching paths are included again
-	directory bool   // matches directories only
+	spelled   spelling.Text // the forms of pattern
+	anywhere  bool          // matches names in any directory
+	include   bool          // negated: matching paths are included again
+	directory bool          // matches directories only
 }
 
 // Add adds a line of a gitignore file: a pattern, a comment, or nothing.
@@ -56,7 +56,7 @@ func (r *Rules) Add(line string) error {
 	if !ok || !doublestar.ValidatePattern(add.pattern) {
 		return fmt.Errorf("pattern %q: is not well formed", text)
 	}
-	add.normal = normalize(add.pattern)
+	add.spelled = spell(add.pattern)
 	r.rules = append(r.rules, add)
 	fmt.Fprintf(&r.text, "%q\n", text)
 	return nil
@@ -143,36 +143,27 @@ func (r *Rules) Match(path string, directory bool) bool {
 	if r == nil {
 		return false
 	}
-	path = localname.Letters(path)
-	normal := normalize(path)
+	spelled := spell(localname.Letters(path))
 	for i := range slices.Backward(r.rules) {
 		rule := &r.rules[i]
 		if rule.directory && !directory {
 			continue
 		}
-		otherForm := normal != path || rule.normal != rule.pattern
-		if rule.matches(rule.pattern, path) || otherForm && rule.matches(rule.normal, normal) {
+		if rule.matches(spelled) {
 			return !rule.include
 		}
 	}
 	return false
 }
 
-// normalize returns one form for all spellings of a name.
-func normalize(name string) string {
-	if system.Windows {
-		name = strings.ToLower(name)
-	}
-	return norm.NFC.String(name)
-}
+// spell returns the forms in which a name is compared on this system.
+func spell(name string) spelling.Text { return spelling.Of(name, system.Windows) }
 
-// matches compares one form of the rule's pattern with a path.
-func (r *rule) matches(pattern, path string) bool {
+func (r *rule) matches(path spelling.Text) bool {
 	if r.anywhere {
-		path = path[strings.LastIndexByte(path, '/')+1:]
+		path = path.Base()
 	}
-	match, err := doublestar.Match(pattern, path)
-	return err == nil && match
+	return path.Matches(r.spelled)
 }
 
 // MatchAny reports whether a path or any of its parent directories is excluded.
