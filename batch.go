@@ -88,6 +88,7 @@ type Batch struct {
 	heldBytes       int                       // the content that the drafts from firstHeldDraft on keep in memory
 	view            *batchView                // nil before the first read
 	editCount       int                       // number of edits added so far, not counting reads
+	firstQueryTime  time.Time                 // when edited nodes count as modified in queries, whose cursors need a fixed order
 	editsInProgress int                       // number of edits whose calls have not returned yet
 	err             error                     // the error that ended the batch, or nil while it is open
 }

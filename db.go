@@ -241,6 +241,11 @@ type Info struct {
 	Encrypted bool `json:"encrypted,omitempty"`
 	// FastCommits reports whether fast commits are enabled; see [DB.SetFastCommits].
 	FastCommits bool `json:"fastCommits,omitempty"`
+	// AttributeIndex reports whether the file has the index by which queries find plain values. ElementIndex reports the
+	// same for the elements of arrays and the members of objects; a file without such values does not get that index.
+	// A commit adds a missing index if the disk has room. Queries give the same results without them.
+	AttributeIndex bool `json:"attributeIndex"`
+	ElementIndex   bool `json:"elementIndex"`
 }
 
 // Info describes the database and its contents. It works without the objects plugin. It
@@ -267,6 +272,10 @@ func (db *DB) Info() (Info, error) {
 		}
 		info.Compression = Compression(compression)
 		info.FastCommits, err = v.FastCommits()
+		if err != nil {
+			return err
+		}
+		info.AttributeIndex, info.ElementIndex, err = v.Indexes()
 		if err != nil {
 			return err
 		}

@@ -122,9 +122,12 @@ func (v Tree) lookupRows(fn func(*catalog.Lookup) error) error {
 	return v.lookupWith((*catalog.Catalog).WithLookup, fn)
 }
 
-// lookupPinnedRows is lookupRows for a Tree from [Tree.Pin]. It runs fn at most once.
-func (v Tree) lookupPinnedRows(fn func(*catalog.Lookup) error) error {
-	return v.lookupWith((*catalog.Catalog).WithPinnedLookup, fn)
+// lookupPinnedRows is lookupRows for a Tree from [Tree.Pin]. It runs fn at most once. If isLong is set, no write waits
+// for fn.
+func (v Tree) lookupPinnedRows(isLong bool, fn func(*catalog.Lookup) error) error {
+	return v.lookupWith(func(c *catalog.Catalog, ctx context.Context, at int64, fn func(*catalog.Lookup) error) error {
+		return c.WithPinnedLookup(ctx, at, isLong, fn)
+	}, fn)
 }
 
 func (v Tree) lookupWith(with func(*catalog.Catalog, context.Context, int64, func(*catalog.Lookup) error) error, fn func(*catalog.Lookup) error) error {

@@ -150,6 +150,9 @@ type Info struct {
 	ChunkBytes   int64  `json:"chunkBytes"`
 	StoredBytes  int64  `json:"storedBytes"`
 	FileSize     int64  `json:"fileSize"`
+	// AttributeIndex and ElementIndex are those of [stardust.Info]. They are false for a bounded client.
+	AttributeIndex bool `json:"attributeIndex"`
+	ElementIndex   bool `json:"elementIndex"`
 }
 
 // Info returns what the database holds and what the client may do.

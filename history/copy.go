@@ -389,7 +389,9 @@ func originalsInBatch(batch *stardust.Batch, top string) iter.Seq2[original, err
 		if top == "" && !yield(at("", stardust.Record{Kind: stardust.KindDirectory}), nil) { // Find omits the root
 			return
 		}
-		for match, err := range batch.Find(top, nil, &stardust.FindOptions{OmitAttributes: true}) {
+		onlyRecords := &stardust.FindOptions{OmitAttributes: true}
+		onlyRecords.FrontEnd.OmitModified = true
+		for match, err := range batch.Find(top, nil, onlyRecords) {
 			if !yield(at(match.Path, match.Record), err) {
 				return
 			}

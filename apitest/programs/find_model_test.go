@@ -1,21 +1,22 @@
 package programs
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"os/exec"
+	"os"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
@@ -27,16 +28,29 @@ var modelScalars = []string{
 	"0", "-0", "0.0", "1", "1.0", "10e-1", "2", "10", "1E1", "-1", "-1.5", "-10", "-0.001", "-1e-3", "0.25", "2.5e-1", "1e60", "-1e60", "1e-60",
 	"9007199254740992", "9007199254740993", "123456789012345678901234567890123456789012345", "true", "false", "null",
 	`""`, `"1"`, `"a"`, `"a b"`, `"a\"b"`, `"a\u0000"`, `"ab"`, `"b"`, `"é"`, `"true"`, `"a` + strings.Repeat("z", 300) + `"`,
+	`"a` + strings.Repeat("z", 30) + `"`, `"2019-11-05"`, `"2020-01-01T00:00:00.000Z"`, `"2020-01-02T23:59:59.999Z"`,
 }
 
-// The attributes of the model. Of the last two the index has nothing, and one has a dot that means nothing.
+// The attributes of the model. Of the last two the attribute index has nothing, and one has a dot that means nothing.
 var modelNames = []string{"a", "b", "rare", "x.y", "stardust/tags", "object-store/note"}
 
 // findModel makes random edits and queries.
 type findModel struct {
 	*rand.Rand
-	t    *testing.T
-	seed uint64
+	t       *testing.T
+	seed    uint64
+	seconds atomic.Int64 // the clock, which stands still between commits
+}
+
+func newFindModel(t *testing.T, seed uint64) *findModel {
+	return &findModel{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, seed: seed}
+}
+
+func (m *findModel) now() time.Time { return time.Unix(1_800_000_000+m.seconds.Load(), 0) }
+
+func (m *findModel) open(file string) *stardust.DB {
+	db, _ := openAt(m.t, file, &stardust.Options{Now: m.now})
+	return db
 }
 
 func pick[T any](m *findModel, from ...T) T { return from[m.IntN(len(from))] }
@@ -52,6 +66,8 @@ func (m *findModel) list(most int, item func(i int) string) string {
 // value returns JSON.
 func (m *findModel) value(depth int) string {
 	switch kind := m.IntN(8); {
+	case depth == 2 && m.IntN(100) == 0: // too many elements for their index
+		return "[" + strings.Repeat("2,", 64) + m.value(1) + "]"
 	case depth > 0 && kind == 0:
 		return "[" + m.list(3, func(int) string { return m.value(depth - 1) }) + "]"
 	case depth > 0 && kind == 1:
@@ -67,6 +83,10 @@ func (m *findModel) attributes() *stardust.Document {
 			members = append(members, fmt.Sprintf("%q:%s", name, m.value(2)))
 		}
 	}
+	if m.IntN(3) == 0 {
+		mode, year := pick(m, "", `"mode":"0644",`), pick(m, 1960, 2020, 2021, 2099)
+		members = append(members, fmt.Sprintf(`"stardust/file":{%s"mtime":"%d-01-01T00:00:00.5Z"}`, mode, year))
+	}
 	document, err := stardust.Parse([]byte("{"+strings.Join(members, ",")+"}"), stardust.JSON)
 	ok(m.t, err)
 	return document
@@ -77,21 +97,51 @@ func (m *findModel) condition(depth int) string {
 	bound := func() string {
 		return pick(m, slices.DeleteFunc(slices.Clone(modelScalars), func(s string) bool { return s == "true" || s == "false" || s == "null" })...)
 	}
-	switch m.IntN(7) {
+	switch m.IntN(11) {
 	case 0:
 		return fmt.Sprintf(`{%q:%s}`, pick(m, "$gt", "$gte", "$lt", "$lte"), bound())
 	case 1:
 		return fmt.Sprintf(`{%q:%s,%q:%s}`, pick(m, "$gt", "$gte"), bound(), pick(m, "$lt", "$lte"), bound())
 	case 2:
-		return `{"$in":[` + m.list(8, func(int) string { return m.value(1) }) + `]}`
+		return fmt.Sprintf(`{%q:[%s]}`, pick(m, "$in", "$in", "$nin"), m.list(8, func(int) string { return m.value(1) }))
 	case 3:
 		return fmt.Sprintf(`{"$exists":%t}`, m.IntN(2) == 0)
 	case 4:
 		if depth > 0 {
 			return `{"m0":` + m.condition(depth-1) + `}`
 		}
+	case 5:
+		return `{"$ne":` + pick(m, "null", m.value(1)) + `}`
+	case 6:
+		return `{"$all":[` + m.list(2, func(int) string { return m.value(1) }) + `]}`
+	case 7:
+		return fmt.Sprintf(`{"$or":[{"m0":%s},{"m1":%s}]}`, m.value(0), m.value(0))
+	case 8:
+		return "null"
 	}
 	return m.value(1)
+}
+
+// filter returns JSON.
+func (m *findModel) filter(depth int) string {
+	names := m.Perm(len(modelNames))
+	var clauses []string
+	for i := range pick(m, 0, 1, 1, 1, 1, 2, 2) {
+		clause := fmt.Sprintf("%q:%s", modelNames[names[i]], m.condition(1))
+		if i == 0 && depth > 0 && m.IntN(4) == 0 {
+			clause = fmt.Sprintf("%q:[%s,%s]", pick(m, "$or", "$or", "$and"), m.filter(depth-1), m.filter(depth-1))
+		}
+		clauses = append(clauses, clause)
+	}
+	return "{" + strings.Join(clauses, ",") + "}"
+}
+
+// typedConditions pairs what a person types with the filter that means the same for modelScalars.
+var typedConditions = [][2]string{
+	{`a!=1`, `{"a":{"$nin":[1,"1"]}}`},
+	{`a = a b or b=0,25`, `{"$or":[{"a":"a b"},{"b":0.25}]}`},
+	{`b<=1.1.2020 and a>'a'`, `{"b":{"$in":["2019-11-05","2020-01-01T00:00:00.000Z"]},"a":{"$gt":"a"}}`},
+	{`x.y!=2020-01-02`, `{"x.y":{"$ne":"2020-01-02T23:59:59.999Z"}}`},
 }
 
 // directory returns a path whose names sort differently by bytes than as a walk does.
@@ -125,6 +175,7 @@ func (m *findModel) edit(b *stardust.Batch, nodes []scanned, count int) {
 
 // commit makes one revision of random edits.
 func (m *findModel) commit(tree stardust.Tree, count int) {
+	m.seconds.Add(1)
 	nodes := scan(m.t, tree, "/")
 	ok(m.t, errorOf(tree.Transact(func(b *stardust.Batch) error {
 		m.edit(b, nodes, count)
@@ -134,9 +185,9 @@ func (m *findModel) commit(tree stardust.Tree, count int) {
 
 func (m *findModel) options(nodes []scanned) (o stardust.FindOptions) {
 	if m.IntN(2) == 0 {
-		o.OrderBy = pick(m, "", "-") + pick(m, modelNames...)
+		o.OrderBy = pick(m, "", "-") + pick(m, pick(m, modelNames...), pick(m, "$name", "$size", "$modified"))
 	}
-	switch m.IntN(12) {
+	switch m.IntN(16) {
 	case 0:
 		o.Name = "f1*"
 	case 1:
@@ -145,6 +196,11 @@ func (m *findModel) options(nodes []scanned) (o stardust.FindOptions) {
 		o.MinSize = new(int64(2))
 	case 3:
 		o.Digest = pick(m, nodes...).record.Digest.String()[:pick(m, 8, 64)]
+	case 4:
+		o.IName, o.MaxSize = "F*[12]", new(int64(1))
+	case 5, 6:
+		newest := slices.MaxFunc(nodes, func(a, b scanned) int { return cmp.Compare(a.record.Revision, b.record.Revision) })
+		o.Since = pick(m, newest.record.Revision-1, pick(m, nodes...).record.Revision)
 	}
 	o.Limit = pick(m, 0, 0, 1, 7, 100)
 	return o
@@ -155,16 +211,33 @@ func (m *findModel) compare(what string, in finder, queries int) (total int) {
 	m.t.Helper()
 	nodes := scan(m.t, in, "/")
 	for range queries {
-		names := m.Perm(len(modelNames))
-		text := "{" + m.list(2, func(i int) string { return fmt.Sprintf("%q:%s", modelNames[names[i]], m.condition(1)) }) + "}"
+		text := m.filter(2)
 		filter, top, o := decodeJSON[map[string]any](m.t, text), pick(m, "/", "/", path.Dir(pick(m, nodes...).path), pick(m, nodes...).path), m.options(nodes)
-		want := expectedMatches(nodes, top, filter, &o)
+		if _, isBatch := in.(*stardust.Batch); isBatch { // a scan cannot tell which nodes the batch has edited
+			o.Since = 0
+		}
+		meant := filter
+		if m.IntN(6) == 0 {
+			typed := pick(m, typedConditions...)
+			o.Where, o.FrontEnd.Zone = typed[:1], time.UTC
+			meant = decodeJSON[map[string]any](m.t, `{"$and":[`+text+","+typed[1]+"]}")
+		}
+		want := expectedMatches(nodes, top, meant, &o)
+		name := pick(m, modelNames...)
+		count, errCount := in.Count(top, filter, &o)
+		facets, err := in.Facets(name, top, filter, &o)
+		ok(m.t, errCount, err)
+		wantFacets := expectedFacets(want, name)
+		if count != int64(len(want)) || !slices.Equal(facets, wantFacets[:min(len(wantFacets), cmp.Or(o.Limit, stardust.MaxFacets))]) {
+			m.t.Fatalf("seed %d: %s: %s %s %+v: %d matches, with %s %v; a scan has %d, with %v", m.seed, what, top, text, o, count, name, facets, len(want), wantFacets)
+		}
 		if o.Limit > 0 { // three pages are enough
 			want = want[:min(len(want), 3*o.Limit)]
 		}
 		got := m.pages(in, top, filter, o, 3)
 		for i := range max(len(got), len(want)) {
-			if i == len(got) || i == len(want) || got[i].path != want[i].path || got[i].record != want[i].record || !sameValue(got[i].attributes, want[i].attributes) {
+			if i == len(got) || i == len(want) || got[i].path != want[i].path || got[i].record != want[i].record ||
+				!got[i].modified.Equal(want[i].modified) || !sameValue(got[i].attributes, want[i].attributes) {
 				m.t.Fatalf("seed %d: %s: %s %s %+v: match %d of %d is %v; a scan has %d, and %v",
 					m.seed, what, top, text, o, i, len(got), got[i:min(i+1, len(got))], len(want), want[i:min(i+1, len(want))])
 			}
@@ -178,7 +251,7 @@ func (m *findModel) pages(in finder, top string, filter map[string]any, o stardu
 	for page := 1; page <= most; page++ {
 		for match, err := range in.Find(top, filter, &o) {
 			ok(m.t, err)
-			found = append(found, scanned{match.Path, match.Record, writtenAttributes(m.t, match.Attributes)})
+			found = append(found, scanned{match.Path, match.Record, writtenAttributes(m.t, match.Attributes), match.Modified})
 			o.After = match.Cursor()
 		}
 		if o.Limit == 0 || len(found) < page*o.Limit {
@@ -196,7 +269,7 @@ func (m *findModel) compareEverywhere(what string, db *stardust.DB) (total int) 
 		ok(m.t, err)
 		revisions = append(revisions, transaction.ID)
 	}
-	past, err := db.KeptFrom(pick(m, revisions...))
+	past, err := db.KeptFrom(pick(m, pick(m, revisions...), revisions[max(len(revisions)-2, 0)]))
 	ok(m.t, err)
 	total += m.compare(fmt.Sprint(what, ", at ", past.Revision()), past.Tree(), 6)
 	b := db.Tree().NewBatch(nil)
@@ -208,56 +281,107 @@ func (m *findModel) compareEverywhere(what string, db *stardust.DB) (total int) 
 	return total
 }
 
-// dropAttributeIndex makes a closed file like one of release 0.8, and reports whether it had the index.
-func dropAttributeIndex(t *testing.T, file string) (had bool) {
-	t.Helper()
-	c, err := container.Open(file, container.Options{})
-	ok(t, err)
-	conn, err := sqlite3.Open(c.DSN())
-	ok(t, err)
-	had = conn.Exec(`DROP INDEX attribute_value; DROP INDEX attribute_long_value`) == nil
-	ok(t, conn.Close(), c.Close())
-	return had
-}
-
 // diverge commits to the file and to a clone of it, and replays the file's commits after the clone's.
 func (m *findModel) diverge(db *stardust.DB, file string) {
 	other := fmt.Sprint(file, m.Uint32())
 	ok(m.t, errorOf(bucketdb.CloneFile(m.t.Context(), db, other, nil)))
-	clone, _ := openAt(m.t, other, nil)
+	clone := m.open(other)
 	m.compareEverywhere("in a clone", clone)
 	m.commit(clone.Tree(), 10)
 	m.commit(db.Tree(), 10)
 	ok(m.t, db.Close(), errorOf(bucketdb.ReplayFile(m.t.Context(), file, clone, nil)), clone.Close())
 }
 
+// TestChildEditsUntilItDies dies at a change of the disk that its seed chooses.
+func TestChildEditsUntilItDies(t *testing.T) {
+	args := kit.ChildArgs(t)
+	seed, err := strconv.ParseUint(args[1], 10, 64)
+	ok(t, err)
+	m, options := newFindModel(t, seed), new(stardust.Options)
+	var changesLeft atomic.Int64
+	changesLeft.Store(1 + m.Int64N(80))
+	access.SetHook(options, func(_ container.Op, do func() error) error {
+		if changesLeft.Add(-1) == 0 {
+			os.Exit(diedAsPlanned)
+		}
+		return do()
+	})
+	_, tree := openAt(t, args[0], options)
+	for {
+		m.commit(tree, 5)
+	}
+}
+
+const diedAsPlanned = 9
+
+// modelSteps is the number of steps that upset knows.
+const modelSteps = 10
+
+// upset does something to a database that no query may notice, and returns the database to go on with.
+func (m *findModel) upset(step int, db *stardust.DB, file string) *stardust.DB {
+	t := m.t
+	reopenAfter := func(statements string) {
+		ok(t, db.Close())
+		runSQL(t, file, statements)
+		db = m.open(file)
+	}
+	forgetOrErase := func(erases bool) {
+		if erases {
+			ok(t, errorOf(db.Erase(t.Context(), pick(m, scan(t, db.Tree(), "/")...).path, nil)))
+		} else {
+			ok(t, errorOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 2})))
+		}
+	}
+	switch step {
+	case 0, 1:
+		forgetOrErase(step == 1)
+	case 2:
+		ok(t, errorOf(db.Compact(t.Context(), nil)))
+	case 3:
+		m.diverge(db, file)
+		db = m.open(file)
+	case 4:
+		reopenAfter(dropAttributeIndex)
+	case 5:
+		reopenAfter(pick(m, dropElementIndex, forgetAsOlder))
+	case 6:
+		reopenAfter(dropAttributeIndex + dropElementIndex)
+	case 7, 8:
+		reopenAfter(saveElementIndex)
+		for range 3 {
+			m.commit(db.Tree(), pick(m, 2, 3, 30))
+		}
+		reopenAfter(restoreElementIndex)
+		if step == 8 {
+			forgetOrErase(m.IntN(2) == 0)
+		}
+	case 9:
+		ok(t, db.Close())
+		runSQL(t, file, pick(m, "", dropElementIndex, dropAttributeIndex+dropElementIndex))
+		child := kit.Child(t, "TestChildEditsUntilItDies", file, fmt.Sprint(m.Uint32()))
+		output, _ := child.CombinedOutput()
+		if child.ProcessState.ExitCode() != diedAsPlanned {
+			t.Fatalf("seed %d: the child says %s", m.seed, output)
+		}
+		db = m.open(file)
+	}
+	return db
+}
+
 func TestQueriesFindWhatAScanFinds(t *testing.T) {
 	t.Parallel()
 	kit.EachSeed(t, need.Seeds(t, 2, 300), func(t *testing.T, seed uint64) {
-		m, file := &findModel{rand.New(rand.NewPCG(seed, 0)), t, seed}, newPath(t)
-		db, _ := openAt(t, file, nil)
+		m, file := newFindModel(t, seed), newPath(t)
+		db := m.open(file)
 		m.commit(db.Tree(), 700) // more than a lookup takes at once, so that streams run and are replaced
 		total := 0
-		for _, step := range m.Perm(5) {
-			m.commit(db.Tree(), 40)
-			switch step {
-			case 0:
-				ok(t, errorOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 2})))
-			case 1:
-				ok(t, errorOf(db.Compact(t.Context(), nil)))
-			case 2:
-				m.diverge(db, file)
-				db, _ = openAt(t, file, nil)
-			case 3:
-				ok(t, db.Close())
-				if !dropAttributeIndex(t, file) {
-					t.Fatalf("seed %d: the file has no index", seed)
-				}
-				db, _ = openAt(t, file, nil)
-			}
+		for _, step := range m.Perm(modelSteps) {
+			m.commit(db.Tree(), pick(m, 4, 40))
+			wantIndexes(t, db, "both")
+			db = m.upset(step, db, file)
 			total += m.compareEverywhere(fmt.Sprint("after step ", step), db)
+			wantSound(t, db)
 		}
-		wantSound(t, db)
 		if total < 500 {
 			t.Fatalf("seed %d: the queries had only %d matches", seed, total)
 		}
@@ -266,57 +390,14 @@ func TestQueriesFindWhatAScanFinds(t *testing.T) {
 
 func TestPlantedQueryBugsAreCaught(t *testing.T) {
 	need.Long(t)
-	const index, edits = "../../internal/storage/catalog/attribute_index.go", "../../internal/db/commit/search.go"
+	const index, edits = "../../internal/storage/catalog/attribute_index.go", "../../internal/db/query/tree.go"
 	for name, bug := range map[string]plant.Bug{
 		"a cursor skips ties":      {File: index, Right: "from != nil && keys.Contains(from.Key)", Wrong: "false"},
 		"the past lacks old rows":  {File: index, Right: "endSQL + ` > ?2`", Wrong: "endSQL + ` > ?2 + 1000`"},
 		"long values are unlisted": {File: index, Right: "selectRow+longRows+heldThen", Wrong: "selectRow+longRows+heldThen+` AND 0`"},
-		"an edit keeps its entry":  {File: edits, Right: "o.IsEdited(v.Entity) || fn(v)", Wrong: "fn(v)"},
+		"an edit keeps its entry":  {File: edits, Right: "t.isEdited(v.Entity) || fn(v)", Wrong: "fn(v)"},
 		"a later edit is unlisted": {File: "../../internal/db/commit/overlay.go", Right: "o.values.add(e)", Wrong: ""},
 	} {
 		t.Run(name, func(t *testing.T) { bug.Check(t, "TestQueriesFindWhatAScanFinds") })
-	}
-}
-
-// Release 0.8 holds the file here, so its SQLite keeps the index current, and it knows neither queries nor messages.
-func TestQueriesFindWhatRelease08HasWritten(t *testing.T) {
-	need.BeforeRelease(t)
-	need.NotOnWindows(t, need.NoGuests)
-	dir := kit.Release(t, "ca7a788a")
-	command := func(words ...string) *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), words[0], words[1:]...)
-		cmd.Dir = dir
-		return cmd
-	}
-	kit.Run(t, command("go", "build", "-o", "release", "./cmd/stardust"))
-	m, file := &findModel{rand.New(rand.NewPCG(8, 0)), t, 8}, newPath(t)
-	db, _ := openAt(t, file, nil)
-	m.commit(db.Tree(), 700)
-	ok(t, db.Close())
-
-	holder := command("./release", "serve", file, "--listen", "127.0.0.1:0")
-	ok(t, holder.Start())
-	kit.Eventually(t, "it serves", func() bool { return container.AcceptsGuests(file, container.RankShared) })
-	db, tree := openAt(t, file, &stardust.Options{Shared: true, LockTimeout: time.Minute})
-	for range 5 {
-		m.commit(tree, 60)
-		m.compareEverywhere("beside 0.8", db)
-	}
-	checkThatAQueryConflicts(t, tree, tree)
-	checkThatAMessageIsLogged(t, db)
-	ok(t, db.Close(), holder.Process.Kill())
-	_ = holder.Wait()
-
-	patch, err := json.Marshal(map[string]any{"a": -1.5, "b": []int{1}})
-	ok(t, err)
-	for _, line := range [][]string{{"patch", file, "/d", string(patch)}, {"forget", file, "--keep-last", "2"}, {"compact", file}, {"check", file}} {
-		kit.Run(t, command(append([]string{"./release"}, line...)...))
-	}
-	db, _ = openAt(t, file, nil)
-	m.compareEverywhere("after 0.8", db)
-	wantSound(t, db)
-	ok(t, db.Close())
-	if !dropAttributeIndex(t, file) {
-		t.Error("0.8 has dropped the index")
 	}
 }

@@ -3,6 +3,7 @@ package programs
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"iter"
 	"maps"
 	"math/big"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust"
 )
@@ -22,11 +24,15 @@ type scanned struct {
 	path       string
 	record     stardust.Record
 	attributes map[string]any
+	modified   time.Time
 }
 
 // finder is a Tree or a Batch.
 type finder interface {
 	Find(path string, filter stardust.Filter, options *stardust.FindOptions) iter.Seq2[stardust.Match, error]
+	Count(path string, filter stardust.Filter, options *stardust.FindOptions) (int64, error)
+	Facets(attribute, path string, filter stardust.Filter, options *stardust.FindOptions) ([]stardust.Facet, error)
+	Stat(path string) (stardust.FileInfo, error)
 	List(path string) iter.Seq2[stardust.Record, error]
 }
 
@@ -62,7 +68,9 @@ func scan(t *testing.T, in finder, directory string) (nodes []scanned) {
 			document, err = view.Attributes(at)
 		}
 		ok(t, err)
-		nodes = append(nodes, scanned{at, record, writtenAttributes(t, document)})
+		info, err := in.Stat(at)
+		ok(t, err)
+		nodes = append(nodes, scanned{at, record, writtenAttributes(t, document), info.ModTime()})
 		if record.Kind == stardust.KindDirectory {
 			nodes = append(nodes, scan(t, in, at)...)
 		}
@@ -112,7 +120,11 @@ func membersHold(filter map[string]any, value any) bool {
 		if !exists {
 			member = missing{}
 		}
-		if !conditionHolds(wanted, member) {
+		branches, _ := wanted.([]any)
+		someBranchIs := func(result bool) bool {
+			return slices.ContainsFunc(branches, func(branch any) bool { return membersHold(branch.(map[string]any), value) == result })
+		}
+		if name == "$or" && !someBranchIs(true) || name == "$and" && someBranchIs(false) || name[0] != '$' && !conditionHolds(wanted, member) {
 			return false
 		}
 	}
@@ -122,7 +134,7 @@ func membersHold(filter map[string]any, value any) bool {
 func conditionHolds(wanted, value any) bool {
 	operators, _ := wanted.(map[string]any)
 	for name, operand := range operators {
-		if !strings.HasPrefix(name, "$") {
+		if !strings.HasPrefix(name, "$") || name == "$or" {
 			return equalityHolds(wanted, value)
 		}
 		if !operatorHolds(name, operand, value) {
@@ -136,6 +148,12 @@ func operatorHolds(name string, operand, value any) bool {
 	switch name {
 	case "$exists":
 		return operand == (value != missing{})
+	case "$ne":
+		return !equalityHolds(operand, value)
+	case "$nin":
+		return !operatorHolds("$in", operand, value)
+	case "$all":
+		return len(operand.([]any)) > 0 && !slices.ContainsFunc(operand.([]any), func(wanted any) bool { return !equalityHolds(wanted, value) })
 	case "$in":
 		return slices.ContainsFunc(operand.([]any), func(wanted any) bool { return equalityHolds(wanted, value) })
 	}
@@ -154,7 +172,7 @@ func equalityHolds(wanted, value any) bool {
 		items, _ := one.([]any)
 		switch {
 		case !isFilter:
-			return sameValue(wanted, one)
+			return sameValue(wanted, one) || wanted == nil && one == missing{}
 		case len(members) == 0:
 			return isObject
 		}
@@ -185,14 +203,15 @@ const unsortable = 4
 func expectedMatches(all []scanned, top string, filter map[string]any, o *stardust.FindOptions) []scanned {
 	matches := slices.DeleteFunc(slices.Clone(all), func(n scanned) bool {
 		isFile := n.record.Kind == stardust.KindFile
-		hasName, _ := path.Match(cmp.Or(o.Name, "*"), n.record.Name)
+		hasName, _ := path.Match(cmp.Or(o.Name, strings.ToLower(o.IName), "*"), n.record.Name)
 		return top != "/" && n.path != top && !strings.HasPrefix(n.path, top+"/") || !hasName ||
+			o.Since > 0 && n.record.Revision <= o.Since || o.MaxSize != nil && (!isFile || n.record.Size > *o.MaxSize) ||
 			o.Kind != "" && o.Kind != string(n.record.Kind) || o.MinSize != nil && (!isFile || n.record.Size < *o.MinSize) ||
 			o.Digest != "" && (!isFile || !strings.HasPrefix(n.record.Digest.String(), o.Digest)) || !membersHold(filter, n.attributes)
 	})
 	name, isDescending := strings.CutPrefix(o.OrderBy, "-")
 	slices.SortStableFunc(matches, func(a, b scanned) int {
-		x, y := a.attributes[name], b.attributes[name]
+		x, y := a.sortValue(name), b.sortValue(name)
 		if sortRank(x) == unsortable || sortRank(y) == unsortable {
 			return cmp.Compare(sortRank(x), sortRank(y))
 		}
@@ -208,3 +227,45 @@ func expectedMatches(all []scanned, top string, filter map[string]any, o *stardu
 
 // creation orders nodes by when they were created. A batch shows the entities of its new nodes negated.
 func creation(r stardust.Record) int64 { return max(r.Entity, -r.Entity) }
+
+func (n *scanned) sortValue(orderBy string) any {
+	switch {
+	case orderBy == "$name":
+		return n.record.Name
+	case orderBy == "$size" && n.record.Kind == stardust.KindFile:
+		return json.Number(fmt.Sprint(n.record.Size))
+	case orderBy == "$modified":
+		return json.Number(fmt.Sprint(n.modified.UnixNano()))
+	}
+	return n.attributes[orderBy]
+}
+
+// expectedFacets counts the values of an attribute. The oldest node decides how a number is spelled.
+func expectedFacets(matches []scanned, name string) (facets []stardust.Facet) {
+	places := make(map[any]int)
+	for _, n := range slices.SortedFunc(slices.Values(matches), func(a, b scanned) int { return cmp.Compare(creation(a.record), creation(b.record)) }) {
+		elements, _ := n.attributes[name].([]any)
+		counted := make(map[int]bool)
+		for _, value := range append([]any{n.attributes[name]}, elements...) {
+			if sortRank(value) == unsortable {
+				continue
+			}
+			i, isKnown := places[value]
+			if !isKnown {
+				i = slices.IndexFunc(facets, func(f stardust.Facet) bool { return sameValue(f.Value, value) })
+			}
+			if i < 0 {
+				i, facets = len(facets), append(facets, stardust.Facet{Value: value})
+			}
+			if !counted[i] {
+				facets[i].Count++
+			}
+			places[value], counted[i] = i, true
+		}
+	}
+	slices.SortFunc(facets, func(a, b stardust.Facet) int {
+		byValue, _ := compareScalars(a.Value, b.Value)
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(sortRank(a.Value), sortRank(b.Value)), byValue)
+	})
+	return facets
+}

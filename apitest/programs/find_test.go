@@ -1,11 +1,9 @@
 package programs
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -101,8 +99,11 @@ func TestABadQueryIsRefusedWithItsCause(t *testing.T) {
 		options o
 		says    string
 	}{
-		{f{"year": f{"$ne": 1}}, o{}, `"year": the operator "$ne" is unknown`},
-		{f{"$or": []f{}}, o{}, `"$or" is unknown`},
+		{f{"year": f{"$not": 1}}, o{}, `"year": the operator "$not" is unknown`},
+		{f{"$or": []f{}}, o{}, "at least one filter"},
+		{f{"$and": []int{1}}, o{}, "want an object"},
+		{f{"$or": []f{{"a": 1}, {"stardust/object/name": "a"}}}, o{}, "the options for name"},
+		{f{"year": f{"$all": 1}}, o{}, "takes an array"},
 		{f{"$gt": 1}, o{}, "must stand under a name"},
 		{f{"year": f{"$gt": 1, "month": 2}}, o{}, "only beside other operators"},
 		{f{"year": f{"$gt": nil}}, o{}, "takes a number or text"},
@@ -112,7 +113,7 @@ func TestABadQueryIsRefusedWithItsCause(t *testing.T) {
 		{f{"year": make(chan int)}, o{}, "unsupported type"},
 		{f{"stardust/object/name": "a"}, o{}, "the options for name"},
 		{nil, o{Where: []string{"year"}}, "as in year>=2020"},
-		{nil, o{Where: []string{"year!=1"}}, "!= is no comparison"},
+		{nil, o{Where: []string{"year<>1"}}, "<> is no comparison"},
 		{nil, o{Where: []string{"year==1"}}, "== is no comparison"},
 		{nil, o{OrderBy: "-"}, "order"},
 		{nil, o{Kind: "folder"}, `"folder"`},
@@ -132,6 +133,11 @@ func TestABadQueryIsRefusedWithItsCause(t *testing.T) {
 		_, err := findAll(in, "/absent", nil, nil)
 		if !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("a missing path: %v", err)
+		}
+		for _, err := range []error{errorOf(in.Facets("", "/", nil, nil)), errorOf(in.Facets("year", "/", nil, &o{Limit: stardust.MaxFacets + 1}))} {
+			if !errors.Is(err, stardust.StatusInvalidArgument) {
+				t.Errorf("bad facets: %v", err)
+			}
 		}
 		wantFound(t, in, f{"year": 1}, nil, "/a")
 	}
@@ -287,42 +293,10 @@ func TestMoreThanASortHoldsIsSortedInPasses(t *testing.T) {
 	for _, filter := range []stardust.Filter{nil, {"kind": "a"}} {
 		wantFound(t, tree, filter, &stardust.FindOptions{OrderBy: "text", Kind: "file", OmitAttributes: true}, strings.Join(want, " "))
 	}
-}
-
-func TestAnOlderFileGetsTheIndexByAWriteAndNotByAQuery(t *testing.T) {
-	t.Parallel()
-	file := newPath(t)
-	db, tree := openAt(t, file, nil)
-	putAll(t, tree, "/a", "n 1")
-	ok(t, db.Close())
-	dropAttributeIndex(t, file)
-	for _, step := range []string{"read-only", "query", "write"} {
-		db, tree = openAt(t, file, &stardust.Options{ReadOnly: step == "read-only"})
-		wantFound(t, tree, stardust.Filter{"n": 1}, nil, "/a")
-		if step == "write" {
-			putAll(t, tree, "/b", "n 1")
-			wantFound(t, tree, stardust.Filter{"n": 1}, nil, "/a /b")
-			wantSound(t, db)
-		}
-		ok(t, db.Close())
-		if dropAttributeIndex(t, file) != (step == "write") {
-			t.Errorf("after a %s, the index is wrong to be there or to be missing", step)
-		}
-	}
-}
-
-func TestAnEraseLeavesNoValueInTheIndex(t *testing.T) {
-	t.Parallel()
-	file := newPath(t)
-	db, tree := openAt(t, file, nil)
-	putAll(t, tree, manyFiles(2000, func(i int) string { return fmt.Sprint("diagnosis secret", i) })...)
-	putAll(t, tree, "/files/00001", "diagnosis secret-too", "/other", "diagnosis public")
-	ok(t, errorOf(db.Erase(t.Context(), "/files", nil)))
-	wantFound(t, tree, stardust.Filter{"diagnosis": stardust.Filter{"$gt": ""}}, nil, "/other")
-	ok(t, db.Close())
-	stored, err := os.ReadFile(file)
-	ok(t, err)
-	if bytes.Contains(stored, []byte("secret")) || !bytes.Contains(stored, []byte("dpublic")) {
-		t.Error("the file has an erased value, or lacks the index's key of another")
+	text := func(i int) string { return fmt.Sprintf("%s%04d", strings.Repeat("x", 9000), i) }
+	putAll(t, tree, "/again", fmt.Sprintf("text %q", text(count-1)))
+	facets, err := tree.Facets("text", "/", nil, nil)
+	if err != nil || len(facets) != stardust.MaxFacets || !slices.Equal(facets[:2], []stardust.Facet{{Value: text(count - 1), Count: 2}, {Value: text(0), Count: 1}}) {
+		t.Errorf("%d facets, or the wrong ones first: %v", len(facets), err)
 	}
 }

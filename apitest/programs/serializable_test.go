@@ -28,8 +28,8 @@ import (
 // slots is the model: the content of the files /0 to /3. An empty one is absent.
 type slots [4]string
 
-// access is one step of a transaction. A read has what it found.
-type access struct {
+// fileAccess is one step of a transaction. A read has what it found.
+type fileAccess struct {
 	Verb    string // read, list, write or delete
 	Slot    int
 	Content string
@@ -38,7 +38,7 @@ type access struct {
 
 // attempt is a transaction as its caller knows it.
 type attempt struct {
-	Steps   []access
+	Steps   []fileAccess
 	Unknown bool // its process was killed in the commit
 }
 
@@ -52,7 +52,7 @@ func (s slots) names() (names string) {
 }
 
 // after returns the state after a transaction, and whether that has read what it would have read here.
-func (s slots) after(steps []access) (slots, bool) {
+func (s slots) after(steps []fileAccess) (slots, bool) {
 	for _, step := range steps {
 		switch {
 		case step.Verb == "read" && s[step.Slot] != step.Content, step.Verb == "list" && s.names() != step.Names:
@@ -80,7 +80,7 @@ func serial() porcupine.Model {
 }
 
 // perform makes a step in a batch, and notes what it has read.
-func (step *access) perform(b *stardust.Batch) error {
+func (step *fileAccess) perform(b *stardust.Batch) error {
 	path := fmt.Sprint("/", step.Slot)
 	switch step.Verb {
 	case "write":
@@ -110,11 +110,11 @@ func TestChildTransacts(t *testing.T) {
 		var seed uint64
 		ok(t, errorOf(fmt.Sscan(seeds.Text(), &seed)))
 		r := rand.New(rand.NewPCG(seed, 0))
-		steps := make([]access, 2+r.IntN(3))
+		steps := make([]fileAccess, 2+r.IntN(3))
 		transact := []func(func(*stardust.Batch) error) (stardust.BatchResult, error){tree.Transact, tree.Exclusively}[r.IntN(2)]
 		_, err := transact(func(b *stardust.Batch) error {
 			for i := range steps {
-				steps[i] = access{Verb: []string{"read", "list", "write", "delete"}[r.IntN(4)], Slot: r.IntN(len(slots{}))}
+				steps[i] = fileAccess{Verb: []string{"read", "list", "write", "delete"}[r.IntN(4)], Slot: r.IntN(len(slots{}))}
 				if steps[i].Verb == "write" {
 					steps[i].Content = fmt.Sprint(seed, "-", i)
 				}

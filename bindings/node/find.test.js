@@ -47,7 +47,7 @@ withDatabase("a bad query is refused, and one that is left or aborted is release
   await fill(db, 200);
   await assert.rejects(all(db.find("/", { owner: undefined })), /owner is undefined/);
   await assert.rejects(all(db.find("/", { owner: /u1/ })), /regular expression/);
-  await assert.rejects(all(db.find("/", { n: { $ne: 1 } })), { code: "EINVAL", message: /"\$ne" is unknown/ });
+  await assert.rejects(all(db.find("/", { n: { $not: 1 } })), { code: "EINVAL", message: /"\$not" is unknown/ });
   await assert.rejects(all(db.find("/", {}, { order_by: "n" })), /order_by/);
   await assert.rejects(all(db.find("/absent")), { code: "ENOENT" });
   const controller = new AbortController();

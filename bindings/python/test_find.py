@@ -98,7 +98,7 @@ class Queries(Case):
         self.fill(1)
         with self.db.transaction() as tx:
             for view in self.db, tx:
-                self.assertRaisesRegex(ValueError, r'"\$ne" is unknown', view.find, "/", {"n": {"$ne": 1}})
+                self.assertRaisesRegex(ValueError, r'"\$not" is unknown', view.find, "/", {"n": {"$not": 1}})
                 self.assertRaisesRegex(ValueError, "limit", view.find, limit=0)
                 self.assertRaisesRegex(ValueError, "minSize", view.find, min_size="1")
                 self.assertRaises(ValueError, view.find, "/", {"n": float("nan")})

@@ -318,7 +318,8 @@ stardust_result stardust_db_plugin_stream_open(stardust_db db, const char *plugi
 
 /* Returns a document of what the database is and holds: path, format, identity,
  * fileSize, lastRevision, files, directories, payloads, payloadBytes, chunks,
- * chunkBytes, storedBytes, compression, and fastCommits if that is on. */
+ * chunkBytes, storedBytes, compression, and fastCommits if that is on. Since version 1009,
+ * attributeIndex and elementIndex say whether the file has those indexes for queries. */
 stardust_result stardust_db_info(stardust_db db);
 
 /*

@@ -81,6 +81,7 @@ func runFind(ctx context.Context, e *env, s *open.Session, path string, c *findC
 	}
 	l.tree = s.Tree
 	c.options.OmitAttributes = !l.json || len(c.options.Where) == 0
+	c.options.FrontEnd.OmitModified = true
 	damaged := int64(0)
 	for match, err := range s.Tree.WithContext(ctx).Find(path, nil, &c.options) {
 		if errors.Is(err, stardust.StatusEvaluationFailed) {

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -122,7 +124,7 @@ func (r *retentionInfo) print(e *env) {
 }
 
 func printInfo(e *env, info *stardust.Info, size *sizes) {
-	ofFiles := []string{"format", "identity", "file size", "stored", "compression"} // a bucket has no Format
+	ofFiles := []string{"format", "identity", "file size", "stored", "compression", "indexes"} // a bucket has no Format
 	for _, line := range []struct{ label, value string }{
 		{"path", e.Name(info.Path)},
 		{"format", fmt.Sprint(info.Format)},
@@ -136,6 +138,7 @@ func printInfo(e *env, info *stardust.Info, size *sizes) {
 		{"stored", withByteUnit(size.format(e, info.StoredBytes))},
 		{"compression", string(info.Compression)},
 		{"encrypted", yesOrNo(info.Encrypted)},
+		{"indexes", describeIndexes(info)},
 	} {
 		if info.Format == 0 && slices.Contains(ofFiles, line.label) {
 			continue
@@ -148,6 +151,17 @@ func printInfo(e *env, info *stardust.Info, size *sizes) {
 	if info.MissingChunks > 0 {
 		e.Println(fmt.Sprintf("%-14s %s (%s)", "in bucket only", ui.Plural(info.MissingChunks, "chunk", "chunks"), withByteUnit(size.format(e, info.MissingBytes))))
 	}
+}
+
+func describeIndexes(info *stardust.Info) string {
+	var names []string
+	if info.AttributeIndex {
+		names = append(names, "attributes")
+	}
+	if info.ElementIndex {
+		names = append(names, "elements")
+	}
+	return cmp.Or(strings.Join(names, ", "), "none")
 }
 
 func yesOrNo(yes bool) string {

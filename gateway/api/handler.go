@@ -196,6 +196,9 @@ type Info struct {
 	ChunkBytes   int64  `json:"chunkBytes,omitempty" doc:"Shared chunks count once."`
 	StoredBytes  int64  `json:"storedBytes,omitempty" doc:"The space that the chunks take in the file, after compression."`
 	FileSize     int64  `json:"fileSize,omitempty" doc:"The size of the database file in bytes."`
+
+	AttributeIndex bool `json:"attributeIndex" required:"false" doc:"The file has the index of plain values. A bounded client is always told false."`
+	ElementIndex   bool `json:"elementIndex" required:"false" doc:"The file has the index of elements and members. A bounded client is always told false."`
 }
 
 type infoOutput struct{ Body Info }
@@ -232,5 +235,6 @@ func (h *Handler) info(ctx context.Context) (Info, error) {
 	out.Payloads, out.PayloadBytes = info.Payloads, info.PayloadBytes
 	out.Chunks, out.ChunkBytes, out.StoredBytes = info.Chunks, info.ChunkBytes, info.StoredBytes
 	out.FileSize = info.FileSize
+	out.AttributeIndex, out.ElementIndex = info.AttributeIndex, info.ElementIndex
 	return out, nil
 }

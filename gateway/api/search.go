@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"path"
 	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
-	"golang.org/x/text/unicode/norm"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
@@ -77,17 +75,17 @@ type findings struct {
 // searchRequest is the checked query string of a search.
 type searchRequest struct {
 	options  stardust.FindOptions
-	namePart string // in the form of searchable; empty for any name
 	limit    int
 	revision int64 // zero for the present
 }
 
 func (h *Handler) parseSearch(r *http.Request) (*searchRequest, error) {
 	values := r.URL.Query()
-	s := &searchRequest{namePart: searchable(values.Get("name"))}
+	s := new(searchRequest)
 	s.options = stardust.FindOptions{Where: values["where"], OrderBy: values.Get("orderBy"), After: values.Get("after")}
 	s.options.OmitAttributes = len(s.options.Where) == 0 && s.options.OrderBy == ""
-	if s.namePart == "" && s.options.OmitAttributes {
+	s.options.FrontEnd.NamePart, s.options.FrontEnd.OmitTop = values.Get("name"), true
+	if s.options.FrontEnd.NamePart == "" && s.options.OmitAttributes {
 		return nil, badRequest("name: give a part of the name to look for, or a condition in where")
 	}
 	if !s.options.OmitAttributes && isLink(r.Context()) {
@@ -136,17 +134,15 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 		if err != nil {
 			return nil, err
 		}
-		if match.Path != top && matches(searchable(match.Record.Name), s.namePart) {
-			if len(result.Found) == s.limit || attributeBytes > maxFoundAttributeBytes {
-				return result, nil
-			}
-			one, err := h.newFound(view, grant.From(r.Context()), top, &match)
-			if err != nil {
-				return nil, err
-			}
-			result.Found = append(result.Found, one)
-			attributeBytes += one.Attributes.size()
+		if len(result.Found) == s.limit || attributeBytes > maxFoundAttributeBytes {
+			return result, nil
 		}
+		one, err := h.newFound(view, grant.From(r.Context()), top, &match)
+		if err != nil {
+			return nil, err
+		}
+		result.Found = append(result.Found, one)
+		attributeBytes += one.Attributes.size()
 		result.Next = match.Cursor()
 	}
 	result.Complete, result.Next = true, ""
@@ -167,15 +163,3 @@ func (h *Handler) newFound(view stardust.Tree, g *grant.Grant, top string, match
 func isTimeUp(request, bounded context.Context) bool {
 	return errors.Is(bounded.Err(), context.DeadlineExceeded) && request.Err() == nil
 }
-
-// matches reports whether a name contains a text, or fits it as a pattern.
-func matches(name, text string) bool {
-	fits := false
-	if strings.ContainsAny(text, "*?") {
-		fits, _ = path.Match(text, name) // a malformed pattern is only text
-	}
-	return fits || strings.Contains(name, text)
-}
-
-// searchable returns a name in one case, and with accents in one form: macOS writes them apart.
-func searchable(name string) string { return norm.NFC.String(strings.ToLower(name)) }

@@ -107,8 +107,10 @@ func TestASearchShowsAnAccountOnlyWhatItMayRead(t *testing.T) {
 		{confined, "orderBy", "owner", 200, `"path":"/mine"`},
 		{confined, "where", "program/state=h", 403, "may not read"},
 		{confined, "where", `{"program/state": {"$exists": true}}`, 403, "may not read"},
+		{confined, "where", `{"$or": [{"owner": "x"}, {"program/state": "h"}]}`, 403, "may not read"},
+		{confined, "where", "owner=x or program/state=h", 403, "may not read"},
 		{confined, "orderBy", "-program/state", 403, "may not read"},
-		{confined, "where", `{"owner": {"$ne": 1}}`, 400, "$ne"},
+		{confined, "where", `{"owner": {"$not": 1}}`, 400, "$not"},
 		{confined, "after", early.Next, 404, "does not exist"}, // the directory of that revision was somebody else's
 		{confined, "after", "nonsense", 400, "cursor"},
 		{link, "where", "owner=ada", 403, "a link shows no attributes"},

@@ -1215,6 +1215,8 @@ export interface components {
              * @description The only revision that is shown.
              */
             at?: number;
+            /** @description The file has the index of plain values. A bounded client is always told false. */
+            attributeIndex?: boolean;
             /** @description Paths begin at a directory of the tree, or show one revision of it; calls by entity and digest are refused. */
             bounded: boolean;
             /**
@@ -1226,6 +1228,8 @@ export interface components {
             chunks?: number;
             /** Format: int64 */
             directories?: number;
+            /** @description The file has the index of elements and members. A bounded client is always told false. */
+            elementIndex?: boolean;
             /**
              * Format: int64
              * @description The size of the database file in bytes.

@@ -164,7 +164,7 @@ func (s *Staging) CheckPurges(v *catalog.View, edits []Edit) error {
 }
 
 // Tree returns the staged tree. It is valid only as long as the view passed to the last Read or Stage.
-func (s *Staging) Tree() query.Tree { return s.overlay }
+func (s *Staging) Tree() query.Edited { return s.overlay }
 
 // IsNew reports whether the staged edits created the entity. The commit may give that node a different entity.
 func (s *Staging) IsNew(entity int64) bool { return entity >= s.overlay.firstNew }

@@ -1,15 +1,15 @@
 package commit
 
 import (
+	"iter"
+
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
-	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
 
-// A query in a batch reads the overlay, which therefore implements query.Tree. The attribute index knows nothing of
-// the batch's edits. So the overlay hides the index's entries for edited nodes, and lists their values as unkeyed.
+// A query in a batch reads the overlay, which therefore implements query.Edited.
 
 // editedValues finds the edited nodes by an attribute's name and by the key of its value. It keeps a batch that
 // alternates queries and edits from taking quadratic time. Methods that change a nil editedValues do nothing.
@@ -72,38 +72,26 @@ func (o *overlay) editedWithKeys(name string, keys valuekey.Set) (sets []map[*ed
 // IsEdited reports whether the batch has created, changed or removed a node.
 func (o *overlay) IsEdited(entity int64) bool { return o.nodes[entity] != nil }
 
-// CountValues implements query.Tree.
-func (o *overlay) CountValues(name string, keys valuekey.Set, most int) (int, error) {
-	count, err := o.tables.CountValues(name, keys, most)
-	for _, set := range o.editedWithKeys(name, keys) {
-		count += len(set)
-	}
-	return count, err
-}
-
-// KeyedValues implements query.Tree.
-func (o *overlay) KeyedValues(name string, keys valuekey.Range, from *catalog.KeyedValue, descending bool, fn func(catalog.KeyedValue) bool) error {
-	return o.tables.KeyedValues(name, keys, from, descending, func(v catalog.KeyedValue) bool { return o.IsEdited(v.Entity) || fn(v) })
-}
-
-// UnkeyedValues implements query.Tree.
-func (o *overlay) UnkeyedValues(name string, keys valuekey.Set, fn func(entity int64, value []byte) bool) error {
-	for _, set := range o.editedWithKeys(name, keys) {
-		for e := range set {
-			if !fn(e.now.Entity, e.attributes[name]) {
-				return nil
+// EditedNodes implements query.Edited.
+func (o *overlay) EditedNodes() iter.Seq[*catalog.Node] {
+	return func(yield func(*catalog.Node) bool) {
+		for _, e := range o.order {
+			if !e.removed && !yield(&e.now) {
+				return
 			}
 		}
 	}
-	return o.tables.UnkeyedValues(name, keys, func(entity int64, value []byte) bool { return o.IsEdited(entity) || fn(entity, value) })
 }
 
-// FilesWithDigest implements query.Tree.
-func (o *overlay) FilesWithDigest(d digest.Digest, fn func(entity int64) bool) error {
-	for _, e := range o.order {
-		if !e.removed && e.now.File && e.now.Digest == d && !fn(e.now.Entity) {
-			return nil
+// EditedValues implements query.Edited.
+func (o *overlay) EditedValues(name string, keys valuekey.Set) iter.Seq2[int64, []byte] {
+	return func(yield func(int64, []byte) bool) {
+		for _, set := range o.editedWithKeys(name, keys) {
+			for e := range set {
+				if !yield(e.now.Entity, e.attributes[name]) {
+					return
+				}
+			}
 		}
 	}
-	return o.tables.FilesWithDigest(d, func(entity int64) bool { return o.IsEdited(entity) || fn(entity) })
 }

@@ -269,6 +269,9 @@ func (q *Queue) apply(group []*request) error {
 // group back from the upstream.
 func (q *Queue) writeOrRecover(group []*request) error {
 	appended, err := q.write(group)
+	if errors.Is(err, catalog.ErrIndexDamaged) && !appended { // the catalog now does without that index
+		appended, err = q.write(group)
+	}
 	if err == nil || !appended {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/heap"
@@ -76,7 +77,7 @@ func (b *backup) write(ctx context.Context, target *File) error {
 	}
 	// So that dropping the retained rows leaves no trace of them.
 	pragmas := append(container.Pragmas(), `PRAGMA secure_delete = ON`)
-	copied, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: pragmas})
+	copied, err := catalog.Open(target.Container.DSN(), catalog.Options{Pragmas: pragmas, Terms: tree.Terms})
 	if err != nil {
 		return err
 	}

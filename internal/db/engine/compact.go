@@ -132,6 +132,9 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	if err = c.engine.Catalog.UpgradeSchema(ctx); err != nil {
 		return err
 	}
+	if !c.isBackground {
+		_ = c.engine.Catalog.RetryIndexes(ctx) // after a failure they stay postponed, which must not stop a compaction
+	}
 	forgotRows, err := c.engine.Catalog.HasForgottenBytes(ctx)
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
@@ -75,6 +76,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		ReadOnly:     o.ReadOnly,
 		Readers:      max(4, 2*runtime.GOMAXPROCS(0)),
 		Pragmas:      container.Pragmas(),
+		Terms:        tree.Terms,
 		BeforeCreate: c.Begin, OnCreate: setCompression(cmp.Or(o.Compression, defaultCompression)),
 		LastDamagedPage: c.LastPageDamage, CheckStillAtPath: c.CheckStillAtPath, CommitStamp: c.CommitStamp, EraseFailedCommit: c.EraseFailedCommit, OnUpgrade: o.Upgraded, ChunkRecords: heapRecords{f.Heap},
 	})
@@ -139,6 +141,7 @@ func (e *Engine) start(ctx context.Context) error {
 	e.Queue = commit.Start(e.Catalog, e.Heap.Sync, e.options.Now, last)
 	e.Queue.WithDiskReserve, e.Queue.CheckFence = e.retryWithDiskReserve, e.checkFence
 	e.Queue.OnLongTurn = e.logLongTurn
+	e.Catalog.BuildIndexes(catalog.IndexOptions{Disk: e.Container, Logger: e.options.Logger.With("path", e.Container.Path()), IsPaused: e.Queue.IsOnHold})
 	e.inheritTurn()
 	return nil
 }
@@ -147,6 +150,7 @@ func (e *Engine) start(ctx context.Context) error {
 func (e *Engine) Close() error {
 	if e.Queue != nil {
 		e.Queue.Close()
+		e.Catalog.EndIndexBuild()
 		e.dropFastCommitCopies()
 	}
 	e.grantedTurns.close()

@@ -2,15 +2,17 @@ package query
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
 
-// filter is a list of conditions on the members of an object, such as a node's attributes. All must hold.
-type filter []condition
+// filter has clauses on the members of an object, such as a node's attributes. All must hold.
+type filter struct {
+	conditions []condition
+	choices    [][]filter // a choice holds if one of its filters does
+}
 
 // condition holds if the named member passes all tests.
 type condition struct {
@@ -29,17 +31,29 @@ type test struct {
 	acceptsMemberless bool
 	acceptsAny        bool // every value passes
 	acceptsMissing    bool // the test passes if there is no value
+	// times, if not nil, decides instead of scalars on the texts that are dates or times.
+	times     *timeRange
+	isNegated bool // the test passes if it otherwise would not
 }
 
 // holds reports whether an object meets all conditions. Any other value counts as an object without members.
-func (f filter) holds(object dust.Value) bool {
-	for i := range f {
-		value, exists := object.Member(f[i].name)
-		if !f[i].holds(value, exists) {
+func (f *filter) holds(object dust.Value) bool {
+	for i := range f.conditions {
+		c := &f.conditions[i]
+		if !c.holds(object.Member(c.name)) {
+			return false
+		}
+	}
+	for _, branches := range f.choices {
+		if !oneHolds(branches, object) {
 			return false
 		}
 	}
 	return true
+}
+
+func oneHolds(filters []filter, object dust.Value) bool {
+	return slices.ContainsFunc(filters, func(f filter) bool { return f.holds(object) })
 }
 
 func (c *condition) holds(value dust.Value, exists bool) bool {
@@ -53,19 +67,27 @@ func (c *condition) holds(value dust.Value, exists bool) bool {
 
 func (t *test) passes(value dust.Value, exists bool) bool {
 	if !exists {
-		return t.acceptsMissing
+		return t.acceptsMissing != t.isNegated
 	}
-	return t.acceptsAny || t.accepts(value) || slices.ContainsFunc(value.Items(), t.accepts)
+	isAccepted := t.acceptsAny || t.accepts(value) || slices.ContainsFunc(value.Items(), t.accepts)
+	return isAccepted != t.isNegated
 }
 
 // accepts reports whether the test accepts a value itself, without regard to an array's elements.
 func (t *test) accepts(value dust.Value) bool {
 	if value.Kind() == dust.Object {
-		return slices.ContainsFunc(t.objects, func(f filter) bool { return f.holds(value) })
+		return oneHolds(t.objects, value)
 	}
 	if value.Kind() == dust.Array {
 		isEmpty := len(value.Items()) == 0
 		return isEmpty && t.acceptsMemberless || slices.ContainsFunc(t.arrays, func(array dust.Value) bool { return equal(array, value) })
+	}
+	if t.times != nil {
+		text, _ := value.Text()
+		isTime, isWithin := t.times.contains(text)
+		if isTime {
+			return isWithin
+		}
 	}
 	return t.acceptsMemberless || t.scalars.Contains(tree.ValueKey(value))
 }
@@ -87,166 +109,113 @@ func equal(a, b dust.Value) bool {
 // needsValue reports whether the condition fails if its member is missing.
 func (c *condition) needsValue() bool { return !c.holds(dust.Value{}, false) }
 
-// keys returns a set that has the key of every value for which the condition holds.
-func (c *condition) keys() valuekey.Set {
+// keys returns a set that has the key of every value for which the condition's result is holds. The set has no other
+// scalar's key, except of texts if a test compares times.
+func (c *condition) keys(holds bool) valuekey.Set {
+	if !holds {
+		var failing []valuekey.Range
+		for i := range c.tests {
+			failing = append(failing, c.tests[i].keys(false)...)
+		}
+		return valuekey.Union(failing...)
+	}
 	keys := valuekey.Set{valuekey.All()}
 	for i := range c.tests {
-		t := &c.tests[i]
-		if t.acceptsAny || t.acceptsMemberless {
-			continue
-		}
-		accepted := append(slices.Clip(t.scalars), valuekey.Arrays())
-		if len(t.objects) > 0 {
-			accepted = append(accepted, valuekey.Objects())
-		}
-		keys = keys.Intersect(accepted...)
+		keys = keys.Intersect(c.tests[i].keys(true)...)
 	}
 	return keys
 }
 
-// with returns the filter with the conditions of other added. Conditions on one name are joined, so that an index
-// can serve them together.
-func (f filter) with(other filter) filter {
-	for _, c := range other {
-		i := slices.IndexFunc(f, func(known condition) bool { return known.name == c.name })
-		if i < 0 {
-			f = append(f, c)
+func (t *test) keys(passes bool) valuekey.Set {
+	isAccepted, acceptsAllScalars := passes != t.isNegated, t.acceptsAny || t.acceptsMemberless
+	switch {
+	case acceptsAllScalars && isAccepted:
+		return valuekey.Set{valuekey.All()}
+	case acceptsAllScalars:
+		return valuekey.Set{valuekey.Arrays(), valuekey.Objects()}
+	case !isAccepted && t.times != nil:
+		return valuekey.Union(append(t.scalars.Complement(), textsWithADigitFirst())...)
+	case !isAccepted:
+		return t.scalars.Complement()
+	case len(t.objects) > 0:
+		return append(t.possibleScalars(), valuekey.Arrays(), valuekey.Objects())
+	}
+	return append(t.possibleScalars(), valuekey.Arrays())
+}
+
+// possibleScalars returns the keys of t.scalars and t.times. The caller may append to them.
+func (t *test) possibleScalars() valuekey.Set {
+	if t.times == nil {
+		return slices.Clip(t.scalars)
+	}
+	return valuekey.Union(append(slices.Clip(t.scalars), t.times.keys())...)
+}
+
+func (t *test) acceptKeys(keys ...valuekey.Range) {
+	t.scalars = valuekey.Union(append(keys, t.scalars...)...)
+}
+
+func (f *filter) isEmpty() bool { return len(f.conditions) == 0 && len(f.choices) == 0 }
+
+// conditionOn returns the filter's condition on a name, outside its choices. Without one, the result has no tests.
+func (f *filter) conditionOn(name string) *condition {
+	for i := range f.conditions {
+		if f.conditions[i].name == name {
+			return &f.conditions[i]
+		}
+	}
+	return &condition{name: name}
+}
+
+// add adds the clauses of other. Conditions on one name are joined, so that an index can serve them together.
+func (f *filter) add(other filter) {
+	if len(f.conditions) == 0 {
+		f.conditions, other.conditions = other.conditions, nil
+	}
+	for _, c := range other.conditions {
+		known := f.conditionOn(c.name)
+		if known.tests == nil {
+			f.conditions = append(f.conditions, c)
 		} else {
-			f[i].tests = append(f[i].tests, c.tests...)
+			known.tests = append(known.tests, c.tests...)
 		}
 	}
-	return f
+	f.choices = append(f.choices, other.choices...)
 }
 
-// parseFilter converts a filter document. It refuses what is no object, and unknown or misused operators.
-func parseFilter(document dust.Value) (filter, error) {
-	if document.Kind() != dust.Object {
-		return nil, invalid("is %v, want an object", document.Kind())
+// anyOf returns the filter that holds if one of the branches does.
+func anyOf(branches []filter) filter {
+	if len(branches) == 1 {
+		return branches[0]
 	}
-	var f filter
-	for _, m := range document.Members() {
-		if isOperator(m) {
-			return nil, misplacedOperator(m.Name)
-		}
-		tests, err := parseTests(m.Value)
-		if err != nil {
-			return nil, tree.Within(tree.Quote(m.Name), err)
-		}
-		f = append(f, condition{m.Name, tests})
-	}
-	return f, nil
+	return filter{choices: [][]filter{branches}}
 }
 
-func isOperator(m dust.Member) bool { return strings.HasPrefix(m.Name, "$") }
-
-// operators lists the known operators, for error messages.
-const operators = "$gt, $gte, $lt, $lte, $in and $exists"
-
-func unknownOperator(name string) error {
-	return invalid("the operator %s is unknown; there are only %s, and a plain value for equality", tree.Quote(name), operators)
+// names returns the distinct names of the members that the filter tests, in any of its choices too.
+func (f *filter) names() []string {
+	names := f.appendNames(nil)
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
-// misplacedOperator returns the error for an operator where a member's name is expected.
-func misplacedOperator(name string) error {
-	if !slices.Contains([]string{"$gt", "$gte", "$lt", "$lte", "$in", "$exists"}, name) {
-		return unknownOperator(name)
+func (f *filter) appendNames(names []string) []string {
+	for i := range f.conditions {
+		names = append(names, f.conditions[i].name)
 	}
-	return invalid(`the operator %s must stand under a name, and only beside other operators, as in {"year": {%q: ...}}`, name, name)
-}
-
-// parseTests converts what a filter gives for one name: an object of operators, or a value to equal.
-func parseTests(value dust.Value) ([]test, error) {
-	members := value.Members()
-	if len(members) == 0 || slices.ContainsFunc(members, func(m dust.Member) bool { return !isOperator(m) }) {
-		t, err := equalsAny(value)
-		return []test{t}, err
-	}
-	tests := make([]test, len(members))
-	for i, m := range members {
-		var err error
-		tests[i], err = parseOperator(m.Name, m.Value)
-		if err != nil {
-			return nil, err
+	for _, branches := range f.choices {
+		for i := range branches {
+			names = branches[i].appendNames(names)
 		}
 	}
-	return tests, nil
+	return names
 }
 
-func parseOperator(name string, operand dust.Value) (test, error) {
-	switch name {
-	case "$gt", "$gte", "$lt", "$lte":
-		return comparison(name, operand)
-	case "$in":
-		if operand.Kind() != dust.Array {
-			return test{}, invalid("$in takes an array, not %v", operand.Kind())
-		}
-		return equalsAny(operand.Items()...)
-	case "$exists":
-		exists, ok := operand.Bool()
-		if !ok {
-			return test{}, invalid("$exists takes true or false, not %v", operand.Kind())
-		}
-		return test{acceptsAny: exists, acceptsMissing: !exists}, nil
-	}
-	return test{}, unknownOperator(name)
-}
-
-// comparison returns the test of the operator $gt, $gte, $lt or $lte. It accepts only values of the bound's type.
-func comparison(operator string, bound dust.Value) (test, error) {
-	key := tree.ValueKey(bound)
-	keys := valuekey.Numbers()
-	if bound.Kind() == dust.String {
-		keys = valuekey.Texts()
-	}
-	if !keys.Contains(key) {
-		return test{}, invalid("%s takes a number or text, not %v", operator, bound.Kind())
-	}
-	switch operator {
-	case "$gt":
-		keys.From = valuekey.Next(key)
-	case "$gte":
-		keys.From = key
-	case "$lt":
-		keys.To = key
-	case "$lte":
-		keys.To = valuekey.Next(key)
-	}
-	return test{scalars: valuekey.Set{keys}}, nil
-}
-
-// equalsAny returns the test that accepts each of the values. An object among them is a filter on members.
-func equalsAny(values ...dust.Value) (test, error) {
-	var t test
-	var scalars []valuekey.Range
-	for _, value := range values {
-		switch value.Kind() { //nolint:exhaustive // all other kinds are scalars
-		case dust.Array:
-			t.arrays = append(t.arrays, value)
-		case dust.Object:
-			members, err := parseFilter(value)
-			if err != nil {
-				return t, err
-			}
-			t.objects = append(t.objects, members)
-			t.acceptsMemberless = t.acceptsMemberless || len(members) > 0 && members.holds(dust.Value{})
-		default:
-			scalars = append(scalars, valuekey.Only(tree.ValueKey(value)))
+// checkNames refuses a filter on a name that no attribute can have.
+func (f *filter) checkNames() error {
+	for _, name := range f.appendNames(nil) {
+		if err := checkAttributeName(name); err != nil {
+			return err
 		}
 	}
-	t.scalars, t.acceptsMissing = valuekey.Union(scalars...), t.acceptsMemberless
-	return t, nil
+	return nil
 }
-
-// countValues returns how many values a document consists of, including itself.
-func countValues(document dust.Value) int {
-	count := 1
-	for _, item := range document.Items() {
-		count += countValues(item)
-	}
-	for _, m := range document.Members() {
-		count += countValues(m.Value)
-	}
-	return count
-}
-
-func invalid(format string, args ...any) error { return tree.Refuse(tree.Invalid, format, args...) }

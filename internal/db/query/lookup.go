@@ -2,12 +2,9 @@ package query
 
 import (
 	"io"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
-	"github.com/stardustdb/stardust/internal/db/tree"
-	"github.com/stardustdb/stardust/internal/storage/catalog"
-	"github.com/stardustdb/stardust/internal/storage/digest"
-	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
 
 // lookup yields a known set of nodes in the query's order. A pass finds the position of each node, and then yields
@@ -51,100 +48,22 @@ func (l *lookup) next(s *Search) (*candidate, error) {
 // locate sets the position of a candidate of which only the entity is known. It reports false if it has found that
 // the node lies outside the search.
 func (s *Search) locate(c *candidate) (mayMatch bool, _ error) {
-	name := s.query.order.attribute
-	if name == "" {
-		return s.load(c)
-	}
-	text, err := s.tree.Attribute(c.entity, name)
-	var value dust.Value
-	if text != nil && err == nil {
-		value, err = tree.ParseAttribute(c.entity, name, text)
-	}
-	c.key = sortKey(value)
-	if err != nil || c.key != "" {
-		return true, err
-	}
-	return s.load(c)
-}
-
-// smallestLookup returns a set of entities that includes all matches, if it finds one at the cost of at most most
-// candidates.
-func (s *Search) smallestLookup(most int) (entities []int64, found bool, err error) {
-	if len(s.query.options.Digest) == wholeDigest {
-		entities, err = s.filesWithDigest(most)
-		if err != nil || len(entities) <= most {
-			return entities, true, err
+	o := &s.query.order
+	if o.attribute != "" {
+		value, _, err := s.tree.value(c.entity, o.attribute)
+		c.key = sortKey(value)
+		if err != nil || c.key != "" {
+			return true, err
 		}
 	}
-	var best *condition
-	for i := range s.query.filter {
-		c := &s.query.filter[i]
-		if !c.needsValue() {
-			continue
-		}
-		count, err := s.tree.CountValues(c.name, c.keys(), most+1)
-		if err != nil {
-			return nil, false, err
-		}
-		if count <= most {
-			best, most = c, count
-		}
+	isBeneath, err := s.load(c)
+	if err != nil || !isBeneath {
+		return false, err
 	}
-	if best != nil {
-		entities, err = s.entitiesMeeting(best)
-		return entities, true, err
+	var modified time.Time
+	if o.field == fieldModified {
+		modified, err = s.modifiedOf(c.node, new(details))
 	}
-	// A keyStream visits nodes of the whole tree. If it misses, the searched directory may be much smaller.
-	_, isByKey := s.source.(*keyStream)
-	if isByKey && s.misses > 0 && s.top.Entity != catalog.Root {
-		entities, err = s.entitiesBeneath(most)
-		return entities, len(entities) <= most, err
-	}
-	return nil, false, nil
-}
-
-// filesWithDigest returns the files with the query's whole digest. It stops after more than most.
-func (s *Search) filesWithDigest(most int) (entities []int64, _ error) {
-	d, err := digest.Parse(s.query.options.Digest)
-	if err != nil {
-		return nil, err
-	}
-	err = s.tree.FilesWithDigest(d, func(entity int64) bool {
-		entities = append(entities, entity)
-		return len(entities) <= most
-	})
-	return entities, err
-}
-
-// entitiesMeeting returns the nodes of the whole tree whose attribute meets a condition.
-func (s *Search) entitiesMeeting(c *condition) (entities []int64, err error) {
-	keys := c.keys()
-	for _, scalars := range keys.Intersect(valuekey.Scalars()) {
-		err = s.tree.KeyedValues(c.name, scalars, nil, false, func(v catalog.KeyedValue) bool {
-			entities = append(entities, v.Entity)
-			return true
-		})
-		if err != nil {
-			return nil, err
-		}
-	}
-	err = s.unkeyedValues(c.name, keys, func(entity int64, value dust.Value) {
-		if c.holds(value, true) {
-			entities = append(entities, entity)
-		}
-	})
-	return entities, err
-}
-
-// entitiesBeneath returns the searched node and the nodes beneath it. It stops after more than most.
-func (s *Search) entitiesBeneath(most int) ([]int64, error) {
-	entities := []int64{s.top.Entity}
-	for walker := s.newWalker(); len(entities) <= most; {
-		step, more, err := walker.Next()
-		if err != nil || !more {
-			return entities, err
-		}
-		entities = append(entities, step.Node.Entity)
-	}
-	return entities, nil
+	c.key = o.key(c.node, modified, dust.Value{})
+	return true, err
 }

@@ -3,10 +3,12 @@ package query
 import (
 	"cmp"
 	"encoding/base64"
+	"encoding/binary"
 	"hash/crc32"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
@@ -15,11 +17,57 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
 
-// order is the order of a query's results. Nodes whose attribute has a sortable value come first, by that value and
-// then by entity. All other nodes follow in the order of their paths.
+// The fields of a node that a query can be ordered by.
+const fieldName, fieldSize, fieldModified = "$name", "$size", "$modified"
+
+// order is the order of a query's results. Nodes that have a key come first, by that key and then by entity. All other
+// nodes follow in the order of their paths.
 type order struct {
-	attribute    string // empty to order by path alone
-	isDescending bool
+	attribute, field string // at most one is set; with neither, no node has a key
+	isDescending     bool
+}
+
+func parseOrder(orderBy string) order {
+	name, isDescending := strings.CutPrefix(orderBy, "-")
+	if name == fieldName || name == fieldSize || name == fieldModified {
+		return order{field: name, isDescending: isDescending}
+	}
+	return order{attribute: name, isDescending: isDescending}
+}
+
+// key returns the key of a node, or "" if it has none. It needs only the argument that the order is by.
+func (o *order) key(n *catalog.Node, modified time.Time, attribute dust.Value) string {
+	var buffer [12]byte
+	switch {
+	case o.field == fieldName:
+		return n.Name
+	case o.field == fieldSize && n.File:
+		return string(binary.BigEndian.AppendUint64(buffer[:0], uint64(n.Size)))
+	case o.field == fieldModified:
+		seconds := binary.BigEndian.AppendUint64(buffer[:0], uint64(modified.Unix())+1<<63)
+		return string(binary.BigEndian.AppendUint32(seconds, uint32(modified.Nanosecond())))
+	}
+	return sortKey(attribute)
+}
+
+// bound makes a scan omit the nodes whose keys lie beyond a position: after it if isEnd is set, and else before it.
+func (o *order) bound(scan *catalog.NodeScan, at *position, isEnd bool) {
+	if at == nil {
+		return
+	}
+	var bytes [8]byte
+	copy(bytes[:], at.key)
+	size, isMax := int64(binary.BigEndian.Uint64(bytes[:])), isEnd != o.isDescending
+	switch {
+	case o.field == fieldName && isMax:
+		scan.MaxName = at.key
+	case o.field == fieldName:
+		scan.MinName = at.key
+	case o.field == fieldSize && isMax:
+		scan.MaxSize = min(scan.MaxSize, size)
+	case o.field == fieldSize:
+		scan.MinSize = max(scan.MinSize, size)
+	}
 }
 
 // position is where a node stands in an order.
@@ -52,13 +100,6 @@ func sortKey(value dust.Value) string {
 	return key
 }
 
-// candidate is a node that may match.
-type candidate struct {
-	position
-	// node is nil until it is loaded. The position's path is known once the node is loaded.
-	node *catalog.Node
-}
-
 // maxSortBytes bounds the memory of a sorter.
 const maxSortBytes = 32 << 20
 
@@ -68,8 +109,9 @@ const candidateBytes = 160
 // sorter sorts the candidates after a position. If they exceed its memory, it keeps only the first ones, and its
 // caller sorts the rest in another pass.
 type sorter struct {
-	order *order
-	after *position // nil for the start
+	order  *order
+	after  *position // nil for the start
+	wanted int       // the sorter need keep no more candidates than this
 
 	candidates []candidate
 	bytes      int
@@ -77,15 +119,18 @@ type sorter struct {
 	cutoff *position
 }
 
+// takes reports whether add would keep a candidate at a position.
+func (s *sorter) takes(at *position) bool {
+	return (s.after == nil || s.order.compare(at, s.after) > 0) && (s.cutoff == nil || s.order.compare(at, s.cutoff) <= 0)
+}
+
 func (s *sorter) add(c candidate) {
-	isBefore := s.after != nil && s.order.compare(&c.position, s.after) <= 0
-	isBeyond := s.cutoff != nil && s.order.compare(&c.position, s.cutoff) > 0
-	if isBefore || isBeyond {
+	if !s.takes(&c.position) {
 		return
 	}
 	s.candidates = append(s.candidates, c)
 	s.bytes += c.bytes()
-	if s.bytes > maxSortBytes {
+	if s.bytes > maxSortBytes || len(s.candidates)/2 >= s.wanted {
 		s.dropLaterHalf()
 	}
 }
@@ -95,7 +140,7 @@ func (c *candidate) bytes() int { return candidateBytes + len(c.key) + len(c.pat
 // dropLaterHalf frees half of the sorter's memory. It keeps at least one candidate.
 func (s *sorter) dropLaterHalf() {
 	sorted, kept := s.sorted(), 0
-	for s.bytes = 0; kept < len(sorted) && s.bytes <= maxSortBytes/2; kept++ {
+	for s.bytes = 0; kept < min(len(sorted), s.wanted) && s.bytes <= maxSortBytes/2; kept++ {
 		s.bytes += sorted[kept].bytes()
 	}
 	s.candidates = slices.Delete(sorted, kept, len(sorted))

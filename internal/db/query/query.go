@@ -3,12 +3,12 @@ package query
 import (
 	"cmp"
 	"strings"
+	"time"
 
 	"github.com/bmatcuk/doublestar/v4"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/dust"
-	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/digest"
@@ -27,6 +27,24 @@ type Options struct {
 	Limit             int
 	After             string
 	OmitAttributes    bool
+	FrontEnd          FrontEndOptions
+}
+
+// FrontEndOptions are the options that only the front ends of this module set.
+type FrontEndOptions struct {
+	// NamePart selects the names that contain it, in any case. With a * or a ?, it also selects the names that fit it
+	// as a pattern.
+	NamePart string
+	// OmitTop leaves out the searched node itself.
+	OmitTop bool
+	// OmitModified saves reading the times of the matches.
+	OmitModified bool
+	// Zone is the time zone of typed conditions. Nil means the local one.
+	Zone *time.Location
+}
+
+func (o *Options) needsFile() bool {
+	return o.Kind == kindFile || o.Kind == kindSymlink || o.MinSize != nil || o.MaxSize != nil || o.Digest != ""
 }
 
 // MaxValues is the largest number of values, at any depth, in a filter and its typed conditions together.
@@ -47,23 +65,31 @@ const (
 
 // Query is a checked filter with its options. It is immutable, so goroutines may share it.
 type Query struct {
-	options Options // with IName and Digest in lower case, and without decorations in Path
-	filter  filter
-	order   order
-	cursor  *Cursor // nil without Options.After
+	options  Options // with Digest in lower case, and without decorations in Path
+	filter   filter
+	doubts   []doubt
+	names    []pattern // a node's name must match all
+	nameLike string    // see Options.nameLike
+	path     pattern
+	order    order
+	cursor   *Cursor // nil without Options.After
 }
 
-// New checks a filter document and options. A null document is no filter. All errors are refusals with the reason
-// [tree.Invalid].
-func New(document dust.Value, o Options) (*Query, error) {
-	q := &Query{options: o}
-	q.options.IName = lowerName(o.IName)
+// New checks a filter document and options. A null document is no filter. Typed times such as "yesterday" count from
+// now. All errors are refusals with the reason [tree.Invalid].
+func New(document dust.Value, o Options, now time.Time) (*Query, error) {
+	q := &Query{options: o, order: parseOrder(o.OrderBy)}
 	q.options.Digest = strings.TrimPrefix(strings.ToLower(strings.TrimSpace(o.Digest)), "sha256:")
 	if len(o.Path) > 1 {
 		q.options.Path = strings.TrimSuffix(strings.TrimPrefix(o.Path, "./"), "/")
 	}
-	q.order.attribute, q.order.isDescending = strings.CutPrefix(o.OrderBy, "-")
-	err := cmp.Or(q.checkOptions(), q.parseConditions(document))
+	for _, name := range []pattern{newPattern(o.Name, false), newPattern(o.IName, true), newPattern(patternOfPart(o.FrontEnd.NamePart), true)} {
+		if name.text.Written != "" {
+			q.names = append(q.names, name)
+		}
+	}
+	q.path, q.nameLike = newPattern(q.options.Path, false), q.options.nameLike()
+	err := cmp.Or(q.checkOptions(), q.parseConditions(document, now.In(cmp.Or(o.FrontEnd.Zone, time.Local))))
 	if err == nil && o.After != "" {
 		q.cursor, err = parseCursor(o.After, o.OrderBy)
 	}
@@ -92,47 +118,37 @@ func (q *Query) checkOptions() error {
 		return invalid("limit: %d is negative", o.Limit)
 	case o.Since < 0:
 		return invalid("since: %d is no revision", o.Since)
-	case o.OrderBy != "":
+	case o.OrderBy != "" && q.order.field == "":
 		return tree.Within("order", checkAttributeName(q.order.attribute))
 	}
 	return nil
 }
 
 // parseConditions fills q.filter from the filter document, the typed conditions and the kind.
-func (q *Query) parseConditions(document dust.Value) error {
-	values := 0
-	add := func(document dust.Value) error {
-		values += countValues(document) - 1
-		if values > MaxValues {
-			return invalid("a query takes at most %d values; split it", MaxValues)
-		}
-		f, err := parseFilter(document)
-		for i := range f {
-			err = cmp.Or(err, checkAttributeName(f[i].name))
-		}
-		q.filter = q.filter.with(f)
-		return err
+func (q *Query) parseConditions(document dust.Value, now time.Time) error {
+	p := typedParser{now: now}
+	add := func(f filter, err error) error {
+		q.filter.add(f)
+		return cmp.Or(err, f.checkNames())
 	}
 	if document.Kind() != dust.Null {
-		err := add(document)
+		err := add(p.parseDocument(document))
 		if err != nil {
 			return tree.Within("filter", err)
 		}
 	}
 	for _, typed := range q.options.Where {
-		document, err := typedAsDocument(typed)
-		if err == nil {
-			err = add(document)
-		}
+		err := add(p.parse(typed))
 		if err != nil {
 			return tree.Within("condition "+tree.Quote(typed), err)
 		}
 	}
+	q.doubts = p.doubts
 	if q.options.Kind != kindSymlink {
 		return nil
 	}
 	isSymlink := dust.NewObject(dust.Member{Name: "type", Value: dust.NewString(attributes.Symlink)})
-	return add(dust.NewObject(dust.Member{Name: attributes.NameFile, Value: isSymlink}))
+	return add(parseFilter(dust.NewObject(dust.Member{Name: attributes.NameFile, Value: isSymlink})))
 }
 
 // checkAttributeName refuses a name that no stored attribute can have. A query for it would silently find nothing.
@@ -152,10 +168,8 @@ func (q *Query) Revision() (revision int64, ok bool) {
 }
 
 // AttributeNames returns the names of the attributes that the query tests or orders by.
-func (q *Query) AttributeNames() (names []string) {
-	for i := range q.filter {
-		names = append(names, q.filter[i].name)
-	}
+func (q *Query) AttributeNames() []string {
+	names := q.filter.names()
 	if q.order.attribute != "" {
 		names = append(names, q.order.attribute)
 	}
@@ -165,46 +179,55 @@ func (q *Query) AttributeNames() (names []string) {
 // Matches reports whether a node meets all conditions. It calls load for the node's attributes only if it needs them.
 // top is the directory that is searched. Both paths begin with a slash, and the root's is empty.
 func (q *Query) Matches(top, path string, n *catalog.Node, load func() (dust.Value, error)) (bool, error) {
-	if n.Revision <= q.options.Since || !q.matchesRecord(top, path, n) {
+	if n.Revision <= q.options.Since || !q.matchesRecord(n) || !q.matchesPathAndDigest(top, path, n) {
 		return false, nil
 	}
-	if len(q.filter) == 0 {
+	if q.filter.isEmpty() {
 		return true, nil
 	}
 	attributes, err := load()
-	return err == nil && q.filter.holds(attributes), err
+	if err != nil {
+		return false, err
+	}
+	return q.decide(&q.filter, attributes)
 }
 
-// matchesRecord reports whether a node meets the conditions on its kind, content, name and path.
-func (q *Query) matchesRecord(top, path string, n *catalog.Node) bool {
+// decide reports whether attributes meet the query's filter, or a part of it. It fails if that rests on a doubt.
+func (q *Query) decide(f *filter, attributes dust.Value) (bool, error) {
+	if !f.holds(attributes) {
+		return false, nil
+	}
+	for _, d := range q.doubts {
+		if d.stored.holds(attributes.Member(d.stored.name)) {
+			return false, d.err
+		}
+	}
+	return true, nil
+}
+
+// matchesRecord reports whether a node meets the conditions on its kind, size and name.
+func (q *Query) matchesRecord(n *catalog.Node) bool {
 	o := &q.options
-	needsFile := o.Kind == kindFile || o.Kind == kindSymlink || o.MinSize != nil || o.MaxSize != nil || o.Digest != ""
 	switch {
-	case needsFile && !n.File, o.Kind == kindDirectory && n.File:
+	case o.needsFile() && !n.File, o.Kind == kindDirectory && n.File:
 		return false
 	case o.MinSize != nil && n.Size < *o.MinSize, o.MaxSize != nil && n.Size > *o.MaxSize:
 		return false
-	case o.Digest != "" && !strings.HasPrefix(n.Digest.String(), o.Digest):
-		return false
-	case !matchesPattern(o.Name, n.Name), o.IName != "" && !matchesPattern(o.IName, lowerName(n.Name)):
+	}
+	for i := range q.names {
+		if !q.names[i].matches(n.Name) {
+			return false
+		}
+	}
+	return true
+}
+
+// matchesPathAndDigest reports whether a node meets the conditions that a scan cannot tell.
+func (q *Query) matchesPathAndDigest(top, path string, n *catalog.Node) bool {
+	o := &q.options
+	if o.FrontEnd.OmitTop && path == top || o.Digest != "" && !strings.HasPrefix(n.Digest.String(), o.Digest) {
 		return false
 	}
 	// A pattern for paths may begin at the root, with or without a slash, or at the directory that is searched.
-	return o.Path == "" || matchesPattern(o.Path, path) || matchesPattern(o.Path, path[1:]) ||
-		matchesPattern(o.Path, strings.TrimPrefix(path, top+"/"))
-}
-
-// matchesPattern reports whether a stored name or path matches a valid pattern. The empty pattern matches everything.
-// A name that is not UTF-8 matches as it is on disk, or as it is listed.
-func matchesPattern(pattern, stored string) bool {
-	if pattern == "" || doublestar.MatchUnvalidated(pattern, stored) {
-		return true
-	}
-	local := localname.Unescape(stored)
-	return local != stored && doublestar.MatchUnvalidated(localname.Letters(pattern), localname.Letters(local))
-}
-
-// lowerName returns a name or pattern in lower case. Bytes that are not UTF-8 stay distinct from each other.
-func lowerName(name string) string {
-	return strings.ToLower(localname.Letters(localname.Unescape(name)))
+	return q.path.matches(path) || q.path.matches(path[1:]) || q.path.matches(strings.TrimPrefix(path, top+"/"))
 }

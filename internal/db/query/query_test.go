@@ -1,31 +1,111 @@
 package query
 
 import (
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
+	"time"
+	"unicode/utf8"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
 
-// FuzzQueries checks that any input is either refused or usable, and that a lookup by a condition's keys misses no
-// value for which the condition holds.
+var testTime = time.Date(2026, 5, 2, 10, 0, 0, 0, time.UTC)
+
+// newOrRefused returns nil for a query that is refused as invalid.
+func newOrRefused(t *testing.T, document dust.Value, o Options) *Query {
+	q, err := New(document, o, testTime)
+	if err == nil {
+		return q
+	}
+	if tree.ReasonOf(err) != tree.Invalid {
+		t.Fatal(err)
+	}
+	return nil
+}
+
+// checkIndexesAgree checks that the keys and the terms of each condition lead to a stored value, if they should.
+func checkIndexesAgree(t *testing.T, f *filter, stored dust.Value) {
+	key, json := tree.ValueKey(stored), dust.AppendJSON(nil, stored)
+	for _, c := range f.conditions {
+		holds, place, terms := c.holds(stored, true), valuekey.PlaceOf(c.name), tree.Terms(c.name, json)
+		comparesTimes := stored.Kind() == dust.String && slices.ContainsFunc(c.tests, func(t test) bool { return t.times != nil })
+		if !c.keys(holds).Contains(key) || valuekey.Scalars().Contains(key) && !comparesTimes && c.keys(!holds).Contains(key) {
+			t.Fatalf("%s is %t for %s, but has the keys %q and else %q", c.name, holds, json, c.keys(holds), c.keys(!holds))
+		}
+		for _, demand := range c.demands(place) {
+			if holds && !slices.ContainsFunc(terms, demand.Contains) && !slices.Contains(terms, place.Oversized()) {
+				t.Fatalf("%s holds for %s, which has no term in %q", c.name, json, demand)
+			}
+		}
+	}
+	for _, branch := range slices.Concat(f.choices...) {
+		checkIndexesAgree(t, &branch, stored)
+	}
+}
+
 func FuzzQueries(f *testing.F) {
 	cursor := Cursor{"-year", 7, position{key: "c\x00", entity: 3, path: "/a"}}.String()
-	f.Add(`{year {$gte 2020, $lt 2030}}`, "year=2020", cursor, `[2020]`)
-	f.Add(`{scan {dpi {$exists false}}, a {$in [[1] {b 1} null]}}`, `title>"a"`, "", `{"b":1}`)
-	f.Fuzz(func(t *testing.T, filter, typed, after, value string) {
+	f.Add(`{year {$gte 2020, $lt 2030}}`, cursor, `[2020]`)
+	f.Add(`{scan {dpi {$exists false}}, a {$in [[1] {b 1} null]}}`, "", `{"b":1}`)
+	f.Add(`{$or [{a {$ne 1}} {a {$all [{b {$lte "a text that is longer than a term"}}]}}]}`, "", `[{"b":"a text that is longer than a t"}]`)
+	f.Fuzz(func(t *testing.T, filter, after, value string) {
 		document, _ := dust.Parse([]byte(filter), dust.DUST)
 		stored, _ := dust.Parse([]byte(value), dust.JSON)
-		q, err := New(document, Options{Where: []string{typed}, After: after, OrderBy: "-year"})
-		if err != nil {
-			if tree.ReasonOf(err) != tree.Invalid {
-				t.Fatal(err)
+		q := newOrRefused(t, document, Options{After: after, OrderBy: "-year"})
+		if q != nil {
+			checkIndexesAgree(t, &q.filter, stored)
+		}
+	})
+}
+
+func FuzzTypedConditions(f *testing.F) {
+	f.Add(`due<yesterday and "due date" != 'soon' or price>9,4`, `"2026-04-30T23:00:00-02:00"`)
+	f.Add(`year=2020 title>"a\"" x=“y” report`, `["2020-01-01", 2020]`)
+	f.Add(`due!=03/04/2026 && <9999`, `"9999-12-31"`)
+	f.Fuzz(func(t *testing.T, typed, value string) {
+		stored, _ := dust.Parse([]byte(value), dust.JSON)
+		q := newOrRefused(t, dust.Value{}, Options{Where: []string{typed}})
+		if q != nil {
+			checkIndexesAgree(t, &q.filter, stored)
+		}
+		for _, r := range readingsOf(typed, testTime) {
+			if newOrRefused(t, dust.Value{}, Options{Where: r.Where, FrontEnd: FrontEndOptions{NamePart: r.NamePart}}) == nil {
+				t.Fatalf("the search box reads %q as the invalid %+v", typed, r)
 			}
+		}
+		text := dust.NewString(strings.ToValidUTF8(typed, ""))
+		q = newOrRefused(t, dust.Value{}, Options{Where: []string{"a=" + string(dust.AppendJSON(nil, text))}})
+		if q == nil || !q.filter.conditions[0].holds(text, true) || q.filter.conditions[0].keys(true)[0] != valuekey.Only(tree.ValueKey(text)) {
+			t.Fatalf("%q in quotes is not that text alone", typed)
+		}
+	})
+}
+
+// FuzzNamePatterns checks that a scan by LIKE misses no name that matches.
+func FuzzNamePatterns(f *testing.F) {
+	f.Add("r\u00e9sum\u00e9*", "re\u0301sume\u0301.pdf")
+	f.Add(`**/{a,b/c}[x-z]\*k`, "ay*\u212a")
+	f.Add("d/a/**", "a")
+	f.Add("a[!b]i?", "ac\u0130x")
+	f.Fuzz(func(t *testing.T, pattern, name string) {
+		if !utf8.ValidString(name) || name == "" || strings.ContainsAny(name, "/\x00") || len(pattern) > 30 {
 			return
 		}
-		for _, c := range q.filter {
-			if c.holds(stored, true) && !c.keys().Contains(tree.ValueKey(stored)) {
-				t.Fatalf("%s holds for %s, whose key is not among %q", c.name, value, c.keys())
+		for _, o := range []Options{{Name: pattern}, {IName: pattern}, {Path: pattern}, {FrontEnd: FrontEndOptions{NamePart: pattern}}} {
+			q := newOrRefused(t, dust.Value{}, o)
+			if q == nil || q.nameLike == "" {
+				continue
+			}
+			matches, _ := q.Matches("", "/d/"+name, &catalog.Node{Name: name, Revision: 1}, nil)
+			like := regexp.MustCompile("(?is)^" + strings.NewReplacer("%", ".*", "_", ".").Replace(regexp.QuoteMeta(q.nameLike)) + "$")
+			ascii := strings.Map(func(r rune) rune { return min(r, utf8.RuneSelf) }, name)
+			if matches && !like.MatchString(ascii) {
+				t.Fatalf("%+v matches %q, which is not like %q", o, name, q.nameLike)
 			}
 		}
 	})

@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"io"
+	"math"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
@@ -16,6 +17,48 @@ type source interface {
 	// next returns the next candidate, or nil if it has only made progress. It returns io.EOF after the last
 	// candidate. A candidate together with an error says where the source has met damage, and the source continues.
 	next(s *Search) (*candidate, error)
+}
+
+// beginStream sets the first source of a search.
+func (s *Search) beginStream() {
+	o := &s.query.order
+	if o.field == "" { // the windows of a field are such scans themselves
+		s.sieve.offer(scanList{s.query.nodeScan()})
+	}
+	switch {
+	case s.query.options.OrderBy == "":
+		s.source = new(pathStream)
+	case s.after != nil && s.after.key == "":
+		s.beginNodesWithoutKey()
+	case o.attribute != "":
+		s.offerSubtree()
+		s.source = &keyStream{readWindow: newAttributeWindows(s.query).read}
+	default:
+		s.offerSubtree()
+		s.source = &keyStream{readWindow: newFieldWindows(s).read}
+	}
+}
+
+// beginNodesWithoutKey turns a search to the nodes that come last in its order. Those are often few or none, which
+// a list can tell without a walk.
+func (s *Search) beginNodesWithoutKey() {
+	s.source, s.progress = new(pathStream), progress{}
+	o := &s.query.order
+	switch {
+	case o.attribute != "":
+		c := s.query.filter.conditionOn(o.attribute)
+		excludes := !c.needsValue() // the nodes without the attribute cannot be listed
+		keys := valuekey.Set{valuekey.Sortable()}
+		if !excludes {
+			keys = keys.Complement()
+		}
+		accepts := func(value dust.Value) bool { return keys.Contains(tree.ValueKey(value)) }
+		s.sieve.unread = append(s.sieve.unread, offer{list: &valueList{name: o.attribute, keys: keys, accepts: accepts}, excludes: excludes})
+	case o.field == fieldSize && !s.query.options.needsFile():
+		s.sieve.offer(scanList{&catalog.NodeScan{OnlyDirectories: true}})
+	default:
+		s.source = new(lookup)
+	}
 }
 
 // pathStream yields the searched node and all nodes beneath it, in the order of their paths.
@@ -34,7 +77,7 @@ func (p *pathStream) next(s *Search) (*candidate, error) {
 	if !more {
 		return nil, err
 	}
-	c := &candidate{position{path: strings.TrimSuffix("/"+step.Path, "/")}, step.Node}
+	c := &candidate{position: position{path: strings.TrimSuffix("/"+step.Path, "/")}, node: step.Node}
 	if err == nil {
 		c.entity = step.Node.Entity
 	}
@@ -47,70 +90,71 @@ func (p *pathStream) begin(s *Search) (*candidate, error) {
 	p.walker = s.newWalker()
 	if s.after != nil && s.after.key == "" {
 		names, _ := tree.SplitPath(s.after.path) // a cursor's path has been checked
-		return nil, p.walker.SkipThrough(s.tree, names)
+		return nil, p.walker.SkipThrough(s.tree.state, names)
 	}
 	if s.top.Entity == catalog.Root {
 		return nil, nil //nolint:nilnil // see source
 	}
-	return &candidate{position{entity: s.top.Entity}, &s.top}, nil
+	return &candidate{position: position{entity: s.top.Entity}, node: &s.top}, nil
 }
 
 // newWalker returns a walk over the nodes beneath the searched node, which reads the tree of the current page.
 func (s *Search) newWalker() *tree.Walker {
-	return tree.NewWalker(func(fn func(tree.State) error) error { return fn(s.tree) }, s.top.Entity)
+	return tree.NewWalker(func(fn func(tree.State) error) error { return fn(s.tree.state) }, s.top.Entity)
 }
 
-// A window of a keyStream has firstKeys keyed values. That number doubles up to usualKeys. It grows further, up to
+// keyStream yields the nodes that have a key, in the order of their keys. It reads one window of them at a time. At
+// its end, it hands the search over to the nodes without a key.
+type keyStream struct {
+	// readWindow fills a sorter with the next candidates. It leaves a cutoff unless those are the last ones.
+	readWindow   func(s *Search, window *sorter) error
+	window       []candidate
+	isLastWindow bool
+}
+
+func (k *keyStream) next(s *Search) (c *candidate, err error) {
+	switch {
+	case len(k.window) > 0:
+		c, k.window = &k.window[0], k.window[1:]
+	case k.isLastWindow:
+		s.beginNodesWithoutKey()
+	default:
+		window := s.newSorter()
+		err = k.readWindow(s, window)
+		k.window, k.isLastWindow = window.sorted(), window.cutoff == nil
+	}
+	return c, err
+}
+
+// A window of an attribute has firstKeys keyed values. That number doubles up to usualKeys. It grows further, up to
 // mostKeys, while reading the unkeyed values takes longer than reading the keyed ones.
 const firstKeys, usualKeys, mostKeys = 64, 1024, 65_536
 
-// keyStream yields the nodes that have a sortable value of the attribute to order by, in the order of those values.
-// At its end, it hands the search over to a pathStream, for the nodes without a sortable value.
-//
-// It reads one window at a time: the next keyed values from the index, and the unkeyed values that sort among them.
-// Both must come from one view, since a commit turns each value that it replaces into an unkeyed one.
-type keyStream struct {
-	keys valuekey.Range // holds the keys of all matches that have a sortable value
-
-	window       []candidate
-	isLastWindow bool
-	windowKeys   int // how many keyed values the next window has
+// attributeWindows reads the windows of an order by an attribute: the next keyed values from the index, and the
+// unkeyed values that sort among them. Both must come from one view, since a commit turns each value that it replaces
+// into an unkeyed one.
+type attributeWindows struct {
+	keys       valuekey.Range // holds the keys of all matches that have a sortable value
+	windowKeys int            // how many keyed values the next window has
 }
 
-func newKeyStream(q *Query) *keyStream {
-	keys := valuekey.Set{valuekey.Sortable()}
-	for i := range q.filter {
-		if q.filter[i].name == q.order.attribute {
-			keys = keys.Intersect(q.filter[i].keys()...)
-		}
+func newAttributeWindows(q *Query) *attributeWindows {
+	k := &attributeWindows{windowKeys: firstKeys}
+	keys := q.filter.conditionOn(q.order.attribute).keys(true).Intersect(valuekey.Sortable())
+	if len(keys) > 0 {
+		k.keys = valuekey.Range{From: keys[0].From, To: keys[len(keys)-1].To}
 	}
-	if len(keys) == 0 {
-		return &keyStream{isLastWindow: true}
-	}
-	return &keyStream{keys: valuekey.Range{From: keys[0].From, To: keys[len(keys)-1].To}, windowKeys: firstKeys}
+	return k
 }
 
-func (k *keyStream) next(s *Search) (*candidate, error) {
-	switch {
-	case len(k.window) > 0:
-		c := &k.window[0]
-		k.window = k.window[1:]
-		return c, nil
-	case k.isLastWindow:
-		s.source = new(pathStream)
-		return s.source.next(s)
-	}
-	return nil, k.readWindow(s)
-}
-
-func (k *keyStream) readWindow(s *Search) error {
+func (k *attributeWindows) read(s *Search, window *sorter) error {
 	var from *catalog.KeyedValue
 	if s.after != nil {
 		from = &catalog.KeyedValue{Key: s.after.key, Entity: s.after.entity}
 	}
-	o, window := &s.query.order, s.newSorter()
+	o := &s.query.order
 	keyed, unkeyed := 0, 0
-	err := s.tree.KeyedValues(o.attribute, k.keys, from, o.isDescending, func(v catalog.KeyedValue) bool {
+	err := s.tree.keyedValues(o.attribute, k.keys, from, o.isDescending, func(v catalog.KeyedValue) bool {
 		at := position{key: v.Key, entity: v.Entity}
 		window.add(candidate{position: at})
 		keyed++
@@ -122,33 +166,67 @@ func (k *keyStream) readWindow(s *Search) error {
 	if err != nil {
 		return err
 	}
-	err = s.unkeyedValues(o.attribute, valuekey.Set{k.keys}, func(entity int64, value dust.Value) {
+	err = s.tree.unkeyedValues(o.attribute, valuekey.Set{k.keys}, func(entity int64, value dust.Value) {
 		key := tree.ValueKey(value)
 		if k.keys.Contains(key) {
 			window.add(candidate{position: position{key: key, entity: entity}})
 		}
 		unkeyed++
 	})
-	k.window, k.isLastWindow = window.sorted(), window.cutoff == nil
 	k.windowKeys = max(min(2*k.windowKeys, usualKeys), min(unkeyed, mostKeys))
 	return err
 }
 
-// newSorter returns a sorter for the candidates after the search's position.
-func (s *Search) newSorter() *sorter {
-	return &sorter{order: &s.query.order, after: s.after}
+// windowGrowth is how many times larger each window of a field is than the one before.
+const windowGrowth = 32
+
+// fieldWindows reads the windows of an order by name, size or time. Each takes a scan, which narrows as the window
+// fills.
+type fieldWindows struct {
+	scan   catalog.NodeScan
+	wanted int // the size of the next window
 }
 
-// unkeyedValues calls fn with the parsed values that [Tree.UnkeyedValues] lists.
-func (s *Search) unkeyedValues(name string, keys valuekey.Set, fn func(entity int64, value dust.Value)) error {
-	var bad error
-	err := s.tree.UnkeyedValues(name, keys, func(entity int64, text []byte) bool {
-		var value dust.Value
-		value, bad = tree.ParseAttribute(entity, name, text)
-		if bad == nil {
-			fn(entity, value)
+func newFieldWindows(s *Search) *fieldWindows {
+	q := s.query
+	w := &fieldWindows{scan: *q.nodeScan(), wanted: cmp.Or(q.options.Limit, usualKeys)}
+	if !q.filter.isEmpty() { // some candidates will not match
+		w.wanted = max(w.wanted, usualKeys)
+	}
+	w.scan.WithSizes = w.scan.WithSizes || q.order.field == fieldSize
+	w.scan.WithStoredTimes = q.order.field == fieldModified
+	// The stream costs a scan before its first candidate, so the first decision may spend as much.
+	cost, _ := s.costOfScan(&w.scan) // the scan meets the same error
+	s.progress.wasted = cost / boldness
+	return w
+}
+
+func (w *fieldWindows) read(s *Search, window *sorter) error {
+	o, scan := &s.query.order, w.scan
+	window.wanted = w.wanted
+	w.wanted = min(w.wanted, maxListed) * windowGrowth
+	o.bound(&scan, s.after, false)
+	return s.tree.scanNodes(&scan, func(n *catalog.ScannedNode) (err error) {
+		if s.sieve.rejects(n.Entity) {
+			return nil
 		}
-		return bad == nil
+		if scan.WithStoredTimes {
+			n.StoredTime, err = s.orCommitTime(n.StoredTime, n.Revision)
+		}
+		at := position{key: o.key(&n.Node, n.StoredTime, dust.Value{}), entity: n.Entity}
+		if err != nil || at.key == "" || !window.takes(&at) || !s.mayMatch(&n.Node) {
+			return err
+		}
+		_, isBeneath, err := s.pathOf(&n.Node)
+		if isBeneath {
+			window.add(candidate{position: at})
+			o.bound(&scan, window.cutoff, true)
+		}
+		return err
 	})
-	return cmp.Or(err, bad)
+}
+
+// newSorter returns a sorter for the candidates after the search's position.
+func (s *Search) newSorter() *sorter {
+	return &sorter{order: &s.query.order, after: s.after, wanted: math.MaxInt}
 }

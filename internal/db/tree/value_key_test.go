@@ -52,6 +52,9 @@ func checkKeys(t *testing.T, bySQL func([]byte) string, texts [2]string) {
 		if got != keys[i] && (isCommon || !valuekey.Unkeyed().Contains(got)) {
 			t.Fatalf("%s has the key %q, and in SQL %q", stored, keys[i], got)
 		}
+		if valuekey.IsKeyed(stored) != (len(stored) <= 256 && valuekey.Scalars().Contains(got)) {
+			t.Fatalf("%s has the key %q in SQL, so it would be in both indexes or in neither", stored, got)
+		}
 		if valuekey.Numbers().Contains(keys[i]) && !hugeExponent.Match(stored) {
 			numbers[i], _ = new(big.Rat).SetString(string(stored))
 		}

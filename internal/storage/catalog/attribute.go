@@ -40,6 +40,9 @@ func attributeChecksum(entity, revision, until int64, name string, value []byte)
 
 func (t *Tx) putAttribute(entity int64, a *AttributeRow) error {
 	stored, err := t.storedAttribute(*a)
+	if err == nil {
+		err = t.indexElements(entity, nil, a)
+	}
 	if err != nil {
 		return err
 	}
@@ -49,6 +52,9 @@ func (t *Tx) putAttribute(entity int64, a *AttributeRow) error {
 
 func (t *Tx) dropAttribute(entity int64, a *AttributeRow) error {
 	stored, err := t.storedAttribute(*a)
+	if err == nil {
+		err = t.indexElements(entity, a, nil)
+	}
 	if err != nil {
 		return err
 	}
@@ -61,6 +67,9 @@ func (t *Tx) setAttributeRange(entity int64, a, to *AttributeRow) error {
 		return nil
 	}
 	stored, err := t.storedAttribute(*to)
+	if err == nil {
+		err = t.indexElements(entity, a, to)
+	}
 	if err != nil {
 		return err
 	}
@@ -168,14 +177,18 @@ func appendDecodedValue(b, column []byte) []byte {
 
 // appendModeAndTime appends the JSON text for the mode and the time in a short form. It omits the closing brace.
 func appendModeAndTime(b, column []byte) []byte {
-	mode, nanoseconds := binary.LittleEndian.Uint16(column[1:]), int64(binary.LittleEndian.Uint64(column[3:]))
+	mode := binary.LittleEndian.Uint16(column[1:])
 	b = append(b, jsonBeforeMode...)
 	for shift := 9; shift >= 0; shift -= 3 {
 		b = append(b, '0'+byte(mode>>shift&7))
 	}
 	b = append(b, jsonBeforeTime...)
-	b = time.Unix(0, nanoseconds).UTC().AppendFormat(b, time.RFC3339Nano)
+	b = timeInShortForm(column).AppendFormat(b, time.RFC3339Nano)
 	return append(b, '"')
+}
+
+func timeInShortForm(column []byte) time.Time {
+	return time.Unix(0, int64(binary.LittleEndian.Uint64(column[3:]))).UTC()
 }
 
 // AttributeRows calls fn with the past and present rows of an entity's attributes whose names start with prefix,
@@ -281,7 +294,10 @@ func appendStringMember(b []byte, member string, name []byte) []byte {
 // seeking each visible row is cheaper.
 const maxRowsScannedBeforeSeek = 8
 
-const selectEntityAttributes = `SELECT ` + attributeColumns + ` FROM attribute WHERE entity = ? `
+const (
+	selectEntityAttributes    = `SELECT ` + attributeColumns + ` FROM attribute WHERE entity = ? `
+	selectAttributeAtRevision = selectEntityAttributes + `AND name = ? AND revision <= ? ORDER BY revision DESC LIMIT 1`
+)
 
 // visibleAttributes calls fn with the rows of an entity's attributes that are valid at the view's revision, until
 // fn returns false. The rows are ordered by stored name. The cost does not grow with the number of past values.
@@ -316,7 +332,7 @@ func (v *View) seekAttributes(entity int64, name string, fn func(*sqlite3.Stmt) 
 		if err != nil || !more {
 			return err
 		}
-		err = v.conn.query(selectEntityAttributes+`AND name = ? AND revision <= ? ORDER BY revision DESC LIMIT 1`, func(s *sqlite3.Stmt) (_ bool, err error) {
+		err = v.conn.query(selectAttributeAtRevision, func(s *sqlite3.Stmt) (_ bool, err error) {
 			if v.isAttributeVisible(s) {
 				more, err = fn(s)
 			}
@@ -332,4 +348,37 @@ func (v *View) seekAttributes(entity int64, name string, fn func(*sqlite3.Stmt) 
 func (v *View) isAttributeVisible(row *sqlite3.Stmt) bool {
 	at := min(v.at, forever-1)
 	return row.ColumnInt64(1) <= at && at < decodeUntil(row.ColumnInt64(2))
+}
+
+// storedAttributeName returns an attribute's name as the tables of the view's snapshot store it.
+func (v *View) storedAttributeName(name string) ([]byte, error) {
+	if name != fileAttributeName {
+		return []byte(name), nil
+	}
+	version, err := v.conn.version()
+	return []byte(encodeAttributeName(name, version)), err
+}
+
+// seekAttribute calls fn with the row of an entity's attribute at the view's revision, if there is one.
+func (v *View) seekAttribute(entity int64, name string, fn func(*sqlite3.Stmt) error) error {
+	stored, err := v.storedAttributeName(name)
+	if err != nil {
+		return err
+	}
+	return v.conn.query(selectAttributeAtRevision, func(s *sqlite3.Stmt) (bool, error) {
+		if !v.isAttributeVisible(s) {
+			return false, nil
+		}
+		return false, fn(s)
+	}, entity, stored, v.at)
+}
+
+// AttributeRow returns the row of an entity's attribute at the view's revision, or the zero row. It reads no other
+// attribute. The view must be in a transaction.
+func (v *View) AttributeRow(entity int64, name string) (row AttributeRow, err error) {
+	err = v.seekAttribute(entity, name, func(s *sqlite3.Stmt) (err error) {
+		row, err = scanAttribute(s, entity)
+		return err
+	})
+	return row, err
 }

@@ -29,6 +29,10 @@ const (
 	objectStorePrefix = "object-store/"
 )
 
+func isUsersAttribute(name string) bool {
+	return !strings.HasPrefix(name, reservedPrefix) && !strings.HasPrefix(name, objectStorePrefix)
+}
+
 const (
 	// isIndexedSQL selects the rows that the two indexes have. A query must repeat it in order to use the index.
 	isIndexedSQL = `entity <> 0 AND name <> x''
@@ -56,15 +60,10 @@ const (
 	longRows       = ` FROM attribute INDEXED BY attribute_long_value WHERE ` + isLongSQL + ` AND name = ?1`
 )
 
-// addAttributeIndex creates the index in a file that lacks it, in a transaction of its own. It tries once for each
-// open catalog. It reports no failure, since queries work without the index, and the write before it has succeeded.
-func (c *Catalog) addAttributeIndex(writer *conn) {
-	c.lacksAttributeIndex = false
-	// SQLite sorts the index's entries, which need not fit in memory.
-	if writer.exec(`PRAGMA temp_store = FILE`) == nil {
-		_ = c.transact(writer, func(t *Tx) error { return t.conn.execAll(createAttributeIndex) })
-	}
-	_ = writer.exec(`PRAGMA temp_store = MEMORY`)
+// estimateAttributeIndex returns about how many bytes the index would take. An entry has a short value twice: as it
+// is, and as a key.
+func (v *View) estimateAttributeIndex() (int64, error) {
+	return v.conn.queryInt(`SELECT sum(20 + length(name) + iif(length(value) <= 256, 2 * length(value), 0)) FROM attribute WHERE ` + isIndexedSQL)
 }
 
 // hasAttributeIndex reports whether the file has the index.
@@ -79,7 +78,7 @@ func (c *conn) hasAttributeIndex() (bool, error) {
 
 // isIndexed reports whether the index has the values of an attribute.
 func (v *View) isIndexed(name string) (bool, error) {
-	if strings.HasPrefix(name, reservedPrefix) || strings.HasPrefix(name, objectStorePrefix) {
+	if !isUsersAttribute(name) {
 		return false, nil
 	}
 	return v.conn.hasAttributeIndex()
@@ -163,38 +162,36 @@ func unkeyedRanges(keys valuekey.Set) valuekey.Set {
 	return valuekey.Union(append(keys.Intersect(valuekey.Arrays(), valuekey.Objects()), valuekey.Unkeyed())...)
 }
 
-// unkeyedPerKeyed is how many unkeyed values a query can examine in the time that it takes to load one node.
-const unkeyedPerKeyed = 8
+// EntitiesWithKeys is like [View.KeyedValues], but faster: it yields only the entities.
+func (v *View) EntitiesWithKeys(name string, keys valuekey.Range, fn func(entity int64) bool) error {
+	isIndexed, err := v.isIndexed(name)
+	if err != nil || !isIndexed {
+		return err
+	}
+	return v.conn.queryInts(`SELECT entity`+currentInKeys+existedThen, fn, []byte(name), v.at, []byte(keys.From), []byte(keys.To))
+}
 
-// CountValues estimates the work of finding the nodes whose attribute has a key in keys, as a number of nodes to
-// load. It counts each keyed value that matches, and a fraction for each unkeyed value. It stops counting at most.
-func (v *View) CountValues(name string, keys valuekey.Set, most int) (int, error) {
+// CountKeyedValues returns how many rows [View.KeyedValues] reads for a range. It stops counting at most.
+func (v *View) CountKeyedValues(name string, keys valuekey.Range, most int64) (int64, error) {
+	isIndexed, err := v.isIndexed(name)
+	if err != nil || !isIndexed {
+		return 0, err
+	}
+	return v.conn.queryInt(`SELECT count(*) FROM (SELECT 1`+currentInKeys+` LIMIT ?5)`, []byte(name), v.at, []byte(keys.From), []byte(keys.To), most)
+}
+
+// CountUnkeyedValues returns about how many values [View.UnkeyedValues] reads. It may stop counting at most.
+func (v *View) CountUnkeyedValues(name string, keys valuekey.Set, most int64) (int64, error) {
 	isIndexed, err := v.isIndexed(name)
 	if err != nil {
 		return 0, err
 	}
 	if !isIndexed { // entities take their ids from the sequence of revisions, so there are at most as many
-		last, err := v.At(LatestRevision).LastRevision()
-		return int(min(last/unkeyedPerKeyed, int64(most))), err
+		return v.At(LatestRevision).LastRevision()
 	}
-	left := int64(most) * unkeyedPerKeyed // in unkeyed values
-	count := func(query string, r valuekey.Range, weight int64) {
-		if err == nil && left > 0 {
-			var rows int64
-			rows, err = v.conn.queryInt(query, []byte(name), v.at, []byte(r.From), []byte(r.To), left/weight+1)
-			left -= 1 + rows*weight
-		}
-	}
-	const countCurrent = `SELECT count(*) FROM (SELECT 1` + currentInKeys + ` LIMIT ?5)`
-	for _, r := range keys.Intersect(valuekey.Scalars()) {
-		count(countCurrent, r, unkeyedPerKeyed)
-	}
-	for _, r := range unkeyedRanges(keys) {
-		count(countCurrent, r, 1)
-	}
-	count(`SELECT count(*) FROM (SELECT 1`+endedLater+` LIMIT ?5)`, valuekey.All(), 1)
-	count(`SELECT count(*) FROM (SELECT 1`+longRows+` LIMIT ?5)`, valuekey.All(), 1)
-	return most - int(max(left, 0)/unkeyedPerKeyed), err
+	ranges := unkeyedRanges(keys)
+	return v.conn.queryInt(`SELECT count(*) FROM (SELECT 1`+currentInKeys+` UNION ALL SELECT 1`+endedLater+` UNION ALL SELECT 1`+longRows+` LIMIT ?5)`,
+		[]byte(name), v.at, []byte(ranges[0].From), []byte(ranges[len(ranges)-1].To), most)
 }
 
 // FilesWithDigest calls fn with the entity of each file whose content has a digest, until fn returns false.

@@ -285,6 +285,7 @@ type Lookup struct {
 	pooled   *conn           // borrowed even while the lookup connection is used, so that Close waits
 	pool     *pool           // the pool that the borrowed connection came from
 	useCache bool            // the lookup may use the row cache
+	isLong   bool            // the lookup must not borrow the write connection
 	lastNode *cachedRow      // the row of the node that was found last
 	newRows  []keyedRow      // the rows read from the tables, which will be cached
 }
@@ -328,13 +329,15 @@ func (c *Catalog) WithLookup(ctx context.Context, at int64, fn func(*Lookup) err
 // WithPinnedLookup is like [Catalog.WithLookup], but calls fn only once. at must be a revision that has been committed,
 // and that cannot be forgotten meanwhile. A commit during fn cannot change what such a revision shows. And a row that
 // is cached after that revision was committed shows the same as the tables, if its node is not newer.
-func (c *Catalog) WithPinnedLookup(ctx context.Context, at int64, fn func(*Lookup) error) error {
+//
+// If isLong is set, no write waits for fn.
+func (c *Catalog) WithPinnedLookup(ctx context.Context, at int64, isLong bool, fn func(*Lookup) error) error {
 	err := ctx.Err()
 	if err != nil {
 		return err
 	}
 	isCurrent := func() bool { return !c.options.ReadOnly || c.revalidateCache(ctx) }
-	l := &Lookup{catalog: c, ctx: ctx, view: View{at: at}, useCache: isCurrent()}
+	l := &Lookup{catalog: c, ctx: ctx, view: View{at: at}, useCache: isCurrent(), isLong: isLong}
 	epoch := c.cache.epoch.Load()
 	err = l.run(fn)
 	if isCurrent() {
@@ -375,7 +378,12 @@ func (l *Lookup) View() (_ *View, err error) {
 		return nil, ErrWouldWait
 	}
 	var early bool
-	l.pooled, l.pool, early, err = l.catalog.borrowWarmCacheConn(l.ctx)
+	if l.isLong {
+		l.pool = l.catalog.readers
+		l.pooled, err = l.pool.borrow(l.ctx)
+	} else {
+		l.pooled, l.pool, early, err = l.catalog.borrowWarmCacheConn(l.ctx)
+	}
 	if err != nil {
 		return nil, err
 	}

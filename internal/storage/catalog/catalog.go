@@ -42,6 +42,9 @@ type Options struct {
 	OnUpgrade func(from, to int)
 	// ChunkRecords gives access to the chunk records in the file. It is required to write a file that has fast commits.
 	ChunkRecords ChunkRecordStore
+	// Terms returns the terms of an attribute's value; the catalog knows no documents. It is required to write or check
+	// a file that has the element index.
+	Terms func(attribute string, json []byte) []string
 }
 
 // busyTimeout bounds the wait for locks that other processes hold briefly.
@@ -67,11 +70,10 @@ type Catalog struct {
 	isLiveReplica      atomic.Bool    // the file belongs to replicate --live; see Tx.MakeLiveReplica
 	openedAtVersion1   bool           // the schema version was 1 when the catalog was opened
 
-	warmCacheReadsLeft atomic.Int64 // how many more reads may share the connection with a warm page cache; see borrowWarmCacheConn
-	fastCommitsOn      atomic.Bool  // the file has fast commits turned on
-	recordCopyBytes    int64        // total size of the record copies in the carried table; used only by the writer
-	// lacksAttributeIndex is true until the catalog has tried to add that index to an older file. Only the writer uses it.
-	lacksAttributeIndex bool
+	warmCacheReadsLeft atomic.Int64  // how many more reads may share the connection with a warm page cache; see borrowWarmCacheConn
+	fastCommitsOn      atomic.Bool   // the file has fast commits turned on
+	recordCopyBytes    int64         // total size of the record copies in the carried table; used only by the writer
+	indexBuilder       *indexBuilder // nil unless BuildIndexes was called
 }
 
 // Open opens the tables of the SQLite database at the URI dsn. It creates the tables if the database is empty and
@@ -103,11 +105,6 @@ func (c *Catalog) initSchema() error {
 		}
 		c.isLiveReplica.Store(live)
 		version, tables, err = schemaOf(v.conn)
-		if err == nil && tables > 0 {
-			var hasIndex bool
-			hasIndex, err = v.conn.hasAttributeIndex()
-			c.lacksAttributeIndex = !hasIndex
-		}
 		last, errLast := v.LastRevision()
 		// This catalog makes all later commits, so it sees every version that they end.
 		if !c.options.ReadOnly && (errLast == nil || tables == 0) {
@@ -191,8 +188,12 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_TRIGGER, false); err != nil {
 		return nil, errors.Join(translateError(err), sq.Close())
 	}
+	// Foreign keys only make older releases empty the element index; see element_index.go.
+	if _, err := sq.Config(sqlite3.DBCONFIG_ENABLE_FKEY, false); err != nil {
+		return nil, errors.Join(translateError(err), sq.Close())
+	}
 	made := &conn{sqlite: sq, stmts: make(map[string]*sqlite3.Stmt), codec: c.codec, lastDamagedPage: c.options.LastDamagedPage, checkStillAtPath: c.options.CheckStillAtPath}
-	made.manifestIndex = c.manifestIndex
+	made.manifestIndex, made.terms = c.manifestIndex, c.options.Terms
 	// The write connection sees uncommitted transactions, so it does not share c.versionsEndedInLog.
 	made.versionsEndedByWriter, made.versionsEndedInLog = &c.versionsEndedByWriter, new(endedVersions)
 	pragmas := c.options.Pragmas
@@ -264,19 +265,17 @@ func (v *View) endSnapshot(err error) error {
 // Write calls fn with a Tx. If fn returns nil, Write commits the changes durably, and the next Write sees them.
 // Otherwise nothing is written.
 //
-// A file without the attribute index gets it after the first Write that adds to the transaction log. So a program
-// that only reads never changes the file.
+// A Write that adds to the transaction log may then build an index; see [Catalog.BuildIndexes].
 func (c *Catalog) Write(ctx context.Context, fn func(*Tx) error) error {
 	return c.withWriter(ctx, func(got *conn) error {
 		c.walLimiter.pauseIfWALIsLong(ctx, got)
-		addedToLog := false
+		var committed *Tx
 		err := c.transact(got, func(t *Tx) error {
-			err := fn(t)
-			addedToLog = t.lastID != 0
-			return err
+			committed = t
+			return fn(t)
 		})
-		if err == nil && addedToLog && c.lacksAttributeIndex {
-			c.addAttributeIndex(got)
+		if err == nil && committed.appliedFacts > 0 && c.indexBuilder != nil {
+			c.indexBuilder.afterCommit(committed)
 		}
 		return err
 	})
@@ -302,6 +301,9 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	changes := conn.sqlite.TotalChanges()
 	if err == nil {
 		err = fn(t)
+	}
+	if err == nil {
+		err = t.commitElements()
 	}
 	if err == nil {
 		err = t.commitTotals()

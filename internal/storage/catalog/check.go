@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 
 	"github.com/ncruces/go-sqlite3"
 )
@@ -43,7 +44,7 @@ func (v *View) CheckRows(ctx context.Context, problem func(error)) (Counts, erro
 	err := c.run(ctx, c.checkPayloads, c.checkNodes, c.checkTree, c.checkVersions, c.checkAttributes,
 		c.checkLog, c.checkGaps, c.checkJournal, c.checkSettings, c.checkLocations)
 	if err == nil && sound { // otherwise the remaining checks would only report the same damage again
-		err = c.run(ctx, c.checkTotals, c.checkLogIsComplete)
+		err = c.run(ctx, c.checkTotals, c.checkLogIsComplete, c.checkElements)
 	}
 	return c.counts, err
 }
@@ -117,6 +118,7 @@ type checker struct {
 	view          *View
 	reportProblem func(error)
 	counts        Counts
+	expectedTerms termSum // what the element index should have
 }
 
 // reportAndContinue reports err, if it is not nil, as a defect of one row. Its results tell conn.query to continue
@@ -273,11 +275,20 @@ func (c *checker) checkVersions() error {
 }
 
 func (c *checker) checkAttributes() error {
-	return c.view.conn.query(`SELECT `+attributeColumns+`, entity FROM attribute`,
+	c.expectedTerms.seed = maphash.MakeSeed()
+	elements, errState := c.view.elementState()
+	err := c.view.conn.query(`SELECT `+attributeColumns+`, entity FROM attribute`,
 		func(s *sqlite3.Stmt) (bool, error) {
-			_, err := scanAttribute(s, s.ColumnInt64(5))
+			entity := s.ColumnInt64(5)
+			a, err := scanAttribute(s, entity)
+			if elements.lists(entity, &a) {
+				for _, term := range c.view.conn.terms(a.Name, a.Value) {
+					c.expectedTerms.add(term, entity)
+				}
+			}
 			return c.reportAndContinue(err)
 		})
+	return cmp.Or(err, errState)
 }
 
 func (c *checker) checkLog() error {

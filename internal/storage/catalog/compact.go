@@ -79,23 +79,22 @@ func (c *Catalog) vacuum(ctx context.Context, got *conn) (token string, _ error)
 	if err != nil {
 		return "", err
 	}
-	if err := got.exec(`PRAGMA temp_store = FILE`); err != nil { // otherwise temporary tables are in memory
-		return "", err
-	}
-	err = got.interruptible(ctx, func() error { return got.translateError(got.sqlite.Exec(`VACUUM`)) })
+	err = got.withTemporaryFiles(func() error {
+		return got.interruptible(ctx, func() error { return got.execAll(`VACUUM`) })
+	})
 	if err != nil {
 		err = c.eraseFailedCommit(got, err)
 	}
 	if errors.Is(err, sqlite3.IOERR_GETTEMPPATH) || errors.Is(err, sqlite3.IOERR_WRITE) || errors.Is(err, ErrFull) {
 		// SQLite does not say which of the two files it could not write.
-		err = fmt.Errorf("rewrite the tables, which needs room for a copy of them both beside the file and in %s (TMPDIR): %w",
+		err = fmt.Errorf("rewrite the tables, which needs room for a copy of them beside the file, and for another there or in %s (TMPDIR): %w",
 			cmp.Or(os.Getenv("SQLITE_TMPDIR"), os.TempDir()), err)
 	}
 	if err == nil && forgot != "" {
 		token = rand.Text() // a later forget or Vacuum overwrites the stored token
 		err = c.transact(got, func(t *Tx) error { return t.SetSetting(settingHasForgottenBytes, token) })
 	}
-	return token, errors.Join(err, got.exec(`PRAGMA temp_store = MEMORY`))
+	return token, err
 }
 
 // HasForgottenBytes reports whether unused parts of pages may have bytes of forgotten rows.

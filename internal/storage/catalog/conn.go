@@ -16,7 +16,8 @@ import (
 type conn struct {
 	sqlite *sqlite3.Conn
 	stmts  map[string]*sqlite3.Stmt
-	codec  *recordCodec // shared with the Catalog
+	codec  *recordCodec                                 // shared with the Catalog
+	terms  func(attribute string, json []byte) []string // see Options.Terms
 	// versionsEndedByWriter tracks the node versions that this catalog's own commits ended. versionsEndedInLog tracks
 	// the ended versions that were read from the transaction log.
 	versionsEndedByWriter, versionsEndedInLog *endedVersions
@@ -32,6 +33,8 @@ type conn struct {
 	lastCounters *counters
 	// foundAttributeIndex is true once the connection has seen the attribute index in the schema.
 	foundAttributeIndex bool
+	// foundElementDamage is true once a write has met damage in the element index.
+	foundElementDamage bool
 }
 
 // translateError classifies a SQLite error like the package-level translateError. Where SQLite reports only an I/O
@@ -146,6 +149,11 @@ func (c *conn) queryInt(query string, args ...any) (n int64, err error) {
 	return n, err
 }
 
+// queryInts runs a query that selects one integer, and calls fn with that of each row until fn returns false.
+func (c *conn) queryInts(query string, fn func(int64) bool, args ...any) error {
+	return c.query(query, func(s *sqlite3.Stmt) (bool, error) { return fn(s.ColumnInt64(0)), nil }, args...)
+}
+
 func bind(s *sqlite3.Stmt, args []any) error {
 	for i, arg := range args {
 		var err error
@@ -189,6 +197,15 @@ func (c *conn) execAll(statements ...string) error {
 		}
 	}
 	return nil
+}
+
+// withTemporaryFiles calls work, and meanwhile lets SQLite keep its sorts and temporary tables in files instead of
+// memory. No transaction may be open.
+func (c *conn) withTemporaryFiles(work func() error) error {
+	if err := c.execAll(`PRAGMA temp_store = FILE`); err != nil {
+		return err
+	}
+	return errors.Join(work(), c.execAll(`PRAGMA temp_store = MEMORY`))
 }
 
 // interruptible calls work, and makes the connection's statements fail once ctx has ended. In that case it returns

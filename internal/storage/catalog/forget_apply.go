@@ -127,6 +127,9 @@ func (t *Tx) purgeEntity(entity int64) error {
 		t.conn.uncommittedTotals.countNode(s.ColumnBool(0), -1)
 		return false, nil
 	}
+	if err := t.unindexEntity(entity); err != nil {
+		return err
+	}
 	return cmp.Or(
 		t.conn.query(`SELECT payload IS NOT NULL FROM node WHERE entity = ?`, count, entity),
 		t.conn.exec(`DELETE FROM node WHERE entity = ?`, entity),

@@ -284,6 +284,9 @@ func (t *Tx) editLog(r *Removal, c *forgetChanges) error {
 	t.lastID = 0 // disable the isNew shortcut, since the rebuilt entities are not new
 	if r.DeletesAllTransactions {
 		t.conn.uncommittedTotals.Files, t.conn.uncommittedTotals.Directories = -t.totals.Files, -t.totals.Directories
+		if err := t.unindexAll(); err != nil {
+			return err
+		}
 		return t.conn.execAll(`DELETE FROM log`, `DELETE FROM node`, `DELETE FROM version`, `DELETE FROM attribute`)
 	}
 	affected, edits := make(map[int64]bool), r.Edits

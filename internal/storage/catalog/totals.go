@@ -126,10 +126,10 @@ func (t *Tx) loadCounters() (err error) {
 		return nil
 	}
 	t.totals, t.hasTotals, err = t.storedTotals()
-	if errors.Is(err, ErrCorrupt) {
-		return nil
+	if err != nil && !errors.Is(err, ErrCorrupt) {
+		return err
 	}
-	return err
+	return t.loadElementState()
 }
 
 // commitTotals adds the Tx's changes to the stored totals.

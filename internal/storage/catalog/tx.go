@@ -37,6 +37,10 @@ type Tx struct {
 	// may not be durable.
 	skipsFlush      bool
 	unflushedChunks []Chunk
+	appliedFacts    int64        // the number of facts in the transactions that this Tx has applied
+	termChanges     []termChange // the changes of the element index that are not written yet
+	// needsElementIndex is true if the file lacks the element index, and this Tx has written a value that belongs in it.
+	needsElementIndex bool
 }
 
 // counters caches numbers that a Tx reads from the tables. Each is zero until it is first read. There is only one
@@ -50,6 +54,7 @@ type counters struct {
 	// totals are the stored totals at the start of the Tx. They are valid only if hasTotals is set.
 	totals    Totals
 	hasTotals bool
+	elements  elementWriter
 }
 
 // OnCommit registers fn to be called once the Tx is durable. fn is not called if the Tx fails.
@@ -175,12 +180,16 @@ func (t *Tx) Apply(tr *Transaction) error {
 		return err
 	}
 	defer func() { t.lastID = max(t.lastID, tr.ID) }()
+	t.appliedFacts += int64(len(tr.Facts))
+	if t.elements.followsCommits {
+		t.elements.revision = max(t.elements.revision, tr.ID)
+	}
 	for facts := range ByEntity(tr.Facts) {
 		if err := t.applyEntity(tr.ID, facts[0].Entity, sortFactsByNameHash(facts)); err != nil {
 			return err
 		}
 	}
-	return nil
+	return t.writeTermChanges() // now, so that damage shows before a bucket gets the transaction
 }
 
 // sortFactsByNameHash reorders the facts of one entity by a hash of their attribute names, if there are many. SQLite

@@ -41,6 +41,9 @@ const (
 	Object = classObject // of every object
 )
 
+// Text returns the text whose key this is, and whether it is the key of a text.
+func Text(key string) (string, bool) { return strings.CutPrefix(key, classText) }
+
 // OfText returns the key of a text.
 func OfText(text string) string { return classText + text }
 

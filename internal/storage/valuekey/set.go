@@ -52,6 +52,9 @@ type Set []Range
 func Union(ranges ...Range) Set {
 	var set Set
 	for _, r := range slices.SortedFunc(slices.Values(ranges), func(a, b Range) int { return strings.Compare(a.From, b.From) }) {
+		if r.From >= r.To {
+			continue
+		}
 		last := len(set) - 1
 		if last >= 0 && r.From <= set[last].To {
 			set[last].To = max(set[last].To, r.To)
@@ -83,4 +86,14 @@ func (s Set) Intersect(other ...Range) Set {
 		}
 	}
 	return both
+}
+
+// Complement returns the set of the keys that are not in s.
+func (s Set) Complement() Set {
+	gaps, from := make([]Range, 0, len(s)+1), All().From
+	for _, r := range s {
+		gaps = append(gaps, Range{from, r.From})
+		from = r.To
+	}
+	return Union(append(gaps, Range{from, All().To})...)
 }

@@ -1,4 +1,4 @@
-// Package access lets the tests of apitest/faults reach what package stardust does not export:
+// Package access lets the tests of apitest reach what package stardust does not export:
 // a database's engine, and the options that show and break what goes to the disk.
 //
 // It finds those fields by reflection, so that the product needs no export, global or init for its tests.

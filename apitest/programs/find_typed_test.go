@@ -1,0 +1,94 @@
+package programs
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/query"
+)
+
+func TestTypedConditionsGiveThePlainAnswerOrItsObstacle(t *testing.T) {
+	t.Parallel()
+	tokyo := time.FixedZone("JST", 9*3600)
+	now := time.Date(2026, 5, 2, 10, 0, 0, 0, tokyo)
+	_, tree := openAt(t, newPath(t), &stardust.Options{Now: func() time.Time { return now }})
+	putAll(t, tree,
+		"/a", `owner ada, due "2099-03-01", price 9.5, month 3, title "War and Peace", start "15:00", zip "01234", "due date" soon`,
+		"/b", `owner bob, due "2019-11-05", price 0.2, month 1, title "x + y = z", start "09:00", code "1,000"`,
+		"/c", `owner "Ada Lovelace", due "2026-05-01", title "2026-05-01", taken "`+stardust.FormatTime(now.Add(-9*time.Hour))+`"`,
+		"/d", `due soon, title "'tis", taken ["2026-05-01T23:30:00+09:00"], url "http://x/?a=1&b=2"`)
+	options := func(typed string) *stardust.FindOptions {
+		return &stardust.FindOptions{Where: []string{typed}, FrontEnd: query.FrontEndOptions{Zone: tokyo}}
+	}
+	for typed, want := range map[string]string{
+		`owner!=ada`: "/b /c /d", `owner != 'ada'`: "/b /c /d", `owner=“ada”`: "/a", `owner=Ada Lovelace`: "/c", `owner=null`: "/d",
+		`due date = soon`: "/a", `"due date"=soon`: "/a", `title='tis`: "/d", `title<m`: "/a /c /d", `title=Last Christmas`: "",
+		`due<yesterday`: "/b", `due<=yesterday`: "/b /c", `due=yesterday`: "/c", `due!=yesterday`: "/a /b /d", `due>yesterday`: "/a",
+		`due<"yesterday"`: "/a /b /c /d", `due<30d`: "/b", `due>30d`: "/a /c", `due < 2 days ago`: "/b", `due<31.12.2019`: "/b",
+		`due=1 May 2026`: "/c", `due>=2020`: "/a /c", `due<=2026-05`: "/b /c", `due<2026-02-31`: "/b", `start>14:30`: "/a",
+		`taken=today`: "/c", `taken=2026-05-01`: "/d", `taken>2026-05-01 23:45`: "/c", `taken<2026-05-01T16:00:00Z`: "/d",
+		`price>9,4`: "/a", `price=9,50`: "/a", `price>.5`: "/a", `price<1,234.5`: "/a /b", `month>=03`: "/a", `zip>=01000`: "/a", `code=1,000`: "/b",
+		`due>=2019-01-01 and owner=bob`: "/b", `owner=bob AND due<now`: "/b", `owner=ada month>1`: "/a", `month>0 and <3`: "/b",
+		`owner=ada or owner=bob and month=2`: "/a", `owner="ada" || owner='bob'`: "/a /b", `title=War and Peace and due date=soon`: "/a",
+		`title=War and Peace`: "/a", `title=x + y = z`: "/b", `url!=http://x/?a=1&b=2`: "/a /b /c",
+	} {
+		found := wantFound(t, tree, nil, options(typed), want)
+		count, err := tree.Count("/", nil, options(typed))
+		if err != nil || count != int64(len(found)) {
+			t.Errorf("%s: counted %d, %v", typed, count, err)
+		}
+	}
+	b := tree.NewBatch(nil)
+	defer b.Close()
+	for typed, says := range map[string]string{
+		`due<03/04/2026`: "could mean March 4", `due=03/04/2026`: "could mean", `due!=03/04/2026`: "could mean", `price>1,000`: "could mean 1 or 1000",
+		`due<next week`: "is not a time", `due<tomorrow`: "is not a time", `due<31.12.19`: "is not a time", `price>9 EUR`: "is not a plain number",
+		`owner=ada and month==3`: "== is no comparison", `owner="ada`: "double quotes", `$size>5`: "is no attribute",
+	} {
+		for _, err := range []error{errorOf(findAll(tree, "/", nil, options(typed))), errorOf(b.Count("/", nil, options(typed)))} {
+			if !errors.Is(err, stardust.StatusInvalidArgument) || !strings.Contains(err.Error(), says) {
+				t.Errorf("%s: %v; want a refusal with %q", typed, err, says)
+			}
+		}
+	}
+	wantFound(t, b, nil, options("owner=ada"), "/a")
+}
+
+func TestTheSearchBoxTakesWhatIsNoConditionForAName(t *testing.T) {
+	t.Parallel()
+	_, tree := openAt(t, newPath(t), nil)
+	putAll(t, tree, "/report", `year 2025, owner "Ada Lovelace", "due date" soon`, "/sandra", `year 2024, owner bob`, "/other", "year 2024, owner bob",
+		"/Django==4.2", "n 1", "/e=mc2", "n 1", "/{draft}", "n 1")
+	options := func(r query.Reading) *stardust.FindOptions {
+		return &stardust.FindOptions{Where: r.Where, FrontEnd: query.FrontEndOptions{NamePart: r.NamePart}}
+	}
+	for text, want := range map[string]string{
+		`year >= 2025`: "/report", `owner=Ada Lovelace`: "/report", `due date=soon`: "/report", `"due date"=soon`: "/report",
+		`year>=2024 REP`: "/report", `sand year=2024`: "/sandra", `year>=2024 absent`: "", `year=2024 and owner=bob`: "/other /sandra",
+		`django==4`: "/Django==4.2", `e=mc2`: "/e=mc2", `{draft}`: "/{draft}", `s*a`: "/sandra", `"rep"`: "/report",
+	} {
+		reading, err := query.ReadSearchBox(text, time.Now(), func(r query.Reading) (bool, error) {
+			count, err := tree.Count("/", nil, options(r))
+			return count > 0, err
+		})
+		ok(t, err)
+		wantFound(t, tree, nil, options(reading), want)
+	}
+}
+
+func TestAPatternMatchesBothSpellingsOfAnAccent(t *testing.T) {
+	t.Parallel()
+	_, tree := openAt(t, newPath(t), nil)
+	const composed, decomposed = "r\u00e9sum\u00e9", "re\u0301sume\u0301"
+	putAll(t, tree, "/a/"+composed, "n 1", "/b/"+decomposed, "n 1", "/c/resume", "n 1")
+	for _, name := range []string{composed, decomposed, "r?sum[\u00e9]"} {
+		for _, o := range []stardust.FindOptions{
+			{Name: name + "*"}, {IName: strings.ToUpper(name)}, {Path: "*/" + name}, {FrontEnd: query.FrontEndOptions{NamePart: name}},
+		} {
+			wantFound(t, tree, nil, &o, "/a/"+composed+" /b/"+decomposed)
+		}
+	}
+}

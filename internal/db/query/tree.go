@@ -1,0 +1,181 @@
+package query
+
+import (
+	"cmp"
+	"iter"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/valuekey"
+)
+
+// Edited is a tree with the uncommitted edits of a transaction.
+type Edited interface {
+	tree.State
+	// IsEdited reports whether the transaction has created, changed or removed a node.
+	IsEdited(entity int64) bool
+	// EditedNodes yields the nodes that the transaction has created or changed, and not removed.
+	EditedNodes() iter.Seq[*catalog.Node]
+	// EditedValues yields the edited nodes whose attribute has a key in keys, each with that value as compact JSON.
+	EditedValues(name string, keys valuekey.Set) iter.Seq2[int64, []byte]
+}
+
+// Tree is one state of the tree: a revision of the tables, and perhaps edits of it. The indexes know nothing of edits.
+// So the methods here hide what the tables say of an edited node, and examine that node itself.
+type Tree struct {
+	state    tree.State
+	tables   *catalog.View
+	cache    *catalog.Lookup // nil in a transaction
+	edits    Edited          // nil outside a transaction
+	editTime time.Time
+}
+
+// Committed returns the Tree that a lookup shows.
+func Committed(l *catalog.Lookup) (*Tree, error) {
+	view, err := l.View()
+	return &Tree{state: view, tables: view, cache: l}, err
+}
+
+// WithEdits returns the Tree of a transaction that reads view. An edited node without a stored time counts as modified
+// at editTime.
+func WithEdits(view *catalog.View, edits Edited, editTime time.Time) *Tree {
+	return &Tree{state: edits, tables: view, edits: edits, editTime: editTime}
+}
+
+func (t *Tree) isEdited(entity int64) bool { return t.edits != nil && t.edits.IsEdited(entity) }
+
+// nodes returns the fastest way to find single nodes.
+func (t *Tree) nodes() tree.Nodes {
+	if t.cache != nil {
+		return t.cache
+	}
+	return t.state
+}
+
+func (t *Tree) editedNodes() iter.Seq[*catalog.Node] {
+	if t.edits == nil {
+		return func(func(*catalog.Node) bool) {}
+	}
+	return t.edits.EditedNodes()
+}
+
+// value returns one attribute of a node, and whether the node has it.
+func (t *Tree) value(entity int64, name string) (value dust.Value, exists bool, err error) {
+	var row catalog.AttributeRow
+	if t.isEdited(entity) {
+		row.Value, err = t.edits.Attribute(entity, name)
+	} else {
+		row, err = t.tables.AttributeRow(entity, name)
+	}
+	if row.Value == nil || err != nil {
+		return value, false, err
+	}
+	value, err = tree.ParseAttribute(entity, name, row.Value)
+	return value, err == nil, err
+}
+
+// storedTime returns a node's modification time, or the zero time if that is the time of its commit.
+func (t *Tree) storedTime(entity int64) (time.Time, error) {
+	if !t.isEdited(entity) {
+		return t.tables.StoredTime(entity)
+	}
+	metadata, err := t.edits.Attribute(entity, attributes.NameFile)
+	return cmp.Or(tree.DecodeFile(metadata).MTime, t.editTime), err
+}
+
+// keyedValues is [catalog.View.KeyedValues] without the edited nodes.
+func (t *Tree) keyedValues(name string, keys valuekey.Range, from *catalog.KeyedValue, descending bool, fn func(catalog.KeyedValue) bool) error {
+	return t.tables.KeyedValues(name, keys, from, descending, func(v catalog.KeyedValue) bool { return t.isEdited(v.Entity) || fn(v) })
+}
+
+// unkeyedValues calls fn with the parsed values that keyedValues omits. It may omit those whose keys are not in keys.
+func (t *Tree) unkeyedValues(name string, keys valuekey.Set, fn func(entity int64, value dust.Value)) error {
+	var bad error
+	err := t.tables.UnkeyedValues(name, keys, func(entity int64, text []byte) bool {
+		if !t.isEdited(entity) {
+			bad = withParsed(entity, name, text, fn)
+		}
+		return bad == nil
+	})
+	return cmp.Or(err, bad, t.editedValues(name, keys, fn))
+}
+
+// editedValues is the part of unkeyedValues for the edited nodes.
+func (t *Tree) editedValues(name string, keys valuekey.Set, fn func(entity int64, value dust.Value)) error {
+	if t.edits == nil {
+		return nil
+	}
+	for entity, text := range t.edits.EditedValues(name, keys) {
+		if err := withParsed(entity, name, text, fn); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// countEditedValues returns how many values editedValues yields. It stops counting at most.
+func (t *Tree) countEditedValues(name string, keys valuekey.Set, most int64) (count int64) {
+	if t.edits == nil {
+		return 0
+	}
+	for range t.edits.EditedValues(name, keys) {
+		count++
+		if count >= most {
+			break
+		}
+	}
+	return count
+}
+
+func withParsed(entity int64, name string, text []byte, fn func(entity int64, value dust.Value)) error {
+	value, err := tree.ParseAttribute(entity, name, text)
+	if err == nil {
+		fn(entity, value)
+	}
+	return err
+}
+
+// scanNodes is [catalog.View.ScanNodes] with the edits.
+func (t *Tree) scanNodes(scan *catalog.NodeScan, fn func(*catalog.ScannedNode) error) (err error) {
+	for n := range t.editedNodes() {
+		scanned := catalog.ScannedNode{Node: *n}
+		if scan.WithStoredTimes {
+			scanned.StoredTime, err = t.storedTime(n.Entity)
+		}
+		if err == nil {
+			err = fn(&scanned)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return t.tables.ScanNodes(scan, func(n *catalog.ScannedNode) error {
+		if t.isEdited(n.Entity) {
+			return nil
+		}
+		return fn(n)
+	})
+}
+
+// nodesOf calls fn with the node of each entity that has one. The entities must ascend. Unless withContent is set, a
+// node may lack its size and digest.
+func (t *Tree) nodesOf(entities []int64, withContent bool, fn func(*catalog.Node) error) error {
+	var others []int64
+	for _, entity := range entities {
+		if !withContent && !t.isEdited(entity) {
+			others = append(others, entity)
+			continue
+		}
+		n, found, err := t.state.Node(entity)
+		if found && err == nil {
+			err = fn(&n)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return t.tables.NodesWithoutContent(others, fn)
+}

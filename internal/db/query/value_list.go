@@ -1,0 +1,208 @@
+package query
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/valuekey"
+)
+
+// valueList lists the nodes that have an attribute with an accepted value. The attribute index gives the keyed values.
+// The unkeyed values are examined one by one, unless the element index is cheaper.
+type valueList struct {
+	name    string
+	accepts func(dust.Value) bool
+	// keys has the key of every accepted value. It has no other scalar's key, except of texts if comparesTimes is set.
+	keys          valuekey.Set
+	comparesTimes bool
+	// terms has a term of every accepted value. It is nil if there is no such set.
+	terms valuekey.Set
+	// needsElements is true if the list would only repeat another one without the element index.
+	needsElements bool
+
+	// The choices of cost:
+	unkeyed         int64 // how many unkeyed values there are
+	usesElements    bool
+	elementRevision int64
+}
+
+// offersFor returns the lists for a clause of one condition. If nodes without the attribute meet the condition, only
+// the nodes that fail it can be listed.
+func offersFor(clause *filter) []offer {
+	c := &clause.conditions[0]
+	needsValue := c.needsValue()
+	l := &valueList{name: c.name, keys: c.keys(needsValue), accepts: func(value dust.Value) bool { return c.holds(value, true) == needsValue }}
+	l.comparesTimes = slices.ContainsFunc(c.tests, func(t test) bool { return t.times != nil })
+	offers := []offer{{l, !needsValue, clause}}
+	demands := c.demands(valuekey.PlaceOf(c.name))
+	for i, terms := range demands[:min(len(demands), maxLists)] {
+		if i > 0 {
+			l = new(*l)
+			offers = append(offers, offer{list: l, clause: clause})
+		}
+		l.terms, l.needsElements = terms, i > 0
+	}
+	return offers
+}
+
+// demands returns sets of terms. A value at a place that meets the condition has a term in each set.
+func (c *condition) demands(place valuekey.Place) (all []valuekey.Set) {
+	for i := range c.tests {
+		all = append(all, c.tests[i].demands(place)...)
+	}
+	return all
+}
+
+func (t *test) demands(place valuekey.Place) []valuekey.Set {
+	if t.isNegated || t.acceptsAny || t.acceptsMissing {
+		return nil
+	}
+	var oneOf []valuekey.Range
+	for _, keys := range t.possibleScalars() {
+		oneOf = append(oneOf, place.TermsOf(keys))
+	}
+	for _, array := range t.arrays {
+		scalar := slices.IndexFunc(array.Items(), func(item dust.Value) bool { return valuekey.Scalars().Contains(tree.ValueKey(item)) })
+		if scalar < 0 {
+			return nil
+		}
+		oneOf = append(oneOf, place.TermsOf(valuekey.Only(tree.ValueKey(array.Items()[scalar]))))
+	}
+	for _, members := range t.objects {
+		var all []valuekey.Set
+		for _, c := range members.conditions {
+			all = append(all, c.demands(place.Member(c.name))...)
+		}
+		if all == nil || len(oneOf) == 0 && len(t.objects) == 1 {
+			return all
+		}
+		oneOf = append(oneOf, all[0]...)
+	}
+	return []valuekey.Set{valuekey.Union(oneOf...)}
+}
+
+// fewUnkeyed is the number of unkeyed values that are examined without a look at the element index.
+const fewUnkeyed = 32
+
+func (l *valueList) cost(s *Search, most int64) (int64, error) {
+	sum, err := l.costOfUnkeyed(s, most)
+	if err != nil || l.needsElements && !l.usesElements {
+		return unavailable, err
+	}
+	sum += costOfStatement + costOfParse*s.tree.countEditedValues(l.name, l.keys, most/costOfParse+1)
+	keyed, err := costOfRanges(l.keys.Intersect(valuekey.Scalars()), most-sum, func(keys valuekey.Range, most int64) (int64, error) {
+		return s.tree.tables.CountKeyedValues(l.name, keys, most)
+	})
+	return sum + keyed, err
+}
+
+// costOfRanges returns the cost of reading the rows in some ranges of an index, like [list.cost].
+func costOfRanges(ranges valuekey.Set, most int64, count func(r valuekey.Range, most int64) (int64, error)) (int64, error) {
+	sum := costOfStatement * int64(len(ranges))
+	for i := 0; i < len(ranges) && sum <= most; i++ {
+		rows, err := count(ranges[i], most-sum+1)
+		if err != nil {
+			return 0, err
+		}
+		sum += rows
+	}
+	return sum, nil
+}
+
+// costOfUnkeyed chooses how the unkeyed values are found.
+func (l *valueList) costOfUnkeyed(s *Search, most int64) (_ int64, err error) {
+	l.usesElements = false
+	l.unkeyed, err = s.tree.tables.CountUnkeyedValues(l.name, l.keys, fewUnkeyed)
+	if err != nil || l.unkeyed < fewUnkeyed {
+		return costOfParse * l.unkeyed, err
+	}
+	tables := s.tree.tables
+	rest, err := l.costBeyondTerms(s, most)
+	if err == nil && rest <= most && rest >= costOfParse*l.unkeyed {
+		l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, rest/costOfParse+1)
+	}
+	var terms int64
+	if err == nil && rest <= most && rest < costOfParse*l.unkeyed {
+		terms, err = costOfRanges(l.terms, most-rest, tables.CountTerms)
+		l.usesElements = err == nil
+	}
+	if l.usesElements || err != nil && !errors.Is(err, catalog.ErrCorrupt) {
+		return rest + terms, err
+	}
+	l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, most/costOfParse+1)
+	return costOfParse * l.unkeyed, err
+}
+
+// costBeyondTerms returns the cost of the values that readElements examines.
+func (l *valueList) costBeyondTerms(s *Search, most int64) (int64, error) {
+	if l.terms == nil {
+		return unavailable, nil
+	}
+	tables := s.tree.tables
+	revision, ok, err := tables.ElementIndexRevision(l.name)
+	if err != nil || !ok {
+		return unavailable, err
+	}
+	l.elementRevision = revision
+	changes, errLog := s.costOfLog(min(revision, s.revision), catalog.LatestRevision, most)
+	oversized, errOversized := tables.CountTerms(l.oversized(), most/costOfSeek+1)
+	return changes + costOfSeek*oversized, cmp.Or(errLog, errOversized)
+}
+
+func (l *valueList) oversized() valuekey.Range {
+	return valuekey.Only(valuekey.PlaceOf(l.name).Oversized())
+}
+
+func (l *valueList) read(s *Search, into *entitySet) (isExact bool, err error) {
+	t := s.tree
+	add := func(entity int64) bool { return t.isEdited(entity) || into.add(entity) }
+	examine := func(entity int64, value dust.Value) {
+		if l.accepts(value) {
+			into.add(entity)
+		}
+	}
+	for _, keys := range l.keys.Intersect(valuekey.Scalars()) {
+		if l.comparesTimes {
+			err = t.tables.KeyedValues(l.name, keys, nil, false, func(v catalog.KeyedValue) bool {
+				text, isText := valuekey.Text(v.Key)
+				return isText && !l.accepts(dust.NewString(text)) || add(v.Entity)
+			})
+		} else {
+			err = t.tables.EntitiesWithKeys(l.name, keys, add)
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	switch {
+	case l.usesElements:
+		return false, cmp.Or(l.readElements(s, add), t.editedValues(l.name, l.keys, examine))
+	case l.unkeyed == 0:
+		return true, t.editedValues(l.name, l.keys, examine)
+	}
+	return true, t.unkeyedValues(l.name, l.keys, examine)
+}
+
+// readElements calls add with the nodes that have one of the terms. It examines the values of which the indexes say
+// nothing: the oversized ones, and those that have changed since the revision of the search or of the element index.
+func (l *valueList) readElements(s *Search, add func(entity int64) bool) error {
+	tables := s.tree.tables
+	for _, terms := range l.terms {
+		if err := tables.EntitiesWithTerms(terms, add); err != nil {
+			return err
+		}
+	}
+	var failed error
+	examine := func(entity int64) bool {
+		value, exists, err := s.tree.value(entity, l.name)
+		failed = cmp.Or(failed, err)
+		return err == nil && (!exists || !l.accepts(value) || add(entity))
+	}
+	errOversized := tables.EntitiesWithTerms(l.oversized(), examine)
+	errChanged := tables.ChangedEntities(min(l.elementRevision, s.revision), catalog.LatestRevision, l.name, examine)
+	return cmp.Or(errOversized, errChanged, failed)
+}

@@ -1,0 +1,351 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/system"
+)
+
+// The problem: a file may lack the attribute index or the element index. Queries work without them, so building one
+// must never cost the user a write, or the disk.
+//
+// Invariants:
+//
+//   - Only a commit starts a build. So a program that only reads never changes the file.
+//   - The file grows for a step's pages before the step commits. So SQLite's WAL can always be checkpointed, even
+//     under a quota that the free space does not show.
+//   - A build that fails leaves a postponement in the file, so the next process does not try again at once.
+//
+// Steps:
+//
+//  1. Estimate the index's size, and compare the room that it needs with the free space.
+//  2. Create the index. SQLite fills the attribute index in that one transaction.
+//  3. Fill the element index in short transactions. If that is more work than the commit was, a goroutine does it.
+
+// Disk is the volume and the file that hold the tables.
+type Disk interface {
+	// FreeSpace returns how many bytes may still be written beside the file. It is math.MaxInt64 if that is unknown.
+	FreeSpace() int64
+	// ReservePages grows the file until it has room for so many pages of SQLite's.
+	ReservePages(pages int64) error
+}
+
+// IndexOptions are the arguments of [Catalog.BuildIndexes]. All fields are required.
+type IndexOptions struct {
+	Disk   Disk
+	Logger *slog.Logger
+	// IsPaused reports whether the file must not change. It is called while no write can run.
+	IsPaused func() bool
+}
+
+const (
+	// smallBacklog is the number of entities and revisions that a build may cover before the commit that has started
+	// it returns, beyond the commit's own facts.
+	smallBacklog = 4096
+	// commitsPerRetry is the number of commits after which a postponement is looked at again.
+	commitsPerRetry = 256
+	// pauseBetweenSteps lets other writes run at their usual speed for a part of the time.
+	pauseBetweenSteps = 25 * time.Millisecond
+	// stepsAtClose is how many more steps a build takes when the file is being closed. So short commands finish it too.
+	stepsAtClose = 16
+	// The room that a build leaves for ordinary writes grows with the index, between these numbers of bytes.
+	minSpareBytes, maxSpareBytes = 1 << 20, 8 << 20
+	// maxStepBytes is about the most that one step writes: a page for each term.
+	maxStepBytes = termsPerStep << 12
+)
+
+// The names of the indexes, in the log and in settings.
+const attributeIndexName, elementIndexName = "attributes", "elements"
+
+// indexBuilder adds the indexes that a file lacks.
+type indexBuilder struct {
+	IndexOptions
+	catalog *Catalog
+	running sync.WaitGroup
+	closing context.Context //nolint:containedctx // ends when the file is being closed
+	close   context.CancelFunc
+
+	// Only the borrower of the write connection uses these fields.
+	isRunning   bool
+	isPostponed bool
+	sawElements bool // a commit has written a value that belongs in the missing element index
+	// commitsUntilDue counts down to the next look at the indexes.
+	commitsUntilDue int64
+}
+
+// BuildIndexes makes later commits add the indexes that the file lacks, where there is room. No write may run during
+// the call. The caller must call [Catalog.EndIndexBuild] before it closes the file.
+func (c *Catalog) BuildIndexes(o IndexOptions) {
+	b := &indexBuilder{IndexOptions: o, catalog: c}
+	b.closing, b.close = context.WithCancel(context.Background())
+	c.indexBuilder = b
+}
+
+// EndIndexBuild lets a build in the background take a few more steps, and waits for it. No commit may follow.
+func (c *Catalog) EndIndexBuild() {
+	if c.indexBuilder != nil {
+		c.indexBuilder.close()
+		c.indexBuilder.running.Wait()
+	}
+}
+
+// Indexes reports whether the file has the attribute index, and the whole element index. A damaged one is missing.
+func (v *View) Indexes() (attributes, elements bool, _ error) {
+	state, err := v.elementState()
+	if err != nil && !errors.Is(err, ErrCorrupt) {
+		return false, false, err
+	}
+	attributes, err = v.conn.hasAttributeIndex()
+	return attributes, state.isBuilt(), err
+}
+
+// afterCommit does or starts the work that is due after t, which has added to the transaction log.
+func (b *indexBuilder) afterCommit(t *Tx) {
+	b.commitsUntilDue--
+	b.sawElements = b.sawElements || t.needsElementIndex
+	isDue := b.commitsUntilDue <= 0 || b.sawElements && !b.isPostponed
+	if b.isRunning || !isDue {
+		return
+	}
+	b.commitsUntilDue, b.isPostponed = math.MaxInt64, false
+	b.settle(t.conn, attributeIndexName, b.buildAttributeIndex(&t.View))
+	if !b.isPostponed {
+		b.settle(t.conn, elementIndexName, b.startElementIndex(t))
+	}
+}
+
+func (b *indexBuilder) buildAttributeIndex(writer *View) error {
+	exists, err := writer.conn.hasAttributeIndex()
+	if err != nil || exists {
+		return err
+	}
+	if err := b.checkNotPostponed(writer, attributeIndexName); err != nil {
+		return err
+	}
+	size, err := writer.estimateAttributeIndex()
+	if err == nil {
+		err = b.checkRoomForIndex(writer, size)
+	}
+	if err != nil {
+		return err
+	}
+	return writer.conn.withTemporaryFiles(func() error {
+		return b.commitStep(writer.conn, func(t *Tx) error { return t.conn.execAll(createAttributeIndex) })
+	})
+}
+
+// startElementIndex builds or catches up the element index after the commit t, at once or in the background.
+func (b *indexBuilder) startElementIndex(t *Tx) error {
+	state := t.elements
+	if state.isBuilt() && state.followsCommits {
+		b.sawElements = false
+		return nil
+	}
+	version, err := t.version()
+	if err == nil && version < compactOwnersVersion {
+		return errPostponed
+	}
+	if err = cmp.Or(err, b.checkNotPostponed(&t.View, elementIndexName), state.damage); err != nil {
+		return err
+	}
+	b.sawElements = false
+	backlog := t.lastID - state.revision + state.builtFrom
+	if backlog <= smallBacklog+t.appliedFacts {
+		direct := func(fn func(*View) error) error { return fn(&t.View) }
+		return b.buildElementIndex(state.exists, direct, direct)
+	}
+	b.isRunning = true
+	b.running.Go(func() { b.buildInBackground(state.exists) })
+	return nil
+}
+
+// buildElementIndex runs the steps of a build. read lends any connection, and write lends the write connection.
+func (b *indexBuilder) buildElementIndex(exists bool, read, write func(func(*View) error) error) (err error) {
+	if !exists {
+		err = read(func(v *View) error {
+			size, err := v.estimateElementIndex()
+			if err != nil || size == 0 {
+				return cmp.Or(err, errNotNeeded)
+			}
+			return b.checkRoomForIndex(v, size)
+		})
+	}
+	isDone := false
+	step := func(t *Tx) error {
+		// Other programs may have used the room meanwhile, and a long read makes SQLite's WAL grow with each step.
+		tables, err := t.tableBytes()
+		err = cmp.Or(err, t.elements.damage, b.checkRoom(min(tables/8, maxStepBytes)+minSpareBytes))
+		if err == nil && !t.elements.exists {
+			err = t.beginElementIndex()
+		}
+		if err == nil {
+			err = t.advanceElementIndex()
+		}
+		isDone = t.elements.isBuilt() && t.elements.followsCommits
+		return err
+	}
+	for err == nil && !isDone {
+		err = write(func(writer *View) error { return b.commitStep(writer.conn, step) })
+	}
+	return err
+}
+
+func (b *indexBuilder) buildInBackground(exists bool) {
+	c, ctx := b.catalog, context.Background()
+	read := func(fn func(*View) error) error { return c.Read(ctx, LatestRevision, fn) }
+	stepsLeft := stepsAtClose
+	write := func(fn func(*View) error) error {
+		for stepsLeft > 0 {
+			if clock.Sleep(b.closing, pauseBetweenSteps) != nil {
+				stepsLeft--
+			}
+			isPaused := false
+			err := c.withWriter(ctx, func(writer *conn) error {
+				isPaused = b.IsPaused()
+				if isPaused {
+					return nil
+				}
+				c.walLimiter.pauseIfWALIsLong(b.closing, writer)
+				return fn(&View{writer, LatestRevision})
+			})
+			if !isPaused {
+				return err
+			}
+		}
+		return errPostponed
+	}
+	outcome := b.buildElementIndex(exists, read, write)
+	_ = write(func(writer *View) error { // fails only if the file is being closed, and the next process then continues
+		b.isRunning = false
+		b.settle(writer.conn, elementIndexName, outcome)
+		return nil
+	})
+}
+
+// commitStep runs one step of a build in a transaction. The step's pages have their room in SQLite's WAL and in the
+// file before it commits.
+func (b *indexBuilder) commitStep(writer *conn, step func(*Tx) error) error {
+	return b.catalog.transact(writer, func(t *Tx) error {
+		if err := step(t); err != nil {
+			return err
+		}
+		if err := t.commitElements(); err != nil {
+			return err
+		}
+		pages, err := writer.queryInt(`PRAGMA page_count`)
+		if err = cmp.Or(err, writer.translateError(writer.sqlite.CacheFlush())); err != nil {
+			return err
+		}
+		err = b.Disk.ReservePages(pages)
+		if system.IsFull(err) || system.Is(err, syscall.EFBIG) { // so that transact frees the step's part of the WAL
+			return fmt.Errorf("%w: %w", ErrFull, err)
+		}
+		return err
+	})
+}
+
+func (v *View) tableBytes() (int64, error) {
+	return v.conn.queryInt(`SELECT page_count * page_size FROM pragma_page_count, pragma_page_size`)
+}
+
+// noRoomError says that a build would leave too little free space.
+type noRoomError struct{ neededBytes, freeBytes int64 }
+
+func (e *noRoomError) Error() string {
+	return fmt.Sprintf("it needs %d bytes of free space, and the disk has %d", e.neededBytes, e.freeBytes)
+}
+
+// checkRoomForIndex returns a *noRoomError unless an index of size bytes fits three times: in the file, in SQLite's
+// WAL, and in a sort beside the file. It also allows for a file that grows by an eighth of its tables at once.
+func (b *indexBuilder) checkRoomForIndex(v *View, size int64) error {
+	tables, err := v.tableBytes()
+	return cmp.Or(err, b.checkRoom(3*size+tables/8+min(minSpareBytes+size, maxSpareBytes)))
+}
+
+func (b *indexBuilder) checkRoom(neededBytes int64) error {
+	free := b.Disk.FreeSpace()
+	if free < neededBytes {
+		return &noRoomError{neededBytes, free}
+	}
+	return nil
+}
+
+// A postponement is a setting, named by settingPostponed and an index. It holds a revision and a number of bytes. No
+// build begins until the file has reached that revision, or the disk has that much room. Zero bytes mean that no value
+// belonged in the index.
+const settingPostponed = "postponed/"
+
+// These errors end a build without being failures.
+var (
+	errPostponed = errors.New("the index is postponed")
+	errNotNeeded = errors.New("no value belongs in the index")
+	// errStillNotNeeded is like errNotNeeded, but comes from a postponement.
+	errStillNotNeeded = errors.New("no value belonged in the index")
+)
+
+func (b *indexBuilder) checkNotPostponed(v *View, index string) error {
+	text, errSetting := v.Setting(settingPostponed + index)
+	last, err := v.LastRevision()
+	var revision, neededBytes int64
+	_, _ = fmt.Sscan(text, &revision, &neededBytes) // a missing setting postpones nothing
+	switch {
+	case errSetting != nil || err != nil || last >= revision:
+		return cmp.Or(errSetting, err)
+	case neededBytes == 0 && !b.sawElements:
+		return errStillNotNeeded
+	case neededBytes > 0 && b.Disk.FreeSpace() <= neededBytes:
+		return errPostponed
+	}
+	return nil
+}
+
+// settle logs and stores the outcome of a build. A postponement lasts until the revisions have doubled, so all
+// attempts together cost about twice the last one.
+func (b *indexBuilder) settle(writer *conn, index string, outcome error) {
+	if outcome == nil || outcome == errStillNotNeeded {
+		return
+	}
+	last, _ := (&View{writer, LatestRevision}).LastRevision() // after an error, the postponement ends at once
+	neededBytes := int64(0)
+	if outcome != errNotNeeded {
+		b.isPostponed, b.commitsUntilDue = true, commitsPerRetry
+		neededBytes = math.MaxInt64
+	}
+	if outcome == errPostponed || outcome == errNotNeeded && last <= smallBacklog {
+		return
+	}
+	noRoom, lacksRoom := errors.AsType[*noRoomError](outcome)
+	switch {
+	case lacksRoom:
+		neededBytes = noRoom.neededBytes
+		b.Logger.Warn("queries are slower until there is room for an index", "index", index, "error", outcome)
+	case outcome != errNotNeeded:
+		b.Logger.Warn("queries are slower, since an index could not be built; the first write after a compact tries again", "index", index, "error", outcome)
+	}
+	err := b.catalog.transact(writer, func(t *Tx) error { return t.SetSetting(settingPostponed+index, fmt.Sprint(2*last, neededBytes)) })
+	if err != nil { // nothing in the file holds the next attempt back
+		b.commitsUntilDue = max(last, commitsPerRetry)
+	}
+}
+
+// RetryIndexes makes the next commit try to build the missing indexes, even those that were postponed. It writes
+// nothing if none was. It requires [Catalog.BuildIndexes].
+func (c *Catalog) RetryIndexes(ctx context.Context) error {
+	return c.Write(ctx, func(t *Tx) error {
+		c.indexBuilder.commitsUntilDue = 0
+		return t.endPostponements()
+	})
+}
+
+func (t *Tx) endPostponements() error {
+	return cmp.Or(t.RemoveSetting(settingPostponed+attributeIndexName), t.RemoveSetting(settingPostponed+elementIndexName))
+}
