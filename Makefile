@@ -217,7 +217,7 @@ bench-backup:
 bench-embedded: export STARDUST_LIBRARY = $(abspath $(BUILD)/$(SONAME))
 bench-embedded: shared
 	$(GO) run -C bench/embedded . -rounds $(ROUNDS)
-	$(GO) run -C bench/embedded . -rounds $(ROUNDS) -queries 200000
+	$(GO) run -C bench/embedded . -rounds $(ROUNDS) -queries 100000
 	PYTHONPATH=bindings/python python3 bench/embedded/calls.py
 	PYTHONPATH=bindings/python python3 bench/embedded/queries.py
 	test -d $(BUILD)/python-peers || python3 -m pip install --quiet --target $(BUILD)/python-peers agentfs-sdk==0.6.4 diskcache==5.6.4

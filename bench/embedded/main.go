@@ -37,6 +37,7 @@ func main() {
 	series := flag.Int("worker", 0, "be one of several processes, which writes this series into the store in -dir")
 	files := flag.Int("upkeep", 0, "measure upkeep among so many files, in Stardust and SQLite")
 	queried := flag.Int("queries", 0, "measure queries among so many files, in Stardust and SQLite")
+	earlier := flag.String("earlier", "", "with -queries, a directory with the source of release 0.9, to measure in turns")
 	victim := flag.Bool("victim", false, "be the process that puts into the store in -dir until it is killed")
 	readme := flag.Bool("readme", false, "measure the rows of the README, in place of -only and -stores")
 	disk := flag.String("disk", "", "measure the commits that have goals on this kind of disk: memory, own, journal or slow; see disks.sh")
@@ -66,13 +67,13 @@ func main() {
 		fmt.Print(s.readAgain())
 		return
 	}
-	if *profile != "" {
+	if *profile != "" && *queried == 0 { // queries run in another process
 		check(pprof.StartCPUProfile(must(os.Create(*profile))))
 		defer pprof.StopCPUProfile()
 	}
 	fmt.Printf("%s\n%s\n%s\n\n", processor(), describeDisk(*dir), legend)
 	if *queried > 0 {
-		compareQueries(*dir, *queried, *rounds, *only)
+		compareQueries(*dir, *queried, *rounds, *only, *earlier, *profile)
 		return
 	}
 	if *files > 0 {

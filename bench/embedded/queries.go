@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -14,171 +17,296 @@ import (
 )
 
 const (
-	matchesPerOwner = 40
-	filesPerFolder  = 200
-	newestCount     = 50
-	// queriesPerRound is how many different owners one round of an indexed query asks for.
-	queriesPerRound = 50
+	rareMatches    = 40 // how many documents share an owner, a label, a tag or a part of their name
+	filesPerFolder = 200
+	filesPerBatch  = 1000
+	largeSize      = 5000 // bytes; rareMatches documents are at least this large
 )
 
-// corpus is the same documents in Stardust and in SQLite, which has an index for each queried scalar.
+// job is what the program in the directory asker does, and measures.
+type job struct {
+	Queries []query
+	Writes  []document
+	InBatch bool // one commit makes all writes
+	Patches bool // the writes change only attributes
+}
+
+type query struct {
+	Path    string
+	Filter  stardust.Filter
+	Options stardust.FindOptions
+	After   stardust.Filter // finds the match after which the query continues
+	At      int64
+	Counts  bool
+	sql     string // the same query for SQLite, from its WHERE or JOIN on
+}
+
+type document struct {
+	Path, Attributes string
+	Size             int
+}
+
+// asker is a process with a database of one release.
+type asker struct {
+	name    string
+	file    string
+	process *exec.Cmd
+	jobs    io.WriteCloser
+	answers io.Reader
+}
+
+// startAsker builds the program with the source of a release, and starts it. profile may be empty.
+func startAsker(name, source, dir, profile string) *asker {
+	program := filepath.Join(dir, name)
+	build := exec.Command("go", "build", "-C", source, "-o", program, must(filepath.Abs("asker/main.go")))
+	build.Stderr = os.Stderr
+	check(build.Run())
+	a := &asker{name: name, file: program + ".stardust"}
+	a.process = exec.Command(program, a.file)
+	if profile != "" {
+		a.process.Args = append(a.process.Args, profile)
+	}
+	a.jobs, a.answers, a.process.Stderr = must(a.process.StdinPipe()), must(a.process.StdoutPipe()), os.Stderr
+	check(a.process.Start())
+	return a
+}
+
+func (a *asker) run(j job) (microseconds float64, results, revision int64) {
+	check(json.NewEncoder(a.jobs).Encode(j))
+	must(fmt.Fscanln(a.answers, &microseconds, &results, &revision))
+	return microseconds, results, revision
+}
+
+// corpus is the same documents in each release, and in SQLite. SQLite has a column with an index for each scalar, a
+// table of labels and tags, and statistics.
 type corpus struct {
-	db     *stardust.DB
-	past   stardust.Tree // before a tenth of the documents got another status
+	askers []*asker
 	sqlite *connection
 	files  int
-	asked  int // how many owners have been asked for
+	filled int64 // the revision after which rareMatches documents were written again
 }
 
-func (c *corpus) owners() int { return c.files / matchesPerOwner }
-
-func (c *corpus) document(i int) (path string, attributes []byte) {
-	const prime = 7919 // spreads the times over the files
-	owner := i % c.owners()
-	const format = `{"owner":"user%d","created":%d,"status":"new%d","labels":["paid","label%d"],"scan":{"id":%d}}`
-	return fmt.Sprintf("/docs/%d/%d.pdf", i/filesPerFolder, i), fmt.Appendf(nil, format, owner, i*prime%c.files, owner, owner, owner)
+// document returns a file with seven attributes, which have five elements. A status and a region each have a tenth of
+// the files, and four files have the same digit in both.
+func (c *corpus) document(i int) document {
+	rare, status, region := i*7919%c.files/rareMatches, i%10, (i+1+i/10%9)%10
+	if i%(c.files/4) < 10 {
+		region = status
+	}
+	d := document{Path: fmt.Sprintf("/docs/%03d/doc-%d-c%dx.pdf", i/filesPerFolder, i, rare), Size: 20 + i*31%97}
+	if rare == 1 {
+		d.Size += largeSize
+	}
+	d.Attributes = fmt.Sprintf(`{"owner":"user%d","team":%d,"status":%d,"region":%d,"created":%d,"labels":["inbox","kind%d","label%d"],`+
+		`"stardust/tags":{"env":"prod","project":"p%[7]d"}}`, i%(c.files/rareMatches), i/7%20, status, region, i*104729%c.files, i%11, rare)
+	return d
 }
 
-func newCorpus(dir string, files int) *corpus {
-	db, tree, err := stardust.OpenTree(filepath.Join(dir, "stardust"), nil)
-	check(err)
-	c := &corpus{db: db, sqlite: connect(dir), files: files}
-	c.sqlite.exec(`CREATE TABLE file(path TEXT PRIMARY KEY, attributes TEXT, content BLOB)`)
-	c.sqlite.exec(`CREATE INDEX owner ON file(attributes ->> 'owner')`)
-	c.sqlite.exec(`CREATE INDEX created ON file(attributes ->> 'created')`)
-	c.inBatches(1, func(b *stardust.Batch, path string, attributes []byte) {
-		check(b.WriteFile(path, []byte(path), &stardust.PutOptions{Parents: true, Attributes: must(stardust.Parse(attributes, stardust.JSON))}))
-		c.sqlite.exec(`INSERT INTO file VALUES(?, ?, ?)`, path, string(attributes), []byte(path))
-	})
-	c.past, _, err = tree.Pin()
-	check(err)
-	archived := must(stardust.Parse([]byte(`{"status": "archived"}`), stardust.JSON))
-	c.inBatches(10, func(b *stardust.Batch, path string, _ []byte) { check(b.Patch(path, archived, 0)) })
-	check(c.sqlite.close()) // so that both stores read their pages from the kernel's cache at first
-	c.sqlite = connect(dir)
-	return c
+func (c *corpus) documents(first, count, step int) (all []document) {
+	for i := range count {
+		all = append(all, c.document(first+i*step))
+	}
+	return all
 }
 
-// inBatches calls edit for every step-th document, within transactions of both stores.
-func (c *corpus) inBatches(step int, edit func(b *stardust.Batch, path string, attributes []byte)) {
-	const perBatch = 2000
-	for first := 0; first < c.files; first += perBatch {
-		c.sqlite.exec(`BEGIN`)
-		must(c.db.Tree().Transact(func(b *stardust.Batch) error {
-			for i := first; i < min(first+perBatch, c.files); i += step {
-				path, attributes := c.document(i)
-				edit(b, path, attributes)
+func (c *corpus) fill() {
+	c.sqlite.exec(`CREATE TABLE file(id INTEGER PRIMARY KEY, path UNIQUE, size, revision, attributes, owner, team, status, region, created)`)
+	c.sqlite.exec(`CREATE TABLE label(label, id INTEGER, PRIMARY KEY(label, id)) WITHOUT ROWID`)
+	c.sqlite.exec(`BEGIN`)
+	for first := 0; first < c.files; first += filesPerBatch {
+		batch := job{Writes: c.documents(first, filesPerBatch, 1), InBatch: true}
+		for _, a := range c.askers {
+			_, _, c.filled = a.run(batch)
+		}
+		for _, d := range batch.Writes {
+			c.sqlite.exec(`INSERT INTO file VALUES(NULL, ?1, ?2, 0, ?3, ?3 ->> 'owner', ?3 ->> 'team', ?3 ->> 'status', ?3 ->> 'region', ?3 ->> 'created')`,
+				d.Path, int64(d.Size), d.Attributes)
+		}
+	}
+	for _, d := range c.documents(3, rareMatches, c.files/rareMatches) {
+		for _, a := range c.askers {
+			a.run(job{Writes: []document{d}})
+		}
+		c.sqlite.exec(`UPDATE file SET revision = 1 WHERE path = ?`, d.Path)
+	}
+	c.sqlite.exec(`INSERT INTO label SELECT atom, file.id FROM file, json_tree(attributes) AS part WHERE part.path <> '$'`)
+	for _, column := range []string{"size", "revision", "owner", "team", "status", "region", "created"} {
+		c.sqlite.exec(fmt.Sprintf(`CREATE INDEX %s ON file(%[1]s)`, column))
+	}
+	c.sqlite.exec(`ANALYZE`)
+	c.sqlite.exec(`COMMIT`)
+}
+
+// queryRow is one row of the table. All sides return the paths and the attributes of the matches, in the same order.
+type queryRow struct {
+	name string
+	goal float64 // of release 0.9's time
+	job  func(round int) job
+}
+
+func (c *corpus) queryRows() []queryRow {
+	type f = stardust.Filter
+	type o = stardust.FindOptions
+	const byPath, newest = ` ORDER BY +path`, ` ORDER BY created DESC LIMIT 50`
+	asked := 0
+	// ask makes a job of some queries. Each gets a number k that no recent one had, so that no cache has its answer.
+	ask := func(count int, of func(k int) query) func(int) job {
+		return func(int) (j job) {
+			for range count {
+				asked++
+				q := of(asked * 131 % (c.files / rareMatches))
+				q.Path = cmp.Or(q.Path, "/docs")
+				j.Queries = append(j.Queries, q)
 			}
-			return nil
-		}))
-		c.sqlite.exec(`COMMIT`)
+			return j
+		}
+	}
+	same := func(count int, q query) func(int) job { return ask(count, func(int) query { return q }) }
+	owner := func(k int) query {
+		return query{Filter: f{"owner": fmt.Sprint("user", k)}, sql: fmt.Sprintf(`WHERE owner = 'user%d'`+byPath, k)}
+	}
+	label := func(k int) query {
+		return query{Filter: f{"labels": fmt.Sprint("label", k)}, sql: fmt.Sprintf(`JOIN label USING(id) WHERE label = 'label%d'`+byPath, k)}
+	}
+	return []queryRow{
+		{"an owner", 1.1, ask(10, owner)},
+		{"an owner again", 1.1, same(50, owner(7))},
+		{"the newest 50", 1.1, same(50, query{Options: o{OrderBy: "-created", Limit: 50}, sql: newest})},
+		{"the newest 50 of a team", 1.1, ask(1, func(k int) query {
+			return query{Filter: f{"team": k % 20}, Options: o{OrderBy: "-created", Limit: 50}, sql: fmt.Sprint(`WHERE +team = `, k%20, newest)}
+		})},
+		{"a status in one folder", 1.1, ask(10, func(k int) query {
+			folder := fmt.Sprintf("/docs/%03d", k%(c.files/filesPerFolder))
+			return query{Path: folder, Filter: f{"status": 3}, sql: fmt.Sprintf(`WHERE path > '%s/' AND path < '%[1]s0' AND +status = 3 ORDER BY path`, folder)}
+		})},
+		{"a rare label", 0.03, ask(2, label)},
+		{"a rare label in the past", 0, ask(2, func(k int) query { return query{Filter: label(k).Filter, At: c.filled, sql: label(k).sql} })},
+		{"an S3 tag", 0.03, ask(2, func(k int) query {
+			return query{Filter: f{"stardust/tags": f{"project": fmt.Sprint("p", k)}}, sql: fmt.Sprintf(`JOIN label USING(id) WHERE label = 'p%d'`+byPath, k)}
+		})},
+		{"two common values", 0.12, ask(1, func(k int) query {
+			return query{Filter: f{"status": k % 10, "region": k % 10}, sql: fmt.Sprintf(`WHERE status = %d AND region = %[1]d`+byPath, k%10)}
+		})},
+		{"since a revision", 0.03, same(1, query{Options: o{Since: c.filled}, sql: `WHERE revision > 0` + byPath})},
+		{"a size", 0.2, same(1, query{Options: o{MinSize: new(int64(largeSize))}, sql: fmt.Sprint(`WHERE size >= `, largeSize, byPath)})},
+		{"a name pattern", 0.2, ask(1, func(k int) query {
+			return query{Options: o{Name: fmt.Sprintf("*-c%dx.pdf", k)}, sql: fmt.Sprintf(`WHERE path GLOB '*-c%dx.pdf' ORDER BY path`, k)}
+		})},
+		{"a count of 5 %", 0.1, ask(1, func(k int) query {
+			return query{Filter: f{"team": k % 20}, Counts: true, sql: fmt.Sprint(`WHERE team = `, k%20)}
+		})},
+		{"the largest 20", 0.15, same(1, query{Options: o{OrderBy: "-$size", Limit: 20}, sql: `ORDER BY size DESC LIMIT 20`})},
+		{"the last sorted page", 0.02, same(1, query{
+			Filter: f{"created": f{"$gte": 0}}, After: f{"created": 20}, Options: o{OrderBy: "-created", Limit: 50}, sql: `WHERE created < 20` + newest,
+		})},
 	}
 }
 
-// query is one row of the table. Both sides return the paths and the attributes of the matches, in the same order.
-type query struct {
-	name     string
-	goal     float64 // of SQLite's time
-	perRound int
-	isRepeat bool // each round asks for the same owners, after two that do not count
-	matches  int
-	filter   func(owner int) stardust.Filter
-	options  *stardust.FindOptions
-	isPast   bool
-	sql      string // its argument is the owner's number
-}
-
-func queries() []query {
-	const from, byPath = `SELECT path, attributes FROM file WHERE `, ` ORDER BY path`
-	equal := func(name, prefix string) func(int) stardust.Filter {
-		return func(owner int) stardust.Filter { return stardust.Filter{name: fmt.Sprint(prefix, owner)} }
-	}
-	owner := query{goal: 3, perRound: queriesPerRound, matches: matchesPerOwner, filter: equal("owner", "user")}
-	owner.sql = from + `attributes ->> 'owner' = 'user' || ?` + byPath
-	first, again := owner, owner
-	first.name, again.name, again.isRepeat = "40 matches, the first time", "40 matches again", true
-	return []query{first, again, {
-		name: "the newest 50", goal: 3, perRound: queriesPerRound, isRepeat: true, matches: newestCount,
-		filter: func(int) stardust.Filter { return nil }, options: &stardust.FindOptions{OrderBy: "-created", Limit: newestCount},
-		sql: from + `? >= 0 ORDER BY attributes ->> 'created' DESC LIMIT 50`,
-	}, {
-		name: "an array's element", goal: 1, perRound: 1, matches: matchesPerOwner, filter: equal("labels", "label"),
-		sql: from + `EXISTS (SELECT 1 FROM json_each(attributes, '$.labels') WHERE value = 'label' || ?)` + byPath,
-	}, {
-		name: "a nested member", goal: 1, perRound: 1, matches: matchesPerOwner,
-		filter: func(owner int) stardust.Filter { return stardust.Filter{"scan": stardust.Filter{"id": owner}} },
-		sql:    from + `attributes ->> '$.scan.id' = ?` + byPath,
-	}, {
-		name: "the past, beside SQLite's scan", goal: 1, perRound: 1, matches: matchesPerOwner, filter: equal("status", "new"), isPast: true,
-		sql: from + `attributes ->> 'status' = 'new' || ?` + byPath,
-	}}
-}
-
-// measure returns the median times of one query, in microseconds.
-func (c *corpus) measure(q *query, rounds int) (ours, theirs float64) {
-	tree := c.db.Tree()
-	if q.isPast {
-		tree = c.past
-	}
-	sides := [2]func(owner int) int{
-		func(owner int) (matches int) {
-			for _, err := range tree.Find("/docs", q.filter(owner), q.options) {
-				check(err)
-				matches++
-			}
-			return matches
-		},
-		func(owner int) int { return c.sqlite.count(q.sql, int64(owner)) },
-	}
-	warmUps := 0
-	if q.isRepeat {
-		warmUps = 2
-	}
-	var times [2][]float64
-	for range warmUps + rounds {
-		for side, ask := range sides {
-			runtime.GC()
-			began := time.Now()
-			for i := range q.perRound {
-				const prime = 131 // neighbouring owners would have their files on the same pages
-				matches := ask((c.asked + i) * prime % c.owners())
-				if matches != q.matches {
-					panic(fmt.Sprintf("%s: %d matches", q.name, matches))
+func (c *corpus) writeRows() []queryRow {
+	written := c.files
+	put := func(count int, withAttributes bool) func(int) job {
+		return func(int) job {
+			j := job{Writes: c.documents(written, count, 1), InBatch: count == filesPerBatch}
+			written += count
+			for i := range j.Writes {
+				j.Writes[i].Size = 1000
+				if !withAttributes {
+					j.Writes[i].Attributes = ""
 				}
 			}
-			times[side] = append(times[side], float64(time.Since(began))/float64(time.Microsecond)/float64(q.perRound))
-		}
-		if !q.isRepeat {
-			c.asked += q.perRound
+			return j
 		}
 	}
-	median := func(all []float64) float64 { return slices.Sorted(slices.Values(all[warmUps:]))[rounds/2] }
-	return median(times[0]), median(times[1])
+	relabel := func(round int) job {
+		j := job{Writes: c.documents(round, 100, c.files/101), Patches: true}
+		for i := range j.Writes {
+			j.Writes[i].Attributes = strings.Replace(j.Writes[i].Attributes, "inbox", "done", 1)
+		}
+		return j
+	}
+	return []queryRow{
+		{"write: a put without attributes", 1.03, put(300, false)},
+		{"write: a put with five elements", 1.3, put(300, true)},
+		{"write: one label changed", 0, relabel},
+		{"write: a file of a batch", 0, put(filesPerBatch, false)},
+		{"write: a file of a batch, with five elements", 0, put(filesPerBatch, true)},
+	}
 }
 
-// compareQueries prints the queries whose names match, among so many files and among a tenth of them.
-func compareQueries(dir string, files, rounds int, only string) {
-	dir = must(os.MkdirTemp(dir, "stardust-queries-"))
+// askSQLite is [asker.run] for SQLite. It prepares the statements before it measures.
+func (c *corpus) askSQLite(queries []query) (microseconds float64, results int64) {
+	for _, q := range queries {
+		text := `SELECT path, attributes FROM file ` + q.sql
+		if q.Counts {
+			text = `SELECT count(*) FROM file ` + q.sql
+		}
+		c.sqlite.statement(text)
+		began := cpuTime()
+		if q.Counts {
+			results += c.sqlite.value(text).(int64)
+		} else {
+			results += int64(c.sqlite.count(text))
+		}
+		microseconds += float64(cpuTime()-began) / float64(time.Microsecond)
+	}
+	return microseconds, results
+}
+
+// measure returns each side's median CPU time for one query or write, in microseconds. The sides take turns.
+func (c *corpus) measure(row queryRow, rounds int) map[string]float64 {
+	times := make(map[string][]float64)
+	for round := range rounds {
+		j := row.job(round)
+		count := float64(len(j.Queries) + len(j.Writes))
+		took, want := c.askSQLite(j.Queries)
+		times["SQLite"] = append(times["SQLite"], took/count)
+		for i := range c.askers {
+			a := c.askers[(i+round)%len(c.askers)]
+			took, results, _ := a.run(j)
+			if results != want {
+				panic(fmt.Sprintf("%s: %s has %d results, and SQLite %d", row.name, a.name, results, want))
+			}
+			times[a.name] = append(times[a.name], took/count)
+		}
+	}
+	medians := make(map[string]float64)
+	for side, all := range times {
+		medians[side] = slices.Sorted(slices.Values(all))[rounds/2]
+	}
+	return medians
+}
+
+// compareQueries prints the rows whose names match, among so many files. earlier is a directory with the source of
+// release 0.9, or empty.
+func compareQueries(dir string, files, rounds int, only, earlier, profile string) {
+	dir = must(filepath.Abs(must(os.MkdirTemp(dir, "stardust-queries-"))))
 	defer os.RemoveAll(dir)
-	large, small := newCorpus(must(os.MkdirTemp(dir, "")), files), newCorpus(must(os.MkdirTemp(dir, "")), files/10)
-	fmt.Printf("| µs among %s files | Stardust | SQLite | Stardust among a tenth |\n| --- | --- | --- | --- |\n", figure(float64(files)))
-	var goals strings.Builder
-	for _, q := range queries() {
-		if !must(regexp.MatchString(only, q.name)) {
+	c := &corpus{askers: []*asker{startAsker("Stardust", "../..", dir, profile)}, sqlite: connect(dir), files: max(files/filesPerBatch, 1) * filesPerBatch}
+	if earlier != "" {
+		c.askers = append(c.askers, startAsker("0.9", earlier, dir, ""))
+	}
+	c.fill()
+	var notes strings.Builder
+	for _, a := range c.askers {
+		fmt.Fprintf(&notes, "%s: %d bytes for each file\n", a.name, must(os.Stat(a.file)).Size()/int64(c.files))
+	}
+	fmt.Printf("| µs of CPU among %s files | Stardust | 0.9 | SQLite |\n| --- | --- | --- | --- |\n", figure(float64(c.files)))
+	for _, row := range append(c.queryRows(), c.writeRows()...) {
+		if !must(regexp.MatchString(only, row.name)) {
 			continue
 		}
-		ours, theirs := large.measure(&q, rounds)
-		fewer, _ := small.measure(&q, rounds)
-		fmt.Printf("| %s | %s | %s | %s |\n", q.name, figure(ours), figure(theirs), figure(fewer))
-		medians := map[string]float64{"Stardust": ours, "SQLite": theirs, "a tenth": fewer}
-		goals.WriteString(verdict(q.name, medians, "Stardust", "SQLite", q.goal))
-		if q.perRound > 1 {
-			goals.WriteString(verdict(q.name, medians, "Stardust", "a tenth", 1.5))
+		medians, cells := c.measure(row, rounds), []string{row.name, "", "", ""}
+		for i, side := range []string{"Stardust", "0.9", "SQLite"} {
+			if medians[side] > 0 {
+				cells[1+i] = figure(medians[side])
+			}
 		}
+		fmt.Printf("| %s |\n", strings.Join(cells, " | "))
+		notes.WriteString(verdict(row.name, medians, "Stardust", "0.9", row.goal))
 	}
-	fmt.Printf("\n%s", &goals)
-	for _, c := range []*corpus{large, small} {
-		check(c.db.Close())
-		check(c.sqlite.close())
+	fmt.Printf("\n%s", &notes)
+	for _, a := range c.askers {
+		check(cmp.Or(a.jobs.Close(), a.process.Wait()))
 	}
+	check(c.sqlite.close())
 }
