@@ -351,6 +351,7 @@ func TestTheFormatIsAsDocumented(t *testing.T) {
 		(SELECT count(*) AS payloads, sum(size) AS bytes FROM payload),
 		(SELECT count(*) AS chunks, sum(size & 0xFFFFFFFF) AS sizes, sum(iif(size >> 32, size >> 32, size)) AS stored FROM chunk)`,
 		func(s *sqlite3.Stmt) { settings["totals"] = s.ColumnText(0) })
+	rows(t, c, `SELECT max(id) || ' 0' FROM log`, func(s *sqlite3.Stmt) { settings["elements"] = s.ColumnText(0) })
 	rows(t, c, `SELECT name, value, crc FROM setting`, func(s *sqlite3.Stmt) {
 		name, value := s.ColumnBlob(0, nil), s.ColumnBlob(1, nil)
 		if string(name) == "plain" { // any count

@@ -4,6 +4,7 @@ import (
 	"math/big"
 	"math/rand/v2"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -83,4 +84,24 @@ func FuzzValueKeys(f *testing.F) {
 		f.Add(text, "-1.5")
 	}
 	f.Fuzz(func(t *testing.T, a, b string) { checkKeys(t, keyBySQL(t), [2]string{a, b}) })
+}
+
+// Files store terms. The expected ones follow docs/design/formats-catalog.md.
+func TestTermsKeepTheirStoredForm(t *testing.T) {
+	for _, c := range []struct {
+		name, json string
+		want       []string
+	}{
+		{"labels", `["a",[1e1],"a",null]`, []string{"\x06labelscR1", "\x06labelsda", "\x06labelsg"}},
+		{"s", `{"a":[{"b":true}],"c":{}}`, []string{"\x01s\x01\xf5\x15\x46\x5f" + "f"}},
+		{"s", `["abcdefghijklmnopqrstuvwx"]`, []string{"\x01sdabcdefghijklmnopqrstuvw\x9b\x33\x36\x85"}},
+		{"seventeen letters", `[0]`, []string{"\x11\x4c\x4f\x08\xff\x2e\xca\xf9\x40\xd0\x57\xdb\xb4\xcb\xe1\xaf\x45" + "b"}},
+		{"v", "[" + strings.Repeat("0,", 63) + "0]", []string{"\x01vb"}},
+		{"v", "[" + strings.Repeat("0,", 64) + "0]", []string{"\x01v\x00"}},
+		{"v", `"` + strings.Repeat("x", 4095) + `"`, []string{"\x01v\x00"}},
+	} {
+		if got := Terms(c.name, []byte(c.json)); !slices.Equal(got, c.want) {
+			t.Errorf("%s %.40s has the terms %q, want %q", c.name, c.json, got, c.want)
+		}
+	}
 }
