@@ -220,7 +220,7 @@ func TestAFileThatIsBehindIsTold(t *testing.T) {
 }
 
 // TestAReplicaKnowsItsDatabase checks that a replica refuses to pull from another
-// database's bucket, and can push to any number of buckets.
+// database's bucket, and can push to and pull from any number of its own.
 func TestAReplicaKnowsItsDatabase(t *testing.T) {
 	store, another := newStore(), newStore()
 	db := newDB(t)
@@ -231,8 +231,20 @@ func TestAReplicaKnowsItsDatabase(t *testing.T) {
 	put(t, clone, "more", nil)
 	mustPush(t, clone, another)
 	mustEqual(t, clone, mustClone(t, another))
-	if _, err := Pull(t.Context(), clone, another, nil); !errors.Is(err, ErrOtherDatabase) {
-		t.Errorf("%v", err)
+	for _, isAhead := range []bool{false, true} {
+		report, err := Pull(t.Context(), clone, another, nil)
+		if err != nil || report.Batches != 0 || report.Unpushed != isAhead {
+			t.Errorf("a second bucket with nothing new: %+v, %v", report, err)
+		}
+		put(t, clone, fmt.Sprint("ahead ", isAhead), nil)
+	}
+	unrelated, ofUnrelated := newDB(t), newStore()
+	for _, state := range []string{"without commits", "with a commit"} {
+		mustPush(t, unrelated, ofUnrelated)
+		if _, err := Pull(t.Context(), clone, ofUnrelated, nil); !errors.Is(err, ErrOtherDatabase) {
+			t.Errorf("another database %s: %v", state, err)
+		}
+		put(t, unrelated, state, nil)
 	}
 	if _, err := Pull(t.Context(), clone, newStore(), nil); !errors.Is(err, ErrNoDatabase) {
 		t.Errorf("an empty store: %v", err)

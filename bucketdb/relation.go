@@ -49,8 +49,8 @@ func compareWithBucket(ctx context.Context, db database, b *bucket.Bucket) (*buc
 	}
 }
 
-// checkRelated returns ErrOtherDatabase if a file replicates another database than the bucket's, unless the bucket
-// has new commits after one that both have, as a second remote may.
+// checkRelated returns ErrOtherDatabase if a file replicates another database than the bucket's, unless the two
+// share a commit, as with a second remote. Either may be ahead.
 // A partial file stays with the bucket that has its content.
 func checkRelated(ctx context.Context, db database, b *bucket.Bucket) error {
 	refusal := b.CheckOrigin(ctx, db)
@@ -66,7 +66,7 @@ func checkRelated(ctx context.Context, db database, b *bucket.Bucket) error {
 	switch {
 	case ok && diverged.Revision > 0:
 		return nil
-	case ok, err == nil && (r.Order == lineage.Ahead || r.Local.Transaction == 0):
+	case ok, err == nil && min(r.Local.Transaction, r.LogEnd.Transaction) == 0:
 		return refusal
 	}
 	return err
