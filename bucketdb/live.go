@@ -307,7 +307,7 @@ func (l *liveUpstream) attach(ctx context.Context, store objectstore.Store) erro
 	if err != nil {
 		return err
 	}
-	pull.bucket.ResendSilentRequests()
+	pull.bucket.ResendSilentRequests(l.options.Timeout)
 	l.bucket, l.writer = pull.bucket, pull.bucket.NewWriter(l.pushOptions.Now, l.pushOptions.random)
 	l.bucket.ShouldRetry, l.writer.Last = bucket.RetryWithBackoff, pull.head
 	l.lease = lease.NewWriter(&l.log, l.writer)

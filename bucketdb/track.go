@@ -143,7 +143,7 @@ func (t *tracker) pollOnce(ctx context.Context, report *Report) (err error) {
 	p.report, p.progress.report = report, report
 	err = p.pullRows(ctx, store)
 	if err == nil {
-		p.bucket.ResendSilentRequests()
+		p.bucket.ResendSilentRequests(0)
 		t.follower = newFollower(p, p.head)
 	}
 	return err

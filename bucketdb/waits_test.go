@@ -366,7 +366,7 @@ func TestASlowStoreFailsNoCall(t *testing.T) {
 func TestLostRequestsDoNotAddUpToATimeout(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		network := c.network(s3Trip)
-		store, limited := resend.New(network), silence.WithLimit(t.Context(), liveRequestTimeout)
+		store, limited := resend.New(network, liveRequestTimeout), silence.WithLimit(t.Context(), liveRequestTimeout)
 		defer limited.Stop()
 		for i := range 10 {
 			network.stalls.Store(true)

@@ -31,18 +31,23 @@ func eachLimitedDriver(t *testing.T, limit time.Duration, bandwidth objectstore.
 	t.Helper()
 	server := httptest.NewServer(handle)
 	t.Cleanup(func() { server.CloseClientConnections(); server.Close() })
+	for name, store := range drivers(t, server, limit, bandwidth) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, store)
+		})
+	}
+}
+
+func drivers(t *testing.T, server *httptest.Server, limit time.Duration, bandwidth objectstore.Bandwidth) map[string]objectstore.Store {
+	t.Helper()
 	amazon, err1 := s3.New(t.Context(), s3.Options{Bucket: "b", Endpoint: server.URL, Anonymous: true, Silence: limit, Bandwidth: bandwidth})
 	google, err2 := gcs.New(t.Context(), gcs.Options{Bucket: "b", Endpoint: server.URL, Anonymous: true, Silence: limit, Bandwidth: bandwidth})
 	microsoft, err3 := azure.New(azure.Options{Container: "b", Account: "a", Endpoint: server.URL, Anonymous: true, Silence: limit, Bandwidth: bandwidth})
 	if err := errors.Join(err1, err2, err3); err != nil {
 		t.Fatal(err)
 	}
-	for name, store := range map[string]objectstore.Store{"s3": amazon, "gcs": google, "azure": microsoft} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			test(t, store)
-		})
-	}
+	return map[string]objectstore.Store{"s3": amazon, "gcs": google, "azure": microsoft}
 }
 
 // beginObject begins the answer to a read in all three dialects. It returns false if that is all.

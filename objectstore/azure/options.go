@@ -46,6 +46,7 @@ type Options struct {
 	// Anonymous sends requests without credentials.
 	Anonymous bool
 	// HTTPClient sends the requests; nil means one of the store's own.
+	// After a silence, the store closes its idle connections. A client that uses HTTP/2 should send pings.
 	HTTPClient *http.Client
 	// Silence is how long the server may neither take nor send a byte before the request fails
 	// with a transient error; zero means a minute.

@@ -40,6 +40,7 @@ type Options struct {
 	Tokens oauth2.TokenSource
 	// HTTPClient sends the requests; nil means one of the store's own. If it is given
 	// and Tokens is nil, it must add the credentials itself.
+	// After a silence, the store closes its idle connections. A client that uses HTTP/2 should send pings.
 	HTTPClient *http.Client
 	// Silence is how long the server may neither take nor send a byte before the request fails
 	// with a transient error; zero means a minute.

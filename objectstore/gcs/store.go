@@ -57,9 +57,7 @@ func New(ctx context.Context, options Options) (*Store, error) {
 func client(ctx context.Context, o Options, secrets *redact.Secrets) (*http.Client, error) {
 	plain := o.HTTPClient
 	if plain == nil {
-		transport := wire.Transport()
-		transport.ForceAttemptHTTP2 = true
-		plain = &http.Client{Transport: transport}
+		plain = &http.Client{Transport: wire.Transport()}
 	}
 	plain = wire.Watch(plain, o.Silence, o.Bandwidth)
 	if o.Anonymous || o.HTTPClient != nil && o.Tokens == nil {

@@ -58,6 +58,8 @@ func (a *attempts) again(ctx context.Context, err error) error {
 	a.options.Logger.WarnContext(ctx, "object store call failed, trying again",
 		slog.String("op", a.op), slog.String("path", string(a.path)), slog.Int("attempt", a.failed),
 		slog.Duration("wait", wait), slog.Any("error", err))
+	resume := silence.BackOff(ctx)
+	defer resume()
 	if ended := a.options.Sleep(ctx, wait); ended != nil {
 		return a.ended(ended, err)
 	}

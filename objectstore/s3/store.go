@@ -47,7 +47,8 @@ type Options struct {
 	// RequesterPays accepts the charges of a bucket with Requester Pays, which refuses other requests.
 	RequesterPays bool
 	// HTTPClient sends the requests; nil means one of the SDK's with buffers
-	// and connections for large transfers.
+	// and connections for large transfers. After a silence, the store closes the
+	// idle connections of an *http.Client. One that uses HTTP/2 should send pings.
 	HTTPClient aws.HTTPClient
 	// SDKRetries is how often the SDK itself repeats a request, with its own
 	// waits. Zero leaves that to the retry decorator.
@@ -132,7 +133,10 @@ func New(ctx context.Context, options Options) (*Store, error) {
 		if options.Endpoint != "" {
 			o.BaseEndpoint = &options.Endpoint
 		}
-		o.HTTPClient = wire.NewWatched(o.HTTPClient.Do, options.Silence, options.Bandwidth)
+		if options.HTTPClient == nil {
+			o.HTTPClient = withOwnTransport(o.HTTPClient)
+		}
+		o.HTTPClient = wire.NewWatched(o.HTTPClient, o.HTTPClient.Do, options.Silence, options.Bandwidth)
 		o.UsePathStyle = o.UsePathStyle || options.PathStyle || needsPathStyle(o.BaseEndpoint)
 		o.APIOptions = append(o.APIOptions, acceptCharges(options.RequesterPays))
 		// S3 sends no checksum with parts of an object, which the SDK would
@@ -179,6 +183,23 @@ func (o *Options) loaders() []func(*config.LoadOptions) error {
 			credentials.NewStaticCredentialsProvider(o.AccessKeyID, o.SecretAccessKey, o.SessionToken)))
 	}
 	return loaders
+}
+
+// withOwnTransport returns the client that the SDK has configured, with its certificates and its rules for
+// redirects, but over HTTP/1.1 and able to close its idle connections. The SDK's client hides its transport.
+func withOwnTransport(configured s3.HTTPClient) s3.HTTPClient {
+	builder, ok := configured.(*awshttp.BuildableClient)
+	if !ok {
+		return configured
+	}
+	client, ok := builder.Freeze().(*http.Client)
+	if !ok {
+		return configured
+	}
+	transport := builder.GetTransport()
+	wire.UseHTTP1(transport)
+	client.Transport = transport
+	return client
 }
 
 // needsPathStyle reports whether no host name can be made of a bucket's name and

@@ -61,10 +61,10 @@ func (b *Bucket) Configure(bundleSizes []int64, problem func(error)) {
 	b.onProblem = problem
 }
 
-// ResendSilentRequests makes b send a request again if the store is silent; see package resend. Call it before b is
+// ResendSilentRequests makes b send a request again if the store is silent; see [resend.New]. Call it before b is
 // used concurrently.
-func (b *Bucket) ResendSilentRequests() {
-	b.Store = resend.New(b.Store)
+func (b *Bucket) ResendSilentRequests(timeout time.Duration) {
+	b.Store = resend.New(b.Store, timeout)
 	b.Log.SetStore(b.Store)
 }
 

@@ -2,7 +2,6 @@ package resend
 
 import (
 	"context"
-	"time"
 
 	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/objectstore"
@@ -17,9 +16,9 @@ type request[T any] struct {
 	err    error
 }
 
-func start[T any](ctx context.Context, send func(context.Context) (T, error)) *request[T] {
+func start[T any](ctx context.Context, l *line, send func(context.Context) (T, error)) *request[T] {
 	ctx, cancel := context.WithCancel(ctx)
-	r := &request[T]{timer: silence.WithLimit(ctx, After), cancel: cancel, done: make(chan struct{})}
+	r := &request[T]{timer: silence.ForRequest(ctx, l.grace), cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(r.done)
 		r.result, r.err = send(r.timer.WithoutLimit())
@@ -27,32 +26,42 @@ func start[T any](ctx context.Context, send func(context.Context) (T, error)) *r
 	return r
 }
 
+// fallsSilent waits until the request is done or silent, or ctx has ended. It reports whether the request is silent.
+func (r *request[T]) fallsSilent(ctx context.Context) bool {
+	select {
+	case <-r.done:
+		return false
+	case <-r.timer.Done():
+		return ctx.Err() == nil
+	}
+}
+
+// end cancels the request, and does not wait for it.
+func (r *request[T]) end() {
+	r.timer.Stop()
+	r.cancel()
+}
+
 // race sends a request, and a copy if the request is silent. The request goes on beside its copy, so that a store
 // which is merely slow gets no slower.
 //
-// winner is the one that was answered first; the caller ends its timer and its context. loser has ended, so that
+// winner is the one that was answered first; the caller ends it. loser has ended, so that
 // nothing reads the caller's buffers any more. loser is nil if no copy was sent.
-func race[T any](ctx context.Context, send func(context.Context) (T, error)) (winner, loser *request[T]) {
-	began := time.Now() //nolint:forbidigo // measures elapsed time, so it needs the real clock
-	original := start(ctx, send)
-	select {
-	case <-original.done:
-		return original, nil
-	case <-original.timer.Done():
-	}
-	if ctx.Err() != nil {
+func race[T any](ctx context.Context, l *line, send func(context.Context) (T, error)) (winner, loser *request[T]) {
+	began := now()
+	original := start(ctx, l, send)
+	if !original.fallsSilent(ctx) {
 		<-original.done
 		return original, nil
 	}
-	resent := start(ctx, send)
+	resent := start(silence.Resent(ctx), l, send)
 	select {
 	case <-original.done:
 		winner, loser = original, resent
 	case <-resent.done:
 		winner, loser = resent, original
 	}
-	loser.timer.Stop()
-	loser.cancel()
+	loser.end()
 	<-loser.done
 	if ctx.Err() == nil && !objectstore.IsTransient(winner.err) {
 		silence.Moved(ctx, began) // the store answers, so lost requests must not use up the caller's timeout

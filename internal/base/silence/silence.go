@@ -13,6 +13,7 @@ type Timer struct {
 	context.Context //nolint:containedctx // it is a context
 
 	limit   time.Duration
+	grace   func() time.Duration // nil unless the timer is one of ForRequest
 	outer   *Timer
 	done    chan struct{}
 	release func() bool
@@ -31,7 +32,11 @@ type timerKey struct{}
 // WithLimit returns a context that ends once limit has passed in which nothing moved. The
 // caller calls Stop.
 func WithLimit(parent context.Context, limit time.Duration) *Timer {
-	t := &Timer{Context: parent, limit: limit, done: make(chan struct{})}
+	return newTimer(parent, limit, nil)
+}
+
+func newTimer(parent context.Context, limit time.Duration, grace func() time.Duration) *Timer {
+	t := &Timer{Context: parent, limit: limit, grace: grace, done: make(chan struct{})}
 	t.outer, _ = parent.Value(timerKey{}).(*Timer)
 	t.mu.Lock()
 	t.credited = now()
@@ -123,6 +128,9 @@ func (t *Timer) look() {
 	left := t.deadline.Sub(now())
 	if t.paused {
 		left = t.limit
+	}
+	if left <= 0 && t.grace != nil {
+		left += t.grace()
 	}
 	if left > 0 && t.err == nil {
 		t.timer.Reset(left)

@@ -1,14 +1,11 @@
 package wire
 
 import (
-	"cmp"
-	"context"
 	"crypto/tls"
 	"errors"
 	"io"
 	"net/http"
 	"net/http/httptrace"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -29,11 +26,13 @@ type Watched struct {
 	Up, Down *pace.Line
 
 	spoke *atomic.Bool // the server has answered in HTTP
+	pool  *pool
 }
 
-// NewWatched returns a Watched whose requests share a bandwidth.
-func NewWatched(send func(*http.Request) (*http.Response, error), limit time.Duration, bandwidth objectstore.Bandwidth) Watched {
-	return Watched{send, limit, pace.New(bandwidth.Up), pace.New(bandwidth.Down), new(atomic.Bool)}
+// NewWatched returns a Watched whose requests share a bandwidth. send is a method of client. If client has the
+// method CloseIdleConnections, the requests after a silence get new connections.
+func NewWatched(client any, send func(*http.Request) (*http.Response, error), limit time.Duration, bandwidth objectstore.Bandwidth) Watched {
+	return Watched{send, limit, pace.New(bandwidth.Up), pace.New(bandwidth.Down), new(atomic.Bool), &pool{client: client}}
 }
 
 // Watch returns a copy of a client that is Watched.
@@ -42,7 +41,7 @@ func Watch(client *http.Client, limit time.Duration, bandwidth objectstore.Bandw
 	if next == nil {
 		next = http.DefaultTransport
 	}
-	watched.Transport = NewWatched(next.RoundTrip, limit, bandwidth)
+	watched.Transport = NewWatched(next, next.RoundTrip, limit, bandwidth)
 	return &watched
 }
 
@@ -80,10 +79,13 @@ func (c Watched) watch(r *http.Request) (*http.Response, error) {
 	if c.Limit <= 0 {
 		c.Limit = Silence
 	}
-	w := &exchange{outer: r.Context(), limit: c.Limit, timer: silence.WithLimit(r.Context(), c.Limit)}
-	w.moved(false)
+	if silence.IsResent(r.Context()) {
+		c.pool.distrust(now())
+	}
+	w := newExchange(r.Context(), c.Limit, c.pool)
 	r = r.WithContext(w.timer)
 	if r.Body != nil && r.Body != http.NoBody {
+		r = r.WithContext(httptrace.WithClientTrace(w.timer, &httptrace.ClientTrace{GotConn: w.connected}))
 		r.Body = sentBody{r.Body, w, c.Up}
 	}
 	if again := r.GetBody; again != nil {
@@ -96,102 +98,13 @@ func (c Watched) watch(r *http.Request) (*http.Response, error) {
 		}
 	}
 	response, err := c.Send(r)
-	w.answered()
+	w.receiving(false)
 	if err != nil {
-		err = w.explain(err)
-		w.timer.Stop()
+		err = w.failed(err)
+		w.end()
 		return response, err
 	}
 	w.moved(response.StatusCode < http.StatusMultipleChoices)
 	response.Body = receivedBody{response.Body, w, c.Down}
 	return response, nil
-}
-
-// exchange is one request and its answer. Its timer runs while it is the server's turn.
-type exchange struct {
-	outer context.Context //nolint:containedctx // the caller's
-	limit time.Duration
-	timer *silence.Timer
-
-	mu        sync.Mutex
-	last      time.Time // when a byte moved
-	hasAnswer bool      // what is still sent no longer sets the timer
-}
-
-// moved notes a sign of life, and if it is progress tells whoever limits the work as a whole.
-func (w *exchange) moved(progress bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if progress {
-		silence.Moved(w.outer, w.last)
-	}
-	w.last = time.Now() //nolint:forbidigo // how long it takes, whatever the time is
-}
-
-// sending runs or stops the timer, until there is an answer.
-func (w *exchange) sending(run bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	switch {
-	case w.hasAnswer:
-	case run:
-		w.timer.Reset()
-	default:
-		w.timer.Pause()
-	}
-}
-
-func (w *exchange) answered() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.hasAnswer = true
-	w.timer.Pause()
-}
-
-// explain replaces the error of a request that the timer ended.
-func (w *exchange) explain(err error) error {
-	if errors.Is(w.timer.Err(), context.DeadlineExceeded) && w.outer.Err() == nil {
-		return silence.Error(w.limit)
-	}
-	return err
-}
-
-// sentBody is read again whenever the connection has taken what came before.
-type sentBody struct {
-	io.ReadCloser
-	w    *exchange
-	line *pace.Line
-}
-
-func (b sentBody) Read(p []byte) (int, error) {
-	b.w.sending(false)
-	defer b.w.sending(true)
-	b.w.moved(true)
-	n, err := b.ReadCloser.Read(b.line.Step(p))
-	return n, cmp.Or(b.line.Pass(b.w.timer, n), err)
-}
-
-type receivedBody struct {
-	body io.ReadCloser
-	w    *exchange
-	line *pace.Line
-}
-
-func (b receivedBody) Read(p []byte) (int, error) {
-	b.w.timer.Reset()
-	n, err := b.body.Read(b.line.Step(p))
-	b.w.timer.Pause()
-	if n > 0 {
-		b.w.moved(true)
-		err = cmp.Or(b.line.Pass(b.w.timer, n), err)
-	}
-	if err != nil && err != io.EOF {
-		err = b.w.explain(err)
-	}
-	return n, err
-}
-
-func (b receivedBody) Close() error {
-	defer b.w.timer.Stop()
-	return b.body.Close()
 }

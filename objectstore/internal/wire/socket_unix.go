@@ -21,3 +21,17 @@ func Unbuffer(d *net.Dialer) {
 		})
 	}
 }
+
+// queuedBytes returns how many of the bytes written to a connection its peer has not acknowledged yet.
+func queuedBytes(conn net.Conn) (bytes int, ok bool) {
+	socket, ok := conn.(syscall.Conn)
+	if !ok {
+		return 0, false
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return 0, false
+	}
+	closedErr := raw.Control(func(fd uintptr) { bytes, err = sendQueueLength(int(fd)) })
+	return bytes, closedErr == nil && err == nil
+}
