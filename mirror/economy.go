@@ -4,25 +4,16 @@ import "github.com/stardustdb/stardust/objectstore"
 
 // A download that follows ranged reads fetches bytes that nobody has asked for. It pays off only if the copy stays
 // long enough. Under a limit, copies can evict each other before that, and the mirror then fetches more than its
-// readers would without it. An LRU prevents that by two rules:
+// readers would without it. So under an LRU, a download may evict copies only if its object's misses have already
+// cost as much as the whole object, and twice what those copies have saved in the same time. A loop over too many
+// objects then keeps a part of them, and a download that evicts at most doubles what its object has cost.
+// A draft of ranges takes room too, and follows the same rule unless its reader may go on to read everything.
 //
-//  1. A download may evict copies only if its object's misses have already cost as much as the whole object, and
-//     twice what those copies have saved in the same time. So a loop over too many objects keeps a part of them.
-//     A draft of ranges takes room too, and follows the same rule unless its reader may go on to read everything.
-//  2. Downloads spend a credit. It starts at the limit, and never exceeds it. A twentieth of each missed byte, and
-//     half of each byte from a copy, are added to it. So beyond the first credit, no workload fetches more than
-//     1.05 times what it reads.
-//
-// Time is measured in bytes read, so the rules depend on no clock. A read of a whole object and a write fetch nothing
-// extra, and evict the least recently used copies without these rules.
+// Time is measured in bytes read, so the rule depends on no clock. A read of a whole object and a write fetch nothing
+// extra, and evict the least recently used copies without this rule.
 
-const (
-	// requiredAdvantage is how many times more an object must be read than the copies that it evicts.
-	requiredAdvantage = 2
-	// The credit grows by the bytes of a miss, or of a hit, divided by these.
-	missCreditDivisor = 20
-	hitCreditDivisor  = 2
-)
+// requiredAdvantage is how many times more an object must be read than the copies that it evicts.
+const requiredAdvantage = 2
 
 // usage is how many bytes of an object were read since a time of the economy.
 type usage struct{ bytes, since int64 }
@@ -96,7 +87,6 @@ func (l *LRU) recordHit(path objectstore.Path, bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.bytesRead += bytes
-	l.earn(bytes / hitCreditDivisor)
 	element := l.items[path]
 	if element != nil {
 		item := element.Value.(*lruItem)
@@ -109,11 +99,7 @@ func (l *LRU) recordMiss(bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.bytesRead += bytes
-	l.earn(bytes / missCreditDivisor)
 }
-
-// earn adds to the credit. l.mu is held.
-func (l *LRU) earn(bytes int64) { l.credit += min(bytes, l.maxBytes-l.credit) }
 
 func (l *LRU) admitsRange(size int64, missed usage, mayReadAll bool) bool {
 	l.mu.Lock()
@@ -127,14 +113,13 @@ func (l *LRU) admitsRange(size int64, missed usage, mayReadAll bool) bool {
 func (l *LRU) decideDownload(plan downloadPlan, missed usage) downloadDecision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	mustEvict := l.shortfall(plan.missing) > 0
+	isRoomScarce := l.hasEvicted || l.shortfall(plan.missing) > 0 // a draft may have evicted for this download
 	switch {
-	case plan.isPathBusy, plan.missing > l.credit, mustEvict && missed.bytes < plan.size:
+	case plan.isPathBusy, isRoomScarce && missed.bytes < plan.size:
 		return downloadLater
 	case plan.size > l.maxBytes, !l.outweighsVictims(plan.missing, missed):
 		return downloadRefused
 	}
-	l.credit -= plan.missing
 	if len(l.missedBeforeDownload) >= maxDemands { // failed downloads leave their entries
 		clear(l.missedBeforeDownload)
 	}

@@ -106,7 +106,7 @@ func TestAnLRUThatIsTooSmallFetchesLittleMoreThanItsReaders(t *testing.T) {
 				m.readRange(object, from, size/4)
 			}
 		})},
-		"one burst for each object": {1.1, func(m *metered, random *rand.Rand) {
+		"one burst for each object": {2, func(m *metered, random *rand.Rand) {
 			for range objects {
 				path := objects + random.IntN(1<<30)
 				m.store(numbered(path), strings.Repeat("x", size))
@@ -154,6 +154,21 @@ func TestAnLRUFollowsItsReadersToOtherObjects(t *testing.T) {
 			}
 			run()
 			m.wantCost(0, run)
+		}
+	})
+}
+
+func TestAFullLRUCopiesANewHotObjectOnceItsMissesHaveCostItsSize(t *testing.T) {
+	const size, piece = 2 * mib, 16 * kib
+	withLimit(t, 2*size, 3, size, func(m *metered) {
+		for object, reads := range []int{size / piece / 3, size / piece / 3, size/piece + 1} {
+			for i := range reads {
+				m.readRange(object, i*7*piece%size, piece)
+			}
+			m.sleep(time.Second)
+			if !m.h.Contains(numbered(object)) {
+				t.Errorf("object %d has no copy after %d reads", object, reads)
+			}
 		}
 	})
 }

@@ -15,9 +15,8 @@ import (
 // not the .meta files. If the disk fills up before the limit is reached, the LRU keeps less. Create one with
 // [NewLRU]. One LRU serves one Mirror.
 //
-// With Options.StreamMisses, ranged reads lead to a download only if that evicts no copy which saves more. Beyond the
-// first limit bytes, such downloads add at most a twentieth to the bytes that are read. A write that leaves no copy
-// leads to no download.
+// With Options.StreamMisses, ranged reads lead to a download only if that evicts no copy which saves more. A write
+// that leaves no copy leads to no download.
 type LRU struct {
 	BasePolicy
 	maxBytes int64
@@ -36,7 +35,7 @@ type LRU struct {
 
 	// The remaining fields are the state of the LRU's economy.
 	bytesRead            int64                      // by all hits and streamed misses
-	credit               int64                      // the bytes that downloads may still fetch
+	hasEvicted           bool                       // the limit has been reached once
 	missedBeforeDownload map[objectstore.Path]usage // for each download that the economy has allowed
 }
 
@@ -62,7 +61,7 @@ func NewLRU(limit int64) (*LRU, error) {
 		return nil, &InvalidConfig{Message: fmt.Sprintf("the limit of an LRU is %d bytes", limit)}
 	}
 	return &LRU{
-		maxBytes: limit, capacity: limit, credit: limit, byRecency: list.New(), items: map[objectstore.Path]*list.Element{},
+		maxBytes: limit, capacity: limit, byRecency: list.New(), items: map[objectstore.Path]*list.Element{},
 		oversizedPaths: map[objectstore.Path]struct{}{}, missedBeforeDownload: map[objectstore.Path]usage{},
 	}, nil
 }
@@ -180,7 +179,7 @@ func (l *LRU) Reserve(size int64, evict func(objectstore.Path) bool) bool {
 			return false
 		}
 		path := victim.Value.(*lruItem).path
-		tried[path] = true
+		tried[path], l.hasEvicted = true, true
 		l.mu.Unlock()
 		evict(path)
 		l.mu.Lock()
