@@ -3,6 +3,7 @@ package gcs
 import (
 	"context"
 	"encoding/json"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,7 @@ type answerError struct {
 	reason     string // such as "conditionNotMet", may be empty
 	message    string
 	retryAfter time.Duration
+	isXML      bool // the XML API has refused
 }
 
 // Error implements error.
@@ -56,6 +58,11 @@ func refusal(answer *http.Response) error {
 		if len(document.Error.Errors) > 0 {
 			e.reason = document.Error.Errors[0].Reason
 		}
+		return e
+	}
+	var element struct{ Code, Message, Details string }
+	if xml.Unmarshal(text, &element) == nil && element.Code != "" {
+		e.isXML, e.reason, e.message = true, element.Code, strings.TrimSpace(element.Message+" "+element.Details)
 		return e
 	}
 	// Answers about media are plain text.
@@ -96,7 +103,7 @@ func classify(err error) error {
 func classifyAnswer(answer *answerError, err error) error {
 	sentinel := wire.Sentinel(answer.status)
 	switch {
-	case answer.status == http.StatusNotFound && strings.Contains(answer.message, "bucket does not exist"):
+	case answer.reason == "NoSuchBucket", answer.status == http.StatusNotFound && strings.Contains(answer.message, "bucket does not exist"):
 		sentinel = objectstore.ErrNoBucket
 	case answer.reason == "retentionPolicyNotMet", answer.reason == "objectUnderActiveHold":
 		sentinel = objectstore.ErrLocked

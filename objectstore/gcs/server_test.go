@@ -13,6 +13,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/stardustdb/stardust/internal/testing/gcstest"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/gcs"
 )
@@ -74,12 +75,17 @@ func TestThePartsOfUploadsAreOutOfReach(t *testing.T) {
 }
 
 func TestErrorsOfTheServiceAreTold(t *testing.T) {
-	s := fake(t, func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusNotFound)
-		_, _ = io.WriteString(w, `{"error":{"code":404,"message":"The specified bucket does not exist.","errors":[{"reason":"notFound"}]}}`)
-	})
-	if _, err := s.Get(t.Context(), "object", nil); !errors.Is(err, objectstore.ErrNoBucket) || errors.Is(err, objectstore.ErrNotFound) {
-		t.Errorf("missing bucket: %v", err)
+	for _, document := range []string{
+		`{"error":{"code":404,"message":"The specified bucket does not exist.","errors":[{"reason":"notFound"}]}}`,
+		`<?xml version='1.0' encoding='UTF-8'?><Error><Code>NoSuchBucket</Code></Error>`,
+	} {
+		s := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusNotFound)
+			_, _ = io.WriteString(w, document)
+		})
+		if _, err := s.Get(t.Context(), "object", nil); !errors.Is(err, objectstore.ErrNoBucket) || errors.Is(err, objectstore.ErrNotFound) {
+			t.Errorf("missing bucket: %v", err)
+		}
 	}
 	for status, want := range map[int]error{
 		401: objectstore.ErrUnauthenticated, 403: objectstore.ErrPermissionDenied, 404: objectstore.ErrNotFound,
@@ -121,28 +127,50 @@ func fake(t *testing.T, handle http.HandlerFunc) *gcs.Store {
 	return s
 }
 
-func isDownload(r *http.Request) bool { return r.URL.Query().Get("alt") == "media" }
+func isDownload(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/bucket/") }
 
-func TestAReadNeverHasTheAttributesOfAnotherGeneration(t *testing.T) {
-	var descriptions atomic.Int64
-	s := fake(t, func(w http.ResponseWriter, r *http.Request) {
-		switch {
-		case isDownload(r):
-			w.Header().Set("X-Goog-Generation", "8")
-			_, _ = io.WriteString(w, "new")
-		case descriptions.Add(1) == 1:
-			_, _ = io.WriteString(w, `{"generation":"7","size":"3","contentType":"text/old"}`)
-		default:
-			_, _ = io.WriteString(w, `{"generation":"8","size":"3","contentType":"text/new"}`)
-		}
-	})
-	result, err := s.Get(t.Context(), "object", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestAReadMakesOneRequest(t *testing.T) {
+	server := gcstest.Start(t)
+	var requests atomic.Int64
+	server.Endpoint = kit.Proxy(t, server.Endpoint, func(*http.Request) { requests.Add(1) })
+	s := open(t, server, "bucket")
+	attributes := objectstore.Attributes{ContentType: "text/x", ContentLanguage: "de", Metadata: map[string]string{"owner": "Zoë"}}
+	written, err := s.Put(t.Context(), "a b/c?", objectstore.Bytes([]byte("text")), &objectstore.PutOptions{Attributes: attributes})
+	kit.Must(t, err)
+	requests.Store(0)
+	_, absent := s.Get(t.Context(), "absent", nil)
+	result, err := s.Get(t.Context(), "a b/c?", nil)
+	kit.Must(t, err)
 	defer result.Body.Close()
-	if result.Meta.ETag != "8" || result.Attributes.ContentType != "text/new" {
-		t.Errorf("the bytes of generation 8 came as %+v with %+v", result.Meta, result.Attributes)
+	if requests.Load() != 2 || !errors.Is(absent, objectstore.ErrNotFound) || result.Meta.ETag != written.ETag || !result.Attributes.Equal(attributes) {
+		t.Errorf("two reads made %d requests: %v, and %+v", requests.Load(), absent, result)
+	}
+}
+
+func TestAReadTrustsNeitherACacheNorAServerWithoutTheXMLAPI(t *testing.T) {
+	for name, download := range map[string]http.HandlerFunc{
+		"no XML API": http.NotFound,
+		"a cache": func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Age", "0")
+			w.Header().Set("X-Goog-Generation", "7")
+			_, _ = io.WriteString(w, "old")
+		},
+	} {
+		s := fake(t, func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case isDownload(r):
+				download(w, r)
+			case r.URL.RawQuery == "alt=media&generation=8":
+				w.Header().Set("X-Goog-Generation", "8")
+				_, _ = io.WriteString(w, "new")
+			default:
+				_, _ = io.WriteString(w, `{"generation":"8","size":"3"}`)
+			}
+		})
+		data, meta, err := objectstore.ReadAll(t.Context(), s, "object")
+		if err != nil || string(data) != "new" || meta.ETag != "8" {
+			t.Errorf("%s: %q of %+v: %v", name, data, meta, err)
+		}
 	}
 }
 
@@ -154,6 +182,7 @@ func TestBytesDamagedOnTheWayAreNoticed(t *testing.T) {
 			return
 		}
 		w.Header().Set("X-Goog-Generation", "7")
+		w.Header()["X-Goog-Hash"] = []string{"md5=AAAA", "crc32c=AAAAAA=="}
 		_, _ = io.WriteString(w, "wrong")
 	})
 	if _, _, err := objectstore.ReadAll(t.Context(), s, "object"); !objectstore.IsTransient(err) {
@@ -183,10 +212,6 @@ func TestAnswersCutShortAreErrors(t *testing.T) {
 		},
 	} {
 		s := fake(t, func(w http.ResponseWriter, r *http.Request) {
-			if !isDownload(r) {
-				_, _ = io.WriteString(w, `{"generation":"7","size":"100"}`)
-				return
-			}
 			w.Header().Set("X-Goog-Generation", "7")
 			handle(w, r)
 		})
@@ -202,7 +227,7 @@ func TestAnswersCutShortAreErrors(t *testing.T) {
 }
 
 func TestRequestsCarryTheirToken(t *testing.T) {
-	var requests atomic.Int64 // a Get makes two at once
+	var requests atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		requests.Add(1)
 		got := r.Header.Get("Authorization")

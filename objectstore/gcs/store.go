@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/oauth2"
@@ -17,12 +19,14 @@ import (
 // Store is a bucket. It may be used concurrently and needs no closing.
 type Store struct {
 	client  *http.Client
-	base    string // of the API
+	base    string // of the JSON API
+	xmlBase string // of the bucket in the XML API
 	upload  string // of uploads
 	bucket  string
 	name    string
 	now     func() time.Time
 	secrets *redact.Secrets
+	hasXML  atomic.Bool // the XML API has sent an object
 }
 
 var (
@@ -40,9 +44,10 @@ func New(ctx context.Context, options Options) (*Store, error) {
 		return nil, &objectstore.Error{Op: objectstore.OpOpen, Store: "gs://" + options.Bucket, Err: err}
 	}
 	s := &Store{
-		base:   o.Endpoint + "/storage/v1",
-		upload: o.Endpoint + "/upload/storage/v1",
-		bucket: o.Bucket, name: "gs://" + o.Bucket, now: o.Now, secrets: new(redact.Secrets),
+		base:    o.Endpoint + "/storage/v1",
+		xmlBase: o.Endpoint + "/" + url.PathEscape(o.Bucket),
+		upload:  o.Endpoint + "/upload/storage/v1",
+		bucket:  o.Bucket, name: "gs://" + o.Bucket, now: o.Now, secrets: new(redact.Secrets),
 	}
 	if o.Endpoint != defaultEndpoint {
 		s.name += "?endpoint=" + redact.URL(o.Endpoint)

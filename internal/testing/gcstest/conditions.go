@@ -26,7 +26,12 @@ func newConditions(target *url.URL) *conditions {
 	return &conditions{
 		inner: target.String(),
 		proxy: &httputil.ReverseProxy{
-			Rewrite:        func(r *httputil.ProxyRequest) { r.SetURL(target) },
+			Rewrite: func(r *httputil.ProxyRequest) {
+				r.SetURL(target)
+				if isXMLDownload(r.In) {
+					r.Out.Host = xmlHost
+				}
+			},
 			ModifyResponse: asDownloadOfTheService,
 			// Tests break requests off on purpose.
 			ErrorLog: log.New(io.Discard, "", 0),

@@ -3,5 +3,5 @@
 //
 // In front of it, a proxy in the test's own process checks the conditions of
 // joins and copies, which the emulator ignores. Those of uploads are the
-// emulator's own. The proxy also takes the object's attributes out of downloads.
+// emulator's own. The proxy also gives downloads the headers and errors that the service documents.
 package gcstest

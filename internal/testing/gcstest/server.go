@@ -27,7 +27,7 @@ func Start(t testing.TB) *Server {
 	address := peertest.Start(t, func(host, port string) []string {
 		return []string{
 			program, "-scheme", "http", "-host", host, "-port", port, "-backend", "memory", "-log-level", "error",
-			"-public-host", "storage.invalid",
+			"-public-host", xmlHost,
 		}
 	})
 	target := &url.URL{Scheme: "http", Host: address}
