@@ -120,7 +120,8 @@ func (x *streamedMiss) countAndDownloadIfDue(start, length, size int64) {
 		plan.missing = max(0, size-current.CountBytes())
 	}
 	isLongRange := x.isRanged && length >= draft.MinFeedSize
-	if m.demands.countAndDecide(x.demand, draft.Span{From: start, To: start + length}, isLongRange, plan, m.economy) {
+	isDue := m.demands.countAndDecide(x.demand, draft.Span{From: start, To: start + length}, isLongRange, plan, m.economy)
+	if isDue && m.admits(x.path, size) { // the download would ask only after its GET
 		m.downloads.Launch(x.path, download.Request{Background: true, Detached: true})
 	}
 }

@@ -2,11 +2,9 @@ package mirror
 
 import (
 	"container/list"
-	"errors"
 	"fmt"
 	"sync"
 
-	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -214,89 +212,4 @@ func (l *LRU) Bytes() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.bytes
-}
-
-// reservation is the part of a [Limiter] policy's byte budget that is reserved for one temporary file. If the
-// policy is not a Limiter, every request is granted. A reservation may be used concurrently.
-type reservation struct {
-	m *Mirror
-
-	mu                   sync.Mutex
-	bytes                int64
-	isReleased           bool
-	hasWaitedForRemovals bool // reserve has waited for removals, which it does only once
-}
-
-// GrowTo raises the reservation to at least the given number of bytes, and reports whether the policy allows that.
-func (r *reservation) GrowTo(bytes int64) bool {
-	limiter, ok := r.m.policy.(Limiter)
-	if !ok {
-		return true
-	}
-	if r.reserve(limiter, bytes) {
-		return true
-	}
-	return r.m.drafts.RetireIdle() && r.reserve(limiter, bytes)
-}
-
-// reserve asks the limiter to raise the reservation to bytes. To free space, the limiter may evict the copies of
-// paths that have no operation in progress.
-func (r *reservation) reserve(limiter Limiter, bytes int64) bool {
-	wait := func() {}
-	defer func() { wait() }() // runs after r.mu is unlocked
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if bytes <= r.bytes {
-		return true
-	}
-	m, hidden := r.m, map[objectstore.Path]func(){} // hidden maps each path to the release of its lock
-	granted := !r.isReleased && limiter.Reserve(bytes-r.bytes, func(path objectstore.Path) bool {
-		release, ok := m.pathQueues.TryLock(path)
-		if !ok {
-			return false
-		}
-		if m.local.Disk.IsAsync() {
-			hidden[path] = release
-			return m.discard(path, discardReason{cause: causeSpaceNeeded}).hadCopy
-		}
-		defer release()
-		return m.discard(path, discardReason{cause: causeEvicted}).err == nil
-	})
-	if granted {
-		r.bytes = bytes
-	}
-	if len(hidden) > 0 {
-		removed := m.local.Disk.RunInBackground(func() {
-			for path, release := range hidden {
-				m.discard(path, discardReason{cause: causeOutdated})
-				release()
-			}
-		})
-		if !r.hasWaitedForRemovals { // wait for the space, since the disk may be no larger than the limit
-			wait = removed
-		}
-		r.hasWaitedForRemovals = true
-	}
-	return granted
-}
-
-// Release returns the reserved bytes to the policy. It is called once the temporary file is removed or has become a
-// local copy.
-func (r *reservation) Release() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.bytes > 0 {
-		r.m.policy.(Limiter).Release(r.bytes)
-	}
-	r.bytes, r.isReleased = 0, true
-}
-
-// recordCopyOutcome records the result of trying to make a local copy of size bytes. If the disk was full, further
-// copies of the path back off, and a [SpaceMaker] policy is asked to free space.
-func (m *Mirror) recordCopyOutcome(path objectstore.Path, size int64, err error) {
-	m.local.NoSpace.Record(path, err)
-	maker, ok := m.policy.(SpaceMaker)
-	if ok && local.IsDiskError(err) && errors.Is(err, objectstore.ErrNoSpace) {
-		maker.MakeSpace(max(size, 0), Handle{m})
-	}
 }

@@ -44,7 +44,8 @@ type Mirror struct {
 	drafts              *draft.Table
 	demands             demandTable
 	economy             economy
-	staleOrDamagedPaths pathSet // paths whose copies were dropped as stale or damaged, and are not local again yet
+	limiter             PathLimiter // may be nil
+	staleOrDamagedPaths pathSet     // paths whose copies were dropped as stale or damaged, and are not local again yet
 	staleMarkers        staleMarkers
 	etagFormats         etagFormatSet
 	startup             atomic.Pointer[local.StartupResult]
@@ -320,7 +321,7 @@ func newMirror(dir string, remote objectstore.Store, policy Policy, o Options) *
 		remote: remote, policy: policy, options: o, logger: o.Logger,
 		pathQueues: order.New(),
 	}
-	m.economy = economyOf(policy)
+	m.economy, m.limiter = economyOf(policy), limiterOf(policy)
 	m.staleCheckingRemote = staleCheckingRemote{remote, m}
 	if o.Retention != nil {
 		m.retention = newRetentionWorker(m, *o.Retention)
@@ -382,7 +383,7 @@ func (m *Mirror) newDrafts() *draft.Table {
 		Inspector: m.options.Inspector, PartSize: partSize, ConfirmResponse: m.verifyResponseByListing,
 		Dir: m.local, Queues: m.pathQueues, Remote: m.staleCheckingRemote, Clock: m.options.Clock,
 		Stage:          m.stageDraft,
-		NewReservation: func() draft.Reservation { return &reservation{m: m} },
+		NewReservation: func(path objectstore.Path) draft.Reservation { return &reservation{m: m, path: path} },
 		WrapReadError:  func(path objectstore.Path, err error) error { return m.wrapError("read", path, err) },
 		StartDownload: func(path objectstore.Path) <-chan struct{} {
 			// This download has priority over background downloads. Like them it is detached, so it yields to
@@ -405,12 +406,17 @@ func (m *Mirror) newDrafts() *draft.Table {
 	})
 }
 
+// admits reports whether the policy allows a copy of an object of size bytes.
+func (m *Mirror) admits(path objectstore.Path, size int64) bool {
+	admitter, isSelective := m.policy.(Admitter)
+	return !isSelective || admitter.Admit(path, size)
+}
+
 // stageDraft creates the temporary file for a draft. It returns draft.ErrNotKept if the policy does not admit the
 // object.
 func (m *Mirror) stageDraft(ctx context.Context, path objectstore.Path, size int64) (*local.StagedCopy, error) {
-	admitter, selective := m.policy.(Admitter)
 	switch {
-	case selective && !admitter.Admit(path, size):
+	case !m.admits(path, size):
 		return nil, draft.ErrNotKept
 	case m.options.Verify && m.staleOrDamagedPaths.has(path):
 		// Do not wait for a file descriptor. Readers of a damaged copy may be waiting, and can use the remote
@@ -424,7 +430,8 @@ func (m *Mirror) newDownloads() *download.Queue {
 	o := &m.options
 	return download.NewQueue(download.Config{
 		Remote: m.remote, Dir: m.local, Queues: m.pathQueues, Drafts: m.drafts, Retry: m.retry, Logger: o.Logger,
-		MaxConcurrentGets: o.DownloadConcurrency, StallTimeout: o.StallTimeout, DetachAll: o.DetachDownloads, GroupOf: groupFunc(m.policy),
+		MaxConcurrentGets: o.DownloadConcurrency, StallTimeout: o.StallTimeout, DetachAll: o.DetachDownloads,
+		GroupOf: groupFunc(m.policy), ExtraSlots: o.ExtraGroupDownloads,
 		OnRequested: m.retention.trackMissing, OnFailing: m.retention.recordFailure, OnReceived: m.counters.addDownloadedBytes, OnCopyEnded: m.recordCopyOutcome, OnFlightEnded: m.downloadEnded,
 		WrapError: func(path objectstore.Path, err error) error {
 			if errors.Is(err, draft.ErrNotKept) {

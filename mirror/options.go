@@ -31,6 +31,9 @@ type Options struct {
 	// (with_download_concurrency); zero means 8. A large object is downloaded with several GETs while the limit is
 	// not reached.
 	DownloadConcurrency int
+	// ExtraGroupDownloads is how many GETs a [Grouper] may have beyond DownloadConcurrency. Each is for a Fetch or a
+	// read of a group that has no running download. Zero or less means none.
+	ExtraGroupDownloads int
 	// RemoteScanInterval is the time between remote scans, which remove local
 	// copies of objects deleted remotely (with_remote_scan_interval); zero
 	// means ten minutes.

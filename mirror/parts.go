@@ -77,7 +77,7 @@ func (m *Mirror) newLocalUpload(ctx context.Context, path objectstore.Path, attr
 		return nil, err
 	}
 	return &localUpload{
-		dir: d, path: path, creationOrder: s.TempNumber, partsFile: s, survivesDiskFailure: keep, attributes: attributes.Clone(), reservation: reservation{m: m},
+		dir: d, path: path, creationOrder: s.TempNumber, partsFile: s, survivesDiskFailure: keep, attributes: attributes.Clone(), reservation: reservation{m: m, path: path},
 		usedPartSlots: map[int]bool{}, activeWrites: map[int]int{}, partsByNumber: map[int]*localPart{}, lastUsed: d.Files.Clock.Now(),
 	}, nil
 }

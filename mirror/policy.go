@@ -141,7 +141,7 @@ type LocalWatcher interface {
 type Admitter interface {
 	// Admit runs when the remote has reported the size of an object that is about to be downloaded. Returning false
 	// cancels the download: a read is served by the remote, and a Fetch of the path fails with [NotLocal]. Admit
-	// must be cheap, and must never block.
+	// may run more than once for a download. It must be cheap, and must never block.
 	Admit(path objectstore.Path, size int64) bool
 }
 
@@ -155,6 +155,15 @@ type Limiter interface {
 	// Release returns reserved bytes to the policy, after their temporary file was removed or has become a local
 	// copy.
 	Release(size int64)
+}
+
+// A PathLimiter is like a [Limiter], but is told which object the bytes are for. A policy that is both is used as a
+// Limiter.
+type PathLimiter interface {
+	// ReserveFor is Limiter.Reserve for a temporary file of path.
+	ReserveFor(path objectstore.Path, size int64, evict func(objectstore.Path) bool) bool
+	// ReleaseFor is Limiter.Release for a temporary file of path.
+	ReleaseFor(path objectstore.Path, size int64)
 }
 
 // A SpaceMaker is an optional interface of a [Policy] that can evict copies when the disk is full.

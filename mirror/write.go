@@ -91,7 +91,7 @@ func (m *Mirror) putMirrored(ctx context.Context, path objectstore.Path, body ob
 		return nil, m.wrapError(objectstore.OpPut, path, err)
 	}
 	defer lock.release()
-	space := reservation{m: m}
+	space := reservation{m: m, path: path}
 	lock.addCleanup(space.Release)
 	if !space.GrowTo(body.Size()) {
 		return m.putWithoutCopy(ctx, lock, body, options)

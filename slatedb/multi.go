@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/slatedb/internal/space"
 )
 
 // MultiPolicy mirrors the compacted SSTs of many SlateDB databases. Make one with [NewMultiPolicy], one for each
@@ -27,8 +28,9 @@ type MultiPolicy struct {
 	selection  Selection
 	options    PolicyOptions
 	began      time.Time
+	ledger     *space.Ledger // calls find, so it is never called under mu
 	otherRoots atomic.Int64
-	handle     atomic.Pointer[mirror.Handle] // nil until the mirror has a copy, or calls Run
+	handle     atomic.Pointer[mirror.Handle] // nil until the mirror has a copy or a manifest, or calls Run
 	// ownerlessReads has, by SST root, the time (see now) of the last read of a copy whose owner is not known.
 	// It is filled only with Selection.EvictIdle.
 	ownerlessReads sync.Map
@@ -52,6 +54,9 @@ var (
 	_ mirror.Policy       = (*MultiPolicy)(nil)
 	_ mirror.LocalWatcher = (*MultiPolicy)(nil)
 	_ mirror.Grouper      = (*MultiPolicy)(nil)
+	_ mirror.Admitter     = (*MultiPolicy)(nil)
+	_ mirror.PathLimiter  = (*MultiPolicy)(nil)
+	_ mirror.SpaceMaker   = (*MultiPolicy)(nil)
 )
 
 // database is what a MultiPolicy knows of one database.
@@ -59,13 +64,13 @@ type database struct {
 	policy  *Policy
 	sstRoot objectstore.Path
 	isNamed bool
+	tenancy
 
-	// wasUsed says that there was a call since the last look of Run's loop. A read need not ask the clock then.
+	// wasUsed says that there was a call since the last look of Run's loop.
 	wasUsed atomic.Bool
 	// isOpened says that a caller has asked for the database's metadata. Until then, only its SSTs have been used,
 	// perhaps by a clone that is not known yet, and the database is neither polled nor listed.
 	isOpened atomic.Bool
-	isIdle   atomic.Bool
 	// hasLostCopy says that the copy of one of its own SSTs was removed while the database was idle.
 	hasLostCopy atomic.Bool
 
@@ -83,6 +88,8 @@ type database struct {
 	nextCheck time.Duration // see MultiPolicy.isGone
 }
 
+func (d *database) isIdle() bool { return d.tenant.IsIdle.Load() }
+
 // NewMultiPolicy returns a policy for one mirror. Each database gets the options, which may be nil; their Root is
 // ignored, and PathTags is always on. The only errors are those of [Selection.Check].
 func NewMultiPolicy(selection Selection, options *PolicyOptions) (*MultiPolicy, error) {
@@ -98,6 +105,7 @@ func NewMultiPolicy(selection Selection, options *PolicyOptions) (*MultiPolicy, 
 	}
 	m.options.Root, m.options.PathTags = nil, true
 	m.began = m.options.Clock.Now()
+	m.ledger = space.New(space.Config{Limit: selection.Limit, SpareAfter: selection.IdleAfter, Now: m.now, IsExempt: m.isExempt})
 	for _, name := range selection.Roots {
 		if !IsPattern(name) {
 			m.addNamed(objectstore.Path(name))
@@ -123,12 +131,18 @@ func (m *MultiPolicy) newDatabase(root objectstore.Path, name *objectstore.Path)
 	options := m.options
 	options.Root, options.Logger = name, options.Logger.With(slog.String("database", string(root)))
 	d := &database{policy: NewPolicy(&options), sstRoot: SSTRoot(root)}
+	d.tenant, d.isLimited = new(space.Tenant), name == nil && m.selection.Limit > 0
+	if d.isLimited {
+		d.policy.onlyTracks, d.policy.readsCheckpoints = true, d.isInUse.Load
+	}
 	if name == nil {
 		d.policy.state.setRoot(root)
 	}
 	d.policy.evict = func(handle mirror.Handle, paths ...objectstore.Path) {
+		m.handle.CompareAndSwap(nil, &handle)
 		m.enterBorrower(d)
 		m.evictUnretained(handle, paths)
+		m.claim(d)
 	}
 	return d
 }
@@ -175,7 +189,7 @@ func (m *MultiPolicy) use(name Name) *database {
 
 // useIfActive records a call and returns true, unless the database is nil or idle.
 func (d *database) useIfActive() bool {
-	if d == nil || d.isIdle.Load() {
+	if d == nil || d.isIdle() {
 		return false
 	}
 	if !d.wasUsed.Load() { // concurrent reads then share the cache line
@@ -192,7 +206,7 @@ func (m *MultiPolicy) activate(root objectstore.Path, opens bool) *database {
 		m.databases[d.sstRoot] = d
 	}
 	d.wasUsed.Store(true)
-	d.isIdle.Store(false)
+	d.tenant.IsIdle.Store(false)
 	if opens {
 		d.isOpened.Store(true)
 	}
@@ -214,6 +228,13 @@ func (m *MultiPolicy) hold(root objectstore.Path) (d *database, release func()) 
 	}
 }
 
+// isHeld reports whether a call of hold has not been released yet.
+func (m *MultiPolicy) isHeld(d *database) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return d.observers > 0
+}
+
 // usePath is use for any path. It counts the metadata of a database that is not selected.
 func (m *MultiPolicy) usePath(path objectstore.Path) *database {
 	name, ok := ParseName(path)
@@ -221,6 +242,7 @@ func (m *MultiPolicy) usePath(path objectstore.Path) *database {
 		return nil
 	}
 	d := m.use(name)
+	m.recordCall(d)
 	if d == nil && isMetadata(path) && m.otherRoots.Add(1) == 1 {
 		m.options.Logger.Info("passing on a call for a database that no root selects", slog.String("path", string(path)))
 	}
@@ -240,14 +262,18 @@ func (m *MultiPolicy) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions
 	return d.policy.ReadRoute(path, &objectstore.GetOptions{})
 }
 
-// routeSSTRead is ReadRoute for a compacted SST. The read of a shared SST is no use of any database, since it does
+// routeSSTRead is ReadRoute for a compacted SST. The read of a shared SST is no call for any database, since it does
 // not show which of them is read.
 func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) mirror.ReadRoute {
+	m.ledger.Read(path)
 	owner, borrowers := m.find(name.Root)
 	for _, d := range borrowers {
 		if d.retains(name) {
 			if owner == nil {
 				m.recordOwnerlessRead(name.Root)
+			}
+			if m.selection.Limit > 0 {
+				m.recordSharedUse(name)
 			}
 			return d.policy.routeUntaggedRead(path, name)
 		}
@@ -257,6 +283,7 @@ func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) mirror.Read
 	}
 	route := mirror.ReadRemote
 	if owner != nil {
+		m.recordUse(owner)
 		route = owner.policy.routeUntaggedRead(path, name)
 	}
 	// After a restart, a copy may be needed by a database whose manifest has not been read yet.
@@ -274,6 +301,10 @@ func (m *MultiPolicy) PutRoute(path objectstore.Path, options *objectstore.PutOp
 	if d == nil {
 		return mirror.WriteRemote, nil
 	}
+	m.recordUse(d)
+	if d.tenant.LacksRoom() && !isMetadata(path) {
+		return mirror.WriteRemote, nil
+	}
 	return d.policy.PutRoute(path, &objectstore.PutOptions{Mode: options.Mode})
 }
 
@@ -281,6 +312,10 @@ func (m *MultiPolicy) PutRoute(path objectstore.Path, options *objectstore.PutOp
 func (m *MultiPolicy) MultipartRoute(path objectstore.Path, options *objectstore.MultipartOptions) (mirror.MultipartRoute, error) {
 	d := m.usePath(path)
 	if d == nil {
+		return mirror.MultipartRemote, nil
+	}
+	m.recordUse(d)
+	if d.tenant.LacksRoom() && !isMetadata(path) {
 		return mirror.MultipartRemote, nil
 	}
 	return d.policy.MultipartRoute(path, &objectstore.MultipartOptions{Mode: options.Mode})

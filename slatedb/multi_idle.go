@@ -12,7 +12,7 @@ import (
 )
 
 // A database that matches a pattern is active, idle or forgotten. Any call for it makes it active, and it is then
-// polled. Only the loop in Run takes it the other way:
+// polled, unless it is limited. Only the loop in Run takes it the other way:
 //
 //   - Without a call for Selection.IdleAfter it becomes idle. Its polls end, and it keeps only the set of its
 //     retained SSTs. With Selection.EvictIdle it is forgotten instead.
@@ -33,6 +33,7 @@ const (
 )
 
 // Run implements mirror.Policy. It runs [Policy.Run] for each database that is not idle, and returns when ctx ends.
+// With Selection.Limit, it does so only for the named databases.
 func (m *MultiPolicy) Run(ctx context.Context, handle mirror.Handle) error {
 	m.handle.CompareAndSwap(nil, &handle)
 	var polls sync.WaitGroup
@@ -43,6 +44,10 @@ func (m *MultiPolicy) Run(ctx context.Context, handle mirror.Handle) error {
 		ended := make(chan struct{})
 		polls.Go(func() {
 			defer close(ended)
+			if d.isLimited {
+				m.lookWhenInDoubt(ctx, handle, d)
+				return
+			}
 			if !d.isNamed && m.options.FollowInterval > 0 {
 				// A client that outlived the last mirror asks only for the next manifest, which may never come.
 				_ = d.policy.Warm(ctx, handle) // Policy.Err has the error, and the next poll tries again
@@ -56,11 +61,14 @@ func (m *MultiPolicy) Run(ctx context.Context, handle mirror.Handle) error {
 	})
 	nextSweep := m.selection.IdleAfter
 	for {
+		m.ledger.Trim(func(victim objectstore.Path) { handle.Evict(victim) })
 		err := m.options.Clock.Sleep(ctx, min(max(m.selection.IdleAfter/4, time.Millisecond), maxTidyInterval))
 		if err != nil {
 			return err
 		}
+		downloadErrs := m.downloadErrs()
 		for _, d := range m.all() {
+			d.hasFailingSSTs.Store(downloadErrs[d] != nil)
 			m.tidy(ctx, handle, d)
 		}
 		if m.selection.EvictIdle && m.now() >= nextSweep {
@@ -81,7 +89,7 @@ func (m *MultiPolicy) setStartPolls(start func(*database) (stop func())) {
 
 // pollIfActive starts the polls of a database that should have them, and has none. m.mu is held.
 func (m *MultiPolicy) pollIfActive(d *database) {
-	if m.startPolls != nil && d.stopPolls == nil && d.isOpened.Load() && !d.isIdle.Load() {
+	if m.startPolls != nil && d.stopPolls == nil && d.isOpened.Load() && !d.isIdle() {
 		d.stopPolls = m.startPolls(d)
 	}
 }
@@ -95,13 +103,14 @@ func (m *MultiPolicy) tidy(ctx context.Context, handle mirror.Handle, d *databas
 	isAbsent := func() bool { return d.policy.foundNoDatabase.Load() && d.policy.state.view().newest == nil }
 	switch {
 	case d.isNamed:
-	case d.isIdle.Load():
+	case d.isIdle():
 		if m.isGone(ctx, handle, d) {
-			m.forgetIf(handle, d, d.isIdle.Load)
+			m.forgetIf(handle, d, d.isIdle)
 		}
 	case isAbsent():
 		m.forgetIf(handle, d, isAbsent)
 	case !isUnused():
+		m.endUseIfUnread(d)
 	case m.selection.EvictIdle || !d.isOpened.Load():
 		m.forgetIf(handle, d, isUnused)
 	default:
@@ -109,14 +118,15 @@ func (m *MultiPolicy) tidy(ctx context.Context, handle mirror.Handle, d *databas
 	}
 }
 
-// stopIf calls change under m.mu and ends the database's polls, if a condition still holds and no call is
-// processing the database's metadata. It reports whether it did.
+// stopIf makes a database idle and calls change under m.mu, and then ends its polls and its use. It does so if a
+// condition still holds and no call is processing the database's metadata, and reports whether it did.
 func (m *MultiPolicy) stopIf(d *database, condition func() bool, change func()) bool {
 	m.mu.Lock()
 	if d.observers > 0 || !condition() {
 		m.mu.Unlock()
 		return false
 	}
+	d.tenant.IsIdle.Store(true)
 	change()
 	stop := d.stopPolls
 	d.stopPolls = nil
@@ -124,13 +134,13 @@ func (m *MultiPolicy) stopIf(d *database, condition func() bool, change func()) 
 	if stop != nil {
 		stop()
 	}
+	m.endUse(d)
 	return true
 }
 
 func (m *MultiPolicy) makeIdleIf(d *database, condition func() bool) {
 	p := d.policy
 	stopped := m.stopIf(d, condition, func() {
-		d.isIdle.Store(true)
 		newest := p.state.view().newest
 		if newest != nil {
 			d.idleManifestID = newest.ID
@@ -146,6 +156,9 @@ func (m *MultiPolicy) makeIdleIf(d *database, condition func() bool) {
 	p.followErr.Store(nil)
 	p.foundNoDatabase.Store(false)
 	d.nextCheck = m.now() + borrowerCheckInterval
+	if d.isLimited {
+		d.nextCheck = m.now() // it may never have had a copy
+	}
 }
 
 func (m *MultiPolicy) forgetIf(handle mirror.Handle, d *database, condition func() bool) {

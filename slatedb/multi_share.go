@@ -70,12 +70,14 @@ func (m *MultiPolicy) evictUnretained(handle mirror.Handle, paths []objectstore.
 	}
 }
 
-// Retention returns the SSTs that the databases retain, for mirror.Options. It leaves out idle databases, so that
-// the mirror downloads nothing for them.
+// Retention returns the SSTs that the databases retain, for mirror.Options. It leaves out idle databases and
+// those without room, so that the mirror downloads nothing for them.
 func (m *MultiPolicy) Retention() *mirror.Retention {
 	return &mirror.Retention{Keeps: func(path objectstore.Path) bool {
 		name, ok := ParseName(path)
-		isNeeded := func(d *database) bool { return !d.isIdle.Load() && d.retains(name) }
+		isNeeded := func(d *database) bool {
+			return !d.isIdle() && d.retains(name) && (!d.isLimited || m.ledger.IsPinned(path))
+		}
 		return ok && name.Kind == KindCompacted && m.anyUser(name.Root, isNeeded)
 	}}
 }
@@ -83,6 +85,7 @@ func (m *MultiPolicy) Retention() *mirror.Retention {
 // Installed implements mirror.LocalWatcher.
 func (m *MultiPolicy) Installed(path objectstore.Path, size int64, handle mirror.Handle) {
 	m.handle.CompareAndSwap(nil, &handle)
+	m.ledger.Installed(path, size)
 	name, _ := ParseName(path)
 	owner, borrowers := m.find(name.Root)
 	if owner != nil {
@@ -95,9 +98,10 @@ func (m *MultiPolicy) Installed(path objectstore.Path, size int64, handle mirror
 
 // Removed implements mirror.LocalWatcher: an idle database that loses a copy may have been deleted.
 func (m *MultiPolicy) Removed(path objectstore.Path) {
+	m.ledger.Removed(path)
 	name, _ := ParseName(path)
 	owner, _ := m.find(name.Root)
-	if owner != nil && owner.isIdle.Load() {
+	if owner != nil && owner.isIdle() {
 		owner.hasLostCopy.Store(true)
 	}
 }

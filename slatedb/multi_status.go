@@ -8,7 +8,7 @@ import (
 )
 
 // DatabaseStatus says what a [MultiPolicy] has seen of one database. If the mirror has the policy's Retention, Err
-// also says why one of the database's SSTs cannot be downloaded.
+// also says why one of the database's SSTs cannot be downloaded. With Selection.Limit, it says if they have no room.
 type DatabaseStatus struct {
 	PolicyStatus
 	// Idle says that the database is not polled. ManifestID is then that of the time when it became idle, and
@@ -23,9 +23,9 @@ func (m *MultiPolicy) Databases() []DatabaseStatus {
 	downloadErrs := m.downloadErrs()
 	for _, d := range m.all() {
 		if d.isOpened.Load() {
-			status := DatabaseStatus{PolicyStatus: d.policy.Status(), Idle: d.isIdle.Load()}
+			status := DatabaseStatus{PolicyStatus: d.policy.Status(), Idle: d.isIdle()}
 			status.ManifestID = m.manifestID(d)
-			status.Err = cmp.Or(status.Err, downloadErrs[d])
+			status.Err = cmp.Or(status.Err, downloadErrs[d], m.roomErr(d))
 			all = append(all, status)
 		}
 	}
@@ -59,7 +59,7 @@ func (m *MultiPolicy) manifestID(d *database) uint64 {
 	switch {
 	case newest != nil:
 		return newest.ID
-	case d.isIdle.Load():
+	case d.isIdle():
 		return d.idleManifestID
 	}
 	return 0
@@ -78,10 +78,16 @@ func (m *MultiPolicy) HasManifest() bool {
 // OtherRoots counts the calls for manifests and compactions objects of databases that are not selected.
 func (m *MultiPolicy) OtherRoots() int64 { return m.otherRoots.Load() }
 
-// Err returns the [Policy.Err] of the first database that has one, with its root, or nil.
+// Err returns the [Policy.Err] of the first database that has one, with its root. If none has, it names the first
+// database that lacks room under Selection.Limit, or is nil.
 func (m *MultiPolicy) Err() error {
-	for _, d := range m.all() {
-		err := d.policy.Err()
+	all := m.all()
+	return cmp.Or(firstErr(all, func(d *database) error { return d.policy.Err() }), firstErr(all, m.roomErr))
+}
+
+func firstErr(databases []*database, errOf func(*database) error) error {
+	for _, d := range databases {
+		err := errOf(d)
 		if err != nil {
 			return fmt.Errorf("database %q: %w", string(d.policy.state.view().root), err)
 		}

@@ -18,7 +18,8 @@ const maxWarmingDatabases = 16
 
 // Warm runs [Policy.Warm] for each selected database, and joins the errors. One database's failure does not stop
 // the others. To find the databases that match a pattern, it lists all objects under [Selection.Prefixes]. It
-// returns [ErrNoDatabase] if a named database is missing, or if there is no database at all.
+// returns [ErrNoDatabase] if a named database is missing, or if there is no database at all. With
+// Selection.Limit it leaves out the databases that do not fit, which [MultiPolicy.Err] then reports.
 func (m *MultiPolicy) Warm(ctx context.Context, handle mirror.Handle) error {
 	found, err := m.listRoots(ctx, handle)
 	if err != nil {
@@ -68,21 +69,44 @@ func (m *MultiPolicy) listRoots(ctx context.Context, handle mirror.Handle) ([]ob
 
 func (m *MultiPolicy) warm(ctx context.Context, handle mirror.Handle, roots []objectstore.Path) error {
 	errs := make([]error, len(roots))
+	releases := make(chan func(), len(roots)) // put off, so that no database loses its room to a later one
 	var group errgroup.Group
 	group.SetLimit(maxWarmingDatabases)
 	for i, root := range roots {
 		group.Go(func() error {
 			if ctx.Err() == nil {
 				d, release := m.hold(root)
-				defer release()
-				errs[i] = d.policy.Warm(ctx, handle)
+				if d.isLimited {
+					releases <- release
+				} else {
+					defer release()
+				}
+				errs[i] = m.warmOne(ctx, handle, d)
 			}
 			return nil
 		})
 	}
 	_ = group.Wait() // errs has the errors
+	close(releases)
+	for release := range releases {
+		release()
+	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	return errors.Join(errs...)
+}
+
+func (m *MultiPolicy) warmOne(ctx context.Context, handle mirror.Handle, d *database) error {
+	m.recordUse(d)
+	err := d.policy.Warm(ctx, handle)
+	if err != nil || !d.isLimited || d.tenant.LacksRoom() {
+		return err
+	}
+	err = handle.Fetch(slices.Sorted(maps.Keys(d.liveSSTs()))...).Wait(ctx)
+	_, hasNoRoom := errors.AsType[*mirror.NotLocal](err)
+	if hasNoRoom {
+		return nil
+	}
+	return err
 }

@@ -39,6 +39,10 @@ type Policy struct {
 	// evict is called after each change of what is retained, perhaps without paths. It is Handle.Evict, unless
 	// the policy is part of a MultiPolicy.
 	evict func(handle mirror.Handle, paths ...objectstore.Path)
+	// onlyTracks leaves all downloads to a MultiPolicy.
+	onlyTracks bool
+	// readsCheckpoints, if not nil, says whether the manifests of checkpoints are worth their requests at present.
+	readsCheckpoints func() bool
 }
 
 var _ mirror.Policy = (*Policy)(nil)
@@ -122,7 +126,7 @@ func (p *Policy) Observe(ctx context.Context, path objectstore.Path, data []byte
 
 // fetch downloads the SSTs of a set that are not local.
 func (p *Policy) fetch(ctx context.Context, handle mirror.Handle, set sstSet) error {
-	if len(set) == 0 {
+	if len(set) == 0 || p.onlyTracks {
 		return nil
 	}
 	paths := p.state.owners.paths(set)

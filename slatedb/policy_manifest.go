@@ -39,13 +39,15 @@ func (p *Policy) observeManifest(ctx context.Context, name Name, data []byte, ha
 
 	// 3. Read the other checkpoint manifests and apply the predicate, which is the
 	//    user's code, both without the lock.
-	if err := p.readCheckpoints(ctx, name.Root, m, own, wanted, checkpoints, handle); err != nil {
+	partial := own.partial
+	if p.readsCheckpoints != nil && !p.readsCheckpoints() {
+		partial = partial || len(checkpoints) < len(wanted)
+	} else if err := p.readCheckpoints(ctx, name.Root, m, own, wanted, checkpoints, handle); err != nil {
 		return err
 	}
 	selects := p.selector(m)
 	download := own.selected(selects)
 	retained := retainedSet{download}
-	partial := own.partial
 	for _, id := range wanted {
 		if f := checkpoints[id]; f != nil && f != own {
 			retained = append(retained, f.selected(selects))

@@ -28,16 +28,30 @@ type Selection struct {
 	// also evicts the SSTs that an earlier mirror has left in the directory, if they are not used for IdleAfter.
 	// The SSTs of a parent that is not selected stay while any of them is read.
 	EvictIdle bool
+	// Limit bounds the bytes of all copies and temporary files, without their .meta files; zero means no bound. It
+	// needs a pattern. Named databases count, but keep their SSTs even beyond it. For the other databases:
+	//
+	//   - One is warmed in the background, from its first write or read of a compacted SST. It is not polled.
+	//   - At the limit, the one that was unused longest loses its copies. It must be idle, or have had no such write
+	//     or read for IdleAfter and at least 30 seconds.
+	//   - One that does not fit even then is read from the store, and its [DatabaseStatus] has an error.
+	Limit int64
 }
 
 // IsPattern reports whether one of Selection.Roots is a pattern, which is the case if it has a "*". A pattern is a
 // glob as in mirror.Rule, such as "tenants/*". It is matched against a database's name and against its root.
 func IsPattern(root string) bool { return strings.Contains(root, "*") }
 
-// Check returns an error that wraps objectstore.ErrInvalidOption if there is no root, or a malformed pattern.
+func (s *Selection) hasPattern() bool { return slices.ContainsFunc(s.Roots, IsPattern) }
+
+// Check returns an error that wraps objectstore.ErrInvalidOption if there is no root, a malformed pattern, or a
+// Limit that is negative or has no pattern.
 func (s *Selection) Check() error {
 	if len(s.Roots) == 0 {
 		return fmt.Errorf("%w: no root of a database is given", objectstore.ErrInvalidOption)
+	}
+	if s.Limit < 0 || s.Limit > 0 && !s.hasPattern() {
+		return fmt.Errorf("%w: a limit must be positive, and needs a pattern among the roots", objectstore.ErrInvalidOption)
 	}
 	for _, root := range s.Roots {
 		if IsPattern(root) && !doublestar.ValidatePattern(root) {

@@ -51,16 +51,23 @@ func firstSSTs(root objectstore.Path, count byte) (ssts []tenantSST) {
 // commit writes a manifest and the database's own SSTs in it into the bucket, and returns the manifest's key.
 func (s *scene) commit(root objectstore.Path, id uint64, ssts ...tenantSST) string {
 	s.Helper()
-	m := &slatedb.Manifest{ID: id, FormatVersion: 1, Initialized: true}
+	return s.commitManifest(root, &slatedb.Manifest{ID: id}, 100, ssts)
+}
+
+// commitManifest is commit for a manifest that may have checkpoints, and for SSTs of size bytes.
+func (s *scene) commitManifest(root objectstore.Path, m *slatedb.Manifest, size int, ssts []tenantSST) string {
+	s.Helper()
+	m.FormatVersion, m.Initialized = 1, true
 	for _, x := range ssts {
-		m.Root.L0 = append(m.Root.L0, slatedb.SSTView{ID: x.id(), SST: &slatedb.SST{ID: x.id(), FormatVersion: 1}})
+		info := slatedb.SSTInfo{IndexOffset: uint64(size - 20), IndexLen: 10}
+		m.Root.L0 = append(m.Root.L0, slatedb.SSTView{ID: x.id(), SST: &slatedb.SST{ID: x.id(), FormatVersion: 1, Info: info}})
 		if x.root != root {
 			m.ExternalDBs = append(m.ExternalDBs, slatedb.ExternalDB{Path: string(x.root), SSTIDs: []ulid.ULID{x.id()}})
 			continue
 		}
-		s.write(string(x.path()), 100)
+		s.write(string(x.path()), size)
 	}
-	path := slatedb.ManifestPath(root, id)
+	path := slatedb.ManifestPath(root, m.ID)
 	_, err := s.bucket.Put(s.Context(), path, objectstore.Bytes(slatetest.EncodeManifest(m)), nil)
 	if err != nil {
 		s.Fatal(err)
@@ -372,7 +379,7 @@ func TestABrokenManifestOrALongWarmingDelaysNoOtherDatabase(t *testing.T) {
 	inTenants(t, func(s *scene) {
 		s.given.Databases.Roots = append(s.given.Databases.Roots, "denied")
 		s.fault.Store(new(func(_, path string) error {
-			if strings.HasPrefix(path, "tenants/large/compacted/") {
+			if strings.HasPrefix(path, "tenants/large") && strings.Contains(path, "/compacted/") {
 				pass(20 * time.Second)
 			}
 			if strings.HasPrefix(path, "denied/") {
@@ -385,10 +392,13 @@ func TestABrokenManifestOrALongWarmingDelaysNoOtherDatabase(t *testing.T) {
 		broken := string(slatedb.ManifestPath("tenants/broken", 1))
 		s.write(broken, 100)
 		s.read(broken)
-		large := s.commit("tenants/large", 1, firstSSTs("tenants/large", 100)...)
 		var warming sync.WaitGroup
 		defer warming.Wait()
-		warming.Go(func() { s.call(http.MethodGet, "/mirror/"+large, nil, nil) })
+		for i := range 2 * mirror.DefaultDownloadConcurrency {
+			root := objectstore.Path(fmt.Sprint("tenants/large", i))
+			large := s.commit(root, 1, firstSSTs(root, 20)...)
+			warming.Go(func() { s.call(http.MethodGet, "/mirror/"+large, nil, nil) })
+		}
 		pass(time.Second)
 
 		began, small := time.Now(), firstSSTs("tenants/small", 3)

@@ -25,6 +25,9 @@ const DefaultDiskTimeout = 2 * time.Second
 // DefaultCopyDelay is how long a write or a miss waits for its copy, before it goes on without.
 const DefaultCopyDelay = 250 * time.Millisecond
 
+// extraDatabaseDownloads is how many databases can open while others have all download slots.
+const extraDatabaseDownloads = 64
+
 // Options say what a sidecar serves. Upstream, Dir, Bucket, a policy and
 // credentials are required; the rest has defaults.
 type Options struct {
@@ -84,7 +87,7 @@ type Options struct {
 	// Mirror are the mirror's other options; Verify and Immutable are ignored. KeepUploads, StreamMisses,
 	// DetachDownloads, RecreateDir, StorePieceSums, ConfirmRecovered and ScanAcrossFolders are always
 	// on, and so is OpenOnBadDisk unless DiskTimeout is negative. A DiskTimeout of zero is [DefaultDiskTimeout] here, a MaxCopyDelay of zero is
-	// [DefaultCopyDelay], and a nil Inspector is that of SlateDB's SSTs.
+	// [DefaultCopyDelay], an ExtraGroupDownloads of zero is 64, and a nil Inspector is that of SlateDB's SSTs.
 	Mirror mirror.Options
 	// MaxConcurrentRequests bounds the requests served at a time; zero means
 	// the endpoint's default.
@@ -204,8 +207,12 @@ func (o *Options) mirror(database databasePolicy) *mirror.Options {
 	case o.Warm:
 		options.Retention = (&mirror.KeepAll{Prefix: o.WarmPrefix}).Retention()
 	}
+	options.ExtraGroupDownloads = cmp.Or(options.ExtraGroupDownloads, extraDatabaseDownloads)
 	if o.UpstreamCalls > 1 && options.DownloadConcurrency >= 0 { // one call is left to the clients
 		options.DownloadConcurrency = min(cmp.Or(options.DownloadConcurrency, mirror.DefaultDownloadConcurrency), o.UpstreamCalls-1)
+	}
+	if o.UpstreamCalls > 0 {
+		options.ExtraGroupDownloads = min(options.ExtraGroupDownloads, o.UpstreamCalls-1-options.DownloadConcurrency)
 	}
 	if options.Logger == nil {
 		options.Logger = o.Logger

@@ -48,7 +48,7 @@ type DatabaseStatus struct {
 	// Idle says that the database is not polled, since no client has used it for a while.
 	Idle bool `json:"idle,omitempty"`
 	// Error says why the database's newest manifest is not mirrored. In Status.Databases, it also says why
-	// one of the database's SSTs cannot be downloaded.
+	// one of the database's SSTs cannot be downloaded, or that they have no room.
 	Error string `json:"error,omitempty"`
 }
 

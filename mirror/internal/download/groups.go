@@ -63,12 +63,22 @@ func (d *Queue) groupOf(path objectstore.Path) string {
 	return d.GroupOf(path)
 }
 
+// isResting reports whether a group has no running flight. d.mu is held.
+func (d *Queue) isResting(group string) bool { return d.runningByGroup[group] == 0 }
+
+// hasStarvingGroup reports whether a group may take an extra slot: it has an urgent flight, and none that runs. d.mu
+// is held.
+func (d *Queue) hasStarvingGroup() bool {
+	return d.GroupOf != nil && d.ExtraSlots > 0 && slices.ContainsFunc(d.urgentFlights.turns, d.isResting)
+}
+
 // takeFlight returns the flight that a worker runs next in its slot, or nil if no flight may start. With groups,
 // the last of several slots is only for a group that has no running flight, so that one group's long downloads never
 // hold all slots. A flight that is passed over is taken later, by a worker whose flight has ended. d.mu is held.
 func (d *Queue) takeFlight() *Flight {
 	isLastSlot := d.GroupOf != nil && d.MaxConcurrentGets > 1 && d.usedSlots >= d.MaxConcurrentGets
-	mayStart := func(group string) bool { return !isLastSlot || d.runningByGroup[group] == 0 }
+	isReserved := isLastSlot || d.hasStarvingGroup()
+	mayStart := func(group string) bool { return !isReserved || d.isResting(group) }
 	f := d.urgentFlights.pop(mayStart)
 	if f == nil {
 		f = d.backgroundFlights.pop(mayStart)

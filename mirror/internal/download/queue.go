@@ -36,6 +36,8 @@ type Config struct {
 
 	// GroupOf returns the group of a download; see mirror.Grouper. It may be nil.
 	GroupOf func(objectstore.Path) string
+	// ExtraSlots is how many slots there are beyond MaxConcurrentGets, for the groups that are starving.
+	ExtraSlots int
 	// OnRequested is called when a download of a path is requested. OnFailing is called when a download cannot
 	// start, or keeps failing without progress.
 	OnRequested func(objectstore.Path)
@@ -166,12 +168,16 @@ func (d *Queue) promote(f *Flight) {
 	defer d.mu.Unlock()
 	if !d.closed {
 		d.urgentFlights.push(d.groupOf(f.path), f)
+		if d.hasStarvingGroup() {
+			d.startWorkerIfNeeded()
+		}
 	}
 }
 
 // startWorkerIfNeeded starts a worker goroutine if a flight is waiting and a slot is free. d.mu is held.
 func (d *Queue) startWorkerIfNeeded() {
-	if d.usedSlots < d.MaxConcurrentGets && d.countWaiting() > 0 {
+	needsExtraSlot := d.usedSlots < d.MaxConcurrentGets+d.ExtraSlots && d.hasStarvingGroup()
+	if needsExtraSlot || d.usedSlots < d.MaxConcurrentGets && d.countWaiting() > 0 {
 		d.usedSlots++
 		d.wg.Go(d.work)
 	}
@@ -188,7 +194,8 @@ func (d *Queue) work() {
 	for {
 		d.mu.Lock()
 		switch {
-		case d.usedSlots > d.MaxConcurrentGets: // reacquireSlot has exceeded the limit for a canceled flight
+		case d.hasStarvingGroup():
+		case d.usedSlots > d.MaxConcurrentGets: // by an extra slot, or by reacquireSlot for a canceled flight
 			d.usedSlots--
 			d.mu.Unlock()
 			return

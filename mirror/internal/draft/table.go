@@ -61,7 +61,7 @@ type Config struct {
 
 	// Stage creates the temporary file for an object of size bytes. The error is ErrNotKept or a disk error.
 	Stage          func(ctx context.Context, path objectstore.Path, size int64) (*local.StagedCopy, error)
-	NewReservation func() Reservation
+	NewReservation func(objectstore.Path) Reservation
 	// StartDownload starts a download that verifies and installs a complete draft. It returns a channel that is
 	// closed when the download ends, or nil if the path already has a local copy.
 	StartDownload func(objectstore.Path) <-chan struct{}
@@ -101,7 +101,7 @@ func NewTable(config Config) *Table {
 func (t *Table) buffer() *[]byte { return t.buffers.Get().(*[]byte) }
 
 func (t *Table) newDraft(path objectstore.Path) *Draft {
-	return &Draft{table: t, path: path, files: files{reservation: t.NewReservation(), removeLock: make(chan struct{}, 1)}}
+	return &Draft{table: t, path: path, files: files{reservation: t.NewReservation(path), removeLock: make(chan struct{}, 1)}}
 }
 
 // Acquire returns the current draft of a path, creating a blank draft if there is none. The caller must Release it.
