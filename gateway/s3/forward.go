@@ -440,7 +440,7 @@ func (x forwardOps) withClientNames(answer []byte) rename.Result {
 // relayedFailure returns the Upstream's own refusal if that is what err says, and else nil.
 func (x *exchange) relayedFailure(err error) *Failure {
 	refusal, ok := errors.AsType[*objectstore.S3Error](err)
-	if !ok || x.upstream() == nil || errors.Is(err, retry.ErrAmbiguous) || x.status != 0 || isTransferFailure(refusal) {
+	if !ok || x.upstream() == nil || errors.Is(err, retry.ErrAmbiguous) || x.status != 0 || x.isTransferFailure(refusal) {
 		return nil
 	}
 	for _, name := range [...]string{"Allow", "Retry-After", "X-Amz-Delete-Marker", "X-Amz-Version-Id"} {
@@ -459,10 +459,12 @@ func (x *exchange) relayedFailure(err error) *Failure {
 
 // isTransferFailure reports whether a refusal says that a request was late, cut or damaged between this
 // endpoint and the Upstream. The client has no part in that.
-func isTransferFailure(refusal *objectstore.S3Error) bool {
+func (x *exchange) isTransferFailure(refusal *objectstore.S3Error) bool {
 	switch refusal.Code {
-	case s3err.IncompleteBody.Code(), s3err.RequestTimeout.Code(), s3err.ContentSHA256Mismatch.Code():
+	case s3err.IncompleteBody.Code(), s3err.RequestTimeout.Code():
 		return true
+	case s3err.ContentSHA256Mismatch.Code():
+		return !x.payload.SkipsSHA256()
 	}
 	return refusal.Status == http.StatusRequestTimeout
 }

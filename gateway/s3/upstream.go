@@ -357,12 +357,16 @@ func (q *request) writeExtensions(p *auth.Payload) objectstore.Extensions {
 }
 
 // verbatim adds to a header what depends on whether the payload has been read. Until then its
-// checksum stays a trailer, and a client that waits for consent waits for the bucket's.
+// checksum stays a trailer, and a client that waits for consent waits for the bucket's. The bucket is also left to
+// check its SHA-256, which is the largest cost of a write; no copy is kept before the bucket has agreed.
 func (q *request) verbatim(header http.Header, p *auth.Payload) objectstore.S3Verbatim {
 	if p.Received() < p.Size() && strings.EqualFold(q.r.Header.Get("Expect"), "100-continue") {
 		header.Set("Expect", "100-continue")
 	}
 	verbatim := objectstore.S3Verbatim{Header: header, SHA256: p.SHA256()}
+	if p.Received() < p.Size() {
+		verbatim.OnSHA256Signed = p.SkipSHA256
+	}
 	switch declared := p.Declared(); {
 	case !declared.Trailer:
 	case declared.Value != "":

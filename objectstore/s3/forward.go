@@ -57,6 +57,10 @@ func (s *Store) forward(ctx context.Context, request *objectstore.S3Request) (*o
 	if err != nil {
 		return nil, err
 	}
+	isUnchecked := request.OnSHA256Signed != nil && request.SHA256 != "" && request.Trailer == "" && !s.anonymous
+	if isUnchecked {
+		request.OnSHA256Signed()
+	}
 	reader, source := wire.NewSource(ctx, request.Body)
 	guise := &guise{request: request, body: reader}
 	options := append(s.sendingVerbatim(request), func(o *s3.Options) {
@@ -78,6 +82,10 @@ func (s *Store) forward(ctx context.Context, request *objectstore.S3Request) (*o
 		}
 		if operation, ok := errors.AsType[*smithy.OperationError](err); ok {
 			err = operation.Err // its name is only the guise
+		}
+		refusal, isRefused := errors.AsType[smithy.APIError](err)
+		if isUnchecked && isRefused && refusal.ErrorCode() == "XAmzContentSHA256Mismatch" {
+			err = objectstore.NonRetryable(fmt.Errorf("%w: %w", objectstore.ErrInvalidOption, err))
 		}
 		return nil, source.Cause(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/stardustdb/stardust/gateway/s3/internal/checksum"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
@@ -72,6 +73,8 @@ type Payload struct {
 	declared checksum.Declared
 	chunks   *chunkedReader // nil unless aws-chunked
 	err      error          // what Read returned last, io.EOF at a good end
+
+	skipsSHA256 atomic.Bool
 }
 
 // check is one digest of the body.
@@ -83,6 +86,8 @@ type check struct {
 	additional bool
 	// computed says that it is not compared with anything.
 	computed bool
+	// ofSignature says that it is the SHA-256 of x-amz-content-sha256.
+	ofSignature bool
 }
 
 // Compute asks for a checksum that the request did not promise.
@@ -130,7 +135,7 @@ func (id Identity) Payload(r *http.Request, raw io.Reader, header func(string) (
 	}
 	if kind == hashedPayload {
 		p.digest = id.digest
-		p.checks = append(p.checks, check{hash: sha256.New(), want: id.digest, failure: sha256Mismatch})
+		p.checks = append(p.checks, check{hash: sha256.New(), want: id.digest, failure: sha256Mismatch, ofSignature: true})
 	}
 	if err := p.expect(r.Header); err != nil {
 		return nil, err
@@ -213,6 +218,14 @@ func (p *Payload) Declared() checksum.Declared { return p.declared }
 // SHA256 returns the SHA-256 that the request promises of the whole body, in hexadecimal, or "".
 func (p *Payload) SHA256() string { return hex.EncodeToString(p.digest) }
 
+// SkipSHA256 leaves the check of [Payload.SHA256] to whoever gets the body next. It may be called during a Read.
+func (p *Payload) SkipSHA256() { p.skipsSHA256.Store(true) }
+
+// SkipsSHA256 reports whether SkipSHA256 was called. p may be nil.
+func (p *Payload) SkipsSHA256() bool { return p != nil && p.skipsSHA256.Load() }
+
+func (p *Payload) skips(c *check) bool { return c.ofSignature && p.SkipsSHA256() }
+
 // Read implements io.Reader.
 func (p *Payload) Read(b []byte) (int, error) {
 	if p.err != nil {
@@ -221,7 +234,9 @@ func (p *Payload) Read(b []byte) (int, error) {
 	n, err := p.r.Read(b)
 	p.read += int64(n)
 	for _, c := range p.checks {
-		c.hash.Write(b[:n])
+		if !p.skips(&c) {
+			c.hash.Write(b[:n])
+		}
 	}
 	switch {
 	case p.size >= 0 && p.read > p.size:
@@ -265,7 +280,7 @@ func (p *Payload) verify() error {
 	}
 	for i := range p.checks {
 		c := &p.checks[i]
-		if c.computed {
+		if c.computed || p.skips(c) {
 			continue
 		}
 		if c.want == nil {
