@@ -50,7 +50,8 @@ func TestBytesThatLeaveTheKernelAreProgress(t *testing.T) {
 	kit.Must(t, uploads.Wait())
 }
 
-// forgetfulServer offers HTTP/2. It answers only on the connections that were first used in the present era.
+// forgetfulServer offers HTTP/2. It answers only on the connections that were first used in the present era,
+// and never a request for "lost".
 type forgetfulServer struct {
 	*httptest.Server
 	era     atomic.Int64
@@ -61,7 +62,7 @@ type forgetfulServer struct {
 
 func (s *forgetfulServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	era, _ := s.eras.LoadOrStore(r.RemoteAddr, s.era.Load())
-	if era != s.era.Load() {
+	if era != s.era.Load() || filepath.Base(r.URL.Path) == "lost" {
 		s.lost <- struct{}{}
 		<-r.Context().Done()
 		return
@@ -89,7 +90,7 @@ func TestARequestAfterASilenceGetsANewConnection(t *testing.T) {
 	t.Setenv("SSL_CERT_FILE", trusted)
 	t.Setenv("AWS_CA_BUNDLE", trusted)
 
-	stores := drivers(t, server.Server, 3*time.Second, objectstore.Bandwidth{})
+	stores := drivers(t, server.Server, 5*time.Second, objectstore.Bandwidth{})
 	headEach := func(ctx context.Context, path objectstore.Path, times int) (wait func() error) {
 		var calls errgroup.Group
 		for _, store := range stores {
@@ -107,7 +108,7 @@ func TestARequestAfterASilenceGetsANewConnection(t *testing.T) {
 		kit.Must(t, headEach(t.Context(), "meet", 4)())
 		server.era.Add(1)
 		ctx, cancel := context.WithCancel(t.Context())
-		waitForSilent := headEach(ctx, "k", 1)
+		waitForSilent := headEach(ctx, "lost", 1)
 		for range stores {
 			<-server.lost
 		}

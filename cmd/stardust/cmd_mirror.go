@@ -58,7 +58,7 @@ func (f *mirrorFlags) addFlags(cmd *cobra.Command) {
 	flags.StringVar(&f.upstream, "upstream", "", "URL of the store to mirror, such as s3://bucket")
 	flags.StringVar(&f.dir, "dir", "", "directory for local copies; created if missing")
 	flags.StringVar(&f.identity, "identity", "", "store name recorded in the directory's LOCK, if it was created with a different URL for the same store")
-	flags.IntVar(&f.downloads, "downloads", mirror.DefaultDownloadConcurrency, "number of concurrent download requests; reads that miss make their own")
+	flags.IntVar(&f.downloads, "downloads", mirror.DefaultDownloadConcurrency, "number of concurrent download requests; reads that miss make their own, and so does a database that opens beside others")
 }
 
 // check refuses flags that are missing or make no sense.
@@ -172,14 +172,17 @@ func (p *policyFlags) addFlags(cmd *cobra.Command) {
 		"slatedb: keep only segments that begin with this text or these 0xHEX bytes, '' for the root segment; may be repeated")
 	flags.StringVar(&p.prefix, "prefix", "", "all: keep only paths that begin with this")
 	flags.StringArrayVar(&p.rules, "keep", nil, "rules: keep paths that match this glob, such as '**/*.sst'; may be repeated")
-	flags.Var(&p.limit, "limit", "lru: keep up to this many bytes, such as 10GiB")
+	flags.Var(&p.limit, "limit", "lru, or slatedb with a --root pattern: keep up to this many bytes, such as 10GiB")
 }
 
 // check refuses flags of policies that were not chosen.
 func (p *policyFlags) check(cmd *cobra.Command) error {
 	of := map[string]string{
 		"root": "slatedb", "segment": "slatedb", "compactions-poll": "slatedb", "idle-after": "slatedb", "evict-idle": "slatedb",
-		"prefix": "all", "keep": "rules", "limit": "lru",
+		"prefix": "all", "keep": "rules",
+	}
+	if cmd.Flags().Changed("limit") && p.name != "lru" && p.name != "slatedb" {
+		return ui.Usagef("--limit belongs to --policy lru or slatedb, not %s", p.name)
 	}
 	for flag, policy := range of {
 		if cmd.Flags().Changed(flag) && p.name != policy {

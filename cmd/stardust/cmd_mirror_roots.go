@@ -16,7 +16,7 @@ import (
 func (p *policyFlags) addIdleFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.DurationVar(&p.databases.IdleAfter, "idle-after", slatedb.DefaultIdleAfter,
-		"slatedb: stop polling a database that matches a --root pattern, once no client has used it for this long")
+		"slatedb: a database that matches a --root pattern is idle once no client has used it for this long; it is then not polled, and others may take its room")
 	flags.BoolVar(&p.databases.EvictIdle, "evict-idle", false, "slatedb: also drop the copies of such a database, except those that another needs")
 }
 
@@ -33,7 +33,7 @@ func (p *policyFlags) checkRoots(cmd *cobra.Command) error {
 	}
 	slices.Sort(roots)
 	p.databases.Roots = slices.Compact(roots)
-	for _, flag := range []string{"idle-after", "evict-idle"} {
+	for _, flag := range []string{"idle-after", "evict-idle", "limit"} {
 		if cmd.Flags().Changed(flag) && !slices.ContainsFunc(p.databases.Roots, slatedb.IsPattern) {
 			return ui.Usagef("--%s needs a --root pattern, such as 'tenants/*': a database that --root names is never idle", flag)
 		}
@@ -41,6 +41,10 @@ func (p *policyFlags) checkRoots(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("idle-after") && p.databases.IdleAfter <= 0 {
 		return ui.Usagef("--idle-after %v: it must be positive", p.databases.IdleAfter)
 	}
+	if cmd.Flags().Changed("limit") && p.limit <= 0 {
+		return ui.Usagef("--limit must be above zero; leave it out for no limit")
+	}
+	p.databases.Limit = int64(p.limit)
 	if len(roots) == 0 {
 		return nil
 	}
@@ -73,6 +77,7 @@ type slatePolicy interface {
 	mirror.Policy
 	Warm(context.Context, mirror.Handle) error
 	Notice() string
+	Err() error
 }
 
 // newSlatePolicy returns the policy for the databases that the flags select.

@@ -66,6 +66,9 @@ func (f *mirrorFlags) warm(ctx context.Context, e *env) error {
 		case slatePolicy:
 			err = policy.Warm(ctx, m.Handle())
 			notice = policy.Notice()
+			if err == nil && policy.Err() != nil { // a database was left out for --limit
+				notice = policy.Err().Error()
+			}
 		case *mirror.Rules:
 			err = policy.Warm(ctx, m.Handle())
 		default:

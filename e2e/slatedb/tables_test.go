@@ -46,11 +46,15 @@ func TestPolarsAndDeltaLoseNoRowThroughTwoConsistentSidecars(t *testing.T) {
 func patternOf(t *testing.T, format string) string {
 	t.Helper()
 	guide, err := os.ReadFile("../../docs/mirror.md")
-	row := regexp.MustCompile(`(?m)^\| [^|]*` + format + `[^|]* \| .'(.+)'. \|`).FindSubmatch(guide)
-	if row == nil {
+	variables := map[string]string{}
+	for _, line := range regexp.MustCompile(`(?m)^(\w+)="(.+)"$`).FindAllStringSubmatch(string(guide), -1) {
+		variables[line[1]] = os.Expand(line[2], func(name string) string { return variables[name] })
+	}
+	pattern := variables[strings.ToLower(format)]
+	if pattern == "" {
 		t.Fatalf("the guide has no pattern for %s: %v", format, err)
 	}
-	return string(row[1])
+	return pattern
 }
 
 // The names are of the forms that the formats' specifications give. # stands for a UUID.

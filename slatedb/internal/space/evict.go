@@ -90,7 +90,7 @@ func (l *Ledger) evictUntil(highest worth, isEnough func(evicted int64) bool, ev
 	}
 	var evicted int64
 	for _, g := range l.groups(highest) {
-		if g.tenant != nil {
+		if g.clients > 0 {
 			g.tenant.lastEviction.Store(int64(l.config.Now()))
 		}
 		for _, path := range g.paths {

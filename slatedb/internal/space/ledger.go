@@ -54,7 +54,7 @@ type Tenant struct {
 // LacksRoom reports whether the tenant needs an SST that is not pinned.
 func (t *Tenant) LacksRoom() bool { return t.lacksRoom.Load() }
 
-// LastEviction returns when the tenant has last lost copies to others, or zero.
+// LastEviction returns when the tenant has last lost copies although it was not idle, or zero.
 func (t *Tenant) LastEviction() time.Duration { return time.Duration(t.lastEviction.Load()) }
 
 // sst is an SST that is needed, local or being written.

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/slatenode"
+	"github.com/stardustdb/stardust/internal/testing/tenants"
+)
+
+// slateTenants counts what a service with 50 databases asks of its bucket: through a sidecar that holds ten, and directly.
+func slateTenants(b *bench) error {
+	if _, absent := os.Stat("bin/_slatedb"); errors.Is(absent, os.ErrNotExist) {
+		b.lacks("SlateDB for Python")
+		return nil
+	}
+	ours, err := b.runTenants(true)
+	if err != nil {
+		return err
+	}
+	direct, err := b.runTenants(false)
+	if err != nil {
+		return err
+	}
+	cell := func(t traffic) string { return fmt.Sprintf("%d; %.1f", t.requests, float64(t.bytes)/1e6) }
+	b.figures.begin("requests to the bucket; MB", "sidecar", "direct")
+	b.figures.line("the whole run", cell(ours.all), cell(direct.all))
+	b.figures.line("while a settled hot set is read", cell(ours.settled), cell(direct.settled))
+	b.add(row{what: "a settled hot set, bytes of direct", ratio: float64(ours.settled.bytes) / float64(direct.settled.bytes), bar: 0.05, atMost: true})
+	return nil
+}
+
+type tenantTraffic struct{ all, settled traffic }
+
+func (b *bench) runTenants(hasSidecar bool) (counted tenantTraffic, _ error) {
+	upstream, err := b.openUpstream()
+	if err != nil {
+		return counted, err
+	}
+	defer upstream.close()
+	proxy := newCountingProxy(upstream.url)
+	endpoint, stop, err := b.serve(serveHTTP(proxy))
+	if err != nil {
+		return counted, err
+	}
+	defer stop()
+	service := tenants.Service{URL: "s3://" + fastBucket, Bucket: upstream.store, KillSidecar: func() error { return nil }}
+	if hasSidecar {
+		sidecar := &tenantSidecar{b: b, upstream: endpoint}
+		defer sidecar.kill()
+		if err := sidecar.restart(); err != nil {
+			return counted, err
+		}
+		endpoint, service.KillSidecar = "http://"+sidecar.address, sidecar.restart
+	}
+	service.StartWorker = func() (*slatenode.Worker, error) {
+		return slatenode.Start(b.ctx, &slatenode.Options{
+			Command: []string{"python3", "-B", filepath.Join(nodeFolder, "worker.py")}, Env: []string{"PYTHONPATH=bin/_slatedb"},
+			Endpoint: endpoint, Access: benchAccess, Secret: benchSecret, Limit: nodeLimit,
+		})
+	}
+	service.Settled = func(readHot func()) {
+		counted.all = counted.all.plus(proxy.taken())
+		readHot()
+		counted.settled = counted.settled.plus(proxy.taken())
+	}
+	err = service.Run(b.ctx)
+	counted.all = counted.all.plus(counted.settled).plus(proxy.taken())
+	return counted, err
+}
+
+// tenantSidecar is a sidecar in a process of its own, so that it can be killed.
+type tenantSidecar struct {
+	b                 *bench
+	upstream, address string
+	process           *exec.Cmd // nil until it has started
+}
+
+func (s *tenantSidecar) restart() error {
+	s.kill()
+	program, err := s.b.ourProgram()
+	if err == nil && s.address == "" {
+		s.address, err = freeAddress(s.b.ctx)
+	}
+	if err != nil {
+		return err
+	}
+	url := "s3://" + fastBucket + "?region=" + benchRegion + "&endpoint=" + s.upstream
+	args := []string{"mirror", "serve", "--upstream", url, "--dir", filepath.Join(s.b.dir, "sidecar"), "--listen", s.address}
+	process := s.b.command(program, append(args, tenants.SidecarFlags()...)...)
+	process.Env = []string{
+		"AWS_ACCESS_KEY_ID=" + benchAccess, "AWS_SECRET_ACCESS_KEY=" + benchSecret, "AWS_EC2_METADATA_DISABLED=true",
+		"STARDUST_ACCESS_KEY_ID=" + benchAccess, "STARDUST_SECRET_ACCESS_KEY=" + benchSecret, "HOME=" + s.b.dir,
+	}
+	if err := process.Start(); err != nil {
+		return err
+	}
+	s.process = process
+	ctx, cancel := context.WithTimeout(s.b.ctx, time.Minute)
+	defer cancel()
+	return kit.Poll(ctx, func() bool { return kit.Listens(ctx, s.address) })
+}
+
+func (s *tenantSidecar) kill() {
+	if s.process != nil {
+		_ = s.process.Process.Kill() // it may have ended
+		_ = s.process.Wait()
+	}
+}

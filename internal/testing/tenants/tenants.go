@@ -1,0 +1,190 @@
+// Package tenants plays a service with a real SlateDB for each customer, for a test and a benchmark.
+//
+// The service has three shifts. In each, a new process opens another set of hot databases, overwrites and compacts
+// half of them, and reads them all. Now and then it opens a cold database, reads it and closes it. The last shift has a
+// clone whose parent is cold. Every row that is read is compared with a model.
+package tenants
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/slatenode"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/slatedb"
+)
+
+const (
+	count, hotCount, shifts = 50, 8, 3
+	rows, rowSize           = 60, 1000
+	idleAfter               = 3 * time.Second
+
+	// Limit holds the SSTs of ten databases, in bytes.
+	Limit = 10 * rows * (rowSize + 80)
+)
+
+// SidecarFlags returns the policy of the service's sidecar.
+func SidecarFlags() []string {
+	return []string{"--policy", "slatedb", "--root", "tenants/*", "--consistent", "--limit", fmt.Sprint(Limit), "--idle-after", idleAfter.String()}
+}
+
+// Service says where the service runs. All fields are required.
+type Service struct {
+	URL    string            // of the bucket, for SlateDB
+	Bucket objectstore.Store // the same bucket, reached directly
+	// StartWorker starts e2e/slatedb/worker.py.
+	StartWorker func() (*slatenode.Worker, error)
+	// KillSidecar kills the sidecar, if there is one, and starts it again. It is called during a write.
+	KillSidecar func() error
+	// Settled calls readHot, which reads a hot set that has had time to become local.
+	Settled func(readHot func())
+}
+
+// tenant is the model of a database: all its rows are of a generation that no other database writes.
+type tenant struct {
+	root       string
+	generation int
+}
+
+// run is one run of a Service. After its first error, its steps do nothing.
+type run struct {
+	*Service
+	worker *slatenode.Worker
+	err    error
+}
+
+// Run makes the databases in an empty bucket, and plays the shifts.
+func (s *Service) Run(ctx context.Context) error {
+	r, all := &run{Service: s}, make([]*tenant, count)
+	r.inNewProcess(func() {
+		for i := range all {
+			all[i] = &tenant{fmt.Sprint("tenants/", i), 100 * i}
+			r.open(all[i], slatenode.Args{"compactor_options": nil})
+			r.overwrite(all[i])
+			r.do("flush", nil)
+			r.do("shutdown", nil)
+		}
+	})
+	for shift, some := range slices.Collect(slices.Chunk(all, count/shifts+1)) {
+		hot, cold := slices.Clone(some[:hotCount]), some[hotCount:]
+		r.inNewProcess(func() {
+			if shift == shifts-1 {
+				cold = append(cold, hot[hotCount-1], all[0])
+				hot[hotCount-1] = r.clone(all[0])
+			}
+			r.playShift(ctx, hot, cold)
+		})
+	}
+	return r.err
+}
+
+// inNewProcess calls work with a new worker, and then kills that with its open databases.
+func (r *run) inNewProcess(work func()) {
+	r.try(func() (err error) {
+		r.worker, err = r.StartWorker()
+		return err
+	})
+	if r.err == nil {
+		defer r.worker.Stop()
+		work()
+	}
+}
+
+func (r *run) playShift(ctx context.Context, hot, cold []*tenant) {
+	for _, t := range hot {
+		r.open(t, slatenode.Args{
+			"compactor_options.poll_interval": "2s", "compactor_options.worker.compactions_poll_interval": "2s",
+			"compactor_options.commit_compacted_interval": "2s",
+			"compactor_options.scheduler_options":         slatenode.Args{"min_compaction_sources": "2", "max_compaction_sources": "8"},
+		})
+	}
+	written := hot[:hotCount/2]
+	for _, t := range written {
+		r.overwrite(t)
+		r.try(func() error { return r.worker.Send("flush", nil) })
+		if t == written[1] {
+			r.try(r.KillSidecar)
+		}
+		r.check("flush")
+	}
+	for _, t := range written {
+		r.try(func() error { return r.awaitCompaction(ctx, t) })
+	}
+	for range 4 {
+		r.read(hot...)
+		r.try(func() error { return clock.Sleep(ctx, idleAfter/2) })
+	}
+	for _, t := range cold {
+		r.open(t, slatenode.Args{"compactor_options": nil})
+		r.read(t)
+		r.do("shutdown", nil)
+		r.Settled(func() { r.read(hot...) })
+	}
+}
+
+func (r *run) open(t *tenant, settings slatenode.Args) {
+	settings["garbage_collector_options"] = nil
+	r.do("open", slatenode.Args{"url": r.URL, "path": t.root, "changes": settings, "cache": false})
+}
+
+func (r *run) overwrite(t *tenant) {
+	t.generation++
+	r.do("use", slatenode.Args{"path": t.root})
+	r.do("put", slatenode.Args{"from": 0, "to": rows, "generation": t.generation, "size": rowSize})
+}
+
+func (r *run) clone(parent *tenant) *tenant {
+	t := &tenant{"tenants/clone", parent.generation}
+	r.do("clone", slatenode.Args{"url": r.URL, "path": t.root, "parents": slatenode.Args{parent.root: nil}})
+	return t
+}
+
+func (r *run) read(some ...*tenant) {
+	for _, t := range some {
+		r.do("use", slatenode.Args{"path": t.root})
+		got := r.do("scan", slatenode.Args{"generation": t.generation, "size": rowSize})
+		if r.err == nil && (got.Count != rows || len(got.Bad) > 0) {
+			r.err = fmt.Errorf("%s has %d rows of %d, and these are wrong: %v", t.root, got.Count, rows, got.Bad)
+		}
+	}
+}
+
+func (r *run) awaitCompaction(ctx context.Context, t *tenant) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	err := kit.Poll(ctx, func() bool {
+		m, err := slatedb.LatestManifest(ctx, r.Bucket, objectstore.Path(t.root))
+		return err == nil && len(m.Root.SortedRuns) > 0
+	})
+	if err != nil {
+		return fmt.Errorf("%s was not compacted: %w", t.root, err)
+	}
+	return nil
+}
+
+func (r *run) do(op string, args slatenode.Args) slatenode.Answer {
+	r.try(func() error { return r.worker.Send(op, args) })
+	return r.check(op)
+}
+
+// check receives the answer to a command, which must have succeeded.
+func (r *run) check(op string) (answer slatenode.Answer) {
+	r.try(func() (err error) {
+		answer, err = r.worker.Receive(op)
+		if answer.Error != "" {
+			return fmt.Errorf("SlateDB, %s: %s", op, answer.Error)
+		}
+		return err
+	})
+	return answer
+}
+
+func (r *run) try(step func() error) {
+	if r.err == nil {
+		r.err = step()
+	}
+}
