@@ -72,7 +72,7 @@ func TestFiftyDatabasesShareTheRoomOfTen(t *testing.T) {
 
 	dir := t.TempDir()
 	out := r.run("mirror", "warm", "--upstream", r.url(""), "--dir", dir, "--policy", "slatedb", "--root", "tenants/*", "--limit", fmt.Sprint(tenants.Limit))
-	if !strings.Contains(out, "10 objects local") || bytesOfCopies(dir) > tenants.Limit {
+	if !strings.Contains(out, "no room") || bytesOfCopies(dir) < tenants.Limit*9/10 || bytesOfCopies(dir) > tenants.Limit {
 		t.Errorf("warm has left %d bytes: %s", bytesOfCopies(dir), out)
 	}
 }
