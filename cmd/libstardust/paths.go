@@ -74,6 +74,7 @@ func (p objectPath) invalidError(code, why string) error {
 func (p objectPath) isDirectoryError() error {
 	return p.invalidError(stardust.CodeIsDirectory, "is a directory")
 }
+
 func (p objectPath) notDirectoryError() error {
 	return p.invalidError(stardust.CodeNotDirectory, "is not a directory")
 }
