@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/db/query"
 )
 
 // search is the object behind a stardust_search: a running query.
@@ -54,6 +55,8 @@ type searchOptions struct {
 	Limit          int      `json:"limit"`
 	After          string   `json:"after"`
 	OmitAttributes bool     `json:"omitAttributes"`
+
+	FrontEnd query.FrontEndOptions `json:"-"`
 }
 
 // parseText returns the object that an argument has as DUST or JSON. It returns nil for NULL.
