@@ -114,9 +114,14 @@ type Fact struct {
 // Iteration stops at the first error: StatusEvaluationFailed for a damaged record
 // (after yielding the records before it), or StatusClosed.
 func (db *DB) Transactions(from int64) iter.Seq2[Transaction, error] {
+	return db.transactions(from, db.Snapshot)
+}
+
+// transactions yields the transactions from an id up to the snapshot that latest returns.
+func (db *DB) transactions(from int64, latest func() (*Snapshot, error)) iter.Seq2[Transaction, error] {
 	const op, page, pageFacts = "transactions", 64, 4096
 	return func(yield func(Transaction, error) bool) {
-		last, err := db.Snapshot()
+		last, err := latest()
 		if err != nil {
 			yield(Transaction{}, withOp(op, err))
 			return
@@ -534,6 +539,29 @@ func (db *DB) UnfinishedRuns(revision int64) (runs []UnfinishedRun, err error) {
 		return err
 	})
 	return runs, withOp("runs", err)
+}
+
+// CommitTracker tells which commit a write has made; see [TrackCommits]. It is safe for concurrent use.
+type CommitTracker struct{ tracker *commit.Tracker }
+
+// TrackCommits returns a context that tracks the commits which are made with it (see [Tree.WithContext]). That works
+// for every write, also in a guest, in a live database and through package client. A tracker that ctx has already
+// sees the commits too.
+//
+// Use it to undo a write. The revision in a write's [Record] will not do: if the write changed nothing, that is the
+// revision of somebody's earlier commit.
+func TrackCommits(ctx context.Context) (context.Context, CommitTracker) {
+	ctx, tracker := commit.Track(ctx)
+	return ctx, CommitTracker{tracker}
+}
+
+// Last returns the revision of the newest commit, or zero if there was none. A write that fails with
+// CodeUnknownOutcome is not counted.
+func (t CommitTracker) Last() int64 {
+	if t.tracker == nil {
+		return 0
+	}
+	return t.tracker.Last()
 }
 
 // WithAuthor returns a context whose commits (see [Tree.WithContext]) record name as their author. The name is only

@@ -2,6 +2,7 @@ package stardust
 
 import (
 	"context"
+	"iter"
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/db/commit"
@@ -39,6 +40,15 @@ func (db *DB) Hurry() { db.engine().RequestTurnYield() }
 // within this module.
 func (db *DB) RetryInTurn(ctx context.Context, try func(context.Context) (isOvertaken bool, _ error)) error {
 	return db.retryInTurn(ctx, try)
+}
+
+// PinLocal is [Tree.Pin] for a caller that has caught up with the bucket already. It is for use within this module.
+func (v Tree) PinLocal() (_ Tree, unpin func(), _ error) { return v.withoutCatchUp().Pin() }
+
+// LocalTransactions is [DB.Transactions] for a caller that has caught up with the bucket already. It is for use within
+// this module.
+func (db *DB) LocalTransactions(from int64) iter.Seq2[Transaction, error] {
+	return db.transactions(from, db.localSnapshot)
 }
 
 // The methods that end in IfFree are for a language whose thread cannot be interrupted inside a call. Each does its work

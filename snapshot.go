@@ -34,6 +34,11 @@ func (db *DB) Snapshot() (*Snapshot, error) {
 	if err := db.catchUpBeforeRead(context.Background(), catalog.LatestRevision); err != nil {
 		return nil, withOp("snapshot", err)
 	}
+	return db.localSnapshot()
+}
+
+// localSnapshot is Snapshot without catching up with a bucket.
+func (db *DB) localSnapshot() (*Snapshot, error) {
 	last, err := db.lastRevision(context.Background())
 	if err != nil {
 		return nil, withOp("snapshot", err)

@@ -9,11 +9,13 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/redact"
+	"github.com/stardustdb/stardust/internal/db/commit"
 )
 
 // Options are the options of [New]. Nil means the zero value.
@@ -27,7 +29,7 @@ type Options struct {
 	HTTP *http.Client
 }
 
-// Client speaks to one server. It may be used concurrently.
+// Client speaks to one server. It may be used concurrently. [stardust.TrackCommits] tells the commits of its writes.
 type Client struct {
 	base    string
 	options Options
@@ -96,6 +98,8 @@ func (c *Client) do(ctx context.Context, r *request) (*http.Response, error) {
 	if err != nil {
 		return nil, transportError(ctx, err)
 	}
+	revision, _ := strconv.ParseInt(resp.Header.Get("Stardust-Commit"), 10, 64) // a read has no such header
+	commit.TellTrackers(ctx, revision)
 	if resp.StatusCode >= http.StatusBadRequest {
 		defer func() { _ = resp.Body.Close() }()
 		return nil, problemError(resp)

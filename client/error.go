@@ -8,16 +8,18 @@ import (
 	"net/http"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/base/redact"
 )
 
-// maxProblem bounds how much of an error's document is read, in bytes.
-const maxProblem = 64 << 10
+// maxProblem bounds how much of an error's document is read, in bytes. That of an undo lists all conflicts.
+const maxProblem = 64 << 20
 
 // problemError returns what the server says is wrong.
 func problemError(resp *http.Response) error {
 	var problem struct {
 		Status, Code, Message string
+		Report                *struct{ Details []history.Conflict }
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxProblem))
 	if err != nil || json.Unmarshal(text, &problem) != nil || problem.Message == "" {
@@ -29,7 +31,11 @@ func problemError(resp *http.Response) error {
 			status = s
 		}
 	}
-	return &stardust.Error{Status: status, Code: problem.Code, Op: "client", Message: problem.Message}
+	refused := &stardust.Error{Status: status, Code: problem.Code, Op: "client", Message: problem.Message}
+	if problem.Report != nil {
+		refused.Err = &history.ConflictError{Conflicts: problem.Report.Details}
+	}
+	return refused
 }
 
 // statusOf returns what an HTTP status means when the answer has no problem

@@ -54,3 +54,17 @@ func (c *Client) RestoreDeleted(ctx context.Context, paths ...string) error {
 func (c *Client) Undo(ctx context.Context, revision int64, path string) error {
 	return c.post(ctx, "/v1/undo", map[string]any{"revision": revision, "path": path}, nil)
 }
+
+// Undone says what an undo has changed.
+type Undone struct {
+	Commit int64 // the revision that it made, or the last of several
+	// Changes have their action, paths and kind.
+	Changes []Change
+}
+
+// TakeBack is [Client.Undo] of all commits of the revision's run, and returns what it changed. After conflicts, the
+// error's cause is a history.ConflictError that lists them.
+func (c *Client) TakeBack(ctx context.Context, revision int64, path string) (undone Undone, err error) {
+	err = c.post(ctx, "/v1/undo", map[string]any{"revision": revision, "path": path, "run": true, "report": true}, &undone)
+	return undone, err
+}

@@ -3,6 +3,7 @@ package history
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
@@ -28,14 +29,42 @@ func writtenAttributes(document *stardust.Document, err error) (members attribut
 	return members, err
 }
 
-// adjustAttributes returns a document of attributes after adjust has changed them.
-func adjustAttributes(document *stardust.Document, adjust func(attributeMap)) (*stardust.Document, error) {
-	members, err := writtenAttributes(document, nil)
-	if err != nil {
-		return nil, err
+// withoutNulls returns the attributes that have a value. The map is never nil.
+func withoutNulls(all attributeMap) attributeMap {
+	some := make(attributeMap, len(all))
+	for name, value := range all {
+		if value != nil && string(value) != "null" {
+			some[name] = value
+		}
 	}
-	adjust(members)
-	return documentOf(members)
+	return some
+}
+
+// namesIn returns the names that any of some maps has, sorted.
+func namesIn(all ...attributeMap) (names []string) {
+	for _, one := range all {
+		names = slices.AppendSeq(names, maps.Keys(one))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// differingNames returns the names whose values differ between two maps, sorted.
+func differingNames(a, b attributeMap) []string {
+	return slices.DeleteFunc(namesIn(a, b), func(name string) bool { return slices.Equal(a[name], b[name]) })
+}
+
+func equalAttributes(a, b attributeMap) bool {
+	return maps.EqualFunc(a, b, slices.Equal[json.RawMessage])
+}
+
+// setOrDelete sets an attribute, or deletes it if the value is nil.
+func setOrDelete(all attributeMap, name string, value json.RawMessage) {
+	if value == nil {
+		delete(all, name)
+	} else {
+		all[name] = value
+	}
 }
 
 func documentOf(members any) (*stardust.Document, error) {
@@ -63,4 +92,14 @@ func explicitAttributes(all attributeMap) attributeMap {
 	some := maps.Clone(all)
 	maps.DeleteFunc(some, func(name string, _ json.RawMessage) bool { return !isExplicitAttribute(name) })
 	return some
+}
+
+// explicitNames returns the names of explicit attributes among some names, or nil.
+func explicitNames(names []string) (explicit []string) {
+	for _, name := range names {
+		if isExplicitAttribute(name) {
+			explicit = append(explicit, name)
+		}
+	}
+	return explicit
 }

@@ -17,17 +17,21 @@ import (
 // CopyOptions are the options of [Copy]. A nil pointer means the zero value.
 type CopyOptions struct {
 	// Merge lays the copy over what is there: files and directories that exist get the
-	// source's content and attributes, and the nodes and attributes that the source lacks stay. But a copy to the
-	// path of its source, which restores it, also removes the attributes that a program has added since.
+	// source's content and attributes, and the nodes and attributes that the source lacks stay.
 	Merge bool
 	// Parents makes the directories above the copy that are missing.
 	Parents bool
-	// Exact, with Merge, first removes what the source lacks or has as another kind. It applies to a
-	// copy that goes to the path of its source.
+	// Exact, with Merge, removes the nodes and attributes that the source lacks, and nodes that it has as another kind.
+	// It applies to a copy that goes to the path of its source.
 	Exact bool
 	// Revision is the source's revision, or zero. If it is set, an exact copy of a complete state ends the warning
 	// about unfinished runs at that path.
 	Revision int64
+	// AddedAttributes says what becomes of a program's attributes that an existing node has and its source lacks.
+	AddedAttributes AddedAttributes
+	// Guard, if not nil, limits which attributes of existing nodes change. A new node gets a program's protected
+	// attributes from the last version of its original, so that no earlier value returns.
+	Guard AttributeGuard
 }
 
 // CopyReport says what a copy did. It is valid after an error, too.
@@ -42,7 +46,8 @@ type CopyReport struct {
 }
 
 // Restore gives a path, or another one, the state that it had at a revision: it is [Copy]
-// from that revision with Merge and Parents, and also returns the errors of [stardust.DB.AsOf].
+// from that revision with Merge and Parents, so nodes and attributes that were added since stay.
+// It also returns the errors of [stardust.DB.AsOf].
 func Restore(ctx context.Context, db *stardust.DB, revision int64, from, to string) (*CopyReport, error) {
 	then, err := db.AsOf(revision)
 	if err != nil {
@@ -87,6 +92,11 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 		return new(CopyReport), err
 	}
 	defer unpin()
+	now, unpinNow, err := db.Tree().WithContext(ctx).PinLocal()
+	if err != nil {
+		return new(CopyReport), err
+	}
+	defer unpinNow()
 	var exact []string
 	jobs := make([]copyJob, len(pairs))
 	for i, pair := range pairs {
@@ -100,7 +110,7 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 		}
 		jobs[i] = copyJob{to: to, isAtSourcePath: to == absolute(pair.From), originals: walkOriginals(source, top.Entity)}
 		if o.Exact && o.Merge && jobs[i].isAtSourcePath {
-			jobs[i].differences = db.Tree().WithContext(ctx).Compare(source, to)
+			jobs[i].differences = now.Compare(source, to)
 			exact = append(exact, to)
 		}
 	}
@@ -110,7 +120,7 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 			return new(CopyReport), err
 		}
 	}
-	return runCopies(ctx, db, jobs, o)
+	return runCopies(ctx, db, now, jobs, o)
 }
 
 // checkTarget refuses a copy that would replace the root. to is absolute.
@@ -154,14 +164,16 @@ func walkOriginals(source stardust.Tree, top int64) iter.Seq2[original, error] {
 }
 
 // runCopies makes copies in their order. With Merge, a copy may lie within an earlier one.
-func runCopies(ctx context.Context, db *stardust.DB, jobs []copyJob, options CopyOptions) (*CopyReport, error) {
-	now := db.Tree().WithContext(ctx)
+// They are planned on now, a pinned tree.
+func runCopies(ctx context.Context, db *stardust.DB, now stardust.Tree, jobs []copyJob, options CopyOptions) (*CopyReport, error) {
 	c := copier{now: now, options: options, report: new(CopyReport), pending: make(map[string]stardust.Record)}
+	c.mayOverlap = options.Merge && len(jobs) > 1
+	c.lastAttributes = func(r *stardust.Record) (attributeMap, error) { return lastAttributes(ctx, db, now, r.Entity) }
 	command := commandCopy
 	if options.Merge && slices.ContainsFunc(jobs, func(job copyJob) bool { return job.isAtSourcePath }) {
 		command = commandRestore
 	}
-	err := withEditor(ctx, db, command, command == commandRestore, func(e *editor) error {
+	err := withEditor(ctx, db, stardust.RunOptions{Command: command}, command == commandRestore, func(e *editor) error {
 		c.editor = e
 		for i := range jobs {
 			if err := c.walk(&jobs[i], i == 0); err != nil {
@@ -174,7 +186,7 @@ func runCopies(ctx context.Context, db *stardust.DB, jobs []copyJob, options Cop
 		// Part of a copy is of no use, even when the caller has gone.
 		last, stop := db.Outlast(ctx)
 		defer stop()
-		err = errors.Join(err, now.WithContext(last).RemoveAll(c.made...))
+		err = errors.Join(err, db.Tree().WithContext(last).RemoveAll(c.made...))
 	}
 	return c.report, err
 }
@@ -191,6 +203,10 @@ type copier struct {
 	now     copyTarget
 	options CopyOptions
 	report  *CopyReport
+	// lastAttributes returns the attributes of a node's last version. It is nil in a batch, which has no guard.
+	lastAttributes func(*stardust.Record) (attributeMap, error)
+	// mayOverlap is true if a copy may meet the nodes of an earlier one. Those then stay in pending, since now lacks them.
+	mayOverlap bool
 
 	pending map[string]stardust.Record // the originals of new nodes that wait for their commit, by the copy's path
 	removed map[string]bool            // the paths that an exact copy has freed
@@ -285,22 +301,17 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 	if isTop && !c.options.Merge {
 		c.add(func(b *stardust.Batch) error { return b.RequireFree(at) })
 	}
-	var removeLater func(attributeMap)
-	if !isNew && job.isAtSourcePath && c.pending[at].Kind == "" {
-		present, err := writtenAttributes(c.now.PathAttributes(at))
-		if err != nil {
-			return err
-		}
-		removeLater = func(restored attributeMap) { removeAddedAttributes(restored, present) }
-	}
-	if err := c.addCopy(node, at, job.isAtSourcePath, stardust.PutOptions{New: !c.options.Merge}, removeLater); err != nil {
+	adjusted := original{node.Entry, func(bool) (*stardust.Document, error) { return c.attributesOfCopy(job, node, at, &there) }}
+	if err := c.addCopy(&adjusted, at, job.isAtSourcePath, stardust.PutOptions{New: !c.options.Merge}); err != nil {
 		return err
 	}
 	if isNew {
 		c.pending[at] = node.Record
 	}
 	c.afterCommit(func(after stardust.Record) {
-		delete(c.pending, at)
+		if !c.mayOverlap {
+			delete(c.pending, at)
+		}
 		c.count(there, after)
 		if isTop && isNew {
 			c.made = append(c.made, after.Entity)
@@ -310,15 +321,6 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 		}
 	})
 	return c.commitIfFull()
-}
-
-// removeAddedAttributes makes a restore remove the user attributes that were added after the restored version.
-func removeAddedAttributes(restored, present attributeMap) {
-	for name := range present {
-		if restored[name] == nil && isUserAttribute(name) {
-			restored[name] = nil // nil is written as null, which removes the attribute
-		}
-	}
 }
 
 func (c *copier) count(before, after stardust.Record) {
@@ -335,12 +337,13 @@ func (c *copier) count(before, after stardust.Record) {
 
 // CopyInBatch adds to a batch the edits that copy a file or directory, as [Copy] does. source is a tree of the batch's
 // database, such as a snapshot's. If it is nil, the original is the node at from as the batch sees it. Each node is
-// one edit of the batch. Exact and Revision do not apply.
+// one edit of the batch. Exact, Revision and Guard do not apply.
 //
 // It returns the errors of Copy for the source, and CodeOtherKind if a file and a directory are in each other's way.
 // After those it has added no edit. The batch's commit reports a target that is taken, or whose directory is missing.
 func CopyInBatch(batch *stardust.Batch, source *stardust.Tree, from, to string, options *CopyOptions) error {
 	o := *cmp.Or(options, new(CopyOptions))
+	o.Guard = nil
 	job := copyJob{to: absolute(to), isAtSourcePath: absolute(to) == absolute(from)}
 	var top stardust.Record
 	var err error
@@ -357,7 +360,7 @@ func CopyInBatch(batch *stardust.Batch, source *stardust.Tree, from, to string, 
 		return err
 	}
 	c := copier{now: batchTarget{batch}, options: o, report: new(CopyReport), pending: make(map[string]stardust.Record)}
-	c.editor = &editor{isForBatch: true, committed: make(map[int]func(stardust.Record))}
+	c.editor = newBatchEditor()
 	err = c.walk(&job, true)
 	if err := cmp.Or(err, cmp.Or(c.report.Conflicts...)); err != nil {
 		return err

@@ -164,7 +164,12 @@ func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope 
 		}
 		jobs = append(jobs, copyJob{to: path, isAtSourcePath: r.Path == r.From, originals: scope.originals(ctx, db, r)})
 	}
-	report, err := runCopies(ctx, db, jobs, CopyOptions{Merge: true, Parents: true})
+	now, unpinNow, err := db.Tree().WithContext(ctx).PinLocal()
+	if err != nil {
+		return new(CopyReport), err
+	}
+	defer unpinNow()
+	report, err := runCopies(ctx, db, now, jobs, CopyOptions{Merge: true, Parents: true})
 	report.Unchanged += present
 	return report, err
 }

@@ -1,10 +1,7 @@
 package history
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
-	"maps"
 	"reflect"
 	"slices"
 
@@ -30,7 +27,8 @@ func (d *Difference) Path() string { return cmp.Or(d.After, d.Before).Path }
 
 // Diff compares what is at and beneath a path in two trees of one database, such as two
 // snapshots', and returns the differences in the order of a walk. A node that moved and
-// changed has two. What is in a moved directory is not listed, nor a modification time alone.
+// changed has two. What went along with a directory that is listed as moved is not listed, nor a modification
+// time alone. The differences hold all at once: each Before is a path of the old tree, and each After one of the new.
 // Memory and time grow with what changed, not with the trees; see [stardust.Tree.Compare].
 //
 // It returns StatusNotFound when neither tree has the path, and the errors of reading a tree.
@@ -78,11 +76,7 @@ func (c *comparison) compare(old, now stardust.Entry) error {
 		c.removed, c.added = append(c.removed, old), append(c.added, now)
 	case was.Digest != is.Digest:
 		names, err := c.differingAttributes(was.Entity, is.Entity)
-		names = slices.DeleteFunc(names, func(name string) bool { return !isExplicitAttribute(name) })
-		if len(names) == 0 {
-			names = nil
-		}
-		c.changed = append(c.changed, Difference{Action: Changed, Before: new(old), After: new(now), Attributes: names})
+		c.changed = append(c.changed, Difference{Action: Changed, Before: new(old), After: new(now), Attributes: explicitNames(names)})
 		return err
 	case was.Revision != is.Revision, was.Entity != is.Entity:
 		names, err := c.differingAttributes(was.Entity, is.Entity)
@@ -100,15 +94,8 @@ func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
 	if err := cmp.Or(errOld, errNew); err != nil {
 		return nil, err
 	}
-	differing := make(map[string]bool)
-	for _, operand := range []map[string]json.RawMessage{was, is} {
-		for name := range operand {
-			if !bytes.Equal(was[name], is[name]) {
-				differing[name] = true
-			}
-		}
-	}
-	if differing[AttributeFile] {
+	differing := differingNames(was, is)
+	if slices.Contains(differing, AttributeFile) {
 		was, errOld := c.before.FileAttributes(old)
 		is, errNew := c.after.FileAttributes(now)
 		if err := cmp.Or(errOld, errNew); err != nil {
@@ -116,10 +103,10 @@ func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
 		}
 		was.ModTime = is.ModTime // or every directory with a change in it would be listed
 		if reflect.DeepEqual(was, is) {
-			delete(differing, AttributeFile)
+			differing = slices.DeleteFunc(differing, func(name string) bool { return name == AttributeFile })
 		}
 	}
-	return slices.Sorted(maps.Keys(differing)), nil
+	return differing, nil
 }
 
 // pairMoves turns the removal and the addition of one entity into a move, and returns all differences in the order of
@@ -130,6 +117,7 @@ func (c *comparison) pairMoves() ([]Difference, error) {
 		removed[c.removed[i].Record.Entity] = &c.removed[i]
 	}
 	var pathChanges []Difference
+	hasMoved := make(map[int64]bool) // c.added has each directory before its contents
 	for i := range c.added {
 		now := &c.added[i]
 		old, moved := removed[now.Record.Entity]
@@ -141,14 +129,19 @@ func (c *comparison) pairMoves() ([]Difference, error) {
 		if err := c.compare(*old, *now); err != nil { // a node never changes its kind
 			return nil, err
 		}
-		if old.Record.Parent != now.Record.Parent || old.Record.Name != now.Record.Name {
+		hasMoved[now.Record.Entity] = true
+		wentWithDirectory := hasMoved[now.Record.Parent] && slotOf(&old.Record) == slotOf(&now.Record)
+		if !wentWithDirectory {
 			pathChanges = append(pathChanges, Difference{Action: Moved, Before: old, After: now})
 		}
 	}
 	for _, old := range removed {
 		pathChanges = append(pathChanges, Difference{Action: Removed, Before: old})
 	}
-	all := append(c.changed, pathChanges...)
+	return sortedByPath(append(c.changed, pathChanges...)), nil
+}
+
+func sortedByPath(all []Difference) []Difference {
 	slices.SortStableFunc(all, func(a, b Difference) int { return treepath.Compare(a.Path(), b.Path()) })
-	return all, nil
+	return all
 }

@@ -12,5 +12,5 @@
 //     [CopyInBatch] copies within a transaction.
 //
 // It reads and writes a database only through package stardust. Besides small helpers from internal/base, it imports
-// internal/db/tree, to mark the commit that restores what an unfinished run left incomplete.
+// internal/db/tree, to mark the commit that restores what an unfinished run left incomplete, and to follow swaps.
 package history

@@ -23,35 +23,46 @@ const (
 // edit adds one edit to a batch.
 type edit func(*stardust.Batch) error
 
-// editor collects the edits of a copy or an undo. They are one commit if they fit, and else a run.
+// editor collects the edits of a copy, an undo or a merge. They are one commit if they fit, and else a run.
 type editor struct {
 	inRun            stardust.Tree
 	hasCommittedPart bool // some edits are committed already, as part of the run
 	// isForBatch is true if the edits go into a batch of the caller's. The editor then commits nothing.
 	isForBatch bool
+	// commitRest commits the collected edits as the last ones.
+	commitRest func() error
 
 	edits []edit
 	// committed has the callbacks that receive an edited node's record after the commit, by the edit's index.
 	committed    map[int]func(stardust.Record)
 	nodes, bytes int
+	parked       int // the number of nodes that the edits leave under a temporary name
 }
 
-// withEditor commits the edits that plan adds. If they take several commits, the log shows a run of command. If named
-// is true, the log shows a single commit as such a run too.
-func withEditor(ctx context.Context, db *stardust.DB, command string, named bool, plan func(*editor) error) error {
-	return db.Run(ctx, &stardust.RunOptions{Command: command}, func(inRun context.Context) error {
+// newBatchEditor returns an editor whose edits go into a batch of the caller's.
+func newBatchEditor() *editor {
+	return &editor{isForBatch: true, committed: make(map[int]func(stardust.Record))}
+}
+
+// withEditor commits the edits that plan adds. If they take several commits, those are a run. If named is true, the
+// log shows the run's command for a single commit too.
+func withEditor(ctx context.Context, db *stardust.DB, run stardust.RunOptions, named bool, plan func(*editor) error) error {
+	return db.Run(ctx, &run, func(inRun context.Context) error {
 		e := &editor{inRun: db.Tree().WithContext(inRun), committed: make(map[int]func(stardust.Record))}
 		commit := func(ctx context.Context) error { return e.commit(db.Tree().WithContext(ctx)) }
-		err := plan(e)
-		switch {
-		case err != nil:
-			return err
-		case e.hasCommittedPart:
-			return commit(inRun)
-		case named:
-			return db.Run(ctx, &stardust.RunOptions{Command: command, Stepwise: true}, commit)
+		e.commitRest = func() error {
+			switch {
+			case e.hasCommittedPart:
+				return commit(inRun)
+			case named && len(e.edits) > 0:
+				return db.Run(ctx, &stardust.RunOptions{Command: run.Command, Stepwise: true}, commit)
+			}
+			return commit(ctx)
 		}
-		return commit(ctx)
+		if err := plan(e); err != nil {
+			return err
+		}
+		return e.commitRest()
 	})
 }
 
@@ -63,12 +74,8 @@ func (e *editor) afterCommit(committed func(stardust.Record)) {
 }
 
 // addCopy adds the edit that makes the node at a path like an original. The options say what must be there now.
-// adjust, if not nil, may change the attributes that the edit sets; a null value removes one.
-func (e *editor) addCopy(from *original, to string, linked bool, options stardust.PutOptions, adjust func(attributeMap)) (err error) {
+func (e *editor) addCopy(from *original, to string, linked bool, options stardust.PutOptions) (err error) {
 	options.Attributes, err = from.attributes(linked)
-	if err == nil && adjust != nil {
-		options.Attributes, err = adjustAttributes(options.Attributes, adjust)
-	}
 	if err != nil {
 		return err
 	}
@@ -88,7 +95,7 @@ func (e *editor) addCopy(from *original, to string, linked bool, options stardus
 // commitIfFull commits the collected edits if they have reached the limits of one commit. Call it only where readers
 // may see those edits without the later ones.
 func (e *editor) commitIfFull() error {
-	if e.isForBatch || e.nodes < commitNodes && e.bytes < commitBytes {
+	if e.isForBatch || e.parked > 0 || e.nodes < commitNodes && e.bytes < commitBytes {
 		return nil
 	}
 	e.hasCommittedPart = true
@@ -107,12 +114,22 @@ func (e *editor) commit(tree stardust.Tree) error {
 	if err != nil {
 		return unwrapEditError(err)
 	}
+	e.tellCommitted(result)
+	e.reset()
+	return nil
+}
+
+// tellCommitted runs the callbacks of afterCommit. The batch must have had only the editor's edits.
+func (e *editor) tellCommitted(result stardust.BatchResult) {
 	for i, committed := range e.committed {
 		committed(result.Records[i])
 	}
-	e.edits, e.nodes, e.bytes = nil, 0, 0
+}
+
+// reset drops the collected edits.
+func (e *editor) reset() {
+	e.edits, e.nodes, e.bytes, e.parked = nil, 0, 0, 0
 	clear(e.committed)
-	return nil
 }
 
 // addTo adds the edits to a batch.

@@ -240,7 +240,7 @@ func isDirectory(v stardust.PathVersion) bool { return v.Record.Kind == stardust
 
 // transactionAt returns the transaction of a revision. Its ID is zero if the log has none.
 func transactionAt(db *stardust.DB, revision int64) (stardust.Transaction, error) {
-	for t, err := range db.Transactions(revision) {
+	for t, err := range db.LocalTransactions(revision) {
 		if err != nil || t.ID == revision {
 			return t, err
 		}

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,6 +69,7 @@ func CheckUndoName(name string) error {
 
 // ResolveUndo returns the revision that a name stands for in an [Undo] at and beneath a path. [Latest] is the newest
 // entry of [Runs] that has changed anything there, so it passes over commits that only set a tag or a policy.
+// If that entry is an interrupted undo, Latest is the revision which that undo was taking back.
 //
 // It returns the errors of [CheckUndoName] and of Runs, and StatusConflict with [CodeNothingToUndo] if there is no such
 // entry. It is safe for concurrent use.
@@ -84,7 +86,7 @@ func ResolveUndo(ctx context.Context, db *stardust.DB, name, path string) (int64
 	err = db.ReadHistory(ctx, func() error {
 		for entry, err := range Runs(ctx, db, 0, &ChangesOptions{Scope: Scope{Path: path}, Limit: 1}) {
 			if err != nil || entry.Changes.Total > 0 {
-				revision = entry.Transaction.ID
+				revision = cmp.Or(interruptedUndo(db, entry.Transaction.Run()), entry.Transaction.ID)
 				return err
 			}
 		}

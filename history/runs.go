@@ -172,7 +172,7 @@ func (l *runLog) addTags(ctx context.Context, e *RunEntry) error {
 // transactionsBetween yields the transactions after one revision, up to and including another.
 func transactionsBetween(db *stardust.DB, after, last int64) iter.Seq2[stardust.Transaction, error] {
 	return func(yield func(stardust.Transaction, error) bool) {
-		for t, err := range db.Transactions(after + 1) {
+		for t, err := range db.LocalTransactions(after + 1) {
 			if t.ID > last || !yield(t, err) || t.ID == last {
 				return
 			}
@@ -227,11 +227,11 @@ func contextForRestore(ctx context.Context, db *stardust.DB, revision int64, pat
 func contextForUndo(ctx context.Context, db *stardust.DB, before, revision int64, o *UndoOptions) (context.Context, error) {
 	named, err := transactionAt(db, revision)
 	undone := named.Run()
-	if err != nil || !o.Run || undone == nil {
+	if err != nil || !o.Run || undone == nil || len(undone.Destinations) == 0 {
 		return ctx, err
 	}
 	paths := slices.DeleteFunc(undone.Destinations, func(path string) bool { return !isWithin(path, o.Scope.Path+"/"+o.Path) })
-	for t, err := range db.Transactions(before + 1) {
+	for t, err := range db.LocalTransactions(before + 1) {
 		if err != nil {
 			return ctx, err
 		}

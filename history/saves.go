@@ -40,7 +40,7 @@ func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Tim
 			break
 		}
 		saves.Left = cmp.Or(saves.Left, left.Until)
-		check := saveCheck{db: db}
+		check := saveCheck{db: db, tree: db.Tree()}
 		if i+1 == len(all) || !check.isSave(left, all[i+1][0], after) {
 			saves.Pending = check.wasRenamedInDirectory(left) && now.Sub(check.time(left.Until)).Abs() < maxSavePause
 			return saves, check.err
@@ -52,8 +52,9 @@ func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Tim
 
 // saveCheck decides whether one node replaced another because an editor saved the file. It keeps its first error.
 type saveCheck struct {
-	db  *stardust.DB
-	err error
+	db   *stardust.DB
+	tree stardust.Tree // has the versions of the nodes
+	err  error
 }
 
 func (c *saveCheck) time(revision int64) time.Time {
@@ -63,7 +64,7 @@ func (c *saveCheck) time(revision int64) time.Time {
 }
 
 func (c *saveCheck) versions(of stardust.PathVersion) []stardust.Version {
-	own, err := c.db.Tree().History(of.Record.Entity)
+	own, err := c.tree.History(of.Record.Entity)
 	c.err = cmp.Or(c.err, err)
 	return own
 }
@@ -143,7 +144,7 @@ func FindRevival(db *stardust.DB, past stardust.PathHistory, entity int64, after
 	if err != nil {
 		return Revival{}, err
 	}
-	first, check := last, saveCheck{db: db}
+	first, check := last, saveCheck{db: db, tree: db.Tree()}
 	for first > 0 && check.isSameFile(all[first-1][len(all[first-1])-1], all[first][0], since) {
 		first--
 	}

@@ -3,20 +3,24 @@ package history
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/stardustdb/stardust"
 )
 
-// Codes of the conflicts that [Undo] returns.
+// Codes of the errors that [Undo] returns.
 const (
-	// CodeChangedSince says that a later commit changed what the undone one touched.
+	// CodeChangedSince says that a later commit changed the same thing as the undone one, or that both sides of a
+	// merge did. Nothing was changed. The cause is a [ConflictError], unless other writers kept overtaking the call.
 	CodeChangedSince = "changed_since"
 	// CodeNothingToUndo says that the commit did nothing there, or was taken back already.
 	CodeNothingToUndo = "nothing_to_undo"
+	// CodePartlyUndone says that an undo of several commits ended after some of them. The status is that of the
+	// cause. The same call finishes the undo.
+	CodePartlyUndone = "partly_undone"
 )
 
 // UndoOptions are the options of [Undo]. A nil pointer means the zero value.
@@ -29,172 +33,144 @@ type UndoOptions struct {
 	// Run takes back all commits of the revision's run. Those of others that came between them stay. If commits
 	// of an import, or just before it, are forgotten, its destinations go back to the kept state before it.
 	Run bool
+	// DryRun finds the changes or the conflicts, and commits nothing.
+	DryRun bool
+	// Guard, if not nil, limits which attributes go back.
+	Guard AttributeGuard
 }
 
-// Undo takes back what the commit of a revision did, in one new commit. A directory that it made
-// stays if others have put something into it or changed its attributes. A removed node returns to its
-// former path, also if its directory has moved since. Only where more than 32,768 nodes come back, it
-// is a run of commits, which a conflict can end part way.
+// Undo is [TakeBack] for a caller that needs no outcome.
+func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOptions) error {
+	_, err := TakeBack(ctx, db, revision, options)
+	return err
+}
+
+// TakeBack undoes what the commit of a revision did, in one new commit, and returns what it changed. It follows each
+// file through later moves and saves, and compares only what the commit changed. A file that was removed since stays
+// removed. A directory that the commit made stays if others have used it.
+//
+// A removed node returns to its former path, also if its directory has moved since. But if the undo follows other
+// nodes of that directory, the node goes with them.
+//
+// All conflicts are found before anything is changed. An undo that writes more than 32,768 nodes, or 16 MiB of
+// attributes, is a run of commits. If that ends early, the error has [CodePartlyUndone].
 //
 // It returns StatusConflict with [CodeChangedSince] or [CodeNothingToUndo], StatusNotFound with
 // CodeForgotten when the revision is forgotten or, except for the run of an import, the one before it, and the errors of a commit.
 // It is safe for concurrent use.
-func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOptions) error {
+func TakeBack(ctx context.Context, db *stardust.DB, revision int64, options *UndoOptions) (Outcome, error) {
+	o := cmp.Or(options, new(UndoOptions))
 	if err := db.Replica().BeforeDecision(ctx); err != nil {
-		return err
-	}
-	var o UndoOptions
-	if options != nil {
-		o = *options
+		return Outcome{}, err
 	}
 	unpin, err := db.PinHistory(ctx)
 	if err != nil {
-		return err
+		return Outcome{}, err
 	}
 	defer unpin()
-	before, after, changes, err := undoneChanges(ctx, db, revision, &o)
+	undone, err := readUndone(ctx, db, revision, o)
 	if err != nil {
-		return err
+		return Outcome{}, err
 	}
-	ctx, err = contextForUndo(ctx, db, before.Revision(), revision, &o)
+	if o.DryRun {
+		steps, err := undone.plan(ctx, db, o)
+		return Outcome{Changes: differencesOf(steps)}, err
+	}
+	ctx, err = contextForUndo(ctx, db, undone.previous, revision, o)
 	if err != nil {
-		return err
+		return Outcome{}, err
 	}
-	selected := slices.DeleteFunc(changes, func(c Change) bool {
-		_, to := Scope{Path: o.Path}.relativePath(c.Path)
-		_, from := Scope{Path: o.Path}.relativePath(c.From)
-		return !to && !from || c.Path == "" // a caller who is confined to a scope may not change its top node
-	})
-	for range undoTries {
-		u := undo{
-			db: db, revision: after.Revision(), top: absolute(o.Scope.Path), parking: "/" + rand.Text(),
-			before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), now: db.Tree().WithContext(ctx),
-			freed: make(map[string]bool), moved: make(map[string]string), restored: make(map[string]bool),
-			broughtBack: make(map[int64]bool),
-		}
-		err = withEditor(ctx, db, commandUndo, true, func(e *editor) error {
-			u.editor = e
-			err := u.plan(selected)
-			if err == nil && len(e.edits) == 0 && !e.hasCommittedPart {
-				return nothingToUndo(revision)
-			}
-			return err
-		})
-		if !isLostRace(err) {
-			return err
-		}
-		if u.editor == nil || u.hasCommittedPart { // a new plan would take the committed part for later work
-			break
-		}
+	ctx, commits := stardust.TrackCommits(ctx)
+	steps, err := undone.commit(ctx, db, o)
+	if err != nil && commits.Last() != 0 {
+		err = partlyUndone(revision, err)
 	}
-	return &stardust.Error{Status: stardust.StatusConflict, Code: CodeChangedSince, Message: "another write came in between"}
+	return Outcome{commits.Last(), differencesOf(steps)}, err
+}
+
+// plan returns the steps that undo the commit in the file's latest state.
+func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions) ([]*step, error) {
+	now, unpin, err := db.Tree().WithContext(ctx).PinLocal()
+	defer unpin()
+	if err != nil {
+		return nil, err
+	}
+	u := undoPlan{
+		follower:     newFollower(ctx, db, now),
+		undoneCommit: c, top: absolute(o.Scope.Path), guard: o.Guard,
+		byPresent: make(map[int64]*undoneNode), followedDirectories: make(map[int64]*stardust.Record),
+	}
+	steps, err := u.steps()
+	if err != nil || len(steps) == 0 {
+		return nil, cmp.Or(err, nothingToUndo(c.revision))
+	}
+	return steps, nil
 }
 
 // undoTries is how often an undo is planned, while other writers change its nodes between the plan and the commit.
 const undoTries = 16
 
+// commit plans and commits the undo. It returns the steps that were committed, also after an error.
+func (c *undoneCommit) commit(ctx context.Context, db *stardust.DB, o *UndoOptions) (done []*step, _ error) {
+	run := stardust.RunOptions{Command: commandUndo, Sources: []string{sourceOfUndo(db, c.revision)}}
+	err := withEditor(ctx, db, run, true, func(e *editor) error {
+		for range undoTries {
+			steps, err := c.plan(ctx, db, o)
+			if err != nil {
+				return err
+			}
+			err = e.addSteps(steps, true)
+			if err == nil {
+				err = e.commitRest()
+			}
+			done = append(done, slices.DeleteFunc(steps, func(s *step) bool { return !s.isCommitted })...)
+			if !isLostRace(err) {
+				return err
+			}
+			e.reset()
+		}
+		return &stardust.Error{Status: stardust.StatusConflict, Code: CodeChangedSince, Message: "another write came in between"}
+	})
+	return done, err
+}
+
 // isLostRace reports whether a commit was refused because the tree is no longer as its plan found it.
 func isLostRace(err error) bool {
+	codes := []string{
+		stardust.CodeStaleRevision, stardust.CodeNameTaken, stardust.CodeNotEmpty,
+		stardust.CodeOtherKind, stardust.CodeIsDirectory, stardust.CodeNotDirectory,
+	}
 	refused, ok := errors.AsType[*stardust.Error](err)
-	return ok && slices.Contains([]string{stardust.CodeStaleRevision, stardust.CodeNameTaken, stardust.CodeNotEmpty}, refused.Code)
+	return ok && slices.Contains(codes, refused.Code) || isAbsent(err)
 }
 
-// undoneChanges returns the changes of a commit or of its run, and the trees around them.
-func undoneChanges(ctx context.Context, db *stardust.DB, revision int64, o *UndoOptions) (before, after *stardust.Snapshot, _ []Change, err error) {
-	var runs runIndex
-	if o.Run {
-		runs, err = db.RunRevisions()
-	}
-	run := runs.revisionsOfRun(revision)
-	after, errAfter := db.AsOf(run[len(run)-1])
-	before, errBefore := db.KeptBefore(run[0])
-	first, errFirst := transactionAt(db, run[0])
-	last, errLast := transactionAt(db, run[len(run)-1])
-	err = cmp.Or(err, errAfter, errBefore, errFirst, errLast)
-	if err != nil || first.ID == 0 {
-		return nil, nil, nil, cmp.Or(err, nothingToUndo(revision))
-	}
-	// Only an import says where it wrote. Any other run could take back forgotten commits of others with its own.
-	info := last.Run()
-	isImport := o.Run && info != nil && len(info.Destinations) > 0
-	if !isImport {
-		_, err = db.AsOf(max(run[0]-1, 0))
-		if err == nil && o.Run && info != nil && info.Commits > int64(len(run)) {
-			err = &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Message: "a part of the run is forgotten"}
-		}
-	}
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	if o.Run && info != nil {
-		changes, err := changesOfRun(ctx, db, run, info.Destinations, before, after, o.Scope)
-		return before, after, changes, err
-	}
-	changes, err := ChangesOf(ctx, db, &first, &ChangesOptions{Scope: o.Scope})
-	return before, after, changes.List, err
+// sourceOfUndo returns the source that an undo of several commits records in its run. The time tells the revision
+// from another that has its number after a replay.
+func sourceOfUndo(db *stardust.DB, revision int64) string {
+	committed, _ := db.RevisionTime(revision) // without the time, the source only matches no revision
+	return fmt.Sprintf("revision %d of %s", revision, committed.UTC().Format(time.RFC3339Nano))
 }
 
-// joinedRun holds the facts of all commits of a run, as if they were one transaction.
-type joinedRun struct {
-	stardust.Transaction
-	// ofKept has the entities that the run's kept commits wrote. ofOthers has the entities that other writers changed
-	// during the run.
-	ofKept, ofOthers map[int64]bool
+// interruptedUndo returns the revision that a run was taking back, if the run is an unfinished undo, and otherwise zero.
+func interruptedUndo(db *stardust.DB, run *stardust.Run) (revision int64) {
+	if run == nil || run.Command != commandUndo || run.Finished || len(run.Sources) != 1 {
+		return 0
+	}
+	_, err := fmt.Sscanf(run.Sources[0], "revision %d", &revision)
+	if err != nil || run.Sources[0] != sourceOfUndo(db, revision) {
+		return 0
+	}
+	return revision
 }
 
-func joinRun(db *stardust.DB, run []int64) (*joinedRun, error) {
-	joined := &joinedRun{ofKept: make(map[int64]bool), ofOthers: make(map[int64]bool)}
-	own := make(map[int64]bool)
-	for t, err := range commitsOfRun(db, run, 0) {
-		if err != nil {
-			return nil, err
-		}
-		own[t.ID] = true
-		joined.Facts = append(joined.Facts, t.Facts...)
-		for _, fact := range t.Facts {
-			joined.ofKept[fact.Entity] = joined.ofKept[fact.Entity] || !t.Forgotten
-		}
+func partlyUndone(revision int64, cause error) error {
+	status := stardust.StatusIO
+	known, ok := errors.AsType[*stardust.Error](cause)
+	if ok {
+		status = known.Status
 	}
-	for t, err := range transactionsBetween(db, run[0], run[len(run)-1]) {
-		if err != nil {
-			return nil, err
-		}
-		for _, fact := range t.Facts {
-			joined.ofOthers[fact.Entity] = joined.ofOthers[fact.Entity] || !own[t.ID]
-		}
-	}
-	return joined, nil
-}
-
-// changesOfRun returns a run's net change of each node. It refuses if another writer changed one of those nodes
-// during the run. Changes of forgotten commits outside the run's destinations were made by others, and are left out.
-func changesOfRun(ctx context.Context, db *stardust.DB, run []int64, destinations []string, before, after *stardust.Snapshot, scope Scope) (changes []Change, _ error) {
-	joined, errJoin := joinRun(db, run)
-	old, errOld := scope.view(ctx, before)
-	now, errNow := scope.view(ctx, after)
-	if err := cmp.Or(errJoin, errOld, errNow); err != nil {
-		return nil, err
-	}
-	isOwn := func(c *Change) bool {
-		at, from := scope.Path+"/"+c.Path, scope.Path+"/"+cmp.Or(c.From, c.Path)
-		return joined.ofKept[c.Record.Entity] || slices.ContainsFunc(destinations, func(top string) bool {
-			return isWithin(at, top) || isWithin(from, top) || c.Action == Created && isWithin(top, at)
-		})
-	}
-	for _, c := range changesFromFacts(&joined.Transaction, before.Revision()) {
-		seen, errSeen := c.locate(old, now, true)
-		was, errWas := old.find(c.Record.Entity)
-		switch {
-		case errSeen != nil, errWas != nil:
-			return nil, cmp.Or(errSeen, errWas)
-		case !seen, !isOwn(&c):
-		case joined.ofOthers[c.Record.Entity], was == nil && c.Action != Created:
-			return nil, changedSince(c.Path)
-		default:
-			changes = append(changes, c)
-		}
-	}
-	return changes, nil
+	message := fmt.Sprintf("only a part of revision %d is undone; run the same undo again to finish it", revision)
+	return &stardust.Error{Status: status, Code: CodePartlyUndone, Message: message, Err: cause}
 }
 
 func nothingToUndo(revision int64) error {
@@ -204,6 +180,7 @@ func nothingToUndo(revision int64) error {
 	}
 }
 
-func changedSince(path string) error {
-	return &stardust.Error{Status: stardust.StatusConflict, Code: CodeChangedSince, Message: fmt.Sprintf("%q has changed since then", path)}
+func changedSince(conflicts []Conflict) error {
+	describe := func(c Conflict) string { return fmt.Sprintf("%q has changed since then", c.Path) }
+	return refusal(conflicts, describe, "undo the later changes first, or undo only another path")
 }

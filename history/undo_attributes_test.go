@@ -14,7 +14,7 @@ import (
 )
 
 // commit makes one commit of edits that " & " separates, and returns its revision. An edit is "put PATH TEXT JSON",
-// "patch PATH JSON", "mv FROM TO" or "rm PATH".
+// "patch PATH JSON", "mkdir PATH", "mv FROM TO" or "rm PATH".
 func commit(t *testing.T, batch *stardust.Batch, edits string) int64 {
 	t.Helper()
 	document := func(text string) *stardust.Document {
@@ -29,6 +29,8 @@ func commit(t *testing.T, batch *stardust.Batch, edits string) int64 {
 			kit.Must(t, batch.WriteFile(words[1], []byte(words[2]), &stardust.PutOptions{Parents: true, Attributes: document(words[3])}))
 		case "patch":
 			kit.Must(t, batch.Patch(words[1], document(words[2]), 0))
+		case "mkdir":
+			kit.Must(t, batch.Mkdir(words[1], nil))
 		case "mv":
 			kit.Must(t, batch.Rename(words[1], words[2], nil))
 		case "rm":
@@ -69,7 +71,15 @@ func TestUndoLosesNoAttribute(t *testing.T) {
 		"a new file that got a time":          {`*put a 1 {"s":1}; patch a {` + mtime + `}`, ""},
 		"a new directory that was patched":    {`*put d/a 1; patch d {"ok":1}`, `d/{"ok":1}`},
 		"another file for a new one":          {`*put a 1 {"by":1}; rm a; put a 1 {"by":2}`, refused},
-		"another file for a patched one":      {`put a 1 {"by":1,"s":1}; put b 1 {"by":2,"s":2}; *patch a {"s":2}; mv a z; mv b a`, refused},
+		"another file for a patched one":      {`put a 1 {"by":1,"s":1}; put b 1 {"by":2,"s":2}; *patch a {"s":2}; mv a z; mv b a`, `a=1{"by":2,"s":2} z=1{"by":1,"s":1}`},
+		"a save that leaves a backup":         {`put a 1 {"s":1}; *patch a {"s":2}; mv a a~; put a 2 {"s":2}`, `a=2{"s":1} a~=1{"s":1}`},
+		"a save between two renames":          {`put a 1 {"s":1}; *patch a {"s":2}; mv a b; put t 2 {"s":2}; mv t b; mv b c`, `c=2{"s":1}`},
+		"a save that dropped the label":       {`put a 1 {"s":1} & put b 1; *patch a {"s":2} & patch b {"s":2}; put t 2; mv t a`, `a=2 b=1`},
+		"a later swap":                        {`put a 1 & put b 2; *patch a {"s":1} & patch b {"s":2}; mv a t & mv b a & mv t b`, `a=2 b=1`},
+		"a label after the undone save":       {`put a 1; *rm a & put a 2; patch a {"s":1}; mv a b`, `b=1{"s":1}`},
+		"a save in a renamed directory":       {`put d/a 1; put d/t 2; *mv d/t d/a; mv d e`, `e/ e/a=1 e/t=2`},
+		"a removal from a renamed directory":  {`put d/a 1; *rm d/a; mv d e`, `d/ d/a=1 e/`},
+		"another tag":                         {`put a 1; *patch a {"stardust/tags":{"j":"1"}}; patch a {"stardust/tags":{"k":"2"}}`, `a=1{"stardust/tags":{"k":"2"}}`},
 		"another file for a moved one":        {`put a 1 {"by":1}; *mv a b; rm b; put b 1 {"by":2}`, refused},
 		"another file for a removed one":      {`put a 1 {"by":1}; put b 1; *rm a & rm b; put a 1 {"by":2}`, refused},
 		"a file that an undo brought back":    {`put a 1 {"s":1}; *patch a {"s":2}; patch a {"t":1}; rm a; undo`, `a=1{"s":1,"t":1}`},

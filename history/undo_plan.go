@@ -1,270 +1,355 @@
 package history
 
+// The plan of an undo.
+//
+// The problem: later commits may have moved, saved or removed what the undone commit touched. Their work must stay,
+// and must block the undo only where it has changed the same thing.
+//
+// So each node has three states: before the commit, after it, and now. Its content, its name, its directory and each of
+// its attributes go back separately. What is back already is left alone, which lets an interrupted undo be planned again.
+//
+// Invariant: the plan only reads, from fixed revisions. Every conflict is known before the first edit is made.
+//
+// Steps:
+//
+//  1. Pair each node's states before and after the commit.
+//  2. Follow each node to the present (follow.go).
+//  3. Children first, decide which present nodes are removed, rewritten or moved.
+//  4. Parents first, find a place for each node that moves or comes back (undo_places.go).
+
 import (
 	"cmp"
-	"errors"
+	"maps"
 	"path"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
-// undo is the plan of an Undo. It compares paths, content and attributes rather than entities and
-// revisions, which an earlier Undo does not bring back.
-//
-// The problem: one commit may have moved a directory, changed a file in it, and given the directory's
-// old name to something else. So each path means one node before the commit, and another after it.
-//
-// Invariant: an edit names a node only while all directories above it are where its path says.
-//
-// Steps:
-//
-//  1. What the commit left in the tree is visited by its present path, children first. It is removed,
-//     or gets its content and attributes back. What has moved is parked in the root.
-//  2. What it moved or removed is visited by its former path, directories first, and put there.
-//
-// A batch commits only the difference that its edits make, so nobody sees a parked node.
-type undo struct {
-	*editor
-	db                 *stardust.DB
-	before, after, now stardust.Tree
-	revision           int64  // the revision of the tree after
-	top                string // the scope's path, to which the other paths are relative
-	parking            string // the prefix of the temporary names that moved nodes get in the root
-
-	freed    map[string]bool   // the present paths of the nodes that are removed or parked
-	moved    map[string]string // the present path of each parked node, by its former one
-	restored map[string]bool   // the former paths of the nodes that are created again
-
-	broughtBack map[int64]bool // entities that a later undo or restore is known to have made
+// undoneNode is a file or directory that the undone commit has changed. All paths are absolute.
+type undoneNode struct {
+	step
+	// before is nil if the commit has created the node, and after if the commit has removed it.
+	before, after *stardust.Entry
+	// isBackup marks a node that a later save has set aside. Only its attributes go back.
+	isBackup bool
+	// leavesDirectory is true if the undo takes the node out of its present directory.
+	leavesDirectory bool
 }
 
-func (u *undo) plan(changes []Change) error {
-	slices.SortFunc(changes, func(a, b Change) int { return treepath.Compare(a.Path, b.Path) })
-	for _, c := range slices.Backward(changes) {
-		if c.Action == Removed {
+// undoPlan is one attempt to plan an undo.
+type undoPlan struct {
+	follower
+	*undoneCommit
+	top   string // the absolute path of the scope
+	guard AttributeGuard
+
+	nodes     []*undoneNode
+	byPresent map[int64]*undoneNode
+	// followedDirectories is a cache of presentDirectory.
+	followedDirectories map[int64]*stardust.Record
+
+	conflicts []Conflict
+	// removedSince has the nodes whose content or place cannot go back, since they are gone. They block nothing else.
+	removedSince []Conflict
+}
+
+// steps returns what the undo must do, or the error that refuses it.
+func (u *undoPlan) steps() ([]*step, error) {
+	u.pairStates()
+	u.followNodes()
+	present := slices.SortedFunc(maps.Values(u.byPresent), func(a, b *undoneNode) int {
+		return treepath.Compare(b.present.Path, a.present.Path)
+	})
+	for _, n := range present {
+		n.result = new(*n.present)
+		if n.before == nil {
+			u.planRemoval(n)
+		} else {
+			u.planState(n)
+			u.planMove(n)
+		}
+	}
+	steps := placeNodes(u)
+	if len(steps) == 0 && len(u.conflicts) == 0 {
+		u.conflicts = u.removedSince
+	}
+	if u.err == nil && len(u.conflicts) > 0 {
+		return nil, changedSince(u.conflicts)
+	}
+	return steps, u.err
+}
+
+// entryIn returns a node of a tree with its path. node may be nil.
+func (u *undoPlan) entryIn(tree stardust.Tree, node *stardust.Record) *stardust.Entry {
+	if node == nil {
+		return nil
+	}
+	return &stardust.Entry{Path: u.pathOf(tree, node.Parent) + "/" + node.Name, Record: *node}
+}
+
+// pairStates fills u.nodes. A node that the commit has replaced by a new one, as a save or a swap does, is one node.
+func (u *undoPlan) pairStates() {
+	created := make(map[int64]*undoneNode)
+	var removed []*stardust.Entry
+	for _, c := range u.changes {
+		entry := &stardust.Entry{Path: u.top + c.Path, Record: c.Record}
+		n := &undoneNode{after: entry}
+		switch c.Action {
+		case Removed:
+			removed = append(removed, entry)
+			continue
+		case Created:
+			created[c.Record.Entity] = n
+		default:
+			n.before = u.entryIn(u.before, u.node(u.before.Get(c.Record.Entity)))
+			if n.before == nil { // another writer has created the node during the run
+				u.refuseAt(entry.Path, "changed it", didCreate)
+				continue
+			}
+			u.keepForeignChanges(&n.before.Record, &c.Record)
+		}
+		u.nodes = append(u.nodes, n)
+	}
+	for _, old := range removed {
+		var heir *undoneNode
+		if len(created) > 0 {
+			heir = created[u.replacementOf(old)]
+		}
+		if heir != nil && heir.before == nil {
+			heir.before = old
+		} else {
+			u.nodes = append(u.nodes, &undoneNode{before: old})
+		}
+	}
+	for _, n := range u.nodes {
+		if n.before != nil && u.contested[n.before.Record.Entity] || n.after != nil && u.contested[n.after.Record.Entity] {
+			u.refuse(n, "changed it during the run")
+		}
+	}
+}
+
+// replacementOf returns the entity that may stand for a removed node after the commit, or zero.
+func (u *undoPlan) replacementOf(old *stardust.Entry) int64 {
+	var swapped int64
+	if u.node(u.after.Get(old.Record.Entity)) == nil { // or the node has only left the scope
+		swapped = u.successorInSwap(old.Record.Entity, u.revision)
+	}
+	if swapped != 0 || old.Record.Kind != stardust.KindFile {
+		return swapped
+	}
+	saved := u.node(u.after.Resolve(old.Path))
+	if saved == nil || saved.Kind != stardust.KindFile {
+		return 0
+	}
+	return saved.Entity
+}
+
+// followNodes finds the present node of each node that the commit has left in the tree.
+func (u *undoPlan) followNodes() {
+	var displaced []*undoneNode
+	for _, n := range u.nodes {
+		if n.after == nil {
 			continue
 		}
-		if err := u.planPresent(c); err != nil {
-			return err
+		same := u.node(u.now.Get(n.after.Record.Entity))
+		isAt := func(e *stardust.Entry) bool { return same != nil && e != nil && slotOf(same) == slotOf(&e.Record) }
+		isInPlace := isAt(n.after) || isAt(n.before)
+		if !isInPlace || !u.claim(n, same) {
+			displaced = append(displaced, n)
 		}
 	}
-	slices.SortFunc(changes, func(a, b Change) int { return treepath.Compare(cmp.Or(a.From, a.Path), cmp.Or(b.From, b.Path)) })
-	for _, c := range changes {
-		var err error
-		switch c.Action {
-		case Moved:
-			err = u.planMoveBack(c)
-		case Removed:
-			err = u.planRemoved(c)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// currentNode returns the node that has a path now, or nil.
-func (u *undo) currentNode(path string) (*stardust.Record, error) {
-	record, err := u.now.Resolve(u.top + path)
-	switch {
-	case isAbsent(err):
-		return nil, nil
-	case errors.Is(err, stardust.StatusInvalidArgument): // a file has taken the place of a directory
-		return nil, changedSince(path)
-	}
-	return &record, err
-}
-
-// occupant returns the node that will be in the way when the plan puts something back at a former path, or nil.
-func (u *undo) occupant(former string) (*stardust.Record, error) {
-	was, is := "", ""
-	stays := true // the plan leaves the node at the present path where it is
-	for name := range strings.SplitSeq(former[1:], "/") {
-		present, returned := u.moved[was]
-		if returned {
-			is, stays = present, true
-		}
-		was, is = was+"/"+name, is+"/"+name
-		stays = stays && !u.freed[is]
-	}
-	if !stays {
-		return nil, nil
-	}
-	return u.currentNode(is)
-}
-
-func sameKindAndContent(a, b *stardust.Record) bool { return a.Kind == b.Kind && a.Digest == b.Digest }
-
-// planPresent plans the undo of a change to a node that is still in the tree: it removes, reverts or parks the node.
-func (u *undo) planPresent(c Change) error {
-	now, err := u.currentNode(c.Path)
-	if err != nil {
-		return err
-	}
-	if c.Action == Created {
-		return u.planCreated(c, now)
-	}
-	if now == nil {
-		return changedSince(c.Path)
-	}
-	err = u.planChanged(c, now)
-	if err != nil {
-		return err
-	}
-	if c.Action == Moved {
-		u.freed[c.Path], u.moved[c.From] = true, c.Path
-		u.rename(u.top+c.Path, u.parkedAt(c), now.Revision)
-	}
-	return u.commitIfFull()
-}
-
-// planChanged gives a node the content and attributes that the commit took from it.
-func (u *undo) planChanged(c Change, now *stardust.Record) error {
-	old, errOld := u.before.Get(c.Record.Entity)
-	states, errStates := u.attributesOf(c.Record.Entity, now)
-	err := cmp.Or(errOld, errStates)
-	switch {
-	case err != nil:
-		return err
-	case c.Action == Changed && sameKindAndContent(now, &old): // a later write has restored the content, with its times and checksums
-		states = states.onlyExplicit()
-	case c.Action == Moved && now.Entity == old.Entity && sameKindAndContent(&old, &c.Record): // content written since the move moves back with the node
-		old = *now
-	case !sameKindAndContent(now, &c.Record):
-		return changedSince(c.Path)
-	}
-	back, err := states.takeBack(c.Path)
-	if err == nil {
-		err = states.keepLaterMembers(c.Path, back, !sameKindAndContent(now, &old))
-	}
-	if err != nil || len(back) == 0 && sameKindAndContent(now, &old) && c.Action != Moved {
-		return err
-	}
-	if now.Entity != c.Record.Entity && !states.isUnchangedSince() {
-		continues, err := u.isBroughtBack(now.Entity)
-		if err != nil || !continues {
-			return cmp.Or(err, changedSince(c.Path)) // another node has the path
-		}
-	}
-	return u.planState(c.Path, now, &old, back)
-}
-
-// commitIfFull commits the collected edits if they fill a commit, unless a node has been parked under a temporary
-// name.
-func (u *undo) commitIfFull() error {
-	if len(u.moved) > 0 {
-		return nil
-	}
-	return u.editor.commitIfFull()
-}
-
-func (u *undo) parkedAt(c Change) string { return u.parking + strconv.FormatInt(c.Record.Entity, 10) }
-
-func (u *undo) rename(from, to string, expected int64) {
-	u.add(func(b *stardust.Batch) error {
-		return b.Rename(from, to, &stardust.RenameOptions{New: true, ExpectedRevision: expected})
-	})
-}
-
-func (u *undo) planCreated(c Change, now *stardust.Record) error {
-	if now == nil {
-		if _, err := u.now.Get(c.Record.Entity); !isAbsent(err) {
-			return cmp.Or(err, changedSince(c.Path)) // the created node has been moved
-		}
-		return nil
-	}
-	if !sameKindAndContent(now, &c.Record) {
-		return changedSince(c.Path)
-	}
-	became, errBecame := otherAttributes(u.after, c.Record.Entity)
-	is, errIs := otherAttributes(u.now, now.Entity)
-	err := cmp.Or(errBecame, errIs)
-	isAsLeft := attributeStates{became: became, is: is}.isUnchangedSince()
-	switch {
-	case err != nil:
-		return err
-	case !isAsLeft && now.Kind == stardust.KindDirectory: // the directory stays, as it would if it had a new child
-		return nil
-	case !isAsLeft:
-		return changedSince(c.Path)
-	case now.Kind == stardust.KindDirectory:
-		for child, err := range u.now.Children(now.Entity) {
-			if err != nil || !u.freed[c.Path+"/"+child.Name] {
-				return err
+	for _, n := range displaced {
+		present, backups := u.follow(n.after.Record.Entity, u.revision)
+		u.claim(n, present)
+		for _, node := range backups {
+			backup := &undoneNode{before: n.before, after: n.after, isBackup: true}
+			if n.before != nil && u.claim(backup, node) {
+				u.nodes = append(u.nodes, backup)
 			}
 		}
 	}
-	u.freed[c.Path] = true
-	u.add(func(b *stardust.Batch) error {
-		return b.Delete(u.top+c.Path, &stardust.DeleteOptions{ExpectedRevision: now.Revision, ExpectedEntity: now.Entity})
-	})
-	return nil
+	for _, n := range displaced {
+		if n.present == nil {
+			u.planGone(n)
+		}
+	}
 }
 
-// planMoveBack moves a parked node to its former path.
-func (u *undo) planMoveBack(c Change) error {
-	other, err := u.occupant(c.From)
-	if err != nil || other != nil {
-		return cmp.Or(err, changedSince(c.From))
+// claim makes a node the present one of n, unless it is nil, claimed already or outside the scope.
+func (u *undoPlan) claim(n *undoneNode, node *stardust.Record) bool {
+	present := u.entryIn(u.now, node)
+	if present == nil || u.byPresent[node.Entity] != nil || !u.isInScope(present.Path) {
+		return false
 	}
-	to := u.top + c.From
-	u.add(func(b *stardust.Batch) error { return b.Mkdir(path.Dir(to), &stardust.MkdirOptions{Parents: true}) })
-	u.rename(u.parkedAt(c), to, 0)
-	return nil
+	n.present, u.byPresent[node.Entity] = present, n
+	return true
 }
 
-// planRemoved creates a removed node again with all its descendants, except those that the undo moves back.
-func (u *undo) planRemoved(c Change) error {
-	if u.restored[c.Path] {
-		return nil
+func (u *undoPlan) isInScope(at string) bool { return at != u.top && isWithin(at, u.top) }
+
+// planGone handles a node that could not be followed. A later node at its path stands for it if nothing tells them apart.
+func (u *undoPlan) planGone(n *undoneNode) {
+	after := &n.after.Record
+	other := u.node(u.now.Resolve(n.after.Path))
+	isReplaced := other != nil && other.Entity > u.revision && other.Kind == after.Kind && u.byPresent[other.Entity] == nil
+	if isReplaced && n.before == nil { // an earlier part of this undo may have brought back what the path had
+		former := u.node(u.before.Resolve(n.after.Path))
+		isReplaced = former == nil || !sameKindAndContent(former, other)
 	}
-	now, err := u.occupant(c.Path)
-	if err != nil {
-		return err
+	switch {
+	case isReplaced && u.areAlike(other, after):
+		u.claim(n, other)
+	case n.action() == didPatch:
+	case isReplaced && after.Kind == stardust.KindFile:
+		u.refuse(n, "replaced it")
+	case n.before != nil && n.before.Record.Entity != after.Entity && n.before.Path == n.after.Path:
+		n.after = nil // the file that the commit has replaced comes back
+	case n.before != nil:
+		u.removedSince = append(u.removedSince, Conflict{n.after.Path[len(u.top):], n.action(), didRemove})
 	}
-	if now != nil {
-		return u.planRecreated(c, now)
-	}
-	for node, err := range walkOriginals(u.before, c.Record.Entity) {
-		if err != nil {
-			return err
-		}
-		at := path.Join(c.Path, node.Path)
-		_, returns := u.moved[at]
-		if returns || at != c.Path && !u.restored[path.Dir(at)] {
-			continue
-		}
-		u.restored[at] = true
-		if err := u.addCopy(&node, u.top+at, true, stardust.PutOptions{Parents: true, New: true}, nil); err != nil {
-			return err
-		}
-		if err := u.commitIfFull(); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
-// planRecreated handles a removed node that a later commit has created again with the same content: the new node gets
-// the user attributes and tags of the removed one.
-func (u *undo) planRecreated(c Change, now *stardust.Record) error {
-	if !sameKindAndContent(now, &c.Record) {
-		return changedSince(c.Path)
+// action says what the commit did to the node.
+func (n *undoneNode) action() string {
+	switch {
+	case n.before == nil:
+		return didCreate
+	case n.after == nil:
+		return didRemove
+	case n.before.Record.Digest != n.after.Record.Digest:
+		return didWrite
+	case slotOf(&n.before.Record) != slotOf(&n.after.Record):
+		return didMove
 	}
-	was, errWas := otherAttributes(u.before, c.Record.Entity)
-	is, errIs := otherAttributes(u.now, now.Entity)
-	back, errBack := attributeStates{was: was, is: is}.onlyExplicit().takeBack(c.Path)
-	err := cmp.Or(errWas, errIs, errBack)
-	if err == nil {
-		err = u.planState(c.Path, now, now, back)
+	return didPatch
+}
+
+// refuse records a conflict. later says what later commits did to the node.
+func (u *undoPlan) refuse(n *undoneNode, later string) {
+	u.refuseAt(cmp.Or(n.present, n.after, n.before).Path, n.action(), later)
+}
+
+func (u *undoPlan) refuseAt(at, undone, later string) {
+	if !u.isInScope(at) {
+		at = u.top + "/"
 	}
-	if err != nil {
-		return err
+	u.conflicts = append(u.conflicts, Conflict{at[len(u.top):], undone, later})
+}
+
+// attributesOf returns the merge that takes back the commit's changes of a present node's attributes.
+func (u *undoPlan) attributesOf(n *undoneNode) attributeMerge {
+	m := attributeMerge{present: u.attributes(u.now.Attributes(n.present.Record.Entity))}
+	if n.before != nil {
+		m.wanted = u.attributes(u.before.Attributes(n.before.Record.Entity))
 	}
-	return u.commitIfFull()
+	if n.after == nil {
+		m.wanted = explicitAttributes(m.wanted)
+		return m
+	}
+	m.base = u.attributes(u.after.Attributes(n.after.Record.Entity))
+	isSuccessor := n.before != nil && n.present.Record.Entity != n.after.Record.Entity
+	for _, name := range namesIn(m.base, m.wanted) {
+		wentWithOldNode := isSuccessor && m.base[name] != nil && m.present[name] == nil
+		if wentWithOldNode || u.foreign[field{n.after.Record.Entity, name}] {
+			setOrDelete(m.base, name, m.wanted[name])
+		}
+	}
+	return m
+}
+
+// planRemoval removes a node that the commit has created. A directory that others have used since stays.
+func (u *undoPlan) planRemoval(n *undoneNode) {
+	present, m := &n.present.Record, u.attributesOf(n)
+	var later string
+	switch {
+	case present.Digest != n.after.Record.Digest:
+		later = didWrite
+	case !equalAttributes(explicitAttributes(m.base), explicitAttributes(m.present)):
+		later = didPatch
+	case present.Name != n.after.Record.Name || !u.isInDirectoryOf(n.present, n.after):
+		later = didMove
+	}
+	switch {
+	case present.Kind == stardust.KindDirectory && (later != "" || !u.becomesEmpty(present.Entity)):
+	case later != "":
+		u.refuse(n, later)
+	default:
+		n.result, n.leavesDirectory, n.changedAttributes = nil, true, namesIn(m.present)
+	}
+}
+
+func (u *undoPlan) becomesEmpty(directory int64) bool {
+	for child, err := range u.now.Children(directory) {
+		u.fail(err)
+		n := u.byPresent[child.Entity]
+		if n == nil || !n.leavesDirectory {
+			return false
+		}
+	}
+	return true
+}
+
+// planState gives a present node the content and attributes that the commit took from it.
+func (u *undoPlan) planState(n *undoneNode) {
+	content, origin := &n.present.Record, presentContent
+	if n.after != nil && !n.isBackup {
+		origin = mergeContent(n.after.Record.Digest, n.before.Record.Digest, content.Digest)
+	}
+	if origin == wantedContent {
+		content = &n.before.Record
+	}
+	m := u.attributesOf(n).guarded(u.guard, content.Kind)
+	merged, conflicts := m.result(origin)
+	switch {
+	case origin == contentConflict:
+		u.refuse(n, didWrite)
+	case len(conflicts) > 0:
+		u.refuse(n, didChangeAttributes(conflicts))
+	default:
+		n.rewrite(content, m.present, merged)
+	}
+}
+
+// planMove decides whether a present node gets its former name, and whether it goes to its former directory.
+func (u *undoPlan) planMove(n *undoneNode) {
+	if n.isBackup {
+		return
+	}
+	before, after, present := &n.before.Record, &n.after.Record, &n.present.Record
+	isRenamed, isReparented := before.Name != after.Name, before.Parent != after.Parent
+	hasThirdName := isRenamed && present.Name != after.Name && present.Name != before.Name
+	hasThirdParent := isReparented && !u.isInDirectoryOf(n.present, n.after) && !u.isInDirectoryOf(n.present, n.before)
+	if hasThirdName || hasThirdParent {
+		u.refuse(n, didMove)
+		return
+	}
+	if isRenamed {
+		n.result.Record.Name = before.Name
+	}
+	n.leavesDirectory = isReparented && present.Parent != before.Parent
+	n.moves = n.leavesDirectory || n.result.Record.Name != present.Name
+}
+
+// isInDirectoryOf reports whether a present node is in the directory that an earlier node was in.
+func (u *undoPlan) isInDirectoryOf(present, earlier *stardust.Entry) bool {
+	if present.Record.Parent == earlier.Record.Parent || path.Dir(present.Path) == path.Dir(earlier.Path) {
+		return true
+	}
+	directory := u.presentDirectory(earlier.Record.Parent)
+	return directory != nil && directory.Entity == present.Record.Parent
+}
+
+// presentDirectory follows a directory to the present. It returns nil if that is not beneath the scope's path.
+func (u *undoPlan) presentDirectory(entity int64) *stardust.Record {
+	directory, isKnown := u.followedDirectories[entity]
+	if !isKnown {
+		directory, _ = u.follow(entity, u.revision)
+		if directory != nil && !u.isInScope(u.pathOf(u.now, directory.Entity)) {
+			directory = nil
+		}
+		u.followedDirectories[entity] = directory
+	}
+	return directory
 }

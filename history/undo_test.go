@@ -1,13 +1,17 @@
 package history_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"strings"
 	"testing"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // contents lists a database's directories, and its files with their text.
@@ -93,4 +97,55 @@ func TestUndoTakesBackAttributesOnce(t *testing.T) {
 	if err := history.Undo(t.Context(), db, revisions[2], nil); codeOf(err) != history.CodeNothingToUndo {
 		t.Errorf("the second time: %v", err)
 	}
+}
+
+// fillBeyondOneCommit writes 20 files into a directory, whose attributes are more than a copy or an undo commits at once.
+func fillBeyondOneCommit(t *testing.T, db *stardust.DB, directory string) {
+	for i := range 20 {
+		commit(t, db.Tree().NewBatch(nil), fmt.Sprintf(`put %s/%02d 1 {"text":%q}`, directory, i, strings.Repeat("x", 1e6)))
+	}
+}
+
+// endsAtCommit is a context that is canceled once it has made a commit.
+type endsAtCommit struct {
+	context.Context //nolint:containedctx // it is a context
+
+	commits stardust.CommitTracker
+}
+
+func (c endsAtCommit) Err() error {
+	if c.commits.Last() != 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+func untilFirstCommit(t *testing.T) context.Context {
+	ctx, commits := stardust.TrackCommits(t.Context())
+	return endsAtCommit{ctx, commits}
+}
+
+func TestALargeUndoIsRefusedWholeAndFinishedAfterAnInterruption(t *testing.T) {
+	need.NoRace(t)
+	db := empty(t)
+	fillBeyondOneCommit(t, db, "d")
+	play(t, db, "put a 1")
+	whole := contents(t, db)
+	mistake := commit(t, db.Tree().NewBatch(nil), "rm d & mv a b & put a 2")
+	play(t, db, "put d/18 other", "put d/19 other")
+	refused, ok := errors.AsType[*history.ConflictError](history.Undo(t.Context(), db, mistake, nil))
+	if !ok {
+		t.Fatal("no conflict")
+	}
+	want(t, append(refused.Paths(), contents(t, db)), "/d/18", "/d/19", "a=2 b=1 d/ d/18=other d/19=other")
+
+	play(t, db, "rm d")
+	part, err := history.TakeBack(untilFirstCommit(t), db, mistake, nil)
+	want(t, []string{codeOf(err)}, history.CodePartlyUndone)
+	latest, err := history.ResolveUndo(t.Context(), db, history.Latest, "")
+	kit.Must(t, err)
+	play(t, db, "put d/00 edited")
+	rest, err := history.TakeBack(t.Context(), db, latest, nil)
+	kit.Must(t, err)
+	want(t, []string{contents(t, db), fmt.Sprint(len(part.Changes) + len(rest.Changes))}, strings.Replace(whole, "00=1", "00=edited", 1), "23")
 }

@@ -97,6 +97,8 @@ func TestUndoOfARunKeepsOthersWork(t *testing.T) {
 	backUp(t, db, "good")
 	kit.Must(t, history.Undo(t.Context(), db, backUp(t, db, "bad", "put d/other 1"), whole))
 	want(t, []string{contents(t, db)}, "d/ d/b=good d/good=good d/other=1 d/sub/ d/sub/a=good")
+	kit.Must(t, history.Undo(t.Context(), db, backUp(t, db, "bad", "patch d/sub/a {by them}"), whole))
+	want(t, []string{withAttributes(t, db)}, `d/ d/b=good d/good=good d/other=1 d/sub/ d/sub/a=good{"by":"them"}`)
 	err := history.Undo(t.Context(), db, backUp(t, db, "bad", "put d/sub/a theirs"), whole)
 	want(t, []string{codeOf(err)}, history.CodeChangedSince)
 }

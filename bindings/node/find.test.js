@@ -124,3 +124,41 @@ withDatabase("a long log is read in pages", async (db) => {
   const revisions = (await db.history("/counter")).map((version) => version.since).reverse();
   assert.deepEqual(await all(db.log("/counter"), (run) => run.revision), revisions);
 });
+
+withDatabase("every write tells its commit", async (db) => {
+  for (const write of [
+    () => db.writeFile("/a", "1"), () => db.appendFile("/a", "2"), () => pipeline(["3"], db.createWriteStream("/a")), () => db.setTag("t"),
+    () => db.patch("/a", { n: 1 }), () => db.copy("/a", "/b"), () => db.rename("/b", "/c"), () => db.rm("/c"), () => db.undo("latest"),
+    () => db.exclusively((tx) => tx.writeFile("/a", "4")), () => db.atomically((tx) => tx.mkdir("/d")),
+    () => db.restore("/a", "t", { keepAttributes: true }), () => db.call("create", { nodes: [{ name: "e" }] }),
+  ]) {
+    assert.deepEqual(await db.trackCommits(write), [db.info().lastRevision], String(write));
+  }
+  assert.deepEqual(await own(db, "/a"), { n: 1 });
+  const [none, [removal]] = await Promise.all([db.trackCommits(() => db.writeFile("/a", "3")), db.trackCommits(() => db.rm("/c")), db.mkdir("/f")]);
+  assert.deepEqual(none, []);
+  assert.deepEqual(await all((await db.undo(removal)).changes), ["/c"]);
+});
+
+withDatabase("no call takes a snapshot or a date for its options", async (db) => {
+  await db.writeFile("/a", "1");
+  const snapshot = db.snapshot();
+  await db.writeFile("/b", "1");
+  assert.deepEqual(await all(await db.diff(0, snapshot)), ["/a"]);
+  assert.deepEqual(await all(await db.diff(0, new Date(), { path: "/b" })), ["/b"]);
+  const last = db.info().lastRevision;
+  const callsByArguments = [
+    [[], "forget compact setRetention removeRetention checkAsync"],
+    [["/a"], "readFile createReadStream createWriteStream readdir list find log mkdir rm rmdir unlink erase removeTag"],
+    [["/a", "latest"], "writeFile appendFile rename copy restore setTag"],
+    [["/a", {}], "patch find"], [["latest"], "undo changes"], [[() => {}], "transaction exclusively atomically"],
+  ];
+  for (const state of [snapshot, new Date()]) {
+    for (const [values, names] of callsByArguments) {
+      for (const name of names.split(" ")) await assert.rejects(async () => all(await db[name](...values, state)), { code: "ERR_INVALID_ARG_TYPE" }, name);
+    }
+    await assert.rejects(db.transaction((tx) => tx.copy("/a", "/c", state)), { code: "ERR_INVALID_ARG_TYPE" });
+  }
+  assert.equal(db.info().lastRevision, last);
+  snapshot.close();
+});

@@ -238,6 +238,11 @@ export interface Change extends Pick<Entry, "entity" | "kind" | "size"> {
  */
 export type Difference = Change & { attributes?: string[] };
 
+export type DiffOptions = Abortable & { after?: State; path?: string };
+
+/** What an undo has changed. commit is the revision that it made, or the last of several. */
+export type Outcome = { commit: number; changes: Difference[] };
+
 /** An entry of the log: a commit, or the commits of one command from first to revision. */
 export interface Run {
   revision: number;
@@ -465,19 +470,27 @@ export class Database {
   copy(from: string, to: string, options?: CopyOptions): Promise<void>;
   /**
    * Gives a path the content and attributes that it had, as a new commit. What was added to a directory since stays, unless exact is true.
+   * Attributes that were added since are removed, unless keepAttributes is true.
    * Without exact, a file and a directory may be in each other's way. It then commits the rest, and rejects with the reason "other_kind".
    */
-  restore(path: string, at: State, options?: Abortable & { exact?: boolean }): Promise<{ created: number; changed: number; unchanged: number }>;
+  restore(path: string, at: State, options?: Abortable & { exact?: boolean; keepAttributes?: boolean }): Promise<{ created: number; changed: number; unchanged: number }>;
   /** Returns what differs at and beneath a path between two revisions, in the order of the paths. after is by default the latest. */
-  diff(before: State, options?: Abortable & { after?: State; path?: string }): Promise<Difference[]>;
+  diff(before: State, options?: DiffOptions): Promise<Difference[]>;
+  diff(before: State, after: State, options?: Omit<DiffOptions, "after">): Promise<Difference[]>;
   /** Yields what has changed a path or anything beneath it, the newest first. It begins before the revision before. */
   log(path?: string, options?: Abortable & { before?: Integer; limit?: number }): AsyncGenerator<Run, void>;
   /**
    * Takes back, by a new commit, what an entry of the log did at and beneath a path. Later work elsewhere stays. It rejects with the
-   * reason "changed_since" if a later commit has changed the same thing, or with "nothing_to_undo".
+   * reason "changed_since" if a later commit has changed the same thing, or with "nothing_to_undo". Nothing has changed then,
+   * and the error's report.conflicts has all paths. After the reason "partly_undone", call it again.
    * "latest" is the newest entry of log(path). A tag or a time is refused: restore goes back to those.
    */
-  undo(revision: Integer | "latest", options?: Abortable & { path?: string }): Promise<void>;
+  undo(revision: Integer | "latest", options?: Abortable & { path?: string }): Promise<Outcome>;
+  /**
+   * Calls write, and returns the revisions that it has made in this database, the oldest first. Each write, stream and transaction
+   * that it begins and awaits adds one, which undo takes. A write that changes nothing adds none.
+   */
+  trackCommits(write: () => unknown): Promise<number[]>;
   snapshot(): Snapshot;
   asOf(revision: Revision): Snapshot;
   /** Names a revision, the latest by default, which forget then keeps. A tag that exists is moved. */

@@ -16,7 +16,7 @@ func (l *library) testBindings(t *testing.T) {
 	found := []string{"STARDUST_LIBRARY=" + l.installed("lib/libstardust.so"), "PYTHONDONTWRITEBYTECODE=1"}
 	t.Run("Python", func(t *testing.T) {
 		compareExamples(t, runIn(t, ".", found, need.Program(t, need.Python), filepath.Join(bindings, "python", "example.py"), workDir(t)))
-		runIn(t, filepath.Join(bindings, "python"), found, need.Program(t, need.Python), "-m", "unittest", "test_stardust", "test_files", "test_cleanup", "test_transactions", "test_turns", "test_aio", "test_workers", "test_service", "test_options", "test_find")
+		runIn(t, filepath.Join(bindings, "python"), found, need.Program(t, need.Python), "-m", "unittest", "test_stardust", "test_files", "test_cleanup", "test_transactions", "test_turns", "test_aio", "test_workers", "test_service", "test_options", "test_find", "test_history")
 	})
 	t.Run("Node", func(t *testing.T) {
 		need.Ask(t, need.Koffi)

@@ -8,6 +8,7 @@ import "C"
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
@@ -104,10 +105,14 @@ func stardust_db_restore(handle C.stardust_db, path *C.stardust_const_char, sour
 	if err == nil && c.at == nil {
 		err = isNull("source")
 	}
-	if err := cmp.Or(err, checkFlags(flags, C.STARDUST_EXACT)); err != nil {
+	if err := cmp.Or(err, checkFlags(flags, C.STARDUST_EXACT|C.STARDUST_KEEP_ATTRIBUTES)); err != nil {
 		return fail(err)
 	}
-	options := &history.CopyOptions{Merge: true, Parents: true, Exact: flags != 0, Revision: c.at.Revision()}
+	options := &history.CopyOptions{Merge: true, Parents: true, Exact: flags&C.STARDUST_EXACT != 0, Revision: c.at.Revision()}
+	options.AddedAttributes = history.RemoveAdded
+	if flags&C.STARDUST_KEEP_ATTRIBUTES != 0 {
+		options.AddedAttributes = history.KeepAdded
+	}
 	return c.of.run(func() C.stardust_result {
 		report, err := c.copyTo(c.path, options)
 		return giveValue(map[string]int64{"created": report.Created, "changed": report.Changed, "unchanged": report.Unchanged}, err)
@@ -120,11 +125,22 @@ func stardust_db_undo(handle C.stardust_db, path *C.stardust_const_char, revisio
 	if err != nil {
 		return fail(err)
 	}
-	return c.of.run(func() C.stardust_result { return c.undo(int64(revision)) })
+	return c.of.run(func() C.stardust_result { return giveNothing(c.undo(int64(revision))) })
 }
 
 //export stardust_db_undo_name
 func stardust_db_undo_name(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
+	return undoByName(handle, path, name, cancel, giveNothing)
+}
+
+//export stardust_db_take_back
+func stardust_db_take_back(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
+	return undoByName(handle, path, name, cancel, func(o history.Outcome, err error) C.stardust_result {
+		return giveOrConflicts(newOutcome(o), err)
+	})
+}
+
+func undoByName(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel, answer func(history.Outcome, error) C.stardust_result) C.stardust_result {
 	c, badPath := newHistoryCall(handle, path, 0, cancel)
 	_, text, badName := databaseAndName(handle, name)
 	err := cmp.Or(badPath, badName)
@@ -136,10 +152,30 @@ func stardust_db_undo_name(handle C.stardust_db, path, name *C.stardust_const_ch
 		if err != nil {
 			return fail(err)
 		}
-		return c.undo(revision)
+		return answer(c.undo(revision))
 	})
 }
 
-func (c *historyCall) undo(revision int64) C.stardust_result {
-	return fail(history.Undo(c.ctx, c.db, revision, &history.UndoOptions{Path: c.path, Run: true}))
+func (c *historyCall) undo(revision int64) (history.Outcome, error) {
+	return history.TakeBack(c.ctx, c.db, revision, &history.UndoOptions{Path: c.path, Run: true})
+}
+
+func giveNothing(_ history.Outcome, err error) C.stardust_result { return fail(err) }
+
+// outcome is the JSON form of a [history.Outcome].
+type outcome struct {
+	Commit  int64        `json:"commit"`
+	Changes []difference `json:"changes"`
+}
+
+func newOutcome(o history.Outcome) outcome { return outcome{o.Commit, newDifferences(o.Changes)} }
+
+// giveOrConflicts is giveValue, but an error that has conflicts comes with a report of them.
+func giveOrConflicts(value any, err error) C.stardust_result {
+	refused, ok := errors.AsType[*history.ConflictError](err)
+	if !ok {
+		return giveValue(value, err)
+	}
+	report, _ := documentOf(map[string]any{"conflicts": refused.Paths(), "details": refused.Conflicts}) // the error's text names the first ones too
+	return give(report, err)
 }

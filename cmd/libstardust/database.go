@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
 	"github.com/stardustdb/stardust/internal/base/logqueue"
+	queue "github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
@@ -28,7 +29,8 @@ type database struct {
 	*sharedDatabase
 	ctx               context.Context //nolint:containedctx // the context of the cancel handle that this handle is bound to
 	bound, background bool
-	skipsJobIfFree    bool // see STARDUST_IF_FREE
+	skipsJobIfFree    bool           // see STARDUST_IF_FREE
+	commits           *queue.Tracker // nil unless the handle is bound
 }
 
 // sharedDatabase is the state that all handles of one open database share. It tracks the threads that are in its callbacks,
@@ -245,7 +247,7 @@ func stardust_db_plugin_call_cancelable(handle C.stardust_db, plugin, operation 
 	if err != nil {
 		return fail(err)
 	}
-	return give(pluginCall(pluginCaller(d, d.db.Objects().WithContext(ctx)), plugin, operation, request))
+	return give(pluginCall(pluginCaller(d, d.db.Objects().WithContext(queue.WithTracker(ctx, d.commits))), plugin, operation, request))
 }
 
 // pluginCaller returns a function that runs a plugin's operation on objects, a view of the database.
@@ -317,8 +319,17 @@ func stardust_db_bind(handle C.stardust_db, cancel C.stardust_cancel, flags C.st
 	}
 	bound := &database{sharedDatabase: d.sharedDatabase, bound: true, background: flags&C.STARDUST_BACKGROUND != 0}
 	bound.skipsJobIfFree = bound.background && flags&C.STARDUST_IF_FREE != 0
-	bound.ctx = bound.withDeadlockCheck(ctx)
+	bound.ctx, bound.commits = queue.Track(bound.withDeadlockCheck(ctx))
 	return hand(into, bound)
+}
+
+//export stardust_db_last_commit
+func stardust_db_last_commit(handle C.stardust_db) C.int64_t {
+	d, err := openDatabase(handle)
+	if err != nil || !d.bound {
+		return -1
+	}
+	return C.int64_t(d.commits.Last())
 }
 
 func checkFlags(flags, allowed C.stardust_flags) error {

@@ -77,16 +77,20 @@ func stardust_db_diff(handle C.stardust_db, path *C.stardust_const_char, before,
 	}
 	return c.of.run(func() C.stardust_result {
 		found, err := history.Diff(c.of.treeAt(c.ctx, c.at), c.of.treeAt(c.ctx, later), c.path)
-		shown := make([]difference, len(found))
-		for i, d := range found {
-			r := cmp.Or(d.After, d.Before).Record
-			shown[i] = difference{change{d.Action, d.Path(), "", r.Entity, r.Kind, r.Size}, d.Attributes}
-			if d.Action == history.Moved {
-				shown[i].From = d.Before.Path
-			}
-		}
-		return giveValue(shown, err)
+		return giveValue(newDifferences(found), err)
 	})
+}
+
+func newDifferences(found []history.Difference) []difference {
+	shown := make([]difference, len(found))
+	for i, d := range found {
+		r := cmp.Or(d.After, d.Before).Record
+		shown[i] = difference{change{d.Action, d.Path(), "", r.Entity, r.Kind, r.Size}, d.Attributes}
+		if d.Action == history.Moved {
+			shown[i].From = d.Before.Path
+		}
+	}
+	return shown
 }
 
 // maxLoggedChanges is how many changes an entry of the log lists.

@@ -11,6 +11,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	queue "github.com/stardustdb/stardust/internal/db/commit"
 )
 
 // job is a call that goes on in the background. C has its handle in place of a result.
@@ -199,7 +201,7 @@ func (d *database) contextOf(handle C.stardust_cancel) (context.Context, error) 
 	if err != nil {
 		return nil, err
 	}
-	return d.withDeadlockCheck(ctx), nil
+	return queue.WithTracker(d.withDeadlockCheck(ctx), d.commits), nil
 }
 
 //export stardust_cancel_new

@@ -109,7 +109,8 @@ enum {
 	STARDUST_AT_ONCE = 128,  /* wait for no disk and no other process; since version 1006 */
 	STARDUST_NAMES = 256,    /* list nothing but names; since version 1006 */
 	STARDUST_EXACT = 512,    /* also remove what was added since; since version 1008 */
-	STARDUST_IF_FREE = 1024  /* write on this thread unless that would wait for others; since version 1008 */
+	STARDUST_IF_FREE = 1024, /* write on this thread unless that would wait for others; since version 1008 */
+	STARDUST_KEEP_ATTRIBUTES = 2048 /* keep the attributes that were added since; since version 1009 */
 };
 
 typedef uint64_t stardust_db;       /* an open database; stardust_db_close */
@@ -712,6 +713,12 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  */
 stardust_result stardust_db_bind(stardust_db db, stardust_cancel cancel, stardust_flags flags, stardust_db *bound);
 
+/* Returns the revision of the newest commit that was made through a handle of stardust_db_bind, or
+ * by its batches and streams. It is 0 if they made none, and -1 for any other handle. So bind a handle
+ * for a write that you may want to undo: a node's revision may be that of an earlier commit.
+ * Since version 1009. */
+int64_t stardust_db_last_commit(stardust_db bound);
+
 /* Is stardust_db_write_file_with_attributes on this thread, for up to 256 KiB while the database is
  * free. It fills in the node, without its time. Otherwise it does nothing, and the node's entity is 0.
  * Flags: STARDUST_EXCLUSIVE. Since version 1008. */
@@ -878,8 +885,9 @@ stardust_result stardust_batch_set_message(stardust_batch batch, const char *mes
 stardust_result stardust_db_copy(stardust_db db, const char *from, const char *to, stardust_snapshot source, stardust_flags flags, stardust_cancel cancel);
 stardust_result stardust_batch_copy(stardust_batch batch, const char *from, const char *to, stardust_snapshot source, stardust_flags flags);
 
-/* Gives a path the content and attributes that it has in source. What was added since
- * stays, unless the flags have STARDUST_EXACT. Returns the counts created, changed and
+/* Gives a path the content and attributes that it has in source. Nodes that were added since
+ * stay, unless the flags have STARDUST_EXACT. Attributes that were added since are removed,
+ * unless they have STARDUST_KEEP_ATTRIBUTES. Returns the counts created, changed and
  * unchanged, or the failures of stardust_db_copy. */
 stardust_result stardust_db_restore(stardust_db db, const char *path, stardust_snapshot source, stardust_flags flags, stardust_cancel cancel);
 
@@ -901,12 +909,19 @@ stardust_result stardust_db_log(stardust_db db, const char *path, int64_t before
 
 /* Takes back, by a new commit, what the entry of the log with a revision did at and beneath
  * a path. Later work elsewhere stays. STARDUST_CONFLICT changed_since: a later commit has
- * changed the same thing; nothing_to_undo. NOT_FOUND forgotten: the earlier state is gone. */
+ * changed the same thing; nothing_to_undo. NOT_FOUND forgotten: the earlier state is gone.
+ * The code partly_undone: an undo of several commits has ended early; the same call finishes it. */
 stardust_result stardust_db_undo(stardust_db db, const char *path, int64_t revision, stardust_cancel cancel);
 
 /* The same for a revision's number as text, or "latest": the newest entry of the path's log.
  * STARDUST_INVALID_ARGUMENT: a tag or a time, to which stardust_db_restore goes back. */
 stardust_result stardust_db_undo_name(stardust_db db, const char *path, const char *name, stardust_cancel cancel);
+
+/* Is stardust_db_undo_name, and returns commit (the revision that it made) and changes (as
+ * stardust_db_diff has them). After changed_since, the result's document has conflicts (all paths)
+ * and details. Each detail has path, source (what the commit did) and target (what later ones
+ * did). With STARDUST_BACKGROUND it returns a job. Since version 1009. */
+stardust_result stardust_db_take_back(stardust_db db, const char *path, const char *name, stardust_cancel cancel);
 
 /* ---- History and keys: since version 1002 --------------------------------- */
 

@@ -57,12 +57,7 @@ extended attributes are compared only if --preserve lists them.`,
 				if err != nil {
 					return err
 				}
-				for i := range differences {
-					if err := newDifference(&differences[i]).print(e, &size, asJSON); err != nil {
-						return err
-					}
-				}
-				return nil
+				return printDifferences(e, differences, &size, asJSON)
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal, completeNothing, completePath),

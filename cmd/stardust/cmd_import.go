@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/base/system"
+	queue "github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -261,8 +262,8 @@ func (im *importFlags) setTag(ctx context.Context, e *env, s *open.Session, repo
 		e.Notice("revision %d is incomplete and was not tagged; stardust tag can tag it anyway", report.Revision)
 		return nil
 	}
-	// The tag's commit has the time of the import.
-	return s.DB.Run(ctx, &stardust.RunOptions{Time: im.time}, func(ctx context.Context) error {
+	// The tag's commit has the time of the import. --print-commit prints the import's own commit, which undo takes.
+	return s.DB.Run(queue.WithTracker(ctx, nil), &stardust.RunOptions{Time: im.time}, func(ctx context.Context) error {
 		return moveTag(ctx, e, s.DB, im.tag, report.Revision)
 	})
 }

@@ -19,7 +19,7 @@ const restoreAdvice = "to write files to a local directory, run stardust export 
 func newRestoreCommand(e *env) *cobra.Command {
 	var at revision
 	var to string
-	var deleted, previous bool
+	var deleted, previous, exact bool
 	cmd := &cobra.Command{
 		Use:   "restore FILE PATH --at REVISION",
 		Short: "Restore an old version of a file or directory within the database",
@@ -27,8 +27,9 @@ func newRestoreCommand(e *env) *cobra.Command {
 the database. To write old files to the local disk, use stardust export --at.
 
 Changed files get a new version with their old content, and removed files and
-directories are recreated. Entries added since then are kept. No content is read or
-stored, so restoring is fast and needs no space for content.
+directories are recreated. Entries and attributes added since then are kept, unless you
+give --exact. No content is read or stored, so restoring is fast and needs no space for
+content.
 
 In place of --at, you can give --previous or --deleted.
 
@@ -56,6 +57,8 @@ that were deleted just before it.`,
 				return ui.Usagef("--previous takes neither --at nor --deleted")
 			case deleted && (named || to != ""):
 				return ui.Usagef("--deleted takes neither --at nor --to")
+			case exact && (deleted || to != ""):
+				return ui.Usagef("--exact takes neither --deleted nor --to")
 			case deleted:
 				err := e.Write(ctx, args[0], false, func(s *open.Session) error {
 					return restoreDeleted(ctx, s, e, cleanPath(args[1]))
@@ -72,7 +75,7 @@ that were deleted just before it.`,
 					return err
 				}
 				at.forCopyOf(path).warn(s.DB, revision, &e.Terminal)
-				return runRestore(ctx, s, e, path, revision, cleanPath(to))
+				return runRestore(ctx, s, e, path, revision, cleanPath(to), exact)
 			})
 			return ui.Stopped(ctx, err, "what was restored so far is kept; run the same command again to continue")
 		},
@@ -80,6 +83,7 @@ that were deleted just before it.`,
 	}
 	cmd.Flags().Var(&at, "at", "the revision to restore from (see stardust log)")
 	cmd.Flags().BoolVar(&previous, "previous", false, "restore the version before the latest change")
+	cmd.Flags().BoolVar(&exact, "exact", false, "also remove the entries and attributes that were added since")
 	cmd.Flags().StringVar(&to, "to", "", "restore it at this path in the database instead")
 	cmd.Flags().BoolVar(&deleted, "deleted", false, "bring back a deleted PATH, with what was deleted from it just before")
 	cmd.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return ui.Usagef("%w; %s", err, restoreAdvice) })
@@ -107,8 +111,16 @@ func restoredState(ctx context.Context, s *open.Session, path string, at *revisi
 	return revision, path, err
 }
 
-func runRestore(ctx context.Context, s *open.Session, e *env, path string, revision int64, to string) error {
-	report, err := history.Restore(ctx, s.DB, revision, path, to)
+func runRestore(ctx context.Context, s *open.Session, e *env, path string, revision int64, to string, exact bool) error {
+	then, err := s.DB.AsOf(revision)
+	if err != nil {
+		return err
+	}
+	options := &history.CopyOptions{Merge: true, Parents: true, Exact: exact, Revision: revision}
+	if exact { // also for a file that --previous has found under an earlier path
+		options.AddedAttributes = history.RemoveAdded
+	}
+	report, err := history.Copy(ctx, s.DB, then.Tree(), path, to, options)
 	for _, conflict := range report.Conflicts {
 		e.Notice("failed: %s", ui.Explain(conflict))
 	}

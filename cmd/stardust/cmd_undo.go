@@ -2,16 +2,20 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 func newUndoCommand(e *env) *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	cmd := &cobra.Command{
 		Use:        "undo FILE REVISION [PATH]",
 		SuggestFor: []string{"revert"},
 		Short:      "Take back what a revision did, and keep later work",
@@ -22,10 +26,14 @@ count. After a forget, the undo of an import takes its directories back to the k
 revision before it. A removed file returns to its former path, also if its directory
 has moved since.
 
-Later commits stay. If one of them has changed the same thing, undo changes nothing
-and names the path. An undo is a revision too, so it can be undone.`,
+Later commits stay, and undo follows files through later moves and saves. If a later
+commit has changed the same thing, undo changes nothing and lists every conflict.
+Otherwise it lists its changes, as diff does.
+
+An undo is a revision too, so it can be undone. A very large one takes several commits.
+If it is interrupted, the same command finishes it.`,
 		Example: `  stardust undo notes.stardust latest
-  stardust undo notes.stardust 12 essays`,
+  stardust undo notes.stardust 12 essays --dry-run`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			err := arguments(2, 3)(cmd, args)
 			if err != nil {
@@ -38,21 +46,43 @@ and names the path. An undo is a revision too, so it can be undone.`,
 			if history.CheckUndoName(args[1]) != nil {
 				return ui.Usagef("%s is not the number of a revision, or latest; stardust restore goes back to a tag or a time", ui.Quote(args[1]))
 			}
-			return e.Write(cmd.Context(), args[0], false, func(s *open.Session) error {
-				return runUndo(cmd.Context(), e, s, args[1], cleanPath(argument(args, 2)))
-			})
+			run := func(s *open.Session) error {
+				return runUndo(cmd.Context(), e, s, args[1], &history.UndoOptions{Path: cleanPath(argument(args, 2)), Run: true, DryRun: dryRun})
+			}
+			if dryRun {
+				return e.Read(cmd.Context(), args[0], nil, run)
+			}
+			return e.Write(cmd.Context(), args[0], false, run)
 		},
 		ValidArgsFunction: complete(e, completeFile, completeNothing, completePath, completeNothing),
 	}
+	cmd.Flags().BoolVarP(&dryRun, "dry-run", "n", false, "list the changes or the conflicts, and change nothing")
+	return cmd
 }
 
-func runUndo(ctx context.Context, e *env, s *open.Session, name, path string) error {
-	revision, err := history.ResolveUndo(ctx, s.DB, name, path)
-	if err == nil {
-		err = history.Undo(ctx, s.DB, revision, &history.UndoOptions{Path: path, Run: true})
+func runUndo(ctx context.Context, e *env, s *open.Session, name string, options *history.UndoOptions) error {
+	revision, err := history.ResolveUndo(ctx, s.DB, name, options.Path)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		e.Printf("Took back what revision %d did in %s.\n", revision, e.Name(absolute(path)))
+	outcome, err := history.TakeBack(ctx, s.DB, revision, options)
+	refused, hasConflicts := errors.AsType[*history.ConflictError](err)
+	if hasConflicts {
+		for _, c := range refused.Conflicts {
+			e.Warn("conflict: %s: revision %d %s, and later work %s", ui.Quote(c.Path), revision, c.Source, c.Target)
+		}
 	}
-	return err
+	if status.HasCode(err, history.CodePartlyUndone) {
+		advice := fmt.Sprintf("only a part of revision %d is undone; run stardust undo with that number to finish it", revision)
+		return ui.Stopped(ctx, ui.About(advice, errors.Unwrap(err)), advice)
+	}
+	if err != nil {
+		return err
+	}
+	verb := "Took"
+	if options.DryRun {
+		verb = "Would take"
+	}
+	e.Printf("%s back what revision %d did in %s.\n", verb, revision, e.Name(absolute(options.Path)))
+	return printDifferences(e, outcome.Changes, new(sizes), false)
 }

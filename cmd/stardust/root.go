@@ -98,6 +98,7 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 		root.AddCommand(cmd)
 	}
 	addNoCreate(e, root)
+	addPrintCommit(e, root)
 	useOwnParsers(root)
 	checkBeforeRunning(e, root)
 	return root

@@ -205,6 +205,14 @@ func mayPatch(g *grant.Grant, kind stardust.RecordKind, name string) bool {
 	return !g.Bounded() && namespace != "stardust" && namespace != "object-store"
 }
 
+// accountGuard keeps a copy, a restore or an undo from changing what an account may not patch.
+type accountGuard struct{ *grant.Grant }
+
+// MayChange implements [history.AttributeGuard]. Every account may patch the properties of WebDAV by that protocol.
+func (g accountGuard) MayChange(kind stardust.RecordKind, name string) bool {
+	return name == attributes.NameDAV || mayPatch(g.Grant, kind, name)
+}
+
 // mayRead reports whether an account may see an attribute.
 func mayRead(g *grant.Grant, name string) bool {
 	switch name {

@@ -166,7 +166,7 @@ func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Re
 	if err := checkDestination(ctx, h.currentTree(ctx), in.To); err != nil {
 		return record, err
 	}
-	report, err := history.Copy(ctx, h.db, past.Tree(), g.Path(in.From), g.Path(in.To), &history.CopyOptions{Merge: in.Replace})
+	report, err := history.Copy(ctx, h.db, past.Tree(), g.Path(in.From), g.Path(in.To), &history.CopyOptions{Merge: in.Replace, Guard: accountGuard{g}})
 	if err == nil && len(report.Conflicts) > 0 {
 		err = report.Conflicts[0]
 	}
@@ -181,7 +181,7 @@ func (h *Handler) copyInto(ctx context.Context, in *CopyIntoRequest) error {
 		}
 		pairs[i] = history.Pair{From: g.Path(from), To: g.Path(in.Into + "/" + path.Base(from))}
 	}
-	return h.copyAll(ctx, in.At, pairs, nil)
+	return h.copyAll(ctx, in.At, pairs, new(history.CopyOptions))
 }
 
 func (h *Handler) restore(ctx context.Context, in *RestoreRequest) error {
@@ -204,6 +204,7 @@ func (h *Handler) copyAll(ctx context.Context, at int64, pairs []history.Pair, o
 	if err != nil {
 		return err
 	}
+	options.Guard = accountGuard{grant.From(ctx)}
 	report, err := history.CopyAll(ctx, h.db, source.Tree(), pairs, options)
 	if err == nil && len(report.Conflicts) > 0 {
 		err = report.Conflicts[0]
@@ -236,7 +237,7 @@ type CopyIntoRequest struct {
 type RestoreRequest struct {
 	Paths []string `json:"paths" minItems:"1" maxItems:"4096" doc:"The paths of files and directories; an empty one is the root."`
 	At    int64    `json:"at" minimum:"1" doc:"The revision whose state they get."`
-	Exact bool     `json:"exact,omitempty" doc:"Also remove what was added beneath them since."`
+	Exact bool     `json:"exact,omitempty" doc:"Also remove the nodes and attributes that were added since."`
 }
 
 // revisionOutput is the answer of a write that is one commit.

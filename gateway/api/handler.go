@@ -99,6 +99,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 	config.Security = []map[string][]string{{"token": {}}, {"password": {}}, {}} // a server may need neither a token nor a password
 	// No answer has this schema, but generated clients have a type for it. huma drops one that nothing refers to.
 	config.Extensions = map[string]any{"x-unused": config.Components.Schemas.Schema(reflect.TypeFor[huma.ErrorModel](), true, "")}
+	config.OnAddOperation = append(config.OnAddOperation, describeCommitHeader)
 	h.api = humago.New(h.mux, config)
 	h.addCalls()
 	h.addPayloads()
@@ -151,7 +152,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	h.mux.ServeHTTP(w, r)
+	h.mux.ServeHTTP(tellingCommit(w, r))
 }
 
 // Sweep removes expired uploads. Every request does so too; call it now and then to free

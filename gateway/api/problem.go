@@ -22,12 +22,13 @@ const typeProblem = "application/problem+json"
 // Problem is an error document. Its status is the database's status name; the HTTP status
 // is in the response's status line.
 type Problem struct {
-	Status  string `json:"status" example:"not_found" doc:"The status of docs/reference/objects.md."`
-	Code    string `json:"code,omitempty" example:"name_taken" doc:"What the status means here, where it has several meanings."`
-	Message string `json:"message" doc:"What happened, to which thing, and what to do."`
-	Type    string `json:"type" example:"about:blank" doc:"As in RFC 9457."`
-	Title   string `json:"title" doc:"As in RFC 9457: the text of the HTTP status."`
-	Detail  string `json:"detail" doc:"As in RFC 9457: the message."`
+	Status  string          `json:"status" example:"not_found" doc:"The status of docs/reference/objects.md."`
+	Code    string          `json:"code,omitempty" example:"name_taken" doc:"What the status means here, where it has several meanings."`
+	Message string          `json:"message" doc:"What happened, to which thing, and what to do."`
+	Type    string          `json:"type" example:"about:blank" doc:"As in RFC 9457."`
+	Title   string          `json:"title" doc:"As in RFC 9457: the text of the HTTP status."`
+	Detail  string          `json:"detail" doc:"As in RFC 9457: the message."`
+	Report  *ConflictReport `json:"report,omitempty" doc:"The conflicts of an undo that asked for a report."`
 
 	http  int
 	cause error // the error from which Message is built, once the client's rights are known

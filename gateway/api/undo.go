@@ -1,8 +1,12 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -16,31 +20,89 @@ type UndoRequest struct {
 	Revision int64  `json:"revision" minimum:"1" doc:"The commit's revision."`
 	Path     string `json:"path,omitempty" doc:"Take back only what it did at and beneath this path."`
 	Run      bool   `json:"run,omitempty" doc:"Take back all commits of its run."`
+	Report   bool   `json:"report,omitempty" doc:"Answer with the changes, or with all conflicts."`
+}
+
+// Undone says what an undo has changed.
+type Undone struct {
+	Commit  int64        `json:"commit" doc:"The revision that it made, or the last of several."`
+	Changes []Difference `json:"changes" nullable:"false"`
+}
+
+// Difference is what an undo did to one node. A node that it moved and changed has two.
+type Difference struct {
+	Action string `json:"action" enum:"created,changed,moved,removed,patched"`
+	Path   string `json:"path" doc:"It begins with a slash."`
+	From   string `json:"from,omitempty" doc:"Where a moved node was."`
+	Kind   string `json:"kind" enum:"file,directory"`
+}
+
+// ConflictReport lists what keeps a commit from being undone.
+type ConflictReport struct {
+	Conflicts []string           `json:"conflicts" nullable:"false" doc:"The paths."`
+	Details   []history.Conflict `json:"details" nullable:"false" doc:"For each path, what the commit did (source), and what later ones did (target)."`
 }
 
 func (h *Handler) addUndo() {
-	huma.Register(h.api, h.withNoContent(h.operation("undo", "/v1/undo", UndoRequest{}, "Take back what a commit did, by new commits.",
-		"It is a conflict, with the code changed_since, if a later commit changed the same files, and with nothing_to_undo if nothing is left to take back.")),
-		func(ctx context.Context, in *struct{ Body UndoRequest }) (*struct{}, error) {
-			return nil, problemOrNil(h.undo(ctx, &in.Body))
-		})
+	op := h.operation("undo", "/v1/undo", UndoRequest{}, "Take back what a commit did, by new commits.",
+		"It is a conflict, with the code changed_since, if a later commit changed the same thing, and with nothing_to_undo if nothing is left to take back. "+
+			"Attributes that the account may not patch stay as they are.")
+	op = h.withNoContent(op)
+	op.Responses["200"] = &huma.Response{Description: "The report", Content: map[string]*huma.MediaType{typeJSON: {Schema: h.schema(Undone{})}}}
+	huma.Register(h.api, op, func(ctx context.Context, in *struct{ Body UndoRequest }) (*huma.StreamResponse, error) {
+		undone, err := h.undo(ctx, &in.Body)
+		refused, hasConflicts := errors.AsType[*history.ConflictError](err)
+		switch {
+		case hasConflicts && in.Body.Report:
+			problem := problemOf(err)
+			problem.Report = &ConflictReport{refused.Paths(), refused.Conflicts}
+			return nil, problem
+		case err != nil:
+			return nil, problemOf(err)
+		}
+		return &huma.StreamResponse{Body: func(answer huma.Context) {
+			if !in.Body.Report {
+				answer.SetStatus(http.StatusNoContent)
+				return
+			}
+			answer.SetHeader("Content-Type", typeJSON)
+			_ = json.NewEncoder(answer.BodyWriter()).Encode(undone) // fails only if the client is gone
+		}}, nil
+	})
 }
 
-func (h *Handler) undo(ctx context.Context, in *UndoRequest) error {
+func (h *Handler) undo(ctx context.Context, in *UndoRequest) (*Undone, error) {
 	after := in.Revision - 1
 	if in.Run { // the run may begin far earlier
 		after = 0
 	}
 	top, since, err := h.visibleHistory(ctx, after)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if in.Revision <= since {
-		return hiddenRevision(in.Revision - 1)
+		return nil, hiddenRevision(in.Revision - 1)
 	}
-	scope := top.scope(top.path)
+	g, scope := grant.From(ctx), top.scope(top.path)
 	scope.Since = since
-	return history.Undo(ctx, h.db, in.Revision, &history.UndoOptions{Scope: scope, Path: in.Path, Run: in.Run})
+	outcome, err := history.TakeBack(ctx, h.db, in.Revision, &history.UndoOptions{Scope: scope, Path: in.Path, Run: in.Run, Guard: accountGuard{g}})
+	return newUndone(outcome, len(split(top.path))), err
+}
+
+// newUndone converts an outcome. depth is the number of names in the path of the account's root.
+func newUndone(outcome history.Outcome, depth int) *Undone {
+	relative := func(path string) string {
+		names := split(path)
+		return "/" + strings.Join(names[min(depth, len(names)):], "/")
+	}
+	undone := &Undone{outcome.Commit, make([]Difference, len(outcome.Changes))}
+	for i, d := range outcome.Changes {
+		undone.Changes[i] = Difference{Action: string(d.Action), Path: relative(d.Path()), Kind: string(cmp.Or(d.After, d.Before).Record.Kind)}
+		if d.Action == history.Moved {
+			undone.Changes[i].From = relative(d.Before.Path)
+		}
+	}
+	return undone
 }
 
 // Deletion is a file or directory that was deleted.

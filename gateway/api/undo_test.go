@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
@@ -131,5 +132,78 @@ func TestRunsTellOnlyWhatAGrantShows(t *testing.T) {
 		if err != nil || got.String() != want {
 			t.Errorf("%+v sees %q, want %q: %v", g, &got, want, err)
 		}
+	}
+}
+
+func TestHistoryChangesNoAttributeThatAnAccountMayNotPatch(t *testing.T) {
+	db, ctx := openDB(t), t.Context()
+	c, _ := client.New(serve(t, api.New(db, nil), &grant.Grant{Name: "bob", Write: true, Root: "home"}), nil)
+	put := func(content, attributes string) int64 {
+		document, err := stardust.Parse([]byte(attributes), stardust.JSON)
+		kit.Must(t, err)
+		record, err := db.Tree().WriteFile("home/a", []byte(content), &stardust.PutOptions{Parents: true, Attributes: document})
+		kit.Must(t, err)
+		return record.Revision
+	}
+	for name, back := range map[string]func(first, second int64) error{
+		"undo":    func(_, second int64) error { return c.Undo(ctx, second, "") },
+		"restore": func(first, _ int64) error { return c.Restore(ctx, first, "a") },
+		"copy": func(first, _ int64) error {
+			_, err := c.Copy(ctx, "a", first, "a", true)
+			return err
+		},
+		"anew": func(first, _ int64) error { return errors.Join(c.Remove(ctx, "a", false), c.Restore(ctx, first, "a")) },
+	} {
+		first := put("1", `{"own":1,"app/approved":true,"app/blocked":null,"stardust/file":{"mode":"0644","mtime":"2020-01-01T00:00:00Z"}}`)
+		second := put("2", `{"own":2,"app/approved":null,"app/blocked":true,"stardust/file":{"mode":"0600"}}`)
+		kit.Must(t, back(first, second))
+		document, err := db.Tree().PathAttributes("home/a")
+		kit.Must(t, err)
+		text, _ := document.JSON()
+		want := `{"app/blocked":true,"own":1,"stardust/file":{"mode":"0600","mtime":"2020-01-01T00:00:00Z"}`
+		if name == "anew" { // a new file has no mode to keep
+			want = strings.Replace(want, "0600", "0644", 1)
+		}
+		if !strings.HasPrefix(string(text), want) {
+			t.Errorf("%s leaves %s", name, text)
+		}
+	}
+}
+
+func TestEveryRequestTellsItsCommit(t *testing.T) {
+	db := openDB(t)
+	_, err := db.Tree().Mkdir("home", nil)
+	kit.Must(t, err)
+	c, _ := client.New(serve(t, api.New(db, &api.Options{Uploads: t.TempDir()}), &grant.Grant{Name: "bob", Write: true, Root: "home"}), nil)
+	ctx, commits := stardust.TrackCommits(t.Context())
+	told := func(_ any, err error) int64 {
+		t.Helper()
+		now, failed := db.Snapshot()
+		if errors.Join(err, failed) != nil || commits.Last() != now.Revision() {
+			t.Fatalf("told %d, want %d: %v", commits.Last(), now.Revision(), err)
+		}
+		return commits.Last()
+	}
+	label, _ := stardust.Parse([]byte("color red"), stardust.DUST)
+	first := told(c.Write(ctx, "a", strings.NewReader("1"), nil))
+	told(c.Patch(ctx, "a", label, 0))
+	told(c.MakeDirectory(ctx, "d"))
+	told(c.Copy(ctx, "a", 0, "b", false))
+	undone, err := c.TakeBack(ctx, told(c.Move(ctx, "b", "d/b", false)), "")
+	if told(nil, err) != undone.Commit || len(undone.Changes) != 1 || undone.Changes[0].From+undone.Changes[0].Path != "/d/b/b" {
+		t.Errorf("undone: %+v", undone)
+	}
+	told(nil, c.Remove(ctx, "d", true))
+	told(nil, c.RestoreDeleted(ctx, "d"))
+	id, err := c.BeginUpload(ctx, "a", 1, nil)
+	told(nil, errors.Join(err, c.ContinueUpload(ctx, id, strings.NewReader("2"))))
+	told(nil, c.Restore(ctx, first, "a"))
+
+	unchanged, none := stardust.TrackCommits(t.Context())
+	told(c.Write(unchanged, "a", strings.NewReader("1"), nil))
+	_, err = c.TakeBack(unchanged, first, "") // the restore has kept the label
+	refused, ok := errors.AsType[*history.ConflictError](err)
+	if none.Last() != 0 || !ok || refused.Paths()[0] != "/a" {
+		t.Errorf("told %d, %v", none.Last(), err)
 	}
 }

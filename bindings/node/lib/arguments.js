@@ -79,23 +79,48 @@ const HARMLESS_OPTIONS = new Set(["signal", "encoding", "highWaterMark", "mode",
 const ignored = new Set();
 
 /**
- * Warns, once for each name, of the options that a write does not take. They may be meant as conditions.
+ * Reports whether a value is a Date or a snapshot. Both are objects, so they could pass for options.
+ * @param {any} value
+ * @returns {value is Date | api.Snapshot}
+ */
+const isDateOrSnapshot = (value) => types.isDate(value) || typeof value?.revision === "function";
+
+/**
+ * Returns options, unless they are a Date or a snapshot. The call would ignore that, and work on the latest revision.
+ * @template T
+ * @param {T} options
+ */
+function notAState(options) {
+  if (isDateOrSnapshot(options)) throw wrongType("options must be a plain object, not a Date or a snapshot; stardust.d.ts shows where a revision goes");
+  return options;
+}
+
+/**
+ * Warns, once for each name, of the options that a call does not take. They may be meant as conditions.
+ * @param {"read" | "write"} what
  * @param {unknown} options
  * @param {string[]} taken
  */
-function warnOfUnknownOptions(options, ...taken) {
+function warnOfIgnored(what, options, taken) {
   if (!options) return;
+  notAState(options);
   const names = typeof options === "object"
     ? Object.entries(options).filter(([, value]) => value !== undefined).map(([name]) => name)
     : [`a ${typeof options} in place of the options`];
+  if (options instanceof AbortSignal) names.push("a signal in place of the options");
   for (const name of names) {
     if (taken.includes(name) || HARMLESS_OPTIONS.has(name) || ignored.has(name)) continue;
     ignored.add(name);
-    process.emitWarning(`this write ignores ${name}; stardust.d.ts lists its options`, {
+    process.emitWarning(`this ${what} ignores ${name}; stardust.d.ts lists its options`, {
       type: "IgnoredOptionWarning", code: "STARDUST_IGNORED_OPTION",
     });
   }
 }
+
+/** @type {(options: unknown, ...taken: string[]) => void} */
+const warnOfUnknownOptions = (options, ...taken) => warnOfIgnored("write", options, taken);
+/** @type {(options: unknown, ...taken: string[]) => void} */
+const warnOfUnknownReadOptions = (options, ...taken) => warnOfIgnored("read", typeof options === "object" && options, taken);
 
 /** @param {{recursive?: boolean}} [options] */
 function mkdirFlags(options) {
@@ -115,7 +140,7 @@ const rmFlags = (options) => (options?.recursive ? Flag.RECURSIVE : 0) | (option
  */
 function plainOptions(options) {
   if (options !== undefined && typeof options !== "object") throw wrongType("options must be an object");
-  return options;
+  return notAState(options);
 }
 
 /**
@@ -125,7 +150,7 @@ function plainOptions(options) {
  * @returns {Partial<T>}
  */
 function optionsOf(options) {
-  const all = /** @type {Partial<T>} */ (typeof options === "string" ? { encoding: options } : (options ?? {}));
+  const all = /** @type {Partial<T>} */ (typeof options === "string" ? { encoding: options } : (notAState(options) ?? {}));
   if (all.encoding && !Buffer.isEncoding(all.encoding)) throw wrongValue(`${all.encoding} is no encoding`);
   return all;
 }
@@ -139,7 +164,7 @@ function optionsOf(options) {
  */
 function objectText(object, what, check) {
   if (typeof object === "string") return text(object, what);
-  if (typeof object !== "object" || object === null || Array.isArray(object)) throw wrongType(`${what} must be an object or a string`);
+  if (typeof object !== "object" || object === null || Array.isArray(object) || isDateOrSnapshot(object)) throw wrongType(`${what} must be an object or a string`);
   return JSON.stringify(object, /** @this {Record<string, unknown>} */ function (name, value) {
     const isNumberless = typeof value === "number" && !Number.isFinite(value);
     const isInvalidDate = value === null && types.isDate(this[name]);
@@ -215,11 +240,13 @@ function expectedOf(options, ...others) {
 const timeoutOf = (timeout) => (timeout === undefined ? undefined : Number(integer(timeout, "timeout", 0, 2 ** 31 - 1)));
 
 /** @param {api.Page} options */
-function pageOf({ after = "", limit = Number.MAX_SAFE_INTEGER }) {
+function pageOf(options) {
+  warnOfUnknownReadOptions(options, "after", "limit");
+  const { after = "", limit = Number.MAX_SAFE_INTEGER } = options;
   return { after: text(after, "after"), limit: Number(integer(limit, "limit", 1)) };
 }
 
 module.exports = {
-  bytesOf, conditionsOf, expectedOf, int32, integer, isIterableContent, isStream, localPath, mkdirFlags, objectText, optionsOf, pageOf,
-  patchText, plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, writeArguments, wrongType, wrongValue,
+  bytesOf, conditionsOf, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, isStream, localPath, mkdirFlags, notAState, objectText, optionsOf, pageOf,
+  patchText, plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongType, wrongValue,
 };

@@ -6,6 +6,7 @@
 
 const { setImmediate } = require("node:timers/promises");
 const { promisify } = require("node:util");
+const { notAState } = require("./arguments");
 const { StardustError } = require("./errors");
 const { Lane } = require("./lane");
 const { Format, c } = require("./library");
@@ -60,7 +61,7 @@ function output(call, ...values) {
  */
 function parse(request) {
   if (request === undefined || request === null) return 0;
-  const data = Buffer.from(typeof request === "string" ? request : JSON.stringify(request));
+  const data = Buffer.from(typeof request === "string" ? request : JSON.stringify(notAState(request)));
   return output(c.document_parse, data, data.length, Format.DUST);
 }
 

@@ -9,10 +9,11 @@
 
 const { pipeline } = require("node:stream/promises");
 const {
-  bytesOf, conditionsOf, expectedOf, int32, integer, isIterableContent, localPath, mkdirFlags, optionsOf, patchText,
-  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, writeArguments, wrongType, wrongValue,
+  bytesOf, conditionsOf, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, localPath, mkdirFlags, notAState, optionsOf, patchText,
+  plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongType, wrongValue,
 } = require("./arguments");
-const { done, doneAsync, output, withRequest, withRequestAsync } = require("./calls");
+const { done, doneAsync, output, valueOf, withRequest, withRequestAsync } = require("./calls");
+const { trackCommits, trackedSync } = require("./commits");
 const { versionOf } = require("./entries");
 const { Guard } = require("./guard");
 const { Owner, Stream } = require("./handles");
@@ -64,7 +65,7 @@ class Database extends View {
 
   /** @type {typeof api.Database.temporary} */
   static async temporary(options) {
-    return new Database(await openAsync("", { ...options, temporary: true }));
+    return new Database(await openAsync("", { ...notAState(options), temporary: true }));
   }
 
   close() {
@@ -111,7 +112,7 @@ class Database extends View {
    * @param {Lane} lane
    */
   async #withWriter(handle, options, use, lane = this.#lane) {
-    const writer = new Writer(handle, lane, options?.signal, this.#lookups.ended());
+    const writer = new Writer(handle, lane, notAState(options)?.signal, this.#lookups.ended());
     try {
       return await use(writer);
     } finally {
@@ -146,8 +147,9 @@ class Database extends View {
    * @param {api.Abortable | undefined} options
    * @param {(writer: Writer, document: number) => Promise<any>} call
    */
-  async #longWrite({ signal, ...options } = {}, call) {
-    return this.#withWriter(this.live(), { signal }, (writer) => withRequestAsync(options, (given) => call(writer, given)), new Lane());
+  async #longWrite(options = {}, call) {
+    const { signal, ...others } = notAState(options);
+    return this.#withWriter(this.live(), { signal }, (writer) => withRequestAsync(others, (given) => call(writer, given)), new Lane());
   }
 
   /**
@@ -193,16 +195,20 @@ class Database extends View {
 
   /** @type {api.Database["call"]} */
   call(operation, request) {
-    if (WRITES.includes(operation)) {
-      this.#guard.beforeWrite();
-      this.#guard.beforeBlocking();
-    }
-    return super.call(operation, request);
+    if (!WRITES.includes(operation)) return super.call(operation, request);
+    this.#guard.beforeWrite();
+    this.#guard.beforeBlocking();
+    return trackedSync(this.live(), (handle) => valueOf(withRequest(request, (given) => output(c.db_call, handle, "objects", operation, given))));
+  }
+
+  /** @type {api.Database["trackCommits"]} */
+  async trackCommits(write) {
+    return trackCommits(this.live(), write);
   }
 
   /** @type {api.Database["callAsync"]} */
   async callAsync(operation, request, options) {
-    if (!WRITES.includes(operation)) return super.callAsync(operation, request);
+    if (!WRITES.includes(operation)) return super.callAsync(operation, request, options);
     this.#guard.beforeWrite();
     return this.track(withRequestAsync(request, (given) => this.#write(this.live(), options, c.db_plugin_call, "objects", operation, given)));
   }
@@ -298,7 +304,7 @@ class Database extends View {
   /** @type {api.Database["patch"]} */
   async patch(place, patch, options = {}) {
     if (typeof options !== "object") throw wrongType("options must be an object, such as { expectedRevision }");
-    const unknown = Object.keys(options).find((name) => !["expectedRevision", "signal"].includes(name));
+    const unknown = Object.keys(notAState(options)).find((name) => !["expectedRevision", "signal"].includes(name));
     if (unknown) throw wrongValue(`${unknown} is no option; there are expectedRevision and signal`);
     const expected = expectedOf(options);
     this.#guard.beforeWrite();
@@ -350,14 +356,22 @@ class Database extends View {
 
   /** @type {api.Database["restore"]} */
   async restore(path, at, options) {
-    warnOfUnknownOptions(options, "exact");
+    warnOfUnknownOptions(options, "exact", "keepAttributes");
+    const flags = (options?.exact ? Flag.EXACT : 0) | (options?.keepAttributes ? Flag.KEEP_ATTRIBUTES : 0);
     this.#guard.beforeWrite();
-    return this.#historyCall(path, requireRevision(at), options, (writer, then) => writer.call(c.db_restore, writer.handle, path, then, options?.exact ? Flag.EXACT : 0, 0));
+    return this.#historyCall(path, requireRevision(at), options, (writer, then) => writer.call(c.db_restore, writer.handle, path, then, flags, 0));
   }
 
-  /** @type {api.Database["diff"]} */
-  async diff(before, options = {}) {
-    const { after, path = "/", signal } = plainOptions(options);
+  /**
+   * @param {api.State} before
+   * @param {api.State | api.DiffOptions} [second]
+   * @param {api.DiffOptions} [third]
+   */
+  async diff(before, second = {}, third = undefined) {
+    const isState = isDateOrSnapshot(second) || typeof second !== "object";
+    const options = isState ? { ...plainOptions(third), after: second } : second;
+    warnOfUnknownReadOptions(options, "after", "path");
+    const { after, path = "/", signal } = options;
     return this.#historyCall(path, requireRevision(before), options, (writer, older) =>
       this.#snapshotOpener(writer.handle)(after, signal, (newer) => writer.call(c.db_diff, writer.handle, path, older, newer, 0)));
   }
@@ -365,6 +379,7 @@ class Database extends View {
   /** @type {api.Database["log"]} */
   async *log(path = "/", options = {}) {
     const { before = 0, limit = Number.MAX_SAFE_INTEGER } = plainOptions(options);
+    warnOfUnknownReadOptions(options, "before", "limit");
     let end = integer(before, "before", 0);
     let left = integer(limit, "limit", 1);
     for (let size = Math.min(left, FIRST_ENTRIES); size > 0;) {
@@ -383,9 +398,8 @@ class Database extends View {
     const { path = "/" } = plainOptions(options);
     warnOfUnknownOptions(options, "path");
     this.#guard.beforeWrite();
-    const undone = revisionOf(revision);
-    const call = typeof undone === "string" ? c.db_undo_name : c.db_undo;
-    await this.#historyCall(path, undefined, options, (writer) => writer.call(call, writer.handle, path, undone, 0));
+    const undone = String(revisionOf(revision));
+    return this.#historyCall(path, undefined, options, (writer) => writer.call(c.db_take_back, writer.handle, path, undone, 0));
   }
 
   snapshot() {
@@ -432,7 +446,8 @@ class Database extends View {
   }
 
   /** @type {api.Database["setRetention"]} */
-  async setRetention({ signal, ...policy }) {
+  async setRetention(options) {
+    const { signal, ...policy } = notAState(options);
     this.#guard.beforeWrite();
     await this.track(withRequestAsync(policy, (given) => this.#write(this.live(), { signal }, c.db_set_retention, given)));
   }
@@ -456,6 +471,7 @@ class Database extends View {
   /** @type {api.Database["changes"]} */
   async changes(after, options = {}) {
     const { path = "/", timeout, signal } = plainOptions(options);
+    warnOfUnknownReadOptions(options, "path", "timeout");
     const milliseconds = timeout === undefined ? -1 : integer(timeout, "timeout", 0);
     let given = revisionOf(after);
     const mayWait = this.isConsistent && typeof given === "string" && !/^\s*\d+\s*$/.test(given); // digits may be a cursor
@@ -550,7 +566,7 @@ class Database extends View {
     this.#guard.beforeWrite();
     this.#guard.beforeBlocking();
     const { call, target } = importTo(into);
-    return withRequest(options, (given) => watched(watch, (w) => call(this.live(), localPath(from), target, given, w)));
+    return trackedSync(this.live(), (handle) => withRequest(options, (given) => watched(watch, (w) => call(handle, localPath(from), target, given, w))));
   }
 
   /** @type {api.Database["importAsync"]} */

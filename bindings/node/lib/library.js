@@ -80,8 +80,8 @@ for (const declaration of [
   "uint64_t stardust_db_restore(uint64_t db, const char *path, uint64_t source, uint32_t flags, uint64_t cancel)",
   "uint64_t stardust_db_diff(uint64_t db, const char *path, uint64_t before, uint64_t after, uint64_t cancel)",
   "uint64_t stardust_db_log(uint64_t db, const char *path, int64_t before, size_t limit, uint64_t cancel)",
-  "uint64_t stardust_db_undo(uint64_t db, const char *path, int64_t revision, uint64_t cancel)",
-  "uint64_t stardust_db_undo_name(uint64_t db, const char *path, const char *name, uint64_t cancel)",
+  "int64_t stardust_db_last_commit(uint64_t bound)",
+  "uint64_t stardust_db_take_back(uint64_t db, const char *path, const char *name, uint64_t cancel)",
   "uint64_t stardust_db_history(uint64_t db, const char *path)",
   "uint64_t stardust_db_forget(uint64_t db, uint64_t options, uint64_t cancel)",
   "uint64_t stardust_db_set_retention(uint64_t db, uint64_t policy)",
@@ -157,6 +157,6 @@ for (const declaration of [
 }
 
 const Format = { DUST: 0, JSON: 1 };
-const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64, AT_ONCE: 128, EXACT: 512 };
+const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64, AT_ONCE: 128, EXACT: 512, KEEP_ATTRIBUTES: 2048 };
 
 module.exports = { CError, CProgress, Flag, Format, ProblemFn, ProgressFn, c };

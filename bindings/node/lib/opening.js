@@ -4,7 +4,7 @@
 /** @import * as api from "../stardust" */
 
 const { resolve } = require("node:path");
-const { localPath, wrongType } = require("./arguments");
+const { localPath, notAState, wrongType } = require("./arguments");
 const { output, outputAsync, withRequest, withRequestAsync } = require("./calls");
 const { c } = require("./library");
 const lifetime = require("./lifetime");
@@ -57,7 +57,7 @@ function fileOf(path) {
 
 /** @param {api.Request} options */
 function logOf(options) {
-  const { log } = Object(options);
+  const { log } = Object(notAState(options));
   if (log !== undefined && typeof log !== "function") throw wrongType("log must be a function");
   return log; // JSON leaves a function out, so the library does not see it
 }

@@ -4,7 +4,7 @@
 /** @import * as api from "../stardust" */
 
 const { posix } = require("node:path");
-const { optionsOf, pageOf, text } = require("./arguments");
+const { optionsOf, pageOf, text, warnOfUnknownReadOptions } = require("./arguments");
 const { tryNonblocking, doneAsync, yieldSometimes, outputAsync } = require("./calls");
 const { NODE_SIZE, entriesOf, statsOf } = require("./entries");
 const { StardustError, asFsError } = require("./errors");
@@ -161,6 +161,7 @@ class Reader extends Owner {
    * @returns {Promise<any>}
    */
   async readFile(path, options) {
+    warnOfUnknownReadOptions(options, "flag");
     const { encoding, signal } = optionsOf(options);
     signal?.throwIfAborted();
     const { content } = await (signal && this.isConsistent ? this.#readOnPool(path, signal) : this.readVersion(path));
@@ -197,6 +198,7 @@ class Reader extends Owner {
 
   /** @type {api.Reader["createReadStream"]} */
   createReadStream(path, options) {
+    warnOfUnknownReadOptions(options, "flags", "end");
     const open = () => this.readAtPath(path, (handle, prefix) => outputAsync(c[`${prefix}_open_file`], handle, path), optionsOf(options).signal);
     return readStream(text(path, "path"), open, optionsOf(options));
   }
@@ -228,6 +230,7 @@ class Reader extends Owner {
    * @returns {Promise<any[]>}
    */
   async readdir(path = "/", options = {}) {
+    warnOfUnknownReadOptions(options, "withFileTypes", "recursive");
     /** @type {api.ReaddirOptions} */
     const { withFileTypes, recursive, encoding } = typeof options === "string" ? { encoding: options } : (options ?? {});
     const top = posix.resolve("/", text(path, "path"));

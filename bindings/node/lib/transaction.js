@@ -10,7 +10,7 @@
 
 const {
   bytesOf, conditionsOf, expectedOf, integer, isIterableContent, isStream, mkdirFlags, optionsOf, patchText, renameFlags, rmFlags, text,
-  warnOfUnknownOptions, writeArguments, wrongValue,
+  warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongValue,
 } = require("./arguments");
 const { tryNonblocking, done, doneAsync, yieldSometimes, onPool, outputAsync, withRequestAsync } = require("./calls");
 const { StardustError, asFsError, closed } = require("./errors");
@@ -119,6 +119,7 @@ class Transaction extends Reader {
    * @type {api.Transaction["createReadStream"]}
    */
   createReadStream(path, options) {
+    warnOfUnknownReadOptions(options, "flags", "end");
     const stream = readStream(text(path, "path"), () => opened, optionsOf(options));
     /** @type {Promise<number>} */
     const opened = this.atPath(path, (handle) => outputAsync(c.batch_open_file, handle, path));
@@ -235,8 +236,10 @@ class Transaction extends Reader {
   copy(from, to, options) {
     const flags = renameFlags(options);
     const at = options?.at;
-    warnOfUnknownOptions(options, "at", "exclusive");
-    return this.#addInOrder(from, () => this.#withState(at, options?.signal, (source) => doneAsync(c.batch_copy, this.live(), from, text(to, "path"), source, flags)));
+    return this.#addInOrder(from, () => {
+      warnOfUnknownOptions(options, "at", "exclusive");
+      return this.#withState(at, options?.signal, (source) => doneAsync(c.batch_copy, this.live(), from, text(to, "path"), source, flags));
+    });
   }
 
   /** @type {api.Transaction["rm"]} */

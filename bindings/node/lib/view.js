@@ -3,7 +3,7 @@
 
 /** @import * as api from "../stardust" */
 
-const { integer, localPath, pageOf, text } = require("./arguments");
+const { integer, localPath, notAState, pageOf, text } = require("./arguments");
 const { doneAsync, output, outputAsync, valueOf, withRequest, withRequestAsync } = require("./calls");
 const { entriesOf } = require("./entries");
 const { StardustError, asFsError } = require("./errors");
@@ -164,7 +164,8 @@ class View extends Reader {
   }
 
   /** @type {api.View["callAsync"]} */
-  async callAsync(operation, request) {
+  async callAsync(operation, request, options) {
+    notAState(options);
     const call = withRequestAsync(request, (given) => outputAsync(this.#function("call"), this.live(), "objects", text(operation, "operation"), given));
     return valueOf(await this.track(call));
   }

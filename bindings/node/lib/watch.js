@@ -4,6 +4,7 @@
 /** @import * as api from "../stardust" */
 
 const koffi = require("koffi");
+const { notAState } = require("./arguments");
 const { done, withRequestAsync } = require("./calls");
 const { StardustError } = require("./errors");
 const { Cancel } = require("./handles");
@@ -61,13 +62,14 @@ function watched({ progress, problem, cancel } = {}, call) {
  * @param {api.Abortable | undefined} options
  * @param {(cancel: number, document: number) => Promise<any>} call
  */
-async function abortable({ signal, ...options } = {}, call) {
+async function abortable(options = {}, call) {
+  const { signal, ...others } = notAState(options);
   signal?.throwIfAborted();
   const cancel = new Cancel();
   const abort = () => cancel.now();
   signal?.addEventListener("abort", abort);
   try {
-    return await withRequestAsync(options, (document) => call(cancel.handle, document));
+    return await withRequestAsync(others, (document) => call(cancel.handle, document));
   } catch (error) {
     if (error instanceof StardustError && error.status === "canceled") signal?.throwIfAborted();
     throw error;

@@ -10,6 +10,7 @@ const { performance } = require("node:perf_hooks");
 const { clearTimeout, setTimeout } = require("node:timers");
 const { bytesOf } = require("./arguments");
 const { done, onPool, output, outputAsync } = require("./calls");
+const { commitTeller } = require("./commits");
 const { StardustError, copyOf } = require("./errors");
 const { Cancel } = require("./handles");
 const { outcome } = require("./jobs");
@@ -27,6 +28,7 @@ class Writer {
   #lane;
   #signal;
   #earlier;
+  #tellCommit;
   #cancel = new Cancel();
   #aborted = false;
   #calls = 0; // the number of running calls
@@ -56,6 +58,7 @@ class Writer {
       this.#cancel.close();
       throw error;
     }
+    this.#tellCommit = commitTeller(database, this.handle);
     signal?.addEventListener("abort", this.#onSignal);
   }
 
@@ -144,8 +147,10 @@ class Writer {
     try {
       return done(result === 0 ? 0 : await outcome(result));
     } catch (error) {
-      const isCanceled = error instanceof StardustError && error.status === "canceled";
+      const isCanceled = error instanceof StardustError && error.status === "canceled" && error.reason !== "partly_undone";
       throw isCanceled && this.#signal?.aborted ? this.#signal.reason : error;
+    } finally {
+      this.#tellCommit();
     }
   }
 

@@ -114,5 +114,6 @@ async def as_job(waits: Waits, function: Callable[..., int], *arguments: object,
         waits.cancel()
         await _wait_despite_cancel(future)
         drop(future.result(), cancelled, undo)
+        waits.tell_trackers()
         raise
     return waits.value_of(future.result())

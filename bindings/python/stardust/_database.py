@@ -8,7 +8,7 @@ import threading
 import warnings
 import weakref
 from datetime import timedelta
-from typing import Any, Callable, Iterator, Mapping, Sequence, TypeVar, cast
+from typing import Any, Callable, ContextManager, Iterator, Mapping, Sequence, TypeVar, cast
 
 from ._calls import (
     HELD_ELSEWHERE,
@@ -31,9 +31,10 @@ from ._calls import (
     with_attributes,
     write_options,
 )
+from ._commits import Bound, track
 from ._errors import Error, invalid
 from ._find import Search
-from ._library import DIRECTORY, EXACT, EXCLUSIVE, RECURSIVE, c
+from ._library import DIRECTORY, EXACT, EXCLUSIVE, KEEP_ATTRIBUTES, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopen_lock, seconds
 from ._raw import File, SmallFile, Upload, open_to_read
 from ._snapshot import Snapshot, is_path, name_of
@@ -50,6 +51,7 @@ from ._types import (
     NewAttributes,
     News,
     Node,
+    Outcome,
     Path,
     Place,
     Report,
@@ -77,9 +79,10 @@ def _write_if_free(database: int, name: bytes, data: bytes, flags: int, options:
     """Stores a small file with one call of the library. Returns None, and does nothing, if the write would have to wait."""
     buffer = take_buffer()
     try:
-        done(c.db_write_file_if_free(database, name, data, len(data), flags, *options, buffer.address))
+        with Bound(database) as bound:
+            done(c.db_write_file_if_free(bound._handle, name, data, len(data), flags, *options, buffer.address))
         node = buffer.node(last_name(name))
-        return node if node["entity"] else None
+        return cast(Node, bound.with_commit(node)) if node["entity"] else None
     finally:
         buffer.give_back()
 
@@ -109,6 +112,9 @@ class Database(Writable):
     A write with an expected_revision raises an Error with the code stale_revision unless its node
     has that revision, and with an expected_entity unless it is also that entity. One with exclusive raises
     FileExistsError unless the name is free.
+
+    A dict that a write returns has the attribute commit: the revision that the write made, or 0 if it changed nothing.
+    track_commits tells that of every write. A node's "revision" may be that of somebody's earlier commit.
     """
 
     _prefix = "db_"
@@ -308,6 +314,13 @@ class Database(Writable):
         self._writable()
         return atomically(self, function, seconds(timeout, "timeout"), message)
 
+    def track_commits(self) -> ContextManager[list[int]]:
+        """Collects the revisions that this thread or task makes in this database: with db.track_commits() as commits.
+
+        Each write, closed file and transaction adds one, which undo takes. A write that changes nothing adds none.
+        """
+        return track(self)
+
     def _entered_transactions(self) -> list[Transaction]:
         inside = [one for one in entered.get() if one._database is self and one._handle and not one._is_ending]
         return inside and not_inherited(inside)
@@ -417,16 +430,17 @@ class Database(Writable):
             with self._snapshot_handle(at) as originals:
                 return cast(Node, self._call_untimed(handle, c.db_copy, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
 
-    def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False) -> Restored:
+    def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False, keep_attributes: bool = False) -> Restored:
         """Gives a file or directory the content and attributes that it had at a revision, as a new commit.
 
+        Attributes that were added since then are removed, unless keep_attributes is true.
         What was added to a directory since then stays, unless exact is true. Without exact, a file and a directory may be
         in each other's way. It then commits the rest, and raises an Error with the code other_kind.
         """
         with tree_path(path) as name:
             handle = self._wait_for_transactions(self._writable())
             with self._snapshot_handle(at) as then:
-                return cast(Restored, self._call_untimed(handle, c.db_restore, name, then, EXACT if exact else 0))
+                return cast(Restored, self._call_untimed(handle, c.db_restore, name, then, restore_flags(exact, keep_attributes)))
 
     def diff(self, before: Revision | Snapshot, after: Revision | Snapshot | None = None, *, path: Path = "/") -> list[Difference]:
         """Returns what differs at and beneath a path between two revisions, in the order of the paths. after is by default the latest."""
@@ -444,16 +458,16 @@ class Database(Writable):
                 page = pages.take(self._call_untimed(self._live(), c.db_log, name, pages.before, pages.size))
             yield from page
 
-    def undo(self, revision: int | str, *, path: Path = "/") -> None:
-        """Takes back, by a new commit, what an entry of the log did at and beneath a path. Later work elsewhere stays.
+    def undo(self, revision: int | str, *, path: Path = "/") -> Outcome:
+        """Takes back, by a new commit, what an entry of the log did at and beneath a path, and returns what it changed. Later work stays.
 
         revision is a number, or "latest" for the newest entry of log(path). A tag or a time is refused: restore goes back to those.
         It raises an Error with the code changed_since if a later commit has changed the same thing, or with nothing_to_undo.
+        Nothing has changed then, and the error's report["conflicts"] has all paths. After the code partly_undone, call it again.
         """
         with tree_path(path) as name:
             handle = self._wait_for_transactions(self._writable())
-            undone = name_of(revision)
-            self._call_untimed(handle, c.db_undo if isinstance(undone, int) else c.db_undo_name, name, undone)
+            return cast(Outcome, self._call_untimed(handle, c.db_take_back, name, revision_text(revision)))
 
     def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         """Waits until any process has changed something at or beneath a path, after a revision.
@@ -597,12 +611,12 @@ class Database(Writable):
         """
         source = local_path(path)
         watch = self._watch(progress, problem, cancel)
-        with document(options) as given:
-            handle = self._wait_for_transactions(self._writable_with_warning())
+        with document(options) as given, Bound(self._wait_for_transactions(self._writable_with_warning())) as bound:
             if is_path(into):
-                target = text(os.fspath(cast(Path, into)), "into")
-                return cast(Report, watch.run(c.db_import_path, handle, source, target, given))
-            return cast(Report, watch.run(c.db_import, handle, source, integer(cast(int, into), "into"), given))
+                report = watch.run(c.db_import_path, bound._handle, source, text(os.fspath(cast(Path, into)), "into"), given)
+            else:
+                report = watch.run(c.db_import, bound._handle, source, integer(cast(int, into), "into"), given)
+        return cast(Report, bound.with_commit(report))
 
 
 class LogPages:
@@ -618,6 +632,16 @@ class LogPages:
         self.size = min(self._left, 4 * self.size, 2048) if len(page) == self.size else 0
         self.before = page[-1]["revision"] if page else 0
         return page
+
+
+def restore_flags(exact: bool, keep_attributes: bool) -> int:
+    return (EXACT if exact else 0) | (KEEP_ATTRIBUTES if keep_attributes else 0)
+
+
+def revision_text(revision: Revision) -> bytes:
+    """Returns a revision's name or number as a C string."""
+    name = name_of(revision)
+    return b"%d" % name if isinstance(name, int) else name
 
 
 def _without_none(**members: object) -> dict[str, object]:

@@ -13,6 +13,7 @@ from typing import Any, Callable
 
 DUST, JSON = 0, 1
 EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS, BACKGROUND, NAMES, EXACT = 1, 2, 4, 8, 16, 32, 64, 256, 512
+KEEP_ATTRIBUTES = 2048
 IF_FREE = 1024
 _RTLD_DI_LINKMAP, _MFD_CLOEXEC = 2, 1
 _NAME = {"win32": "stardust.dll", "darwin": "libstardust.1.dylib"}.get(sys.platform, "libstardust.so.1")
@@ -130,8 +131,8 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_restore": [result, handle, text, handle, flags, handle],
         "db_diff": [result, handle, text, handle, handle, handle],
         "db_log": [result, handle, text, c_int64, c_size_t, handle],
-        "db_undo": [result, handle, text, c_int64, handle],
-        "db_undo_name": [result, handle, text, text, handle],
+        "db_last_commit": [c_int64, handle],
+        "db_take_back": [result, handle, text, text, handle],
         "db_history": [result, handle, text],
         "db_forget": [result, handle, handle, handle],
         "db_set_retention": [result, handle, handle],

@@ -149,6 +149,13 @@ class Restored(TypedDict):
     unchanged: int
 
 
+class Outcome(TypedDict):
+    """What an undo has changed. commit is the revision that it made, or the last of several."""
+
+    commit: int
+    changes: list[Difference]
+
+
 class Commit(TypedDict):
     """A revision with its changes. erased counts the nodes that an erase took, anywhere."""
 

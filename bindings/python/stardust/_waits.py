@@ -10,18 +10,19 @@ from __future__ import annotations
 import sys
 import time
 import weakref
-from contextlib import contextmanager
 from ctypes import byref, c_uint64
-from typing import Any, Callable, Iterator
+from typing import Any, Callable
 
 from . import _pool
-from ._calls import done, new_handle
+from ._calls import done
+from ._commits import Bound
 from ._errors import CANCELED, Error, timed_out
 from ._library import BACKGROUND, IF_FREE, c
 from ._watch import Cancel
 
 _FIRST_STEP, STEP = 2, 50  # milliseconds; most writes end within the first
 _GEVENT_STEP = 0.002  # seconds
+_MAY_HAVE_WRITTEN = "unknown_outcome", "partly_undone"  # codes that a timeout or an interrupt must not hide
 
 Undo = Callable[[Any], object]
 
@@ -44,13 +45,13 @@ def may_block() -> bool:
 
 
 def drop(result: int, interrupt: BaseException, undo: Undo | None) -> None:
-    """Releases the result of an interrupted call. If the write's outcome is unknown, that error becomes the
+    """Releases the result of an interrupted call. If the write's outcome is unknown or partial, that error becomes the
     interrupt's cause.
     """
     try:
         value = done(result)
     except Error as error:
-        if error.code == "unknown_outcome":
+        if error.code in _MAY_HAVE_WRITTEN:
             interrupt.__cause__ = error
         return
     if undo and value:
@@ -79,26 +80,17 @@ class Waits:
         self.timed_out = False
         self._database = database
         self._cancel = Cancel()
+        self._bound: Bound | None = None
 
-    def _bind(self) -> int:
-        return new_handle(c.db_bind, self._database, self._cancel._live(), BACKGROUND | IF_FREE if self.skips_jobs else BACKGROUND)
-
-    @contextmanager
-    def bound(self) -> Iterator[int]:
-        """Yields a database handle whose calls run as background jobs that this object can cancel."""
-        handle = self._bind()
-        try:
-            yield handle
-        finally:
-            done(c.db_close(handle))
+    def bound(self) -> int:
+        """Returns a database handle whose calls run as background jobs that this object can cancel."""
+        cancel = self._cancel._live()
+        self._bound = self._bound or Bound(self._database, cancel, BACKGROUND | IF_FREE if self.skips_jobs else BACKGROUND)
+        return self._bound._handle
 
     def begin(self, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
         """Makes a call whose first argument is the database."""
-        handle = self._bind()
-        try:
-            return self.call(function, handle, *arguments, undo=undo)
-        finally:
-            done(c.db_close(handle))
+        return self.call(function, self.bound(), *arguments, undo=undo)
 
     def handle(self, function: Callable[..., int], *arguments: object) -> int:
         """Calls a function on the database, and returns the new handle that it gives through its last argument."""
@@ -123,13 +115,20 @@ class Waits:
             raise
         return self.value_of(job.value)
 
+    def tell_trackers(self) -> None:
+        if self._bound:
+            self._bound.tell_trackers()
+
     def value_of(self, result: int) -> Any:
         try:
-            return done(result)
+            value = done(result)
         except Error as error:
-            if self.timed_out and error.status == CANCELED:
+            if self.timed_out and error.status == CANCELED and error.code not in _MAY_HAVE_WRITTEN:
                 raise timed_out(error) from None
             raise
+        finally:
+            self.tell_trackers()
+        return self._bound.with_commit(value) if self._bound else value
 
     def _wait(self, job: c_uint64) -> None:
         began = time.monotonic()
@@ -163,6 +162,7 @@ class Waits:
         while not c.result_wait(byref(job), STEP):
             pass
         drop(job.value, interrupt, undo)
+        self.tell_trackers()
 
     def raise_if_timed_out(self) -> None:
         """Raises if the timeout has passed. A call may succeed just as that happens, and later calls must say why
@@ -173,6 +173,8 @@ class Waits:
 
     def close(self) -> None:
         self._cancel.close()
+        if self._bound:
+            self._bound.close()
 
     def __enter__(self) -> Waits:  # noqa: PYI034 (Self needs Python 3.11)
         return self

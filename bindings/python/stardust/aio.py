@@ -35,7 +35,7 @@ from ._awaiting import as_job, in_thread
 from ._calls import as_bytes, conditions, expected, milliseconds, patch_document, text, tree_path, with_attributes, write_options
 from ._errors import canceled, invalid
 from ._find import Kind, Search, find_arguments
-from ._library import APPEND, DIRECTORY, EXACT, EXCLUSIVE, RECURSIVE, SHARED, c
+from ._library import APPEND, DIRECTORY, EXCLUSIVE, RECURSIVE, SHARED, c
 from ._opening import seconds
 from ._stream import PIECE, Stream
 from ._types import (
@@ -48,6 +48,7 @@ from ._types import (
     NewAttributes,
     News,
     Node,
+    Outcome,
     Path,
     Report,
     Restored,
@@ -365,8 +366,8 @@ class Database(_View[_database.Database]):
         try:
             if exclusive:
                 await _pool.find()
-                with sync._awaiting_turn(timeout) as limit, sync._waits.bound() as handle:
-                    sync._handle = await as_job(sync._waits, c.db_batch_exclusive, handle, 0, limit, None, undo=c.batch_release)
+                with sync._awaiting_turn(timeout) as limit:
+                    sync._handle = await as_job(sync._waits, c.db_batch_exclusive, sync._waits.bound(), 0, limit, None, undo=c.batch_release)
             else:
                 await in_thread(sync._begin)
             yield transaction
@@ -390,8 +391,8 @@ class Database(_View[_database.Database]):
 
     async def _call_untimed(self, database: int, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
         """Makes a call that write_timeout does not end."""
-        with Waits(database, None) as waits, waits.bound() as handle:
-            return await as_job(waits, function, handle, *arguments, undo=undo)
+        with Waits(database, None) as waits:
+            return await as_job(waits, function, waits.bound(), *arguments, undo=undo)
 
     async def _wait_for_transactions(self) -> int:
         """Returns the handle for a long write, once the transactions before it have ended. write_timeout limits that wait."""
@@ -421,13 +422,12 @@ class Database(_View[_database.Database]):
         if not self.sync._has_bucket:
             return await super()._create_file(name, flags, options)
         waits = self.sync._waits(await in_thread(self.sync._writable))
-        with waits.bound() as handle:
-            stream = await as_job(waits, c.db_create_file_with_attributes, handle, name, flags, *options, None, undo=c.stream_close)
-            return self.sync._new_upload(stream, waits)
+        stream = await as_job(waits, c.db_create_file_with_attributes, waits.bound(), name, flags, *options, None, undo=c.stream_close)
+        return self.sync._new_upload(stream, waits)
 
     async def _write_at_path(self, function: Callable[..., int], path: Path, *arguments: object) -> Any:
-        with tree_path(path) as name, self.sync._waits(await in_thread(self.sync._writable)) as waits, waits.bound() as handle:
-            return await as_job(waits, function, handle, name, *arguments)
+        with tree_path(path) as name, self.sync._waits(await in_thread(self.sync._writable)) as waits:
+            return await as_job(waits, function, waits.bound(), name, *arguments)
 
     async def write_bytes(
         self, path: Path, data: Bytes,
@@ -499,11 +499,11 @@ class Database(_View[_database.Database]):
             async with self._snapshot_handle(at) as originals:
                 return cast(Node, await self._call_untimed(database, c.db_copy, name, text(os.fspath(target), "target"), originals, flags, 0))
 
-    async def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False) -> Restored:
+    async def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False, keep_attributes: bool = False) -> Restored:
         with tree_path(path) as name:
             database = await self._wait_for_transactions()
             async with self._snapshot_handle(at) as then:
-                return cast(Restored, await self._call_untimed(database, c.db_restore, name, then, EXACT if exact else 0, 0))
+                return cast(Restored, await self._call_untimed(database, c.db_restore, name, then, _database.restore_flags(exact, keep_attributes), 0))
 
     async def diff(self, before: Revision | Snapshot, after: Revision | Snapshot | None = None, *, path: Path = "/") -> list[Difference]:
         with tree_path(path) as name:
@@ -518,11 +518,14 @@ class Database(_View[_database.Database]):
             for entry in page:
                 yield entry
 
-    async def undo(self, revision: int | str, *, path: Path = "/") -> None:
+    async def undo(self, revision: int | str, *, path: Path = "/") -> Outcome:
         with tree_path(path) as name:
             database = await self._wait_for_transactions()
-            undone = _snapshot.name_of(revision)
-            await self._call_untimed(database, c.db_undo if isinstance(undone, int) else c.db_undo_name, name, undone, 0)
+            return cast(Outcome, await self._call_untimed(database, c.db_take_back, name, _database.revision_text(revision), 0))
+
+    def track_commits(self) -> ContextManager[list[int]]:
+        """Collects the revisions that this task, and the tasks that it starts, make in a plain with statement. undo takes each."""
+        return self.sync.track_commits()
 
     async def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         limit = seconds(timeout, "timeout")

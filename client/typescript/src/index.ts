@@ -39,6 +39,8 @@ export class Problem extends Error {
   readonly status: string;
   /** What the status means here, such as name_taken. */
   readonly code: string;
+  /** The conflicts of a refused takeBack. */
+  readonly report?: Schemas['ConflictReport'];
 
   constructor(http: number, document?: Partial<Schemas['Problem']> | null) {
     super(document?.message ?? `the server returned ${http}`);
@@ -46,6 +48,7 @@ export class Problem extends Error {
     this.http = http;
     this.status = document?.status ?? '';
     this.code = document?.code ?? '';
+    if (document?.report) this.report = document.report;
   }
 }
 
@@ -209,6 +212,25 @@ export class Stardust {
 
   /** Takes back what a commit, or its whole run, did at and beneath a path, unless that has changed since. */
   async undo(revision: number, path = '', options: { run?: boolean } = {}): Promise<void> { await this.#send('v1/undo', { revision, path, run: options.run }); }
+
+  /** Undoes a commit's whole run, and returns what that changed. A {@link Problem} has all conflicts in its report. */
+  takeBack(revision: number, path = ''): Promise<Schemas['Undone']> { return this.#post('v1/undo', { revision, path, run: true, report: true }); }
+
+  /** Calls write with a client, and returns the revisions that its requests made, the oldest first. A write that changes nothing adds none. */
+  async trackCommits(write: (client: Stardust) => unknown): Promise<number[]> {
+    const commits: number[] = [];
+    const client = new Stardust(this.#base, {
+      fetch: async (input, init) => {
+        const answer = await this.#fetch(input, init);
+        const commit = Number(answer.headers.get('Stardust-Commit'));
+        if (commit) commits.push(commit);
+        return answer;
+      },
+    });
+    Object.assign(client.#headers, this.#headers);
+    await write(client);
+    return commits.sort((a, b) => a - b);
+  }
 
   /** What was deleted beneath a directory, the latest first. */
   async deleted(path: string, options: { limit?: number; signal?: AbortSignal } = {}): Promise<Schemas['Deletions']> {

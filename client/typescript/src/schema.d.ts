@@ -872,7 +872,7 @@ export interface paths {
         put?: never;
         /**
          * Take back what a commit did, by new commits.
-         * @description It is a conflict, with the code changed_since, if a later commit changed the same files, and with nothing_to_undo if nothing is left to take back.
+         * @description It is a conflict, with the code changed_since, if a later commit changed the same thing, and with nothing_to_undo if nothing is left to take back. Attributes that the account may not patch stay as they are.
          */
         post: operations["undo"];
         delete?: never;
@@ -998,6 +998,17 @@ export interface components {
              */
             time: string;
         };
+        Conflict: {
+            path: string;
+            source: string;
+            target: string;
+        };
+        ConflictReport: {
+            /** @description The paths. */
+            conflicts: string[];
+            /** @description For each path, what the commit did (source), and what later ones did (target). */
+            details: components["schemas"]["Conflict"][];
+        };
         CopyIntoRequest: {
             /**
              * Format: int64
@@ -1059,6 +1070,16 @@ export interface components {
             /** @description There are no earlier ones. */
             complete: boolean;
             deleted: components["schemas"]["Deletion"][];
+        };
+        Difference: {
+            /** @enum {string} */
+            action: "created" | "changed" | "moved" | "removed" | "patched";
+            /** @description Where a moved node was. */
+            from?: string;
+            /** @enum {string} */
+            kind: "file" | "directory";
+            /** @description It begins with a slash. */
+            path: string;
         };
         Digest: {
             /** @description The SHA-256, 64 hexadecimal digits in either case. */
@@ -1410,6 +1431,8 @@ export interface components {
             detail: string;
             /** @description What happened, to which thing, and what to do. */
             message: string;
+            /** @description The conflicts of an undo that asked for a report. */
+            report?: components["schemas"]["ConflictReport"];
             /**
              * @description The status of docs/reference/objects.md.
              * @example not_found
@@ -1482,7 +1505,7 @@ export interface components {
              * @description The revision whose state they get.
              */
             at: number;
-            /** @description Also remove what was added beneath them since. */
+            /** @description Also remove the nodes and attributes that were added since. */
             exact?: boolean;
             /** @description The paths of files and directories; an empty one is the root. */
             paths: string[] | null;
@@ -1593,6 +1616,8 @@ export interface components {
         UndoRequest: {
             /** @description Take back only what it did at and beneath this path. */
             path?: string;
+            /** @description Answer with the changes, or with all conflicts. */
+            report?: boolean;
             /**
              * Format: int64
              * @description The commit's revision.
@@ -1600,6 +1625,14 @@ export interface components {
             revision: number;
             /** @description Take back all commits of its run. */
             run?: boolean;
+        };
+        Undone: {
+            changes: components["schemas"]["Difference"][];
+            /**
+             * Format: int64
+             * @description The revision that it made, or the last of several.
+             */
+            commit: number;
         };
         Unfinished: {
             /** @description Bytes are arriving now. */
@@ -1806,6 +1839,8 @@ export interface operations {
             /** @description The archive */
             200: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -1892,6 +1927,8 @@ export interface operations {
             /** @description Done */
             200: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2011,6 +2048,8 @@ export interface operations {
             /** @description Done */
             200: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2044,6 +2083,8 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -2110,6 +2151,8 @@ export interface operations {
             /** @description Done */
             200: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2120,6 +2163,8 @@ export interface operations {
             /** @description Done */
             201: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2245,6 +2290,8 @@ export interface operations {
             /** @description Done */
             200: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2255,6 +2302,8 @@ export interface operations {
             /** @description Done */
             201: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2293,6 +2342,8 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -2507,6 +2558,8 @@ export interface operations {
             /** @description Done */
             200: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2540,6 +2593,8 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     "Stardust-Revision"?: string;
                     [name: string]: unknown;
                 };
@@ -2577,6 +2632,8 @@ export interface operations {
             200: {
                 headers: {
                     "Content-Type"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2616,6 +2673,8 @@ export interface operations {
             200: {
                 headers: {
                     "Content-Type"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2655,6 +2714,8 @@ export interface operations {
             200: {
                 headers: {
                     "Content-Type"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2694,6 +2755,8 @@ export interface operations {
             200: {
                 headers: {
                     "Content-Type"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2733,6 +2796,8 @@ export interface operations {
             200: {
                 headers: {
                     "Content-Type"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2772,6 +2837,8 @@ export interface operations {
             200: {
                 headers: {
                     "Content-Type"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2811,6 +2878,8 @@ export interface operations {
             200: {
                 headers: {
                     "Content-Type"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2850,6 +2919,8 @@ export interface operations {
             200: {
                 headers: {
                     "Content-Type"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2889,6 +2960,8 @@ export interface operations {
             200: {
                 headers: {
                     "Content-Type"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -2928,6 +3001,8 @@ export interface operations {
             200: {
                 headers: {
                     "Content-Type"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -3116,6 +3191,8 @@ export interface operations {
             /** @description Done */
             201: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -3202,6 +3279,8 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     "Stardust-Revision"?: string;
                     "Stardust-Revisions"?: string;
                     [name: string]: unknown;
@@ -3235,6 +3314,8 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -3266,6 +3347,8 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -3344,6 +3427,8 @@ export interface operations {
             204: {
                 headers: {
                     "Set-Cookie"?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -3371,6 +3456,8 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -3432,6 +3519,8 @@ export interface operations {
             /** @description Done */
             201: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content: {
@@ -3464,6 +3553,8 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -3563,9 +3654,22 @@ export interface operations {
             };
         };
         responses: {
+            /** @description The report */
+            200: {
+                headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Undone"];
+                };
+            };
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -3635,6 +3739,8 @@ export interface operations {
             201: {
                 headers: {
                     Location?: string;
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -3662,6 +3768,8 @@ export interface operations {
             /** @description Done */
             200: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     "Tus-Extension"?: string;
                     "Tus-Max-Size"?: string;
                     "Tus-Version"?: string;
@@ -3696,6 +3804,8 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     [name: string]: unknown;
                 };
                 content?: never;
@@ -3765,6 +3875,8 @@ export interface operations {
             /** @description Done */
             204: {
                 headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
                     "Upload-Offset"?: string;
                     [name: string]: unknown;
                 };

@@ -114,6 +114,9 @@ assert.deepEqual(listing.entries.map(entry => [entry.name, new Date(entry.modifi
 assert.ok((await text(stardust.archiveOf('sorted', ['9'], 'tar'))).startsWith('9\0'));
 await stardust.copyInto('', ['sorted/9']);
 await stardust.undo(await stardust.removeAll(['9']));
+const [removal] = await stardust.trackCommits(tracked => tracked.remove('9'));
+assert.deepEqual((await stardust.takeBack(removal!)).changes, [{ action: 'created', path: '/9', kind: 'file' }]);
+assert.deepEqual(await stardust.trackCommits(tracked => tracked.makeDirectory('sorted')), []);
 await stardust.remove('sorted/10');
 const [deleted] = (await stardust.deleted('sorted')).deleted;
 assert.equal(deleted?.author, 'program');

@@ -78,6 +78,20 @@ static void using_history(stardust_db db, stardust_db other) {
 	EXPECT(stardust_snapshot_release(before) == STARDUST_OK && stardust_snapshot_release(foreign) == STARDUST_OK);
 }
 
+static void telling_commits(stardust_db db) {
+	stardust_db bound = 0;
+	char revision[32];
+	OK(stardust_db_make_directory(db, "/kept", 0));
+	OK(stardust_db_bind(db, 0, 0, &bound));
+	OK(stardust_db_make_directory(bound, "/kept", 0));
+	EXPECT(stardust_db_last_commit(bound) == 0 && stardust_db_last_commit(db) == -1);
+	OK(stardust_db_remove(bound, "/kept", STARDUST_DIRECTORY));
+	OK(stardust_db_make_directory(db, "/other", 0));
+	snprintf(revision, sizeof revision, "%ld", (long)stardust_db_last_commit(bound));
+	SAYS("action created path /kept", stardust_db_take_back(db, "/", revision, 0));
+	OK(stardust_db_close(bound));
+}
+
 void find(const char *dir, const char *argument) {
 	char path[4096];
 	stardust_db db, other;
@@ -88,6 +102,7 @@ void find(const char *dir, const char *argument) {
 	other = open_objects(path);
 	querying(db);
 	using_history(db, other);
+	telling_commits(other);
 	OK(stardust_db_close(db));
 	OK(stardust_db_close(other));
 	EXPECT(stardust_live_handles() == 0);

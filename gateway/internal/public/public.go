@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
@@ -42,7 +43,7 @@ func Message(g *grant.Grant, err error) (message string, withheld bool) {
 	case e.Status == stardust.StatusCanceled:
 		e.Err = nil
 		return e.Error(), false // the client has gone
-	case e.Err == nil, e.Status == stardust.StatusInvalidArgument:
+	case e.Err == nil, e.Code == history.CodeChangedSince, e.Status == stardust.StatusInvalidArgument:
 		e.Message = relative(g, e.Message)
 		return e.Error(), false
 	}

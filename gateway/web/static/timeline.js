@@ -216,7 +216,7 @@ $('restore-all').onclick = () => attempt(async () => {
     h('p', {}, `The state of ${last ? `${when(last.time)}, ` : ''}revision ${at}. ${since}`),
     await isIncomplete(path, at) && h('p', { class: 'bad' }, $('incomplete').textContent),
     h('p', {}, 'Its files get the content that they had then, and those deleted since come back.'),
-    h('p', {}, '“Restore” keeps what was added since. “Restore exactly” moves that to Deleted.'),
+    h('p', {}, '“Restore” keeps what was added since. “Restore exactly” moves that to Deleted, and removes attributes that were added.'),
     h('div', { class: 'buttons' }, cancelButton(), h('button', { value: 'exact' }, 'Restore exactly'), h('button', { class: 'primary', value: 'merge' }, 'Restore')));
   if (choice !== 'exact' && choice !== 'merge') return;
   const done = await restore([path], at, choice === 'exact');

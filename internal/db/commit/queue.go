@@ -189,7 +189,11 @@ func (q *Queue) commitAdmitted(ctx context.Context, w Write) (int64, error) {
 	if r.run != nil {
 		defer r.run.finishWrite(r)
 	}
-	return q.commit(r)
+	revision, err := q.commit(r)
+	if err == nil {
+		TellTrackers(ctx, revision)
+	}
+	return revision, err
 }
 
 // commit has a request committed, and waits for its outcome.

@@ -37,6 +37,9 @@ func (e *Engine) Apply(ctx context.Context, c *Change) (r commit.Result, err err
 	}
 	if e.guest != nil && e.Queue.RunOf(ctx) == nil { // the commits of a run must be planned in the process that has the run
 		r, err = e.guest.apply(ctx, c)
+		if err == nil {
+			commit.TellTrackers(ctx, r.Revision)
+		}
 		if !errors.Is(err, errUnsupportedByHolder) {
 			return r, err
 		}

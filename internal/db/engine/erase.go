@@ -29,6 +29,8 @@ type EraseResult struct {
 	Paths, Namesakes, Policies []string
 	Remnants                   []Remnant
 	ChunkBytes                 int64
+	// Revision is that of the commit. It is set only in a holder's answer to a guest.
+	Revision int64
 }
 
 // Erase purges one literal path, which begins with a slash, and forgets nothing else. Its cost is proportional to
@@ -37,11 +39,27 @@ func (e *Engine) Erase(ctx context.Context, of EraseRequest, dryRun bool) (Erase
 	// The commits of a run must be planned in the process that has the run.
 	if e.guest != nil && !dryRun && e.Queue.RunOf(ctx) == nil {
 		erased, err := e.guest.erase(ctx, of)
+		if err == nil {
+			e.tellErase(ctx, erased.Revision)
+		}
 		if !errors.Is(err, errUnsupportedByHolder) {
 			return erased, err
 		}
 	}
 	return e.erase(ctx, of, dryRun, nil)
+}
+
+// tellErase tells the trackers of ctx about an erase that the holder has committed. revision is zero if the holder has
+// exited meanwhile, or is of release 0.9 or earlier. The last purge then stands for the erase.
+func (e *Engine) tellErase(ctx context.Context, revision int64) {
+	if revision == 0 {
+		_ = e.Catalog.Read(ctx, catalog.LatestRevision, func(v *catalog.View) error { // the erase has succeeded in any case
+			annotation, err := v.Annotation(catalog.AttributePurge)
+			revision = annotation.Revision
+			return err
+		})
+	}
+	commit.TellTrackers(ctx, revision)
 }
 
 // Purge deletes the selected paths from all revisions, and forgets nothing else. It is not an error if the
@@ -71,14 +89,17 @@ func (e *Engine) erase(ctx context.Context, of EraseRequest, dryRun bool, planne
 }
 
 func (r *ForgetReport) eraseResult() EraseResult {
-	return EraseResult{r.Purge.Paths, r.Purge.Namesakes, r.Purge.Policies, r.Remnants, r.ChunkBytes}
+	return EraseResult{r.Purge.Paths, r.Purge.Namesakes, r.Purge.Policies, r.Remnants, r.ChunkBytes, 0}
 }
 
 // erase handles a guest's opErase in the holder. It sends the plan to the guest before it commits.
 func (v *guestSession) erase(ctx context.Context, call *holder.Call[message], m *message) (EraseResult, error) {
 	ctx, cancel := withDeadline(commit.WithAuthor(ctx, m.Author), m.Deadline)
 	defer cancel()
-	return v.engine.erase(ctx, EraseRequest{m.Path, m.Expired, m.DefersWipe}, false, func(plan EraseResult) { call.Send(&message{Erased: plan}) })
+	ctx, commits := commit.Track(ctx)
+	erased, err := v.engine.erase(ctx, EraseRequest{m.Path, m.Expired, m.DefersWipe}, false, func(plan EraseResult) { call.Send(&message{Erased: plan}) })
+	erased.Revision = commits.Last()
+	return erased, err
 }
 
 // erase asks the holder to erase a path. It returns errUnsupportedByHolder if the holder's release cannot do that.

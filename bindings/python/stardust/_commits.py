@@ -1,0 +1,79 @@
+"""How a write tells its commit: the library remembers it in the handle that the write was made with."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any, Iterator
+
+from ._calls import Owner
+from ._library import c
+
+# The with statements of track_commits that this thread or task is in: each one's database and list.
+_trackers: ContextVar[tuple[tuple[Owner, list[int]], ...]] = ContextVar("trackers", default=())
+
+
+@contextmanager
+def track(database: Owner) -> Iterator[list[int]]:
+    """Implements Database.track_commits."""
+    commits: list[int] = []
+    _trackers.set((*_trackers.get(), (database, commits)))
+    try:
+        yield commits
+    finally:  # no reset by a token, since a framework may end the with statement in another context
+        _trackers.set(tuple(tracker for tracker in _trackers.get() if tracker[1] is not commits))
+
+
+class _SameAsDict(type):
+    """Makes a class equal to dict. PyYAML and xmlrpc look a value's exact class up in a table, and refuse any other."""
+
+    def __eq__(cls, other: object) -> bool:
+        return other is cls or other is dict
+
+    def __hash__(cls) -> int:
+        return hash(dict)
+
+
+class WriteResult(dict, metaclass=_SameAsDict):  # type: ignore[type-arg]
+    """The dict that a write returns. Its attribute commit is the revision that the write made, or 0. A copy or a pickle is a plain dict."""
+
+    __slots__ = ("commit",)
+    commit: int
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return dict, (dict(self),)
+
+
+class Bound(Owner):
+    """A further handle of a database, for the calls of one write."""
+
+    _told = 0  # the last commit that the trackers know
+
+    def __init__(self, database: int, cancel: int = 0, flags: int = 0) -> None:
+        self._database = database
+        self._acquire(c.db_bind, database, cancel, flags)
+
+    def _end(self, handle: int) -> None:
+        c.db_close(handle)
+
+    def __exit__(self, *_: object) -> None:
+        self.tell_trackers()
+        self.close()
+
+    def tell_trackers(self) -> None:
+        """Adds the handle's commit to the lists of track_commits, if it has made a new one."""
+        commit = c.db_last_commit(self._handle)
+        if commit <= self._told:
+            return
+        self._told = commit
+        for database, commits in _trackers.get():
+            if database._handle == self._database:
+                commits.append(commit)
+
+    def with_commit(self, value: Any) -> Any:
+        """Returns a call's result with the commit that tell_trackers has found, if the result is a dict."""
+        if not isinstance(value, dict):
+            return value
+        result = WriteResult(value)
+        result.commit = self._told
+        return result

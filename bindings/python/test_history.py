@@ -1,0 +1,89 @@
+"""Commits, undo and merge. Run by the tests of cmd/libstardust."""
+
+import asyncio
+import json
+import pickle
+import threading
+import xmlrpc.client
+
+import stardust
+import stardust.aio
+from test_find import LARGE, Case
+
+
+def changes(outcome):
+    return [change["action"] + " " + change["path"] for change in outcome["changes"]]
+
+
+class Commits(Case):
+    def write_file(self, mode):
+        with self.db.open("/a", mode) as file:
+            file.write("x")
+
+    def test_every_write_tells_its_commit(self):
+        local = self.file.with_name("local")
+        (local / "d").mkdir(parents=True)
+        db = self.db
+        for number, write in enumerate([
+            lambda: db.write_text("/a", "1"), lambda: db.write_bytes("/a", LARGE), lambda: self.write_file("w"), lambda: self.write_file("a"),
+            lambda: db.patch("/a", {"n": 1}), lambda: db.set_tag("t"), lambda: db.copy("/a", "/b"), lambda: db.rename("/b", "/c"),
+            lambda: db.remove("/a"), lambda: db.restore("/a", "t"), lambda: db.undo("latest"), lambda: db.import_(local),
+            lambda: db.atomically(lambda tx: tx.rmtree("/d")), lambda: db.call("create", {"nodes": [{"name": "e"}]}), lambda: db.erase("/c"),
+        ]):
+            with self.subTest(number), db.track_commits() as commits:
+                result = write()
+                self.assertEqual(commits, [db.info()["lastRevision"]])
+                if isinstance(result, dict):
+                    self.assertEqual([result.commit], commits)
+
+    def test_nobody_is_told_the_commit_of_another(self):
+        with self.db.track_commits() as commits, stardust.Database.temporary() as other:
+            thread = threading.Thread(target=self.db.write_text, args=("/a", "1"))
+            thread.start()
+            thread.join()
+            other.write_text("/a", "1")
+            again = self.db.write_text("/a", "1")
+        self.db.write_text("/later", "")
+        self.assertEqual((commits, again.commit), ([], 0))
+        self.assert_code("nothing_to_undo", self.db.undo, again.commit)
+
+    def test_a_result_compares_and_serializes_as_a_dict(self):
+        written, plain = self.db.write_text("/a", "1"), next(self.db.scandir("/"))
+        self.assertEqual(written, plain)
+        for serialize in repr, json.dumps, lambda value: xmlrpc.client.dumps((value,)):
+            self.assertEqual(serialize(written), serialize(dict(written)))
+        self.assertIs(type(pickle.loads(pickle.dumps(written))), dict)
+
+    def test_each_task_of_a_guest_undoes_its_own_write(self):
+        async def use(db, path):
+            await db.write_text(path, "1")
+            with db.track_commits() as commits:
+                await db.remove(path)
+            self.assertEqual(changes(await db.undo(*commits)), ["created " + path])
+
+        async def race(db):
+            await asyncio.gather(*(use(db, f"/{i}") for i in range(8)))
+
+        with stardust.Database(self.file, shared=True) as guest:
+            asyncio.run(race(stardust.aio.Database(guest)))
+
+    def test_a_refused_undo_lists_its_conflicts(self):
+        for text in "12":
+            with self.db.transaction() as tx:
+                for name in "abc":
+                    tx.write_text(name, text)
+        later = [self.db.write_text(name, "3").commit for name in "ac"]
+        with self.assertRaises(stardust.Error) as raised:
+            self.db.undo(tx.revision)
+        self.assertEqual(raised.exception.report["conflicts"], ["/a", "/c"])
+        for commit in later:
+            self.db.undo(commit)
+        self.assertEqual(changes(self.db.undo(tx.revision)), ["changed /a", "changed /b", "changed /c"])
+
+    def test_a_restore_keeps_attributes_on_request(self):
+        first = self.db.write_text("/a", "1", attributes={"old": 1}).commit
+        self.db.write_text("/a", "2", attributes={"old": 2, "new": 2})
+        self.db.restore("/a", first, keep_attributes=True)
+        self.assertEqual(self.own("/a"), {"old": 1, "new": 2})
+        self.db.restore("/a", first)
+        self.assertEqual(self.own("/a"), {"old": 1})

@@ -1,0 +1,97 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"maps"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+)
+
+// AddedAttributes is a value of [CopyOptions.AddedAttributes].
+type AddedAttributes int
+
+// What a copy does with the attributes that its source lacks.
+const (
+	RemoveAddedIfExact AddedAttributes = iota
+	KeepAdded
+	RemoveAdded
+)
+
+// attributesOfCopy returns the attributes to write with the copy of a node. there is the node that has the copy's path.
+func (c *copier) attributesOfCopy(job *copyJob, node *original, at string, there *stardust.Record) (*stardust.Document, error) {
+	document, err := node.attributes(job.isAtSourcePath)
+	isNew := there.Kind == "" || c.pending[at].Kind != ""
+	guard, kind := c.options.Guard, node.Record.Kind
+	if isNew && guard == nil {
+		return document, err
+	}
+	write, err := writtenAttributes(document, err) // a nil value is written as null, which removes the attribute
+	if err != nil {
+		return nil, err
+	}
+	if isNew {
+		return c.withLastProtectedValues(&node.Record, write)
+	}
+	present, err := writtenAttributes(c.now.PathAttributes(at))
+	if err != nil {
+		return nil, err
+	}
+	c.handleAdded(job, write, present)
+	if guard != nil {
+		origin := mergeContent(there.Digest, node.Record.Digest, there.Digest)
+		allowed, _ := attributeMerge{present, withoutNulls(write), present}.guarded(guard, kind).result(origin) // only one side has changes
+		for name := range write {
+			write[name] = allowed[name]
+		}
+	}
+	return documentOf(write)
+}
+
+// handleAdded amends the attributes to write, so that they keep or remove the present ones that the source lacks.
+func (c *copier) handleAdded(job *copyJob, write, present attributeMap) {
+	rule, isExact := c.options.AddedAttributes, job.differences != nil
+	removes := rule == RemoveAdded || rule == RemoveAddedIfExact && isExact
+	for name := range present {
+		if removes && write[name] == nil && isUserAttribute(name) {
+			write[name] = nil
+		}
+	}
+	if !removes && job.isAtSourcePath && membersOf(write[attributes.NameTags]) == nil {
+		delete(write, attributes.NameTags)
+	}
+}
+
+// withLastProtectedValues returns the attributes of a new copy. Those of a program that the guard protects are as in the
+// last version of the original. Otherwise a caller could change them by removing a file and restoring it.
+func (c *copier) withLastProtectedValues(node *stardust.Record, write attributeMap) (*stardust.Document, error) {
+	last, errLast := c.lastAttributes(node)
+	result := maps.Clone(write)
+	for _, name := range namesIn(write, last) {
+		if isUserAttribute(name) && !c.options.Guard.MayChange(node.Kind, name) {
+			result[name] = last[name]
+		}
+	}
+	document, err := documentOf(result)
+	return document, cmp.Or(errLast, err)
+}
+
+// lastAttributes returns the attributes that a node has in the tree now, or had when it was removed.
+func lastAttributes(ctx context.Context, db *stardust.DB, now stardust.Tree, entity int64) (attributeMap, error) {
+	present, err := otherAttributes(now, entity)
+	if !isAbsent(err) {
+		return present, err
+	}
+	return readConsistently(ctx, db, func() (attributeMap, error) {
+		versions, err := now.History(entity)
+		if err != nil {
+			return nil, err
+		}
+		then, err := db.KeptFrom(versions[len(versions)-1].Revision)
+		if err != nil {
+			return nil, err
+		}
+		return otherAttributes(then.Tree().WithContext(ctx), entity)
+	})
+}

@@ -1,0 +1,158 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+)
+
+// undoneCommit is what an undo takes back: one commit, or all commits of a run as if they were one.
+type undoneCommit struct {
+	before, after      stardust.Tree
+	previous, revision int64 // the revisions of those trees
+	changes            []Change
+	// foreign has what other writers changed between the commits of a run. contested has the entities of which the run
+	// changed such a field too.
+	foreign   map[field]bool
+	contested map[int64]bool
+}
+
+// field is the parent, the name, the content or an attribute of a node.
+type field struct {
+	entity    int64
+	attribute string
+}
+
+// readUndone reads the commit of a revision, or its run, with the changes that the options select.
+func readUndone(ctx context.Context, db *stardust.DB, revision int64, o *UndoOptions) (*undoneCommit, error) {
+	var runs runIndex
+	var err error
+	if o.Run {
+		runs, err = db.RunRevisions()
+	}
+	run := runs.revisionsOfRun(revision)
+	after, errAfter := db.AsOf(run[len(run)-1])
+	before, errBefore := db.KeptBefore(run[0])
+	last, errLast := transactionAt(db, run[len(run)-1])
+	err = cmp.Or(err, errAfter, errBefore, errLast)
+	if err != nil || last.ID == 0 {
+		return nil, cmp.Or(err, nothingToUndo(revision))
+	}
+	info := last.Run()
+	if !o.Run {
+		info = nil
+	}
+	if err := checkNotForgotten(db, run, info); err != nil {
+		return nil, err
+	}
+	u := &undoneCommit{
+		before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx),
+		previous: before.Revision(), revision: after.Revision(),
+	}
+	if info == nil {
+		var changes Changes
+		changes, err = ChangesOf(ctx, db, &last, &ChangesOptions{Scope: o.Scope})
+		u.changes = changes.List
+	} else {
+		old, errOld := o.Scope.view(ctx, before)
+		now, errNow := o.Scope.view(ctx, after)
+		err = cmp.Or(errOld, errNow, u.readRun(db, run, info.Destinations, old, now))
+	}
+	u.changes = slices.DeleteFunc(u.changes, func(c Change) bool {
+		isSelected := isWithin(c.Path, o.Path) || isWithin(c.From, o.Path)
+		return !isSelected || c.Path == "" // a caller who is confined to a scope may not change its top node
+	})
+	return u, err
+}
+
+// checkNotForgotten refuses an undo that could take back forgotten commits of others with its own. Only an import
+// says where it wrote, and so is safe. info is nil for a single commit.
+func checkNotForgotten(db *stardust.DB, run []int64, info *stardust.Run) error {
+	if info != nil && len(info.Destinations) > 0 {
+		return nil
+	}
+	_, err := db.AsOf(max(run[0]-1, 0))
+	if err == nil && info != nil && info.Commits > int64(len(run)) {
+		return &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Message: "a part of the run is forgotten"}
+	}
+	return err
+}
+
+// readRun finds a run's net change of each node. Changes of forgotten commits outside the run's destinations were
+// made by others, and are left out.
+func (u *undoneCommit) readRun(db *stardust.DB, run []int64, destinations []string, before, after *view) error {
+	joined, ofKept, err := u.joinCommits(db, run)
+	if err != nil {
+		return err
+	}
+	isOwn := func(c *Change) bool {
+		at, from := after.scope.Path+"/"+c.Path, after.scope.Path+"/"+cmp.Or(c.From, c.Path)
+		return ofKept[c.Record.Entity] || slices.ContainsFunc(destinations, func(top string) bool {
+			return isWithin(at, top) || isWithin(from, top) || c.Action == Created && isWithin(top, at)
+		})
+	}
+	for _, c := range changesFromFacts(&joined, u.previous) {
+		seen, errSeen := c.locate(before, after, true)
+		was, errWas := before.find(c.Record.Entity)
+		if err := cmp.Or(errSeen, errWas); err != nil {
+			return err
+		}
+		if !seen || !isOwn(&c) {
+			continue
+		}
+		u.changes = append(u.changes, c)
+		if was == nil && c.Action != Created { // the node has come into the scope during the run
+			u.contested[c.Record.Entity] = true
+		}
+	}
+	return nil
+}
+
+// joinCommits returns the facts of a run as one transaction, and the entities that its kept commits wrote. It also
+// fills u.foreign and u.contested.
+func (u *undoneCommit) joinCommits(db *stardust.DB, run []int64) (joined stardust.Transaction, ofKept map[int64]bool, _ error) {
+	u.foreign, u.contested = make(map[field]bool), make(map[int64]bool)
+	isOwn, ofKept := make(map[int64]bool), make(map[int64]bool)
+	for t, err := range commitsOfRun(db, run, 0) {
+		if err != nil {
+			return joined, nil, err
+		}
+		isOwn[t.ID] = true
+		joined.Facts = append(joined.Facts, t.Facts...)
+		for _, fact := range t.Facts {
+			ofKept[fact.Entity] = ofKept[fact.Entity] || !t.Forgotten
+		}
+	}
+	for t, err := range transactionsBetween(db, run[0], run[len(run)-1]) {
+		if err != nil {
+			return joined, nil, err
+		}
+		if isOwn[t.ID] {
+			continue
+		}
+		for _, fact := range t.Facts {
+			u.foreign[field{fact.Entity, fact.Attribute}] = true
+		}
+	}
+	for _, fact := range joined.Facts {
+		if u.foreign[field{fact.Entity, fact.Attribute}] {
+			u.contested[fact.Entity] = true
+		}
+	}
+	return joined, ofKept, nil
+}
+
+// keepForeignChanges gives a node's record from before a run what other writers changed during the run.
+func (u *undoneCommit) keepForeignChanges(before, after *stardust.Record) {
+	if u.foreign[field{after.Entity, attributeParent}] {
+		before.Parent = after.Parent
+	}
+	if u.foreign[field{after.Entity, attributeName}] {
+		before.Name = after.Name
+	}
+	if u.foreign[field{after.Entity, attributeDigest}] {
+		before.Digest, before.Size = after.Digest, after.Size
+	}
+}

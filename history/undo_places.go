@@ -1,0 +1,218 @@
+package history
+
+import (
+	"slices"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/treepath"
+)
+
+// placement finds the places of the nodes that an undo moves or brings back.
+//
+// Such a node returns to its former path, and missing directories are made. But if the undo follows other nodes of the
+// former directory to a new path, the node goes there too.
+//
+// A node of the resulting tree is identified by its present entity. One that the undo creates has a negative number.
+type placement struct {
+	*undoPlan
+	byFormer map[int64]*undoneNode // by the entity before the commit
+	// followed has the directories that, after the commit, lay above a node which the undo has followed.
+	followed map[int64]bool
+	homes    map[int64]int64 // a cache of home
+
+	arrivals map[slot]*stardust.Record // the placed nodes
+	slots    map[int64]slot            // where each placed node goes
+	paths    map[int64]string          // a cache of resultPath
+}
+
+// placeNodes completes the plan's steps with their paths, and returns those that change anything.
+func placeNodes(u *undoPlan) (steps []*step) {
+	p := placement{
+		undoPlan: u, byFormer: make(map[int64]*undoneNode), followed: make(map[int64]bool), homes: map[int64]int64{0: 0},
+		arrivals: make(map[slot]*stardust.Record), slots: make(map[int64]slot), paths: map[int64]string{0: ""},
+	}
+	for _, n := range p.returningNodes() {
+		if n.moves {
+			p.moveBack(n)
+		} else {
+			p.bringBack(n)
+		}
+	}
+	for _, n := range u.nodes {
+		if n.result != nil {
+			n.result.Path = p.resultPath(n.result.Record.Entity)
+		}
+		if n.result != nil && n.present == nil {
+			n.result.Record = uncommittedCopy(&n.result.Record)
+		}
+		if (n.present != nil || n.result != nil) && !n.changesNothing() {
+			steps = append(steps, &n.step)
+		}
+	}
+	return steps
+}
+
+// uncommittedCopy returns the record of a node's copy, as far as it is known before the commit.
+func uncommittedCopy(r *stardust.Record) stardust.Record {
+	return stardust.Record{Name: r.Name, Kind: r.Kind, Size: r.Size, Digest: r.Digest}
+}
+
+// returningNodes indexes the plan's nodes, and returns those that need a place, parents first.
+func (p *placement) returningNodes() (returning []*undoneNode) {
+	for _, n := range p.nodes {
+		if n.before != nil && !n.isBackup {
+			p.byFormer[n.before.Record.Entity] = n
+		}
+		if n.present != nil {
+			p.markFollowed(n.after.Record.Parent)
+		}
+	}
+	for i := 0; i < len(p.nodes); i++ { // addChildren appends
+		n := p.nodes[i]
+		if n.after == nil && n.before.Record.Kind == stardust.KindDirectory {
+			p.addChildren(n.before)
+		}
+		if n.after == nil || n.moves {
+			returning = append(returning, n)
+		}
+	}
+	slices.SortFunc(returning, func(a, b *undoneNode) int { return treepath.Compare(a.before.Path, b.before.Path) })
+	return returning
+}
+
+func (p *placement) markFollowed(directory int64) {
+	for directory != 0 && !p.followed[directory] {
+		p.followed[directory] = true
+		record, err := p.after.Get(directory)
+		p.fail(err)
+		directory = record.Parent
+	}
+}
+
+// addChildren adds the children of a removed directory that the commit does not name. A directory that was moved out of
+// the scope has such children.
+func (p *placement) addChildren(directory *stardust.Entry) {
+	for child, err := range p.before.Children(directory.Record.Entity) {
+		p.fail(err)
+		if err == nil && p.byFormer[child.Entity] == nil {
+			n := &undoneNode{before: &stardust.Entry{Path: directory.Path + "/" + child.Name, Record: child}}
+			p.nodes, p.byFormer[child.Entity] = append(p.nodes, n), n
+		}
+	}
+}
+
+// occupant returns the node that has a slot in the resulting tree, as far as that is planned, or nil.
+func (p *placement) occupant(at slot) *stardust.Record {
+	if p.arrivals[at] != nil || at.parent < 0 {
+		return p.arrivals[at]
+	}
+	node := p.node(p.now.Lookup(at.parent, at.name))
+	if node == nil {
+		return nil
+	}
+	n := p.byPresent[node.Entity]
+	if n != nil && (n.moves || n.result == nil) {
+		return nil
+	}
+	return node
+}
+
+// place puts a node into a slot. It is a conflict if the slot is taken.
+func (p *placement) place(n *undoneNode, at slot, undone string) {
+	other := p.occupant(at)
+	if other != nil {
+		p.refuseAt(n.before.Path, undone, didPutThere(other.Kind))
+	}
+	p.arrivals[at], p.slots[n.result.Record.Entity] = &n.result.Record, at
+}
+
+func (p *placement) moveBack(n *undoneNode) {
+	at := slotOf(&n.result.Record)
+	if n.leavesDirectory {
+		at.parent = p.home(n.before.Record.Parent)
+	}
+	p.place(n, at, "moved it away")
+	n.moves = at != slotOf(&n.present.Record)
+}
+
+// bringBack creates a removed node again. If the node is back already, that one gets the former explicit attributes.
+func (p *placement) bringBack(n *undoneNode) {
+	former := &n.before.Record
+	at := slot{p.home(former.Parent), former.Name}
+	other := p.occupant(at)
+	isUnclaimed := other != nil && other.Entity > 0 && p.byPresent[other.Entity] == nil
+	switch {
+	case isUnclaimed && sameKindAndContent(other, former) && p.claim(n, other):
+		n.result = new(*n.present)
+		p.planState(n)
+	case other != nil && other.Kind == stardust.KindDirectory && former.Kind == other.Kind:
+		p.homes[former.Entity] = other.Entity
+	case isUnclaimed && p.continues(other, former): // the node came back, and was written since
+	default:
+		n.original = new(originalIn(p.before, *n.before))
+		p.create(n, at, didRemove)
+	}
+}
+
+func (p *placement) continues(node, former *stardust.Record) bool {
+	present, _ := p.follow(former.Entity, p.revision)
+	return present != nil && present.Entity == node.Entity
+}
+
+func (p *placement) create(n *undoneNode, at slot, undone string) {
+	n.result = new(*n.before)
+	n.result.Record.Entity = -n.before.Record.Entity
+	p.place(n, at, undone)
+}
+
+// home returns the directory of the resulting tree that stands for a directory from before the commit.
+func (p *placement) home(former int64) int64 {
+	directory, isKnown := p.homes[former]
+	if !isKnown {
+		directory = p.findHome(former)
+		p.homes[former] = directory
+	}
+	return directory
+}
+
+func (p *placement) findHome(former int64) int64 {
+	n := p.byFormer[former]
+	if n != nil && n.result != nil {
+		return n.result.Record.Entity
+	}
+	if p.followed[former] && p.presentDirectory(former) != nil {
+		return p.presentDirectory(former).Entity
+	}
+	record, err := p.before.Get(former)
+	p.fail(err)
+	at := slot{p.home(record.Parent), record.Name}
+	other := p.occupant(at)
+	if other != nil && other.Kind == stardust.KindDirectory {
+		return other.Entity
+	}
+	missing := &undoneNode{before: p.entryIn(p.before, &record)}
+	p.nodes = append(p.nodes, missing)
+	p.create(missing, at, "took something out of it")
+	return missing.result.Record.Entity
+}
+
+// resultPath returns the absolute path of a node in the resulting tree. It is a conflict if the node lies within itself.
+func (p *placement) resultPath(entity int64) string {
+	const climbing = "?" // in place of a path, while the directories above the node are visited
+	known, isKnown := p.paths[entity]
+	if known == climbing {
+		p.refuseAt(p.pathOf(p.now, max(entity, 0)), didMove, "moved its former directory into it")
+	}
+	if isKnown {
+		return known
+	}
+	at, isPlaced := p.slots[entity]
+	if !isPlaced {
+		record, err := p.now.Get(entity)
+		p.fail(err)
+		at = slotOf(&record)
+	}
+	p.paths[entity] = climbing
+	p.paths[entity] = p.resultPath(at.parent) + "/" + at.name
+	return p.paths[entity]
+}
