@@ -69,6 +69,7 @@ func TestAQueryReadsAboutAsManyRowsAsItsAnswerNeeds(t *testing.T) {
 		"a range of a member":      {find(tree, "/docs", f{"scan": f{"dpi": f{"$lt": 1}}}, o{}), 10, 1},
 		"a choice":                 {find(tree, "/docs", f{"$or": []f{{"owner": "u4"}, {"labels": "l5"}}}, o{}), 20, 2},
 		"a typed date":             {find(tree, "/docs", nil, o{Where: []string{"due<31.12.2000"}}), 10, 1},
+		"a value in a folder":      {find(tree, "/docs/3", f{"status": 3}, o{}), 10, 5},
 		"two common values":        {find(tree, "/docs", f{"status": 3, "region": 3}, o{}), 10, 8},
 		"not archived":             {find(tree, "/docs", f{"archived": f{"$ne": true}}, o{Kind: "file"}), 10, 40},
 		"since":                    {find(tree, "/docs", nil, o{Since: filled.Revision}), 1, 1},

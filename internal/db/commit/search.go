@@ -72,6 +72,9 @@ func (o *overlay) editedWithKeys(name string, keys valuekey.Set) (sets []map[*ed
 // IsEdited reports whether the batch has created, changed or removed a node.
 func (o *overlay) IsEdited(entity int64) bool { return o.nodes[entity] != nil }
 
+// EditCount implements query.Edited.
+func (o *overlay) EditCount() int { return len(o.order) }
+
 // EditedNodes implements query.Edited.
 func (o *overlay) EditedNodes() iter.Seq[*catalog.Node] {
 	return func(yield func(*catalog.Node) bool) {

@@ -40,8 +40,9 @@ func (s *Search) narrowForCount() error {
 	if err != nil {
 		return err
 	}
+	// The lists of the filter's clauses may cost more, since each saves reading an attribute of every candidate.
 	v.unread = slices.DeleteFunc(v.unread, func(o offer) bool { return o.clause == nil })
-	return v.narrow(s, s.nodeCount*costOfSeek, costOfSeek)
+	return v.narrow(s, scan*costOfSeek/2, costOfSeek)
 }
 
 // eachMatch calls fn with the entity of each match, in no particular order.

@@ -29,17 +29,16 @@ func isSelective(scan *catalog.NodeScan) bool {
 }
 
 // costOfScan returns the cost of a scan of all nodes.
-func (s *Search) costOfScan(scan *catalog.NodeScan) (_ int64, err error) {
-	if s.nodeCount == 0 {
-		s.nodeCount, err = s.tree.tables.EstimateNodes()
-	}
+func (s *Search) costOfScan(scan *catalog.NodeScan) (int64, error) {
+	rows, err := s.tree.tables.EstimateScan(scan)
+	rows += s.tree.editCount()
 	switch {
 	case isSelective(scan):
-		return s.nodeCount / 3, err
+		return rows / 3, err
 	case scan.WithStoredTimes:
-		return s.nodeCount * costOfSeek, err
+		return rows * costOfSeek, err
 	}
-	return s.nodeCount * 2, err
+	return rows * 2, err
 }
 
 // scanList lists the nodes of the whole tree whose kind, name, size and revision meet the options.
@@ -74,7 +73,8 @@ func (s *Search) costOfLog(after, through, most int64) (int64, error) {
 type changeList struct{}
 
 func (changeList) cost(s *Search, most int64) (int64, error) {
-	return s.costOfLog(s.query.options.Since, s.revision, most)
+	cost, err := s.costOfLog(s.query.options.Since, s.revision, most)
+	return cost + s.tree.editCount(), err
 }
 
 func (changeList) read(s *Search, into *entitySet) (bool, error) {

@@ -77,7 +77,6 @@ type Search struct {
 	directories map[int64]catalog.Node
 	lastParent  directoryPath
 	commitTimes map[int64]time.Time // by revision
-	nodeCount   int64               // about how many nodes the whole tree has; zero until it is needed
 
 	matches  int
 	progress progress
@@ -86,9 +85,9 @@ type Search struct {
 
 // progress is how the current stream has fared.
 type progress struct {
-	matches      int64
-	wasted       int64 // the cost of the candidates that did not match
-	nextDecision int64 // the wasted work at which the lists are priced again
+	matches, misses int64
+	wasted          int64 // the cost of the candidates that did not match
+	nextDecision    int64 // the wasted work at which the lists are priced again
 }
 
 // Search begins to search a node and all that is beneath it. names is the node's path. revision is the revision of the
@@ -162,8 +161,10 @@ func (s *Search) step() (m *Match, size int, err error) {
 		s.matches++
 		s.progress.matches++
 	case c != nil && c.wasLoaded:
+		s.progress.misses++
 		s.progress.wasted += costOfLoad
 	case c != nil:
+		s.progress.misses++
 		s.progress.wasted += costOfSkip
 	}
 	return m, size, err
@@ -182,10 +183,30 @@ func (s *Search) chooseSource() error {
 	if limit > 0 && p.matches > 0 { // half of what the stream will probably still waste
 		budget = min(budget, p.wasted/p.matches*min(limit-int64(s.matches), maxListed)/2)
 	}
+	rest, endsSoon := s.remainingWaste(budget)
+	if endsSoon && rest/boldness < budget {
+		budget, p.nextDecision = rest/boldness, 2*(p.wasted+rest)
+	}
 	err := s.sieve.narrow(s, max(budget, shortListCost), costOfLoad)
 	candidates := s.sieve.included
 	if err == nil && candidates != nil && candidates.size() <= max(budget/costOfLoad, firstCandidates) {
 		s.source = &lookup{entities: candidates.entities}
 	}
 	return err
+}
+
+// remainingWaste estimates what the walk of a small directory will still waste. The lists cover the whole tree, and
+// would often cost more. It reports false unless it finds the directory's end for a part of budget.
+func (s *Search) remainingWaste(budget int64) (rest int64, endsSoon bool) {
+	p := &s.progress
+	_, isWalk := s.source.(*pathStream)
+	if !isWalk || p.misses == 0 || s.top.Entity == catalog.Root {
+		return 0, false
+	}
+	visited, most := p.matches+p.misses, firstCandidates+budget/costOfLoad
+	size, err := s.tree.tables.EstimateSubtree(s.top.Entity, most)
+	if err != nil || size >= most || size < visited { // the last shows that the directory has changed
+		return 0, false
+	}
+	return (size - visited) * p.wasted / visited, true
 }

@@ -17,6 +17,8 @@ type Edited interface {
 	tree.State
 	// IsEdited reports whether the transaction has created, changed or removed a node.
 	IsEdited(entity int64) bool
+	// EditCount returns the number of edited nodes.
+	EditCount() int
 	// EditedNodes yields the nodes that the transaction has created or changed, and not removed.
 	EditedNodes() iter.Seq[*catalog.Node]
 	// EditedValues yields the edited nodes whose attribute has a key in keys, each with that value as compact JSON.
@@ -46,6 +48,13 @@ func WithEdits(view *catalog.View, edits Edited, editTime time.Time) *Tree {
 }
 
 func (t *Tree) isEdited(entity int64) bool { return t.edits != nil && t.edits.IsEdited(entity) }
+
+func (t *Tree) editCount() int64 {
+	if t.edits == nil {
+		return 0
+	}
+	return int64(t.edits.EditCount())
+}
 
 // nodes returns the fastest way to find single nodes.
 func (t *Tree) nodes() tree.Nodes {

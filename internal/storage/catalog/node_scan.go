@@ -65,6 +65,9 @@ func (o *NodeScan) sql(table string) string {
 		` FROM ` + from + `n.revision <= ?8 AND ` + position + ` >= ?9 ORDER BY ` + position
 }
 
+// shortLogBytes is the most of the transaction log that a scan of the past reads.
+const shortLogBytes = 16 << 10
+
 // ScanNodes calls fn once with each node that the scan selects, and perhaps with others, in no particular order. It
 // stops at fn's first error. fn may narrow the bounds in o, and must not keep its argument.
 func (v *View) ScanNodes(o *NodeScan, fn func(*ScannedNode) error) error {
@@ -73,7 +76,6 @@ func (v *View) ScanNodes(o *NodeScan, fn func(*ScannedNode) error) error {
 		return err
 	}
 	// The other nodes have changed since the view's revision. A short log finds them without a scan of all history.
-	const shortLogBytes = 16 << 10
 	bytes, err := v.LogBytes(v.at, LatestRevision, shortLogBytes)
 	if err != nil || bytes == 0 {
 		return err
@@ -181,13 +183,35 @@ func (v *View) withPastNode(entity int64, fn func(*Node) error) error {
 	return fn(&n)
 }
 
-// EstimateNodes returns about how many nodes the latest revision has, without reading them.
-func (v *View) EstimateNodes() (int64, error) {
+// EstimateScan returns about how many rows a scan passes over, without reading them.
+func (v *View) EstimateScan(o *NodeScan) (int64, error) {
 	totals, stored, err := v.storedTotals()
-	if stored || err != nil && !errors.Is(err, ErrCorrupt) {
-		return totals.Files + totals.Directories, err
+	if err != nil && !errors.Is(err, ErrCorrupt) {
+		return 0, err
 	}
-	return v.At(LatestRevision).LastRevision() // entities take their ids from the sequence of revisions
+	if !stored { // entities take their ids from the sequence of revisions
+		return v.At(LatestRevision).LastRevision()
+	}
+	rows := totals.Files + totals.Directories
+	bytes, err := v.LogBytes(v.at, LatestRevision, shortLogBytes)
+	if o.WithSizes || bytes >= shortLogBytes { // most past versions have a payload of their own
+		rows = max(rows, totals.Payloads)
+	}
+	return rows, err
+}
+
+// EstimateSubtree returns how many nodes lie beneath a directory in the latest revision. It stops counting at most.
+func (v *View) EstimateSubtree(directory, most int64) (count int64, err error) {
+	for pending := []int64{directory}; len(pending) > 0 && count < most && err == nil; pending = pending[1:] {
+		err = v.conn.queryInts(`SELECT iif(payload IS NULL, entity, 0) FROM node WHERE parent = ?`, func(subdirectory int64) bool {
+			if subdirectory != 0 {
+				pending = append(pending, subdirectory)
+			}
+			count++
+			return count < most
+		}, pending[0])
+	}
+	return count, err
 }
 
 // StoredTime returns the modification time in a node's file metadata, or the zero time if there is none.
