@@ -46,7 +46,7 @@ func (t *Tx) putAttribute(entity int64, a *AttributeRow) error {
 	if err != nil {
 		return err
 	}
-	return t.conn.exec(`INSERT INTO attribute(entity, name, revision, until, value, crc) VALUES(?, ?, ?, ?, ?, ?)`,
+	return t.insert(`INSERT INTO attribute(entity, name, revision, until, value, crc) VALUES(?, ?, ?, ?, ?, ?)`,
 		entity, []byte(stored.Name), a.Revision, stored.Until, stored.Value, attributeChecksum(entity, a.Revision, a.Until, a.Name, a.Value).sum())
 }
 

@@ -134,7 +134,7 @@ func (c *invalidation) add(k cacheKey) {
 // markChangesAccounted declares that the recent row changes affect no cached row, except for nodes passed to
 // invalidateNode. since is the value of SQLite's change counter before those changes.
 func (t *Tx) markChangesAccounted(since int64) {
-	t.cacheInvalidation.accountedRowChanges += t.conn.sqlite.TotalChanges() - since
+	t.cacheInvalidation.accountedRowChanges += t.conn.changeCount() - since
 }
 
 // rowCache caches verified rows of the latest state. It is safe for concurrent use. Without a budget it stores

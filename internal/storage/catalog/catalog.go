@@ -298,7 +298,7 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	if c.openedAtVersion1 {
 		err = t.upgradeSchema(removedTableVersion, removedTable+setRemovedTableVersion)
 	}
-	changes := conn.sqlite.TotalChanges()
+	changes := conn.changeCount()
 	if err == nil {
 		err = fn(t)
 	}
@@ -308,14 +308,14 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 	if err == nil {
 		err = t.commitTotals()
 	}
-	t.cacheInvalidation.all = t.cacheInvalidation.all || conn.sqlite.TotalChanges()-changes != t.cacheInvalidation.accountedRowChanges
+	t.cacheInvalidation.all = t.cacheInvalidation.all || conn.changeCount()-changes != t.cacheInvalidation.accountedRowChanges
 	if err == nil && !t.cacheInvalidation.all && t.cacheInvalidation.accountedRowChanges > 0 {
 		err = t.countLogOnlyCommit()
 	}
 	if err == nil {
 		err = c.makeDurable(t)
 	}
-	commits := err == nil && (t.upgradedTo != removedTableVersion || conn.sqlite.TotalChanges() != changes)
+	commits := err == nil && (t.upgradedTo != removedTableVersion || conn.changeCount() != changes)
 	if commits {
 		err = c.commit(t)
 		if err == nil && t.upgradedTo != 0 && c.options.OnUpgrade != nil {
@@ -327,6 +327,7 @@ func (c *Catalog) transact(conn *conn, fn func(*Tx) error) error {
 			}
 		}
 	}
+	conn.inserts = insertQueue{} // rows still wait only if the Tx has failed
 	if !conn.sqlite.GetAutocommit() {
 		if undo := conn.sqlite.Exec(`ROLLBACK`); undo != nil {
 			err = errors.Join(err, translateError(undo))

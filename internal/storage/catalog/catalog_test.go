@@ -491,3 +491,26 @@ func TestWrongTotalsAreReportedAndStopNoCommit(t *testing.T) {
 		}
 	}
 }
+
+func TestARowThatWaitsIsSeenOrFailsItsTransaction(t *testing.T) {
+	c := openTest(t)
+	for _, rows := range []int64{3, rowsPerInsert, rowsPerInsert + 3} {
+		err := c.Write(t.Context(), func(tx *Tx) error {
+			kit.Must(t, tx.ExpectRows(bulkRows))
+			for entity := range rows {
+				kit.Must(t, tx.insertNode(&Node{Entity: entity + 1, Name: fmt.Sprint(entity)}))
+			}
+			count, err := tx.conn.queryInt(`SELECT count(*) FROM node`)
+			if count != rows || err != nil {
+				t.Errorf("a query sees %d of %d rows: %v", count, rows, err)
+			}
+			kit.Must(t, tx.insertNode(&Node{Entity: 1, Name: "again"}))
+			_, _, _ = tx.Node(1) // gets the row's error, and overlooks it
+			return nil
+		})
+		if !errors.Is(err, sqlite3.CONSTRAINT) {
+			t.Fatalf("the commit says %v", err)
+		}
+	}
+	publish(t, c, 1)
+}

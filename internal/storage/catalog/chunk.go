@@ -149,7 +149,7 @@ func (t *Tx) PutChunk(c *Chunk) (err error) {
 // putChunk inserts a chunk's row, using c.ID as the row id. digestColumn is the chunk's digest, or a reference to
 // the payload whose digest the chunk borrows.
 func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
-	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.changeCount())
 	if err := t.prepareForChunk(c); err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (t *Tx) putChunk(c *Chunk, digestColumn []byte) error {
 		t.unflushedChunks = append(t.unflushedChunks, *c)
 	}
 	t.conn.uncommittedTotals.countChunk(c, 1)
-	return t.conn.exec(`INSERT INTO chunk(id, digest, offset, size, crc) VALUES(?, ?, ?, ?, ?)`,
+	return t.insert(`INSERT INTO chunk(id, digest, offset, size, crc) VALUES(?, ?, ?, ?, ?)`,
 		c.ID, digestColumn, c.Offset, c.sizeColumn(), c.checksum().sum())
 }
 

@@ -28,6 +28,7 @@ type conn struct {
 	checkStillAtPath func() error
 	// uncommittedTotals is the change that the connection's open Tx has made to the totals.
 	uncommittedTotals Totals
+	inserts           insertQueue // of the open Tx
 	// lastCounters holds the counters of the connection's previous Tx, for the next Tx to reuse. It is nil unless
 	// the previous Tx made a log-only commit; see settingLogOnlyCommits.
 	lastCounters *counters
@@ -56,6 +57,14 @@ func (c *conn) translateError(err error) error {
 // stmt returns the prepared statement of a query, reset and ready to bind. The
 // query text is the key, so queries are constants.
 func (c *conn) stmt(query string) (*sqlite3.Stmt, error) {
+	if err := c.insertWaitingRows(); err != nil {
+		return nil, err
+	}
+	return c.prepare(query)
+}
+
+// prepare is stmt for the statements that insert the waiting rows.
+func (c *conn) prepare(query string) (*sqlite3.Stmt, error) {
 	if s, ok := c.stmts[query]; ok {
 		return s, nil
 	}
@@ -191,6 +200,9 @@ func (c *conn) close() error {
 }
 
 func (c *conn) execAll(statements ...string) error {
+	if err := c.insertWaitingRows(); err != nil {
+		return err
+	}
 	for _, s := range statements {
 		if err := c.sqlite.Exec(s); err != nil {
 			return c.translateError(err)

@@ -169,7 +169,11 @@ func (t *Tx) changeTerms(entity int64, a *AttributeRow, sign int) error {
 
 // writeTermChanges writes the collected changes in the order of the index, so that it visits each page once. A term
 // that both the old and the new value have costs nothing.
-func (t *Tx) writeTermChanges() (err error) {
+func (t *Tx) writeTermChanges() error {
+	err := t.conn.insertWaitingRows()
+	if err != nil { // which is no damage of the index
+		return err
+	}
 	changes := t.termChanges
 	t.termChanges = changes[:0]
 	byRow := func(a, b termChange) int {
@@ -198,7 +202,7 @@ func (t *Tx) writeTermChanges() (err error) {
 
 // commitElements writes what the Tx has still to write of the element index.
 func (t *Tx) commitElements() error {
-	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.changeCount())
 	e := &t.elements
 	err := t.writeTermChanges()
 	if err != nil || e.elementState == e.stored {
@@ -261,7 +265,7 @@ const termsPerStep, rowsPerStep = 8192, 16_384
 
 // advanceElementIndex takes one step toward an element index that is whole and has the latest revision.
 func (t *Tx) advanceElementIndex() error {
-	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.changeCount())
 	if !t.elements.followsCommits {
 		return t.catchUpElements()
 	}

@@ -163,7 +163,7 @@ func (t *Tx) DiscardRecordCopies() error {
 	if fast, err := t.FastCommits(); err != nil || !fast {
 		return err
 	}
-	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.changeCount())
 	some, err := t.conn.queryInt(`SELECT EXISTS(SELECT 1 FROM carried)`)
 	if err != nil || some == 0 { // a DELETE would write the table's page even if the table is empty
 		return err

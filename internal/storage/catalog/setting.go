@@ -108,8 +108,8 @@ func leasePrefix(lease int64) string { return fmt.Sprintf("%s%014x/", settingLea
 
 // SetLeasedSetting stores a setting under a lease and a key, which must be ASCII.
 func (t *Tx) SetLeasedSetting(lease int64, key, value string) error {
-	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges()) // no cached row depends on a leased setting
-	if t.hasTotals {                                           // the totals are a setting, so the setting table exists
+	defer t.markChangesAccounted(t.conn.changeCount()) // no cached row depends on a leased setting
+	if t.hasTotals {                                   // the totals are a setting, so the setting table exists
 		return t.putSetting(leasePrefix(lease)+key, value)
 	}
 	return t.SetSetting(leasePrefix(lease)+key, value)
@@ -131,7 +131,7 @@ func (v *View) LeasedKeys(lease int64, prefix string) (keys []string, err error)
 
 // EndLeases deletes the settings of every lease that is not listed in except.
 func (t *Tx) EndLeases(except []int64) error {
-	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.changeCount())
 	living := make(map[string]bool)
 	for _, lease := range except {
 		living[leasePrefix(lease)] = true

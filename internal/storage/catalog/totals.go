@@ -137,7 +137,7 @@ func (t *Tx) commitTotals() error {
 	if !t.hasTotals || t.conn.uncommittedTotals == (Totals{}) {
 		return nil
 	}
-	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.changeCount())
 	t.totals.add(t.conn.uncommittedTotals)
 	return t.putSetting(settingTotals, t.totals.text())
 }

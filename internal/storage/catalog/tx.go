@@ -72,7 +72,7 @@ func (t *Tx) version() (version int64, err error) {
 }
 
 // RowChangeCount returns a number that grows whenever a row is changed.
-func (t *Tx) RowChangeCount() int64 { return t.conn.sqlite.TotalChanges() }
+func (t *Tx) RowChangeCount() int64 { return t.conn.changeCount() }
 
 // AddedBytes returns the stored size of the chunks that this Tx has inserted so far.
 func (t *Tx) AddedBytes() int64 { return t.addedBytes }
@@ -101,7 +101,7 @@ func (t *Tx) upgradeSchema(to int64, set string) error {
 		return err
 	}
 	t.schemaVersion, t.upgradedFrom, t.upgradedTo = 0, cmp.Or(t.upgradedFrom, version), to
-	return translateError(t.conn.sqlite.Exec(set))
+	return t.conn.execAll(set)
 }
 
 // PutPayload publishes a payload whose manifest has the given entries, and
@@ -117,7 +117,7 @@ func (t *Tx) PutPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 
 // putPayload inserts a payload's row and manifest, using p.ID as the row id.
 func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) error {
-	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.changeCount())
 	p.ChunkCount, p.SingleChunkID = 0, 0
 	segment := Segment{Entries: make([]ChunkRef, 0, 16)}
 	var only ChunkRef
@@ -138,7 +138,7 @@ func (t *Tx) putPayload(p *Payload, entries func(yield func(ChunkRef) bool)) err
 	} else if err := t.putSegment(p.ID, &segment); err != nil {
 		return err
 	}
-	err := t.conn.exec(`INSERT INTO payload(id, digest, size, chunks, chunk, crc) VALUES(?, ?, ?, ?, ?, ?)`,
+	err := t.insert(`INSERT INTO payload(id, digest, size, chunks, chunk, crc) VALUES(?, ?, ?, ?, ?, ?)`,
 		p.ID, p.Digest[:], p.Size, p.ChunkCount, chunk, p.checksum().sum())
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func (t *Tx) putSegment(payload int64, s *Segment) error {
 // Apply writes a transaction to the tables: the transaction log, the tree and the tree's history. The caller must
 // have checked, in this Tx, that the facts obey the tree's rules. A fact that contradicts the tables is an error.
 func (t *Tx) Apply(tr *Transaction) error {
-	defer t.markChangesAccounted(t.conn.sqlite.TotalChanges())
+	defer t.markChangesAccounted(t.conn.changeCount())
 	t.cacheInvalidation.add(cacheKey{kind: keyLastRevision})
 	record, err := t.storedRecord(AppendRecord(nil, tr))
 	if err != nil {
@@ -335,7 +335,7 @@ func (t *Tx) putNode(old *Node, existed bool, now *Node) error {
 }
 
 func (t *Tx) insertNode(n *Node) error {
-	return t.conn.exec(`INSERT INTO node(entity, parent, name, payload, revision, crc) VALUES(?, ?, ?, ?, ?, ?)`,
+	return t.insert(`INSERT INTO node(entity, parent, name, payload, revision, crc) VALUES(?, ?, ?, ?, ?, ?)`,
 		n.Entity, n.Parent, []byte(n.Name), payloadArg(n), n.Revision, n.checksum().sum())
 }
 
