@@ -148,7 +148,7 @@ func (s *Search) load(c *candidate) (isBeneath bool, _ error) {
 		return true, nil
 	}
 	c.wasLoaded = true
-	n, found, err := s.tree.nodes().Node(c.entity)
+	n, found, err := s.tree.node(c.entity)
 	if err != nil || !found {
 		return false, err
 	}
@@ -168,7 +168,7 @@ type directoryPath struct {
 // pathOf returns a node's path from the root, and whether it is the searched node or lies beneath it.
 func (s *Search) pathOf(n *catalog.Node) (path string, isBeneath bool, _ error) {
 	if n.Parent != s.lastParent.entity {
-		err := tree.Climb(directoryCache{s.tree.nodes(), s.directories}, n.Parent, func(directory *catalog.Node) error {
+		err := tree.Climb(directoryCache{s}, n.Parent, func(directory *catalog.Node) error {
 			path = "/" + directory.Name + path
 			return nil
 		})
@@ -183,20 +183,22 @@ func (s *Search) pathOf(n *catalog.Node) (path string, isBeneath bool, _ error) 
 }
 
 // directoryCache remembers the nodes that it finds by entity, since many candidates have the same ancestors.
-type directoryCache struct {
-	tree.Nodes
-	known map[int64]catalog.Node
+type directoryCache struct{ *Search }
+
+// Child implements tree.Nodes.
+func (d directoryCache) Child(parent int64, name string) (catalog.Node, bool, error) {
+	return d.tree.state.Child(parent, name)
 }
 
 // Node implements tree.Nodes.
 func (d directoryCache) Node(entity int64) (catalog.Node, bool, error) {
-	n, found := d.known[entity]
+	n, found := d.directories[entity]
 	if found {
 		return n, true, nil
 	}
-	n, found, err := d.Nodes.Node(entity)
+	n, found, err := d.tree.node(entity)
 	if found && err == nil {
-		remember(d.known, entity, n)
+		remember(d.directories, entity, n)
 	}
 	return n, found, err
 }

@@ -56,12 +56,12 @@ func (t *Tree) editCount() int64 {
 	return int64(t.edits.EditCount())
 }
 
-// nodes returns the fastest way to find single nodes.
-func (t *Tree) nodes() tree.Nodes {
+// node finds a single node, in the row cache if possible.
+func (t *Tree) node(entity int64) (catalog.Node, bool, error) {
 	if t.cache != nil {
-		return t.cache
+		return t.cache.NodeAlone(entity)
 	}
-	return t.state
+	return t.state.Node(entity)
 }
 
 func (t *Tree) editedNodes() iter.Seq[*catalog.Node] {

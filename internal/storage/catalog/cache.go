@@ -81,7 +81,7 @@ func nodeKey(entity int64) cacheKey { return cacheKey{kind: keyNode, id: entity}
 // cached.
 type cachedRow struct {
 	node         Node
-	content      Content
+	content      Content // zero for a directory, and for a node that NodeAlone has read
 	summary      FileSummary
 	attributes   *AttributeObject
 	lastRevision int64
@@ -434,9 +434,21 @@ func (l *Lookup) Child(parent int64, name string) (Node, bool, error) {
 
 // Node returns the node of an entity, like [View.Node], but uses the row cache.
 func (l *Lookup) Node(entity int64) (Node, bool, error) {
-	r, err := l.row(nodeKey(entity), func(v *View, r *cachedRow) (bool, error) {
+	return l.node(entity, func(v *View, r *cachedRow) (bool, error) {
 		return v.readRow(r, selectNodeWithContent, selectNode, entity)
 	})
+}
+
+// NodeAlone is like [Lookup.Node], for a caller that will not read the node's content. It saves reading a chunk's row.
+func (l *Lookup) NodeAlone(entity int64) (Node, bool, error) {
+	return l.node(entity, func(v *View, r *cachedRow) (found bool, err error) {
+		r.node, found, err = v.At(LatestRevision).Node(entity)
+		return found, err
+	})
+}
+
+func (l *Lookup) node(entity int64, read func(*View, *cachedRow) (found bool, err error)) (Node, bool, error) {
+	r, err := l.row(nodeKey(entity), read)
 	if err != nil {
 		return Node{}, false, err
 	}
@@ -463,7 +475,7 @@ func (l *Lookup) nodeAtRevision(latest *cachedRow, earlier func(*View) (Node, bo
 // Content returns the payload with digest d, or nil if there is none. The caller must not modify the result. Asking
 // for the payload of the file that was just looked up needs no further read.
 func (l *Lookup) Content(d digest.Digest) (*Content, error) {
-	if l.lastNode != nil && l.lastNode.node.File && l.lastNode.node.Digest == d {
+	if l.lastNode != nil && l.lastNode.content.ID != 0 && l.lastNode.node.Digest == d {
 		return &l.lastNode.content, nil
 	}
 	r, err := l.row(cacheKey{kind: keyDigest, name: string(d[:])}, func(v *View, r *cachedRow) (bool, error) { return v.readContent(d, &r.content) })
