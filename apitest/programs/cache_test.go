@@ -338,7 +338,7 @@ func TestAMissedInvalidationIsCaught(t *testing.T) {
 	const catalog = "../../internal/storage/catalog/"
 	for name, bug := range map[string]plant.Bug{
 		"a changed node":  {File: catalog + "tx.go", Right: "t.invalidateNode(n)", Wrong: ""},
-		"a forget":        {File: catalog + "catalog.go", Right: "conn.sqlite.TotalChanges()-changes != t.cacheInvalidation.accountedRowChanges", Wrong: "false"},
+		"a forget":        {File: catalog + "catalog.go", Right: "conn.changeCount()-changes != t.cacheInvalidation.accountedRowChanges", Wrong: "false"},
 		"another process": {File: catalog + "cache.go", Right: "known && stamp == from.stamp", Wrong: "known"},
 		"a logged node":   {File: catalog + "cache.go", Right: "rows.addNode(&n)", Wrong: "_ = n"},
 	} {

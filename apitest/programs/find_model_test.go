@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
+	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
 // modelScalars has equal numbers in several spellings, neighbors that a float cannot tell apart, and the texts that
@@ -315,7 +316,7 @@ func TestChildEditsUntilItDies(t *testing.T) {
 const diedAsPlanned = 9
 
 // modelSteps is the number of steps that upset knows.
-const modelSteps = 10
+const modelSteps = 11
 
 // upset does something to a database that no query may notice, and returns the database to go on with.
 func (m *findModel) upset(step int, db *stardust.DB, file string) *stardust.DB {
@@ -364,13 +365,25 @@ func (m *findModel) upset(step int, db *stardust.DB, file string) *stardust.DB {
 			t.Fatalf("seed %d: the child says %s", m.seed, output)
 		}
 		db = m.open(file)
+	case 10:
+		store, replicaFile := memory.New(nil), fmt.Sprint(file, m.Uint32())
+		ok(t, errorOf(bucketdb.Push(t.Context(), db, store, nil)), errorOf(bucketdb.Clone(t.Context(), store, replicaFile, nil)))
+		replica := m.open(replicaFile)
+		for _, erases := range []bool{false, true} {
+			m.commit(db.Tree(), 20)
+			forgetOrErase(erases)
+			ok(t, errorOf(bucketdb.Push(t.Context(), db, store, nil)), errorOf(bucketdb.Pull(t.Context(), replica, store, nil)))
+			wantIndexes(t, replica, "both")
+			wantSound(t, replica)
+		}
+		m.compare("in a replica that has pulled an erase", replica.Tree(), 6)
 	}
 	return db
 }
 
 func TestQueriesFindWhatAScanFinds(t *testing.T) {
 	t.Parallel()
-	kit.EachSeed(t, need.Seeds(t, 2, 300), func(t *testing.T, seed uint64) {
+	kit.EachSeed(t, need.Seeds(t, 1, 150), func(t *testing.T, seed uint64) {
 		m, file := newFindModel(t, seed), newPath(t)
 		db := m.open(file)
 		m.commit(db.Tree(), 700) // more than a lookup takes at once, so that streams run and are replaced

@@ -238,3 +238,23 @@ func TestALargeAttributeIsNotReadForEachOfItsNeighbors(t *testing.T) {
 		t.Errorf("%d pages were read beside a large attribute, and %d beside a small one", large, small)
 	}
 }
+
+func TestReplacingAllTransactionsReplacesTheElements(t *testing.T) {
+	c := openTest(t)
+	labelled := func(tx *Tx, id int64, labels string) error {
+		tx.conn.terms = func(_ string, json []byte) []string { return []string{string(json)} }
+		return tx.Apply(&Transaction{ID: id, Facts: []Fact{JSONFact(1, "labels", []byte(labels))}})
+	}
+	write(t, c, func(tx *Tx) error { return errors.Join(tx.beginElementIndex(), labelled(tx, 9, `["erased"]`)) })
+	write(t, c, func(tx *Tx) error {
+		return errors.Join(tx.editLog(&Removal{DeletesAllTransactions: true}, nil), labelled(tx, 2, `["kept"]`))
+	})
+	read(t, c, LatestRevision, func(v *View) error {
+		isRight, errTerms := v.conn.queryInt(`SELECT group_concat(term) = '["kept"]' FROM element`)
+		state, err := v.elementState()
+		if isRight != 1 || state != (elementState{exists: true, revision: 2}) {
+			t.Errorf("the index has other terms, or the state %+v", state)
+		}
+		return errors.Join(errTerms, err)
+	})
+}
