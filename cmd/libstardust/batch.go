@@ -68,10 +68,10 @@ func (b *batch) checkComplete() error {
 
 //export stardust_db_batch
 func stardust_db_batch(handle C.stardust_db, cancel C.stardust_cancel, into *C.stardust_batch) C.stardust_result {
-	if into == nil {
+	d, err := openDatabase(handle)
+	if into == nil && (err != nil || !d.background) {
 		return fail(isNull("batch"))
 	}
-	d, err := openDatabase(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -79,11 +79,21 @@ func stardust_db_batch(handle C.stardust_db, cancel C.stardust_cancel, into *C.s
 	if err != nil {
 		return fail(err)
 	}
-	edits := d.db.Tree().WithContext(ctx).NewBatch(nil)
-	if err := edits.Err(); err != nil {
+	begin := func() (*batch, error) {
+		edits := d.db.Tree().WithContext(ctx).NewBatch(nil)
+		if err := edits.Err(); err != nil {
+			return nil, err
+		}
+		return newBatch(ctx, d, edits), nil
+	}
+	if into == nil {
+		return d.handBatch(nil, true, begin)
+	}
+	b, err := begin()
+	if err != nil {
 		return fail(err)
 	}
-	return hand(into, newBatch(ctx, d, edits))
+	return hand(into, b)
 }
 
 // editBatch checks the arguments that edits share, and calls add.

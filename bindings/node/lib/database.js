@@ -172,7 +172,7 @@ class Database extends View {
   async transaction(build, options) {
     warnOfUnknownOptions(options, "exclusive", "message", ...(options?.exclusive ? ["timeout"] : []));
     return this.#transact(options, Boolean(options?.exclusive), async (writer, surroundings) => {
-      const batch = options?.exclusive ? await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)) : output(c.db_batch, writer.handle, 0);
+      const batch = await (options?.exclusive ? exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)) : writer.call(c.db_batch, writer.handle, 0, null));
       return (await Transaction.run(batch, surroundings, build)).revision;
     });
   }

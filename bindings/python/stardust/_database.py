@@ -242,7 +242,7 @@ class Database(Writable):
     def _wait_for_transactions(self, handle: int) -> int:
         """Returns the handle for a long write, once the transactions before it have ended. write_timeout limits that wait."""
         try:
-            if self._opening.write_timeout is not None or "gevent" in sys.modules:
+            if not may_block(self._opening.write_timeout):
                 Transaction(self)._begin_in_turn(None).close()
         except Error as error:
             if error.code in ("timed_out", "writes_held"):  # the write itself reports any other error that applies to it
@@ -299,7 +299,7 @@ class Database(Writable):
         The message describes the commit in the log.
         """
         transaction = self._new_transaction(exclusive, timeout, message)
-        transaction._waits.skips_jobs = may_block()
+        transaction._waits.skips_jobs = may_block(self._opening.write_timeout)
         return transaction._begin_in_turn(timeout) if exclusive else transaction._begin()
 
     def atomically(self, function: Callable[[Transaction], _T], *, timeout: float | None = None, message: str = "") -> _T:
@@ -360,7 +360,7 @@ class Database(Writable):
             if len(whole) > PIECE:
                 return cast(Node, self._write_in_pieces(name, whole, flags, options))
             handle = self._writable()
-            written = _write_if_free(handle, name, whole, flags, options) if may_block() else None
+            written = _write_if_free(handle, name, whole, flags, options) if may_block(self._opening.write_timeout) else None
             return written or cast(Node, self._write(handle, c.db_write_file_with_attributes, name, whole, len(whole), flags, *options))
 
     def write_text(

@@ -482,7 +482,7 @@ def atomically(database: Writable, function: Callable[[Transaction], _T], timeou
     if inspect.iscoroutinefunction(function):
         raise TypeError("function: it must not be async, since the transaction would end before it runs")
     with Waits(database._writer(), database._opening.write_timeout) as waits, closing(_Retry()) as retry:
-        waits.skips_jobs = may_block()
+        waits.skips_jobs = may_block(waits.timeout)
         retry._handle = waits.handle(c.db_retry, 0 if timeout is None else max(milliseconds(timeout), 1))
         conflict: Error | None = None
         while True:

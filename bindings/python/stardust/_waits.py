@@ -39,9 +39,9 @@ def blocked_loop() -> object:
         return None
 
 
-def may_block() -> bool:
-    """Reports whether a blocking call may wait for its own flush in the library. Under gevent that would stop all greenlets."""
-    return "gevent" not in sys.modules
+def may_block(write_timeout: float | None) -> bool:
+    """Reports whether a write may run on the caller's thread. No timeout ends such a write, and it would stop all of gevent's greenlets."""
+    return write_timeout is None and "gevent" not in sys.modules
 
 
 def drop(result: int, interrupt: BaseException, undo: Undo | None) -> None:

@@ -113,14 +113,30 @@ type request struct {
 	// [Group.WaitedBeforeBegin].
 	waitedBeforeBegin bool
 
-	// claimed is set by whoever comes first: the queue when it starts the write, or the caller when it gives up
-	// waiting.
-	claimed atomic.Bool
+	// state leaves requestWaiting by whoever comes first: the queue when it starts the write, or the caller when it
+	// gives up waiting.
+	state atomic.Int32
 
 	revision int64
 	err      error
 	finished chan struct{}
 }
+
+// The states of a request.
+const (
+	requestWaiting   = iota
+	requestClaimed   // the caller waits for the outcome, whatever its context says
+	requestAbandoned // the caller has returned, so the queue must neither run the write nor set its outcome
+)
+
+// claim makes the caller wait for the outcome. It reports false if the caller has already given up. It may be called
+// again.
+func (r *request) claim() bool {
+	r.state.CompareAndSwap(requestWaiting, requestClaimed)
+	return !r.isAbandoned()
+}
+
+func (r *request) isAbandoned() bool { return r.state.Load() == requestAbandoned }
 
 // Start starts a queue that writes to c. Nothing else may write to c. syncChunks makes appended chunks durable, and
 // runs before the commit of writes that publish chunks. now supplies the commit times. last is the greatest id of
@@ -150,8 +166,8 @@ func (q *Queue) Close() {
 }
 
 // Commit queues a write and waits until it is durable or refused. It returns the transaction's id, or zero if there
-// was nothing to write. If ctx ends before the queue starts the write, Commit returns ctx's error, and nothing is
-// written. Once the write has started, Commit waits for the outcome regardless of ctx. A write that is not local
+// was nothing to write. If ctx ends before the write has the catalog's write connection, Commit returns ctx's error,
+// and nothing is written. From then on, Commit waits for the outcome regardless of ctx. A write that is not local
 // first waits for any turns that are ahead of it.
 func (q *Queue) Commit(ctx context.Context, w Write) (int64, error) {
 	defer q.tellWatchers(ctx, &w)()
@@ -227,7 +243,7 @@ func (q *Queue) commit(r *request) (int64, error) {
 	case <-r.finished:
 	case <-q.done:
 	case <-r.ctx.Done():
-		if !r.claimed.Swap(true) {
+		if r.state.CompareAndSwap(requestWaiting, requestAbandoned) {
 			return 0, errCanceledWhileWaiting(r.ctx)
 		}
 	}
@@ -248,7 +264,8 @@ func (q *Queue) commit(r *request) (int64, error) {
 // IsIdle reports whether an admitted write would now commit at once, in this process, and alone.
 func (q *Queue) IsIdle() bool {
 	commitsHere := q.holder == nil && !q.HasUpstream() && !q.catalog.IsLiveReplica()
-	return commitsHere && len(q.committer) == 0 && len(q.requests) == 0 && !q.wasLastGroupShared.Load()
+	isBusy := len(q.committer) > 0 || len(q.requests) > 0 || q.catalog.IsWriterBusy()
+	return commitsHere && !isBusy && !q.wasLastGroupShared.Load()
 }
 
 // commitIfAlone commits r on the caller's goroutine if no other write is in progress, and reports whether it did.
@@ -262,7 +279,8 @@ func (q *Queue) commitIfAlone(r *request) bool {
 	default:
 		return false
 	}
-	if q.HasUpstream() || len(q.requests) > 0 { // only the queue's goroutine serves the waitlist and the earlier requests
+	// Only the queue's goroutine serves the waitlist and the earlier writes.
+	if q.HasUpstream() || len(q.requests) > 0 || len(q.priorityWrites) > 0 {
 		return false
 	}
 	q.commitGroup([]*request{r})
@@ -334,7 +352,7 @@ func (q *Queue) commitGroup(group []*request) {
 		q.proposeAll(group)
 		return
 	}
-	pending := slices.DeleteFunc(q.runStandaloneRequests(group), q.claimOrReject)
+	pending := slices.DeleteFunc(q.runStandaloneRequests(group), q.reject)
 	if len(pending) == 0 {
 		return
 	}
@@ -382,11 +400,13 @@ func (q *Queue) applyAlone(r *request) error {
 	return apply()
 }
 
-// claimOrReject claims a request that is about to run. It reports true if the request must not run, because its
-// caller has given up or writes are on hold. A caller that still waits then gets the error.
-func (q *Queue) claimOrReject(r *request) bool {
+// claimOrReject claims a request that is about to run. It reports true if the request must not run; see reject.
+func (q *Queue) claimOrReject(r *request) bool { return q.reject(r) || !r.claim() }
+
+// reject reports true if a request must not run, because its caller has given up or writes are on hold. A caller that
+// still waits then gets the error.
+func (q *Queue) reject(r *request) bool {
 	switch err := r.ctx.Err(); {
-	case r.claimed.Swap(true): // the caller has already given up and returned
 	case !r.ignoresHold && q.IsOnHold():
 		r.fail(ErrHeld)
 	case err != nil:
@@ -448,7 +468,12 @@ func awaitFlush(group []*request) error {
 // nothing of the group was written locally. appended reports whether the upstream has the group nevertheless.
 func (q *Queue) write(group []*request) (appended bool, err error) {
 	next := q.nextID
-	err = q.catalog.Write(context.Background(), func(tx *catalog.Tx) (err error) {
+	err = q.catalog.Write(connectionContext(group), func(tx *catalog.Tx) (err error) {
+		// Upkeep can keep the connection for seconds, so callers may give up until now.
+		group := slices.DeleteFunc(slices.Clone(group), func(r *request) bool { return !r.claim() })
+		if len(group) == 0 {
+			return nil
+		}
 		var before catalog.Position
 		if q.HasUpstream() {
 			if before, err = tx.Position(); err != nil {
@@ -513,9 +538,20 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 	return appended, err
 }
 
+// connectionContext returns the context that ends a group's wait for the write connection. A lone write may be waiting
+// on its caller's goroutine, where nothing else watches its context.
+func connectionContext(group []*request) context.Context {
+	if len(group) == 1 && group[0].state.Load() != requestClaimed {
+		return group[0].ctx
+	}
+	return context.Background()
+}
+
 // fail ends the request with an error, and unblocks its caller.
 func (r *request) fail(err error) {
-	r.revision, r.err = 0, err
+	if r.claim() {
+		r.revision, r.err = 0, err
+	}
 	close(r.finished)
 }
 

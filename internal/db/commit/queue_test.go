@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
@@ -154,4 +155,38 @@ func TestAFailedFlushFailsOnlyTheWritesThatPublishChunks(t *testing.T) {
 		}
 		q.mustHave("b")
 	})
+}
+
+func TestAWriteCanBeCanceledUntilItHasTheConnection(t *testing.T) {
+	for _, isInGroup := range []bool{false, true} {
+		withQueue(t, func(t *testing.T, q *testQueue) {
+			var callers sync.WaitGroup
+			callers.Go(func() {
+				_, _ = q.catalog.WithEmptyWAL(t.Context(), func() error { return clock.Sleep(t.Context(), time.Minute) })
+			})
+			synctest.Wait()
+			if q.IsIdle() {
+				t.Error("the queue is idle during upkeep")
+			}
+			if isInGroup {
+				time.AfterFunc(time.Millisecond, q.pause())
+				callers.Go(func() {
+					if _, err := q.Commit(t.Context(), mkdir("patient")); err != nil {
+						t.Errorf("the write without a deadline: %v", err)
+					}
+				})
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			began := time.Now()
+			_, err := q.Commit(ctx, mkdir("hurried"))
+			if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Second {
+				t.Errorf("in a group %v: %v after %v", isInGroup, err, time.Since(began))
+			}
+			callers.Wait()
+			if _, err := q.Commit(t.Context(), mkdir("hurried")); err != nil {
+				t.Errorf("in a group %v: the canceled write has taken its name: %v", isInGroup, err)
+			}
+		})
+	}
 }

@@ -208,7 +208,7 @@ func (q *Queue) WriteLocal(ctx context.Context, chunks bool, write func(*catalog
 				return err
 			}
 		}
-		return q.catalog.Write(context.Background(), write)
+		return q.catalog.Write(ctx, write)
 	})
 }
 
@@ -216,7 +216,7 @@ func (q *Queue) WriteLocal(ctx context.Context, chunks bool, write func(*catalog
 // reserved space; see [Write.FreesSpace].
 func (q *Queue) WriteLocalFreeing(ctx context.Context, write func(*catalog.Tx) error) error {
 	return q.runStandalone(ctx, func() error {
-		return q.WithDiskReserve(func() error { return q.catalog.Write(context.Background(), write) })
+		return q.WithDiskReserve(func() error { return q.catalog.Write(ctx, write) })
 	})
 }
 
@@ -386,9 +386,9 @@ func (q *Queue) requeueIfBehind(group []*request, err error) bool {
 		return false
 	}
 	for _, r := range group {
-		r.claimed.Store(false)
+		r.state.CompareAndSwap(requestClaimed, requestWaiting)
 		if r.ctx.Err() != nil {
-			q.claimOrReject(r) // the caller canceled during the attempt, and still waits for an answer
+			q.reject(r) // the caller canceled during the attempt, and may still wait for an answer
 			continue
 		}
 		q.waitlist.writes = append(q.waitlist.writes, r)
@@ -402,7 +402,7 @@ func (q *Queue) beginAttempt() {
 	if w.beginDone != nil {
 		return
 	}
-	w.writes = slices.DeleteFunc(w.writes, func(r *request) bool { return r.claimed.Load() })
+	w.writes = slices.DeleteFunc(w.writes, (*request).isAbandoned)
 	if len(w.writes) == 0 {
 		return
 	}

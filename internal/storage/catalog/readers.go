@@ -159,6 +159,9 @@ func (c *Catalog) withWriter(ctx context.Context, fn func(*conn) error) error {
 	return fn(got)
 }
 
+// IsWriterBusy reports whether a write would now wait for the write connection.
+func (c *Catalog) IsWriterBusy() bool { return len(c.writer.inUse) > 0 }
+
 // SQLite empties a connection's page cache whenever another connection has committed. A program that alternates
 // reads and writes would therefore reread all that it has just written, once for each connection.
 //
