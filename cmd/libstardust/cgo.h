@@ -13,6 +13,12 @@
 #define STARDUST_EXPORT
 #endif
 
+/* cgo writes a C function for each export, which includes this file and enters Go by
+ * crosscall2. signals.c prepares the thread first. */
+#ifndef _WIN32
+#define crosscall2 libstardust_enter_go
+#endif
+
 /* Go has no const: these names give its exports the types of the header, which
  * the C compiler compares when it builds the library. */
 typedef const char stardust_const_char;

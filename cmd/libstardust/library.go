@@ -2,7 +2,7 @@
 
 package main
 
-// #cgo linux LDFLAGS: -Wl,--wrap=pthread_getattr_np
+// #cgo linux LDFLAGS: -Wl,--wrap=pthread_getattr_np -Wl,--wrap=pthread_create -ldl
 // #cgo windows LDFLAGS: -static-libgcc
 //
 // #include "cgo.h"

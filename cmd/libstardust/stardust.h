@@ -44,10 +44,15 @@
  *
  * Signals. The library's threads block the signals that others send, so those
  * reach the program's threads, and sigwait() and signalfd() work. The exceptions
- * are SIGCHLD, SIGPROF, SIGURG and SIGRTMIN: take those with a handler. Install
- * every handler with SA_ONSTACK, since it may run during a call, on a small stack; it
+ * are SIGCHLD, SIGPROF, SIGURG and SIGRTMIN: take those with a handler. A handler
  * must not call the library. The library has handlers for SIGSEGV, SIGBUS, SIGFPE,
  * SIGPIPE and SIGURG; one that replaces them must pass on what is not its own.
+ *
+ * Every handler needs SA_ONSTACK, since it may interrupt Go on a small stack. With
+ * glibc on amd64 and arm64, the library makes sigaction() and signal() add that flag,
+ * in the whole process. Elsewhere, and in a static program, pass the flag yourself:
+ * the library adds it only at a later call. A thread that calls the library gets a
+ * signal stack of 1 MiB, unless it has one.
  */
 #ifndef STARDUST_H
 #define STARDUST_H
@@ -701,7 +706,8 @@ stardust_result stardust_batch_peek(stardust_batch batch, const char *path, star
  * stardust_db_batch_exclusive and stardust_retry_next, which then return their revision
  * or batch as a document, and leave their last argument alone. Since version 1007,
  * stardust_db_as_of_name and stardust_db_create_file do the same if that argument is NULL.
- * So does stardust_find. stardust_db_copy, restore, diff, log and undo return jobs too.
+ * So does stardust_find, and since version 1009 stardust_db_batch.
+ * stardust_db_copy, restore, diff, log and undo return jobs too.
  *
  * A database is free if a write would wait only for its own flush: no other write is under way,
  * and it is neither a guest nor live. With STARDUST_IF_FREE too, stardust_db_batch_exclusive, and

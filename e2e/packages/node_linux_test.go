@@ -68,6 +68,12 @@ func TestThePackageForNode(t *testing.T) {
 			t.Errorf("npm installed %q: %v", libraries, err)
 		}
 	})
+	t.Run("converts 5,000 uploads with child processes", func(t *testing.T) {
+		u := install(t, published, "stardustdb")
+		u.env = append(u.env, "PATH=/usr/bin:/bin") // for the converter
+		u.copy("../../cmd/libstardust/testdata/handlers/host.js", ".")
+		u.run(node, "host.js", "stardustdb", "5000", "0")
+	})
 	t.Run("installs from files, and again from the lock file", func(t *testing.T) {
 		libraries, err := filepath.Glob(filepath.Join(dist, "stardustdb-*-*.tgz"))
 		kit.Must(t, err)

@@ -26,7 +26,7 @@ func TestTheWheelWorksOnTheOldestAndTheNewestPython(t *testing.T) {
 			u.wantCopy("out")
 
 			kit.Run(t, exec.Command("sh", "-c", `cp ../../bindings/python/test_*.py "$0"`, u.dir))
-			u.run(python, "-m", "unittest", "test_stardust", "test_files", "test_cleanup", "test_transactions", "test_turns", "test_aio", "test_workers")
+			u.run(python, "-m", "unittest", "test_stardust", "test_files", "test_cleanup", "test_transactions", "test_turns", "test_aio", "test_workers", "test_find")
 		})
 	}
 }

@@ -82,6 +82,7 @@ const (
 	Rsync           Thing = "rsync"              // rsync
 	ACLTools        Thing = "acl"                // setfacl and setfattr
 	ExFAT           Thing = "exfat"              // exfat-fuse, and the right to mount an image
+	Ext4            Thing = "ext4"               // mkfs.ext4, and the right to mount an image and to freeze it
 	Systemd         Thing = "systemd-analyze"    // checks the unit in deploy/
 	Ruff            Thing = "ruff"               // conda-forge's linter of Python, in bin/
 	Mypy            Thing = "mypy"               // Debian's checker of Python's types
@@ -161,7 +162,7 @@ func entries() []entry {
 		{Npm, "the tarballs for Node.js", "install Node.js with npm", program("npm")},
 		{Nfpm, "the .deb and the .rpm", deps, built("nfpm")},
 		{Umoci, "the image of a release", "apt-get install umoci", program("umoci")},
-		{OldestPython, "a release's wheel on the oldest Python", "make pythons, with micromamba", built("_python-oldest/bin/python")},
+		{OldestPython, "signals, and a release's wheel, on the oldest Python", deps + ", with micromamba", built("_python-oldest/bin/python")},
 		{NewestPython, "a release's wheel on the newest Python", "make pythons, with micromamba", built("_python-newest/bin/python")},
 		{Actionlint, "the lint of the workflows", deps + ", with micromamba", built("actionlint")},
 		{Dpkg, "the files of the .deb", "apt-get install dpkg", program("dpkg-deb")},
@@ -182,6 +183,7 @@ func entries() []entry {
 		{Rsync, "rsync on the mount", "apt-get install rsync", program("rsync")},
 		{ACLTools, "that access lists and extended attributes are restored", "apt-get install acl attr", aclTools},
 		{ExFAT, "exports and pushes to a disk that ignores case", "as root, apt-get install exfat-fuse exfatprogs", exFAT},
+		{Ext4, "writes to a frozen disk", "as root, apt-get install e2fsprogs", ext4},
 		{Systemd, "that systemd accepts the unit in deploy/", "apt-get install systemd", program("systemd-analyze")},
 		{Ruff, "the lint of Python", deps + ", with micromamba", built("ruff")},
 		{Mypy, "the types of Python", "apt-get install mypy", program("mypy")},

@@ -54,16 +54,29 @@ func exFAT() (string, error) {
 	if _, err := fuse(); err != nil {
 		return "", err
 	}
-	if _, err := mount(); err != nil {
-		return "", unfit(err)
-	}
-	if _, err := output("losetup", "--find"); err != nil {
+	if err := loopDevice(); err != nil {
 		return "", unfit(err)
 	}
 	if _, err := present("mkfs.exfat")(); err != nil {
 		return "", err
 	}
 	return present("mount.exfat-fuse")()
+}
+
+func ext4() (string, error) {
+	if err := loopDevice(); err != nil {
+		return "", unfit(err)
+	}
+	return present("mkfs.ext4")()
+}
+
+// loopDevice returns nil if this process can mount an image.
+func loopDevice() error {
+	if _, err := mount(); err != nil {
+		return err
+	}
+	_, err := output("losetup", "--find")
+	return err
 }
 
 // Apart returns what gives a new process its own namespaces of users, networks, mounts and processes.

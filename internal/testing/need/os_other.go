@@ -14,4 +14,6 @@ func attributes() (string, error) { return "", nil } // macOS has them, and Wind
 
 func exFAT() (string, error) { return mount() }
 
+func ext4() (string, error) { return mount() }
+
 func namespaces() (string, error) { return mount() }
