@@ -34,6 +34,8 @@ linters:
           msg: wait for what you wait for, or use testing/synctest
         - pattern: ^time\.Now$
           msg: take the clock from the options
+        - pattern: ^(testing\.Short|need\.Here)$
+          msg: use need.Short or need.Has, so that CI runs the test again in full
     nolintlint:
       require-specific: true
       require-explanation: true
@@ -64,6 +66,9 @@ linters:
       - path: ^(bench|cmd|tools|examples|slatedb/slatetest)/|_test\.go$
         linters: [forbidigo]
         text: time.Now
+      - path: ^(tools/needs|internal/testing/need)/
+        linters: [forbidigo]
+        text: Here
       # Time within a synctest bubble.
       - path: ^mirror/[a-z_]+_spec_test\.go$
         linters: [forbidigo]

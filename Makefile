@@ -14,7 +14,8 @@ USER_TAGS  := $(patsubst -tags=%,%,$(lastword $(filter -tags=%,$(USER_FLAGS:--%=
 # without DWARF, inline only where that saves more than it costs, and all use the same tags
 # and the position-independent code that the C library needs: each package is compiled once.
 INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.com/klauspost/... golang.org/x/crypto/...
-QUICK   := -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
+# With -trimpath, another checkout finds them compiled too.
+QUICK   := -trimpath -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
            $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
 CHECKS  := demo test test-store test-platforms ci release-check slow long race-all planted deps lint unit race serial encrypted roles small explore packages
 $(CHECKS): export GOFLAGS := $(USER_FLAGS) $(QUICK)
@@ -108,6 +109,9 @@ $(ASUSER): $(wildcard tools/asuser/*.go internal/testing/need/*.go)
 # the tests with a mark, and then their packages.
 MARKED       := $(GO) run ./tools/marked
 SKIP_NO_RACE := -skip "$$($(MARKED) NoRace | head -1)"
+
+# LEFT names a directory in which "unit" notes the tests that it leaves to "serial": see tools/asuser/left.go.
+unit serial: export STARDUST_LEFT := $(LEFT)
 
 # The main packages reach the others through the public interfaces, and each package more costs a link.
 # What takes long or runs other programs is left out, as are the packages that build programs.

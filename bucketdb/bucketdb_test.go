@@ -92,7 +92,7 @@ func TestACloneOfAnyRevision(t *testing.T) {
 	put(t, db, "f3", []byte("a third version"))
 	latest := mustPush(t, db, store).Revision
 	step := int64(1)
-	if testing.Short() || invariants.Enabled {
+	if need.Short(t) || invariants.Enabled {
 		step = 6
 	}
 	for at := int64(1); at <= latest; at += step {

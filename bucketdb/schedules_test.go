@@ -285,7 +285,7 @@ func TestSchedulesOfFiles(t *testing.T) {
 	need.Long(t)
 	need.SlowUnderWine(t)
 	count := uint64(16)
-	if testing.Short() {
+	if need.Short(t) {
 		count = 6
 	}
 	var acked, writes int

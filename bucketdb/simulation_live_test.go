@@ -204,7 +204,7 @@ func TestSimulationOfLiveDatabases(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
-	simulateAll(t, need.Seeds(t, schedules()/3, 10_000), variant{live: true})
+	simulateAll(t, need.Seeds(t, schedules(t)/3, 10_000), variant{live: true})
 }
 
 // TestSimulationOfProgress has machines at different distances read and write through faults, and one die with
@@ -339,9 +339,9 @@ func TestSimulationOfTrimming(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
-	t.Run("pushes", func(t *testing.T) { simulateAll(t, need.Seeds(t, schedules()/20, 400), variant{trims: true}) })
+	t.Run("pushes", func(t *testing.T) { simulateAll(t, need.Seeds(t, schedules(t)/20, 400), variant{trims: true}) })
 	t.Run("live", func(t *testing.T) {
-		simulateAll(t, need.Seeds(t, schedules()/20, 400), variant{trims: true, live: true})
+		simulateAll(t, need.Seeds(t, schedules(t)/20, 400), variant{trims: true, live: true})
 	})
 }
 

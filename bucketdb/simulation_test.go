@@ -47,8 +47,8 @@ func simulate(t *testing.T, seed int, compressor *bucketformat.Compressor, v var
 }
 
 // schedules returns how many schedules TestSimulation usually runs.
-func schedules() uint64 {
-	if testing.Short() {
+func schedules(t *testing.T) uint64 {
+	if need.Short(t) {
 		return 100
 	}
 	return 1000
@@ -59,7 +59,7 @@ func TestSimulation(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.NoRace(t)
 	need.Long(t)
-	simulateAll(t, need.Seeds(t, schedules(), 10_000), variant{})
+	simulateAll(t, need.Seeds(t, schedules(t), 10_000), variant{})
 }
 
 func TestRareSchedules(t *testing.T) {

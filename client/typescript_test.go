@@ -95,7 +95,7 @@ func TestTheTypeScriptClientIsOfThisInterface(t *testing.T) {
 // The client compiles, with every check, to the copy that the page runs, and drives
 // every operation of a real server. So does a client made from the document alone.
 func TestTheTypeScriptClientWorks(t *testing.T) {
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("compiles TypeScript")
 	}
 	need.Ask(t, need.TypeScript)

@@ -85,7 +85,7 @@ func TestOpenInADirectoryThatCannotBe(t *testing.T) {
 		t.Fatal(err)
 	}
 	cases := map[string]string{"a file": file, "under a file": filepath.Join(file, "sub")}
-	if need.Here(need.Ordinary) == nil {
+	if need.Has(t, need.Ordinary) {
 		sealed := filepath.Join(root, "sealed")
 		if err := os.Mkdir(sealed, 0o555); err != nil {
 			t.Fatal(err)

@@ -39,7 +39,7 @@ func TestEverySSTReadIsServedLocallyAndTheDiskStaysBounded(t *testing.T) {
 	need.Long(t)
 	seeds := uint64(250)
 	switch {
-	case testing.Short():
+	case need.Short(t):
 		seeds = 20
 	case raceDetector:
 		seeds = 60

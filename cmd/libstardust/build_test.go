@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 // library is the C library as installed by "make install", once per test run, and the
@@ -18,28 +18,24 @@ type library struct {
 	stage         string // value of DESTDIR
 	prefix        string // has bin, include, lib and share
 	dir           string // has the programs
+	built         string // has what was built for the installation
 	stallsAClient bool   // in the tests of web services
 }
 
 // install installs everything, or skips the test if a prerequisite is missing.
 func install(t *testing.T) *library {
 	t.Helper()
-	need.Ask(t, need.CC, need.Make)
 	stage := t.TempDir()
 	l := &library{stage: stage, prefix: filepath.Join(stage, "opt", "stardust"), dir: t.TempDir()}
-	l.make(t, "-j2", "install", "DESTDIR="+stage)
+	l.built = l.make(t, "-j2", "install", "DESTDIR="+stage)
 	return l
 }
 
-// make runs the Makefile with the prefix and the build directory of the installation.
+// make runs the Makefile with the prefix of the installation, and returns the directory of what it built.
 func (l *library) make(t *testing.T, arguments ...string) string {
 	t.Helper()
-	return runIn(t, filepath.Join("..", ".."), []string{"MAKEFLAGS=", "CGO_ENABLED=1"},
-		"make", append(arguments, "PREFIX=/opt/stardust", "BUILD="+l.built())...)
+	return peertest.Make(t, append(arguments, "PREFIX=/opt/stardust")...)
 }
-
-// built returns the directory of what was built for the installation.
-func (l *library) built() string { return filepath.Join(l.dir, "build") }
 
 // installed returns the path of an installed file.
 func (l *library) installed(name string) string { return filepath.Join(l.prefix, name) }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"testing"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 // hang is the time after which a program counts as stuck.
@@ -27,9 +29,9 @@ func absolute(t *testing.T, path string) string {
 }
 
 // forBindings returns the variables by which a program finds the library, and the source of the Python package.
-func (l *library) forBindings(t *testing.T, pythonPath string) []string {
+func forBindings(t *testing.T, pythonPath string) []string {
 	return []string{
-		"STARDUST_LIBRARY=" + l.installed("lib/libstardust.so"), "PYTHONDONTWRITEBYTECODE=1",
+		"STARDUST_LIBRARY=" + peertest.Library(t), "PYTHONDONTWRITEBYTECODE=1",
 		"PYTHONPATH=" + absolute(t, "../../bindings/python") + pythonPath,
 	}
 }
@@ -37,22 +39,27 @@ func (l *library) forBindings(t *testing.T, pythonPath string) []string {
 // Each program installs handlers without SA_ONSTACK, and ends when they have run 10,000 times.
 func TestProgramsSurviveTheirSignalHandlers(t *testing.T) {
 	t.Parallel()
-	l := install(t)
 	host := absolute(t, "testdata/handlers/host")
+	compile := func(t *testing.T, arguments ...string) string {
+		program := filepath.Join(t.TempDir(), "host")
+		run(t, "cc", slices.Concat(strict(), []string{"-I.", "-o", program, host + ".c"}, arguments, []string{"-lpthread", "-ldl"})...)
+		return program
+	}
 	for name, test := range map[string]func(*testing.T){
 		"C": func(t *testing.T) {
-			l.runUnderSignals(t, "", l.compile(t, "cc", "handlers", host+".c", "-Wl,-z,now", "-ldl"))
+			library := peertest.Library(t)
+			runUnderSignals(t, "", compile(t, library, "-Wl,-z,now,-rpath,"+filepath.Dir(library)))
 		},
 		"Archive": func(t *testing.T) { // without the linker's --wrap, Go's threads keep their small signal stacks
-			l.runUnderSignals(t, "", l.link(t, "cc", "handlers-static", "-DFRAME=2048", host+".c", l.installed("lib/libstardust.a"), "-ldl"))
+			runUnderSignals(t, "", compile(t, "-DFRAME=2048", filepath.Join(peertest.Make(t, "library"), "libstardust.a")))
 		},
 		"Node": func(t *testing.T) {
 			need.Ask(t, need.Koffi)
-			l.runUnderSignals(t, "", need.Program(t, need.Node), host+".js", absolute(t, "../../bindings/node"), "100", "10000")
+			runUnderSignals(t, "", need.Program(t, need.Node), host+".js", absolute(t, "../../bindings/node"), "100", "10000")
 		},
-		"OldestPython": func(t *testing.T) { l.runUnderSignals(t, "", need.Program(t, need.OldestPython), host+".py") },
+		"OldestPython": func(t *testing.T) { runUnderSignals(t, "", need.Program(t, need.OldestPython), host+".py") },
 		"Gevent": func(t *testing.T) {
-			l.runUnderSignals(t, ":"+need.Program(t, need.Django), need.Program(t, need.PythonData), host+".py", "gevent")
+			runUnderSignals(t, ":"+need.Program(t, need.Django), need.Program(t, need.PythonData), host+".py", "gevent")
 		},
 	} {
 		t.Run(name, test)
@@ -61,13 +68,13 @@ func TestProgramsSurviveTheirSignalHandlers(t *testing.T) {
 
 // runUnderSignals sends signals to each thread of a program until the program ends, and then checks its database.
 // A program without a handler ignores these signals.
-func (l *library) runUnderSignals(t *testing.T, pythonPath, program string, arguments ...string) {
+func runUnderSignals(t *testing.T, pythonPath, program string, arguments ...string) {
 	t.Helper()
 	ctx, ended := context.WithTimeout(t.Context(), hang)
 	defer ended()
 	var output bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, arguments...)
-	cmd.Dir, cmd.Env = need.FastDir(t), append(os.Environ(), l.forBindings(t, pythonPath)...)
+	cmd.Dir, cmd.Env = need.FastDir(t), append(os.Environ(), forBindings(t, pythonPath)...)
 	cmd.Stdout, cmd.Stderr = &output, &output
 	kit.Must(t, cmd.Start())
 	outcome := make(chan error, 1)
@@ -86,13 +93,12 @@ func (l *library) runUnderSignals(t *testing.T, pythonPath, program string, argu
 	if err := <-outcome; err != nil {
 		t.Fatalf("%v\n%s", err, ends(output.Bytes()))
 	}
-	run(t, l.installed("bin/stardust"), "check", filepath.Join(cmd.Dir, "db"))
+	run(t, peertest.Program(t), "check", filepath.Join(cmd.Dir, "db"))
 }
 
 func TestAFrozenDiskStopsNeitherNodesLoopNorPythonsTimeout(t *testing.T) {
 	need.Ask(t, need.Ext4, need.Koffi)
 	t.Parallel()
-	l := install(t)
 	image, disk := filepath.Join(need.FastDir(t), "image"), t.TempDir()
 	run(t, "mkfs.ext4", "-q", image, "64M")
 	run(t, "mount", "-o", "loop", image, disk)
@@ -104,6 +110,6 @@ func TestAFrozenDiskStopsNeitherNodesLoopNorPythonsTimeout(t *testing.T) {
 		thaw()
 		run(t, "umount", disk)
 	}()
-	runIn(t, ".", l.forBindings(t, ""), need.Program(t, need.Node), "testdata/frozen/loop.js", absolute(t, "../../bindings/node"), disk)
-	runIn(t, ".", l.forBindings(t, ""), need.Program(t, need.Python), "testdata/frozen/timeout.py", disk)
+	runIn(t, ".", forBindings(t, ""), need.Program(t, need.Node), "testdata/frozen/loop.js", absolute(t, "../../bindings/node"), disk)
+	runIn(t, ".", forBindings(t, ""), need.Program(t, need.Python), "testdata/frozen/timeout.py", disk)
 }

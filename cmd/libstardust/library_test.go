@@ -13,8 +13,8 @@ import (
 
 // TestLibrary installs the library once and runs all its tests.
 func TestLibrary(t *testing.T) {
+	t.Parallel()
 	l := install(t)
-	t.Run("ACallCostsLittleMoreThanInGo", l.testSpeed) // while nothing else runs
 	beside := func(name string, test func(*testing.T)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -66,7 +66,7 @@ func (l *library) testArchive(t *testing.T) {
 // Valgrind also sees Go's accesses to C memory. Starting under it takes longer than all
 // the calls together, so one process makes them all, including the faulty ones.
 func testValgrind(t *testing.T, program string) {
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("valgrind takes a quarter of a minute")
 	}
 	valgrind := need.Program(t, need.Valgrind)

@@ -68,7 +68,7 @@ func firstProgram(t *testing.T, page, language string) string {
 
 func (l *library) testSystemPackages(t *testing.T) {
 	need.Ask(t, need.Nfpm, need.Dpkg)
-	out := pack(t, "system", l.installed("bin/stardust"), l.built(), runtime.GOARCH)
+	out := pack(t, "system", l.installed("bin/stardust"), l.built, runtime.GOARCH)
 	root, dir := t.TempDir(), workDir(t)
 	run(t, "dpkg-deb", "--extract", only(t, out, "stardust_"+release.Version+"_*.deb"), root)
 	program := filepath.Join(root, "usr", "bin", "stardust")

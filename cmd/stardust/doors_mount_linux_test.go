@@ -11,7 +11,7 @@ import (
 // mounted calls fn with a directory on which the database is mounted, if this machine can do that.
 // Each call has a new mount, since the kernel remembers names for a real second.
 func (w *world) mounted(fn func(dir string)) {
-	if need.Here(need.FUSE) != nil {
+	if !need.Has(w.T, need.FUSE) {
 		return
 	}
 	dir := filepath.Join(w.dir, "mount")

@@ -39,7 +39,7 @@ func TestScripts(t *testing.T) {
 }
 
 func TestASampleOfTheScripts(t *testing.T) {
-	if !testing.Short() {
+	if !need.Short(t) {
 		t.Skip("TestScripts runs them all")
 	}
 	runScripts(t, "bucket", "change", "past", "put")

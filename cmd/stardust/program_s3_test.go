@@ -202,7 +202,7 @@ func expiryRule(action string) string {
 func TestTheProgramExpiresAnObjectByALifecycleRule(t *testing.T) {
 	need.NoRace(t)
 	need.SlowUnderWine(t)
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("it waits for a minute")
 	}
 	p := newProgram(t)

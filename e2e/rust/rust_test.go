@@ -32,7 +32,7 @@ var must = kit.Must
 
 func needRust(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("compiles for minutes")
 	}
 	need.Ask(t, need.Cargo)

@@ -18,7 +18,7 @@ import (
 // a database served by "stardust serve". It writes, compacts and collects garbage, and
 // the server is killed partway through.
 func TestARealSlateDBKeepsItsDataInADatabase(t *testing.T) {
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("takes half a minute")
 	}
 	need.Ask(t, need.Python, need.SlateDBPython)

@@ -26,7 +26,7 @@ type rig struct {
 // runCases runs each case on a server of its own.
 func runCases(t *testing.T, cases map[string]func(*rig)) {
 	t.Helper()
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("takes a minute")
 	}
 	need.Ask(t, need.Python, need.SlateDBPython, need.MinIO)

@@ -42,7 +42,7 @@ const (
 // written, flushed, compacted and collected through one sidecar, which is killed
 // partway through, then read through a second that starts empty.
 func TestARealSlateDBReadsItsSSTsFromTheSidecar(t *testing.T) {
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("takes a minute")
 	}
 	need.Ask(t, need.Python, need.SlateDBPython)
@@ -185,7 +185,7 @@ func healFlippedBytes(t *testing.T, s *sidecar) {
 // TestAFullLocalDiskCostsSpeedAndNothingElse runs a sidecar whose directory has
 // room for a part of the database only.
 func TestAFullLocalDiskCostsSpeedAndNothingElse(t *testing.T) {
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("takes some seconds")
 	}
 	need.Ask(t, need.Python, need.SlateDBPython, need.Mount)

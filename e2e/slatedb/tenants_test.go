@@ -112,7 +112,7 @@ func (s *service) isWarm() bool {
 
 // The databases compact, one is cloned and one deleted, and both the sidecar and the writers are killed.
 func TestTwentyDatabasesShareOneSidecar(t *testing.T) {
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("takes half a minute")
 	}
 	need.Ask(t, need.Python, need.SlateDBPython)

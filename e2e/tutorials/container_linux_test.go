@@ -19,7 +19,7 @@ import (
 // All pods begin at once on an empty bucket, and are then replaced as in a rolling update.
 func TestTheCommandLineOfTheDeploymentServesAsOneMachine(t *testing.T) {
 	need.NoRace(t)
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("builds the program")
 	}
 	f := newFleet(t)

@@ -66,7 +66,7 @@ type machine struct {
 func TestThreeLiveMachinesAreReplacedInTurnAndLoseNothing(t *testing.T) {
 	need.Long(t)
 	need.NoRace(t)
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("builds the program")
 	}
 	rounds := 4

@@ -3,7 +3,6 @@ package tutorials
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -35,21 +34,21 @@ mkdir node_modules && ln -s '%[1]s/bindings/node' node_modules/stardustdb
 // reader is somebody who has a clone, and has installed the program.
 type reader struct {
 	source, program string
-	library         string // where the C library is, once a page has needed it
 }
 
 func newReader(t *testing.T) *reader {
 	t.Helper()
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("builds the program")
 	}
 	source, err := filepath.Abs("../..")
 	kit.Must(t, err)
-	return &reader{source: source, program: peertest.Program(t), library: filepath.Join(t.TempDir(), "libstardust.so")}
+	return &reader{source: source, program: peertest.Program(t)}
 }
 
 // Each guide runs in a new home, from its first block to its last.
 func TestTheGuidesWorkAsTheyAreWritten(t *testing.T) {
+	t.Parallel()
 	r := newReader(t)
 	pages, _ := filepath.Glob(filepath.Join(r.source, "docs/*.md")) // the pattern is valid
 	for _, path := range append(pages, filepath.Join(r.source, "README.md"), filepath.Join(r.source, "docs/reference/queries.md")) {
@@ -60,6 +59,7 @@ func TestTheGuidesWorkAsTheyAreWritten(t *testing.T) {
 			continue
 		}
 		t.Run(filepath.Base(path), func(t *testing.T) {
+			t.Parallel()
 			packages := r.prepare(t, page)
 			before := forThisMachine(t, given, r.source) + "```sh\n" + packages + "true\n```\n"
 			follow(t, append(steps(before), steps(forThisMachine(t, page, r.source))...), newHome(t, r.program))
@@ -78,18 +78,11 @@ func (r *reader) prepare(t *testing.T, page string) (commands string) {
 	}
 	if strings.Contains(page, "```python") {
 		need.Ask(t, need.CC, need.PythonData)
-		commands += fmt.Sprintf(withPython, r.source, r.library)
+		commands += fmt.Sprintf(withPython, r.source, peertest.Library(t))
 	}
 	if strings.Contains(page, "```js") {
 		need.Ask(t, need.CC, need.Node, need.Koffi)
-		commands += fmt.Sprintf(withNode, r.source, r.library)
-	}
-	_, missing := os.Stat(r.library)
-	if commands != "" && missing != nil {
-		out, err := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-buildmode=c-shared", "-o", r.library, r.source+"/cmd/libstardust").CombinedOutput()
-		if err != nil {
-			t.Fatalf("building the library: %v\n%s", err, out)
-		}
+		commands += fmt.Sprintf(withNode, r.source, peertest.Library(t))
 	}
 	return commands
 }

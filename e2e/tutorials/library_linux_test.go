@@ -23,6 +23,7 @@ $ stardust cat library.stardust /documents/6 | wc -c
 ` + "```\n"
 
 func TestTheDocumentLibraryWorksAndASlowUploadHoldsUpNobody(t *testing.T) {
+	t.Parallel()
 	r := newReader(t)
 	example := filepath.Join(r.source, "examples/library")
 	page, err := os.ReadFile(filepath.Join(example, "README.md"))

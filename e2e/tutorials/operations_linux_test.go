@@ -21,6 +21,7 @@ type operation struct {
 
 // The table may name only what the compilers, the loaded packages, the program and a running server know.
 func TestEachFrontEndHasTheOperationsThatTheManualLists(t *testing.T) {
+	t.Parallel()
 	r := newReader(t)
 	operations := readOperations(t, filepath.Join(r.source, "docs/reference/queries.md"))
 	const serve = "```sh\nstardust serve files.stardust --listen 127.0.0.1:1\ncurl -sfO http://127.0.0.1:1/v1/openapi.json\n```\n"

@@ -17,9 +17,10 @@ import (
 )
 
 func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("builds the program")
 	}
+	t.Parallel()
 	source, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
@@ -38,6 +39,7 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			need.Ask(t, things...)
+			t.Parallel()
 			text, err := os.ReadFile(filepath.Join(source, page))
 			if err != nil {
 				t.Fatal(err)

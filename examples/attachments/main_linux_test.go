@@ -70,7 +70,7 @@ func dialSlowly(t *testing.T, address string) net.Conn {
 
 func TestAThousandUploadsAndSlowDownloadsFitIn400MB(t *testing.T) {
 	need.NoRace(t)
-	if testing.Short() {
+	if need.Short(t) {
 		t.Skip("moves 900 MB")
 	}
 	const clients, size = 1000, 300 << 10

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"github.com/stardustdb/stardust/internal/testing/need"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -48,7 +49,7 @@ func TestRandomAccessIsThatOfAPlainFile(t *testing.T) {
 		switch {
 		case os.Getenv(longVariable) == "1":
 			*fsxTime = 10 * time.Minute
-		case testing.Short():
+		case need.Short(t):
 			*fsxTime = 5 * time.Second
 		default:
 			*fsxTime = time.Minute

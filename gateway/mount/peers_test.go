@@ -26,7 +26,7 @@ func TestATreeIsTheSameAfterItWentInAndOut(t *testing.T) {
 	source := sources(t)
 	if os.Getenv(longVariable) != "" {
 		source = filepath.Dir(source)
-	} else if testing.Short() {
+	} else if need.Short(t) {
 		source = filepath.Join(source, "http")
 	}
 	f := mounted(t, nil)

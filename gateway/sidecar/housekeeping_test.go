@@ -148,7 +148,7 @@ func TestNoRequestWaitsForHousekeeping(t *testing.T) {
 	for i, name := range slices.Sorted(maps.Keys(setups)) {
 		for j, kind := range diskCalls {
 			for k, delay := range delays {
-				if testing.Short() && (i+j)%len(delays) != k {
+				if need.Short(t) && (i+j)%len(delays) != k {
 					continue // each kind still meets each setup and each delay
 				}
 				t.Run(fmt.Sprint(name, "/", kind, "/", delay), func(t *testing.T) {

@@ -22,7 +22,7 @@ const tail = 80
 func TestEverySeedKeepsTheGuarantees(t *testing.T) {
 	need.Long(t)
 	count := uint64(3000)
-	if raced || testing.Short() {
+	if raced || need.Short(t) {
 		count = 400
 	}
 	start := time.Now()
@@ -95,7 +95,7 @@ func TestASeedReproducesItsTrace(t *testing.T) {
 		t.Skip("the race detector orders goroutines at random")
 	}
 	count := uint64(300)
-	if testing.Short() {
+	if need.Short(t) {
 		count = 50
 	}
 	compared, lines := 0, 0

@@ -3,6 +3,8 @@
 //
 // Tests that lack something as that user, or that call need.AlsoAsRoot, then run as root.
 // For a caller who is not root it only runs the binary.
+//
+// With STARDUST_LEFT, a full run leaves out the tests that a short run has passed whole.
 package main
 
 import (
@@ -16,7 +18,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: asuser TEST-BINARY [FLAG...]")
 		os.Exit(2)
 	}
-	if err := run(os.Args[1:]); err != nil {
+	if err := runWhatIsLeft(os.Args[1:], run); err != nil {
 		fmt.Fprintln(os.Stderr, "asuser:", err)
 		os.Exit(1)
 	}

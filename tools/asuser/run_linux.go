@@ -6,8 +6,6 @@ import (
 	"math"
 	"os"
 	"os/exec"
-	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -34,11 +32,10 @@ func run(args []string) error {
 	first.Env = append(os.Environ(), need.ForRootVariable+"="+list.Name())
 	failed := first.Run()
 	text, err := os.ReadFile(list.Name())
-	names := slices.Compact(slices.Sorted(strings.FieldsSeq(string(text))))
-	if err != nil || len(names) == 0 {
+	if err != nil || len(text) == 0 {
 		return errors.Join(failed, err)
 	}
-	return errors.Join(failed, command(append(args, "-test.run=^("+strings.Join(names, "|")+")$")).Run())
+	return errors.Join(failed, command(append(args, "-test.run="+patternOf(text))).Run())
 }
 
 // asUser makes a command run in a user namespace where root and userID have changed places.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/peertest"
 )
 
 // firstWithBindings is release 0.5, the first whose bindings have tests as they are run today.
@@ -44,7 +45,7 @@ func testBindings(t *testing.T, chosen func(last bool, file string) bool) {
 			dir := today.besideTestsOf(t, release)
 			excepted := exceptionsOf(t, release, dir)
 			for _, file := range append(namesIn(t, dir, "test_*.py"), namesIn(t, dir, "*.test.js")...) {
-				if chosen(release == all[len(all)-1], file) {
+				if chosen(release == all[len(all)-1], file) && !today.hasUnchanged(t, dir, file) {
 					t.Run(file, func(t *testing.T) { excepted[file].judge(t, today.run(t, dir, file, excepted[file].leftOut)) })
 				}
 			}
@@ -71,8 +72,7 @@ func buildBindings(t *testing.T) bindings {
 	root, err := filepath.Abs("../../..")
 	must(t, err)
 	dir := t.TempDir()
-	b := bindings{root, filepath.Join(dir, "libstardust.so.1"), filepath.Join(dir, "site")}
-	kit.Run(t, exec.Command("env", "MAKEFLAGS=", "make", "-C", root, "shared", "BUILD="+dir))
+	b := bindings{root, peertest.Library(t), filepath.Join(dir, "site")}
 	kit.Run(t, exec.Command(filepath.Join(root, "tools", "package.sh"), "python", dir, b.library))
 	wheel := filepath.Join(dir, namesIn(t, dir, "*.whl")[0])
 	kit.Run(t, exec.Command(need.Program(t, need.PythonData), "-m", "pip", "install", "--no-index", "--target", b.site, wheel))
@@ -92,6 +92,16 @@ func (b bindings) besideTestsOf(t *testing.T, release string) string {
 	kit.Run(t, exec.Command("cp", slices.Concat([]string{"-R"}, tests, later, ours, []string{dir})...))
 	must(t, os.Symlink(filepath.Join(node, "node_modules"), filepath.Join(dir, "node_modules")))
 	return dir
+}
+
+// hasUnchanged reports whether this source has a release's file of tests as it was. cmd/libstardust then runs that file.
+func (b bindings) hasUnchanged(t *testing.T, dir, file string) bool {
+	released, err := os.ReadFile(filepath.Join(dir, file))
+	must(t, err)
+	return slices.ContainsFunc([]string{"python", "node"}, func(language string) bool {
+		current, err := os.ReadFile(filepath.Join(b.root, "bindings", language, file))
+		return err == nil && slices.Equal(current, released)
+	})
 }
 
 // result is that of one test, as pytest and Node write it in JUnit's XML.

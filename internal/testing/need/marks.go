@@ -22,6 +22,8 @@ const (
 	RoleVariable = "STARDUST_ROLE"
 	// ForRootVariable names the file in which tools/asuser collects the tests for root.
 	ForRootVariable = "STARDUST_FOR_ROOT"
+	// ShortenedVariable names the file in which tools/asuser collects the tests that a short run has not run whole.
+	ShortenedVariable = "STARDUST_SHORTENED"
 )
 
 // NoRace marks a test that the race detector would only slow down: one goroutine's
@@ -54,7 +56,21 @@ func Also32Bit(testing.TB) {}
 // an ordinary user, and this one then runs again.
 func AlsoAsRoot(t testing.TB) {
 	t.Helper()
-	list := os.Getenv(ForRootVariable)
+	addToList(t, ForRootVariable)
+}
+
+// Short is testing.Short. It notes that the test does less in a short run, so that "make ci" runs the test again.
+// A helper may call it.
+func Short(t testing.TB) bool {
+	t.Helper()
+	addToList(t, ShortenedVariable)
+	return testing.Short() //nolint:forbidigo // all others ask here
+}
+
+// addToList appends the name of a test's top level to the file that a variable names, if it names one.
+func addToList(t testing.TB, variable string) {
+	t.Helper()
+	list := os.Getenv(variable)
 	if list == "" {
 		return
 	}

@@ -212,10 +212,30 @@ func Program(t testing.TB, thing Thing) string {
 	t.Helper()
 	path, err := find(thing)
 	if err != nil {
-		AlsoAsRoot(t) // who may have it
+		noteAbsence(t, thing)
 		t.Skip(err)
 	}
 	return path
+}
+
+// Has reports whether the machine has a thing, for a test that does less without it.
+func Has(t testing.TB, thing Thing) bool {
+	t.Helper()
+	if Here(thing) != nil {
+		noteAbsence(t, thing)
+		return false
+	}
+	return true
+}
+
+// noteAbsence has a test run again where the thing may be present.
+func noteAbsence(t testing.TB, thing Thing) {
+	t.Helper()
+	if without(thing) {
+		addToList(t, ShortenedVariable)
+	} else {
+		AlsoAsRoot(t)
+	}
 }
 
 // Here returns nil when the machine has a thing, and otherwise an error that
