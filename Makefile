@@ -74,13 +74,9 @@ build:
 	$(GO) build ./...
 	$(GO) build -o $(BIN)/stardust ./cmd/stardust
 
-# golangci-lint has vet, staticcheck and gofumpt in it: .golangci.yml. What it keeps
-# of a run names files by their place: of a checkout that is gone it reports faults
-# that are none. So each checkout keeps its own.
-lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/.lint-cache
+# golangci-lint has vet, staticcheck and gofumpt in it: .golangci.yml.
 lint: $(BIN)/golangci-lint
-	GOGC=400 GOMEMLIMIT=3GiB $(BIN)/golangci-lint run ./...
-	cd bench/embedded && $(BIN)/golangci-lint run ./...
+	tools/lint/go.sh
 	GO=$(GO) tools/lint/scripts.sh
 
 fmt: $(BIN)/golangci-lint
@@ -126,7 +122,7 @@ unit:
 
 # Every test of every package, with all programs. Only those that call need.BeforeRelease skip, and "slow" runs them.
 serial:
-	GOGC=400 $(TEST) $(PACKAGES)
+	GOGC=400 $(TEST) -p $(AT_A_TIME) $(PACKAGES)
 
 # The load tests bound memory. So packages run one at a time, with the default GOGC.
 slow:
@@ -143,12 +139,13 @@ UNWATCHED := $(COMPUTING:%='-gcflags=%/...=-dwarf=false -race=false')
 
 # Without a C compiler, which the race detector builds with, the tests run all the same.
 # "make ci" allows that only with STARDUST_WITHOUT=race.
-# "race" has the short tests, and "race-all" the longer ones and those with programs too.
+# "race" has the short tests that start goroutines. "race-all" has the others, the longer ones and those with programs too.
 race: export STARDUST_WITHOUT := programs,$(STARDUST_WITHOUT)
-race: LENGTH := -short
+race: ONLY := -short -run "$$($(MARKED) Concurrent | head -1)"
+race: PACKAGES := $$($(MARKED) Concurrent | tail -n +2)
 race race-all:
 	@if $(GO) run ./tools/needs race; then set -- -race -buildmode=default $(UNWATCHED); fi; \
-	  $(TEST) "$$@" $(LENGTH) $(SKIP_NO_RACE) $$(GO=$(GO) tools/concurrent.sh $(PACKAGES) | grep -vxF "$$($(GO) list -e $(SERIAL_PACKAGES) $(if $(LENGTH),$(PROGRAM_PACKAGES)))")
+	  $(TEST) "$$@" $(ONLY) $(SKIP_NO_RACE) $$(GO=$(GO) tools/concurrent.sh $(PACKAGES) | grep -vxF "$$($(GO) list -e $(SERIAL_PACKAGES) $(if $(ONLY),$(PROGRAM_PACKAGES)))")
 
 # The hardest tests once more, with encrypted files and buckets.
 encrypted:

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"syscall"
 	"testing"
@@ -37,21 +36,14 @@ func forBindings(t *testing.T, pythonPath string) []string {
 }
 
 // Each program installs handlers without SA_ONSTACK, and ends when they have run 10,000 times.
-func TestProgramsSurviveTheirSignalHandlers(t *testing.T) {
-	t.Parallel()
+func (l *library) testSignalHandlers(t *testing.T) {
 	host := absolute(t, "testdata/handlers/host")
-	compile := func(t *testing.T, arguments ...string) string {
-		program := filepath.Join(t.TempDir(), "host")
-		run(t, "cc", slices.Concat(strict(), []string{"-I.", "-o", program, host + ".c"}, arguments, []string{"-lpthread", "-ldl"})...)
-		return program
-	}
 	for name, test := range map[string]func(*testing.T){
 		"C": func(t *testing.T) {
-			library := peertest.Library(t)
-			runUnderSignals(t, "", compile(t, library, "-Wl,-z,now,-rpath,"+filepath.Dir(library)))
+			runUnderSignals(t, "", l.compile(t, "cc", "handlers", host+".c", "-Wl,-z,now", "-ldl"))
 		},
 		"Archive": func(t *testing.T) { // without the linker's --wrap, Go's threads keep their small signal stacks
-			runUnderSignals(t, "", compile(t, "-DFRAME=2048", filepath.Join(peertest.Make(t, "library"), "libstardust.a")))
+			runUnderSignals(t, "", l.link(t, "cc", "handlers-static", "-DFRAME=2048", host+".c", l.installed("lib/libstardust.a"), "-ldl"))
 		},
 		"Node": func(t *testing.T) {
 			need.Ask(t, need.Koffi)
@@ -99,6 +91,8 @@ func runUnderSignals(t *testing.T, pythonPath, program string, arguments ...stri
 func TestAFrozenDiskStopsNeitherNodesLoopNorPythonsTimeout(t *testing.T) {
 	need.Ask(t, need.Ext4, need.Koffi)
 	t.Parallel()
+	// Go's collector stops all calls while a goroutine waits in a page fault, as docs/limits.md says.
+	env := append(forBindings(t, ""), "GOGC=off")
 	image, disk := filepath.Join(need.FastDir(t), "image"), t.TempDir()
 	run(t, "mkfs.ext4", "-q", image, "64M")
 	run(t, "mount", "-o", "loop", image, disk)
@@ -110,6 +104,6 @@ func TestAFrozenDiskStopsNeitherNodesLoopNorPythonsTimeout(t *testing.T) {
 		thaw()
 		run(t, "umount", disk)
 	}()
-	runIn(t, ".", forBindings(t, ""), need.Program(t, need.Node), "testdata/frozen/loop.js", absolute(t, "../../bindings/node"), disk)
-	runIn(t, ".", forBindings(t, ""), need.Program(t, need.Python), "testdata/frozen/timeout.py", disk)
+	runIn(t, ".", env, need.Program(t, need.Node), "testdata/frozen/loop.js", absolute(t, "../../bindings/node"), disk)
+	runIn(t, ".", env, need.Program(t, need.Python), "testdata/frozen/timeout.py", disk)
 }

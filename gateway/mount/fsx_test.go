@@ -7,7 +7,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"github.com/stardustdb/stardust/internal/testing/need"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -16,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
 // fsxTime is how long TestRandomAccessIsThatOfAPlainFile runs.

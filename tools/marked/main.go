@@ -3,6 +3,8 @@
 //
 //	go test -run $(go run ./tools/marked AlsoEncrypted)
 //
+// The mark Concurrent finds the tests that start goroutines.
+//
 // It fails when no test calls the directive, or when something other than a test calls it.
 package main
 
@@ -33,7 +35,31 @@ func main() {
 
 // find returns the names and the packages of the tests that call a directive, sorted.
 func find(tree fs.FS, directive string) (tests, packages []string, err error) {
-	err = fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
+	functions, err := parseTests(tree)
+	if err != nil {
+		return nil, nil, err
+	}
+	for folder, ofPackage := range functions {
+		found, err := marked(ofPackage, directive)
+		if err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", folder, err)
+		}
+		if len(found) > 0 {
+			tests, packages = append(tests, found...), append(packages, "./"+folder)
+		}
+	}
+	if len(tests) == 0 {
+		return nil, nil, fmt.Errorf("no test calls need.%s", directive)
+	}
+	slices.Sort(tests)
+	slices.Sort(packages)
+	return slices.Compact(tests), packages, nil
+}
+
+// parseTests returns the functions in the files of tests, by their folder.
+func parseTests(tree fs.FS) (map[string][]*ast.FuncDecl, error) {
+	functions := make(map[string][]*ast.FuncDecl)
+	return functions, fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -46,33 +72,32 @@ func find(tree fs.FS, directive string) (tests, packages []string, err error) {
 		if err != nil {
 			return err
 		}
-		found, err := callers(name, source, directive)
-		if len(found) > 0 {
-			tests, packages = append(tests, found...), append(packages, "./"+path.Dir(name))
+		file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
+		if err != nil {
+			return err
 		}
-		return err
+		folder := path.Dir(name)
+		for _, declaration := range file.Decls {
+			function, ok := declaration.(*ast.FuncDecl)
+			if ok {
+				functions[folder] = append(functions[folder], function)
+			}
+		}
+		return nil
 	})
-	if err == nil && len(tests) == 0 {
-		err = fmt.Errorf("no test calls need.%s", directive)
-	}
-	slices.Sort(tests)
-	slices.Sort(packages)
-	return slices.Compact(tests), slices.Compact(packages), err
 }
 
-// callers returns the tests of a file that call need's function of a name.
-func callers(name string, source []byte, directive string) (tests []string, err error) {
-	file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.SkipObjectResolution)
-	if err != nil {
-		return nil, err
+// marked returns the tests among a package's functions that have a mark.
+func marked(functions []*ast.FuncDecl, directive string) (tests []string, err error) {
+	if directive == concurrent {
+		return concurrentTests(functions), nil
 	}
-	for _, declaration := range file.Decls {
-		function, ok := declaration.(*ast.FuncDecl)
-		if !ok || !calls(function, directive) {
+	for _, function := range functions {
+		if !calls(function, directive) {
 			continue
 		}
 		if !strings.HasPrefix(function.Name.Name, "Test") {
-			return nil, fmt.Errorf("%s: %s calls need.%s, which only a test itself can", name, function.Name.Name, directive)
+			return nil, fmt.Errorf("%s calls need.%s, which only a test itself can", function.Name.Name, directive)
 		}
 		tests = append(tests, function.Name.Name)
 	}

@@ -31,3 +31,14 @@ func TestTheProjectsOwnMarksCanBeListed(t *testing.T) {
 		}
 	}
 }
+
+func TestConcurrentTestsAreFoundThroughTheirHelpers(t *testing.T) {
+	tree := fstest.MapFS{
+		"a_test.go": {Data: []byte("package a; func TestA() { go f() }; func TestB() { s.outer() }; func TestC() { need.Ask(need.Go) }")},
+		"b_test.go": {Data: []byte("package a; func (s) outer() { inner() }; func inner() { group.Go(f) }")},
+	}
+	tests, _, err := find(tree, concurrent)
+	if err != nil || !slices.Equal(tests, []string{"TestA", "TestB"}) {
+		t.Errorf("%v, %v", tests, err)
+	}
+}

@@ -2,7 +2,8 @@
 "use strict";
 
 const assert = require("node:assert/strict");
-const { execFileSync } = require("node:child_process");
+const { execFileSync, spawn } = require("node:child_process");
+const { once } = require("node:events");
 const { setTimeout } = require("node:timers/promises");
 const { Database } = require(process.argv[2]);
 
@@ -11,10 +12,12 @@ async function main(disk) {
   for (const call of ["transaction", "exclusively", "atomically"]) {
     await db.writeFile("/a", "1");
     await db.writeFile("/a", "2");
+    const thaw = spawn("sh", ["-c", 'read line; fsfreeze --unfreeze "$0"', disk]); // a later fork could wait for the disk
     execFileSync("fsfreeze", ["--freeze", disk]);
     const committed = db[call]((tx) => tx.writeFile("/b", call));
     await setTimeout(100);
-    execFileSync("fsfreeze", ["--unfreeze", disk]);
+    thaw.stdin.end();
+    assert.deepEqual(await once(thaw, "exit"), [0, null]);
     await committed;
     assert.equal(await db.readFile("/b", "utf8"), call);
   }

@@ -2,16 +2,16 @@
 
 import subprocess
 import sys
-import threading
 import unittest
 
 import stardust
 
 disk = sys.argv[1]
-with stardust.Database(disk + "/python", write_timeout=2) as db:
+with stardust.Database(disk + "/python", write_timeout=4) as db:
     db.write_bytes("/a", b"first")
     subprocess.run(["fsfreeze", "--freeze", disk], check=True)
-    threading.Timer(4, subprocess.run, [["fsfreeze", "--unfreeze", disk]]).start()
+    thaw = subprocess.Popen(["sh", "-c", 'sleep 8; fsfreeze --unfreeze "$0"', disk])
     unittest.TestCase().assertRaises(TimeoutError, db.write_bytes, "/a", b"late")
+    assert thaw.wait() == 0
     assert db.read_bytes("/a") == b"first"
     db.write_bytes("/a", b"last")

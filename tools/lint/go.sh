@@ -1,0 +1,22 @@
+#!/bin/sh
+# Runs golangci-lint on both modules, with a cache that outlasts the checkout.
+#
+# That cache names files by their place, and reports false faults if the place is gone.
+# So the linter reads a copy of the source, which has the same place for every checkout.
+set -eu
+cd -- "$(dirname -- "$0")/../.."
+linter=$PWD/bin/golangci-lint
+kept=${XDG_CACHE_HOME:-$HOME/.cache}/stardust-tests/lint
+mkdir -p "$kept"
+exec 9>"$kept/lock"
+if command -v flock >/dev/null; then flock 9; fi
+
+rm -rf "$kept/source"
+mkdir "$kept/source"
+tar -cf - --exclude ./.git --exclude ./.lint-cache --exclude ./bin --exclude ./build --exclude ./dist \
+	--exclude node_modules --exclude rust/target . | tar -xf - -C "$kept/source"
+
+export GOLANGCI_LINT_CACHE="$kept/cache" GOGC=400 GOMEMLIMIT=3GiB
+for module in . bench/embedded; do
+	(cd "$kept/source/$module" && "$linter" run --allow-parallel-runners ./...)
+done
