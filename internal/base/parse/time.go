@@ -57,9 +57,8 @@ func TimeSpan(text string, now time.Time) (first, last time.Time, err error) {
 		first = time.Unix(int64(seconds), 0).In(zone)
 		return first, first.Add(time.Second - 1), nil
 	}
-	pattern := regexp.MustCompile(clock)
-	if m := pattern.FindStringSubmatch(lower); m != nil {
-		part := func(name string) string { return m[pattern.SubexpIndex(name)] }
+	part := matchClock(lower)
+	if part != nil {
 		last, err = readClock(part, now)
 		return last.Add(1 - clockPrecision(part)), last, err
 	}
@@ -74,6 +73,19 @@ func TimeSpan(text string, now time.Time) (first, last time.Time, err error) {
 		last, err = readAgo(text, now)
 	}
 	return last, last, err
+}
+
+// matchClock returns a function that gives the groups of the pattern clock in a text, or nil if that does not match.
+func matchClock(text string) (part func(string) string) {
+	if !strings.Contains(text, ":") { // compiling the pattern takes as long as a small query
+		return nil
+	}
+	pattern := regexp.MustCompile(clock)
+	m := pattern.FindStringSubmatch(text)
+	if m == nil {
+		return nil
+	}
+	return func(name string) string { return m[pattern.SubexpIndex(name)] }
 }
 
 // clockPrecision returns the unit of the last digit of what the pattern clock matched; part returns its groups.

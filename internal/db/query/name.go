@@ -49,7 +49,8 @@ func patternOfPart(part string) string {
 		return ""
 	}
 	contains, fits := "*"+escape(part, `\*?[]{},`)+"*", escape(part, `{},`)
-	if !strings.ContainsAny(part, "*?") || !doublestar.ValidatePattern(fits) {
+	hasEscapesTwice := fits != part && strings.Contains(part, `\`)
+	if !strings.ContainsAny(part, "*?") || hasEscapesTwice || !doublestar.ValidatePattern(fits) {
 		return contains
 	}
 	return "{" + contains + "," + fits + "}"

@@ -91,6 +91,7 @@ func FuzzNamePatterns(f *testing.F) {
 	f.Add("r\u00e9sum\u00e9*", "re\u0301sume\u0301.pdf")
 	f.Add(`**/{a,b/c}[x-z]\*k`, "ay*\u212a")
 	f.Add("d/a/**", "a")
+	f.Add(`\,*`, "0")
 	f.Add("a[!b]i?", "ac\u0130x")
 	f.Fuzz(func(t *testing.T, pattern, name string) {
 		if !utf8.ValidString(name) || name == "" || strings.ContainsAny(name, "/\x00") || len(pattern) > 30 {

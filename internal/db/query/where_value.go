@@ -114,7 +114,7 @@ func (p *typedParser) testOfWords(c typedComparison) test {
 // but was probably meant as one.
 func (c *typedComparison) addNumber(t *test) (isNumber bool, unclear error) {
 	bare := strings.TrimLeftFunc(c.value, func(r rune) bool { return unicode.Is(unicode.Sc, r) || strings.ContainsRune("+-., ", r) })
-	if leadingDigits(bare) == 0 {
+	if leadingDigits(bare) == 0 || beginsAsStoredTime(c.value) {
 		return false, nil
 	}
 	literal, err := parse.Number(c.value)
@@ -124,7 +124,7 @@ func (c *typedComparison) addNumber(t *test) (isNumber bool, unclear error) {
 	}
 	// The room 10a and the version 1.2.3 are text that may well be stored among numbers.
 	suffix := c.value[leadingDigits(c.value):]
-	isText := len(suffix) == 1 && unicode.IsLetter(rune(suffix[0])) || strings.Count(suffix, ".") > 1 || beginsAsStoredTime(c.value)
+	isText := len(suffix) == 1 && unicode.IsLetter(rune(suffix[0])) || strings.Count(suffix, ".") > 1
 	if isAmbiguous(err) || !c.isEquality() && !isText {
 		return false, err
 	}
