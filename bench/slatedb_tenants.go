@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -31,12 +33,13 @@ func slateTenants(b *bench) error {
 	cell := func(t traffic) string { return fmt.Sprintf("%d; %.1f", t.requests, float64(t.bytes)/1e6) }
 	b.figures.begin("requests to the bucket; MB", "sidecar", "direct")
 	b.figures.line("the whole run", cell(ours.all), cell(direct.all))
-	b.figures.line("while a settled hot set is read", cell(ours.settled), cell(direct.settled))
-	b.add(row{what: "a settled hot set, bytes of direct", ratio: float64(ours.settled.bytes) / float64(direct.settled.bytes), bar: 0.05, atMost: true})
+	b.figures.line("its reads of SSTs", cell(ours.reads), cell(direct.reads))
+	b.figures.line("those of a settled hot set", cell(ours.settled), cell(direct.settled))
+	b.add(row{what: "a settled hot set, SST reads of direct", ratio: float64(ours.settled.requests) / float64(direct.settled.requests), bar: 0.05, atMost: true})
 	return nil
 }
 
-type tenantTraffic struct{ all, settled traffic }
+type tenantTraffic struct{ all, reads, settled traffic }
 
 func (b *bench) runTenants(hasSidecar bool) (counted tenantTraffic, _ error) {
 	upstream, err := b.openUpstream()
@@ -44,8 +47,14 @@ func (b *bench) runTenants(hasSidecar bool) (counted tenantTraffic, _ error) {
 		return counted, err
 	}
 	defer upstream.close()
-	proxy := newCountingProxy(upstream.url)
-	endpoint, stop, err := b.serve(serveHTTP(proxy))
+	reads, others := newCountingProxy(upstream.url), newCountingProxy(upstream.url)
+	endpoint, stop, err := b.serve(serveHTTP(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet && strings.Contains(r.URL.Path, "/compacted/") {
+			reads.ServeHTTP(w, r)
+		} else {
+			others.ServeHTTP(w, r)
+		}
+	})))
 	if err != nil {
 		return counted, err
 	}
@@ -66,12 +75,13 @@ func (b *bench) runTenants(hasSidecar bool) (counted tenantTraffic, _ error) {
 		})
 	}
 	service.Settled = func(readHot func()) {
-		counted.all = counted.all.plus(proxy.taken())
+		counted.reads = counted.reads.plus(reads.taken())
 		readHot()
-		counted.settled = counted.settled.plus(proxy.taken())
+		counted.settled = counted.settled.plus(reads.taken())
 	}
 	err = service.Run(b.ctx)
-	counted.all = counted.all.plus(counted.settled).plus(proxy.taken())
+	counted.reads = counted.reads.plus(counted.settled).plus(reads.taken())
+	counted.all = counted.reads.plus(others.taken())
 	return counted, err
 }
 

@@ -51,7 +51,7 @@ func (s *Store) describeAndRead(ctx context.Context, path objectstore.Path, opti
 		return nil, err
 	}
 	query := url.Values{"alt": {"media"}, "generation": {found.Generation}}
-	answer, err := s.download(ctx, s.objectURL(path)+"?"+query.Encode(), options)
+	answer, err := s.download(ctx, s.objectURL(path)+"?"+query.Encode(), options) //nolint:bodyclose // resultOf takes the body
 	if errors.Is(classify(err), objectstore.ErrNotFound) {
 		return nil, objectstore.Transient(errors.New("the object was replaced between its description and its download"), 0)
 	}
