@@ -42,6 +42,11 @@ func (db *DB) RetryInTurn(ctx context.Context, try func(context.Context) (isOver
 	return db.retryInTurn(ctx, try)
 }
 
+// SetNewTag is [DB.SetTag], but refuses a tag that exists with CodeNameTaken. It is for use within this module.
+func (db *DB) SetNewTag(ctx context.Context, name string, revision int64) error {
+	return db.setTag(ctx, name, revision, false)
+}
+
 // PinLocal is [Tree.Pin] for a caller that has caught up with the bucket already. It is for use within this module.
 func (v Tree) PinLocal() (_ Tree, unpin func(), _ error) { return v.withoutCatchUp().Pin() }
 

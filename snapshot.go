@@ -155,6 +155,10 @@ type Tag struct {
 // number or "latest"; StatusNotFound when the revision is negative, later than
 // the last commit or forgotten; StatusConflict when the database holds writes.
 func (db *DB) SetTag(ctx context.Context, name string, revision int64) error {
+	return db.setTag(ctx, name, revision, true)
+}
+
+func (db *DB) setTag(ctx context.Context, name string, revision int64, mayMove bool) error {
 	const op = "set_tag"
 	if err := tree.CheckTag(name); err != nil {
 		return withOp(op, err)
@@ -170,6 +174,9 @@ func (db *DB) SetTag(ctx context.Context, name string, revision int64) error {
 		err := checkCommitted(&p.Tx().View, revision)
 		if err == nil {
 			err = p.Tx().CheckRevisionReadable(revision)
+		}
+		if err == nil && !mayMove {
+			err = tree.CheckTagIsFree(&p.Tx().View, name)
 		}
 		if err == nil {
 			p.Annotate(tree.TagPrefix+name, value)

@@ -135,6 +135,7 @@ func (o *CopyOptions) checkTarget(kind stardust.RecordKind, to string) error {
 type copyJob struct {
 	to             string // the copy's absolute path
 	isAtSourcePath bool   // the copy goes where the source was, and so keeps its hard links
+	isOneCommit    bool   // see editor.isOneCommit
 	// originals yields the node and its contents, in the order of [stardust.Tree.Walk].
 	originals iter.Seq2[original, error]
 	// differences compares the source with the present, for an exact copy.
@@ -176,6 +177,7 @@ func runCopies(ctx context.Context, db *stardust.DB, now stardust.Tree, jobs []c
 	err := withEditor(ctx, db, stardust.RunOptions{Command: command}, command == commandRestore, func(e *editor) error {
 		c.editor = e
 		for i := range jobs {
+			e.isOneCommit = jobs[i].isOneCommit
 			if err := c.walk(&jobs[i], i == 0); err != nil {
 				return err
 			}

@@ -10,7 +10,9 @@
 //   - [Wait] waits for the commits after a revision, from any process.
 //   - [Restore], [RestoreDeleted], [Copy] and [Undo] bring files and directories back, without moving content.
 //     [CopyInBatch] copies within a transaction.
+//   - [Branch] makes a copy to try changes in, and [Merge] or [MergeInBatch] publishes those.
 //
 // It reads and writes a database only through package stardust. Besides small helpers from internal/base, it imports
-// internal/db/tree, to mark the commit that restores what an unfinished run left incomplete, and to follow swaps.
+// internal/db/tree, to mark the commit that restores what an unfinished run left incomplete, to follow swaps and to check tags.
+// It imports internal/db/commit to keep the tag of a branch from the trackers of commits.
 package history

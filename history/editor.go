@@ -20,6 +20,8 @@ const (
 	commandUndo    = "undo"
 )
 
+var errSeveralCommits = errors.New("the edits do not fit in one commit")
+
 // edit adds one edit to a batch.
 type edit func(*stardust.Batch) error
 
@@ -29,6 +31,8 @@ type editor struct {
 	hasCommittedPart bool // some edits are committed already, as part of the run
 	// isForBatch is true if the edits go into a batch of the caller's. The editor then commits nothing.
 	isForBatch bool
+	// isOneCommit makes commitIfFull fail with errSeveralCommits in place of a commit.
+	isOneCommit bool
 	// commitRest commits the collected edits as the last ones.
 	commitRest func() error
 
@@ -97,6 +101,9 @@ func (e *editor) addCopy(from *original, to string, linked bool, options stardus
 func (e *editor) commitIfFull() error {
 	if e.isForBatch || e.parked > 0 || e.nodes < commitNodes && e.bytes < commitBytes {
 		return nil
+	}
+	if e.isOneCommit {
+		return errSeveralCommits
 	}
 	e.hasCommittedPart = true
 	return e.commit(e.inRun)

@@ -74,12 +74,16 @@ type follower struct {
 	db  *stardust.DB
 	now stardust.Tree
 
-	swapped     map[int64]int64           // a cache of successorInSwap
-	annotations map[int64]map[string]bool // a cache of hasAnnotation, by revision
+	swapped       map[int64]int64                 // a cache of successorInSwap
+	annotations   map[int64]map[string]bool       // a cache of hasAnnotation, by revision
+	firstVersions map[slot][]stardust.PathVersion // a cache of arrivals
 }
 
 func newFollower(ctx context.Context, db *stardust.DB, now stardust.Tree) follower {
-	return follower{ctx: ctx, db: db, now: now, swapped: make(map[int64]int64), annotations: make(map[int64]map[string]bool)}
+	return follower{
+		ctx: ctx, db: db, now: now,
+		swapped: make(map[int64]int64), annotations: make(map[int64]map[string]bool), firstVersions: make(map[slot][]stardust.PathVersion),
+	}
 }
 
 // tree returns the tree of a snapshot that was just looked up.
@@ -131,15 +135,18 @@ func (f *follower) successor(entity, since int64) int64 {
 }
 
 // arrivals returns the first version of each node that has come to a path beneath a directory, from a revision on.
-func (f *follower) arrivals(directory int64, path string, from int64) (first []stardust.PathVersion) {
-	past, err := f.now.PathHistory(directory, path)
-	f.fail(err)
-	for _, stay := range splitIntoStays(past.Versions()) {
-		if stay[0].Since >= from {
-			first = append(first, stay[0])
+func (f *follower) arrivals(directory int64, path string, from int64) []stardust.PathVersion {
+	all, isKnown := f.firstVersions[slot{directory, path}]
+	if !isKnown {
+		past, err := f.now.PathHistory(directory, path)
+		f.fail(err)
+		for _, stay := range splitIntoStays(past.Versions()) {
+			all = append(all, stay[0])
 		}
+		f.firstVersions[slot{directory, path}] = all
 	}
-	return first
+	first, _ := slices.BinarySearchFunc(all, from, func(v stardust.PathVersion, revision int64) int { return cmp.Compare(v.Since, revision) })
+	return all[first:]
 }
 
 // successorAfterRemoval returns the entity as which a node with these versions was brought back, or zero.

@@ -75,6 +75,8 @@ func TestUndoLosesNoAttribute(t *testing.T) {
 		"a save that leaves a backup":         {`put a 1 {"s":1}; *patch a {"s":2}; mv a a~; put a 2 {"s":2}`, `a=2{"s":1} a~=1{"s":1}`},
 		"a save between two renames":          {`put a 1 {"s":1}; *patch a {"s":2}; mv a b; put t 2 {"s":2}; mv t b; mv b c`, `c=2{"s":1}`},
 		"a save that dropped the label":       {`put a 1 {"s":1} & put b 1; *patch a {"s":2} & patch b {"s":2}; put t 2; mv t a`, `a=2 b=1`},
+		"a file that was written anew":        {`put a 1; *patch a {"s":2}; rm a; put a 2 {"s":2}`, `a=2`},
+		"another file with the same label":    {`put a 1 {"by":1}; *patch a {"s":2}; rm a; put a 2 {"by":2,"s":2}`, refused},
 		"a later swap":                        {`put a 1 & put b 2; *patch a {"s":1} & patch b {"s":2}; mv a t & mv b a & mv t b`, `a=2 b=1`},
 		"a label after the undone save":       {`put a 1; *rm a & put a 2; patch a {"s":1}; mv a b`, `b=1{"s":1}`},
 		"a save in a renamed directory":       {`put d/a 1; put d/t 2; *mv d/t d/a; mv d e`, `e/ e/a=1 e/t=2`},

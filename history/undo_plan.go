@@ -201,6 +201,8 @@ func (u *undoPlan) planGone(n *undoneNode) {
 	switch {
 	case isReplaced && u.areAlike(other, after):
 		u.claim(n, other)
+	case isReplaced && n.action() == didPatch:
+		u.planPatchOfReplaced(n, other)
 	case n.action() == didPatch:
 	case isReplaced && after.Kind == stardust.KindFile:
 		u.refuse(n, "replaced it")
@@ -208,6 +210,21 @@ func (u *undoPlan) planGone(n *undoneNode) {
 		n.after = nil // the file that the commit has replaced comes back
 	case n.before != nil:
 		u.removedSince = append(u.removedSince, Conflict{n.after.Path[len(u.top):], n.action(), didRemove})
+	}
+}
+
+// planPatchOfReplaced handles a patched node whose path another node has taken. With the same explicit attributes, that
+// is the same file. If it has only some value that the commit wrote, nobody can tell.
+func (u *undoPlan) planPatchOfReplaced(n *undoneNode, other *stardust.Record) {
+	before := explicitAttributes(u.attributes(u.before.Attributes(n.before.Record.Entity)))
+	after := explicitAttributes(u.attributes(u.after.Attributes(n.after.Record.Entity)))
+	present := explicitAttributes(u.attributes(u.now.Attributes(other.Entity)))
+	isStillThere := func(name string) bool { return after[name] != nil && slices.Equal(after[name], present[name]) }
+	switch {
+	case len(after) > 0 && equalAttributes(after, present):
+		u.claim(n, other)
+	case slices.ContainsFunc(differingNames(before, after), isStillThere):
+		u.refuse(n, "replaced it")
 	}
 }
 

@@ -162,3 +162,21 @@ withDatabase("no call takes a snapshot or a date for its options", async (db) =>
   assert.equal(db.info().lastRevision, last);
   snapshot.close();
 });
+
+withDatabase("a program branches, settles a conflict and merges", async (db) => {
+  await db.writeFile("/app/a", "old");
+  const fork = await db.branch("/app", "/try", { tag: "fork" });
+  await assert.rejects(db.branch("/app", "/other", { tag: "fork" }), { code: "EEXIST" });
+  for (const path of ["/try/a", "/try/b", "/app/a"]) await db.writeFile(path, path);
+  await assert.rejects(db.merge("/try", "/app", { since: fork, skipp: ["b"] }), /skipp/);
+  await db.transaction(async (tx) => {
+    const { report } = await tx.merge("/try", "/app", { since: "fork" }).catch((error) => error);
+    await tx.merge("/try", "/app", { since: "fork", skip: report.conflicts });
+  });
+  assert.deepEqual([await db.readFile("/app/a", "utf8"), await db.readFile("/app/b", "utf8")], ["/app/a", "/try/b"]);
+  const since = db.snapshot();
+  await db.rm("/try/b");
+  const { commit, changes } = await db.merge("/try", "/app", { since, at: new Date() });
+  assert.deepEqual([commit, await all(changes)], [db.info().lastRevision, ["/app/b"]]);
+  since.close();
+});

@@ -243,6 +243,20 @@ export type DiffOptions = Abortable & { after?: State; path?: string };
 /** What an undo has changed. commit is the revision that it made, or the last of several. */
 export type Outcome = { commit: number; changes: Difference[] };
 
+export interface MergeOptions extends Abortable {
+  /** The tag of the branch, or another revision at which the source began. */
+  since: State;
+  /** The revision of the source to merge, by default the latest. */
+  at?: State;
+  /** Relative paths to leave out, with all beneath them. */
+  skip?: string[];
+  /** Describes the commit in the log. */
+  message?: string;
+}
+
+/** What a merge has changed. commit is 0 if it made none. To merge later work of the same branch, move its tag to at. */
+export type Merged = Outcome & { at: number };
+
 /** An entry of the log: a commit, or the commits of one command from first to revision. */
 export interface Run {
   revision: number;
@@ -401,6 +415,11 @@ export class Snapshot {
  */
 export interface Transaction extends Reader, Pick<Database, "writeFile" | "copy" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
   attributes(path: string): Promise<Attributes>;
+  /**
+   * Adds the edits of Database.merge. The target is as this transaction sees it, and the source as it is committed.
+   * Conflicts reject, but do not end the transaction. Merge again with their paths in skip, and write those yourself.
+   */
+  merge(from: string, into: string, options: MergeOptions): Promise<Merged>;
   /** A number in place of the options is the expected revision. */
   patch(path: string, patch: Attributes | string, options?: Expecting | Integer): Promise<void>;
   /** Refuses the transaction unless a node still has a revision, as for a file that was only read. */
@@ -491,6 +510,13 @@ export class Database {
    * that it begins and awaits adds one, which undo takes. A write that changes nothing adds none.
    */
   trackCommits(write: () => unknown): Promise<number[]>;
+  /** Copies a directory, tags that commit for a later merge, and returns its revision. It rejects with EEXIST if the path or the tag exists. */
+  branch(from: string, to: string, options: Abortable & { tag: string }): Promise<number>;
+  /**
+   * Does to the directory into what was done to from, in one commit. If both have changed the same thing, nothing changes, and it rejects
+   * with the reason "changed_since". The error's report.conflicts has all relative paths, and report.details says what each side did.
+   */
+  merge(from: string, into: string, options: MergeOptions): Promise<Merged>;
   snapshot(): Snapshot;
   asOf(revision: Revision): Snapshot;
   /** Names a revision, the latest by default, which forget then keeps. A tag that exists is moved. */

@@ -87,3 +87,36 @@ class Commits(Case):
         self.assertEqual(self.own("/a"), {"old": 1, "new": 2})
         self.db.restore("/a", first)
         self.assertEqual(self.own("/a"), {"old": 1})
+
+
+class Merges(Case):
+    def test_a_task_settles_a_conflict_in_its_transaction(self):
+        async def use(db):
+            await db.write_text("/app/a", "old")
+            with db.track_commits() as commits:
+                self.assertEqual([await db.branch("/app", "/try", tag="fork")], commits)
+            for path in "/try/a", "/try/b", "/app/a":
+                await db.write_text(path, path)
+            async with db.as_of() as reviewed, db.transaction() as tx:
+                with self.assertRaises(stardust.Error) as raised:
+                    await tx.merge("/try", "/app", since="fork")
+                self.assertEqual(raised.exception.report["details"], [{"path": "a", "source": "changed its content", "target": "changed its content"}])
+                await tx.copy("/try/a", "/app/a")
+                self.assertEqual(changes(await tx.merge("/try", "/app", since="fork", at=reviewed)), ["created /app/b"])
+                self.assertFalse(await db.exists("/app/b"))
+            await db.remove("/try/b")
+            await db.write_text("/try/draft", "")
+            return await db.merge("/try", "/app", since=tx.revision, skip="draft", message="again")
+
+        merged, entry = asyncio.run(use(stardust.aio.Database(self.db))), next(self.db.log())
+        self.assertEqual((changes(merged), merged["commit"], entry["message"]), (["removed /app/b"], entry["revision"], "again"))
+
+    def test_a_merge_that_another_writer_overtakes_is_not_committed(self):
+        self.db.write_text("/app/a", "old")
+        self.db.branch("/app", "/try", tag="fork")
+        self.db.remove("/try/a")
+        tx = self.db.transaction()
+        tx.merge("/try", "/app", since="fork")
+        self.db.patch("/app/a", {"keep": True})
+        self.assert_code("stale_revision", tx.commit)
+        self.assert_code("changed_since", self.db.merge, "/try", "/app", since="fork")

@@ -929,6 +929,32 @@ stardust_result stardust_db_undo_name(stardust_db db, const char *path, const ch
  * did). With STARDUST_BACKGROUND it returns a job. Since version 1009. */
 stardust_result stardust_db_take_back(stardust_db db, const char *path, const char *name, stardust_cancel cancel);
 
+/* ---- Branches: since version 1009 ----------------------------------------- */
+
+/* Copies a directory to a free path, tags that commit, and returns its revision.
+ * STARDUST_CONFLICT name_taken: the path or the tag exists. With STARDUST_BACKGROUND, this
+ * call and both merges return jobs. */
+stardust_result stardust_db_branch(stardust_db db, const char *from, const char *to, const char *tag, stardust_cancel cancel);
+
+/*
+ * Does to the directory into what was done to the directory from, in one commit or none.
+ * docs/history.md has the rules. options is DUST or JSON:
+ *
+ *   since    the branch's tag, or another revision at which from began; it is required
+ *   at       the revision of from to merge; the default is the latest
+ *   skip     an array of relative paths to leave out, with all beneath them
+ *   message  describes the commit in the log
+ *
+ * Returns commit and changes as stardust_db_take_back does, and the number of at.
+ * STARDUST_CONFLICT changed_since: nothing has changed, and the result's document has conflicts
+ * (all relative paths) and details (each with path, and what source and target did).
+ * STARDUST_INVALID_ARGUMENT too_large: the changes exceed one batch.
+ *
+ * In a batch, into is as the batch sees it, and commit is 0. Conflicts do not end the batch.
+ */
+stardust_result stardust_db_merge(stardust_db db, const char *from, const char *into, const char *options, stardust_cancel cancel);
+stardust_result stardust_batch_merge(stardust_batch batch, const char *from, const char *into, const char *options);
+
 /* ---- History and keys: since version 1002 --------------------------------- */
 
 /*

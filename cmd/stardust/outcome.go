@@ -12,7 +12,7 @@ import (
 
 // addPrintCommit gives the flag --print-commit to the commands that make commits and then end.
 func addPrintCommit(e *env, root *cobra.Command) {
-	names := strings.Fields("import put untar mkdir cp mv rm patch tag restore undo forget")
+	names := strings.Fields("import put untar mkdir cp mv rm patch tag restore undo branch merge forget")
 	for _, cmd := range root.Commands() {
 		if !slices.Contains(names, cmd.Name()) {
 			continue

@@ -116,7 +116,7 @@ func commands() []func(*env) *cobra.Command {
 		newImportCommand, newExportCommand, newPutCommand, newGetCommand, newTarCommand, newUntarCommand, newWatchCommand, newMountCommand,
 		newLsCommand, newTreeCommand, newCatCommand, newStatCommand, newFindCommand, newDuCommand,
 		newMkdirCommand, newCpCommand, newMvCommand, newRmCommand, newPatchCommand,
-		newLogCommand, newDiffCommand, newTagCommand, newRestoreCommand, newUndoCommand, newForgetCommand,
+		newLogCommand, newDiffCommand, newTagCommand, newRestoreCommand, newUndoCommand, newBranchCommand, newMergeCommand, newForgetCommand,
 		newKeyCommand, newInfoCommand, newCheckCommand, newBackupCommand, newCompactCommand, newSalvageCommand, newHealCommand,
 		newPushCommand, newCloneCommand, newPullCommand, newReplicateCommand, newFsckCommand, newGCCommand, newStoreCommand, newMirrorCommand, newSlateDBCommand,
 		newServeCommand, newUserCommand, newTokenCommand, newShareCommand,

@@ -33,6 +33,7 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 	}
 	for page, things := range map[string][]need.Thing{
 		"docs/tutorials/embed.md":   nil,
+		"docs/tutorials/branch.md":  {need.Curl},
 		"docs/tutorials/backup.md":  {need.Curl},
 		"docs/tutorials/slatedb.md": {need.Curl, need.Python, need.SlateDBPython},
 		"docs/tutorials/service.md": {need.Curl, need.CC, need.MinIO, need.PythonData, need.Django},

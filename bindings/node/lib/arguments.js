@@ -236,6 +236,18 @@ function expectedOf(options, ...others) {
   return conditionsOf(options, ...others)[0];
 }
 
+/**
+ * Returns the options of stardust_db_merge. The library refuses unknown ones.
+ * @param {api.MergeOptions} options
+ */
+function mergeOptions(options) {
+  const { since, at, ...others } = plainOptions(options) ?? {};
+  if (since === undefined) throw wrongType("options must have since, the tag of the branch");
+  /** @param {api.State} state */
+  const name = (state) => String(isDateOrSnapshot(state) && !types.isDate(state) ? state.revision() : revisionOf(state));
+  return objectText({ ...others, signal: undefined, since: name(since), at: name(at ?? "latest") }, "options");
+}
+
 /** @param {number} [timeout] in milliseconds */
 const timeoutOf = (timeout) => (timeout === undefined ? undefined : Number(integer(timeout, "timeout", 0, 2 ** 31 - 1)));
 
@@ -247,6 +259,6 @@ function pageOf(options) {
 }
 
 module.exports = {
-  bytesOf, conditionsOf, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, isStream, localPath, mkdirFlags, notAState, objectText, optionsOf, pageOf,
+  bytesOf, conditionsOf, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, isStream, localPath, mergeOptions, mkdirFlags, notAState, objectText, optionsOf, pageOf,
   patchText, plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongType, wrongValue,
 };

@@ -9,7 +9,7 @@
 
 const { pipeline } = require("node:stream/promises");
 const {
-  bytesOf, conditionsOf, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, localPath, mkdirFlags, notAState, optionsOf, patchText,
+  bytesOf, conditionsOf, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, localPath, mergeOptions, mkdirFlags, notAState, optionsOf, patchText,
   plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongType, wrongValue,
 } = require("./arguments");
 const { done, doneAsync, output, valueOf, withRequest, withRequestAsync } = require("./calls");
@@ -400,6 +400,21 @@ class Database extends View {
     this.#guard.beforeWrite();
     const undone = String(revisionOf(revision));
     return this.#historyCall(path, undefined, options, (writer) => writer.call(c.db_take_back, writer.handle, path, undone, 0));
+  }
+
+  /** @type {api.Database["branch"]} */
+  async branch(from, to, options) {
+    warnOfUnknownOptions(plainOptions(options), "tag");
+    const values = [text(to, "path"), text(options?.tag, "tag"), 0];
+    this.#guard.beforeWrite();
+    return this.#historyCall(from, undefined, options, (writer) => writer.call(c.db_branch, writer.handle, from, ...values));
+  }
+
+  /** @type {api.Database["merge"]} */
+  async merge(from, into, options) {
+    const values = [text(into, "path"), mergeOptions(options), 0];
+    this.#guard.beforeWrite();
+    return this.#historyCall(from, undefined, options, (writer) => writer.call(c.db_merge, writer.handle, from, ...values));
   }
 
   snapshot() {

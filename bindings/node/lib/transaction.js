@@ -9,7 +9,7 @@
 /** @import { Writer } from "./writer" */
 
 const {
-  bytesOf, conditionsOf, expectedOf, integer, isIterableContent, isStream, mkdirFlags, optionsOf, patchText, renameFlags, rmFlags, text,
+  bytesOf, conditionsOf, expectedOf, integer, isIterableContent, isStream, mergeOptions, mkdirFlags, optionsOf, patchText, renameFlags, rmFlags, text,
   warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongValue,
 } = require("./arguments");
 const { tryNonblocking, done, doneAsync, yieldSometimes, onPool, outputAsync, withRequestAsync } = require("./calls");
@@ -240,6 +240,21 @@ class Transaction extends Reader {
       warnOfUnknownOptions(options, "at", "exclusive");
       return this.#withState(at, options?.signal, (source) => doneAsync(c.batch_copy, this.live(), from, text(to, "path"), source, flags));
     });
+  }
+
+  /** @type {api.Transaction["merge"]} */
+  async merge(from, into, options) {
+    /** @type {any} */
+    let outcome;
+    await this.#addInOrder(from, async () => {
+      options?.signal?.throwIfAborted();
+      outcome = await this.#writer.call(c.batch_merge, this.live(), from, text(into, "path"), mergeOptions(options)).catch((error) => {
+        if (error.reason !== "changed_since") throw error;
+        return error; // conflicts do not end the transaction
+      });
+    });
+    if (outcome instanceof StardustError) throw asFsError(outcome, from);
+    return outcome;
   }
 
   /** @type {api.Transaction["rm"]} */

@@ -29,12 +29,29 @@ from ._library import Progress, abi_version, live_handles
 from ._snapshot import Snapshot
 from ._stream import Stream
 from ._transaction import Transaction
-from ._types import Change, Commit, Difference, Erased, Key, LogEntry, Match, News, Node, Outcome, Restored, Stat, Stay, Tag, Version
+from ._types import (
+    Change,
+    Commit,
+    Difference,
+    Erased,
+    Key,
+    LogEntry,
+    Match,
+    Merged,
+    News,
+    Node,
+    Outcome,
+    Restored,
+    Stat,
+    Stay,
+    Tag,
+    Version,
+)
 from ._watch import Cancel
 
 __all__ = [
     "CANCELED", "CLOSED", "CONFLICT", "EVALUATION_FAILED", "INVALID_ARGUMENT", "IO", "NOT_FOUND", "OK", "OUT_OF_MEMORY",
     "UNAVAILABLE", "Cancel", "Change", "Commit", "DataDroppedWarning", "Database", "Difference", "Erased", "Error",
-    "Key", "LogEntry", "Match", "News", "Node", "Outcome", "Progress", "Restored", "Snapshot", "Stat", "Stay", "Stream", "Tag", "Transaction",
+    "Key", "LogEntry", "Match", "Merged", "News", "Node", "Outcome", "Progress", "Restored", "Snapshot", "Stat", "Stay", "Stream", "Tag", "Transaction",
     "Version", "abi_version", "live_handles",
 ]

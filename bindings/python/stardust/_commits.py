@@ -34,7 +34,7 @@ class _SameAsDict(type):
         return hash(dict)
 
 
-class WriteResult(dict, metaclass=_SameAsDict):  # type: ignore[type-arg]
+class WriteResult(dict, metaclass=_SameAsDict):  # type: ignore[type-arg, misc]
     """The dict that a write returns. Its attribute commit is the revision that the write made, or 0. A copy or a pickle is a plain dict."""
 
     __slots__ = ("commit",)

@@ -8,7 +8,7 @@ import threading
 import warnings
 import weakref
 from datetime import timedelta
-from typing import Any, Callable, ContextManager, Iterator, Mapping, Sequence, TypeVar, cast
+from typing import Any, Callable, ContextManager, Iterable, Iterator, Mapping, Sequence, TypeVar, cast
 
 from ._calls import (
     HELD_ELSEWHERE,
@@ -48,6 +48,7 @@ from ._types import (
     Erased,
     Key,
     LogEntry,
+    Merged,
     NewAttributes,
     News,
     Node,
@@ -468,6 +469,30 @@ class Database(Writable):
         with tree_path(path) as name:
             handle = self._wait_for_transactions(self._writable())
             return cast(Outcome, self._call_untimed(handle, c.db_take_back, name, revision_text(revision)))
+
+    def branch(self, source: Path, target: Path, *, tag: str) -> int:
+        """Copies a directory, tags that commit for a later merge, and returns its revision. No content is read or stored.
+
+        It raises FileExistsError if the target or the tag exists. rmtree and remove_tag discard the branch.
+        """
+        with tree_path(source) as name:
+            handle = self._wait_for_transactions(self._writable())
+            return cast(int, self._call_untimed(handle, c.db_branch, name, text(os.fspath(target), "target"), text(tag, "tag")))
+
+    def merge(
+        self, source: Path, target: Path, *, since: Revision | Snapshot, at: Revision | Snapshot | None = None, skip: Iterable[Path] = (),
+        message: str = "",
+    ) -> Merged:
+        """Does to the directory target what was done to source from since to at, in one commit. Returns what it changed.
+
+        since is the tag of branch, and at is by default the latest revision. skip has relative paths to leave out.
+        If both sides have changed the same thing, nothing changes, and it raises an Error with the code changed_since.
+        Its report["conflicts"] has all relative paths, and report["details"] says what each side did.
+        To merge later work of the same branch, first move the tag to the result's "at".
+        """
+        with tree_path(source) as name:
+            handle = self._wait_for_transactions(self._writable())
+            return cast(Merged, self._call_untimed(handle, c.db_merge, name, *self._merge_arguments(target, since, at, skip, message)))
 
     def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         """Waits until any process has changed something at or beneath a path, after a revision.

@@ -11,7 +11,7 @@ import weakref
 from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from ctypes import byref, c_uint64
-from typing import IO, TYPE_CHECKING, Any, Callable, Iterator, Mapping, TypeVar, cast
+from typing import IO, TYPE_CHECKING, Any, Callable, Iterable, Iterator, Mapping, TypeVar, cast
 
 from . import _pool
 from ._calls import (
@@ -21,6 +21,7 @@ from ._calls import (
     done,
     expected,
     milliseconds,
+    object_text,
     patch_document,
     text,
     tree_path,
@@ -32,9 +33,9 @@ from ._file import open_file
 from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
 from ._opening import Opening, seconds
 from ._raw import File, Opener, Upload
-from ._snapshot import Snapshot, View
+from ._snapshot import Snapshot, View, name_of
 from ._stream import PIECE
-from ._types import Attributes, Bytes, NewAttributes, Node, Path, Revision, WriteOptions
+from ._types import Attributes, Bytes, Merged, NewAttributes, Node, Path, Revision, WriteOptions
 from ._view import own, take_buffer
 from ._waits import Waits, blocked_loop, in_turn, may_block
 
@@ -105,6 +106,17 @@ class Writable(View):
             return
         with self.as_of(self._revision_of(at)) as snapshot:
             yield snapshot._live()
+
+    def _merge_arguments(
+        self, target: Path, since: Revision | Snapshot, at: Revision | Snapshot | None, skip: Iterable[Path], message: str = "",
+    ) -> tuple[bytes, bytes | None]:
+        """Returns the target and the options of stardust_db_merge."""
+        paths = [skip] if isinstance(skip, (str, bytes, os.PathLike)) else skip
+        options: dict[str, object] = {"skip": [os.fsdecode(path) for path in paths], "message": message}
+        for member, revision in ("since", since), ("at", "latest" if at is None else at):
+            name = name_of(self._revision_of(revision))
+            options[member] = name if isinstance(name, int) else name.decode()
+        return text(os.fspath(target), "target"), object_text(options, "options")
 
     def _new_transaction(self, exclusive: bool, timeout: float | None, message: str) -> Transaction:
         """Returns a transaction that has not begun yet."""
@@ -354,6 +366,16 @@ class Transaction(Opener):
         with self._edit(source) as name, self._database._snapshot_handle(at) as originals:
             done(c.batch_copy(self._handle, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
 
+    def merge(
+        self, source: Path, target: Path, *, since: Revision | Snapshot, at: Revision | Snapshot | None = None, skip: Iterable[Path] = (),
+    ) -> Merged:
+        """Adds the edits of Database.merge. The target is as this transaction sees it, and the source as it is committed.
+
+        Conflicts raise, but do not end the transaction. Merge again with their paths in skip, and write those yourself.
+        """
+        with self._edit(source) as name:
+            return cast(Merged, self._write(c.batch_merge, name, *self._database._merge_arguments(target, since, at, skip)))
+
     def open(
         self, path: Path, mode: str = "r", buffering: int = -1, encoding: str | None = None, errors: str | None = None,
         newline: str | None = None, *, expected_revision: int = 0, expected_entity: int = 0, attributes: NewAttributes = None,
@@ -467,6 +489,8 @@ class _Edit:
             return
         if isinstance(failure, Error):
             failure.filename = failure.filename or os.fspath(self._path)
+            if failure.code == "changed_since":  # a merge has added nothing, and its caller may settle the conflicts
+                return
         self._transaction._fail(failure)
 
 

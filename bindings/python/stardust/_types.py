@@ -156,6 +156,12 @@ class Outcome(TypedDict):
     changes: list[Difference]
 
 
+class Merged(Outcome):
+    """What a merge has changed. commit is 0 if it made none. at is the revision of the source that it merged."""
+
+    at: int
+
+
 class Commit(TypedDict):
     """A revision with its changes. erased counts the nodes that an erase took, anywhere."""
 

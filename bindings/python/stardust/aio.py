@@ -22,6 +22,7 @@ from typing import (
     Callable,
     ContextManager,
     Generic,
+    Iterable,
     Iterator,
     Mapping,
     Sequence,
@@ -45,6 +46,7 @@ from ._types import (
     Filter,
     LogEntry,
     Match,
+    Merged,
     NewAttributes,
     News,
     Node,
@@ -256,6 +258,10 @@ class Snapshot(_View[_snapshot.Snapshot]):
     """The tree at a revision."""
 
 
+def _sync_state(at: _T | Snapshot) -> _T | _snapshot.Snapshot:
+    return at.sync if isinstance(at, Snapshot) else at
+
+
 class Transaction(_View[_transaction.Transaction]):
     """Edits that the end of an async with commits as one revision. An exception or a cancellation drops them all."""
 
@@ -315,7 +321,15 @@ class Transaction(_View[_transaction.Transaction]):
         )
 
     async def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> None:
-        await in_thread(self.sync.copy, source, target, at=at.sync if isinstance(at, Snapshot) else at, exclusive=exclusive)
+        await in_thread(self.sync.copy, source, target, at=_sync_state(at), exclusive=exclusive)
+
+    async def merge(
+        self, source: Path, target: Path, *, since: Revision | Snapshot, at: Revision | Snapshot | None = None, skip: Iterable[Path] = (),
+    ) -> Merged:
+        """Adds the edits of Database.merge. Conflicts raise, but do not end the transaction: merge again with their paths in skip."""
+        with self._edit(source) as name:
+            arguments = self.sync._database._merge_arguments(target, _sync_state(since), _sync_state(at), skip)
+            return cast(Merged, await as_job(self.sync._waits, c.batch_merge, self.sync._live(), name, *arguments))
 
     async def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> None:
         await in_thread(self.sync.mkdir, path, parents=parents, exist_ok=exist_ok)
@@ -408,7 +422,7 @@ class Database(_View[_database.Database]):
         if at is None:
             yield 0
             return
-        with await self._as_of(self.sync._revision_of(at.sync if isinstance(at, Snapshot) else at)) as snapshot:
+        with await self._as_of(self.sync._revision_of(_sync_state(at))) as snapshot:
             yield snapshot._live()
 
     async def _as_of(self, revision: Revision) -> _snapshot.Snapshot:
@@ -522,6 +536,24 @@ class Database(_View[_database.Database]):
         with tree_path(path) as name:
             database = await self._wait_for_transactions()
             return cast(Outcome, await self._call_untimed(database, c.db_take_back, name, _database.revision_text(revision), 0))
+
+    async def branch(self, source: Path, target: Path, *, tag: str) -> int:
+        """Copies a directory, tags that commit for a later merge, and returns its revision. Neither the target nor the tag may exist."""
+        with tree_path(source) as name:
+            arguments = text(os.fspath(target), "target"), text(tag, "tag")
+            return cast(int, await self._call_untimed(await self._wait_for_transactions(), c.db_branch, name, *arguments, 0))
+
+    async def merge(
+        self, source: Path, target: Path, *, since: Revision | Snapshot, at: Revision | Snapshot | None = None, skip: Iterable[Path] = (),
+        message: str = "",
+    ) -> Merged:
+        """Does to the directory target what was done to source from since to at, except at the paths in skip, in one commit.
+
+        After an Error with the code changed_since nothing has changed, and its report["conflicts"] has all relative paths.
+        """
+        with tree_path(source) as name:
+            arguments = self.sync._merge_arguments(target, _sync_state(since), _sync_state(at), skip, message)
+            return cast(Merged, await self._call_untimed(await self._wait_for_transactions(), c.db_merge, name, *arguments, 0))
 
     def track_commits(self) -> ContextManager[list[int]]:
         """Collects the revisions that this task, and the tasks that it starts, make in a plain with statement. undo takes each."""

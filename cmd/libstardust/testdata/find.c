@@ -92,6 +92,21 @@ static void telling_commits(stardust_db db) {
 	OK(stardust_db_close(bound));
 }
 
+static void merging(stardust_db db) {
+	stardust_batch batch = 0;
+	OK(stardust_db_make_directory(db, "/app", 0));
+	OK(stardust_db_branch(db, "/app", "/try", "fork", 0));
+	FAILS(STARDUST_CONFLICT, stardust_db_branch(db, "/app", "/again", "fork", 0));
+	OK(stardust_db_make_directory(db, "/try/a/b", STARDUST_RECURSIVE));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_merge(db, "/try", "/app", NULL, 0));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_merge(db, "/try", "/app", "{since", 0));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_merge(db, "/try", "/app", "[fork]", 0));
+	SAYS("created path /app/a ", stardust_db_merge(db, "/try", "/app", "since fork skip [a/b]", 0));
+	OK(stardust_db_batch(db, 0, &batch));
+	SAYS("created path /app/a/b", stardust_batch_merge(batch, "/try", "/app", "since fork"));
+	EXPECT(stardust_batch_release(batch) == STARDUST_OK);
+}
+
 void find(const char *dir, const char *argument) {
 	char path[4096];
 	stardust_db db, other;
@@ -103,6 +118,7 @@ void find(const char *dir, const char *argument) {
 	querying(db);
 	using_history(db, other);
 	telling_commits(other);
+	merging(other);
 	OK(stardust_db_close(db));
 	OK(stardust_db_close(other));
 	EXPECT(stardust_live_handles() == 0);

@@ -64,6 +64,18 @@ func FindTag(v *catalog.View, name string) (tag Tag, err error) {
 	return tag, err
 }
 
+// CheckTagIsFree refuses with Taken if there is a tag of that name.
+func CheckTagIsFree(v *catalog.View, name string) error {
+	_, err := FindTag(v, name)
+	if err == nil {
+		return Refuse(Taken, "the tag %s exists already", Quote(name))
+	}
+	if ReasonOf(err) == Missing {
+		return nil
+	}
+	return err
+}
+
 // CheckTag refuses a name that no tag may have.
 func CheckTag(name string) error {
 	switch {

@@ -1,0 +1,93 @@
+//go:build cgo
+
+package main
+
+// #include "cgo.h"
+import "C"
+
+import (
+	"cmp"
+
+	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/db/request"
+)
+
+//export stardust_db_branch
+func stardust_db_branch(handle C.stardust_db, from, to, tag *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
+	c, badSource := newHistoryCall(handle, from, 0, cancel)
+	target, badTarget := pathInDatabase(handle, to, 0, 0)
+	_, name, badName := databaseAndName(handle, tag)
+	if err := cmp.Or(badSource, badTarget, badName); err != nil {
+		return fail(err)
+	}
+	return c.of.run(func() C.stardust_result { return giveValue(history.Branch(c.ctx, c.db, c.path, target.path, name)) })
+}
+
+//export stardust_db_merge
+func stardust_db_merge(handle C.stardust_db, from, into, options *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
+	c, badSource := newHistoryCall(handle, from, 0, cancel)
+	target, badTarget := pathInDatabase(handle, into, 0, 0)
+	given, badOptions := parseMergeOptions(options)
+	if err := cmp.Or(badSource, badTarget, badOptions); err != nil {
+		return fail(err)
+	}
+	return c.of.run(func() C.stardust_result { return giveMerged(history.Merge(c.ctx, c.db, c.path, target.path, given)) })
+}
+
+//export stardust_batch_merge
+func stardust_batch_merge(handle C.stardust_batch, from, into, options *C.stardust_const_char) C.stardust_result {
+	b, err := get[*batch](table, uint64(handle))
+	if err != nil {
+		return fail(err)
+	}
+	source, badSource := b.of.checkedPath(from, 0, 0)
+	target, badTarget := b.of.checkedPath(into, 0, 0)
+	given, badOptions := parseMergeOptions(options)
+	if err := cmp.Or(badSource, badTarget, badOptions); err != nil {
+		return b.editResult(err)
+	}
+	return b.of.run(func() C.stardust_result {
+		merged, err := history.MergeInBatch(b.ctx, b.of.db, b.edits, source.path, target.path, given)
+		if err != nil && !status.HasCode(err, history.CodeChangedSince) {
+			return b.editResult(err)
+		}
+		return giveMerged(merged, err)
+	})
+}
+
+func parseMergeOptions(text *C.stardust_const_char) (o history.MergeOptions, _ error) {
+	if text == nil {
+		return o, isNull("options")
+	}
+	object, err := dust.Parse([]byte(C.GoString(text)), dust.DUST)
+	given := request.New("", object)
+	revision := func(member string) string {
+		value, _ := object.Member(member)
+		digits, isNumber := value.Literal()
+		if isNumber {
+			given.Integer(member)
+			return digits
+		}
+		name, isGiven := given.Text(member)
+		if isGiven && name == "" {
+			given.Fail("%s: is empty", member)
+		}
+		return name
+	}
+	o = history.MergeOptions{Since: revision("since"), At: revision("at"), Skip: given.Texts("skip")}
+	o.Message, _ = given.Text("message")
+	given.End()
+	if err := cmp.Or(err, given.Err()); err != nil {
+		return o, newError(status.InvalidArgument, "options: "+err.Error())
+	}
+	return o, nil
+}
+
+func giveMerged(merged history.Merged, err error) C.stardust_result {
+	return giveOrConflicts(struct {
+		outcome
+		At int64 `json:"at"`
+	}{newOutcome(merged.Outcome), merged.At}, err)
+}

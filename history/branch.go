@@ -1,0 +1,104 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"path"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
+)
+
+// Branch copies a directory to a free path, and tags the commit in which the copy appears. It returns that revision,
+// which is the base of a later [Merge]. Missing directories above the copy are made. No content is read or stored.
+//
+// It returns StatusConflict with CodeNameTaken if the path or the tag exists, StatusInvalidArgument for a file or an
+// invalid tag, and the errors of [Copy]. It then leaves no copy, unless it cannot write at all. It is safe for concurrent use.
+func Branch(ctx context.Context, db *stardust.DB, from, to, tag string) (revision int64, _ error) {
+	if err := cmp.Or(db.Replica().BeforeDecision(ctx), checkNewTag(db, tag)); err != nil {
+		return 0, err
+	}
+	unpin, err := db.PinHistory(ctx) // until the tag keeps the revision
+	if err != nil {
+		return 0, err
+	}
+	defer unpin()
+	source, unpinSource, errPin := db.Tree().WithContext(ctx).PinLocal()
+	defer unpinSource()
+	if err := cmp.Or(errPin, checkDirectory(source, from, "the source"), checkFree(source, to)); err != nil {
+		return 0, err
+	}
+	top, err := copyAtOnce(ctx, db, source, from, to)
+	if top.Entity == 0 {
+		return 0, err
+	}
+	// A copy without its tag is of no use, even when the caller has gone. The commit to undo is that of the copy.
+	last, stop := db.Outlast(commit.WithTracker(ctx, nil))
+	defer stop()
+	if err == nil {
+		err = db.SetNewTag(last, tag, top.Revision)
+	}
+	if err != nil {
+		return 0, errors.Join(err, db.Tree().WithContext(last).RemoveAll(top.Entity))
+	}
+	return top.Revision, nil
+}
+
+// copyAtOnce makes a copy that appears at its path with one commit, so that nobody edits a part of it. A large copy is
+// made under another name, and then renamed. The record is that of the copy, if one is left, also after an error.
+func copyAtOnce(ctx context.Context, db *stardust.DB, source stardust.Tree, from, to string) (top stardust.Record, _ error) {
+	original, err := source.Resolve(from)
+	if err != nil {
+		return top, err
+	}
+	copyTo := func(ctx context.Context, job copyJob) error {
+		job.originals = walkOriginals(source, original.Entity)
+		report, err := runCopies(ctx, db, source, []copyJob{job}, CopyOptions{Parents: true})
+		if err == nil {
+			top = report.Top
+		}
+		return err
+	}
+	err = copyTo(ctx, copyJob{to: absolute(to), isOneCommit: true})
+	if !errors.Is(err, errSeveralCommits) {
+		return top, err
+	}
+	err = db.Run(ctx, &stardust.RunOptions{Command: commandCopy}, func(ctx context.Context) error {
+		temporary := path.Join(path.Dir(absolute(to)), ".branch-"+rand.Text())
+		if err := copyTo(ctx, copyJob{to: temporary}); err != nil {
+			return err
+		}
+		renamed, err := db.Tree().WithContext(ctx).Rename(temporary, to, &stardust.RenameOptions{New: true})
+		top = cmp.Or(renamed, top)
+		return err
+	})
+	return top, err
+}
+
+func checkNewTag(db *stardust.DB, tag string) error {
+	if err := tree.CheckTag(tag); err != nil {
+		return invalid("%v", err)
+	}
+	_, err := db.TagRevision(tag)
+	return takenUnlessAbsent(err, fmt.Sprintf("the tag %q", tag))
+}
+
+func checkFree(now stardust.Tree, at string) error {
+	_, err := now.Resolve(at)
+	return takenUnlessAbsent(err, fmt.Sprintf("the path %q", at))
+}
+
+// takenUnlessAbsent converts the outcome of the lookup of a name that must be free.
+func takenUnlessAbsent(err error, what string) error {
+	switch {
+	case isAbsent(err):
+		return nil
+	case err != nil:
+		return err
+	}
+	return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeNameTaken, Message: what + " exists already; remove it, or choose another name"}
+}

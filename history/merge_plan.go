@@ -1,0 +1,330 @@
+package history
+
+// The plan of a merge.
+//
+// The problem: a copy shares no entities with its original, so the source's nodes are matched with the target's by
+// path and kind. The base is the source at the fork, and not the target then, which a replay may have given other changes.
+//
+// Invariants:
+//
+//   - The target is read only through the batch, whose commit checks those reads, and only where the source has changed.
+//   - A merge that skips all reported conflicts has none.
+//
+// Steps:
+//
+//  1. List what the source did. A file whose entity left a path that is now free, for one that was free, is renamed.
+//  2. Decide each node by itself, from its three states.
+//  3. Check that the result is a tree: each node has its directory, and no path has two nodes. Leave out what does not
+//     fit, and repeat until the rest does.
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/treepath"
+)
+
+// mergedNode is a file or directory that the source has changed.
+type mergedNode struct {
+	step
+	// base is nil if the source has created the node, and head if the source has removed it.
+	base, head *stardust.Record
+	// from and to differ for a renamed file. They are relative to the source, and begin with a slash unless they are empty.
+	from, to string
+	kind     stardust.RecordKind
+}
+
+// pathOfKind identifies a node on all sides of a merge.
+type pathOfKind struct {
+	path string
+	kind stardust.RecordKind
+}
+
+// mergePlan is one attempt to plan a merge.
+type mergePlan struct {
+	reads
+	*merge
+	batch *stardust.Batch
+
+	inTarget map[string]*stardust.Record // a cache of targetNode
+	exists   map[pathOfKind]bool         // whether the result has a node, where the merge decides that
+	// leftOut has the paths of the nodes that are skipped or in conflict, and of the directories above them.
+	leftOut   map[string]bool
+	conflicts map[string]Conflict
+}
+
+// planMerge returns what a merge must do, or the error that refuses it.
+func planMerge(m *merge, batch *stardust.Batch) (steps []*step, _ error) {
+	p := mergePlan{merge: m, batch: batch, inTarget: make(map[string]*stardust.Record), leftOut: make(map[string]bool), conflicts: make(map[string]Conflict)}
+	skip := maps.Clone(m.skip)
+	var nodes []*mergedNode
+	for _, n := range p.without(p.changesOfSource(), skip) {
+		if p.err == nil && p.decide(n) {
+			nodes = append(nodes, n)
+		}
+		if len(nodes) > stardust.MaxEdits {
+			return nil, mergeTooLarge()
+		}
+	}
+	nodes = p.fitting(nodes)
+	for known := 0; known < len(p.conflicts); nodes = p.fitting(p.without(nodes, skip)) {
+		known = len(p.conflicts)
+		for at := range p.conflicts {
+			skip[at] = true
+		}
+	}
+	if p.err == nil && len(p.conflicts) > 0 {
+		describe := func(c Conflict) string {
+			return fmt.Sprintf("%q: the source %s, and the target %s", c.Path, c.Source, c.Target)
+		}
+		return nil, refusal(slices.Collect(maps.Values(p.conflicts)), describe, "skip those paths, or make both sides equal there")
+	}
+	for _, n := range nodes {
+		steps = append(steps, &n.step)
+	}
+	return steps, p.err
+}
+
+// changesOfSource returns the nodes that differ between base and head, children first.
+func (p *mergePlan) changesOfSource() (nodes []*mergedNode) {
+	left := make(map[int64]*mergedNode)
+	for pair, err := range p.head.Compare(p.base, p.source) {
+		p.fail(err)
+		at, base, head := absolute(pair.Path), pair.Before, pair.After
+		if base != nil && (head == nil || head.Kind != base.Kind) {
+			left[base.Entity] = &mergedNode{base: base, from: at, to: at, kind: base.Kind}
+			base = nil
+		}
+		if head != nil && p.target+at != "" { // the root has no attributes
+			nodes = append(nodes, &mergedNode{base: base, head: head, from: at, to: at, kind: head.Kind})
+		}
+	}
+	for _, n := range nodes {
+		origin := left[n.head.Entity]
+		if origin != nil && n.base == nil && n.kind == stardust.KindFile {
+			n.base, n.from = origin.base, origin.from
+			delete(left, n.head.Entity)
+		}
+	}
+	nodes = slices.AppendSeq(nodes, maps.Values(left))
+	slices.SortStableFunc(nodes, func(a, b *mergedNode) int { return treepath.Compare(b.to, a.to) })
+	return nodes
+}
+
+func parentOf(at string) string { return strings.TrimSuffix(path.Dir(at), "/") }
+
+// without leaves out the nodes at and beneath some paths. The empty path stands only for the top itself.
+func (p *mergePlan) without(nodes []*mergedNode, skip map[string]bool) []*mergedNode {
+	isSkipped := func(at string) bool {
+		for !skip[at] && strings.LastIndex(at, "/") > 0 {
+			at = parentOf(at)
+		}
+		return skip[at]
+	}
+	for at := range skip {
+		p.leaveOut(at)
+	}
+	return slices.DeleteFunc(nodes, func(n *mergedNode) bool {
+		if !isSkipped(n.from) && !isSkipped(n.to) {
+			return false
+		}
+		p.leaveOut(n.from)
+		return true
+	})
+}
+
+func (p *mergePlan) leaveOut(at string) {
+	for ; at != ""; at = parentOf(at) {
+		p.leftOut[at] = true
+	}
+}
+
+// refuse records a conflict. inTarget says what the target did.
+func (p *mergePlan) refuse(n *mergedNode, inTarget string) {
+	inSource := didPatch
+	switch {
+	case n.base == nil:
+		inSource = didPutThere(n.kind)
+	case n.head == nil:
+		inSource = didRemove
+	case n.from != n.to:
+		inSource = fmt.Sprintf("renamed %q to it", n.from[1:])
+	case n.base.Digest != n.head.Digest:
+		inSource = didWrite
+	}
+	p.conflicts[n.to] = Conflict{cmp.Or(strings.TrimPrefix(n.to, "/"), "."), inSource, inTarget}
+	p.leaveOut(n.from)
+}
+
+// targetNode returns the node of a kind that the target has at a path, or nil.
+func (p *mergePlan) targetNode(at string, kind stardust.RecordKind) *stardust.Record {
+	node, isKnown := p.inTarget[at]
+	if !isKnown {
+		node = p.node(batchTarget{p.batch}.Resolve(p.target + at))
+		p.inTarget[at] = node
+	}
+	if node == nil || node.Kind != kind {
+		return nil
+	}
+	return node
+}
+
+// nodeState is a node on one side of a merge. It is zero where there is no node.
+type nodeState struct {
+	node       *stardust.Record
+	attributes attributeMap
+}
+
+// content identifies the content, which has another meaning in a symbolic link.
+func (s nodeState) content() string {
+	if s.node == nil {
+		return ""
+	}
+	return s.node.Digest.String() + string(membersOf(s.attributes[AttributeFile])["type"])
+}
+
+// settings returns the attributes, and the members of reserved ones, that do not merely describe the content.
+func (s nodeState) settings() attributeMap {
+	some := explicitAttributes(s.attributes)
+	for _, name := range attributes.SharedNames() {
+		for member, value := range membersOf(s.attributes[name]) {
+			if !attributes.DescribesContent(name, member) {
+				some[name+"/"+member] = value
+			}
+		}
+	}
+	return some
+}
+
+func (s nodeState) isLike(other nodeState) bool {
+	return s.content() == other.content() && equalAttributes(s.settings(), other.settings())
+}
+
+func (p *mergePlan) stateInSource(tree stardust.Tree, node *stardust.Record) nodeState {
+	if node == nil {
+		return nodeState{}
+	}
+	return nodeState{node, p.attributes(tree.AttributesToCopy(node.Entity, false))}
+}
+
+func (p *mergePlan) stateInTarget(at string, kind stardust.RecordKind) nodeState {
+	node := p.targetNode(at, kind)
+	if node == nil {
+		return nodeState{}
+	}
+	return nodeState{node, p.attributes(p.batch.AttributesToCopy(p.target+at, true))}
+}
+
+// decide fills in a node's step, and reports whether the target needs it.
+func (p *mergePlan) decide(n *mergedNode) bool {
+	base, head := p.stateInSource(p.base, n.base), p.stateInSource(p.head, n.head)
+	n.moves = n.from != n.to
+	if !n.moves && base.isLike(head) {
+		return false
+	}
+	present := p.stateInTarget(n.from, n.kind)
+	var conflict string
+	switch {
+	case isWithin(p.target+n.from, p.source), isWithin(p.target+n.to, p.source):
+		conflict = "has the source itself there"
+	case n.moves && p.targetNode(n.to, n.kind) != nil:
+		if present.node == nil && head.isLike(p.stateInTarget(n.to, n.kind)) { // the target has made the same rename
+			return false
+		}
+		conflict = "put another file there"
+	case present.node != nil:
+		n.present = &stardust.Entry{Path: p.target + n.from, Record: *present.node}
+		conflict = p.decidePresent(n, base, head, present)
+	case n.head == nil:
+		return false
+	case n.base != nil:
+		conflict = "removed or renamed it"
+	default:
+		n.result = &stardust.Entry{Path: p.target + n.to, Record: uncommittedCopy(n.head)}
+		n.original = new(originalIn(p.head, stardust.Entry{Record: *n.head}))
+	}
+	if conflict != "" {
+		p.refuse(n, conflict)
+	}
+	return conflict == "" && !n.changesNothing()
+}
+
+// decidePresent plans the change of a node that the target has. For a conflict it returns what the target did.
+func (p *mergePlan) decidePresent(n *mergedNode, base, head, present nodeState) (conflict string) {
+	origin := mergeContent(base.content(), head.content(), present.content())
+	merged, names := attributeMerge{base.attributes, head.attributes, present.attributes}.result(origin)
+	switch {
+	case origin == contentConflict && n.base == nil:
+		return "put another file there"
+	case origin == contentConflict:
+		return didWrite
+	case n.head == nil && !base.isLike(present):
+		return didPatch
+	case n.head == nil:
+		return ""
+	case len(names) > 0:
+		return didChangeAttributes(names)
+	}
+	content := present.node
+	if origin == wantedContent {
+		content = n.head
+	}
+	n.result = &stardust.Entry{Path: p.target + n.to, Record: *present.node}
+	n.rewrite(content, present.attributes, merged)
+	return ""
+}
+
+// fitting returns the nodes without those that do not fit into the resulting tree. nodes has children first.
+func (p *mergePlan) fitting(nodes []*mergedNode) []*mergedNode {
+	p.exists = make(map[pathOfKind]bool)
+	for _, n := range nodes {
+		p.exists[pathOfKind{n.from, n.kind}] = false
+		p.exists[pathOfKind{n.to, n.kind}] = n.head != nil
+	}
+	nodes = slices.DeleteFunc(nodes, p.keepsDirectory)
+	return slices.DeleteFunc(nodes, func(n *mergedNode) bool {
+		switch {
+		case n.present != nil && !n.moves:
+			return false
+		case p.willExist(n.to, stardust.KindFile) && p.willExist(n.to, stardust.KindDirectory):
+			p.refuse(n, "has a "+string(p.inTarget[n.to].Kind)+" there")
+		case !p.willExist(parentOf(n.to), stardust.KindDirectory):
+			p.refuse(n, "removed or renamed its directory")
+		default:
+			return false
+		}
+		return true
+	})
+}
+
+// keepsDirectory reports whether a node is a directory that the source has removed, and that does not become empty.
+// That is a conflict, unless it holds only what the merge leaves out.
+func (p *mergePlan) keepsDirectory(n *mergedNode) bool {
+	if n.head != nil || n.kind != stardust.KindDirectory {
+		return false
+	}
+	for child, err := range p.batch.List(p.target + n.to) {
+		p.fail(err)
+		at := n.to + "/" + child.Name
+		if !p.willExist(at, child.Kind) {
+			continue
+		}
+		p.exists[pathOfKind{n.to, n.kind}] = true
+		if !p.leftOut[at] {
+			p.refuse(n, fmt.Sprintf("added %q to it", child.Name))
+			break
+		}
+	}
+	return p.exists[pathOfKind{n.to, n.kind}]
+}
+
+func (p *mergePlan) willExist(at string, kind stardust.RecordKind) bool {
+	exists, isDecided := p.exists[pathOfKind{at, kind}]
+	return exists || !isDecided && p.targetNode(at, kind) != nil
+}
