@@ -229,8 +229,8 @@ type PurgeReport struct {
 	Namesakes []string
 	// Shared counts the purged files' payloads that are kept because other files have the same content.
 	Shared int64
-	// Remnants lists every kept payload that has chunks of the purged files, and every path at which versions of
-	// those files are kept.
+	// Remnants lists every kept file and unnamed payload that has chunks of the purged files, and every path at which
+	// versions of the purged files are kept.
 	Remnants []Remnant
 	// Policies lists the paths whose stored retention policies are removed with the purged files.
 	Policies []string

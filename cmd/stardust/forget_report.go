@@ -45,7 +45,7 @@ func (f *forgetCommand) notice(e *env, report *stardust.PurgeReport) {
 	}
 	for i, r := range report.Remnants {
 		if i == maxRemnantNotices {
-			e.Notice("and more in %s; --json lists all", ui.Plural(int64(len(report.Remnants)-i), "other payload", "other payloads"))
+			e.Notice("and more in %s; --json lists all", ui.Plural(int64(len(report.Remnants)-i), "other place", "other places"))
 			break
 		}
 		if r.Chunks > 0 {

@@ -167,8 +167,8 @@ type Remnant struct {
 	Moved         bool
 }
 
-// findRemnants lists the payloads that still have chunks of purged files, and the other paths at which versions of
-// those files remain.
+// findRemnants lists the files and unnamed payloads that still have chunks of purged files, and the other paths at
+// which versions of the purged files remain.
 func findRemnants(v *catalog.View, gone *catalog.ForgetPlan, purge *tree.Purge) (list []Remnant, err error) {
 	if purge == nil {
 		return nil, nil
@@ -188,12 +188,15 @@ func findRemnants(v *catalog.View, gone *catalog.ForgetPlan, purge *tree.Purge) 
 			r.Chunks++
 			r.Bytes += c.Size
 		}
-		if r.Path, r.Revision, err = findPathOfPayload(v, gone, row); err != nil {
+		copies, err := r.atEachPath(v, gone, row)
+		if err != nil {
 			return nil, err
 		}
-		_, r.Moved = outside[r.Path]
-		delete(outside, r.Path)
-		list = append(list, r)
+		for _, r := range copies {
+			_, r.Moved = outside[r.Path]
+			delete(outside, r.Path)
+			list = append(list, r)
+		}
 	}
 	for _, path := range slices.Sorted(maps.Keys(outside)) {
 		kept := outside[path]
@@ -208,13 +211,30 @@ func findRemnants(v *catalog.View, gone *catalog.ForgetPlan, purge *tree.Purge) 
 	return list, nil
 }
 
-// findPathOfPayload returns the path of a retained file that references a payload, or "" if there is none. revision is
-// a retained revision that has the file at that path, or zero if the latest state has it.
-func findPathOfPayload(v *catalog.View, gone *catalog.ForgetPlan, payload int64) (path string, revision int64, err error) {
-	version, found, err := v.KeptVersionWith(gone, payload)
-	if err != nil || !found {
-		return "", 0, err
+// atEachPath repeats a remnant for the path of each retained file that references its payload. Without such a file, it
+// returns the remnant alone.
+func (r Remnant) atEachPath(v *catalog.View, gone *catalog.ForgetPlan, payload int64) (copies []Remnant, _ error) {
+	versions, err := v.KeptVersionsWith(gone, payload)
+	if err != nil || len(versions) == 0 {
+		return []Remnant{r}, err
 	}
+	isListed := make(map[string]bool)
+	for _, version := range versions {
+		r.Path, r.Revision, err = findPathOfVersion(v, gone, version)
+		if err != nil {
+			return nil, err
+		}
+		if !isListed[r.Path] {
+			isListed[r.Path] = true
+			copies = append(copies, r)
+		}
+	}
+	return copies, nil
+}
+
+// findPathOfVersion returns the path of a retained version. revision is a retained revision that has the version at
+// that path, or zero if the latest state has it.
+func findPathOfVersion(v *catalog.View, gone *catalog.ForgetPlan, version catalog.VersionID) (path string, revision int64, err error) {
 	now, exists, err := v.Node(version.Entity)
 	if err != nil {
 		return "", 0, err

@@ -537,17 +537,21 @@ func (f *ForgetPlan) FirstKeptAtOrAfter(revision int64) int64 {
 	return f.gaps.FirstKeptAtOrAfter(revision)
 }
 
-// KeptVersionWith returns a file version that references a payload and that the forget f keeps, and whether there is one. It
-// prefers the current version of a file.
-func (v *View) KeptVersionWith(f *ForgetPlan, payload int64) (id VersionID, found bool, err error) {
+// KeptVersionsWith returns, for each file, the last version that references a payload and that the forget f keeps.
+// Current versions come first.
+func (v *View) KeptVersionsWith(f *ForgetPlan, payload int64) (kept []VersionID, err error) {
+	isListed := make(map[int64]bool)
 	err = v.conn.query(`SELECT entity, revision, ?2 FROM node WHERE payload = ?1
-		UNION ALL SELECT entity, revision, until FROM version WHERE payload = ?1`,
+		UNION ALL SELECT entity, revision, until FROM version WHERE payload = ?1 ORDER BY 3 DESC, 1`,
 		func(s *sqlite3.Stmt) (bool, error) {
-			id = VersionID{s.ColumnInt64(0), s.ColumnInt64(1)}
-			found = f.keepsVersion(id.Entity, id.Revision, s.ColumnInt64(2))
-			return !found, nil
+			id := VersionID{s.ColumnInt64(0), s.ColumnInt64(1)}
+			if !isListed[id.Entity] && f.keepsVersion(id.Entity, id.Revision, s.ColumnInt64(2)) {
+				isListed[id.Entity] = true
+				kept = append(kept, id)
+			}
+			return true, nil
 		}, payload, LatestRevision)
-	return id, found, err
+	return kept, err
 }
 
 // annotationChange is an annotation value that a forget either deletes, or extends up to the next kept value.
