@@ -103,6 +103,9 @@ func attributesAsObject(n *catalog.Node, written []dust.Member) dust.Value {
 // payload. A patch that changes nothing keeps the revision. The result shows the
 // entity as this commit left it.
 //
+// The result of [DB.Attributes] may be amended and written back: a patch that has
+// both the name and the parent changes neither of those, nor the content.
+//
 // An attribute's name has 1 to 4096 bytes of UTF-8 and does not begin with
 // "stardust/". All of an entity's attributes together are at most
 // MaxAttributesSize.
@@ -177,7 +180,13 @@ func (db *DB) patchToChanges(patch *Document) ([]commit.Change, error) {
 	if value.Kind() != dust.Object {
 		return nil, invalidArgumentError("the patch is %v, want an object", value.Kind())
 	}
-	return db.patchMembersToChanges(value.Members())
+	members := value.Members()
+	if tree.IsWrittenBack(value.Member) { // the digest that was read would undo a later write of the content
+		members = slices.DeleteFunc(slices.Clone(members), func(m dust.Member) bool {
+			return attributes.IsBuiltIn(m.Name) || m.Name == attributes.NameETag
+		})
+	}
+	return db.patchMembersToChanges(members)
 }
 
 // patchMembersToChanges converts the members of a patch to attribute changes. It rejects attributes that a patch may
@@ -221,6 +230,12 @@ func (db *DB) attributesToChanges(given *Document, file *FileAttributes) ([]comm
 	if value.Kind() != dust.Object {
 		return nil, invalidArgumentError("Attributes: %v, want an object", value.Kind())
 	}
+	if tree.IsWrittenBack(value.Member) {
+		value, err = attributesForNewContent(value, file != nil)
+		if err != nil {
+			return nil, err
+		}
+	}
 	for _, m := range value.Members() {
 		switch {
 		case m.Name == catalog.AttributeDigest:
@@ -234,6 +249,19 @@ func (db *DB) attributesToChanges(given *Document, file *FileAttributes) ([]comm
 		return nil, tree.Within("Attributes", err)
 	}
 	return changes, nil
+}
+
+// attributesForNewContent returns the part of a read's result that a write of new content can take over. setsFile is
+// true if the write has file metadata of its own.
+func attributesForNewContent(read dust.Value, setsFile bool) (dust.Value, error) {
+	all := make(attributes.Set)
+	for _, m := range read.Members() {
+		all[m.Name] = dust.AppendJSON(nil, m.Value)
+	}
+	if setsFile {
+		delete(all, attributes.NameFile)
+	}
+	return dust.Parse(all.ForNewContent().JSON(), dust.JSON)
 }
 
 // AttributesToCopy returns the attributes to give to a copy of a node, for use as [PutOptions.Attributes] or

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
@@ -78,7 +77,7 @@ func documentOf(members any) (*stardust.Document, error) {
 // isUserAttribute reports whether an attribute was defined by a program, and not by Stardust. Imports and gateways
 // write the reserved attributes, together with a file's content.
 func isUserAttribute(name string) bool {
-	return !strings.HasPrefix(name, "stardust/") && !strings.HasPrefix(name, "object-store/")
+	return attributes.IsOfProgram(name)
 }
 
 // isExplicitAttribute reports whether an attribute is only ever set on purpose: a user attribute, or an object's tags. Other

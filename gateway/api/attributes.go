@@ -85,7 +85,7 @@ func attributesToWrite(ctx context.Context, text string) (*stardust.Document, er
 	if err == nil && root.Kind() != stardust.ValueObject {
 		return nil, badRequest("attributes: give a JSON object")
 	}
-	return document, checkPatch(grant.From(ctx), stardust.KindFile, document)
+	return permittedPatch(grant.From(ctx), stardust.KindFile, document)
 }
 
 func serveAttributes(find func(http.ResponseWriter, *http.Request) (shownAttributes, error)) http.HandlerFunc {
@@ -146,7 +146,8 @@ func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shown
 	if matched.Entity != 0 && matched.Entity != record.Entity {
 		return nil, staleDigest()
 	}
-	if err := checkPatch(grant.From(ctx), record.Kind, patch); err != nil {
+	patch, err = permittedPatch(grant.From(ctx), record.Kind, patch)
+	if err != nil {
 		return nil, err
 	}
 	all, err := h.db.PatchContext(ctx, record.Entity, patch, revision)
@@ -170,23 +171,36 @@ func expectedRevision(r *http.Request, matched int64) (int64, error) {
 	return cmp.Or(revision, matched), nil
 }
 
-// checkPatch refuses a patch that names an attribute which is not the account's to change.
-func checkPatch(g *grant.Grant, kind stardust.RecordKind, patch *stardust.Document) error {
+// permittedPatch returns the patch to apply, or refuses one that names an attribute which is not the account's to change.
+// Where the account writes back what it has read, the attributes that it may only read are left alone.
+func permittedPatch(g *grant.Grant, kind stardust.RecordKind, patch *stardust.Document) (*stardust.Document, error) {
 	members, err := patch.Root()
 	if err != nil {
-		return err
+		return nil, err
 	}
+	isWrittenBack := tree.IsWrittenBack(members.Member)
 	for name := range members.Members() {
-		if mayPatch(g, kind, name) {
+		if mayPatch(g, kind, name) || isWrittenBack && mayRead(g, name) {
 			continue
 		}
 		if err := tree.CheckAttribute(name); err != nil && name != catalog.AttributeDigest {
-			return badRequest(err.Error()) // no account may set this attribute
+			return nil, badRequest(err.Error()) // no account may set this attribute
 		}
 		message := tree.Quote(name) + ": this user or token may not change that attribute; names without a slash are free"
-		return newProblem(stardust.StatusUnavailable, codeForbidden, message, http.StatusForbidden)
+		return nil, newProblem(stardust.StatusUnavailable, codeForbidden, message, http.StatusForbidden)
 	}
-	return nil
+	if !isWrittenBack {
+		return patch, nil
+	}
+	var permitted attributes.Set
+	if err := patch.Decode(&permitted); err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(permitted, func(name string, _ json.RawMessage) bool {
+		marksWriteBack := name == catalog.AttributeName || name == catalog.AttributeParent
+		return !marksWriteBack && !mayPatch(g, kind, name)
+	})
+	return stardust.Parse(permitted.JSON(), stardust.JSON)
 }
 
 // mayPatch reports whether an account may change an attribute. Whatever is not listed here is refused, so an

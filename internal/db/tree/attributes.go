@@ -90,3 +90,11 @@ func AttributesToCopy(v State, entity int64, linked bool) ([]dust.Member, error)
 	}
 	return members, nil
 }
+
+// IsWrittenBack reports whether attributes to write are the result of a read, perhaps amended. Every such result has
+// the node's name and parent, which no write may set. member looks up one of the attributes.
+func IsWrittenBack[V any](member func(name string) (V, bool)) bool {
+	_, hasName := member(catalog.AttributeName)
+	_, hasParent := member(catalog.AttributeParent)
+	return hasName && hasParent
+}
