@@ -1,6 +1,7 @@
 package dbstore
 
 import (
+	"bytes"
 	"context"
 	"crypto/md5" //nolint:gosec // what S3 clients compare
 	"crypto/rand"
@@ -92,7 +93,9 @@ func (s *Store) replaceAttributes(ctx context.Context, tree stardust.Tree, r sta
 	text, err := json.Marshal(members)
 	var patch map[string]any
 	if err == nil {
-		err = json.Unmarshal(text, &patch)
+		decoder := json.NewDecoder(bytes.NewReader(text))
+		decoder.UseNumber() // a copy has the numbers of programs, which may exceed a float64
+		err = decoder.Decode(&patch)
 	}
 	if err != nil {
 		return err

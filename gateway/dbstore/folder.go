@@ -83,8 +83,8 @@ func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Rec
 	if err != nil {
 		return record, err
 	}
-	members := attributesToWrite(w.attributes, w.tags, storedETag{})
-	members.Folder = json.RawMessage(folderPut)
+	members := w.withCopied(attributesToWrite(w.attributes, w.tags, storedETag{}))
+	members[attributeFolder] = json.RawMessage(folderPut)
 	record, missing, err := deepestExisting(now, s.treePath(w.path))
 	if err != nil {
 		return record, cmp.Or(s.kindConflictError(now, w.path), err)

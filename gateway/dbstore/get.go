@@ -50,7 +50,7 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 	switch {
 	case options.Head:
 	case record.Kind != stardust.KindFile:
-		result.Body = io.NopCloser(emptyReader{})
+		result.Body = folderBody{db: s.db, of: copySource{tree, record}}
 	default:
 		reader, err := tree.Waiting().Open(record.Digest)
 		if err != nil {
@@ -74,10 +74,15 @@ func (s *Store) recordAt(ctx context.Context, path objectstore.Path, version str
 	return s.version(ctx, now, path, version)
 }
 
-// emptyReader is the body of a directory.
-type emptyReader struct{}
+// folderBody is the empty body of a directory.
+type folderBody struct {
+	db *stardust.DB
+	of copySource
+}
 
-func (emptyReader) Read([]byte) (int, error) { return 0, io.EOF }
+func (folderBody) Read([]byte) (int, error)          { return 0, io.EOF }
+func (folderBody) ReadAt([]byte, int64) (int, error) { return 0, io.EOF }
+func (folderBody) Close() error                      { return nil }
 
 // body reads a range of a payload.
 type body struct {
@@ -100,8 +105,8 @@ func (b *body) WriteN(w io.Writer, n int64) (int64, error) {
 
 func (b *body) Close() error { return b.payload.Close() }
 
-// sourceOfBody returns the stored file that an upload's body reads, if the body is the whole result of a Get from this
-// database. Such a copy moves no bytes, also between buckets.
+// sourceOfBody returns the stored node that an upload's body reads, if the body is the result of a Get from this
+// database. A copy of the whole file moves no bytes, also between buckets.
 func (s *Store) sourceOfBody(content io.Reader) (from copySource, ok bool) {
 	section, ok := content.(interface {
 		Outer() (io.ReaderAt, int64, int64)
@@ -110,8 +115,12 @@ func (s *Store) sourceOfBody(content io.Reader) (from copySource, ok bool) {
 		return from, false
 	}
 	outer, offset, size := section.Outer()
+	folder, isFolder := outer.(folderBody)
+	if isFolder && folder.db == s.db {
+		return folder.of, true
+	}
 	b, ok := outer.(*body)
-	if !ok || b.db != s.db || offset != 0 || size != b.Size() || size != b.payload.Size() {
+	if !ok || b.db != s.db || offset != 0 || size != b.Size() {
 		return from, false
 	}
 	return b.of, true

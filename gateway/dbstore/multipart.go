@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -34,6 +35,9 @@ type upload struct {
 	options   objectstore.MultipartOptions
 	parts     map[int]part
 	scratch   stardust.Scratch // holds the payloads of the parts
+	// original is the file that the first part was copied from, if any, and copied has its attributes.
+	original stardust.Record
+	copied   fileattributes.Set
 }
 
 // part is an uploaded part, stored as a payload that no file names.
@@ -41,6 +45,7 @@ type part struct {
 	objectstore.Part
 	digest stardust.Digest
 	md5    []byte
+	source int64 // the entity of the file that the part was copied from, or zero
 }
 
 // PutMultipart implements objectstore.Store.
@@ -104,12 +109,21 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 	if err != nil {
 		return p, err
 	}
+	content := body.Open()
+	from, isCopy := s.sourceOfBody(content)
+	var copied fileattributes.Set
+	if isCopy && number == 1 {
+		copied, err = from.attributesBeyondS3()
+		if err != nil {
+			return p, err
+		}
+	}
 	sum := newMD5()
-	published, err := s.db.Tree().WithContext(u.scratch.Context(ctx)).Publish(io.TeeReader(&exactSizeReader{r: body.Open(), left: body.Size()}, sum))
+	published, err := s.db.Tree().WithContext(u.scratch.Context(ctx)).Publish(io.TeeReader(&exactSizeReader{r: content, left: body.Size()}, sum))
 	if err != nil {
 		return p, err
 	}
-	p.digest, p.md5 = published.Digest, sum.Sum(nil)
+	p.digest, p.md5, p.source = published.Digest, sum.Sum(nil), from.record.Entity
 	p.Part = objectstore.Part{Number: number, ETag: hex.EncodeToString(p.md5), Size: published.Size, LastModified: s.now().UTC()}
 	s.uploads.mu.Lock()
 	defer s.uploads.mu.Unlock()
@@ -117,6 +131,9 @@ func (s *Store) uploadPart(ctx context.Context, path objectstore.Path, id string
 		return p, err // the upload was completed or aborted meanwhile
 	}
 	u.parts[number] = p
+	if number == 1 {
+		u.original, u.copied = from.record, copied
+	}
 	return p, nil
 }
 
@@ -140,14 +157,17 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	s.uploads.mu.Lock()
 	u, err := s.uploads.find(path, id)
 	var chosen []part
+	var copied fileattributes.Set
 	if err == nil {
 		chosen, err = u.selectParts(parts)
+		copied = u.attributesOfCopy(chosen)
 	}
 	s.uploads.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
 	w := write{path: path, mode: options.Mode, update: options.UpdateVersion, attributes: u.options.Attributes.WithMetadata(options.Metadata), tags: u.options.Tags}
+	w.copied = copied
 	var size int64
 	digests := make([]stardust.Digest, len(chosen))
 	for i, p := range chosen {
@@ -170,6 +190,22 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	delete(s.uploads.byID, id)
 	u.scratch.Release()
 	return result, nil
+}
+
+// attributesOfCopy returns the original's attributes if the parts are a copy of one whole file, as clients make of a
+// large one. The lock is held.
+func (u *upload) attributesOfCopy(parts []part) fileattributes.Set {
+	missing := u.original.Size
+	for _, p := range parts {
+		if p.source != u.original.Entity {
+			return nil
+		}
+		missing -= p.Size
+	}
+	if missing != 0 {
+		return nil
+	}
+	return u.copied
 }
 
 // selectParts returns the parts that a completion names. The lock is held.

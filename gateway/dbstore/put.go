@@ -4,13 +4,16 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -28,9 +31,16 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 		path: path, mode: options.Mode, update: options.UpdateVersion,
 		attributes: options.Attributes, tags: options.Tags,
 	}
+	content := body.Open()
+	from, isCopy := s.sourceOfBody(content)
+	if isCopy {
+		write.copied, err = from.attributesBeyondS3()
+		if err != nil {
+			return nil, s.fail(objectstore.OpPut, path, err)
+		}
+	}
 	result, err := s.write(ctx, write, func(to *target) (stardust.Record, error) {
-		content := body.Open()
-		if from, ok := s.sourceOfBody(content); ok {
+		if isCopy && from.record.Kind == stardust.KindFile && body.Size() == from.record.Size {
 			return from.put(to)
 		}
 		return s.upload(ctx, to, &exactSizeReader{r: content, left: body.Size()})
@@ -48,6 +58,17 @@ type write struct {
 	update     objectstore.UpdateVersion
 	attributes objectstore.Attributes
 	tags       map[string]string
+	// copied has the attributes of a copy's source that S3 does not know.
+	copied fileattributes.Set
+}
+
+// withCopied returns the attributes that S3 sets together with the copied ones.
+func (w *write) withCopied(own writtenAttributes) fileattributes.Set {
+	var all fileattributes.Set
+	text, _ := json.Marshal(own) // neither conversion can fail for this type
+	_ = json.Unmarshal(text, &all)
+	maps.Copy(all, w.copied)
+	return all
 }
 
 // target is where and how a write's content is to be put.
@@ -62,7 +83,7 @@ type target struct {
 // setETag makes the options store an ETag with the write's attributes.
 func (t *target) setETag(etag storedETag) (err error) {
 	t.etag = etag.ETag
-	t.options.Attributes, err = document(attributesToWrite(t.attributes, t.tags, etag))
+	t.options.Attributes, err = document(t.withCopied(attributesToWrite(t.attributes, t.tags, etag)))
 	return err
 }
 
@@ -195,7 +216,12 @@ func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *ob
 		_, err = s.Put(ctx, to, objectstore.Bytes(nil), &objectstore.PutOptions{Mode: w.mode, Attributes: w.attributes, Tags: w.tags})
 		return source.ETag, err
 	}
-	_, err = s.write(ctx, w, copySource{tree, record}.put, record.Size)
+	original := copySource{tree, record}
+	w.copied, err = original.attributesBeyondS3()
+	if err != nil {
+		return "", err
+	}
+	_, err = s.write(ctx, w, original.put, record.Size)
 	return source.ETag, err
 }
 
@@ -203,6 +229,18 @@ func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *ob
 type copySource struct {
 	tree   stardust.Tree
 	record stardust.Record
+}
+
+// attributesBeyondS3 returns the attributes of programs and of WebDAV, which no S3 request can name.
+func (from copySource) attributesBeyondS3() (all fileattributes.Set, _ error) {
+	d, err := from.tree.Attributes(from.record.Entity)
+	if err == nil {
+		err = d.Decode(&all)
+	}
+	maps.DeleteFunc(all, func(name string, _ json.RawMessage) bool {
+		return !fileattributes.IsOfProgram(name) && name != fileattributes.NameDAV
+	})
+	return all, err
 }
 
 // put writes the copy. It has the original's permissions and time, since S3 clients rename

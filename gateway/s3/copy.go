@@ -332,6 +332,17 @@ func bodyOf(r io.Reader, size int64) objectstore.Body {
 	return objectstore.Stream(r, size)
 }
 
+// hashedBody is bodyOf for content that must also be written to sum. Where the source can be read twice, the body is not
+// wrapped, so that a Store can recognize a copy of its own object.
+func hashedBody(r io.Reader, size int64, sum hash.Hash) (objectstore.Body, error) {
+	body := bodyOf(r, size)
+	if !body.Replayable() {
+		return objectstore.Stream(io.TeeReader(r, sum), size), nil
+	}
+	_, err := io.Copy(sum, body.Open())
+	return body, err
+}
+
 // part serves UploadPartCopy.
 func (x copyOps) part() error {
 	id, number, err := x.partParameters()
@@ -366,7 +377,10 @@ func (x copyOps) part() error {
 	algorithm, _ := x.h.sums.algorithmOf(upload)
 	if algorithm != "" {
 		sum = algorithm.New()
-		body = objectstore.Stream(io.TeeReader(result.Body, sum), result.End-result.Start)
+		body, err = hashedBody(result.Body, body.Size(), sum)
+		if err != nil {
+			return err
+		}
 	}
 	part, err := x.bucket.uploads.UploadPart(ctx, x.path, id, number, body)
 	if err != nil {
