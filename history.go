@@ -119,7 +119,7 @@ func (db *DB) Transactions(from int64) iter.Seq2[Transaction, error] {
 
 // transactions yields the transactions from an id up to the snapshot that latest returns.
 func (db *DB) transactions(from int64, latest func() (*Snapshot, error)) iter.Seq2[Transaction, error] {
-	const op, page, pageFacts = "transactions", 64, 4096
+	const op, maxPage, pageFacts = "transactions", 64, 4096
 	return func(yield func(Transaction, error) bool) {
 		last, err := latest()
 		if err != nil {
@@ -127,7 +127,8 @@ func (db *DB) transactions(from int64, latest func() (*Snapshot, error)) iter.Se
 			return
 		}
 		var gaps catalog.Gaps
-		for next := max(from, 1); next <= last.revision; {
+		// Pages grow, since many callers want only one transaction.
+		for next, page := max(from, 1), 1; next <= last.revision; page = min(4*page, maxPage) {
 			var got []*catalog.Transaction
 			facts := 0
 			err := db.view(context.Background(), catalog.LatestRevision, true, func(v *catalog.View) (err error) {
@@ -496,18 +497,22 @@ func (db *DB) FinishedRuns() (runs []FinishedRun, err error) {
 }
 
 // RunRevisions maps each kept revision that belongs to a run to all kept revisions of that run, in order. The
-// entries of one run share a slice. It returns StatusClosed after Close, and is safe for concurrent use.
+// entries of one run share a slice. Here, the changes that one program has made on a mount without a pause are a run too.
+// It returns StatusClosed after Close, and is safe for concurrent use.
 func (db *DB) RunRevisions() (map[int64][]int64, error) {
 	byID, runs := make(map[string][]int64), make(map[int64][]int64)
 	err := db.viewLatest(context.Background(), true, func(v *catalog.View) error {
 		rows, err := tree.RunRows(v)
 		gaps, failed := v.Gaps()
-		for _, row := range rows {
-			if !gaps.Has(row.Revision) {
-				byID[row.ID] = append(byID[row.ID], row.Revision)
+		add := func(id string, revision int64) {
+			if !gaps.Has(revision) {
+				byID[id] = append(byID[id], revision)
 			}
 		}
-		return cmp.Or(err, failed)
+		for _, row := range rows {
+			add(row.ID, row.Revision)
+		}
+		return cmp.Or(err, failed, tree.EachBurstCommit(v, add))
 	})
 	for _, run := range byID {
 		slices.Sort(run)

@@ -4,9 +4,12 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/chunk"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/seal"
@@ -45,6 +48,28 @@ func (db *DB) RetryInTurn(ctx context.Context, try func(context.Context) (isOver
 // SetNewTag is [DB.SetTag], but refuses a tag that exists with CodeNameTaken. It is for use within this module.
 func (db *DB) SetNewTag(ctx context.Context, name string, revision int64) error {
 	return db.setTag(ctx, name, revision, false)
+}
+
+// Now returns the time by the clock of the database's commits. It is for use within this module.
+func (db *DB) Now() time.Time { return db.options.Now() }
+
+// EntryTime is [tree.EntryTimes.Of] for the file's latest state. It is for use within this module.
+func (db *DB) EntryTime(times *tree.EntryTimes, directory int64) (tree.EntryTime, error) {
+	found, err := times.Of(db.Tree().withoutCatchUp().read, directory)
+	return found, withOp("entry_time", err)
+}
+
+// Burst returns the burst of changes on a mount that the commit belongs to, or the zero value. It is for use within this
+// module.
+func (t *Transaction) Burst() (burst tree.Burst) {
+	for _, f := range slices.Backward(t.Facts) {
+		value, isSet := f.Value.(*Document)
+		if isSet && f.Entity == catalog.Root && f.Attribute == catalog.AttributeBurst {
+			_ = value.Decode(&burst) // a value of another form names no burst
+			break
+		}
+	}
+	return burst
 }
 
 // PinLocal is [Tree.Pin] for a caller that has caught up with the bucket already. It is for use within this module.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
 // reads remembers the first error of the many reads of a plan. A failed read finds nothing, so the plan goes on, and
@@ -158,11 +159,25 @@ func (f *follower) successorAfterRemoval(versions []stardust.Version) int64 {
 	path := f.pathOf(f.tree(f.db.KeptBefore(last.Until)), last.Entity)
 	for _, came := range slices.Concat(f.arrivals(last.Parent, last.Name, last.Until), f.arrivals(0, path, last.Until)) {
 		isNew := came.Record.Entity > last.Until // entities and revisions come from one sequence
-		if isNew && f.repeatsVersion(&came.Record, versions) {
+		if isNew && f.repeatsVersion(&came.Record, versions) || f.hasInherited(&came, &last) {
 			return came.Record.Entity
 		}
 	}
 	return 0
+}
+
+// hasInherited reports whether a mount has given a node the attributes of a removed one. A mount knows of more saves than
+// the versions show.
+func (f *follower) hasInherited(came *stardust.PathVersion, old *stardust.Version) bool {
+	if came.Record.Entity <= old.Entity || !f.hasAnnotation(came.Since, catalog.AttributeBurst) {
+		return false
+	}
+	inherited := f.explicitAttributesOf(&came.Record)
+	if len(inherited) == 0 || !equalAttributes(inherited, f.explicitAttributesOf(&old.Record)) {
+		return false
+	}
+	own, err := otherAttributes(f.tree(f.db.KeptBefore(came.Since)), came.Record.Entity)
+	return !f.found(err) || len(explicitAttributes(own)) == 0
 }
 
 // successorInSwap returns the entity that a swap has given to a node, which the commit of a revision has removed, or
@@ -232,10 +247,11 @@ func (f *follower) repeatsVersion(node *stardust.Record, versions []stardust.Ver
 
 // areAlike reports whether two versions have the same kind, content and explicit attributes.
 func (f *follower) areAlike(a, b *stardust.Record) bool {
-	explicit := func(r *stardust.Record) attributeMap {
-		return explicitAttributes(f.attributes(f.tree(f.db.KeptFrom(r.Revision)).Attributes(r.Entity)))
-	}
-	return sameKindAndContent(a, b) && equalAttributes(explicit(a), explicit(b))
+	return sameKindAndContent(a, b) && equalAttributes(f.explicitAttributesOf(a), f.explicitAttributesOf(b))
+}
+
+func (f *follower) explicitAttributesOf(version *stardust.Record) attributeMap {
+	return explicitAttributes(f.attributes(f.tree(f.db.KeptFrom(version.Revision)).Attributes(version.Entity)))
 }
 
 func sameKindAndContent(a, b *stardust.Record) bool { return a.Kind == b.Kind && a.Digest == b.Digest }

@@ -22,6 +22,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
 // lineage is a search for the versions of a file.
@@ -217,7 +218,7 @@ func (l *lineage) becameAnotherFile(stays []stayAtPath, revision int64) (bool, e
 		return false, err
 	}
 	end := own[len(own)-1]
-	if end.Name != left.Record.Name && isBackupName(end.Name, left.Record.Name) {
+	if end.Name != left.Record.Name && saves.IsBackupName(end.Name, left.Record.Name) {
 		return false, nil
 	}
 	if len(stays) == 1 {
@@ -230,11 +231,6 @@ func (l *lineage) becameAnotherFile(stays []stayAtPath, revision int64) (bool, e
 	// A safe save moves the file aside, puts the new one in its place, and deletes the old one.
 	setAside := end.Removed && end.Until >= arrived.Since && (gone == 0 || end.Until < gone)
 	return !cameBack && !restored && !setAside, nil
-}
-
-// isBackupName reports whether name is what editors call the backup of a file, such as "a.txt~" for "a.txt".
-func isBackupName(name, of string) bool {
-	return strings.HasPrefix(name, of+"~") || strings.HasPrefix(name, of+".") || strings.EqualFold(path.Ext(name), ".bak")
 }
 
 // addLaterVersions adds the versions that a node has had since it was moved away from the searched path.

@@ -68,7 +68,8 @@ func CheckUndoName(name string) error {
 }
 
 // ResolveUndo returns the revision that a name stands for in an [Undo] at and beneath a path. [Latest] is the newest
-// entry of [Runs] that has changed anything there, so it passes over commits that only set a tag or a policy.
+// entry of [Runs] that has changed anything there, so it passes over commits that only set a tag or a policy,
+// and over the bookkeeping of a mount.
 // If that entry is an interrupted undo, Latest is the revision which that undo was taking back.
 //
 // It returns the errors of [CheckUndoName] and of Runs, and StatusConflict with [CodeNothingToUndo] if there is no such
@@ -85,7 +86,11 @@ func ResolveUndo(ctx context.Context, db *stardust.DB, name, path string) (int64
 	}
 	err = db.ReadHistory(ctx, func() error {
 		for entry, err := range Runs(ctx, db, 0, &ChangesOptions{Scope: Scope{Path: path}, Limit: 1}) {
-			if err != nil || entry.Changes.Total > 0 {
+			isWork := err == nil && entry.Changes.Total > 0
+			if isWork {
+				isWork, err = hasWork(db, &entry)
+			}
+			if err != nil || isWork {
 				revision = cmp.Or(interruptedUndo(db, entry.Transaction.Run()), entry.Transaction.ID)
 				return err
 			}
@@ -93,6 +98,21 @@ func ResolveUndo(ctx context.Context, db *stardust.DB, name, path string) (int64
 		return &stardust.Error{Status: stardust.StatusConflict, Code: CodeNothingToUndo, Message: "no commit has changed anything here"}
 	})
 	return revision, err
+}
+
+// hasWork reports whether an entry has any commit but the bookkeeping of a mount.
+func hasWork(db *stardust.DB, entry *RunEntry) (bool, error) {
+	last := entry.Transaction.Burst()
+	if !last.IsBookkeeping {
+		return true, nil
+	}
+	for t, err := range transactionsBetween(db, entry.First-1, entry.Transaction.ID) {
+		burst := t.Burst()
+		if err != nil || t.Forgotten || burst.ID == last.ID && !burst.IsBookkeeping {
+			return true, err
+		}
+	}
+	return false, nil
 }
 
 // Number returns the revision that a name stands for if it is a number, which takes no database.
@@ -212,18 +232,18 @@ func revisionBeforeLastRun(ctx context.Context, db *stardust.DB, path string) (i
 		return 0, err
 	}
 	var first int64 // the earliest commit that is to be taken back
-	var lastRun *stardust.Run
+	var lastRun string
 	for c, err := range Commits(ctx, db, latest.Revision()+1, &ChangesOptions{Scope: Scope{Path: path}, Limit: 1}) {
 		if err != nil {
 			return 0, err
 		}
-		run := c.Transaction.Run()
+		run := runID(&c.Transaction)
 		switch {
-		case c.Changes.Total == 0:
+		case c.Changes.Total == 0, c.Transaction.Burst().IsBookkeeping:
 			continue
 		case first == 0:
 			lastRun = run
-		case run != nil && lastRun != nil && run.ID == lastRun.ID:
+		case run != "" && run == lastRun:
 		default:
 			before, err := db.KeptBefore(first)
 			if err != nil {

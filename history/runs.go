@@ -70,6 +70,15 @@ func (r runIndex) revisionsOfRun(revision int64) []int64 {
 	return r[revision]
 }
 
+// runID returns the id of a commit's run or burst, or "" if the commit stands alone.
+func runID(t *stardust.Transaction) string {
+	run := t.Run()
+	if run == nil {
+		return t.Burst().ID
+	}
+	return run.ID
+}
+
 // candidates reads the runs and tags, and returns the transactions that may have an entry, the last first.
 func (l *runLog) candidates(ctx context.Context, before int64) (iter.Seq2[stardust.Transaction, error], error) {
 	latest, errLatest := l.db.Snapshot()

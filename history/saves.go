@@ -7,10 +7,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/saves"
 )
-
-// maxSavePause is the longest pause between two steps by which an editor saves a file.
-const maxSavePause = time.Minute
 
 // Saves says what became of a file that programs have saved as new nodes.
 type Saves struct {
@@ -27,10 +25,10 @@ type Saves struct {
 // deletes the old one or keeps it under a backup's name. It stops where the history is forgotten.
 //
 // It returns the errors of reading a tree, and is safe for concurrent use.
-func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Time) (saves Saves, _ error) {
+func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Time) (found Saves, _ error) {
 	past, err := db.Tree().PathHistory(0, path)
 	if err != nil {
-		return saves, err
+		return found, err
 	}
 	all := splitIntoStays(past.Versions())
 	i := slices.IndexFunc(all, func(s stayAtPath) bool { return s[0].Record.Entity == entity && s[len(s)-1].Until > after })
@@ -39,15 +37,15 @@ func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Tim
 		if left.Until == 0 || isDirectory(left) {
 			break
 		}
-		saves.Left = cmp.Or(saves.Left, left.Until)
+		found.Left = cmp.Or(found.Left, left.Until)
 		check := saveCheck{db: db, tree: db.Tree()}
 		if i+1 == len(all) || !check.isSave(left, all[i+1][0], after) {
-			saves.Pending = check.wasRenamedInDirectory(left) && now.Sub(check.time(left.Until)).Abs() < maxSavePause
-			return saves, check.err
+			found.Pending = check.wasRenamedInDirectory(left) && now.Sub(check.time(left.Until)).Abs() < saves.MaxPause
+			return found, check.err
 		}
-		saves.Entity, saves.Revision = all[i+1][0].Record.Entity, all[i+1][0].Since
+		found.Entity, found.Revision = all[i+1][0].Record.Entity, all[i+1][0].Since
 	}
-	return saves, nil
+	return found, nil
 }
 
 // saveCheck decides whether one node replaced another because an editor saved the file. It keeps its first error.
@@ -72,7 +70,7 @@ func (c *saveCheck) versions(of stardust.PathVersion) []stardust.Version {
 // areCloseInTime reports whether two revisions may be steps of one save.
 func (c *saveCheck) areCloseInTime(a, b int64) bool {
 	at := c.time(a)
-	return !at.IsZero() && c.time(b).Sub(at).Abs() < maxSavePause
+	return !at.IsZero() && c.time(b).Sub(at).Abs() < saves.MaxPause
 }
 
 // wasRenamedInDirectory reports whether a node left its path for another name in the same directory.
@@ -97,7 +95,7 @@ func (c *saveCheck) isSave(left, came stardust.PathVersion, after int64) bool {
 	}
 	end := own[len(own)-1]
 	isDiscarded := end.Removed && end.Until >= came.Since && c.areCloseInTime(left.Until, end.Until)
-	return isDiscarded || isBackupName(end.Name, left.Record.Name)
+	return isDiscarded || saves.IsBackupName(end.Name, left.Record.Name)
 }
 
 // isJustWritten reports whether a node looks like an editor's temporary file: it got its only content
@@ -108,13 +106,9 @@ func (c *saveCheck) isJustWritten(came stardust.PathVersion) bool {
 		return false
 	}
 	c.err = cmp.Or(c.err, err)
-	hadOwnContent := slices.ContainsFunc(c.versions(came), func(v stardust.Version) bool {
-		if v.Revision >= came.Since || v.Size == 0 {
-			return false
-		}
-		return v.Digest != came.Record.Digest || !c.areCloseInTime(v.Revision, came.Since)
-	})
-	return !hadOwnContent && c.err == nil
+	earlier := slices.DeleteFunc(c.versions(came), func(v stardust.Version) bool { return v.Revision >= came.Since })
+	isRecent := func(revision int64) bool { return c.areCloseInTime(revision, came.Since) }
+	return saves.IsJustWritten(earlier, came.Record.Digest, isRecent) && c.err == nil
 }
 
 // Revival is a write that gave a file the content of another file, which had had its path before. A restore does

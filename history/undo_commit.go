@@ -17,6 +17,8 @@ type undoneCommit struct {
 	// changed such a field too.
 	foreign   map[field]bool
 	contested map[int64]bool
+	// bookkept has the entities that the bookkeeping of a mount has written, such as swap files.
+	bookkept map[int64]bool
 }
 
 // field is the parent, the name, the content or an attribute of a node.
@@ -43,6 +45,8 @@ func readUndone(ctx context.Context, db *stardust.DB, revision int64, o *UndoOpt
 	info := last.Run()
 	if !o.Run {
 		info = nil
+	} else if info == nil && len(run) > 1 { // a burst on a mount records no counts and no destinations
+		info = new(stardust.Run)
 	}
 	if err := checkNotForgotten(db, run, info); err != nil {
 		return nil, err
@@ -73,11 +77,18 @@ func checkNotForgotten(db *stardust.DB, run []int64, info *stardust.Run) error {
 	if info != nil && len(info.Destinations) > 0 {
 		return nil
 	}
-	_, err := db.AsOf(max(run[0]-1, 0))
-	if err == nil && info != nil && info.Commits > int64(len(run)) {
+	for _, revision := range run {
+		if _, err := db.AsOf(max(revision-1, 0)); err != nil {
+			return err
+		}
+		if info != nil && info.Commits > 0 { // the count tells of the other commits
+			break
+		}
+	}
+	if info != nil && info.Commits > int64(len(run)) {
 		return &stardust.Error{Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Message: "a part of the run is forgotten"}
 	}
-	return err
+	return nil
 }
 
 // readRun finds a run's net change of each node. Changes of forgotten commits outside the run's destinations were
@@ -99,7 +110,8 @@ func (u *undoneCommit) readRun(db *stardust.DB, run []int64, destinations []stri
 		if err := cmp.Or(errSeen, errWas); err != nil {
 			return err
 		}
-		if !seen || !isOwn(&c) {
+		isBookkeeping := u.bookkept[c.Record.Entity] && c.Record.Parent <= u.previous // a new directory goes whole
+		if !seen || !isOwn(&c) || isBookkeeping {
 			continue
 		}
 		u.changes = append(u.changes, c)
@@ -111,9 +123,9 @@ func (u *undoneCommit) readRun(db *stardust.DB, run []int64, destinations []stri
 }
 
 // joinCommits returns the facts of a run as one transaction, and the entities that its kept commits wrote. It also
-// fills u.foreign and u.contested.
+// fills u.foreign, u.contested and u.bookkept.
 func (u *undoneCommit) joinCommits(db *stardust.DB, run []int64) (joined stardust.Transaction, ofKept map[int64]bool, _ error) {
-	u.foreign, u.contested = make(map[field]bool), make(map[int64]bool)
+	u.foreign, u.contested, u.bookkept = make(map[field]bool), make(map[int64]bool), make(map[int64]bool)
 	isOwn, ofKept := make(map[int64]bool), make(map[int64]bool)
 	for t, err := range commitsOfRun(db, run, 0) {
 		if err != nil {
@@ -121,7 +133,9 @@ func (u *undoneCommit) joinCommits(db *stardust.DB, run []int64) (joined stardus
 		}
 		isOwn[t.ID] = true
 		joined.Facts = append(joined.Facts, t.Facts...)
+		isBookkeeping := t.Burst().IsBookkeeping
 		for _, fact := range t.Facts {
+			u.bookkept[fact.Entity] = isBookkeeping
 			ofKept[fact.Entity] = ofKept[fact.Entity] || !t.Forgotten
 		}
 	}

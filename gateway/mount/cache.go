@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/base/recent"
 	"github.com/stardustdb/stardust/internal/db/commit"
 )
 
@@ -40,6 +41,8 @@ import (
 const (
 	// cacheTime is how long the kernel may cache a name, and the attributes of a file that is not open.
 	cacheTime = 10 * time.Minute
+	// briefCacheTime is how long the kernel may cache what the mount cannot always tell it to drop.
+	briefCacheTime = time.Second
 	// cachePause is how long nothing new is cached after a name was dropped. A writer that keeps changing what programs
 	// read would otherwise wait for them each time. It also keeps the kernel's lock from being awaited often: some kernels
 	// do not let a killed process leave that wait.
@@ -57,6 +60,8 @@ type nameCache struct {
 	unwatch func()
 	// dropping tracks the goroutines that tell the kernel to drop stale names.
 	dropping sync.WaitGroup
+	// shownDirectories has the directories whose times the kernel may have cached.
+	shownDirectories *recent.Map[shownDirectory, struct{}]
 
 	mu sync.Mutex
 	// recent and older have the cached names by entity. The kernel does not tell when it lets a name go, so each
@@ -78,8 +83,35 @@ type cachedName struct {
 	name   string
 }
 
+// shownDirectory is a directory whose attributes the kernel has got. node is nil if they came with its name.
+type shownDirectory struct {
+	entity int64
+	node   *fs.Inode
+}
+
 func newNameCache(db *stardust.DB, log *slog.Logger) *nameCache {
-	return &nameCache{tree: db.Tree(), log: log, seesAll: func() bool { return false }, unwatch: func() {}}
+	return &nameCache{
+		tree: db.Tree(), log: log, seesAll: func() bool { return false }, unwatch: func() {},
+		shownDirectories: recent.NewMap[shownDirectory, struct{}](2*briefCacheTime, kernelNow),
+	}
+}
+
+// willShowDirectory notes that a directory's time is about to be read for the kernel.
+func (c *nameCache) willShowDirectory(entity int64, node *fs.Inode) {
+	c.shownDirectories.Put(shownDirectory{entity, node}, struct{}{})
+}
+
+// expireDirectoryTimes has the kernel ask for the time of each directory again. A commit does not say which directories
+// have lost entries.
+func (c *nameCache) expireDirectoryTimes() {
+	for _, shown := range c.shownDirectories.Keys() {
+		c.shownDirectories.Delete(shown)
+		if shown.node == nil {
+			c.expireAttributes([]int64{shown.entity})
+		} else {
+			expireNodeAttributes(shown.node)
+		}
+	}
 }
 
 // watch lets names be cached, if the database tells of all its commits. Call it before the first request.
@@ -212,6 +244,7 @@ type staleName struct {
 // names. It returns a channel that is closed when the names are dropped, or nil if there are none. It never waits for
 // the kernel's locks.
 func (c *nameCache) invalidate(touched commit.Touched) (dropped <-chan struct{}) {
+	c.expireDirectoryTimes()
 	stale := c.expireAttributes(c.entitiesOf(touched))
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
 var (
@@ -41,8 +42,13 @@ func (d *directory) newName(local string) (string, syscall.Errno) {
 }
 
 // createNode commits a new node that needs no later writes, such as a directory or a link.
-func (d *directory) createNode(name string, digest *stardust.Digest, m *meta) (*stardust.Record, syscall.Errno) {
-	made, err := d.view.tree.Create(stardust.NewNode{Name: name, Parent: d.entity, Digest: digest, File: m.fileAttributes()})
+func (d *directory) createNode(request context.Context, name string, digest *stardust.Digest, m *meta) (*stardust.Record, syscall.Errno) {
+	s := d.view.beginStep(threadOf(request), saves.Slot{})
+	defer s.end()
+	if m.symlink {
+		s.willCreate(d.slot(name))
+	}
+	made, err := s.tree().Create(stardust.NewNode{Name: name, Parent: d.entity, Digest: digest, File: m.fileAttributes()})
 	if err != nil {
 		return nil, errnoOf(err)
 	}
@@ -56,7 +62,7 @@ func (d *directory) Create(ctx context.Context, name string, flags, mode uint32,
 	if d.view.catchUp(flags, d.entity) {
 		return nil, nil, 0, syscall.ESTALE
 	}
-	f, errno := d.createFile(name, mode)
+	f, errno := d.createFile(ctx, name, mode)
 	if errno == syscall.EEXIST && flags&syscall.O_EXCL == 0 { // another writer has created the file; ESTALE makes the kernel open that one
 		d.view.retriedOpens.Store(threadOf(ctx), true)
 		errno = syscall.ESTALE
@@ -72,7 +78,7 @@ func (d *directory) Create(ctx context.Context, name string, flags, mode uint32,
 
 // createFile makes an empty file and opens it. The kernel serializes creates within a
 // directory.
-func (d *directory) createFile(local string, mode uint32) (*file, syscall.Errno) {
+func (d *directory) createFile(request context.Context, local string, mode uint32) (*file, syscall.Errno) {
 	name, errno := d.newName(local)
 	if errno != 0 {
 		return nil, errno
@@ -82,9 +88,15 @@ func (d *directory) createFile(local string, mode uint32) (*file, syscall.Errno)
 	} else if errno := errnoOf(err); errno != syscall.ENOENT {
 		return nil, errno
 	}
-	now := d.view.now()
+	s := d.view.beginStep(threadOf(request), saves.Slot{})
+	defer s.end()
+	s.willCreate(d.slot(name))
+	setAside, err := s.setAsideFrom(d.slot(name))
+	if err != nil {
+		return nil, errnoOf(err)
+	}
 	d.view.touchDirectory(d.entity)
-	return d.view.newPendingFile(d.entity, name, mode&0o7777, now), 0
+	return d.view.newPendingFile(d.slot(name), mode&0o7777, s.program.process, setAside), 0
 }
 
 // Mknod implements fs.NodeMknoder, for regular files. Nothing closes them, so they
@@ -93,7 +105,7 @@ func (d *directory) Mknod(ctx context.Context, name string, mode, _ uint32, out 
 	if kind := mode & syscall.S_IFMT; kind != syscall.S_IFREG && kind != 0 {
 		return nil, syscall.EPERM
 	}
-	f, errno := d.createFile(name, mode)
+	f, errno := d.createFile(ctx, name, mode)
 	if errno != 0 {
 		return nil, errno
 	}
@@ -113,7 +125,7 @@ func (d *directory) Mkdir(ctx context.Context, local string, mode uint32, out *f
 		return nil, errno
 	}
 	m := meta{directory: true, mode: mode & 0o7777, mtime: d.view.now()}
-	record, errno := d.createNode(name, nil, &m)
+	record, errno := d.createNode(ctx, name, nil, &m)
 	if errno != 0 {
 		return nil, errno
 	}
@@ -134,7 +146,7 @@ func (d *directory) Symlink(ctx context.Context, target, local string, out *fuse
 		return nil, errnoOf(err)
 	}
 	m := meta{symlink: true, size: published.Size, mode: 0o777, mtime: d.view.now()}
-	record, errno := d.createNode(name, &published.Digest, &m)
+	record, errno := d.createNode(ctx, name, &published.Digest, &m)
 	if errno != 0 {
 		return nil, errno
 	}
@@ -148,16 +160,16 @@ func (d *directory) Link(context.Context, fs.InodeEmbedder, string, *fuse.EntryO
 
 // Unlink implements fs.NodeUnlinker. Programs that have the file open can keep using
 // it.
-func (d *directory) Unlink(_ context.Context, name string) syscall.Errno {
-	return d.remove(name, false)
+func (d *directory) Unlink(ctx context.Context, name string) syscall.Errno {
+	return d.remove(ctx, name, false)
 }
 
 // Rmdir implements fs.NodeRmdirer.
-func (d *directory) Rmdir(_ context.Context, name string) syscall.Errno {
-	return d.remove(name, true)
+func (d *directory) Rmdir(ctx context.Context, name string) syscall.Errno {
+	return d.remove(ctx, name, true)
 }
 
-func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
+func (d *directory) remove(request context.Context, local string, isDirectory bool) syscall.Errno {
 	if !d.view.writable {
 		return syscall.EROFS
 	}
@@ -170,6 +182,7 @@ func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 			return syscall.ENOTDIR
 		}
 		if f.removeIfPending() {
+			d.view.bursts.noteVacated(d.slot(name))
 			d.view.touchDirectory(d.entity)
 			return 0
 		}
@@ -187,13 +200,12 @@ func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 		return syscall.ENOTEMPTY
 	}
 	undo := d.prepareUnlink(&record)
-	remove := func(path string, revision int64) error {
-		return d.view.tree.Delete(path, &stardust.DeleteOptions{ExpectedRevision: revision, ExpectedEntity: record.Entity})
-	}
+	s := d.view.beginStep(threadOf(request), d.slot(name))
+	defer s.end()
 	whileNamed := func() error {
 		d.view.renaming.RLock()
 		defer d.view.renaming.RUnlock()
-		return d.view.changeByPath(record, remove)
+		return s.changeByPath(record, s.remove)
 	}
 	err = whileNamed()
 	if errnoOf(err) == syscall.ENOSPC && d.view.discard(record.Entity) {
@@ -209,38 +221,42 @@ func (d *directory) remove(local string, isDirectory bool) syscall.Errno {
 	return 0
 }
 
-// changeByPath calls change with a node's path and revision, unless another writer has moved or removed the node since
-// its lookup. change must address the node by that path, and expect that revision. The caller holds v.renaming.
-func (v *view) changeByPath(record stardust.Record, change func(path string, revision int64) error) error {
+// changeByPath calls change with a node's path and record, unless another writer has moved or removed the node since
+// its lookup. change must address the node by that path, and expect that record. The caller holds the lock renaming.
+func (s *step) changeByPath(record stardust.Record, change func(ctx context.Context, path string, node *stardust.Record) error) error {
+	v := s.view
 	directory, err := v.pathOf(record.Parent)
 	if err != nil {
 		return err
 	}
 	path := directory + "/" + record.Name
-	for {
-		err := change(path, record.Revision)
-		if !isStale(err) {
-			return err
+	isRepeated := false
+	return v.db.RetryInTurn(s.inBurst(s.ctx), func(ctx context.Context) (bool, error) {
+		if isRepeated {
+			now, gone := v.tree.Resolve(path)
+			if gone != nil || now.Entity != record.Entity {
+				return false, cmp.Or(gone, errConflict)
+			}
+			record = now
 		}
-		now, gone := v.tree.Resolve(path)
-		if gone != nil || now.Entity != record.Entity {
-			return cmp.Or(gone, errConflict)
-		}
-		record = now
-	}
+		isRepeated = true
+		err := change(ctx, path, &record)
+		return isStale(err), err
+	})
 }
 
 // move gives a node another directory and name, and has the open files follow.
-func (v *view) move(record stardust.Record, parent int64, name string, replace bool) error {
+func (s *step) move(record stardust.Record, to saves.Slot, replace bool) error {
+	v := s.view
 	v.renaming.Lock()
 	defer v.renaming.Unlock()
-	directory, err := v.pathOf(parent)
+	directory, err := v.pathOf(to.Parent)
 	if err != nil {
 		return err
 	}
-	target := directory + "/" + name
-	return v.changeByPath(record, func(path string, revision int64) error {
-		_, err := v.tree.Rename(path, target, &stardust.RenameOptions{New: !replace, ExpectedRevision: revision})
+	target := directory + "/" + to.Name
+	return s.changeByPath(record, func(ctx context.Context, path string, node *stardust.Record) error {
+		err := s.rename(ctx, &saves.Rename{Node: *node, From: path, To: target, Slot: to, Replaces: replace})
 		if err == nil {
 			v.followRename(path, target)
 		}
@@ -357,12 +373,15 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 	case err == nil && replaced.Kind == stardust.KindDirectory && len(d.view.pendingFilesIn(replaced.Entity)) > 0:
 		return syscall.ENOTEMPTY
 	}
+	s := d.view.beginStep(threadOf(ctx), saves.Slot{})
+	defer s.end()
 	undo := func() {}
 	if err == nil && replaced.Entity != record.Entity {
+		s.willChange(&replaced, true)
 		undo = to.prepareUnlink(&replaced)
 	}
 	d.view.cache.willRename(record.Entity, cachedName{to, newName})
-	if err := d.view.move(record, to.entity, newName, flags&unix.RENAME_NOREPLACE == 0); err != nil {
+	if err := s.move(record, to.slot(newName), flags&unix.RENAME_NOREPLACE == 0); err != nil {
 		undo()
 		return errnoOf(err)
 	}
@@ -381,7 +400,7 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 }
 
 // Setattr implements fs.NodeSetattrer. The root has no attributes, so another mode is refused.
-func (d *directory) Setattr(_ context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
+func (d *directory) Setattr(ctx context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
 	if errno := d.view.mayChange(in); errno != 0 {
 		return errno
 	}
@@ -397,12 +416,10 @@ func (d *directory) Setattr(_ context.Context, _ fs.FileHandle, in *fuse.SetAttr
 		c.mtime = &t
 	}
 	if d.entity != 0 && c != (change{}) {
-		if err := d.view.apply(d.entity, &c); err != nil {
+		if err := d.change(ctx, &c); err != nil {
 			return errnoOf(err)
 		}
-		if c.mtime != nil {
-			d.view.clearDirectoryTime(d.entity)
-		}
 	}
+	d.view.cache.willShowDirectory(d.entity, d.EmbeddedInode())
 	return d.view.getattr(d.entity, out)
 }

@@ -58,6 +58,8 @@ func (f *file) commitLocked(request context.Context) error {
 	if f.dropIfPurged() {
 		return errPurged
 	}
+	s := f.view.beginStep(cmp.Or(threadOf(request), f.writer), f.slot())
+	defer s.end()
 	digest, base, err := f.publish(request)
 	if !f.isDirty() { // the file was removed during the upload
 		if base != nil {
@@ -71,10 +73,10 @@ func (f *file) commitLocked(request context.Context) error {
 	defer f.expireAttributes() // a commit sets the change time
 	defer f.freeze()()
 	if f.identity.entity.Load() == 0 {
-		err = f.commitNew(digest)
+		err = f.commitNew(s, digest)
 		f.recordPath()
 	} else {
-		err = f.update(digest)
+		err = f.update(s, digest)
 	}
 	if err != nil && !errors.Is(err, errConflict) {
 		if base != nil {
@@ -85,7 +87,7 @@ func (f *file) commitLocked(request context.Context) error {
 	f.pending, f.edited, f.emptied, f.dirtyChecks = change{}, false, false, 0
 	f.refreshRevision()
 	if digest != nil {
-		f.meta.digest = *digest
+		f.meta.digest, f.hasCommitted = *digest, true
 		f.identity.content.Store(digest)
 	}
 	if f.written {

@@ -109,12 +109,12 @@ func (f *file) closeErrno(err error) syscall.Errno {
 
 // update commits the changes of a file that the database has; digest is nil if its content is
 // not among them. The caller holds f.mu.
-func (f *file) update(digest *stardust.Digest) error {
+func (f *file) update(s *step, digest *stardust.Digest) error {
 	f.view.renaming.RLock()
 	defer f.view.renaming.RUnlock()
 	entity := f.identity.entity.Load()
 	var commitElsewhere func() error // runs after the write lock is released, which covers only the patch
-	err := f.view.db.RetryInTurn(f.view.cache.markOwnWrite(context.Background()), func(ctx context.Context) (bool, error) {
+	err := f.view.db.RetryInTurn(s.ctx, func(ctx context.Context) (bool, error) {
 		record, errRecord := f.view.tree.Get(entity)
 		now, errPath := f.view.pathOf(entity)
 		seen := f.path.Load()
@@ -126,7 +126,8 @@ func (f *file) update(digest *stardust.Digest) error {
 		case digest != nil && !f.emptied && record.Digest != f.meta.digest && record.Digest != *digest:
 			commitElsewhere = func() error { return f.commitConflictCopy(digest, record.Parent, record.Name) }
 		default:
-			err = f.patchAt(ctx, now, &record, digest)
+			s.willChange(&record, digest != nil && !f.hasCommitted)
+			err = f.patchAt(s.inBurst(ctx), now, &record, digest)
 		}
 		return isStale(err), err
 	})

@@ -75,6 +75,7 @@ func (d *directory) allowCaching(epoch int64, record *stardust.Record, out *fuse
 
 // Getattr implements fs.NodeGetattrer.
 func (d *directory) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
+	d.view.cache.willShowDirectory(d.entity, d.EmbeddedInode())
 	errno := d.view.getattr(d.entity, out)
 	if errno == syscall.ENOENT {
 		// The directory was removed, but a program has it open or as its working directory.

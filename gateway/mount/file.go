@@ -27,6 +27,10 @@ type file struct {
 	// parent and name say where a new file will be created, until its first commit.
 	parent int64
 	name   string
+	// setAside is the entity of the file that a new one may be a save of, or zero.
+	setAside int64
+	// hasCommitted says that content has been committed since the file was opened. mu guards it.
+	hasCommitted bool
 
 	opens   int // guarded by mountState.mu
 	writers atomic.Int32

@@ -67,14 +67,8 @@ func isStopped(thread uint32) (stopped, known bool) {
 
 // isDying reports whether a thread has the flag PF_SIGNALED.
 func isDying(thread uint32) bool {
-	const signaled, flagsAt = 0x400, 6 // flagsAt counts the fields after the program's name, which may have spaces
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", thread))
-	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-	if len(fields) <= flagsAt {
-		return false
-	}
-	flags, _ := strconv.ParseUint(fields[flagsAt], 10, 64)
-	return flags&signaled != 0
+	const signaled = 0x400
+	return statOf(thread).flags&signaled != 0
 }
 
 // interruptibleLock is a lock for which a program stops waiting when it is interrupted.

@@ -59,12 +59,12 @@ func staleIfGone(errno syscall.Errno) syscall.Errno {
 }
 
 // Setattr implements fs.NodeSetattrer.
-func (l *link) Setattr(_ context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
+func (l *link) Setattr(ctx context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
 	if errno := l.view.mayChange(in); errno != 0 {
 		return errno
 	}
 	if t, ok := timeOf(in); ok {
-		if err := l.view.apply(l.entity, &change{mtime: &t}); err != nil {
+		if err := l.view.apply(ctx, l.entity, &change{mtime: &t}); err != nil {
 			return errnoOf(err)
 		}
 	}

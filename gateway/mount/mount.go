@@ -21,6 +21,9 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
 	"github.com/stardustdb/stardust/gateway/internal/fusemount"
+	"github.com/stardustdb/stardust/internal/base/recent"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
 // Options say how to mount. A nil pointer means the zero value.
@@ -81,7 +84,6 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 	if !top.writable {
 		flags = append(flags, "ro")
 	}
-	second := time.Second
 	m, err := fusemount.New(dir, append([]string{s.path, s.drafts}, options.Uses...), &directory{view: top}, &fs.Options{
 		MountOptions: fuse.MountOptions{
 			AllowOther: options.AllowOther, Options: flags, FsName: info.Path, Name: "stardust",
@@ -91,7 +93,7 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 			Logger:            slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		},
 		// No EntryTimeout: each answer says whether its name may be cached; see cache.go.
-		AttrTimeout: &second, NullPermissions: true,
+		AttrTimeout: new(briefCacheTime), NullPermissions: true,
 		UID: s.uid, GID: s.gid,
 		RootStableAttr: &fs.StableAttr{Ino: inodeNumber(0, 0)},
 	})
@@ -165,9 +167,16 @@ type mountState struct {
 	releasing     sync.WaitGroup // releases that no request waits for
 	ending        atomic.Bool    // Unmount was called
 
-	cache *nameCache
-	times committed.Times
-	empty atomic.Pointer[stardust.Digest]
+	bursts *bursts
+	saves  *saves.Tracker
+	// lastRead has the entity that each thread has last opened for reading, and movedOut those that were then removed.
+	lastRead *recent.Map[uint32, int64]
+	movedOut *recent.Map[movedOut, int64]
+
+	entryTimes tree.EntryTimes
+	cache      *nameCache
+	times      committed.Times
+	empty      atomic.Pointer[stardust.Digest]
 
 	// renaming is held by a rename, and shared by all that go by a node's path. It is taken after a file's mu.
 	renaming sync.RWMutex
@@ -180,7 +189,7 @@ type mountState struct {
 	pendingFiles   pendingFiles
 	made           map[int64]*identity // the files that this mount created and the kernel still knows, by entity
 	lastMade       int64               // the number of the last file that this mount created; negative
-	directoryTimes map[int64]time.Time // when entries of directories changed, by entity
+	directoryTimes map[int64]time.Time // when programs on this mount changed the entries of directories, by entity
 }
 
 func newMountState(db *stardust.DB, path string, options *Options) *mountState {
@@ -199,6 +208,8 @@ func newMountState(db *stardust.DB, path string, options *Options) *mountState {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+	s.bursts, s.saves = newBursts(s.now), saves.NewTracker(db, db.Now)
+	s.lastRead, s.movedOut = recent.NewMap[uint32, int64](saves.MaxPause, s.now), recent.NewMap[movedOut, int64](burstPause, s.now)
 	s.cache = newNameCache(db, s.log)
 	return s
 }

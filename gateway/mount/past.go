@@ -75,12 +75,18 @@ func (p *revisionsDirectory) Lookup(ctx context.Context, name string, out *fuse.
 	}
 	v := p.shared.snapshotView(snapshot)
 	v.revision = revision
+	v.generation, err = v.db.LastPurge()
+	if err != nil {
+		return nil, errnoOf(err)
+	}
 	m, err := v.stat(0)
 	if err != nil {
 		return nil, errnoOf(err)
 	}
 	m.mode = 0o555
-	return v.node(ctx, p.EmbeddedInode(), newIdentity(0), &m, out), 0
+	node := v.node(ctx, p.EmbeddedInode(), newIdentity(0), &m, out)
+	out.SetEntryTimeout(0) // each path into the past must notice a forget or a purge
+	return node, 0
 }
 
 // Readdir implements fs.NodeReaddirer: there are as many revisions as commits,

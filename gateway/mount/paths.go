@@ -4,14 +4,9 @@ package mount
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"maps"
 	"strings"
 	"syscall"
-	"time"
 
-	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
@@ -78,56 +73,4 @@ func (s *mountState) followRename(from, to string) {
 			f.path.Store(new(to + (*path)[len(from):]))
 		}
 	}
-}
-
-// The database stores a directory's time only as an attribute. While mounted, the time
-// at which entries were added, removed or renamed takes precedence; it becomes the
-// attribute when the mount ends, not with each change, which would then change two
-// nodes.
-
-// touchDirectory records the present time as that of the last change of a directory's entries.
-func (v *view) touchDirectory(directory int64) {
-	now := v.now()
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.directoryTimes[directory] = now
-}
-
-// clearDirectoryTime forgets when a directory's entries changed, because its time was set or it was removed.
-func (s *mountState) clearDirectoryTime(directory int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.directoryTimes, directory)
-}
-
-// directoryTime returns when entries of a directory changed, zero if its stored time counts.
-func (v *view) directoryTime(directory int64) time.Time {
-	if !v.live {
-		return time.Time{}
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.directoryTimes[directory]
-}
-
-// storeDirectoryTimes stores directory times as attributes. The root has none.
-func (s *mountState) storeDirectoryTimes() error {
-	s.mu.Lock()
-	all := maps.Clone(s.directoryTimes)
-	s.mu.Unlock()
-	v := &view{mountState: s}
-	for directory, t := range all {
-		if directory != 0 {
-			err := v.apply(directory, &change{mtime: &t})
-			if err != nil && !errors.Is(err, stardust.StatusNotFound) {
-				return fmt.Errorf("the time of directory %d: %w", directory, err)
-			}
-			s.mu.Lock()
-			if s.directoryTimes[directory].Equal(t) {
-				delete(s.directoryTimes, directory)
-			}
-			s.mu.Unlock()
-		}
-	}
-	return nil
 }

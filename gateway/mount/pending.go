@@ -7,9 +7,9 @@ import (
 	"errors"
 	"maps"
 	"syscall"
-	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
 // pendingFiles are the files that programs made and that are not in the database yet, by
@@ -68,21 +68,29 @@ func (v *view) pendingFilesIn(parent int64) map[string]*file {
 }
 
 // newPendingFile makes a file that is open and not in the database.
-func (v *view) newPendingFile(parent int64, name string, mode uint32, now time.Time) *file {
+func (v *view) newPendingFile(slot saves.Slot, mode uint32, creator process, setAside int64) *file {
+	now := v.now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.lastMade--
-	f := newFile(v, &identity{number: v.lastMade})
-	f.parent, f.name, f.described = parent, name, true
+	f := newFile(v, &identity{number: v.lastMade, creator: creator})
+	f.parent, f.name, f.setAside, f.described = slot.Parent, slot.Name, setAside, true
 	f.meta = meta{mode: mode, mtime: now, changed: now}
 	v.files[f.identity.number] = f
 	v.pendingFiles.add(f)
 	return f
 }
 
+// slot returns where this state has created its file, or the zero value.
+func (f *file) slot() saves.Slot { return saves.Slot{Parent: f.parent, Name: f.name} }
+
 // commitNew creates a new file in the database, with its content so far, in one commit. The caller holds f.mu.
-func (f *file) commitNew(digest *stardust.Digest) error {
-	made, err := f.view.tree.Create(stardust.NewNode{Name: f.name, Parent: f.parent, Digest: digest, File: f.meta.fileAttributes()})
+func (f *file) commitNew(s *step, digest *stardust.Digest) error {
+	inherited, err := f.view.saves.ForNewFile(f.slot(), f.setAside)
+	if err != nil {
+		return err
+	}
+	made, err := s.tree().Create(stardust.NewNode{Name: f.name, Parent: f.parent, Digest: digest, File: f.meta.fileAttributes(), Attributes: inherited})
 	if errno := errnoOf(err); errno == syscall.EEXIST || errno == syscall.ENOENT {
 		return f.commitConflictCopy(digest, f.parent, f.name)
 	}
@@ -114,7 +122,9 @@ func (f *file) commitName(request context.Context) error {
 		return err
 	}
 	defer f.freeze()()
-	if err = f.commitNew(empty); err == nil || errors.Is(err, errConflict) {
+	s := f.view.beginStep(threadOf(request), f.slot())
+	defer s.end()
+	if err = f.commitNew(s, empty); err == nil || errors.Is(err, errConflict) {
 		f.recordPath()
 		f.meta.digest = *empty
 		f.identity.content.Store(empty)

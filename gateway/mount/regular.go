@@ -97,6 +97,7 @@ func (r *regularFile) open(ctx context.Context, flags uint32, repeated bool) (fs
 		how = fuse.FOPEN_KEEP_CACHE
 	}
 	if reads {
+		r.view.lastRead.Put(threadOf(ctx), r.identity.entity.Load())
 		how |= fuse.FOPEN_NOFLUSH // there is nothing to commit
 	}
 	return newHandle(f, r.EmbeddedInode(), flags), how, 0
@@ -113,6 +114,7 @@ func (r *regularFile) Read(_ context.Context, h fs.FileHandle, p []byte, offset 
 
 // Write implements fs.NodeWriter.
 func (r *regularFile) Write(ctx context.Context, h fs.FileHandle, p []byte, offset int64) (uint32, syscall.Errno) {
+	r.view.bursts.noteWrite(threadOf(ctx))
 	n, err := h.(*handle).file.writeAt(ctx, p, offset)
 	if n > 0 {
 		return uint32(n), 0

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
 // view is a tree that nodes belong to.
@@ -26,6 +27,9 @@ type view struct {
 	live     bool // the view shows the latest state
 	writable bool
 	revision int64 // the revision of a view beneath .stardust; otherwise 0
+	// generation is the last purge before a view beneath .stardust was made. After another purge the kernel gets new
+	// nodes, and so drops all that it has cached of the revision.
+	generation int64
 }
 
 // snapshotView returns the view of a snapshot.
@@ -71,8 +75,7 @@ func (v *view) metaWith(record *stardust.Record, kept *stardust.FileAttributes) 
 	}
 	m.symlink = kept.Symlink && !m.directory
 	if m.directory {
-		m.changed = v.directoryTime(record.Entity)
-		m.mtime = cmp.Or(m.changed, m.mtime)
+		v.addEntryTime(record.Entity, &m)
 	}
 	return m
 }
@@ -104,8 +107,9 @@ const rootMode = 0o755
 // stat returns the stored metadata of a directory or link.
 func (v *view) stat(entity int64) (meta, error) {
 	if entity == 0 {
-		moved := v.directoryTime(0)
-		return meta{directory: true, mode: rootMode, mtime: cmp.Or(moved, v.started), changed: moved}, nil
+		m := meta{directory: true, mode: rootMode, mtime: v.started}
+		v.addEntryTime(0, &m)
+		return m, nil
 	}
 	record, err := v.tree.Get(entity)
 	if err != nil {
@@ -223,7 +227,7 @@ func (v *view) fill(entity int64, m *meta, out *fuse.Attr) {
 // node returns the kernel's node, beneath parent.
 func (v *view) node(ctx context.Context, parent *fusefs.Inode, who *identity, m *meta, out *fuse.EntryOut) *fusefs.Inode {
 	v.fill(who.number, m, &out.Attr)
-	stable := fusefs.StableAttr{Mode: m.kind(), Ino: out.Ino}
+	stable := fusefs.StableAttr{Mode: m.kind(), Ino: out.Ino, Gen: uint64(v.generation)}
 	var ops fusefs.InodeEmbedder
 	switch {
 	case m.directory:
@@ -235,8 +239,7 @@ func (v *view) node(ctx context.Context, parent *fusefs.Inode, who *identity, m 
 		ops = &regularFile{view: v, identity: who}
 	}
 	if !v.live {
-		out.SetEntryTimeout(time.Hour)
-		out.SetAttrTimeout(time.Hour)
+		out.SetEntryTimeout(briefCacheTime) // an erase changes the past too
 	}
 	return parent.NewInode(ctx, ops, stable)
 }
@@ -248,11 +251,13 @@ type change struct {
 	mtime  *time.Time
 }
 
-// apply commits a change of a directory.
-func (v *view) apply(entity int64, c *change) error {
+// apply commits a change of a directory or a link.
+func (v *view) apply(request context.Context, entity int64, c *change) error {
+	s := v.beginStep(threadOf(request), saves.Slot{})
+	defer s.end()
 	patch, err := c.patch()
 	if err == nil {
-		_, err = v.db.PatchContext(v.cache.markOwnWrite(context.Background()), entity, patch, 0)
+		_, err = v.db.PatchContext(s.inBurst(s.ctx), entity, patch, 0)
 	}
 	return err
 }
@@ -282,6 +287,8 @@ func (c *change) patch() (*stardust.Document, error) {
 type identity struct {
 	// number is the entity, or less than zero for a file that this mount made or numbered again.
 	number int64
+	// creator is the program that has created the file on this mount, if any.
+	creator process
 	// entity is zero until the file is in the database.
 	entity atomic.Int64
 	// content is the digest of the last version whose size the kernel is known to have.

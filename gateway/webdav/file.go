@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/download"
+	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
 // file is a file or directory open for reading.
@@ -135,6 +136,14 @@ func (n *newFile) put(body io.Reader) (none stardust.Record, _ error) {
 	options := &stardust.PutOptions{File: timed}
 	path := f.grant.Path(n.name)
 	err = f.tree.CheckPut(path, options) // refuse before reading the body
+	if err != nil {
+		return none, err
+	}
+	slot := saves.Slot{Parent: n.parent.Entity, Name: n.base}
+	setAside, err := f.handler.saves.SetAsideFrom(slot)
+	if err == nil && !f.existed {
+		options.Attributes, err = f.handler.saves.ForNewFile(slot, setAside)
+	}
 	if err != nil {
 		return none, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/public"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
 // fileSystem is the webdav.FileSystem of one request. Only that request's goroutine uses it.
@@ -165,7 +166,10 @@ func (f *fileSystem) RemoveAll(_ context.Context, name string) error {
 		f.replaced = trimSlashes(name)
 		return nil
 	case err == nil:
-		err = f.remove(f.grant.Path(name), record)
+		err = f.retryOvertakenSave(func() (bool, error) { return f.remove(f.grant.Path(name), record) })
+		if err == nil {
+			f.handler.saves.NoteLeft(&record)
+		}
 	}
 	if errors.Is(err, stardust.StatusNotFound) {
 		f.failed = http.StatusNotFound // another request has removed the node first
@@ -175,16 +179,59 @@ func (f *fileSystem) RemoveAll(_ context.Context, name string) error {
 
 // remove removes a node with all that is in it. If that takes several commits, a conditional
 // request can only require that the node is still the one which it has found.
-func (f *fileSystem) remove(path string, found stardust.Record) error {
+func (f *fileSystem) remove(path string, found stardust.Record) (isSave bool, _ error) {
 	options := &stardust.DeleteOptions{Recursive: true}
-	if len(f.conditions) > 0 {
-		_, err := f.commit(func(b *stardust.Batch) error { return b.Delete(path, options) })
+	handovers, err := f.handler.saves.PlanRemoval(&found, path)
+	if err != nil {
+		return false, err
+	}
+	if len(f.conditions) > 0 || handovers != nil {
+		_, err := f.commit(func(b *stardust.Batch) error {
+			for _, edits := range handovers {
+				_ = edits(b) // the next edit returns its error
+			}
+			return b.Delete(path, options)
+		})
 		if !status.HasCode(err, stardust.CodeTooLarge) {
-			return err
+			return handovers != nil, err
 		}
 		options.ExpectedRevision, options.ExpectedEntity = found.Revision, found.Entity
 	}
-	return f.tree.Delete(path, options)
+	return false, f.tree.Delete(path, options)
+}
+
+// retryOvertakenSave repeats a step of an editor's save while other writers change its files between the plan and the commit.
+func (f *fileSystem) retryOvertakenSave(try func() (isSave bool, _ error)) error {
+	defer func(own stardust.Tree) { f.tree = own }(f.tree)
+	return f.handler.db.RetryInTurn(f.ctx, func(ctx context.Context) (bool, error) {
+		f.tree = f.tree.WithContext(ctx)
+		isSave, err := try()
+		return isSave && status.HasCode(err, stardust.CodeStaleRevision) && f.checkConditions(f.tree.Resolve) == nil, err
+	})
+}
+
+// move commits a MOVE into a slot.
+func (f *fileSystem) move(from, to string, slot saves.Slot) (isSave bool, _ error) {
+	record, err := f.resolve(from)
+	if err != nil {
+		return false, err
+	}
+	// With Overwrite, also replace a node that someone else just put there.
+	rename := &saves.Rename{Node: record, From: f.grant.Path(from), To: f.grant.Path(trimSlashes(to)), Slot: slot, Replaces: f.overwrite}
+	save, err := f.handler.saves.PlanRename(rename)
+	if err != nil {
+		return false, err
+	}
+	_, err = f.replace(to, record.Kind, func(b *stardust.Batch, path string) error {
+		if save != nil {
+			return save(b)
+		}
+		return b.Rename(rename.From, path, &stardust.RenameOptions{New: !rename.Replaces})
+	})
+	if err == nil && save == nil {
+		f.handler.saves.NoteLeft(&record)
+	}
+	return save != nil, err
 }
 
 // replace commits an edit that puts a node at a name. If that takes the removal which RemoveAll has put
@@ -211,19 +258,16 @@ func (f *fileSystem) replace(name string, kind stardust.RecordKind, edit func(b 
 
 // Rename implements webdav.FileSystem.
 func (f *fileSystem) Rename(_ context.Context, from, to string) error {
-	record, err := f.resolve(from)
+	_, err := f.resolve(from)
 	if err != nil {
 		f.failed = http.StatusNotFound // fail sets another status for other errors
 		return f.fail("rename", from, err)
 	}
-	_, _, err = f.parent(to)
+	directory, base, err := f.parent(to)
 	if err != nil {
 		f.failed = http.StatusConflict // the directory is missing; fail sets another status for other errors
 	} else {
-		// With Overwrite, also replace a node that someone else just put there.
-		_, err = f.replace(to, record.Kind, func(b *stardust.Batch, path string) error {
-			return b.Rename(f.grant.Path(from), path, &stardust.RenameOptions{New: !f.overwrite})
-		})
+		err = f.retryOvertakenSave(func() (bool, error) { return f.move(from, to, saves.Slot{Parent: directory.Entity, Name: base}) })
 		if errors.Is(err, stardust.StatusNotFound) {
 			f.failed = http.StatusNotFound // another request has moved the source first
 		}

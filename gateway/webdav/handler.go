@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
+	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
 const (
@@ -61,11 +62,12 @@ type Handler struct {
 	options Options
 	locks   *locks
 	times   committed.Times
+	saves   *saves.Tracker
 }
 
 // New returns the handler of a database, which belongs to the caller.
 func New(db *stardust.DB, options *Options) *Handler {
-	h := &Handler{db: db}
+	h := &Handler{db: db, saves: saves.NewTracker(db, db.Now)}
 	if options != nil {
 		h.options = *options
 	}

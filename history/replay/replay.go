@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/backups"
 	"github.com/stardustdb/stardust/internal/storage/readset"
@@ -313,7 +314,7 @@ func (r *replayer) findImports(ctx context.Context) (err error) {
 
 // replayCommit replays a commit. The changes of a forgotten commit are replayed with the next kept commit.
 func (r *replayer) replayCommit(ctx context.Context, t *stardust.Transaction) error {
-	ctx = stardust.WithAuthor(ctx, t.Author())
+	ctx = commit.WithBurst(stardust.WithAuthor(ctx, t.Author()), t.Burst())
 	err := r.recordReads(t)
 	if err == nil && !t.Forgotten {
 		err = r.replayTree(ctx, t)

@@ -106,7 +106,7 @@ func (q *Queue) propose(r *request) (*Proposal, error) {
 		if err == nil && r.run != nil {
 			proposal.Time, err = r.run.time, r.run.annotate(r, p, p.tx.AddedBytes())
 		}
-		p.annotateAuthor(r.ctx)
+		p.annotateOrigin(r.ctx)
 		proposal.First, proposal.Next, proposal.Facts = last+1, p.nextID, p.facts
 		return err
 	})

@@ -320,8 +320,26 @@ func AuthorOf(ctx context.Context) string {
 	return name
 }
 
-// annotateAuthor records the author from ctx in the plan, if the plan changes anything.
-func (p *Plan) annotateAuthor(ctx context.Context) {
+type burstKey struct{}
+
+// WithBurst returns a context whose writes belong to a burst. The zero value stands for none.
+func WithBurst(ctx context.Context, burst tree.Burst) context.Context {
+	return context.WithValue(ctx, burstKey{}, burst)
+}
+
+// BurstOf returns the burst that WithBurst stored in ctx, or the zero value.
+func BurstOf(ctx context.Context) tree.Burst {
+	burst, _ := ctx.Value(burstKey{}).(tree.Burst)
+	return burst
+}
+
+// annotateOrigin records the burst and the author from ctx in the plan, if the plan changes anything.
+func (p *Plan) annotateOrigin(ctx context.Context) {
+	burst := BurstOf(ctx)
+	if burst.ID != "" && len(p.facts) > 0 {
+		text, _ := json.Marshal(burst) // never fails for this type
+		p.Annotate(catalog.AttributeBurst, text)
+	}
 	name := AuthorOf(ctx)
 	if name != "" && len(p.facts) > 0 {
 		text, _ := json.Marshal(name) // never fails for a string

@@ -512,7 +512,7 @@ func (q *Queue) write(group []*request) (appended bool, err error) {
 				needsFreshState = needsFreshState || !r.Local
 				continue
 			}
-			p.annotateAuthor(r.ctx)
+			p.annotateOrigin(r.ctx)
 			t := p.transaction(at)
 			if err := tx.Apply(t); err != nil {
 				return err

@@ -345,7 +345,7 @@ func (g *guest) apply(ctx context.Context, c *Change) (r commit.Result, err erro
 		return r, err
 	}
 	m := &message{Op: opApplyChange, Data: c.Bytes, InTurn: commit.TurnOf(ctx)}
-	m.Change = &guestChange{Edits: c.Edits, Author: commit.AuthorOf(ctx), Inline: c.Bytes != nil}
+	m.Change = &guestChange{Edits: c.Edits, Author: commit.AuthorOf(ctx), Burst: commit.BurstOf(ctx), Inline: c.Bytes != nil}
 	m.Change.Deadline, _ = ctx.Deadline()
 	for i, d := range c.Drafts {
 		switch {

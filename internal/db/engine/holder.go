@@ -257,7 +257,7 @@ func (v *guestSession) apply(ctx context.Context, m *message) (*commit.Result, e
 	if t != nil {
 		ctx = commit.WithTurn(ctx, t.ID())
 	}
-	r, err := v.engine.Apply(commit.WithAuthor(ctx, sent.Author), c)
+	r, err := v.engine.Apply(commit.WithBurst(commit.WithAuthor(ctx, sent.Author), sent.Burst), c)
 	if c.Together && tree.ReasonOf(err) == tree.Stale {
 		v.legacyRetryTurns.prepare(ctx, v.engine)
 	}

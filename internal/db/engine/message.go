@@ -186,7 +186,8 @@ type guestChange struct {
 	Contents []editContent
 	Inline   bool // message.Data has the content of Change.Bytes
 	Author   string
-	Deadline time.Time // zero means no deadline
+	Burst    tree.Burst // holders up to release 0.9 ignore it
+	Deadline time.Time  // zero means no deadline
 	Receipt  *receipt
 }
 

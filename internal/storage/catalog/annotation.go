@@ -13,6 +13,9 @@ import (
 // AttributeAuthor is the name of the annotation that records who made a commit.
 const AttributeAuthor = "stardust/author"
 
+// AttributeBurst is the name of the annotation that records which burst of changes on a mount a commit belongs to.
+const AttributeBurst = "stardust/burst"
+
 // AnnotationID identifies one value of an annotation, by the annotation's name and the revision that wrote the
 // value.
 type AnnotationID struct {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -388,8 +389,30 @@ func (v *View) resolveSameTree(r *Revision) error {
 	return v.Transactions(r.Previous+1, func(t *Transaction) bool {
 		r.IsSameTree = !t.changesNodes()
 		r.IsEmptied = !slices.ContainsFunc(t.Facts, func(f Fact) bool {
-			return f.Entity != Root || f.Attribute != AttributeAuthor && f.Attribute != readset.NodesAnnotation && f.Attribute != readset.Annotation
+			return f.Entity != Root || !slices.Contains([]string{AttributeAuthor, AttributeBurst, readset.NodesAnnotation, readset.Annotation}, f.Attribute)
 		})
 		return r.IsSameTree && t.ID < r.ID
 	})
+}
+
+// LastEntryChange returns the last revision that is known to have added, removed or renamed a child of a directory, or
+// zero, and how many children the directory has. It reads all of their versions. The view is of the latest state.
+func (v *View) LastEntryChange(directory int64) (revision, children int64, err error) {
+	// Where a child keeps its name, one version ends as the next begins. Any other beginning or end is a change.
+	var name []byte
+	var entity, until int64
+	err = v.conn.query(`SELECT name, revision, until, entity FROM version WHERE parent = ?1
+		UNION ALL SELECT name, revision, 0, entity FROM node WHERE parent = ?1 ORDER BY 1, 2`,
+		func(s *sqlite3.Stmt) (bool, error) {
+			continues := s.ColumnInt64(3) == entity && s.ColumnInt64(1) == until && bytes.Equal(s.ColumnRawBlob(0), name)
+			if !continues {
+				revision = max(revision, until, s.ColumnInt64(1))
+			}
+			name, until, entity = append(name[:0], s.ColumnRawBlob(0)...), s.ColumnInt64(2), s.ColumnInt64(3)
+			if until == 0 {
+				children++
+			}
+			return true, nil
+		}, directory)
+	return max(revision, until), children, err
 }

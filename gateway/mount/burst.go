@@ -1,0 +1,185 @@
+//go:build linux
+
+package mount
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"sync"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/recent"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/saves"
+)
+
+// The problem: to a user, "rm -r" or an editor's save is one action, but the mount commits each system call. So each
+// commit names its burst, and the log and an undo join the commits of a burst.
+//
+// A burst belongs to one program, and ends when the program
+//
+//   - pauses;
+//   - has waited for a child, as a script does between two of its steps; or
+//   - replaces content that was committed during the burst, so that an undo can reach each version.
+
+const (
+	// burstPause is the pause that ends a burst.
+	burstPause = time.Second
+	// programMemory is how long an idle program is remembered.
+	programMemory = time.Minute
+)
+
+// bursts assigns commits to bursts. It is safe for concurrent use.
+type bursts struct {
+	now func() time.Time
+
+	mu        sync.Mutex
+	byThread  *recent.Map[uint32, knownThread]
+	byProcess *recent.Map[process, *program]
+	// lockFiles has the program that has created each swap or lock file.
+	lockFiles map[saves.Slot]process
+}
+
+type knownThread struct {
+	started uint64
+	program *program
+}
+
+// program is a process with its last burst. bursts.mu guards the fields of the burst.
+type program struct {
+	process process
+
+	burstID     string
+	first       int64 // the revision of the burst's first commit, or zero
+	childFaults uint64
+	running     int // the steps under way
+	lastActive  time.Time
+}
+
+func newBursts(now func() time.Time) *bursts {
+	return &bursts{
+		now: now, lockFiles: make(map[saves.Slot]process),
+		byThread: recent.NewMap[uint32, knownThread](programMemory, now), byProcess: recent.NewMap[process, *program](programMemory, now),
+	}
+}
+
+func newBurstID() string { return rand.Text()[:12] }
+
+func (p *program) beginBurst() { p.burstID, p.first = newBurstID(), 0 }
+
+// noteActive notes that the program is working, and begins a burst if it had paused.
+func (p *program) noteActive(now time.Time) {
+	if p.running == 0 && now.Sub(p.lastActive) >= burstPause {
+		p.beginBurst()
+	}
+	p.lastActive = now
+}
+
+// noteWrite notes that a thread writes to a draft, which is no pause.
+func (b *bursts) noteWrite(thread uint32) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	known := b.byThread.Get(thread)
+	if known.program != nil {
+		known.program.noteActive(b.now())
+	}
+}
+
+// step is one change by a program. Only one goroutine may use it.
+type step struct {
+	view   *view
+	thread uint32
+	knownThread
+	ctx           context.Context //nolint:containedctx // a step lives only as long as its request
+	commits       stardust.CommitTracker
+	isBookkeeping bool
+}
+
+// beginStep begins a thread's change of the node in a slot. The slot may be zero. The caller must call end.
+func (v *view) beginStep(thread uint32, slot saves.Slot) *step {
+	b, stat := v.bursts, statOf(thread)
+	s := &step{view: v, thread: thread, knownThread: b.byThread.Get(thread)}
+	s.ctx, s.commits = stardust.TrackCommits(v.cache.markOwnWrite(context.Background()))
+	isGone := stat == threadStat{} // the kernel releases files after their program has ended
+	if s.program == nil || !isGone && stat.started != s.started {
+		s.knownThread = knownThread{stat.started, &program{process: processOf(thread)}}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	p := cmp.Or(b.byProcess.Get(s.program.process), s.program)
+	s.program = p
+	s.remember()
+	if !isGone && stat.childFaults != p.childFaults {
+		p.childFaults = stat.childFaults
+		p.beginBurst()
+	}
+	p.noteActive(b.now())
+	p.running++
+	s.isBookkeeping = s.ownsLockFile(slot)
+	return s
+}
+
+// ownsLockFile reports whether a slot has a swap or lock file of the step's program. The caller holds bursts.mu.
+func (s *step) ownsLockFile(slot saves.Slot) bool {
+	creator, isLockFile := s.view.bursts.lockFiles[slot]
+	return isLockFile && creator == s.program.process
+}
+
+// remember lets later steps find the step's program, unless that is unknown. The caller holds bursts.mu.
+func (s *step) remember() {
+	if s.program.process != (process{}) {
+		s.view.bursts.byThread.Put(s.thread, s.knownThread)
+		s.view.bursts.byProcess.Put(s.program.process, s.program)
+	}
+}
+
+func (s *step) end() {
+	b, p := s.view.bursts, s.program
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	p.running--
+	p.lastActive, p.first = b.now(), cmp.Or(p.first, s.commits.Last())
+	s.remember()
+}
+
+// willCreate notes that the step makes a file or a link in a slot.
+func (s *step) willCreate(slot saves.Slot) {
+	if !saves.IsLockName(slot.Name) {
+		return
+	}
+	b := s.view.bursts
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.lockFiles[slot], s.isBookkeeping = s.program.process, true
+}
+
+// noteVacated notes that a slot has lost its node.
+func (b *bursts) noteVacated(slot saves.Slot) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.lockFiles, slot)
+}
+
+// willChange notes that the step changes a version of a file.
+func (s *step) willChange(old *stardust.Record, replacesContent bool) {
+	b, p := s.view.bursts, s.program
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s.isBookkeeping = s.ownsLockFile(saves.SlotOf(old))
+	if replacesContent && old.Size > 0 && p.first != 0 && old.Revision >= p.first && !s.isBookkeeping {
+		p.beginBurst()
+	}
+}
+
+// inBurst returns a context whose commits belong to the step's burst. ctx must come from s.ctx.
+func (s *step) inBurst(ctx context.Context) context.Context {
+	s.view.bursts.mu.Lock()
+	defer s.view.bursts.mu.Unlock()
+	return commit.WithBurst(ctx, tree.Burst{ID: s.program.burstID, IsBookkeeping: s.isBookkeeping})
+}
+
+// tree returns the tree to which the step commits.
+func (s *step) tree() stardust.Tree { return s.view.tree.WithContext(s.inBurst(s.ctx)) }
