@@ -141,6 +141,7 @@ func (v Tree) Import(ctx context.Context, from fs.FS, into int64, options *Impor
 		if err != nil {
 			return nil, err
 		}
+		inner.Destination = transfer.StoredForm(destination)
 		return importer.Import(ctx, target, from, into, *inner)
 	})
 }

@@ -348,6 +348,8 @@ func printRescueConflict(e *env, c replay.Conflict) {
 	switch {
 	case c.Reason == replay.ReasonPurged:
 		e.Printf("left out: %s, which the bucket has purged since\n", name)
+	case c.Reason == replay.ReasonMaybeExcluded:
+		e.Printf(maybeExcludedFormat+"\n", name)
 	case c.Tag && c.KeptAs != "":
 		e.Printf("conflict: the bucket has another tag %s, so the lost one is now %s\n", name, e.Name(c.KeptAs))
 	case c.Tag:

@@ -223,6 +223,8 @@ func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bo
 	return nil
 }
 
+const maybeExcludedFormat = "conflict: %s: the newest backup lacks it, but may have excluded it; it stays until an import with --delete removes it"
+
 // printConflicts says one line for each conflict.
 func printConflicts(e *env, say func(format string, args ...any), conflicts []replay.Conflict) {
 	for _, c := range conflicts {
@@ -237,6 +239,8 @@ func printConflicts(e *env, say func(format string, args ...any), conflicts []re
 			say("conflict: %s: one side may have purged it, but its record does not say; it stays, so purge it again if it must go", name)
 		case c.Reason == replay.ReasonBackup:
 			say("conflict: %s: the other side's version stays; this file's version is in the revision of its backup", name)
+		case c.Reason == replay.ReasonMaybeExcluded:
+			say(maybeExcludedFormat, name)
 		case c.Reason == replay.ReasonErased:
 			say("conflict: %s: the other side changed it, but this file has purged it, so a push erases it there too; "+
 				"to keep it, export it from there first, or within a day from a stardust clone --at a time before the push", name)

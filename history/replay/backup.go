@@ -52,6 +52,8 @@ func (r *replayer) findBackups(ctx context.Context) error {
 		return nil
 	}
 	restorer := backups.NewRestorer(r.from, r.to, r.common, func(at string) { r.addConflict(Conflict{Name: at, Reason: ReasonBackup}) })
+	restorer.OnMaybeExcluded = func(at string) { r.addConflict(Conflict{Name: at, Reason: ReasonMaybeExcluded}) }
+	restorer.Counterparts = r.nodes
 	restorer.TargetPurges.Purge = r.theirPurge
 	restorer.Base = restorer.RootOf(ctx, r.baseDB, r.baseSnapshot)
 	restorer.Latest, err = restorer.CurrentRoot(ctx)
@@ -142,6 +144,7 @@ func stampOf(s *backups.Commit, run tree.RunInfo, message string) *commit.Replay
 }
 
 // isLeftToBackup reports whether a change lies within the destinations of the backup that is being restored.
+// It reports a conflict if the backup will lack the change because of a purge.
 func (s *step) isLeftToBackup(c *change) (bool, error) {
 	if s.restoring == nil {
 		return false, nil
@@ -155,7 +158,13 @@ func (s *step) isLeftToBackup(c *change) (bool, error) {
 	}
 	from, errFrom := isWithin(s.before, c.before)
 	to, errTo := isWithin(s.after, c.after)
-	return from && to, cmp.Or(errFrom, errTo)
+	err := cmp.Or(errFrom, errTo)
+	if err != nil || !from || !to || !s.restorer.TargetPurges.Removed(c.after) {
+		return from && to, err
+	}
+	name, err := pathOf(s.after, c.entity)
+	s.addConflict(Conflict{Name: name, Reason: ReasonPurged})
+	return true, err
 }
 
 // matchByPath tells later commits which node of the target stands for each node of a restored backup.

@@ -364,6 +364,9 @@ func (r *replayer) withoutPurgedNames(run tree.RunInfo) tree.RunInfo {
 		_, found := slices.BinarySearch(r.theirPurge.Paths, at)
 		return found
 	}
+	run.Excluded = run.Excluded.WithoutPurged(isPurged, func(name string) bool {
+		return slices.ContainsFunc(r.theirPurge.Paths, func(at string) bool { return path.Base(at) == name })
+	})
 	run.Files = slices.DeleteFunc(slices.Clone(run.Files), isPurged)
 	if slices.ContainsFunc(run.Destinations, isPurged) {
 		run.Sources, run.Destinations = nil, slices.DeleteFunc(slices.Clone(run.Destinations), isPurged)

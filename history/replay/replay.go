@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/backups"
 	"github.com/stardustdb/stardust/internal/storage/readset"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Report says what a replay did.
@@ -45,7 +46,7 @@ type Conflict struct {
 
 // LeftOut reports whether the source's side of the conflict is in the source only.
 func (c Conflict) LeftOut() bool {
-	return c.KeptAs == "" && !slices.Contains([]string{ReasonErased, ReasonSpared, ReasonExpired, ReasonUnproven, ReasonBackup}, c.Reason)
+	return c.KeptAs == "" && !slices.Contains([]string{ReasonErased, ReasonSpared, ReasonExpired, ReasonUnproven, ReasonBackup, ReasonMaybeExcluded}, c.Reason)
 }
 
 // The reasons why a replay leaves something out, other than that both changed a node or a tag.
@@ -62,6 +63,8 @@ const (
 	ReasonUnproven = "unproven"
 	// ReasonBackup: the target has changed it too, and that version stays. The revision of the source's backup has the other.
 	ReasonBackup = "backup"
+	// ReasonMaybeExcluded: the newest backup lacks it, but does not record whether its import excluded it. The replay has kept it.
+	ReasonMaybeExcluded = "maybe_excluded"
 	// ReasonTransaction: it is part of a [stardust.Batch] of which nothing was applied, since some of it
 	// met a conflict. KeptAs has the content that it wrote, if any.
 	ReasonTransaction = "transaction"
@@ -78,7 +81,8 @@ const (
 //
 // A finished import with Delete is repeated as a whole state: its revision has in its destinations exactly what the
 // source had. In the latest tree a destination has the newest such import of either side, plus what other commits
-// have changed there. The report's Older names the other side's revision.
+// have changed there. Attributes, and the files that an import excludes, have the changes of both sides.
+// The report's Older names the other side's revision.
 //
 // Otherwise only a purge undoes what the target has changed. Nodes are followed through moves on either side. A
 // file whose content the target has changed too, or a node whose name is taken, is kept beside it as
@@ -259,13 +263,17 @@ func (r *replayer) replayRun(ctx context.Context, first int64, last *stardust.Tr
 
 func (r *replayer) runAsEdits(ctx context.Context, first int64, last *stardust.Transaction) error {
 	was := last.Run()
-	names := r.withoutPurgedNames(tree.RunInfo{Sources: was.Sources, Destinations: was.Destinations, Files: was.Files})
+	excluded := make(ignore.Exclusions)
+	for _, at := range was.Destinations {
+		maps.Copy(excluded, runInfoAt(last, at).Excluded)
+	}
+	names := r.withoutPurgedNames(tree.RunInfo{Sources: was.Sources, Destinations: was.Destinations, Files: was.Files, Excluded: excluded})
 	options := &stardust.RunOptions{
 		Command: was.Command, Host: was.Host, Series: was.Series, Stepwise: was.Stepwise, Time: last.Time,
 		Sources: names.Sources, Destinations: names.Destinations, Files: names.Files,
 	}
 	err := r.to.Run(ctx, options, func(ctx context.Context) error {
-		r.to.Replica().SetAddOnlyDestinations(ctx, func(at string) bool { return onlyAdds(last, at) })
+		r.to.Replica().DescribeImport(ctx, func(at string) bool { return runInfoAt(last, at).Adds }, names.Excluded)
 		for t, err := range r.commits(first, last.ID) {
 			if err == nil {
 				err = r.replayCommit(ctx, &t)
@@ -285,15 +293,15 @@ func (r *replayer) runAsEdits(ctx context.Context, first int64, last *stardust.T
 	return r.mapRevision(last.ID)
 }
 
-// onlyAdds reports whether a commit's run only added to a destination, and did not delete what its sources lack.
-func onlyAdds(t *stardust.Transaction, destination string) bool {
+// runInfoAt returns what a commit has recorded of its run for one destination.
+func runInfoAt(t *stardust.Transaction, destination string) tree.RunInfo {
 	mark := annotationOf(t, (&tree.RunInfo{Destinations: []string{destination}}).Attributes()[0])
 	if mark == nil {
-		return false
+		return tree.RunInfo{}
 	}
 	text, _ := mark.JSON() // the transaction was parsed from JSON
 	info, _ := tree.ParseRunInfo(text)
-	return info.Adds
+	return info
 }
 
 // commits yields the source's commits from first to last.

@@ -93,6 +93,9 @@ func newRescuer(lost, bucket *stardust.DB, common int64, exact bool) *rescuer {
 	r.Restorer = backups.NewRestorer(lost, bucket, common, func(at string) {
 		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at})
 	})
+	r.OnMaybeExcluded = func(at string) {
+		r.report.Conflicts = append(r.report.Conflicts, replay.Conflict{Name: at, Reason: replay.ReasonMaybeExcluded})
+	}
 	return r
 }
 

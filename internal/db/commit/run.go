@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Run groups the commits of one command. The queue adds the run's tree.RunInfo, as annotations, to each write that
@@ -28,6 +30,7 @@ type Run struct {
 	info                 tree.RunInfo                // includes the counts of the run's commits so far
 	pendingCounts        map[*request]tree.RunCounts // the counts that the writes in progress will add
 	isAddOnlyDestination func(string) bool           // the function given to SetAddOnlyDestinations, or nil
+	excluded             ignore.Exclusions           // what the run's imports have left alone
 	// unchangedPuts lists, in its Files field, the paths to which a stepwise run has put the content that they
 	// already had.
 	unchangedPuts tree.RunInfo
@@ -43,7 +46,7 @@ type runKey struct{}
 func (q *Queue) NewRun(ctx context.Context, info tree.RunInfo, at time.Time) (context.Context, *Run) {
 	info.ID = rand.Text()[:12]
 	r := &Run{queue: q, time: at, restoredRunNames: tree.RestoredRunNames(ctx), info: info, pendingCounts: make(map[*request]tree.RunCounts)}
-	r.unchangedPuts.Stepwise = info.Stepwise
+	r.unchangedPuts.Stepwise, r.excluded = info.Stepwise, make(ignore.Exclusions)
 	return context.WithValue(ctx, runKey{}, r), r
 }
 
@@ -68,6 +71,13 @@ func (r *Run) SetAddOnlyDestinations(destinations func(path string) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.isAddOnlyDestination = destinations
+}
+
+// RecordExclusions records what one of the run's imports has left alone. The commit that finishes the run stores that.
+func (r *Run) RecordExclusions(more ignore.Exclusions) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.Copy(r.excluded, more)
 }
 
 // RecordFoundEntity records that the run's import has found the node with this entity in its sources.
@@ -213,6 +223,9 @@ func (r *Run) annotate(w *request, p *Plan, bytes int64) error {
 	info.Finished = w.finishesRun
 	for i, name := range info.Attributes() {
 		info.Adds = r.isAddOnlyAt(i)
+		if info.Finished && i < len(info.Destinations) {
+			info.Excluded = r.excluded.Within(info.Destinations[i])
+		}
 		if _, err := info.Follow(&p.tx.View, name); err != nil {
 			return err
 		}

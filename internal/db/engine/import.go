@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 	"github.com/stardustdb/stardust/internal/transfer/importer"
 )
 
@@ -65,6 +66,13 @@ func (t *ImportTarget) Outlast(ctx context.Context) (_ context.Context, stop fun
 func (t *ImportTarget) Found(entity int64) {
 	if !t.isDryRun {
 		t.run.RecordFoundEntity(entity)
+	}
+}
+
+// LeftAlone records in the run what the import has neither stored nor removed.
+func (t *ImportTarget) LeftAlone(excluded ignore.Exclusions) {
+	if !t.isDryRun {
+		t.run.RecordExclusions(excluded)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Annotation returns the note with a name that a revision shows. Its Value is nil if there is none.
@@ -21,10 +22,12 @@ func (d *DB) CommitStamp(ctx context.Context) (revision int64, err error) {
 	return revision, err
 }
 
-// SetAddOnlyDestinations is [commit.Run.SetAddOnlyDestinations] for the run that ctx carries, if there is one.
-func (d *DB) SetAddOnlyDestinations(ctx context.Context, destinations func(path string) bool) {
+// DescribeImport is [commit.Run.SetAddOnlyDestinations] and [commit.Run.RecordExclusions] for the run that ctx carries, if
+// there is one.
+func (d *DB) DescribeImport(ctx context.Context, addOnly func(path string) bool, excluded ignore.Exclusions) {
 	run := d.parts.Queue.RunOf(ctx)
 	if run != nil {
-		run.SetAddOnlyDestinations(destinations)
+		run.SetAddOnlyDestinations(addOnly)
+		run.RecordExclusions(excluded)
 	}
 }

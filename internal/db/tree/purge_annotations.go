@@ -80,6 +80,9 @@ func (p *annotationPurge) scrub(info *RunInfo, names map[string]bool) bool {
 	goes := func(source string) bool { return lostDestination || names[filepath.Base(source)] }
 	info.Sources = slices.DeleteFunc(info.Sources, goes)
 	changed := lostDestination || len(info.Files)+len(info.Sources) < others
+	excluded := info.Excluded.WithoutPurged(func(at string) bool { return p.takes(at, true) }, func(name string) bool { return names[name] })
+	changed = changed || len(excluded) < len(info.Excluded)
+	info.Excluded = excluded
 	for i, cut := range info.Owed {
 		changed = changed || slices.ContainsFunc(cut.Sources, goes)
 		info.Owed[i].Sources = slices.DeleteFunc(cut.Sources, goes)

@@ -43,6 +43,9 @@ func FindImports(v *catalog.View, runs []RunRow) (Imports, error) {
 	return imports, cmp.Or(errGaps, err)
 }
 
+// InferredAnnotation returns the name of the annotation which says that no user has made a commit's moves within a destination.
+func InferredAnnotation(destination string) string { return inferredPrefix + pathKey(destination) }
+
 // Annotations returns the annotations that keep the moves of a revision inferred when a commit repeats those moves.
 func (m Imports) Annotations(revision int64) map[string][]byte {
 	annotations := make(map[string][]byte)

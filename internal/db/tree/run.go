@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Each commit of a run writes the run's mark, as one attribute of the root directory for each
@@ -36,6 +37,8 @@ type RunInfo struct {
 	// leaves there what its sources lack. Owed are the earlier runs that none has made up for.
 	Adds bool     `json:"adds,omitempty"`
 	Owed []CutRun `json:"owed,omitempty"`
+	// Excluded is what a finished import has left alone. Releases up to 0.9 record nothing.
+	Excluded ignore.Exclusions `json:"excluded,omitempty"`
 	// Late says that a replay has put the run after a newer one into the same destination.
 	Late bool `json:"late,omitempty"`
 	// A forget adds these; see retain.Decision.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Commit describes a readable commit of either replica, or what a forget has left of an import's commit.
@@ -21,6 +22,7 @@ type Commit struct {
 	visibleRevision int64 // the revision that shows this commit's result: its own, unless that is forgotten
 	Time            time.Time
 	RunInfo         tree.RunInfo
+	matchExcluded   func(string, bool) ignore.Coverage // built by the first call of coverageOf
 	// Destinations lists the paths that a backup wrote to. It is empty for other commits.
 	Destinations []string
 	// IsMinor is true if the commit is not worth restoring as a revision: it changes no node, ends a repair,
@@ -48,6 +50,19 @@ func (s *Commit) IsForgotten() bool { return s.visibleRevision != s.Revision }
 
 // IsFullMirror reports whether the backup finished, and left nothing in its destination but what its sources had.
 func (s *Commit) IsFullMirror() bool { return s.RunInfo.Finished && !s.RunInfo.Adds }
+
+// coverageOf tells whether the backup could have changed a path. A backup that is no full mirror removes nothing, so
+// there a doubt does not matter.
+func (s *Commit) coverageOf(at string, isDirectory bool) ignore.Coverage {
+	if s.matchExcluded == nil {
+		s.matchExcluded = s.RunInfo.Excluded.Matcher()
+	}
+	coverage := s.matchExcluded(at, isDirectory)
+	if coverage == ignore.Unknown && (isDirectory || s.isPut() || !s.IsFullMirror()) { // a directory stays with its files
+		return ignore.Covered
+	}
+	return coverage
+}
 
 // Supersedes reports whether this backup replaces earlier, a backup that was committed before it. It is true if
 // earlier is nil.

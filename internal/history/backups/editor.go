@@ -6,11 +6,13 @@ import (
 	"encoding/json"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // The limits for one commit: the number of edits, and the total bytes of their paths and attributes.
@@ -45,6 +47,8 @@ type editor struct {
 	restoresTargetNodes bool // the goal consists of the target's own nodes, not the source's
 	edits               []edit
 	content             []stardust.Digest // the payloads that the edits need
+	// leaving has the topmost nodes that go without a replacement, and arriving the new files; see moves.go.
+	leaving, arriving []placedNode
 }
 
 // edit is one planned change: a function that adds it to a batch, and its approximate size in bytes.
@@ -60,6 +64,15 @@ func (r *Restorer) applyGoal(ctx context.Context, destinations []string, want go
 	e, have, err := r.plan(ctx, destinations, want)
 	if err != nil {
 		return 0, err
+	}
+	hasMoves, err := e.planMoves()
+	if err != nil {
+		return 0, err
+	}
+	if hasMoves { // a purge of a directory must not follow these moves out of it
+		for _, at := range destinations {
+			part.Annotations[tree.InferredAnnotation(at)] = strconv.AppendInt(nil, want.revision, 10)
+		}
 	}
 	haveRoot, errHave := have.db.Replica().RootMetadata(ctx, have.revision)
 	wantRoot, errWant := want.db.Replica().RootMetadata(ctx, want.revision)
@@ -83,7 +96,13 @@ func (r *Restorer) plan(ctx context.Context, destinations []string, want goal) (
 		return nil, have, err
 	}
 	e := &editor{Restorer: r, destinations: destinations, restoresTargetNodes: want.db == r.Target}
-	return e, have, e.walk("/", have, want)
+	err = e.walk("/", have, want)
+	for _, n := range e.leaving { // last, since files may first move out of them
+		e.add(len(n.at), func(b *stardust.Batch) error {
+			return b.Delete(n.at, &stardust.DeleteOptions{Recursive: true, IfExists: true})
+		})
+	}
+	return e, have, err
 }
 
 // walk recursively plans the edits that turn node have at path at into the goal want.
@@ -134,21 +153,29 @@ func (e *editor) replace(at string, have, want Node) error {
 	if err != nil || same {
 		return err
 	}
+	if !want.Exists() {
+		e.leaving = append(e.leaving, placedNode{Node: have, at: at})
+		return nil
+	}
 	if have.Exists() && have.Kind != want.Kind {
 		e.add(len(at), func(b *stardust.Batch) error { return b.Delete(at, &stardust.DeleteOptions{Recursive: true}) })
 		have = Node{}
 	}
-	if !want.Exists() {
-		return nil
-	}
-	text, err := changedAttributes(have, want)
-	if err != nil {
-		return err
-	}
 	if !want.isDirectory() {
 		e.content = append(e.content, want.Digest)
+		if !have.Exists() {
+			e.arriving = append(e.arriving, placedNode{want, at, len(e.edits)})
+		}
 	}
-	e.add(len(at)+len(text), func(b *stardust.Batch) error {
+	write, err := writeEdit(at, have, want)
+	e.edits = append(e.edits, write)
+	return err
+}
+
+// writeEdit returns the edit that gives a path the content and attributes of want. have is the node there, if any.
+func writeEdit(at string, have, want Node) (edit, error) {
+	text, err := changedAttributes(have, want)
+	return edit{bytes: len(at) + len(text), add: func(b *stardust.Batch) error {
 		attributes, err := stardust.Parse(text, stardust.JSON)
 		if err != nil {
 			return err
@@ -157,8 +184,7 @@ func (e *editor) replace(at string, have, want Node) error {
 			return b.Mkdir(at, &stardust.MkdirOptions{Attributes: attributes})
 		}
 		return b.PutPublished(at, want.Digest, &stardust.PutOptions{Attributes: attributes})
-	})
-	return nil
+	}}, err
 }
 
 func (e *editor) add(bytes int, add func(*stardust.Batch) error) {

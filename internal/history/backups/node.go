@@ -1,15 +1,16 @@
 package backups
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
@@ -26,6 +27,8 @@ type view struct {
 type Node struct {
 	*view
 	stardust.Record
+	// merged, if not nil, stands in for the stored attributes.
+	merged attributes.Set
 }
 
 // Exists reports whether the path has a node.
@@ -42,7 +45,7 @@ func (r *Restorer) RootOf(ctx context.Context, db *stardust.DB, then *stardust.S
 	if db == r.Source {
 		v.purged = r.TargetPurges.Purge
 	}
-	return Node{v, stardust.Record{Kind: stardust.KindDirectory}}
+	return Node{view: v, Record: stardust.Record{Kind: stardust.KindDirectory}}
 }
 
 // CurrentRoot returns the root directory of the target at its latest revision.
@@ -69,7 +72,7 @@ func (v *view) nodeOf(record stardust.Record, err error) (Node, error) {
 	if err != nil || v.purged.Takes(record.Entity, record.Revision) {
 		return Node{}, ignoreAbsent(err)
 	}
-	return Node{v, record}, nil
+	return Node{view: v, Record: record}, nil
 }
 
 func ignoreAbsent(err error) error {
@@ -82,6 +85,14 @@ func ignoreAbsent(err error) error {
 
 // Find returns the node at path at, or the zero node.
 func (v *view) Find(at string) (Node, error) { return v.nodeOf(v.tree.Resolve(at)) }
+
+// get returns the node of an entity, or the zero node.
+func (v *view) get(entity int64) (Node, error) {
+	if entity == 0 {
+		return Node{}, nil
+	}
+	return v.nodeOf(v.tree.Get(entity))
+}
 
 // children returns the node's children by name: all of them, or those in onlyNames if that is not nil. A file has
 // no children.
@@ -106,8 +117,11 @@ func (n Node) children(onlyNames []string) (all map[string]Node, err error) {
 }
 
 // attributes returns the node's user-written attributes, without the derived ones under stardust/object/.
-func (n Node) attributes() (map[string]json.RawMessage, error) {
-	written := make(map[string]json.RawMessage)
+func (n Node) attributes() (attributes.Set, error) {
+	if n.merged != nil {
+		return maps.Clone(n.merged), nil
+	}
+	written := make(attributes.Set)
 	if n.Entity == 0 {
 		return written, nil
 	}
@@ -115,23 +129,36 @@ func (n Node) attributes() (map[string]json.RawMessage, error) {
 	if err == nil {
 		err = decode(all, &written)
 	}
-	maps.DeleteFunc(written, func(name string, _ json.RawMessage) bool { return strings.HasPrefix(name, "stardust/object/") })
+	maps.DeleteFunc(written, func(name string, _ json.RawMessage) bool { return attributes.IsBuiltIn(name) })
 	return written, err
 }
 
 // equalNodes reports whether two nodes have the same kind, content and attributes.
-func equalNodes(a, b Node) (bool, error) {
+func equalNodes(a, b Node) (bool, error) { return equalBy(a, b, equalSets) }
+
+// equalAsImported reports whether two nodes agree in all that an import writes.
+func equalAsImported(a, b Node) (bool, error) {
+	return equalBy(a, b, func(x, y attributes.Set) bool { return bytes.Equal(x[attributes.NameFile], y[attributes.NameFile]) })
+}
+
+func equalSets(a, b attributes.Set) bool { return maps.EqualFunc(a, b, slices.Equal[json.RawMessage]) }
+
+// isSameVersion reports whether two nodes are one stored version. After the common revision, the two replicas use the
+// same ids for different things.
+func isSameVersion(a, b Node) bool {
+	return a.Exists() && a.Record == b.Record && a.merged == nil && b.merged == nil && (a.db == b.db || a.Revision <= a.commonRevision)
+}
+
+func equalBy(a, b Node, equalAttributes func(x, y attributes.Set) bool) (bool, error) {
 	if a.Kind != b.Kind || a.Digest != b.Digest {
 		return false, nil
 	}
-	// After the common revision, the two replicas use the same ids for different things.
-	if !a.Exists() || a.Record == b.Record && (a.db == b.db || a.Revision <= a.commonRevision) {
+	if !a.Exists() || isSameVersion(a, b) {
 		return true, nil
 	}
 	one, errOne := a.attributes()
 	other, errOther := b.attributes()
-	same := maps.EqualFunc(one, other, func(x, y json.RawMessage) bool { return string(x) == string(y) })
-	return same, cmp.Or(errOne, errOther)
+	return equalAttributes(one, other), cmp.Or(errOne, errOther)
 }
 
 // SortedKeys returns the union of the keys of two maps, sorted.

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // backupRestore holds the state for restoring one backup of the source: an import into a directory, or a put of files.
@@ -16,18 +17,36 @@ type backupRestore struct {
 	commit *Commit
 	// rootBefore and rootAfter are the source's root directories before and after the backup's run.
 	rootBefore, rootAfter Node
-	precedences           map[string]*precedence // cache for precedenceAt, by destination path
+	// targetBefore and targetAfter are the target's, before and after the backup is restored there.
+	targetBefore, targetAfter Node
+	precedences               map[string]*precedence // cache for precedenceAt, by destination path
 }
 
 // precedence describes how a backup of the source compares with the target's backups of one destination.
 type precedence struct {
-	// hasNewer is true if the target has a newer backup of the destination. isIgnored is true if the source's backup
-	// must not affect the latest tree there at all.
-	hasNewer, isIgnored bool
+	// newer has the target's newer backups of the destination.
+	newer []*Commit
+	// isIgnored is true if the source's backup is of an ancestor directory, and is taken to exclude the destination.
+	isIgnored bool
 	// newestRoot is the root directory after the target's own newest backup of the destination.
 	newestRoot Node
 	// newest is that backup, or nil.
 	newest *Commit
+}
+
+func (p *precedence) hasNewer() bool { return len(p.newer) > 0 }
+
+// newerAt reports whether a newer backup may have changed a path, and tells the best coverage of the path by a newer
+// full mirror.
+func (p *precedence) newerAt(at string, isDirectory bool) (hasNewer bool, byMirror ignore.Coverage) {
+	for _, other := range p.newer {
+		coverage := other.coverageOf(at, isDirectory)
+		hasNewer = hasNewer || coverage != ignore.Excluded
+		if other.IsFullMirror() {
+			byMirror = max(byMirror, coverage)
+		}
+	}
+	return hasNewer, byMirror
 }
 
 // Stamps gives the time and the annotations of the commits that restore a backup.
@@ -46,12 +65,12 @@ func (r *Restorer) Restore(ctx context.Context, s *Commit, stamps Stamps) error 
 	if err := cmp.Or(errSource, errOld); err != nil {
 		return err
 	}
-	b := &backupRestore{r, s, before, after, make(map[string]*precedence)}
+	b := &backupRestore{Restorer: r, commit: s, rootBefore: before, rootAfter: after, targetBefore: old, precedences: make(map[string]*precedence)}
 	first, err := b.precedenceAt(ctx, s.Destinations[0])
 	if err != nil {
 		return err
 	}
-	revision, err := r.applyGoal(ctx, s.Destinations, subtreeGoal(after), stamps.Part, stamps.Last(first.hasNewer))
+	revision, err := r.applyGoal(ctx, s.Destinations, subtreeGoal(after), stamps.Part, stamps.Last(first.hasNewer()))
 	if err != nil {
 		return err
 	}
@@ -59,8 +78,9 @@ func (r *Restorer) Restore(ctx context.Context, s *Commit, stamps Stamps) error 
 	if err != nil {
 		return err
 	}
+	b.targetAfter = now
 	root := now
-	if first.hasNewer {
+	if first.hasNewer() {
 		root = old
 	}
 	_, err = r.applyGoal(ctx, s.Destinations, goal{root, b.childGoals(ctx, old, now)}, stamps.Back, nil)
@@ -76,7 +96,7 @@ func (b *backupRestore) noteOlder(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case rank.hasNewer:
+		case rank.hasNewer():
 			b.Older[at] = OlderBackup{Revision: b.commit.TargetRevision, IsOfSource: true}
 		case rank.newest != nil && rank.newest.Revision > b.Common:
 			b.Older[at] = OlderBackup{Revision: rank.newest.visibleRevision}
@@ -105,7 +125,16 @@ func (b *backupRestore) childGoals(ctx context.Context, old, now Node) goalsFunc
 // goalOf decides what the latest tree should have at path at: old, the node from before the backup was restored, or
 // now, the restored node.
 func (b *backupRestore) goalOf(ctx context.Context, at string, old, now Node) (goal, error) {
-	stays, err := equalNodes(old, now)
+	chosen, err := b.choose(ctx, at, old, now)
+	if err == nil {
+		chosen.Node, err = b.withMergedAttributes(at, chosen.Node, old, now)
+	}
+	return chosen, err
+}
+
+// choose is goalOf, apart from the lasting attributes.
+func (b *backupRestore) choose(ctx context.Context, at string, old, now Node) (goal, error) {
+	stays, err := equalAsImported(old, now)
 	if err == nil && !stays {
 		stays, err = b.keepsBackupChange(ctx, at, old, now)
 	}
@@ -134,8 +163,7 @@ func (b *backupRestore) keepsBackupChange(ctx context.Context, at string, old, n
 	}
 	rank, errRank := b.precedenceAt(ctx, at)
 	latest, errLatest := b.Latest.Find(at)
-	ours, errOurs := b.rootAfter.Find(at)
-	err := cmp.Or(errRank, errLatest, errOurs)
+	err := cmp.Or(errRank, errLatest)
 	purgedHere := false
 	if err == nil && !now.Exists() && b.SourcePurges.Removed(&latest.Record) {
 		purgedHere, err = b.mayLackDueToPurge(at)
@@ -143,38 +171,9 @@ func (b *backupRestore) keepsBackupChange(ctx context.Context, at string, old, n
 	if err != nil || purgedHere {
 		return false, err
 	}
-	isOldPut := b.commit.isPut() && b.IsInNewerMirror(at, latest, b.commit)
-	if rank.isIgnored || isOldPut {
-		b.reportConflictIf(at, b.commit.isPut())
-		return false, nil
-	}
-	isIn := func(n, root Node) bool {
-		there, errFind := root.Find(at)
-		same, errSame := equalNodes(n, there)
-		err = cmp.Or(err, errFind, errSame)
-		return same
-	}
-	untouched := isIn(old, b.rootBefore) || isIn(old, b.Base)
-	changed := ours.Revision > b.Common || !isIn(now, b.rootBefore)
-	writer := b.lastNonImportWriter(latest)
-	wasPut := writer != nil && writer.Revision > b.Common && !writer.IsRescued
-	byOthers := wasPut || !isIn(latest, rank.newestRoot)
-	edited := !untouched && byOthers && isIn(old, b.Latest)
-	if b.commit.IsRescued { // a backup from an earlier repair was made without the commits that now precede it
-		edited = !isIn(old, rank.newestRoot)
-	}
-	switch {
-	case edited:
-	case b.commit.IsFullMirror() && !rank.hasNewer:
-		return true, err
-	case !changed || !now.Exists(): // the backup only adds files, or a newer backup does
-		return false, err
-	case untouched || !rank.hasNewer:
-		return true, err
-	}
-	directories := old.isDirectory() && now.isDirectory()
-	b.reportConflictIf(at, changed && !directories)
-	return false, err
+	c := pathChange{backupRestore: b, rank: rank, at: at, old: old, now: now, latest: latest}
+	stays := c.stays()
+	return stays, c.err
 }
 
 // mayLackDueToPurge reports whether the backup may lack a path only because of a purge of the source that
@@ -190,13 +189,19 @@ func (b *backupRestore) mayLackDueToPurge(at string) (bool, error) {
 
 // reportConflictIf adds a conflict at path at to the report if isConflict is true, at most once per path.
 func (b *backupRestore) reportConflictIf(at string, isConflict bool) {
-	if isConflict && !b.conflictPaths[at] {
-		b.conflictPaths[at] = true
-		b.OnConflict(at)
+	if isConflict {
+		b.reportOnce(at, b.OnConflict)
 	}
 }
 
-// precedenceAt returns the backup's precedence in the innermost destination that contains path at. An import does
+func (b *backupRestore) reportOnce(at string, report func(at string)) {
+	if !b.conflictPaths[at] {
+		b.conflictPaths[at] = true
+		report(at)
+	}
+}
+
+// precedenceAt returns the backup's precedence in the innermost destination that contains path at. An import may
 // not record what it excluded, and one job often excludes another job's directory. So an import into an ancestor
 // directory counts only if it changed something in this destination.
 func (b *backupRestore) precedenceAt(ctx context.Context, at string) (*precedence, error) {
@@ -231,15 +236,15 @@ func (b *backupRestore) precedenceAt(ctx context.Context, at string) (*precedenc
 		}
 		unsure = unsure || !wrote
 		if wrote {
-			r.hasNewer, r.isIgnored = true, r.isIgnored || other.IsFullMirror()
+			r.newer = append(r.newer, other)
 		}
 	}
 	wrote, err := b.wroteTo(ctx, b.commit, at)
 	unsure = unsure || !wrote
-	if unsure && !r.isIgnored && !b.commit.isPut() && !slices.Contains(b.Uncertain, at) {
+	if unsure && !slices.ContainsFunc(r.newer, (*Commit).IsFullMirror) && !b.commit.isPut() && !slices.Contains(b.Uncertain, at) {
 		b.Uncertain = append(b.Uncertain, at)
 	}
-	r.isIgnored = r.isIgnored || !wrote
+	r.isIgnored = !wrote
 	if err == nil && newest != nil {
 		_, r.newestRoot, err = b.rootsAround(ctx, newest)
 	}
@@ -286,7 +291,9 @@ func (r *Restorer) wroteTo(ctx context.Context, s *Commit, at string) (bool, err
 // IsInNewerMirror reports whether the target's node n at path at belongs to a complete import that is newer than
 // the source's commit s.
 func (r *Restorer) IsInNewerMirror(at string, n Node, s *Commit) bool {
-	isOne := func(other *Commit) bool { return other.IsFullMirror() && !other.isPut() && r.isNewer(other, s) }
+	isOne := func(other *Commit) bool {
+		return other.IsFullMirror() && !other.isPut() && r.isNewer(other, s) && other.coverageOf(at, n.isDirectory()) != ignore.Excluded
+	}
 	return n.Exists() && r.lastNonImportWriter(n) == nil && slices.ContainsFunc(r.backupsOf(at), isOne)
 }
 

@@ -10,6 +10,8 @@
 //     target has purged.
 //   - In the latest tree, each destination has its newest complete backup, plus what other commits have changed
 //     there.
+//   - A backup decides only what its import could have changed. Lasting attributes (attributes.go) and excluded paths
+//     get the changes of both replicas.
 //
 // So a backup replaces its destinations, and one more commit reinstates what was newer there (restore.go).
 package backups
@@ -37,6 +39,10 @@ type Restorer struct {
 	TargetPurges, SourcePurges Purges
 	// OnConflict is called once with each path at which the latest tree lacks a change of a restored backup.
 	OnConflict func(at string)
+	// OnMaybeExcluded is called instead for a file that stays because the newest backup does not record its exclusions.
+	OnMaybeExcluded func(at string)
+	// Counterparts maps entities of the source to those of the target, where they differ and are known. It may be nil.
+	Counterparts map[int64]int64
 
 	// Backups lists the target's own backups and the restored ones, by destination path.
 	Backups map[string][]*Commit
@@ -64,7 +70,8 @@ type Purges struct {
 // Removed reports whether the purges would remove record r. r may be nil.
 func (p Purges) Removed(r *stardust.Record) bool { return r != nil && p.Takes(r.Entity, r.Revision) }
 
-// NewRestorer returns a Restorer that knows of no purge and no backup. The caller sets the roots and the commits.
+// NewRestorer returns a Restorer that knows of no purge and no backup. The caller sets the roots, the commits
+// and OnMaybeExcluded.
 func NewRestorer(source, target *stardust.DB, common int64, onConflict func(at string)) *Restorer {
 	none := Purges{new(tree.PurgedPaths), new(tree.Purge)}
 	return &Restorer{

@@ -20,6 +20,7 @@ import (
 type Rules struct {
 	rules []rule
 	text  strings.Builder
+	lines []string
 }
 
 // rule is one pattern.
@@ -58,6 +59,7 @@ func (r *Rules) Add(line string) error {
 	}
 	add.spelled = spell(add.pattern)
 	r.rules = append(r.rules, add)
+	r.lines = append(r.lines, localname.Stored(text))
 	fmt.Fprintf(&r.text, "%q\n", text)
 	return nil
 }

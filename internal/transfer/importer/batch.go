@@ -84,6 +84,9 @@ func (im *importer) commitBatches(ctx, caller context.Context) error {
 func (im *importer) commitLast(ctx context.Context, items []*Item, last bool) error {
 	// Saying that the import has finished costs no commit of its own if nothing else follows.
 	ends := last && len(im.late) == 0 && len(im.blocked) == 0 && len(im.postponed) == 0 && im.o.Message == ""
+	if ends {
+		im.recordExclusions()
+	}
 	if ends && !im.o.Delete {
 		im.to.Ending(im.failureCount())
 	}

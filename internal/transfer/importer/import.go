@@ -19,6 +19,8 @@ import (
 // Options are the options of an import.
 type Options struct {
 	transfer.Options
+	// Destination is the absolute path of the directory that is imported into. Empty means the root.
+	Destination string
 	// Delete makes the tree equal to the file system.
 	Delete bool
 	// Only, when not nil, limits the import to these paths in the file system:
@@ -138,6 +140,7 @@ type importer struct {
 
 	failing    sync.Mutex
 	incomplete map[string]bool // directories that something was left out of
+	unvisited  []string        // the paths that were not imported although no pattern excludes them
 }
 
 func (im *importer) run(caller context.Context) error {
@@ -169,6 +172,7 @@ func (im *importer) run(caller context.Context) error {
 	if err == nil {
 		err = im.commitPostponed(caller)
 	}
+	im.recordExclusions()
 	if err == nil && im.o.Message != "" {
 		im.to.Ending(im.failureCount())
 		err = im.to.Say(caller, im.o.Message)
@@ -182,6 +186,7 @@ func (im *importer) run(caller context.Context) error {
 // fail reports something that could not be imported.
 func (im *importer) fail(path string, err error) {
 	im.markIncomplete(path)
+	im.markUnvisited(path)
 	im.Failed(path, err)
 }
 

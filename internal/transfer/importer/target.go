@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/transfer"
+	"github.com/stardustdb/stardust/internal/transfer/ignore"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -55,6 +56,8 @@ type Target interface {
 	DescribeTop(item *Item)
 	// Found says that the source has a node which is in no Commit, since it is unchanged.
 	Found(entity int64)
+	// LeftAlone says what the import has neither stored nor removed. It may be called again with more.
+	LeftAlone(excluded ignore.Exclusions)
 	// Ending says that the next commit is the import's last, unless an item of it is refused.
 	// So many things have failed until then.
 	Ending(failed int64)

@@ -73,6 +73,9 @@ func (im *importer) visit(ctx context.Context, dir *pendingDirectory) ([]pending
 		return nil, err
 	}
 	dir.cache = !dir.partial && im.o.SkipCaches && im.isCache(dir.path)
+	if dir.cache {
+		im.markUnvisited(dir.path)
+	}
 	below, err := im.visitLayoutNodes(ctx, dir, k)
 	if err != nil {
 		return nil, err
@@ -202,6 +205,7 @@ func (im *importer) foundDirectory(ctx context.Context, in *pendingDirectory, k 
 	}
 	if mountPoint && p == nil {
 		im.Exclude()
+		im.markUnvisited(item.path)
 		return nil, nil // a mount point is imported as an empty directory
 	}
 	return below, nil

@@ -1,0 +1,103 @@
+package backups
+
+import (
+	"cmp"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+)
+
+// A plan compares paths, and so finds a moved file as one that leaves and one that arrives. Joining the two keeps the
+// file's entity, which its attributes, its versions and later purges follow.
+
+// placedNode is a node with its path. edit is the index of the edit that creates an arriving file.
+type placedNode struct {
+	Node
+	at   string
+	edit int
+}
+
+// leavingFiles indexes the files that a plan removes.
+type leavingFiles struct {
+	byEntity map[int64]placedNode
+	// labeled has the entities of those with lasting attributes, by content. An import takes equal content for a move.
+	labeled map[stardust.Digest][]int64
+}
+
+// planMoves turns the creations of files that the target has elsewhere into moves, and reports whether there were any.
+func (e *editor) planMoves() (hasMoves bool, _ error) {
+	if len(e.arriving) == 0 {
+		return false, nil
+	}
+	leaving := leavingFiles{make(map[int64]placedNode), make(map[stardust.Digest][]int64)}
+	for _, n := range e.leaving {
+		if err := leaving.add(n); err != nil {
+			return false, err
+		}
+	}
+	origins := make([]placedNode, len(e.arriving))
+	for i, to := range e.arriving {
+		origins[i] = leaving.take(e.entityInTarget(to.Node))
+	}
+	for i, to := range e.arriving {
+		from := origins[i]
+		if !from.Exists() && !e.restoresTargetNodes {
+			from = leaving.takeLabeled(to.Digest)
+		}
+		if !from.Exists() {
+			continue
+		}
+		write, err := writeEdit(to.at, from.Node, to.Node)
+		if err != nil {
+			return false, err
+		}
+		hasMoves = true
+		e.edits[to.edit] = edit{bytes: len(from.at) + write.bytes, add: func(b *stardust.Batch) error {
+			return cmp.Or(b.Rename(from.at, to.at, nil), write.add(b))
+		}}
+	}
+	return hasMoves, nil
+}
+
+// entityInTarget returns the target's entity for a node of either replica, or zero.
+func (r *Restorer) entityInTarget(n Node) int64 {
+	if n.db == r.Target || n.Entity <= r.Common && r.Counterparts[n.Entity] == 0 {
+		return n.Entity
+	}
+	return r.Counterparts[n.Entity]
+}
+
+// add indexes the files at and beneath a node.
+func (l leavingFiles) add(n placedNode) error {
+	if !n.isDirectory() {
+		l.byEntity[n.Entity] = n
+		all, err := n.attributes()
+		if n.Size > 0 && len(all.Lasting()) > 0 {
+			l.labeled[n.Digest] = append(l.labeled[n.Digest], n.Entity)
+		}
+		return err
+	}
+	children, err := n.children(nil)
+	for _, name := range slices.Sorted(maps.Keys(children)) {
+		if err := l.add(placedNode{Node: children[name], at: path.Join(n.at, name)}); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// take returns the file of an entity, once. Otherwise it returns the zero value.
+func (l leavingFiles) take(entity int64) placedNode {
+	defer delete(l.byEntity, entity)
+	return l.byEntity[entity]
+}
+
+func (l leavingFiles) takeLabeled(content stardust.Digest) (file placedNode) {
+	for !file.Exists() && len(l.labeled[content]) > 0 {
+		file = l.take(l.labeled[content][0])
+		l.labeled[content] = l.labeled[content][1:]
+	}
+	return file
+}
