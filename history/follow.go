@@ -166,10 +166,10 @@ func (f *follower) successorAfterRemoval(versions []stardust.Version) int64 {
 	return 0
 }
 
-// hasInherited reports whether a mount has given a node the attributes of a removed one. A mount knows of more saves than
+// hasInherited reports whether a gateway has given a node the attributes of a removed one. A gateway knows of more saves than
 // the versions show.
 func (f *follower) hasInherited(came *stardust.PathVersion, old *stardust.Version) bool {
-	if came.Record.Entity <= old.Entity || !f.hasAnnotation(came.Since, catalog.AttributeBurst) {
+	if came.Record.Entity <= old.Entity {
 		return false
 	}
 	inherited := f.explicitAttributesOf(&came.Record)
@@ -177,7 +177,10 @@ func (f *follower) hasInherited(came *stardust.PathVersion, old *stardust.Versio
 		return false
 	}
 	own, err := otherAttributes(f.tree(f.db.KeptBefore(came.Since)), came.Record.Entity)
-	return !f.found(err) || len(explicitAttributes(own)) == 0
+	if !f.found(err) { // any other writer may have chosen the same attributes for a new file
+		return f.hasAnnotation(came.Since, catalog.AttributeBurst)
+	}
+	return len(explicitAttributes(own)) == 0
 }
 
 // successorInSwap returns the entity that a swap has given to a node, which the commit of a revision has removed, or

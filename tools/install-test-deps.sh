@@ -7,7 +7,7 @@
 #   - SlateDB, the AWS SDK for JavaScript, koffi, and Azurite, an emulator of Azure
 #     Blob Storage, what compiles the TypeScript client, Jest, Express and eslint, by npm ci (package-lock.json)
 #   - Debian's awscli, s3cmd, flatbuffers-compiler, litmus, rclone, cadaver, davfs2, nginx, restic and
-#     chromium; for the mount fuse3, sqlite3, git and rsync; and for the C library gcc,
+#     chromium; for the mount fuse3, sqlite3, git, vim and rsync; and for the C library gcc,
 #     g++, clang with its sanitizers, valgrind, pkg-config and python3 with pip; and mypy, where apt-get works
 #   - Debian's acl, attr, exfatprogs and exfat-fuse, for restores, and curl, for the tutorials
 #   - Debian's strace, which counts flushes, umoci, which unpacks images, shellcheck, and systemd for the check of the unit in deploy/
@@ -105,6 +105,7 @@ packages() {
 	command -v curl >/dev/null || missing="$missing curl"
 	[ -x /usr/bin/strace ] || missing="$missing strace"
 	[ -x /usr/bin/umoci ] || missing="$missing umoci"
+	[ -x /usr/bin/vim ] || missing="$missing vim"
 	[ -x /usr/bin/rsync ] || missing="$missing rsync"
 	[ -x /usr/bin/setfacl ] || missing="$missing acl"
 	[ -x /usr/bin/setfattr ] || missing="$missing attr"

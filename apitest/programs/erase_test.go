@@ -220,3 +220,22 @@ func TestAnEraseNamesWhatWasSetAside(t *testing.T) {
 		t.Errorf("beside a foreign log and a diverged file: %s", reasons)
 	}
 }
+
+func TestAnEraseNamesEveryCopy(t *testing.T) {
+	db, tree := openAt(t, newPath(t), new(stardust.Options))
+	for _, name := range []string{"/key", "/a", "/b", "/removed", "/overwritten"} {
+		write(t, tree, name, "a secret")
+	}
+	ok(t, errorOf(tree.Rename("/b", "/moved", nil)))
+	ok(t, tree.Delete("/removed", nil))
+	write(t, tree, "/overwritten", "harmless")
+	report, err := db.Erase(t.Context(), "/key", nil)
+	ok(t, err)
+	var named []string
+	for _, stay := range report.Stays {
+		named = append(named, stay.Path)
+	}
+	if !slices.Equal(named, []string{"/a", "/moved", "/overwritten", "/removed"}) {
+		t.Errorf("stays: %v", report.Stays)
+	}
+}

@@ -24,7 +24,7 @@ import (
 
 // TestOrdinaryNightsRestoreExactly runs nightly jobs through the command line: backups, purges, forgets and gc. A
 // machine's last backups and its tagged ones must restore exactly, less what was purged. The advice of each refusal is
-// followed, and must work.
+// followed, and must work. No attribute and no file of an excluded folder may get lost.
 func TestOrdinaryNightsRestoreExactly(t *testing.T) {
 	need.NoRace(t)
 	need.Long(t)
@@ -60,6 +60,8 @@ type nights struct {
 	backups  []*nightlyBackup
 	secrets  []string // that were purged
 	purged   []string // their names, and that of the trash
+	// scans has, by machine, the names of the files in its excluded folder. Each is also an attribute of its diary.
+	scans map[string][]string
 }
 
 type nightlyBackup struct {
@@ -70,7 +72,7 @@ type nightlyBackup struct {
 
 func newNights(t *testing.T, seed uint64) *nights {
 	n := &nights{T: t, random: rand.New(rand.NewPCG(seed, 93)), dir: need.FastDir(t), began: time.Now().UTC().Truncate(24 * time.Hour)}
-	n.url = n.bucket("bucket")
+	n.url, n.scans = n.bucket("bucket"), make(map[string][]string)
 	for i := range 8 {
 		n.write([]string{"A", "B"}[i%2], fmt.Sprint("docs/f", i/2), "")
 	}
@@ -174,11 +176,32 @@ func (n *nights) backUp(machine, db string, night int) {
 	b := &nightlyBackup{name: fmt.Sprint(machine, night), machine: machine, files: n.read(machine), isTagged: n.chance(15)}
 	when := n.began.AddDate(0, 0, night-40).Add(time.Duration(machine[0]-'A') * time.Minute)
 	args := []string{"import", db, n.in(machine), "/" + machine, "--delete", "--host", machine, "-m", b.name, "--time", when.Format(time.RFC3339)}
+	args = append(args, "--exclude", "/scans")
+	if night > 0 && n.writes%2 == 0 {
+		n.scan(machine, db, b.name)
+	}
 	if b.isTagged {
 		args = append(args, "--tag", b.name)
 	}
 	n.do(machine, args...)
 	n.backups = append(n.backups, b)
+}
+
+// scan does the work of a program beside the backups.
+func (n *nights) scan(machine, db, name string) {
+	n.do(machine, "mkdir", db, "-p", "/"+machine+"/scans")
+	n.do(machine, "cp", db, "/"+machine+"/diary", "/"+machine+"/scans/"+name)
+	n.do(machine, "patch", db, "/"+machine+"/diary", fmt.Sprintf(`{%q: true}`, name))
+	n.scans[machine] = append(n.scans[machine], name)
+}
+
+func (n *nights) mustHaveScans(db, machine string) {
+	for _, name := range n.scans[machine] {
+		n.do("C", "stat", db, "/"+machine+"/scans/"+name)
+		if !strings.Contains(n.do("C", "find", db, "--where", name+"=true"), machine+"/diary") {
+			n.failf("wrong: the diary has lost the attribute %s", name)
+		}
+	}
 }
 
 func (n *nights) backupsOf(machine string) []*nightlyBackup {
@@ -259,7 +282,7 @@ func (n *nights) mustRestore(by, db string, machines ...string) {
 
 func (n *nights) mustExport(by, db string, b *nightlyBackup, flags ...string) {
 	n.must(os.RemoveAll(n.in("out")))
-	n.do(by, append([]string{"export", db, "/" + b.machine, n.in("out")}, flags...)...)
+	n.do(by, append([]string{"export", db, "/" + b.machine, n.in("out"), "--exclude", "/scans"}, flags...)...)
 	got := n.read("out")
 	if !maps.Equal(got, b.files) {
 		n.failf("wrong: backup %s restores %v, want %v, or other content", b.name, slices.Sorted(maps.Keys(got)), slices.Sorted(maps.Keys(b.files)))
@@ -272,6 +295,9 @@ func (n *nights) finish(name string, machines ...string) {
 	n.do("C", "gc", url, "--keep", "0")
 	n.do("C", "check", url, "--read")
 	n.mustRestore("C", url, machines...)
+	for _, machine := range machines {
+		n.mustHaveScans(url, machine)
+	}
 	for object, data := range n.read(name) {
 		if slices.ContainsFunc(n.secrets, func(secret string) bool { return strings.Contains(data, secret) }) {
 			n.failf("wrong: %s/%s has a purged secret", name, object)

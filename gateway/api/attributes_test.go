@@ -11,6 +11,8 @@ import (
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
 func dustOf(t *testing.T, text string) *stardust.Document {
@@ -117,5 +119,29 @@ func TestAnAccountPatchesAndReadsOnlyWhatIsItsOwn(t *testing.T) {
 	}
 	if resp, body := do(t, http.MethodGet, link+"file", ""); resp.StatusCode != 403 {
 		t.Errorf("a link reads %s", body)
+	}
+}
+
+func TestWhatWasReadCanBeWrittenBackAndUndoesNoWrite(t *testing.T) {
+	for _, root := range []string{"", "home"} {
+		db := openDB(t)
+		options := &stardust.PutOptions{Parents: true, File: &stardust.FileAttributes{HasMode: true, Mode: 0o600}}
+		_, errWrite := db.Tree().WriteFile(root+"/f", []byte("old"), options)
+		c, err := client.New(serve(t, api.New(db, nil), &grant.Grant{Write: true, Root: root}), nil)
+		kit.Must(t, errWrite, err)
+		var all attributes.Set
+		read, err := c.Attributes(t.Context(), "f", 0)
+		kit.Must(t, err, read.Decode(&all))
+		all["owner"], all[attributes.NameFile] = []byte(`"ada"`), []byte(`{"mode":"0777"}`)
+		amended, errParse := stardust.Parse(all.JSON(), stardust.JSON)
+		_, errWrite = c.Write(t.Context(), "f", strings.NewReader("new"), nil)
+		patched, errPatch := c.Patch(t.Context(), "f", amended, 0)
+		content, err := db.Tree().ReadFile(root + "/f")
+		kit.Must(t, errParse, errWrite, errPatch, err)
+		kit.Must(t, patched.Decode(&all))
+		hasNewMode := strings.Contains(string(all[attributes.NameFile]), "0777")
+		if string(content) != "new" || !strings.Contains(patched.String(), "owner ada") || hasNewMode != (root == "") {
+			t.Errorf("with the root %q: %s, %v", root, content, patched)
+		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/dbstore"
 	"github.com/stardustdb/stardust/gateway/s3"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
 
@@ -492,5 +493,42 @@ func TestAKeyThatIsRevokedDuringItsUploadWritesNothing(t *testing.T) {
 	_, err := c.PutObject(t.Context(), &awss3.PutObjectInput{Bucket: new("data"), Key: new("key"), Body: strings.NewReader("late")})
 	if _, missing := db.Tree().Resolve("data/key"); codeOf(err) != "AccessDenied" || missing == nil {
 		t.Errorf("%v, %v", err, missing)
+	}
+}
+
+func TestACopyOfAWholeObjectHasAProgramsAttributes(t *testing.T) {
+	db, ctx, bucket := openDB(t), t.Context(), aws.String("docs")
+	c := serve(t, db, s3.Options{})
+	const label = "id 12345678901234567890123"
+	labels, err := stardust.Parse([]byte(label), stardust.DUST)
+	_, errFile := db.Tree().WriteFile("docs/large", make([]byte, 5<<20+1), &stardust.PutOptions{Parents: true, Attributes: labels})
+	_, errEmpty := db.Tree().WriteFile("docs/empty", nil, &stardust.PutOptions{Attributes: labels})
+	_, errFolder := db.Tree().Mkdir("docs/folder", &stardust.MkdirOptions{Attributes: labels})
+	kit.Must(t, err, errFile, errEmpty, errFolder)
+	for _, key := range []string{"empty", "folder/"} {
+		_, err := c.CopyObject(ctx, &awss3.CopyObjectInput{Bucket: bucket, Key: aws.String("copied-" + key), CopySource: aws.String("docs/" + key)})
+		kit.Must(t, err)
+	}
+	for key, ranges := range map[string][]string{"whole": {"0-5242879", "5242880-5242880"}, "piece": {"0-9"}} {
+		upload, err := c.CreateMultipartUpload(ctx, &awss3.CreateMultipartUploadInput{Bucket: bucket, Key: &key, ChecksumAlgorithm: types.ChecksumAlgorithmCrc32})
+		kit.Must(t, err)
+		var parts types.CompletedMultipartUpload
+		for i, span := range ranges {
+			number := aws.Int32(int32(i + 1))
+			part, err := c.UploadPartCopy(ctx, &awss3.UploadPartCopyInput{
+				Bucket: bucket, Key: &key, UploadId: upload.UploadId, PartNumber: number,
+				CopySource: aws.String("docs/large"), CopySourceRange: aws.String("bytes=" + span),
+			})
+			kit.Must(t, err)
+			parts.Parts = append(parts.Parts, types.CompletedPart{PartNumber: number, ETag: part.CopyPartResult.ETag, ChecksumCRC32: part.CopyPartResult.ChecksumCRC32})
+		}
+		_, err = c.CompleteMultipartUpload(ctx, &awss3.CompleteMultipartUploadInput{Bucket: bucket, Key: &key, UploadId: upload.UploadId, MultipartUpload: &parts})
+		kit.Must(t, err)
+	}
+	for key, want := range map[string]bool{"copied-empty": true, "copied-folder": true, "whole": true, "piece": false} {
+		all, err := db.Tree().PathAttributes("docs/" + key)
+		if err != nil || strings.Contains(all.String(), label) != want {
+			t.Errorf("%s: %v, %v", key, all, err)
+		}
 	}
 }

@@ -44,7 +44,7 @@ func (r *replayer) findBackups(ctx context.Context) error {
 	}
 	for _, s := range own {
 		isImport := s.RunInfo.Command == "import" || s.RunInfo.Command == "untar"
-		if isImport && len(s.Destinations) > 0 && s.IsFullMirror() && !s.IsForgotten() && !s.RunInfo.Stepwise {
+		if isImport && len(s.Destinations) > 0 && s.IsFullMirror() && !s.RunInfo.Stepwise {
 			r.backups[s.Revision] = s
 		}
 	}
@@ -53,7 +53,7 @@ func (r *replayer) findBackups(ctx context.Context) error {
 	}
 	restorer := backups.NewRestorer(r.from, r.to, r.common, func(at string) { r.addConflict(Conflict{Name: at, Reason: ReasonBackup}) })
 	restorer.OnMaybeExcluded = func(at string) { r.addConflict(Conflict{Name: at, Reason: ReasonMaybeExcluded}) }
-	restorer.Counterparts = r.nodes
+	restorer.Counterparts, restorer.Edited = r.nodes, make(map[string]bool)
 	restorer.TargetPurges.Purge = r.theirPurge
 	restorer.Base = restorer.RootOf(ctx, r.baseDB, r.baseSnapshot)
 	restorer.Latest, err = restorer.CurrentRoot(ctx)
@@ -107,17 +107,13 @@ func (r *replayer) restore(ctx context.Context, first int64, last *stardust.Tran
 	part := stampOf(s, tree.RunInfo{ID: info.ID, Command: info.Command, Host: info.Host}, "")
 
 	// Forgotten commits before the run may have changed other paths.
-	r.restoring = s.Destinations
+	r.restoring = append(r.restoring, s.Destinations...)
 	err := r.replayTree(commit.WithReplayMetadata(ctx, part), last)
-	r.restoring = nil
 	if err != nil {
 		return err
 	}
 
-	// The commits that put newer changes back on top form a run that is never finished, so no retention rule counts
-	// it.
-	back := stampOf(s, tree.RunInfo{ID: backups.CommandReplay + "-" + info.ID, Command: backups.CommandReplay, Stepwise: true}, "what is newer than the replayed backup")
-	back.Time = time.Time{}
+	back := replayStamp(s, info.ID, "what is newer than the replayed backup")
 	whole := func(isLate bool) *commit.ReplayMetadata {
 		info.Late = isLate
 		return stampOf(s, info, last.Message())
@@ -129,6 +125,22 @@ func (r *replayer) restore(ctx context.Context, first int64, last *stardust.Tran
 	r.revisions[last.ID] = s.TargetRevision
 	r.root, err = r.from.Replica().RootMetadata(ctx, last.ID)
 	return cmp.Or(err, r.matchByPath(ctx, s))
+}
+
+// replayStamp returns the stamp of commits that are no backup. They form a run that is never finished, so no retention
+// rule counts it.
+func replayStamp(s *backups.Commit, id, message string) *commit.ReplayMetadata {
+	stamp := stampOf(s, tree.RunInfo{ID: backups.CommandReplay + "-" + id, Command: backups.CommandReplay, Stepwise: true}, message)
+	stamp.Time = time.Time{}
+	return stamp
+}
+
+// endRestoring lets the next step replay all changes again.
+func (r *replayer) endRestoring() {
+	r.restoring = nil
+	if r.restorer != nil {
+		clear(r.restorer.Edited)
+	}
 }
 
 // stampOf returns the time and the annotations of a commit that restores s.
@@ -154,7 +166,7 @@ func (s *step) isLeftToBackup(c *change) (bool, error) {
 			return true, nil
 		}
 		at, err := pathOf(in, node.Entity)
-		return backups.IsWithin(at, s.restoring), err
+		return backups.IsWithin(at, s.restoring) && !s.restorer.IsEdited(at), err
 	}
 	from, errFrom := isWithin(s.before, c.before)
 	to, errTo := isWithin(s.after, c.after)
@@ -169,7 +181,7 @@ func (s *step) isLeftToBackup(c *change) (bool, error) {
 
 // matchByPath tells later commits which node of the target stands for each node of a restored backup.
 func (r *replayer) matchByPath(ctx context.Context, s *backups.Commit) error {
-	then, errThen := r.from.AsOf(s.Revision)
+	then, errThen := r.from.KeptFrom(s.Revision)
 	now, errNow := r.restorer.CurrentRoot(ctx)
 	err := cmp.Or(errThen, errNow)
 	if err != nil {
@@ -178,7 +190,7 @@ func (r *replayer) matchByPath(ctx context.Context, s *backups.Commit) error {
 	source := then.Tree().WithContext(ctx)
 	match := func(at string, ours stardust.Record) error {
 		theirs, err := now.Find(at)
-		if theirs.Kind == ours.Kind {
+		if theirs.Kind == ours.Kind && !r.restorer.IsEdited(at) {
 			r.nodes[ours.Entity] = theirs.Entity
 			r.agreed[theirs.Entity] = theirs.Digest == ours.Digest
 			delete(r.differs, ours.Entity)

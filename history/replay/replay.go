@@ -194,7 +194,7 @@ type replayer struct {
 	// backups has the source's imports that are whole states, by revision. restorer is nil if there are none.
 	backups  map[int64]*backups.Commit
 	restorer *backups.Restorer
-	// restoring has the destinations of the backup that is being restored.
+	// restoring has the destinations of the restored backups that the next step includes.
 	restoring []string
 
 	// adjust is the callback of Stepper.Step, or nil in an ordinary replay.
@@ -246,6 +246,12 @@ func (r *replayer) replayRun(ctx context.Context, first int64, last *stardust.Tr
 	ctx = stardust.WithAuthor(ctx, last.Author())
 	backup := r.backups[last.ID]
 	if backup == nil {
+		return r.runAsEdits(ctx, first, last)
+	}
+	if backup.IsForgotten() {
+		if err := r.restoreForgotten(ctx, backup); err != nil {
+			return err
+		}
 		return r.runAsEdits(ctx, first, last)
 	}
 	whole, err := r.isRestoredWhole(ctx, backup)

@@ -54,6 +54,7 @@ type phase func(context.Context) error
 
 func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) error {
 	s, err := r.newStep(ctx, t)
+	r.endRestoring()
 	if err != nil {
 		return err
 	}

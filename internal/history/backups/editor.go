@@ -107,6 +107,9 @@ func (r *Restorer) plan(ctx context.Context, destinations []string, want goal) (
 
 // walk recursively plans the edits that turn node have at path at into the goal want.
 func (e *editor) walk(at string, have Node, want goal) error {
+	if e.Edited[at] && !e.restoresTargetNodes {
+		return nil
+	}
 	onlyNames := e.namesTowardDestinations(at)
 	// Above its destinations, a backup only creates the directories that it needs.
 	isNeeded := want.isDirectory() && !have.isDirectory()

@@ -125,6 +125,9 @@ func (b *backupRestore) childGoals(ctx context.Context, old, now Node) goalsFunc
 // goalOf decides what the latest tree should have at path at: old, the node from before the backup was restored, or
 // now, the restored node.
 func (b *backupRestore) goalOf(ctx context.Context, at string, old, now Node) (goal, error) {
+	if b.Edited[at] {
+		return subtreeGoal(old), nil
+	}
 	chosen, err := b.choose(ctx, at, old, now)
 	if err == nil {
 		chosen.Node, err = b.withMergedAttributes(at, chosen.Node, old, now)

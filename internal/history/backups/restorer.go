@@ -18,6 +18,7 @@ package backups
 
 import (
 	"context"
+	"path"
 	"slices"
 
 	"github.com/stardustdb/stardust"
@@ -43,6 +44,9 @@ type Restorer struct {
 	OnMaybeExcluded func(at string)
 	// Counterparts maps entities of the source to those of the target, where they differ and are known. It may be nil.
 	Counterparts map[int64]int64
+
+	// Edited has paths that the caller brings as edits. A restore leaves them alone, with all beneath them. It may be nil.
+	Edited map[string]bool
 
 	// Backups lists the target's own backups and the restored ones, by destination path.
 	Backups map[string][]*Commit
@@ -89,15 +93,34 @@ func (r *Restorer) AddBackup(s *Commit) {
 	}
 }
 
+// IsEdited reports whether an absolute path is at or beneath one of Edited.
+func (r *Restorer) IsEdited(at string) bool {
+	for len(r.Edited) > 0 && len(at) > 1 && !r.Edited[at] {
+		at = path.Dir(at)
+	}
+	return r.Edited[at]
+}
+
+// HasRival reports whether the target has made a backup of its own, since the common revision, that overlaps s.
+func (r *Restorer) HasRival(s *Commit) bool {
+	return r.hasOverlapping(s, func(other *Commit) bool { return other.DB == r.Target && other.Revision > r.Common && !other.isPut() })
+}
+
+func (r *Restorer) hasOverlapping(s *Commit, counts func(*Commit) bool) bool {
+	for at, others := range r.Backups {
+		overlaps := slices.ContainsFunc(s.Destinations, func(own string) bool { return treepath.Within(at, own) || treepath.Within(own, at) })
+		if overlaps && slices.ContainsFunc(others, counts) {
+			return true
+		}
+	}
+	return false
+}
+
 // IsContested reports whether the edits that led the source from the root before to its backup s would fail to
 // give that backup in the target, or would replace a newer one.
 func (r *Restorer) IsContested(ctx context.Context, s *Commit, before Node) (bool, error) {
-	isNewer := func(other *Commit) bool { return r.isNewer(other, s) }
-	for at, others := range r.Backups {
-		overlaps := slices.ContainsFunc(s.Destinations, func(own string) bool { return treepath.Within(at, own) || treepath.Within(own, at) })
-		if overlaps && slices.ContainsFunc(others, isNewer) {
-			return true, nil
-		}
+	if r.hasOverlapping(s, func(other *Commit) bool { return r.isNewer(other, s) }) {
+		return true, nil
 	}
 	e, _, err := r.plan(ctx, s.Destinations, subtreeGoal(before))
 	return err == nil && len(e.edits) > 0, err

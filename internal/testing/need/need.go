@@ -80,6 +80,7 @@ const (
 	History         Thing = "history"            // a clone that has the commits of the releases
 	Curl            Thing = "curl"               // curl
 	Rsync           Thing = "rsync"              // rsync
+	Vim             Thing = "vim"                // an editor that saves by renaming
 	ACLTools        Thing = "acl"                // setfacl and setfattr
 	ExFAT           Thing = "exfat"              // exfat-fuse, and the right to mount an image
 	Ext4            Thing = "ext4"               // mkfs.ext4, and the right to mount an image and to freeze it
@@ -180,6 +181,7 @@ func entries() []entry {
 		{Git, "git on the mount", "apt-get install git", program("git")},
 		{History, "the tests and programs of earlier releases", "git fetch --unshallow, in a clone", history},
 		{Curl, "three of the tutorials", "apt-get install curl", program("curl")},
+		{Vim, "saves by vim on the mount", "apt-get install vim", program("vim")},
 		{Rsync, "rsync on the mount", "apt-get install rsync", program("rsync")},
 		{ACLTools, "that access lists and extended attributes are restored", "apt-get install acl attr", aclTools},
 		{ExFAT, "exports and pushes to a disk that ignores case", "as root, apt-get install exfat-fuse exfatprogs", exFAT},

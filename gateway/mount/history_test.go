@@ -1,0 +1,206 @@
+//go:build linux
+
+package mount
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
+)
+
+// mountedWithPauses mounts with a clock that moves only by pause.
+func mountedWithPauses(t *testing.T) (f *fixture, pause func()) {
+	t.Helper()
+	var pauses atomic.Int64
+	began := time.Now()
+	now := func() time.Time { return began.Add(time.Duration(pauses.Load()) * burstPause) }
+	return mounted(t, &Options{Now: now}), func() { pauses.Add(1) }
+}
+
+// putWith writes a file through the library, with attributes in DUST.
+func (f *fixture) putWith(at, content, attributes string) int64 {
+	f.t.Helper()
+	document, errParse := stardust.Parse([]byte(attributes), stardust.DUST)
+	record, err := f.db.Tree().WriteFile(at, []byte(content), &stardust.PutOptions{Parents: true, Attributes: document})
+	kit.Must(f.t, errParse, err)
+	return record.Revision
+}
+
+// wantUndo undoes the latest entry of the log, which must lead back to a revision.
+func (f *fixture) wantUndo(to int64) {
+	f.t.Helper()
+	latest, err := history.ResolveUndo(f.t.Context(), f.db, history.Latest, "")
+	kit.Must(f.t, err, history.Undo(f.t.Context(), f.db, latest, &history.UndoOptions{Run: true}))
+	then, err := f.db.AsOf(to)
+	kit.Must(f.t, err)
+	differences, err := history.Diff(then.Tree(), f.db.Tree(), "")
+	kit.Must(f.t, err)
+	for _, d := range differences {
+		f.t.Errorf("after the undo, %s is %s", d.Path(), d.Action)
+	}
+}
+
+func TestOnlyASaveHandsAttributesOver(t *testing.T) {
+	t.Parallel()
+	const kept = `{"owner":"ada","stardust/http":{"contentType":"text"}}`
+	for script, want := range map[string]string{
+		"sed -i.bak s/1/2/ f":                        kept,
+		"echo 2 >t; echo 3 >>t; mv t f":              kept,
+		"mv f aside; echo 2 >f; rm aside":            kept,
+		"mv f aside; exec 3>f; rm aside; echo 2 >&3": kept,
+		"mv younger f":                               `{"owner":"bob","stardust/http":{"contentType":"text"}}`,
+		"mv f other; echo 2 >f":                      `{}`,
+		"cat f; rm f; echo 2 >f":                     `{}`,
+		"rm f; echo 2 >t; mv t f":                    `{}`,
+		"mv older f":                                 `{}`,
+		"mv f f.tmp; mv younger f; mv f.tmp younger": `{"owner":"bob"}`,
+	} {
+		f := mounted(t, nil)
+		f.putWith("older", "0", "{}")
+		f.putWith("f", "1", "{owner ada stardust/http {contentType text contentEncoding gzip}}")
+		f.putWith("younger", "2", "{owner bob}")
+		f.sh(script)
+		f.stop()
+		var all attributes.Set
+		document, err := f.db.Tree().PathAttributes("f")
+		kit.Must(t, err, document.Decode(&all))
+		got := string(all.Lasting().JSON())
+		if got != want || strings.Contains(string(all.JSON()), "gzip") {
+			t.Errorf("%s: got %s, want %s", script, all.JSON(), want)
+		}
+	}
+}
+
+func TestAnUndoTakesBackOneProgramsWork(t *testing.T) {
+	t.Parallel()
+	need.Ask(t, need.Rsync)
+	for _, script := range []string{"rm -r d", "cp -a d copy", "sed -i.bak s/1/2/ d/a d/e/b", "chmod -R go= d", "rsync -a --delete x/ d/", "rm d/.a.swp"} {
+		t.Run(script, func(t *testing.T) {
+			f, _ := mountedWithPauses(t)
+			f.sh("mkdir -p d/e x/y; echo 1 | tee d/a d/.a.swp d/e/b x/y/c")
+			before := f.revision()
+			f.sh(script)
+			f.stop()
+			f.wantUndo(before)
+		})
+	}
+}
+
+// This test and the next are not parallel, since the children of other tests would end their bursts.
+func TestABurstEnds(t *testing.T) {
+	f, pause := mountedWithPauses(t)
+	for i, c := range []struct {
+		between func()
+		second  string
+	}{{pause, "b"}, {func() { f.sh("true") }, "b"}, {func() {}, "a"}} {
+		kit.Must(t, os.WriteFile(f.path("a"), fmt.Append(nil, i), 0o600))
+		before := f.revision()
+		c.between()
+		kit.Must(t, os.WriteFile(f.path(c.second), []byte("second"), 0o600))
+		f.wantUndo(before)
+	}
+}
+
+func TestAnEditorsSwapFileIsNeverUndone(t *testing.T) {
+	for _, pausesBeforeQuitting := range []bool{true, false} {
+		f, pause := mountedWithPauses(t)
+		before := f.putWith("f", "1", "{owner ada}")
+		kit.Must(t, os.WriteFile(f.path(".f.swp"), []byte("opened"), 0o600))
+		pause()
+		kit.Must(t, os.Rename(f.path("f"), f.path("f~")), os.WriteFile(f.path("f"), []byte("2"), 0o600))
+		kit.Must(t, os.WriteFile(f.path(".f.swp"), []byte("saved"), 0o600), os.Remove(f.path("f~")))
+		if pausesBeforeQuitting {
+			pause()
+		}
+		kit.Must(t, os.Remove(f.path(".f.swp")))
+		f.wantUndo(before)
+	}
+}
+
+func TestRetentionCountsEachCommitOfABurst(t *testing.T) {
+	t.Parallel()
+	f, _ := mountedWithPauses(t)
+	f.sh("touch a b c d e; rm a b c d e")
+	_, err := f.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 3})
+	kit.Must(t, err)
+	f.sh(fmt.Sprintf("test -e .stardust/%d/d; test ! -e .stardust/%d", f.revision()-2, f.revision()-3))
+	err = history.Undo(t.Context(), f.db, f.revision(), &history.UndoOptions{Run: true})
+	if !status.HasCode(err, stardust.CodeForgotten) {
+		t.Errorf("the undo of a partly forgotten burst: %v", err)
+	}
+}
+
+func TestADirectorysTimeMovesWithAnotherWriter(t *testing.T) {
+	t.Parallel()
+	f := mounted(t, nil)
+	const show, past = "stat -c %.9Y d", "1000000000.000000000\n"
+	must := func(_ any, err error) { kit.Must(t, err) }
+	f.putWith("d/a", "1", "{}")
+	for i, change := range []func(){
+		func() { f.putWith("d/b", "1", "{}") },
+		func() { must(f.db.Tree().Rename("d/b", "d/c", nil)) },
+		func() { must(f.db.Tree().Rename("d/c", "c", nil)) },
+		func() { must(f.db.Tree().Rename("c", "d/c", nil)) },
+		func() { kit.Must(t, f.db.Tree().Delete("d/c", nil)) },
+	} {
+		f.sh("touch -d @1000000000 d")
+		f.putWith("d/a", fmt.Sprint(i), "{}")
+		before := f.sh(show)
+		change()
+		moved := f.sh(show)
+		f.sh(fmt.Sprintf("chmod 70%d d", i))
+		f.stop()
+		f.start(nil)
+		again := f.sh(show)
+		if before != past || moved == past || again != moved {
+			t.Errorf("change %d: the time was %q, then %q, and in the next mount %q", i, before, moved, again)
+		}
+	}
+	for directory, change := range map[string]func(){
+		".": func() { f.putWith("top", "1", "{}") },
+		"d": func() { must(f.db.Erase(t.Context(), "d/a", nil)) },
+	} {
+		before := f.sh("stat -c %y " + directory)
+		change()
+		if f.sh("stat -c %y "+directory) == before {
+			t.Errorf("the time of %s stays", directory)
+		}
+	}
+}
+
+func TestADirectoryOfALargeImportKeepsItsTime(t *testing.T) {
+	t.Parallel()
+	f := mounted(t, nil)
+	source := fstest.MapFS{"d": {Mode: os.ModeDir | 0o755, ModTime: time.Unix(1000, 0)}}
+	for i := range 1100 { // more than one commit
+		source[fmt.Sprint("d/", i)] = new(fstest.MapFile)
+	}
+	_, err := f.db.Tree().Import(t.Context(), source, 0, nil)
+	kit.Must(t, err)
+	f.sh(`test "$(stat -c %Y d)" = 1000`)
+}
+
+func TestThePastShowsNothingErasedOrForgotten(t *testing.T) {
+	t.Parallel()
+	f := mounted(t, nil)
+	f.putWith("d/secret", "1", "{}")
+	past := ".stardust/" + itoa(f.putWith("d/other", "2", "{}")) + "/d/"
+	f.sh("cat " + past + "*")
+	_, err := f.db.Erase(t.Context(), "d/secret", &stardust.EraseOptions{NoCompact: true})
+	kit.Must(t, err)
+	f.sh("test ! -e " + past + "secret; test -e " + past + "other; rm d/other")
+	_, err = f.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+	kit.Must(t, err)
+	f.sh("test ! -e " + past + "other")
+}
