@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"iter"
 	"strings"
 	"time"
@@ -114,7 +115,7 @@ func (v Tree) Count(path string, filter Filter, options *FindOptions) (int64, er
 	if err != nil {
 		return 0, err
 	}
-	return s.count(v.context())
+	return s.Count(v.context())
 }
 
 // Count is like [Tree.Count], on the tree as the batch sees it. It conflicts as [Batch.Find] does.
@@ -123,7 +124,7 @@ func (b *Batch) Count(path string, filter Filter, options *FindOptions) (int64, 
 	if err != nil {
 		return 0, err
 	}
-	return s.count(b.tree.context())
+	return s.Count(b.tree.context())
 }
 
 // MaxFacets is the largest number of values that [Tree.Facets] returns.
@@ -147,7 +148,7 @@ func (v Tree) Facets(attribute, path string, filter Filter, options *FindOptions
 	if err != nil {
 		return nil, err
 	}
-	return s.facets(v.context(), attribute)
+	return s.Facets(v.context(), attribute)
 }
 
 // Facets is like [Tree.Facets], on the tree as the batch sees it. It conflicts as [Batch.Find] does.
@@ -156,7 +157,7 @@ func (b *Batch) Facets(attribute, path string, filter Filter, options *FindOptio
 	if err != nil {
 		return nil, err
 	}
-	return s.facets(b.tree.context(), attribute)
+	return s.Facets(b.tree.context(), attribute)
 }
 
 // allMatches begins a search for each iteration, and yields all that its pages have.
@@ -260,7 +261,8 @@ func (b *Batch) treeLender() treeLender {
 					return err
 				}
 				err = fn(query.WithEdits(view, staging.Tree(), b.firstQueryTime))
-				if tree.Refused(err) { // a bad query does not end the batch
+				isQueryCanceled := errors.Is(err, context.Canceled) && b.tree.context().Err() == nil
+				if tree.Refused(err) || isQueryCanceled { // neither ends the batch
 					refusal, err = err, nil
 				}
 				return err
@@ -318,8 +320,8 @@ func (s *Search) NextPage(yield func(Match, error) bool) bool {
 	return err == nil || yield(Match{}, withOp(opFind, err))
 }
 
-// count counts the matches of a new search, and closes it.
-func (s *Search) count(ctx context.Context) (count int64, err error) {
+// Count counts the matches of a new search, and closes the search.
+func (s *Search) Count(ctx context.Context) (count int64, err error) {
 	defer s.Close()
 	err = s.withTree(true, func(t *query.Tree) (err error) {
 		count, err = s.search.Count(ctx, t)
@@ -331,8 +333,8 @@ func (s *Search) count(ctx context.Context) (count int64, err error) {
 	return count, nil
 }
 
-// facets counts an attribute's values among the matches of a new search, and closes it.
-func (s *Search) facets(ctx context.Context, attribute string) ([]Facet, error) {
+// Facets counts an attribute's values among the matches of a new search, and closes the search.
+func (s *Search) Facets(ctx context.Context, attribute string) ([]Facet, error) {
 	defer s.Close()
 	var found []query.Facet
 	err := s.withTree(true, func(t *query.Tree) (err error) {

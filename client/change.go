@@ -32,6 +32,8 @@ type Commit struct {
 	Changes  []Change
 	More     int    // changes that were left out
 	Author   string // the user or token that made it, if that is known
+	// Attributes has, by the entity of a change, the names of the attributes that were set or removed.
+	Attributes map[int64][]string
 
 	// Only [Client.Runs] sets these.
 	First         int64 // the revision of the run's first commit

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"iter"
@@ -14,14 +16,18 @@ import (
 // findPageSize is how many matches [Client.Find] asks for in one request.
 const findPageSize = 1000
 
-// FindOptions are the options of [Client.Find]. Nil means the zero value.
+// FindOptions are the options of [Client.Find], [Client.Count] and [Client.Facets]. Nil means the zero value.
 type FindOptions struct {
-	// Where, OrderBy and Limit are as in [stardust.FindOptions].
+	// Where, OrderBy and Limit are as in [stardust.FindOptions]. A typed time without a zone is in the server's.
 	Where   []string
 	OrderBy string
 	Limit   int
 	// At is the revision to search. Zero means the present.
 	At int64
+	// Kind is "file", "directory" or "symlink". Empty means all.
+	Kind string
+	// Name is a part of the name in any case, or a pattern with * or ?.
+	Name string
 }
 
 // findings is one answer of the server to a search.
@@ -66,6 +72,7 @@ func (c *Client) find(ctx context.Context, path string, filter stardust.Filter, 
 	if err != nil {
 		return err
 	}
+	query.Set("limit", strconv.Itoa(min(cmp.Or(o.Limit, findPageSize), findPageSize)))
 	for count := 0; ; {
 		var page findings
 		err := c.call(ctx, &request{method: http.MethodGet, path: under("search", path), query: query}, &page)
@@ -88,7 +95,38 @@ func (c *Client) find(ctx context.Context, path string, filter stardust.Filter, 
 	}
 }
 
-// query returns the query string of the first request.
+// Count is [stardust.Tree.Count] of the nodes beneath a directory. It has the errors of [Client.Find], and returns
+// StatusUnavailable if the server has counted for ten seconds. It is safe for concurrent use.
+func (c *Client) Count(ctx context.Context, path string, filter stardust.Filter, options *FindOptions) (int64, error) {
+	query, err := cmp.Or(options, new(FindOptions)).query(filter)
+	if err != nil {
+		return 0, err
+	}
+	var out struct{ Count int64 }
+	err = c.call(ctx, &request{method: http.MethodGet, path: under("count", path), query: query}, &out)
+	return out.Count, err
+}
+
+// Facets is [stardust.Tree.Facets] of the nodes beneath a directory. It has the errors of [Client.Count]. It is safe
+// for concurrent use.
+func (c *Client) Facets(ctx context.Context, attribute, path string, filter stardust.Filter, options *FindOptions) (facets []stardust.Facet, _ error) {
+	query, err := cmp.Or(options, new(FindOptions)).query(filter)
+	if err != nil {
+		return nil, err
+	}
+	query.Set("attribute", attribute)
+	var out struct{ Facets json.RawMessage }
+	err = c.call(ctx, &request{method: http.MethodGet, path: under("facets", path), query: query}, &out)
+	if err != nil {
+		return nil, err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(out.Facets))
+	decoder.UseNumber()
+	err = decoder.Decode(&facets)
+	return facets, err
+}
+
+// query returns a filter and the options as a query string.
 func (o *FindOptions) query(filter stardust.Filter) (url.Values, error) {
 	if filter == nil {
 		filter = stardust.Filter{}
@@ -97,13 +135,14 @@ func (o *FindOptions) query(filter stardust.Filter) (url.Values, error) {
 	if err != nil {
 		return nil, invalid("filter: %v", err)
 	}
-	limit := findPageSize
+	query := url.Values{"where": append([]string{string(text)}, o.Where...)}
 	if o.Limit != 0 {
-		limit = min(limit, o.Limit)
+		query.Set("limit", strconv.Itoa(o.Limit))
 	}
-	query := url.Values{"where": append([]string{string(text)}, o.Where...), "limit": {strconv.Itoa(limit)}}
-	if o.OrderBy != "" {
-		query.Set("orderBy", o.OrderBy)
+	for name, value := range map[string]string{"orderBy": o.OrderBy, "kind": o.Kind, "name": o.Name} {
+		if value != "" {
+			query.Set(name, value)
+		}
 	}
 	setRevision(query, "at", o.At)
 	return query, nil

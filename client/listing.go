@@ -18,6 +18,8 @@ type Entry struct {
 	stardust.Record
 	Modified time.Time
 	Symlink  bool
+	// Attributes has the attribute that [ListingOptions.Select] names. Without that option it is nil.
+	Attributes *stardust.Document `json:",omitempty"`
 }
 
 // UnmarshalJSON reads an entry.
@@ -25,10 +27,10 @@ func (e *Entry) UnmarshalJSON(text []byte) error {
 	if err := json.Unmarshal(text, &e.Record); err != nil {
 		return err
 	}
-	return json.Unmarshal(text, &struct {
-		Modified *time.Time
-		Symlink  *bool
-	}{&e.Modified, &e.Symlink})
+	var rest Found // has an entry's other members
+	err := json.Unmarshal(text, &rest)
+	e.Modified, e.Symlink, e.Attributes = rest.Modified, rest.Symlink, rest.Attributes
+	return err
 }
 
 // Listing is a part of a sorted directory.
@@ -55,6 +57,8 @@ type ListingOptions struct {
 	// Names asks for names alone, and Find for the position of one.
 	Names bool
 	Find  string
+	// Select names an attribute to return with each entry.
+	Select string
 }
 
 // Listing returns a part of a directory, in an order for people.
@@ -66,6 +70,9 @@ func (c *Client) Listing(ctx context.Context, path string, options *ListingOptio
 			"names": {strconv.FormatBool(o.Names)}, "find": {o.Find},
 		}
 		setRevision(query, "at", o.At)
+		if o.Select != "" {
+			query.Set("select", o.Select)
+		}
 		if o.Limit != 0 {
 			query.Set("limit", strconv.Itoa(o.Limit))
 		}

@@ -45,6 +45,9 @@ type Changes struct {
 	// Counts has the number of all changes, listed or not, by action. Total is their sum.
 	Counts map[Action]int
 	Total  int
+	// Attributes has, by the entity of a listed change, the sorted names of the attributes that were set or removed.
+	// It omits new and removed nodes. Beside new content or a move, it names only a program's attributes and the tags.
+	Attributes map[int64][]string
 }
 
 // ChangesOptions are the options of [ChangesOf]. A nil pointer means the zero value.
@@ -127,7 +130,39 @@ func changesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 	if moved && !t.Forgotten && (all.Total == 0 || before.visible == after.visible) {
 		err = all.addMoveOfAncestor(before, after, told, o.Limit)
 	}
+	all.addAttributesOf(t)
 	return all, err
+}
+
+// addAttributesOf adds the names of the attributes that a transaction wrote to the listed nodes.
+func (all *Changes) addAttributesOf(t *stardust.Transaction) {
+	actions := make(map[int64]Action)
+	for i := range all.List {
+		c := &all.List[i]
+		if c.Action != Created && c.Action != Removed {
+			actions[c.Record.Entity] = c.Action
+		}
+	}
+	written := make(map[int64][]string)
+	for i := range t.Facts {
+		fact := &t.Facts[i]
+		action := actions[fact.Entity]
+		if action == Patched || action != "" && isExplicitAttribute(fact.Attribute) {
+			written[fact.Entity] = append(written[fact.Entity], fact.Attribute)
+		}
+	}
+	all.addAttributes(written)
+}
+
+func (all *Changes) addAttributes(more map[int64][]string) {
+	for entity, names := range more {
+		if all.Attributes == nil {
+			all.Attributes = make(map[int64][]string)
+		}
+		names = append(names, all.Attributes[entity]...)
+		slices.Sort(names)
+		all.Attributes[entity] = slices.Compact(names)
+	}
 }
 
 // addMoveOfAncestor reports the scope's top node as created or removed, if a move of one of its ancestors has brought the

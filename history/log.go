@@ -120,6 +120,10 @@ func (e *Entry) add(ctx context.Context, db *stardust.DB, t *stardust.Transactio
 	if err != nil {
 		return err
 	}
+	if limit == 0 || len(e.Changes.List) < limit {
+		e.Changes.addAttributes(more.Attributes)
+	}
+	more.Attributes = e.Changes.Attributes
 	for action, n := range e.Changes.Counts {
 		more.Counts[action] += n
 	}

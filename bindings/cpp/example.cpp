@@ -152,6 +152,22 @@ static void service(const std::string &dir) {
 	need(log.find("compression has no effect") != std::string::npos, "the log has a warning of the open");
 }
 
+static void queries() {
+	auto db = Database::temporary();
+	auto before = db.snapshot();
+	auto batch = db.batch();
+	batch.write_file("/small", "x");
+	batch.write_file("/large", "xxx");
+	batch.patch("/small", "labels [paid]");
+	need(batch.count("/", "labels {$ne paid}") == 1, "a batch counts its own edits");
+	batch.commit();
+	need(db.count("/") == 2 && before.count("/") == 0, "a snapshot counts in its revision");
+	need(db.facets("labels", "/").json() == R"([{"value":"paid","count":1}])", "facets have values and counts");
+	std::string pages;
+	for (auto search = db.find("/", {}, "orderBy $size"); !search.done();) pages += search.next();
+	need(pages.find("/small") < pages.find("/large"), "matches come in their order");
+}
+
 int main(int argc, char **argv) {
 	if (argc != 2) return 2;
 	const std::string dir = argv[1];
@@ -218,6 +234,7 @@ int main(int argc, char **argv) {
 	wrapper(dir);
 	batches(dir);
 	service(dir);
+	queries();
 	need(stardust_live_handles() == 0, "everything is released");
 	return 0;
 }

@@ -221,8 +221,54 @@ inline Version read_with(decltype(stardust_db_read_file) *read, uint64_t handle,
 	return {std::move(content), version.revision};
 }
 
+// Search is a running query, which gives its matches a page at a time.
+class Search {
+public:
+	explicit Search(stardust_search handle) : handle_(handle) {}
+
+	// done reports whether next has given the last page.
+	bool done() const { return last_ != 0; }
+	// next returns a JSON array of matches, which may be empty. The text lasts until the next call.
+	std::string_view next() {
+		const char *matches;
+		check(stardust_search_next(handle_.get(), &matches, &last_));
+		return matches;
+	}
+
+private:
+	Handle<stardust_search, stardust_search_release> handle_;
+	int last_ = 0;
+};
+
+// Queries are the calls that a Database, a Snapshot and a Batch have for searching by
+// attributes. The filter and the options are those of stardust_find.
+template <typename View>
+class Queries {
+public:
+	// find begins to search the nodes at and beneath a path.
+	Search find(const std::string &path, const Document &filter = {}, const Document &options = {}) const {
+		stardust_search search = 0;
+		check(stardust_find(view(), c_path(path), text(filter).c_str(), text(options).c_str(), &search));
+		return Search(search);
+	}
+	// count returns the number of all matches.
+	int64_t count(const std::string &path, const Document &filter = {}, const Document &options = {}, const Cancel *cancel = nullptr) const {
+		int64_t total = 0;
+		check(stardust_count(view(), c_path(path), text(filter).c_str(), text(options).c_str(), 0, cancel != nullptr ? cancel->get() : 0, &total));
+		return total;
+	}
+	// facets returns an attribute's values among the matches, each with its count, the commonest first.
+	Document facets(const std::string &attribute, const std::string &path, const Document &filter = {}, const Document &options = {}, const Cancel *cancel = nullptr) const {
+		return Document(check(stardust_facets(view(), c_path(attribute), c_path(path), text(filter).c_str(), text(options).c_str(), 0, cancel != nullptr ? cancel->get() : 0)));
+	}
+
+private:
+	stardust_view view() const { return static_cast<const View *>(this)->get(); }
+	static std::string text(const Document &object) { return std::string(object.get() != 0 ? object.json() : "{}"); }
+};
+
 // Snapshot is the tree at a revision.
-class Snapshot {
+class Snapshot : public Queries<Snapshot> {
 public:
 	explicit Snapshot(stardust_snapshot handle) : handle_(handle) {}
 	int64_t revision() const {
@@ -252,7 +298,7 @@ private:
 
 // Batch is a transaction: edits that commit makes one revision. One that goes without
 // a commit changes nothing. Flags, expected revisions and entities are those of stardust.h.
-class Batch {
+class Batch : public Queries<Batch> {
 public:
 	explicit Batch(stardust_batch handle) : handle_(handle) {}
 
@@ -306,7 +352,7 @@ private:
 using Hold = Handle<stardust_hold, stardust_hold_release>;
 
 // Database is an open database. All its calls but close may run at once.
-class Database {
+class Database : public Queries<Database> {
 public:
 	explicit Database(const std::string &path, const Document &options = "plugins {objects {}}") {
 		check(stardust_db_open(path.c_str(), options.get(), &handle_));

@@ -34,6 +34,24 @@ withDatabase("a match is an entry with its path and attributes", async (db) => {
   assert.deepEqual(await all(db.find("/", null, { digest: match.digest, where: "labels=paid", pathPattern: "**/*.pdf" })), ["/docs/a.pdf"]);
 });
 
+withDatabase("counts and facets see the present, the past and a transaction", async (db) => {
+  await fill(db, 11);
+  const view = { $or: [{ owner: "u0" }, { n: 1 }], archived: { $ne: true } };
+  const past = db.snapshot();
+  await db.transaction(async (tx) => {
+    tx.patch("/docs/0005", { archived: true });
+    assert.equal(await tx.count("/docs", view), 3);
+    await assert.rejects(tx.facets("owner", "/", null, { limit: 1001 }), /at most 1000/);
+  });
+  assert.deepEqual(await past.facets("owner", "/docs", view, { limit: 1 }), [{ value: "u0", count: 3 }]);
+  past.close();
+  assert.deepEqual([await db.count("/docs", view, { minSize: 1 }), await db.count("/", { n: -1 }), await db.facets("absent")], [2, 0, []]);
+  await assert.rejects(db.count("/absent"), { code: "ENOENT" });
+  await assert.rejects(db.count("/", {}, { signal: AbortSignal.abort() }), { name: "AbortError" });
+  const [newest] = await all(db.find("/", {}, { orderBy: "-$modified", limit: 1 }), (match) => match.modified);
+  assert.deepEqual(newest, (await db.stat("/docs/0005")).mtime);
+});
+
 withDatabase("pages and cursors stay in one revision", async (db) => {
   await fill(db, 1500);
   const matches = db.find("/docs", { n: { $gte: 0 } }, { orderBy: "-n" });

@@ -93,9 +93,27 @@ export interface Version extends Entry {
 
 /**
  * Conditions on attributes, which must all hold. A value must equal the attribute, or an element of it. An object is matched
- * member by member. The operators are $gt, $gte, $lt, $lte, $in and $exists. A string is DUST.
+ * member by member. Null also matches a missing attribute, and a Date stands for the text that a write stores. A string is DUST.
  */
-export type Filter = Record<string, unknown> | string;
+export type Filter = Record<string, any> | string;
+
+/** The operators that stand under an attribute's name. Beside the names, $or and $and take an array of filters. */
+export type Operator = "$ne" | "$gt" | "$gte" | "$lt" | "$lte" | "$in" | "$nin" | "$all" | "$exists";
+
+/** A filter without an unknown operator. A call infers Shape, which has only the names, from its argument. */
+export type CheckedFilter<Shape> = Record<string, any> & {
+  [Name in keyof Shape]?: Name extends "$or" | "$and" ? readonly unknown[] & Branches<Shape[Name]>
+    : Name extends "$nin" | "$all" ? readonly unknown[]
+    : Name extends Operator ? unknown
+    : Name extends `$${string}` ? never
+    : string extends Name ? unknown
+    : Condition<Shape[Name]>;
+};
+type Branches<Shapes> = { [Index in keyof Shapes]: CheckedFilter<Shapes[Index]> };
+type Condition<Shape> = unknown extends Shape ? any : CheckedFilter<Shape> | string | number | boolean | null | Date | readonly unknown[];
+
+/** A value of an attribute, and the number of entries that have it. An integer beyond 2^53 is rounded. */
+export type Facet = { value: string | number | boolean; count: number };
 
 /** All conditions must hold. */
 export interface FindOptions extends Abortable {
@@ -115,7 +133,7 @@ export interface FindOptions extends Abortable {
   digest?: string | Digest;
   /** A revision after which the entry has changed. */
   since?: number;
-  /** An attribute, with "-" in front for the reverse order. Without it, the matches are in the order of their paths. */
+  /** An attribute, "$name", "$size" or "$modified", with "-" in front for the reverse order. Without it, the matches are in the order of their paths. */
   orderBy?: string;
   limit?: number;
   /** The cursor of the match to continue after. */
@@ -126,6 +144,8 @@ export interface FindOptions extends Abortable {
 /** An entry that find has found. */
 export interface Match extends Entry {
   path: string;
+  /** The mtime that stat gives, if it is known. */
+  modified?: Date;
   /** Absent with omitAttributes. */
   attributes: Attributes;
   cursor: string;
@@ -381,7 +401,14 @@ export interface Reader {
   /** Yields all that is beneath a directory, each directory before its entries. All is of one revision. */
   walk(path?: string): AsyncGenerator<Dirent & { path: string }, void>;
   /** Yields the entries at and beneath a path whose attributes match a filter. All are of one revision. */
-  find(path?: string, filter?: Filter | null, options?: FindOptions): AsyncGenerator<Match, void>;
+  find<const Shape>(path?: string, filter?: CheckedFilter<Shape> | string | null, options?: FindOptions): AsyncGenerator<Match, void>;
+  /** Returns the number of all entries that find would yield. It ignores orderBy and limit, and takes only the revision from after. */
+  count<const Shape>(path?: string, filter?: CheckedFilter<Shape> | string | null, options?: FindOptions): Promise<number>;
+  /**
+   * Returns the values that an attribute has among the matches of find, the commonest first. Each element of an array is a value, and an
+   * entry counts once for each value. Null and objects are left out. limit is the number of values: by default and at most 1000.
+   */
+  facets<const Shape>(attribute: string, path?: string, filter?: CheckedFilter<Shape> | string | null, options?: FindOptions): Promise<Facet[]>;
 }
 
 /** What a database and a snapshot have in common. */

@@ -4,7 +4,7 @@ import asyncio
 import gc
 import tempfile
 import unittest
-from datetime import datetime, timezone
+from datetime import date, datetime, timedelta, timezone
 from pathlib import Path
 
 import stardust
@@ -52,6 +52,48 @@ class Queries(Case):
         [match] = self.db.find("/docs", {"big": {"$gt": 2**70 - 1}, "labels": "paid"})
         self.assertEqual(match, {**node, "path": "/docs/a\n.pdf", "attributes": attributes, "cursor": match["cursor"]})
         self.assertEqual(list(self.db.find("/docs", {"big": 2**70 + 1})), [])
+
+    def test_a_match_has_the_time_of_stat(self):
+        self.fill(1)
+        [match] = self.db.find("/docs/0000")
+        self.assertEqual(dict(match)["modified"], self.db.stat("/docs/0000")["modified"])
+        self.assertNotEqual(match, {**match, "modified": "2001-01-01T00:00:00Z"})
+
+    def test_counts_and_facets_see_the_present_the_past_and_a_transaction(self):
+        self.fill(11)
+        view = {"$or": [{"owner": "u0"}, {"n": 1}], "archived": {"$ne": True}}
+        with self.db.snapshot() as past:
+            with self.db.transaction() as tx:
+                tx.patch("/docs/0005", {"archived": True})
+                self.assertRaisesRegex(stardust.Error, "at most 1000", tx.facets, "owner", limit=1001)
+                self.assertEqual((tx.count("/docs", view), tx.facets("owner", "/docs", view)), (3, [("u0", 2), ("u1", 1)]))
+            self.assertEqual((past.count("/docs", view, limit=1), past.facets("owner", "/docs", view, limit=1)), (4, [("u0", 3)]))
+        self.assertEqual((self.db.count("/docs", view, min_size=1), self.db.count(where="n<0"), self.db.facets("absent")), (2, 0, []))
+        self.assertRaises(FileNotFoundError, self.db.count, "/absent")
+        self.assertRaisesRegex(TypeError, "owner", self.db.count, owner="u0")
+
+    def test_asyncio_counts_exact_values(self):
+        async def main(db):
+            async with db.as_of() as past, db.transaction() as tx:
+                await tx.write_text("/a", "", attributes={"v": [2**70 + 1, 0.5, "1", True, None]})
+                self.assertEqual([await view.count() for view in (past, tx, db)], [0, 1, 0])
+            return await db.facets("v")
+        self.assertEqual(repr(asyncio.run(main(stardust.aio.Database(self.db)))), repr([(0.5, 1), (2**70 + 1, 1), ("1", 1), (True, 1)]))
+
+    def test_dates_and_times_are_written_as_text_that_sorts(self):
+        tokyo = datetime(2026, 5, 1, 21, 0, 0, 123999, timezone(timedelta(hours=9)))
+        given = {"due": date(2026, 5, 1), "seen": [tokyo, tokyo.astimezone().replace(tzinfo=None)]}
+
+        def write(to, top):
+            to.write_text(f"{top}/written", "", attributes=given)
+            to.open(f"{top}/opened", "wb", attributes=given).close()
+            to.patch(top, given)
+        write(self.db, "/db")
+        with self.db.transaction() as tx:
+            write(tx, "/tx")
+        found = self.db.find("/", {"due": {"$lt": date(2026, 5, 2)}, "seen": tokyo})
+        self.assertEqual([match["attributes"] for match in found], 6 * [{"due": "2026-05-01", "seen": 2 * ["2026-05-01T12:00:00.123Z"]}])
+        self.assertRaises(TypeError, self.db.patch, "/db", {"due": timedelta(1)})
 
     def test_each_keyword_reaches_the_library(self):
         self.fill(6)

@@ -50,6 +50,11 @@ func (d *database) run(call func() C.stardust_result) C.stardust_result {
 	if d == nil || !d.background {
 		return call()
 	}
+	return startJob(call)
+}
+
+// startJob makes a call in the background, and returns the job's handle.
+func startJob(call func() C.stardust_result) C.stardust_result {
 	j := &job{ended: make(chan struct{})}
 	var handle C.stardust_result
 	if hand(&handle, j) != 0 {

@@ -216,8 +216,14 @@ func (l *library) testTarballs(t *testing.T) {
 		only(t, pack(t, "client"), "stardust-client-"+release.Version+".tgz"))
 	write(t, filepath.Join(dir, "first.ts"), firstProgram(t, "node.md", "js"))
 	write(t, filepath.Join(dir, "client.ts"), clientProgram)
+	filters, err := os.ReadFile("testdata/filters.ts")
+	if err != nil {
+		t.Fatal(err)
+	}
+	write(t, filepath.Join(dir, "filters.ts"), string(filters))
+	write(t, filepath.Join(dir, "client-filters.ts"), strings.Replace(string(filters), `Reader } from "stardustdb"`, `Stardust as Reader } from "stardust-client"`, 1))
 	runIn(t, dir, env, node, filepath.Join(typescript, "bin", "tsc"), "--strict", "--module", "nodenext", "--target", "es2022",
-		"--skipDefaultLibCheck", "--typeRoots", filepath.Join(typescript, "..", "@types"), "--types", "node", "first.ts", "client.ts")
+		"--skipDefaultLibCheck", "--typeRoots", filepath.Join(typescript, "..", "@types"), "--types", "node", "first.ts", "client.ts", "filters.ts", "client-filters.ts")
 	for program, want := range map[string]string{"first.js": firstOutput, "client.js": "function large\n"} {
 		if got := runIn(t, dir, env, node, program); got != want {
 			t.Errorf("%s prints %q", program, got)

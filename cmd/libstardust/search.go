@@ -12,6 +12,7 @@ import (
 	"encoding/json"
 	"strconv"
 	"sync"
+	"time"
 	"unsafe"
 
 	"github.com/stardustdb/stardust"
@@ -192,6 +193,9 @@ func appendMatch(b []byte, m *stardust.Match) []byte {
 	b = strconv.AppendInt(append(b, `","size":`...), r.Size, 10)
 	if r.Kind == stardust.KindFile {
 		b = append(hex.AppendEncode(append(b, `,"digest":{"#sha256":"`...), r.Digest[:]), `"}`...)
+	}
+	if !m.Modified.IsZero() {
+		b = append(m.Modified.AppendFormat(append(b, `,"modified":"`...), time.RFC3339Nano), '"')
 	}
 	b = dust.AppendJSON(append(b, `,"path":`...), dust.NewString(m.Path))
 	if m.Attributes != nil {

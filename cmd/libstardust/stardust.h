@@ -843,7 +843,8 @@ stardust_result stardust_batch_write_published_with_attributes(stardust_batch ba
  *                  in bytes
  *   digest         the first 8 to 64 digits of the content's SHA-256
  *   since          a revision after which the node has changed
- *   orderBy        an attribute, with "-" in front for the reverse order
+ *   orderBy        an attribute, or since version 1009 $name, $size or $modified;
+ *                  with "-" in front for the reverse order
  *   limit          the most matches
  *   after          the cursor of the match to continue after
  *   omitAttributes true leaves them out of the matches
@@ -858,7 +859,8 @@ stardust_result stardust_find(stardust_view view, const char *path, const char *
 
 /*
  * Gives the next matches as a JSON array, which lasts until the next call or the release.
- * Each is a node with path, attributes and cursor. A call does a bounded amount of work,
+ * Each is a node with path, attributes and cursor. Since version 1009 it also has
+ * modified, the time that stardust_stat gives. A call does a bounded amount of work,
  * so the array may be empty. last becomes 1 when no more follow. After a failure, all
  * later calls fail too.
  */
@@ -867,6 +869,24 @@ stardust_result stardust_search_next(stardust_search search, const char **matche
 /* Ends a search. Returns STARDUST_OK, or STARDUST_CLOSED or STARDUST_INVALID_ARGUMENT
  * for what is no live search. */
 stardust_status stardust_search_release(stardust_search search);
+
+/*
+ * Gives the number of all matches of stardust_find, with that call's errors and conflicts.
+ * It ignores orderBy and limit, and takes only the revision from after. cancel may be 0.
+ * A count that is refused or canceled does not end a batch.
+ *
+ * Flags: STARDUST_BACKGROUND returns a job, whose document is the number. count may then
+ * be NULL. The view must stay live until the job has ended. Since version 1009.
+ */
+stardust_result stardust_count(stardust_view view, const char *path, const char *filter, const char *options, stardust_flags flags, stardust_cancel cancel, int64_t *count);
+
+/*
+ * Returns the values that an attribute has among those matches, the commonest first, as
+ * in [{value paid, count 900}]. Each element of an array is a value, and a node counts
+ * once for each value. Null and objects are left out. The option limit is the number of
+ * values, by default and at most 1,000. Otherwise as stardust_count. Since version 1009.
+ */
+stardust_result stardust_facets(stardust_view view, const char *attribute, const char *path, const char *filter, const char *options, stardust_flags flags, stardust_cancel cancel);
 
 /* ---- Using history: since version 1008 ------------------------------------ */
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -28,27 +29,31 @@ func newFindCommand(e *env) *cobra.Command {
 		Long: `Print the paths under PATH (the root by default) that meet all conditions. Patterns
 support * ? [a-z] {a,b}, and --path also supports ** for any number of directories.
 
---where takes NAME=VALUE, or <, <=, > or >= in place of =, or a filter in JSON. It may
-be repeated. year=2020 finds the number and the text. With --json, it also prints the
-attributes.
+--where takes NAME=VALUE, or !=, <, <=, > or >= in place of =, or a filter in JSON. It
+may be repeated, and "and" and "or" join conditions. year=2020 finds the number and the
+text. A time is written as for --at, as in due<yesterday. Quoted text is always text.
+With --json, --where and --order-by also print the attributes.
+
+--order-by takes an attribute, or $name, $size or $modified, which need single quotes in
+a shell. A - in front reverses the order. --count prints the number of all matches,
+whatever the order and the limit are.
 
 --size takes a size, in which K, M, G and T are powers of 1024 and KB, MB and so on
 powers of 1000: +10M means larger than, -10M smaller than, and 10M exactly that size.
 With all 64 digits, --digest uses an index to find the files that hold a payload.
 --deleted searches the paths that only the history has; get --deleted copies one out.`,
 		Example: `  stardust find library.stardust /docs --where owner=ada --where 'year>=2020'
+  stardust find library.stardust --where 'due<today and paid!=true' --count
+  stardust find photos.stardust --order-by '-$size' --limit 20 -l
   stardust find photos.stardust --name '*.jpg' --size +5M
   stardust find work.stardust --path '/src/**/*.go' --since 40
   stardust find photos.stardust --digest 95e84da38cbefdf3f9f6ef02201074c73124f7cf2025d3e1d69e591a410856fb`,
 		Args:    arguments(1, 2),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			err := c.check()
+			err := cmp.Or(c.checkEmptyFlags(cmd), c.check())
 			if err != nil {
 				return err
-			}
-			if cmd.Flags().Changed("since") && !c.since.set {
-				return ui.Usagef("--since latest: nothing is newer than that")
 			}
 			ctx := cmd.Context()
 			return e.Read(ctx, args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
@@ -76,14 +81,34 @@ func runFind(ctx context.Context, e *env, s *open.Session, path string, c *findC
 	if err == nil && when.After(e.Now()) {
 		e.Notice("--since %s means after %s, which is still to come", c.since.text, when.Format(time.DateTime))
 	}
-	if c.deleted {
-		return findDeleted(ctx, e, s, path, &c.options, l)
+	l.tree = s.Tree.WithContext(ctx)
+	var count int64
+	switch {
+	case c.deleted:
+		count, err = findDeleted(ctx, e, s, path, c, l)
+	case c.count:
+		count, err = l.tree.Count(path, nil, &c.options)
+	default:
+		err = printMatches(e, path, c.options, l)
 	}
-	l.tree = s.Tree
-	c.options.OmitAttributes = !l.json || len(c.options.Where) == 0
-	c.options.FrontEnd.OmitModified = true
+	switch {
+	case errors.Is(err, stardust.StatusInvalidArgument) && c.options.Where != nil: // a typed value was unclear for a stored one
+		return ui.Usagef("%s", ui.Explain(err))
+	case err != nil || !c.count:
+		return err
+	case l.json:
+		return e.PrintJSON(map[string]int64{"count": count})
+	}
+	e.Printf("%d\n", count)
+	return nil
+}
+
+func printMatches(e *env, path string, options stardust.FindOptions, l *listing) error {
+	options.OmitAttributes = !l.json || len(options.Where) == 0 && options.OrderBy == ""
+	options.FrontEnd.OmitModified = !l.json
+	warnOfUnknownOrder(e, l.tree, path, options.OrderBy)
 	damaged := int64(0)
-	for match, err := range s.Tree.WithContext(ctx).Find(path, nil, &c.options) {
+	for match, err := range l.tree.Find(path, nil, &options) {
 		if errors.Is(err, stardust.StatusEvaluationFailed) {
 			damaged++
 			e.Notice("damaged: %s: %s", absolute(cleanPath(match.Path)), ui.Explain(err))
@@ -102,30 +127,47 @@ func runFind(ctx context.Context, e *env, s *open.Session, path string, c *findC
 	return nil
 }
 
-func printMatch(e *env, l *listing, match *stardust.Match) error {
+// warnOfUnknownOrder says so if nothing has the attribute to order by. The order of the paths would pass for an answer.
+func warnOfUnknownOrder(e *env, tree stardust.Tree, path, orderBy string) {
+	name := strings.TrimPrefix(orderBy, "-")
+	if name == "" || strings.HasPrefix(name, "$") {
+		return
+	}
+	for range tree.Find(path, stardust.Filter{name: stardust.Filter{"$exists": true}}, &stardust.FindOptions{Limit: 1}) {
+		return // the search itself reports an error
+	}
+	e.Notice("nothing here has the attribute %s; the other orders are '$name', '$size' and '$modified'", ui.Quote(name))
+}
+
+func printMatch(e *env, l *listing, match *stardust.Match) (err error) {
 	path := strings.TrimPrefix(match.Path, "/")
-	if match.Attributes == nil {
+	if !l.json {
 		return l.print(e, path, match.Path, match.Record)
 	}
-	attributes, err := match.Attributes.JSON()
+	var attributes []byte
+	if match.Attributes != nil {
+		attributes, err = match.Attributes.JSON()
+	}
 	if err != nil {
 		return err
 	}
 	return e.PrintJSON(struct {
 		node
-		Attributes json.RawMessage `json:"attributes"`
-	}{newNode(path, match.Record), attributes})
+		Modified   time.Time       `json:"modified,omitzero"`
+		Attributes json.RawMessage `json:"attributes,omitempty"`
+	}{newNode(path, match.Record), match.Modified, attributes})
 }
 
-// findDeleted prints the paths that the history has and the tree does not, by their last versions.
-func findDeleted(ctx context.Context, e *env, s *open.Session, path string, options *stardust.FindOptions, l *listing) error {
-	query, err := stardust.ParseQuery(nil, options)
+// findDeleted counts the matching paths that the history has and the tree does not. Without --count, it prints their
+// last versions.
+func findDeleted(ctx context.Context, e *env, s *open.Session, path string, c *findConditions, l *listing) (count int64, _ error) {
+	query, err := stardust.ParseQuery(nil, &c.options)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	for gone, err := range history.Deleted(s.Tree.WithContext(ctx), path) {
 		if err != nil {
-			return err
+			return 0, err
 		}
 		treeOf := sync.OnceValues(func() (stardust.Tree, error) {
 			view, err := s.DB.KeptFrom(gone.Since)
@@ -135,17 +177,24 @@ func findDeleted(ctx context.Context, e *env, s *open.Session, path string, opti
 			return view.Tree().WithContext(ctx), nil
 		})
 		matches, err := query.Matches(path, gone.Path, &gone.Record, treeOf)
-		if matches {
-			l.tree, err = treeOf()
+		if err != nil {
+			return 0, err
 		}
-		if matches && err == nil {
+		if matches {
+			count++
+		}
+		if !matches || c.count {
+			continue
+		}
+		l.tree, err = treeOf()
+		if err == nil {
 			err = l.print(e, gone.Path, absolute(gone.Path), gone.Record)
 		}
-		if err != nil {
-			return err
+		if err != nil || count == int64(c.options.Limit) {
+			return count, err
 		}
 	}
-	return nil
+	return count, nil
 }
 
 // findConditions are the flags that say what find looks for.
@@ -154,6 +203,7 @@ type findConditions struct {
 	kind, size string
 	since      revision
 	deleted    bool
+	count      bool
 }
 
 func (c *findConditions) addFlags(cmd *cobra.Command) {
@@ -167,6 +217,24 @@ func (c *findConditions) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&o.Digest, "digest", "", "only files that hold the payload with this SHA-256, or its first digits")
 	cmd.Flags().BoolVar(&c.deleted, "deleted", false, "only paths that were removed or moved away, by their last version")
 	cmd.Flags().Var(&c.since, "since", "only entries changed after this revision, tag or time")
+	cmd.Flags().StringVar(&o.OrderBy, "order-by", "", "order by this attribute, or by $name, $size or $modified; - in front reverses")
+	cmd.Flags().IntVar(&o.Limit, "limit", 0, "print at most this many entries")
+	cmd.Flags().BoolVar(&c.count, "count", false, "print only the number of entries")
+	cmd.MarkFlagsMutuallyExclusive("deleted", "order-by")
+}
+
+// checkEmptyFlags refuses a flag that was given a value which would mean the same as leaving the flag out.
+func (c *findConditions) checkEmptyFlags(cmd *cobra.Command) error {
+	isGiven := cmd.Flags().Changed
+	switch {
+	case isGiven("since") && !c.since.set:
+		return ui.Usagef("--since latest: nothing is newer than that")
+	case isGiven("limit") && c.options.Limit < 1:
+		return ui.Usagef("--limit %d: must be at least 1", c.options.Limit)
+	case isGiven("order-by") && strings.TrimPrefix(c.options.OrderBy, "-") == "":
+		return ui.Usagef("--order-by names nothing; in a shell, put single quotes around '$name', '$size' or '$modified'")
+	}
+	return nil
 }
 
 // check completes c.options, and refuses conditions that make no sense.

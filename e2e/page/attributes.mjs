@@ -48,4 +48,20 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
   check("somebody else's edit is not overwritten", (await stored('library/a.txt')).includes('bob'));
   await button('Cancel', '#dialog').click();
   await section.getByText('bob').waitFor();
+
+  await button('Edit attributes').click();
+  await page.getByLabel('Value of id').fill('1');
+  await send('PATCH', 'v1/attributes/library/a.txt', '{"scanned": true}', { 'Content-Type': 'application/json' });
+  await section.getByText('scanned').waitFor();
+  await button('Save', '#dialog').click();
+  await page.locator('.versions').getByText('id: 9007199254740993 → 1').waitFor();
+  check('a change of another attribute neither stops a save, nor is lost', (await stored('library/a.txt')).includes('"scanned":true'));
+
+  await button('Edit attributes').click();
+  await page.getByLabel('Value of owner').fill('carol');
+  await send('PATCH', 'v1/attributes/library/a.txt', '{"owner": "dan"}', { 'Content-Type': 'application/json' });
+  await button('Save', '#dialog').click();
+  await page.getByText('Somebody changed “owner” to dan meanwhile.').waitFor();
+  await button('Save', '#dialog').click();
+  await section.getByText('carol').waitFor();
 });

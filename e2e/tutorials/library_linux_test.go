@@ -12,9 +12,9 @@ import (
 // slowUpload follows the example's page. A pipe holds far less than 3 MB, so ada's upload is under way when bob's
 // begins. If ada's upload had a turn, bob's would wait for 30 seconds, until that turn counts as abandoned.
 const slowUpload = "```console\n" + `$ mkfifo client
-$ python3 library.py upload ada 2027 <client >slow.txt & slow=$!
+$ python3 library.py upload ada 2027-01-01 <client >slow.txt & slow=$!
 $ exec 4>client && head -c 3000000 /dev/zero >&4
-$ echo 'A note' | timeout 25 python3 library.py upload bob 2027
+$ echo 'A note' | timeout 25 python3 library.py upload bob 2027-01-01
 /documents/5
 $ exec 4>&- && wait $slow && cat slow.txt
 /documents/6

@@ -1,7 +1,7 @@
 """A small library of documents, which uploads, searches and undoes mistakes.
 
-    python3 library.py upload ada 2026 paid <bill.pdf
-    python3 library.py search --owner ada --from-year 2020
+    python3 library.py upload ada 2026-05-01 paid <bill.pdf
+    python3 library.py search --user ada --due-before 2026-06-01
     python3 library.py discard ada
     python3 library.py log
     python3 library.py undo REVISION
@@ -13,14 +13,16 @@ from __future__ import annotations
 
 import argparse
 import sys
+from datetime import date
 from typing import BinaryIO
 
 import stardust
 
 PIECE_BYTES = 1 << 20
+ORDERS = {"due": "due", "largest": "-$size", "newest": "-$modified"}
 
 
-def upload(db: stardust.Database, source: BinaryIO, owner: str, year: int, labels: list[str]) -> None:
+def upload(db: stardust.Database, source: BinaryIO, owner: str, due: date, labels: list[str], readers: list[str]) -> None:
     """Stores a document under the next free number."""
     # A client may send slowly, and other writers wait during a transaction. So the content is stored first.
     with db.upload() as stream:
@@ -32,20 +34,36 @@ def upload(db: stardust.Database, source: BinaryIO, owner: str, year: int, label
         number = int(tx.read_text("/last-number")) + 1 if tx.exists("/last-number") else 1
         path = f"/documents/{number}"
         tx.write_text("/last-number", str(number))
-        tx.write_published(path, content["digest"], attributes={"owner": owner, "year": year, "labels": labels})
+        tx.write_published(path, content["digest"], attributes={"owner": owner, "due": due, "labels": labels, "readers": readers})
     print(path)
 
 
-def search(db: stardust.Database, owner: str | None, label: str | None, from_year: int) -> None:
-    """Prints the newest 50 documents that meet all conditions."""
-    conditions: dict[str, object] = {"year": {"$gte": from_year}}
-    if owner is not None:
-        conditions["owner"] = owner
-    if label is not None:
-        conditions["labels"] = label  # a value matches an array that contains it
-    for document in db.find("/", conditions, order_by="-year", limit=50):
+def view_of(user: str | None, labels: list[str] | None, due_before: date | None) -> dict[str, object]:
+    """Returns the filter for the documents that meet all given conditions. It leaves out those labeled archived."""
+    conditions: list[object] = [{"owner": {"$exists": True}}, {"labels": {"$ne": "archived"}}]
+    if user:
+        conditions.append({"$or": [{"owner": user}, {"readers": user}]})  # a value matches a list that contains it
+    if labels:
+        conditions.append({"labels": {"$all": labels}})
+    if due_before:
+        conditions.append({"due": {"$lt": due_before}})
+    return {"$and": conditions}
+
+
+def search(db: stardust.Database, view: dict[str, object], order: str, page_size: int, after: str | None) -> None:
+    """Prints a view's total, its commonest labels, and one page of its documents."""
+    with db.snapshot() as now:  # so that the three answers agree
+        total = now.count("/", view)
+        labels = now.facets("labels", "/", view, limit=10)
+        found = list(now.find("/", view, order_by=ORDERS[order], after=after, limit=page_size + 1))
+
+    print(f"{total} found", *(f"{label} ({count})" for label, count in labels), sep=", ")
+    page = found[:page_size]
+    for document in page:
         attributes = document["attributes"]
-        print(document["path"], attributes["owner"], attributes["year"], *attributes["labels"])
+        print(document["path"], attributes["owner"], attributes["due"], *attributes["labels"])
+    if page and len(found) > page_size:
+        print(f"--after={page[-1]['cursor']}")
 
 
 def discard(db: stardust.Database, owner: str) -> None:
@@ -72,13 +90,17 @@ def parse_arguments() -> argparse.Namespace:
 
     uploading = commands.add_parser("upload")
     uploading.add_argument("owner")
-    uploading.add_argument("year", type=int)
+    uploading.add_argument("due", type=date.fromisoformat)
     uploading.add_argument("labels", nargs="*")
+    uploading.add_argument("--reader", action="append", default=[])
 
     searching = commands.add_parser("search")
-    searching.add_argument("--owner")
-    searching.add_argument("--label")
-    searching.add_argument("--from-year", type=int, default=0)
+    searching.add_argument("--user")
+    searching.add_argument("--label", action="append")
+    searching.add_argument("--due-before", type=date.fromisoformat)
+    searching.add_argument("--order", choices=ORDERS, default="due")
+    searching.add_argument("--page-size", type=int, default=50)
+    searching.add_argument("--after")
 
     commands.add_parser("discard").add_argument("owner")
     commands.add_parser("log")
@@ -90,9 +112,10 @@ def main() -> None:
     arguments = parse_arguments()
     with stardust.Database("library.stardust", shared=True) as db:
         if arguments.command == "upload":
-            upload(db, sys.stdin.buffer, arguments.owner, arguments.year, arguments.labels)
+            upload(db, sys.stdin.buffer, arguments.owner, arguments.due, arguments.labels, arguments.reader)
         elif arguments.command == "search":
-            search(db, arguments.owner, arguments.label, arguments.from_year)
+            view = view_of(arguments.user, arguments.label, arguments.due_before)
+            search(db, view, arguments.order, arguments.page_size, arguments.after)
         elif arguments.command == "discard":
             discard(db, arguments.owner)
         elif arguments.command == "log":

@@ -87,7 +87,7 @@ func (d *deadlined) SetReadDeadline(at time.Time) error {
 // net/http cancels a request when that deadline passes, even after its body was read.
 func TestAWriteMayTakeAsLongAsItNeeds(t *testing.T) {
 	h := api.New(openDB(t), nil)
-	for _, path := range []string{"/v1/copy", "/v1/move", "/v1/remove", "/v1/move-into", "/v1/objects/create"} {
+	for _, path := range []string{"/v1/copy", "/v1/move", "/v1/remove", "/v1/move-into", "/v1/patch", "/v1/objects/create"} {
 		answer := &deadlined{ResponseRecorder: httptest.NewRecorder()}
 		if post(t, h, answer, "", path, strings.NewReader("{}")); !answer.deadline.IsZero() {
 			t.Errorf("%s would be canceled at %v", path, answer.deadline)

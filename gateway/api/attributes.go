@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -59,6 +60,49 @@ func (a shownAttributes) size() (bytes int) {
 		bytes += len(name) + len(value)
 	}
 	return bytes
+}
+
+func (a shownAttributes) keepOnly(names []string) {
+	maps.DeleteFunc(a, func(name string, _ json.RawMessage) bool { return !slices.Contains(names, name) })
+}
+
+// kind returns the kind of the node that has all these attributes.
+func (a shownAttributes) kind() stardust.RecordKind {
+	if a[catalog.AttributeDigest] == nil {
+		return stardust.KindDirectory
+	}
+	return stardust.KindFile
+}
+
+func selectParam(description string) *huma.Param {
+	return queryParam("select", &huma.Schema{Type: "array", Items: &huma.Schema{Type: "string"}}, description)
+}
+
+// addSelectedAttributes gives entries the attributes that a request's select names.
+func addSelectedAttributes(r *http.Request, view stardust.Tree, entries []Entry) error {
+	selected := r.URL.Query()["select"]
+	err := checkReadable(r.Context(), selected...)
+	if err != nil || selected == nil {
+		return err
+	}
+	for i, bytes := 0, 0; i < len(entries) && bytes <= maxFoundAttributeBytes; i++ {
+		all, err := view.Attributes(entries[i].Entity)
+		if err != nil {
+			return err
+		}
+		shown, err := readableAttributes(grant.From(r.Context()), all)
+		if err != nil {
+			return err
+		}
+		shown.keepOnly(selected)
+		bytes += shown.size()
+		values := make(map[string]any, len(shown))
+		for name, value := range shown {
+			values[name] = value
+		}
+		entries[i].Attributes = &values
+	}
+	return nil
 }
 
 func linkAttributesError() error {

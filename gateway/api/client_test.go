@@ -71,6 +71,7 @@ func TestTheClientDrivesEveryOperationOfTheDocument(t *testing.T) {
 	driveListing(t, c)
 	driveUndo(t, c)
 	driveAttributes(t, c)
+	driveQueries(t, c)
 	d.all()
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -27,11 +28,12 @@ type Change struct {
 
 // Commit is what one transaction did, by path.
 type Commit struct {
-	Revision int64     `json:"revision"`
-	Time     time.Time `json:"time" doc:"By the writer's clock; nothing is ordered by it."`
-	Author   string    `json:"author,omitempty" doc:"The user or token that made it. Links are not told."`
-	Changes  []Change  `json:"changes"`
-	More     int       `json:"more,omitempty" doc:"How many changes are left out."`
+	Revision   int64               `json:"revision"`
+	Time       time.Time           `json:"time" doc:"By the writer's clock; nothing is ordered by it."`
+	Author     string              `json:"author,omitempty" doc:"The user or token that made it. Links are not told."`
+	Changes    []Change            `json:"changes"`
+	More       int                 `json:"more,omitempty" doc:"How many changes are left out."`
+	Attributes map[string][]string `json:"attributes,omitempty" doc:"By the entity of a listed change: the names of the attributes that were set or removed, as far as the account may read them. New and removed nodes have none."`
 
 	First      int64          `json:"first,omitempty" doc:"With runs=true: the revision of the run's first commit."`
 	Command    string         `json:"command,omitempty" doc:"With runs=true: what made the run, such as import."`
@@ -53,7 +55,21 @@ func newCommit(ctx context.Context, t *stardust.Transaction, changes history.Cha
 	for _, one := range changes.List {
 		c.Changes = append(c.Changes, Change{string(one.Action), one.Record.Entity, string(one.Record.Kind), one.Path, one.From, one.Record.Size})
 	}
+	c.Attributes = changedAttributes(ctx, changes)
 	return c
+}
+
+// changedAttributes returns the value of [Commit.Attributes].
+func changedAttributes(ctx context.Context, changes history.Changes) map[string][]string {
+	byEntity := make(map[string][]string)
+	for _, one := range changes.List {
+		names := slices.Clone(changes.Attributes[one.Record.Entity])
+		names = slices.DeleteFunc(names, func(name string) bool { return checkReadable(ctx, name) != nil })
+		if len(names) > 0 {
+			byEntity[strconv.FormatInt(one.Record.Entity, 10)] = names
+		}
+	}
+	return byEntity
 }
 
 // author returns who committed a revision, as far as a request is told: the holder of a link

@@ -346,7 +346,7 @@ func changedPaths(ctx context.Context, given []string) (paths []string, _ error)
 	seen := make(map[string]bool)
 	for _, one := range given {
 		if trimSlashes(one) == "" {
-			return nil, badRequest("paths: the root cannot be moved or removed")
+			return nil, badRequest("paths: the root cannot be moved, removed or patched")
 		}
 		one = strings.Join(split(grant.From(ctx).Path(one)), "/")
 		if !seen[one] {

@@ -120,6 +120,9 @@ func New(db *stardust.DB, options *Options) *Handler {
 	h.addUndo()
 	h.addChanges()
 	h.addSearch()
+	h.addCounts()
+	h.addSearchBox()
+	h.addPatch()
 	h.addInfo()
 	if site := h.options.Site; site != nil {
 		h.addSite(site)

@@ -187,6 +187,8 @@ type Entry struct {
 	Record
 	Modified time.Time `json:"modified,omitzero" required:"false" doc:"The time that was stored with it, or else that of its revision."`
 	Symlink  bool      `json:"symlink,omitempty" doc:"It is a symbolic link, whose content is its target."`
+	// Attributes is a pointer so that Entry stays comparable.
+	Attributes *map[string]any `json:"attributes,omitempty" doc:"Those that select names. After 8 MiB of them, further entries lack this member."`
 }
 
 // Listing is a part of a directory in an order for people.
@@ -216,6 +218,7 @@ func (h *Handler) addListings() {
 			queryParam("limit", integerSchema(1), "The most to return; the default is 100."),
 			queryParam("names", boolean, "Return only names, which is much faster."),
 			queryParam("find", &huma.Schema{Type: "string"}, "Say where the child of this name is."),
+			selectParam("Also return this attribute of each entry. It may be repeated."),
 		},
 		Responses: h.responses(h.schema(Listing{}), "200"),
 	}, serveUncached(h.listing))
@@ -282,7 +285,7 @@ func (h *Handler) listing(r *http.Request) (*Listing, error) {
 		}
 		out.Entries = append(out.Entries, entry)
 	}
-	return out, nil
+	return out, addSelectedAttributes(r, tree, out.Entries)
 }
 
 func (h *Handler) entry(tree stardust.Tree, record stardust.Record) (Entry, error) {
@@ -291,7 +294,7 @@ func (h *Handler) entry(tree stardust.Tree, record stardust.Record) (Entry, erro
 		return Entry{}, err
 	}
 	modified, err := h.times.Modified(h.db, &kept, record.Revision)
-	return Entry{newRecord(record), modified.UTC(), kept.Symlink}, err
+	return Entry{Record: newRecord(record), Modified: modified.UTC(), Symlink: kept.Symlink}, err
 }
 
 // What a listing is sorted by.

@@ -1,25 +1,18 @@
 package api
 
 import (
-	"context"
-	"errors"
+	"cmp"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
-	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
-const (
-	// maxSearchTime bounds how long one search goes on.
-	maxSearchTime = 10 * time.Second
-	// maxFoundAttributeBytes ends an answer early, when the attributes in it are larger.
-	maxFoundAttributeBytes = 8 << 20
-)
+// maxFoundAttributeBytes ends an answer early, when the attributes in it are larger.
+const maxFoundAttributeBytes = 8 << 20
 
 // Found is a node that a search found.
 type Found struct {
@@ -28,7 +21,7 @@ type Found struct {
 	Modified time.Time `json:"modified,omitzero" required:"false" doc:"Its modification time; largest leaves it out."`
 	Symlink  bool      `json:"symlink,omitempty" doc:"It is a symbolic link, whose content is its target."`
 	// Attributes is a pointer so that Found stays comparable.
-	Attributes *map[string]any `json:"attributes,omitempty" doc:"Those that the account may read; only with where or orderBy."`
+	Attributes *map[string]any `json:"attributes,omitempty" doc:"Those that the account may read; only with where, orderBy or select."`
 }
 
 // Findings are what a search found.
@@ -36,6 +29,7 @@ type Findings struct {
 	Found    []Found `json:"found"`
 	Complete bool    `json:"complete" doc:"Everything was looked at: there is nothing more."`
 	Next     string  `json:"next,omitempty" doc:"If the search is not complete, the after that continues it. It is missing if the search has got no further."`
+	Revision int64   `json:"revision" required:"false" doc:"The revision of the database that was searched; pass it as at for a count."`
 }
 
 func (h *Handler) addSearch() {
@@ -43,19 +37,16 @@ func (h *Handler) addSearch() {
 	h.describe(huma.Operation{
 		OperationID: "search", Method: http.MethodGet, Path: "/v1/search/{path}", Tags: []string{"files"},
 		Summary: "Find files and directories beneath a path by their attributes, or by a part of their names.",
-		Description: "It needs name, where or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. " +
+		Description: "It needs name, where, kind or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. " +
 			"An account may name only the attributes that it may read, and a link none.",
-		Parameters: []*huma.Param{
-			pathParam(), atParam(),
-			queryParam("name", text, "A part of the name, or a pattern with * or ? for all of it, such as *.jpg. "+
-				"Upper and lower case are the same, as are composed and decomposed accents."),
-			queryParam("where", &huma.Schema{Type: "array", Items: text}, "A condition such as owner=ada or year>=2020, or a filter in JSON. It may be repeated."),
-			queryParam("orderBy", text, "The attribute to order by, with - in front for the reverse. The default is the order of the paths."),
+		Parameters: conditionParams(
+			selectParam("Return only these attributes. It may be repeated."),
+			queryParam("orderBy", text, "An attribute, $name, $size or $modified, with - in front for the reverse. The default is the order of the paths."),
 			queryParam("after", text, "The next of an earlier answer. Without at, the search continues in that answer's revision."),
 			queryParam("limit", integerSchema(1), "The most to return; the default is 100."),
-		},
+		),
 		Responses: h.responses(h.schema(Findings{}), "200"),
-	}, serveUncached(h.search))
+	}, serveQuery(h, search))
 }
 
 type found struct {
@@ -70,76 +61,34 @@ type findings struct {
 	Found    []found `json:"found"`
 	Complete bool    `json:"complete"`
 	Next     string  `json:"next,omitempty"`
+	Revision int64   `json:"revision"`
 }
 
-// searchRequest is the checked query string of a search.
-type searchRequest struct {
-	options  stardust.FindOptions
-	limit    int
-	revision int64 // zero for the present
-}
-
-func (h *Handler) parseSearch(r *http.Request) (*searchRequest, error) {
-	values := r.URL.Query()
-	s := new(searchRequest)
-	s.options = stardust.FindOptions{Where: values["where"], OrderBy: values.Get("orderBy"), After: values.Get("after")}
-	s.options.OmitAttributes = len(s.options.Where) == 0 && s.options.OrderBy == ""
-	s.options.FrontEnd.NamePart, s.options.FrontEnd.OmitTop = values.Get("name"), true
-	if s.options.FrontEnd.NamePart == "" && s.options.OmitAttributes {
+func search(r *http.Request, q *queryRequest) (*findings, error) {
+	ctx, o := r.Context(), &q.options
+	selected := r.URL.Query()["select"]
+	limit, badLimit := limitOf(r.URL.Query(), 100)
+	if err := cmp.Or(checkReadable(ctx, selected...), badLimit); err != nil {
+		return nil, err
+	}
+	asksForAttributes := len(o.Where) > 0 || o.OrderBy != ""
+	if !asksForAttributes && o.FrontEnd.NamePart == "" && o.Kind == "" {
 		return nil, badRequest("name: give a part of the name to look for, or a condition in where")
 	}
-	if !s.options.OmitAttributes && isLink(r.Context()) {
-		return nil, linkAttributesError()
-	}
-	query, err := stardust.ParseQuery(nil, &s.options)
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range query.AttributeNames() {
-		if !mayRead(grant.From(r.Context()), name) {
-			message := tree.Quote(name) + ": this user or token may not read that attribute"
-			return nil, newProblem(stardust.StatusUnavailable, codeForbidden, message, http.StatusForbidden)
-		}
-	}
-	s.limit, err = limitOf(values, 100)
-	if err != nil {
-		return nil, err
-	}
-	s.revision, err = h.revisionOf(r, "at")
-	if s.revision == 0 && !isLink(r.Context()) { // a link always sees the one revision that it shows
-		s.revision = query.Revision()
-	}
-	return s, err
-}
-
-func (h *Handler) search(r *http.Request) (*findings, error) {
-	s, err := h.parseSearch(r)
-	if err != nil {
-		return nil, err
-	}
-	snapshot, err := h.snapshotAt(r.Context(), s.revision)
-	if err != nil {
-		return nil, err
-	}
-	view := snapshot.Tree().WithContext(r.Context())
-	bounded, cancel := context.WithTimeout(r.Context(), maxSearchTime)
-	defer cancel()
-	top := strings.TrimSuffix("/"+trimSlashes(pathOf(r)), "/")
-	result := &findings{Found: []found{}}
+	o.OmitAttributes = isLink(ctx) || !asksForAttributes && selected == nil
+	o.Limit = limit + 1 // one more tells whether the search is complete
+	result := &findings{Found: []found{}, Revision: q.revision}
 	attributeBytes := 0
-	for match, err := range view.WithContext(bounded).Find(top, nil, &s.options) {
-		if err != nil && isTimeUp(r.Context(), bounded) {
-			return result, nil
+	for match, err := range q.tree.Find(q.top, nil, o) {
+		var one found
+		if err == nil {
+			one, err = q.newFound(grant.From(ctx), &match, selected)
 		}
-		if err != nil {
+		if err != nil && !isTimeUp(ctx) {
 			return nil, err
 		}
-		if len(result.Found) == s.limit || attributeBytes > maxFoundAttributeBytes {
-			return result, nil
-		}
-		one, err := h.newFound(view, grant.From(r.Context()), top, &match)
-		if err != nil {
-			return nil, err
+		if err != nil || len(result.Found) == limit || attributeBytes > maxFoundAttributeBytes {
+			return result, nil //nolint:nilerr // a search whose time is up returns what it has
 		}
 		result.Found = append(result.Found, one)
 		attributeBytes += one.Attributes.size()
@@ -149,17 +98,15 @@ func (h *Handler) search(r *http.Request) (*findings, error) {
 	return result, nil
 }
 
-// newFound returns a match as an account may see it. top is the path that was searched.
-func (h *Handler) newFound(view stardust.Tree, g *grant.Grant, top string, match *stardust.Match) (found, error) {
-	entry, err := h.entry(view, match.Record)
-	one := found{Path: match.Path[len(top):], Record: match.Record, Modified: entry.Modified, Symlink: entry.Symlink}
+// newFound returns a match as an account may see it. If selected is not nil, the match has only those attributes.
+func (q *queryRequest) newFound(g *grant.Grant, match *stardust.Match, selected []string) (found, error) {
+	kept, err := q.tree.FileAttributes(match.Record.Entity)
+	one := found{Path: match.Path[len(q.top):], Record: match.Record, Modified: match.Modified, Symlink: kept.Symlink}
 	if err == nil && match.Attributes != nil {
 		one.Attributes, err = readableAttributes(g, match.Attributes)
 	}
+	if selected != nil {
+		one.Attributes.keepOnly(selected)
+	}
 	return one, err
-}
-
-// isTimeUp reports whether a search has reached maxSearchTime while its request still waits.
-func isTimeUp(request, bounded context.Context) bool {
-	return errors.Is(bounded.Err(), context.DeadlineExceeded) && request.Err() == nil
 }

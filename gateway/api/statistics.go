@@ -231,7 +231,7 @@ func walk(ctx context.Context, tree stardust.Tree, node stardust.Record, see fun
 	defer cancel()
 	for entry, err := range tree.WithContext(bounded).Walk(node.Entity) {
 		switch {
-		case err != nil && isTimeUp(ctx, bounded):
+		case err != nil && isTimeUp(bounded) && ctx.Err() == nil:
 			return false, nil
 		case err != nil:
 			return false, err

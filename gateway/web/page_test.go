@@ -153,6 +153,24 @@ func TestThePageSearchesAndEditsAttributes(t *testing.T) {
 	drive(t, "attributes.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
+// Results have columns, totals and no end, and files are labeled: see e2e/page/library.mjs.
+func TestThePageServesALibraryOfDocuments(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "library.mjs", func(db *stardust.DB, _ string) (*server.Options, []string) {
+		b := db.Tree().NewBatch(nil)
+		for i := range 1500 {
+			owner, labels := []string{"Ada Lovelace", "Ada Lovelace", "bob"}[i%3], []string{"paid tax", "paid", `"<b>R&D</b> a=b"`, "", "paid"}[i%5]
+			attributes, err := stardust.Parse(fmt.Appendf(nil, `owner %q amount %d due "2026-05-%02d" labels [%s]`, owner, 1500-i, 1+i%28, labels), stardust.DUST)
+			kit.Must(t, err)
+			kit.Must(t, b.Put(fmt.Sprintf("bills/bill-%04d.txt", i), strings.NewReader("A bill"), &stardust.PutOptions{Parents: true, Attributes: attributes}))
+		}
+		_, err := b.Commit()
+		kit.Must(t, err)
+		return new(server.Options), nil
+	})
+}
+
 // CSV and Markdown are read as other programs save them, and an upload says what it replaced: see
 // e2e/page/reading.mjs.
 func TestThePageReadsFilesAsTheyAreSaved(t *testing.T) {

@@ -39,7 +39,7 @@ const versionOf = (version) => Object.assign(new Entry(), version, version.time 
  * @param {api.Report} match of a search
  * @returns {any}
  */
-const matchOf = (match) => Object.assign(new Entry(), match);
+const matchOf = (match) => Object.assign(new Entry(), match, match.modified && { modified: new Date(match.modified) });
 
 /**
  * @param {Buffer} node a stardust_node

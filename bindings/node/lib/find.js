@@ -1,15 +1,17 @@
-// Queries: the arguments of find, and its matches.
+// Queries: their arguments and results.
 "use strict";
 
 /** @import * as api from "../stardust" */
 
 const { types } = require("node:util");
 const { integer, objectText, plainOptions, wrongType, wrongValue } = require("./arguments");
-const { doneAsync } = require("./calls");
+const { done, doneAsync } = require("./calls");
 const { matchOf } = require("./entries");
 const { asFsError } = require("./errors");
 const { Owner } = require("./handles");
-const { c } = require("./library");
+const { outcome } = require("./jobs");
+const { Flag, c } = require("./library");
+const { abortable } = require("./watch");
 
 /** Releases a search that was neither finished nor returned. To release one twice does no harm. */
 const abandoned = new FinalizationRegistry(c.search_release);
@@ -38,7 +40,7 @@ function isInstance(value) {
 
 /**
  * Returns the filter and the options of stardust_find.
- * @param {api.Filter | null | undefined} filter
+ * @param {unknown} filter
  * @param {api.FindOptions | undefined} options
  */
 function findArguments(filter, options) {
@@ -73,4 +75,13 @@ async function* matches(handle, path, signal) {
   }
 }
 
-module.exports = { findArguments, matches };
+/**
+ * Runs stardust_count or stardust_facets as a background job, which takes no thread of Node's pool, and returns the result.
+ * @param {AbortSignal | undefined} signal
+ * @param {(flags: number, cancel: number) => number} start
+ */
+function summarize(signal, start) {
+  return abortable({ signal }, async (cancel) => done(await outcome(start(Flag.BACKGROUND, cancel))));
+}
+
+module.exports = { findArguments, matches, summarize };

@@ -71,6 +71,8 @@ for (const declaration of [
   "uint64_t stardust_db_set_tag(uint64_t db, const char *name, int64_t revision)",
   "uint64_t stardust_db_remove_tag(uint64_t db, const char *name)",
   "uint64_t stardust_db_tags(uint64_t db)",
+  "uint64_t stardust_count(uint64_t view, const char *path, const char *filter, const char *options, uint32_t flags, uint64_t cancel, void *count)",
+  "uint64_t stardust_facets(uint64_t view, const char *attribute, const char *path, const char *filter, const char *options, uint32_t flags, uint64_t cancel)",
   "uint64_t stardust_find(uint64_t view, const char *path, const char *filter, const char *options, _Out_ uint64_t *search)",
   "uint64_t stardust_search_next(uint64_t search, _Out_ const char **matches, _Out_ int *last)",
   "int32_t stardust_search_release(uint64_t search)",

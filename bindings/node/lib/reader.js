@@ -8,7 +8,7 @@ const { optionsOf, pageOf, text, warnOfUnknownReadOptions } = require("./argumen
 const { tryNonblocking, doneAsync, yieldSometimes, outputAsync } = require("./calls");
 const { NODE_SIZE, entriesOf, statsOf } = require("./entries");
 const { StardustError, asFsError } = require("./errors");
-const { findArguments, matches } = require("./find");
+const { findArguments, matches, summarize } = require("./find");
 const { Owner } = require("./handles");
 const { c } = require("./library");
 const { handleFromJob, withSnapshot } = require("./live");
@@ -148,6 +148,18 @@ class Reader extends Owner {
     const search = await this.atPath(path, (handle) =>
       (this.isConsistent ? handleFromJob(handle, options?.signal, c.find, ...values) : outputAsync(c.find, handle, ...values)));
     yield* matches(search, path, options?.signal);
+  }
+
+  /** @type {api.Reader["count"]} */
+  async count(path = "/", filter = undefined, options = undefined) {
+    const values = [path, ...findArguments(filter, options)];
+    return this.atPath(path, (handle) => summarize(options?.signal, (flags, cancel) => c.count(handle, ...values, flags, cancel, null)));
+  }
+
+  /** @type {api.Reader["facets"]} */
+  async facets(attribute, path = "/", filter = undefined, options = undefined) {
+    const values = [text(attribute, "attribute"), path, ...findArguments(filter, options)];
+    return this.atPath(path, (handle) => summarize(options?.signal, (flags, cancel) => c.facets(handle, ...values, flags, cancel)));
   }
 
   /** @param {string} name */

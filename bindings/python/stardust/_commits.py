@@ -8,6 +8,7 @@ from typing import Any, Iterator
 
 from ._calls import Owner
 from ._library import c
+from ._results import WriteResult
 
 # The with statements of track_commits that this thread or task is in: each one's database and list.
 _trackers: ContextVar[tuple[tuple[Owner, list[int]], ...]] = ContextVar("trackers", default=())
@@ -22,26 +23,6 @@ def track(database: Owner) -> Iterator[list[int]]:
         yield commits
     finally:  # no reset by a token, since a framework may end the with statement in another context
         _trackers.set(tuple(tracker for tracker in _trackers.get() if tracker[1] is not commits))
-
-
-class _SameAsDict(type):
-    """Makes a class equal to dict. PyYAML and xmlrpc look a value's exact class up in a table, and refuse any other."""
-
-    def __eq__(cls, other: object) -> bool:
-        return other is cls or other is dict
-
-    def __hash__(cls) -> int:
-        return hash(dict)
-
-
-class WriteResult(dict, metaclass=_SameAsDict):  # type: ignore[type-arg, misc]
-    """The dict that a write returns. Its attribute commit is the revision that the write made, or 0. A copy or a pickle is a plain dict."""
-
-    __slots__ = ("commit",)
-    commit: int
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return dict, (dict(self),)
 
 
 class Bound(Owner):

@@ -1,33 +1,58 @@
-"""Queries: the arguments of find, and its matches."""
+"""Queries: their arguments, and the matches of find."""
 
 from __future__ import annotations
 
 import json
 from ctypes import byref, c_char_p, c_int
-from typing import Any, Iterator, Literal, Mapping, Sequence, cast
+from typing import Any, Iterator, Literal, Mapping, Sequence, TypedDict, cast
 
 from ._calls import Owner, done, integer, object_text
 from ._errors import invalid
 from ._library import c
-from ._types import Filter, Match
+from ._results import MatchResult
+from ._types import Facet, Filter, Match
 
 Kind = Literal["file", "directory", "symlink"]
 
 
-def find_arguments(
-    filter: Filter, where: str | Sequence[str] | None, digest: str | Mapping[str, str] | None, limit: int | None, **others: object,
-) -> tuple[bytes | None, bytes | None]:
-    """Returns the filter and the options of stardust_find. The keywords in others are spelled as in C, and dropped
-    if None.
-    """
-    if limit is not None and integer(limit, "limit") < 1:
-        raise invalid(f"limit: {limit}; it must be at least 1")
-    options: dict[str, Any] = {
-        "where": [where] if isinstance(where, str) else where, "limit": limit,
-        "digest": digest if digest is None or isinstance(digest, str) else digest["#sha256"], **others,
-    }
-    given = {name: value for name, value in options.items() if value is not None}
+class QueryOptions(TypedDict, total=False):
+    """The keywords of find, which count and facets take too."""
+
+    order_by: str | None
+    limit: int | None
+    after: str | None
+    where: str | Sequence[str] | None
+    name: str | None
+    iname: str | None
+    path_pattern: str | None
+    kind: Kind | None
+    min_size: int | None
+    max_size: int | None
+    digest: str | Mapping[str, str] | None
+    since: int | None
+    omit_attributes: bool | None
+
+
+_NAMES_IN_C = {"order_by": "orderBy", "path_pattern": "pathPattern", "min_size": "minSize", "max_size": "maxSize", "omit_attributes": "omitAttributes"}
+
+
+def find_arguments(filter: Filter, **options: Any) -> tuple[bytes | None, bytes | None]:
+    """Returns the filter and the options of stardust_find, from the keywords in QueryOptions."""
+    unknown = options.keys() - QueryOptions.__annotations__
+    if unknown:
+        raise TypeError(f"unexpected keyword argument {min(unknown)!r}; conditions on attributes belong in the filter")
+    given = {_NAMES_IN_C.get(name, name): value for name, value in options.items() if value is not None}
+    if integer(given.get("limit", 1), "limit") < 1:
+        raise invalid(f"limit: {given['limit']}; it must be at least 1")
+    if isinstance(given.get("where"), str):
+        given["where"] = [given["where"]]
+    if not isinstance(given.get("digest", ""), str):
+        given["digest"] = given["digest"]["#sha256"]
     return object_text(filter, "filter"), object_text(given or None, "options")
+
+
+def facet_pairs(facets: list[dict[str, Any]]) -> list[Facet]:
+    return [(facet["value"], facet["count"]) for facet in facets]
 
 
 class Search(Owner):
@@ -49,7 +74,7 @@ class Search(Owner):
         if is_last:
             self.is_done = True
             self.close()
-        return cast("list[Match]", matches)
+        return cast("list[Match]", [MatchResult(match) for match in matches])
 
     def matches(self) -> Iterator[Match]:
         with self:

@@ -124,6 +124,8 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_set_tag": [result, handle, text, c_int64],
         "db_remove_tag": [result, handle, text],
         "db_tags": [result, handle],
+        "count": [result, handle, text, text, text, flags, handle, POINTER(c_int64)],
+        "facets": [result, handle, text, text, text, text, flags, handle],
         "find": [result, handle, text, text, text, out],
         "search_next": [result, handle, POINTER(text), POINTER(c_int)],
         "search_release": [status, handle],

@@ -14,6 +14,7 @@ Revision = Union[int, str, date]  # a number, "latest", a tag or a time
 Attributes = Dict[str, Any]
 Bytes = Union[bytes, bytearray, memoryview]
 Filter = Optional[Union[str, Mapping[str, Any]]]  # a str is DUST
+Facet = Tuple[Union[str, int, float, bool], int]  # a value, and the number of nodes that have it
 NewAttributes = Optional[Union[str, Mapping[str, Any]]]  # the attributes that a write sets; a str is DUST
 Conditions = Tuple[int, int]  # the revision and the entity that a write expects; 0 allows any
 WriteOptions = Tuple[int, int, Optional[bytes]]  # the Conditions of a file's write, and the attributes that it sets
@@ -40,7 +41,7 @@ class Stat(Node, total=False):
     modified: str
 
 
-class Match(Node):
+class Match(Stat):
     """A node that find has found. A find with after=match["cursor"] continues behind it."""
 
     path: str

@@ -12,13 +12,17 @@ import threading
 import weakref
 from contextlib import ExitStack, contextmanager, nullcontext
 from contextvars import ContextVar
-from typing import Any, Callable, ContextManager, Iterator, Mapping, Sequence, cast
+from typing import TYPE_CHECKING, Any, Callable, ContextManager, Iterator, Mapping, Sequence, cast
 
 from ._calls import Owner, done, integer, text, tree_path
 from ._errors import Error, invalid
-from ._find import Kind, Search, find_arguments
+from ._find import Kind, QueryOptions, Search, facet_pairs, find_arguments
 from ._library import IF_EXISTS, NAMES, CListing, CVersion, c
-from ._types import Filter, Match, Node, Path, Stat
+from ._types import Facet, Filter, Match, Node, Path, Stat
+from ._waits import Waits
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 _BUFFER_SIZE = 256 << 10  # bytes; enough for a page of a listing, and for most files
 _NODE = struct.Struct("=4q12xi64s8x40s")  # stardust_node, without the time's numbers
@@ -239,16 +243,19 @@ class Reader(Owner):
 
             db.find("/docs", {"owner": "ada", "year": {"$gte": 2020}}, order_by="-year", limit=50)
 
-        A filter has equality, $gt, $gte, $lt, $lte, $in and $exists. where has conditions as a person types
-        them, such as "year>=2020". name, iname (in any case) and path_pattern take patterns such as "*.pdf".
+        A filter has equality, $ne, $gt, $gte, $lt, $lte, $in, $nin, $all and $exists. $or and $and take a list of
+        filters. None also matches a missing attribute. A date or a datetime stands for the text that a write stores.
+
+        where has conditions as a person types them, such as "due<yesterday". name, iname (in any case) and
+        path_pattern take patterns such as "*.pdf".
         Sizes are in bytes, digest may be the first eight or more digits, and since is a revision.
 
-        order_by names an attribute, with "-" in front for the reverse order. Without it, the matches are in the
-        order of their paths. after is the "cursor" of the match to continue behind.
+        order_by is an attribute, "$name", "$size" or "$modified", with "-" in front for the reverse order. Without
+        it, the matches are in the order of their paths. after is the "cursor" of the match to continue behind.
         """
         arguments = find_arguments(
-            filter, where, digest, limit, orderBy=order_by, after=after, name=name, iname=iname, pathPattern=path_pattern,
-            kind=kind, minSize=min_size, maxSize=max_size, since=since, omitAttributes=omit_attributes,
+            filter, order_by=order_by, limit=limit, after=after, where=where, name=name, iname=iname, path_pattern=path_pattern,
+            kind=kind, min_size=min_size, max_size=max_size, digest=digest, since=since, omit_attributes=omit_attributes,
         )
         with tree_path(path) as top:
             return self._search(top, *arguments).matches()
@@ -257,6 +264,29 @@ class Reader(Owner):
         search = Search(self)
         search._acquire(c.find, self._live(), *arguments)
         return search
+
+    def count(self, path: Path = "/", filter: Filter = None, **options: Unpack[QueryOptions]) -> int:
+        """Returns the number of all nodes that find would yield, without loading them.
+
+            db.count("/docs", {"archived": {"$ne": True}}, kind="file")
+
+        It takes the keywords of find. It ignores order_by and limit, and takes only the revision from after.
+        """
+        arguments = find_arguments(filter, **options)
+        with tree_path(path) as top, Waits(0, None) as waits:
+            return cast(int, waits.call(c.count, self._live(), top, *arguments, *waits.job_arguments(), None))
+
+    def facets(self, attribute: str, path: Path = "/", filter: Filter = None, **options: Unpack[QueryOptions]) -> list[Facet]:
+        """Returns the values that an attribute has among the matches of find, with their counts, the commonest first.
+
+            db.facets("labels", "/docs", {"owner": "ada"})  # [("paid", 900), ("tax", 310)]
+
+        Each element of a list is a value, and a node counts once for each value. None and dicts are left out.
+        It takes the keywords of find, but limit is the number of values: by default and at most 1000.
+        """
+        arguments = find_arguments(filter, **options)
+        with tree_path(path) as top, Waits(0, None) as waits:
+            return facet_pairs(waits.call(c.facets, self._live(), text(attribute, "attribute"), top, *arguments, *waits.job_arguments()))
 
     def walk(self, top: Path = "/") -> Iterator[tuple[str, list[str], list[str]]]:
         """Yields what os.walk does, from the top down.

@@ -88,6 +88,10 @@ class Waits:
         self._bound = self._bound or Bound(self._database, cancel, BACKGROUND | IF_FREE if self.skips_jobs else BACKGROUND)
         return self._bound._handle
 
+    def job_arguments(self) -> tuple[int, int]:
+        """Returns the flags and the cancel handle for a call that makes its own job, and so needs no bound database."""
+        return BACKGROUND, self._cancel._live()
+
     def begin(self, function: Callable[..., int], *arguments: object, undo: Undo | None = None) -> Any:
         """Makes a call whose first argument is the database."""
         return self.call(function, self.bound(), *arguments, undo=undo)

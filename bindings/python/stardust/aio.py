@@ -15,6 +15,7 @@ import os
 from contextlib import asynccontextmanager, contextmanager, nullcontext
 from itertools import islice
 from typing import (
+    TYPE_CHECKING,
     Any,
     AsyncGenerator,
     AsyncIterable,
@@ -35,7 +36,7 @@ from . import _database, _pool, _raw, _snapshot, _transaction
 from ._awaiting import as_job, in_thread
 from ._calls import as_bytes, conditions, expected, milliseconds, patch_document, text, tree_path, with_attributes, write_options
 from ._errors import canceled, invalid
-from ._find import Kind, Search, find_arguments
+from ._find import Kind, QueryOptions, Search, facet_pairs, find_arguments
 from ._library import APPEND, DIRECTORY, EXCLUSIVE, RECURSIVE, SHARED, c
 from ._opening import seconds
 from ._stream import PIECE, Stream
@@ -43,6 +44,7 @@ from ._types import (
     Attributes,
     Bytes,
     Difference,
+    Facet,
     Filter,
     LogEntry,
     Match,
@@ -61,6 +63,9 @@ from ._types import (
 )
 from ._view import own, removals_of_task
 from ._waits import Undo, Waits
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
 
 __all__ = ["Database", "File", "Snapshot", "Transaction", "connect"]
 
@@ -184,8 +189,8 @@ class _View(Generic[_Sync]):
         digest: str | Mapping[str, str] | None = None, since: int | None = None, omit_attributes: bool | None = None,
     ) -> AsyncIterator[Match]:
         arguments = find_arguments(
-            filter, where, digest, limit, orderBy=order_by, after=after, name=name, iname=iname, pathPattern=path_pattern,
-            kind=kind, minSize=min_size, maxSize=max_size, since=since, omitAttributes=omit_attributes,
+            filter, order_by=order_by, limit=limit, after=after, where=where, name=name, iname=iname, path_pattern=path_pattern,
+            kind=kind, min_size=min_size, max_size=max_size, digest=digest, since=since, omit_attributes=omit_attributes,
         )
         with tree_path(path) as top:
             search = await self._search(top, *arguments)
@@ -196,6 +201,23 @@ class _View(Generic[_Sync]):
 
     async def _search(self, *arguments: bytes | None) -> Search:
         return await in_thread(self.sync._search, *arguments, undo=Search.close)
+
+    async def count(self, path: Path = "/", filter: Filter = None, **options: Unpack[QueryOptions]) -> int:
+        """Returns the number of all nodes that find would yield. It takes the keywords of find, and ignores order_by and limit."""
+        arguments = find_arguments(filter, **options)
+        with tree_path(path) as top, Waits(0, None) as waits:
+            view = await in_thread(self.sync._live)
+            return cast(int, await as_job(waits, c.count, view, top, *arguments, *waits.job_arguments(), None))
+
+    async def facets(self, attribute: str, path: Path = "/", filter: Filter = None, **options: Unpack[QueryOptions]) -> list[Facet]:
+        """Returns an attribute's values among the matches of find, as pairs of a value and its count, the commonest first.
+
+        It takes the keywords of find, but limit is the number of values: by default and at most 1000.
+        """
+        arguments = find_arguments(filter, **options)
+        with tree_path(path) as top, Waits(0, None) as waits:
+            view = await in_thread(self.sync._live)
+            return facet_pairs(await as_job(waits, c.facets, view, text(attribute, "attribute"), top, *arguments, *waits.job_arguments()))
 
     async def walk(self, top: Path = "/") -> AsyncIterator[tuple[str, list[str], list[str]]]:
         """Also leaves out a directory that it has listed, and that the task has removed since."""

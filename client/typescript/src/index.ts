@@ -14,6 +14,8 @@ export type Listing = Schemas['Listing'];
 export type Deletion = Schemas['Deletion'];
 export type Share = Schemas['Share'];
 export type Found = Schemas['Found'];
+export type Facet = Schemas['Facet'];
+export type Suggestion = Schemas['Suggestion'];
 export type Info = Schemas['Info'];
 export type Outline = Schemas['Outline'];
 export type GrowthPoint = Schemas['GrowthPoint'];
@@ -84,12 +86,32 @@ export interface WriteOptions {
 }
 
 /** Conditions on attributes, such as { owner: 'ada', year: { $gte: 2020 } }. docs/reference/queries.md has the rules. */
-export type Filter = Record<string, unknown>;
+export type Filter = Record<string, any>;
+
+/** The operators that stand under an attribute's name. Beside the names, $or and $and take an array of filters. */
+export type Operator = '$ne' | '$gt' | '$gte' | '$lt' | '$lte' | '$in' | '$nin' | '$all' | '$exists';
+
+/** A filter without an unknown operator. A call infers Shape, which has only the names, from its argument. */
+export type CheckedFilter<Shape> = Record<string, any> & {
+  [Name in keyof Shape]?: Name extends '$or' | '$and' ? readonly unknown[] & Branches<Shape[Name]>
+    : Name extends '$nin' | '$all' ? readonly unknown[]
+    : Name extends Operator ? unknown
+    : Name extends `$${string}` ? never
+    : string extends Name ? unknown
+    : Condition<Shape[Name]>;
+};
+type Branches<Shapes> = { [Index in keyof Shapes]: CheckedFilter<Shapes[Index]> };
+type Condition<Shape> = unknown extends Shape ? any : CheckedFilter<Shape> | string | number | boolean | null | Date | readonly unknown[];
 
 export interface FindOptions {
   /** Conditions as a person types them, such as 'year>=2020'. */
   where?: string[];
-  /** The attribute to order by, with - in front for the reverse. */
+  /** The time zone of typed conditions, such as Europe/Berlin; the server's when it is left out. */
+  zone?: string;
+  /** A part of the name, or a pattern with * or ?. */
+  name?: string;
+  kind?: 'file' | 'directory' | 'symlink';
+  /** An attribute, $name, $size or $modified, with - in front for the reverse. */
   orderBy?: string;
   /** The largest number of matches; all when it is left out. */
   limit?: number;
@@ -97,6 +119,8 @@ export interface FindOptions {
   at?: number | string;
   signal?: AbortSignal;
 }
+
+export type SearchBoxOptions = Pick<FindOptions, 'at' | 'zone' | 'signal'>;
 
 export interface ListingOptions {
   /** A revision, a tag or a time; the present when it is left out. */
@@ -109,6 +133,8 @@ export interface ListingOptions {
   names?: boolean;
   /** Asks for the position of this name. */
   find?: string;
+  /** Asks for these attributes of each entry. */
+  select?: string[];
   signal?: AbortSignal;
 }
 
@@ -159,8 +185,8 @@ export class Stardust {
 
   /** Any part of a directory, in an order for people. */
   async listing(path: string, options: ListingOptions = {}): Promise<Listing> {
-    const { at, sort, descending, offset, limit, names, find } = options;
-    return this.#json(address('listing', path, { at, sort, descending, offset, limit, names, find }), signalOf(options));
+    const { at, sort, descending, offset, limit, names, find, select } = options;
+    return this.#json(address('listing', path, { at, sort, descending, offset, limit, names, find, select }), signalOf(options));
   }
 
   /** Some paths within a directory, as one stream. */
@@ -193,6 +219,12 @@ export class Stardust {
     const headers = { 'Content-Type': 'application/merge-patch+json' };
     const body = JSON.stringify(patch, finite);
     return this.#json(address('attributes', path, { expectedRevision: options.expectedRevision }), { method: 'PATCH', headers, body });
+  }
+
+  /** Changes the attributes of several nodes in one commit, and returns its revision; 0 if nothing changed. */
+  async patchAll(request: Schemas['PatchRequest']): Promise<number> {
+    const answer = await this.request('v1/patch', { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(request, finite) });
+    return Number(answer.headers.get('Stardust-Commit'));
   }
 
   /** Removes files and directories with everything in them, in one commit, and returns its revision. */
@@ -295,14 +327,13 @@ export class Stardust {
   }
 
   /** Yields the nodes beneath a directory whose attributes match a filter, all from one revision. */
-  async *find(path: string, filter: Filter = {}, options: FindOptions = {}): AsyncGenerator<Found> {
-    const { at, orderBy } = options;
-    const where = [JSON.stringify(filter, defined), ...options.where ?? []];
+  async *find<const Shape>(path: string, filter?: CheckedFilter<Shape>, options: FindOptions = {}): AsyncGenerator<Found> {
+    const query = { ...queryOf(filter, options), orderBy: options.orderBy };
     let left = options.limit ?? Infinity;
     let after: string | undefined;
     while (left > 0) {
       const limit = Math.min(left, pageSize);
-      const page = await this.#json<Schemas['Findings']>(address('search', path, { where, orderBy, at, after, limit }), signalOf(options));
+      const page = await this.#json<Schemas['Findings']>(address('search', path, { ...query, after, limit }), signalOf(options));
       const found = page.found ?? [];
       yield* found;
       left -= found.length;
@@ -310,6 +341,27 @@ export class Stardust {
       if (!page.next) throw new Problem(503, { status: 'unavailable', message: 'the search takes too long; search a smaller directory' });
       after = page.next;
     }
+  }
+
+  /** The number of all nodes that find would yield, whatever orderBy and limit are. */
+  async count<const Shape>(path: string, filter?: CheckedFilter<Shape>, options: FindOptions = {}): Promise<number> {
+    return (await this.#json<Schemas['Total']>(address('count', path, queryOf(filter, options)), signalOf(options))).count;
+  }
+
+  /** An attribute's values among those nodes, with their counts, the commonest first. limit is the number of values: by default and at most 1000. */
+  async facets<const Shape>(attribute: string, path: string, filter?: CheckedFilter<Shape>, options: FindOptions = {}): Promise<Facet[]> {
+    const query = { ...queryOf(filter, options), attribute, limit: options.limit };
+    return (await this.#json<Schemas['Facets']>(address('facets', path, query), signalOf(options))).facets;
+  }
+
+  /** Reads the text of a search box as the options where and name. */
+  async conditions(path: string, text: string, options: SearchBoxOptions = {}): Promise<Schemas['Conditions']> {
+    return this.#json(address('conditions', path, { text, at: options.at, zone: options.zone }), signalOf(options));
+  }
+
+  /** Values that finish the text of a search box, with their counts. */
+  async suggestions(path: string, text: string, options: SearchBoxOptions = {}): Promise<Suggestion[]> {
+    return this.#json(address('suggestions', path, { text, at: options.at, zone: options.zone }), signalOf(options));
   }
 
   /** Yields commits as they happen, from a revision on; it ends with the signal or the connection. */
@@ -419,6 +471,10 @@ function finite(name: string, value: unknown): unknown {
 function defined(name: string, value: unknown): unknown {
   if (value === undefined) throw new TypeError(`${name}: a filter cannot have undefined`);
   return finite(name, value);
+}
+
+function queryOf(filter: Filter | undefined, { where, name, kind, zone, at }: FindOptions): Query {
+  return { where: [JSON.stringify(filter ?? {}, defined), ...where ?? []], name, kind, zone, at };
 }
 
 function attributesText(options: WriteOptions): string | undefined {

@@ -139,6 +139,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/conditions/{path}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Read the text of a search box as the where and the name of a search.
+         * @description It takes the first reading that finds something; docs/reference/queries.md lists them. For a link, all text is a name.
+         */
+        get: operations["conditions"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/copy": {
         parameters: {
             query?: never;
@@ -179,6 +199,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/count/{path}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Count the files and directories beneath a path that a search would find.
+         * @description It fails after ten seconds. An account may name only the attributes that it may read, and a link none.
+         */
+        get: operations["count"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/deleted/{path}": {
         parameters: {
             query?: never;
@@ -212,6 +252,26 @@ export interface paths {
          * @description One commit. An existing directory is returned unchanged.
          */
         put: operations["directory-make"];
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/facets/{path}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Count the values that an attribute has among the matches of a search, the commonest first.
+         * @description Each element of an array is a value, and a node counts once for each value. Null and objects are left out. The limits of a count apply.
+         */
+        get: operations["facets"];
+        put?: never;
         post?: never;
         delete?: never;
         options?: never;
@@ -642,6 +702,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/patch": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Change the attributes of several files and directories.
+         * @description One commit changes all of them or none. Other writers' changes of other attributes and elements stay. The number of paths times the size of the other members may be 64 MiB.
+         */
+        post: operations["patch"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/payloads": {
         parameters: {
             query?: never;
@@ -751,7 +831,7 @@ export interface paths {
         };
         /**
          * Find files and directories beneath a path by their attributes, or by a part of their names.
-         * @description It needs name, where or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. An account may name only the attributes that it may read, and a link none.
+         * @description It needs name, where, kind or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. An account may name only the attributes that it may read, and a link none.
          */
         get: operations["search"];
         put?: never;
@@ -836,6 +916,26 @@ export interface paths {
          * @description It looks in the file's directory first, then everywhere else that the client may see, and says whether it has seen all.
          */
         get: operations["sharing"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/v1/suggestions/{path}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Suggest up to eight values that finish the text of a search box, the commonest first.
+         * @description A text that ends like owner=a gets the values of that attribute which contain the typed part. A text without a comparison gets values of the attribute labels.
+         */
+        get: operations["suggestions"];
         put?: never;
         post?: never;
         delete?: never;
@@ -963,6 +1063,10 @@ export interface components {
             size: number;
         };
         Commit: {
+            /** @description By the entity of a listed change: the names of the attributes that were set or removed, as far as the account may read them. New and removed nodes have none. */
+            attributes?: {
+                [key: string]: string[] | null;
+            };
             /** @description The user or token that made it. Links are not told. */
             author?: string;
             changes: components["schemas"]["Change"][] | null;
@@ -997,6 +1101,17 @@ export interface components {
              * @description By the writer's clock; nothing is ordered by it.
              */
             time: string;
+        };
+        Conditions: {
+            /** @description The attributes that where tests. */
+            attributes: string[];
+            name: string;
+            /**
+             * Format: int64
+             * @description The revision of the database in which the readings were tried.
+             */
+            revision: number;
+            where: string[];
         };
         Conflict: {
             path: string;
@@ -1093,6 +1208,10 @@ export interface components {
             entity: number;
         };
         Entry: {
+            /** @description Those that select names. After 8 MiB of them, further entries lack this member. */
+            attributes?: {
+                [key: string]: unknown;
+            };
             /** @description A file's payload. */
             digest?: components["schemas"]["Digest"];
             /**
@@ -1167,6 +1286,22 @@ export interface components {
              */
             type: string;
         };
+        Facet: {
+            /**
+             * Format: int64
+             * @description How many matches have the value.
+             */
+            count: number;
+            value: string | number | boolean;
+        };
+        Facets: {
+            facets: components["schemas"]["Facet"][];
+            /**
+             * Format: int64
+             * @description The revision of the database that was counted in.
+             */
+            revision: number;
+        };
         Fact: {
             /** @example stardust/object/digest */
             attribute: string;
@@ -1183,9 +1318,14 @@ export interface components {
             found: components["schemas"]["Found"][] | null;
             /** @description If the search is not complete, the after that continues it. It is missing if the search has got no further. */
             next?: string;
+            /**
+             * Format: int64
+             * @description The revision of the database that was searched; pass it as at for a count.
+             */
+            revision?: number;
         };
         Found: {
-            /** @description Those that the account may read; only with where or orderBy. */
+            /** @description Those that the account may read; only with where, orderBy or select. */
             attributes?: {
                 [key: string]: unknown;
             };
@@ -1421,6 +1561,26 @@ export interface components {
              */
             step: number;
         };
+        PatchRequest: {
+            /** @description By attribute, the texts to append to its array, unless it has them. A single value becomes the first element. */
+            add?: {
+                [key: string]: string[] | null;
+            };
+            /** @description The values that these attributes must still have; null for a missing one. */
+            expected?: {
+                [key: string]: unknown;
+            };
+            /** @description A merge patch (RFC 7396) for each node. */
+            patch?: {
+                [key: string]: unknown;
+            };
+            /** @description The paths of files and directories. */
+            paths: string[] | null;
+            /** @description By attribute, the texts to take out of its array. An attribute that loses its last element is removed. */
+            remove?: {
+                [key: string]: string[] | null;
+            };
+        };
         Problem: {
             /**
              * @description What the status means here, where it has several meanings.
@@ -1571,6 +1731,18 @@ export interface components {
             /** @description Up to eight files of different content, those that share the most first. */
             files: components["schemas"]["SharedFile"][] | null;
         };
+        Suggestion: {
+            attribute: string;
+            /**
+             * Format: int64
+             * @description How many nodes have the value, and meet the text's earlier conditions.
+             */
+            count: number;
+            /** @description The finished text. */
+            text: string;
+            /** @description The value, as text for people. */
+            value: string;
+        };
         TimedRecord: {
             /** @description A file's payload. */
             digest?: components["schemas"]["Digest"];
@@ -1602,6 +1774,15 @@ export interface components {
              * @description When the node last changed, by the writer's clock; with times=true.
              */
             time?: string;
+        };
+        Total: {
+            /** Format: int64 */
+            count: number;
+            /**
+             * Format: int64
+             * @description The revision of the database that was counted in.
+             */
+            revision: number;
         };
         Transaction: {
             facts: components["schemas"]["Fact"][] | null;
@@ -2032,6 +2213,46 @@ export interface operations {
             };
         };
     };
+    conditions: {
+        parameters: {
+            query?: {
+                /** @description Read the tree as it was at this revision; 0 means now. */
+                at?: number | string;
+                /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
+                zone?: string;
+                /** @description What a person has typed. */
+                text?: string;
+            };
+            header?: never;
+            path: {
+                /** @description Names separated by slashes; empty for the root directory. */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/dust": components["schemas"]["Conditions"];
+                    "application/json": components["schemas"]["Conditions"];
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     copy: {
         parameters: {
             query?: never;
@@ -2088,6 +2309,50 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content?: never;
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    count: {
+        parameters: {
+            query?: {
+                /** @description Read the tree as it was at this revision; 0 means now. */
+                at?: number | string;
+                /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
+                zone?: string;
+                /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
+                name?: string;
+                /** @description A condition such as owner!=ada or due<yesterday, or a filter in JSON. It may be repeated. */
+                where?: string[];
+                /** @description Only nodes of this kind. */
+                kind?: "file" | "directory" | "symlink";
+            };
+            header?: never;
+            path: {
+                /** @description Names separated by slashes; empty for the root directory. */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/dust": components["schemas"]["Total"];
+                    "application/json": components["schemas"]["Total"];
+                };
             };
             /** @description An error */
             default: {
@@ -2170,6 +2435,54 @@ export interface operations {
                 content: {
                     "application/dust": components["schemas"]["Record"];
                     "application/json": components["schemas"]["Record"];
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    facets: {
+        parameters: {
+            query: {
+                /** @description Read the tree as it was at this revision; 0 means now. */
+                at?: number | string;
+                /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
+                zone?: string;
+                /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
+                name?: string;
+                /** @description A condition such as owner!=ada or due<yesterday, or a filter in JSON. It may be repeated. */
+                where?: string[];
+                /** @description Only nodes of this kind. */
+                kind?: "file" | "directory" | "symlink";
+                /** @description The attribute whose values are counted. */
+                attribute: string;
+                /** @description The most values to return; by default and at most 1,000. */
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                /** @description Names separated by slashes; empty for the root directory. */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/dust": components["schemas"]["Facets"];
+                    "application/json": components["schemas"]["Facets"];
                 };
             };
             /** @description An error */
@@ -2511,6 +2824,8 @@ export interface operations {
                 names?: boolean;
                 /** @description Say where the child of this name is. */
                 find?: string;
+                /** @description Also return this attribute of each entry. It may be repeated. */
+                select?: string[];
             };
             header?: never;
             path: {
@@ -3173,6 +3488,39 @@ export interface operations {
             };
         };
     };
+    patch: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["PatchRequest"];
+            };
+        };
+        responses: {
+            /** @description Done */
+            204: {
+                headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     "objects-upload": {
         parameters: {
             query?: never;
@@ -3369,11 +3717,17 @@ export interface operations {
             query?: {
                 /** @description Read the tree as it was at this revision; 0 means now. */
                 at?: number | string;
+                /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
+                zone?: string;
                 /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
                 name?: string;
-                /** @description A condition such as owner=ada or year>=2020, or a filter in JSON. It may be repeated. */
+                /** @description A condition such as owner!=ada or due<yesterday, or a filter in JSON. It may be repeated. */
                 where?: string[];
-                /** @description The attribute to order by, with - in front for the reverse. The default is the order of the paths. */
+                /** @description Only nodes of this kind. */
+                kind?: "file" | "directory" | "symlink";
+                /** @description Return only these attributes. It may be repeated. */
+                select?: string[];
+                /** @description An attribute, $name, $size or $modified, with - in front for the reverse. The default is the order of the paths. */
                 orderBy?: string;
                 /** @description The next of an earlier answer. Without at, the search continues in that answer's revision. */
                 after?: string;
@@ -3595,6 +3949,46 @@ export interface operations {
                 content: {
                     "application/dust": components["schemas"]["Sharing"];
                     "application/json": components["schemas"]["Sharing"];
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    suggestions: {
+        parameters: {
+            query?: {
+                /** @description Read the tree as it was at this revision; 0 means now. */
+                at?: number | string;
+                /** @description The time zone of typed conditions, such as Europe/Berlin; the default is the server's. */
+                zone?: string;
+                /** @description What a person has typed. */
+                text?: string;
+            };
+            header?: never;
+            path: {
+                /** @description Names separated by slashes; empty for the root directory. */
+                path: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description Done */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/dust": components["schemas"]["Suggestion"][] | null;
+                    "application/json": components["schemas"]["Suggestion"][] | null;
                 };
             };
             /** @description An error */

@@ -45,6 +45,12 @@ for (const year of [2019, 2026, 2021]) await stardust.write(`a/b/${year}`, '', {
 const years: unknown[] = [];
 for await (const found of stardust.find('a', { year: { $gte: 2020 } }, { orderBy: '-year' })) years.push(found.attributes?.['year']);
 assert.deepEqual(years, [2026, 2021]);
+const labeled = await stardust.patchAll({ paths: ['a/b/2019', 'a/b/2026'], add: { labels: ['paid'] } });
+assert.equal(await stardust.count('a', { labels: 'paid', year: { $ne: 2019 } }), 1);
+assert.equal(await stardust.count('a', { labels: 'paid' }, { at: labeled - 1 }), 0);
+assert.deepEqual(await stardust.facets('labels', 'a'), [{ value: 'paid', count: 2 }]);
+assert.deepEqual((await stardust.conditions('a', 'year > 2020')).attributes, ['year']);
+assert.equal((await stardust.suggestions('a', 'pa'))[0]?.text, 'labels="paid"');
 await assert.rejects(stardust.find('a', { year: undefined }).next(), TypeError);
 await assert.rejects(stardust.remove('a/b'), problem('not_empty'));
 await stardust.remove('a/b', { recursive: true });

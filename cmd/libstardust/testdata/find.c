@@ -18,6 +18,25 @@ static int count(stardust_view view, const char *filter, const char *options, co
 	return found;
 }
 
+/* The view has 100 files of each year from 2000 to 2002. */
+static void counting(stardust_view view) {
+	stardust_cancel cancel = stardust_cancel_new();
+	stardust_result job;
+	int64_t total = 0;
+	EXPECT(stardust_cancel_now(cancel) == STARDUST_OK);
+	FAILS(STARDUST_CANCELED, stardust_count(view, "/", NULL, NULL, 0, cancel, &total));
+	EXPECT(stardust_cancel_release(cancel) == STARDUST_OK);
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_count(view, "/", NULL, NULL, 0, 0, NULL));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_count(view, NULL, NULL, NULL, 0, 0, &total));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_facets(view, NULL, "/", NULL, NULL, 0, 0));
+	FAILS(STARDUST_INVALID_ARGUMENT, stardust_facets(view, "year", "/", NULL, "limit 1001", 0, 0));
+	OK(stardust_count(view, "/docs", "year {$ne 2001}", "kind file limit 1", 0, 0, &total));
+	EXPECT(total == 200);
+	job = stardust_facets(view, "year", "/docs", "year {$gt 2001}", NULL, STARDUST_BACKGROUND, 0);
+	while (!stardust_result_wait(&job, 1000)) continue;
+	SAYS("value 2002 count 100", job);
+}
+
 static void querying(stardust_db db) {
 	stardust_batch batch = 0;
 	stardust_stream stream = 0;
@@ -31,12 +50,15 @@ static void querying(stardust_db db) {
 		OK(stardust_batch_write_file_with_attributes(batch, path, "", 0, 0, 0, 0, attributes));
 	}
 	EXPECT(count(batch, "year 2001", NULL, "\"cursor\"") == 100);
+	counting(batch);
 	OK(stardust_batch_set_message(batch, "three hundred"));
 	OK(stardust_batch_commit(batch, NULL));
 	EXPECT(stardust_batch_release(batch) == STARDUST_OK);
 	OK(stardust_db_create_file_with_attributes(db, "/late", 0, 0, 0, "{\"year\": 2030}", &stream));
 	OK(stardust_stream_finish(stream));
 	EXPECT(stardust_stream_close(stream) == STARDUST_OK);
+	counting(db);
+	EXPECT(count(db, NULL, "orderBy -$modified limit 2", "\"modified\":\"2") == 2);
 	EXPECT(count(db, "year {$gte 2001}", NULL, "\"cursor\"") == 201);
 	EXPECT(count(db, NULL, "orderBy -year limit 1", "\"path\":\"/late\",\"attributes\":{\"year\":2030}") == 1);
 	FAILS(STARDUST_INVALID_ARGUMENT, stardust_find(db, "/", "[1]", NULL, &search));

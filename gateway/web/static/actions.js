@@ -1,13 +1,15 @@
 // What can be done to files and folders: each asks, does it, and says what came of it. Those
 // that return a boolean return whether it was done.
 import { Problem, client, makeFolder } from './api.js';
-import { askName, confirmed, count, say } from './dom.js';
+import { askName, cancelButton, confirmed, count, h, modal, put, say } from './dom.js';
 import { explain } from './errors.js';
 import { pickFolder } from './picker.js';
 import { go, join, nameOf, parentOf, place, within } from './state.js';
+import { labels } from './values.js';
 
 // What one request takes.
-const mostPaths = 4096, mostCharacters = 2e6;
+const mostPaths = 4096, mostPatched = 40_000, mostCharacters = 2e6;
+const mostOfferedLabels = 12;
 
 /** @param {string[]} paths */
 const describe = paths => (paths.length === 1 ? nameOf(paths[0]) || 'everything' : count(paths.length, 'item'));
@@ -21,9 +23,9 @@ export function outermost(paths) {
 }
 
 /** @param {string[]} paths */
-function* batches(paths) {
+function* batches(paths, most = mostPaths) {
   for (let start = 0, end = 0; start < paths.length; start = end) {
-    for (let characters = 0; end < paths.length && end - start < mostPaths && characters < mostCharacters; end++) characters += paths[end].length;
+    for (let characters = 0; end < paths.length && end - start < most && characters < mostCharacters; end++) characters += paths[end].length;
     yield paths.slice(start, end);
   }
 }
@@ -89,6 +91,33 @@ export async function move(chosen) {
   const done = await each('Moved', paths, batches(paths), part => client.moveInto(into, part));
   if (done) closeDetails(paths);
   return done;
+}
+
+/** Asks for a label, and whether to add or to remove it. Offers the folder's commonest labels. @param {string} question */
+async function askLabel(question) {
+  const input = h('input', { 'aria-label': 'Label', placeholder: 'Label', required: true, pattern: '.*\\S.*', autocapitalize: 'none' });
+  const known = h('p', { class: 'chips' });
+  /** @param {import('../../../client/typescript/src/index.js').Facet} facet */
+  const offer = ({ value, count }) => {
+    const onclick = () => {
+      input.value = String(value);
+      input.focus();
+    };
+    return typeof value === 'string' && h('button', { type: 'button', class: 'chip', onclick }, value, ' ', h('small', {}, count.toLocaleString()));
+  };
+  client.facets(labels, place.path, {}, { limit: mostOfferedLabels }).then(all => put(known, ...all.map(offer)), () => {}); // a label can still be typed
+  const choice = await modal(question, input, known, h('div', { class: 'buttons' }, cancelButton(),
+    h('button', { class: 'primary last', value: 'add' }, 'Add'), h('button', { value: 'remove' }, 'Remove'))); // Enter takes the first
+  return { choice, text: input.value.trim() };
+}
+
+/** Adds a label to files and folders, or removes one. @param {string[]} paths */
+export async function label(paths) {
+  const { choice, text } = await askLabel(`Label ${describe(paths)}`);
+  if (choice !== 'add' && choice !== 'remove') return false;
+  say(`Labeling ${describe(paths)}…`);
+  const did = choice === 'add' ? `Added “${text}” to` : `Removed “${text}” from`;
+  return each(did, paths, batches(paths, mostPatched), part => client.patchAll({ paths: part, [choice]: { [labels]: [text] } }));
 }
 
 /** Copies something beside itself, under the first free name. @param {string} from @param {number} at */

@@ -11,6 +11,7 @@ import * as panel from './panel.js';
 import { check, offerLogin } from './session.js';
 import { addressed, arrive, editable, go, join, parentOf, place, user } from './state.js';
 import { storage } from './storage.js';
+import { offerSuggestions } from './suggestions.js';
 import * as timeline from './timeline.js';
 import * as uploads from './uploads.js';
 
@@ -86,7 +87,10 @@ function upload(input, pathOf) {
 }
 
 let typing;
-$('query').oninput = () => { clearTimeout(typing); typing = setTimeout(search, 250); };
+$('query').oninput = () => {
+  clearTimeout(typing);
+  if (!/[=<>]\s*$/.test(field('query').value)) typing = setTimeout(search, 250); // after a sign, a value is still to come
+};
 $('search').onsubmit = event => { event.preventDefault(); search(); };
 $('zip').onclick = () => saveFolder(place.path, place.at);
 $('storage').onclick = () => attempt(storage);
@@ -111,6 +115,7 @@ addEventListener('keydown', event => {
 });
 
 addIcons();
+offerSuggestions();
 uploads.acceptDrops(() => (editable() ? place.path : null));
 offerLogin(connect);
 await connect();

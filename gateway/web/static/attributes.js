@@ -1,39 +1,12 @@
 // The attributes of a file or folder: a list in its details, and a dialog that edits them.
-import { address, client } from './api.js';
+import { Problem, address, client } from './api.js';
 import { attempt, cancelButton, h, modal, put, say } from './dom.js';
 import { explain } from './errors.js';
 import { iconButton } from './icons.js';
 import { editable } from './state.js';
+import { differingNames, isObject, memberOf, parse, showValue, textOf, valueOf } from './values.js';
 
-/** @typedef {Record<string, unknown>} Members */
-
-// Where a browser has JSON.rawJSON, numbers keep their digits. A double would round a long identifier.
-const exactJSON = /** @type {{rawJSON?: (text: string) => unknown, isRawJSON?: (value: unknown) => boolean}} */ (JSON);
-
-/** @param {string} text @returns {unknown} */
-function parse(text) {
-  /** @param {string} _name @param {unknown} value @param {{source: string}} [context] */
-  const keepDigits = (_name, value, context) => (typeof value === 'number' && context && exactJSON.rawJSON ? exactJSON.rawJSON(context.source) : value);
-  return JSON.parse(text, keepDigits);
-}
-
-/** Returns the value that typed text stands for: what it says as JSON, or else the text itself. @param {string} text */
-function valueOf(text) {
-  try {
-    return parse(text) ?? text;
-  } catch {
-    return text;
-  }
-}
-
-/** Is the reverse of valueOf. Text needs quotes only if it would be read as something else. @param {unknown} value */
-function textOf(value) {
-  const isPlain = typeof value === 'string' && valueOf(value) === value && !/[\r\n]/.test(value);
-  return isPlain ? value : JSON.stringify(value);
-}
-
-/** @param {unknown} value @returns {value is Members} */
-const isObject = value => typeof value === 'object' && value !== null && !Array.isArray(value) && !exactJSON.isRawJSON?.(value);
+/** @typedef {import('./values.js').Members} Members */
 
 /** Returns the merge patch (RFC 7396) that turns one object into another. @param {Members} before @param {Members} after @returns {Members} */
 function patchBetween(before, after) {
@@ -50,22 +23,47 @@ function patchBetween(before, after) {
 /** Reports whether an attribute is a person's or a program's, not Stardust's own. @param {string} name */
 const isShown = name => ['stardust/tags', 'stardust/metadata'].includes(name) || !/^(stardust|object-store)\//.test(name);
 
+/** Returns the attributes that the page shows of a path. @param {string} path @param {number} at @returns {Promise<Members>} */
+async function read(path, at) {
+  const answer = await client.request(address('attributes', path, { at }), {});
+  const all = /** @type {Members} */ (parse(await answer.text()));
+  return Object.fromEntries(Object.entries(all).filter(([name]) => isShown(name)));
+}
+
+const mostQuoted = 60; // characters of a value in a sentence
+
+/** @param {unknown} value */
+function brief(value) {
+  const text = value === null ? '' : [value].flat().map(textOf).join(', ');
+  return text.length > mostQuoted ? `${text.slice(0, mostQuoted)}…` : text || 'none';
+}
+
+/**
+ * Returns an element that will say how the attributes of two versions differ, as in “owner: ada → bob”.
+ * @param {{path: string, since: number}} older @param {{path: string, since: number}} newer
+ */
+export function attributeChanges(older, newer) {
+  const element = h('span');
+  /** @param {Members[]} both */
+  const draw = ([before, after]) =>
+    put(element, ...differingNames(before, after).map(name => h('small', {}, h('b', {}, name), `: ${brief(memberOf(before, name))} → ${brief(memberOf(after, name))}`)));
+  Promise.all([older, newer].map(({ path, since }) => read(path, since))).then(draw, () => {}); // a forgotten revision tells nothing
+  return element;
+}
+
 /**
  * Fills a section of the details with the attributes of a path.
  * @param {HTMLElement} section @param {string} path @param {number} at the revision, or 0 for the present
  */
 export async function drawAttributes(section, path, at) {
   try {
-    const answer = await client.request(address('attributes', path, { at }), {});
-    const revision = Number(answer.headers.get('Stardust-Revision'));
-    const all = /** @type {Members} */ (parse(await answer.text()));
-    const shown = Object.entries(all).filter(([name]) => isShown(name));
+    const shown = Object.entries(await read(path, at));
     const editAndRedraw = async () => {
-      await edit(path, Object.fromEntries(shown), revision);
+      await edit(path, Object.fromEntries(shown));
       await drawAttributes(section, path, at);
     };
     const button = editable() && h('button', { class: 'link', onclick: () => attempt(editAndRedraw) }, shown.length ? 'Edit attributes' : 'Add attributes');
-    const rows = shown.flatMap(([name, value]) => [h('dt', {}, name), h('dd', {}, textOf(value))]);
+    const rows = shown.flatMap(([name, value]) => [h('dt', {}, name), h('dd', {}, showValue(name, value, true))]);
     put(section, (shown.length > 0 || button) && h('h3', {}, 'Attributes'), shown.length > 0 && h('dl', {}, ...rows), button);
   } catch (error) {
     put(section, h('p', { class: 'notice' }, explain(error)));
@@ -103,11 +101,34 @@ function readRows(rows, before) {
   return Object.fromEntries(members);
 }
 
+/** @param {Members} all @param {string[]} names @returns {Members} */
+const pick = (all, names) => Object.fromEntries(names.map(name => [name, memberOf(all, name)]));
+
+/**
+ * Stores some attributes, if they still have the values that were seen. Otherwise it throws, and updates seen, so that
+ * a second call replaces the other writer's values.
+ * @param {string} path @param {Members} edited null removes an attribute @param {Members} seen
+ */
+async function store(path, edited, seen) {
+  const names = Object.keys(edited);
+  const expected = pick(seen, names);
+  try {
+    await client.patchAll({ paths: [path], patch: patchBetween(expected, edited), expected });
+  } catch (error) {
+    if (!(error instanceof Problem) || error.code !== 'stale_attribute') throw error;
+    const present = pick(await read(path, 0), names);
+    Object.assign(seen, present);
+    const changes = differingNames(expected, present).map(name => `“${name}” to ${brief(present[name])}`);
+    throw new Error(`Somebody changed ${changes.join(' and ') || 'an attribute'} meanwhile. Save again to replace that.`, { cause: error });
+  }
+}
+
 /**
  * Lets a person edit attributes. The dialog stays open if the server refuses them, so nothing that was typed is lost.
- * @param {string} path @param {Members} before @param {number} revision the node's, when before was read
+ * @param {string} path @param {Members} before
  */
-async function edit(path, before, revision) {
+async function edit(path, before) {
+  const seen = { ...before };
   const rows = h('div', {}, ...Object.entries(before).map(([name, value]) => editableRow(name, textOf(value))), editableRow('', ''));
   const fault = h('p', { class: 'bad', role: 'alert' });
   const addRow = () => rows.appendChild(editableRow('', '')).querySelector('input')?.focus();
@@ -115,9 +136,10 @@ async function edit(path, before, revision) {
   const save = async event => {
     event.preventDefault();
     try {
-      const patch = patchBetween(before, readRows(rows, before));
-      if (Object.keys(patch).length > 0) {
-        await client.patch(path, patch, { expectedRevision: revision });
+      const after = readRows(rows, before);
+      const names = differingNames(before, after);
+      if (names.length > 0) {
+        await store(path, pick(after, names), seen);
         say('Saved the attributes');
       }
       rows.closest('dialog')?.close('yes');

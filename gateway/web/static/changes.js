@@ -10,6 +10,12 @@ const mostCounted = 1000; // runs since a revision
 /** @type {Record<string, string>} Within a folder, what moved in or out counts as added or removed. */
 export const words = { created: 'added', changed: 'changed', moved: 'moved', removed: 'removed', patched: 'attributes' };
 
+/** Names the attributes that a run changed of one node. @param {import('./api.js').Commit | undefined} run @param {number} entity */
+export function attributeNames(run, entity) {
+  const names = run?.attributes?.[entity];
+  return names && h('em', {}, ` · ${names.join(', ')}`);
+}
+
 /** Returns the counts of some runs, such as “300 changed, 1 removed”. @param {import('./api.js').Commit[]} runs */
 export function summary(runs) {
   return Object.entries(words).flatMap(([action, word]) => {
@@ -33,14 +39,17 @@ export async function summarySince(path, at) {
   return `Since then: ${before > at ? 'at least ' : ''}${counts}.`;
 }
 
-/** Returns a folder's row. Its changes are drawn when it is opened. @param {string} folder @param {Change[]} changes @param {boolean} open */
-function folderRow(folder, changes, open) {
+/**
+ * Returns a folder's row. Its changes are drawn when it is opened.
+ * @param {import('./api.js').Commit | undefined} run @param {string} folder @param {Change[]} changes @param {boolean} open
+ */
+function folderRow(run, folder, changes, open) {
   const list = h('ul');
   const draw = () => {
     if (list.firstChild) return;
-    for (const { action, from, path } of changes) {
+    for (const { action, entity, from, path } of changes) {
       const name = path.slice(folder.length) || 'this folder';
-      list.append(h('li', { class: action }, h('b', {}, words[action]), from ? ` ${from} → ` : ' ', name));
+      list.append(h('li', { class: action }, h('b', {}, words[action]), from ? ` ${from} → ` : ' ', name, attributeNames(run, entity)));
     }
   };
   return h('details', { open, ontoggle: draw }, h('summary', {}, `${folder || '/'} · ${count(changes.length, 'change')}`), list);
@@ -59,7 +68,7 @@ export async function showAll(path, revision) {
     else folders.set(folder, [change]);
   }
   const rows = h('div', { class: 'by-folder' });
-  for (const folder of [...folders.keys()].sort()) rows.append(folderRow(folder, folders.get(folder) ?? [], folders.size === 1));
+  for (const folder of [...folders.keys()].sort()) rows.append(folderRow(run, folder, folders.get(folder) ?? [], folders.size === 1));
   await modal(`What revision ${revision} did`, h('p', {}, run ? summary([run]) : 'That revision is no longer kept.'), rows,
     Boolean(run?.more) && h('p', {}, `And ${count(run?.more ?? 0, 'more change')}. The history of each folder lists its own.`),
     h('div', { class: 'buttons' }, h('button', { class: 'primary' }, 'Close')));

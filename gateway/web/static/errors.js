@@ -42,6 +42,7 @@ export function explain(error) {
     return 'Something went wrong on this page. Reload it and try again.';
   }
   if (isUnreachable(error)) return 'The server cannot be reached.';
+  if (error.message.endsWith('may not read that attribute')) return 'You may not read that attribute.';
   const quoted = error.message.match(/"((?:[^"\\]|\\.)*)"/)?.[1].replace(/\\(["\\])/g, '$1').split('/').at(-1);
   const known = sentences[error.http === 413 ? 'too_large' : error.code] ?? sentences[error.status];
   if (known) return known(quoted ? `“${quoted}”` : '');

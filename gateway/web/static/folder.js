@@ -6,6 +6,7 @@ import { save, saveFolder, saveSome } from './download.js';
 import { explain, isUnreachable } from './errors.js';
 import { List } from './list.js';
 import { crumbs } from './picker.js';
+import { search } from './search.js';
 import * as sources from './sources.js';
 import { addressOf, editable, enter, go, join, nameOf, open, parentOf, place, user, within } from './state.js';
 import { view, viewPhotos } from './viewer.js';
@@ -24,6 +25,8 @@ const orders = {
   deleted: { sort: 'time', descending: true },
 };
 const order = () => (place.deleted ? orders.deleted : orders.files);
+/** @type {import('./search.js').AttributeOrder | null} Replaces the order while a search has that column. */
+let byAttribute = null;
 
 /** @param {Item} item */
 function openItem(item) {
@@ -69,7 +72,7 @@ function note(...parts) {
 
 function emptiness() {
   if (place.deleted) return 'Nothing that was deleted here is left to restore.';
-  if (place.query) return `Nothing here is named like “${place.query}”.`;
+  if (place.query) return `Nothing here matches “${place.query}”.`;
   return editable() ? 'Nothing here yet. Drop files anywhere on this page.' : 'Nothing here.';
 }
 
@@ -86,12 +89,57 @@ function drawFrame() {
   $('zip').hidden = $('save-chosen').hidden = place.deleted;
   $('copy-chosen').hidden = !user.write || place.deleted;
   $('restore-chosen').hidden = !user.write || editable();
+  drawHead();
+}
+
+/** Shows on a column's button whether the list is sorted by that column. @param {Element} button @param {string} what @param {{descending: boolean} | false} sorted */
+function markOrder(button, what, sorted) {
+  const direction = !sorted ? '' : sorted.descending ? 'descending' : 'ascending';
+  button.className = direction;
+  button.setAttribute('aria-label', `Sort by ${what}${direction && `, now ${direction}`}`);
+}
+
+/** @param {string} attribute */
+function columnButton(attribute) {
+  const onclick = () => {
+    byAttribute = { attribute, descending: byAttribute?.attribute === attribute && !byAttribute.descending };
+    show();
+  };
+  return h('button', { type: 'button', title: attribute, onclick }, h('span', {}, attribute));
+}
+
+/** Reports whether the first rows have lists, and nothing else, in a column. Lists have no order. @param {number} column */
+function hasOnlyLists(column) {
+  const values = (content?.items ?? []).map(item => item.values?.[column][1]).filter(value => value !== null);
+  return values.length > 0 && values.every(Array.isArray);
+}
+
+/** Draws the heads of the columns. */
+function drawHead() {
   for (const button of document.querySelectorAll('[data-sort]')) {
-    const by = button.getAttribute('data-sort'), direction = by !== order().sort ? '' : order().descending ? 'descending' : 'ascending';
+    const by = button.getAttribute('data-sort') ?? '';
     if (by === 'time') button.textContent = place.deleted ? 'Deleted' : 'Modified';
-    button.className = direction;
-    button.setAttribute('aria-label', `Sort by ${by === 'time' ? `date ${button.textContent?.toLowerCase()}` : by}${direction && `, now ${direction}`}`);
+    markOrder(button, by === 'time' ? `date ${button.textContent?.toLowerCase()}` : by, !byAttribute && by === order().sort && order());
   }
+  const columns = content?.columns ?? [];
+  const buttons = $('columns').children;
+  const isSame = buttons.length === columns.length && columns.every((name, i) => buttons[i].textContent === name);
+  if (!isSame) put($('columns'), ...columns.map(columnButton)); // a button that stays keeps the focus
+  columns.forEach((name, i) => {
+    markOrder(buttons[i], name, byAttribute?.attribute === name && byAttribute);
+    buttons[i].toggleAttribute('disabled', hasOnlyLists(i));
+  });
+  $('browser').classList.toggle('with-values', columns.length > 0);
+  $('browser').classList.toggle('many-values', columns.length > 2);
+  $('browser').style.setProperty('--values', `${Math.min(columns.length, 4)}fr`);
+  $('list').setAttribute('aria-colcount', String(5 + columns.length));
+}
+
+/** @param {sources.Part} part */
+function readContent(part) {
+  const restore = user.write ? (/** @type {string} */ path) => attempt(() => actions.restoreDeleted([path])) : null;
+  if (place.deleted) return sources.deleted(place, order(), part, restore);
+  return place.query ? search(place, order(), part, byAttribute) : sources.folder(place, order(), part);
 }
 
 /** Tells what became of a path that is not there. @param {number} seen a revision that had it, or 0 */
@@ -118,11 +166,12 @@ async function load(keep = false) {
   if (!keep && field('query').value.trim() !== place.query) field('query').value = place.query;
   drawFrame();
   try {
-    const restore = user.write ? (/** @type {string} */ path) => attempt(() => actions.restoreDeleted([path])) : null;
-    const loaded = await (place.deleted ? sources.deleted(place, order(), part, restore) : (place.query ? sources.search : sources.folder)(place, order(), part));
+    const loaded = await readContent(part);
     if (signal.aborted) return;
     if (wanted === part.find) wanted = '';
     [content, shownRevision] = [loaded, loaded.revision ?? 0];
+    if (byAttribute && !loaded.columns?.includes(byAttribute.attribute)) byAttribute = null;
+    drawHead();
     list.show(loaded.source, part.offset, loaded.items, keep);
     if (loaded.position !== undefined) list.go(loaded.position);
     $('totals').textContent = loaded.totals;
@@ -132,6 +181,7 @@ async function load(keep = false) {
     if (signal.aborted || keep && isUnreachable(error)) return; // the banner says that it may be out of date
     const absent = error instanceof Problem && error.http === 404 && error.code !== 'forgotten', seen = keep ? shownRevision : 0;
     clear();
+    drawHead();
     note(absent ? `There is no such file or folder${place.at ? ' at this revision' : ''}.` : explain(error));
     if (absent && !place.at) await explainAbsence(seen).catch(() => {}); // what is said holds
   } finally {
@@ -194,6 +244,7 @@ async function saveSelection(paths) {
 }
 
 $('save-chosen').onclick = () => withSelection(saveSelection);
+$('label-chosen').onclick = () => withSelection(actions.label);
 $('move-chosen').onclick = () => withSelection(actions.move);
 $('copy-chosen').onclick = () => withSelection(actions.copy);
 $('remove-chosen').onclick = () => withSelection(actions.remove);
@@ -211,7 +262,8 @@ $('deleted').onclick = () => go({ deleted: !place.deleted, at: 0, query: '', ope
 for (const button of document.querySelectorAll('[data-sort]')) {
   button.addEventListener('click', () => {
     const sort = /** @type {sources.Order['sort']} */ (button.getAttribute('data-sort'));
-    Object.assign(order(), { sort, descending: sort === order().sort ? !order().descending : sort !== 'name' });
+    Object.assign(order(), { sort, descending: sort === order().sort && !byAttribute ? !order().descending : sort !== 'name' });
+    byAttribute = null;
     Object.assign(localStorage, orders.files);
     show();
   });

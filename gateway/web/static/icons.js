@@ -14,6 +14,7 @@ const strokes = {
   expand: 'M14 4h6v6M20 4l-6 6M10 20H4v-6M4 20l6-6',
   folder,
   history: `${backward}M12 8v4.5l3 1.5`,
+  label: 'M4 4h7.5l8.5 8.5-7.5 7.5L4 11.5zM8.3 8.3h.01',
   leave: 'M10 4H6a2 2 0 0 0-2 2v12a2 2 0 0 0 2 2h4M10 12h10M16 8l4 4-4 4',
   left: 'M14.5 6l-6 6 6 6',
   link: 'M10 14l4-4M11 7l1.5-1.5a4.2 4.2 0 0 1 6 6L17 13M13 17l-1.5 1.5a4.2 4.2 0 0 1-6-6L7 11',

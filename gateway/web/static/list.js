@@ -2,6 +2,7 @@
 // the pages near them in memory, so that a million entries cost no more than a screen of them.
 import { $, h, size, when, kindOf, ending, facts } from './dom.js';
 import { icon } from './icons.js';
+import { labels, showValue } from './values.js';
 
 /**
  * @typedef {object} Item
@@ -13,6 +14,8 @@ import { icon } from './icons.js';
  * @property {boolean} [symlink]
  * @property {string} [time]
  * @property {string} [note] stands beside the name
+ * @property {unknown} [labels] stand beside the name
+ * @property {[string, unknown][]} [values] attributes that have a column each
  * @property {() => unknown} [restore] has a button, in place of the details
  *
  * @typedef {object} Source
@@ -161,7 +164,10 @@ export class List {
     return h('div', { ...row, class: `row${this.fresh.has(item.path) ? ' new' : ''}`, onclick, ondblclick },
       cell('pick', h('input', { type: 'checkbox', tabindex: '-1', 'aria-label': `Select ${item.name}`, onclick: event => this.pick(i, event.shiftKey) })),
       cell('name', h('i', { class: `icon ${glyph || kindOf(item.name)}`, 'aria-hidden': 'true' }, glyph ? icon(glyph) : ending(item.name).slice(0, 3)),
-        h('a', { href: item.href, title: item.name, tabindex: '-1', onclick: onlink }, item.name), note && h('small', {}, note)),
+        h('a', { href: item.href, title: item.name, tabindex: '-1', onclick: onlink }, item.name), note && h('small', {}, note),
+        item.labels != null && h('span', { class: 'labels' }, showValue(labels, item.labels, false))),
+      item.values?.length > 0 && h('span', { class: 'values', role: 'none' },
+        ...item.values.map(([name, value]) => h('span', { role: 'gridcell', 'data-name': name }, showValue(name, value, false)))),
       cell('size', folder ? '' : size(item.size)), cell('time', when(item.time)),
       cell('act', item.restore
         ? h('button', { tabindex: '-1', 'aria-label': `Restore ${item.name}`, onclick: item.restore }, 'Restore')

@@ -1,7 +1,7 @@
 // What is known of one file or folder: a preview, its versions, its chunks.
 import * as actions from './actions.js';
 import { client } from './api.js';
-import { drawAttributes } from './attributes.js';
+import { attributeChanges, drawAttributes } from './attributes.js';
 import { compare } from './diff.js';
 import { $, h, put, attempt, count, facts, kindOf, say, size, when } from './dom.js';
 import { save, saveFolder } from './download.js';
@@ -71,7 +71,19 @@ export async function catchUp(by = '') {
     const removed = await client.history(mine.path, mine.read, { entity: true }).then(all => all.at(-1).removed, () => false);
     if (mine === shown && (removed || !$('panel').querySelector('.banner'))) tell(removed ? `It was deleted${by}.` : 'It is not here any more.');
   } else if (now.digest?.['#sha256'] !== mine.digest?.['#sha256']) tell(`It was changed${by}.`, mine.path);
-  else $('panel').querySelector('.banner')?.remove();
+  else {
+    $('panel').querySelector('.banner')?.remove();
+    if (now.revision !== mine.revision) await redrawAttributes(mine, now.revision);
+  }
+}
+
+// redrawAttributes updates the attributes and the versions, and leaves the preview as it is.
+async function redrawAttributes(mine, revision) {
+  if (!mine.path || user.link) return;
+  mine.revision = revision;
+  drawAttributes($('panel').querySelector('.attributes'), mine.path, 0);
+  const all = await client.history(mine.path).catch(() => null); // the listed versions still hold
+  if (all && mine === shown && mine.revision === revision) listVersions($('panel').querySelector('.versions'), mine.path, all.reverse(), firstVersions);
 }
 
 function tools(path, node) {
@@ -126,7 +138,8 @@ function listVersions(list, path, all, most) {
     };
     return h('li', {},
       h('span', { title: `Revision ${version.since}` }, date,
-        h('small', {}, version === current && !user.bound && h('em', {}, 'Current '), facts(version.author && `by ${version.author}`, size(version.size), content(older) && content(older) === content(version) && 'same content', path && file.path !== path && `as ${version.name === nameOf(path) ? version.path : version.name}`))),
+        h('small', {}, version === current && !user.bound && h('em', {}, 'Current '), facts(version.author && `by ${version.author}`, size(version.size), content(older) && content(older) === content(version) && 'same content', path && file.path !== path && `as ${version.name === nameOf(path) ? version.path : version.name}`)),
+        older && !user.link && attributeChanges(older, version)),
       version.kind === 'file' && h('span', { class: 'buttons' },
         user.write && content(version) !== content(current) && button('Restore', restore),
         content(older) && content(older) !== content(version) && kindOf(version.name) === 'text' && button('Diff', () => compare(version.name, older, version)),

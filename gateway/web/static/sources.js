@@ -1,8 +1,9 @@
-// What the list can show: a folder, which the server sorts, what a search found, and what was deleted.
+// What the list can show: a folder, which the server sorts, and what was deleted.
 import { client } from './api.js';
 import { count, facts, size } from './dom.js';
 import { pageSize } from './list.js';
-import { addressOf, join, nameOf, parentOf, user } from './state.js';
+import { addressOf, join, nameOf, parentOf } from './state.js';
+import { labels, labelsToSelect, memberOf } from './values.js';
 
 /** @typedef {import('./list.js').Item} Item */
 /** @typedef {{sort: 'name' | 'size' | 'time', descending: boolean}} Order */
@@ -13,18 +14,21 @@ import { addressOf, join, nameOf, parentOf, user } from './state.js';
  * @property {Item[]} items of the page that was asked for
  * @property {number} folders how many rows are folders, which come first
  * @property {string} totals
+ * @property {string[]} [columns] the attributes that each item has values of
  * @property {number} [position] of the path to find
  * @property {number} [revision] that it shows, if that is known
  */
 
 const mostNames = 10_000; // in one request
-const mostFound = 1000, mostDeleted = 10_000;
+const mostDeleted = 10_000;
 
 /** @param {import('./state.js').Place} place @param {Order} order @param {Part} part @returns {Promise<Content>} */
 export async function folder({ path, at }, order, { offset, find, signal }) {
   /** @param {import('../../../client/typescript/src/index.js').Listing} listing @returns {Item[]} */
-  const items = listing => listing.entries.map(({ name, kind, size, modified, symlink }) => ({ name, kind, size, symlink, time: modified, path: join(path, name), href: addressOf(join(path, name), at) }));
-  const first = await client.listing(path, { ...order, at, offset, limit: pageSize, find: parentOf(find) === path ? nameOf(find) : '', signal });
+  const items = listing => listing.entries.map(({ name, kind, size, modified, symlink, attributes }) =>
+    ({ name, kind, size, symlink, time: modified, labels: memberOf(attributes, labels), path: join(path, name), href: addressOf(join(path, name), at) }));
+  const select = labelsToSelect();
+  const first = await client.listing(path, { ...order, at, offset, select, limit: pageSize, find: parentOf(find) === path ? nameOf(find) : '', signal });
   if (first.node.kind === 'file') throw new Error('This is a file, not a folder.');
   const same = { ...order, at: first.revision }, files = first.count - first.directories;
   /** @param {number} from @param {number} to */
@@ -37,7 +41,7 @@ export async function folder({ path, at }, order, { offset, find, signal }) {
     return all;
   };
   return {
-    source: { count: first.count, paths, page: async offset => items(await client.listing(path, { ...same, offset, limit: pageSize })) },
+    source: { count: first.count, paths, page: async offset => items(await client.listing(path, { ...same, offset, select, limit: pageSize })) },
     items: items(first), folders: first.directories, position: first.position, revision: first.revision,
     totals: facts(first.directories > 0 && count(first.directories, 'folder'), files > 0 && count(files, 'file'), files > 0 && size(first.bytes)),
   };
@@ -46,7 +50,7 @@ export async function folder({ path, at }, order, { offset, find, signal }) {
 const names = new Intl.Collator([], { numeric: true });
 
 /** @param {Item[]} all @param {Order} order @param {Part} part @param {string} totals @returns {Content} */
-function inMemory(all, { sort, descending }, { offset }, totals, foldersFirst = true) {
+export function inMemory(all, { sort, descending }, { offset }, totals, foldersFirst = true) {
   /** @param {Item} item */
   const rank = item => ({ name: 0, size: item.size ?? 0, time: Date.parse(item.time ?? '') || 0 })[sort];
   /** @param {Item} item */
@@ -59,32 +63,7 @@ function inMemory(all, { sort, descending }, { offset }, totals, foldersFirst = 
 }
 
 /** Says where a path is beneath a folder; nothing for its own children. @param {string} path @param {string} top */
-const where = (path, top) => parentOf(path) !== top && `in ${join(parentOf(path).slice(top.length))}`;
-
-// A word such as owner=ada, year>=2020 or title="Annual report" is a condition on an attribute.
-const condition = /[^\s=<>"]+[=<>]+(?:"(?:[^"\\]|\\.)*"|\S+)/g;
-
-/**
- * Searches by the conditions in a text, with the rest of the text as a part of the name. A name may look like
- * a condition too, so the whole text is taken as a name if the conditions find nothing.
- * @param {string} top @param {string} text @param {number} at
- */
-async function searchFor(top, text, at) {
-  const options = { at, limit: mostFound };
-  const conditions = user.link ? null : text.match(condition); // a link shows no attributes
-  const result = conditions && await client.search(top, text.replace(condition, '').trim(), { ...options, where: conditions });
-  return result?.found?.length ? result : client.search(top, text, options);
-}
-
-/** @param {import('./state.js').Place} place @param {Order} order @param {Part} part */
-export async function search({ path: top, at, query }, order, part) {
-  const { found, complete } = await searchFor(top, query, at);
-  const all = (found ?? []).map(({ path: beneath, record, modified, symlink }) => {
-    const path = join(top, beneath);
-    return { path, name: record.name, kind: record.kind, size: record.size, symlink, time: modified, note: facts(where(path, top)), href: addressOf(path, at) };
-  });
-  return inMemory(all, order, part, `${all.length.toLocaleString()} found${complete ? '' : ', and there may be more'}`);
-}
+export const where = (path, top) => parentOf(path) !== top && `in ${join(parentOf(path).slice(top.length))}`;
 
 /**
  * @param {import('./state.js').Place} place @param {Order} order @param {Part} part

@@ -2,7 +2,7 @@
 // stands alone counts as a run, and so does a revision with a tag.
 import { restore } from './actions.js';
 import { client } from './api.js';
-import { showAll, summary, summarySince, words } from './changes.js';
+import { attributeNames, showAll, summary, summarySince, words } from './changes.js';
 import { $, attempt, cancelButton, coalesced, confirmed, count, facts, field, h, modal, put, say, when } from './dom.js';
 import { explain } from './errors.js';
 import { addressOf, go, join, nameOf, place, user, within } from './state.js';
@@ -65,9 +65,9 @@ function tell(commit) {
   $('all-changes').hidden = !commit || !total(commit);
   $('all-changes').onclick = () => commit && attempt(() => showAll(place.path, commit.revision));
   const changes = commit?.changes ?? [], more = Math.max(0, changes.length - mostListed) + (commit?.more ?? 0);
-  const lines = changes.slice(0, mostListed).map(({ action, from, path }) => {
+  const lines = changes.slice(0, mostListed).map(({ action, entity, from, path }) => {
     const name = action === 'changed' ? h('a', { href: addressOf(join(place.path, path), commit?.revision), title: 'Compare its versions' }, path) : path;
-    const line = h('li', { class: action }, h('b', {}, words[action]), from ? ` ${from} → ` : ' ', name || 'this folder');
+    const line = h('li', { class: action }, h('b', {}, words[action]), from ? ` ${from} → ` : ' ', name || 'this folder', attributeNames(commit, entity));
     if (commit && action === 'created' && !path) tellOrigin(commit.revision, line);
     return line;
   });

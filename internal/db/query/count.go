@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/base/spelling"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
@@ -154,7 +155,11 @@ func (s *Search) Facets(ctx context.Context, t *Tree, attribute string) ([]Facet
 		slices.SortFunc(best, func(a, b *valueCount) int {
 			return cmp.Or(cmp.Compare(b.count, a.count), strings.Compare(a.key, b.key))
 		})
-		best = slices.Delete(best, min(len(best), limit), len(best))
+		var err error
+		best, err = s.firstWanted(ctx, attribute, best, limit)
+		if err != nil {
+			return nil, err
+		}
 		rest.From = pass.keys.To
 	}
 	facets := make([]Facet, len(best))
@@ -166,6 +171,28 @@ func (s *Search) Facets(ctx context.Context, t *Tree, attribute string) ([]Facet
 		facets[i] = Facet{value, c.count}
 	}
 	return facets, nil
+}
+
+// firstWanted returns the first values that contain [FrontEndOptions.ValuePart], at most limit.
+func (s *Search) firstWanted(ctx context.Context, attribute string, values []*valueCount, limit int) (wanted []*valueCount, _ error) {
+	part := spelling.Of(s.query.options.FrontEnd.ValuePart, true).Normal
+	if part == "" {
+		return slices.Delete(values, min(len(values), limit), len(values)), nil
+	}
+	for i := 0; i < len(values) && len(wanted) < limit; i++ {
+		value, err := values[i].value(s.tree, attribute)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		text, isText := value.Text()
+		if !isText {
+			text = string(dust.AppendJSON(nil, value))
+		}
+		if strings.Contains(spelling.Of(text, true).Normal, part) {
+			wanted = append(wanted, values[i])
+		}
+	}
+	return wanted, nil
 }
 
 // valueCount counts the nodes that have a value.

@@ -35,6 +35,8 @@ type FrontEndOptions struct {
 	// NamePart selects the names that contain it, in any case. With a * or a ?, it also selects the names that fit it
 	// as a pattern.
 	NamePart string
+	// ValuePart selects the facets whose values contain it, in any case.
+	ValuePart string
 	// OmitTop leaves out the searched node itself.
 	OmitTop bool
 	// OmitModified saves reading the times of the matches.

@@ -78,6 +78,11 @@ func FuzzTypedConditions(f *testing.F) {
 				t.Fatalf("the search box reads %q as the invalid %+v", typed, r)
 			}
 		}
+		for _, c := range Completions(typed, "labels") {
+			if !strings.HasPrefix(c.Head, c.Earlier) || !strings.HasSuffix(strings.TrimSpace(c.Head), "=") {
+				t.Fatalf("%q is completed as %+v", typed, c)
+			}
+		}
 		text := dust.NewString(strings.ToValidUTF8(typed, ""))
 		q = newOrRefused(t, dust.Value{}, Options{Where: []string{"a=" + string(dust.AppendJSON(nil, text))}})
 		if q == nil || !q.filter.conditions[0].holds(text, true) || q.filter.conditions[0].keys(true)[0] != valuekey.Only(tree.ValueKey(text)) {
