@@ -35,7 +35,11 @@ func (r *replayer) restoreForgotten(ctx context.Context, s *backups.Commit) erro
 
 // laterFacts says what the commits after a forgotten backup have recorded of one node. A forget moves the facts of a
 // dropped version to the next kept one, so a commit that only labels a file may seem to write or move it too.
-type laterFacts struct{ inBatch, ofFile, ofPath, ofContent, ofOthers bool }
+type laterFacts struct {
+	inBatch, ofFile, ofPath, ofContent, ofOthers bool
+	// followsCopyIn says that the facts may have moved here from a commit for which mayCopyIn is true.
+	followsCopyIn bool
+}
 
 func (l *laterFacts) add(attribute string) {
 	switch attribute {
@@ -50,25 +54,35 @@ func (l *laterFacts) add(attribute string) {
 	}
 }
 
-// isEdit reports whether the commits have done more than label the node. hasTime says that the node has a modification
-// time, which any write after the import would have replaced or removed.
-func (l *laterFacts) isEdit(hasTime bool) bool {
-	return l.inBatch || l.ofFile || l.ofPath && !l.ofOthers || (l.ofPath || l.ofContent) && !hasTime
+// isEdit reports whether the commits have done more than label the node. hasOldTime says that the node has a
+// modification time that the import can have seen. An ordinary write replaces or removes that time.
+func (l *laterFacts) isEdit(hasOldTime bool) bool {
+	isLabel := l.ofOthers && hasOldTime && !l.followsCopyIn
+	return l.inBatch || (l.ofFile || l.ofPath) && !isLabel || l.ofContent && !hasOldTime
+}
+
+// mayCopyIn reports whether a commit may have written files with old modification times, as "cp -p" does.
+func mayCopyIn(t *stardust.Transaction) bool {
+	run := t.Run()
+	return t.Burst().ID != "" || run != nil && slices.Contains([]string{"put", "import", "untar", "restore"}, run.Command)
 }
 
 // factsAfter reads the commits after a backup, up to a revision. Its result is by entity.
 func (r *replayer) factsAfter(s *backups.Commit, last int64) (map[int64]laterFacts, error) {
 	all := make(map[int64]laterFacts)
+	followsCopyIn := false
 	for t, err := range r.commits(s.Revision+1, last) {
 		if err != nil {
 			return nil, err
 		}
 		isBatch := annotationOf(&t, readset.NodesAnnotation) != nil || annotationOf(&t, readset.Annotation) != nil
+		followsCopyIn = followsCopyIn || r.backups[t.ID] == nil && mayCopyIn(&t)
 		for _, f := range t.Facts {
 			if f.Entity != 0 && r.backups[t.ID] == nil {
 				facts := all[f.Entity]
 				facts.add(f.Attribute)
 				facts.inBatch = facts.inBatch || isBatch
+				facts.followsCopyIn = followsCopyIn
 				all[f.Entity] = facts
 			}
 		}
@@ -91,7 +105,8 @@ func (r *replayer) findEditsAfter(ctx context.Context, s *backups.Commit) error 
 			return err
 		}
 		isOutside := slices.ContainsFunc(paths, func(at string) bool { return !backups.IsWithin(at, s.Destinations) })
-		if facts.ofPath && isOutside || facts.isEdit(!file.ModTime.IsZero()) {
+		hasOldTime := !file.ModTime.IsZero() && !file.ModTime.After(s.Time)
+		if facts.ofPath && isOutside || facts.isEdit(hasOldTime) {
 			for _, at := range paths {
 				r.restorer.Edited[at] = true
 			}

@@ -3,6 +3,7 @@ package replay_test
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -149,6 +150,27 @@ func TestAnEditAfterAForgottenBackupStays(t *testing.T) {
 	got := show(theirs, theirs.Tree())
 	if got != "#base diary=3my:{a:1} scans/ scans/forgotten=1 scans/kept=2" || len(report.Conflicts) > 0 {
 		t.Errorf("got %s, %v", got, report.Conflicts)
+	}
+}
+
+// The forget moves the facts of the write to the label's commit, just as those of the import.
+func TestALabeledWriteAfterAForgottenBackupStays(t *testing.T) {
+	for command, modified := range map[string]string{"a program": "2020-01-01T00:00:00Z", "put": "1970-01-01T01:00:00Z"} {
+		ours, theirs, common := diverged(t, "put diary 0; tag base")
+		backUp(t, ours, fstest.MapFS{}, 1, stardust.ImportOptions{})
+		kit.Must(t, ours.Run(t.Context(), &stardust.RunOptions{Command: command}, func(ctx context.Context) error {
+			file := must(stardust.Parse(fmt.Appendf(nil, `{"stardust/file":{"mtime":%q}}`, modified), stardust.JSON))
+			_, err := ours.Tree().WithContext(ctx).WriteFile("diary", []byte("written"), &stardust.PutOptions{Attributes: file})
+			return err
+		}))
+		play(t, ours, "patch diary {my 1}; put other 2")
+		backUp(t, ours, fstest.MapFS{}, 2, stardust.ImportOptions{Exclude: []string{"/diary"}})
+		play(t, ours, "forget")
+		backUp(t, theirs, fstest.MapFS{}, 3, stardust.ImportOptions{})
+		must(replay.Commits(t.Context(), ours, theirs, common))
+		if pathWith(theirs, "written") == "" {
+			t.Errorf("the write of %s is lost:\n%s", command, describe(theirs))
+		}
 	}
 }
 
