@@ -118,7 +118,7 @@ func (in *patchRequest) patchFor(g *grant.Grant, b *stardust.Batch, path string)
 	if err := cmp.Or(badMembers, err); err != nil {
 		return nil, err
 	}
-	return patch, checkPatch(g, present.kind(), patch)
+	return permittedPatch(g, present.kind(), patch)
 }
 
 // valueOf converts valid JSON. It returns null for no text.
