@@ -80,6 +80,9 @@ type indexBuilder struct {
 	sawElements bool // a commit has written a value that belongs in the missing element index
 	// commitsUntilDue counts down to the next look at the indexes.
 	commitsUntilDue int64
+	// dueRevision ends the finding that no value belongs in the element index. The commit that reaches it looks again,
+	// so the job that has grown the file pays for the look, and not the next process.
+	dueRevision int64
 }
 
 // BuildIndexes makes later commits add the indexes that the file lacks, where there is room. No write may run during
@@ -112,11 +115,11 @@ func (v *View) Indexes() (attributes, elements bool, _ error) {
 func (b *indexBuilder) afterCommit(t *Tx) {
 	b.commitsUntilDue--
 	b.sawElements = b.sawElements || t.needsElementIndex
-	isDue := b.commitsUntilDue <= 0 || b.sawElements && !b.isPostponed
+	isDue := b.commitsUntilDue <= 0 || t.lastID >= b.dueRevision || b.sawElements && !b.isPostponed
 	if b.isRunning || !isDue {
 		return
 	}
-	b.commitsUntilDue, b.isPostponed = math.MaxInt64, false
+	b.commitsUntilDue, b.dueRevision, b.isPostponed = math.MaxInt64, math.MaxInt64, false
 	b.settle(t.conn, attributeIndexName, b.buildAttributeIndex(&t.View))
 	if !b.isPostponed {
 		b.settle(t.conn, elementIndexName, b.startElementIndex(t))
@@ -301,6 +304,7 @@ func (b *indexBuilder) checkNotPostponed(v *View, index string) error {
 	case errSetting != nil || err != nil || last >= revision:
 		return cmp.Or(errSetting, err)
 	case neededBytes == 0 && !b.sawElements:
+		b.dueRevision = revision
 		return errStillNotNeeded
 	case neededBytes > 0 && b.Disk.FreeSpace() <= neededBytes:
 		return errPostponed
@@ -320,15 +324,19 @@ func (b *indexBuilder) settle(writer *conn, index string, outcome error) {
 		b.isPostponed, b.commitsUntilDue = true, commitsPerRetry
 		neededBytes = math.MaxInt64
 	}
-	if outcome == errPostponed || outcome == errNotNeeded && last <= smallBacklog {
-		return
-	}
 	noRoom, lacksRoom := errors.AsType[*noRoomError](outcome)
 	switch {
+	case outcome == errPostponed:
+		return
+	case outcome == errNotNeeded && last < smallBacklog: // a look at so small a file costs less than a setting
+		b.dueRevision = smallBacklog
+		return
+	case outcome == errNotNeeded:
+		b.dueRevision = 2 * last
 	case lacksRoom:
 		neededBytes = noRoom.neededBytes
 		b.Logger.Warn("queries are slower until there is room for an index", "index", index, "error", outcome)
-	case outcome != errNotNeeded:
+	default:
 		b.Logger.Warn("queries are slower, since an index could not be built; the first write after a compact tries again", "index", index, "error", outcome)
 	}
 	err := b.catalog.transact(writer, func(t *Tx) error { return t.SetSetting(settingPostponed+index, fmt.Sprint(2*last, neededBytes)) })
