@@ -132,6 +132,10 @@ func mergeByGit(t *testing.T, sides ...model) map[string]string {
 	if strings.Contains(string(said), "CONFLICT") {
 		return nil
 	}
+	failure, hasFailed := errors.AsType[*exec.ExitError](err)
+	if hasFailed && strings.Contains(string(failure.Stderr), "Assertion") { // for some swaps of a file with a directory
+		t.Skipf("git has crashed: %s", failure.Stderr)
+	}
 	kit.Must(t, err)
 	lines, _ := git("", "grep", "").Output() // fails for an empty tree
 	files := make(map[string]string)

@@ -52,7 +52,9 @@ func TestMerges(t *testing.T) {
 	}
 	need.Long(t)
 	program := peertest.Program(t)
-	for name, test := range map[string]func(*user){"as a guest": asGuest, "encrypted": encrypted, "live on S3": liveOnS3, "after work on a mount": onMount} {
+	for name, test := range map[string]func(*user){
+		"as a guest": asGuest, "encrypted": encrypted, "live on S3": liveOnS3, "after work on a mount": onMount, "after editors' saves": afterSaves,
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(&user{T: t, program: program, home: kit.PlainDir(t)})
@@ -112,21 +114,50 @@ func raceAndKill(u *user, database string) {
 	u.run("$S check $DB")
 }
 
+// mount serves the file db at m until the test ends.
+func (u *user) mount() {
+	mount := u.shell("exec $S mount db m")
+	mount.Cancel = func() error { return mount.Process.Signal(os.Interrupt) }
+	kit.Must(u, mount.Start())
+	u.Cleanup(func() { _ = mount.Wait() }) // the results are checked already
+	kit.Eventually(u, "the mount", func() bool { return u.shell("test -d m/try").Run() == nil })
+}
+
 func onMount(u *user) {
 	need.Ask(u.T, need.FUSE)
 	u.run(`mkdir app m; cd app; echo old | tee sed vim hard kept; ln hard twin; ln kept kept2; ln -s sed link; cd ..
 $S import db app /app; $S branch db /app /try --tag fork; $S patch db /app/sed '{owner ada}'`)
-	mount := u.shell("exec $S mount db m")
-	kit.Must(u, mount.Start())
-	defer func() {
-		u.run("fusermount3 -uz m")
-		_ = mount.Wait() // the results are checked already
-	}()
-	kit.Eventually(u, "the mount", func() bool { return u.shell("test -d m/try").Run() == nil })
+	u.mount()
 	got := u.run(`cd m/try; sed -i s/old/new/ sed hard; mv vim vim~; echo new >vim; rm vim~; ln -sfn vim link; mv kept moved; cd ../..
 chmod 600 m/app/vim; $S merge db /try /app --since fork >said; $S export db /app out --preserve hardlinks >said
 $S find db /app --where owner=ada; cd out; cat sed vim hard twin; readlink link; stat -c %a vim; stat -c %h hard moved`)
 	if strings.Join(strings.Fields(got), " ") != "/app/sed new new new old vim 600 1 2" {
 		u.Errorf("the merge gives %q", got)
+	}
+}
+
+// afterSaves saves labeled files on one side, while the other side labels them again. The second merge swaps the sides.
+func afterSaves(u *user) {
+	need.Ask(u.T, need.FUSE, need.Vim, need.Rsync)
+	const functions = `
+label() { for f in rsync sed vim; do $S patch db /$1/$f "$2" >said; done; }
+save() {
+	echo $2 >new; rsync -I new m/$1/rsync; sed -i "s/.*/$2/" m/$1/sed
+	vim -N -u NONE -i NONE -es -c 'set backupskip= updatecount=200' -c "e m/$1/vim" -c "s/.*/$2/" -c wq
+}
+merge() { $S merge db /try /app --since fork >said; }
+`
+	u.run(functions + `mkdir app m; echo old | tee app/rsync app/sed app/vim
+$S import db app /app; label app '{owner ada}'; $S branch db /app /try --tag fork`)
+	u.mount()
+	for _, step := range []struct{ script, where, content string }{
+		{"save try one; label app '{seen 1}'; merge", "seen=1", "one"},
+		{"$S tag db fork >said; save app two; label try '{round 2}'; merge", "seen=1 --where round=2", "two"},
+	} {
+		got := u.run(functions + step.script + "; ls -A m/app; cat m/app/*; $S find db /app --where owner=ada --where " + step.where)
+		want := "rsync sed vim " + strings.Repeat(step.content+" ", 3) + "/app/rsync /app/sed /app/vim"
+		if strings.Join(strings.Fields(got), " ") != want {
+			u.Errorf("%s: got %q, want %q", step.script, got, want)
+		}
 	}
 }
