@@ -198,3 +198,31 @@ withDatabase("a program branches, settles a conflict and merges", async (db) => 
   assert.deepEqual([commit, await all(changes)], [db.info().lastRevision, ["/app/b"]]);
   since.close();
 });
+
+withDatabase("writePublished names stored content, and its undo leaves no file", async (db) => {
+  const { digest } = db.put("invoice");
+  const commit = await db.transaction(async (tx) => {
+    const attributes = { n: 1 };
+    tx.writePublished("/invoices/1", digest, { attributes });
+    attributes.n = 2;
+    await tx.writePublished("/invoices/2", digest["#sha256"], { attributes, exclusive: true });
+    assert.equal(await tx.readFile("/invoices/1", "utf8"), "invoice");
+  });
+  assert.deepEqual([await own(db, "/invoices/1"), await own(db, "/invoices/2")], [{ n: 1 }, { n: 2 }]);
+
+  for (const [given, options, expected] of [
+    ["1".repeat(64), {}, { reason: "not_published" }],
+    ["abc", {}, { code: "EINVAL" }],
+    [null, {}, { code: "ERR_INVALID_ARG_TYPE" }],
+    [digest, { flag: "a" }, { code: "ERR_INVALID_ARG_VALUE" }],
+    [digest, { exclusive: true }, { code: "EEXIST" }],
+    [digest, { expectedRevision: commit - 1 }, { reason: "stale_revision" }],
+  ]) {
+    await assert.rejects(db.transaction(async (tx) => {
+      await tx.writeFile("/beside", "");
+      await tx.writePublished("/invoices/1", given, options);
+    }), expected);
+  }
+  await db.undo(commit);
+  assert.deepEqual(await db.readdir("/"), []);
+});

@@ -443,6 +443,11 @@ export class Snapshot {
 export interface Transaction extends Reader, Pick<Database, "writeFile" | "copy" | "mkdir" | "rename" | "rm" | "rmdir" | "unlink"> {
   attributes(path: string): Promise<Attributes>;
   /**
+   * Stores a file whose content the database already has, and makes missing directories. digest is that of a put, an upload or
+   * another file, or its 64 digits. The transaction rejects with the reason "not_published" if there is no such content.
+   */
+  writePublished(path: string, digest: Digest | string, options?: Omit<WriteOptions, "encoding">): Promise<void>;
+  /**
    * Adds the edits of Database.merge. The target is as this transaction sees it, and the source as it is committed.
    * Conflicts reject, but do not end the transaction. Merge again with their paths in skip, and write those yourself.
    */
@@ -477,7 +482,7 @@ export class Database {
   /**
    * As transaction, but returns what build does. If another writer has changed what the transaction read, it waits for its turn
    * and calls build again, so that must have no other effect than its edits. In the end it rejects with the last conflict.
-   * A stream that one try has read is used up in the next. So store an upload first, and only rename it here.
+   * A stream that one try has read is used up in the next. So store an upload first, and only name it here, with writePublished.
    */
   atomically<T>(build: (transaction: Transaction) => T | PromiseLike<T>, options?: RetryOptions): Promise<T>;
   /** Stores a file, with missing directories, in one commit. */

@@ -50,6 +50,28 @@ func TestTheTutorialsWorkAsTheyAreWritten(t *testing.T) {
 	}
 }
 
+// The first tutorials get their package as the guides do, in place of the line that installs it.
+func TestTheFirstTutorialsWorkAsTheyAreWritten(t *testing.T) {
+	t.Parallel()
+	r := newReader(t)
+	for _, name := range []string{"python.md", "node.md"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			page, err := os.ReadFile(filepath.Join(r.source, "docs/tutorials", name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			all := steps(string(page))
+			for i, s := range all {
+				if strings.Contains(s.command, "/path/to/stardust/bindings/") {
+					all[i].command = r.prepare(t, string(page))
+				}
+			}
+			follow(t, all, newHome(t, r.program))
+		})
+	}
+}
+
 // forThisMachine gives a page free ports, and takes its downloads from the source tree.
 func forThisMachine(t *testing.T, page, source string) string {
 	t.Helper()

@@ -119,6 +119,7 @@ for (const declaration of [
   "int32_t stardust_stream_close(uint64_t stream)",
   "uint64_t stardust_batch_create_file_with_attributes(uint64_t batch, const char *path, uint32_t flags, int64_t expected, int64_t entity, const char *attributes, _Out_ uint64_t *stream)",
   "uint64_t stardust_batch_write_file_with_attributes(uint64_t batch, const char *path, const void *data, size_t length, uint32_t flags, int64_t expected, int64_t entity, const char *attributes)",
+  "uint64_t stardust_batch_write_published_with_attributes(uint64_t batch, const char *path, const char *digest, uint32_t flags, int64_t expected, int64_t entity, const char *attributes)",
   "uint64_t stardust_batch_make_directory(uint64_t batch, const char *path, uint32_t flags)",
   "uint64_t stardust_batch_move(uint64_t batch, const char *from, const char *to, uint32_t flags, int64_t expected)",
   "uint64_t stardust_batch_remove_if_entity(uint64_t batch, const char *path, uint32_t flags, int64_t expected, int64_t entity)",

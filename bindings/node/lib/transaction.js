@@ -9,8 +9,8 @@
 /** @import { Writer } from "./writer" */
 
 const {
-  bytesOf, conditionsOf, expectedOf, integer, isIterableContent, isStream, mergeOptions, mkdirFlags, optionsOf, patchText, renameFlags, rmFlags, text,
-  warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongValue,
+  bytesOf, conditionsOf, expectedOf, integer, isIterableContent, isStream, mergeOptions, mkdirFlags, optionsOf, patchText, plainOptions, renameFlags, rmFlags,
+  text, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongValue,
 } = require("./arguments");
 const { tryNonblocking, done, doneAsync, yieldSometimes, onPool, outputAsync, withRequestAsync } = require("./calls");
 const { StardustError, asFsError, closed } = require("./errors");
@@ -219,6 +219,18 @@ class Transaction extends Reader {
     this.#uploads.add(stored);
     await stored;
     this.#uploads.delete(stored);
+  }
+
+  /** @type {api.Transaction["writePublished"]} */
+  writePublished(path, digest, options) {
+    try {
+      // The arguments are read now, since the caller may change the objects before this edit's turn.
+      const digits = text(typeof digest === "string" ? digest : digest?.["#sha256"], "digest");
+      const terms = checkedWriteArguments(plainOptions(options) ?? {});
+      return this.#edit(c.batch_write_published_with_attributes, path, () => [digits, ...terms]);
+    } catch (error) {
+      return this.#addInOrder(path, () => Promise.reject(error));
+    }
   }
 
   /** @type {api.Transaction["mkdir"]} */
