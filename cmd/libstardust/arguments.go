@@ -20,8 +20,8 @@ import (
 // what was there. So these values are uintptr here, and pointers are stored in C's
 // memory as numbers.
 
-// setText stores a pointer to C's memory in C's memory.
-func setText(into **C.stardust_const_char, text *C.stardust_const_char) {
+// setCString stores a pointer to a C string in an output argument. Both lie in C's memory.
+func setCString(into **C.stardust_const_char, text *C.stardust_const_char) {
 	*(*uintptr)(unsafe.Pointer(into)) = uintptr(unsafe.Pointer(text))
 }
 
@@ -34,7 +34,7 @@ func callerBytes(data C.uintptr_t, length C.size_t) ([]byte, error) {
 	case length == 0:
 		return nil, nil
 	case data == 0:
-		return nil, isNull("data")
+		return nil, nullArgumentError("data")
 	case uint64(length) > math.MaxInt:
 		return nil, newError(stardust.StatusInvalidArgument, "length: exceeds the address space")
 	}
@@ -42,8 +42,8 @@ func callerBytes(data C.uintptr_t, length C.size_t) ([]byte, error) {
 	return unsafe.Slice((*byte)(start), int(length)), nil
 }
 
-// isNull returns the error for an argument that is NULL.
-func isNull(name string) error {
+// nullArgumentError returns the error for an argument that is NULL.
+func nullArgumentError(name string) error {
 	return newError(stardust.StatusInvalidArgument, name+": it is NULL")
 }
 

@@ -18,10 +18,10 @@ import (
 
 // batch is a transaction that is being built.
 type batch struct {
-	entry
-	edits *stardust.Batch
-	of    *database
-	ctx   context.Context //nolint:containedctx // the context of the batch's cancel handle
+	handleEntry
+	edits    *stardust.Batch
+	database *database
+	ctx      context.Context //nolint:containedctx // the context of the batch's cancel handle
 	// disown lets the thread that began an exclusive batch write outside the batch again. It is idempotent.
 	disown func()
 
@@ -36,17 +36,17 @@ func newBatch(ctx context.Context, of *database, edits *stardust.Batch) *batch {
 	if of.background {
 		edits.DeferCleanup()
 	}
-	return &batch{edits: edits, of: of, ctx: ctx, disown: func() {}, unfinished: make(map[string]int)}
+	return &batch{edits: edits, database: of, ctx: ctx, disown: func() {}, unfinished: make(map[string]int)}
 }
 
-func (*batch) kind() kind { return kindBatch }
+func (*batch) kind() handleKind { return kindBatch }
 
 func (b *batch) discard() {
 	b.disown()
 	_ = b.edits.Close() // this Close cannot fail
 }
 
-func (b *batch) countFile(path string, change int) {
+func (b *batch) countUnfinishedFile(path string, change int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.unfinished[path] += change
@@ -68,9 +68,9 @@ func (b *batch) checkComplete() error {
 
 //export stardust_db_batch
 func stardust_db_batch(handle C.stardust_db, cancel C.stardust_cancel, into *C.stardust_batch) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if into == nil && (err != nil || !d.background) {
-		return fail(isNull("batch"))
+		return fail(nullArgumentError("batch"))
 	}
 	if err != nil {
 		return fail(err)
@@ -87,22 +87,22 @@ func stardust_db_batch(handle C.stardust_db, cancel C.stardust_cancel, into *C.s
 		return newBatch(ctx, d, edits), nil
 	}
 	if into == nil {
-		return d.handBatch(nil, true, begin)
+		return d.beginBatch(nil, true, begin)
 	}
 	b, err := begin()
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, b)
+	return issueHandle(into, b)
 }
 
 // editBatch checks the arguments that edits share, and calls add.
 func editBatch(handle C.stardust_batch, path *C.stardust_const_char, flags, allowed C.stardust_flags, add func(*batch, objectPath) error) C.stardust_result {
-	b, err := get[*batch](table, uint64(handle))
+	b, err := lookUpHandle[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	p, err := b.of.checkedPath(path, flags, allowed)
+	p, err := b.database.checkedPath(path, flags, allowed)
 	if err == nil {
 		err = add(b, p)
 	}
@@ -119,33 +119,33 @@ func (b *batch) editResult(err error) C.stardust_result {
 	b.err = cmp.Or(b.err, b.edits.Err(), err) // a failed read may have ended the batch earlier
 	b.disown()
 	b.edits.Fail()
-	return failEdit(b.err)
+	return editErrorResult(b.err)
 }
 
-// failEdit returns the result for an error. If one edit caused the error, the result has a report with its number and
+// editErrorResult returns the result for an error. If one edit caused the error, the result has a report with its number and
 // path.
-func failEdit(err error) C.stardust_result {
+func editErrorResult(err error) C.stardust_result {
 	edit, ok := errors.AsType[*stardust.EditError](err)
 	if !ok {
 		return fail(err)
 	}
 	report, _ := documentOf(map[string]any{"edit": edit.Index + 1, "path": edit.Path}) // without the report, the error's text still names the edit
-	return give(report, err)
+	return newResult(report, err)
 }
 
 //export libstardust_batch_write_file
 func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char) C.stardust_result {
-	b, err := get[*batch](table, uint64(handle))
+	b, err := lookUpHandle[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	p, badPath := b.of.checkedPath(path, flags, C.STARDUST_EXCLUSIVE|C.STARDUST_AT_ONCE)
+	p, badPath := b.database.checkedPath(path, flags, C.STARDUST_EXCLUSIVE|C.STARDUST_AT_ONCE)
 	source, badData := callerBytes(data, length)
 	options, badAttributes := putOptions(flags, expected, entity, attributes)
 	if err := cmp.Or(badPath, badData, badAttributes); err != nil {
 		return b.editResult(err)
 	}
-	atOnce, isGuest := flags&C.STARDUST_AT_ONCE != 0, b.of.db.IsGuest()
+	atOnce, isGuest := flags&C.STARDUST_AT_ONCE != 0, b.database.db.IsGuest()
 	if atOnce || isGuest {
 		held, err := b.edits.HoldFile(p.path, source, options)
 		if held {
@@ -157,7 +157,7 @@ func libstardust_batch_write_file(handle C.stardust_batch, path *C.stardust_cons
 	}
 	var runner *database // only a guest's edit waits for another process
 	if isGuest {
-		runner = b.of
+		runner = b.database
 	}
 	source, _ = runner.bytesForJob(data, length) // the same bytes were checked above
 	return runner.run(func() C.stardust_result { return b.editResult(b.edits.WriteFile(p.path, source, options)) })
@@ -178,16 +178,16 @@ func stardust_batch_create_file_with_attributes(handle C.stardust_batch, path *C
 	var w *fileWriter
 	result := editBatch(handle, path, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) (err error) {
 		if into == nil {
-			return isNull("stream")
+			return nullArgumentError("stream")
 		}
 		options, err := putOptions(flags, expected, entity, attributes)
 		if err := cmp.Or(b.edits.Err(), err); err != nil {
 			return err
 		}
-		b.countFile(p.path, 1)
+		b.countUnfinishedFile(p.path, 1)
 		p.objects = p.objects.WithContext(b.ctx)
 		w, err = p.newUpload(func(u *stardust.Upload) (*stardust.Document, error) {
-			defer b.countFile(p.path, -1)
+			defer b.countUnfinishedFile(p.path, -1)
 			return nil, b.edits.PutUpload(p.path, u, options)
 		})
 		if err == nil {
@@ -198,7 +198,7 @@ func stardust_batch_create_file_with_attributes(handle C.stardust_batch, path *C
 	if result != 0 {
 		return result
 	}
-	return hand(into, &stream{content: w, of: w.target.of})
+	return issueHandle(into, &stream{streamContent: w, of: w.target.of})
 }
 
 //export stardust_batch_write_published
@@ -220,12 +220,12 @@ func stardust_batch_write_published_with_attributes(handle C.stardust_batch, pat
 
 //export stardust_batch_set_message
 func stardust_batch_set_message(handle C.stardust_batch, message *C.stardust_const_char) C.stardust_result {
-	b, err := get[*batch](table, uint64(handle))
+	b, err := lookUpHandle[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
 	if message == nil {
-		return b.editResult(isNull("message"))
+		return b.editResult(nullArgumentError("message"))
 	}
 	return b.editResult(b.edits.SetMessage(C.GoString(message)))
 }
@@ -238,7 +238,7 @@ func stardust_batch_make_directory(handle C.stardust_batch, path *C.stardust_con
 //export stardust_batch_move
 func stardust_batch_move(handle C.stardust_batch, from, to *C.stardust_const_char, flags C.stardust_flags, expected C.int64_t) C.stardust_result {
 	return editBatch(handle, from, flags, C.STARDUST_EXCLUSIVE, func(b *batch, source objectPath) error {
-		target, err := b.of.checkedPath(to, 0, 0)
+		target, err := b.database.checkedPath(to, 0, 0)
 		if err != nil {
 			return err
 		}
@@ -281,32 +281,32 @@ func stardust_batch_require_free(handle C.stardust_batch, path *C.stardust_const
 
 //export stardust_batch_commit
 func stardust_batch_commit(handle C.stardust_batch, revision *C.int64_t) C.stardust_result {
-	b, err := get[*batch](table, uint64(handle))
+	b, err := lookUpHandle[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	if b.of.skipsJobIfFree && b.checkComplete() == nil {
+	if b.database.skipsJobIfFree && b.checkComplete() == nil {
 		result, isFree, err := b.edits.CommitIfFree()
 		if isFree {
-			return giveRevision(result.Revision, err)
+			return revisionResult(result.Revision, err)
 		}
 	}
-	if b.of.background {
-		return b.of.run(func() C.stardust_result { return giveRevision(b.commit()) })
+	if b.database.background {
+		return b.database.run(func() C.stardust_result { return revisionResult(b.commit()) })
 	}
 	made, err := b.commit()
 	if err == nil && revision != nil {
 		*revision = C.int64_t(made)
 	}
-	return failEdit(err)
+	return editErrorResult(err)
 }
 
-// giveRevision returns the outcome of a commit as a document.
-func giveRevision(revision int64, err error) C.stardust_result {
+// revisionResult returns the outcome of a commit as a document.
+func revisionResult(revision int64, err error) C.stardust_result {
 	if err != nil {
-		return failEdit(err)
+		return editErrorResult(err)
 	}
-	return giveValue(revision, nil)
+	return valueResult(revision, nil)
 }
 
 func (b *batch) commit() (revision int64, err error) {
@@ -321,7 +321,7 @@ func (b *batch) commit() (revision int64, err error) {
 
 //export stardust_batch_release
 func stardust_batch_release(handle C.stardust_batch) C.stardust_status {
-	b, err := end[*batch](table, uint64(handle))
+	b, err := takeHandle[*batch](table, uint64(handle))
 	if err == nil {
 		b.discard()
 	}
@@ -330,7 +330,7 @@ func stardust_batch_release(handle C.stardust_batch) C.stardust_status {
 
 //export stardust_db_batch_exclusive
 func stardust_db_batch_exclusive(handle C.stardust_db, cancel C.stardust_cancel, milliseconds C.int64_t, into *C.stardust_batch) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -346,9 +346,9 @@ func stardust_db_batch_exclusive(handle C.stardust_db, cancel C.stardust_cancel,
 	if d.skipsJobIfFree {
 		edits = tree.ExclusiveBatchIfFree()
 	}
-	return d.handBatch(into, edits == nil, func() (*batch, error) {
+	return d.beginBatch(into, edits == nil, func() (*batch, error) {
 		if edits == nil {
-			edits = tree.NewBatch(&stardust.BatchOptions{Exclusive: true, Timeout: duration(milliseconds)})
+			edits = tree.NewBatch(&stardust.BatchOptions{Exclusive: true, Timeout: fromMilliseconds(milliseconds)})
 		}
 		if err := edits.Err(); err != nil {
 			return nil, err
@@ -361,25 +361,25 @@ func stardust_db_batch_exclusive(handle C.stardust_db, cancel C.stardust_cancel,
 	})
 }
 
-// handBatch calls begin, and gives the caller the new batch's handle. With STARDUST_BACKGROUND the handle is the
+// beginBatch calls begin, and gives the caller the new batch's handle. With STARDUST_BACKGROUND the handle is the
 // result's document, and begin runs as a job if needsJob is set.
-func (d *database) handBatch(into *C.stardust_batch, needsJob bool, begin func() (*batch, error)) C.stardust_result {
+func (d *database) beginBatch(into *C.stardust_batch, needsJob bool, begin func() (*batch, error)) C.stardust_result {
 	if d.background {
 		into = new(C.stardust_batch)
 	}
 	if into == nil {
-		return fail(isNull("batch"))
+		return fail(nullArgumentError("batch"))
 	}
 	call := func() C.stardust_result {
 		b, err := begin()
 		if err != nil {
 			return fail(err)
 		}
-		failed := hand(into, b)
+		failed := issueHandle(into, b)
 		if failed != 0 || !d.background {
 			return failed
 		}
-		return giveValue(uint64(*into), nil)
+		return valueResult(uint64(*into), nil)
 	}
 	if !needsJob {
 		return call()

@@ -15,11 +15,11 @@ import (
 // readBatch checks the arguments that a batch's reads share, and calls read. Unlike a failed edit, a failed read does
 // not end the batch by itself.
 func readBatch(handle C.stardust_batch, path *C.stardust_const_char, read func(*batch, objectPath) (C.stardust_result, error)) C.stardust_result {
-	b, err := get[*batch](table, uint64(handle))
+	b, err := lookUpHandle[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	p, err := b.of.checkedPath(path, 0, 0)
+	p, err := b.database.checkedPath(path, 0, 0)
 	if err != nil {
 		return fail(err)
 	}
@@ -29,7 +29,7 @@ func readBatch(handle C.stardust_batch, path *C.stardust_const_char, read func(*
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return failEdit(cmp.Or(b.err, err))
+	return editErrorResult(cmp.Or(b.err, err))
 }
 
 //export stardust_batch_stat
@@ -39,7 +39,7 @@ func stardust_batch_stat(handle C.stardust_batch, path *C.stardust_const_char) C
 		if err != nil {
 			return 0, err
 		}
-		return giveValue(p.withModTime(&info)), nil
+		return valueResult(p.withModTime(&info)), nil
 	})
 }
 
@@ -50,7 +50,7 @@ func stardust_batch_attributes(handle C.stardust_batch, path *C.stardust_const_c
 		if err != nil {
 			return 0, err
 		}
-		return give(attributes, nil), nil
+		return newResult(attributes, nil), nil
 	})
 }
 
@@ -75,7 +75,7 @@ func stardust_batch_list_page(handle C.stardust_batch, path, after *C.stardust_c
 		if err != nil {
 			return 0, err
 		}
-		return giveValue(nodes, nil), nil
+		return valueResult(nodes, nil), nil
 	})
 }
 
@@ -86,17 +86,17 @@ func stardust_batch_glob(handle C.stardust_batch, pattern *C.stardust_const_char
 		if err != nil {
 			return 0, err
 		}
-		shown := make(map[string]node, len(matches))
+		shown := make(map[string]nodeJSON, len(matches))
 		for path, r := range matches {
-			shown[path] = node(r)
+			shown[path] = nodeJSON(r)
 		}
-		return giveValue(shown, nil), nil
+		return valueResult(shown, nil), nil
 	})
 }
 
 //export stardust_batch_refresh
 func stardust_batch_refresh(handle C.stardust_batch) C.stardust_result {
-	b, err := get[*batch](table, uint64(handle))
+	b, err := lookUpHandle[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
@@ -106,7 +106,7 @@ func stardust_batch_refresh(handle C.stardust_batch) C.stardust_result {
 //export stardust_batch_peek
 func stardust_batch_peek(handle C.stardust_batch, path *C.stardust_const_char, into *C.stardust_node, content *C.stardust_stream) C.stardust_result {
 	if into == nil || content == nil {
-		return fail(isNull("node or stream"))
+		return fail(nullArgumentError("node or stream"))
 	}
 	return readBatch(handle, path, func(b *batch, p objectPath) (C.stardust_result, error) {
 		file, err := b.edits.Peek(p.path)
@@ -118,28 +118,28 @@ func stardust_batch_peek(handle C.stardust_batch, path *C.stardust_const_char, i
 			return 0, err
 		}
 		setNode(into, &file.Info.Record, time.Time{})
-		return hand(content, &stream{content: &fileReader{file, func() {}}}), nil
+		return issueHandle(content, &stream{streamContent: &fileReader{file, func() {}}}), nil
 	})
 }
 
 //export stardust_batch_open_file
 func stardust_batch_open_file(handle C.stardust_batch, path *C.stardust_const_char, into *C.stardust_stream) C.stardust_result {
 	if into == nil {
-		return fail(isNull("stream"))
+		return fail(nullArgumentError("stream"))
 	}
 	return readBatch(handle, path, func(b *batch, p objectPath) (C.stardust_result, error) {
 		file, err := b.edits.OpenFile(p.path)
 		if err != nil {
 			return 0, err
 		}
-		return hand(into, &stream{content: &fileReader{file, func() {}}}), nil // no unpin: the batch pins the revision
+		return issueHandle(into, &stream{streamContent: &fileReader{file, func() {}}}), nil // no unpin: the batch pins the revision
 	})
 }
 
 //export libstardust_batch_read_file
 func libstardust_batch_read_file(handle C.stardust_batch, path *C.stardust_const_char, buffer C.uintptr_t, length C.size_t, into *C.stardust_version) C.stardust_result {
 	if into == nil {
-		return fail(isNull("version"))
+		return fail(nullArgumentError("version"))
 	}
 	destination, err := callerBytes(buffer, length)
 	if err != nil {

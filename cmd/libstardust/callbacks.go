@@ -13,10 +13,10 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// watcher runs a long call on a goroutine of its own, and its callbacks on the
+// callbackRunner runs a long call on a goroutine of its own, and its callbacks on the
 // thread that called: languages with one thread, or a lock around them, can
 // then be called back.
-type watcher struct {
+type callbackRunner struct {
 	of     *database
 	calls  callbacks
 	stop   context.CancelFunc
@@ -44,8 +44,8 @@ func callbacksOf(given *C.stardust_const_watch) callbacks {
 func (c callbacks) isEmpty() bool { return c.progress == nil && c.problem == nil }
 
 // runWithCallbacks runs a call with a caller's callbacks and cancel handle.
-func runWithCallbacks(d *database, calls callbacks, call func(context.Context, *watcher) (*stardust.Document, error)) C.stardust_result {
-	w := &watcher{of: d, calls: calls, events: make(chan func()), done: make(chan struct{})}
+func runWithCallbacks(d *database, calls callbacks, call func(context.Context, *callbackRunner) (*stardust.Document, error)) C.stardust_result {
+	w := &callbackRunner{of: d, calls: calls, events: make(chan func()), done: make(chan struct{})}
 	parent, err := d.contextOf(w.calls.cancel)
 	if err != nil {
 		return fail(err)
@@ -54,7 +54,7 @@ func runWithCallbacks(d *database, calls callbacks, call func(context.Context, *
 	defer stop()
 	w.stop = stop
 	if calls.isEmpty() {
-		return give(call(ctx, w))
+		return newResult(call(ctx, w))
 	}
 	var document *stardust.Document
 	go func() {
@@ -62,14 +62,14 @@ func runWithCallbacks(d *database, calls callbacks, call func(context.Context, *
 		document, err = call(ctx, w)
 	}()
 	for event := range w.events {
-		d.callback(event)
+		d.runCallback(event)
 		w.done <- struct{}{}
 	}
-	return give(document, err)
+	return newResult(document, err)
 }
 
 // onCallerThread runs fn, which returns a callback's result, on the caller's thread.
-func (w *watcher) onCallerThread(fn func() C.int) {
+func (w *callbackRunner) onCallerThread(fn func() C.int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.events <- func() {
@@ -80,13 +80,13 @@ func (w *watcher) onCallerThread(fn func() C.int) {
 	<-w.done
 }
 
-func (w *watcher) progress(p C.stardust_progress) {
+func (w *callbackRunner) progress(p C.stardust_progress) {
 	if w.calls.progress != nil {
 		w.onCallerThread(func() C.int { return C.stardust_run_progress(w.calls.progress, w.calls.context, &p) })
 	}
 }
 
-func (w *watcher) problem(path string, skipped bool, err error) {
+func (w *callbackRunner) problem(path string, skipped bool, err error) {
 	if w.calls.problem == nil {
 		return
 	}
@@ -107,7 +107,7 @@ func (w *watcher) problem(path string, skipped bool, err error) {
 }
 
 // transferProgress returns the progress callback of an import or export.
-func (w *watcher) transferProgress() func(stardust.Progress) {
+func (w *callbackRunner) transferProgress() func(stardust.Progress) {
 	if w.calls.progress == nil {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (w *watcher) transferProgress() func(stardust.Progress) {
 }
 
 // transferProblem returns the callback for what an import or export leaves out.
-func (w *watcher) transferProblem() func(stardust.Problem) {
+func (w *callbackRunner) transferProblem() func(stardust.Problem) {
 	if w.calls.problem == nil {
 		return nil
 	}
@@ -125,7 +125,7 @@ func (w *watcher) transferProblem() func(stardust.Problem) {
 }
 
 // checkProgress returns the progress callback of a check.
-func (w *watcher) checkProgress() func(stardust.CheckProgress) {
+func (w *callbackRunner) checkProgress() func(stardust.CheckProgress) {
 	if w.calls.progress == nil {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (w *watcher) checkProgress() func(stardust.CheckProgress) {
 }
 
 // backupProgress returns the progress callback of a backup.
-func (w *watcher) backupProgress() func(stardust.BackupProgress) {
+func (w *callbackRunner) backupProgress() func(stardust.BackupProgress) {
 	if w.calls.progress == nil {
 		return nil
 	}

@@ -20,11 +20,11 @@ func (d *database) snapshotOf(handle C.stardust_snapshot) (*stardust.Snapshot, e
 	if handle == 0 {
 		return nil, nil //nolint:nilnil // no snapshot is a valid argument
 	}
-	s, err := get[*snapshot](table, uint64(handle))
+	s, err := lookUpHandle[*snapshot](table, uint64(handle))
 	if err != nil {
 		return nil, err
 	}
-	if s.of.db != d.db {
+	if s.database.db != d.db {
 		return nil, newError(stardust.StatusInvalidArgument, "the snapshot is of another database")
 	}
 	return s.view, nil
@@ -59,8 +59,8 @@ func newHistoryCall(handle C.stardust_db, path *C.stardust_const_char, at C.star
 	return c, cmp.Or(badSnapshot, badCancel)
 }
 
-// copyTo copies the call's path to another. It also returns an error if a file and a directory were in each other's
-// way.
+// copyTo copies the call's path to the path to. It also returns an error if a file and a directory
+// were in each other's way.
 func (c *historyCall) copyTo(to string, options *history.CopyOptions) (*history.CopyReport, error) {
 	report, err := history.Copy(c.ctx, c.db, c.of.treeAt(c.ctx, c.at), c.path, to, options)
 	return report, cmp.Or(err, cmp.Or(report.Conflicts...))
@@ -79,15 +79,15 @@ func stardust_db_copy(handle C.stardust_db, from, to *C.stardust_const_char, sou
 	}
 	return c.of.run(func() C.stardust_result {
 		report, err := c.copyTo(target.path, copyOptions(flags))
-		return giveNode(report.Top, err)
+		return nodeResult(report.Top, err)
 	})
 }
 
 //export stardust_batch_copy
 func stardust_batch_copy(handle C.stardust_batch, from, to *C.stardust_const_char, source C.stardust_snapshot, flags C.stardust_flags) C.stardust_result {
 	return editBatch(handle, from, flags, C.STARDUST_EXCLUSIVE, func(b *batch, p objectPath) error {
-		target, badTarget := b.of.checkedPath(to, 0, 0)
-		at, badSnapshot := b.of.snapshotOf(source)
+		target, badTarget := b.database.checkedPath(to, 0, 0)
+		at, badSnapshot := b.database.snapshotOf(source)
 		if err := cmp.Or(badTarget, badSnapshot); err != nil {
 			return err
 		}
@@ -103,7 +103,7 @@ func stardust_batch_copy(handle C.stardust_batch, from, to *C.stardust_const_cha
 func stardust_db_restore(handle C.stardust_db, path *C.stardust_const_char, source C.stardust_snapshot, flags C.stardust_flags, cancel C.stardust_cancel) C.stardust_result {
 	c, err := newHistoryCall(handle, path, source, cancel)
 	if err == nil && c.at == nil {
-		err = isNull("source")
+		err = nullArgumentError("source")
 	}
 	if err := cmp.Or(err, checkFlags(flags, C.STARDUST_EXACT|C.STARDUST_KEEP_ATTRIBUTES)); err != nil {
 		return fail(err)
@@ -115,7 +115,7 @@ func stardust_db_restore(handle C.stardust_db, path *C.stardust_const_char, sour
 	}
 	return c.of.run(func() C.stardust_result {
 		report, err := c.copyTo(c.path, options)
-		return giveValue(map[string]int64{"created": report.Created, "changed": report.Changed, "unchanged": report.Unchanged}, err)
+		return valueResult(map[string]int64{"created": report.Created, "changed": report.Changed, "unchanged": report.Unchanged}, err)
 	})
 }
 
@@ -125,18 +125,18 @@ func stardust_db_undo(handle C.stardust_db, path *C.stardust_const_char, revisio
 	if err != nil {
 		return fail(err)
 	}
-	return c.of.run(func() C.stardust_result { return giveNothing(c.undo(int64(revision))) })
+	return c.of.run(func() C.stardust_result { return emptyResult(c.undo(int64(revision))) })
 }
 
 //export stardust_db_undo_name
 func stardust_db_undo_name(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
-	return undoByName(handle, path, name, cancel, giveNothing)
+	return undoByName(handle, path, name, cancel, emptyResult)
 }
 
 //export stardust_db_take_back
 func stardust_db_take_back(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
 	return undoByName(handle, path, name, cancel, func(o history.Outcome, err error) C.stardust_result {
-		return giveOrConflicts(newOutcome(o), err)
+		return valueOrConflictsResult(newOutcome(o), err)
 	})
 }
 
@@ -160,22 +160,25 @@ func (c *historyCall) undo(revision int64) (history.Outcome, error) {
 	return history.TakeBack(c.ctx, c.db, revision, &history.UndoOptions{Path: c.path, Run: true})
 }
 
-func giveNothing(_ history.Outcome, err error) C.stardust_result { return fail(err) }
+func emptyResult(_ history.Outcome, err error) C.stardust_result { return fail(err) }
 
-// outcome is the JSON form of a [history.Outcome].
-type outcome struct {
-	Commit  int64        `json:"commit"`
-	Changes []difference `json:"changes"`
+// outcomeJSON is the JSON form of a [history.Outcome].
+type outcomeJSON struct {
+	Commit  int64            `json:"commit"`
+	Changes []differenceJSON `json:"changes"`
 }
 
-func newOutcome(o history.Outcome) outcome { return outcome{o.Commit, newDifferences(o.Changes)} }
+func newOutcome(o history.Outcome) outcomeJSON {
+	return outcomeJSON{o.Commit, newDifferences(o.Changes)}
+}
 
-// giveOrConflicts is giveValue, but an error that has conflicts comes with a report of them.
-func giveOrConflicts(value any, err error) C.stardust_result {
+// valueOrConflictsResult returns a result with a value as its document, or with the error. An error that
+// has conflicts comes with a report of them.
+func valueOrConflictsResult(value any, err error) C.stardust_result {
 	refused, ok := errors.AsType[*history.ConflictError](err)
 	if !ok {
-		return giveValue(value, err)
+		return valueResult(value, err)
 	}
 	report, _ := documentOf(map[string]any{"conflicts": refused.Paths(), "details": refused.Conflicts}) // the error's text names the first ones too
-	return give(report, err)
+	return newResult(report, err)
 }

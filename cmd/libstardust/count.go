@@ -17,15 +17,15 @@ import (
 func stardust_count(handle C.stardust_view, path, filter, options *C.stardust_const_char, flags C.stardust_flags, cancel C.stardust_cancel, into *C.int64_t) C.stardust_result {
 	isJob := flags&C.STARDUST_BACKGROUND != 0
 	if into == nil && !isJob {
-		return fail(isNull("count"))
+		return fail(nullArgumentError("count"))
 	}
-	return summarize(handle, path, filter, options, flags, cancel, func(ctx context.Context, s *stardust.Search) (C.stardust_result, error) {
+	return summarizeMatches(handle, path, filter, options, flags, cancel, func(ctx context.Context, s *stardust.Search) (C.stardust_result, error) {
 		count, err := s.Count(ctx)
 		if err != nil {
 			return 0, err
 		}
 		if isJob {
-			return giveValue(count, nil), nil
+			return valueResult(count, nil), nil
 		}
 		*into = C.int64_t(count)
 		return 0, nil
@@ -35,25 +35,25 @@ func stardust_count(handle C.stardust_view, path, filter, options *C.stardust_co
 //export stardust_facets
 func stardust_facets(handle C.stardust_view, attribute, path, filter, options *C.stardust_const_char, flags C.stardust_flags, cancel C.stardust_cancel) C.stardust_result {
 	if attribute == nil {
-		return fail(isNull("attribute"))
+		return fail(nullArgumentError("attribute"))
 	}
 	name := C.GoString(attribute)
-	return summarize(handle, path, filter, options, flags, cancel, func(ctx context.Context, s *stardust.Search) (C.stardust_result, error) {
+	return summarizeMatches(handle, path, filter, options, flags, cancel, func(ctx context.Context, s *stardust.Search) (C.stardust_result, error) {
 		facets, err := s.Facets(ctx, name)
 		if err != nil {
 			return 0, err
 		}
-		return giveValue(facets, nil), nil
+		return valueResult(facets, nil), nil
 	})
 }
 
 // summarizer reads all matches of a new search, closes the search, and returns a call's result.
 type summarizer func(context.Context, *stardust.Search) (C.stardust_result, error)
 
-// summarize checks the arguments that stardust_count and stardust_facets share, and gives their search to answer.
-func summarize(handle C.stardust_view, path, filterText, optionsText *C.stardust_const_char, flags C.stardust_flags, cancel C.stardust_cancel, answer summarizer) C.stardust_result {
+// summarizeMatches checks the arguments that stardust_count and stardust_facets share, and gives their search to answer.
+func summarizeMatches(handle C.stardust_view, path, filterText, optionsText *C.stardust_const_char, flags C.stardust_flags, cancel C.stardust_cancel, answer summarizer) C.stardust_result {
 	if path == nil {
-		return fail(isNull("path"))
+		return fail(nullArgumentError("path"))
 	}
 	filter, badFilter := parseFilter(filterText)
 	options, badOptions := parseSearchOptions(optionsText)
@@ -63,7 +63,7 @@ func summarize(handle C.stardust_view, path, filterText, optionsText *C.stardust
 	}
 	ownPath := append([]byte(C.GoString(path)), 0) // a job outlives the caller's memory
 	call := func() (result C.stardust_result) {
-		failed := readView(handle, (*C.stardust_const_char)(unsafe.Pointer(&ownPath[0])), func(view nodes, p objectPath) error {
+		failed := readView(handle, (*C.stardust_const_char)(unsafe.Pointer(&ownPath[0])), func(view nodeReader, p objectPath) error {
 			tree, isTree := view.(stardust.Tree)
 			if isTree && cancel != 0 {
 				view = tree.WithContext(ctx) // so that a wait for a bucket ends too

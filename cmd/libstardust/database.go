@@ -25,7 +25,7 @@ import (
 
 // database is the object behind a database handle. stardust_db_bind makes further handles for the same open database.
 type database struct {
-	entry
+	handleEntry
 	*sharedDatabase
 	ctx               context.Context //nolint:containedctx // the context of the cancel handle that this handle is bound to
 	bound, background bool
@@ -52,7 +52,7 @@ type sharedDatabase struct {
 	stopLeaving func() // nil before stardust_db_leave
 }
 
-func (*database) kind() kind { return kindDB }
+func (*database) kind() handleKind { return kindDB }
 
 func (d *database) discard() {
 	if !d.bound {
@@ -72,8 +72,9 @@ func (o *sharedDatabase) close() error {
 	return o.db.Close()
 }
 
-func openDatabase(handle C.stardust_db) (*database, error) {
-	return get[*database](table, uint64(handle))
+// databaseOf returns the database that a handle stands for.
+func databaseOf(handle C.stardust_db) (*database, error) {
+	return lookUpHandle[*database](table, uint64(handle))
 }
 
 // inCallback reports whether the calling thread runs a callback of this database.
@@ -83,8 +84,8 @@ func (d *database) inCallback() bool {
 	return d.callbacks[thisThread()] > 0
 }
 
-// callback runs fn as a callback on this thread.
-func (d *database) callback(fn func()) {
+// runCallback runs fn as a callback on this thread.
+func (d *database) runCallback(fn func()) {
 	thread := thisThread()
 	d.mu.Lock()
 	if d.callbacks == nil {
@@ -110,10 +111,10 @@ func stardust_db_open(path *C.stardust_const_char, options C.stardust_document, 
 //export stardust_db_open_until
 func stardust_db_open_until(path *C.stardust_const_char, options C.stardust_document, cancel C.stardust_cancel, into *C.stardust_db) C.stardust_result {
 	if path == nil {
-		return fail(isNull("path"))
+		return fail(nullArgumentError("path"))
 	}
 	if into == nil {
-		return fail(isNull("db"))
+		return fail(nullArgumentError("db"))
 	}
 	parsed, err := openOptions(options)
 	if err != nil {
@@ -134,7 +135,7 @@ func stardust_db_open_until(path *C.stardust_const_char, options C.stardust_docu
 	d.ctx = d.withDeadlockCheck(context.Background())
 	d.sharedDatabase = &sharedDatabase{db: db, dir: filepath.Dir(absolute), appender: appends.New(db), log: log, unlist: sync.OnceFunc(unlist)}
 	d.unbind = context.AfterFunc(lifetime, d.discard)
-	return hand(into, d)
+	return issueHandle(into, d)
 }
 
 // openFile opens a database, and returns the path of its file. A temporary database's path is not known earlier.
@@ -190,12 +191,12 @@ func openOptions(handle C.stardust_document) (*stardust.Options, error) {
 
 //export stardust_db_close
 func stardust_db_close(handle C.stardust_db) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err == nil && !d.bound && d.inCallback() {
 		return fail(newError(stardust.StatusInvalidArgument, "a callback can't close the database that its call works on"))
 	}
 	if err == nil {
-		d, err = end[*database](table, uint64(handle))
+		d, err = takeHandle[*database](table, uint64(handle))
 	}
 	if err != nil || d.bound {
 		return fail(err)
@@ -206,7 +207,7 @@ func stardust_db_close(handle C.stardust_db) C.stardust_result {
 
 //export stardust_db_plugin_call
 func stardust_db_plugin_call(handle C.stardust_db, plugin, operation *C.stardust_const_char, request C.stardust_document) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -218,15 +219,15 @@ func stardust_db_plugin_call(handle C.stardust_db, plugin, operation *C.stardust
 	if err != nil {
 		return fail(err)
 	}
-	return d.run(func() C.stardust_result { return give(pluginCaller(d, d.objects())(name, op, r)) })
+	return d.run(func() C.stardust_result { return newResult(pluginCaller(d, d.objects())(name, op, r)) })
 }
 
 //export stardust_db_call
 func stardust_db_call(handle C.stardust_db, plugin, operation *C.stardust_const_char, request C.stardust_document, into *C.stardust_document) C.stardust_result {
 	if into == nil {
-		return fail(isNull("document"))
+		return fail(nullArgumentError("document"))
 	}
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -234,12 +235,12 @@ func stardust_db_call(handle C.stardust_db, plugin, operation *C.stardust_const_
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &document{value: returned})
+	return issueHandle(into, &document{value: returned})
 }
 
 //export stardust_db_plugin_call_cancelable
 func stardust_db_plugin_call_cancelable(handle C.stardust_db, plugin, operation *C.stardust_const_char, request C.stardust_document, cancel C.stardust_cancel) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -247,7 +248,7 @@ func stardust_db_plugin_call_cancelable(handle C.stardust_db, plugin, operation 
 	if err != nil {
 		return fail(err)
 	}
-	return give(pluginCall(pluginCaller(d, d.db.Objects().WithContext(queue.WithTracker(ctx, d.commits))), plugin, operation, request))
+	return newResult(pluginCall(pluginCaller(d, d.db.Objects().WithContext(queue.WithTracker(ctx, d.commits))), plugin, operation, request))
 }
 
 // pluginCaller returns a function that runs a plugin's operation on objects, a view of the database.
@@ -274,17 +275,17 @@ func pluginCall(call func(string, string, *stardust.Document) (*stardust.Documen
 
 func pluginNames(plugin, operation *C.stardust_const_char) (string, string, error) {
 	if plugin == nil {
-		return "", "", isNull("plugin")
+		return "", "", nullArgumentError("plugin")
 	}
 	if operation == nil {
-		return "", "", isNull("operation")
+		return "", "", nullArgumentError("operation")
 	}
 	return C.GoString(plugin), C.GoString(operation), nil
 }
 
 //export stardust_db_info
 func stardust_db_info(handle C.stardust_db) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -292,7 +293,7 @@ func stardust_db_info(handle C.stardust_db) C.stardust_result {
 	if err != nil {
 		return fail(err)
 	}
-	return give(documentOf(info))
+	return newResult(documentOf(info))
 }
 
 // documentOf returns a value's encoding/json form as a document.
@@ -307,9 +308,9 @@ func documentOf(v any) (*stardust.Document, error) {
 //export stardust_db_bind
 func stardust_db_bind(handle C.stardust_db, cancel C.stardust_cancel, flags C.stardust_flags, into *C.stardust_db) C.stardust_result {
 	if into == nil {
-		return fail(isNull("bound"))
+		return fail(nullArgumentError("bound"))
 	}
-	d, badDatabase := openDatabase(handle)
+	d, badDatabase := databaseOf(handle)
 	ctx, badCancel := contextOf(cancel)
 	if err := cmp.Or(badDatabase, badCancel, checkFlags(flags, C.STARDUST_BACKGROUND|C.STARDUST_AT_ONCE|C.STARDUST_IF_FREE)); err != nil {
 		return fail(err)
@@ -320,12 +321,12 @@ func stardust_db_bind(handle C.stardust_db, cancel C.stardust_cancel, flags C.st
 	bound := &database{sharedDatabase: d.sharedDatabase, bound: true, background: flags&C.STARDUST_BACKGROUND != 0}
 	bound.skipsJobIfFree = bound.background && flags&C.STARDUST_IF_FREE != 0
 	bound.ctx, bound.commits = queue.Track(bound.withDeadlockCheck(ctx))
-	return hand(into, bound)
+	return issueHandle(into, bound)
 }
 
 //export stardust_db_last_commit
 func stardust_db_last_commit(handle C.stardust_db) C.int64_t {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil || !d.bound {
 		return -1
 	}
@@ -339,12 +340,12 @@ func checkFlags(flags, allowed C.stardust_flags) error {
 	return newError(stardust.StatusInvalidArgument, "flags: this call does not take "+strconv.Itoa(int(flags&^allowed)))
 }
 
-// objects returns the operations of a database, which end with its cancel handle.
+// objects returns the database's operations, bound to the context of its cancel handle.
 func (d *database) objects() stardust.Objects { return d.db.Objects().WithContext(d.ctx) }
 
 //export stardust_db_is_guest
 func stardust_db_is_guest(handle C.stardust_db) C.int {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err == nil && d.db.IsGuest() {
 		return 1
 	}
@@ -353,7 +354,7 @@ func stardust_db_is_guest(handle C.stardust_db) C.int {
 
 //export stardust_db_catch_up
 func stardust_db_catch_up(handle C.stardust_db) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -362,7 +363,7 @@ func stardust_db_catch_up(handle C.stardust_db) C.stardust_result {
 
 //export stardust_db_hurry
 func stardust_db_hurry(handle C.stardust_db) C.stardust_status {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err == nil {
 		d.db.Hurry()
 	}
@@ -371,7 +372,7 @@ func stardust_db_hurry(handle C.stardust_db) C.stardust_status {
 
 //export stardust_db_leave
 func stardust_db_leave(handle C.stardust_db) C.stardust_status {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return statusOf(err)
 	}
@@ -383,22 +384,22 @@ func stardust_db_leave(handle C.stardust_db) C.stardust_status {
 	return C.STARDUST_OK
 }
 
-// hold is the object behind a stardust_hold, which makes a database refuse writes until it is released.
-type hold struct {
-	entry
+// writeHold is the object behind a stardust_hold, which makes a database refuse writes until it is released.
+type writeHold struct {
+	handleEntry
 	release func()
 }
 
-func (*hold) kind() kind { return kindHold }
+func (*writeHold) kind() handleKind { return kindHold }
 
-func (h *hold) discard() { h.release() }
+func (h *writeHold) discard() { h.release() }
 
 //export stardust_db_hold_writes
 func stardust_db_hold_writes(handle C.stardust_db, cancel C.stardust_cancel, into *C.stardust_hold) C.stardust_result {
 	if into == nil {
-		return fail(isNull("hold"))
+		return fail(nullArgumentError("hold"))
 	}
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -410,12 +411,12 @@ func stardust_db_hold_writes(handle C.stardust_db, cancel C.stardust_cancel, int
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &hold{release: release})
+	return issueHandle(into, &writeHold{release: release})
 }
 
 //export stardust_hold_release
 func stardust_hold_release(handle C.stardust_hold) C.stardust_status {
-	h, err := end[*hold](table, uint64(handle))
+	h, err := takeHandle[*writeHold](table, uint64(handle))
 	if err != nil {
 		return statusOf(err)
 	}

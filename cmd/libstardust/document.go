@@ -12,26 +12,27 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// document is a document that C holds, with the texts that it asked for.
+// document is the object behind a stardust_document: a value, and the encodings of it that the
+// caller has asked for.
 type document struct {
-	entry
+	handleEntry
 	value *stardust.Document
 
 	mu       sync.Mutex
-	texts    *[formats]text // by format, once one is asked for
+	texts    *[formatCount]cString // by format, once one is asked for
 	released bool
 }
 
-// formats is how many formats there are.
-const formats = C.STARDUST_JSON_INDENTED + 1
+// formatCount is the number of text formats in which a document can be encoded.
+const formatCount = C.STARDUST_JSON_INDENTED + 1
 
-// text is a NUL-terminated string in C's memory.
-type text struct {
+// cString is a NUL-terminated string in C's memory.
+type cString struct {
 	data   *C.char
 	length C.size_t
 }
 
-func (*document) kind() kind { return kindDocument }
+func (*document) kind() handleKind { return kindDocument }
 
 func (d *document) discard() { _ = d.value.Close() }
 
@@ -40,7 +41,7 @@ func borrowDocument(handle C.stardust_document, optional bool) (*stardust.Docume
 	if handle == 0 && optional {
 		return nil, nil
 	}
-	d, err := get[*document](table, uint64(handle))
+	d, err := lookUpHandle[*document](table, uint64(handle))
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +51,7 @@ func borrowDocument(handle C.stardust_document, optional bool) (*stardust.Docume
 //export libstardust_document_parse
 func libstardust_document_parse(data C.uintptr_t, length C.size_t, format C.stardust_format, into *C.stardust_document) C.stardust_result {
 	if into == nil {
-		return fail(isNull("document"))
+		return fail(nullArgumentError("document"))
 	}
 	source, err := callerBytes(data, length)
 	if err != nil {
@@ -69,15 +70,15 @@ func libstardust_document_parse(data C.uintptr_t, length C.size_t, format C.star
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &document{value: d})
+	return issueHandle(into, &document{value: d})
 }
 
 //export stardust_document_text
 func stardust_document_text(handle C.stardust_document, format C.stardust_format, into **C.stardust_const_char, length *C.size_t) C.stardust_result {
 	if into == nil {
-		return fail(isNull("text"))
+		return fail(nullArgumentError("text"))
 	}
-	d, err := get[*document](table, uint64(handle))
+	d, err := lookUpHandle[*document](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
@@ -85,32 +86,32 @@ func stardust_document_text(handle C.stardust_document, format C.stardust_format
 	if err != nil {
 		return fail(err)
 	}
-	setText(into, t.data)
+	setCString(into, t.data)
 	if length != nil {
 		*length = t.length
 	}
 	return 0
 }
 
-func (d *document) text(format C.stardust_format) (text, error) {
+func (d *document) text(format C.stardust_format) (cString, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.released {
-		return text{}, newError(stardust.StatusClosed, "a document was already closed or released")
+		return cString{}, newError(stardust.StatusClosed, "a document was already closed or released")
 	}
-	if format < 0 || format >= formats {
-		return text{}, newError(stardust.StatusInvalidArgument, "format: must be STARDUST_DUST, STARDUST_JSON or STARDUST_JSON_INDENTED")
+	if format < 0 || format >= formatCount {
+		return cString{}, newError(stardust.StatusInvalidArgument, "format: must be STARDUST_DUST, STARDUST_JSON or STARDUST_JSON_INDENTED")
 	}
 	if d.texts == nil {
-		d.texts = new([formats]text)
+		d.texts = new([formatCount]cString)
 	}
 	t := &d.texts[format]
 	if t.data == nil {
 		encoded, err := encode(d.value, format)
 		if err != nil {
-			return text{}, err
+			return cString{}, err
 		}
-		*t = newText(encoded)
+		*t = newCString(encoded)
 	}
 	return *t, nil
 }
@@ -125,17 +126,17 @@ func encode(d *stardust.Document, format C.stardust_format) ([]byte, error) {
 	return d.DUST()
 }
 
-func newText(b []byte) text {
+func newCString(b []byte) cString {
 	data := (*C.char)(C.malloc(C.size_t(len(b)) + 1))
 	whole := unsafe.Slice((*byte)(unsafe.Pointer(data)), len(b)+1)
 	copy(whole, b)
 	whole[len(b)] = 0
-	return text{data, C.size_t(len(b))}
+	return cString{data, C.size_t(len(b))}
 }
 
 //export stardust_document_release
 func stardust_document_release(handle C.stardust_document) C.stardust_status {
-	d, err := end[*document](table, uint64(handle))
+	d, err := takeHandle[*document](table, uint64(handle))
 	if err != nil {
 		return statusOf(err)
 	}

@@ -39,7 +39,7 @@ func stardust_snapshot_open_file(handle C.stardust_snapshot, path *C.stardust_co
 
 func (p objectPath) open(into *C.stardust_stream) C.stardust_result {
 	if into == nil {
-		return fail(isNull("stream"))
+		return fail(nullArgumentError("stream"))
 	}
 	at, unpin, err := p.tree().WithContext(context.Background()).Pin() // the stream outlasts a bound handle's cancel
 	if err != nil {
@@ -50,7 +50,7 @@ func (p objectPath) open(into *C.stardust_stream) C.stardust_result {
 		unpin()
 		return fail(err)
 	}
-	return hand(into, &stream{content: &fileReader{file, unpin}})
+	return issueHandle(into, &stream{streamContent: &fileReader{file, unpin}})
 }
 
 // fileReader is a file that is being read. Its pin keeps the whole revision, as stardust.h promises.
@@ -65,7 +65,7 @@ func stardust_stream_verify_digests(handle C.stardust_stream) C.stardust_result 
 	if err != nil {
 		return fail(err)
 	}
-	file, byPath := s.content.(*fileReader)
+	file, byPath := s.streamContent.(*fileReader)
 	if byPath {
 		file.VerifyDigests()
 	}
@@ -118,7 +118,7 @@ func libstardust_db_read_and_keep(handle C.stardust_db, path *C.stardust_const_c
 
 func (p objectPath) read(buffer C.uintptr_t, length C.size_t, into *C.stardust_version) error {
 	if into == nil {
-		return isNull("version")
+		return nullArgumentError("version")
 	}
 	destination, err := callerBytes(buffer, length)
 	if err != nil {
@@ -159,7 +159,7 @@ func libstardust_db_write_file(handle C.stardust_db, path *C.stardust_const_char
 //export libstardust_db_write_file_if_free
 func libstardust_db_write_file_if_free(handle C.stardust_db, path *C.stardust_const_char, data C.uintptr_t, length C.size_t, flags C.stardust_flags, expected, entity C.int64_t, attributes *C.stardust_const_char, into *C.stardust_node) C.stardust_result {
 	if into == nil {
-		return fail(isNull("node"))
+		return fail(nullArgumentError("node"))
 	}
 	p, badPath := pathInDatabase(handle, path, flags, C.STARDUST_EXCLUSIVE)
 	source, badData := callerBytes(data, length)
@@ -184,7 +184,7 @@ func (p objectPath) write(source []byte, flags C.stardust_flags, options *stardu
 	} else {
 		written, err = p.tree().WriteFile(p.path, source, options)
 	}
-	return giveNode(written, p.putError(err, options.ExpectedRevision))
+	return nodeResult(written, p.putError(err, options.ExpectedRevision))
 }
 
 // putError gives the refusal of a put the codes of the other calls by path.
@@ -233,7 +233,7 @@ func stardust_db_create_file_with_attributes(handle C.stardust_db, path *C.stard
 	case p.of.background:
 		return p.of.handleFromJob(func(into *C.stardust_stream) C.stardust_result { return p.create(flags, options, into) })
 	}
-	return fail(isNull("stream"))
+	return fail(nullArgumentError("stream"))
 }
 
 func (p objectPath) create(flags C.stardust_flags, options *stardust.PutOptions, into *C.stardust_stream) C.stardust_result {
@@ -253,7 +253,7 @@ func (p objectPath) create(flags C.stardust_flags, options *stardust.PutOptions,
 	if err != nil {
 		return fail(p.putError(err, expected))
 	}
-	return hand(into, &stream{content: w, of: p.of})
+	return issueHandle(into, &stream{streamContent: w, of: p.of})
 }
 
 // newUpload returns the writer of a whole file.

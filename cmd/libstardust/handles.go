@@ -11,12 +11,12 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// kind is what a handle stands for. It is in the lowest bits of the number. cgo.h repeats
+// handleKind is what a handle stands for. It is in the lowest bits of the number. cgo.h repeats
 // the values for documents and results.
-type kind uint64
+type handleKind uint64
 
 const (
-	kindDB kind = iota + 1
+	kindDB handleKind = iota + 1
 	kindDocument
 	kindStream
 	kindSnapshot
@@ -32,28 +32,28 @@ const (
 // kindBits is how many bits of a handle its kind takes.
 const kindBits = 4
 
-func (k kind) String() string {
+func (k handleKind) String() string {
 	return [1 << kindBits]string{"nothing", "a database", "a document", "a stream", "a snapshot", "a hold", "a cancel handle", "a result", "a batch", "a job", "a retry", "a search"}[k&(1<<kindBits-1)]
 }
 
-// object is what a handle may refer to. Its kind doesn't depend on its value. It embeds its table entry, which
+// handleObject is what a handle may refer to. Its kind doesn't depend on its value. It embeds its table entry, which
 // saves an allocation for each handle.
-type object interface {
-	kind() kind
-	tableEntry() *entry
+type handleObject interface {
+	kind() handleKind
+	tableEntry() *handleEntry
 }
 
-// handles maps numbers to objects, and looks one up without a lock. A number is a
+// handleTable maps numbers to objects, and looks one up without a lock. A number is a
 // generation, the index of a slot and a kind. A slot's generations only grow, and one
 // that has used them up is left unused, so no number is issued twice: a released handle
 // can never refer to something else. Generations begin at random, so that small numbers
 // and those of another process mean nothing. Numbers stay below 1<<53, so that
 // languages whose numbers are floats hold them exactly.
-type handles struct {
+type handleTable struct {
 	first uint64 // the generation before the first one
 	// segments hold the slots; segment i has firstSlots<<i of them, when there
 	// are so many.
-	segments [indexBits]atomic.Pointer[[]slot]
+	segments [indexBits]atomic.Pointer[[]handleSlot]
 
 	jobsEnded endedJobs
 	keys      stardust.KeyCache // the derived keys of databases opened with the option remember
@@ -70,31 +70,31 @@ const (
 	firstSlots     = 64
 )
 
-// slot has an entry while its handle is live. It remembers the last generation it
-// issued.
-type slot struct {
-	entry      atomic.Pointer[entry]
+// handleSlot is one position in the handle table. It has an entry while its handle is live. It remembers
+// the last generation it issued.
+type handleSlot struct {
+	entry      atomic.Pointer[handleEntry]
 	generation atomic.Uint64
 }
 
-// entry is an object's entry in the handle table. Objects embed it.
-type entry struct {
+// handleEntry is an object's entry in the handle table. Objects embed it.
+type handleEntry struct {
 	handle uint64
-	object object
+	object handleObject
 }
 
-func (e *entry) tableEntry() *entry { return e }
+func (e *handleEntry) tableEntry() *handleEntry { return e }
 
-func newHandles() *handles {
-	return &handles{first: 1<<8 + rand.Uint64N(generationMask/4)}
+func newHandleTable() *handleTable {
+	return &handleTable{first: 1<<8 + rand.Uint64N(generationMask/4)}
 }
 
-func kindOf(handle uint64) kind { return kind(handle & (1<<kindBits - 1)) }
+func kindOf(handle uint64) handleKind { return handleKind(handle & (1<<kindBits - 1)) }
 
-func indexOf(handle uint64) uint64 { return handle >> kindBits & (1<<indexBits - 1) }
+func slotIndexOf(handle uint64) uint64 { return handle >> kindBits & (1<<indexBits - 1) }
 
 // slot returns the slot of an index, or nil when there is none yet.
-func (h *handles) slot(index uint64) *slot {
+func (h *handleTable) slot(index uint64) *handleSlot {
 	i := bits.Len64(index/firstSlots+1) - 1
 	segment := h.segments[i].Load()
 	if segment == nil {
@@ -104,7 +104,7 @@ func (h *handles) slot(index uint64) *slot {
 }
 
 // put adds an object to the table, at most once, and returns its handle. It returns 0 if the table is full.
-func (h *handles) put(o object) uint64 {
+func (h *handleTable) put(o handleObject) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	index, ok := h.freeSlot()
@@ -121,7 +121,7 @@ func (h *handles) put(o object) uint64 {
 }
 
 // freeSlot returns the index of a slot without an object. The caller holds mu.
-func (h *handles) freeSlot() (uint64, bool) {
+func (h *handleTable) freeSlot() (uint64, bool) {
 	if n := len(h.free); n > 0 {
 		index := h.free[n-1]
 		h.free = h.free[:n-1]
@@ -135,7 +135,7 @@ func (h *handles) freeSlot() (uint64, bool) {
 	s := h.slot(index)
 	if s == nil {
 		i := bits.Len64(index/firstSlots+1) - 1
-		segment := make([]slot, firstSlots<<i)
+		segment := make([]handleSlot, firstSlots<<i)
 		h.segments[i].Store(&segment)
 		s = h.slot(index)
 	}
@@ -144,7 +144,7 @@ func (h *handles) freeSlot() (uint64, bool) {
 }
 
 // liveCount returns how many handles there are.
-func (h *handles) liveCount() (n int) {
+func (h *handleTable) liveCount() (n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for index := range h.made {
@@ -155,9 +155,9 @@ func (h *handles) liveCount() (n int) {
 	return n
 }
 
-// get returns the object of type T that a handle stands for.
-func get[T object](h *handles, handle uint64) (T, error) {
-	if s := h.slot(indexOf(handle)); s != nil {
+// lookUpHandle returns the object of type T that a handle stands for.
+func lookUpHandle[T handleObject](h *handleTable, handle uint64) (T, error) {
+	if s := h.slot(slotIndexOf(handle)); s != nil {
 		if e := s.entry.Load(); e != nil && e.handle == handle {
 			if o, ok := e.object.(T); ok {
 				return o, nil
@@ -168,10 +168,10 @@ func get[T object](h *handles, handle uint64) (T, error) {
 	return none, h.badHandleError(handle, none.kind())
 }
 
-// end removes the object of type T from the table and returns it. If several calls end
+// takeHandle removes the object of type T from the table and returns it. If several calls end
 // the same handle concurrently, one succeeds.
-func end[T object](h *handles, handle uint64) (T, error) {
-	if s := h.slot(indexOf(handle)); s != nil {
+func takeHandle[T handleObject](h *handleTable, handle uint64) (T, error) {
+	if s := h.slot(slotIndexOf(handle)); s != nil {
 		if e := s.entry.Load(); e != nil && e.handle == handle {
 			if o, ok := e.object.(T); ok && s.entry.CompareAndSwap(e, nil) {
 				h.release(handle)
@@ -183,19 +183,19 @@ func end[T object](h *handles, handle uint64) (T, error) {
 	return none, h.badHandleError(handle, none.kind())
 }
 
-// release makes the slot of a handle that ended free for others, if it has a
-// generation left.
-func (h *handles) release(handle uint64) {
+// release frees the slot of a released handle for reuse, unless the slot has used up its
+// generations.
+func (h *handleTable) release(handle uint64) {
 	if handle>>(indexBits+kindBits) == generationMask {
 		return
 	}
 	h.mu.Lock()
-	h.free = append(h.free, indexOf(handle))
+	h.free = append(h.free, slotIndexOf(handle))
 	h.mu.Unlock()
 }
 
 // badHandleError returns the error for a handle that is released, was never issued, or is of the wrong kind.
-func (h *handles) badHandleError(handle uint64, want kind) error {
+func (h *handleTable) badHandleError(handle uint64, want handleKind) error {
 	got := kindOf(handle)
 	switch {
 	case handle == 0:
@@ -209,8 +209,8 @@ func (h *handles) badHandleError(handle uint64, want kind) error {
 }
 
 // wasIssued reports whether a handle may have been issued.
-func (h *handles) wasIssued(handle uint64) bool {
-	s := h.slot(indexOf(handle))
+func (h *handleTable) wasIssued(handle uint64) bool {
+	s := h.slot(slotIndexOf(handle))
 	generation := handle >> (indexBits + kindBits)
 	return s != nil && generation > h.first && generation <= s.generation.Load()
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/stardustdb/stardust/history"
 )
 
-// version is the JSON form of one version of a node.
-type version struct {
-	node
+// versionJSON is the JSON form of one version of a node.
+type versionJSON struct {
+	nodeJSON
 	Path    string    `json:"path"`
 	Since   int64     `json:"since"`
 	Until   int64     `json:"until"`
@@ -32,15 +32,15 @@ func stardust_db_history(handle C.stardust_db, path *C.stardust_const_char) C.st
 	if err != nil {
 		return fail(err)
 	}
-	var versions []version
+	var versions []versionJSON
 	err = p.db.ReadHistory(context.Background(), func() (err error) {
 		versions, err = p.history()
 		return err
 	})
-	return giveValue(versions, err)
+	return valueResult(versions, err)
 }
 
-func (p objectPath) history() ([]version, error) {
+func (p objectPath) history() ([]versionJSON, error) {
 	if strings.Trim(p.path, "/") == "" {
 		return nil, p.invalidError("", "the root has no versions")
 	}
@@ -48,20 +48,20 @@ func (p objectPath) history() ([]version, error) {
 	if err != nil {
 		return nil, err
 	}
-	versions := make([]version, len(all))
+	versions := make([]versionJSON, len(all))
 	for i, v := range all {
 		kept, err := p.db.KeptFrom(v.Since) // a readable revision, which stardust_db_as_of accepts
 		if err != nil {
 			return nil, err
 		}
-		versions[i] = version{node(v.Record), v.Path, kept.Revision(), v.Until, v.Removed, v.Time.UTC()}
+		versions[i] = versionJSON{nodeJSON(v.Record), v.Path, kept.Revision(), v.Until, v.Removed, v.Time.UTC()}
 	}
 	return versions, nil
 }
 
-// difference is the JSON form of a [history.Difference].
-type difference struct {
-	change
+// differenceJSON is the JSON form of a [history.Difference].
+type differenceJSON struct {
+	changeJSON
 	Attributes []string `json:"attributes,omitempty"`
 }
 
@@ -77,15 +77,15 @@ func stardust_db_diff(handle C.stardust_db, path *C.stardust_const_char, before,
 	}
 	return c.of.run(func() C.stardust_result {
 		found, err := history.Diff(c.of.treeAt(c.ctx, c.at), c.of.treeAt(c.ctx, later), c.path)
-		return giveValue(newDifferences(found), err)
+		return valueResult(newDifferences(found), err)
 	})
 }
 
-func newDifferences(found []history.Difference) []difference {
-	shown := make([]difference, len(found))
+func newDifferences(found []history.Difference) []differenceJSON {
+	shown := make([]differenceJSON, len(found))
 	for i, d := range found {
 		r := cmp.Or(d.After, d.Before).Record
-		shown[i] = difference{change{d.Action, d.Path(), "", r.Entity, r.Kind, r.Size}, d.Attributes}
+		shown[i] = differenceJSON{changeJSON{d.Action, d.Path(), "", r.Entity, r.Kind, r.Size}, d.Attributes}
 		if d.Action == history.Moved {
 			shown[i].From = d.Before.Path
 		}
@@ -98,15 +98,15 @@ const maxLoggedChanges = 1000
 
 // runEntry is the JSON form of a [history.RunEntry].
 type runEntry struct {
-	Revision int64     `json:"revision"`
-	First    int64     `json:"first"`
-	Time     time.Time `json:"time"`
-	Message  string    `json:"message,omitempty"`
-	Author   string    `json:"author,omitempty"`
-	Command  string    `json:"command,omitempty"`
-	Tags     []string  `json:"tags,omitempty"`
-	Changes  []change  `json:"changes"`
-	Total    int       `json:"total"`
+	Revision int64        `json:"revision"`
+	First    int64        `json:"first"`
+	Time     time.Time    `json:"time"`
+	Message  string       `json:"message,omitempty"`
+	Author   string       `json:"author,omitempty"`
+	Command  string       `json:"command,omitempty"`
+	Tags     []string     `json:"tags,omitempty"`
+	Changes  []changeJSON `json:"changes"`
+	Total    int          `json:"total"`
 }
 
 //export stardust_db_log
@@ -124,7 +124,7 @@ func stardust_db_log(handle C.stardust_db, path *C.stardust_const_char, before C
 			entries, err = c.log(int64(before), uint64(limit))
 			return err
 		})
-		return giveValue(entries, err)
+		return valueResult(entries, err)
 	})
 }
 
@@ -151,21 +151,21 @@ func (c *historyCall) log(before int64, limit uint64) ([]runEntry, error) {
 	return entries, nil
 }
 
-// news is the JSON form of a [history.News].
-type news struct {
-	Revision int64    `json:"revision"`
-	Cursor   int64    `json:"cursor,omitempty"`
-	Commits  []commit `json:"commits"`
+// waitReport is the JSON form of a [history.News].
+type waitReport struct {
+	Revision int64        `json:"revision"`
+	Cursor   int64        `json:"cursor,omitempty"`
+	Commits  []commitJSON `json:"commits"`
 }
 
-type commit struct {
-	Revision int64     `json:"revision"`
-	Time     time.Time `json:"time"`
-	Changes  []change  `json:"changes"`
-	Erased   int64     `json:"erased"`
+type commitJSON struct {
+	Revision int64        `json:"revision"`
+	Time     time.Time    `json:"time"`
+	Changes  []changeJSON `json:"changes"`
+	Erased   int64        `json:"erased"`
 }
 
-type change struct {
+type changeJSON struct {
 	Action history.Action      `json:"action"`
 	Path   string              `json:"path"`
 	From   string              `json:"from,omitempty"`
@@ -182,28 +182,28 @@ func stardust_db_changes(handle C.stardust_db, at *C.stardust_const_char, after,
 	}
 	options := &history.ChangesOptions{Scope: history.Scope{Path: p.path}}
 	return p.of.run(func() C.stardust_result {
-		found, err := history.Wait(p.ctx, p.db, int64(after), duration(max(milliseconds, -1)), options)
+		found, err := history.Wait(p.ctx, p.db, int64(after), fromMilliseconds(max(milliseconds, -1)), options)
 		if len(found.Commits) == 0 && int64(after) <= found.Revision { // a caller that passes no cursor gets none in an empty result
 			found.Cursor = 0
 		}
-		return giveValue(newNews(found, p.path), err)
+		return valueResult(newWaitReport(found, p.path), err)
 	})
 }
 
-// newNews converts the result of [history.Wait] for the path top to its JSON form.
-func newNews(found history.News, top string) news {
-	shown := news{found.Revision, found.Cursor, []commit{}}
+// newWaitReport converts the result of [history.Wait] for the path top to its JSON form.
+func newWaitReport(found history.News, top string) waitReport {
+	shown := waitReport{found.Revision, found.Cursor, []commitJSON{}}
 	for _, c := range found.Commits {
-		shown.Commits = append(shown.Commits, commit{c.Transaction.ID, c.Transaction.Time.UTC(), changesBeneath(top, c.Changes.List), c.Transaction.Purged()})
+		shown.Commits = append(shown.Commits, commitJSON{c.Transaction.ID, c.Transaction.Time.UTC(), changesBeneath(top, c.Changes.List), c.Transaction.Purged()})
 	}
 	return shown
 }
 
 // changesBeneath converts changes whose paths are relative to top, and gives them their whole paths.
-func changesBeneath(top string, list []history.Change) []change {
-	changes := make([]change, len(list))
+func changesBeneath(top string, list []history.Change) []changeJSON {
+	changes := make([]changeJSON, len(list))
 	for i, one := range list {
-		changes[i] = change{one.Action, path.Join("/", top, one.Path), "", one.Record.Entity, one.Record.Kind, one.Record.Size}
+		changes[i] = changeJSON{one.Action, path.Join("/", top, one.Path), "", one.Record.Entity, one.Record.Kind, one.Record.Size}
 		if one.Action == history.Moved {
 			changes[i].From = path.Join("/", top, one.From)
 		}

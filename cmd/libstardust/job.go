@@ -15,9 +15,10 @@ import (
 	queue "github.com/stardustdb/stardust/internal/db/commit"
 )
 
-// job is a call that goes on in the background. C has its handle in place of a result.
+// job is a call that runs in the background. The C caller gets the job's handle in place of a
+// result.
 type job struct {
-	entry
+	handleEntry
 	ended chan struct{}
 
 	mu      sync.Mutex
@@ -25,7 +26,7 @@ type job struct {
 	outcome C.stardust_result
 }
 
-func (*job) kind() kind { return kindJob }
+func (*job) kind() handleKind { return kindJob }
 
 func (j *job) discard() {
 	j.mu.Lock()
@@ -57,7 +58,7 @@ func (d *database) run(call func() C.stardust_result) C.stardust_result {
 func startJob(call func() C.stardust_result) C.stardust_result {
 	j := &job{ended: make(chan struct{})}
 	var handle C.stardust_result
-	if hand(&handle, j) != 0 {
+	if issueHandle(&handle, j) != 0 {
 		return tableFullResult
 	}
 	go func() {
@@ -100,12 +101,12 @@ func stardust_result_wait(handle *C.stardust_result, milliseconds C.int64_t) C.i
 	if handle == nil || kindOf(uint64(*handle)) != kindJob {
 		return 1
 	}
-	j, err := get[*job](table, uint64(*handle))
+	j, err := lookUpHandle[*job](table, uint64(*handle))
 	if err == nil {
-		if !j.await(duration(max(milliseconds, 0))) {
+		if !j.await(fromMilliseconds(max(milliseconds, 0))) {
 			return 0
 		}
-		_, err = end[*job](table, uint64(*handle))
+		_, err = takeHandle[*job](table, uint64(*handle))
 	}
 	if err != nil {
 		*handle = fail(err)
@@ -117,24 +118,24 @@ func stardust_result_wait(handle *C.stardust_result, milliseconds C.int64_t) C.i
 
 //export stardust_jobs_wait
 func stardust_jobs_wait(seen C.uint64_t, milliseconds C.int64_t) C.uint64_t {
-	count, changed := table.jobsEnded.read()
+	count, changed := table.jobsEnded.watchCount()
 	if count == uint64(seen) && milliseconds > 0 {
 		select {
 		case <-changed:
-		case <-time.After(duration(milliseconds)):
+		case <-time.After(fromMilliseconds(milliseconds)):
 		}
-		count, _ = table.jobsEnded.read()
+		count, _ = table.jobsEnded.watchCount()
 	}
 	return C.uint64_t(count)
 }
 
-func duration(milliseconds C.int64_t) time.Duration {
+func fromMilliseconds(milliseconds C.int64_t) time.Duration {
 	return min(time.Duration(milliseconds), math.MaxInt64/time.Millisecond) * time.Millisecond
 }
 
 //export stardust_jobs_ended
 func stardust_jobs_ended(number C.uint64_t) C.stardust_result {
-	return C.stardust_result(table.jobsEnded.job(uint64(number)))
+	return C.stardust_result(table.jobsEnded.handleAt(uint64(number)))
 }
 
 // endedJobs counts the jobs that have ended, and remembers the last of them. The next end can be waited for.
@@ -156,8 +157,8 @@ func (c *endedJobs) add(job uint64) {
 	}
 }
 
-// job returns the handle of the job whose end made the count reach number, or 0 if that is not remembered.
-func (c *endedJobs) job(number uint64) uint64 {
+// handleAt returns the handle of the job whose end made the count reach number, or 0 if that is not remembered.
+func (c *endedJobs) handleAt(number uint64) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if number > c.count || c.count-number >= uint64(len(c.recent)) {
@@ -166,7 +167,7 @@ func (c *endedJobs) job(number uint64) uint64 {
 	return c.recent[number%uint64(len(c.recent))]
 }
 
-func (c *endedJobs) read() (count uint64, changed <-chan struct{}) {
+func (c *endedJobs) watchCount() (count uint64, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.changed == nil {
@@ -177,12 +178,12 @@ func (c *endedJobs) read() (count uint64, changed <-chan struct{}) {
 
 // cancelHandle is the object behind a stardust_cancel, which cancels the calls that it was passed to.
 type cancelHandle struct {
-	entry
+	handleEntry
 	ctx    context.Context //nolint:containedctx // the handle is C's name for this context
 	cancel context.CancelFunc
 }
 
-func (*cancelHandle) kind() kind { return kindCancel }
+func (*cancelHandle) kind() handleKind { return kindCancel }
 
 // contextOf returns the context of a cancel handle, or for 0 a context that is never
 // canceled.
@@ -190,7 +191,7 @@ func contextOf(handle C.stardust_cancel) (context.Context, error) {
 	if handle == 0 {
 		return context.Background(), nil
 	}
-	c, err := get[*cancelHandle](table, uint64(handle))
+	c, err := lookUpHandle[*cancelHandle](table, uint64(handle))
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +218,7 @@ func stardust_cancel_new() C.stardust_cancel {
 
 //export stardust_cancel_now
 func stardust_cancel_now(handle C.stardust_cancel) C.stardust_status {
-	c, err := get[*cancelHandle](table, uint64(handle))
+	c, err := lookUpHandle[*cancelHandle](table, uint64(handle))
 	if err == nil {
 		c.cancel()
 	}
@@ -227,6 +228,6 @@ func stardust_cancel_now(handle C.stardust_cancel) C.stardust_status {
 //export stardust_cancel_release
 func stardust_cancel_release(handle C.stardust_cancel) C.stardust_status {
 	// Calls that use the handle's context go on, so the context is not canceled. It has no parent, so nothing leaks.
-	_, err := end[*cancelHandle](table, uint64(handle))
+	_, err := takeHandle[*cancelHandle](table, uint64(handle))
 	return statusOf(err)
 }

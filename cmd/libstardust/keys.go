@@ -13,20 +13,20 @@ import (
 
 //export stardust_db_keys
 func stardust_db_keys(handle C.stardust_db) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
 	keys, err := d.db.Keys()
-	return giveValue(append([]stardust.Key{}, keys...), err) // an array, also when there are none
+	return valueResult(append([]stardust.Key{}, keys...), err) // an array, also when there are none
 }
 
 //export stardust_db_add_passphrase
 func stardust_db_add_passphrase(handle C.stardust_db, passphrase, label *C.stardust_const_char) C.stardust_result {
 	if passphrase == nil {
-		return fail(isNull("passphrase"))
+		return fail(nullArgumentError("passphrase"))
 	}
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -34,24 +34,24 @@ func stardust_db_add_passphrase(handle C.stardust_db, passphrase, label *C.stard
 	if !utf8.ValidString(secret) { // the options of an open could never carry such a passphrase
 		return fail(newError(stardust.StatusInvalidArgument, "passphrase: it is not UTF-8"))
 	}
-	return giveValue(d.db.AddPassphrase(secret, C.GoString(label)))
+	return valueResult(d.db.AddPassphrase(secret, C.GoString(label)))
 }
 
 //export stardust_db_add_recipient
 func stardust_db_add_recipient(handle C.stardust_db, recipient *C.stardust_const_char) C.stardust_result {
 	if recipient == nil {
-		return fail(isNull("recipient"))
+		return fail(nullArgumentError("recipient"))
 	}
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
-	return giveValue(d.db.AddRecipient(C.GoString(recipient)))
+	return valueResult(d.db.AddRecipient(C.GoString(recipient)))
 }
 
 //export stardust_db_remove_key
 func stardust_db_remove_key(handle C.stardust_db, number C.int32_t) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}

@@ -19,7 +19,7 @@ func main() {}
 
 // table has every live handle. It is a variable of the package, since a C
 // library has no other place for what its caller's numbers mean.
-var table = newHandles()
+var table = newHandleTable()
 
 //export stardust_abi_version
 func stardust_abi_version() C.uint32_t { return C.STARDUST_ABI_VERSION }
@@ -27,7 +27,7 @@ func stardust_abi_version() C.uint32_t { return C.STARDUST_ABI_VERSION }
 // versionText lies in static memory, so that a caller's leak checker finds nothing of ours.
 var versionText = func() *C.char {
 	text := (*[C.STARDUST_VERSION_ROOM]C.char)(unsafe.Pointer(C.stardust_version_room()))
-	copy(charsOf(text[:len(text)-1]), release.Version)
+	copy(bytesOfCharArray(text[:len(text)-1]), release.Version)
 	return &text[0]
 }()
 
@@ -40,4 +40,4 @@ func stardust_status_name(status C.stardust_status) *C.stardust_const_char {
 }
 
 //export stardust_live_handles
-func stardust_live_handles() C.uint64_t { return C.uint64_t(table.liveCount() + takenSuccesses()) }
+func stardust_live_handles() C.uint64_t { return C.uint64_t(table.liveCount() + countTakenSuccesses()) }

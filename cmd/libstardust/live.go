@@ -14,7 +14,7 @@ import (
 
 //export stardust_db_is_live
 func stardust_db_is_live(handle C.stardust_db) C.int {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err == nil && d.db.Replica().IsLive() {
 		return 1
 	}
@@ -23,15 +23,15 @@ func stardust_db_is_live(handle C.stardust_db) C.int {
 
 //export stardust_db_is_consistent
 func stardust_db_is_consistent(handle C.stardust_db) C.int {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err == nil && d.db.Replica().GuestsAreConsistent(d.ctx) {
 		return 1
 	}
 	return 0
 }
 
-// localLatest returns the file's last revision, and asks no bucket.
-func localLatest(ctx context.Context, db *stardust.DB) (*stardust.Snapshot, error) {
+// latestLocalSnapshot returns a snapshot of the local file's last revision, without asking a bucket.
+func latestLocalSnapshot(ctx context.Context, db *stardust.DB) (*stardust.Snapshot, error) {
 	for forgotten := int64(-1); ; {
 		at, err := db.Replica().Position(ctx)
 		if err != nil {
@@ -53,6 +53,6 @@ func (d *database) handleFromJob(call func(into *C.uint64_t) C.stardust_result) 
 		if failed != 0 {
 			return failed
 		}
-		return giveValue(uint64(handle), nil)
+		return valueResult(uint64(handle), nil)
 	})
 }

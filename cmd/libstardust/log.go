@@ -15,7 +15,7 @@ import (
 
 //export libstardust_db_set_log
 func libstardust_db_set_log(handle C.stardust_db, log C.stardust_log_fn, context C.uintptr_t) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -40,7 +40,7 @@ type logEntry struct {
 
 //export stardust_db_take_log
 func stardust_db_take_log(handle C.stardust_db) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -51,5 +51,5 @@ func stardust_db_take_log(handle C.stardust_db) C.stardust_result {
 	if entries == nil {
 		return 0
 	}
-	return give(documentOf(entries))
+	return newResult(documentOf(entries))
 }

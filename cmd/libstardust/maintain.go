@@ -14,14 +14,14 @@ import (
 //export stardust_db_backup
 func stardust_db_backup(handle C.stardust_db, path *C.stardust_const_char, watch *C.stardust_const_watch) C.stardust_result {
 	if path == nil {
-		return fail(isNull("path"))
+		return fail(nullArgumentError("path"))
 	}
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
 	to := C.GoString(path)
-	return runWithCallbacks(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+	return runWithCallbacks(d, callbacksOf(watch), func(ctx context.Context, w *callbackRunner) (*stardust.Document, error) {
 		return nil, d.db.Backup(ctx, to, &stardust.BackupOptions{Progress: w.backupProgress()})
 	})
 }
@@ -42,7 +42,7 @@ type checkReport struct {
 
 //export stardust_db_check
 func stardust_db_check(handle C.stardust_db, watch *C.stardust_const_watch) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -50,13 +50,13 @@ func stardust_db_check(handle C.stardust_db, watch *C.stardust_const_watch) C.st
 		// A check waits for the one before it, which may wait for this callback.
 		return fail(newError(stardust.StatusInvalidArgument, "a callback can't check the database that its call works on"))
 	}
-	return runWithCallbacks(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+	return runWithCallbacks(d, callbacksOf(watch), func(ctx context.Context, w *callbackRunner) (*stardust.Document, error) {
 		options := &stardust.CheckOptions{Progress: w.checkProgress()}
 		if w.calls.problem != nil {
 			options.Problem = func(err error) { w.problem("", false, err) }
 		}
 		report, err := d.db.Check(ctx, options)
-		return withReport(newCheckReport(report), err)
+		return reportDocument(newCheckReport(report), err)
 	})
 }
 
@@ -75,8 +75,8 @@ func newCheckReport(r *stardust.CheckReport) *checkReport {
 	return shown
 }
 
-// withReport returns a report as a document, beside the error of its call.
-func withReport(report any, err error) (*stardust.Document, error) {
+// reportDocument returns a report as a document, beside the error of its call.
+func reportDocument(report any, err error) (*stardust.Document, error) {
 	document, failed := documentOf(report)
 	if err == nil {
 		err = failed
@@ -95,7 +95,7 @@ type compactReport struct {
 
 //export stardust_db_compact
 func stardust_db_compact(handle C.stardust_db, cancel C.stardust_cancel) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -108,6 +108,6 @@ func stardust_db_compact(handle C.stardust_db, cancel C.stardust_cancel) C.stard
 		if err != nil {
 			return fail(err)
 		}
-		return give(documentOf(compactReport{r.SizeBefore, r.SizeAfter, r.StoredBefore, r.StoredAfter, r.Waiting}))
+		return newResult(documentOf(compactReport{r.SizeBefore, r.SizeAfter, r.StoredBefore, r.StoredAfter, r.Waiting}))
 	})
 }

@@ -22,7 +22,7 @@ func stardust_db_branch(handle C.stardust_db, from, to, tag *C.stardust_const_ch
 	if err := cmp.Or(badSource, badTarget, badName); err != nil {
 		return fail(err)
 	}
-	return c.of.run(func() C.stardust_result { return giveValue(history.Branch(c.ctx, c.db, c.path, target.path, name)) })
+	return c.of.run(func() C.stardust_result { return valueResult(history.Branch(c.ctx, c.db, c.path, target.path, name)) })
 }
 
 //export stardust_db_merge
@@ -33,33 +33,33 @@ func stardust_db_merge(handle C.stardust_db, from, into, options *C.stardust_con
 	if err := cmp.Or(badSource, badTarget, badOptions); err != nil {
 		return fail(err)
 	}
-	return c.of.run(func() C.stardust_result { return giveMerged(history.Merge(c.ctx, c.db, c.path, target.path, given)) })
+	return c.of.run(func() C.stardust_result { return mergeResult(history.Merge(c.ctx, c.db, c.path, target.path, given)) })
 }
 
 //export stardust_batch_merge
 func stardust_batch_merge(handle C.stardust_batch, from, into, options *C.stardust_const_char) C.stardust_result {
-	b, err := get[*batch](table, uint64(handle))
+	b, err := lookUpHandle[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	source, badSource := b.of.checkedPath(from, 0, 0)
-	target, badTarget := b.of.checkedPath(into, 0, 0)
+	source, badSource := b.database.checkedPath(from, 0, 0)
+	target, badTarget := b.database.checkedPath(into, 0, 0)
 	given, badOptions := parseMergeOptions(options)
 	if err := cmp.Or(badSource, badTarget, badOptions); err != nil {
 		return b.editResult(err)
 	}
-	return b.of.run(func() C.stardust_result {
-		merged, err := history.MergeInBatch(b.ctx, b.of.db, b.edits, source.path, target.path, given)
+	return b.database.run(func() C.stardust_result {
+		merged, err := history.MergeInBatch(b.ctx, b.database.db, b.edits, source.path, target.path, given)
 		if err != nil && !status.HasCode(err, history.CodeChangedSince) {
 			return b.editResult(err)
 		}
-		return giveMerged(merged, err)
+		return mergeResult(merged, err)
 	})
 }
 
 func parseMergeOptions(text *C.stardust_const_char) (o history.MergeOptions, _ error) {
 	if text == nil {
-		return o, isNull("options")
+		return o, nullArgumentError("options")
 	}
 	object, err := dust.Parse([]byte(C.GoString(text)), dust.DUST)
 	given := request.New("", object)
@@ -85,9 +85,9 @@ func parseMergeOptions(text *C.stardust_const_char) (o history.MergeOptions, _ e
 	return o, nil
 }
 
-func giveMerged(merged history.Merged, err error) C.stardust_result {
-	return giveOrConflicts(struct {
-		outcome
+func mergeResult(merged history.Merged, err error) C.stardust_result {
+	return valueOrConflictsResult(struct {
+		outcomeJSON
 		At int64 `json:"at"`
 	}{newOutcome(merged.Outcome), merged.At}, err)
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// nodes has the reads that a database, a snapshot and a batch have in common.
-type nodes interface {
+// nodeReader has the reads that a database, a snapshot and a batch have in common.
+type nodeReader interface {
 	Stat(path string) (stardust.FileInfo, error)
 	Search(path string, filter stardust.Filter, options *stardust.FindOptions) (*stardust.Search, error)
 }
 
 // readView resolves the handle of a database, a snapshot or a batch, checks the path, and calls read.
-func readView(handle C.stardust_view, path *C.stardust_const_char, read func(nodes, objectPath) error) C.stardust_result {
+func readView(handle C.stardust_view, path *C.stardust_const_char, read func(nodeReader, objectPath) error) C.stardust_result {
 	var p objectPath
 	var err error
 	switch kindOf(uint64(handle)) { //nolint:exhaustive // pathInDatabase refuses the rest
@@ -42,12 +42,12 @@ func readView(handle C.stardust_view, path *C.stardust_const_char, read func(nod
 //export stardust_stat
 func stardust_stat(handle C.stardust_view, path *C.stardust_const_char, flags C.stardust_flags, into *C.stardust_node) C.stardust_result {
 	if into == nil {
-		return fail(isNull("node"))
+		return fail(nullArgumentError("node"))
 	}
 	if err := checkFlags(flags, C.STARDUST_IF_EXISTS); err != nil {
 		return fail(err)
 	}
-	return readView(handle, path, func(view nodes, p objectPath) error {
+	return readView(handle, path, func(view nodeReader, p objectPath) error {
 		info, err := view.Stat(p.path)
 		if flags != 0 && isAbsent(err) {
 			*into = C.stardust_node{}
@@ -78,29 +78,29 @@ func setNode(into *C.stardust_node, r *stardust.Record, modified time.Time) {
 	}
 	if r.Kind == stardust.KindFile {
 		into.kind = C.STARDUST_KIND_FILE
-		hex.Encode(charsOf(into.digest[:]), r.Digest[:])
+		hex.Encode(bytesOfCharArray(into.digest[:]), r.Digest[:])
 	}
 	if !modified.IsZero() {
 		into.seconds, into.nanoseconds = C.int64_t(modified.Unix()), C.int32_t(modified.Nanosecond())
 		var text [len(into.modified)]byte // not in place: AppendFormat leaves trimmed digits behind its result
-		copy(charsOf(into.modified[:]), modified.AppendFormat(text[:0], time.RFC3339Nano))
+		copy(bytesOfCharArray(into.modified[:]), modified.AppendFormat(text[:0], time.RFC3339Nano))
 	}
 }
 
-func charsOf(array []C.char) []byte {
+func bytesOfCharArray(array []C.char) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(&array[0])), len(array))
 }
 
 //export libstardust_list
 func libstardust_list(handle C.stardust_view, path, after *C.stardust_const_char, limit C.size_t, flags C.stardust_flags, buffer C.uintptr_t, length C.size_t, into *C.stardust_listing) C.stardust_result {
 	if into == nil {
-		return fail(isNull("listing"))
+		return fail(nullArgumentError("listing"))
 	}
 	destination, badBuffer := callerBytes(buffer, length)
 	if err := cmp.Or(badBuffer, checkFlags(flags, C.STARDUST_NAMES)); err != nil {
 		return fail(err)
 	}
-	return readView(handle, path, func(view nodes, p objectPath) error {
+	return readView(handle, path, func(view nodeReader, p objectPath) error {
 		children := p.tree().ListAfter(p.path, C.GoString(after))
 		edits, isBatch := view.(*stardust.Batch)
 		if isBatch {
@@ -133,25 +133,25 @@ func libstardust_list(handle C.stardust_view, path, after *C.stardust_const_char
 
 //export stardust_db_attributes
 func stardust_db_attributes(handle C.stardust_db, entity C.int64_t) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
-	return give(d.db.Attributes(int64(entity)))
+	return newResult(d.db.Attributes(int64(entity)))
 }
 
 //export stardust_snapshot_attributes
 func stardust_snapshot_attributes(handle C.stardust_snapshot, entity C.int64_t) C.stardust_result {
-	s, err := get[*snapshot](table, uint64(handle))
+	s, err := lookUpHandle[*snapshot](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	return give(s.view.Tree().Attributes(int64(entity)))
+	return newResult(s.view.Tree().Attributes(int64(entity)))
 }
 
 //export stardust_db_patch
 func stardust_db_patch(handle C.stardust_db, entity C.int64_t, patch C.stardust_document, expectedRevision C.int64_t) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -160,7 +160,7 @@ func stardust_db_patch(handle C.stardust_db, entity C.int64_t, patch C.stardust_
 		return fail(err)
 	}
 	return d.run(func() C.stardust_result {
-		return give(d.db.PatchContext(d.ctx, int64(entity), given, int64(expectedRevision)))
+		return newResult(d.db.PatchContext(d.ctx, int64(entity), given, int64(expectedRevision)))
 	})
 }
 
@@ -170,7 +170,7 @@ func stardust_db_path_attributes(handle C.stardust_db, path *C.stardust_const_ch
 	if err != nil {
 		return fail(err)
 	}
-	return give(p.tree().PathAttributes(p.path))
+	return newResult(p.tree().PathAttributes(p.path))
 }
 
 //export stardust_snapshot_path_attributes
@@ -179,7 +179,7 @@ func stardust_snapshot_path_attributes(handle C.stardust_snapshot, path *C.stard
 	if err != nil {
 		return fail(err)
 	}
-	return give(p.tree().PathAttributes(p.path))
+	return newResult(p.tree().PathAttributes(p.path))
 }
 
 //export stardust_db_patch_path
@@ -193,5 +193,5 @@ func stardust_db_patch_path(handle C.stardust_db, path *C.stardust_const_char, p
 		return fail(err)
 	}
 	options := &stardust.PatchOptions{ExpectedRevision: int64(expectedRevision)}
-	return p.of.run(func() C.stardust_result { return give(p.tree().Patch(p.path, given, options)) })
+	return p.of.run(func() C.stardust_result { return newResult(p.tree().Patch(p.path, given, options)) })
 }

@@ -26,7 +26,7 @@ type objectPath struct {
 
 // pathInDatabase checks the arguments that calls by path share.
 func pathInDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, allowed C.stardust_flags) (objectPath, error) {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return objectPath{}, err
 	}
@@ -35,20 +35,20 @@ func pathInDatabase(handle C.stardust_db, path *C.stardust_const_char, flags, al
 
 func (d *database) checkedPath(path *C.stardust_const_char, flags, allowed C.stardust_flags) (objectPath, error) {
 	if path == nil {
-		return objectPath{}, isNull("path")
+		return objectPath{}, nullArgumentError("path")
 	}
 	return objectPath{d.db, d, d.objects(), withoutDots(C.GoString(path))}, checkFlags(flags, allowed)
 }
 
 func pathInSnapshot(handle C.stardust_snapshot, path *C.stardust_const_char) (objectPath, error) {
-	s, err := get[*snapshot](table, uint64(handle))
+	s, err := lookUpHandle[*snapshot](table, uint64(handle))
 	switch {
 	case err != nil:
 		return objectPath{}, err
 	case path == nil:
-		return objectPath{}, isNull("path")
+		return objectPath{}, nullArgumentError("path")
 	}
-	return objectPath{s.of.db, s.of, s.view.Objects(), withoutDots(C.GoString(path))}, nil
+	return objectPath{s.database.db, s.database, s.view.Objects(), withoutDots(C.GoString(path))}, nil
 }
 
 // withoutDots drops each "." of a path, which programs write for the root or in front of a name.
@@ -100,8 +100,8 @@ func (p objectPath) resolveDirectory() (stardust.Record, error) {
 	return r, err
 }
 
-// node is the JSON form of a record. Other types embed it to add members.
-type node struct {
+// nodeJSON is the JSON form of a record. Other types embed it to add members.
+type nodeJSON struct {
 	Entity   int64               `json:"entity"`
 	Parent   int64               `json:"parent"`
 	Revision int64               `json:"revision"`
@@ -111,21 +111,23 @@ type node struct {
 	Digest   stardust.Digest     `json:"digest,omitzero"`
 }
 
-// giveValue returns a result with v as its document, encoded by encoding/json, or with the error.
-func giveValue(v any, err error) C.stardust_result {
+// valueResult returns a result with v as its document, encoded by encoding/json, or with the error.
+func valueResult(v any, err error) C.stardust_result {
 	if err != nil {
 		return fail(err)
 	}
-	return give(documentOf(v))
+	return newResult(documentOf(v))
 }
 
-func giveNode(r stardust.Record, err error) C.stardust_result { return give(nodeDocument(r, err)) }
+func nodeResult(r stardust.Record, err error) C.stardust_result {
+	return newResult(nodeDocument(r, err))
+}
 
 func nodeDocument(r stardust.Record, err error) (*stardust.Document, error) {
 	if err != nil {
 		return nil, err
 	}
-	return documentOf(node(r))
+	return documentOf(nodeJSON(r))
 }
 
 //export stardust_db_resolve
@@ -148,7 +150,7 @@ func stardust_snapshot_resolve(handle C.stardust_snapshot, path *C.stardust_cons
 
 func (p objectPath) entity(into *C.int64_t) error {
 	if into == nil {
-		return isNull("entity")
+		return nullArgumentError("entity")
 	}
 	r, err := p.resolve()
 	if err == nil {
@@ -163,7 +165,7 @@ func stardust_db_stat(handle C.stardust_db, path *C.stardust_const_char) C.stard
 	if err != nil {
 		return fail(err)
 	}
-	return giveValue(p.stat())
+	return valueResult(p.stat())
 }
 
 //export stardust_snapshot_stat
@@ -172,11 +174,11 @@ func stardust_snapshot_stat(handle C.stardust_snapshot, path *C.stardust_const_c
 	if err != nil {
 		return fail(err)
 	}
-	return giveValue(p.stat())
+	return valueResult(p.stat())
 }
 
 type datedNode struct {
-	node
+	nodeJSON
 	Modified time.Time `json:"modified,omitzero"`
 }
 
@@ -196,7 +198,7 @@ func (p objectPath) withModTime(info *stardust.FileInfo) (_ datedNode, err error
 			err = nil // the log has forgotten the revision's time
 		}
 	}
-	return datedNode{node(r), modified.UTC()}, err
+	return datedNode{nodeJSON(r), modified.UTC()}, err
 }
 
 //export stardust_db_list
@@ -205,7 +207,7 @@ func stardust_db_list(handle C.stardust_db, path, after *C.stardust_const_char, 
 	if err != nil {
 		return fail(err)
 	}
-	return giveValue(p.list(C.GoString(after), uint64(limit)))
+	return valueResult(p.list(C.GoString(after), uint64(limit)))
 }
 
 //export stardust_snapshot_list
@@ -214,21 +216,21 @@ func stardust_snapshot_list(handle C.stardust_snapshot, path, after *C.stardust_
 	if err != nil {
 		return fail(err)
 	}
-	return giveValue(p.list(C.GoString(after), uint64(limit)))
+	return valueResult(p.list(C.GoString(after), uint64(limit)))
 }
 
-func (p objectPath) list(after string, limit uint64) ([]node, error) {
+func (p objectPath) list(after string, limit uint64) ([]nodeJSON, error) {
 	return firstNodes(p.tree().ListAfter(p.path, after), limit)
 }
 
 // firstNodes returns the first limit nodes of a listing, or all for 0.
-func firstNodes(listing iter.Seq2[stardust.Record, error], limit uint64) ([]node, error) {
-	page := []node{}
+func firstNodes(listing iter.Seq2[stardust.Record, error], limit uint64) ([]nodeJSON, error) {
+	page := []nodeJSON{}
 	for r, err := range listing {
 		if err != nil {
 			return nil, err
 		}
-		page = append(page, node(r))
+		page = append(page, nodeJSON(r))
 		if uint64(len(page)) == limit {
 			break
 		}
@@ -267,7 +269,7 @@ func stardust_db_make_directory(handle C.stardust_db, path *C.stardust_const_cha
 	if err != nil {
 		return fail(err)
 	}
-	return p.of.run(func() C.stardust_result { return giveNode(p.tree().Mkdir(p.path, mkdirOptions(flags))) })
+	return p.of.run(func() C.stardust_result { return nodeResult(p.tree().Mkdir(p.path, mkdirOptions(flags))) })
 }
 
 //export stardust_db_move
@@ -283,7 +285,7 @@ func stardust_db_move_if(handle C.stardust_db, from, to *C.stardust_const_char, 
 		return fail(err)
 	}
 	return source.of.run(func() C.stardust_result {
-		return giveNode(source.tree().Rename(source.path, target.path, renameOptions(flags, expected)))
+		return nodeResult(source.tree().Rename(source.path, target.path, renameOptions(flags, expected)))
 	})
 }
 

@@ -19,7 +19,7 @@ import (
 
 // result is the outcome of a call: a document, an error, or both.
 type result struct {
-	entry
+	handleEntry
 	mu       sync.Mutex
 	document *document // gets a handle when it is taken
 	err      *stardust.Error
@@ -27,10 +27,11 @@ type result struct {
 	released bool
 }
 
-func (*result) kind() kind { return kindResult }
+func (*result) kind() handleKind { return kindResult }
 
-// give makes the handle of a result. A success without a document needs none.
-func give(d *stardust.Document, err error) C.stardust_result {
+// newResult returns the result handle for a call's document and error. A success without a document
+// needs no handle.
+func newResult(d *stardust.Document, err error) C.stardust_result {
 	if d == nil && err == nil {
 		return 0
 	}
@@ -54,9 +55,9 @@ func give(d *stardust.Document, err error) C.stardust_result {
 // not in the table, and needs no release.
 const tableFullResult C.stardust_result = 1<<60 | C.stardust_result(kindResult)
 
-// hand gives an object's handle to the caller.
-func hand[T ~uint64](into *T, o interface {
-	object
+// issueHandle adds an object to the handle table, and stores its handle in the output argument into.
+func issueHandle[T ~uint64](into *T, o interface {
+	handleObject
 	discard()
 },
 ) C.stardust_result {
@@ -70,7 +71,7 @@ func hand[T ~uint64](into *T, o interface {
 }
 
 // fail returns the result of a call that has only an error, or 0 for nil.
-func fail(err error) C.stardust_result { return give(nil, err) }
+func fail(err error) C.stardust_result { return newResult(nil, err) }
 
 // asError converts any error to a *stardust.Error, so that it has a status.
 func asError(err error) *stardust.Error {
@@ -108,9 +109,9 @@ func newErrorTexts(e *stardust.Error) *errorTexts {
 
 func (t *errorTexts) fill(into *C.stardust_error, status stardust.Status) {
 	into.status = C.stardust_status(status)
-	setText(&into.code, t.code)
-	setText(&into.operation, t.operation)
-	setText(&into.message, t.message)
+	setCString(&into.code, t.code)
+	setCString(&into.operation, t.operation)
+	setCString(&into.message, t.message)
 }
 
 func (t *errorTexts) free() {
@@ -124,19 +125,19 @@ func (t *errorTexts) free() {
 //export libstardust_result_error
 func libstardust_result_error(handle C.stardust_result, into *C.stardust_error) C.stardust_status {
 	if handle == tableFullResult {
-		return bareStatus(into, C.STARDUST_OUT_OF_MEMORY)
+		return statusWithGenericError(into, C.STARDUST_OUT_OF_MEMORY)
 	}
-	r, err := get[*result](table, uint64(handle))
+	r, err := lookUpHandle[*result](table, uint64(handle))
 	if err != nil {
-		return bareStatus(into, statusOf(err))
+		return statusWithGenericError(into, statusOf(err))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
 	case r.released: // another thread has released the result since the lookup
-		return bareStatus(into, C.STARDUST_CLOSED)
+		return statusWithGenericError(into, C.STARDUST_CLOSED)
 	case r.err == nil:
-		return bareStatus(into, C.STARDUST_OK)
+		return statusWithGenericError(into, C.STARDUST_OK)
 	case into != nil:
 		if r.texts == nil {
 			r.texts = newErrorTexts(r.err)
@@ -146,9 +147,9 @@ func libstardust_result_error(handle C.stardust_result, into *C.stardust_error) 
 	return C.stardust_status(r.err.Status)
 }
 
-// bareStatus returns a status, and fills in a generic error for it if into is not nil. The test saves a cgo call, which
-// costs as much as all the rest.
-func bareStatus(into *C.stardust_error, status C.stardust_status) C.stardust_status {
+// statusWithGenericError returns a status, and fills in a generic error for it if into is not nil. The check
+// for nil saves a cgo call, which costs as much as all the rest.
+func statusWithGenericError(into *C.stardust_error, status C.stardust_status) C.stardust_status {
 	if into != nil {
 		C.stardust_plain(into, status)
 	}
@@ -157,7 +158,7 @@ func bareStatus(into *C.stardust_error, status C.stardust_status) C.stardust_sta
 
 //export libstardust_result_take_document
 func libstardust_result_take_document(handle C.stardust_result) C.stardust_document {
-	r, err := get[*result](table, uint64(handle))
+	r, err := lookUpHandle[*result](table, uint64(handle))
 	if err != nil {
 		return 0
 	}
@@ -177,13 +178,13 @@ func libstardust_result_release(handle C.stardust_result) C.stardust_status {
 		return C.STARDUST_OK
 	}
 	if kindOf(uint64(handle)) == kindJob {
-		j, err := end[*job](table, uint64(handle))
+		j, err := takeHandle[*job](table, uint64(handle))
 		if err == nil {
 			j.discard()
 		}
 		return statusOf(err)
 	}
-	r, err := end[*result](table, uint64(handle))
+	r, err := takeHandle[*result](table, uint64(handle))
 	if err != nil {
 		return statusOf(err)
 	}
@@ -206,11 +207,11 @@ func statusOf(err error) C.stardust_status {
 	return C.stardust_status(asError(err).Status)
 }
 
-// successes returns the results that have a document and no error. They are kept in C's memory, so that asking for
+// successSlots returns the results that have a document and no error. They are kept in C's memory, so that asking for
 // the error, taking the document and releasing the result do not enter Go. Such a result's handle is its document's,
 // with the kind changed. Its slot holds that handle, plus STARDUST_TAKEN once the document is taken, and 0 after the
 // release.
-func successes() *[C.STARDUST_SUCCESSES]atomic.Uint64 {
+func successSlots() *[C.STARDUST_SUCCESSES]atomic.Uint64 {
 	return (*[C.STARDUST_SUCCESSES]atomic.Uint64)(unsafe.Pointer(&C.libstardust_successes))
 }
 
@@ -221,18 +222,18 @@ func newSuccess(d *stardust.Document) C.stardust_result {
 		return 0
 	}
 	handle := held - uint64(kindDocument) + uint64(kindResult)
-	if successes()[indexOf(handle)%C.STARDUST_SUCCESSES].CompareAndSwap(0, handle) {
+	if successSlots()[slotIndexOf(handle)%C.STARDUST_SUCCESSES].CompareAndSwap(0, handle) {
 		return C.stardust_result(handle)
 	}
-	_, _ = end[*document](table, held) // nobody else knows the handle
+	_, _ = takeHandle[*document](table, held) // nobody else knows the handle
 	return 0
 }
 
-// takenSuccesses counts the unreleased successful results whose document has been taken. The handle table does not
+// countTakenSuccesses counts the unreleased successful results whose document has been taken. The handle table does not
 // count them.
-func takenSuccesses() (n int) {
-	for i := range successes() {
-		if successes()[i].Load()&C.STARDUST_TAKEN != 0 {
+func countTakenSuccesses() (n int) {
+	for i := range successSlots() {
+		if successSlots()[i].Load()&C.STARDUST_TAKEN != 0 {
 			n++
 		}
 	}

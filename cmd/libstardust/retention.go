@@ -30,7 +30,7 @@ type forgetReport struct {
 
 //export stardust_db_forget
 func stardust_db_forget(handle C.stardust_db, options C.stardust_document, cancel C.stardust_cancel) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -47,7 +47,7 @@ func stardust_db_forget(handle C.stardust_db, options C.stardust_document, cance
 		if err != nil {
 			return fail(err)
 		}
-		return give(documentOf(forgetReport{r.Kept, r.Forgotten, r.Versions, r.Payloads, r.PayloadBytes, r.Chunks, r.ChunkBytes, r.Series}))
+		return newResult(documentOf(forgetReport{r.Kept, r.Forgotten, r.Versions, r.Payloads, r.PayloadBytes, r.Chunks, r.ChunkBytes, r.Series}))
 	})
 }
 
@@ -65,7 +65,7 @@ func (f *forgetRequest) set(name string, value stardust.Value) error {
 	case "endSeries":
 		f.endSeries, ok = textsOf(value)
 	default:
-		return setRule(&f.ForgetOptions, name, value)
+		return setRetentionRule(&f.ForgetOptions, name, value)
 	}
 	return checkOption(name, value, ok)
 }
@@ -77,8 +77,8 @@ func (f *forgetRequest) run(ctx context.Context, db *stardust.DB) (*stardust.For
 	return db.Forget(ctx, &f.ForgetOptions)
 }
 
-// setRule sets an option that a policy can have.
-func setRule(o *stardust.ForgetOptions, name string, value stardust.Value) (err error) {
+// setRetentionRule sets one of the forget options that a retention policy can store, such as keepDaily.
+func setRetentionRule(o *stardust.ForgetOptions, name string, value stardust.Value) (err error) {
 	counts := map[string]*int{
 		"keepLast": &o.KeepLast, "keepHourly": &o.KeepHourly, "keepDaily": &o.KeepDaily,
 		"keepWeekly": &o.KeepWeekly, "keepMonthly": &o.KeepMonthly, "keepYearly": &o.KeepYearly,
@@ -107,7 +107,7 @@ func setRule(o *stardust.ForgetOptions, name string, value stardust.Value) (err 
 
 //export stardust_db_set_retention
 func stardust_db_set_retention(handle C.stardust_db, policy C.stardust_document) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -115,7 +115,7 @@ func stardust_db_set_retention(handle C.stardust_db, policy C.stardust_document)
 		return fail(err)
 	}
 	given := new(stardust.ForgetOptions)
-	set := func(name string, value stardust.Value) error { return setRule(given, name, value) }
+	set := func(name string, value stardust.Value) error { return setRetentionRule(given, name, value) }
 	if err := readOptions(policy, set); err != nil {
 		return fail(err)
 	}
@@ -124,7 +124,7 @@ func stardust_db_set_retention(handle C.stardust_db, policy C.stardust_document)
 
 //export stardust_db_remove_retention
 func stardust_db_remove_retention(handle C.stardust_db) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -145,7 +145,7 @@ type storedPolicy struct {
 
 //export stardust_db_retention
 func stardust_db_retention(handle C.stardust_db) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -154,13 +154,13 @@ func stardust_db_retention(handle C.stardust_db) C.stardust_result {
 		return fail(err)
 	}
 	if o == nil {
-		return give(documentOf(nil))
+		return newResult(documentOf(nil))
 	}
 	shown := storedPolicy{o.KeepLast, o.KeepHourly, o.KeepDaily, o.KeepWeekly, o.KeepMonthly, o.KeepYearly, "", o.Unnamed}
 	if o.KeepWithin > 0 {
 		shown.KeepWithin = retain.FormatWindow(o.KeepWithin)
 	}
-	return give(documentOf(shown))
+	return newResult(documentOf(shown))
 }
 
 //export stardust_db_erase
@@ -178,7 +178,7 @@ func stardust_db_erase(handle C.stardust_db, path *C.stardust_const_char, option
 	if err := readOptions(options, set); err != nil {
 		return fail(err)
 	}
-	return p.of.run(func() C.stardust_result { return giveValue(p.db.Erase(ctx, p.path, given)) })
+	return p.of.run(func() C.stardust_result { return valueResult(p.db.Erase(ctx, p.path, given)) })
 }
 
 func setEraseOption(o *stardust.EraseOptions, name string, value stardust.Value) error {

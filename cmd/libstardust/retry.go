@@ -16,12 +16,12 @@ import (
 
 //export libstardust_db_atomically
 func libstardust_db_atomically(handle C.stardust_db, build C.stardust_build_fn, own C.uintptr_t, milliseconds C.int64_t, revision *C.int64_t) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	switch {
 	case err != nil:
 		return fail(err)
 	case build == nil:
-		return fail(isNull("build"))
+		return fail(nullArgumentError("build"))
 	case milliseconds < 0:
 		return fail(negativeMillisecondsError())
 	}
@@ -34,10 +34,10 @@ func libstardust_db_atomically(handle C.stardust_db, build C.stardust_build_fn, 
 		returned = 0
 		b := newBatch(ctx, d, edits)
 		var lent C.stardust_batch
-		if hand(&lent, b) != 0 {
+		if issueHandle(&lent, b) != 0 {
 			return errorOf(tableFullResult)
 		}
-		defer func() { _, _ = end[*batch](table, uint64(lent)) }() // build may have released the batch itself
+		defer func() { _, _ = takeHandle[*batch](table, uint64(lent)) }() // build may have released the batch itself
 		returned = C.stardust_run_build(build, own, lent)
 		itsError = errorOf(returned)
 		if itsError != nil {
@@ -52,7 +52,7 @@ func libstardust_db_atomically(handle C.stardust_db, build C.stardust_build_fn, 
 	if err == nil && revision != nil {
 		*revision = C.int64_t(result.Revision)
 	}
-	return failEdit(err)
+	return editErrorResult(err)
 }
 
 func negativeMillisecondsError() error {
@@ -64,7 +64,7 @@ func withOptionalTimeout(ctx context.Context, milliseconds C.int64_t) (context.C
 	if milliseconds == 0 {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, duration(milliseconds))
+	return context.WithTimeout(ctx, fromMilliseconds(milliseconds))
 }
 
 // errorOf returns the error of a result, without releasing the result.
@@ -73,7 +73,7 @@ func errorOf(handle C.stardust_result) error {
 	if status == C.STARDUST_OK {
 		return nil
 	}
-	r, err := get[*result](table, uint64(handle))
+	r, err := lookUpHandle[*result](table, uint64(handle))
 	if err != nil {
 		return newError(status, C.GoString(C.stardust_text_result(C.stardust_status(status))))
 	}
@@ -83,9 +83,9 @@ func errorOf(handle C.stardust_result) error {
 //export stardust_batch_backoff
 func stardust_batch_backoff(handle C.stardust_batch, conflicts C.int32_t, microseconds *C.int64_t) C.stardust_result {
 	if microseconds == nil {
-		return fail(isNull("microseconds"))
+		return fail(nullArgumentError("microseconds"))
 	}
-	b, err := get[*batch](table, uint64(handle))
+	b, err := lookUpHandle[*batch](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
@@ -96,9 +96,9 @@ func stardust_batch_backoff(handle C.stardust_batch, conflicts C.int32_t, micros
 	return 0
 }
 
-// retry is the object behind a stardust_retry, which hands out a batch for each attempt of one transaction.
-type retry struct {
-	entry
+// retryLoop is the object behind a stardust_retry, which hands out a batch for each attempt of one transaction.
+type retryLoop struct {
+	handleEntry
 	of     *database
 	ctx    context.Context //nolint:containedctx // the context of every attempt's batch
 	cancel context.CancelFunc
@@ -109,9 +109,9 @@ type retry struct {
 	tries *stardust.Retry
 }
 
-func (*retry) kind() kind { return kindRetry }
+func (*retryLoop) kind() handleKind { return kindRetry }
 
-func (r *retry) discard() {
+func (r *retryLoop) discard() {
 	r.cancel() // ends the wait of a call that holds r.mu
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,34 +120,34 @@ func (r *retry) discard() {
 
 //export stardust_db_retry
 func stardust_db_retry(handle C.stardust_db, milliseconds C.int64_t, into *C.stardust_retry) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	switch {
 	case err != nil:
 		return fail(err)
 	case into == nil:
-		return fail(isNull("retry"))
+		return fail(nullArgumentError("retry"))
 	case milliseconds < 0:
 		return fail(negativeMillisecondsError())
 	}
 	timed, stopTimer := withOptionalTimeout(d.ctx, milliseconds)
 	ctx, cancel := context.WithCancel(timed)
-	r := &retry{of: d, ctx: ctx, tries: d.db.Tree().WithContext(ctx).NewRetry()}
+	r := &retryLoop{of: d, ctx: ctx, tries: d.db.Tree().WithContext(ctx).NewRetry()}
 	r.cancel = func() {
 		cancel()
 		stopTimer()
 	}
-	return hand(into, r)
+	return issueHandle(into, r)
 }
 
 //export stardust_retry_next
 func stardust_retry_next(handle C.stardust_retry, into *C.stardust_batch) C.stardust_result {
-	r, err := get[*retry](table, uint64(handle))
+	r, err := lookUpHandle[*retryLoop](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
 	// The first try waits for no turn. But a caller without STARDUST_IF_FREE may wait for the end of a job.
 	needsJob := r.hasTried.Swap(true) || !r.of.skipsJobIfFree
-	return r.of.handBatch(into, needsJob, func() (*batch, error) {
+	return r.of.beginBatch(into, needsJob, func() (*batch, error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		edits, err := r.tries.Next(&stardust.Error{
@@ -162,7 +162,7 @@ func stardust_retry_next(handle C.stardust_retry, into *C.stardust_batch) C.star
 
 //export stardust_retry_release
 func stardust_retry_release(handle C.stardust_retry) C.stardust_status {
-	r, err := end[*retry](table, uint64(handle))
+	r, err := takeHandle[*retryLoop](table, uint64(handle))
 	if err == nil {
 		r.discard()
 	}

@@ -22,7 +22,7 @@ import (
 
 // search is the object behind a stardust_search: a running query.
 type search struct {
-	entry
+	handleEntry
 
 	mu    sync.Mutex
 	pages *stardust.Search // nil after the release
@@ -31,7 +31,7 @@ type search struct {
 	err error
 }
 
-func (*search) kind() kind { return kindSearch }
+func (*search) kind() handleKind { return kindSearch }
 
 func (s *search) discard() {
 	s.mu.Lock()
@@ -112,13 +112,13 @@ func stardust_find(handle C.stardust_view, path, filterText, optionsText *C.star
 		return fail(err)
 	}
 	var begun C.stardust_result
-	failed := readView(handle, path, func(view nodes, p objectPath) (err error) {
+	failed := readView(handle, path, func(view nodeReader, p objectPath) (err error) {
 		begin := func(into *C.stardust_search) (C.stardust_result, error) {
 			pages, err := view.Search(p.path, filter, options)
 			if err != nil {
 				return 0, err
 			}
-			return hand(into, &search{pages: pages}), nil
+			return issueHandle(into, &search{pages: pages}), nil
 		}
 		switch {
 		case into != nil:
@@ -129,7 +129,7 @@ func stardust_find(handle C.stardust_view, path, filterText, optionsText *C.star
 				return cmp.Or(handed, fail(err))
 			})
 		default:
-			err = isNull("search")
+			err = nullArgumentError("search")
 		}
 		return err
 	})
@@ -139,9 +139,9 @@ func stardust_find(handle C.stardust_view, path, filterText, optionsText *C.star
 //export stardust_search_next
 func stardust_search_next(handle C.stardust_search, into **C.stardust_const_char, isLast *C.int) C.stardust_result {
 	if into == nil || isLast == nil {
-		return fail(isNull("matches or last"))
+		return fail(nullArgumentError("matches or last"))
 	}
-	s, err := get[*search](table, uint64(handle))
+	s, err := lookUpHandle[*search](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
@@ -152,11 +152,11 @@ func stardust_search_next(handle C.stardust_search, into **C.stardust_const_char
 	}
 	page, count := s.nextPage()
 	if count == 0 && s.err != nil {
-		return failEdit(s.err)
+		return editErrorResult(s.err)
 	}
 	C.free(unsafe.Pointer(s.text))
 	s.text = (*C.char)(C.CBytes(append(page, 0)))
-	setText(into, s.text)
+	setCString(into, s.text)
 	*isLast = 0
 	if s.err == nil && s.pages.Done() {
 		*isLast = 1
@@ -207,7 +207,7 @@ func appendMatch(b []byte, m *stardust.Match) []byte {
 
 //export stardust_search_release
 func stardust_search_release(handle C.stardust_search) C.stardust_status {
-	s, err := end[*search](table, uint64(handle))
+	s, err := takeHandle[*search](table, uint64(handle))
 	if err == nil {
 		s.discard()
 	}

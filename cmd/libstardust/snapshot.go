@@ -16,13 +16,13 @@ import (
 
 // snapshot is a view of a database at a revision, which is not forgotten while the handle lives.
 type snapshot struct {
-	entry
-	of    *database
-	view  *stardust.Snapshot
-	unpin func()
+	handleEntry
+	database *database
+	view     *stardust.Snapshot
+	unpin    func()
 }
 
-func (*snapshot) kind() kind { return kindSnapshot }
+func (*snapshot) kind() handleKind { return kindSnapshot }
 
 func (s *snapshot) discard() { s.unpin() }
 
@@ -53,14 +53,16 @@ func stardust_db_as_of_name(handle C.stardust_db, name *C.stardust_const_char, i
 		return fail(err)
 	}
 	if into != nil || !d.background {
-		return newSnapshot(handle, into, func(db *stardust.DB) (*stardust.Snapshot, error) { return asOfName(context.Background(), db, text) })
+		return newSnapshot(handle, into, func(db *stardust.DB) (*stardust.Snapshot, error) {
+			return snapshotByName(context.Background(), db, text)
+		})
 	}
 	return d.handleFromJob(func(into *C.stardust_snapshot) C.stardust_result {
-		return d.giveSnapshot(into, func(db *stardust.DB) (*stardust.Snapshot, error) { return asOfName(d.ctx, db, text) })
+		return d.issueSnapshot(into, func(db *stardust.DB) (*stardust.Snapshot, error) { return snapshotByName(d.ctx, db, text) })
 	})
 }
 
-func asOfName(ctx context.Context, db *stardust.DB, name string) (s *stardust.Snapshot, err error) {
+func snapshotByName(ctx context.Context, db *stardust.DB, name string) (s *stardust.Snapshot, err error) {
 	err = db.Replica().BeforeDecision(ctx) // another machine may have made the named tag or revision
 	if ctx.Err() != nil {
 		return nil, newError(stardust.StatusCanceled, "the wait for the bucket was canceled")
@@ -69,7 +71,7 @@ func asOfName(ctx context.Context, db *stardust.DB, name string) (s *stardust.Sn
 		return nil, err
 	}
 	if name == history.Latest && db.Replica().IsLive() {
-		return localLatest(ctx, db)
+		return latestLocalSnapshot(ctx, db)
 	}
 	err = db.ReadHistory(ctx, func() error {
 		revision, err := history.Resolve(db, name, time.Now())
@@ -88,29 +90,29 @@ func stardust_db_snapshot(handle C.stardust_db, into *C.stardust_snapshot) C.sta
 
 func newSnapshot(handle C.stardust_db, into *C.stardust_snapshot, view func(*stardust.DB) (*stardust.Snapshot, error)) C.stardust_result {
 	if into == nil {
-		return fail(isNull("snapshot"))
+		return fail(nullArgumentError("snapshot"))
 	}
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
-	return d.giveSnapshot(into, view)
+	return d.issueSnapshot(into, view)
 }
 
-func (d *database) giveSnapshot(into *C.stardust_snapshot, view func(*stardust.DB) (*stardust.Snapshot, error)) C.stardust_result {
+func (d *database) issueSnapshot(into *C.stardust_snapshot, view func(*stardust.DB) (*stardust.Snapshot, error)) C.stardust_result {
 	s, unpin, err := pinSnapshot(func() (*stardust.Snapshot, error) { return view(d.db) })
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &snapshot{of: d, view: s, unpin: unpin})
+	return issueHandle(into, &snapshot{database: d, view: s, unpin: unpin})
 }
 
 //export stardust_snapshot_revision
 func stardust_snapshot_revision(handle C.stardust_snapshot, into *C.int64_t) C.stardust_result {
 	if into == nil {
-		return fail(isNull("revision"))
+		return fail(nullArgumentError("revision"))
 	}
-	s, err := get[*snapshot](table, uint64(handle))
+	s, err := lookUpHandle[*snapshot](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
@@ -120,41 +122,41 @@ func stardust_snapshot_revision(handle C.stardust_snapshot, into *C.int64_t) C.s
 
 //export stardust_snapshot_plugin_call
 func stardust_snapshot_plugin_call(handle C.stardust_snapshot, plugin, operation *C.stardust_const_char, request C.stardust_document) C.stardust_result {
-	s, err := get[*snapshot](table, uint64(handle))
+	s, err := lookUpHandle[*snapshot](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	return give(pluginCall(pluginCaller(s.of, s.view.Objects()), plugin, operation, request))
+	return newResult(pluginCall(pluginCaller(s.database, s.view.Objects()), plugin, operation, request))
 }
 
 //export stardust_snapshot_call
 func stardust_snapshot_call(handle C.stardust_snapshot, plugin, operation *C.stardust_const_char, request C.stardust_document, into *C.stardust_document) C.stardust_result {
 	if into == nil {
-		return fail(isNull("document"))
+		return fail(nullArgumentError("document"))
 	}
-	s, err := get[*snapshot](table, uint64(handle))
+	s, err := lookUpHandle[*snapshot](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	returned, err := pluginCall(pluginCaller(s.of, s.view.Objects()), plugin, operation, request)
+	returned, err := pluginCall(pluginCaller(s.database, s.view.Objects()), plugin, operation, request)
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &document{value: returned})
+	return issueHandle(into, &document{value: returned})
 }
 
 //export stardust_snapshot_export
 func stardust_snapshot_export(handle C.stardust_snapshot, entity C.int64_t, to *C.stardust_const_char, options C.stardust_document, watch *C.stardust_const_watch) C.stardust_result {
-	s, err := get[*snapshot](table, uint64(handle))
+	s, err := lookUpHandle[*snapshot](table, uint64(handle))
 	if err != nil {
 		return fail(err)
 	}
-	return export(s.of, s.view.Objects(), entity, to, options, watch)
+	return export(s.database, s.view.Objects(), entity, to, options, watch)
 }
 
 //export stardust_snapshot_release
 func stardust_snapshot_release(handle C.stardust_snapshot) C.stardust_status {
-	s, err := end[*snapshot](table, uint64(handle))
+	s, err := takeHandle[*snapshot](table, uint64(handle))
 	if err == nil {
 		s.discard()
 	}
@@ -163,12 +165,12 @@ func stardust_snapshot_release(handle C.stardust_snapshot) C.stardust_status {
 
 // databaseAndName checks the arguments that the calls on tags and revision names share.
 func databaseAndName(handle C.stardust_db, name *C.stardust_const_char) (*database, string, error) {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return nil, "", err
 	}
 	if name == nil {
-		return nil, "", isNull("name")
+		return nil, "", nullArgumentError("name")
 	}
 	return d, C.GoString(name), nil
 }
@@ -176,7 +178,7 @@ func databaseAndName(handle C.stardust_db, name *C.stardust_const_char) (*databa
 //export stardust_db_find_revision
 func stardust_db_find_revision(handle C.stardust_db, name *C.stardust_const_char, into *C.int64_t) C.stardust_result {
 	if into == nil {
-		return fail(isNull("revision"))
+		return fail(nullArgumentError("revision"))
 	}
 	d, text, err := databaseAndName(handle, name)
 	if err != nil {
@@ -210,10 +212,10 @@ func stardust_db_remove_tag(handle C.stardust_db, name *C.stardust_const_char) C
 
 //export stardust_db_tags
 func stardust_db_tags(handle C.stardust_db) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
 	tags, err := d.db.Tags()
-	return giveValue(append([]stardust.Tag{}, tags...), err) // an array, also when there are none
+	return valueResult(append([]stardust.Tag{}, tags...), err) // an array, also when there are none
 }

@@ -14,15 +14,16 @@ import (
 
 // stream is an upload or a reader.
 type stream struct {
-	entry
-	content
+	handleEntry
+	streamContent
 	of *database // nil for the reader of a file
 	// position is held while a call moves the stream's position: one read in C may take several in Go.
 	position sync.Mutex
 }
 
-// content is a [stardust.PluginStream], a fileReader or a fileWriter.
-type content interface {
+// streamContent is what a stream reads or writes: a [stardust.PluginStream], a fileReader or a
+// fileWriter.
+type streamContent interface {
 	io.ReadWriteSeeker
 	io.ReaderAt
 	io.Closer
@@ -30,20 +31,20 @@ type content interface {
 	Size() int64
 }
 
-func (*stream) kind() kind { return kindStream }
+func (*stream) kind() handleKind { return kindStream }
 
 func (s *stream) discard() { _ = s.Close() }
 
 func streamOf(handle C.stardust_stream) (*stream, error) {
-	return get[*stream](table, uint64(handle))
+	return lookUpHandle[*stream](table, uint64(handle))
 }
 
 //export stardust_db_plugin_stream_open
 func stardust_db_plugin_stream_open(handle C.stardust_db, plugin, operation *C.stardust_const_char, request C.stardust_document, into *C.stardust_stream) C.stardust_result {
 	if into == nil {
-		return fail(isNull("stream"))
+		return fail(nullArgumentError("stream"))
 	}
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -59,7 +60,7 @@ func stardust_db_plugin_stream_open(handle C.stardust_db, plugin, operation *C.s
 	if err != nil {
 		return fail(err)
 	}
-	return hand(into, &stream{content: s, of: d})
+	return issueHandle(into, &stream{streamContent: s, of: d})
 }
 
 //export libstardust_stream_write
@@ -105,7 +106,7 @@ func fileWriterOf(handle C.stardust_stream) (*fileWriter, error) {
 	if err != nil {
 		return nil, err
 	}
-	w, writes := s.content.(*fileWriter)
+	w, writes := s.streamContent.(*fileWriter)
 	if !writes {
 		return nil, newError(stardust.StatusInvalidArgument, "the stream does not write a file")
 	}
@@ -118,12 +119,12 @@ func stardust_stream_finish(handle C.stardust_stream) C.stardust_result {
 	if err != nil {
 		return fail(err)
 	}
-	return s.of.run(func() C.stardust_result { return give(s.Finish()) })
+	return s.of.run(func() C.stardust_result { return newResult(s.Finish()) })
 }
 
 //export libstardust_stream_read
 func libstardust_stream_read(handle C.stardust_stream, buffer C.uintptr_t, length C.size_t, count *C.size_t) C.stardust_result {
-	return read(handle, buffer, length, count, func(s *stream, p []byte) (int, error) {
+	return readStream(handle, buffer, length, count, func(s *stream, p []byte) (int, error) {
 		s.position.Lock()
 		defer s.position.Unlock()
 		return io.ReadFull(s, p)
@@ -132,14 +133,16 @@ func libstardust_stream_read(handle C.stardust_stream, buffer C.uintptr_t, lengt
 
 //export libstardust_stream_read_at
 func libstardust_stream_read_at(handle C.stardust_stream, buffer C.uintptr_t, length C.size_t, offset C.int64_t, count *C.size_t) C.stardust_result {
-	return read(handle, buffer, length, count, func(s *stream, p []byte) (int, error) {
+	return readStream(handle, buffer, length, count, func(s *stream, p []byte) (int, error) {
 		return s.ReadAt(p, int64(offset))
 	})
 }
 
-func read(handle C.stardust_stream, buffer C.uintptr_t, length C.size_t, count *C.size_t, fn func(*stream, []byte) (int, error)) C.stardust_result {
+// readStream checks the arguments that the reads of a stream share, and calls fn with the caller's
+// buffer.
+func readStream(handle C.stardust_stream, buffer C.uintptr_t, length C.size_t, count *C.size_t, fn func(*stream, []byte) (int, error)) C.stardust_result {
 	if count == nil {
-		return fail(isNull("count"))
+		return fail(nullArgumentError("count"))
 	}
 	*count = 0
 	s, err := streamOf(handle)
@@ -179,7 +182,7 @@ func stardust_stream_seek(handle C.stardust_stream, offset C.int64_t, whence C.s
 //export stardust_stream_size
 func stardust_stream_size(handle C.stardust_stream, size *C.int64_t) C.stardust_result {
 	if size == nil {
-		return fail(isNull("size"))
+		return fail(nullArgumentError("size"))
 	}
 	s, err := streamOf(handle)
 	if err != nil {
@@ -191,7 +194,7 @@ func stardust_stream_size(handle C.stardust_stream, size *C.int64_t) C.stardust_
 
 //export stardust_stream_close
 func stardust_stream_close(handle C.stardust_stream) C.stardust_status {
-	s, err := end[*stream](table, uint64(handle))
+	s, err := takeHandle[*stream](table, uint64(handle))
 	if err != nil {
 		return statusOf(err)
 	}

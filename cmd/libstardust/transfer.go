@@ -18,28 +18,28 @@ import (
 
 // transferReport is the JSON form of a [stardust.TransferReport].
 type transferReport struct {
-	Directories int64     `json:"directories"`
-	Files       int64     `json:"files"`
-	Bytes       int64     `json:"bytes"`
-	Created     int64     `json:"created"`
-	Updated     int64     `json:"updated"`
-	Unchanged   int64     `json:"unchanged"`
-	Skipped     int64     `json:"skipped"`
-	Failed      int64     `json:"failed"`
-	Problems    []problem `json:"problems"`
-	Moved       int64     `json:"moved,omitempty"`
-	Removed     int64     `json:"removed,omitempty"`
-	Excluded    int64     `json:"excluded,omitempty"`
-	Warnings    []warning `json:"warnings,omitempty"`
+	Directories int64             `json:"directories"`
+	Files       int64             `json:"files"`
+	Bytes       int64             `json:"bytes"`
+	Created     int64             `json:"created"`
+	Updated     int64             `json:"updated"`
+	Unchanged   int64             `json:"unchanged"`
+	Skipped     int64             `json:"skipped"`
+	Failed      int64             `json:"failed"`
+	Problems    []transferProblem `json:"problems"`
+	Moved       int64             `json:"moved,omitempty"`
+	Removed     int64             `json:"removed,omitempty"`
+	Excluded    int64             `json:"excluded,omitempty"`
+	Warnings    []transferWarning `json:"warnings,omitempty"`
 }
 
-// warning is the JSON form of a safety check that warned about a transfer without stopping it.
-type warning struct {
+// transferWarning is the JSON form of a safety check that warned about a transfer without stopping it.
+type transferWarning struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
 }
 
-type problem struct {
+type transferProblem struct {
 	Path    string `json:"path"`
 	Error   string `json:"error"`
 	Skipped bool   `json:"skipped"`
@@ -52,15 +52,15 @@ func newTransferReport(r *stardust.TransferReport) *transferReport {
 	shown := &transferReport{
 		r.Directories, r.Files, r.Bytes,
 		r.Created, r.Updated, r.Unchanged, r.Skipped, r.Failed,
-		[]problem{},
+		[]transferProblem{},
 		r.Moved, r.Removed, r.Excluded, nil,
 	}
 	for _, err := range r.Warnings {
 		objection, _ := errors.AsType[*stardust.Error](err) // every warning is an *Error
-		shown.Warnings = append(shown.Warnings, warning{objection.Code, escapeInvalidUTF8(objection.Message)})
+		shown.Warnings = append(shown.Warnings, transferWarning{objection.Code, escapeInvalidUTF8(objection.Message)})
 	}
 	for _, p := range r.Problems {
-		shown.Problems = append(shown.Problems, problem{escapeInvalidUTF8(p.Path), escapeInvalidUTF8(p.Err.Error()), p.Skipped})
+		shown.Problems = append(shown.Problems, transferProblem{escapeInvalidUTF8(p.Path), escapeInvalidUTF8(p.Err.Error()), p.Skipped})
 	}
 	return shown
 }
@@ -86,11 +86,11 @@ func stardust_db_import_path(handle C.stardust_db, from, into *C.stardust_const_
 	if err != nil {
 		return fail(err)
 	}
-	return importInto(handle, from, p.directoryToFill, options, watch)
+	return importInto(handle, from, p.ensureDirectory, options, watch)
 }
 
-// directoryToFill returns the entity of a directory, which it makes if it is missing.
-func (p objectPath) directoryToFill() (int64, error) {
+// ensureDirectory returns the entity of a directory, which it makes if it is missing.
+func (p objectPath) ensureDirectory() (int64, error) {
 	r, err := p.resolveDirectory()
 	if errors.Is(err, stardust.StatusNotFound) {
 		r, err = p.tree().Mkdir(p.path, &stardust.MkdirOptions{Parents: true})
@@ -102,9 +102,9 @@ func (p objectPath) directoryToFill() (int64, error) {
 // refused.
 func importInto(handle C.stardust_db, from *C.stardust_const_char, target func() (int64, error), options C.stardust_document, watch *C.stardust_const_watch) C.stardust_result {
 	if from == nil {
-		return fail(isNull("from"))
+		return fail(nullArgumentError("from"))
 	}
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -126,16 +126,16 @@ func (d *database) importFrom(source string, target func() (int64, error), given
 		return fail(sourceError(err))
 	}
 	defer root.Close()
-	return runWithCallbacks(d, calls, func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+	return runWithCallbacks(d, calls, func(ctx context.Context, w *callbackRunner) (*stardust.Document, error) {
 		into, err := target()
 		if err != nil {
-			return withReport(newTransferReport(nil), err)
+			return reportDocument(newTransferReport(nil), err)
 		}
 		report, err := d.db.Tree().Import(ctx, root.FS(), into, &stardust.ImportOptions{
 			Workers: given.workers, Host: given.host, Progress: w.transferProgress(), Problem: w.transferProblem(),
 			Exclude: given.exclude, Delete: given.delete, DeleteExcluded: given.deleteExcluded, Guards: given.guards,
 		})
-		return withReport(newTransferReport(report), err)
+		return reportDocument(newTransferReport(report), err)
 	})
 }
 
@@ -149,7 +149,7 @@ func sourceError(err error) error {
 
 //export stardust_db_export
 func stardust_db_export(handle C.stardust_db, entity C.int64_t, to *C.stardust_const_char, options C.stardust_document, watch *C.stardust_const_watch) C.stardust_result {
-	d, err := openDatabase(handle)
+	d, err := databaseOf(handle)
 	if err != nil {
 		return fail(err)
 	}
@@ -158,23 +158,23 @@ func stardust_db_export(handle C.stardust_db, entity C.int64_t, to *C.stardust_c
 
 func export(d *database, objects stardust.Objects, entity C.int64_t, to *C.stardust_const_char, options C.stardust_document, watch *C.stardust_const_watch) C.stardust_result {
 	if to == nil {
-		return fail(isNull("to"))
+		return fail(nullArgumentError("to"))
 	}
 	given, err := newTransferOptions(options, true)
 	if err != nil {
 		return fail(err)
 	}
 	target := C.GoString(to)
-	return runWithCallbacks(d, callbacksOf(watch), func(ctx context.Context, w *watcher) (*stardust.Document, error) {
+	return runWithCallbacks(d, callbacksOf(watch), func(ctx context.Context, w *callbackRunner) (*stardust.Document, error) {
 		report, err := objects.Tree().Export(ctx, int64(entity), target, &stardust.ExportOptions{
 			Workers: given.workers, Replace: given.replace, Progress: w.transferProgress(), Problem: w.transferProblem(),
 			Exclude: given.exclude, Delete: given.delete, DeleteExcluded: given.deleteExcluded, Guards: given.guards,
 		})
-		return withReport(newTransferReport(report), err)
+		return reportDocument(newTransferReport(report), err)
 	})
 }
 
-// transferOptions are what the options of an import or export may say.
+// transferOptions holds the parsed options of an import or export.
 type transferOptions struct {
 	workers int
 	replace bool   // exports only

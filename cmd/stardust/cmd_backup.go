@@ -23,7 +23,7 @@ another process writes to it. Every chunk is verified. COPY must not exist, and
 appears only when complete. To back up a directory, use stardust import.`,
 		Example: `  stardust backup photos.stardust /mnt/backup/photos-2026-12.stardust`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if err := arguments(2, 2)(cmd, args); err != nil {
+			if err := requireArguments(2, 2)(cmd, args); err != nil {
 				return ui.Usagef("%w; %s", err, directoryBackupAdvice(args))
 			}
 			return nil

@@ -24,13 +24,13 @@ and stardust merge publishes them.
 No content is read or stored. To discard a branch, remove DEST and the tag. The tag
 keeps a revision of the whole database until then.`,
 		Example: `  stardust branch notes.stardust essays try --tag fork`,
-		Args:    arguments(3, 3),
+		Args:    requireArguments(3, 3),
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if tag == "" {
 				return ui.Usagef("branch needs --tag NAME, which merge takes as --since")
 			}
-			from, to := absolute(cleanPath(args[1])), absolute(cleanPath(args[2]))
+			from, to := absolutePath(cleanPath(args[1])), absolutePath(cleanPath(args[2]))
 			return e.Write(cmd.Context(), args[0], false, func(s *open.Session) error {
 				revision, err := history.Branch(cmd.Context(), s.DB, from, to, tag)
 				refused, ok := errors.AsType[*stardust.Error](err)
@@ -49,6 +49,6 @@ keeps a revision of the whole database until then.`,
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	cmd.Flags().StringVar(&tag, "tag", "", "the name for the revision at which the branch begins")
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	return cmd
 }

@@ -13,7 +13,7 @@ import (
 type catRange struct{ offset, length int64 }
 
 func newCatCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	r := catRange{length: -1}
 	cmd := &cobra.Command{
 		Use:   "cat FILE PATH...",
@@ -23,7 +23,7 @@ verified against its digest before it is printed.`,
 		Example: `  stardust cat notes.stardust todo.txt
   stardust cat notes.stardust todo.txt --at 12
   stardust cat notes.stardust backups/src.tar --offset 512 --length 100`,
-		Args:    arguments(2, -1),
+		Args:    requireArguments(2, -1),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if r.offset < 0 || r.length < -1 {
@@ -40,7 +40,7 @@ verified against its digest before it is printed.`,
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
-	atFlag(cmd, &at)
+	addAtFlag(cmd, &at)
 	cmd.Flags().Var((*byteCount)(&r.offset), "offset", "start at this byte offset in each file")
 	cmd.Flags().Var((*byteCount)(&r.length), "length", "print at most this many bytes of each file (-1: all)")
 	return cmd
@@ -66,5 +66,5 @@ func (r catRange) print(e *env, s *open.Session, path string) error {
 	} else {
 		_, err = io.Copy(e.Out, io.LimitReader(stream, r.length))
 	}
-	return ui.About(absolute(cleanPath(path)), err)
+	return ui.About(absolutePath(cleanPath(path)), err)
 }

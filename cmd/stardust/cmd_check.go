@@ -70,7 +70,7 @@ programs do not, so check their buckets regularly.`,
 		Example: `  stardust check photos.stardust
   stardust check --repair photos.stardust ~/Pictures
   stardust check s3://backups/home --read`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 && !c.repair {
@@ -81,22 +81,22 @@ programs do not, so check their buckets regularly.`,
 			case err != nil:
 				return err
 			case isBucket:
-				return c.checkBucket(cmd.Context(), e, at, argument(args, 1))
+				return c.checkBucket(cmd.Context(), e, at, optionalArgument(args, 1))
 			case c.repair && c.json:
 				return ui.Usage(errors.New("--repair and --json: choose one of them"))
 			}
-			return c.checkFile(cmd.Context(), e, args[0], argument(args, 1))
+			return c.checkFile(cmd.Context(), e, args[0], optionalArgument(args, 1))
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
-	jsonFlag(cmd, &c.json)
+	addJSONFlag(cmd, &c.json)
 	cmd.Flags().BoolVar(&c.repair, "repair", false, "replace what is damaged with data from COPY; salvage a file if damage remains")
 	cmd.Flags().BoolVar(&c.read, "read", false, "for a bucket: read and verify all content, as is always done for a file")
 	return cmd
 }
 
 func (c *checkFlags) checkBucket(ctx context.Context, e *env, at open.Remote, other string) error {
-	f := fsck{read: c.read, json: c.json}
+	f := fsckCommand{read: c.read, json: c.json}
 	if info, err := os.Stat(other); err == nil && info.IsDir() {
 		return ui.Usagef("a bucket is mended from a database file; run stardust import originals.stardust %s, and name that file", ui.ShellWord(other))
 	}
@@ -124,7 +124,7 @@ func (c *checkFlags) checkFile(ctx context.Context, e *env, file, other string) 
 	case status.HasCode(err, stardust.CodeLogMissing) && !e.AcceptMissingLog:
 		return err
 	case status.HasCode(err, stardust.CodeLogMissing) && !c.repair:
-		return fmt.Errorf("%s; run stardust check --repair --accept-missing-log %s", diagnosis(err), ui.ShellWord(file))
+		return fmt.Errorf("%s; run stardust check --repair --accept-missing-log %s", describeDamage(err), ui.ShellWord(file))
 	case err == nil && c.repair && e.AcceptMissingLog:
 		return e.Write(ctx, file, false, func(*open.Session) error { return nil }) // opening for writing makes the state without the lost log permanent
 	case !damaged && !unreadable || ctx.Err() != nil:
@@ -132,9 +132,9 @@ func (c *checkFlags) checkFile(ctx context.Context, e *env, file, other string) 
 	case !c.repair && status.HasCode(err, stardust.CodeNotDatabase):
 		return fmt.Errorf("%s; if it was one, run %s", ui.Explain(err), next)
 	case !c.repair:
-		return fmt.Errorf("%s; run %s", diagnosis(err), next)
+		return fmt.Errorf("%s; run %s", describeDamage(err), next)
 	}
-	e.Notice("%s", diagnosis(err))
+	e.Notice("%s", describeDamage(err))
 	return repair(ctx, e, file, other)
 }
 
@@ -157,8 +157,9 @@ func adviceAfterCheck(ctx context.Context, db *stardust.DB, file string, report 
 	return mend + ", followed by a backup or a directory with the original files if there is one"
 }
 
-// diagnosis says what is wrong with a database, without the advice that a repair makes needless.
-func diagnosis(err error) string {
+// describeDamage describes the damage that an error reports. It leaves out the error's advice, which a
+// repair makes needless.
+func describeDamage(err error) string {
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Err != nil {
 		return ui.Explain(e.Err)
 	}
@@ -222,7 +223,7 @@ func repair(ctx context.Context, e *env, file, other string) error {
 		return err
 	}
 	b := e.NewBar("repair", 0)
-	report, err := repairWith(ctx, e, file, other, &stardust.RepairOptions{Encryption: keys, Logger: e.Logger(), Progress: b.Salvage})
+	report, err := salvageInPlace(ctx, e, file, other, &stardust.RepairOptions{Encryption: keys, Logger: e.Logger(), Progress: b.Salvage})
 	b.Done(0)
 	if status.HasCode(err, stardust.CodeNotLocal) {
 		return fmt.Errorf("%s has only a part of its content, and a repair would drop the rest: clone the bucket again; stardust salvage saves what was not pushed", ui.Quote(file))
@@ -237,7 +238,7 @@ func repair(ctx context.Context, e *env, file, other string) error {
 	}
 	e.Printf("%s is repaired; the damaged one is %s.\n", e.Name(file), e.Name(aside))
 	if report.StillRead {
-		warnStillRead(e, file)
+		warnOfStaleReaders(e, file)
 	}
 	if lost != nil && other != "" {
 		e.Warn("only content is taken from %s, and no names or history; if it is a recent backup or bucket, restore from that instead", ui.Printable(open.Redacted(other)))
@@ -245,8 +246,9 @@ func repair(ctx context.Context, e *env, file, other string) error {
 	return lost
 }
 
-// repairWith salvages a file in its place, with the content of a copy if there is one that opens.
-func repairWith(ctx context.Context, e *env, file, other string, options *stardust.RepairOptions) (report *stardust.RepairReport, err error) {
+// salvageInPlace salvages a database file in place. It takes missing content from the copy named by
+// other, if that copy opens.
+func salvageInPlace(ctx context.Context, e *env, file, other string, options *stardust.RepairOptions) (report *stardust.RepairReport, err error) {
 	info, errStat := os.Stat(other)
 	if errStat == nil && info.IsDir() && !open.IsBucket(other) {
 		options.Directory = other
@@ -268,7 +270,7 @@ func repairWith(ctx context.Context, e *env, file, other string, options *stardu
 	return stardust.Repair(ctx, file, options)
 }
 
-func warnStillRead(e *env, file string) {
+func warnOfStaleReaders(e *env, file string) {
 	e.Warn("%s is a new file now, but a reader still has the old one open, and sees no later commit: restart its read-only servers, mounts and programs", e.Name(file))
 }
 
@@ -282,11 +284,11 @@ func mendContent(ctx context.Context, e *env, file, other string) (whole bool, e
 	if err != nil {
 		return false, err
 	}
-	if makeReadable(ctx, e, file) != nil {
+	if padIfTruncated(ctx, e, file) != nil {
 		return false, ctx.Err() // what cannot be opened is left to salvage
 	}
 	if fromBucket {
-		return refetch(ctx, e, file, other)
+		return refetchDamagedChunks(ctx, e, file, other)
 	}
 	err = runHeal(ctx, e, file, other)
 	if _, left := errors.AsType[*unhealedError](err); left || errors.Is(err, stardust.StatusEvaluationFailed) {
@@ -295,9 +297,10 @@ func mendContent(ctx context.Context, e *env, file, other string) (whole bool, e
 	return err == nil, err
 }
 
-// makeReadable returns the error of opening a file. One that was cut short first gets zeros for its
-// missing end, which then is damage like any other. Only an open file tells which bucket is its own.
-func makeReadable(ctx context.Context, e *env, file string) error {
+// padIfTruncated opens a database file, and returns the error if that fails. A truncated file is
+// first padded with zeros, so that its missing end is damage like any other. A repair needs this,
+// since only an open file tells which bucket is its own.
+func padIfTruncated(ctx context.Context, e *env, file string) error {
 	read := func() error { return e.Read(ctx, file, nil, func(*open.Session) error { return nil }) }
 	err := read()
 	for range 2 { // twice: the header promises one length, and the tables may need more
@@ -313,9 +316,9 @@ func makeReadable(ctx context.Context, e *env, file string) error {
 	return err
 }
 
-// refetch replaces a file's damaged chunks with those from a bucket, by default the file's own, and reports whether
+// refetchDamagedChunks replaces a file's damaged chunks with those from a bucket, by default the file's own, and reports whether
 // the file is whole then. A file without a bucket is only read.
-func refetch(ctx context.Context, e *env, file, bucket string) (whole bool, err error) {
+func refetchDamagedChunks(ctx context.Context, e *env, file, bucket string) (whole bool, err error) {
 	var url string
 	var report *stardust.CheckReport
 	check := func(s *open.Session) (err error) {

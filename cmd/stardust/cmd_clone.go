@@ -14,7 +14,7 @@ import (
 )
 
 func newCloneCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	var asJSON, lazy, plain, salvage bool
 	var keep keepFlag
 	cmd := &cobra.Command{
@@ -40,7 +40,7 @@ is then 1. FILE is then a new database, which cannot push to that bucket or pull
   stardust clone s3://backups/photos before.stardust --at 1200
   stardust clone s3://backups/photos photos.stardust --keep 20GB
   stardust clone photos.stardust secret.stardust --encrypt`,
-		Args:    arguments(2, 2),
+		Args:    requireArguments(2, 2),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -82,7 +82,7 @@ is then 1. FILE is then a new database, which cannot push to that bucket or pull
 	for _, other := range []string{"at", "lazy", "keep"} {
 		cmd.MarkFlagsMutuallyExclusive("salvage", other)
 	}
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	return cmd
 }
 
@@ -134,7 +134,7 @@ func salvageClone(ctx context.Context, e *env, from open.Remote, file string, as
 			return err
 		}
 		b := e.NewBar("clone", 0)
-		options.Problem, options.Progress = checkOptions(b, false).Problem, showProgress(b)
+		options.Problem, options.Progress = checkOptionsWithBar(b, false).Problem, showProgress(b)
 		r, err := bucketdb.Salvage(ctx, store, file, options)
 		if b.Done(r.Bytes); err != nil {
 			return err
@@ -146,7 +146,7 @@ func salvageClone(ctx context.Context, e *env, from open.Remote, file string, as
 				Lost    []lostVersion `json:"lost,omitempty"`
 			}{newReplicationOutcome(&r.Report), r.Check.Damaged, lostVersions(r.Check)})
 		} else {
-			printLost(e, r.Check)
+			printLostFiles(e, r.Check)
 			e.Println(replicationSummary("clone", "Cloned", e.Name(open.Redacted(from.Text)), &r.Report))
 		}
 		switch {

@@ -32,7 +32,7 @@ frees the space.`,
 		Example: `  stardust forget photos.stardust --keep-within 90d
   stardust compact photos.stardust
   stardust compact s3://backups/home`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return compact(cmd.Context(), e, args[0], &g)

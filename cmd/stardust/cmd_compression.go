@@ -19,7 +19,7 @@ func newCompressionCommand(e *env) *cobra.Command {
 		Long: `Show or change how the database stores new content. Existing content is unchanged
 and stays readable with any setting.`,
 		Example: `  stardust compression photos.stardust none`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -45,12 +45,12 @@ func printCompression(ctx context.Context, e *env, file string) error {
 	})
 }
 
-func compressions() []string {
+func compressionNames() []string {
 	return []string{string(stardust.CompressionZstd), string(stardust.CompressionNone)}
 }
 
 func checkCompression(name string) error {
-	if slices.Contains(compressions(), name) {
+	if slices.Contains(compressionNames(), name) {
 		return nil
 	}
 	return ui.Usage(fmt.Errorf("unknown compression %s; use zstd or none", ui.Quote(name)))

@@ -16,7 +16,7 @@ import (
 const cpAdvice = "cp works within the database; put stores local files, and get copies files out"
 
 func newCpCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	cmd := &cobra.Command{
 		Use:        "cp FILE SOURCE... DEST",
 		SuggestFor: []string{"copy"},
@@ -30,7 +30,7 @@ existing file gets a new version, and an existing directory keeps its other entr
 		Example: `  stardust cp notes.stardust essays essays-2026
   stardust cp notes.stardust todo.txt old-todo.txt --at yesterday`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			err := arguments(3, -1)(cmd, args)
+			err := requireArguments(3, -1)(cmd, args)
 			if err != nil {
 				return ui.Usagef("%w; %s", err, cpAdvice)
 			}
@@ -49,7 +49,7 @@ existing file gets a new version, and an existing directory keeps its other entr
 	return cmd
 }
 
-func runCp(ctx context.Context, e *env, s *open.Session, at *revision, sources []string, to string) error {
+func runCp(ctx context.Context, e *env, s *open.Session, at *revisionFlag, sources []string, to string) error {
 	then, err := at.forPaths(sources...).View(s.DB, &e.Terminal)
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func runCp(ctx context.Context, e *env, s *open.Session, at *revision, sources [
 	}
 	pairs := make([]history.Pair, len(sources))
 	for i, source := range sources { // a mistake in any source is found before the first is copied
-		pairs[i], err = pairToCopy(from, cleanPath(source), d, at.set)
+		pairs[i], err = resolveCopyPair(from, cleanPath(source), d, at.set)
 		if err != nil {
 			return err
 		}
@@ -70,7 +70,7 @@ func runCp(ctx context.Context, e *env, s *open.Session, at *revision, sources [
 	for i, pair := range pairs {
 		report, err := history.Copy(ctx, s.DB, from.Tree, pair.From, pair.To, &history.CopyOptions{Merge: true})
 		if err != nil {
-			return ui.About(absolute(pair.From), err)
+			return ui.About(absolutePath(pair.From), err)
 		}
 		for _, conflict := range report.Conflicts {
 			conflicts++
@@ -84,12 +84,12 @@ func runCp(ctx context.Context, e *env, s *open.Session, at *revision, sources [
 	return nil
 }
 
-// pairToCopy checks that a source exists, and returns it with the path of its copy.
-func pairToCopy(from *open.Session, source string, d destination, isFromPast bool) (history.Pair, error) {
+// resolveCopyPair checks that a source exists, and returns it with the path of its copy.
+func resolveCopyPair(from *open.Session, source string, d destination, isFromPast bool) (history.Pair, error) {
 	r, err := resolvePath(from, source)
 	pair := history.Pair{From: source, To: d.pathFor(r.Name)}
 	if err == nil && pair.From == cleanPath(pair.To) && !isFromPast {
-		err = ui.About(absolute(source), errors.New("would be copied onto itself"))
+		err = ui.About(absolutePath(source), errors.New("would be copied onto itself"))
 	}
 	return pair, err
 }

@@ -27,7 +27,7 @@ without a key.`,
 		Example: `  stardust create photos.stardust --compression none
   stardust create diary.stardust --encrypt
   stardust create s3://backups/home --encrypt`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkCompression(compression); err != nil {
@@ -48,7 +48,7 @@ without a key.`,
 	cmd.Flags().BoolVar(&plain, "plain", false, "for a bucket: accept a plain database there, although this machine knew the URL as encrypted")
 	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
 	cmd.Flags().StringVar(&compression, "compression", string(stardust.CompressionZstd), "how content is stored: zstd, or none")
-	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(compressions(), cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
+	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(compressionNames(), cobra.ShellCompDirectiveNoFileComp)) // fails only for an unknown flag
 	return cmd
 }
 

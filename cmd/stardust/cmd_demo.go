@@ -30,9 +30,9 @@ interrupted.`,
 		Example: `  stardust demo
   stardust demo --serve
   stardust demo ~/Documents --keep`,
-		Args: arguments(0, 1),
+		Args: requireArguments(0, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return runDemo(cmd.Context(), e, argument(args, 0), &f)
+			return runDemo(cmd.Context(), e, optionalArgument(args, 0), &f)
 		},
 		ValidArgsFunction: complete(e, completeLocal),
 	}

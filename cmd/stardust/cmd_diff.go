@@ -17,7 +17,7 @@ import (
 
 func newDiffCommand(e *env) *cobra.Command {
 	var asJSON bool
-	var size sizes
+	var size sizeFormat
 	var local importFlags
 	cmd := &cobra.Command{
 		Use:   "diff FILE REVISION1 REVISION2 [PATH]",
@@ -32,18 +32,18 @@ extended attributes are compared only if --preserve lists them.`,
 		Example: `  stardust diff notes.stardust 12 latest
   stardust diff notes.stardust yesterday latest essays --json
   stardust diff photos.stardust ~/Pictures`,
-		Args:    arguments(2, 4),
+		Args:    requireArguments(2, 4),
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if info, err := os.Stat(args[1]); len(args) < 4 && err == nil && info.IsDir() {
 				local.delete, local.dryRun, local.json = true, true, asJSON
-				return local.run(cmd.Context(), e, args[0], oneSource(args[1], cleanPath(argument(args, 2))))
+				return local.run(cmd.Context(), e, args[0], oneSource(args[1], cleanPath(optionalArgument(args, 2))))
 			}
 			if len(local.patterns.list) > 0 || local.skipCaches || local.oneDevice {
 				return ui.Usagef("--exclude, --include and the other flags of an import apply only to a local directory, not to two revisions")
 			}
-			var from, to revision
-			for i, r := range []*revision{&from, &to}[:min(2, len(args)-1)] {
+			var from, to revisionFlag
+			for i, r := range []*revisionFlag{&from, &to}[:min(2, len(args)-1)] {
 				if err := r.Set(args[1+i]); err != nil {
 					return ui.Usage(err)
 				}
@@ -53,7 +53,7 @@ extended attributes are compared only if --preserve lists them.`,
 				if _, err := from.resolve(s.DB); len(args) < 3 && errors.Is(err, stardust.StatusInvalidArgument) {
 					return ui.Usagef("%s is not a local directory, and %s", ui.Quote(args[1]), ui.Explain(err))
 				}
-				differences, err := diffRevisions(ctx, e, s, &from, &to, cleanPath(argument(args, 3)))
+				differences, err := diffRevisions(ctx, e, s, &from, &to, cleanPath(optionalArgument(args, 3)))
 				if err != nil {
 					return err
 				}
@@ -62,8 +62,8 @@ extended attributes are compared only if --preserve lists them.`,
 		},
 		ValidArgsFunction: complete(e, completeFile, completeLocal, completeNothing, completePath),
 	}
-	jsonFlag(cmd, &asJSON)
-	local.addSelection(cmd)
+	addJSONFlag(cmd, &asJSON)
+	local.addSelectionFlags(cmd)
 	cmd.Flags().BoolVar(&local.readAll, "read-all", false, "also read local files that seem unchanged")
 	size.addFlags(cmd)
 	return cmd
@@ -74,13 +74,13 @@ type difference struct {
 	Change     history.Action `json:"change"`
 	Path       string         `json:"path"`
 	From       string         `json:"from,omitempty"` // the old path of a moved node
-	Before     *node          `json:"before,omitempty"`
-	After      *node          `json:"after,omitempty"`
+	Before     *nodeJSON      `json:"before,omitempty"`
+	After      *nodeJSON      `json:"after,omitempty"`
 	Attributes []string       `json:"attributes,omitempty"`
 }
 
 func newDifference(d *history.Difference) *difference {
-	nodeFor := func(entry *stardust.Entry) *node {
+	nodeFor := func(entry *stardust.Entry) *nodeJSON {
 		if entry == nil {
 			return nil
 		}
@@ -93,7 +93,7 @@ func newDifference(d *history.Difference) *difference {
 	return out
 }
 
-func (d *difference) print(e *env, size *sizes, asJSON bool) error {
+func (d *difference) print(e *env, size *sizeFormat, asJSON bool) error {
 	if asJSON {
 		return e.PrintJSON(d)
 	}
@@ -123,7 +123,7 @@ func (d *difference) print(e *env, size *sizes, asJSON bool) error {
 }
 
 // diffRevisions compares a part of the tree at two revisions.
-func diffRevisions(ctx context.Context, e *env, s *open.Session, from, to *revision, path string) ([]history.Difference, error) {
+func diffRevisions(ctx context.Context, e *env, s *open.Session, from, to *revisionFlag, path string) ([]history.Difference, error) {
 	old, err := from.forPaths(path).View(s.DB, &e.Terminal)
 	if err != nil {
 		return nil, err

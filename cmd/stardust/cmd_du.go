@@ -10,8 +10,8 @@ import (
 )
 
 func newDuCommand(e *env) *cobra.Command {
-	var at revision
-	var size sizes
+	var at revisionFlag
+	var size sizeFormat
 	var asJSON, summary bool
 	cmd := &cobra.Command{
 		Use:   "du FILE [PATH]",
@@ -24,23 +24,23 @@ A shared chunk counts in every directory that uses it but only once in the total
 the parts may add up to more than the total.`,
 		Example: `  stardust du photos.stardust
   stardust du photos.stardust 2025 -s --json`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			return e.Read(ctx, args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
-				all, err := diskUsage(s.Tree.WithContext(ctx), cleanPath(argument(args, 1)), summary)
+				all, err := diskUsage(s.Tree.WithContext(ctx), cleanPath(optionalArgument(args, 1)), summary)
 				if err != nil {
 					return err
 				}
-				return printSpace(e, all, &size, asJSON)
+				return printDiskUsage(e, all, &size, asJSON)
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
-	atFlag(cmd, &at)
+	addAtFlag(cmd, &at)
 	cmd.Flags().BoolVarP(&summary, "summary", "s", false, "show the total only")
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	size.addFlags(cmd)
 	return cmd
 }
@@ -60,13 +60,13 @@ func diskUsage(tree stardust.Tree, path string, summary bool) ([]stardust.Usage,
 		all = nil
 	}
 	for i := range all {
-		all[i].Path = absolute(join(path, all[i].Path))
+		all[i].Path = absolutePath(join(path, all[i].Path))
 	}
-	total.Path = absolute(path)
+	total.Path = absolutePath(path)
 	return append(all, total), nil
 }
 
-func printSpace(e *env, all []stardust.Usage, size *sizes, asJSON bool) error {
+func printDiskUsage(e *env, all []stardust.Usage, size *sizeFormat, asJSON bool) error {
 	if asJSON {
 		for _, s := range all {
 			if err := e.PrintJSON(s); err != nil {

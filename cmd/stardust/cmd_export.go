@@ -17,9 +17,9 @@ import (
 
 func newExportCommand(e *env) *cobra.Command {
 	var flags transferFlags
-	var at revision
+	var at revisionFlag
 	var options stardust.ExportOptions
-	var keep preserve
+	var keep preserveSelection
 	exclude := patterns{exports: true}
 	cmd := &cobra.Command{
 		Use:   "export FILE [PATH] DIR",
@@ -54,7 +54,7 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 		Example: `  stardust export photos.stardust /tmp/photos
   stardust export work.stardust projects/app src --at 118 --replace
   stardust export host.stardust /mnt/new-disk --preserve all --numeric-ids --passphrase-command 'pass show backup'`,
-		Args:    arguments(2, 3),
+		Args:    requireArguments(2, 3),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := flags.check(); err != nil {
@@ -66,7 +66,7 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 			}
 			return e.Read(cmd.Context(), args[0], at.forCopyOf(path), func(s *open.Session) (err error) {
 				exclude.protect = options.Delete || options.DeleteExcluded
-				if options.Exclude, err = exclude.relativeTo(&e.Terminal, args[len(args)-1], localname.Unescape(path), hasBelow(s, path)); err != nil {
+				if options.Exclude, err = exclude.relativeTo(&e.Terminal, args[len(args)-1], localname.Unescape(path), existsBelowFunc(s, path)); err != nil {
 					return err
 				}
 				keep.Owner = keep.Owner || options.NumericOwners
@@ -91,15 +91,15 @@ To restore a machine, run it as root with --preserve all --numeric-ids.`,
 		ValidArgsFunction: complete(e, completeFile, completePath, completeLocal),
 	}
 	flags.addFlags(cmd)
-	atFlag(cmd, &at)
+	addAtFlag(cmd, &at)
 	cmd.Flags().BoolVar(&options.Replace, "replace", false, "overwrite local files whose content differs")
 	cmd.Flags().BoolVar(&options.Delete, "delete", false, "replace files, and remove anything in DIR that is not in PATH")
 	cmd.Flags().BoolVar(&options.ReplaceMetadata, "replace-metadata", false, "give files and directories that exist their stored permissions and times, and what --preserve lists")
-	allowEmptyFlag(cmd, &options.Guards.AllowEmpty, "PATH")
+	addAllowEmptyFlag(cmd, &options.Guards.AllowEmpty, "PATH")
 	exclude.addFlags(cmd)
 	cmd.Flags().BoolVar(&options.DeleteExcluded, "delete-excluded", false, "like --delete, but also remove excluded files from DIR")
 	cmd.Flags().BoolVarP(&options.DryRun, "dry-run", "n", false, "print what would change without changing anything")
-	preserveFlag(cmd, &keep, "restore")
+	addPreserveFlag(cmd, &keep, "restore")
 	cmd.Flags().BoolVar(&options.NumericOwners, "numeric-ids", false, "restore owners by number and not by name, as on a rescue system")
 	cmd.Flags().BoolVar(&options.Sparse, "sparse", false, "turn runs of zeros into holes in all files, not just those that were sparse")
 	return cmd
@@ -111,11 +111,11 @@ func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, 
 	if err != nil {
 		return err
 	}
-	defer collectLessOften()()
+	defer delayGarbageCollection()()
 	b := e.NewBar("export", 0)
 	summed := countExportBytes(ctx, s, r.Entity, b)
-	options.Workers, options.Progress, options.Problem = t.workers, t.progress(b), t.problem(b)
-	options.Change = t.change(e, func(path string) string { return filepath.Join(to, path) }, options.DryRun)
+	options.Workers, options.Progress, options.Problem = t.workers, t.progress(b), t.problemPrinter(b)
+	options.Change = t.changePrinter(e, func(path string) string { return filepath.Join(to, path) }, options.DryRun)
 	verb, removed := "Exported", "removed"
 	if options.DryRun {
 		verb, removed = "Would export", "would remove"
@@ -123,15 +123,15 @@ func (t *transferFlags) runExport(ctx context.Context, e *env, s *open.Session, 
 	report, err := s.Tree.Export(ctx, r.Entity, to, options)
 	summed()
 	b.Done(report.Bytes)
-	noticeMetadata(e, report, options)
+	noticeMetadataDifferences(e, report, options)
 	if report.RemovedNewer > 0 {
 		e.Warn("warning: the export %s %s newer than the last recorded import, which no backup may have", removed, ui.Files(report.RemovedNewer))
 	}
 	return t.finish(ctx, e, verb, "to "+to, report, open.OnFullDisk(to, err))
 }
 
-// noticeMetadata says where the exported files differ from what was recorded.
-func noticeMetadata(e *env, report *stardust.TransferReport, options *stardust.ExportOptions) {
+// noticeMetadataDifferences says where the exported files differ from what was recorded.
+func noticeMetadataDifferences(e *env, report *stardust.TransferReport, options *stardust.ExportOptions) {
 	if n := report.OtherMetadata; n > 0 {
 		what := "permissions or times"
 		if options.Preserve.Owner {
@@ -139,7 +139,7 @@ func noticeMetadata(e *env, report *stardust.TransferReport, options *stardust.E
 		}
 		e.Notice("%s other %s than in the database; --replace-metadata restores them", ui.Plural(n, "path keeps", "paths keep"), what)
 	}
-	(&preserve{Preserve: options.Preserve}).noticeOmitted(e, report.Omitted, "--replace --replace-metadata")
+	(&preserveSelection{Preserve: options.Preserve}).noticeOmitted(e, report.Omitted, "--replace --replace-metadata")
 	if n := report.Ownerless; n > 0 {
 		e.Notice("the database records no owner for %s, so none was restored", ui.Files(n))
 	}

@@ -17,7 +17,7 @@ disk once instead of twice, and is as durable.
 The option raises the format of the tables while it is on. If an older release uses the
 file, read docs/design/compatibility.md first.`,
 		Example: `  stardust fast-commits photos.stardust on`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()

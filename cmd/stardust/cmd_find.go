@@ -20,8 +20,8 @@ import (
 )
 
 func newFindCommand(e *env) *cobra.Command {
-	var at revision
-	var l listing
+	var at revisionFlag
+	var l nodePrinter
 	var c findConditions
 	cmd := &cobra.Command{
 		Use:   "find FILE [PATH]",
@@ -48,7 +48,7 @@ With all 64 digits, --digest uses an index to find the files that hold a payload
   stardust find photos.stardust --name '*.jpg' --size +5M
   stardust find work.stardust --path '/src/**/*.go' --since 40
   stardust find photos.stardust --digest 95e84da38cbefdf3f9f6ef02201074c73124f7cf2025d3e1d69e591a410856fb`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := cmp.Or(c.checkEmptyFlags(cmd), c.check())
@@ -57,18 +57,18 @@ With all 64 digits, --digest uses an index to find the files that hold a payload
 			}
 			ctx := cmd.Context()
 			return e.Read(ctx, args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
-				return runFind(ctx, e, s, cleanPath(argument(args, 1)), &c, &l)
+				return runFind(ctx, e, s, cleanPath(optionalArgument(args, 1)), &c, &l)
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
-	atFlag(cmd, &at)
+	addAtFlag(cmd, &at)
 	l.addFlags(cmd)
 	c.addFlags(cmd)
 	return cmd
 }
 
-func runFind(ctx context.Context, e *env, s *open.Session, path string, c *findConditions, l *listing) error {
+func runFind(ctx context.Context, e *env, s *open.Session, path string, c *findConditions, l *nodePrinter) error {
 	_, err := resolvePath(s, path)
 	if err != nil && !c.deleted {
 		return suggestDeleted(err)
@@ -103,7 +103,7 @@ func runFind(ctx context.Context, e *env, s *open.Session, path string, c *findC
 	return nil
 }
 
-func printMatches(e *env, path string, options stardust.FindOptions, l *listing) error {
+func printMatches(e *env, path string, options stardust.FindOptions, l *nodePrinter) error {
 	options.OmitAttributes = !l.json || len(options.Where) == 0 && options.OrderBy == ""
 	options.FrontEnd.OmitModified = !l.json
 	warnOfUnknownOrder(e, l.tree, path, options.OrderBy)
@@ -111,7 +111,7 @@ func printMatches(e *env, path string, options stardust.FindOptions, l *listing)
 	for match, err := range l.tree.Find(path, nil, &options) {
 		if errors.Is(err, stardust.StatusEvaluationFailed) {
 			damaged++
-			e.Notice("damaged: %s: %s", absolute(cleanPath(match.Path)), ui.Explain(err))
+			e.Notice("damaged: %s: %s", absolutePath(cleanPath(match.Path)), ui.Explain(err))
 			continue
 		}
 		if err == nil {
@@ -127,7 +127,8 @@ func printMatches(e *env, path string, options stardust.FindOptions, l *listing)
 	return nil
 }
 
-// warnOfUnknownOrder says so if nothing has the attribute to order by. The order of the paths would pass for an answer.
+// warnOfUnknownOrder warns if no node has the attribute to order by. The matches are then in path
+// order, which the user could mistake for the requested order.
 func warnOfUnknownOrder(e *env, tree stardust.Tree, path, orderBy string) {
 	name := strings.TrimPrefix(orderBy, "-")
 	if name == "" || strings.HasPrefix(name, "$") {
@@ -139,7 +140,7 @@ func warnOfUnknownOrder(e *env, tree stardust.Tree, path, orderBy string) {
 	e.Notice("nothing here has the attribute %s; the other orders are '$name', '$size' and '$modified'", ui.Quote(name))
 }
 
-func printMatch(e *env, l *listing, match *stardust.Match) (err error) {
+func printMatch(e *env, l *nodePrinter, match *stardust.Match) (err error) {
 	path := strings.TrimPrefix(match.Path, "/")
 	if !l.json {
 		return l.print(e, path, match.Path, match.Record)
@@ -152,7 +153,7 @@ func printMatch(e *env, l *listing, match *stardust.Match) (err error) {
 		return err
 	}
 	return e.PrintJSON(struct {
-		node
+		nodeJSON
 		Modified   time.Time       `json:"modified,omitzero"`
 		Attributes json.RawMessage `json:"attributes,omitempty"`
 	}{newNode(path, match.Record), match.Modified, attributes})
@@ -160,7 +161,7 @@ func printMatch(e *env, l *listing, match *stardust.Match) (err error) {
 
 // findDeleted counts the matching paths that the history has and the tree does not. Without --count, it prints their
 // last versions.
-func findDeleted(ctx context.Context, e *env, s *open.Session, path string, c *findConditions, l *listing) (count int64, _ error) {
+func findDeleted(ctx context.Context, e *env, s *open.Session, path string, c *findConditions, l *nodePrinter) (count int64, _ error) {
 	query, err := stardust.ParseQuery(nil, &c.options)
 	if err != nil {
 		return 0, err
@@ -188,7 +189,7 @@ func findDeleted(ctx context.Context, e *env, s *open.Session, path string, c *f
 		}
 		l.tree, err = treeOf()
 		if err == nil {
-			err = l.print(e, gone.Path, absolute(gone.Path), gone.Record)
+			err = l.print(e, gone.Path, absolutePath(gone.Path), gone.Record)
 		}
 		if err != nil || count == int64(c.options.Limit) {
 			return count, err
@@ -201,7 +202,7 @@ func findDeleted(ctx context.Context, e *env, s *open.Session, path string, c *f
 type findConditions struct {
 	options    stardust.FindOptions // completed from kind and size by check
 	kind, size string
-	since      revision
+	since      revisionFlag
 	deleted    bool
 	count      bool
 }

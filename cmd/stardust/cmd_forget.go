@@ -31,14 +31,14 @@ type forgetCommand struct {
 	remotes     []stardust.Place // the file's remotes before the command
 	paths       []purgeArgument
 	endSeries   []string
-	revision    revision
+	revision    revisionFlag
 	save, clear bool
 	compact     bool
 	oneRevision bool // --revision is given, if only as latest
 	given       bool // a flag says what to forget, if only with a zero
 	json        bool
 	inBucket    bool // FILE is a URL
-	sizes
+	sizeFormat
 }
 
 func newForgetCommand(e *env) *cobra.Command {
@@ -100,7 +100,7 @@ counts the bytes before compression.`,
   stardust forget homes.stardust --end-series laptop1:/home --keep-daily 7
   stardust forget photos.stardust --detach /mnt/usb/photos.stardust
   stardust forget photos.stardust --path /secrets.env`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -131,7 +131,7 @@ counts the bytes before compression.`,
 	flags.IntVar(&f.KeepWeekly, "keep-weekly", 0, "keep the newest run of each of this many weeks")
 	flags.IntVar(&f.KeepMonthly, "keep-monthly", 0, "keep the newest run of each of this many months")
 	flags.IntVar(&f.KeepYearly, "keep-yearly", 0, "keep the newest run of each of this many years")
-	flags.Var((*retention)(&f.KeepWithin), "keep-within", "keep every revision that was the latest at some moment within this duration")
+	flags.Var((*retentionFlag)(&f.KeepWithin), "keep-within", "keep every revision that was the latest at some moment within this duration")
 	flags.StringVar(&f.In, "in", "", "drop only runs that import or put to this `path`, or beneath it")
 	flags.BoolVar(&f.Unnamed, "unnamed", false, "also free content that no file ever referenced")
 	flags.BoolVarP(&f.DryRun, "dry-run", "n", false, "only list what would be kept and forgotten")
@@ -145,14 +145,14 @@ counts the bytes before compression.`,
 	flags.BoolVar(&f.save, "save", false, "store the rules in the database as its policy")
 	flags.BoolVar(&f.compact, "compact", false, "then give the space back, as stardust compact does")
 	flags.BoolVar(&f.clear, "clear", false, "remove the stored general policy, or that of --in, and forget nothing")
-	jsonFlag(cmd, &f.json)
+	addJSONFlag(cmd, &f.json)
 	f.addFlags(cmd)
 	return cmd
 }
 
 func (f *forgetCommand) parseArguments(args []string) error {
 	f.file = open.Redacted(args[0])
-	f.DetachFrom = argument(args, 1)
+	f.DetachFrom = optionalArgument(args, 1)
 	switch {
 	case len(args) == 2 && !f.Detach:
 		return ui.Usagef("a second argument is the REMOTE of --detach; --path removes files from the history")
@@ -196,7 +196,7 @@ func (f *forgetCommand) parse(flags *pflag.FlagSet) error {
 		return ui.Usagef("--save needs rules, such as --keep-daily 7; --clear removes the stored ones")
 	}
 	if f.In != "" {
-		f.In = absolute(cleanPath(f.In))
+		f.In = absolutePath(cleanPath(f.In))
 	}
 	return nil
 }
@@ -235,7 +235,7 @@ func (f *forgetCommand) options(db *stardust.DB) (*stardust.ForgetOptions, error
 	return o, err
 }
 
-// apply forgets or purges.
+// apply runs the forget or the purge that the flags ask for.
 func (f *forgetCommand) apply(ctx context.Context, e *env, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.PurgeReport, error) {
 	patterns, err := f.patterns(ctx, e, db)
 	if err != nil {
@@ -258,14 +258,14 @@ func (f *forgetCommand) apply(ctx context.Context, e *env, db *stardust.DB, o *s
 		}
 		return report, err
 	}
-	report, err := f.forgetOrEnd(ctx, db, o)
+	report, err := f.forgetOrEndSeries(ctx, db, o)
 	if err != nil {
 		return nil, err
 	}
 	return &stardust.PurgeReport{ForgetReport: *report}, nil
 }
 
-func (f *forgetCommand) forgetOrEnd(ctx context.Context, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.ForgetReport, error) {
+func (f *forgetCommand) forgetOrEndSeries(ctx context.Context, db *stardust.DB, o *stardust.ForgetOptions) (*stardust.ForgetReport, error) {
 	if f.endSeries != nil {
 		return db.EndSeries(ctx, f.endSeries, o)
 	}
@@ -277,7 +277,7 @@ func (f *forgetCommand) checkNames(ctx context.Context, db *stardust.DB) error {
 	if f.endSeries == nil && f.DetachFrom == "" {
 		return nil
 	}
-	_, err := f.forgetOrEnd(ctx, db, &stardust.ForgetOptions{DetachFrom: f.DetachFrom, DryRun: true})
+	_, err := f.forgetOrEndSeries(ctx, db, &stardust.ForgetOptions{DetachFrom: f.DetachFrom, DryRun: true})
 	return err
 }
 
@@ -296,7 +296,8 @@ func (f *forgetCommand) checkRootScope(ctx context.Context, db *stardust.DB) err
 	return err
 }
 
-// clearPolicy removes one policy. The others may be other machines', and stay.
+// clearPolicy removes one retention policy. The other policies stay, since they may belong to other
+// machines.
 func (f *forgetCommand) clearPolicy(ctx context.Context, e *env, db *stardust.DB) error {
 	stored, unreadable := db.Retentions()
 	for i := range stored {
@@ -331,11 +332,11 @@ func (f *forgetCommand) run(ctx context.Context, e *env, s *open.Session) error 
 	if err != nil {
 		return ui.Stopped(ctx, err, "the history is valid, and a part of it may be forgotten; run the command again to finish")
 	}
-	f.noticeOrigin(ctx, e, s.DB)
-	if err := f.countInBucket(s.DB, report); err != nil {
+	f.noticeOriginKept(ctx, e, s.DB)
+	if err := f.useBucketSizes(s.DB, report); err != nil {
 		return err
 	}
-	f.notice(e, report)
+	f.printNotices(e, report)
 	if f.json {
 		return f.printJSON(e, report)
 	}
@@ -343,9 +344,9 @@ func (f *forgetCommand) run(ctx context.Context, e *env, s *open.Session) error 
 	return nil
 }
 
-// countInBucket corrects a report for a bucket: it gives the size of the forgotten content, not of what the local
+// useBucketSizes corrects a report for a bucket: it gives the size of the forgotten content, not of what the local
 // cache held.
-func (f *forgetCommand) countInBucket(db *stardust.DB, report *stardust.PurgeReport) error {
+func (f *forgetCommand) useBucketSizes(db *stardust.DB, report *stardust.PurgeReport) error {
 	if !f.inBucket {
 		return nil
 	}
@@ -434,12 +435,13 @@ func (f *forgetCommand) patterns(ctx context.Context, e *env, db *stardust.DB) (
 	return patterns, nil
 }
 
-// pathOrPattern returns the pattern for an argument of --path. Other people choose the names of files, so a stored
-// path can look like a pattern. It then means that file, and is refused if its wildcards match others.
-// One without wildcards that matches others stays a pattern, since scripts rely on a name matching in every directory.
+// pathOrPattern returns the pattern for an argument of --path. Other people choose the names of
+// files, so a stored path can look like a pattern. Such an argument means that file, and is refused
+// if its wildcards match other files. An argument without wildcards that matches other files stays
+// a pattern, since scripts rely on a name matching in every directory.
 func pathOrPattern(ctx context.Context, e *env, db *stardust.DB, argument string) (string, error) {
 	path := "/" + strings.TrimPrefix(localname.Stored(argument), "/")
-	exact := patternOf(path)
+	exact := exactPatternFor(path)
 	if exact == argument {
 		return argument, nil
 	}
@@ -447,7 +449,7 @@ func pathOrPattern(ctx context.Context, e *env, db *stardust.DB, argument string
 	if err != nil || !stored {
 		return argument, err
 	}
-	others, err := matchesOthers(ctx, db, strings.TrimPrefix(argument, "!"), exact)
+	others, err := matchesOtherFiles(ctx, db, strings.TrimPrefix(argument, "!"), exact)
 	if err != nil || !others {
 		return exact, err
 	}
@@ -475,8 +477,9 @@ func wasStored(ctx context.Context, db *stardust.DB, path string) (bool, error) 
 	return false, err
 }
 
-// matchesOthers reports whether a pattern would purge anything outside of what an exact one does.
-func matchesOthers(ctx context.Context, db *stardust.DB, pattern, exact string) (bool, error) {
+// matchesOtherFiles reports whether pattern would purge any file outside of the one path that the
+// pattern exact names.
+func matchesOtherFiles(ctx context.Context, db *stardust.DB, pattern, exact string) (bool, error) {
 	if err := new(ignore.Rules).Add(pattern); err != nil {
 		return false, nil
 	}
@@ -498,14 +501,14 @@ func (f *forgetCommand) readRemotes(ctx context.Context, db *stardust.DB) (err e
 		f.remotes, err = db.Places(ctx)
 	}
 	if f.DetachFrom != "" {
-		f.DetachFrom = recordedName(f.remotes, f.DetachFrom)
+		f.DetachFrom = recordedRemoteName(f.remotes, f.DetachFrom)
 	}
 	return err
 }
 
-// recordedName returns the name under which a file knows a remote that the user has typed, or else the typed text.
+// recordedRemoteName returns the name under which a file knows a remote that the user has typed, or else the typed text.
 // The remote need not exist any more.
-func recordedName(remotes []stardust.Place, text string) string {
+func recordedRemoteName(remotes []stardust.Place, text string) string {
 	spellings := []string{text}
 	typed, err := open.FindRemote(text)
 	if err == nil {
@@ -538,8 +541,8 @@ func (f *forgetCommand) detaches(remote stardust.Place) bool {
 	return f.Detach && (f.DetachFrom == "" || f.DetachFrom == remote.Name)
 }
 
-// noticeOrigin tells of an origin that could not be detached.
-func (f *forgetCommand) noticeOrigin(ctx context.Context, e *env, db *stardust.DB) {
+// noticeOriginKept tells of an origin that could not be detached.
+func (f *forgetCommand) noticeOriginKept(ctx context.Context, e *env, db *stardust.DB) {
 	if !slices.ContainsFunc(f.remotes, func(p stardust.Place) bool { return p.Origin && f.detaches(p) }) {
 		return
 	}
@@ -553,7 +556,7 @@ func (f *forgetCommand) printRemotes(e *env) {
 	for _, remote := range f.remotes {
 		switch {
 		case f.detaches(remote):
-			e.Println(f.tense("Detached from ", "Would detach from ") + e.Name(open.Redacted(remote.Name)) + ".")
+			e.Println(f.didOrWould("Detached from ", "Would detach from ") + e.Name(open.Redacted(remote.Name)) + ".")
 		case f.DryRun:
 			e.Println("Place: " + describeRemote(e, remote) + ".")
 		}

@@ -48,8 +48,8 @@ type lostVersion struct {
 	Current  bool   `json:"current"`
 }
 
-// fsck holds the flags of the fsck command.
-type fsck struct {
+// fsckCommand holds the flags of the fsck command.
+type fsckCommand struct {
 	read, json bool
 	repair     string
 	// mends says that a repair was asked for, with or without a file.
@@ -58,7 +58,7 @@ type fsck struct {
 }
 
 func newFsckCommand(e *env) *cobra.Command {
-	var f fsck
+	var f fsckCommand
 	cmd := &cobra.Command{
 		Use:   "fsck URL",
 		Short: "Verify the database in a bucket",
@@ -71,7 +71,7 @@ content is sent again. A damaged log is replaced by a snapshot of the file's tab
 		Example: `  stardust fsck s3://backups/photos
   stardust fsck s3://backups/photos --read
   stardust fsck s3://backups/photos --repair photos.stardust`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := open.FindRemote(args[0])
@@ -87,12 +87,12 @@ content is sent again. A damaged log is replaced by a snapshot of the file's tab
 	}
 	cmd.Flags().BoolVar(&f.read, "read", false, "read and verify all packs")
 	cmd.Flags().StringVar(&f.repair, "repair", "", "repair the bucket from this database `file`")
-	jsonFlag(cmd, &f.json)
+	addJSONFlag(cmd, &f.json)
 	return cmd
 }
 
 // check checks a bucket. A repair takes what it needs from the file that the flags name, or else from the cache.
-func (f *fsck) check(ctx context.Context, e *env, at open.Remote) error {
+func (f *fsckCommand) check(ctx context.Context, e *env, at open.Remote) error {
 	f.mends = f.mends || f.repair != ""
 	var cache *bucketdb.Cache
 	// If the bucket does not open, the check below reports why.
@@ -114,7 +114,7 @@ func (f *fsck) check(ctx context.Context, e *env, at open.Remote) error {
 }
 
 // nextStepAdvice returns the command to run for the damage that is left.
-func (f *fsck) nextStepAdvice(at open.Remote, left *bucketdb.CheckReport) string {
+func (f *fsckCommand) nextStepAdvice(at open.Remote, left *bucketdb.CheckReport) string {
 	url := ui.ShellWord(open.Redacted(at.Text))
 	if f.mends && hasOnlyLostCommits(left) {
 		return " still; run this again, or give up those commits with stardust check --accept-missing-log " + url
@@ -139,10 +139,10 @@ func hasOnlyLostCommits(r *bucketdb.CheckReport) bool {
 }
 
 // run checks a bucket, or repairs it. db, which may be nil, is a file to repair from.
-func (f *fsck) run(ctx context.Context, e *env, at open.Remote, db *stardust.DB) error {
+func (f *fsckCommand) run(ctx context.Context, e *env, at open.Remote, db *stardust.DB) error {
 	return at.InBucket(ctx, &e.Opener, db, func(store objectstore.Store) (err error) {
 		b := e.NewBar("fsck", 0)
-		options := checkOptions(b, f.read)
+		options := checkOptionsWithBar(b, f.read)
 		done := new(bucketdb.RepairReport)
 		options.Cache = at.Cache(store)
 		if !f.mends {
@@ -165,8 +165,8 @@ func (f *fsck) run(ctx context.Context, e *env, at open.Remote, db *stardust.DB)
 	})
 }
 
-// checkOptions returns options with which a check shows its progress and its problems on a bar.
-func checkOptions(b *ui.Bar, read bool) *bucketdb.CheckOptions {
+// checkOptionsWithBar returns options with which a check shows its progress and its problems on a bar.
+func checkOptionsWithBar(b *ui.Bar, read bool) *bucketdb.CheckOptions {
 	return &bucketdb.CheckOptions{
 		Read:    read,
 		Problem: func(err error) { b.Printf("damaged: %s", ui.Explain(err)) },
@@ -177,7 +177,7 @@ func checkOptions(b *ui.Bar, read bool) *bucketdb.CheckOptions {
 	}
 }
 
-func (f *fsck) report(e *env, at open.Remote, done *bucketdb.RepairReport) (err error) {
+func (f *fsckCommand) report(e *env, at open.Remote, done *bucketdb.RepairReport) (err error) {
 	r := done.Left
 	if done.Forgot {
 		e.Warn("warning: only the file could stand for the missing commits, so the bucket has also forgotten the revisions that the file had forgotten")
@@ -204,7 +204,7 @@ func (f *fsck) report(e *env, at open.Remote, done *bucketdb.RepairReport) (err 
 		if done.Base {
 			e.Println("A snapshot now stands for the damaged log.")
 		}
-		if printLost(e, r); r.Damaged == 0 {
+		if printLostFiles(e, r); r.Damaged == 0 {
 			e.Println(fsckSummary(r, f.read))
 		}
 	}
@@ -221,8 +221,8 @@ func lostVersions(r *bucketdb.CheckReport) (files []lostVersion) {
 	return files
 }
 
-// printLost lists the files that damage to a bucket costs.
-func printLost(e *env, r *bucketdb.CheckReport) {
+// printLostFiles lists the files that are lost through damage to a bucket.
+func printLostFiles(e *env, r *bucketdb.CheckReport) {
 	for _, lost := range r.Lost {
 		if lost.Current {
 			e.Printf("lost: %s\n", e.Name(lost.Path))
@@ -242,8 +242,9 @@ func fsckSummary(r *bucketdb.CheckReport, read bool) string {
 	return text + ", all there; --read reads them back."
 }
 
-// resolveLostCommits sends or gives up the commits that only the cache has. The check finds those that are left.
-func (f *fsck) resolveLostCommits(ctx context.Context, e *env, cache *bucketdb.Cache, store objectstore.Store) error {
+// resolveLostCommits resends or gives up the commits that the bucket has lost and the cache still
+// has. The bucket's check reports any that remain.
+func (f *fsckCommand) resolveLostCommits(ctx context.Context, e *env, cache *bucketdb.Cache, store objectstore.Store) error {
 	if f.mends {
 		report, err := cache.Resend(ctx, store)
 		f.resent = append(f.resent, report)
@@ -275,7 +276,7 @@ func (f *fsck) resolveLostCommits(ctx context.Context, e *env, cache *bucketdb.C
 }
 
 // resentCommits counts the lost commits that were sent.
-func (f *fsck) resentCommits() (n int64) {
+func (f *fsckCommand) resentCommits() (n int64) {
 	for _, report := range f.resent {
 		n += report.Commits
 	}
@@ -283,7 +284,7 @@ func (f *fsck) resentCommits() (n int64) {
 }
 
 // commandsToRepeat returns a command for each forget, purge and policy that a repair has left out.
-func (f *fsck) commandsToRepeat(at open.Remote) (commands []string) {
+func (f *fsckCommand) commandsToRepeat(at open.Remote) (commands []string) {
 	forget := "stardust forget " + ui.ShellWord(open.Redacted(at.Text))
 	for _, report := range f.resent {
 		for _, path := range report.Purged {
@@ -324,8 +325,9 @@ func flagsOfPolicy(o *stardust.ForgetOptions) string {
 	return flags.String() + " --save"
 }
 
-// printResent says what came back from the cache, and what did not.
-func (f *fsck) printResent(e *env, at open.Remote) {
+// printResent prints which lost commits a repair has resent from the cache, and what it has left
+// out.
+func (f *fsckCommand) printResent(e *env, at open.Remote) {
 	if f.resentCommits() > 0 {
 		e.Printf("Sent %s from this machine's cache again.\n", ui.Plural(f.resentCommits(), "lost commit", "lost commits"))
 	}

@@ -56,7 +56,7 @@ func tombstoneAge(cmd *cobra.Command, flag string, age time.Duration) (time.Dura
 	case age < 0:
 		return 0, ui.Usagef("--%s %v: it cannot be negative", flag, age)
 	}
-	return graceOf(age), nil
+	return gcGracePeriod(age), nil
 }
 
 // defaultGCFlags returns the default values of gc's flags.
@@ -68,7 +68,7 @@ func (g *gcFlags) addFlags(cmd *cobra.Command, scope string) {
 	cmd.Flags().BoolVarP(&g.dryRun, "dry-run", "n", false, scope+"only report what would be deleted")
 	ageVar(cmd.Flags(), &g.keep, "keep", usual.keep, scope+"spare what was forgotten or written less than this long ago")
 	cmd.Flags().StringVar(&g.repack, "repack", usual.repack, scope+"which `packs` to rewrite without their forgotten content: thin, all or none")
-	jsonFlag(cmd, &g.json)
+	addJSONFlag(cmd, &g.json)
 }
 
 // run collects the garbage of a bucket.
@@ -119,7 +119,7 @@ the bucket has locked against deletion stay until a later gc.`,
 		Example: `  stardust gc s3://backups/photos --dry-run
   stardust gc s3://backups/photos
   stardust gc s3://backups/photos --repack all --keep 0`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := open.FindRemote(args[0])
@@ -146,7 +146,7 @@ the bucket has locked against deletion stay until a later gc.`,
 func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb.Cache, g *gcFlags, packs bucketdb.Repack) error {
 	dryRun, asJSON := g.dryRun, g.json
 	b := e.NewBar("gc", 0)
-	options := &bucketdb.GCOptions{Grace: graceOf(g.keep), Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
+	options := &bucketdb.GCOptions{Grace: gcGracePeriod(g.keep), Repack: packs, DryRun: dryRun, Problem: e.Problem, Now: e.Now, Progress: b.Set, Cache: cache}
 	options.KeepTombstones, options.Merge = g.tombstones, g.merge
 	var final []bucketdb.Forget
 	options.Final = func(f bucketdb.Forget) {
@@ -164,7 +164,7 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 		if !dryRun && !asJSON && gcChangesBucket(&plan) {
 			e.Println("Will free " + ui.Size(freedBytes(&plan)) + ".")
 			if plan.Repacked > 0 {
-				e.Println("Will " + rewriteText(&plan) + ".")
+				e.Println("Will " + describeGCTraffic(&plan) + ".")
 			}
 			_ = e.Out.Flush() // a broken pipe also fails the next write
 		}
@@ -180,12 +180,12 @@ func runGC(ctx context.Context, e *env, store objectstore.Store, cache *bucketdb
 	if asJSON {
 		return e.PrintJSON(gcOutcome{dryRun, r.Packs, r.Bytes, r.Young, r.Named, r.Snapshots, r.Bundles, r.Repacked, r.Written, r.Batches, r.LogBytes, r.Stay, r.Spared, r.Locked, r.Tombstones, final})
 	}
-	e.Println(gcText(r, dryRun))
+	e.Println(gcSummary(r, dryRun))
 	return nil
 }
 
-// graceOf converts --keep for bucketdb.GCOptions, where zero would mean the default.
-func graceOf(keep time.Duration) time.Duration { return cmp.Or(keep, -1) }
+// gcGracePeriod converts --keep for bucketdb.GCOptions, where zero would mean the default.
+func gcGracePeriod(keep time.Duration) time.Duration { return cmp.Or(keep, -1) }
 
 // gcChangesBucket reports whether a gc changes anything.
 func gcChangesBucket(r *bucketdb.GCReport) bool {
@@ -195,13 +195,13 @@ func gcChangesBucket(r *bucketdb.GCReport) bool {
 // freedBytes returns by how many bytes a gc shrinks the bucket.
 func freedBytes(r *bucketdb.GCReport) int64 { return max(0, r.Bytes+r.LogBytes-r.Written) }
 
-// rewriteText says what a plan will cost in traffic.
-func rewriteText(plan *bucketdb.GCReport) string {
+// describeGCTraffic says how much network traffic a planned gc will cause.
+func describeGCTraffic(plan *bucketdb.GCReport) string {
 	return "rewrite " + ui.Plural(plan.Repacked, "pack", "packs") + ", and upload " + ui.Size(plan.Written)
 }
 
-// gcText says what a gc did, or would do.
-func gcText(r *bucketdb.GCReport, dryRun bool) string {
+// gcSummary says what a gc did, or would do.
+func gcSummary(r *bucketdb.GCReport, dryRun bool) string {
 	tense := func(did, would string) string {
 		if dryRun {
 			return would

@@ -22,9 +22,9 @@ import (
 )
 
 func newGetCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	var replace, deleted bool
-	var keep preserve
+	var keep preserveSelection
 	cmd := &cobra.Command{
 		Use:        "get FILE PATH [LOCAL]",
 		SuggestFor: []string{"copy"},
@@ -38,29 +38,29 @@ The local file is written atomically. An existing file is overwritten only with
 printed.`,
 		Example: `  stardust get notes.stardust essays/2026/draft.md
   stardust get notes.stardust todo.txt old-todo.txt --at 12`,
-		Args:    arguments(2, 3),
+		Args:    requireArguments(2, 3),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			return e.Read(ctx, args[0], at.forPaths(args[1]), func(s *open.Session) (err error) {
 				if deleted {
-					if s, err = withDeleted(ctx, e, s, args[1]); err != nil {
+					if s, err = sessionForDeletedPath(ctx, e, s, args[1]); err != nil {
 						return err
 					}
 				}
-				return suggestDeleted(runGet(ctx, e, s, args[1], argument(args, 2), replace, &keep))
+				return suggestDeleted(runGet(ctx, e, s, args[1], optionalArgument(args, 2), replace, &keep))
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath, completeLocal),
 	}
-	atFlag(cmd, &at)
-	preserveFlag(cmd, &keep, "restore")
+	addAtFlag(cmd, &at)
+	addPreserveFlag(cmd, &keep, "restore")
 	cmd.Flags().BoolVar(&replace, "replace", false, "overwrite an existing local file")
 	cmd.Flags().BoolVar(&deleted, "deleted", false, "if PATH no longer exists, copy its last version")
 	return cmd
 }
 
-func runGet(ctx context.Context, e *env, s *open.Session, path, local string, replace bool, keep *preserve) error {
+func runGet(ctx context.Context, e *env, s *open.Session, path, local string, replace bool, keep *preserveSelection) error {
 	r, err := fileAt(s, path)
 	if err != nil {
 		return err
@@ -82,7 +82,7 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 		return err
 	}
 	b := e.NewBar("get", r.Size)
-	kept, omitted := keep.filtered(&known)
+	kept, omitted := keep.filterAttributes(&known)
 	err = saveLocal(content, b, directory, name, kept, replace)
 	b.Done(b.Count())
 	if err == nil {
@@ -120,12 +120,13 @@ func fileAt(s *open.Session, path string) (stardust.Record, error) {
 	path = cleanPath(path)
 	r, err := resolvePath(s, path)
 	if err == nil && isDirectory(r) {
-		err = ui.About(absolute(path), errors.New("is a directory; stardust export copies what is in it"))
+		err = ui.About(absolutePath(path), errors.New("is a directory; stardust export copies what is in it"))
 	}
 	return r, err
 }
 
-// contentFunc writes the bytes of a file. old reads the one that it replaces, or is nil.
+// contentFunc writes the bytes of a file. old reads the local file that is being replaced, or is
+// nil.
 type contentFunc func(to io.Writer, old io.ReaderAt) (int64, error)
 
 // saveLocal writes a new file and then gives it its name. What a killed get

@@ -24,7 +24,7 @@ found is listed, and the exit code is then 1. For damaged names and tables, use
 salvage.`,
 		Example: `  stardust heal photos.stardust --from backup.stardust
   stardust heal photos.stardust --from ~/Pictures`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if from == "" {

@@ -40,13 +40,13 @@ type importFlags struct {
 	message    string
 	tag        string
 	job        jobFlags
-	preserve   preserve
+	preserve   preserveSelection
 	time       time.Time // the time to give the commits; zero means the present
 	detailed   bool      // exit with ui.ExitPartial
 }
 
 func newImportCommand(e *env) *cobra.Command {
-	im := importFlags{preserve: preserve{Preserve: stardust.PreserveAll()}}
+	im := importFlags{preserve: preserveSelection{Preserve: stardust.PreserveAll()}}
 	var under, when string
 	cmd := &cobra.Command{
 		Use:   "import FILE DIR [PATH]",
@@ -80,23 +80,23 @@ other extended attributes, such as access lists).`,
   stardust import host.stardust /home /etc --into / --delete -q --no-create --passphrase-command 'pass show backup'`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("into") {
-				return arguments(2, -1)(cmd, args)
+				return requireArguments(2, -1)(cmd, args)
 			}
 			if len(args) > 3 {
-				return ui.Usagef("%w; several sources need --into PATH", arguments(2, 3)(cmd, args))
+				return ui.Usagef("%w; several sources need --into PATH", requireArguments(2, 3)(cmd, args))
 			}
-			return arguments(2, 3)(cmd, args)
+			return requireArguments(2, 3)(cmd, args)
 		},
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if cmd.Flags().Changed("time") {
-				if im.time, err = pastTime(when, e.Now()); err != nil {
+				if im.time, err = parseBackupTime(when, e.Now()); err != nil {
 					return ui.Usagef("--time %s: %w", ui.Quote(when), err)
 				}
 			}
 			if !cmd.Flags().Changed("into") {
-				reportSecondSource(e, args[1], argument(args, 2))
-				return im.run(cmd.Context(), e, args[0], oneSource(args[1], cleanPath(argument(args, 2))))
+				noticeIfDestinationIsLocal(e, args[1], optionalArgument(args, 2))
+				return im.run(cmd.Context(), e, args[0], oneSource(args[1], cleanPath(optionalArgument(args, 2))))
 			}
 			return im.run(cmd.Context(), e, args[0], sourcesUnder(cleanPath(under), args[1:]))
 		},
@@ -104,7 +104,7 @@ other extended attributes, such as access lists).`,
 	}
 	im.addFlags(cmd)
 	im.job.addFlags(cmd)
-	im.addSelection(cmd)
+	im.addSelectionFlags(cmd)
 	flags := cmd.Flags()
 	flags.BoolVar(&im.delete, "delete", false, "remove anything in PATH that is not in DIR")
 	flags.BoolVar(&im.excluded, "delete-excluded", false, "like --delete, but also remove excluded files from PATH")
@@ -118,8 +118,8 @@ other extended attributes, such as access lists).`,
 	return cmd
 }
 
-// pastTime reads the time of a backup that was made earlier.
-func pastTime(text string, now time.Time) (time.Time, error) {
+// parseBackupTime reads the time of a backup that was made earlier.
+func parseBackupTime(text string, now time.Time) (time.Time, error) {
 	when, err := parse.Time(text, now)
 	switch {
 	case err != nil:
@@ -131,14 +131,14 @@ func pastTime(text string, now time.Time) (time.Time, error) {
 	return when, err
 }
 
-// addSelection adds the flags that select which files and metadata are imported.
-func (im *importFlags) addSelection(cmd *cobra.Command) {
+// addSelectionFlags adds the flags that select which files and metadata are imported.
+func (im *importFlags) addSelectionFlags(cmd *cobra.Command) {
 	im.patterns.addFlags(cmd)
 	cmd.Flags().BoolVar(&im.skipCaches, "exclude-caches", false, "skip the contents of directories that have a CACHEDIR.TAG")
 	cmd.Flags().BoolVarP(&im.oneDevice, "one-file-system", "x", false, "stay on DIR's file system")
-	allowEmptyFlag(cmd, &im.allowEmpty, "DIR")
+	addAllowEmptyFlag(cmd, &im.allowEmpty, "DIR")
 	cmd.Flags().BoolVar(&im.strict, "strict", false, "with --delete, refuse instead of warning if another host imports into PATH or beneath it")
-	preserveFlag(cmd, &im.preserve, "keep")
+	addPreserveFlag(cmd, &im.preserve, "keep")
 }
 
 // run imports sources as one run.
@@ -160,7 +160,7 @@ func (im *importFlags) run(ctx context.Context, e *env, file string, list *sourc
 	var err error
 	if im.dryRun {
 		err = e.ReadOrNothing(ctx, file, func(s *open.Session) (err error) {
-			report, err = im.plan(ctx, e, s, list)
+			report, err = im.printDryRun(ctx, e, s, list)
 			return err
 		})
 	} else {
@@ -179,8 +179,8 @@ func (im *importFlags) run(ctx context.Context, e *env, file string, list *sourc
 	return err
 }
 
-// indexDir is where imports remember what they saw, or empty if there is no
-// place.
+// indexDir returns the directory of the indexes in which imports record the files that they saw, or
+// "" if there is no such directory.
 func indexDir() string {
 	caches, err := os.UserCacheDir()
 	if err != nil {
@@ -226,7 +226,7 @@ func (im *importFlags) store(ctx context.Context, e *env, s *open.Session, list 
 	if err := cmp.Or(err, checkNoFileInPath(s, list.into)); err != nil {
 		return nil, err
 	}
-	defer collectLessOften()()
+	defer delayGarbageCollection()()
 	report, err := im.transfer(ctx, e, s, list)
 	if err == nil {
 		err = im.setTag(ctx, e, s, report)
@@ -242,8 +242,8 @@ func (im *importFlags) store(ctx context.Context, e *env, s *open.Session, list 
 	return report, err
 }
 
-// plan prints what an import would do, for --dry-run.
-func (im *importFlags) plan(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
+// printDryRun prints what an import would do, for --dry-run.
+func (im *importFlags) printDryRun(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
 	if err := checkNoFileInPath(s, list.into); err != nil {
 		return nil, err
 	}
@@ -272,23 +272,23 @@ func (im *importFlags) setTag(ctx context.Context, e *env, s *open.Session, repo
 func checkNoFileInPath(s *open.Session, path string) error {
 	for ; path != ""; path, _ = splitPath(path) {
 		if r, err := s.Tree.Resolve(path); err == nil && !isDirectory(r) {
-			return ui.About(absolute(path), open.ErrNotDirectory)
+			return ui.About(absolutePath(path), open.ErrNotDirectory)
 		}
 	}
 	return nil
 }
 
-// namedDestinations is how many destinations a summary names.
-const namedDestinations = 8
+// maxNamedDestinations is how many destinations a summary names.
+const maxNamedDestinations = 8
 
 // describeDestinations describes the destinations of an import, for its summary.
 func (l *sourceList) describeDestinations(report *stardust.TransferReport) string {
 	paths := report.Destinations
 	if len(paths) == 0 {
-		paths = append(paths, absolute(l.into))
+		paths = append(paths, absolutePath(l.into))
 	}
-	if more := len(paths) - namedDestinations; more > 0 {
-		return fmt.Sprintf("into %s and %d more", strings.Join(paths[:namedDestinations], ", "), more)
+	if more := len(paths) - maxNamedDestinations; more > 0 {
+		return fmt.Sprintf("into %s and %d more", strings.Join(paths[:maxNamedDestinations], ", "), more)
 	}
 	return "into " + strings.Join(paths, ", ")
 }
@@ -308,16 +308,16 @@ func (im *importFlags) transfer(ctx context.Context, e *env, s *open.Session, li
 	b := e.NewBar("import", 0)
 	scanned := countImportBytes(ctx, list, b)
 	options := im.options(e)
-	options.Progress, options.Problem = im.progress(b), im.problem(b)
-	options.Change = im.change(e, absolute, im.dryRun)
+	options.Progress, options.Problem = im.progress(b), im.problemPrinter(b)
+	options.Change = im.changePrinter(e, absolutePath, im.dryRun)
 	report, err := s.Tree.ImportSources(ctx, list.sources, options)
 	scanned()
 	b.Done(report.Bytes)
 	return report, err
 }
 
-// allowEmptyFlag adds the flag that turns the guard against an empty source off.
-func allowEmptyFlag(cmd *cobra.Command, allow *bool, source string) {
+// addAllowEmptyFlag adds the flag that turns the guard against an empty source off.
+func addAllowEmptyFlag(cmd *cobra.Command, allow *bool, source string) {
 	cmd.Flags().BoolVar(allow, "allow-empty", false, "with --delete, go on although "+source+" has no files")
 }
 
@@ -337,8 +337,8 @@ func (im *importFlags) guards(e *env, file string) stardust.Guards {
 	return g
 }
 
-// isRefusal reports whether a guard has kept a transfer from beginning.
-func isRefusal(err error) bool {
+// isGuardRefusal reports whether a guard has kept a transfer from beginning.
+func isGuardRefusal(err error) bool {
 	e, ok := errors.AsType[*stardust.Error](err)
 	return ok && e.Code != stardust.CodeUnfinishedRun && slices.Contains(stardust.AllGuards(), e.Code)
 }
@@ -388,9 +388,9 @@ func sourcesUnder(into string, locals []string) *sourceList {
 	return &sourceList{into: into, shared: true, sources: sources, err: err}
 }
 
-// reportSecondSource speaks up if PATH names something local besides DIR, as when both were
-// meant to be imported.
-func reportSecondSource(e *env, dir, path string) {
+// noticeIfDestinationIsLocal prints a notice if the PATH of "import FILE DIR PATH" also exists locally,
+// since the user may have meant it as a second source.
+func noticeIfDestinationIsLocal(e *env, dir, path string) {
 	source, err := os.Stat(dir)
 	other, missing := os.Stat(path)
 	if err != nil || missing != nil || os.SameFile(source, other) || cleanPath(path) == "" {
@@ -404,7 +404,7 @@ func reportSecondSource(e *env, dir, path string) {
 		kind = "directory"
 	}
 	e.Notice("%s is where %s goes in the database; the local %s %s is not imported; --into / imports both",
-		ui.Quote(absolute(cleanPath(path))), ui.Quote(dir), kind, ui.Quote(path))
+		ui.Quote(absolutePath(cleanPath(path))), ui.Quote(dir), kind, ui.Quote(path))
 }
 
 // openLocalDirectory opens a directory so that nothing outside it can be reached

@@ -17,12 +17,12 @@ import (
 
 func newInfoCommand(e *env) *cobra.Command {
 	var asJSON bool
-	var size sizes
+	var size sizeFormat
 	cmd := &cobra.Command{
 		Use:     "info FILE",
 		Short:   "Show what a database holds and how much space it takes",
 		Example: `  stardust info photos.stardust`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.Read(cmd.Context(), args[0], nil, func(s *open.Session) error {
@@ -53,7 +53,7 @@ func newInfoCommand(e *env) *cobra.Command {
 		},
 		ValidArgsFunction: complete(e, completeFile),
 	}
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	size.addFlags(cmd)
 	return cmd
 }
@@ -123,7 +123,7 @@ func (r *retentionInfo) print(e *env) {
 	}
 }
 
-func printInfo(e *env, info *stardust.Info, size *sizes) {
+func printInfo(e *env, info *stardust.Info, size *sizeFormat) {
 	ofFiles := []string{"format", "identity", "file size", "stored", "compression", "indexes"} // a bucket has no Format
 	for _, line := range []struct{ label, value string }{
 		{"path", e.Name(info.Path)},

@@ -19,7 +19,7 @@ func newKeyCommand(e *env) *cobra.Command {
 recipients (age-encryption.org). Any one key opens the database. Content is not
 rewritten, so anyone who had a key can still open older copies; stardust clone FILE
 NEW --encrypt creates a database with a new key.`,
-		Args: arguments(0, -1),
+		Args: requireArguments(0, -1),
 		RunE: runGroup,
 	}
 	cmd.AddCommand(newKeyAddCommand(e), newKeyListCommand(e), newKeyRemoveCommand(e))
@@ -38,7 +38,7 @@ The file's next push adds the key to its bucket too. That does not happen if the
 got keys of its own with --encrypt. Give the bucket's URL as FILE to add a key there.`,
 		Example: `  stardust key add photos.stardust --label "in the safe"
   stardust key add photos.stardust --recipient age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p`,
-		Args: arguments(1, 1),
+		Args: requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.WithKeyring(cmd.Context(), args[0], true, func(keys open.Keyring) error {
 				if keys == nil {
@@ -88,7 +88,7 @@ func newKeyListCommand(e *env) *cobra.Command {
 		Use:     "list FILE|URL",
 		Short:   "List the keys",
 		Example: `  stardust key list photos.stardust`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			inUse := e.KeyInUse()
 			return e.WithKeyring(cmd.Context(), args[0], false, func(ring open.Keyring) error {
@@ -116,7 +116,7 @@ func newKeyListCommand(e *env) *cobra.Command {
 		},
 		ValidArgsFunction: complete(e, completeFile),
 	}
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	return cmd
 }
 
@@ -131,7 +131,7 @@ Open the database with a key that will stay, so that you know that key works. If
 type the passphrase that is to be removed, the command refuses. If that passphrase
 comes from a file or a variable, the command removes it and warns.`,
 		Example: `  stardust key remove photos.stardust 2`,
-		Args:    arguments(2, 2),
+		Args:    requireArguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, err := strconv.Atoi(args[1])
 			if err != nil {

@@ -17,23 +17,23 @@ import (
 	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
-// logChanges is how many changes of a transaction log prints without --all.
-const logChanges = 8
+// maxPrintedChanges is how many changes of a transaction log prints without --all.
+const maxPrintedChanges = 8
 
 // logFlags holds the flags of log.
 type logFlags struct {
-	from    revision
+	from    revisionFlag
 	last    int
 	all     bool
 	entity  bool
 	commits bool
 	json    bool
-	sizes
+	sizeFormat
 	tags map[int64][]string // the tags of each revision
 }
 
 func newLogCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	var h logFlags
 	cmd := &cobra.Command{
 		Use:   "log FILE [PATH]",
@@ -50,7 +50,7 @@ a removal, and those of programs that save by renaming a new file over the old o
 that is at PATH now, or at the revision of --at.`,
 		Example: `  stardust log notes.stardust -n 5
   stardust log notes.stardust todo.txt`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -76,19 +76,19 @@ that is at PATH now, or at the revision of --at.`,
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
-	atFlag(cmd, &at)
+	addAtFlag(cmd, &at)
 	cmd.Flags().Var(&h.from, "from", "start at this revision, tag or time")
 	cmd.Flags().IntVarP(&h.last, "last", "n", 0, "show only this many of the most recent entries (0: all)")
 	cmd.Flags().BoolVar(&h.all, "all", false, "show all changes in each transaction, not just the first few")
 	cmd.Flags().BoolVar(&h.entity, "entity", false, "with PATH, follow that file or directory through its renames, not the path")
 	cmd.Flags().BoolVar(&h.commits, "commits", false, "show each commit of a run on its own, as --json does")
-	jsonFlag(cmd, &h.json)
+	addJSONFlag(cmd, &h.json)
 	h.addFlags(cmd)
 	return cmd
 }
 
 // printLog prints the history of the whole database.
-func (h *logFlags) printLog(ctx context.Context, e *env, s *open.Session, at *revision) error {
+func (h *logFlags) printLog(ctx context.Context, e *env, s *open.Session, at *revisionFlag) error {
 	tags, err := s.DB.Tags()
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (h *logFlags) printLog(ctx context.Context, e *env, s *open.Session, at *re
 	}
 	options := history.LogOptions{From: h.from.number, Until: at.number, Last: h.last, Commits: h.commits || h.json}
 	if !h.all && !h.json {
-		options.Limit = logChanges
+		options.Limit = maxPrintedChanges
 	}
 	if at.set && at.number == 0 {
 		return nil
@@ -128,7 +128,7 @@ func (h *logFlags) printEntry(e *env, entry *history.Entry) error {
 			Time     time.Time     `json:"time"`
 			Message  string        `json:"message,omitempty"`
 			Tags     []string      `json:"tags,omitempty"`
-			Changes  []change      `json:"changes"`
+			Changes  []changeJSON  `json:"changes"`
 			Gone     bool          `json:"forgotten,omitempty"`
 			Run      *stardust.Run `json:"run,omitempty"`
 			Purged   int64         `json:"purged,omitempty"`
@@ -154,7 +154,7 @@ func (h *logFlags) printEntry(e *env, entry *history.Entry) error {
 // headline says in one line what a transaction did, and which tags name it.
 func (h *logFlags) headline(e *env, entry *history.Entry) string {
 	t, parts := &entry.Transaction, []string{}
-	if text := summarize(entry.Changes.Counts); text != "" {
+	if text := summarizeChanges(entry.Changes.Counts); text != "" {
 		parts = append(parts, text)
 	}
 	if t.Purged() > 0 {
@@ -185,7 +185,7 @@ func (h *logFlags) describeRun(e *env, run *stardust.Run, forgotten bool) string
 	if run.Series != "" {
 		text += ", series " + e.Name(run.Series)
 	}
-	text += ", " + h.phrase(run.Bytes) + " added"
+	text += ", " + h.formatWithUnit(run.Bytes) + " added"
 	if run.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", run.Failed)
 	}
@@ -195,8 +195,8 @@ func (h *logFlags) describeRun(e *env, run *stardust.Run, forgotten bool) string
 	return "(" + text + ")"
 }
 
-// summarize counts changes by what they did.
-func summarize(counts map[history.Action]int) string {
+// summarizeChanges counts changes by what they did.
+func summarizeChanges(counts map[history.Action]int) string {
 	var parts []string
 	for _, action := range []history.Action{history.Created, history.Changed, history.Moved, history.Removed, history.Patched} {
 		if counts[action] > 0 {
@@ -206,9 +206,9 @@ func summarize(counts map[history.Action]int) string {
 	return strings.Join(parts, ", ")
 }
 
-// version is one version of a node as --json prints it.
-type version struct {
-	node
+// versionJSON is one version of a node as --json prints it.
+type versionJSON struct {
+	nodeJSON
 	Time    time.Time `json:"time,omitzero"`
 	Since   int64     `json:"since"`
 	Until   int64     `json:"until,omitempty"`
@@ -252,7 +252,7 @@ func (h *logFlags) printVersions(ctx context.Context, e *env, s *open.Session, p
 // printVersion prints one version of a path. A file that another replaced, as in a save by rename, is not called removed.
 func (h *logFlags) printVersion(e *env, s *open.Session, v *history.Version, replaced bool) error {
 	if h.json {
-		return e.PrintJSON(version{newNode(cleanPath(v.Path), v.Record), v.Time, v.Since, v.Until, v.Removed})
+		return e.PrintJSON(versionJSON{newNode(cleanPath(v.Path), v.Record), v.Time, v.Since, v.Until, v.Removed})
 	}
 	size, digest := "-", "-"
 	if v.Kind == stardust.KindFile {

@@ -13,8 +13,8 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
-// listing is how ls and find print nodes.
-type listing struct {
+// nodePrinter is how ls and find print nodes.
+type nodePrinter struct {
 	long bool
 	// metadata adds permissions, time and link target, which are read from tree.
 	metadata bool
@@ -23,23 +23,23 @@ type listing struct {
 	null     bool
 	// slash marks directories, as ls does.
 	slash bool
-	sizes
+	sizeFormat
 }
 
-func (l *listing) addFlags(cmd *cobra.Command) {
+func (l *nodePrinter) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVarP(&l.long, "long", "l", false, "also print kind, size, revision and digest")
 	cmd.Flags().BoolVarP(&l.metadata, "metadata", "m", false, "also print permissions, modification time and link target")
 	cmd.Flags().BoolVarP(&l.null, "null", "0", false, "end names with a NUL byte, not a line feed")
-	jsonFlag(cmd, &l.json)
-	l.sizes.addFlags(cmd)
+	addJSONFlag(cmd, &l.json)
+	l.sizeFormat.addFlags(cmd)
 	cmd.MarkFlagsMutuallyExclusive("json", "long")
 	cmd.MarkFlagsMutuallyExclusive("json", "null")
 	cmd.MarkFlagsMutuallyExclusive("json", "metadata")
 }
 
 func newLsCommand(e *env) *cobra.Command {
-	var at revision
-	l := listing{slash: true}
+	var at revisionFlag
+	l := nodePrinter{slash: true}
 	cmd := &cobra.Command{
 		Use:   "ls FILE [PATH]...",
 		Short: "List directories",
@@ -50,7 +50,7 @@ Ambiguous names are quoted on a terminal, but not in a pipe.`,
 		Example: `  stardust ls notes.stardust
   stardust ls notes.stardust essays -l
   stardust ls notes.stardust essays --json`,
-		Args:    arguments(1, -1),
+		Args:    requireArguments(1, -1),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			paths := args[1:]
@@ -63,13 +63,13 @@ Ambiguous names are quoted on a terminal, but not in a pipe.`,
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
-	atFlag(cmd, &at)
+	addAtFlag(cmd, &at)
 	l.addFlags(cmd)
 	return cmd
 }
 
 // list prints the files among several paths, and then what is in the directories.
-func (l *listing) list(e *env, s *open.Session, paths []string) error {
+func (l *nodePrinter) list(e *env, s *open.Session, paths []string) error {
 	l.tree = s.Tree
 	var inside []stardust.Entry
 	for _, path := range paths {
@@ -89,7 +89,7 @@ func (l *listing) list(e *env, s *open.Session, paths []string) error {
 			if i > 0 || len(paths) > len(inside) {
 				e.Println("")
 			}
-			e.Println(e.Name(absolute(directory.Path)) + ":")
+			e.Println(e.Name(absolutePath(directory.Path)) + ":")
 		}
 		if err := l.printDirectory(e, s, directory); err != nil {
 			return err
@@ -98,7 +98,7 @@ func (l *listing) list(e *env, s *open.Session, paths []string) error {
 	return nil
 }
 
-func (l *listing) printDirectory(e *env, s *open.Session, d stardust.Entry) error {
+func (l *nodePrinter) printDirectory(e *env, s *open.Session, d stardust.Entry) error {
 	for child, err := range s.Tree.Children(d.Record.Entity) {
 		if err == nil {
 			err = l.print(e, join(d.Path, child.Name), child.Name, child)
@@ -111,7 +111,7 @@ func (l *listing) printDirectory(e *env, s *open.Session, d stardust.Entry) erro
 }
 
 // print prints one node under a name for people, or by its path as JSON.
-func (l *listing) print(e *env, path, name string, r stardust.Record) error {
+func (l *nodePrinter) print(e *env, path, name string, r stardust.Record) error {
 	if l.json {
 		return e.PrintJSON(newNode(path, r))
 	}
@@ -142,7 +142,7 @@ func (l *listing) print(e *env, path, name string, r stardust.Record) error {
 }
 
 // withMetadata puts a node's permissions and time before its name, and a link's target after it.
-func (l *listing) withMetadata(e *env, name string, r *stardust.Record) (string, error) {
+func (l *nodePrinter) withMetadata(e *env, name string, r *stardust.Record) (string, error) {
 	known, err := l.tree.FileAttributes(r.Entity)
 	if err != nil {
 		return "", err

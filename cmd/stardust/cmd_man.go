@@ -22,7 +22,7 @@ func newManCommand(e *env) *cobra.Command {
 		Short:   "Write a man page for every command into a directory",
 		Example: `  stardust man build/man`,
 		Hidden:  true,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := os.Mkdir(args[0], 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 				return err

@@ -21,7 +21,7 @@ type mergeFlags struct {
 
 func newMergeCommand(e *env) *cobra.Command {
 	var m mergeFlags
-	var since, at revision
+	var since, at revisionFlag
 	cmd := &cobra.Command{
 		Use:   "merge FILE SOURCE DEST --since TAG",
 		Short: "Publish the changes of a branch, in one commit",
@@ -37,14 +37,14 @@ SOURCE and its tag stay. To merge its later changes, first move the tag to the r
 that was merged.`,
 		Example: `  stardust merge notes.stardust try essays --since fork --dry-run
   stardust merge notes.stardust try essays --since fork --at 57 --skip drafts`,
-		Args:    arguments(3, 3),
+		Args:    requireArguments(3, 3),
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !since.set {
 				return ui.Usagef("merge needs --since with the tag of the branch; stardust tag FILE lists the tags")
 			}
 			m.Since, m.At = since.text, at.text
-			m.source, m.target = absolute(cleanPath(args[1])), absolute(cleanPath(args[2]))
+			m.source, m.target = absolutePath(cleanPath(args[1])), absolutePath(cleanPath(args[2]))
 			return e.Write(cmd.Context(), args[0], false, func(s *open.Session) error {
 				merged, err := history.Merge(cmd.Context(), s.DB, m.source, m.target, m.MergeOptions)
 				if err != nil {
@@ -60,7 +60,7 @@ that was merged.`,
 	cmd.Flags().StringArrayVar(&m.Skip, "skip", nil, "leave out this path of SOURCE, with all beneath it; may be repeated")
 	cmd.Flags().StringVarP(&m.Message, "message", "m", "", "describe the commit in the log")
 	cmd.Flags().BoolVarP(&m.DryRun, "dry-run", "n", false, "list the changes or the conflicts, and change nothing")
-	jsonFlag(cmd, &m.json)
+	addJSONFlag(cmd, &m.json)
 	return cmd
 }
 
@@ -80,7 +80,7 @@ func (m *mergeFlags) print(e *env, merged *history.Merged) error {
 	default:
 		e.Printf("Merged %s into %s, as revision %d.\n", source, target, merged.Commit)
 	}
-	return printDifferences(e, merged.Changes, new(sizes), false)
+	return printDifferences(e, merged.Changes, new(sizeFormat), false)
 }
 
 // printConflicts prints the conflicts of a failed merge, if it has any, and returns the command's error.

@@ -33,7 +33,7 @@ func newMirrorCommand(e *env) *cobra.Command {
 writes are durable in the bucket before they return. serve puts the mirror behind an
 S3 endpoint; status, verify, scan and evict work on a mirror's directory, also while
 it is served or mounted.`,
-		Args:    arguments(0, -1),
+		Args:    requireArguments(0, -1),
 		GroupID: groupMirror,
 		RunE:    runGroup,
 	}
@@ -81,11 +81,11 @@ func (f *mirrorFlags) isDirInUpstream() bool {
 	l, _ := open.Locate(f.upstream, false) // opening it reports what is wrong
 	dir, _ := filepath.Abs(f.dir)
 	inside := func(inner, outer string) bool { return isStoreWithin(filepath.ToSlash(inner), filepath.ToSlash(outer)) }
-	return l.Directory() != "" && (inside(dir, l.Directory()) || inside(withoutLinks(dir), withoutLinks(l.Directory())))
+	return l.Directory() != "" && (inside(dir, l.Directory()) || inside(resolveSymlinks(dir), resolveSymlinks(l.Directory())))
 }
 
-// withoutLinks resolves the links in an absolute path, whose end need not exist.
-func withoutLinks(path string) string {
+// resolveSymlinks resolves the links in an absolute path, whose end need not exist.
+func resolveSymlinks(path string) string {
 	resolved, err := system.Resolve(path)
 	switch {
 	case err == nil:
@@ -93,13 +93,14 @@ func withoutLinks(path string) string {
 	case filepath.Dir(path) == path:
 		return path
 	}
-	return filepath.Join(withoutLinks(filepath.Dir(path)), filepath.Base(path))
+	return filepath.Join(resolveSymlinks(filepath.Dir(path)), filepath.Base(path))
 }
 
 // maxDownloads bounds --downloads: each is a connection.
 const maxDownloads = 1024
 
-// withMaintainer works on the local copies of an existing mirror: it opens it, or asks the process that has.
+// withMaintainer calls fn with access to the local copies of an existing mirror. It opens the
+// mirror, or else talks to the process that has the mirror open.
 func (f *mirrorFlags) withMaintainer(ctx context.Context, e *env, fn func(sidecar.Maintainer) error) error {
 	if err := f.check(); err != nil {
 		return err
@@ -135,7 +136,8 @@ func (f *mirrorFlags) open(ctx context.Context, e *env, policy mirror.Policy, fn
 	return f.openWith(ctx, e, policy, mirror.Options{WithoutRemoteScan: true, Verify: true, Logger: e.Logger()}, fn)
 }
 
-// openWith is open with options, to which it adds what flags say of every mirror.
+// openWith opens the mirror with the given options, completed from the flags, and calls fn with the
+// mirror.
 func (f *mirrorFlags) openWith(ctx context.Context, e *env, policy mirror.Policy, options mirror.Options, fn func(*mirror.Mirror) error) error {
 	options.Identity, options.DownloadConcurrency, options.MaxRetries = f.identity, f.downloads, open.CommandRetries
 	options.StorePieceSums, options.Inspector = true, slatedb.Inspector{}
@@ -251,7 +253,8 @@ func (p *policyFlags) slateOptions() (*slatedb.PolicyOptions, error) {
 	return options, nil
 }
 
-// build returns the policy that keeps what the flags say, unless that is a SlateDB.
+// build returns the mirror policy that the flags describe. It does not build the policy for
+// SlateDB.
 func (p *policyFlags) build() (mirror.Policy, error) {
 	switch p.name {
 	case "rules":
@@ -298,7 +301,7 @@ func awaitMirrorDir[T any](ctx context.Context, dir string, open func() (T, erro
 	defer cancel()
 	for {
 		opened, err := open()
-		if !errors.Is(err, vfs.ErrLocked) || mirrorAnswers(waiting, dir) {
+		if !errors.Is(err, vfs.ErrLocked) || isMirrorServed(waiting, dir) {
 			return opened, err
 		}
 		if clock.Sleep(waiting, mirrorLockPoll) != nil {
@@ -307,8 +310,8 @@ func awaitMirrorDir[T any](ctx context.Context, dir string, open func() (T, erro
 	}
 }
 
-// mirrorAnswers reports whether a process serves dir. It asks, since a killed one leaves its address behind.
-func mirrorAnswers(ctx context.Context, dir string) bool {
+// isMirrorServed reports whether a process serves dir. It asks, since a killed one leaves its address behind.
+func isMirrorServed(ctx context.Context, dir string) bool {
 	running, err := sidecar.DialControl(dir)
 	if err == nil {
 		_, err = running.Usage(ctx)
@@ -324,15 +327,15 @@ type downloadWatch struct {
 	ended  chan struct{}
 }
 
-// watchStep is how often the bar looks.
-const watchStep = 200 * time.Millisecond
+// downloadBarInterval is the time between two updates of the download progress bar.
+const downloadBarInterval = 200 * time.Millisecond
 
 func watchDownloads(ctx context.Context, e *env, m *mirror.Mirror) *downloadWatch {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &downloadWatch{m, e.NewBar("warming", 0), cancel, make(chan struct{})}
 	go func() {
 		defer close(w.ended)
-		for (mirror.SystemClock{}).Sleep(ctx, watchStep) == nil {
+		for (mirror.SystemClock{}).Sleep(ctx, downloadBarInterval) == nil {
 			w.updateBar()
 		}
 	}()

@@ -22,7 +22,7 @@ func newMirrorStatusCommand(e *env) *cobra.Command {
 		Long: `Show what is in a mirror's directory. A mirror that is being served has its own
 status page, /status, with downloads and queues.`,
 		Example: `  stardust mirror status --upstream s3://bucket --dir /var/lib/mirror --json`,
-		Args:    arguments(0, 0),
+		Args:    requireArguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
 				stats, err := m.Usage(cmd.Context())
@@ -32,13 +32,13 @@ status page, /status, with downloads and queues.`,
 				if asJSON {
 					return e.PrintJSON(mirrorStatus{stats.Objects, stats.Bytes, stats.Startup.Invalid, stats.Startup.Temporary})
 				}
-				e.Printf("%s, %s\n", objects(stats.Objects), ui.Size(stats.Bytes))
+				e.Printf("%s, %s\n", formatObjectCount(stats.Objects), ui.Size(stats.Bytes))
 				return nil
 			})
 		},
 	}
 	f.addFlags(cmd)
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	return cmd
 }
 
@@ -57,7 +57,7 @@ func newMirrorVerifyCommand(e *env) *cobra.Command {
 		Use:     "verify",
 		Short:   "Check every local copy against its checksums",
 		Example: `  stardust mirror verify --upstream s3://bucket --dir /var/lib/mirror --repair`,
-		Args:    arguments(0, 0),
+		Args:    requireArguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
 				return verifyMirror(cmd.Context(), e, m, repair, compare)
@@ -94,14 +94,14 @@ func verifyMirror(ctx context.Context, e *env, m sidecar.Maintainer, repair, com
 	}
 	startup := usage.Startup
 	dropped := int64(startup.Invalid + startup.Unreadable)
-	e.Printf("%s whole, %d damaged, %d repaired.\n", objects(good), bad+dropped, repaired)
+	e.Printf("%s whole, %d damaged, %d repaired.\n", formatObjectCount(good), bad+dropped, repaired)
 	switch {
 	case dropped > 0:
-		return fmt.Errorf("%s dropped because of a wrong size or bad metadata; mirror warm downloads what is missing", objects(dropped))
+		return fmt.Errorf("%s dropped because of a wrong size or bad metadata; mirror warm downloads what is missing", formatObjectCount(dropped))
 	case bad > repaired && repair:
-		return fmt.Errorf("%s could not be downloaded again; what was damaged is no longer local", objects(bad-repaired))
+		return fmt.Errorf("%s could not be downloaded again; what was damaged is no longer local", formatObjectCount(bad-repaired))
 	case bad > repaired:
-		return fmt.Errorf("%s damaged; --repair downloads them again", objects(bad))
+		return fmt.Errorf("%s damaged; --repair downloads them again", formatObjectCount(bad))
 	}
 	return nil
 }
@@ -112,16 +112,16 @@ func newMirrorScanCommand(e *env) *cobra.Command {
 		Use:     "scan",
 		Short:   "Remove local copies of objects that were deleted or overwritten upstream",
 		Example: `  stardust mirror scan --upstream s3://bucket --dir /var/lib/mirror`,
-		Args:    arguments(0, 0),
+		Args:    requireArguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
 				result, err := m.Scan(cmd.Context())
 				if err != nil {
 					return open.AboutStore(f.upstream, err)
 				}
-				e.Printf("%s looked at, %d removed.\n", objects(int64(result.Local)), result.Removed)
+				e.Printf("%s looked at, %d removed.\n", formatObjectCount(int64(result.Local)), result.Removed)
 				if result.Refetched > 0 {
-					e.Printf("%s overwritten upstream and downloaded again.\n", objects(int64(result.Refetched)))
+					e.Printf("%s overwritten upstream and downloaded again.\n", formatObjectCount(int64(result.Refetched)))
 				}
 				return nil
 			})
@@ -138,7 +138,7 @@ func newMirrorEvictCommand(e *env) *cobra.Command {
 		Use:     "evict [PATH]...",
 		Short:   "Remove local copies; the upstream is not touched",
 		Example: `  stardust mirror evict --upstream s3://bucket --dir /var/lib/mirror old/table.sst`,
-		Args:    arguments(0, -1),
+		Args:    requireArguments(0, -1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if all == (len(args) > 0) {
 				return ui.Usagef("give paths, or --all")
@@ -153,7 +153,7 @@ func newMirrorEvictCommand(e *env) *cobra.Command {
 			return f.withMaintainer(cmd.Context(), e, func(m sidecar.Maintainer) error {
 				removed, err := m.Evict(cmd.Context(), paths)
 				if removed > 0 || err == nil {
-					e.Printf("%s removed.\n", objects(int64(removed)))
+					e.Printf("%s removed.\n", formatObjectCount(int64(removed)))
 				}
 				return err
 			})

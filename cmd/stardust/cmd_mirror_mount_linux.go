@@ -34,7 +34,7 @@ policy keeps are fetched once, in full, and then read from local disk. See
 docs/mirror.md for keys that are not valid paths.`,
 		Example: `  stardust mirror mount --upstream s3://bucket --dir /var/lib/mirror --policy lru --limit 10GiB /mnt/bucket
   stardust mirror mount --upstream s3://bucket --dir /var/lib/mirror --policy all --prefix models/ /mnt/bucket`,
-		Args: arguments(1, 1),
+		Args: requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.check(); err != nil {
 				return err

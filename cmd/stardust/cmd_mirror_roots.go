@@ -64,8 +64,8 @@ func (p *policyFlags) onlyRoot() *objectstore.Path {
 	return new(objectstore.Path(roots[0]))
 }
 
-// selection returns the databases if the flags may select more than one, and else nil.
-func (p *policyFlags) selection() *slatedb.Selection {
+// selectedDatabases returns the databases if the flags may select more than one, and else nil.
+func (p *policyFlags) selectedDatabases() *slatedb.Selection {
 	if len(p.databases.Roots) == 0 || p.onlyRoot() != nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ type slatePolicy interface {
 
 // newSlatePolicy returns the policy for the databases that the flags select.
 func (p *policyFlags) newSlatePolicy(options *slatedb.PolicyOptions) (slatePolicy, error) {
-	selection := p.selection()
+	selection := p.selectedDatabases()
 	if selection == nil {
 		return slatedb.NewPolicy(options), nil
 	}

@@ -77,7 +77,7 @@ active requests and exits.`,
 		Example: `  stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db --consistent
   stardust mirror serve --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root 'tenants/*' --consistent
   stardust mirror serve --upstream file:///srv/objects --dir /var/lib/mirror --policy lru --limit 10GiB --write-once`,
-		Args: arguments(0, 0),
+		Args: requireArguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(); err != nil {
 				return err
@@ -230,7 +230,7 @@ func (f *serveFlags) options(e *env, store objectstore.Store, credentials map[st
 			return options, err
 		}
 		database.CompactionsPollInterval, database.WithoutCompactionsPoll = f.poll, f.poll < 0
-		options.Database, options.Databases = database, f.policy.selection()
+		options.Database, options.Databases = database, f.policy.selectedDatabases()
 		return options, nil
 	}
 	policy, err := f.policy.build()

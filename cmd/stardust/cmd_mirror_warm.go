@@ -18,7 +18,7 @@ func newMirrorWarmCommand(e *env) *cobra.Command {
 		Example: `  stardust mirror warm --upstream s3://bucket --dir /var/lib/mirror --policy all --prefix db/
   stardust mirror warm --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root db
   stardust mirror warm --upstream s3://bucket --dir /var/lib/mirror --policy slatedb --root 'tenants/*'`,
-		Args: arguments(0, 0),
+		Args: requireArguments(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(); err != nil {
 				return err
@@ -81,10 +81,10 @@ func (f *mirrorFlags) warm(ctx context.Context, e *env) error {
 		if err != nil {
 			return ui.Stopped(ctx, open.AboutStore(f.upstream, err), "what was downloaded stays; run the same command again to continue")
 		}
-		e.Printf("%s local (%s), %s downloaded (%s).\n", objects(stats.Objects), ui.Size(stats.Bytes),
-			objects(stats.Counters.Downloads), ui.Size(stats.DownloadedBytes))
+		e.Printf("%s local (%s), %s downloaded (%s).\n", formatObjectCount(stats.Objects), ui.Size(stats.Bytes),
+			formatObjectCount(stats.Counters.Downloads), ui.Size(stats.DownloadedBytes))
 		return nil
 	})
 }
 
-func objects(n int64) string { return ui.Plural(n, "object", "objects") }
+func formatObjectCount(n int64) string { return ui.Plural(n, "object", "objects") }

@@ -20,7 +20,7 @@ func newMkdirCommand(e *env) *cobra.Command {
 parents are created in the same commit, and an existing directory is not an error.`,
 		Example: `  stardust mkdir notes.stardust essays
   stardust mkdir notes.stardust essays/2026/drafts -p`,
-		Args:    arguments(2, -1),
+		Args:    requireArguments(2, -1),
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return writeAsOneRun(cmd.Context(), e, args[0], true, stardust.RunOptions{Command: "mkdir"}, func(_ context.Context, s *open.Session) error {
@@ -49,10 +49,10 @@ func makeDirectory(s *open.Session, path string, parents bool) error {
 	}
 	parent, err := directoryAt(s, directory)
 	if isMissing(err) {
-		return fmt.Errorf("the directory %s does not exist; -p makes it as well", absolute(directory))
+		return fmt.Errorf("the directory %s does not exist; -p makes it as well", absolutePath(directory))
 	}
 	if err == nil {
 		_, err = s.Tree.Create(stardust.NewNode{Name: name, Parent: parent.Entity})
 	}
-	return ui.About(absolute(path), err)
+	return ui.About(absolutePath(path), err)
 }

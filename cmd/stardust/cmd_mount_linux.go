@@ -17,13 +17,14 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// mountGrace is how long a mount that is told to stop waits for a stopped holder. It is as long as a
-// server's, since the writes that are not committed by then are lost.
+// mountGrace is how long a mount that is told to stop waits for a stopped process that holds the
+// database. It is as long as a server's grace period, since the writes that are not committed by
+// then are lost.
 const mountGrace = 30 * time.Second
 
 // mountFlags are the flags of mount.
 type mountFlags struct {
-	at         revision
+	at         revisionFlag
 	readOnly   bool
 	allowOther bool
 	drafts     string
@@ -42,7 +43,7 @@ With --read-only or --at, others can write to the database, and it can be mounte
 more than once. See docs/serve.md for differences from other file systems.`,
 		Example: `  stardust mount work.stardust ~/work
   stardust mount work.stardust /mnt/then --at 118`,
-		Args:    arguments(2, 2),
+		Args:    requireArguments(2, 2),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.run(cmd.Context(), e, args[0], args[1])
@@ -102,7 +103,7 @@ func (f *mountFlags) run(ctx context.Context, e *env, file, dir string) error {
 	})
 }
 
-// untilUnmounted waits for the end of a mount, which it ends itself when ctx does.
+// untilUnmounted waits until a mount is unmounted. If ctx ends first, it calls unmount itself.
 func untilUnmounted(ctx context.Context, wait, unmount func() error) error {
 	ended := make(chan error, 1)
 	go func() { ended <- wait() }()

@@ -24,7 +24,7 @@ With --replace, a file can replace a file, and a directory can replace an empty
 directory.`,
 		Example: `  stardust mv notes.stardust todo.txt done.txt
   stardust mv notes.stardust a.md b.md essays/`,
-		Args:    arguments(3, -1),
+		Args:    requireArguments(3, -1),
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return writeAsOneRun(cmd.Context(), e, args[0], false, stardust.RunOptions{Command: "mv"}, func(_ context.Context, s *open.Session) error {
@@ -43,7 +43,7 @@ directory.`,
 					}
 					_, name := splitPath(source)
 					moved.add(e, d.pathFor(name), given)
-					warnOfPolicies(e, policies, absolute(source))
+					warnOfPoliciesLeftBehind(e, policies, absolutePath(source))
 				}
 				return nil
 			})
@@ -54,8 +54,8 @@ directory.`,
 	return cmd
 }
 
-// warnOfPolicies warns of the retention policies that stop applying to what was moved away from a path.
-func warnOfPolicies(e *env, policies []stardust.ForgetOptions, from string) {
+// warnOfPoliciesLeftBehind warns of the retention policies that stop applying to what was moved away from a path.
+func warnOfPoliciesLeftBehind(e *env, policies []stardust.ForgetOptions, from string) {
 	for _, policy := range policies {
 		if policy.In != "" && treepath.Within(policy.In, from) {
 			e.Warn("warning: the policy of %s stays with that path, and keeps the earlier backups; forget --in PATH --save stores one for the new path", ui.Quote(policy.In))
@@ -73,10 +73,10 @@ func moveNodes(s *open.Session, source string, d destination, replace bool) erro
 	}
 	_, err = s.Tree.Rename(source, d.pathFor(r.Name), &stardust.RenameOptions{New: !replace})
 	if e := (*stardust.Error)(nil); errors.As(err, &e) && e.Code == stardust.CodeNameTaken {
-		return ui.About(absolute(d.pathFor(r.Name)), errors.New("already exists; --replace replaces it"))
+		return ui.About(absolutePath(d.pathFor(r.Name)), errors.New("already exists; --replace replaces it"))
 	}
 	if err != nil {
-		return ui.About(absolute(source), err)
+		return ui.About(absolutePath(source), err)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ print all of them: null removes a member, objects merge, anything else replaces.
 PATCH is DUST or JSON; - reads it from standard input.`,
 		Example: `  stardust patch notes.stardust todo.txt '{owner ada tags [home urgent]}'
   stardust patch notes.stardust todo.txt '{"owner": null}'`,
-		Args:    arguments(3, 3),
+		Args:    requireArguments(3, 3),
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if expected < 0 {
@@ -52,7 +52,7 @@ PATCH is DUST or JSON; - reads it from standard input.`,
 // text is a DUST text of the same value.
 func readPatch(ctx context.Context, e *env, text string) (*stardust.Document, error) {
 	if text == "-" {
-		data, err := io.ReadAll(io.LimitReader(interruptible(ctx, e.In), maxPatch+1))
+		data, err := io.ReadAll(io.LimitReader(interruptibleReader(ctx, e.In), maxPatch+1))
 		if err != nil {
 			return nil, ui.About("standard input", err)
 		}
@@ -78,7 +78,7 @@ func patchNode(ctx context.Context, s *open.Session, e *env, path string, patch 
 	}
 	attributes, err := s.DB.PatchContext(ctx, r.Entity, patch, expected)
 	if err != nil {
-		return ui.About(absolute(path), err)
+		return ui.About(absolutePath(path), err)
 	}
 	defer attributes.Close()
 	text, err := attributes.Indent()

@@ -16,7 +16,7 @@ import (
 )
 
 func newPullCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	var asJSON, plain, replay bool
 	var keep keepFlag
 	cmd := &cobra.Command{
@@ -49,7 +49,7 @@ FILE could. It says so; forget again then.
 		Example: `  stardust pull photos.stardust
   stardust pull photos.stardust s3://backups/photos --at 1200
   stardust pull photos.stardust --keep all`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -75,7 +75,7 @@ FILE could. It says so; forget again then.
 					}
 				}
 				err = runPull(ctx, e, s.DB, from, asJSON, &options)
-				onlyRuns = !at.set && divergedByRuns(s.DB, err)
+				onlyRuns = !at.set && divergedOnlyByRunRecords(s.DB, err)
 				return err
 			})
 			if onlyRuns {
@@ -90,7 +90,7 @@ FILE could. It says so; forget again then.
 	cmd.Flags().BoolVar(&plain, "plain", false, "pull from an encrypted file into an unencrypted one")
 	cmd.Flags().BoolVar(&replay, "replay", false, "if the histories have diverged, put the file's own commits after the other's")
 	cmd.MarkFlagsMutuallyExclusive("replay", "at")
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	return cmd
 }
 
@@ -121,8 +121,8 @@ type replayOutcome struct {
 	Original  string            `json:"original,omitempty"`
 }
 
-// divergedByRuns reports whether an error is that of a file whose own commits only record runs.
-func divergedByRuns(db *stardust.DB, err error) bool {
+// divergedOnlyByRunRecords reports whether an error is that of a file whose own commits only record runs.
+func divergedOnlyByRunRecords(db *stardust.DB, err error) bool {
 	diverged, ok := errors.AsType[*bucketdb.DivergedError](err)
 	return ok && replay.OnlyRuns(db, diverged.Revision)
 }
@@ -166,10 +166,10 @@ func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOpt
 		return ui.Stopped(ctx, open.OnFullDisk(file, err), "nothing is lost; run the same command again")
 	}
 	if report.StillRead {
-		warnStillRead(e, file)
+		warnOfStaleReaders(e, file)
 	}
 	for _, name := range report.Stranded() {
-		warnStranded(e, name)
+		warnRemoteCannotFollow(e, name)
 	}
 	if !keepOld && report.Superseded && system.Remove(report.Original) == nil {
 		report.Original, report.Replayed = "", nil
@@ -177,8 +177,8 @@ func runReplay(ctx context.Context, e *env, args []string, pull bucketdb.PullOpt
 	return printReplayed(e, from, report, asJSON)
 }
 
-// warnStranded says that a remote cannot follow the replayed file. name is empty if it is not known.
-func warnStranded(e *env, name string) {
+// warnRemoteCannotFollow says that a remote cannot follow the replayed file. name is empty if it is not known.
+func warnRemoteCannotFollow(e *env, name string) {
 	remote := "another remote"
 	if name != "" {
 		remote = e.Name(open.Redacted(name))

@@ -21,7 +21,7 @@ import (
 )
 
 func newPushCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	var follow bool
 	var pace followFlags
 	p := pushCommand{env: e}
@@ -49,7 +49,7 @@ more. If that does not succeed within --stop-timeout, the exit code is 1.`,
   stardust push photos.stardust s3://backups/photos --at 1200
   stardust push photos.stardust s3://backups/photos --follow
   stardust push photos.stardust s3://backups/photos --encrypt`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -69,7 +69,7 @@ more. If that does not succeed within --stop-timeout, the exit code is 1.`,
 	e.Keys.AddNewFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&p.plain, "plain", false, "do not encrypt the copy of an encrypted database")
 	cmd.MarkFlagsMutuallyExclusive("plain", "encrypt")
-	jsonFlag(cmd, &p.json)
+	addJSONFlag(cmd, &p.json)
 	return cmd
 }
 
@@ -155,7 +155,7 @@ func (p *pushCommand) open(ctx context.Context, args []string, fn func(*stardust
 }
 
 // pushOnce pushes what the file has, up to a revision.
-func (p *pushCommand) pushOnce(ctx context.Context, args []string, at *revision) error {
+func (p *pushCommand) pushOnce(ctx context.Context, args []string, at *revisionFlag) error {
 	return p.open(ctx, args, func(db *stardust.DB, to open.Remote) (err error) {
 		p.at, err = at.resolve(db)
 		if err != nil {
@@ -164,7 +164,7 @@ func (p *pushCommand) pushOnce(ctx context.Context, args []string, at *revision)
 		if to.File != "" {
 			return p.pushToFile(ctx, args[0], db, to)
 		}
-		return p.inBucket(ctx, db, to, func(store objectstore.Store) error {
+		return p.withTargetStore(ctx, db, to, func(store objectstore.Store) error {
 			return p.runPush(to, func(progress func(bucketdb.Progress)) (*bucketdb.Report, error) {
 				return bucketdb.Push(ctx, db, store, &bucketdb.PushOptions{At: p.at, Place: p.remoteName, Plain: p.plain, Progress: progress, Now: p.env.Now, Problem: p.env.Problem})
 			})
@@ -172,8 +172,8 @@ func (p *pushCommand) pushOnce(ctx context.Context, args []string, at *revision)
 	})
 }
 
-// inBucket calls fn with the store that a push writes to.
-func (p *pushCommand) inBucket(ctx context.Context, db *stardust.DB, to open.Remote, fn func(objectstore.Store) error) error {
+// withTargetStore calls fn with the store that a push writes to.
+func (p *pushCommand) withTargetStore(ctx context.Context, db *stardust.DB, to open.Remote, fn func(objectstore.Store) error) error {
 	return to.InStore(ctx, &p.env.Opener, !p.env.NoCreate, func(store objectstore.Store) error {
 		if p.toOrigin && !p.env.NoCreate && errors.Is(open.CheckDatabase(ctx, store), bucketdb.ErrNoDatabase) {
 			return errors.New("the file came from here or was pushed here, but the database is gone; name the URL to start a new one")
@@ -246,9 +246,9 @@ func (p *pushCommand) follow(ctx context.Context, args []string, pace *followFla
 		if to.File != "" {
 			return ui.Usagef("--follow pushes to a bucket; %s is a file", ui.Quote(to.Text))
 		}
-		err := p.inBucket(opening, db, to, func(store objectstore.Store) error {
+		err := p.withTargetStore(opening, db, to, func(store objectstore.Store) error {
 			p.record()
-			options, end, err := pace.watch(opening, p.env, to, p.env.Notice)
+			options, end, err := pace.monitorLag(opening, p.env, to, p.env.Notice)
 			if err != nil {
 				return err
 			}

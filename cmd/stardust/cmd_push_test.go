@@ -71,12 +71,12 @@ func TestAPushThatNeitherFailsNorEndsIsLogged(t *testing.T) {
 	log.say = func(format string, args ...any) {
 		said = append(said, fmt.Sprint(now.Sub(began), ": ", fmt.Sprintf(format, args...)))
 	}
-	log.listen(bucketdb.Status{Since: began})
+	log.onStatus(bucketdb.Status{Since: began})
 	for range 80 {
 		now = now.Add(time.Second)
 		log.tick()
 	}
-	log.listen(bucketdb.Status{Report: new(bucketdb.Report), Pushed: 7})
+	log.onStatus(bucketdb.Status{Report: new(bucketdb.Report), Pushed: 7})
 	now = now.Add(time.Hour)
 	log.tick()
 	want := []string{

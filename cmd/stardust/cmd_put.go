@@ -34,7 +34,7 @@ type putFlags struct {
 	keep     bool
 	json     bool
 	job      jobFlags
-	preserve preserve
+	preserve preserveSelection
 	symlinks bool // symbolic links are stored, not followed
 	command  bool // what follows "--" is a command; its output is stored
 
@@ -68,7 +68,7 @@ closed too. To store an empty file, redirect with </dev/null.`,
   stardust put notes.stardust draft.md outline.md essays/2026/ -p
   tar c src | stardust put notes.stardust - backups/src.tar -p
   stardust put notes.stardust backups/shop.sql -p --from-command -- pg_dump shop`,
-		Args:    arguments(2, -1),
+		Args:    requireArguments(2, -1),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := p.parseAttributes()
@@ -93,9 +93,9 @@ closed too. To store an empty file, redirect with </dev/null.`,
 	cmd.Flags().BoolVar(&p.command, "from-command", false, "store the output of the command after --, unless it fails")
 	cmd.Flags().BoolVar(&p.symlinks, "no-dereference", false, "store symbolic links as links instead of following them")
 	cmd.Flags().StringVar(&p.attributesText, "attributes", "", "set these attributes in the same commit, as an object in JSON or DUST")
-	preserveFlag(cmd, &p.preserve, "store")
+	addPreserveFlag(cmd, &p.preserve, "store")
 	p.job.addFlags(cmd)
-	jsonFlag(cmd, &p.json)
+	addJSONFlag(cmd, &p.json)
 	return cmd
 }
 
@@ -111,7 +111,7 @@ func (p *putFlags) parseAttributes() (err error) {
 func (p *putFlags) run(ctx context.Context, e *env, file string, locals []string, to string) error {
 	total := int64(0)
 	for _, local := range locals { // check the sources before creating a database
-		if p.symlink(local) != nil {
+		if p.statSymlink(local) != nil {
 			continue
 		}
 		size, err := localSize(local)
@@ -190,11 +190,11 @@ func (p *putFlags) put(ctx context.Context, e *env, s *open.Session, b *ui.Bar, 
 	if old, found, err := d.existing(s, name); err != nil {
 		return err
 	} else if found && isDirectory(old) {
-		return ui.About(absolute(d.pathFor(name)), errIsDirectory)
+		return ui.About(absolutePath(d.pathFor(name)), errIsDirectory)
 	} else if found && p.keep {
-		return ui.About(absolute(d.pathFor(name)), errKept)
+		return ui.About(absolutePath(d.pathFor(name)), errKept)
 	}
-	if info := p.symlink(local); info != nil {
+	if info := p.statSymlink(local); info != nil {
 		return p.putSymlink(e, s, d, local, info)
 	}
 	source, end, err := openLocal(ctx, e, s, local)
@@ -232,20 +232,20 @@ func (p *putFlags) store(e *env, s *open.Session, path string, source io.Reader,
 	}
 	r, err := s.Tree.PutUpload(path, upload, p.options(known))
 	if p.keep && status.HasCode(err, stardust.CodeNameTaken) {
-		return ui.About(absolute(path), errKept)
+		return ui.About(absolutePath(path), errKept)
 	}
 	if err != nil || !p.json {
 		return err
 	}
 	return e.PrintJSON(struct {
-		node
+		nodeJSON
 		Deduplicated bool `json:"deduplicated"`
 	}{newNode(path, r), upload.Deduplicated()})
 }
 
-// symlink describes a symbolic link that is not to be followed, and returns nil for
+// statSymlink describes a symbolic link that is not to be followed, and returns nil for
 // anything else.
-func (p *putFlags) symlink(local string) os.FileInfo {
+func (p *putFlags) statSymlink(local string) os.FileInfo {
 	if !p.symlinks || local == "-" {
 		return nil
 	}
@@ -324,7 +324,7 @@ func openLocal(ctx context.Context, e *env, s *open.Session, local string) (r io
 		if ok && isDatabaseFile(s, f) {
 			return nil, nil, ui.About("standard input", errOwnFile)
 		}
-		r = interruptible(ctx, e.In)
+		r = interruptibleReader(ctx, e.In)
 		if !ok || !isRegular(f) {
 			r = refuseDatabaseStream(s, "standard input", r)
 		}
@@ -345,7 +345,7 @@ func openLocal(ctx context.Context, e *env, s *open.Session, local string) (r io
 	if isRegular(f) {
 		return contextReader(ctx, localfs.Reader(f)), end, nil
 	}
-	return refuseDatabaseStream(s, ui.Quote(local), interruptible(ctx, f)), end, nil
+	return refuseDatabaseStream(s, ui.Quote(local), interruptibleReader(ctx, f)), end, nil
 }
 
 func isRegular(f *os.File) bool {
@@ -377,7 +377,7 @@ func (p *putFlags) runCommand(ctx context.Context, e *env, file, to string, word
 		if _, found, err := d.existing(s, d.name); err != nil {
 			return err
 		} else if found && p.keep {
-			return ui.About(absolute(d.pathFor("")), errKept)
+			return ui.About(absolutePath(d.pathFor("")), errKept)
 		}
 		b := e.NewBar("put", 0)
 		err = p.storeOutput(ctx, e, s, b, d, words)
@@ -436,7 +436,7 @@ func refuseDatabaseStream(s *open.Session, name string, stream io.Reader) io.Rea
 	var read, limit int64
 	return readerFunc(func(p []byte) (n int, err error) {
 		if read == 0 {
-			if limit, err = streamLimit(s, r); err != nil {
+			if limit, err = selfReadLimit(s, r); err != nil {
 				return 0, err
 			}
 		}
@@ -448,8 +448,9 @@ func refuseDatabaseStream(s *open.Session, name string, stream io.Reader) io.Rea
 	})
 }
 
-// streamLimit returns how many bytes a stream may have, judging by its beginning.
-func streamLimit(s *open.Session, r *bufio.Reader) (int64, error) {
+// selfReadLimit returns the size of the database file if a stream begins like that file, and
+// otherwise math.MaxInt64.
+func selfReadLimit(s *open.Session, r *bufio.Reader) (int64, error) {
 	head, err := r.Peek(container.IdentityPrefixSize)
 	if err != nil && err != io.EOF {
 		return 0, err

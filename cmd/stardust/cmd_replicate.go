@@ -138,7 +138,7 @@ type replicateCommand struct {
 func (r *replicateCommand) run(ctx context.Context, args []string) error {
 	program, err := child.New(args)
 	if err != nil {
-		return cannotRun(err)
+		return programStartError(err)
 	}
 	defer program.Close()
 	program.Timeout, program.Warn = r.pace.stopTimeout, r.env.Warn
@@ -164,7 +164,7 @@ func (r *replicateCommand) run(ctx context.Context, args []string) error {
 	}, options)
 	switch {
 	case unstarted != nil:
-		return cannotRun(unstarted)
+		return programStartError(unstarted)
 	case err == nil:
 		return ui.Exit(code, nil)
 	case !ran:
@@ -196,16 +196,16 @@ func (r *replicateCommand) options(ctx context.Context) (_ *bucketdb.ReplicateOp
 	if r.live { // nothing waits for a push, and a poll that fails is logged as a problem
 		sayLag = func(string, ...any) {}
 	}
-	follow, stopWatching, err := r.pace.watch(ctx, e, r.to, sayLag)
+	follow, stopWatching, err := r.pace.monitorLag(ctx, e, r.to, sayLag)
 	if err != nil {
 		return nil, nil, err
 	}
 	options.Follow = follow
 	options.Follow.Place = remoteName
-	options.GC = &bucketdb.GCOptions{Grace: graceOf(r.gcKeep), KeepTombstones: r.gcTombstones, Problem: e.Problem, Now: e.Now}
+	options.GC = &bucketdb.GCOptions{Grace: gcGracePeriod(r.gcKeep), KeepTombstones: r.gcTombstones, Problem: e.Problem, Now: e.Now}
 	options.GC.Planned = func(plan bucketdb.GCReport) {
 		if plan.Repacked > 0 {
-			e.Notice("gc will %s", rewriteText(&plan))
+			e.Notice("gc will %s", describeGCTraffic(&plan))
 		}
 	}
 
@@ -332,7 +332,7 @@ func (r *replicateCommand) logReplay(report *bucketdb.ReplayReport) {
 	}
 	r.env.Warn("another machine has pushed to %s; replayed %s after its own", r.name(), ui.Plural(report.Replayed.Commits, "commit", "commits"))
 	if report.StillRead {
-		warnStillRead(r.env, r.file)
+		warnOfStaleReaders(r.env, r.file)
 	}
 	printConflicts(r.env, r.env.Warn, report.Replayed.Conflicts)
 	if !report.Superseded {
@@ -350,8 +350,8 @@ func (r *replicateCommand) logGC(report *bucketdb.GCReport, err error) {
 	}
 }
 
-// cannotRun returns the error of a program that does not start, with a shell's exit code.
-func cannotRun(err error) error {
+// programStartError returns the error of a program that does not start, with a shell's exit code.
+func programStartError(err error) error {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return ui.Exit(exitNotFound, err)
 	}

@@ -17,7 +17,7 @@ import (
 const restoreAdvice = "to write files to a local directory, run stardust export FILE [PATH] DIR"
 
 func newRestoreCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	var to string
 	var deleted, previous, exact bool
 	cmd := &cobra.Command{
@@ -43,7 +43,7 @@ that were deleted just before it.`,
   stardust restore notes.stardust essays --at 40 --to old-essays
   stardust restore notes.stardust essays --deleted`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if err := arguments(2, 2)(cmd, args); err != nil {
+			if err := requireArguments(2, 2)(cmd, args); err != nil {
 				return ui.Usagef("%w; %s", err, restoreAdvice)
 			}
 			return nil
@@ -70,11 +70,11 @@ that were deleted just before it.`,
 				to = args[1]
 			}
 			err := e.Write(ctx, args[0], false, func(s *open.Session) error {
-				revision, path, err := restoredState(ctx, s, cleanPath(args[1]), &at, previous)
+				revision, path, err := resolveRestoreSource(ctx, s, cleanPath(args[1]), &at, previous)
 				if err != nil {
 					return err
 				}
-				at.forCopyOf(path).warn(s.DB, revision, &e.Terminal)
+				at.forCopyOf(path).warnIfIncomplete(s.DB, revision, &e.Terminal)
 				return runRestore(ctx, s, e, path, revision, cleanPath(to), exact)
 			})
 			return ui.Stopped(ctx, err, "what was restored so far is kept; run the same command again to continue")
@@ -96,14 +96,14 @@ func restoreDeleted(ctx context.Context, s *open.Session, e *env, path string) e
 		return err
 	}
 	if report.Created == 0 {
-		return ui.About(absolute(path), errors.New("is not deleted; --at REVISION restores an earlier state of it"))
+		return ui.About(absolutePath(path), errors.New("is not deleted; --at REVISION restores an earlier state of it"))
 	}
-	e.Printf("Restored %s: %d created.\n", e.Name(absolute(path)), report.Created)
+	e.Printf("Restored %s: %d created.\n", e.Name(absolutePath(path)), report.Created)
 	return nil
 }
 
-// restoredState returns the revision that the flags name for a path, and the path to read there.
-func restoredState(ctx context.Context, s *open.Session, path string, at *revision, previous bool) (revision int64, then string, err error) {
+// resolveRestoreSource returns the revision that the flags name for a path, and the path to read there.
+func resolveRestoreSource(ctx context.Context, s *open.Session, path string, at *revisionFlag, previous bool) (revision int64, then string, err error) {
 	if previous {
 		return history.Previous(ctx, s.DB, path)
 	}
@@ -128,8 +128,8 @@ func runRestore(ctx context.Context, s *open.Session, e *env, path string, revis
 		return err
 	}
 	e.Printf("Restored %s as it was at revision %d: %d created, %d changed, %d unchanged.\n",
-		e.Name(absolute(to)), revision, report.Created, report.Changed, report.Unchanged)
-	e.Notice("this restores within the database; to write it to the local disk: stardust export FILE %s DIR --at %d", ui.ShellWord(absolute(path)), revision)
+		e.Name(absolutePath(to)), revision, report.Created, report.Changed, report.Unchanged)
+	e.Notice("this restores within the database; to write it to the local disk: stardust export FILE %s DIR --at %d", ui.ShellWord(absolutePath(path)), revision)
 	if len(report.Conflicts) > 0 {
 		return errors.New(ui.Plural(int64(len(report.Conflicts)), "thing", "things") + " could not be restored; the others were")
 	}

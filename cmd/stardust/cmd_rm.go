@@ -30,7 +30,7 @@ brings back. With -r, all paths are removed in one commit. A removal that is too
 for that is split, and says so.`,
 		Example: `  stardust rm notes.stardust done.txt
   stardust rm notes.stardust essays -r`,
-		Args:    arguments(2, -1),
+		Args:    requireArguments(2, -1),
 		GroupID: groupChange,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -65,7 +65,7 @@ func (r rmFlags) remove(e *env, tree stardust.Tree, paths []string) error {
 				err = errors.New("is a directory that is not empty; -r removes it with everything in it")
 			}
 			if err != nil {
-				return ui.About(absolute(path), err)
+				return ui.About(absolutePath(path), err)
 			}
 		}
 	}

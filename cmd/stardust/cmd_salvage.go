@@ -51,7 +51,7 @@ gets its last whole version. Orphaned items go to lost+found.
 
 --encrypt gives NEW its own keys.`,
 		Example: `  stardust salvage photos.stardust rescued.stardust`,
-		Args:    arguments(2, 2),
+		Args:    requireArguments(2, 2),
 		GroupID: groupCare,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return runSalvage(cmd.Context(), e, args[0], args[1], asJSON)
@@ -59,7 +59,7 @@ gets its last whole version. Orphaned items go to lost+found.
 		ValidArgsFunction: complete(e, completeFile, completeLocal),
 	}
 	e.Keys.AddNewFlags(cmd.Flags())
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	return cmd
 }
 

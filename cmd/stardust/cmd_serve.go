@@ -90,7 +90,7 @@ SIGTERM, it finishes active requests and exits. See docs/serve.md.`,
 		Example: `  stardust serve files.db
   stardust serve files.db --listen 0.0.0.0:8443 --users accounts --tls-cert cert.pem --tls-key key.pem
   stardust serve files.db --read-only --socket /run/stardust.sock`,
-		Args:              arguments(1, -1),
+		Args:              requireArguments(1, -1),
 		ValidArgsFunction: complete(e, completeFile),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (f.certFile == "") != (f.keyFile == "") {
@@ -103,7 +103,7 @@ SIGTERM, it finishes active requests and exits. See docs/serve.md.`,
 				return ui.Usagef("--memory: a server needs at least %s", ui.Size(int64(leastServeMemory)))
 			}
 			var err error
-			if f.basePath, err = basePath(f.basePath); err != nil {
+			if f.basePath, err = parseBasePath(f.basePath); err != nil {
 				return err
 			}
 			return serveDatabases(cmd.Context(), e, args, &f)
@@ -139,7 +139,7 @@ func serveDatabases(ctx context.Context, e *env, files []string, f *databaseServ
 	options := &server.ServerOptions{
 		Hosts: f.hosts, MaxConnections: f.perClient, MaxRequests: f.requests, Stall: f.stall, Logger: e.ServiceLogger(),
 	}
-	if options.TrustedProxies, err = trustedProxies(f.proxies); err != nil {
+	if options.TrustedProxies, err = parseTrustedProxies(f.proxies); err != nil {
 		return err
 	}
 	secure, stopRenewing, err := e.TLS(ctx, f.certFile, f.keyFile)
@@ -180,7 +180,7 @@ func serveDatabases(ctx context.Context, e *env, files []string, f *databaseServ
 		announce = func(address string) { e.Notice("serving %s at %s", strings.Join(files, ", "), address) }
 	}
 	for _, listener := range listeners {
-		announce(address(listener, options.TLS != nil, f.basePath))
+		announce(listenerURL(listener, options.TLS != nil, f.basePath))
 	}
 	return server.NewServer(sites, options).Serve(ctx, listeners...)
 }
@@ -337,7 +337,7 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	return bindPrivately(ctx, path)
 }
 
-func address(listener net.Listener, secure bool, base string) string {
+func listenerURL(listener net.Listener, secure bool, base string) string {
 	scheme := "http"
 	switch {
 	case listener.Addr().Network() == "unix":
@@ -348,8 +348,8 @@ func address(listener net.Listener, secure bool, base string) string {
 	return scheme + "://" + listener.Addr().String() + base + "/"
 }
 
-// trustedProxies reads the addresses and networks of --trusted-proxy.
-func trustedProxies(texts []string) ([]netip.Prefix, error) {
+// parseTrustedProxies reads the addresses and networks of --trusted-proxy.
+func parseTrustedProxies(texts []string) ([]netip.Prefix, error) {
 	var networks []netip.Prefix
 	for _, text := range texts {
 		network, err := netip.ParsePrefix(text)
@@ -364,8 +364,8 @@ func trustedProxies(texts []string) ([]netip.Prefix, error) {
 	return networks, nil
 }
 
-// basePath reads --base-path. The result is empty, or begins with a slash and ends in none.
-func basePath(text string) (string, error) {
+// parseBasePath reads --base-path. The result is empty, or begins with a slash and ends in none.
+func parseBasePath(text string) (string, error) {
 	base := "/" + strings.Trim(text, "/")
 	needsEscape := func(c rune) bool {
 		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && !strings.ContainsRune("/-._~", c)

@@ -37,7 +37,7 @@ revokes all links.`,
 		Example: `  stardust share accounts /photos/2026 --server https://files.example --expires 72h
   stardust share --list accounts
   stardust share --revoke accounts q3vx7k2mfa4d`,
-		Args:              arguments(1, 2),
+		Args:              requireArguments(1, 2),
 		ValidArgsFunction: complete(e, completeLocal, completeNothing),
 	}
 	revoke := cmd.Flags().Bool("revoke", false, "revoke the link with this ID or address, or else all links")
@@ -83,7 +83,7 @@ revokes all links.`,
 // listLinks prints a line for each link: its ID, end, maker and what it shows.
 func listLinks(e *env, people *accounts.File) {
 	for _, link := range people.Links(e.Now()) {
-		shows := e.Name(absolute(link.Root))
+		shows := e.Name(absolutePath(link.Root))
 		if link.Database != "" {
 			shows += " in " + e.Name(link.Database)
 		}

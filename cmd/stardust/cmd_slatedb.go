@@ -26,7 +26,7 @@ func newSlateDBCommand(e *env) *cobra.Command {
 		Long: `Inspect a SlateDB database: its manifests, its compactions, and the space its SSTs
 use. URL is the database's root in its store, such as s3://bucket/path/to/db or
 file:///var/db.`,
-		Args:    arguments(0, -1),
+		Args:    requireArguments(0, -1),
 		GroupID: groupMirror,
 		RunE:    runGroup,
 	}
@@ -50,7 +50,7 @@ func (f *slateFlags) addFlags(cmd *cobra.Command) {
 
 func (f *slateFlags) addRootFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.root, "root", "", "the database's path within the store at URL; needed when it borrows SSTs from another database there")
-	jsonFlag(cmd, &f.json)
+	addJSONFlag(cmd, &f.json)
 }
 
 // withDatabase opens the store at a URL and calls fn with it and the database's
@@ -73,7 +73,7 @@ func (f *slateFlags) withDatabase(ctx context.Context, e *env, url string, fn fu
 	})
 }
 
-// parseRoot returns what --root says: / is the store's own root.
+// parseRoot parses the value of --root, in which / means the store's own root.
 func parseRoot(text string) (objectstore.Path, error) {
 	trimmed := strings.Trim(text, "/")
 	if trimmed == "" {
@@ -187,7 +187,7 @@ func newSlateDBManifestCommand(e *env) *cobra.Command {
 		Short: "Show the contents of a manifest",
 		Example: `  stardust slatedb manifest s3://bucket/db
   stardust slatedb manifest s3://bucket/db --id 42 --json`,
-		Args: arguments(1, 1),
+		Args: requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slatedb.Manifest) error {
 				if f.json {
@@ -226,7 +226,7 @@ func newSlateDBSSTsCommand(e *env) *cobra.Command {
 		Use:     "ssts URL",
 		Short:   "List the SSTs that a manifest references, with their paths",
 		Example: `  stardust slatedb ssts s3://bucket/db`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.withManifest(cmd.Context(), e, args[0], func(root objectstore.Path, m *slatedb.Manifest) error {
 				resolver := m.Resolver(root)
@@ -258,7 +258,7 @@ func newSlateDBCheckpointsCommand(e *env) *cobra.Command {
 		Use:     "checkpoints URL",
 		Short:   "List the checkpoints in a manifest",
 		Example: `  stardust slatedb checkpoints s3://bucket/db`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.withManifest(cmd.Context(), e, args[0], func(_ objectstore.Path, m *slatedb.Manifest) error {
 				view := m.View()
@@ -298,7 +298,7 @@ func newSlateDBCompactionsCommand(e *env) *cobra.Command {
 		Use:     "compactions URL",
 		Short:   "Show the contents of a compactions object",
 		Example: `  stardust slatedb compactions s3://bucket/db --json`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.withDatabase(cmd.Context(), e, args[0], func(store objectstore.Store, root objectstore.Path) error {
 				cs, err := readCompactions(cmd.Context(), store, root, f.id)
@@ -341,7 +341,7 @@ func newSlateDBDiffCommand(e *env) *cobra.Command {
 		Use:     "diff URL A B",
 		Short:   "Show how manifest B differs from manifest A",
 		Example: `  stardust slatedb diff s3://bucket/db 41 42`,
-		Args:    arguments(3, 3),
+		Args:    requireArguments(3, 3),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var ids [2]uint64
 			for i, arg := range args[1:] {
@@ -407,7 +407,7 @@ func printManifestDiff(e *env, d *slatedb.ManifestDiff) {
 
 func newSlateDBDuCommand(e *env) *cobra.Command {
 	var f slateFlags
-	var size sizes
+	var size sizeFormat
 	cmd := &cobra.Command{
 		Use:   "du URL",
 		Short: "Show the space used by SSTs: live, retained, garbage",
@@ -417,7 +417,7 @@ garbage (all others, which a collector may delete once they are old enough), and
 external (other databases' SSTs that it borrows). A mirror's volume needs room for
 all five.`,
 		Example: `  stardust slatedb du s3://bucket/db`,
-		Args:    arguments(1, 1),
+		Args:    requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return f.withDatabase(cmd.Context(), e, args[0], func(store objectstore.Store, root objectstore.Path) error {
 				report, err := slatedb.Usage(cmd.Context(), store, root, e.Now())
@@ -442,7 +442,7 @@ all five.`,
 	return cmd
 }
 
-func printUsage(e *env, r *slatedb.UsageReport, size *sizes) {
+func printUsage(e *env, r *slatedb.UsageReport, size *sizeFormat) {
 	e.Printf("%-10s %8s %14s\n", "", "SSTS", "SIZE")
 	for _, line := range []struct {
 		name   string

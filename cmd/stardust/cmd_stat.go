@@ -10,9 +10,9 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
-// details is what stat knows of a node beyond its record.
-type details struct {
-	node
+// nodeDetails is what stat knows of a node beyond its record.
+type nodeDetails struct {
+	nodeJSON
 	Time       time.Time       `json:"time,omitzero"`
 	Chunks     int64           `json:"chunks,omitempty"`
 	Versions   int             `json:"versions"`
@@ -20,16 +20,16 @@ type details struct {
 }
 
 func newStatCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	var asJSON bool
-	var size sizes
+	var size sizeFormat
 	cmd := &cobra.Command{
 		Use:   "stat FILE PATH...",
 		Short: "Show details of files and directories",
 		Long: `Show the record of files and directories, when they last changed, how many chunks
 and versions they have, and, in the latest state, their attributes.`,
 		Example: `  stardust stat notes.stardust todo.txt`,
-		Args:    arguments(2, -1),
+		Args:    requireArguments(2, -1),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.Read(cmd.Context(), args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
@@ -55,23 +55,23 @@ and versions they have, and, in the latest state, their attributes.`,
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
-	atFlag(cmd, &at)
-	jsonFlag(cmd, &asJSON)
+	addAtFlag(cmd, &at)
+	addJSONFlag(cmd, &asJSON)
 	size.addFlags(cmd)
 	return cmd
 }
 
 // detailsOf collects what there is to know about a node.
-func detailsOf(s *open.Session, path string, latest bool) (details, error) {
+func detailsOf(s *open.Session, path string, latest bool) (nodeDetails, error) {
 	r, err := resolvePath(s, path)
 	if err != nil {
-		return details{}, err
+		return nodeDetails{}, err
 	}
-	d := details{node: newNode(path, r)}
+	d := nodeDetails{nodeJSON: newNode(path, r)}
 	if r.Entity == 0 { // the root is not stored
 		return d, nil
 	}
-	if d.Time, err = timeOf(s, r.Revision); err != nil {
+	if d.Time, err = commitTime(s, r.Revision); err != nil {
 		return d, err
 	}
 	versions, err := s.Tree.History(r.Entity)
@@ -99,8 +99,8 @@ func detailsOf(s *open.Session, path string, latest bool) (details, error) {
 	return d, nil
 }
 
-// timeOf returns when a transaction was committed.
-func timeOf(s *open.Session, revision int64) (time.Time, error) {
+// commitTime returns when a transaction was committed.
+func commitTime(s *open.Session, revision int64) (time.Time, error) {
 	for t, err := range s.DB.Transactions(revision) {
 		if err != nil || t.ID == revision {
 			return t.Time, err
@@ -110,7 +110,7 @@ func timeOf(s *open.Session, revision int64) (time.Time, error) {
 	return time.Time{}, nil
 }
 
-func (d *details) print(e *env, s *open.Session, size *sizes) {
+func (d *nodeDetails) print(e *env, s *open.Session, size *sizeFormat) {
 	e.Printf("path        %s\n", e.Name(d.Path))
 	e.Printf("kind        %s\n", d.Kind)
 	e.Printf("entity      %d\n", d.Entity)

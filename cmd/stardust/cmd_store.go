@@ -34,7 +34,7 @@ path in it: s3://bucket/path, file:///directory/path, or a local path that begin
 with / or ./ and is taken literally. For S3, credentials, region and endpoint come
 from the standard AWS sources; ?endpoint=, region= and path-style=true in the URL
 take precedence.`,
-		Args:    arguments(0, -1),
+		Args:    requireArguments(0, -1),
 		GroupID: groupBuckets,
 		RunE:    runGroup,
 	}
@@ -44,13 +44,13 @@ take precedence.`,
 
 func newStoreLsCommand(e *env) *cobra.Command {
 	var recursive, asJSON bool
-	var size sizes
+	var size sizeFormat
 	cmd := &cobra.Command{
 		Use:   "ls URL",
 		Short: "List objects",
 		Example: `  stardust store ls s3://bucket/logs/
   stardust store ls file:///srv/objects -r --json`,
-		Args: arguments(1, 1),
+		Args: requireArguments(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.WithPrefix(cmd.Context(), args[0], false, func(store objectstore.Store) error {
 				l := storeListing{e, &size, asJSON}
@@ -62,7 +62,7 @@ func newStoreLsCommand(e *env) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVarP(&recursive, "recursive", "r", false, "list recursively")
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	size.addFlags(cmd)
 	return cmd
 }
@@ -70,7 +70,7 @@ func newStoreLsCommand(e *env) *cobra.Command {
 // storeListing prints objects.
 type storeListing struct {
 	e    *env
-	size *sizes
+	size *sizeFormat
 	json bool
 }
 
@@ -136,13 +136,13 @@ The local file is written atomically. An existing file is overwritten only with
 --replace.`,
 		Example: `  stardust store get s3://bucket/logs/today.log
   stardust store get s3://bucket/logs/today.log - | grep error`,
-		Args: arguments(1, 2),
+		Args: requireArguments(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.WithObject(cmd.Context(), args[0], "", false, func(store objectstore.Store, path objectstore.Path) error {
-				if argument(args, 1) == "-" {
+				if optionalArgument(args, 1) == "-" {
 					return ui.Stopped(cmd.Context(), printObject(cmd.Context(), e, store, path), "the output is not complete")
 				}
-				err := downloadObject(cmd.Context(), e, store, path, argument(args, 1), replace)
+				err := downloadObject(cmd.Context(), e, store, path, optionalArgument(args, 1), replace)
 				return ui.Stopped(cmd.Context(), err, "no local file was written")
 			})
 		},
@@ -190,7 +190,7 @@ ends in a slash, the file's name is appended. An existing object is overwritten
 unless --create is given. The write is atomic.`,
 		Example: `  stardust store put today.log s3://bucket/logs/
   stardust store put - s3://bucket/lock --create </dev/null`,
-		Args: arguments(2, 2),
+		Args: requireArguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return uploadObject(cmd.Context(), e, args[0], args[1], create)
 		},
@@ -211,7 +211,7 @@ func uploadObject(ctx context.Context, e *env, local, rawURL string, create bool
 		}
 		return e.WithObject(ctx, rawURL, "", true, func(store objectstore.Store, path objectstore.Path) error {
 			w := partWriter{store: store, path: path, mode: mode, bar: e.NewBar("put", 0)}
-			err := w.writeUnsized(ctx, interruptible(ctx, e.In))
+			err := w.writeUnsized(ctx, interruptibleReader(ctx, e.In))
 			w.bar.Done(w.bar.Count())
 			return ui.Stopped(ctx, err, "nothing was stored")
 		})
@@ -259,7 +259,7 @@ func (w *partWriter) writeUnsized(ctx context.Context, r io.Reader) error {
 	if len(data) <= multipartSize {
 		return w.writeWhole(ctx, objectstore.Bytes(data))
 	}
-	return w.stream(ctx, io.MultiReader(bytes.NewReader(data), r), growingPartSize)
+	return w.writeStream(ctx, io.MultiReader(bytes.NewReader(data), r), growingPartSize)
 }
 
 // writeWhole writes an object in one request.
@@ -300,9 +300,9 @@ func (w *partWriter) writeSections(ctx context.Context, r io.ReaderAt, size int6
 	})
 }
 
-// stream writes everything that r yields, in parts of the sizes that sizeOf
+// writeStream writes everything that r yields, in parts of the sizes that sizeOf
 // gives for their numbers, which begin with 1.
-func (w *partWriter) stream(ctx context.Context, r io.Reader, sizeOf func(number int) int64) error {
+func (w *partWriter) writeStream(ctx context.Context, r io.Reader, sizeOf func(number int) int64) error {
 	return w.upload(ctx, func(ctx context.Context, put func(number int, body objectstore.Body)) error {
 		for number := 1; ctx.Err() == nil; number++ {
 			part := make([]byte, sizeOf(number))
@@ -387,7 +387,7 @@ TO-URL ends in a slash, the object's name is appended. With --recursive, everyth
 under FROM-URL is copied under TO-URL.`,
 		Example: `  stardust store cp s3://bucket/a.bin file:///tmp/a.bin
   stardust store cp -r s3://bucket/db file:///backup/db`,
-		Args: arguments(2, 2),
+		Args: requireArguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if recursive {
 				return copyAll(cmd.Context(), e, args[0], args[1])
@@ -431,13 +431,13 @@ func copyAll(ctx context.Context, e *env, fromURL, toURL string) error {
 			size := b.Count()
 			b.Done(size)
 			if err == nil {
-				e.Printf("%s copied (%s).\n", objects(count), ui.Size(size))
+				e.Printf("%s copied (%s).\n", formatObjectCount(count), ui.Size(size))
 				err = open.AboutStore(fromURL, reportUnlisted(e, unlisted))
 			}
 			if err == nil && count == 0 {
 				e.Notice("there is nothing under %s; without --recursive one object is copied", e.Name(open.Redacted(fromURL)))
 			}
-			return ui.Stopped(ctx, err, objects(count)+" copied; the same command copies everything again")
+			return ui.Stopped(ctx, err, formatObjectCount(count)+" copied; the same command copies everything again")
 		})
 	})
 }
@@ -522,7 +522,7 @@ func (c copier) copyAll(ctx context.Context) (count int64, err error) {
 func (c copier) copy(ctx context.Context, source, target objectstore.Path) error {
 	result, err := c.from.Get(ctx, source, nil)
 	if err != nil {
-		return open.AboutStore(c.name(c.fromURL, source), err)
+		return open.AboutStore(c.displayURL(c.fromURL, source), err)
 	}
 	defer result.Body.Close()
 	body := &sourceReader{r: c.bar.Reader(result.Body)}
@@ -531,17 +531,17 @@ func (c copier) copy(ctx context.Context, source, target objectstore.Path) error
 		_, err = c.to.Put(ctx, target, objectstore.Stream(body, size), &objectstore.PutOptions{Attributes: result.Attributes})
 	} else {
 		w := partWriter{store: c.to, path: target, attributes: result.Attributes}
-		err = w.stream(ctx, body, func(int) int64 { return partSizeOf(size) })
+		err = w.writeStream(ctx, body, func(int) int64 { return partSizeOf(size) })
 	}
 	if body.err != nil {
-		return open.AboutStore(c.name(c.fromURL, source), body.err)
+		return open.AboutStore(c.displayURL(c.fromURL, source), body.err)
 	}
-	return open.AboutStore(c.name(c.toURL, target), err)
+	return open.AboutStore(c.displayURL(c.toURL, target), err)
 }
 
-// name returns a URL for a message, with the object when the URL covers several
+// displayURL returns a URL for a message, with the object when the URL covers several
 // objects.
-func (c copier) name(rawURL string, path objectstore.Path) string {
+func (c copier) displayURL(rawURL string, path objectstore.Path) string {
 	bare := open.WithoutQuery(open.Redacted(rawURL))
 	if bare == path.String() || strings.HasSuffix(bare, "/"+path.String()) {
 		return bare
@@ -573,7 +573,7 @@ func newStoreRmCommand(e *env) *cobra.Command {
 undone unless the bucket is versioned.`,
 		Example: `  stardust store rm s3://bucket/logs/today.log
   stardust store rm -r s3://bucket/tmp/`,
-		Args: arguments(1, -1),
+		Args: requireArguments(1, -1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			remove := removeObject
 			if recursive {
@@ -609,12 +609,12 @@ func removeObjects(ctx context.Context, e *env, rawURL string) error {
 				return err
 			}
 			if len(batch) == 0 {
-				e.Printf("%s deleted.\n", objects(removed))
+				e.Printf("%s deleted.\n", formatObjectCount(removed))
 				return nil
 			}
 			for path, err := range objectstore.DeleteAll(ctx, store, slices.Values(batch)) {
 				if err != nil {
-					return ui.Stopped(ctx, open.AboutStore(path.String(), err), objects(removed)+" deleted")
+					return ui.Stopped(ctx, open.AboutStore(path.String(), err), formatObjectCount(removed)+" deleted")
 				}
 				removed++
 			}

@@ -12,7 +12,7 @@ import (
 )
 
 func newTagCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	var remove, asJSON bool
 	cmd := &cobra.Command{
 		Use:   "tag FILE [NAME]",
@@ -23,11 +23,11 @@ moved; its old position stays in the history.`,
 		Example: `  stardust tag notes.stardust release-1
   stardust tag notes.stardust before-the-move --at 118
   stardust tag notes.stardust`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			switch name := argument(args, 1); {
+			switch name := optionalArgument(args, 1); {
 			case name == "" && (remove || at.set):
 				return ui.Usagef("it takes a NAME")
 			case name == "":
@@ -42,11 +42,11 @@ moved; its old position stays in the history.`,
 	}
 	cmd.Flags().Var(&at, "at", "the revision to tag: a number, a tag or a time (latest by default)")
 	cmd.Flags().BoolVarP(&remove, "delete", "d", false, "remove the tag")
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	return cmd
 }
 
-func setTag(ctx context.Context, e *env, s *open.Session, name string, at *revision) error {
+func setTag(ctx context.Context, e *env, s *open.Session, name string, at *revisionFlag) error {
 	view, err := at.forPaths().View(s.DB, &e.Terminal)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func listTags(s *open.Session, e *env, asJSON bool) error {
 		return err
 	}
 	for _, tag := range tags {
-		when, err := timeOf(s, tag.Revision)
+		when, err := commitTime(s, tag.Revision)
 		if err != nil {
 			return err
 		}

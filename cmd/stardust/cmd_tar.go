@@ -10,8 +10,8 @@ import (
 )
 
 func newTarCommand(e *env) *cobra.Command {
-	var at revision
-	keep := preserve{Preserve: stardust.PreserveAll()}
+	var at revisionFlag
+	keep := preserveSelection{Preserve: stardust.PreserveAll()}
 	cmd := &cobra.Command{
 		Use:   "tar FILE [PATH]",
 		Short: "Write files and directories as a tar archive to standard output",
@@ -24,15 +24,15 @@ Holes are written as zeros, so sparse files take their full size in the archive 
 when unpacked. Use export or get to restore holes.`,
 		Example: `  stardust tar photos.stardust 2025 | ssh host tar x -C photos
   stardust tar notes.stardust --at v1 >v1.tar`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			if e.OutTerminal {
 				return errors.New("standard output is a terminal; send the archive to a file or a pipe")
 			}
-			return e.Read(ctx, args[0], at.forCopyOf(argument(args, 1)), func(s *open.Session) error {
-				r, err := s.Tree.Resolve(cleanPath(argument(args, 1)))
+			return e.Read(ctx, args[0], at.forCopyOf(optionalArgument(args, 1)), func(s *open.Session) error {
+				r, err := s.Tree.Resolve(cleanPath(optionalArgument(args, 1)))
 				if err != nil {
 					return err
 				}
@@ -41,7 +41,7 @@ when unpacked. Use export or get to restore holes.`,
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
-	atFlag(cmd, &at)
-	preserveFlag(cmd, &keep, "write")
+	addAtFlag(cmd, &at)
+	addPreserveFlag(cmd, &keep, "write")
 	return cmd
 }

@@ -14,7 +14,7 @@ func newTokenCommand(e *env) *cobra.Command {
 Authorization: Bearer TOKEN, or as a password with the token's name as the user
 name. A token is shown only once, and the accounts file stores its SHA-256. With
 --s3, the file stores the token itself, which is needed to verify S3 signatures.`,
-		Args: arguments(0, -1), RunE: runGroup,
+		Args: requireArguments(0, -1), RunE: runGroup,
 		ValidArgsFunction: complete(e, completeNothing),
 	}
 	cmd.AddCommand(newTokenAddCommand(e), newTokenLsCommand(e), newTokenRmCommand(e))
@@ -25,7 +25,7 @@ func newTokenAddCommand(e *env) *cobra.Command {
 	var f grantFlags
 	var s3 bool
 	cmd := &cobra.Command{
-		Use: "add ACCOUNTS NAME", Short: "Create a token and print it", Args: arguments(2, 2),
+		Use: "add ACCOUNTS NAME", Short: "Create a token and print it", Args: requireArguments(2, 2),
 		Example: `  stardust token add accounts backup --root /backups`,
 		RunE: func(_ *cobra.Command, args []string) error {
 			people, err := accounts.Open(args[0], true)
@@ -43,14 +43,14 @@ func newTokenAddCommand(e *env) *cobra.Command {
 			return nil
 		},
 	}
-	f.add(cmd)
+	f.addFlags(cmd)
 	cmd.Flags().BoolVar(&s3, "s3", false, "create an S3 key, with NAME as the access key")
 	return cmd
 }
 
 func newTokenLsCommand(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "ls ACCOUNTS", Short: "List the tokens by name", Args: arguments(1, 1), Example: "  stardust token ls accounts",
+		Use: "ls ACCOUNTS", Short: "List the tokens by name", Args: requireArguments(1, 1), Example: "  stardust token ls accounts",
 		RunE: func(_ *cobra.Command, args []string) error {
 			people, err := accounts.Open(args[0], false)
 			if err != nil {
@@ -61,7 +61,7 @@ func newTokenLsCommand(e *env) *cobra.Command {
 				if t.Secret != "" {
 					more = "  S3"
 				}
-				listGrant(e, t.Name, t.Write, t.Root, more)
+				printGrant(e, t.Name, t.Write, t.Root, more)
 			}
 			return nil
 		},
@@ -70,7 +70,7 @@ func newTokenLsCommand(e *env) *cobra.Command {
 
 func newTokenRmCommand(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "rm ACCOUNTS NAME", Short: "Remove a token and its share links", Args: arguments(2, 2), Example: "  stardust token rm accounts backup",
+		Use: "rm ACCOUNTS NAME", Short: "Remove a token and its share links", Args: requireArguments(2, 2), Example: "  stardust token rm accounts backup",
 		RunE: func(_ *cobra.Command, args []string) error {
 			people, err := accounts.Open(args[0], false)
 			if err != nil {

@@ -14,38 +14,38 @@ import (
 type treePrinter struct {
 	depth int
 	json  bool
-	sizes
+	sizeFormat
 
 	directories, fileCount, bytes int64
 }
 
 func newTreeCommand(e *env) *cobra.Command {
-	var at revision
+	var at revisionFlag
 	var d treePrinter
 	cmd := &cobra.Command{
 		Use:   "tree FILE [PATH]",
 		Short: "Draw a directory and everything in it",
 		Example: `  stardust tree notes.stardust
   stardust tree notes.stardust essays --depth 2 --at 40`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupLook,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return e.Read(cmd.Context(), args[0], at.forPaths(args[1:]...), func(s *open.Session) error {
-				return d.draw(e, s, cleanPath(argument(args, 1)))
+				return d.draw(e, s, cleanPath(optionalArgument(args, 1)))
 			})
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
-	atFlag(cmd, &at)
+	addAtFlag(cmd, &at)
 	cmd.Flags().IntVar(&d.depth, "depth", 0, "draw at most this many levels (0: all)")
-	jsonFlag(cmd, &d.json)
+	addJSONFlag(cmd, &d.json)
 	d.addFlags(cmd)
 	return cmd
 }
 
-// branch is a directory of the picture that is not drawn to its end yet. It
-// holds the child that comes next, so that the last one is known as such.
-type branch struct {
+// treeLevel is a directory that the tree command has not finished drawing. It reads one child ahead,
+// so that the last child can be drawn as the last.
+type treeLevel struct {
 	path   string
 	indent string
 	next   func() (stardust.Record, error, bool)
@@ -54,13 +54,13 @@ type branch struct {
 	more   bool
 }
 
-func newBranch(s *open.Session, path, indent string, entity int64) (*branch, error) {
-	b := &branch{path: path, indent: indent}
+func newTreeLevel(s *open.Session, path, indent string, entity int64) (*treeLevel, error) {
+	b := &treeLevel{path: path, indent: indent}
 	b.next, b.stop = iter.Pull2(s.Tree.Children(entity))
-	return b, b.step()
+	return b, b.readNextChild()
 }
 
-func (b *branch) step() (err error) {
+func (b *treeLevel) readNextChild() (err error) {
 	b.child, err, b.more = b.next()
 	return err
 }
@@ -73,16 +73,16 @@ func (d *treePrinter) draw(e *env, s *open.Session, path string) error {
 		return err
 	}
 	if !d.json {
-		e.Println(e.Name(absolute(path)))
+		e.Println(e.Name(absolutePath(path)))
 	}
-	var stack []*branch
+	var stack []*treeLevel
 	defer func() {
 		for _, b := range stack {
 			b.stop()
 		}
 	}()
 	if isDirectory(top) {
-		b, err := newBranch(s, path, "", top.Entity)
+		b, err := newTreeLevel(s, path, "", top.Entity)
 		stack = append(stack, b)
 		if err != nil {
 			return err
@@ -96,15 +96,15 @@ func (d *treePrinter) draw(e *env, s *open.Session, path string) error {
 			continue
 		}
 		child := b.child
-		if err := b.step(); err != nil {
+		if err := b.readNextChild(); err != nil {
 			return err
 		}
-		below, err := d.node(e, b, child)
+		below, err := d.drawNode(e, b, child)
 		if err != nil {
 			return err
 		}
 		if isDirectory(child) && (d.depth <= 0 || len(stack) < d.depth) {
-			inner, err := newBranch(s, join(b.path, child.Name), below, child.Entity)
+			inner, err := newTreeLevel(s, join(b.path, child.Name), below, child.Entity)
 			stack = append(stack, inner)
 			if err != nil {
 				return err
@@ -117,8 +117,8 @@ func (d *treePrinter) draw(e *env, s *open.Session, path string) error {
 	return nil
 }
 
-// node draws one node and returns the indent of what is beneath it.
-func (d *treePrinter) node(e *env, b *branch, r stardust.Record) (indent string, err error) {
+// drawNode draws one node and returns the indent of what is beneath it.
+func (d *treePrinter) drawNode(e *env, b *treeLevel, r stardust.Record) (indent string, err error) {
 	if isDirectory(r) {
 		d.directories++
 	} else {

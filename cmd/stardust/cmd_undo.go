@@ -35,7 +35,7 @@ If it is interrupted, the same command finishes it.`,
 		Example: `  stardust undo notes.stardust latest
   stardust undo notes.stardust 12 essays --dry-run`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			err := arguments(2, 3)(cmd, args)
+			err := requireArguments(2, 3)(cmd, args)
 			if err != nil {
 				return ui.Usagef("%w; for the last change, run stardust undo FILE latest, or for one file restore FILE PATH --previous", err)
 			}
@@ -47,7 +47,7 @@ If it is interrupted, the same command finishes it.`,
 				return ui.Usagef("%s is not the number of a revision, or latest; stardust restore goes back to a tag or a time", ui.Quote(args[1]))
 			}
 			run := func(s *open.Session) error {
-				return runUndo(cmd.Context(), e, s, args[1], &history.UndoOptions{Path: cleanPath(argument(args, 2)), Run: true, DryRun: dryRun})
+				return runUndo(cmd.Context(), e, s, args[1], &history.UndoOptions{Path: cleanPath(optionalArgument(args, 2)), Run: true, DryRun: dryRun})
 			}
 			if dryRun {
 				return e.Read(cmd.Context(), args[0], nil, run)
@@ -83,6 +83,6 @@ func runUndo(ctx context.Context, e *env, s *open.Session, name string, options 
 	if options.DryRun {
 		verb = "Would take"
 	}
-	e.Printf("%s back what revision %d did in %s.\n", verb, revision, e.Name(absolute(options.Path)))
-	return printDifferences(e, outcome.Changes, new(sizes), false)
+	e.Printf("%s back what revision %d did in %s.\n", verb, revision, e.Name(absolutePath(options.Path)))
+	return printDifferences(e, outcome.Changes, new(sizeFormat), false)
 }

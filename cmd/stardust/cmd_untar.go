@@ -15,7 +15,7 @@ import (
 
 func newUntarCommand(e *env) *cobra.Command {
 	var flags transferFlags
-	keep := preserve{Preserve: stardust.PreserveAll()}
+	keep := preserveSelection{Preserve: stardust.PreserveAll()}
 	var job jobFlags
 	cmd := &cobra.Command{
 		Use:   "untar FILE [PATH]",
@@ -31,29 +31,29 @@ If the archive is cut short, the files that were read stay, and the exit code is
 sparse files may have 1 TiB in all.`,
 		Example: `  tar c -C src . | stardust untar work.stardust src
   zstd -dc backup.tar.zst | stardust untar old.stardust`,
-		Args:    arguments(1, 2),
+		Args:    requireArguments(1, 2),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := flags.check(); err != nil {
 				return err
 			}
-			return flags.untar(cmd.Context(), e, args[0], cleanPath(argument(args, 1)), keep, job)
+			return flags.untar(cmd.Context(), e, args[0], cleanPath(optionalArgument(args, 1)), keep, job)
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
 	flags.addFlags(cmd)
-	preserveFlag(cmd, &keep, "keep")
+	addPreserveFlag(cmd, &keep, "keep")
 	job.addFlags(cmd)
 	return cmd
 }
 
-func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, keep preserve, job jobFlags) error {
+func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, keep preserveSelection, job jobFlags) error {
 	t.quiet = e.Quiet
 	if f, ok := e.In.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return ui.Usagef("standard input is a terminal; give the archive there: stardust untar FILE [PATH] <ARCHIVE")
 	}
 	// Check the archive's beginning first, so that a refusal creates neither the database nor PATH.
-	in, err := tarfile.Check(interruptible(ctx, e.In))
+	in, err := tarfile.Check(interruptibleReader(ctx, e.In))
 	if err != nil {
 		return ui.Stopped(ctx, ui.About("standard input", err), "nothing was stored")
 	}
@@ -65,10 +65,10 @@ func (t *transferFlags) untar(ctx context.Context, e *env, file, into string, ke
 			}
 			b := e.NewBar("untar", 0)
 			report, err := s.Tree.ImportTar(ctx, in, entity, &stardust.ImportOptions{
-				Progress: t.progress(b), Problem: t.problem(b), Preserve: keep.Preserve, JoinedArchives: true, EndsRun: true,
+				Progress: t.progress(b), Problem: t.problemPrinter(b), Preserve: keep.Preserve, JoinedArchives: true, EndsRun: true,
 			})
 			b.Done(report.Bytes)
-			return t.finish(ctx, e, "Imported", "into "+absolute(into), report, err)
+			return t.finish(ctx, e, "Imported", "into "+absolutePath(into), report, err)
 		})
 	})
 	return ui.Stopped(ctx, err, "what arrived so far is kept; run the same command again")

@@ -21,7 +21,7 @@ func newUserCommand(e *env) *cobra.Command {
 		Use: "user", Short: "Manage a server's users and passwords", GroupID: groupCare,
 		Long: `Manage a server's users. The accounts file, passed to serve with --users, stores a
 hash of each password (argon2id). A running server picks up changes within a second.`,
-		Args: arguments(0, -1), RunE: runGroup,
+		Args: requireArguments(0, -1), RunE: runGroup,
 		ValidArgsFunction: complete(e, completeNothing),
 	}
 	cmd.AddCommand(newUserAddCommand(e), newUserLsCommand(e), newUserRmCommand(e))
@@ -34,16 +34,16 @@ type grantFlags struct {
 	root     string
 }
 
-func (f *grantFlags) add(cmd *cobra.Command) {
+func (f *grantFlags) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "grant read-only access")
 	cmd.Flags().StringVar(&f.root, "root", "", "restrict access to this directory, such as /team")
 }
 
-func listGrant(e *env, name string, write bool, root, more string) {
-	e.Printf("%-20s %-10s /%s%s\n", name, rights(write), root, more)
+func printGrant(e *env, name string, write bool, root, more string) {
+	e.Printf("%-20s %-10s /%s%s\n", name, describeAccess(write), root, more)
 }
 
-func rights(write bool) string {
+func describeAccess(write bool) string {
 	if write {
 		return "read-write"
 	}
@@ -59,7 +59,7 @@ input. An existing user keeps the restrictions that no flag changes: --read-only
 and --root / lift them.`,
 		Example: `  stardust user add accounts ann
   stardust user add accounts guest --read-only --root /public <password-file`,
-		Args: arguments(2, 2),
+		Args: requireArguments(2, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			people, err := accounts.Open(args[0], true)
 			if err != nil {
@@ -77,13 +77,13 @@ and --root / lift them.`,
 					u.Root = cmp.Or(localname.Stored(f.root), u.Root)
 				})
 				if err == nil {
-					e.Notice("%s may log in, with %s access to %s", user.Name, rights(user.Write), ui.Quote(absolute(user.Root)))
+					e.Notice("%s may log in, with %s access to %s", user.Name, describeAccess(user.Write), ui.Quote(absolutePath(user.Root)))
 				}
 				return err
 			})
 		},
 	}
-	f.add(cmd)
+	f.addFlags(cmd)
 	return cmd
 }
 
@@ -92,7 +92,7 @@ and --root / lift them.`,
 func readPassword(ctx context.Context, e *env, name string) (string, error) {
 	file, ok := e.In.(*os.File)
 	if !ok || !term.IsTerminal(int(file.Fd())) {
-		line, err := open.ReadSecretLine(interruptible(ctx, io.LimitReader(e.In, 4096)))
+		line, err := open.ReadSecretLine(interruptibleReader(ctx, io.LimitReader(e.In, 4096)))
 		return line, ui.About("the password on standard input", err)
 	}
 	first, err := ui.ReadHidden(ctx, file, e.Err, "Password of "+name+": ")
@@ -108,14 +108,14 @@ func readPassword(ctx context.Context, e *env, name string) (string, error) {
 
 func newUserLsCommand(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "ls ACCOUNTS", Short: "List the users", Args: arguments(1, 1), Example: "  stardust user ls accounts",
+		Use: "ls ACCOUNTS", Short: "List the users", Args: requireArguments(1, 1), Example: "  stardust user ls accounts",
 		RunE: func(_ *cobra.Command, args []string) error {
 			people, err := accounts.Open(args[0], false)
 			if err != nil {
 				return err
 			}
 			for _, u := range people.Users() {
-				listGrant(e, u.Name, u.Write, u.Root, "")
+				printGrant(e, u.Name, u.Write, u.Root, "")
 			}
 			return nil
 		},
@@ -124,7 +124,7 @@ func newUserLsCommand(e *env) *cobra.Command {
 
 func newUserRmCommand(e *env) *cobra.Command {
 	return &cobra.Command{
-		Use: "rm ACCOUNTS NAME", Short: "Remove a user and its share links", Args: arguments(2, 2), Example: "  stardust user rm accounts ann",
+		Use: "rm ACCOUNTS NAME", Short: "Remove a user and its share links", Args: requireArguments(2, 2), Example: "  stardust user rm accounts ann",
 		RunE: func(_ *cobra.Command, args []string) error {
 			people, err := accounts.Open(args[0], false)
 			if err != nil {

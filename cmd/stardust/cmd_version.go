@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
-// build says which program this is.
-type build struct {
+// buildInfo describes this binary, for the version command.
+type buildInfo struct {
 	Version  string `json:"version"`
 	Revision string `json:"revision,omitempty"`
 	Time     string `json:"time,omitempty"`
@@ -27,9 +27,9 @@ func newVersionCommand(e *env) *cobra.Command {
 		Use:     "version",
 		Short:   "Show version information",
 		Example: `  stardust version`,
-		Args:    arguments(0, 0),
+		Args:    requireArguments(0, 0),
 		RunE: func(*cobra.Command, []string) error {
-			b := thisBuild()
+			b := currentBuildInfo()
 			if asJSON {
 				return e.PrintJSON(b)
 			}
@@ -47,13 +47,13 @@ func newVersionCommand(e *env) *cobra.Command {
 		},
 		ValidArgsFunction: complete(e, completeNothing),
 	}
-	jsonFlag(cmd, &asJSON)
+	addJSONFlag(cmd, &asJSON)
 	return cmd
 }
 
-// thisBuild adds to the version what the Go toolchain noted of the checkout.
-func thisBuild() build {
-	b := build{Version: "v" + release.Version, Format: container.FormatVersion, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+// currentBuildInfo returns this binary's version, with the source revision that the Go toolchain recorded.
+func currentBuildInfo() buildInfo {
+	b := buildInfo{Version: "v" + release.Version, Format: container.FormatVersion, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	buildInfo, ok := debug.ReadBuildInfo()
 	if !ok {
 		return b

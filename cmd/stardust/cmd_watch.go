@@ -44,7 +44,7 @@ type watchCommand struct {
 	// The database as the last batch left it; nil before the first.
 	last     fs.FileInfo
 	revision int64
-	expiry   expiry
+	expiry   retentionRunner
 	session  watchSession
 }
 
@@ -75,10 +75,10 @@ watch does not see the changes of other machines.
 When interrupted, watch finishes the batch, stores pending changes, and exits with 0.`,
 		Example: `  stardust watch notes.stardust ~/notes --delete
   stardust watch work.stardust src projects/app --delete --exclude '*.o'`,
-		Args:    arguments(2, 3),
+		Args:    requireArguments(2, 3),
 		GroupID: groupTransfer,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			w.file, w.from, w.into = args[0], args[1], cleanPath(argument(args, 2))
+			w.file, w.from, w.into = args[0], args[1], cleanPath(optionalArgument(args, 2))
 			w.acceptSwappedArguments(len(args))
 			return w.watch(cmd.Context(), e)
 		},
@@ -87,7 +87,7 @@ When interrupted, watch finishes the batch, stores pending changes, and exits wi
 	flags := cmd.Flags()
 	w.addFlags(cmd)
 	flags.BoolVar(&w.delete, "delete", false, "remove files from PATH when they are removed from DIR")
-	w.addSelection(cmd)
+	w.addSelectionFlags(cmd)
 	w.job.addFlags(cmd)
 	flags.DurationVar(&w.quietTime, "settle", 500*time.Millisecond, "end a batch after this long without changes")
 	return cmd
@@ -247,7 +247,7 @@ func (w *watchCommand) store(ctx context.Context, e *env, s *open.Session, b wat
 	if !all {
 		options.Only = w.treePaths(b.Paths)
 	}
-	show := w.problem(e.NewBar("watch", 0))
+	show := w.problemPrinter(e.NewBar("watch", 0))
 	options.Problem = func(p stardust.Problem) {
 		if errors.Is(p.Err, transfer.ErrChanged) {
 			again = append(again, p.Path)
@@ -345,7 +345,8 @@ func (w *watchSession) open(ctx context.Context, create bool) {
 	}()
 }
 
-// serve stores the first batch, and further ones for as long as there are guests.
+// serve stores the first batch, and further ones for as long as other commands write through this
+// process.
 func (w *watchSession) serve(ctx context.Context, s *open.Session, batches <-chan watchBatch) {
 	defer open.LeaveAfter(w.dismissing, 0, s.DB)()
 	dismiss := w.e.AcceptGuests(ctx, s.DB)
@@ -366,7 +367,8 @@ func (w *watchSession) serve(ctx context.Context, s *open.Session, batches <-cha
 	}
 }
 
-// wait returns once the database is closed, which takes the end of w.dismissing if there are guests.
+// wait returns once the database is closed. If other commands are writing through this process, the
+// database stays open until they finish or w.dismissing ends.
 func (w *watchSession) wait() error {
 	if w.closed == nil {
 		return nil
@@ -380,11 +382,11 @@ const (
 	expiryWarning     = 10 * time.Minute // the least time between two warnings
 )
 
-// expiry applies the stored policy after the batches of watch, which has the database open
-// only for those.
-type expiry struct{ next, nextWarning time.Time }
+// retentionRunner applies the stored retention policy after the batches of the watch command, which has the
+// database open only during a batch.
+type retentionRunner struct{ next, nextWarning time.Time }
 
-func (x *expiry) apply(ctx context.Context, e *env, db *stardust.DB) {
+func (x *retentionRunner) apply(ctx context.Context, e *env, db *stardust.DB) {
 	began := e.Now()
 	if began.Before(x.next) {
 		return

@@ -76,7 +76,7 @@ func completePath(e *env, cmd *cobra.Command, args []string, typed string) ([]co
 // of their common prefix, which are not complete names: given only some names, a shell
 // would mistake their common prefix for that of all.
 func completeInTree(s *open.Session, directory int64, prefix string) (names []string, whole bool, err error) {
-	for child, err := range beginningWith(s, directory, prefix) {
+	for child, err := range childrenWithPrefix(s, directory, prefix) {
 		if err != nil {
 			return nil, true, err
 		}
@@ -95,8 +95,8 @@ func completeInTree(s *open.Session, directory int64, prefix string) (names []st
 	return names, true, nil
 }
 
-// beginningWith yields the children whose names begin with prefix.
-func beginningWith(s *open.Session, directory int64, prefix string) iter.Seq2[stardust.Record, error] {
+// childrenWithPrefix yields the children whose names begin with prefix.
+func childrenWithPrefix(s *open.Session, directory int64, prefix string) iter.Seq2[stardust.Record, error] {
 	return func(yield func(stardust.Record, error) bool) {
 		if prefix != "" {
 			r, err := s.Tree.Lookup(directory, prefix)

@@ -69,7 +69,7 @@ func TestTheDoorsCatchPlantedBugs(t *testing.T) {
 	for name, bug := range map[string]plant.Bug{
 		"deleting a version erases it": {
 			File:  root + "gateway/dbstore/delete.go",
-			Right: "marks = append(marks, s.deletion(path, record))",
+			Right: "marks = append(marks, s.deletedVersionMark(path, record))",
 			Wrong: "_, _ = s.db.ForgetVersions(ctx, []stardust.Record{record})",
 		},
 		"a key sees what its directory held elsewhere": {

@@ -83,10 +83,10 @@ func (f *durationFlag) interpretation(time.Time) string {
 	return minutesNote(f.text)
 }
 
-// retention is a flag that says for how long revisions are kept.
-type retention time.Duration
+// retentionFlag is a flag that says for how long revisions are kept.
+type retentionFlag time.Duration
 
-func (r *retention) Set(text string) error {
+func (r *retentionFlag) Set(text string) error {
 	if text == "" { // probably a shell variable that is not set
 		*r = 0
 		return nil
@@ -95,18 +95,18 @@ func (r *retention) Set(text string) error {
 	if err == nil && d <= 0 {
 		err = errors.New("must be longer than zero")
 	}
-	*r = retention(d)
+	*r = retentionFlag(d)
 	return err
 }
 
-func (r *retention) String() string {
+func (r *retentionFlag) String() string {
 	if *r == 0 {
 		return ""
 	}
 	return time.Duration(*r).String()
 }
 
-func (r *retention) Type() string { return "period" }
+func (r *retentionFlag) Type() string { return "period" }
 
 // ambiguousFlag is a flag that accepts values with two possible meanings, because scripts rely on them.
 type ambiguousFlag interface {
@@ -135,9 +135,9 @@ func minutesNote(text string) string {
 	return ""
 }
 
-// arguments demands between low and high arguments; high < 0 means no upper
+// requireArguments demands between low and high arguments; high < 0 means no upper
 // bound. The command's Use line names them.
-func arguments(low, high int) cobra.PositionalArgs {
+func requireArguments(low, high int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) == 0 && cmd.Flags().Changed("human"): // a lone -h asks for help
@@ -151,8 +151,8 @@ func arguments(low, high int) cobra.PositionalArgs {
 	}
 }
 
-// argument returns argument i, or empty when there are fewer.
-func argument(args []string, i int) string {
+// optionalArgument returns argument i, or empty when there are fewer.
+func optionalArgument(args []string, i int) string {
 	if i < len(args) {
 		return args[i]
 	}
@@ -205,11 +205,11 @@ func (b *byteCount) Set(text string) error {
 // Type implements pflag.Value.
 func (b *byteCount) Type() string { return "size" }
 
-// sizes says how a listing prints numbers of bytes: for people on a terminal,
+// sizeFormat says how a listing prints numbers of bytes: for people on a terminal,
 // in full in a pipe, or as the flags say.
-type sizes struct{ bytes, human bool }
+type sizeFormat struct{ bytes, human bool }
 
-func (s *sizes) addFlags(cmd *cobra.Command) {
+func (s *sizeFormat) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&s.bytes, "bytes", false, "print sizes in bytes (the default in a pipe)")
 	short := ""
 	if cmd.GroupID == groupLook { // as in ls -lh; where a command changes things, -h must stay help
@@ -221,16 +221,16 @@ func (s *sizes) addFlags(cmd *cobra.Command) {
 }
 
 // format returns a size as the flags and the terminal want it.
-func (s *sizes) format(e *env, n int64) string {
+func (s *sizeFormat) format(e *env, n int64) string {
 	if s.human || e.OutTerminal && !s.bytes {
 		return ui.Size(n)
 	}
 	return strconv.FormatInt(n, 10)
 }
 
-// phrase returns a size for a sentence, with its unit: in full only when the flags
+// formatWithUnit returns a size for a sentence, with its unit: in full only when the flags
 // ask for that.
-func (s *sizes) phrase(n int64) string {
+func (s *sizeFormat) formatWithUnit(n int64) string {
 	if s.bytes {
 		return strconv.FormatInt(n, 10) + " B"
 	}
@@ -295,9 +295,9 @@ func addBandwidthFlags(e *env, flags *pflag.FlagSet) {
 
 const outageFlag = "outage-timeout"
 
-// outageOf returns how a command waits for its bucket. Without --outage-timeout, only long jobs such as import wait.
+// outageSettingsOf returns how a command waits for its bucket. Without --outage-timeout, only long jobs such as import wait.
 // Other commands have a user waiting for them, and those that follow or serve retry by themselves.
-func outageOf(e *env, cmd *cobra.Command) (*open.Outage, error) {
+func outageSettingsOf(e *env, cmd *cobra.Command) (*open.Outage, error) {
 	timeout := e.outageTimeout
 	if timeout < 0 {
 		return nil, ui.Usagef("--%s: it cannot be negative", outageFlag)
@@ -310,9 +310,9 @@ func outageOf(e *env, cmd *cobra.Command) (*open.Outage, error) {
 	return open.NewOutage(cmd.Context(), &e.Terminal, timeout), nil
 }
 
-// takesBuckets reports whether a command opens the database at a URL that is given in place of FILE.
-// The others are about a file itself, or work on the bucket's objects.
-func takesBuckets(cmd *cobra.Command) bool {
+// acceptsBucketURL reports whether a command opens the database at a URL that is given in place of
+// FILE. The other commands are about a file itself, or work on the bucket's objects.
+func acceptsBucketURL(cmd *cobra.Command) bool {
 	others := strings.Fields("backup salvage heal compression fast-commits check compact push pull clone replicate fsck gc")
 	return cmd.Parent() == cmd.Root() && !slices.Contains(others, cmd.Name())
 }

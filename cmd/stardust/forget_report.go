@@ -23,8 +23,8 @@ import (
 // maxRemnantNotices bounds the notices about purged content that stays; --json lists all of it.
 const maxRemnantNotices = 20
 
-// notice says what a forget has left that its user may not expect.
-func (f *forgetCommand) notice(e *env, report *stardust.PurgeReport) {
+// printNotices says what a forget has left that its user may not expect.
+func (f *forgetCommand) printNotices(e *env, report *stardust.PurgeReport) {
 	hasRuns := func(s stardust.Series) bool { return treepath.Within(s.Destination, f.In) }
 	if f.In != "" && report.Forgotten == 0 && !slices.ContainsFunc(report.Series, hasRuns) {
 		e.Notice("no series has its destination in %s; stardust info lists the series", ui.Quote(f.In))
@@ -35,10 +35,10 @@ func (f *forgetCommand) notice(e *env, report *stardust.PurgeReport) {
 	f.noticeSeries(e, report.Series)
 	f.warnOfLostPuts(e, report.LostPuts)
 	for _, path := range report.Policies {
-		e.Warn("warning: the policy of %s %s with its path; forget --in PATH --save stores one again", ui.Quote(path), f.tense("went", "would go"))
+		e.Warn("warning: the policy of %s %s with its path; forget --in PATH --save stores one again", ui.Quote(path), f.didOrWould("went", "would go"))
 	}
 	if report.BarsOldReleases {
-		e.Warn("warning: a file had moved into the purged directory and out again, so forgets, purges and policies %s release 0.8 or later", f.tense("now need", "would need"))
+		e.Warn("warning: a file had moved into the purged directory and out again, so forgets, purges and policies %s release 0.8 or later", f.didOrWould("now need", "would need"))
 	}
 	for _, path := range report.Namesakes {
 		e.Warn("warning: %s, and stays; if that is an earlier version, purge this path as well", tree.DescribeNamesake(path, ui.Quote(path)))
@@ -49,7 +49,7 @@ func (f *forgetCommand) notice(e *env, report *stardust.PurgeReport) {
 			break
 		}
 		if r.Chunks > 0 {
-			e.Notice("purged content stays, %s in %s: %s", f.phrase(r.Bytes), ui.Plural(r.Chunks, "chunk", "chunks"), describeRemnant(r))
+			e.Notice("purged content stays, %s in %s: %s", f.formatWithUnit(r.Bytes), ui.Plural(r.Chunks, "chunk", "chunks"), describeRemnant(r))
 		}
 		if r.Moved {
 			e.Notice("%s keeps its versions, since only an import took it for a purged file that moved; purge this path too if it must go", ui.Quote(r.Path))
@@ -79,8 +79,8 @@ func describePolicy(e *env, o *stardust.ForgetOptions) string {
 	return text
 }
 
-// tense returns what the command did, or in a dry run what it would do.
-func (f *forgetCommand) tense(did, would string) string {
+// didOrWould returns what the command did, or in a dry run what it would do.
+func (f *forgetCommand) didOrWould(did, would string) string {
 	if f.DryRun {
 		return would
 	}
@@ -106,7 +106,7 @@ func (f *forgetCommand) print(e *env, s *open.Session, report *stardust.PurgeRep
 	}
 	f.printTotals(e, report)
 	for _, id := range f.endSeries {
-		e.Printf("%s the series %s; from now on, newer runs of any job can make its runs expire.\n", f.tense("Ended", "Would end"), e.Name(id))
+		e.Printf("%s the series %s; from now on, newer runs of any job can make its runs expire.\n", f.didOrWould("Ended", "Would end"), e.Name(id))
 	}
 	f.printRemotes(e)
 	if f.hasRules() || !f.given {
@@ -131,11 +131,11 @@ func (f *forgetCommand) printTotals(e *env, report *stardust.PurgeReport) {
 	e.Printf("%s %s of %d: %s and %s.\n", verb, ui.Plural(report.Forgotten, "revision", "revisions"), report.Forgotten+report.Kept,
 		ui.Plural(report.Versions, "earlier version", "earlier versions"), ui.Plural(report.Payloads, "payload", "payloads"))
 	if f.inBucket {
-		e.Printf("Those have %s; compact frees the %s that nothing else shares.\n", f.phrase(report.PayloadBytes), ui.Plural(report.Chunks, "chunk", "chunks"))
+		e.Printf("Those have %s; compact frees the %s that nothing else shares.\n", f.formatWithUnit(report.PayloadBytes), ui.Plural(report.Chunks, "chunk", "chunks"))
 		return
 	}
-	e.Printf("%s in %s %s; %s %s.\n", f.phrase(report.ChunkBytes), ui.Plural(report.Chunks, "chunk", "chunks"), free,
-		f.phrase(report.LeftBytes), stay)
+	e.Printf("%s in %s %s; %s %s.\n", f.formatWithUnit(report.ChunkBytes), ui.Plural(report.Chunks, "chunk", "chunks"), free,
+		f.formatWithUnit(report.LeftBytes), stay)
 }
 
 // revisionOutcome is a revision as --json prints it.
@@ -225,7 +225,7 @@ const unchangedJobs = "a job that finds nothing to change records no run, so an 
 // noRule is the Rule of a series that no policy holds for.
 var noRule = retain.Policy{}.String()
 
-// describeSeries says in one line what a job has left.
+// describeSeries describes in one line what is kept of a series of runs.
 func describeSeries(e *env, s *stardust.Series) string {
 	kind := "imports into"
 	if s.File {
@@ -245,7 +245,8 @@ func describeSeries(e *env, s *stardust.Series) string {
 
 const maxDeletedNotices = 3
 
-// noticeSeries tells of the series that keep what their owner may believe to be gone.
+// noticeSeries prints a notice for each series that still keeps files which the user may believe to
+// be gone.
 func (f *forgetCommand) noticeSeries(e *env, all []stardust.Series) {
 	var keepers, idle []string
 	notices := 0
@@ -269,14 +270,14 @@ func (f *forgetCommand) noticeSeries(e *env, all []stardust.Series) {
 	}
 	if keepers != nil {
 		e.Notice("%s deleted files; if a job has stopped for good, end its series and forget again: %s",
-			ui.Plural(int64(len(keepers)), "series keeps", "series keep"), f.command("--end-series", keepers...))
+			ui.Plural(int64(len(keepers)), "series keeps", "series keep"), f.commandLineWith("--end-series", keepers...))
 	}
 	if len(idleRevisions) < retain.IdlePile {
 		return
 	}
 	if !slices.Equal(idle, keepers) {
 		e.Notice("%d series look idle, and keep their last runs; end those whose jobs have stopped for good, and forget again: %s",
-			len(idle), f.command("--end-series", idle...))
+			len(idle), f.commandLineWith("--end-series", idle...))
 	}
 	e.Notice(unchangedJobs)
 	e.Notice("a job whose host or destination changes begins a series each time, unless it is run with --series NAME")
@@ -292,10 +293,10 @@ func (f *forgetCommand) noticeDeleted(e *env, s *stardust.Series) {
 		why = ", since a kept run keeps the whole tree of its time"
 	}
 	e.Notice("%s was deleted, but the last %s of %s still has it%s; to purge it from all history: %s",
-		ui.Quote(s.Deleted), run, ui.Quote(s.ID), why, f.command("--path", patternOf(s.Deleted)))
+		ui.Quote(s.Deleted), run, ui.Quote(s.ID), why, f.commandLineWith("--path", exactPatternFor(s.Deleted)))
 }
 
-// warnOfLostPuts tells of deleted files that their owner may believe a series to keep.
+// warnOfLostPuts warns of deleted files that their owner may believe a series to keep.
 func (f *forgetCommand) warnOfLostPuts(e *env, paths []string) {
 	if len(paths) == 0 {
 		return
@@ -305,11 +306,11 @@ func (f *forgetCommand) warnOfLostPuts(e *env, paths []string) {
 		what += " and " + ui.Plural(int64(len(paths)-1), "other file", "other files")
 	}
 	e.Warn("warning: %s, deleted after a single put, %s for good; one put is no series, so give it --series NAME to keep it",
-		what, f.tense("went", "would go"))
+		what, f.didOrWould("went", "would go"))
 }
 
-// patternOf returns the pattern that matches just one path of the tree.
-func patternOf(path string) string {
+// exactPatternFor returns the pattern that matches just one path of the tree.
+func exactPatternFor(path string) string {
 	pattern := strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, "\r", "[\r]").Replace(localname.Unescape(path))
 	pattern, endsInSpace := strings.CutSuffix(pattern, " ")
 	if endsInSpace {
@@ -318,8 +319,8 @@ func patternOf(path string) string {
 	return pattern
 }
 
-// command returns a forget command line for the same database, with the flag once for each value.
-func (f *forgetCommand) command(flag string, values ...string) string {
+// commandLineWith returns a forget command line for the same database, with the flag once for each value.
+func (f *forgetCommand) commandLineWith(flag string, values ...string) string {
 	words := []string{"stardust", "forget", ui.ShellWord(f.file)}
 	for _, value := range values {
 		words = append(words, flag, ui.ShellWord(value))

@@ -107,7 +107,7 @@ func agree[T any](t *testing.T, count int, cli, api []T) {
 
 type agreedCommit struct {
 	Revision int64
-	Changes  []change
+	Changes  []changeJSON
 }
 
 func (f *frontEnds) commits(file string) []agreedCommit {

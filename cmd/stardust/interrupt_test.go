@@ -222,7 +222,7 @@ func TestARepeatedSignalIsStillCaught(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var restored atomic.Bool
 		ctx, signal := context.WithCancel(t.Context())
-		defer restoreLater(ctx, func() { restored.Store(true) })()
+		defer restoreSignalsLater(ctx, func() { restored.Store(true) })()
 		signal()
 		if <-time.After(100 * time.Millisecond); restored.Load() {
 			t.Error("a repetition would end the process")

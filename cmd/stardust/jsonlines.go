@@ -6,14 +6,14 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// jsonFlag adds --json to a command that lists things.
-func jsonFlag(cmd *cobra.Command, value *bool) {
+// addJSONFlag adds --json to a command that lists things.
+func addJSONFlag(cmd *cobra.Command, value *bool) {
 	cmd.Flags().BoolVar(value, "json", false, "print JSON, one document per line")
 }
 
-// node is a record with its path, as --json prints it: the path, and then the members of
+// nodeJSON is a record with its path, as --json prints it: the path, and then the members of
 // a record in the order of docs/reference/objects.md.
-type node struct {
+type nodeJSON struct {
 	Path     string              `json:"path"`
 	Entity   int64               `json:"entity"`
 	Parent   int64               `json:"parent"`
@@ -24,9 +24,9 @@ type node struct {
 	Digest   *stardust.Digest    `json:"digest,omitempty"`
 }
 
-func newNode(path string, r stardust.Record) node {
-	n := node{
-		Path: absolute(path), Entity: r.Entity, Parent: r.Parent, Revision: r.Revision,
+func newNode(path string, r stardust.Record) nodeJSON {
+	n := nodeJSON{
+		Path: absolutePath(path), Entity: r.Entity, Parent: r.Parent, Revision: r.Revision,
 		Name: r.Name, Kind: r.Kind,
 	}
 	if r.Kind == stardust.KindFile {

@@ -107,12 +107,12 @@ const repeatedSignalWindow = 250 * time.Millisecond
 // effect, unless it only repeats the first. The caller calls stop.
 func stopOnSignal(ctx context.Context, signals ...os.Signal) (_ context.Context, stop func()) {
 	ctx, restore := signal.NotifyContext(ctx, signals...)
-	return ctx, restoreLater(ctx, restore)
+	return ctx, restoreSignalsLater(ctx, restore)
 }
 
-// restoreLater calls restore a moment after ctx ends, to swallow a repeated signal. If stop comes first, it calls
+// restoreSignalsLater calls restore a moment after ctx ends, to swallow a repeated signal. If stop comes first, it calls
 // restore at once.
-func restoreLater(ctx context.Context, restore func()) (stop func()) {
+func restoreSignalsLater(ctx context.Context, restore func()) (stop func()) {
 	disarm := context.AfterFunc(ctx, func() { time.AfterFunc(repeatedSignalWindow, restore) })
 	return func() {
 		if disarm() {
@@ -121,11 +121,11 @@ func restoreLater(ctx context.Context, restore func()) (stop func()) {
 	}
 }
 
-// collectLessOften makes the garbage collector wait for 48 MiB more, until undo is called. A
+// delayGarbageCollection makes the garbage collector wait for 48 MiB more, until undo is called. A
 // transfer of small files keeps a few MiB and discards much, so it would collect all the time;
 // unlike a higher GOGC, this costs a large heap no more than a small one. Call it once the
 // database is open, or it adds to the memory that deriving a key takes.
-func collectLessOften() (undo func()) {
+func delayGarbageCollection() (undo func()) {
 	untouched := make([]byte, 48<<20) // ballast: the collector counts it as live, but its pages are never touched
 	return func() { runtime.KeepAlive(untouched) }
 }

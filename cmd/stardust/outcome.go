@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust/history"
 )
 
-// addPrintCommit gives the flag --print-commit to the commands that make commits and then end.
-func addPrintCommit(e *env, root *cobra.Command) {
+// addPrintCommitFlag gives the flag --print-commit to the commands that make commits and then end.
+func addPrintCommitFlag(e *env, root *cobra.Command) {
 	names := strings.Fields("import put untar mkdir cp mv rm patch tag restore undo branch merge forget")
 	for _, cmd := range root.Commands() {
 		if !slices.Contains(names, cmd.Name()) {
@@ -32,7 +32,7 @@ func addPrintCommit(e *env, root *cobra.Command) {
 }
 
 // printDifferences prints a line for each difference.
-func printDifferences(e *env, differences []history.Difference, size *sizes, asJSON bool) error {
+func printDifferences(e *env, differences []history.Difference, size *sizeFormat, asJSON bool) error {
 	for i := range differences {
 		if err := newDifference(&differences[i]).print(e, size, asJSON); err != nil {
 			return err

@@ -44,7 +44,7 @@ type pattern struct {
 func (p *patterns) addFlags(cmd *cobra.Command) {
 	read := func(path string) error {
 		if path == "-" {
-			return p.read("standard input", interruptible(cmd.Context(), cmd.InOrStdin()))
+			return p.read("standard input", interruptibleReader(cmd.Context(), cmd.InOrStdin()))
 		}
 		file, err := os.Open(path)
 		if err != nil {
@@ -59,8 +59,8 @@ func (p *patterns) addFlags(cmd *cobra.Command) {
 	flags.Var(patternFlag{read, "file"}, "exclude-from", "read exclude patterns from this file, or - for standard input; may be repeated")
 }
 
-// checkTyped refuses a pattern in a flag that is not well formed. Only a file may have one, as for git.
-func (p *patterns) checkTyped() error {
+// checkFlagPatterns refuses a pattern in a flag that is not well formed. Only a file may have one, as for git.
+func (p *patterns) checkFlagPatterns() error {
 	for _, one := range p.list {
 		if one.where != "" {
 			continue
@@ -114,11 +114,11 @@ func (p *patterns) read(name string, from io.Reader) error {
 // database, with those that are written as paths made relative. stored, if not nil, tells
 // whether the database has a path below that one.
 func (p *patterns) relativeTo(t *ui.Terminal, dir, path string, stored func(string) bool) ([]string, error) {
-	if err := p.checkTyped(); err != nil {
+	if err := p.checkFlagPatterns(); err != nil {
 		return nil, err
 	}
 	p.warnOfRsyncRules(t)
-	top := newTop()
+	top := localPatternBases()
 	top.Dir, top.Path, top.Stored = dir, path, stored
 	var all []string
 	for i := range p.list {
@@ -151,8 +151,9 @@ func (p *patterns) warnOfRsyncRules(t *ui.Terminal) {
 	}
 }
 
-// newTop returns what patterns that are written as paths start from.
-func newTop() ignore.Top {
+// localPatternBases returns the working and home directories, against which a pattern that is written as a
+// local path is resolved.
+func localPatternBases() ignore.Top {
 	working, _ := os.Getwd() // without a working directory, no relative path can be opened either
 	return ignore.Top{Working: working, Home: homeDir()}
 }
@@ -170,8 +171,8 @@ func homeDir() string {
 	return account.HomeDir
 }
 
-// warn speaks of a doubtful pattern. One pattern must not end a nightly backup, least of all one
-// from a file that is shared with git.
+// warn prints a warning about a doubtful pattern. It is no error, since one pattern must not end a
+// nightly backup, least of all a pattern from a file that is shared with git.
 func (p *pattern) warn(t *ui.Terminal, doubt error) {
 	if p.where == "" {
 		t.Warn("warning: %v", doubt)
@@ -197,13 +198,14 @@ func (p *patterns) apply(t *ui.Terminal, list *sourceList) (err error) {
 		return p.applyShared(t, list)
 	}
 	source := &list.sources[0]
-	if source.Path == absolute(list.into) { // a directory; a single file lies beneath the destination, and takes no patterns
+	if source.Path == absolutePath(list.into) { // a directory; a single file lies beneath the destination, and takes no patterns
 		source.Exclude, err = p.relativeTo(t, source.Local, localname.Unescape(list.into), nil)
 	}
 	return err
 }
 
-// sharedPattern is a pattern of an import with --into, and what it has come to so far.
+// sharedPattern is a pattern that all sources of an import with --into share. It records whether
+// the pattern has applied to any source so far.
 type sharedPattern struct {
 	*pattern
 	full    *ignore.FullPath // nil unless the pattern is a full path
@@ -214,11 +216,11 @@ type sharedPattern struct {
 // applyShared gives their patterns to the sources of an import with --into. A full path means that path alone; every
 // other pattern holds in each source.
 func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
-	if err := p.checkTyped(); err != nil || len(p.list) == 0 {
+	if err := p.checkFlagPatterns(); err != nil || len(p.list) == 0 {
 		return err
 	}
 	p.warnOfRsyncRules(t)
-	top := newTop()
+	top := localPatternBases()
 	all := make([]sharedPattern, len(p.list))
 	for i := range p.list {
 		all[i] = sharedPattern{pattern: &p.list[i], full: ignore.ParseFullPath(p.list[i].text, top.Home)}
@@ -226,7 +228,7 @@ func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
 	for i := range list.sources {
 		source := &list.sources[i]
 		top.Dir, top.Path = source.Local, localname.Unescape(cleanPath(source.Path))
-		source.Exclude = list.match(t, source, &top, all)
+		source.Exclude = list.patternsFor(t, source, &top, all)
 	}
 	for _, one := range all {
 		switch {
@@ -239,13 +241,13 @@ func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
 	return nil
 }
 
-// match returns the patterns that hold within a source, and notes whether it is excluded itself.
-func (l *sourceList) match(t *ui.Terminal, s *stardust.ImportSource, top *ignore.Top, all []sharedPattern) (lines []string) {
+// patternsFor returns the patterns that hold within a source, and notes whether it is excluded itself.
+func (l *sourceList) patternsFor(t *ui.Terminal, s *stardust.ImportSource, top *ignore.Top, all []sharedPattern) (lines []string) {
 	names := l.fullPaths(s)
 	var by *pattern // the last pattern that names the source itself
 	for i := range all {
 		one := &all[i]
-		within, itself := one.within(top, names)
+		within, itself := one.resolveInSource(top, names)
 		lines = append(lines, within...)
 		if itself {
 			by, s.Excluded = one.pattern, !strings.HasPrefix(one.text, "!")
@@ -260,17 +262,17 @@ func (l *sourceList) match(t *ui.Terminal, s *stardust.ImportSource, top *ignore
 // fullPaths returns the paths that a source goes by: on the disk, and in the tree.
 func (l *sourceList) fullPaths(s *stardust.ImportSource) []string {
 	full, _ := filepath.Abs(s.Local) // the import says what is wrong
-	own := cleanPath(strings.TrimPrefix(s.Path, absolute(l.into)))
+	own := cleanPath(strings.TrimPrefix(s.Path, absolutePath(l.into)))
 	paths := []string{
 		filepath.ToSlash(full), filepath.ToSlash(localfs.Resolved(s.Local)),
-		filepath.ToSlash(full[len(filepath.VolumeName(full)):]), localname.Unescape(absolute(own)), localname.Unescape(s.Path),
+		filepath.ToSlash(full[len(filepath.VolumeName(full)):]), localname.Unescape(absolutePath(own)), localname.Unescape(s.Path),
 	}
 	slices.Sort(paths)
 	return slices.Compact(paths)
 }
 
-// within returns what a pattern stands for in one source, and whether it names the source itself.
-func (one *sharedPattern) within(top *ignore.Top, fullPaths []string) (lines []string, itself bool) {
+// resolveInSource returns what a pattern stands for in one source, and whether it names the source itself.
+func (one *sharedPattern) resolveInSource(top *ignore.Top, fullPaths []string) (lines []string, itself bool) {
 	if one.full != nil {
 		lines, itself = one.full.Beneath(fullPaths)
 		if one.full.Includes { // as in --exclude '/*' --include /docs

@@ -88,7 +88,8 @@ func replicationSummary(label, did, other string, r *bucketdb.Report) string {
 	return text + "."
 }
 
-// defaultStopTimeout ends before the 30 seconds after which Kubernetes kills a container.
+// defaultStopTimeout is the default time for the last push at shutdown. It is less than the 30
+// seconds after which Kubernetes kills a container.
 const defaultStopTimeout = 20 * time.Second
 
 // followFlags holds the flags that push --follow and replicate share.
@@ -112,9 +113,9 @@ func (f *followFlags) check() error {
 	return nil
 }
 
-// watch returns options whose Status shows a bucket that falls behind, in the metrics and through say,
+// monitorLag returns options whose Status shows a bucket that falls behind, in the metrics and through say,
 // until end is called.
-func (f *followFlags) watch(ctx context.Context, e *env, to open.Remote, say func(string, ...any)) (_ bucketdb.FollowOptions, end func(), _ error) {
+func (f *followFlags) monitorLag(ctx context.Context, e *env, to open.Remote, say func(string, ...any)) (_ bucketdb.FollowOptions, end func(), _ error) {
 	f.collector = bucketmetrics.NewCollector(e.Now)
 	stopServing, err := f.serveMetrics(ctx, e, f.collector)
 	if err != nil {
@@ -134,7 +135,7 @@ func (f *followFlags) watch(ctx context.Context, e *env, to open.Remote, say fun
 		StopTimeout: f.stopTimeout,
 		Status: func(s bucketdb.Status) {
 			f.collector.Listen(s)
-			log.listen(s)
+			log.onStatus(s)
 		},
 	}
 	return options, func() {
@@ -186,7 +187,7 @@ type lagLog struct {
 	told  time.Time // when the lag was last logged; zero once the bucket has caught up
 }
 
-func (l *lagLog) listen(s bucketdb.Status) {
+func (l *lagLog) onStatus(s bucketdb.Status) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.since = s.Since

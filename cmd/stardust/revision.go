@@ -24,10 +24,10 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// revision is a point of the history on the command line, as history.Resolve takes it. A nil
+// revisionFlag is a point of the history on the command line, as history.Resolve takes it. A nil
 // pointer and the zero value mean the latest. It is a pflag.Value. The number of a tag or time
 // is known once a view was taken.
-type revision struct {
+type revisionFlag struct {
 	set    bool
 	text   string
 	number int64
@@ -39,8 +39,8 @@ type revision struct {
 	unfinished int64
 }
 
-func (r *revision) Set(text string) error {
-	*r = revision{}
+func (r *revisionFlag) Set(text string) error {
+	*r = revisionFlag{}
 	if text = strings.TrimSpace(text); text == history.Latest {
 		return nil
 	}
@@ -52,11 +52,11 @@ func (r *revision) Set(text string) error {
 	return nil
 }
 
-func (r *revision) String() string { return r.text }
+func (r *revisionFlag) String() string { return r.text }
 
-func (r *revision) Type() string { return "revision" }
+func (r *revisionFlag) Type() string { return "revision" }
 
-func (r *revision) interpretation(now time.Time) string {
+func (r *revisionFlag) interpretation(now time.Time) string {
 	if age := int64(now.Year()) - r.number; 0 <= age && age < 10 {
 		return fmt.Sprintf("%s is read as a revision, not as a year (write %d-12-31)", r.text, r.number)
 	}
@@ -64,7 +64,7 @@ func (r *revision) interpretation(now time.Time) string {
 }
 
 // resolve returns the number of a revision of a database; zero when none was given.
-func (r *revision) resolve(db *stardust.DB) (int64, error) {
+func (r *revisionFlag) resolve(db *stardust.DB) (int64, error) {
 	if !r.set {
 		return 0, nil
 	}
@@ -72,7 +72,7 @@ func (r *revision) resolve(db *stardust.DB) (int64, error) {
 }
 
 // resolveAtRemote returns the number of a revision of the database at a remote. db, if not nil, may have that remote's key.
-func (r *revision) resolveAtRemote(ctx context.Context, e *env, from open.Remote, db *stardust.DB) (number int64, err error) {
+func (r *revisionFlag) resolveAtRemote(ctx context.Context, e *env, from open.Remote, db *stardust.DB) (number int64, err error) {
 	if _, ok := history.Number(r.text); ok || !r.set {
 		return r.number, nil
 	}
@@ -102,8 +102,9 @@ func isForgotten(err error) bool {
 	return ok && e.Code == stardust.CodeForgotten
 }
 
-// resolveBeforeForgets calls resolve with states before the forgets that can still be undone. Its
-// last success is with the latest state in which it succeeds. Without any, it returns failure.
+// resolveBeforeForgets looks for a forgotten revision in a bucket. It calls resolve with the states
+// before the forgets that can still be undone, in a binary search for the latest state in which
+// resolve succeeds. If there is no such state, it returns failure.
 func resolveBeforeForgets(ctx context.Context, store objectstore.Store, resolve func(*stardust.DB) error, failure error) error {
 	points, err := bucketdb.UndoPoints(ctx, store)
 	if err != nil {
@@ -149,9 +150,9 @@ func withMetadataClone(ctx context.Context, store objectstore.Store, at int64, f
 	return db.Close()
 }
 
-// forPaths names the typed paths that a command reads, so that it hears of unfinished runs there.
-// None means the root.
-func (r *revision) forPaths(paths ...string) *revision {
+// forPaths records the paths that a command reads, so that it can warn of unfinished runs there. No
+// path means the root.
+func (r *revisionFlag) forPaths(paths ...string) *revisionFlag {
 	r.paths = []string{""}
 	if len(paths) > 0 {
 		r.paths = paths
@@ -161,13 +162,13 @@ func (r *revision) forPaths(paths ...string) *revision {
 
 // forCopyOf names the path that a command copies, whose result would pass for a whole backup. --quiet then does not
 // hide the warning of an unfinished run.
-func (r *revision) forCopyOf(path string) *revision {
+func (r *revisionFlag) forCopyOf(path string) *revisionFlag {
 	r.copies = true
 	return r.forPaths(path)
 }
 
 // View returns the database as it was at the revision.
-func (r *revision) View(db *stardust.DB, t *ui.Terminal) (view *stardust.Snapshot, err error) {
+func (r *revisionFlag) View(db *stardust.DB, t *ui.Terminal) (view *stardust.Snapshot, err error) {
 	if r == nil {
 		return db.Snapshot()
 	}
@@ -181,13 +182,13 @@ func (r *revision) View(db *stardust.DB, t *ui.Terminal) (view *stardust.Snapsho
 		view, err = db.Snapshot()
 	}
 	if err == nil {
-		r.warn(db, view.Revision(), t)
+		r.warnIfIncomplete(db, view.Revision(), t)
 	}
 	return view, err
 }
 
-// warn says if what the command reads at a revision may not be a whole backup, unless the revision was named by its number.
-func (r *revision) warn(db *stardust.DB, number int64, t *ui.Terminal) {
+// warnIfIncomplete says if what the command reads at a revision may not be a whole backup, unless the revision was named by its number.
+func (r *revisionFlag) warnIfIncomplete(db *stardust.DB, number int64, t *ui.Terminal) {
 	if _, exact := history.Number(r.text); exact && r.set || len(r.paths) == 0 {
 		return
 	}
@@ -197,11 +198,11 @@ func (r *revision) warn(db *stardust.DB, number int64, t *ui.Terminal) {
 	}
 	r.warnUnfinished(db, number, say)
 	r.warnRescued(db, number, say)
-	r.warnMissed(db, number, say)
+	r.warnOfMissedRevision(db, number, say)
 }
 
 // warnRescued says if a repair has brought a revision back, unless the command reads only where its run wrote.
-func (r *revision) warnRescued(db *stardust.DB, number int64, say func(string, ...any)) {
+func (r *revisionFlag) warnRescued(db *stardust.DB, number int64, say func(string, ...any)) {
 	annotation, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescuing, number) // the command's own reads report damage
 	if annotation.Value == nil {
 		return
@@ -223,10 +224,10 @@ func (r *revision) warnRescued(db *stardust.DB, number int64, say func(string, .
 }
 
 // warnUnfinished says if a revision lies in the middle of a run into what the command reads.
-func (r *revision) warnUnfinished(db *stardust.DB, number int64, say func(string, ...any)) {
+func (r *revisionFlag) warnUnfinished(db *stardust.DB, number int64, say func(string, ...any)) {
 	runs, _ := db.UnfinishedRuns(number) // the command's own reads report damage
 	runs = slices.DeleteFunc(runs, func(run stardust.UnfinishedRun) bool {
-		return !slices.ContainsFunc(r.paths, func(path string) bool { return overlap(cleanPath(path), cleanPath(run.Destination)) })
+		return !slices.ContainsFunc(r.paths, func(path string) bool { return pathsOverlap(cleanPath(path), cleanPath(run.Destination)) })
 	})
 	if len(runs) > 0 {
 		r.unfinished = number
@@ -249,8 +250,8 @@ func (r *revision) warnUnfinished(db *stardust.DB, number int64, say func(string
 	}
 }
 
-// atFlag adds --at to a command that reads.
-func atFlag(cmd *cobra.Command, at *revision) {
+// addAtFlag adds --at to a command that reads.
+func addAtFlag(cmd *cobra.Command, at *revisionFlag) {
 	cmd.Flags().Var(at, "at", "read the tree as it was at this revision, tag or time (see stardust log)")
 }
 
@@ -262,9 +263,9 @@ func revisionTimestamp(s *open.Session, revision int64, committed time.Time) str
 	return history.Timestamp(s.DB, revision, committed.Local())
 }
 
-// warnMissed says if a time has selected a revision that was committed while an earlier one was lost, and so lacks
+// warnOfMissedRevision says if a time has selected a revision that was committed while an earlier one was lost, and so lacks
 // its files. It ignores damage, which the command's own reads report.
-func (r *revision) warnMissed(db *stardust.DB, number int64, say func(string, ...any)) {
+func (r *revisionFlag) warnOfMissedRevision(db *stardust.DB, number int64, say func(string, ...any)) {
 	repairs, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescued, math.MaxInt64)
 	if !r.set || repairs.Value == nil {
 		return
@@ -289,7 +290,7 @@ func missedRepairedRevision(db *stardust.DB, number int64, paths []string) int64
 		if err != nil || t.Forgotten || t.Time.After(when) || t.Time.Before(missed.Time) || !isRescued(&t) {
 			continue
 		}
-		if slices.ContainsFunc(paths, func(path string) bool { return wroteTo(db, &t, path) }) && !isReplaced(db, &t, number) {
+		if slices.ContainsFunc(paths, func(path string) bool { return wroteTo(db, &t, path) }) && !isLostCommitSuperseded(db, &t, number) {
 			missed = t
 		}
 	}
@@ -316,21 +317,22 @@ func destinationsOf(t *stardust.Transaction) []string {
 func wroteTo(db *stardust.DB, t *stardust.Transaction, path string) bool {
 	destinations := destinationsOf(t)
 	if len(destinations) > 0 {
-		return slices.ContainsFunc(destinations, func(top string) bool { return overlap(cleanPath(top), cleanPath(path)) })
+		return slices.ContainsFunc(destinations, func(top string) bool { return pathsOverlap(cleanPath(top), cleanPath(path)) })
 	}
 	before, errBefore := db.AsOf(t.ID - 1)
 	after, errAfter := db.AsOf(t.ID)
 	if errBefore != nil || errAfter != nil {
 		return true // in doubt, warn
 	}
-	for _, err := range after.Tree().Compare(before.Tree(), absolute(cleanPath(path))) {
+	for _, err := range after.Tree().Compare(before.Tree(), absolutePath(cleanPath(path))) {
 		return err == nil
 	}
 	return false
 }
 
-// isReplaced reports whether a revision has a newer finished run into each destination of a lost one.
-func isReplaced(db *stardust.DB, lost *stardust.Transaction, number int64) bool {
+// isLostCommitSuperseded reports whether, as of revision number, each destination of a lost commit has a
+// finished run that is newer than that commit.
+func isLostCommitSuperseded(db *stardust.DB, lost *stardust.Transaction, number int64) bool {
 	destinations := destinationsOf(lost)
 	for _, name := range (&tree.RunInfo{Destinations: destinations}).Attributes() {
 		annotation, _ := db.Replica().Annotation(context.Background(), name, number)
@@ -343,12 +345,12 @@ func isReplaced(db *stardust.DB, lost *stardust.Transaction, number int64) bool 
 	return len(destinations) > 0
 }
 
-// lastShownAt returns a revision that shows the last version of a path that is gone. A directory
+// lastRevisionShowing returns a revision that shows the last version of a path that is gone. A directory
 // has its contents there, also if they were deleted before it.
-func lastShownAt(s *open.Session, path string, last stardust.PathVersion) (int64, error) {
+func lastRevisionShowing(s *open.Session, path string, last stardust.PathVersion) (int64, error) {
 	if isDirectory(last.Record) && last.Removed {
 		deletion, err := history.DeletionOf(s.DB, s.Tree, path)
-		if err != nil || deletion.From == absolute(path) {
+		if err != nil || deletion.From == absolutePath(path) {
 			return deletion.At, err
 		}
 	}
@@ -363,20 +365,21 @@ func lastShownAt(s *open.Session, path string, last stardust.PathVersion) (int64
 	return view.Revision(), nil
 }
 
-// withDeleted returns a session that has a path: this one, or one of the last revision that had it.
-func withDeleted(ctx context.Context, e *env, s *open.Session, path string) (*open.Session, error) {
+// sessionForDeletedPath returns a session in which a path can be read: s itself or, if the file was deleted,
+// a session at the last revision that had the file.
+func sessionForDeletedPath(ctx context.Context, e *env, s *open.Session, path string) (*open.Session, error) {
 	_, err := resolvePath(s, cleanPath(path))
 	removed, ok := errors.AsType[*removedError](err)
 	if !ok {
 		return s, nil // the caller's own read reports any error
 	}
 	if removed.directory {
-		return nil, ui.About(absolute(cleanPath(path)), fmt.Errorf("was a directory; stardust export --at %d copies what was in it", removed.shownAt))
+		return nil, ui.About(absolutePath(cleanPath(path)), fmt.Errorf("was a directory; stardust export --at %d copies what was in it", removed.shownAt))
 	}
 	view, err := s.DB.AsOf(removed.shownAt)
 	if err != nil {
 		return nil, err
 	}
-	e.Notice("%s was removed or moved by revision %d; this is its last version", ui.Quote(absolute(cleanPath(path))), removed.until)
+	e.Notice("%s was removed or moved by revision %d; this is its last version", ui.Quote(absolutePath(cleanPath(path))), removed.until)
 	return &open.Session{DB: s.DB, Tree: view.Tree().WithContext(ctx), File: s.File}, nil
 }

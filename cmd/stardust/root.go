@@ -55,7 +55,7 @@ or output. Results go to standard output, and all else to standard error.
 
 Ctrl-C or SIGTERM stops a command, and leaves nothing half done.
 Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
-		Args:              arguments(0, -1),
+		Args:              requireArguments(0, -1),
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		RunE:              runGroup,
@@ -97,14 +97,14 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 		}
 		root.AddCommand(cmd)
 	}
-	addNoCreate(e, root)
-	addPrintCommit(e, root)
+	addNoCreateFlag(e, root)
+	addPrintCommitFlag(e, root)
 	useOwnParsers(root)
 	checkBeforeRunning(e, root)
 	return root
 }
 
-// dailyCommands are those that the help leads with.
+// dailyCommands returns the everyday commands, which the help lists first.
 func dailyCommands() []string {
 	return strings.Fields("create import export get ls find log diff forget compact check mount")
 }
@@ -168,11 +168,11 @@ func checkBeforeRunning(e *env, group *cobra.Command) {
 				return err
 			}
 			printInterpretations(e, cmd)
-			e.TakesBuckets = takesBuckets(cmd)
+			e.TakesBuckets = acceptsBucketURL(cmd)
 			if err := checkSeries(e, cmd, args); err != nil {
 				return err
 			}
-			outage, err := outageOf(e, cmd)
+			outage, err := outageSettingsOf(e, cmd)
 			e.Outage = outage
 			if err := cmp.Or(err, checkNewPaths(cmd, args)); err != nil {
 				return err

@@ -48,9 +48,9 @@ func (t *transferFlags) progress(b *ui.Bar) func(stardust.Progress) {
 	return func(p stardust.Progress) { b.Set(p.Bytes) }
 }
 
-// problem prints problems above the bar: failures and skipped things, each up
+// problemPrinter prints problems above the bar: failures and skipped things, each up
 // to the limit, so that a failure among many skipped links is seen.
-func (t *transferFlags) problem(b *ui.Bar) func(stardust.Problem) {
+func (t *transferFlags) problemPrinter(b *ui.Bar) func(stardust.Problem) {
 	var failed, skipped int
 	return func(p stardust.Problem) {
 		what, count := "failed", &failed
@@ -94,7 +94,7 @@ func (t *transferFlags) finish(ctx context.Context, e *env, verb, where string, 
 // summarize prints what a transfer did. It returns an error only if the transfer as a whole failed, and not for
 // single files.
 func (t *transferFlags) summarize(ctx context.Context, e *env, verb, where string, r *stardust.TransferReport, err error) error {
-	if isRefusal(err) {
+	if isGuardRefusal(err) {
 		return err
 	}
 	if more := t.describeUnlisted(r); more != "" {
@@ -154,8 +154,8 @@ func changeLine(e *env, displayPath func(string) string, c *stardust.TransferCha
 	return line
 }
 
-// change returns the callback that prints changes in a dry run.
-func (t *transferFlags) change(e *env, displayPath func(string) string, dry bool) func(stardust.TransferChange) {
+// changePrinter returns the callback that prints changes in a dry run.
+func (t *transferFlags) changePrinter(e *env, displayPath func(string) string, dry bool) func(stardust.TransferChange) {
 	if !dry || t.json {
 		return nil
 	}
@@ -207,20 +207,21 @@ func newTransferOutcome(r *stardust.TransferReport) transferOutcome {
 	return o
 }
 
-// preserve selects which further attributes of files are kept or restored. It
+// preserveSelection selects which further attributes of files are kept or restored. It
 // is a pflag.Value.
-type preserve struct {
+type preserveSelection struct {
 	stardust.Preserve
 	given bool // --preserve was given
 }
 
-// preserveKinds returns the words of the flag.
+// preserveKinds returns the values that --preserve accepts.
 func preserveKinds() []string {
 	return []string{"owner", "xattrs", "hardlinks", "privileges", "all", "none"}
 }
 
-// preserveFlag adds the flag; verb is what the command does with the rest.
-func preserveFlag(cmd *cobra.Command, p *preserve, verb string) {
+// addPreserveFlag adds --preserve to a command. verb begins the flag's help, and says what the command
+// does with the metadata.
+func addPreserveFlag(cmd *cobra.Command, p *preserveSelection, verb string) {
 	cmd.Flags().Var(p, "preserve", verb+" extra metadata (comma-separated): owner, xattrs, hardlinks, privileges, all, none")
 	_ = cmd.RegisterFlagCompletionFunc("preserve", completePreserve) // fails only for an unknown flag
 }
@@ -235,7 +236,7 @@ func completePreserve(_ *cobra.Command, _ []string, typed string) ([]cobra.Compl
 }
 
 // Set takes a list of words.
-func (p *preserve) Set(text string) error {
+func (p *preserveSelection) Set(text string) error {
 	var set stardust.Preserve
 	for word := range strings.SplitSeq(text, ",") {
 		switch strings.TrimSpace(word) {
@@ -255,15 +256,15 @@ func (p *preserve) Set(text string) error {
 			return fmt.Errorf("%q is not one of %s", word, strings.Join(preserveKinds(), ", "))
 		}
 	}
-	*p = preserve{Preserve: set, given: true}
+	*p = preserveSelection{Preserve: set, given: true}
 	return nil
 }
 
 // Type is what the flag takes.
-func (p *preserve) Type() string { return "list" }
+func (p *preserveSelection) Type() string { return "list" }
 
 // String returns the flag's value.
-func (p *preserve) String() string {
+func (p *preserveSelection) String() string {
 	if p.Preserve == stardust.PreserveAll() {
 		return "all"
 	}
@@ -276,8 +277,9 @@ func (p *preserve) String() string {
 	return strings.Join(words, ",")
 }
 
-// filtered returns those of a file's attributes that are to be restored, and what the others are.
-func (p *preserve) filtered(known *stardust.FileAttributes) (*attributes.File, stardust.Omitted) {
+// filterAttributes returns the file attributes that --preserve selects for restoring, and which kinds it
+// omits.
+func (p *preserveSelection) filterAttributes(known *stardust.FileAttributes) (*attributes.File, stardust.Omitted) {
 	kept := attributes.File{MTime: known.ModTime, Owner: (*attributes.Owner)(known.Owner), Xattrs: known.Xattrs, Sparse: known.Sparse}
 	if known.Symlink {
 		kept.Type = attributes.Symlink
@@ -292,7 +294,7 @@ func (p *preserve) filtered(known *stardust.FileAttributes) (*attributes.File, s
 
 // noticeOmitted says which recorded metadata was not restored, and what restores it. again has the further flags that
 // a second run needs, now that the files exist.
-func (p *preserve) noticeOmitted(e *env, omitted stardust.Omitted, again string) {
+func (p *preserveSelection) noticeOmitted(e *env, omitted stardust.Omitted, again string) {
 	var lost []string
 	needed := *p
 	for _, kind := range []struct {
@@ -333,8 +335,8 @@ func actionSign(action history.Action) string {
 	return "="
 }
 
-// change is what a transaction did to one node, as --json prints it.
-type change struct {
+// changeJSON is what a transaction did to one node, as --json prints it.
+type changeJSON struct {
 	Action history.Action      `json:"action"`
 	Entity int64               `json:"entity"`
 	Path   string              `json:"path"`
@@ -342,17 +344,17 @@ type change struct {
 	Kind   stardust.RecordKind `json:"kind"`
 }
 
-func newChanges(list []history.Change) (changes []change) {
+func newChanges(list []history.Change) (changes []changeJSON) {
 	for _, c := range list {
-		changes = append(changes, change{c.Action, c.Record.Entity, c.Path, c.From, c.Record.Kind})
+		changes = append(changes, changeJSON{c.Action, c.Record.Entity, c.Path, c.From, c.Record.Kind})
 	}
 	return changes
 }
 
-// interruptible returns a reader that ends with ctx even while r waits for a keyboard
+// interruptibleReader returns a reader that ends with ctx even while r waits for a keyboard
 // or a pipe. Nothing can end such a read, so its goroutine stays until the process
 // ends; use this only when the process is about to exit.
-func interruptible(ctx context.Context, r io.Reader) io.Reader {
+func interruptibleReader(ctx context.Context, r io.Reader) io.Reader {
 	from, to := io.Pipe()
 	go func() {
 		_, err := io.Copy(to, r)

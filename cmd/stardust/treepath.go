@@ -27,8 +27,8 @@ func cleanPath(p string) string {
 	return localname.Stored(strings.TrimPrefix(path.Clean("/"+p), "/"))
 }
 
-// absolute returns a path of the tree as people and JSON see it: "/a/b".
-func absolute(p string) string { return "/" + p }
+// absolutePath returns a path of the tree as people and JSON see it: "/a/b".
+func absolutePath(p string) string { return "/" + p }
 
 // join returns the path of a name, or of a relative path, beneath a directory.
 func join(directory, name string) string {
@@ -44,8 +44,8 @@ func splitPath(p string) (directory, name string) {
 	return p[:max(i, 0)], p[i+1:]
 }
 
-// overlap reports whether one of two clean paths is the other, or lies beneath it.
-func overlap(a, b string) bool {
+// pathsOverlap reports whether one of two clean paths is the other, or lies beneath it.
+func pathsOverlap(a, b string) bool {
 	a, b = min(a, b), max(a, b)
 	return a == "" || a == b || strings.HasPrefix(b, a+"/")
 }
@@ -64,7 +64,7 @@ func resolvePath(s *open.Session, p string) (stardust.Record, error) {
 		return r, err
 	}
 	last := versions[len(versions)-1]
-	shownAt, failed := lastShownAt(s, p, last)
+	shownAt, failed := lastRevisionShowing(s, p, last)
 	if failed != nil {
 		return r, err
 	}
@@ -85,8 +85,8 @@ func (r *removedError) Error() string {
 	return fmt.Sprintf("%s; it was removed or moved by revision %d, and --at %d shows it%s", ui.Explain(r.err), r.until, r.shownAt, r.flag)
 }
 
-// hasBelow returns a function that reports whether something is at a path below a directory.
-func hasBelow(s *open.Session, directory string) func(string) bool {
+// existsBelowFunc returns a function that reports whether something is at a path below a directory.
+func existsBelowFunc(s *open.Session, directory string) func(string) bool {
 	return func(p string) bool {
 		_, err := s.Tree.Resolve(cleanPath(join(directory, p)))
 		return err == nil
@@ -97,7 +97,7 @@ func hasBelow(s *open.Session, directory string) func(string) bool {
 func directoryAt(s *open.Session, p string) (stardust.Record, error) {
 	r, err := s.Tree.Resolve(p)
 	if err == nil && !isDirectory(r) {
-		err = ui.About(absolute(p), open.ErrNotDirectory)
+		err = ui.About(absolutePath(p), open.ErrNotDirectory)
 	}
 	return r, err
 }
@@ -132,7 +132,7 @@ func convertBackslashes(e *env, cmd *cobra.Command, args []string) error {
 		}
 	}
 	paths = slices.DeleteFunc(paths, func(path *string) bool { return !strings.Contains(*path, `\`) })
-	if len(paths) > 0 && (!mayBeNames || !separateByTree(cmd.Context(), e, args[0], paths)) {
+	if len(paths) > 0 && (!mayBeNames || !convertBackslashesUsingTree(cmd.Context(), e, args[0], paths)) {
 		for _, path := range paths {
 			*path = filepath.ToSlash(*path)
 		}
@@ -169,7 +169,7 @@ func treeArguments(cmd *cobra.Command, name string, args []string) (paths []*str
 		}
 	case "diff":
 		from = 3
-		info, err := os.Stat(argument(args, 1))
+		info, err := os.Stat(optionalArgument(args, 1))
 		if len(args) == 3 && err == nil && info.IsDir() {
 			from = 2
 		}
@@ -187,9 +187,9 @@ func treeFlags(name string) []string {
 	return map[string][]string{"import": {"into"}, "forget": {"in"}, "restore": {"to"}, "user add": {"root"}, "token add": {"root"}}[name]
 }
 
-// separateByTree turns the backslashes of paths into slashes, except in the names that a database has. It reports
+// convertBackslashesUsingTree turns the backslashes of paths into slashes, except in the names that a database has. It reports
 // whether it could read the database.
-func separateByTree(ctx context.Context, e *env, file string, paths []*string) bool {
+func convertBackslashesUsingTree(ctx context.Context, e *env, file string, paths []*string) bool {
 	quiet := e.Quiet
 	e.Quiet = true // the command opens the database again, and prints any notices then
 	defer func() { e.Quiet = quiet }()
@@ -206,15 +206,16 @@ func separateByTree(ctx context.Context, e *env, file string, paths []*string) b
 func backslashesToSlashes(tree stardust.Tree, path string) string {
 	names := strings.Split(path, "/")
 	for i, name := range names {
-		if strings.Contains(name, `\`) && !knowsName(tree, cleanPath(strings.Join(names[:i+1], "/"))) {
+		if strings.Contains(name, `\`) && !isLiteralBackslashName(tree, cleanPath(strings.Join(names[:i+1], "/"))) {
 			names[i] = filepath.ToSlash(name)
 		}
 	}
 	return strings.Join(names, "/")
 }
 
-// knowsName reports whether a path with a backslash in its last name means that very name.
-func knowsName(tree stardust.Tree, path string) bool {
+// isLiteralBackslashName reports whether the backslashes in a path's last name are part of that name, and not
+// separators. They are if the tree has, or once had, a node of exactly that name.
+func isLiteralBackslashName(tree stardust.Tree, path string) bool {
 	r, err := tree.Resolve(path)
 	if err == nil && (!isDirectory(r) || hasChildren(tree, r.Entity)) {
 		return true
@@ -237,8 +238,8 @@ func hasChildren(tree stardust.Tree, directory int64) bool {
 	return false
 }
 
-// addNoCreate adds --no-create to the commands that make a missing database on their way.
-func addNoCreate(e *env, root *cobra.Command) {
+// addNoCreateFlag adds --no-create to the commands that make a missing database on their way.
+func addNoCreateFlag(e *env, root *cobra.Command) {
 	for _, cmd := range root.Commands() {
 		if slices.Contains([]string{"import", "put", "mkdir", "untar", "watch", "serve", "mount", "push", "replicate"}, cmd.Name()) {
 			cmd.Flags().BoolVar(&e.NoCreate, "no-create", false, "fail if the database is missing, as on a disk that is not mounted")
@@ -246,17 +247,17 @@ func addNoCreate(e *env, root *cobra.Command) {
 	}
 }
 
-// checkNewPaths calls CheckNewPath for what a command line may make, besides a database
-// that it opens.
+// checkNewPaths calls [open.CheckNewPath] for each local path that a command line may create,
+// except the database that the command opens.
 func checkNewPaths(cmd *cobra.Command, args []string) error {
 	var paths []string
 	switch strings.TrimPrefix(cmd.CommandPath(), "stardust ") {
 	case "demo", "man", "user add", "token add":
-		paths = append(paths, argument(args, 0))
+		paths = append(paths, optionalArgument(args, 0))
 	case "backup", "salvage", "clone", "store get":
-		paths = append(paths, argument(args, 1))
+		paths = append(paths, optionalArgument(args, 1))
 	case "get":
-		paths = append(paths, argument(args, 2))
+		paths = append(paths, optionalArgument(args, 2))
 	case "export":
 		paths = append(paths, args[len(args)-1])
 	}
@@ -292,13 +293,13 @@ func findDestination(s *open.Session, raw string, several bool) (destination, er
 	case err == nil && isDirectory(r):
 		return destination{directory: p, entity: r.Entity}, nil
 	case err == nil && mustHold:
-		return destination{}, ui.About(absolute(p), open.ErrNotDirectory)
+		return destination{}, ui.About(absolutePath(p), open.ErrNotDirectory)
 	case err == nil || isMissing(err) && !mustHold:
 		directory, name := splitPath(p)
 		parent, err := directoryAt(s, directory)
 		return destination{directory, parent.Entity, name}, err
 	case isMissing(err):
-		return destination{}, fmt.Errorf("the directory %s does not exist; stardust mkdir -p makes it", absolute(p))
+		return destination{}, fmt.Errorf("the directory %s does not exist; stardust mkdir -p makes it", absolutePath(p))
 	}
 	return destination{}, err
 }
@@ -311,14 +312,14 @@ func (d destination) pathFor(name string) string {
 	return join(d.directory, name)
 }
 
-// placedSources has the source that one command has last placed at each path.
+// placedSources maps each path to the source that the running command has last put there.
 type placedSources map[string]string
 
 // add records that a source is now at a path, and warns if it has replaced another of the same command.
 func (f placedSources) add(e *env, path, source string) {
 	earlier, taken := f[path]
 	if taken && earlier != source {
-		e.Warn("warning: %s has replaced %s at %s, since they have the same name", ui.Quote(source), ui.Quote(earlier), absolute(path))
+		e.Warn("warning: %s has replaced %s at %s, since they have the same name", ui.Quote(source), ui.Quote(earlier), absolutePath(path))
 	}
 	f[path] = source
 }
@@ -341,7 +342,7 @@ func makeDirectories(s *open.Session, p string) (int64, error) {
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Code == stardust.CodeOtherKind {
 		err = open.ErrNotDirectory // the original message is meant for a directory and a file that swap
 	}
-	return r.Entity, ui.About(absolute(p), err)
+	return r.Entity, ui.About(absolutePath(p), err)
 }
 
 // inRun calls fn with a session whose commits are one run.

@@ -21,7 +21,7 @@ const lockSuffix = ".lock"
 
 // change rewrites the file atomically. No other process can change it between edit's
 // read and the write.
-func (f *File) change(edit func(*content) error) error {
+func (f *File) change(edit func(*fileContent) error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	lock, err := f.openLock()
@@ -38,7 +38,7 @@ func (f *File) change(edit func(*content) error) error {
 	// Others may be reading the current accounts, which stay in force if this
 	// fails.
 	old := f.content
-	next := &content{slices.Clone(old.Users), slices.Clone(old.Tokens), slices.Clone(old.Links), slices.Clone(old.LinkKey), slices.Clone(old.Revoked)}
+	next := &fileContent{slices.Clone(old.Users), slices.Clone(old.Tokens), slices.Clone(old.Links), slices.Clone(old.LinkKey), slices.Clone(old.Revoked)}
 	if err := edit(next); err != nil {
 		return err
 	}
@@ -56,13 +56,13 @@ func (f *File) openLock() (*os.File, error) {
 		return os.OpenFile(f.path+lockSuffix, os.O_RDWR|os.O_CREATE, 0o600)
 	}
 	if err == nil {
-		f.ownLikeAccounts(lock)
+		f.copyOwnerTo(lock)
 	}
 	return lock, err
 }
 
-// replace puts a new file in the place of the old one.
-func (f *File) replace(next *content) error {
+// replace replaces the accounts file with a new file that has the given content.
+func (f *File) replace(next *fileContent) error {
 	text, err := json.MarshalIndent(next, "", "  ")
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func (f *File) replace(next *content) error {
 	if err != nil {
 		return err
 	}
-	f.ownLikeAccounts(temp)
+	f.copyOwnerTo(temp)
 	_, err = temp.Write(append(text, '\n'))
 	if err = errors.Join(err, temp.Sync(), temp.Close()); err == nil {
 		err = system.Rename(temp.Name(), f.path)
@@ -84,9 +84,9 @@ func (f *File) replace(next *content) error {
 	return nil
 }
 
-// ownLikeAccounts gives a new file the owner of the accounts, whom a server that root runs
-// would otherwise lock out.
-func (f *File) ownLikeAccounts(file *os.File) {
+// copyOwnerTo gives a new file the same owner as the accounts file. Otherwise a server that
+// runs as root would lock that owner out.
+func (f *File) copyOwnerTo(file *os.File) {
 	if f.info != nil {
 		newfile.OwnLike(file, f.info)
 	}

@@ -38,8 +38,8 @@ type Token struct {
 	Secret string `json:"secret,omitempty"`
 }
 
-// content is what the file holds.
-type content struct {
+// fileContent is the JSON form of the accounts file.
+type fileContent struct {
 	Users  []User       `json:"users"`
 	Tokens []Token      `json:"tokens"`
 	Links  []storedLink `json:"links,omitempty"`
@@ -55,7 +55,7 @@ type File struct {
 	path string
 
 	mu      sync.Mutex
-	content *content
+	content *fileContent
 	info    fs.FileInfo
 	looked  time.Time
 }
@@ -67,7 +67,7 @@ func Open(path string, create bool) (*File, error) {
 	if linked, err := system.Resolve(path); err == nil {
 		path = linked
 	}
-	f := &File{path: path, content: &content{}}
+	f := &File{path: path, content: &fileContent{}}
 	err := f.read()
 	if create && errors.Is(err, fs.ErrNotExist) {
 		err = nil
@@ -89,7 +89,7 @@ func (f *File) read() error {
 	if err != nil {
 		return err
 	}
-	c := new(content)
+	c := new(fileContent)
 	if text, err = parse.Text(text); err == nil {
 		err = json.Unmarshal(text, c)
 	}
@@ -102,7 +102,7 @@ func (f *File) read() error {
 
 // current returns the file's current content. If the file cannot be read, the previous
 // content stays in effect.
-func (f *File) current(now time.Time) *content {
+func (f *File) current(now time.Time) *fileContent {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if since := now.Sub(f.looked); since >= 0 && since < time.Second {
@@ -164,7 +164,7 @@ func (f *File) UpdateUser(name, password string, edit func(*User)) (User, error)
 	}
 	u, hash := User{Write: true, ID: newID()}, hashPassword(password)
 	named := func(old User) bool { return old.Name == name }
-	err := f.change(func(c *content) error {
+	err := f.change(func(c *fileContent) error {
 		i := slices.IndexFunc(c.Users, named)
 		if i >= 0 {
 			u = c.Users[i]
@@ -184,7 +184,7 @@ func (f *File) UpdateUser(name, password string, edit func(*User)) (User, error)
 
 // RemoveUser removes a user and ends the links that the user may have made; see [File.Sign].
 func (f *File) RemoveUser(name string) error {
-	return f.change(func(c *content) error {
+	return f.change(func(c *fileContent) error {
 		n := len(c.Users)
 		c.Users = slices.DeleteFunc(c.Users, func(u User) bool { return u.Name == name })
 		if len(c.Users) == n {
@@ -195,7 +195,7 @@ func (f *File) RemoveUser(name string) error {
 	})
 }
 
-// checkName refuses names that cannot be in a header.
+// checkName refuses an account name that cannot be sent in an HTTP header.
 func checkName(name string) error {
 	if name == "" || len(name) > 128 || strings.ContainsFunc(name, func(c rune) bool { return c <= ' ' || c == ':' || c == '/' || c == 0x7f }) {
 		return fmt.Errorf("the name %q must be 1 to 128 bytes without white space, colons or slashes", name)

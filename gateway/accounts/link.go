@@ -40,7 +40,7 @@ func (l *Link) MadeBy(g *grant.Grant) bool {
 	return l.Maker != "" && l.Maker == g.Name && l.MakerAccount == g.Account
 }
 
-// storedLink is a link in the file.
+// storedLink is a share link as the accounts file stores it.
 type storedLink struct {
 	Link
 	SHA256 string `json:"sha256"` // the digest of the link's text, in hexadecimal digits
@@ -66,26 +66,26 @@ func newID() string { return strings.ToLower(rand.Text()[:idLength]) }
 // [ErrLink] if the link's maker may not read its Root.
 func (f *File) AddLink(l *Link) (text string, err error) {
 	l.ID, text = newID(), strings.ToLower(rand.Text())
-	err = f.change(func(c *content) error {
+	err = f.change(func(c *fileContent) error {
 		c.Links = slices.DeleteFunc(c.Links, func(old storedLink) bool { return !l.Made.Before(old.Expires) })
 		c.Revoked = slices.DeleteFunc(c.Revoked, func(old revokedLink) bool { return !l.Made.Before(old.Expires) })
-		if c.countLinksBy(l) >= MaxLinks {
+		if c.countLinksOfSameMaker(l) >= MaxLinks {
 			c.Links = slices.DeleteFunc(c.Links, func(old storedLink) bool { return old.Ended })
 		}
 		switch {
 		case !c.makerMayRead(l):
 			return ErrLink
-		case l.Maker != "" && c.countLinksBy(l) >= MaxLinks:
+		case l.Maker != "" && c.countLinksOfSameMaker(l) >= MaxLinks:
 			return ErrTooManyLinks
 		}
-		c.Links = append(c.Links, storedLink{*l, digest(text)})
+		c.Links = append(c.Links, storedLink{*l, secretDigest(text)})
 		return nil
 	})
 	return text, err
 }
 
-// countLinksBy counts the stored links that have the same maker as one.
-func (c *content) countLinksBy(l *Link) (n int) {
+// countLinksOfSameMaker counts the stored links that have the same maker as l.
+func (c *fileContent) countLinksOfSameMaker(l *Link) (n int) {
 	for i := range c.Links {
 		if old := &c.Links[i]; old.Maker == l.Maker && old.MakerAccount == l.MakerAccount {
 			n++
@@ -114,9 +114,9 @@ func (f *File) AllLinks(now time.Time) []Link {
 // CheckLink returns the link that a text stands for, or [ErrLink].
 func (f *File) CheckLink(text, database string, now time.Time) (*Link, error) {
 	c := f.current(now)
-	l := c.signedLink(text)
+	l := c.parseSignedLink(text)
 	if l == nil {
-		want := digest(text)
+		want := secretDigest(text)
 		if i := slices.IndexFunc(c.Links, func(s storedLink) bool { return s.SHA256 == want }); i >= 0 {
 			l = new(c.Links[i].Link)
 		}
@@ -129,7 +129,7 @@ func (f *File) CheckLink(text, database string, now time.Time) (*Link, error) {
 
 // BindLink sets the Entity of a stored link. It returns [ErrLink] unless there is one without.
 func (f *File) BindLink(id string, entity int64) error {
-	return f.change(func(c *content) error {
+	return f.change(func(c *fileContent) error {
 		if i := slices.IndexFunc(c.Links, func(s storedLink) bool { return s.ID == id && s.Entity == 0 }); i >= 0 {
 			c.Links[i].Entity = entity
 			return nil
@@ -141,7 +141,7 @@ func (f *File) BindLink(id string, entity int64) error {
 // PassLink gives a stored link the Entity and Revision of a save. It returns [ErrLink] unless there
 // is one with an earlier Revision.
 func (f *File) PassLink(id string, entity, revision int64) error {
-	return f.change(func(c *content) error {
+	return f.change(func(c *fileContent) error {
 		i := slices.IndexFunc(c.Links, func(s storedLink) bool { return s.ID == id && s.Revision < revision })
 		if i < 0 {
 			return ErrLink
@@ -154,7 +154,7 @@ func (f *File) PassLink(id string, entity, revision int64) error {
 // EndLinks marks stored links as Ended, given their IDs; unknown ones are ignored. Such a link no
 // longer works, but revoking it still succeeds.
 func (f *File) EndLinks(ids ...string) error {
-	return f.change(func(c *content) error {
+	return f.change(func(c *fileContent) error {
 		for i := range c.Links {
 			if slices.Contains(ids, c.Links[i].ID) {
 				c.Links[i].Ended = true
@@ -166,12 +166,12 @@ func (f *File) EndLinks(ids ...string) error {
 
 // RevokeLink ends one link, given by its ID or its text. It returns [ErrLink] if there is none.
 func (f *File) RevokeLink(idOrText string) error {
-	return f.change(func(c *content) error {
-		if l := c.signedLink(idOrText); l != nil {
-			c.Revoked = append(c.Revoked, revokedLink{signedID(idOrText), l.Expires})
+	return f.change(func(c *fileContent) error {
+		if l := c.parseSignedLink(idOrText); l != nil {
+			c.Revoked = append(c.Revoked, revokedLink{signedLinkID(idOrText), l.Expires})
 			return nil
 		}
-		n, sum := len(c.Links), digest(idOrText)
+		n, sum := len(c.Links), secretDigest(idOrText)
 		c.Links = slices.DeleteFunc(c.Links, func(s storedLink) bool { return s.ID == idOrText || s.SHA256 == sum })
 		if len(c.Links) == n {
 			return ErrLink
@@ -182,14 +182,14 @@ func (f *File) RevokeLink(idOrText string) error {
 
 // Revoke ends every link.
 func (f *File) Revoke() error {
-	return f.change(func(c *content) error {
+	return f.change(func(c *fileContent) error {
 		c.Links, c.LinkKey, c.Revoked = nil, nil, nil
 		return nil
 	})
 }
 
 // makerMayRead reports whether a link's maker still exists and may read what it shows.
-func (c *content) makerMayRead(l *Link) bool {
+func (c *fileContent) makerMayRead(l *Link) bool {
 	reads := func(g *grant.Grant) bool {
 		_, inside := g.Relative(l.Root)
 		return l.MadeBy(g) && inside
@@ -201,7 +201,7 @@ func (c *content) makerMayRead(l *Link) bool {
 
 // endOrphanedLinks ends the links of an account that was removed or restricted, so that they do not come back with a
 // new account of that name. Signed links end too, since their makers are unknown.
-func (c *content) endOrphanedLinks() {
+func (c *fileContent) endOrphanedLinks() {
 	c.Links = slices.DeleteFunc(c.Links, func(s storedLink) bool { return !c.makerMayRead(&s.Link) })
 	c.LinkKey, c.Revoked = nil, nil
 }

@@ -53,7 +53,7 @@ func (l *Logins) Check(ctx context.Context, name, password string, now time.Time
 		_, _ = mac.Write(append([]byte(part), 0)) // never fails
 	}
 	id := [32]byte(mac.Sum(nil))
-	if found && l.remembers(id, now) {
+	if found && l.isCached(id, now) {
 		return u.grant(), nil
 	}
 	select {
@@ -75,7 +75,7 @@ func (l *Logins) Check(ctx context.Context, name, password string, now time.Time
 	return u.grant(), nil
 }
 
-func (l *Logins) remembers(id [32]byte, now time.Time) bool {
+func (l *Logins) isCached(id [32]byte, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return now.Before(l.remembered[id])

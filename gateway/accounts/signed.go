@@ -17,8 +17,8 @@ type revokedLink struct {
 	Expires time.Time `json:"expires"`
 }
 
-// maxLink bounds the length of a link's text.
-const maxLink = 16 << 10
+// maxLinkLength bounds the length of a link's text.
+const maxLinkLength = 16 << 10
 
 // Sign returns the text of a link that is not stored. Such a link cannot be listed, shows its
 // Root to its holder, and ends when any user or token is removed or restricted further, since
@@ -42,7 +42,7 @@ func (f *File) linkKey() ([]byte, error) {
 		return key, nil
 	}
 	var key []byte
-	err := f.change(func(c *content) error {
+	err := f.change(func(c *fileContent) error {
 		if len(c.LinkKey) != sha256.Size {
 			c.LinkKey = make([]byte, sha256.Size)
 			_, _ = rand.Read(c.LinkKey) // never fails
@@ -56,11 +56,11 @@ func (f *File) linkKey() ([]byte, error) {
 // HasSignedLinks reports whether links of [File.Sign] may be in use.
 func (f *File) HasSignedLinks() bool { return f.current(time.Time{}).LinkKey != nil }
 
-// signedLink returns the link of a signed text, or nil if that is wrong or was revoked.
-func (c *content) signedLink(text string) *Link {
+// parseSignedLink returns the link of a signed text, or nil if that is wrong or was revoked.
+func (c *fileContent) parseSignedLink(text string) *Link {
 	encoded, mac, ok := strings.Cut(text, ".")
 	got, err := base64.RawURLEncoding.DecodeString(mac)
-	if !ok || err != nil || len(text) > maxLink || len(c.LinkKey) != sha256.Size || !hmac.Equal(got, signature(c.LinkKey, encoded)) {
+	if !ok || err != nil || len(text) > maxLinkLength || len(c.LinkKey) != sha256.Size || !hmac.Equal(got, signature(c.LinkKey, encoded)) {
 		return nil
 	}
 	plain, err := base64.RawURLEncoding.DecodeString(encoded)
@@ -68,16 +68,16 @@ func (c *content) signedLink(text string) *Link {
 	if err != nil || json.Unmarshal(plain, l) != nil {
 		return nil
 	}
-	if id := signedID(text); slices.ContainsFunc(c.Revoked, func(r revokedLink) bool { return r.ID == id }) {
+	if id := signedLinkID(text); slices.ContainsFunc(c.Revoked, func(r revokedLink) bool { return r.ID == id }) {
 		return nil
 	}
 	return l
 }
 
-// signedID names a signed link by what is signed, since a signature has several spellings.
-func signedID(text string) string {
+// signedLinkID names a signed link by what is signed, since a signature has several spellings.
+func signedLinkID(text string) string {
 	encoded, _, _ := strings.Cut(text, ".")
-	return digest(encoded)
+	return secretDigest(encoded)
 }
 
 func signature(key []byte, text string) []byte {

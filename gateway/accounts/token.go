@@ -22,11 +22,11 @@ func (f *File) AddToken(t Token, s3 bool) (secret string, err error) {
 		return "", err
 	}
 	secret = tokenPrefix + strings.ToLower(rand.Text())
-	t.SHA256, t.Root, t.Secret = digest(secret), strings.Trim(t.Root, "/"), ""
+	t.SHA256, t.Root, t.Secret = secretDigest(secret), strings.Trim(t.Root, "/"), ""
 	if s3 {
 		t.Secret = secret
 	}
-	err = f.change(func(c *content) error {
+	err = f.change(func(c *fileContent) error {
 		if slices.ContainsFunc(c.Tokens, func(old Token) bool { return old.Name == t.Name }) {
 			return fmt.Errorf("there is a token %q already; remove it first", t.Name)
 		}
@@ -39,7 +39,7 @@ func (f *File) AddToken(t Token, s3 bool) (secret string, err error) {
 
 // RemoveToken removes a token and ends the links that it may have made; see [File.Sign].
 func (f *File) RemoveToken(name string) error {
-	return f.change(func(c *content) error {
+	return f.change(func(c *fileContent) error {
 		n := len(c.Tokens)
 		c.Tokens = slices.DeleteFunc(c.Tokens, func(t Token) bool { return t.Name == name })
 		if len(c.Tokens) == n {
@@ -52,7 +52,7 @@ func (f *File) RemoveToken(name string) error {
 
 // CheckToken returns the grant of the token with this secret, or nil if there is none.
 func (f *File) CheckToken(secret string, now time.Time) *grant.Grant {
-	want := digest(secret) // the secret has 128 random bits, so a plain digest and comparison leak nothing
+	want := secretDigest(secret) // the secret has 128 random bits, so a plain digest and comparison leak nothing
 	for _, t := range f.current(now).Tokens {
 		if t.SHA256 == want {
 			return t.grant()
@@ -72,10 +72,10 @@ func (f *File) Key(access string, now time.Time) (secret string, g *grant.Grant,
 }
 
 func (t *Token) grant() *grant.Grant {
-	return &grant.Grant{Name: t.Name, Account: "/" + digest(t.SHA256)[:16], Write: t.Write, Root: t.Root}
+	return &grant.Grant{Name: t.Name, Account: "/" + secretDigest(t.SHA256)[:16], Write: t.Write, Root: t.Root}
 }
 
-func digest(secret string) string {
+func secretDigest(secret string) string {
 	sum := sha256.Sum256([]byte(secret))
 	return hex.EncodeToString(sum[:])
 }

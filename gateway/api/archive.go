@@ -28,8 +28,8 @@ const (
 	groupEntries = 2048
 )
 
-// archive streams everything beneath a directory as it is at one revision.
-func (h *Handler) archive(w http.ResponseWriter, r *http.Request, directory stardust.Record, format string, only []string) {
+// serveArchive streams everything beneath a directory as it is at one revision.
+func (h *Handler) serveArchive(w http.ResponseWriter, r *http.Request, directory stardust.Record, format string, only []string) {
 	snapshot, err := h.snapshot(r)
 	if err != nil {
 		writeProblem(w, r, err)
@@ -38,7 +38,7 @@ func (h *Handler) archive(w http.ResponseWriter, r *http.Request, directory star
 	tree := snapshot.Tree().WithContext(r.Context())
 	header := w.Header()
 	header.Set("Cache-Control", "no-cache")
-	header.Set("Content-Disposition", disposition("attachment", cmp.Or(directory.Name, "files")+"."+format))
+	header.Set("Content-Disposition", contentDisposition("attachment", cmp.Or(directory.Name, "files")+"."+format))
 	sent := &countingWriter{w: w}
 	var archive archiveWriter
 	if format == "tar" {
@@ -125,7 +125,7 @@ func (h *Handler) writeTrees(ctx context.Context, tree stardust.Tree, entities [
 	for i, name := range names {
 		for entry, err := range tree.Walk(entities[i]) {
 			if err == nil && len(group) == groupEntries {
-				err = h.writeGroup(ctx, tree, group, archive)
+				err = h.writeArchiveGroup(ctx, tree, group, archive)
 				group = group[:0]
 			}
 			if err != nil {
@@ -137,10 +137,10 @@ func (h *Handler) writeTrees(ctx context.Context, tree stardust.Tree, entities [
 			}
 		}
 	}
-	return h.writeGroup(ctx, tree, group, archive)
+	return h.writeArchiveGroup(ctx, tree, group, archive)
 }
 
-func (h *Handler) writeGroup(ctx context.Context, tree stardust.Tree, group []stardust.Entry, archive archiveWriter) error {
+func (h *Handler) writeArchiveGroup(ctx context.Context, tree stardust.Tree, group []stardust.Entry, archive archiveWriter) error {
 	contents := make([]stardust.Digest, len(group))
 	for i, entry := range group {
 		contents[i] = entry.Record.Digest
@@ -150,15 +150,15 @@ func (h *Handler) writeGroup(ctx context.Context, tree stardust.Tree, group []st
 		if i == fetched {
 			fetched += tree.Prefetch(contents[i:])
 		}
-		if err := h.writeEntry(ctx, tree, entry, archive); err != nil {
+		if err := h.writeArchiveEntry(ctx, tree, entry, archive); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// writeEntry writes one node with its permissions and time.
-func (h *Handler) writeEntry(ctx context.Context, tree stardust.Tree, entry stardust.Entry, archive archiveWriter) error {
+// writeArchiveEntry writes one node with its permissions and time.
+func (h *Handler) writeArchiveEntry(ctx context.Context, tree stardust.Tree, entry stardust.Entry, archive archiveWriter) error {
 	kept, err := tree.FileAttributes(entry.Record.Entity)
 	if err == nil {
 		kept.ModTime, err = h.times.Modified(h.db, &kept, entry.Record.Revision)
@@ -223,8 +223,8 @@ type ArchiveForm struct {
 	Only string `json:"only" doc:"A JSON array of paths within the directory."`
 }
 
-func (h *Handler) addArchives() {
-	h.describe(huma.Operation{
+func (h *Handler) addArchiveRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "archive", Method: http.MethodPost, Path: "/v1/archive/{path}", Tags: []string{"files"},
 		Summary:     "Read some of a directory as an archive.",
 		Description: "It is file-read with format and only, for more paths than an address holds. The request is a form, so that a browser saves the answer as it comes.",
@@ -233,7 +233,7 @@ func (h *Handler) addArchives() {
 			queryParam("format", &huma.Schema{Type: "string", Enum: []any{"tar", "zip"}}, "The default is zip."),
 		},
 		RequestBody: &huma.RequestBody{Required: true, Content: map[string]*huma.MediaType{"application/x-www-form-urlencoded": {Schema: h.schema(ArchiveForm{})}}},
-		Responses:   map[string]*huma.Response{"200": {Description: "The archive", Content: binaryContent(typeTar, typeZip)}, "default": h.problem()},
+		Responses:   map[string]*huma.Response{"200": {Description: "The archive", Content: binaryContent(typeTar, typeZip)}, "default": h.problemResponse()},
 	}, func(w http.ResponseWriter, r *http.Request) {
 		if err := h.postArchive(w, r); err != nil {
 			writeProblem(w, r, err)
@@ -255,7 +255,7 @@ func (h *Handler) postArchive(w http.ResponseWriter, r *http.Request) error {
 	}
 	most := h.options.MaxDocument
 	if r.ContentLength > most {
-		return tooLarge(most)
+		return tooLargeError(most)
 	} else if r.ContentLength >= 0 {
 		most = r.ContentLength
 	}
@@ -268,7 +268,7 @@ func (h *Handler) postArchive(w http.ResponseWriter, r *http.Request) error {
 	}
 	only, err := pathsOfForm(http.MaxBytesReader(w, r.Body, most))
 	if err == nil {
-		h.archive(w, r, directory, format, only)
+		h.serveArchive(w, r, directory, format, only)
 	}
 	return err
 }

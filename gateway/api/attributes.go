@@ -25,9 +25,9 @@ const (
 	typeMergePatch = "application/merge-patch+json"
 )
 
-func (h *Handler) addAttributes() {
+func (h *Handler) addAttributeRoutes() {
 	object := &huma.Schema{Type: "object", AdditionalProperties: true}
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "attributes-read", Method: http.MethodGet, Path: attributesPath + "{path}", Tags: []string{"files"},
 		Summary: "Read the attributes of a file or directory.",
 		Description: "The header Stardust-Revision has the node's revision. An account that is confined to a directory " +
@@ -35,7 +35,7 @@ func (h *Handler) addAttributes() {
 		Parameters: []*huma.Param{pathParam(), atParam()},
 		Responses:  h.responses(object, "200"),
 	}, serveAttributes(h.readAttributes))
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "attributes-patch", Method: http.MethodPatch, Path: attributesPath + "{path}", Tags: []string{"files"},
 		Summary: "Change attributes by a merge patch, and return them all.",
 		Description: "As in RFC 7396, null removes a member, objects merge, and anything else replaces. It is one commit. " +
@@ -118,7 +118,7 @@ func attributesToWrite(ctx context.Context, text string) (*stardust.Document, er
 	if text == "" {
 		return nil, nil
 	}
-	if isLink(ctx) {
+	if isShareLinkRequest(ctx) {
 		return nil, linkAttributesError()
 	}
 	document, err := stardust.Parse([]byte(text), stardust.JSON)
@@ -139,7 +139,7 @@ func serveAttributes(find func(http.ResponseWriter, *http.Request) (shownAttribu
 }
 
 func (h *Handler) readAttributes(w http.ResponseWriter, r *http.Request) (shownAttributes, error) {
-	if isLink(r.Context()) {
+	if isShareLinkRequest(r.Context()) {
 		return nil, linkAttributesError()
 	}
 	snapshot, err := h.snapshot(r) // so that the revision is that of the attributes
@@ -161,7 +161,7 @@ func (h *Handler) readAttributes(w http.ResponseWriter, r *http.Request) (shownA
 
 func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shownAttributes, error) {
 	ctx := r.Context()
-	done, err := h.admitDocument(w, r, documentRoute{authorize: mayWrite})
+	done, err := h.admitDocument(w, r, documentRoute{authorize: checkMayWrite})
 	defer done()
 	if err != nil {
 		return nil, err
@@ -188,7 +188,7 @@ func (h *Handler) patchAttributes(w http.ResponseWriter, r *http.Request) (shown
 		return nil, err
 	}
 	if matched.Entity != 0 && matched.Entity != record.Entity {
-		return nil, staleDigest()
+		return nil, staleDigestError()
 	}
 	patch, err = permittedPatch(grant.From(ctx), record.Kind, patch)
 	if err != nil {

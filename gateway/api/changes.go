@@ -24,12 +24,12 @@ const (
 	keepAlive  = 15 * time.Second
 )
 
-func (h *Handler) addChanges() {
+func (h *Handler) addChangeRoutes() {
 	responses := map[string]*huma.Response{
 		"200":     {Description: "Events", Content: map[string]*huma.MediaType{"text/event-stream": {Schema: &huma.Schema{Type: "string"}}}},
-		"default": h.problem(),
+		"default": h.problemResponse(),
 	}
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "changes-follow", Method: http.MethodGet, Path: "/v1/changes/{path}", Tags: []string{"history"},
 		Summary: "Follow what commits do beneath a path, as server-sent events.",
 		Description: "Each event is named commit, its id is the revision and its data a Commit. A client that reconnects with Last-Event-ID misses none. " +
@@ -41,12 +41,12 @@ func (h *Handler) addChanges() {
 				"Give cursors as ids. A reconnection then fails with the code forgotten if the database has lost that commit, as by a restore."),
 		},
 		Responses: responses,
-	}, h.changes)
+	}, h.serveChanges)
 }
 
-// changes sends commits as they are made, until the client disconnects.
-func (h *Handler) changes(w http.ResponseWriter, r *http.Request) {
-	next, err := h.firstChange(r)
+// serveChanges sends commits as they are made, until the client disconnects.
+func (h *Handler) serveChanges(w http.ResponseWriter, r *http.Request) {
+	next, err := h.firstRevisionToStream(r)
 	var since int64
 	if err == nil {
 		_, since, err = h.visibleHistory(r.Context(), next-1)
@@ -75,7 +75,7 @@ func (h *Handler) streamChanges(w http.ResponseWriter, r *http.Request, next int
 	defer poll.Stop()
 	alive := time.NewTicker(keepAlive)
 	defer alive.Stop()
-	known := h.stampHistory(r.Context(), historyStamp{})
+	known := h.updateHistoryStamp(r.Context(), historyStamp{})
 	for err == nil && flush.Flush() == nil {
 		select {
 		case <-r.Context().Done():
@@ -88,7 +88,7 @@ func (h *Handler) streamChanges(w http.ResponseWriter, r *http.Request, next int
 			if grant.Revoked(r.Context()) {
 				return
 			}
-			stamp := h.stampHistory(r.Context(), known)
+			stamp := h.updateHistoryStamp(r.Context(), known)
 			if stamp.forgets != known.forgets || stamp.tags != known.tags {
 				_, _ = fmt.Fprint(w, ": history changed\n\n") // if this fails, the next flush reports it
 			}
@@ -111,8 +111,9 @@ type historyStamp struct {
 	tags              string
 }
 
-// stampHistory brings a stamp up to date. It reads the tags only after a commit, since that may ask a bucket.
-func (h *Handler) stampHistory(ctx context.Context, stamp historyStamp) historyStamp {
+// updateHistoryStamp updates a stream's record of the tags and forgets. It reads the tags only after a
+// commit, since that may ask a bucket.
+func (h *Handler) updateHistoryStamp(ctx context.Context, stamp historyStamp) historyStamp {
 	position, _ := h.db.Replica().Position(ctx) // sendChanges reports errors
 	if position.Transaction != stamp.revision && !grant.From(ctx).Bounded() {
 		tags, _ := h.db.Tags()
@@ -129,12 +130,12 @@ func (h *Handler) eventID(r *http.Request, revision int64) (int64, error) {
 	return revision, nil
 }
 
-// firstChange returns the revision with which the client begins.
-func (h *Handler) firstChange(r *http.Request) (int64, error) {
+// firstRevisionToStream returns the revision at which a client's stream of changes begins.
+func (h *Handler) firstRevisionToStream(r *http.Request) (int64, error) {
 	if grant.From(r.Context()).At != 0 {
 		return 0, newProblem(stardust.StatusUnavailable, codeBounded, "this link shows one revision, which does not change", http.StatusForbidden)
 	}
-	from, err := h.revisionOf(r, "from")
+	from, err := h.revisionParam(r, "from")
 	if err != nil {
 		return 0, err
 	}
@@ -156,9 +157,9 @@ func (h *Handler) firstChange(r *http.Request) (int64, error) {
 	return now.Revision() + 1, nil
 }
 
-// sendChanges sends what was committed from a revision on, and returns the revision to
-// continue from. gone is the error of a client that has disconnected.
-func (h *Handler) sendChanges(w http.ResponseWriter, r *http.Request, from int64) (next int64, err, gone error) {
+// sendChanges sends what was committed from a revision on, and returns the revision to continue
+// from. errDisconnected is the error of a client that has disconnected.
+func (h *Handler) sendChanges(w http.ResponseWriter, r *http.Request, from int64) (next int64, err, errDisconnected error) {
 	latest, err := h.db.Snapshot()
 	if err != nil || latest.Revision() < from {
 		return from, err, nil

@@ -13,30 +13,30 @@ import (
 // commitHeader is in the answer to each request that may write.
 const commitHeader = "Stardust-Commit"
 
-// tellingCommit returns a writer and a request whose answer has commitHeader, if the request may write.
-func tellingCommit(w http.ResponseWriter, r *http.Request) (http.ResponseWriter, *http.Request) {
+// withCommitHeader returns a writer and a request whose answer has commitHeader, if the request may write.
+func withCommitHeader(w http.ResponseWriter, r *http.Request) (http.ResponseWriter, *http.Request) {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return w, r
 	}
 	ctx, commits := stardust.TrackCommits(r.Context())
-	return &commitWriter{ResponseWriter: w, commits: commits}, r.WithContext(ctx)
+	return &commitHeaderWriter{ResponseWriter: w, commits: commits}, r.WithContext(ctx)
 }
 
-// commitWriter adds commitHeader when the answer begins.
-type commitWriter struct {
+// commitHeaderWriter adds commitHeader when the answer begins.
+type commitHeaderWriter struct {
 	http.ResponseWriter
 
 	commits  stardust.CommitTracker
 	hasBegun bool
 }
 
-func (w *commitWriter) WriteHeader(status int) {
+func (w *commitHeaderWriter) WriteHeader(status int) {
 	w.hasBegun = status >= http.StatusOK
 	w.Header().Set(commitHeader, strconv.FormatInt(w.commits.Last(), 10))
 	w.ResponseWriter.WriteHeader(status)
 }
 
-func (w *commitWriter) Write(p []byte) (int, error) {
+func (w *commitHeaderWriter) Write(p []byte) (int, error) {
 	if !w.hasBegun {
 		w.WriteHeader(http.StatusOK)
 	}
@@ -44,7 +44,7 @@ func (w *commitWriter) Write(p []byte) (int, error) {
 }
 
 // Unwrap is for [http.ResponseController].
-func (w *commitWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *commitHeaderWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // describeCommitHeader adds commitHeader to an operation's successful answers in the OpenAPI document.
 func describeCommitHeader(_ *huma.OpenAPI, op *huma.Operation) {

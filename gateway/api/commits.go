@@ -49,7 +49,7 @@ const maxChanges, maxAskedChanges = 200, 100_000
 
 func newCommit(ctx context.Context, t *stardust.Transaction, changes history.Changes) Commit {
 	c := Commit{Revision: t.ID, Time: t.Time.UTC(), Changes: []Change{}, More: changes.Total - len(changes.List)}
-	if !isLink(ctx) {
+	if !isShareLinkRequest(ctx) {
 		c.Author = t.Author()
 	}
 	for _, one := range changes.List {
@@ -72,10 +72,10 @@ func changedAttributes(ctx context.Context, changes history.Changes) map[string]
 	return byEntity
 }
 
-// author returns who committed a revision, as far as a request is told: the holder of a link
+// author returns who committed a revision, if the request may know that. The holder of a share link
 // must not learn the names with which people log in.
 func (h *Handler) author(ctx context.Context, revision int64) (string, error) {
-	if isLink(ctx) {
+	if isShareLinkRequest(ctx) {
 		return "", nil
 	}
 	return h.db.RevisionAuthor(revision)
@@ -84,8 +84,8 @@ func (h *Handler) author(ctx context.Context, revision int64) (string, error) {
 // maxSkippedCommits is the most commits that one request skips because they changed nothing at its path.
 const maxSkippedCommits = 5000
 
-func (h *Handler) addCommits() {
-	h.describe(huma.Operation{
+func (h *Handler) addCommitRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "commits-list", Method: http.MethodGet, Path: "/v1/commits/{path}", Tags: []string{"history"},
 		Summary:     "List what commits did beneath a path, the newest first.",
 		Description: "Commits that did nothing there are left out. Only the lack of a Link header of rel=next says that there are no more: a page may be short, or empty.",
@@ -120,7 +120,7 @@ func (h *Handler) commitsPage(r *http.Request) (page []Commit, next int64, err e
 	if err != nil {
 		return nil, 0, err
 	}
-	before, err := h.revisionOf(r, "before")
+	before, err := h.revisionParam(r, "before")
 	if err != nil {
 		return nil, 0, err
 	}
@@ -211,7 +211,7 @@ func newRun(ctx context.Context, run *history.RunEntry) Commit {
 	if !grant.From(ctx).Bounded() { // a tag or a message may tell of other people's files
 		c.Tags, c.Message = run.Tags, run.Transaction.Message()
 	}
-	if run.Run != nil && !isLink(ctx) {
+	if run.Run != nil && !isShareLinkRequest(ctx) {
 		c.Command, c.Host = run.Run.Command, run.Run.Host
 	}
 	return c
@@ -252,11 +252,11 @@ type transactionsInput struct {
 
 type transactionsOutput struct{ Body []Transaction }
 
-func (h *Handler) addHistory() {
+func (h *Handler) addHistoryRoutes() {
 	huma.Register(h.api, huma.Operation{
 		OperationID: "transactions-list", Method: http.MethodGet, Path: "/v1/transactions", Tags: []string{"history"},
 		Summary:   "List what commits wrote, fact by fact, the oldest first.",
-		Responses: map[string]*huma.Response{"default": h.problem()},
+		Responses: map[string]*huma.Response{"default": h.problemResponse()},
 	}, func(ctx context.Context, in *transactionsInput) (*transactionsOutput, error) {
 		page, err := h.transactions(ctx, in.From, min(in.Limit, maxTransactions))
 		if err != nil {
@@ -264,7 +264,7 @@ func (h *Handler) addHistory() {
 		}
 		return &transactionsOutput{page}, nil
 	})
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "versions-list", Method: http.MethodGet, Path: "/v1/history/{path}", Tags: []string{"history"},
 		Summary: "List the versions of a file or directory, the oldest first.",
 		Description: "Every version that the path had, also if it was saved by renaming, or removed. " +
@@ -281,7 +281,7 @@ func (h *Handler) transactions(ctx context.Context, first revisionName, limit in
 	if err := requireWholeTree(ctx); err != nil {
 		return nil, err
 	}
-	from, err := h.revision("from", first, http.StatusUnprocessableEntity)
+	from, err := h.resolveRevision("from", first, http.StatusUnprocessableEntity)
 	if err != nil {
 		return nil, err
 	}

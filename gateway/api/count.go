@@ -32,8 +32,8 @@ func (facet) TransformSchema(_ huma.Registry, s *huma.Schema) *huma.Schema {
 	return s
 }
 
-func (h *Handler) addCounts() {
-	h.describe(huma.Operation{
+func (h *Handler) addCountRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "count", Method: http.MethodGet, Path: "/v1/count/{path}", Tags: []string{"files"},
 		Summary:     "Count the files and directories beneath a path that a search would find.",
 		Description: "It fails after ten seconds. An account may name only the attributes that it may read, and a link none.",
@@ -42,7 +42,7 @@ func (h *Handler) addCounts() {
 	}, serveQuery(h, countMatches))
 	attribute := queryParam("attribute", &huma.Schema{Type: "string"}, "The attribute whose values are counted.")
 	attribute.Required = true
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "facets", Method: http.MethodGet, Path: "/v1/facets/{path}", Tags: []string{"files"},
 		Summary: "Count the values that an attribute has among the matches of a search, the commonest first.",
 		Description: "Each element of an array is a value, and a node counts once for each value. Null and objects are left out. " +

@@ -35,20 +35,20 @@ type CopyRequest struct {
 
 type recordOutput struct{ Body Record }
 
-func (h *Handler) addDirectories() {
-	h.describe(huma.Operation{
+func (h *Handler) addDirectoryRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "directory-make", Method: http.MethodPut, Path: "/v1/directories/{path}", Tags: []string{"files"},
 		Summary:     "Make a directory and those that are missing on the way.",
 		Description: "One commit. An existing directory is returned unchanged.",
 		Parameters:  []*huma.Param{pathParam()}, Responses: h.responses(h.schema(Record{}), "200", "201"),
 	}, h.makeDirectory)
-	huma.Register(h.api, h.operation("move", "/v1/move", MoveRequest{}, "Move or rename a file or directory by path.",
+	huma.Register(h.api, h.describeWrite("move", "/v1/move", MoveRequest{}, "Move or rename a file or directory by path.",
 		"One commit; the node keeps its entity and history."),
 		func(ctx context.Context, in *struct{ Body MoveRequest }) (*recordOutput, error) {
 			record, err := h.move(ctx, &in.Body)
 			return recordResponse(record, err)
 		})
-	huma.Register(h.api, h.operation("copy", "/v1/copy", CopyRequest{}, "Copy a file or directory by path, also from the past.",
+	huma.Register(h.api, h.describeWrite("copy", "/v1/copy", CopyRequest{}, "Copy a file or directory by path, also from the past.",
 		"No bytes are stored again; permissions and times are as they were. One commit, or several when there are more than 4096 files and directories: if one fails, the partial copy is removed."),
 		func(ctx context.Context, in *struct{ Body CopyRequest }) (*recordOutput, error) {
 			record, err := h.copy(ctx, &in.Body)
@@ -56,15 +56,15 @@ func (h *Handler) addDirectories() {
 		})
 }
 
-// operation declares a write that takes a document.
-func (h *Handler) operation(id, path string, request any, summary, description string) huma.Operation {
-	h.documents[path] = documentRoute{mayWrite, h.schema(request)}
+// describeWrite returns the OpenAPI description of a write whose request body is a document.
+func (h *Handler) describeWrite(id, path string, request any, summary, description string) huma.Operation {
+	h.documents[path] = documentRoute{checkMayWrite, h.schema(request)}
 	responses := h.responses(h.schema(Record{}), "200")
 	delete(responses["200"].Content, typeDUST) // huma writes the answer, and knows only JSON
 	return huma.Operation{
 		OperationID: id, Method: http.MethodPost, Path: path, Summary: summary, Description: description,
 		Tags: []string{"files"}, MaxBodyBytes: h.options.MaxDocument, Responses: responses,
-		// admit has read the body. A deadline that nobody clears would cancel a long write.
+		// admitDocument has read the body. A deadline that nobody clears would cancel a long write.
 		BodyReadTimeout: -1,
 	}
 }
@@ -86,7 +86,7 @@ func newRecord(record stardust.Record) Record {
 
 func (h *Handler) makeDirectory(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
-	err := mayWrite(ctx)
+	err := checkMayWrite(ctx)
 	var record stardust.Record
 	var made bool
 	if err == nil {
@@ -116,7 +116,7 @@ func (h *Handler) makeDirectories(ctx context.Context, path string) (record star
 }
 
 func (h *Handler) move(ctx context.Context, in *MoveRequest) (record stardust.Record, err error) {
-	if err := mayWrite(ctx); err != nil {
+	if err := checkMayWrite(ctx); err != nil {
 		return record, err
 	}
 	if strings.Trim(in.From, "/") == "" {
@@ -138,7 +138,7 @@ func checkDestination(ctx context.Context, tree stardust.Tree, path string) erro
 	if strings.Trim(path, "/") == "" {
 		return badRequest("to: the root cannot be the destination")
 	}
-	names := split(grant.From(ctx).Path(path))
+	names := splitPath(grant.From(ctx).Path(path))
 	parent, err := tree.Resolve(strings.Join(names[:len(names)-1], "/"))
 	if err == nil && parent.Kind != stardust.KindDirectory {
 		err = badRequest("to: the parent is a file")
@@ -146,16 +146,16 @@ func checkDestination(ctx context.Context, tree stardust.Tree, path string) erro
 	return err
 }
 
-// split returns the names of a path.
-func split(path string) []string {
+// splitPath returns the names of a path.
+func splitPath(path string) []string {
 	return strings.FieldsFunc(path, func(c rune) bool { return c == '/' })
 }
 
 func (h *Handler) copy(ctx context.Context, in *CopyRequest) (record stardust.Record, err error) {
-	if err := mayWrite(ctx); err != nil {
+	if err := checkMayWrite(ctx); err != nil {
 		return record, err
 	}
-	past, err := h.view(ctx, in.At)
+	past, err := h.objectsAt(ctx, in.At)
 	if err != nil {
 		return record, err
 	}
@@ -187,7 +187,7 @@ func (h *Handler) copyInto(ctx context.Context, in *CopyIntoRequest) error {
 func (h *Handler) restore(ctx context.Context, in *RestoreRequest) error {
 	paths := make([]string, len(in.Paths))
 	for i, one := range in.Paths {
-		paths[i] = strings.Join(split(grant.From(ctx).Path(one)), "/")
+		paths[i] = strings.Join(splitPath(grant.From(ctx).Path(one)), "/")
 	}
 	slices.SortFunc(paths, treepath.Compare)
 	var pairs []history.Pair
@@ -251,7 +251,7 @@ type removalOutput struct {
 	Revisions string `header:"Stardust-Revisions" doc:"The revisions, with commas between them, if the removal was too large for one commit."`
 }
 
-func removalOf(revisions []int64) *removalOutput {
+func newRemovalOutput(revisions []int64) *removalOutput {
 	texts := make([]string, len(revisions))
 	for i, revision := range revisions {
 		texts[i] = revisionHeader(revision)
@@ -262,31 +262,31 @@ func removalOf(revisions []int64) *removalOutput {
 	return &removalOutput{Revisions: strings.Join(texts, ",")}
 }
 
-// withNoContent makes an operation one that answers without a document.
+// withNoContent declares that an operation answers without a body.
 func (h *Handler) withNoContent(op huma.Operation) huma.Operation {
 	op.DefaultStatus, op.Responses = http.StatusNoContent, h.responses(nil, "204")
 	return op
 }
 
-func (h *Handler) addBulkOperations() {
-	huma.Register(h.api, h.withNoContent(h.operation("remove", "/v1/remove", RemoveRequest{}, "Remove several files and directories.",
+func (h *Handler) addBulkRoutes() {
+	huma.Register(h.api, h.withNoContent(h.describeWrite("remove", "/v1/remove", RemoveRequest{}, "Remove several files and directories.",
 		"One commit removes all of them or none, unless a recursive removal is too large for that. Earlier versions stay readable.")),
 		func(ctx context.Context, in *struct{ Body RemoveRequest }) (*removalOutput, error) {
 			out, err := h.removeSeveral(ctx, &in.Body)
 			return out, problemOrNil(err)
 		})
-	huma.Register(h.api, h.withNoContent(h.operation("move-into", "/v1/move-into", MoveIntoRequest{}, "Move several files and directories into a directory.",
+	huma.Register(h.api, h.withNoContent(h.describeWrite("move-into", "/v1/move-into", MoveIntoRequest{}, "Move several files and directories into a directory.",
 		"One commit: all of them move or none. A name that is taken there is a conflict.")),
 		func(ctx context.Context, in *struct{ Body MoveIntoRequest }) (*revisionOutput, error) {
 			out, err := h.moveInto(ctx, &in.Body)
 			return out, problemOrNil(err)
 		})
-	huma.Register(h.api, h.withNoContent(h.operation("copy-into", "/v1/copy-into", CopyIntoRequest{}, "Copy several files and directories into a directory.",
+	huma.Register(h.api, h.withNoContent(h.describeWrite("copy-into", "/v1/copy-into", CopyIntoRequest{}, "Copy several files and directories into a directory.",
 		"No bytes are stored again. A name that is taken there is a conflict, and then no copy remains.")),
 		func(ctx context.Context, in *struct{ Body CopyIntoRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.copyInto(ctx, &in.Body))
 		})
-	huma.Register(h.api, h.withNoContent(h.operation("restore", "/v1/restore", RestoreRequest{}, "Give paths the state that they had at a revision.",
+	huma.Register(h.api, h.withNoContent(h.describeWrite("restore", "/v1/restore", RestoreRequest{}, "Give paths the state that they had at a revision.",
 		"Missing directories above them are made. Files that exist get a new version, and what was added since stays, unless exact is set.")),
 		func(ctx context.Context, in *struct{ Body RestoreRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.restore(ctx, &in.Body))
@@ -311,7 +311,7 @@ func (h *Handler) removeSeveral(ctx context.Context, in *RemoveRequest) (*remova
 	if failed && e.Code == stardust.CodeNotEmpty {
 		e.Message += ": set recursive to remove its contents"
 	}
-	return removalOf(revisions), err
+	return newRemovalOutput(revisions), err
 }
 
 func (h *Handler) moveInto(ctx context.Context, in *MoveIntoRequest) (*revisionOutput, error) {
@@ -340,7 +340,7 @@ func (h *Handler) moveInto(ctx context.Context, in *MoveIntoRequest) (*revisionO
 
 // changedPaths returns the paths in the database that a request changes, each once.
 func changedPaths(ctx context.Context, given []string) (paths []string, _ error) {
-	if err := mayWrite(ctx); err != nil {
+	if err := checkMayWrite(ctx); err != nil {
 		return nil, err
 	}
 	seen := make(map[string]bool)
@@ -348,7 +348,7 @@ func changedPaths(ctx context.Context, given []string) (paths []string, _ error)
 		if trimSlashes(one) == "" {
 			return nil, badRequest("paths: the root cannot be moved, removed or patched")
 		}
-		one = strings.Join(split(grant.From(ctx).Path(one)), "/")
+		one = strings.Join(splitPath(grant.From(ctx).Path(one)), "/")
 		if !seen[one] {
 			paths = append(paths, one)
 		}

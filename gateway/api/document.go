@@ -37,8 +37,8 @@ func readDocument(body []byte, contentType string) (*stardust.Document, error) {
 		"the content type is "+kind+": send "+typeJSON+" or "+typeDUST, http.StatusUnsupportedMediaType)
 }
 
-// encode returns a document in the format that the client asks for.
-func encode(d *stardust.Document, accept string) (text []byte, contentType string, err error) {
+// encodeDocument returns a document in the format that the client asks for.
+func encodeDocument(d *stardust.Document, accept string) (text []byte, contentType string, err error) {
 	defer func() { _ = d.Close() }() // this Close cannot fail
 	if asksForDUST(accept) {
 		text, err = d.DUST()
@@ -59,7 +59,7 @@ func asksForDUST(accept string) bool {
 
 // writeDocument answers with a document, which it closes.
 func writeDocument(w http.ResponseWriter, r *http.Request, status int, d *stardust.Document) {
-	text, contentType, err := encode(d, r.Header.Get("Accept"))
+	text, contentType, err := encodeDocument(d, r.Header.Get("Accept"))
 	if err != nil {
 		writeProblem(w, r, err)
 		return
@@ -102,15 +102,15 @@ func serveUncached[T any](find func(*http.Request) (T, error)) http.HandlerFunc 
 	}
 }
 
-// call describes one of the operations in docs/reference/objects.md.
-type call struct {
+// objectsCall describes one of the operations in docs/reference/objects.md.
+type objectsCall struct {
 	name, summary string
 	request       any
 	result        any // nil if the operation returns no document
 	writes        bool
 }
 
-var calls = []call{
+var objectsCalls = []objectsCall{
 	{"get", "Read the record of a file or directory.", entityRequest{}, Record{}, false},
 	{"lookup", "Find a directory's child by name.", lookupRequest{}, Record{}, false},
 	{"children", "List a directory in name order.", childrenRequest{}, []Record{}, false},
@@ -135,8 +135,8 @@ type documentOutput struct {
 	Body        []byte
 }
 
-func (h *Handler) addCalls() {
-	for _, c := range calls {
+func (h *Handler) addCallRoutes() {
+	for _, c := range objectsCalls {
 		schema := &huma.Schema{Type: "null"}
 		if c.result != nil {
 			schema = h.schema(c.result)
@@ -149,7 +149,7 @@ func (h *Handler) addCalls() {
 			RequestBody: &huma.RequestBody{Required: true, Content: documentContent(h.schema(c.request))},
 			Responses:   h.responses(schema, "200"),
 		}, func(ctx context.Context, in *callInput) (*documentOutput, error) {
-			return h.call(ctx, &c, in)
+			return h.serveCall(ctx, &c, in)
 		})
 		// huma adds this type for every raw body, but a call refuses it.
 		delete(h.Document().Paths["/v1/objects/"+c.name].Post.RequestBody.Content, binaryType)
@@ -157,14 +157,14 @@ func (h *Handler) addCalls() {
 }
 
 // checkAllowed refuses a request that may not make the call.
-func (c *call) checkAllowed(ctx context.Context) error {
+func (c *objectsCall) checkAllowed(ctx context.Context) error {
 	if err := requireWholeTree(ctx); err != nil || !c.writes {
 		return err
 	}
-	return mayWrite(ctx)
+	return checkMayWrite(ctx)
 }
 
-func (h *Handler) call(ctx context.Context, c *call, in *callInput) (*documentOutput, error) {
+func (h *Handler) serveCall(ctx context.Context, c *objectsCall, in *callInput) (*documentOutput, error) {
 	if err := c.checkAllowed(ctx); err != nil {
 		return nil, problemOf(err)
 	}
@@ -173,11 +173,11 @@ func (h *Handler) call(ctx context.Context, c *call, in *callInput) (*documentOu
 		return nil, problemOf(err)
 	}
 	defer request.Close()
-	at, err := h.revision("at", in.At, http.StatusUnprocessableEntity)
+	at, err := h.resolveRevision("at", in.At, http.StatusUnprocessableEntity)
 	if err != nil {
 		return nil, problemOf(err)
 	}
-	objects, err := h.view(ctx, at)
+	objects, err := h.objectsAt(ctx, at)
 	if err != nil {
 		return nil, problemOf(err)
 	}
@@ -188,7 +188,7 @@ func (h *Handler) call(ctx context.Context, c *call, in *callInput) (*documentOu
 	if result == nil {
 		return &documentOutput{typeJSON, []byte("null")}, nil
 	}
-	text, contentType, err := encode(result, in.Accept)
+	text, contentType, err := encodeDocument(result, in.Accept)
 	if err != nil {
 		return nil, problemOf(err)
 	}

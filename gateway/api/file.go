@@ -19,11 +19,11 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// filesPath is where paths of the tree begin.
+// filesPath is the URL prefix under which the paths of the tree are served.
 const filesPath = "/v1/files/"
 
-func (h *Handler) addFiles() {
-	h.describe(huma.Operation{
+func (h *Handler) addFileRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "file-read", Method: http.MethodGet, Path: filesPath + "{path}", Tags: []string{"files"},
 		Summary: "Read a file, a range of it, or a directory.",
 		Description: "A file's ETag is its payload's digest; ranges and conditions are HTTP's. A file is answered as an attachment, and with inline=true as what " +
@@ -41,7 +41,7 @@ func (h *Handler) addFiles() {
 		},
 		Responses: h.fileResponses(),
 	}, h.getFile)
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "file-write", Method: http.MethodPut, Path: filesPath + "{path}", Tags: []string{"files"},
 		Summary: "Write a file whole.",
 		Description: "The file becomes what the body is once all of it has arrived, in one commit; a body that is cut short changes nothing. Missing " +
@@ -54,7 +54,7 @@ func (h *Handler) addFiles() {
 		RequestBody: &huma.RequestBody{Required: true, Content: binaryContent()},
 		Responses:   h.responses(h.schema(Record{}), "200", "201"),
 	}, h.putFile)
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "file-remove", Method: http.MethodDelete, Path: filesPath + "{path}", Tags: []string{"files"},
 		Summary:     "Remove a file or a directory.",
 		Description: "Earlier versions stay readable. If-Match names the digest that a file must have. A directory that is not empty takes recursive=true.",
@@ -94,7 +94,7 @@ func (h *Handler) getFile(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) getDirectory(w http.ResponseWriter, r *http.Request, tree stardust.Tree, record stardust.Record) {
 	switch format := r.URL.Query().Get("format"); format {
 	case "tar", "zip":
-		h.archive(w, r, record, format, r.URL.Query()["only"])
+		h.serveArchive(w, r, record, format, r.URL.Query()["only"])
 	case "":
 		h.list(w, r, tree, record)
 	default:
@@ -108,8 +108,8 @@ func boolParam(r *http.Request, name string) bool {
 	return on
 }
 
-// disposition returns a Content-Disposition header with a file's name. kind is "inline" or "attachment".
-func disposition(kind, name string) string {
+// contentDisposition returns a Content-Disposition header with a file's name. kind is "inline" or "attachment".
+func contentDisposition(kind, name string) string {
 	value := mime.FormatMediaType(kind, map[string]string{"filename": name})
 	if value == "" {
 		return kind
@@ -185,13 +185,13 @@ func (h *Handler) putFile(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) put(w http.ResponseWriter, r *http.Request) (record stardust.Record, created bool, err error) {
-	if err := mayWrite(r.Context()); err != nil {
+	if err := checkMayWrite(r.Context()); err != nil {
 		return record, false, err
 	}
 	if r.Header.Get("Content-Range") != "" {
 		return record, false, badRequest("Content-Range: not supported; use /v1/uploads to send a file in parts")
 	}
-	body, err := h.body(w, r)
+	body, err := h.verifiedBody(w, r)
 	if err != nil {
 		return record, false, err
 	}
@@ -205,7 +205,7 @@ func (h *Handler) put(w http.ResponseWriter, r *http.Request) (record stardust.R
 		return record, false, err
 	}
 	options.ExpectedRevision, options.ExpectedEntity = matched.Revision, matched.Entity
-	if options.File, err = withModified(tree, pathOf(r), r.Header.Get(modifiedHeader)); err != nil {
+	if options.File, err = attributesWithModTime(tree, pathOf(r), r.Header.Get(modifiedHeader)); err != nil {
 		return record, false, err
 	}
 	options.Attributes, err = attributesToWrite(r.Context(), r.URL.Query().Get("attributes"))
@@ -220,8 +220,8 @@ func (h *Handler) put(w http.ResponseWriter, r *http.Request) (record stardust.R
 // modifiedHeader has a written file's modification time. In Upload-Metadata it is in lower case.
 const modifiedHeader = "Stardust-Modified"
 
-// withModified returns the attributes that give the file at a path a time; nil if the text is empty.
-func withModified(tree stardust.Tree, path, text string) (*stardust.FileAttributes, error) {
+// attributesWithModTime returns the attributes that give the file at a path a time; nil if the text is empty.
+func attributesWithModTime(tree stardust.Tree, path, text string) (*stardust.FileAttributes, error) {
 	if text == "" {
 		return nil, nil
 	}
@@ -245,11 +245,11 @@ func mustBeNew(header http.Header) (bool, error) {
 	return value == "*", nil
 }
 
-// body returns a request's body. Reading it fails beyond MaxUpload, and if the bytes do not match Content-Digest.
-func (h *Handler) body(w http.ResponseWriter, r *http.Request) (io.Reader, error) {
+// verifiedBody returns a request's body. Reading it fails beyond MaxUpload, and if the bytes do not match Content-Digest.
+func (h *Handler) verifiedBody(w http.ResponseWriter, r *http.Request) (io.Reader, error) {
 	if h.options.MaxUpload > 0 {
 		if r.ContentLength > h.options.MaxUpload {
-			return nil, tooLarge(h.options.MaxUpload)
+			return nil, tooLargeError(h.options.MaxUpload)
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, h.options.MaxUpload)
 	}
@@ -315,7 +315,7 @@ func ifMatchRecord(tree stardust.Tree, r *http.Request) (none stardust.Record, _
 			return record, nil
 		}
 	}
-	return none, staleDigest()
+	return none, staleDigestError()
 }
 
 // preconditionFailed gives a conflict caused by a request precondition the matching
@@ -327,7 +327,7 @@ func preconditionFailed(r *http.Request, err error) error {
 	return conditionFailed(err)
 }
 
-func staleDigest() *Problem {
+func staleDigestError() *Problem {
 	return newProblem(stardust.StatusConflict, codeStaleDigest, "the file's digest does not match If-Match: read it again", http.StatusPreconditionFailed)
 }
 
@@ -348,13 +348,13 @@ func (h *Handler) deleteFile(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if len(revisions) > 1 {
-		w.Header().Set("Stardust-Revisions", removalOf(revisions).Revisions)
+		w.Header().Set("Stardust-Revisions", newRemovalOutput(revisions).Revisions)
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
 func (h *Handler) remove(r *http.Request) (revisions []int64, _ error) {
-	if err := mayWrite(r.Context()); err != nil {
+	if err := checkMayWrite(r.Context()); err != nil {
 		return nil, err
 	}
 	if strings.Trim(r.PathValue("path"), "/") == "" {

@@ -70,7 +70,7 @@ type Handler struct {
 
 	outlines  outlineCache
 	sortCache sortCache
-	growth    growth
+	growth    growthCache
 }
 
 // New returns the handler of a database, with paths that begin with /v1/.
@@ -101,31 +101,31 @@ func New(db *stardust.DB, options *Options) *Handler {
 	config.Extensions = map[string]any{"x-unused": config.Components.Schemas.Schema(reflect.TypeFor[huma.ErrorModel](), true, "")}
 	config.OnAddOperation = append(config.OnAddOperation, describeCommitHeader)
 	h.api = humago.New(h.mux, config)
-	h.addCalls()
-	h.addPayloads()
-	h.addFiles()
-	h.addAttributes()
-	h.addUploads()
-	h.addDirectories()
-	h.addBulkOperations()
-	h.addOutlines()
-	h.addListings()
-	h.addArchives()
-	h.addLargest()
-	h.addSharing()
-	h.addGrowth()
-	h.addHistory()
-	h.addCommits()
-	h.addDeleted()
-	h.addUndo()
-	h.addChanges()
-	h.addSearch()
-	h.addCounts()
-	h.addSearchBox()
-	h.addPatch()
-	h.addInfo()
+	h.addCallRoutes()
+	h.addPayloadRoutes()
+	h.addFileRoutes()
+	h.addAttributeRoutes()
+	h.addUploadRoutes()
+	h.addDirectoryRoutes()
+	h.addBulkRoutes()
+	h.addOutlineRoutes()
+	h.addListingRoutes()
+	h.addArchiveRoutes()
+	h.addLargestFileRoutes()
+	h.addSharedChunkRoutes()
+	h.addGrowthRoutes()
+	h.addHistoryRoutes()
+	h.addCommitRoutes()
+	h.addDeletedFileRoutes()
+	h.addUndoRoutes()
+	h.addChangeRoutes()
+	h.addSearchRoutes()
+	h.addCountRoutes()
+	h.addSearchBoxRoutes()
+	h.addPatchRoutes()
+	h.addInfoRoutes()
 	if site := h.options.Site; site != nil {
-		h.addSite(site)
+		h.addSiteRoutes(site)
 	}
 	h.mux.ServeMux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		writeProblem(w, r, &stardust.Error{Status: stardust.StatusNotFound, Op: "route", Message: "there is nothing at " + r.URL.Path + "; see /v1/openapi.json"})
@@ -143,7 +143,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	h.Sweep()
 	r = r.WithContext(context.WithValue(r.Context(), loggerKey{}, h.options.Logger)) // a copy, whose body may be replaced
-	if err := checkAddress(r.URL); err != nil {
+	if err := checkURL(r.URL); err != nil {
 		writeProblem(w, r, err)
 		return
 	}
@@ -155,7 +155,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	h.mux.ServeHTTP(tellingCommit(w, r))
+	h.mux.ServeHTTP(withCommitHeader(w, r))
 }
 
 // Sweep removes expired uploads. Every request does so too; call it now and then to free
@@ -207,11 +207,11 @@ type Info struct {
 
 type infoOutput struct{ Body Info }
 
-func (h *Handler) addInfo() {
+func (h *Handler) addInfoRoutes() {
 	huma.Register(h.api, huma.Operation{
 		OperationID: "info", Method: http.MethodGet, Path: "/v1/info", Tags: []string{"database"},
 		Summary:   "Say what the database holds and what the client may do.",
-		Responses: map[string]*huma.Response{"default": h.problem()},
+		Responses: map[string]*huma.Response{"default": h.problemResponse()},
 	}, func(ctx context.Context, _ *struct{}) (*infoOutput, error) {
 		info, err := h.info(ctx)
 		if err != nil {

@@ -54,7 +54,7 @@ func (h *Handler) list(w http.ResponseWriter, r *http.Request, tree stardust.Tre
 	l.end()
 }
 
-// listPage answers with some records, and the address of those that follow.
+// listPage answers with one page of a directory's records, and the URL of the next page.
 func (h *Handler) listPage(w http.ResponseWriter, r *http.Request, limit int) {
 	snapshot, err := h.snapshot(r)
 	if err != nil {
@@ -82,7 +82,7 @@ func (h *Handler) listPage(w http.ResponseWriter, r *http.Request, limit int) {
 		}
 		items, last = append(items, item), child.Name
 	}
-	if more && !isLink(r.Context()) { // a link may not ask for other revisions
+	if more && !isShareLinkRequest(r.Context()) { // a link may not ask for other revisions
 		w.Header().Set("Stardust-At", revisionHeader(snapshot.Revision()))
 	}
 	if more {
@@ -204,9 +204,9 @@ type Listing struct {
 	Incomplete  bool     `json:"incomplete,omitempty" doc:"With at, and offset 0: a run at this path was unfinished at the revision."`
 }
 
-func (h *Handler) addListings() {
+func (h *Handler) addListingRoutes() {
 	boolean := &huma.Schema{Type: "boolean"}
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "listing", Method: http.MethodGet, Path: "/v1/listing/{path}", Tags: []string{"files"},
 		Summary:     "List any part of a directory, sorted by name, size or time.",
 		Description: "Directories come first. Names are sorted as people expect: case and accents count last, and 2 comes before 10.",
@@ -224,8 +224,8 @@ func (h *Handler) addListings() {
 	}, serveUncached(h.listing))
 }
 
-// listingPart reads which part of which order a query asks for.
-func listingPart(query url.Values) (by string, offset, limit int, err error) {
+// parseListingQuery parses the query parameters that select a listing's sort order and page.
+func parseListingQuery(query url.Values) (by string, offset, limit int, err error) {
 	if by = cmp.Or(query.Get("sort"), byName); by != byName && by != bySize && by != byTime {
 		return "", 0, 0, badRequest(fmt.Sprintf("sort: %.80q is not name, size or time", by))
 	}
@@ -237,7 +237,7 @@ func listingPart(query url.Values) (by string, offset, limit int, err error) {
 }
 
 func (h *Handler) listing(r *http.Request) (*Listing, error) {
-	by, offset, limit, err := listingPart(r.URL.Query())
+	by, offset, limit, err := parseListingQuery(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -257,7 +257,7 @@ func (h *Handler) listing(r *http.Request) (*Listing, error) {
 			return nil, err
 		}
 	}
-	if out.Node, err = h.entry(tree, node); err != nil || node.Kind == stardust.KindFile {
+	if out.Node, err = h.listingEntry(tree, node); err != nil || node.Kind == stardust.KindFile {
 		return out, err
 	}
 	sorted, err := h.sortDirectory(r.Context(), tree, sortKey{node.Entity, out.Revision, by, boolParam(r, "descending")})
@@ -279,7 +279,7 @@ func (h *Handler) listing(r *http.Request) (*Listing, error) {
 		if err != nil {
 			return nil, err
 		}
-		entry, err := h.entry(tree, child)
+		entry, err := h.listingEntry(tree, child)
 		if err != nil {
 			return nil, err
 		}
@@ -288,7 +288,7 @@ func (h *Handler) listing(r *http.Request) (*Listing, error) {
 	return out, addSelectedAttributes(r, tree, out.Entries)
 }
 
-func (h *Handler) entry(tree stardust.Tree, record stardust.Record) (Entry, error) {
+func (h *Handler) listingEntry(tree stardust.Tree, record stardust.Record) (Entry, error) {
 	kept, err := tree.FileAttributes(record.Entity)
 	if err != nil {
 		return Entry{}, err
@@ -378,7 +378,7 @@ func (h *Handler) sortDirectory(ctx context.Context, tree stardust.Tree, key sor
 		}
 		var rank int64
 		if err = cmp.Or(err, ctx.Err()); err == nil {
-			rank, err = h.rank(&child, key.by)
+			rank, err = h.sortRank(&child, key.by)
 		}
 		if err != nil {
 			return nil, err
@@ -392,8 +392,8 @@ func (h *Handler) sortDirectory(ctx context.Context, tree stardust.Tree, key sor
 	return made, nil
 }
 
-// rank returns a child's primary sort key: its size or its time. The name breaks ties.
-func (h *Handler) rank(child *stardust.Described, by string) (int64, error) {
+// sortRank returns a child's primary sort key: its size or its time. The name breaks ties.
+func (h *Handler) sortRank(child *stardust.Described, by string) (int64, error) {
 	switch by {
 	case bySize:
 		return child.Size, nil

@@ -11,10 +11,10 @@ import (
 	"github.com/stardustdb/stardust/gateway/accounts"
 )
 
-// describe puts an operation into the OpenAPI document and serves it with a
+// addRawRoute puts an operation into the OpenAPI document and serves it with a
 // plain HTTP handler, for bodies that stream and paths of several segments,
 // which OpenAPI lacks.
-func (h *Handler) describe(op huma.Operation, serve http.HandlerFunc) {
+func (h *Handler) addRawRoute(op huma.Operation, serve http.HandlerFunc) {
 	h.api.OpenAPI().AddOperation(&op)
 	h.mux.HandleFunc(op.Method+" "+strings.Replace(op.Path, "{path}", "{path...}", 1), func(w http.ResponseWriter, r *http.Request) {
 		if err := checkQuery(r.URL.Query(), op.Parameters); err != nil {
@@ -63,7 +63,7 @@ func (h *Handler) bytesResponses(description string) map[string]*huma.Response {
 		"200":     {Description: description, Content: binaryContent()},
 		"206":     {Description: "The range or ranges asked for", Content: binaryContent("multipart/byteranges")},
 		"304":     {Description: "The client has it already"},
-		"default": h.problem(),
+		"default": h.problemResponse(),
 	}
 }
 
@@ -75,7 +75,7 @@ func documentContent(schema *huma.Schema) map[string]*huma.MediaType {
 
 // responses describes the responses of an operation that answers with a document, or with no body if schema is nil.
 func (h *Handler) responses(schema *huma.Schema, statuses ...string) map[string]*huma.Response {
-	responses := map[string]*huma.Response{"default": h.problem()}
+	responses := map[string]*huma.Response{"default": h.problemResponse()}
 	for _, status := range statuses {
 		responses[status] = &huma.Response{Description: "Done"}
 		if schema != nil {
@@ -95,7 +95,7 @@ func (h *Handler) headerResponses(status string, names ...string) map[string]*hu
 	return responses
 }
 
-func (h *Handler) problem() *huma.Response {
+func (h *Handler) problemResponse() *huma.Response {
 	return &huma.Response{Description: "An error", Content: map[string]*huma.MediaType{typeProblem: {Schema: h.schema(Problem{})}}}
 }
 
@@ -219,12 +219,12 @@ type Login struct {
 // SessionPath is where sessions begin and end. Its requests need no grant.
 const SessionPath = "/v1/session"
 
-func (h *Handler) addSite(site *Site) {
+func (h *Handler) addSiteRoutes(site *Site) {
 	if site.Prefix != "" {
 		h.Document().Servers = []*huma.Server{{URL: site.Prefix}}
 	}
-	h.addSessions(site)
-	h.addShares()
+	h.addSessionRoutes(site)
+	h.addShareRoutes()
 	for _, version := range []string{"", "-3.0"} {
 		for _, format := range []string{"json", "yaml"} {
 			id := "openapi" + strings.ReplaceAll(version, ".", "") + "-" + format
@@ -251,9 +251,9 @@ func (h *Handler) textOperation(id, path, contentType, summary string) *huma.Ope
 	return &huma.Operation{OperationID: id, Method: http.MethodGet, Path: path, Tags: []string{"server"}, Summary: summary, Responses: responses}
 }
 
-func (h *Handler) addSessions(site *Site) {
+func (h *Handler) addSessionRoutes(site *Site) {
 	schema := h.schema(Login{})
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "session-begin", Method: http.MethodPost, Path: SessionPath, Tags: []string{"access"},
 		Summary:     "Log in with a password.",
 		Description: "The cookie in the answer stands for the user for twelve hours.",
@@ -266,7 +266,7 @@ func (h *Handler) addSessions(site *Site) {
 		}
 		site.LogIn(w, r, login)
 	})
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "session-end", Method: http.MethodDelete, Path: SessionPath, Tags: []string{"access"},
 		Summary: "Log out.", Responses: h.responses(nil, "204"),
 	}, site.LogOut)

@@ -35,8 +35,8 @@ const (
 	maxPatchEffort = 64 << 20
 )
 
-func (h *Handler) addPatch() {
-	huma.Register(h.api, h.withNoContent(h.operation("patch", "/v1/patch", patchRequest{}, "Change the attributes of several files and directories.",
+func (h *Handler) addPatchRoutes() {
+	huma.Register(h.api, h.withNoContent(h.describeWrite("patch", "/v1/patch", patchRequest{}, "Change the attributes of several files and directories.",
 		"One commit changes all of them or none. Other writers' changes of other attributes and elements stay. "+
 			"The number of paths times the size of the other members may be 64 MiB.")),
 		func(ctx context.Context, in *struct{ Body patchRequest }) (*struct{}, error) {
@@ -108,7 +108,7 @@ func (in *patchRequest) patchFor(g *grant.Grant, b *stardust.Batch, path string)
 	members := make(map[string]json.RawMessage)
 	maps.Copy(members, in.Patch)
 	for _, name := range in.arrayNames() {
-		edited, isChanged := editElements(valueOf(present[name]), in.Add[name], in.Remove[name])
+		edited, isChanged := editElements(valueFromJSON(present[name]), in.Add[name], in.Remove[name])
 		if isChanged {
 			members[name] = dust.AppendJSON(nil, edited)
 		}
@@ -121,13 +121,14 @@ func (in *patchRequest) patchFor(g *grant.Grant, b *stardust.Batch, path string)
 	return permittedPatch(g, present.kind(), patch)
 }
 
-// valueOf converts valid JSON. It returns null for no text.
-func valueOf(text json.RawMessage) dust.Value {
+// valueFromJSON converts valid JSON. It returns null for an empty text.
+func valueFromJSON(text json.RawMessage) dust.Value {
 	value, _ := dust.Parse(text, dust.JSON)
 	return value
 }
 
-// isSameValue compares two JSON texts, whatever the order of their members is. No text is null.
+// isSameValue compares two JSON texts, whatever the order of their members is. An empty text counts
+// as null.
 func isSameValue(a, b json.RawMessage) bool {
 	decode := func(text json.RawMessage) (value any) {
 		decoder := json.NewDecoder(bytes.NewReader(text))

@@ -13,11 +13,11 @@ import (
 	"github.com/stardustdb/stardust/gateway/internal/download"
 )
 
-// immutable is the Cache-Control value for URLs whose content never changes.
-const immutable = "private, max-age=31536000, immutable"
+// cacheImmutable is the Cache-Control value for URLs whose content never changes.
+const cacheImmutable = "private, max-age=31536000, immutable"
 
-func (h *Handler) addPayloads() {
-	h.describe(huma.Operation{
+func (h *Handler) addPayloadRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "objects-open", Method: http.MethodGet, Path: "/v1/payloads/{digest}", Tags: []string{"objects"},
 		Summary:     "Read a payload, or a range of it.",
 		Description: "The ETag is the digest; ranges and conditions are HTTP's. Every byte is verified before it is sent: damage ends the connection.",
@@ -27,7 +27,7 @@ func (h *Handler) addPayloads() {
 		},
 		Responses: h.bytesResponses("The payload"),
 	}, h.getPayload)
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "objects-upload", Method: http.MethodPost, Path: "/v1/payloads", Tags: []string{"objects"},
 		Summary: "Upload a payload.",
 		Description: "The body's bytes become a payload once all of them have arrived; a body that is cut short publishes nothing. " +
@@ -48,7 +48,7 @@ func (h *Handler) getPayload(w http.ResponseWriter, r *http.Request) {
 		writeProblem(w, r, err)
 		return
 	}
-	w.Header().Set("Cache-Control", immutable)
+	w.Header().Set("Cache-Control", cacheImmutable)
 	h.servePayload(w, r, h.currentTree(r.Context()), d, "")
 }
 
@@ -74,7 +74,7 @@ func (h *Handler) servePayload(w http.ResponseWriter, r *http.Request, tree star
 	}
 	header.Set("Content-Disposition", kind)
 	if name != "" {
-		header.Set("Content-Disposition", disposition(kind, name))
+		header.Set("Content-Disposition", contentDisposition(kind, name))
 	}
 	if err := download.Serve(&rangeProblemWriter{ResponseWriter: w, r: r}, r, time.Time{}, reader); err != nil {
 		h.options.Logger.Error("read aborted", "digest", d.String(), "error", err)
@@ -104,7 +104,7 @@ func (p *rangeProblemWriter) WriteHeader(status int) {
 		writeProblem(p.ResponseWriter, p.r, newProblem(stardust.StatusInvalidArgument, "range", "the range "+p.r.Header.Get("Range")+" lies outside of the payload", status))
 	case http.StatusPreconditionFailed:
 		p.refused = true
-		writeProblem(p.ResponseWriter, p.r, staleDigest())
+		writeProblem(p.ResponseWriter, p.r, staleDigestError())
 	default:
 		p.ResponseWriter.WriteHeader(status)
 	}
@@ -118,7 +118,7 @@ func (p *rangeProblemWriter) Write(b []byte) (int, error) {
 }
 
 func (h *Handler) upload(w http.ResponseWriter, r *http.Request) {
-	published, err := h.publish(w, r)
+	published, err := h.publishPayload(w, r)
 	if err != nil {
 		writeProblem(w, r, err)
 		return
@@ -131,11 +131,11 @@ func (h *Handler) upload(w http.ResponseWriter, r *http.Request) {
 	writeValue(w, r, http.StatusCreated, published)
 }
 
-func (h *Handler) publish(w http.ResponseWriter, r *http.Request) (published stardust.Published, err error) {
-	if err := errors.Join(requireWholeTree(r.Context()), mayWrite(r.Context())); err != nil {
+func (h *Handler) publishPayload(w http.ResponseWriter, r *http.Request) (published stardust.Published, err error) {
+	if err := errors.Join(requireWholeTree(r.Context()), checkMayWrite(r.Context())); err != nil {
 		return published, err
 	}
-	body, err := h.body(w, r)
+	body, err := h.verifiedBody(w, r)
 	if err != nil {
 		return published, err
 	}
@@ -152,7 +152,7 @@ func bodyError(err error) error {
 	case err == nil, errors.As(err, &e), errors.As(err, &p), isBusy(err):
 		return err
 	case errors.As(err, &large):
-		return tooLarge(large.Limit)
+		return tooLargeError(large.Limit)
 	case errors.Is(err, context.Canceled):
 		return newProblem(stardust.StatusCanceled, codeBody, "the client disconnected before sending the whole body", http.StatusBadRequest)
 	}

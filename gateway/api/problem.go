@@ -55,7 +55,7 @@ func newProblem(status stardust.Status, code, message string, httpStatus int) *P
 	}
 }
 
-func tooLarge(limit int64) *Problem {
+func tooLargeError(limit int64) *Problem {
 	return newProblem(stardust.StatusInvalidArgument, codeTooLarge, "the body is larger than the "+strconv.FormatInt(limit, 10)+" bytes allowed", http.StatusRequestEntityTooLarge)
 }
 

@@ -36,7 +36,7 @@ func zoneParam() *huma.Param {
 	return queryParam("zone", &huma.Schema{Type: "string"}, "The time zone of typed conditions, such as Europe/Berlin; the default is the server's.")
 }
 
-// queryRequest is a query that its account may ask.
+// queryRequest is a parsed query that the request's account is allowed to run.
 type queryRequest struct {
 	options  stardust.FindOptions
 	top      string        // the searched path in the database; empty for the root
@@ -77,11 +77,11 @@ func (h *Handler) parseQuery(r *http.Request) (*queryRequest, error) {
 	if err != nil {
 		return nil, err
 	}
-	revision, err := h.revisionOf(r, "at")
+	revision, err := h.revisionParam(r, "at")
 	if err != nil {
 		return nil, err
 	}
-	if revision == 0 && !isLink(ctx) { // a link always sees the one revision that it shows
+	if revision == 0 && !isShareLinkRequest(ctx) { // a link always sees the one revision that it shows
 		revision = parsed.Revision()
 	}
 	snapshot, err := h.snapshotAt(ctx, revision)
@@ -101,10 +101,10 @@ func parseAllowedQuery(ctx context.Context, options *stardust.FindOptions) (*sta
 	return parsed, checkReadable(ctx, parsed.AttributeNames()...)
 }
 
-// checkReadable refuses a request that may not read all of some attributes.
+// checkReadable returns an error unless the request may read each of the named attributes.
 func checkReadable(ctx context.Context, names ...string) error {
 	for _, name := range names {
-		if isLink(ctx) {
+		if isShareLinkRequest(ctx) {
 			return linkAttributesError()
 		}
 		if !mayRead(grant.From(ctx), name) {

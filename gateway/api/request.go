@@ -24,9 +24,9 @@ import (
 	"github.com/stardustdb/stardust/internal/base/parse"
 )
 
-// checkAddress refuses what net/http would silently read as another address: it redirects a
+// checkURL refuses what net/http would silently read as another address: it redirects a
 // path with dots to where they lead, and drops the parameters that it cannot decode.
-func checkAddress(address *url.URL) error {
+func checkURL(address *url.URL) error {
 	for name := range strings.SplitSeq(address.Path, "/") {
 		if name == "." || name == ".." {
 			return badRequest(fmt.Sprintf("path: %q is not a name", name))
@@ -68,10 +68,10 @@ func decodeText(data []byte) ([]byte, error) {
 	return text, nil
 }
 
-// checkMembers refuses a text unless it is one JSON object with the members of a schema,
+// checkJSONMembers refuses a text unless it is one JSON object with the members of a schema,
 // each at most once. Their case does not matter, since Go's untagged structs send "Path" for
 // "path". encoding/json alone takes the last of two, and null for nothing.
-func (h *Handler) checkMembers(text []byte, schema *huma.Schema) error {
+func (h *Handler) checkJSONMembers(text []byte, schema *huma.Schema) error {
 	document, err := stardust.Parse(text, stardust.JSON)
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func (h *Handler) readSmallJSON(w http.ResponseWriter, r *http.Request, schema *
 	if text, err = decodeText(text); err != nil {
 		return err
 	}
-	if err := h.checkMembers(text, schema); err != nil {
+	if err := h.checkJSONMembers(text, schema); err != nil {
 		return err
 	}
 	err = json.Unmarshal(text, v)
@@ -183,7 +183,7 @@ func (h *Handler) admitDocument(w http.ResponseWriter, r *http.Request, route do
 	if route.members == nil {
 		return done, nil
 	}
-	return done, h.checkMembers(document, route.members)
+	return done, h.checkJSONMembers(document, route.members)
 }
 
 var errBusy = errors.New("too many large documents are under way: try again in a moment")

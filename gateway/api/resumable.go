@@ -25,11 +25,11 @@ import (
 	"github.com/stardustdb/stardust/internal/base/system"
 )
 
-// uploadsPath is where uploads that take several requests are begun.
+// uploadsPath is the URL path at which a client begins a resumable upload.
 const uploadsPath = "/v1/uploads"
 
-// tusGrace is how long the protocol's handler keeps running after its client has gone.
-// Received bytes are kept regardless, since storing them does not depend on the client.
+// tusGrace is how long the tus handler keeps running after its client has gone. Received bytes are
+// kept regardless, since storing them does not depend on the client.
 const tusGrace = 100 * time.Millisecond
 
 // Unfinished is an upload that waits for more bytes.
@@ -43,8 +43,8 @@ type Unfinished struct {
 	Expires  time.Time         `json:"expires" doc:"When it ends unless more bytes come."`
 }
 
-// addUploads adds the routes for resumable uploads, if a directory is configured.
-func (h *Handler) addUploads() {
+// addUploadRoutes adds the routes for resumable uploads, if a directory is configured.
+func (h *Handler) addUploadRoutes() {
 	if h.options.Uploads == "" {
 		return
 	}
@@ -54,7 +54,7 @@ func (h *Handler) addUploads() {
 	}
 	area, err := staging.Open(h.options.Uploads, options)
 	if err == nil {
-		err = h.addResumable(area)
+		err = h.addTusRoutes(area)
 	}
 	if err != nil {
 		h.options.Logger.Error("resumable uploads unavailable", "directory", h.options.Uploads, "error", err)
@@ -63,8 +63,8 @@ func (h *Handler) addUploads() {
 	h.area = area
 }
 
-// addResumable speaks the tus protocol 1.0.
-func (h *Handler) addResumable(area *staging.Area) error {
+// addTusRoutes adds the routes of the tus protocol 1.0, for resumable uploads.
+func (h *Handler) addTusRoutes(area *staging.Area) error {
 	store := &tusStore{h: h, area: area}
 	composer := handler.NewStoreComposer()
 	composer.UseCore(store)
@@ -106,17 +106,17 @@ func (h *Handler) addResumable(area *staging.Area) error {
 		}
 	}
 	h.describeResumable(tus(protocol.PostFile), tus(protocol.HeadFile), tus(protocol.PatchFile), tus(protocol.DelFile))
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "uploads-options", Method: http.MethodOptions, Path: uploadsPath, Tags: []string{"uploads"},
 		Summary:   "Say which version and extensions of the tus protocol are spoken.",
 		Responses: h.headerResponses("200", "Tus-Version", "Tus-Extension", "Tus-Max-Size"),
 	}, tus(func(http.ResponseWriter, *http.Request) {}))
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "uploads-list", Method: http.MethodGet, Path: uploadsPath, Tags: []string{"uploads"},
 		Summary:   "List uploads that wait for more bytes.",
 		Responses: h.responses(h.schema([]Unfinished{}), "200"),
 	}, func(w http.ResponseWriter, r *http.Request) {
-		if err := mayWrite(r.Context()); err != nil {
+		if err := checkMayWrite(r.Context()); err != nil {
 			writeProblem(w, r, err)
 			return
 		}
@@ -130,7 +130,7 @@ func (h *Handler) describeResumable(create, offset, add, cancel http.HandlerFunc
 	version := &huma.Param{Name: "Tus-Resumable", In: "header", Required: true, Schema: &huma.Schema{Type: "string", Enum: []any{tusVersion}}}
 	require := func(p *huma.Param) *huma.Param { p.Required = true; return p }
 	chunk := &huma.RequestBody{Content: map[string]*huma.MediaType{tusType: {Schema: &huma.Schema{Type: "string", Format: "binary"}}}}
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "upload-create", Method: http.MethodPost, Path: uploadsPath, Tags: []string{"uploads"},
 		Summary: "Begin an upload that can be resumed, by the tus protocol 1.0.",
 		Description: "Upload-Length is the file's size, and Upload-Metadata has its path in the tree: \"path BASE64\", or filename instead; stardust-modified and stardust-attributes are as in file-write. If-Match, If-None-Match " +
@@ -143,13 +143,13 @@ func (h *Handler) describeResumable(create, offset, add, cancel http.HandlerFunc
 		RequestBody: chunk,
 		Responses:   h.headerResponses("201", "Location"),
 	}, create)
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "upload-offset", Method: http.MethodHead, Path: uploadsPath + "/{id}", Tags: []string{"uploads"},
 		Summary:    "Get the offset at which to resume an upload, in the Upload-Offset header.",
 		Parameters: []*huma.Param{version, id},
 		Responses:  h.headerResponses("200", "Upload-Offset", "Upload-Length"),
 	}, offset)
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "upload-append", Method: http.MethodPatch, Path: uploadsPath + "/{id}", Tags: []string{"uploads"},
 		Summary:     "Add bytes to an upload.",
 		Description: "Bytes that arrive count even when the connection breaks. With the last, the file is written, and the answer has its ETag and Stardust-Revision.",
@@ -157,7 +157,7 @@ func (h *Handler) describeResumable(create, offset, add, cancel http.HandlerFunc
 		RequestBody: chunk,
 		Responses:   h.headerResponses("204", "Upload-Offset"),
 	}, add)
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "upload-cancel", Method: http.MethodDelete, Path: uploadsPath + "/{id}", Tags: []string{"uploads"},
 		Summary:    "End an upload and forget its bytes.",
 		Parameters: []*huma.Param{version, id},
@@ -226,7 +226,7 @@ func (s *tusStore) accept(event handler.HookEvent) (handler.HTTPResponse, handle
 	changes := handler.FileInfoChanges{Storage: map[string]string{}}
 	err := func() error {
 		ctx := event.Context
-		if err := mayWrite(ctx); err != nil {
+		if err := checkMayWrite(ctx); err != nil {
 			return err
 		}
 		path, err := tusPath(ctx, event.Upload.MetaData)
@@ -259,7 +259,7 @@ func (s *tusStore) accept(event handler.HookEvent) (handler.HTTPResponse, handle
 		if err == nil {
 			err = tree.CheckPut(path, options)
 		}
-		return tusCondition(u, err)
+		return tusPreconditionError(u, err)
 	}()
 	return handler.HTTPResponse{}, changes, tusError(event.Context, err)
 }
@@ -391,7 +391,7 @@ func (u *tusUpload) FinishUpload(ctx context.Context) error {
 		if err == nil {
 			*writtenRecord(ctx), err = tree.Put(whole.Path, from, options)
 		}
-		return tusCondition(whole, err)
+		return tusPreconditionError(whole, err)
 	})
 	if p, ok := errors.AsType[*Problem](err); ok && p.Code == codeBody {
 		_ = u.store.area.Remove(u.id) // wrong bytes cannot be continued; at worst they expire
@@ -401,7 +401,7 @@ func (u *tusUpload) FinishUpload(ctx context.Context) error {
 
 // tusOptions returns the options of the put that stores a finished upload.
 func tusOptions(tree stardust.Tree, u *staging.Upload) (*stardust.PutOptions, error) {
-	file, err := withModified(tree, u.Path, u.Metadata[strings.ToLower(modifiedHeader)])
+	file, err := attributesWithModTime(tree, u.Path, u.Metadata[strings.ToLower(modifiedHeader)])
 	options := &stardust.PutOptions{Parents: true, New: u.New, File: file}
 	if u.Replaces == "" || err != nil {
 		return options, err
@@ -411,21 +411,21 @@ func tusOptions(tree stardust.Tree, u *staging.Upload) (*stardust.PutOptions, er
 		return nil, err
 	}
 	if record.Digest.String() != u.Replaces {
-		return nil, staleDigest()
+		return nil, staleDigestError()
 	}
 	options.ExpectedRevision, options.ExpectedEntity = record.Revision, record.Entity
 	return options, nil
 }
 
-// tusCondition gives a failed precondition the matching HTTP status.
-func tusCondition(u *staging.Upload, err error) error {
+// tusPreconditionError gives a failed precondition the matching HTTP status.
+func tusPreconditionError(u *staging.Upload, err error) error {
 	if err == nil || !u.New && u.Replaces == "" {
 		return err
 	}
 	return conditionFailed(err)
 }
 
-// tusError gives an error the form that the protocol's handler answers with.
+// tusError converts an error to the form in which the tus handler sends errors.
 func tusError(ctx context.Context, err error) error {
 	var known handler.Error
 	switch {

@@ -25,8 +25,8 @@ const (
 	codeTooLarge    = "too_large"    // the body exceeds the limit
 )
 
-// mayWrite refuses a change if the request is read-only.
-func mayWrite(ctx context.Context) error {
+// checkMayWrite refuses a change if the request is read-only.
+func checkMayWrite(ctx context.Context) error {
 	if !grant.From(ctx).Write {
 		return newProblem(stardust.StatusUnavailable, codeForbidden, "this user, token or link is read-only", http.StatusForbidden)
 	}
@@ -43,30 +43,30 @@ func requireWholeTree(ctx context.Context) error {
 	return nil
 }
 
-// isLink reports whether a request comes by a share link.
-func isLink(ctx context.Context) bool {
+// isShareLinkRequest reports whether a request comes by a share link.
+func isShareLinkRequest(ctx context.Context) bool {
 	g := grant.From(ctx)
 	return g.At != 0 || g.HideRemoved
 }
 
-// revisionFor returns the revision that a request sees when it asks for one, zero being
+// effectiveRevision returns the revision that a request sees when it asks for one, zero being
 // the present.
-func revisionFor(ctx context.Context, asked int64) (int64, error) {
+func effectiveRevision(ctx context.Context, asked int64) (int64, error) {
 	revision, ok := grant.From(ctx).Revision(asked)
 	if !ok {
-		return 0, hiddenRevision(asked)
+		return 0, hiddenRevisionError(asked)
 	}
 	return revision, nil
 }
 
-func hiddenRevision(revision int64) error {
+func hiddenRevisionError(revision int64) error {
 	return newProblem(stardust.StatusUnavailable, codeBounded, "this link does not show revision "+strconv.FormatInt(revision, 10), http.StatusForbidden)
 }
 
-// view returns the operations at the revision that a request asks for, zero
+// objectsAt returns the operations at the revision that a request asks for, zero
 // being the present.
-func (h *Handler) view(ctx context.Context, asked int64) (stardust.Objects, error) {
-	revision, err := revisionFor(ctx, asked)
+func (h *Handler) objectsAt(ctx context.Context, asked int64) (stardust.Objects, error) {
+	revision, err := effectiveRevision(ctx, asked)
 	if err != nil {
 		return stardust.Objects{}, err
 	}
@@ -85,17 +85,17 @@ func (h *Handler) currentTree(ctx context.Context) stardust.Tree { return h.db.T
 
 // requestedTree returns the tree at the revision that a request asks for.
 func (h *Handler) requestedTree(r *http.Request) (stardust.Tree, error) {
-	revision, err := h.revisionOf(r, "at")
+	revision, err := h.revisionParam(r, "at")
 	if err != nil {
 		return stardust.Tree{}, err
 	}
-	objects, err := h.view(r.Context(), revision)
+	objects, err := h.objectsAt(r.Context(), revision)
 	return objects.Tree(), err
 }
 
 // snapshot returns a snapshot of the revision that a request asks for, for a response that takes several reads.
 func (h *Handler) snapshot(r *http.Request) (*stardust.Snapshot, error) {
-	at, err := h.revisionOf(r, "at")
+	at, err := h.revisionParam(r, "at")
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (h *Handler) snapshot(r *http.Request) (*stardust.Snapshot, error) {
 }
 
 func (h *Handler) snapshotAt(ctx context.Context, asked int64) (*stardust.Snapshot, error) {
-	switch at, err := revisionFor(ctx, asked); {
+	switch at, err := effectiveRevision(ctx, asked); {
 	case err != nil:
 		return nil, err
 	case at == 0:
@@ -141,9 +141,9 @@ func revisionSchema() *huma.Schema {
 	}}
 }
 
-// revision returns the number of a revision, zero if none is named. Whether the request may
+// resolveRevision returns the number of a revision, zero if none is named. Whether the request may
 // see it is for the caller to check. A name that cannot be read gets the given HTTP status.
-func (h *Handler) revision(parameter string, name revisionName, refusal int) (int64, error) {
+func (h *Handler) resolveRevision(parameter string, name revisionName, refusal int) (int64, error) {
 	if name == "" {
 		return 0, nil
 	}
@@ -154,9 +154,9 @@ func (h *Handler) revision(parameter string, name revisionName, refusal int) (in
 	return number, err
 }
 
-// revisionOf resolves the revision named by a query parameter, on a route that huma does not parse.
-func (h *Handler) revisionOf(r *http.Request, parameter string) (int64, error) {
-	return h.revision(parameter, revisionName(r.URL.Query().Get(parameter)), http.StatusBadRequest)
+// revisionParam resolves the revision named by a query parameter, on a route that huma does not parse.
+func (h *Handler) revisionParam(r *http.Request, parameter string) (int64, error) {
+	return h.resolveRevision(parameter, revisionName(r.URL.Query().Get(parameter)), http.StatusBadRequest)
 }
 
 // pastSnapshot returns the tree at a revision, if a request may see its root there.
@@ -173,7 +173,7 @@ func (h *Handler) pastSnapshot(ctx context.Context, revision int64) (*stardust.S
 	case err != nil:
 		return nil, err
 	case since > revision:
-		return nil, hiddenRevision(revision)
+		return nil, hiddenRevisionError(revision)
 	case !same:
 		return nil, newProblem(stardust.StatusNotFound, "", `"/" does not exist at revision `+strconv.FormatInt(revision, 10), http.StatusNotFound)
 	}
@@ -216,7 +216,7 @@ func (h *Handler) grantRoot(ctx context.Context) (grantRoot, error) {
 	return top, err
 }
 
-// isIn reports whether the root is at its path in a tree.
+// isIn reports whether a tree has the grant's root node at the grant's path.
 func (r grantRoot) isIn(tree stardust.Tree) (bool, error) {
 	if r.path == "" {
 		return true, nil
@@ -225,7 +225,7 @@ func (r grantRoot) isIn(tree stardust.Tree) (bool, error) {
 	return entity == r.entity && entity != noEntity, err
 }
 
-// scope returns what the root lets a request see of the history of a path beneath it.
+// scope returns the part of a path's history that a request may see, given its grant's root.
 func (r grantRoot) scope(path string) history.Scope {
 	if r.path == "" {
 		return history.Scope{Path: path}

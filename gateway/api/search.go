@@ -11,7 +11,8 @@ import (
 	"github.com/stardustdb/stardust/gateway/grant"
 )
 
-// maxFoundAttributeBytes ends an answer early, when the attributes in it are larger.
+// maxFoundAttributeBytes bounds the attributes in one answer to a search. The answer ends early
+// once they are larger.
 const maxFoundAttributeBytes = 8 << 20
 
 // Found is a node that a search found.
@@ -32,9 +33,9 @@ type Findings struct {
 	Revision int64   `json:"revision" required:"false" doc:"The revision of the database that was searched; pass it as at for a count."`
 }
 
-func (h *Handler) addSearch() {
+func (h *Handler) addSearchRoutes() {
 	text := &huma.Schema{Type: "string"}
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "search", Method: http.MethodGet, Path: "/v1/search/{path}", Tags: []string{"files"},
 		Summary: "Find files and directories beneath a path by their attributes, or by a part of their names.",
 		Description: "It needs name, where, kind or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. " +
@@ -75,7 +76,7 @@ func search(r *http.Request, q *queryRequest) (*findings, error) {
 	if !asksForAttributes && o.FrontEnd.NamePart == "" && o.Kind == "" {
 		return nil, badRequest("name: give a part of the name to look for, or a condition in where")
 	}
-	o.OmitAttributes = isLink(ctx) || !asksForAttributes && selected == nil
+	o.OmitAttributes = isShareLinkRequest(ctx) || !asksForAttributes && selected == nil
 	o.Limit = limit + 1 // one more tells whether the search is complete
 	result := &findings{Found: []found{}, Revision: q.revision}
 	attributeBytes := 0

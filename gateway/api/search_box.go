@@ -40,16 +40,16 @@ type suggestion struct {
 	Count     int64  `json:"count" doc:"How many nodes have the value, and meet the text's earlier conditions."`
 }
 
-func (h *Handler) addSearchBox() {
+func (h *Handler) addSearchBoxRoutes() {
 	parameters := []*huma.Param{pathParam(), atParam(), zoneParam(), queryParam("text", &huma.Schema{Type: "string"}, "What a person has typed.")}
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "conditions", Method: http.MethodGet, Path: "/v1/conditions/{path}", Tags: []string{"files"},
 		Summary:     "Read the text of a search box as the where and the name of a search.",
 		Description: "It takes the first reading that finds something; docs/reference/queries.md lists them. For a link, all text is a name.",
 		Parameters:  parameters,
 		Responses:   h.responses(h.schema(conditions{}), "200"),
 	}, serveQuery(h, readConditions))
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "suggestions", Method: http.MethodGet, Path: "/v1/suggestions/{path}", Tags: []string{"files"},
 		Summary: "Suggest up to eight values that finish the text of a search box, the commonest first.",
 		Description: "A text that ends like owner=a gets the values of that attribute which contain the typed part. " +
@@ -72,14 +72,15 @@ func readConditions(r *http.Request, q *queryRequest) (*conditions, error) {
 	return &conditions{append([]string{}, options.Where...), options.FrontEnd.NamePart, append([]string{}, names...), q.revision}, nil
 }
 
-// optionsOfText returns the query that the text of a search box means. The request may ask that query.
+// optionsOfText returns the query that the text of a search box means. It refuses a query that the
+// request may not run.
 func (q *queryRequest) optionsOfText(ctx context.Context, text string) (*stardust.FindOptions, error) {
 	optionsOf := func(reading query.Reading) *stardust.FindOptions {
 		o := &stardust.FindOptions{Where: reading.Where, OmitAttributes: true, FrontEnd: q.options.FrontEnd}
 		o.FrontEnd.NamePart = reading.NamePart
 		return o
 	}
-	if isLink(ctx) {
+	if isShareLinkRequest(ctx) {
 		return optionsOf(query.Reading{NamePart: strings.TrimSpace(text)}), nil
 	}
 	now := time.Now().In(q.options.FrontEnd.Zone) //nolint:forbidigo // "yesterday" is relative to the time of the request
@@ -110,7 +111,8 @@ func suggest(r *http.Request, q *queryRequest) ([]suggestion, error) {
 	return []suggestion{}, nil
 }
 
-// complete returns the commonest values that fit one reading of an unfinished text.
+// complete returns the commonest attribute values that complete one interpretation of a search
+// box's unfinished text.
 func (q *queryRequest) complete(ctx context.Context, c *query.Completion) ([]suggestion, error) {
 	if err := checkReadable(ctx, c.Attribute); err != nil {
 		return nil, err

@@ -53,34 +53,34 @@ type NewShare struct {
 	Path string `json:"path" doc:"The link's address on this server. It is a secret, and is told only once."`
 }
 
-func (h *Handler) addShares() {
+func (h *Handler) addShareRoutes() {
 	schema := h.schema(ShareRequest{})
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "share-make", Method: http.MethodPost, Path: sharesPath, Tags: []string{"access"},
 		Summary:     "Make a link that lets anyone read a file or directory.",
 		Description: "The link ends when it expires or is revoked, with its maker's account, and when what it shows is deleted. One that follows changes also ends when that is moved.",
 		RequestBody: jsonBody(schema), Responses: h.responses(h.schema(NewShare{}), "201"),
 	}, func(w http.ResponseWriter, r *http.Request) {
-		made, err := h.share(w, r, schema)
+		made, err := h.createShare(w, r, schema)
 		if err != nil {
 			writeProblem(w, r, err)
 			return
 		}
 		writeValue(w, r, http.StatusCreated, made)
 	})
-	h.describe(huma.Operation{
+	h.addRawRoute(huma.Operation{
 		OperationID: "shares-list", Method: http.MethodGet, Path: sharesPath, Tags: []string{"access"},
 		Summary:     "List the links that work, the oldest first.",
 		Description: "A caller who may write to the whole database sees all of them, and others their own.",
 		Responses:   h.responses(h.schema([]Share{}), "200"),
-	}, serveUncached(h.shares))
-	h.describe(huma.Operation{
+	}, serveUncached(h.listShares))
+	h.addRawRoute(huma.Operation{
 		OperationID: "share-revoke", Method: http.MethodDelete, Path: sharesPath + "/{id}", Tags: []string{"access"},
 		Summary:    "Revoke a link that the caller may list.",
 		Parameters: []*huma.Param{{Name: "id", In: "path", Required: true, Schema: &huma.Schema{Type: "string"}}},
 		Responses:  h.responses(nil, "204"),
 	}, func(w http.ResponseWriter, r *http.Request) {
-		if err := h.revoke(r); err != nil {
+		if err := h.revokeShare(r); err != nil {
 			writeProblem(w, r, err)
 			return
 		}
@@ -88,20 +88,20 @@ func (h *Handler) addShares() {
 	})
 }
 
-// mayShare refuses a request that has no account.
-func (h *Handler) mayShare(ctx context.Context) error {
+// checkMayShare refuses a request that has no account.
+func (h *Handler) checkMayShare(ctx context.Context) error {
 	switch g := grant.From(ctx); {
 	case h.options.Site.Accounts == nil:
 		return newProblem(stardust.StatusUnavailable, "", "links are kept in the accounts file: start the server with --users", http.StatusForbidden)
-	case g.Name == "" || isLink(ctx):
+	case g.Name == "" || isShareLinkRequest(ctx):
 		return newProblem(stardust.StatusUnavailable, codeForbidden, "only users and tokens have links", http.StatusForbidden)
 	}
 	return nil
 }
 
-func (h *Handler) share(w http.ResponseWriter, r *http.Request, schema *huma.Schema) (*NewShare, error) {
+func (h *Handler) createShare(w http.ResponseWriter, r *http.Request, schema *huma.Schema) (*NewShare, error) {
 	ctx, site := r.Context(), h.options.Site
-	if err := h.mayShare(ctx); err != nil {
+	if err := h.checkMayShare(ctx); err != nil {
 		return nil, err
 	}
 	var in ShareRequest
@@ -115,7 +115,7 @@ func (h *Handler) share(w http.ResponseWriter, r *http.Request, schema *huma.Sch
 	if err != nil {
 		return nil, err
 	}
-	view, err := h.view(ctx, in.At)
+	view, err := h.objectsAt(ctx, in.At)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func newShare(g *grant.Grant, l *accounts.Link) Share {
 
 // managedLinks returns the links that a request may list and revoke, also those that have ended.
 func (h *Handler) managedLinks(ctx context.Context) ([]accounts.Link, error) {
-	if err := h.mayShare(ctx); err != nil {
+	if err := h.checkMayShare(ctx); err != nil {
 		return nil, err
 	}
 	g, site := grant.From(ctx), h.options.Site
@@ -159,7 +159,7 @@ func (h *Handler) managedLinks(ctx context.Context) ([]accounts.Link, error) {
 	}), nil
 }
 
-func (h *Handler) shares(r *http.Request) ([]Share, error) {
+func (h *Handler) listShares(r *http.Request) ([]Share, error) {
 	links, err := h.managedLinks(r.Context())
 	if err != nil {
 		return nil, err
@@ -175,7 +175,7 @@ func (h *Handler) shares(r *http.Request) ([]Share, error) {
 	return list, nil
 }
 
-func (h *Handler) revoke(r *http.Request) error {
+func (h *Handler) revokeShare(r *http.Request) error {
 	links, err := h.managedLinks(r.Context())
 	if err != nil {
 		return err

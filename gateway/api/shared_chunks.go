@@ -46,8 +46,8 @@ type SharedFile struct {
 	Bytes int64  `json:"bytes" doc:"How much of the file in question it has."`
 }
 
-func (h *Handler) addSharing() {
-	h.describe(huma.Operation{
+func (h *Handler) addSharedChunkRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "sharing", Method: http.MethodGet, Path: "/v1/sharing/{path}", Tags: []string{"files"},
 		Summary:     "Find the files that share chunks with a file.",
 		Description: "It looks in the file's directory first, then everywhere else that the client may see, and says whether it has seen all.",
@@ -56,10 +56,10 @@ func (h *Handler) addSharing() {
 			queryParam("effort", integerSchema(1), "Look at no more than this many nodes and chunks; 100000 is the default and the most."),
 		},
 		Responses: h.responses(h.schema(Sharing{}), "200"),
-	}, serveUncached(h.sharing))
+	}, serveUncached(h.findSharedChunks))
 }
 
-func (h *Handler) sharing(r *http.Request) (*Sharing, error) {
+func (h *Handler) findSharedChunks(r *http.Request) (*Sharing, error) {
 	effort, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("effort"), strconv.Itoa(maxCompared)))
 	if err != nil || effort < 1 {
 		return nil, badRequest("effort: give a positive number")
@@ -68,7 +68,7 @@ func (h *Handler) sharing(r *http.Request) (*Sharing, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := newComparison(snapshot.Tree().WithContext(r.Context()), pathOf(r), min(effort, maxCompared))
+	c, err := newChunkComparison(snapshot.Tree().WithContext(r.Context()), pathOf(r), min(effort, maxCompared))
 	if err != nil {
 		return nil, err
 	}
@@ -83,8 +83,8 @@ func (h *Handler) sharing(r *http.Request) (*Sharing, error) {
 	return &c.result, err
 }
 
-// comparison looks for the chunks of one file in others.
-type comparison struct {
+// chunkComparison looks for the chunks of one file in others.
+type chunkComparison struct {
 	tree   stardust.Tree
 	file   stardust.Record
 	own    map[stardust.Digest]*ownChunk
@@ -101,7 +101,7 @@ type ownChunk struct {
 	seenIn int64 // the entity of the last other file found to have the chunk
 }
 
-func newComparison(tree stardust.Tree, name string, effort int) (*comparison, error) {
+func newChunkComparison(tree stardust.Tree, name string, effort int) (*chunkComparison, error) {
 	file, err := tree.Resolve(name)
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func newComparison(tree stardust.Tree, name string, effort int) (*comparison, er
 	if file.Kind != stardust.KindFile {
 		return nil, badRequest("path: a directory has no chunks")
 	}
-	c := &comparison{
+	c := &chunkComparison{
 		tree: tree, file: file, own: make(map[stardust.Digest]*ownChunk), left: effort,
 		result: Sharing{Chunks: []SharedChunk{}, Files: []SharedFile{}, Copies: []string{}, Complete: true},
 	}
@@ -133,7 +133,7 @@ func newComparison(tree stardust.Tree, name string, effort int) (*comparison, er
 }
 
 // spendEffort counts one node or chunk against the limit of work, and reports whether the comparison may go on.
-func (c *comparison) spendEffort() bool {
+func (c *chunkComparison) spendEffort() bool {
 	if c.left--; c.left < 0 {
 		c.result.Complete = false
 	}
@@ -142,7 +142,7 @@ func (c *comparison) spendEffort() bool {
 
 // search compares the files beneath a directory, except those whose paths begin with done.
 // Paths are as the client sees them.
-func (c *comparison) search(ctx context.Context, directory, done string) error {
+func (c *chunkComparison) search(ctx context.Context, directory, done string) error {
 	start, err := c.tree.Resolve(grant.From(ctx).Path(directory))
 	if err != nil {
 		return err
@@ -168,7 +168,7 @@ func (c *comparison) search(ctx context.Context, directory, done string) error {
 }
 
 // compare adds what one other file shares to the result.
-func (c *comparison) compare(name string, other stardust.Record) error {
+func (c *chunkComparison) compare(name string, other stardust.Record) error {
 	result := &c.result
 	result.Compared++
 	if other.Digest == c.file.Digest {
@@ -187,7 +187,7 @@ func (c *comparison) compare(name string, other stardust.Record) error {
 }
 
 // sharedBytes marks the chunks that another file has, and returns their size.
-func (c *comparison) sharedBytes(other stardust.Record) (shared int64, err error) {
+func (c *chunkComparison) sharedBytes(other stardust.Record) (shared int64, err error) {
 	mark := func(digest stardust.Digest) {
 		if own := c.own[digest]; own != nil && own.seenIn != other.Entity {
 			own.seenIn = other.Entity

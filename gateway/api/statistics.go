@@ -28,15 +28,16 @@ type GrowthPoint struct {
 	Written  int64     `json:"written" doc:"The sizes of all versions of all files up to then, added up."`
 }
 
-// maxPoints bounds how many points are kept; beyond it, every other one is dropped.
+// maxPoints bounds the points of the database's growth chart. Beyond it, every second point is
+// dropped.
 const maxPoints = 400
 
 // attributeDigest is the attribute whose facts say that a file has new content.
 const attributeDigest = "stardust/object/digest"
 
-// growth caches the database's growth over the commits read so far. A request reads only newer commits, unless a
+// growthCache caches the database's growth over the commits read so far. A request reads only newer commits, unless a
 // forget has changed the history.
-type growth struct {
+type growthCache struct {
 	mu     sync.Mutex
 	now    GrowthPoint
 	points []GrowthPoint
@@ -47,8 +48,8 @@ type growth struct {
 	oldest       int64 // the first kept revision at the last request
 }
 
-func (h *Handler) addGrowth() {
-	h.describe(huma.Operation{
+func (h *Handler) addGrowthRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "growth", Method: http.MethodGet, Path: "/v1/growth", Tags: []string{"database"},
 		Summary:     "Say how the database grew over its revisions.",
 		Description: "The history is read once, for ten seconds at most a request, and remembered.",
@@ -102,7 +103,7 @@ func (h *Handler) readGrowth(r *http.Request) (*Growth, error) {
 }
 
 // isGrowthStale reports whether the oldest revision that was read has been forgotten since.
-func (h *Handler) isGrowthStale(g *growth) bool {
+func (h *Handler) isGrowthStale(g *growthCache) bool {
 	first, err := h.db.KeptFrom(1)
 	if err != nil {
 		return false // the database has no revision yet
@@ -112,7 +113,7 @@ func (h *Handler) isGrowthStale(g *growth) bool {
 	return was != g.oldest
 }
 
-func (g *growth) addPoint() {
+func (g *growthCache) addPoint() {
 	g.points = append(g.points, g.now)
 	if len(g.points) < maxPoints {
 		return
@@ -125,7 +126,7 @@ func (g *growth) addPoint() {
 
 // countGrowth adds a commit's changes of files and bytes to the cached growth.
 func (h *Handler) countGrowth(ctx context.Context, t *stardust.Transaction) error {
-	before, after, err := h.treesAround(ctx, t)
+	before, after, err := h.treesBeforeAndAfter(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -160,9 +161,9 @@ func (h *Handler) countGrowth(ctx context.Context, t *stardust.Transaction) erro
 	return nil
 }
 
-// treesAround returns the trees before and after a transaction, as far as they were
+// treesBeforeAndAfter returns the trees before and after a transaction, as far as they were
 // not forgotten.
-func (h *Handler) treesAround(ctx context.Context, t *stardust.Transaction) (before, after stardust.Tree, err error) {
+func (h *Handler) treesBeforeAndAfter(ctx context.Context, t *stardust.Transaction) (before, after stardust.Tree, err error) {
 	old, err := h.db.KeptBefore(t.ID)
 	if err != nil {
 		return before, after, err
@@ -183,17 +184,17 @@ func fileOrNil(tree stardust.Tree, entity int64) (*stardust.Record, error) {
 	return &record, err
 }
 
-func (h *Handler) addLargest() {
-	h.describe(huma.Operation{
+func (h *Handler) addLargestFileRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "largest", Method: http.MethodGet, Path: "/v1/largest/{path}", Tags: []string{"files"},
 		Summary:     "List the largest files beneath a path, the largest first.",
 		Description: "It looks at every file, for ten seconds at most, and says whether it has seen all.",
 		Parameters:  []*huma.Param{pathParam(), atParam(), queryParam("limit", integerSchema(1), "The most to return; the default is 20.")},
 		Responses:   h.responses(h.schema(Findings{}), "200"),
-	}, serveUncached(h.largest))
+	}, serveUncached(h.listLargestFiles))
 }
 
-func (h *Handler) largest(r *http.Request) (*findings, error) {
+func (h *Handler) listLargestFiles(r *http.Request) (*findings, error) {
 	limit, err := limitOf(r.URL.Query(), 20)
 	if err != nil {
 		return nil, err
@@ -290,17 +291,17 @@ func (o *outlineCache) add(key outlineKey, outline *Outline) {
 	o.keys, o.byID[key] = append(o.keys, key), outline
 }
 
-func (h *Handler) addOutlines() {
-	h.describe(huma.Operation{
+func (h *Handler) addOutlineRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "outline", Method: http.MethodGet, Path: "/v1/outline/{path}", Tags: []string{"files"},
 		Summary:     "Say how many children a directory has and where pages of a thousand begin.",
 		Description: "With it, a client shows any part of a large directory: the page that begins after a name of this document is file-read with after and limit=1000.",
 		Parameters:  []*huma.Param{pathParam(), atParam()},
 		Responses:   h.responses(h.schema(Outline{}), "200"),
-	}, serveUncached(h.outline))
+	}, serveUncached(h.directoryOutline))
 }
 
-func (h *Handler) outline(r *http.Request) (*Outline, error) {
+func (h *Handler) directoryOutline(r *http.Request) (*Outline, error) {
 	snapshot, err := h.snapshot(r)
 	if err != nil {
 		return nil, err

@@ -43,8 +43,8 @@ type ConflictReport struct {
 	Details   []history.Conflict `json:"details" nullable:"false" doc:"For each path, what the commit did (source), and what later ones did (target)."`
 }
 
-func (h *Handler) addUndo() {
-	op := h.operation("undo", "/v1/undo", UndoRequest{}, "Take back what a commit did, by new commits.",
+func (h *Handler) addUndoRoutes() {
+	op := h.describeWrite("undo", "/v1/undo", UndoRequest{}, "Take back what a commit did, by new commits.",
 		"It is a conflict, with the code changed_since, if a later commit changed the same thing, and with nothing_to_undo if nothing is left to take back. "+
 			"Attributes that the account may not patch stay as they are.")
 	op = h.withNoContent(op)
@@ -81,18 +81,18 @@ func (h *Handler) undo(ctx context.Context, in *UndoRequest) (*Undone, error) {
 		return nil, err
 	}
 	if in.Revision <= since {
-		return nil, hiddenRevision(in.Revision - 1)
+		return nil, hiddenRevisionError(in.Revision - 1)
 	}
 	g, scope := grant.From(ctx), top.scope(top.path)
 	scope.Since = since
 	outcome, err := history.TakeBack(ctx, h.db, in.Revision, &history.UndoOptions{Scope: scope, Path: in.Path, Run: in.Run, Guard: accountGuard{g}})
-	return newUndone(outcome, len(split(top.path))), err
+	return newUndone(outcome, len(splitPath(top.path))), err
 }
 
 // newUndone converts an outcome. depth is the number of names in the path of the account's root.
 func newUndone(outcome history.Outcome, depth int) *Undone {
 	relative := func(path string) string {
-		names := split(path)
+		names := splitPath(path)
 		return "/" + strings.Join(names[min(depth, len(names)):], "/")
 	}
 	undone := &Undone{outcome.Commit, make([]Difference, len(outcome.Changes))}
@@ -128,16 +128,16 @@ type Deletions struct {
 	Complete bool       `json:"complete" doc:"There are no earlier ones."`
 }
 
-func (h *Handler) addDeleted() {
-	h.describe(huma.Operation{
+func (h *Handler) addDeletedFileRoutes() {
+	h.addRawRoute(huma.Operation{
 		OperationID: "deleted-list", Method: http.MethodGet, Path: "/v1/deleted/{path}", Tags: []string{"history"},
 		Summary: "List what was deleted beneath a directory and can be restored, the latest first.",
 		Description: "A deleted directory stands for the contents that went with it and that its revision has. Its other contents are listed by themselves. " +
 			"A name that is in use again is left out: versions-list has its past. Links see none.",
 		Parameters: []*huma.Param{pathParam(), queryParam("limit", integerSchema(1), "The most to return; the default is 1000.")},
 		Responses:  h.responses(h.schema(Deletions{}), "200"),
-	}, serveUncached(h.deleted))
-	huma.Register(h.api, h.withNoContent(h.operation("deleted-restore", "/v1/restore-deleted", RestoreDeletedRequest{}, "Bring deleted files and directories back.",
+	}, serveUncached(h.listDeletedFiles))
+	huma.Register(h.api, h.withNoContent(h.describeWrite("deleted-restore", "/v1/restore-deleted", RestoreDeletedRequest{}, "Bring deleted files and directories back.",
 		"A directory comes back with what was deleted from it just before. Missing directories above are made. A path that exists is left as it is.")),
 		func(ctx context.Context, in *struct{ Body RestoreDeletedRequest }) (*struct{}, error) {
 			return nil, problemOrNil(h.restoreDeleted(ctx, &in.Body))
@@ -153,7 +153,7 @@ func (h *Handler) deletionScope(ctx context.Context) (history.Scope, error) {
 }
 
 func (h *Handler) restoreDeleted(ctx context.Context, in *RestoreDeletedRequest) error {
-	if err := mayWrite(ctx); err != nil {
+	if err := checkMayWrite(ctx); err != nil {
 		return err
 	}
 	err := history.CatchUp(ctx, h.db) // paths that exist are skipped, so see the latest state
@@ -175,10 +175,10 @@ func (h *Handler) restoreDeleted(ctx context.Context, in *RestoreDeletedRequest)
 	return err
 }
 
-func (h *Handler) deleted(r *http.Request) (*Deletions, error) {
+func (h *Handler) listDeletedFiles(r *http.Request) (*Deletions, error) {
 	ctx, out := r.Context(), &Deletions{Deleted: []Deletion{}, Complete: true}
 	limit, err := limitOf(r.URL.Query(), 1000)
-	if err != nil || isLink(ctx) {
+	if err != nil || isShareLinkRequest(ctx) {
 		return out, err
 	}
 	scope, err := h.deletionScope(ctx)

@@ -78,8 +78,8 @@ func attributesToWrite(a objectstore.Attributes, tags map[string]string, etag st
 	return writtenAttributes{storedMetadata: k, ETag: &etag}
 }
 
-// document converts a value to a stardust.Document, by way of JSON.
-func document(members any) (*stardust.Document, error) {
+// toDocument converts a value to a stardust.Document, by way of JSON.
+func toDocument(members any) (*stardust.Document, error) {
 	text, err := json.Marshal(members)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (s *Store) replaceAttributes(ctx context.Context, tree stardust.Tree, r sta
 		if !ok {
 			continue
 		}
-		old, _, err := attribute(tree, r.Entity, name)
+		old, _, err := readAttribute(tree, r.Entity, name)
 		if err != nil {
 			return err
 		}
@@ -115,15 +115,15 @@ func (s *Store) replaceAttributes(ctx context.Context, tree stardust.Tree, r sta
 			}
 		}
 	}
-	d, err := document(patch)
+	d, err := toDocument(patch)
 	if err == nil {
 		_, err = s.db.PatchContext(ctx, r.Entity, d, r.Revision)
 	}
 	return err
 }
 
-// attribute reads one attribute of a node; false when it has none of that name.
-func attribute(tree stardust.Tree, entity int64, name string) (value stardust.Value, ok bool, err error) {
+// readAttribute reads one attribute of a node; false when it has none of that name.
+func readAttribute(tree stardust.Tree, entity int64, name string) (value stardust.Value, ok bool, err error) {
 	d, err := tree.Attributes(entity)
 	if err != nil {
 		return value, false, err
@@ -136,8 +136,8 @@ func attribute(tree stardust.Tree, entity int64, name string) (value stardust.Va
 	return value, ok, nil
 }
 
-// attributes reads a record's stored attributes and tags.
-func attributes(tree stardust.Tree, r stardust.Record) (a objectstore.Attributes, tags map[string]string, err error) {
+// readAttributes reads a record's stored attributes and tags.
+func readAttributes(tree stardust.Tree, r stardust.Record) (a objectstore.Attributes, tags map[string]string, err error) {
 	d, err := tree.Attributes(r.Entity)
 	if err != nil {
 		return a, nil, err
@@ -192,14 +192,14 @@ func derivedETag(r stardust.Record) string {
 
 // objectOf returns a record with its ETag and version id, given a tree that has it.
 func objectOf(tree stardust.Tree, r stardust.Record) (object, error) {
-	o := object{Record: r, etag: derivedETag(r), version: versionOf(r)}
+	o := object{Record: r, etag: derivedETag(r), version: versionIDOf(r)}
 	if r.Entity == 0 { // a delete marker
 		return o, nil
 	}
 	if r.Kind == stardust.KindDirectory {
 		o.etag = folderETag
 	}
-	kept, _, err := attribute(tree, r.Entity, attributeETag)
+	kept, _, err := readAttribute(tree, r.Entity, attributeETag)
 	text := func(name string) string {
 		member, _ := kept.Member(name)
 		text, _ := member.Text()
@@ -232,18 +232,18 @@ func newMD5() hash.Hash { return md5.New() } //nolint:gosec // S3 defines ETags 
 // Tags implements objectstore.TagReader.
 func (s *Store) Tags(ctx context.Context, path objectstore.Path) (map[string]string, error) {
 	_, tags, err := s.get(ctx, path, &objectstore.GetOptions{Head: true}, s.recordAt)
-	return tags, s.fail(objectstore.OpTags, path, err)
+	return tags, s.wrapError(objectstore.OpTags, path, err)
 }
 
 // GetTagged implements s3.TagStore.
 func (s *Store) GetTagged(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, map[string]string, error) {
-	result, tags, err := s.get(ctx, path, options, s.lastTagged)
-	return result, tags, s.fail(objectstore.OpGet, path, err)
+	result, tags, err := s.get(ctx, path, options, s.recordWithLatestTags)
+	return result, tags, s.wrapError(objectstore.OpGet, path, err)
 }
 
-// lastTagged returns the record of an object's version that has its latest tags. Each change of tags makes a new
+// recordWithLatestTags returns the record of an object's version that has its latest tags. Each change of tags makes a new
 // record of the same version.
-func (s *Store) lastTagged(ctx context.Context, path objectstore.Path, version string) (stardust.Tree, stardust.Record, error) {
+func (s *Store) recordWithLatestTags(ctx context.Context, path objectstore.Path, version string) (stardust.Tree, stardust.Record, error) {
 	tree, record, err := s.recordAt(ctx, path, version)
 	if err != nil || version == "" {
 		return tree, record, err
@@ -271,10 +271,10 @@ func (s *Store) SetTags(ctx context.Context, path objectstore.Path, tags map[str
 	if err == nil {
 		err = s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
 			version, err = s.setTags(ctx, path, tags)
-			return isStale(err), err
+			return isStaleRevision(err), err
 		})
 	}
-	return version, s.fail(objectstore.OpTags, path, err)
+	return version, s.wrapError(objectstore.OpTags, path, err)
 }
 
 func (s *Store) setTags(ctx context.Context, path objectstore.Path, tags map[string]string) (version string, err error) {
@@ -282,7 +282,7 @@ func (s *Store) setTags(ctx context.Context, path objectstore.Path, tags map[str
 	if err != nil {
 		return "", err
 	}
-	meta, err := s.meta(tree, path, record)
+	meta, err := s.objectMeta(tree, path, record)
 	if err != nil {
 		return "", err
 	}

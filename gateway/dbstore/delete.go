@@ -23,7 +23,7 @@ func (s *Store) Delete(ctx context.Context, path objectstore.Path) error {
 // within the commit.
 func (s *Store) DeleteMatching(ctx context.Context, path objectstore.Path, etag string) error {
 	_, err := s.remove(ctx, path, etag)
-	return s.fail(objectstore.OpDelete, path, err)
+	return s.wrapError(objectstore.OpDelete, path, err)
 }
 
 // DeleteVersioned implements objectstore.VersionedStore: the marker's id has the revision
@@ -31,11 +31,11 @@ func (s *Store) DeleteMatching(ctx context.Context, path objectstore.Path, etag 
 func (s *Store) DeleteVersioned(ctx context.Context, path objectstore.Path, etag string) (marker string, err error) {
 	entity, err := s.remove(ctx, path, etag)
 	if err != nil || isFolder(path) {
-		return "", s.fail(objectstore.OpDelete, path, err)
+		return "", s.wrapError(objectstore.OpDelete, path, err)
 	}
 	// The object is deleted even if its history cannot be read, or was just forgotten.
 	if versions, err := s.db.Tree().History(entity); err == nil {
-		marker = versionOf(stardust.Record{Revision: versions[len(versions)-1].Until})
+		marker = versionIDOf(stardust.Record{Revision: versions[len(versions)-1].Until})
 	}
 	return marker, nil
 }
@@ -43,7 +43,7 @@ func (s *Store) DeleteVersioned(ctx context.Context, path objectstore.Path, etag
 // remove deletes an object and returns its entity.
 func (s *Store) remove(ctx context.Context, path objectstore.Path, etag string) (int64, error) {
 	entity, err := s.removeLocally(ctx, path, etag)
-	if !errors.Is(classify(err), objectstore.ErrNotFound) && !errors.Is(err, objectstore.ErrPrecondition) {
+	if !errors.Is(withStoreSentinel(err), objectstore.ErrNotFound) && !errors.Is(err, objectstore.ErrPrecondition) {
 		return entity, err
 	}
 	err = history.CatchUp(ctx, s.db) // another machine may just have written the object
@@ -61,7 +61,7 @@ func (s *Store) removeLocally(ctx context.Context, path objectstore.Path, etag s
 	var entity int64
 	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
 		entity, err = s.removeOnce(ctx, path, etag)
-		return isStale(err), err
+		return isStaleRevision(err), err
 	})
 	return entity, err
 }
@@ -73,7 +73,7 @@ func (s *Store) removeOnce(ctx context.Context, path objectstore.Path, etag stri
 	if err != nil {
 		return 0, err
 	}
-	record, err := s.latest(ctx, path)
+	record, err := s.latestObject(ctx, path)
 	if err != nil {
 		return 0, err
 	}
@@ -95,7 +95,7 @@ func deleteUnchanged(tree stardust.Tree, in string, seen stardust.Record) error 
 	return tree.Delete(in, &stardust.DeleteOptions{ExpectedRevision: seen.Revision, ExpectedEntity: seen.Entity})
 }
 
-func isStale(err error) bool { return status.HasCode(err, stardust.CodeStaleRevision) }
+func isStaleRevision(err error) bool { return status.HasCode(err, stardust.CodeStaleRevision) }
 
 // attributeVersioning is true for a bucket's directory once a client has enabled versioning.
 const attributeVersioning = fileattributes.NameVersioning
@@ -113,11 +113,11 @@ func (s *Store) DeleteMarker(ctx context.Context, path objectstore.Path) (id str
 	if errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument) {
 		return "", nil // nothing was ever there
 	} else if err != nil {
-		return "", s.fail(objectstore.OpVersions, path, err)
+		return "", s.wrapError(objectstore.OpVersions, path, err)
 	}
 	for v, err := range s.versionsOf(tree, path, history) {
 		if err != nil || !v.DeleteMarker {
-			return "", s.fail(objectstore.OpVersions, path, err)
+			return "", s.wrapError(objectstore.OpVersions, path, err)
 		}
 		return v.Version, nil
 	}
@@ -131,7 +131,7 @@ func (s *Store) EnableVersioning(ctx context.Context) error {
 	if err == nil && directory != 0 {
 		err = s.replaceAttributes(ctx, tree, stardust.Record{Entity: directory}, map[string]bool{attributeVersioning: true})
 	}
-	return s.fail(opSetting, "", err)
+	return s.wrapError(opSetting, "", err)
 }
 
 // VersioningEnabled implements s3.MarkerStore.
@@ -139,11 +139,11 @@ func (s *Store) VersioningEnabled(ctx context.Context) (bool, error) {
 	tree := s.db.Tree().WithContext(ctx)
 	directory, err := s.root(tree)
 	if err != nil || directory == 0 {
-		return false, s.fail(opSetting, "", err)
+		return false, s.wrapError(opSetting, "", err)
 	}
-	value, _, err := attribute(tree, directory, attributeVersioning)
+	value, _, err := readAttribute(tree, directory, attributeVersioning)
 	enabled, _ := value.Bool()
-	return enabled, s.fail(opSetting, "", err)
+	return enabled, s.wrapError(opSetting, "", err)
 }
 
 var _ objectstore.VersionDeleter = (*Store)(nil)
@@ -159,7 +159,7 @@ func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Pat
 	err := history.CatchUp(ctx, s.db) // an unknown version counts as deleted
 	if err != nil {
 		for path := range versions {
-			failures[path] = s.fail(objectstore.OpDelete, path, err)
+			failures[path] = s.wrapError(objectstore.OpDelete, path, err)
 		}
 		return failures
 	}
@@ -170,11 +170,11 @@ func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Pat
 	for path, ids := range versions {
 		records, err := s.prepareVersionDeletion(ctx, path, ids)
 		if err != nil {
-			failures[path] = s.fail(objectstore.OpDelete, path, err)
+			failures[path] = s.wrapError(objectstore.OpDelete, path, err)
 			continue
 		}
 		for _, record := range records {
-			marks = append(marks, s.deletion(path, record))
+			marks = append(marks, s.deletedVersionMark(path, record))
 		}
 		marked = append(marked, path)
 	}
@@ -184,7 +184,7 @@ func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Pat
 	// The objects have changed already, so this is done even if the client has gone.
 	if err := s.db.MarkVersions(context.WithoutCancel(ctx), marks, "hid versions that were deleted over S3"); err != nil {
 		for _, path := range marked {
-			failures[path] = s.fail(objectstore.OpDelete, path, err)
+			failures[path] = s.wrapError(objectstore.OpDelete, path, err)
 		}
 	}
 	return failures
@@ -201,7 +201,7 @@ func (s *Store) prepareVersionDeletion(ctx context.Context, path objectstore.Pat
 	var going []stardust.Record
 	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
 		going, err = s.tryVersionDeletion(ctx, path, ids)
-		return isStale(err) || errors.Is(classify(err), objectstore.ErrAlreadyExists), err
+		return isStaleRevision(err) || errors.Is(withStoreSentinel(err), objectstore.ErrAlreadyExists), err
 	})
 	return going, err
 }
@@ -218,7 +218,7 @@ func (s *Store) tryVersionDeletion(ctx context.Context, path objectstore.Path, i
 		_, err := s.remove(ctx, path, "*")
 		return nil, err
 	}
-	l, err := s.ledger(ctx, path)
+	l, err := s.cachedHistory(ctx, path)
 	if err != nil {
 		return nil, err
 	}
@@ -230,7 +230,7 @@ func (s *Store) tryVersionDeletion(ctx context.Context, path objectstore.Path, i
 	switch {
 	case r.returning != nil:
 		err = s.restoreVersion(live, path, r.returning.pathVersion, r.current)
-	case r.latestGoes && r.current.Entity != 0:
+	case r.deletesLatest && r.current.Entity != 0:
 		err = deleteUnchanged(live, s.treePath(path), r.current)
 		if err == nil {
 			s.removeEmptyParents(ctx, live, s.treePath(path))
@@ -241,49 +241,49 @@ func (s *Store) tryVersionDeletion(ctx context.Context, path objectstore.Path, i
 
 // versionDeletion is the plan for deleting some versions of a key.
 type versionDeletion struct {
-	going      []stardust.Record
-	current    stardust.Record // zero if the latest version is a delete marker
-	latestGoes bool
-	returning  *keyRecord // the version that becomes current; nil if a marker or nothing does
+	going         []stardust.Record
+	current       stardust.Record // zero if the latest version is a delete marker
+	deletesLatest bool
+	returning     *keyRecord // the version that becomes current; nil if a marker or nothing does
 }
 
-func planVersionDeletion(l *ledger, ids []string) (r versionDeletion, err error) {
+func planVersionDeletion(l *keyHistory, ids []string) (r versionDeletion, err error) {
 	goes := make(map[string]bool)
 	for _, id := range ids {
 		goes[id] = true
 	}
-	newest := r.findNewest(l, goes)
+	newest := r.newestSurvivor(l, goes)
 	for _, id := range ids {
-		before, _ := l.marker(id)
+		before, _ := l.findDeleteMarker(id)
 		if before != nil && !goes[before.Version] && before != newest {
 			return r, fmt.Errorf("%w: a delete marker goes only as the latest version, or with the one before it", objectstore.ErrUnsupported)
 		}
-		for _, one := range l.withID(id) {
+		for _, one := range l.recordsOfVersion(id) {
 			r.going = append(r.going, one.record)
 		}
 	}
-	if r.latestGoes {
+	if r.deletesLatest {
 		r.returning = newest
 	}
 	return r, nil
 }
 
-// findNewest returns the newest version that stays, or nil if that is a marker or there is none. It
-// notes what becomes of the latest one.
-func (r *versionDeletion) findNewest(l *ledger, goes map[string]bool) *keyRecord {
+// newestSurvivor returns the newest version that survives the deletion, or nil if that is a delete
+// marker or there is none. It also records whether the key's latest version is deleted.
+func (r *versionDeletion) newestSurvivor(l *keyHistory, deletedIDs map[string]bool) *keyRecord {
 	for record, marker := range l.visibleRecords {
 		switch {
-		case marker != 0 && !goes[markerID(marker)]:
+		case marker != 0 && !deletedIDs[markerID(marker)]:
 			return nil
 		case marker != 0:
-			r.latestGoes = true
-		case !r.latestGoes:
+			r.deletesLatest = true
+		case !r.deletesLatest:
 			r.current = record.record
 		}
-		if !goes[record.Version] {
+		if !deletedIDs[record.Version] {
 			return record
 		}
-		r.latestGoes = true
+		r.deletesLatest = true
 	}
 	return nil
 }
@@ -302,7 +302,7 @@ func (s *Store) VersionsToDelete(ctx context.Context, path objectstore.Path, ids
 		}
 	}
 	if err != nil && !errors.Is(err, objectstore.ErrNotFound) {
-		return nil, s.fail(objectstore.OpVersions, path, err)
+		return nil, s.wrapError(objectstore.OpVersions, path, err)
 	}
 	return list, nil
 }
@@ -317,22 +317,22 @@ func (s *Store) versionsWithIDs(ctx context.Context, path objectstore.Path, ids 
 		if err != nil {
 			return nil, err
 		}
-		meta, err := s.meta(now, path, folder)
+		meta, err := s.objectMeta(now, path, folder)
 		if err != nil || !slices.Contains(ids, meta.Version) {
 			return nil, err
 		}
 		return []objectstore.ObjectVersion{{ObjectMeta: meta}}, nil
 	}
-	l, err := s.ledger(ctx, path)
+	l, err := s.cachedHistory(ctx, path)
 	if err != nil {
 		return nil, err
 	}
 	for _, id := range ids {
-		records := l.withID(id)
-		before, revision := l.marker(id)
+		records := l.recordsOfVersion(id)
+		before, revision := l.findDeleteMarker(id)
 		switch {
 		case before != nil:
-			marker, err := s.marker(now, path, revision)
+			marker, err := s.deleteMarkerAt(now, path, revision)
 			if err != nil {
 				return nil, err
 			}
@@ -363,7 +363,7 @@ func (s *Store) restoreVersion(live stardust.Tree, path objectstore.Path, v path
 		members[name] = value
 	}
 	members[attributeETag] = storedETag{ETag: v.ETag, SHA256: v.record.Digest.String(), Version: v.Version, Time: v.LastModified}
-	if attributes, err = document(members); err != nil {
+	if attributes, err = toDocument(members); err != nil {
 		return err
 	}
 	options := s.putOptions()

@@ -33,7 +33,7 @@ const (
 )
 
 func folderStateOf(tree stardust.Tree, directory stardust.Record) (folderState, error) {
-	value, has, err := attribute(tree, directory.Entity, attributeFolder)
+	value, has, err := readAttribute(tree, directory.Entity, attributeFolder)
 	if !has {
 		return "", err
 	}
@@ -41,9 +41,9 @@ func folderStateOf(tree stardust.Tree, directory stardust.Record) (folderState, 
 	return folderState(text), err
 }
 
-// isObject reports whether a directory is the object "a/": it was put as that, or another
+// isFolderObject reports whether a directory is the object "a/": it was put as that, or another
 // program left it empty.
-func isObject(tree stardust.Tree, directory stardust.Record) (bool, error) {
+func isFolderObject(tree stardust.Tree, directory stardust.Record) (bool, error) {
 	if state, err := folderStateOf(tree, directory); state == folderPut || state == folderEmptied || err != nil {
 		return state == folderPut, err
 	}
@@ -51,23 +51,23 @@ func isObject(tree stardust.Tree, directory stardust.Record) (bool, error) {
 	return !has && err == nil, err
 }
 
-// putFolder writes the object "a/", in one commit.
-func (s *Store) putFolder(ctx context.Context, w write, size int64) (*objectstore.PutResult, error) {
+// putFolder writes a folder object, such as "a/", in one commit.
+func (s *Store) putFolder(ctx context.Context, w objectWrite, size int64) (*objectstore.PutResult, error) {
 	if size != 0 {
 		return nil, invalidKey("%q ends in a slash, so it is a directory of the database and cannot hold %d bytes", w.path, size)
 	}
 	var record stardust.Record
 	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
 		record, err = s.putFolderOnce(ctx, w)
-		return isStale(err) || status.HasCode(err, stardust.CodeNameTaken) || errors.Is(err, stardust.StatusNotFound), err
+		return isStaleRevision(err) || status.HasCode(err, stardust.CodeNameTaken) || errors.Is(err, stardust.StatusNotFound), err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &objectstore.PutResult{ETag: folderETag, Version: versionOf(record)}, nil
+	return &objectstore.PutResult{ETag: folderETag, Version: versionIDOf(record)}, nil
 }
 
-func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Record, err error) {
+func (s *Store) putFolderOnce(ctx context.Context, w objectWrite) (record stardust.Record, err error) {
 	now, err := s.view(ctx)
 	if err != nil {
 		return record, err
@@ -75,7 +75,7 @@ func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Rec
 	var current *objectstore.ObjectMeta
 	if record, err = s.find(now, w.path); err == nil {
 		current = new(objectstore.ObjectMeta)
-		*current, err = s.meta(now, w.path, record)
+		*current, err = s.objectMeta(now, w.path, record)
 	}
 	if err == nil || errors.Is(err, objectstore.ErrNotFound) {
 		err = w.mode.Check(w.update, current)
@@ -83,9 +83,9 @@ func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Rec
 	if err != nil {
 		return record, err
 	}
-	members := w.withCopied(attributesToWrite(w.attributes, w.tags, storedETag{}))
+	members := w.withCopiedAttributes(attributesToWrite(w.attributes, w.tags, storedETag{}))
 	members[attributeFolder] = json.RawMessage(folderPut)
-	record, missing, err := deepestExisting(now, s.treePath(w.path))
+	record, missing, err := deepestExistingDirectory(now, s.treePath(w.path))
 	if err != nil {
 		return record, cmp.Or(s.kindConflictError(now, w.path), err)
 	}
@@ -101,7 +101,7 @@ func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Rec
 		nodes[i] = stardust.NewNode{Name: name, Under: i}
 	}
 	nodes[0].Parent = record.Entity
-	if nodes[len(nodes)-1].Attributes, err = document(members); err != nil {
+	if nodes[len(nodes)-1].Attributes, err = toDocument(members); err != nil {
 		return record, err
 	}
 	made, err := live.Create(nodes...)
@@ -111,8 +111,8 @@ func (s *Store) putFolderOnce(ctx context.Context, w write) (record stardust.Rec
 	return made[len(made)-1], nil
 }
 
-// deepestExisting returns the last directory of a path that exists, and the names after it.
-func deepestExisting(tree stardust.Tree, in string) (directory stardust.Record, missing []string, err error) {
+// deepestExistingDirectory returns the last directory of a path that exists, and the names after it.
+func deepestExistingDirectory(tree stardust.Tree, in string) (directory stardust.Record, missing []string, err error) {
 	for missing = strings.Split(in, "/"); len(missing) > 0; missing = missing[1:] {
 		child, err := tree.Lookup(directory.Entity, missing[0])
 		switch {
@@ -132,14 +132,14 @@ func deepestExisting(tree stardust.Tree, in string) (directory stardust.Record, 
 func (s *Store) deleteFolderObject(ctx context.Context, tree stardust.Tree, directory stardust.Record, in string) error {
 	err := s.replaceAttributes(ctx, tree, directory, writtenAttributes{Folder: json.RawMessage(folderDeleted)})
 	if err == nil {
-		s.removeEmpty(ctx, tree, in) // the last child may have gone meanwhile
+		s.removeEmptyDirectories(ctx, tree, in) // the last child may have gone meanwhile
 	}
 	return err
 }
 
-// removeEmpty removes a directory and those above it while they are empty, and stops at the request's root or at a
+// removeEmptyDirectories removes a directory and those above it while they are empty, and stops at the request's root or at a
 // directory that was made on purpose. It is best effort: another writer may be faster.
-func (s *Store) removeEmpty(ctx context.Context, tree stardust.Tree, dir string) {
+func (s *Store) removeEmptyDirectories(ctx context.Context, tree stardust.Tree, dir string) {
 	top := s.requestRoot(ctx) // never removed, or the request would lose the versions beneath it
 	for ; dir != top && dir != s.dir && dir != "."; dir = path.Dir(dir) {
 		record, err := tree.Resolve(dir)
@@ -160,16 +160,16 @@ func (s *Store) removeEmpty(ctx context.Context, tree stardust.Tree, dir string)
 	}
 }
 
-// removeHidden removes the unlisted empty directories beneath a directory that has no objects.
-func removeHidden(tree stardust.Tree, entity int64) error {
+// removeHiddenDirectories removes the unlisted empty directories beneath a directory that has no objects.
+func removeHiddenDirectories(tree stardust.Tree, entity int64) error {
 	for child, err := range tree.Children(entity) {
 		if err != nil || child.Kind != stardust.KindDirectory {
 			return err // a file keeps its directory
 		}
-		if is, err := isObject(tree, child); is || err != nil {
+		if is, err := isFolderObject(tree, child); is || err != nil {
 			return err
 		}
-		if err := removeHidden(tree, child.Entity); err != nil {
+		if err := removeHiddenDirectories(tree, child.Entity); err != nil {
 			return err
 		}
 		if err := tree.Remove(child.Entity, child.Revision); err != nil {
@@ -179,15 +179,15 @@ func removeHidden(tree stardust.Tree, entity int64) error {
 	return nil
 }
 
-// removeEmptyParents removes the directories above a path that have become empty; see removeEmpty.
+// removeEmptyParents removes the directories above a path that have become empty; see removeEmptyDirectories.
 func (s *Store) removeEmptyParents(ctx context.Context, tree stardust.Tree, in string) {
-	s.removeEmpty(ctx, tree, path.Dir(in))
+	s.removeEmptyDirectories(ctx, tree, path.Dir(in))
 }
 
 // isImplicitDirectory reports whether a directory was made only to hold something: it had a child
 // from the start, and nobody has renamed it or given it attributes.
 func (s *Store) isImplicitDirectory(tree stardust.Tree, directory stardust.Record) bool {
-	if _, has, err := attribute(tree, directory.Entity, fileattributes.NameFile); has || err != nil {
+	if _, has, err := readAttribute(tree, directory.Entity, fileattributes.NameFile); has || err != nil {
 		return false
 	}
 	if versions, err := tree.History(directory.Entity); err != nil || len(versions) != 1 {

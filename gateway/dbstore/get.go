@@ -15,13 +15,13 @@ import (
 // was replaced or deleted.
 func (s *Store) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, _, err := s.get(ctx, path, options, s.recordAt)
-	return result, s.fail(objectstore.OpGet, path, err)
+	return result, s.wrapError(objectstore.OpGet, path, err)
 }
 
-// finder returns a record of an object's version, "" being the latest, and a tree that has it.
-type finder func(ctx context.Context, path objectstore.Path, version string) (stardust.Tree, stardust.Record, error)
+// versionFinder returns a record of an object's version, "" being the latest, and a tree that has it.
+type versionFinder func(ctx context.Context, path objectstore.Path, version string) (stardust.Tree, stardust.Record, error)
 
-func (s *Store) get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, find finder) (_ *objectstore.GetResult, tags map[string]string, _ error) {
+func (s *Store) get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, find versionFinder) (_ *objectstore.GetResult, tags map[string]string, _ error) {
 	if options == nil {
 		options = &objectstore.GetOptions{}
 	}
@@ -32,7 +32,7 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 	if err != nil {
 		return nil, nil, err
 	}
-	meta, err := s.meta(tree, path, record)
+	meta, err := s.objectMeta(tree, path, record)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -44,7 +44,7 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 		return nil, nil, err
 	}
 	result := &objectstore.GetResult{Meta: meta, Start: start, End: end}
-	if result.Attributes, tags, err = attributes(tree, record); err != nil {
+	if result.Attributes, tags, err = readAttributes(tree, record); err != nil {
 		return nil, nil, err
 	}
 	switch {
@@ -56,7 +56,7 @@ func (s *Store) get(ctx context.Context, path objectstore.Path, options *objects
 		if err != nil {
 			return nil, nil, err
 		}
-		result.Body = &body{io.NewSectionReader(reader, start, end-start), reader, s.db, copySource{tree, record}}
+		result.Body = &payloadBody{io.NewSectionReader(reader, start, end-start), reader, s.db, copySource{tree, record}}
 	}
 	return result, tags, nil
 }
@@ -84,8 +84,8 @@ func (folderBody) Read([]byte) (int, error)          { return 0, io.EOF }
 func (folderBody) ReadAt([]byte, int64) (int, error) { return 0, io.EOF }
 func (folderBody) Close() error                      { return nil }
 
-// body reads a range of a payload.
-type body struct {
+// payloadBody reads a range of a payload.
+type payloadBody struct {
 	*io.SectionReader
 	payload *stardust.Reader
 	db      *stardust.DB
@@ -94,7 +94,7 @@ type body struct {
 
 // WriteN writes up to n bytes to w without a buffer of the caller's; the S3 endpoint looks
 // for it.
-func (b *body) WriteN(w io.Writer, n int64) (int64, error) {
+func (b *payloadBody) WriteN(w io.Writer, n int64) (int64, error) {
 	_, start, size := b.Outer()
 	at, _ := b.Seek(0, io.SeekCurrent) // these seeks of sections cannot fail
 	_, _ = b.payload.Seek(start+at, io.SeekStart)
@@ -103,7 +103,7 @@ func (b *body) WriteN(w io.Writer, n int64) (int64, error) {
 	return n, err
 }
 
-func (b *body) Close() error { return b.payload.Close() }
+func (b *payloadBody) Close() error { return b.payload.Close() }
 
 // sourceOfBody returns the stored node that an upload's body reads, if the body is the result of a Get from this
 // database. A copy of the whole file moves no bytes, also between buckets.
@@ -119,20 +119,20 @@ func (s *Store) sourceOfBody(content io.Reader) (from copySource, ok bool) {
 	if isFolder && folder.db == s.db {
 		return folder.of, true
 	}
-	b, ok := outer.(*body)
+	b, ok := outer.(*payloadBody)
 	if !ok || b.db != s.db || offset != 0 || size != b.Size() {
 		return from, false
 	}
 	return b.of, true
 }
 
-// versionOf is a version's id: its revision and its entity, since two files of one commit may
+// versionIDOf is a version's id: its revision and its entity, since two files of one commit may
 // come to have the same path. A delete marker has entity 0.
-func versionOf(r stardust.Record) string {
+func versionIDOf(r stardust.Record) string {
 	return strconv.FormatInt(r.Revision, 10) + "." + strconv.FormatInt(r.Entity, 10)
 }
 
-func markerID(revision int64) string { return versionOf(stardust.Record{Revision: revision}) }
+func markerID(revision int64) string { return versionIDOf(stardust.Record{Revision: revision}) }
 
 // revisionOf returns the revision in a version's id.
 func revisionOf(id string) int64 {
@@ -141,7 +141,7 @@ func revisionOf(id string) int64 {
 	return revision
 }
 
-// isVersionID reports whether text has the form of what versionOf returns.
+// isVersionID reports whether text has the form of what versionIDOf returns.
 func isVersionID(text string) bool { return strings.Trim(text, "0123456789") == "." }
 
 // matchesUpdate reports whether an object is the version that an update is to replace.
@@ -156,8 +156,8 @@ type object struct {
 	modified      time.Time // zero if the object's time is that of its revision
 }
 
-// latest returns the object at a path as it is now, with the errors of find.
-func (s *Store) latest(ctx context.Context, path objectstore.Path) (o object, err error) {
+// latestObject returns the current object at a path, or ErrNotFound.
+func (s *Store) latestObject(ctx context.Context, path objectstore.Path) (o object, err error) {
 	tree, err := s.view(ctx)
 	if err == nil {
 		o.Record, err = s.find(tree, path)
@@ -168,8 +168,8 @@ func (s *Store) latest(ctx context.Context, path objectstore.Path) (o object, er
 	return o, err
 }
 
-// meta describes a record as an object, given a tree that has it.
-func (s *Store) meta(tree stardust.Tree, path objectstore.Path, r stardust.Record) (objectstore.ObjectMeta, error) {
+// objectMeta describes a record as an object, given a tree that has it.
+func (s *Store) objectMeta(tree stardust.Tree, path objectstore.Path, r stardust.Record) (objectstore.ObjectMeta, error) {
 	o, err := objectOf(tree, r)
 	if err == nil && o.modified.IsZero() {
 		o.modified, err = s.times.Of(s.db, r.Revision)

@@ -39,64 +39,64 @@ func NewHandler(db *stardust.DB, options s3.Options) (*s3.Handler, error) {
 	b := &buckets{db: db, now: options.Now}
 	options.OpenBucket, options.ListBuckets = b.open, b.list
 	options.CreateBucket, options.DeleteBucket = b.create, b.remove
-	cors, lifecycle := setting{b, fileattributes.NameCORS}, setting{b, fileattributes.NameLifecycle}
+	cors, lifecycle := bucketSetting{b, fileattributes.NameCORS}, bucketSetting{b, fileattributes.NameLifecycle}
 	options.LoadCORS, options.SaveCORS = cors.load, cors.save
 	options.LoadLifecycle, options.SaveLifecycle = lifecycle.load, lifecycle.save
-	tags := setting{b, fileattributes.NameTagging}
+	tags := bucketSetting{b, fileattributes.NameTagging}
 	options.LoadTags, options.SaveTags = tags.load, tags.save
 	options.CatchUp = func(ctx context.Context, name string) error {
-		return newStore(db, name, &b.shared, b.now).fail(objectstore.OpOpen, "", db.Replica().BeforeDecision(ctx))
+		return newStore(db, name, &b.sharedState, b.now).wrapError(objectstore.OpOpen, "", db.Replica().BeforeDecision(ctx))
 	}
 	options.Versioned = true // the database's history keeps every version
 	return s3.NewHandler(nil, options)
 }
 
-// buckets are the directories of the root.
+// buckets serves the database's top-level directories as S3 buckets.
 type buckets struct {
 	db *stardust.DB
-	shared
+	sharedState
 	now func() time.Time
 }
 
 func (b *buckets) open(ctx context.Context, name string) (objectstore.Store, error) {
-	s := newStore(b.db, name, &b.shared, b.now)
+	s := newStore(b.db, name, &b.sharedState, b.now)
 	_, err := s.tree(ctx)
-	return s, s.fail(objectstore.OpOpen, "", err)
+	return s, s.wrapError(objectstore.OpOpen, "", err)
 }
 
 func (b *buckets) list(ctx context.Context) (map[string]time.Time, error) {
-	root := newStore(b.db, "", &b.shared, b.now)
+	root := newStore(b.db, "", &b.sharedState, b.now)
 	tree, err := root.view(ctx)
 	if err != nil {
-		return nil, root.fail(opListBuckets, "", err)
+		return nil, root.wrapError(opListBuckets, "", err)
 	}
 	names := make(map[string]time.Time)
 	for record, err := range tree.Children(0) {
 		if err != nil {
-			return nil, root.fail(opListBuckets, "", err)
+			return nil, root.wrapError(opListBuckets, "", err)
 		}
 		if record.Kind != stardust.KindDirectory {
 			continue
 		}
 		if names[record.Name], err = b.times.Of(b.db, record.Revision); err != nil {
-			return nil, root.fail(opListBuckets, "", err)
+			return nil, root.wrapError(opListBuckets, "", err)
 		}
 	}
 	return names, nil
 }
 
 func (b *buckets) create(ctx context.Context, name string) (objectstore.Store, error) {
-	s := newStore(b.db, name, &b.shared, b.now)
+	s := newStore(b.db, name, &b.sharedState, b.now)
 	_, err := b.db.Tree().WithContext(ctx).Create(stardust.NewNode{Name: name})
-	return s, s.fail(opCreateBucket, "", err)
+	return s, s.wrapError(opCreateBucket, "", err)
 }
 
 func (b *buckets) remove(ctx context.Context, name string, _ objectstore.Store) error {
-	s := newStore(b.db, name, &b.shared, b.now)
+	s := newStore(b.db, name, &b.sharedState, b.now)
 	tree := b.db.Tree().WithContext(ctx)
 	directory, err := s.root(tree)
 	if err == nil {
-		err = removeHidden(tree, directory)
+		err = removeHiddenDirectories(tree, directory)
 	}
 	if err == nil {
 		err = tree.Remove(directory, 0)
@@ -105,5 +105,5 @@ func (b *buckets) remove(ctx context.Context, name string, _ objectstore.Store) 
 	if errors.As(err, &own) && own.Code == stardust.CodeNotEmpty {
 		err = fmt.Errorf("%w: the bucket %s is no longer empty", objectstore.ErrPrecondition, strings.Trim(name, "/"))
 	}
-	return s.fail(opDeleteBucket, "", err)
+	return s.wrapError(opDeleteBucket, "", err)
 }

@@ -14,28 +14,29 @@ import (
 // those takes the key's whole history, which a client that deletes thousands of versions singly would
 // have read thousands of times.
 //
-// So a long history is remembered as a ledger. Invariant: a ledger has what reading the history at
+// So a long history is cached as a keyHistory. Invariant: the cache has what reading the history at
 // its revision would give. Before each use it follows the commits since, whoever made them. It is read
 // anew after a forget, after its top has moved, or when that is less work.
 
 const (
-	minLedgerRecords = 4       // a ledger with fewer records is not cached
-	maxLedgerRecords = 1 << 16 // the most cached records, besides those of the last ledger
+	minCachedRecords = 4       // a history with fewer records is not cached
+	maxCachedRecords = 1 << 16 // the most cached records, besides those of the last history
 )
 
-// ledgerKey has all that the history of a key depends on; see Store.history.
-type ledgerKey struct {
+// keyHistoryID identifies the cached history of an object key. It has all that the history depends on;
+// see Store.history.
+type keyHistoryID struct {
 	dir, top string
 	path     objectstore.Path
 	bounded  bool
 }
 
-// ledger is the cached history of one key: every record that a file has had there.
-type ledger struct {
+// keyHistory is the cached history of one key: every record that a file has had there.
+type keyHistory struct {
 	store    *Store
 	path     objectstore.Path
 	at       *stardust.Snapshot
-	forgets  int64        // the database's count of forgets when the ledger was read
+	forgets  int64        // the database's count of forgets when the history was read
 	records  []*keyRecord // the oldest first
 	byID     map[string][]*keyRecord
 	byRecord map[stardust.VersionMark][]*keyRecord // keyed by marks whose Key is empty
@@ -47,13 +48,13 @@ type keyRecord struct {
 	pathVersion
 }
 
-// ledgerCache caches the histories of keys with many versions.
-type ledgerCache struct {
-	byKey   map[ledgerKey]*ledger
+// keyHistoryCache caches the histories of keys with many versions.
+type keyHistoryCache struct {
+	byKey   map[keyHistoryID]*keyHistory
 	records int
 }
 
-func (c *ledgerCache) take(key ledgerKey) *ledger {
+func (c *keyHistoryCache) take(key keyHistoryID) *keyHistory {
 	l := c.byKey[key]
 	if l != nil {
 		delete(c.byKey, key)
@@ -62,37 +63,37 @@ func (c *ledgerCache) take(key ledgerKey) *ledger {
 	return l
 }
 
-func (c *ledgerCache) put(key ledgerKey, l *ledger) {
-	if len(l.records) < minLedgerRecords {
+func (c *keyHistoryCache) put(key keyHistoryID, l *keyHistory) {
+	if len(l.records) < minCachedRecords {
 		return
 	}
-	if c.byKey == nil || c.records > maxLedgerRecords {
-		*c = ledgerCache{byKey: make(map[ledgerKey]*ledger)}
+	if c.byKey == nil || c.records > maxCachedRecords {
+		*c = keyHistoryCache{byKey: make(map[keyHistoryID]*keyHistory)}
 	}
 	c.byKey[key] = l
 	c.records += len(l.records)
 }
 
-// ledger returns the current history of a key, which must not name a directory. The caller holds s.retiring.
-func (s *Store) ledger(ctx context.Context, path objectstore.Path) (*ledger, error) {
+// cachedHistory returns the current history of a key, which must not name a directory. The caller holds s.retiring.
+func (s *Store) cachedHistory(ctx context.Context, path objectstore.Path) (*keyHistory, error) {
 	position, err := s.db.Replica().Position(ctx)
 	if err != nil {
 		return nil, err
 	}
-	key := ledgerKey{s.dir, s.requestRoot(ctx), path, grant.From(ctx).Bounded()}
-	l := s.ledgers.take(key)
+	key := keyHistoryID{s.dir, s.requestRoot(ctx), path, grant.From(ctx).Bounded()}
+	l := s.histories.take(key)
 	if l == nil || l.forgets != position.Forgets || !l.catchUp(ctx, position.Transaction) {
-		l = &ledger{store: s, path: path, forgets: position.Forgets}
+		l = &keyHistory{store: s, path: path, forgets: position.Forgets}
 		if err := l.read(ctx); err != nil {
 			return nil, err
 		}
 	}
-	s.ledgers.put(key, l)
+	s.histories.put(key, l)
 	return l, nil
 }
 
-// read fills the ledger from the history.
-func (l *ledger) read(ctx context.Context) (err error) {
+// read fills the cached history of a key from the database.
+func (l *keyHistory) read(ctx context.Context) (err error) {
 	l.byID = make(map[string][]*keyRecord)
 	l.byRecord = make(map[stardust.VersionMark][]*keyRecord)
 	l.at, err = l.store.db.Snapshot()
@@ -118,9 +119,9 @@ func (l *ledger) read(ctx context.Context) (err error) {
 	return nil
 }
 
-func (l *ledger) tree(ctx context.Context) stardust.Tree { return l.at.Tree().WithContext(ctx) }
+func (l *keyHistory) tree(ctx context.Context) stardust.Tree { return l.at.Tree().WithContext(ctx) }
 
-func (l *ledger) add(ctx context.Context, at stardust.PathVersion) error {
+func (l *keyHistory) add(ctx context.Context, at stardust.PathVersion) error {
 	v, deleted, err := l.store.describeVersion(l.tree(ctx), l.path, at)
 	if err != nil {
 		return err
@@ -137,9 +138,9 @@ func (l *ledger) add(ctx context.Context, at stardust.PathVersion) error {
 	return nil
 }
 
-// catchUp applies the commits up to a revision to the ledger, and reports whether it could. If not, the caller reads
-// the history anew, which reports any lasting error.
-func (l *ledger) catchUp(ctx context.Context, revision int64) bool {
+// catchUp applies the commits up to a revision to a key's cached history, and reports whether it
+// could. If not, the caller reads the history anew, which reports any lasting error.
+func (l *keyHistory) catchUp(ctx context.Context, revision int64) bool {
 	behind := revision - l.at.Revision()
 	if behind == 0 || behind > int64(len(l.records)) {
 		return behind == 0
@@ -157,8 +158,8 @@ func (l *ledger) catchUp(ctx context.Context, revision int64) bool {
 
 var errTopMoved = errors.New("the top is another directory")
 
-// applyCommit applies the next commit to the ledger.
-func (l *ledger) applyCommit(ctx context.Context, t *stardust.Transaction) (err error) {
+// applyCommit applies the next commit to a key's cached history.
+func (l *keyHistory) applyCommit(ctx context.Context, t *stardust.Transaction) (err error) {
 	before := l.tree(ctx)
 	l.at, err = l.store.db.AsOf(t.ID)
 	if err != nil {
@@ -182,7 +183,7 @@ func (l *ledger) applyCommit(ctx context.Context, t *stardust.Transaction) (err 
 }
 
 // followFile notes what a commit did to the file at the key.
-func (l *ledger) followFile(ctx context.Context, t *stardust.Transaction) error {
+func (l *keyHistory) followFile(ctx context.Context, t *stardust.Transaction) error {
 	last := l.records[len(l.records)-1]
 	var now stardust.Record
 	if !onlyRemoves(t, last.record.Entity) { // looking up a missing name in a past revision scans all its versions
@@ -206,7 +207,8 @@ func (l *ledger) followFile(ctx context.Context, t *stardust.Transaction) error 
 	return l.add(ctx, stardust.PathVersion{Record: now, Since: t.ID})
 }
 
-// attributeNodeName is retracted only when its node is removed.
+// attributeNodeName is the attribute with a node's name. It is retracted only when the node is
+// removed.
 const attributeNodeName = "stardust/object/name"
 
 // onlyRemoves reports whether a commit removes a node, and makes or moves none.
@@ -222,7 +224,7 @@ func onlyRemoves(t *stardust.Transaction, entity int64) (removes bool) {
 
 // visibleRecords yields the records that are not deleted, the latest first. Each comes with the revision of
 // the delete marker that follows it, or zero.
-func (l *ledger) visibleRecords(yield func(r *keyRecord, marker int64) bool) {
+func (l *keyHistory) visibleRecords(yield func(r *keyRecord, marker int64) bool) {
 	var markers markerFinder
 	for _, r := range slices.Backward(l.records) {
 		marker := markers.next(r.revisionSpan)
@@ -232,14 +234,14 @@ func (l *ledger) visibleRecords(yield func(r *keyRecord, marker int64) bool) {
 	}
 }
 
-// withID returns the records of a version that are not deleted, the oldest first.
-func (l *ledger) withID(id string) []*keyRecord {
+// recordsOfVersion returns the records of a version that are not deleted, the oldest first.
+func (l *keyHistory) recordsOfVersion(id string) []*keyRecord {
 	return slices.DeleteFunc(slices.Clone(l.byID[id]), func(r *keyRecord) bool { return r.deleted })
 }
 
-// marker returns the delete marker with an id: the record before it, and its revision. The record
+// findDeleteMarker returns the delete marker with an id: the record before it, and its revision. The record
 // is nil if the key shows no such marker.
-func (l *ledger) marker(id string) (before *keyRecord, revision int64) {
+func (l *keyHistory) findDeleteMarker(id string) (before *keyRecord, revision int64) {
 	revision = revisionOf(id)
 	if revision == 0 || id != markerID(revision) {
 		return nil, 0

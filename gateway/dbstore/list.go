@@ -18,7 +18,7 @@ func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter
 		options = &objectstore.ListOptions{}
 	}
 	return func(yield func(objectstore.ObjectMeta, error) bool) {
-		l := &lister{store: s, ctx: ctx, bounds: bounds{options.Prefix, options.Offset}, yield: func(meta objectstore.ObjectMeta) bool {
+		l := &lister{store: s, ctx: ctx, keyRange: keyRange{options.Prefix, options.Offset}, yield: func(meta objectstore.ObjectMeta) bool {
 			return yield(meta, nil)
 		}}
 		err := ctx.Err()
@@ -26,7 +26,7 @@ func (s *Store) List(ctx context.Context, options *objectstore.ListOptions) iter
 			err = l.run()
 		}
 		if err != nil && !errors.Is(err, errStop) {
-			yield(objectstore.ObjectMeta{}, s.fail(objectstore.OpList, objectstore.Path(options.Prefix), err))
+			yield(objectstore.ObjectMeta{}, s.wrapError(objectstore.OpList, objectstore.Path(options.Prefix), err))
 		}
 	}
 }
@@ -37,7 +37,7 @@ func (s *Store) ListWithDelimiter(ctx context.Context, options *objectstore.List
 		options = &objectstore.ListOptions{}
 	}
 	result := &objectstore.ListResult{}
-	l := &lister{store: s, ctx: ctx, bounds: bounds{options.Prefix, options.Offset}, shallow: true}
+	l := &lister{store: s, ctx: ctx, keyRange: keyRange{options.Prefix, options.Offset}, shallow: true}
 	l.yield = func(meta objectstore.ObjectMeta) bool {
 		path := string(meta.Path)
 		if isFolder(meta.Path) && path != options.Prefix {
@@ -52,7 +52,7 @@ func (s *Store) ListWithDelimiter(ctx context.Context, options *objectstore.List
 		err = l.run()
 	}
 	if err != nil {
-		return nil, s.fail(objectstore.OpList, objectstore.Path(options.Prefix), err)
+		return nil, s.wrapError(objectstore.OpList, objectstore.Path(options.Prefix), err)
 	}
 	return result, nil
 }
@@ -62,7 +62,7 @@ var errStop = errors.New("the list is not wanted any more")
 
 // lister walks directories in the order of the keys.
 type lister struct {
-	bounds
+	keyRange
 	store   *Store
 	ctx     context.Context //nolint:containedctx // a lister lives only as long as one call
 	tree    stardust.Tree
@@ -75,7 +75,7 @@ func (l *lister) run() error {
 	if l.tree, err = l.store.view(l.ctx); err != nil {
 		return err
 	}
-	base := l.base()
+	base := l.baseDirectoryKey()
 	entity, err := l.store.root(l.tree)
 	if base == "" || err != nil {
 		if err == nil {
@@ -93,13 +93,13 @@ func (l *lister) run() error {
 	case err != nil:
 		return err
 	}
-	return l.directory(record, base)
+	return l.yieldDirectory(record, base)
 }
 
-// directory yields a directory, if it is an object, and its contents.
-func (l *lister) directory(record stardust.Record, base string) error {
+// yieldDirectory yields a directory, if it is an object, and its contents.
+func (l *lister) yieldDirectory(record stardust.Record, base string) error {
 	if l.wantsObject(base) {
-		is, err := isObject(l.tree, record)
+		is, err := isFolderObject(l.tree, record)
 		if is {
 			err = l.emit(base, record)
 		}
@@ -117,7 +117,7 @@ func (l *lister) walk(entity int64, base string) error {
 	var held directoryHeap
 	from := l.startIn(base)
 	for _, name := range from.earlierDirectories() {
-		if err := l.holdIfWanted(entity, base, name, &held); err != nil {
+		if err := l.postponeDirectory(entity, base, name, &held); err != nil {
 			return err
 		}
 	}
@@ -141,7 +141,7 @@ func (l *lister) walk(entity int64, base string) error {
 			return err
 		}
 	}
-	return l.listHeld(base, "", &held)
+	return l.listPostponed(base, "", &held)
 }
 
 // child returns a directory's child by name, nil when there is none.
@@ -156,9 +156,9 @@ func (l *lister) child(entity int64, name string) (*stardust.Record, error) {
 	return &record, err
 }
 
-// holdIfWanted holds back the directory of that name, if it exists and may contain
-// what is wanted.
-func (l *lister) holdIfWanted(entity int64, base, name string, held *directoryHeap) error {
+// postponeDirectory postpones the named directory until its key is due in the listing, if the directory
+// exists and may contain keys that the listing selects.
+func (l *lister) postponeDirectory(entity int64, base, name string, held *directoryHeap) error {
 	record, err := l.child(entity, name)
 	if err == nil && record != nil && record.Kind == stardust.KindDirectory && l.wantsBelow(base+name+"/") {
 		heap.Push(held, *record)
@@ -169,7 +169,7 @@ func (l *lister) holdIfWanted(entity int64, base, name string, held *directoryHe
 // visitChild handles the next child of a directory, in the order of names: it yields a file, or holds a directory back
 // until its key is due.
 func (l *lister) visitChild(base string, record stardust.Record, held *directoryHeap) error {
-	if err := l.listHeld(base, record.Name, held); err != nil {
+	if err := l.listPostponed(base, record.Name, held); err != nil {
 		return err
 	}
 	if record.Kind == stardust.KindDirectory {
@@ -184,8 +184,8 @@ func (l *lister) visitChild(base string, record stardust.Record, held *directory
 	return l.emit(base+record.Name, record)
 }
 
-// listHeld lists the held-back directories whose keys sort before a name, or all of them for "".
-func (l *lister) listHeld(base, before string, held *directoryHeap) error {
+// listPostponed lists the held-back directories whose keys sort before a name, or all of them for "".
+func (l *lister) listPostponed(base, before string, held *directoryHeap) error {
 	for len(*held) > 0 && (before == "" || (*held)[0].Name+"/" < before) {
 		record := heap.Pop(held).(stardust.Record)
 		key := base + record.Name + "/"
@@ -196,7 +196,7 @@ func (l *lister) listHeld(base, before string, held *directoryHeap) error {
 				err = l.emit(key, record)
 			}
 		} else {
-			err = l.directory(record, key)
+			err = l.yieldDirectory(record, key)
 		}
 		if err != nil {
 			return err
@@ -212,9 +212,9 @@ func (l *lister) wantsPrefix(key string, record stardust.Record) (bool, error) {
 		return false, nil
 	}
 	found := false
-	below := &lister{store: l.store, ctx: l.ctx, tree: l.tree, bounds: bounds{key, l.offset}}
+	below := &lister{store: l.store, ctx: l.ctx, tree: l.tree, keyRange: keyRange{key, l.offset}}
 	below.yield = func(objectstore.ObjectMeta) bool { found = true; return false }
-	err := below.directory(record, key)
+	err := below.yieldDirectory(record, key)
 	if errors.Is(err, errStop) {
 		err = nil
 	}
@@ -228,7 +228,7 @@ func (l *lister) emit(key string, record stardust.Record) error {
 	if len(key) > objectstore.MaxPathLength {
 		return nil // no client could ask for so long a key
 	}
-	meta, err := l.store.meta(l.tree, objectstore.Path(key), record)
+	meta, err := l.store.objectMeta(l.tree, objectstore.Path(key), record)
 	if err == nil && !l.yield(meta) {
 		err = errStop
 	}
@@ -248,19 +248,19 @@ func (d *directoryHeap) Pop() any {
 	return last
 }
 
-// bounds select the keys of a list: those with a prefix that sort after an offset.
-type bounds struct{ prefix, offset string }
+// keyRange select the keys of a list: those with a prefix that sort after an offset.
+type keyRange struct{ prefix, offset string }
 
-// base returns the key of the directory that the prefix names, where a walk begins.
-func (b bounds) base() string { return b.prefix[:strings.LastIndexByte(b.prefix, '/')+1] }
+// baseDirectoryKey returns the key of the directory that the prefix names, where a walk begins.
+func (b keyRange) baseDirectoryKey() string { return b.prefix[:strings.LastIndexByte(b.prefix, '/')+1] }
 
-func (b bounds) wantsObject(key string) bool {
+func (b keyRange) wantsObject(key string) bool {
 	return strings.HasPrefix(key, b.prefix) && key > b.offset
 }
 
 // wantsBelow reports whether a directory, given its key with "/", may contain
 // something to be listed.
-func (b bounds) wantsBelow(key string) bool {
+func (b keyRange) wantsBelow(key string) bool {
 	return (strings.HasPrefix(key, b.prefix) || strings.HasPrefix(b.prefix, key)) &&
 		(key > b.offset || strings.HasPrefix(b.offset, key))
 }
@@ -273,8 +273,8 @@ func isPastPrefix(key, prefix string) bool {
 // walkStart is where a walk of a directory begins.
 type walkStart struct{ name string }
 
-// startIn returns the least name in a directory that may be wanted.
-func (b bounds) startIn(base string) walkStart {
+// startIn returns the smallest name in a directory that the listing may select.
+func (b keyRange) startIn(base string) walkStart {
 	after := func(bound string) string {
 		rest, ok := strings.CutPrefix(bound, base)
 		if !ok {

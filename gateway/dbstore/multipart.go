@@ -60,10 +60,10 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 		options = &objectstore.MultipartOptions{}
 	}
 	if err := errors.Join(checkKeys(ctx, path), checkText(options.Attributes, options.Tags)); err != nil {
-		return "", s.fail(op, path, err)
+		return "", s.wrapError(op, path, err)
 	}
 	if _, err := s.tree(ctx); err != nil {
-		return "", s.fail(op, path, err)
+		return "", s.wrapError(op, path, err)
 	}
 	u := &upload{id: rand.Text(), path: path, initiated: s.now().UTC(), options: *options, parts: make(map[int]part), scratch: s.db.NewScratch()}
 	u.options.Attributes, u.options.Tags = options.Attributes.Clone(), maps.Clone(options.Tags)
@@ -73,7 +73,7 @@ func (s *Store) CreateMultipart(ctx context.Context, path objectstore.Path, opti
 		s.uploads.byID = make(map[string]*upload)
 	}
 	if len(s.uploads.byID) >= maxUploads {
-		return "", s.fail(op, path, objectstore.Transient(errors.New("too many multipart uploads in progress: complete or abort some"), 0))
+		return "", s.wrapError(op, path, objectstore.Transient(errors.New("too many multipart uploads in progress: complete or abort some"), 0))
 	}
 	s.uploads.byID[u.id] = u
 	return u.id, nil
@@ -91,7 +91,7 @@ func (u *uploads) find(path objectstore.Path, id string) (*upload, error) {
 func (s *Store) UploadPart(ctx context.Context, path objectstore.Path, id string, number int, body objectstore.Body) (objectstore.Part, error) {
 	p, err := s.uploadPart(ctx, path, id, number, body)
 	if err != nil {
-		return objectstore.Part{}, s.fail(objectstore.OpUploadPart, path, err)
+		return objectstore.Part{}, s.wrapError(objectstore.OpUploadPart, path, err)
 	}
 	return objectstore.Part{Number: p.Number, ETag: p.ETag, Size: p.Size}, nil
 }
@@ -143,14 +143,14 @@ func (s *Store) CompleteMultipart(ctx context.Context, path objectstore.Path, id
 	if options == nil {
 		options = &objectstore.CompleteOptions{}
 	}
-	result, err := s.complete(ctx, path, id, parts, options)
+	result, err := s.completeUpload(ctx, path, id, parts, options)
 	if err != nil {
-		return nil, s.fail(objectstore.OpCompleteMultipart, path, err)
+		return nil, s.wrapError(objectstore.OpCompleteMultipart, path, err)
 	}
 	return result, nil
 }
 
-func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
+func (s *Store) completeUpload(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
 	if err := errors.Join(checkKeys(ctx, path), options.Mode.Validate(options.UpdateVersion)); err != nil {
 		return nil, err
 	}
@@ -166,14 +166,14 @@ func (s *Store) complete(ctx context.Context, path objectstore.Path, id string, 
 	if err != nil {
 		return nil, err
 	}
-	w := write{path: path, mode: options.Mode, update: options.UpdateVersion, attributes: u.options.Attributes.WithMetadata(options.Metadata), tags: u.options.Tags}
+	w := objectWrite{path: path, mode: options.Mode, update: options.UpdateVersion, attributes: u.options.Attributes.WithMetadata(options.Metadata), tags: u.options.Tags}
 	w.copied = copied
 	var size int64
 	digests := make([]stardust.Digest, len(chosen))
 	for i, p := range chosen {
 		size, digests[i] = size+p.Size, p.digest
 	}
-	result, err := s.write(ctx, w, func(to *target) (stardust.Record, error) {
+	result, err := s.write(ctx, w, func(to *writeTarget) (stardust.Record, error) {
 		if err := to.setETag(storedETag{ETag: partsETag(chosen), Size: &size}); err != nil {
 			return stardust.Record{}, err
 		}
@@ -233,7 +233,7 @@ func (s *Store) AbortMultipart(_ context.Context, path objectstore.Path, id stri
 		delete(s.uploads.byID, id)
 		u.scratch.Release()
 	}
-	return s.fail(objectstore.OpAbortMultipart, path, err)
+	return s.wrapError(objectstore.OpAbortMultipart, path, err)
 }
 
 // ListParts implements objectstore.MultipartStore.
@@ -247,7 +247,7 @@ func (s *Store) ListParts(_ context.Context, path objectstore.Path, id string) i
 		}
 		s.uploads.mu.Unlock()
 		if err != nil {
-			yield(objectstore.Part{}, s.fail(objectstore.OpListParts, path, err))
+			yield(objectstore.Part{}, s.wrapError(objectstore.OpListParts, path, err))
 			return
 		}
 		for _, p := range parts {

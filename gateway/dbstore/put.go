@@ -25,9 +25,9 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	}
 	err := errors.Join(checkKeys(ctx, path), options.Mode.Validate(options.UpdateVersion), body.Validate())
 	if err != nil {
-		return nil, s.fail(objectstore.OpPut, path, err)
+		return nil, s.wrapError(objectstore.OpPut, path, err)
 	}
-	write := write{
+	write := objectWrite{
 		path: path, mode: options.Mode, update: options.UpdateVersion,
 		attributes: options.Attributes, tags: options.Tags,
 	}
@@ -36,23 +36,23 @@ func (s *Store) Put(ctx context.Context, path objectstore.Path, body objectstore
 	if isCopy {
 		write.copied, err = from.attributesBeyondS3()
 		if err != nil {
-			return nil, s.fail(objectstore.OpPut, path, err)
+			return nil, s.wrapError(objectstore.OpPut, path, err)
 		}
 	}
-	result, err := s.write(ctx, write, func(to *target) (stardust.Record, error) {
+	result, err := s.write(ctx, write, func(to *writeTarget) (stardust.Record, error) {
 		if isCopy && from.record.Kind == stardust.KindFile && body.Size() == from.record.Size {
 			return from.put(to)
 		}
 		return s.upload(ctx, to, &exactSizeReader{r: content, left: body.Size()})
 	}, body.Size())
 	if err != nil {
-		return nil, s.fail(objectstore.OpPut, path, err)
+		return nil, s.wrapError(objectstore.OpPut, path, err)
 	}
 	return result, nil
 }
 
-// write is an object to be written.
-type write struct {
+// objectWrite is an object to be written.
+type objectWrite struct {
 	path       objectstore.Path
 	mode       objectstore.PutMode
 	update     objectstore.UpdateVersion
@@ -62,8 +62,8 @@ type write struct {
 	copied fileattributes.Set
 }
 
-// withCopied returns the attributes that S3 sets together with the copied ones.
-func (w *write) withCopied(own writtenAttributes) fileattributes.Set {
+// withCopiedAttributes returns the attributes that S3 sets together with the copied ones.
+func (w *objectWrite) withCopiedAttributes(own writtenAttributes) fileattributes.Set {
 	var all fileattributes.Set
 	text, _ := json.Marshal(own) // neither conversion can fail for this type
 	_ = json.Unmarshal(text, &all)
@@ -71,9 +71,9 @@ func (w *write) withCopied(own writtenAttributes) fileattributes.Set {
 	return all
 }
 
-// target is where and how a write's content is to be put.
-type target struct {
-	write
+// writeTarget is where and how a write's content is to be put.
+type writeTarget struct {
+	objectWrite
 	tree    stardust.Tree
 	in      string // the path in the database
 	options stardust.PutOptions
@@ -81,14 +81,14 @@ type target struct {
 }
 
 // setETag makes the options store an ETag with the write's attributes.
-func (t *target) setETag(etag storedETag) (err error) {
+func (t *writeTarget) setETag(etag storedETag) (err error) {
 	t.etag = etag.ETag
-	t.options.Attributes, err = document(t.withCopied(attributesToWrite(t.attributes, t.tags, etag)))
+	t.options.Attributes, err = toDocument(t.withCopiedAttributes(attributesToWrite(t.attributes, t.tags, etag)))
 	return err
 }
 
 // upload puts a body, whose MD5 becomes the ETag.
-func (s *Store) upload(ctx context.Context, to *target, body io.Reader) (record stardust.Record, err error) {
+func (s *Store) upload(ctx context.Context, to *writeTarget, body io.Reader) (record stardust.Record, err error) {
 	if err := to.tree.CheckPut(to.in, &to.options); err != nil { // refuse before reading the body
 		return record, err
 	}
@@ -111,8 +111,8 @@ func (s *Store) upload(ctx context.Context, to *target, body io.Reader) (record 
 	return to.tree.PutUpload(to.in, upload, &to.options)
 }
 
-// write stores an object. put commits the content, and must first call target.setETag.
-func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.Record, error), size int64) (*objectstore.PutResult, error) {
+// write stores an object. put commits the content, and must first call writeTarget.setETag.
+func (s *Store) write(ctx context.Context, w objectWrite, put func(*writeTarget) (stardust.Record, error), size int64) (*objectstore.PutResult, error) {
 	tree, err := s.tree(ctx)
 	if err == nil {
 		err = checkText(w.attributes, w.tags)
@@ -123,10 +123,10 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 	if isFolder(w.path) {
 		return s.putFolder(ctx, w, size)
 	}
-	to := &target{write: w, tree: tree, in: s.treePath(w.path), options: s.putOptions()}
+	to := &writeTarget{objectWrite: w, tree: tree, in: s.treePath(w.path), options: s.putOptions()}
 	to.options.New = w.mode == objectstore.Create
 	if w.mode == objectstore.Update {
-		current, err := s.latest(ctx, w.path)
+		current, err := s.latestObject(ctx, w.path)
 		if errors.Is(err, objectstore.ErrNotFound) || err == nil && !matchesUpdate(w.update, current) {
 			return nil, fmt.Errorf("%w: the object has changed or is missing", objectstore.ErrPrecondition)
 		}
@@ -138,7 +138,7 @@ func (s *Store) write(ctx context.Context, w write, put func(*target) (stardust.
 	record, err := put(to)
 	switch {
 	case err == nil:
-		return &objectstore.PutResult{ETag: to.etag, Version: versionOf(record)}, nil
+		return &objectstore.PutResult{ETag: to.etag, Version: versionIDOf(record)}, nil
 	case w.mode == objectstore.Update && errors.Is(err, stardust.StatusNotFound):
 		return nil, fmt.Errorf("%w: %w", objectstore.ErrPrecondition, err)
 	case errors.Is(err, stardust.StatusNotFound):
@@ -178,7 +178,7 @@ func (e *exactSizeReader) Read(p []byte) (int, error) {
 // Copy implements objectstore.Store. No byte of the content moves.
 func (s *Store) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
 	_, err := s.copy(ctx, from, to, options)
-	return s.fail(objectstore.OpCopy, from, err)
+	return s.wrapError(objectstore.OpCopy, from, err)
 }
 
 // copy copies an object, and returns the source's ETag.
@@ -200,12 +200,12 @@ func (s *Store) copy(ctx context.Context, from, to objectstore.Path, options *ob
 	if err != nil {
 		return "", err
 	}
-	source, err := s.meta(tree, from, record)
+	source, err := s.objectMeta(tree, from, record)
 	if err != nil {
 		return "", err
 	}
-	w := write{path: to, mode: options.Mode}
-	if w.attributes, w.tags, err = attributes(tree, record); err != nil {
+	w := objectWrite{path: to, mode: options.Mode}
+	if w.attributes, w.tags, err = readAttributes(tree, record); err != nil {
 		return "", err
 	}
 	if options.Attributes != nil {
@@ -245,7 +245,7 @@ func (from copySource) attributesBeyondS3() (all fileattributes.Set, _ error) {
 
 // put writes the copy. It has the original's permissions and time, since S3 clients rename
 // by copying, and its ETag.
-func (from copySource) put(to *target) (stardust.Record, error) {
+func (from copySource) put(to *writeTarget) (stardust.Record, error) {
 	o, err := objectOf(from.tree, from.record)
 	if err == nil {
 		err = to.setETag(storedETag{ETag: o.etag, SHA256: from.record.Digest.String()})
@@ -274,5 +274,5 @@ func (s *Store) Rename(ctx context.Context, from, to objectstore.Path, options *
 			err = nil // another writer has deleted or replaced the source
 		}
 	}
-	return s.fail(objectstore.OpRename, from, err)
+	return s.wrapError(objectstore.OpRename, from, err)
 }

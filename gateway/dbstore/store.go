@@ -24,15 +24,15 @@ type Store struct {
 	dir     string // the path of the directory, without slashes around it; "" is the root
 	now     func() time.Time
 	uploads uploads
-	*shared
+	*sharedState
 }
 
-// shared is what the Stores of one handler have in common.
-type shared struct {
+// sharedState is what the Stores of one handler have in common.
+type sharedState struct {
 	times committed.Times
 	// retiring is held while versions are deleted: one call could bring back what another deletes.
-	retiring sync.Mutex
-	ledgers  ledgerCache // guarded by retiring
+	retiring  sync.Mutex
+	histories keyHistoryCache // guarded by retiring
 }
 
 // Options are the options of [New].
@@ -59,14 +59,14 @@ func New(db *stardust.DB, directory string, options *Options) *Store {
 	if options == nil {
 		options = &Options{}
 	}
-	return newStore(db, directory, new(shared), options.Now)
+	return newStore(db, directory, new(sharedState), options.Now)
 }
 
-func newStore(db *stardust.DB, directory string, with *shared, now func() time.Time) *Store {
+func newStore(db *stardust.DB, directory string, with *sharedState, now func() time.Time) *Store {
 	if now == nil {
 		now = time.Now //nolint:forbidigo // the default clock
 	}
-	return &Store{db: db, dir: strings.Trim(directory, "/"), shared: with, now: now}
+	return &Store{db: db, dir: strings.Trim(directory, "/"), sharedState: with, now: now}
 }
 
 // String names the store.
@@ -75,15 +75,15 @@ func (s *Store) String() string { return "database directory " + "/" + s.dir }
 // Encrypted implements s3.EncryptedStore.
 func (s *Store) Encrypted() bool { return s.db.Encrypted() }
 
-func (s *Store) fail(op string, path objectstore.Path, err error) error {
+func (s *Store) wrapError(op string, path objectstore.Path, err error) error {
 	if err == nil {
 		return nil
 	}
-	return &objectstore.Error{Op: op, Store: s.String(), Path: string(path), Err: classify(err)}
+	return &objectstore.Error{Op: op, Store: s.String(), Path: string(path), Err: withStoreSentinel(err)}
 }
 
-// classify adds the sentinel that an error of the database means.
-func classify(err error) error {
+// withStoreSentinel wraps a database error with the matching sentinel error of package objectstore.
+func withStoreSentinel(err error) error {
 	var own *stardust.Error
 	if errors.Is(err, stardust.StatusOutOfMemory) || public.IsOverload(err) {
 		return objectstore.Transient(fmt.Errorf("%w: %w", s3.ErrBusy, err), 0)
@@ -149,7 +149,7 @@ func (s *Store) view(ctx context.Context) (stardust.Tree, error) {
 	return tree, err
 }
 
-// root returns the entity of the directory.
+// root returns the entity of the directory that the store serves.
 func (s *Store) root(tree stardust.Tree) (int64, error) {
 	record, err := tree.Resolve(s.dir)
 	switch {
@@ -236,7 +236,7 @@ func (s *Store) find(tree stardust.Tree, path objectstore.Path) (stardust.Record
 	case record.Kind != stardust.KindDirectory:
 		return record, objectstore.ErrNotFound
 	}
-	is, err := isObject(tree, record)
+	is, err := isFolderObject(tree, record)
 	if err == nil && !is {
 		err = objectstore.ErrNotFound
 	}
@@ -245,23 +245,23 @@ func (s *Store) find(tree stardust.Tree, path objectstore.Path) (stardust.Record
 
 const opSetting = "configuration of a bucket"
 
-// setting is an attribute of a bucket's directory that keeps a configuration, as XML.
-type setting struct {
+// bucketSetting is an attribute of a bucket's directory that keeps a configuration, as XML.
+type bucketSetting struct {
 	*buckets
 	attribute string
 }
 
 // load returns a bucket's stored configuration, or nil if it has none.
-func (b setting) load(ctx context.Context, name string) ([]byte, error) {
-	s := newStore(b.db, name, &b.shared, b.now)
+func (b bucketSetting) load(ctx context.Context, name string) ([]byte, error) {
+	s := newStore(b.db, name, &b.sharedState, b.now)
 	tree := b.db.Tree().WithContext(ctx)
 	directory, err := s.root(tree)
 	if err != nil {
-		return nil, s.fail(opSetting, "", err)
+		return nil, s.wrapError(opSetting, "", err)
 	}
-	value, _, err := attribute(tree, directory, b.attribute)
+	value, _, err := readAttribute(tree, directory, b.attribute)
 	if err != nil {
-		return nil, s.fail(opSetting, "", err)
+		return nil, s.wrapError(opSetting, "", err)
 	}
 	text, ok := value.Text()
 	if !ok || text == "" {
@@ -271,11 +271,11 @@ func (b setting) load(ctx context.Context, name string) ([]byte, error) {
 }
 
 // save stores a bucket's configuration. nil removes it.
-func (b setting) save(ctx context.Context, name string, document []byte) error {
-	s := newStore(b.db, name, &b.shared, b.now)
+func (b bucketSetting) save(ctx context.Context, name string, document []byte) error {
+	s := newStore(b.db, name, &b.sharedState, b.now)
 	directory, err := s.root(b.db.Tree().WithContext(ctx))
 	if err != nil {
-		return s.fail(opSetting, "", err)
+		return s.wrapError(opSetting, "", err)
 	}
 	var value any
 	if document != nil {
@@ -289,5 +289,5 @@ func (b setting) save(ctx context.Context, name string, document []byte) error {
 	if err == nil {
 		_, err = b.db.PatchContext(ctx, directory, patch, 0)
 	}
-	return s.fail(opSetting, "", err)
+	return s.wrapError(opSetting, "", err)
 }

@@ -22,16 +22,16 @@ func (s *Store) Versions(ctx context.Context, options *objectstore.ListOptions) 
 		options = &objectstore.ListOptions{}
 	}
 	return func(yield func([]objectstore.ObjectVersion, error) bool) {
-		l := versionLister{store: s, bounds: bounds{options.Prefix, options.Offset}, yield: yield}
+		l := versionLister{store: s, keyRange: keyRange{options.Prefix, options.Offset}, yield: yield}
 		if err := l.run(ctx); err != nil && !errors.Is(err, errStop) {
-			yield(nil, s.fail(objectstore.OpVersions, objectstore.Path(options.Prefix), err))
+			yield(nil, s.wrapError(objectstore.OpVersions, objectstore.Path(options.Prefix), err))
 		}
 	}
 }
 
 // versionLister walks the histories of paths in the order of their keys.
 type versionLister struct {
-	bounds
+	keyRange
 	store *Store
 	tree  stardust.Tree
 	yield func([]objectstore.ObjectVersion, error) bool
@@ -41,7 +41,7 @@ func (l *versionLister) run(ctx context.Context) (err error) {
 	if l.tree, err = l.store.view(ctx); err != nil {
 		return err
 	}
-	base := l.base()
+	base := l.baseDirectoryKey()
 	if base != "" && checkPath(objectstore.Path(base)) != nil {
 		return nil // no object was ever there
 	}
@@ -58,7 +58,7 @@ func (l *versionLister) run(ctx context.Context) (err error) {
 // walk yields what has been beneath a path whose key is base. Directories are held back as
 // in [lister.walk]; each held one's name begins with that of the one before.
 func (l *versionLister) walk(in stardust.PathHistory, base string) error {
-	if err := l.folder(base); err != nil {
+	if err := l.yieldFolder(base); err != nil {
 		return err
 	}
 	var held []stardust.PathHistory
@@ -92,7 +92,7 @@ func (l *versionLister) walk(in stardust.PathHistory, base string) error {
 		if err := release(h.Name); err != nil {
 			return err
 		}
-		if err := l.file(base+h.Name, h); err != nil {
+		if err := l.yieldFileVersions(base+h.Name, h); err != nil {
 			return err
 		}
 		hold(h)
@@ -100,8 +100,8 @@ func (l *versionLister) walk(in stardust.PathHistory, base string) error {
 	return release("")
 }
 
-// folder yields the object "a/", if there is one.
-func (l *versionLister) folder(key string) error {
+// yieldFolder yields the folder object of a directory, such as "a/", if there is one.
+func (l *versionLister) yieldFolder(key string) error {
 	if !l.wantsObject(key) {
 		return nil
 	}
@@ -111,15 +111,15 @@ func (l *versionLister) folder(key string) error {
 	} else if err != nil {
 		return err
 	}
-	meta, err := l.store.meta(l.tree, objectstore.Path(key), record)
+	meta, err := l.store.objectMeta(l.tree, objectstore.Path(key), record)
 	if err != nil {
 		return err
 	}
 	return l.emit([]objectstore.ObjectVersion{{ObjectMeta: meta}})
 }
 
-// file yields the versions of the files that have had a key.
-func (l *versionLister) file(key string, h stardust.PathHistory) error {
+// yieldFileVersions yields the versions of the files that have had a key.
+func (l *versionLister) yieldFileVersions(key string, h stardust.PathHistory) error {
 	if !l.wantsObject(key) {
 		return nil
 	}
@@ -164,13 +164,15 @@ type revisionSpan struct {
 	repeated    bool // a later record has the same id
 }
 
-// markerFinder goes through the stays at a key, the latest first, and places the delete markers.
+// markerFinder places the delete markers among a key's versions. It is given the spans of revisions
+// in which records were at the key, the latest first.
 type markerFinder struct {
 	later   int64 // when the stay after this one began
 	removal int64 // the revision of a delete marker that waits for a version to be shown with
 }
 
-// next returns the revision of the marker that is shown with a stay, or zero.
+// next takes the next older span of a key's history, and returns the revision of the delete marker
+// that is listed with that span's version, or zero.
 func (m *markerFinder) next(s revisionSpan) (marker int64) {
 	if s.until != m.later {
 		m.removal = s.until
@@ -186,8 +188,8 @@ func (m *markerFinder) next(s revisionSpan) (marker int64) {
 	return marker
 }
 
-// deletion returns the mark that says that a record was deleted as a version of a key.
-func (s *Store) deletion(key objectstore.Path, r stardust.Record) stardust.VersionMark {
+// deletedVersionMark returns the mark that says that a record was deleted as a version of a key.
+func (s *Store) deletedVersionMark(key objectstore.Path, r stardust.Record) stardust.VersionMark {
 	return stardust.VersionMark{Entity: r.Entity, Revision: r.Revision, Key: s.treePath(key)}
 }
 
@@ -213,7 +215,7 @@ func (s *Store) versionsOf(now stardust.Tree, key objectstore.Path, h stardust.P
 			if deleted {
 				continue
 			}
-			if removal != 0 && !yield(s.marker(now, key, removal)) {
+			if removal != 0 && !yield(s.deleteMarkerAt(now, key, removal)) {
 				return
 			}
 			if !yield(v, nil) {
@@ -230,7 +232,7 @@ func (s *Store) describeVersion(now stardust.Tree, key objectstore.Path, at star
 		return v, false, err
 	}
 	v = pathVersion{record: at.Record, tree: then.Tree(), since: at.Since}
-	if v.ObjectMeta, err = s.meta(v.tree, key, at.Record); err != nil {
+	if v.ObjectMeta, err = s.objectMeta(v.tree, key, at.Record); err != nil {
 		return v, false, err
 	}
 	deleted, err = s.isDeleted(now, key, at.Record, at.Since)
@@ -239,13 +241,13 @@ func (s *Store) describeVersion(now stardust.Tree, key objectstore.Path, at star
 
 // isDeleted reports whether a client has deleted a record after it came to a key.
 func (s *Store) isDeleted(now stardust.Tree, key objectstore.Path, r stardust.Record, since int64) (bool, error) {
-	marked, err := now.MarkedAt(s.deletion(key, r))
+	marked, err := now.MarkedAt(s.deletedVersionMark(key, r))
 	return marked > since, err // a move of its directory may have brought the record back since the mark
 }
 
-// marker returns the delete marker of a revision.
-func (s *Store) marker(now stardust.Tree, key objectstore.Path, revision int64) (pathVersion, error) {
-	meta, err := s.meta(now, key, stardust.Record{Revision: revision})
+// deleteMarkerAt returns the delete marker of a revision.
+func (s *Store) deleteMarkerAt(now stardust.Tree, key objectstore.Path, revision int64) (pathVersion, error) {
+	meta, err := s.objectMeta(now, key, stardust.Record{Revision: revision})
 	meta.ETag = ""
 	return pathVersion{ObjectVersion: objectstore.ObjectVersion{ObjectMeta: meta, DeleteMarker: true}}, err
 }
@@ -288,7 +290,7 @@ func (s *Store) requestRoot(ctx context.Context) string {
 	return s.dir
 }
 
-// history returns the history of a key beneath the directory that is the request's top now.
+// history returns the history of a key, within the directory that the request is confined to now.
 func (s *Store) history(ctx context.Context, tree stardust.Tree, key objectstore.Path) (stardust.PathHistory, error) {
 	top := &grant.Grant{Root: s.requestRoot(ctx)}
 	beneath, inside := top.Relative(s.treePath(key))
@@ -317,7 +319,7 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 	if err == nil {
 		then := snapshot.Tree().WithContext(ctx)
 		if record, err := s.find(then, path); err == nil && hasVersion(then, record, id) && s.sameRoot(ctx, then, now) {
-			if marked, err := now.MarkedAt(s.deletion(path, record)); marked == 0 {
+			if marked, err := now.MarkedAt(s.deletedVersionMark(path, record)); marked == 0 {
 				return then, record, err
 			}
 		}
@@ -341,8 +343,8 @@ func (s *Store) version(ctx context.Context, now stardust.Tree, path objectstore
 	return now, stardust.Record{}, fmt.Errorf("%w: the object has no version %q", objectstore.ErrNotFound, id)
 }
 
-// sameRoot reports whether a request's top is one directory in both trees. An earlier one of
-// its name may have been somebody else's.
+// sameRoot reports whether the directory that a request is confined to is the same node in both
+// trees. An earlier directory of that name may have been somebody else's.
 func (s *Store) sameRoot(ctx context.Context, then, now stardust.Tree) bool {
 	was, err1 := then.Resolve(s.requestRoot(ctx))
 	is, err2 := now.Resolve(s.requestRoot(ctx))

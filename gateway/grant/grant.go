@@ -86,14 +86,14 @@ func (g *Grant) Path(path string) string {
 // Relative is the reverse of [Grant.Path]: it maps a tree path to a request path, which begins
 // with a slash. For a path outside of Root it returns "/" and false.
 func (g *Grant) Relative(path string) (relative string, inside bool) {
-	root, all := names(g.Root), names(path)
+	root, all := splitPath(g.Root), splitPath(path)
 	if len(all) < len(root) || !slices.Equal(all[:len(root)], root) {
 		return "/", false
 	}
 	return "/" + strings.Join(all[len(root):], "/"), true
 }
 
-func names(path string) []string {
+func splitPath(path string) []string {
 	return strings.FieldsFunc(path, func(c rune) bool { return c == '/' })
 }
 

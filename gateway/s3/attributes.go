@@ -18,8 +18,8 @@ const (
 	// them and do not see them.
 	reservedPrefix      = "stardust-s3-"
 	reservedChecksum    = reservedPrefix + "checksum"       // "CRC32 AAAAAA=="
-	reservedParts       = reservedPrefix + "parts"          // see sizesText
-	reservedPartSums    = reservedPrefix + "part-checksums" // see sumsText
+	reservedParts       = reservedPrefix + "parts"          // see encodePartSizes
+	reservedPartSums    = reservedPrefix + "part-checksums" // see encodePartChecksums
 	reservedExpires     = reservedPrefix + "expires"
 	reservedClass       = reservedPrefix + "storage-class"
 	reservedRedirect    = reservedPrefix + "website-redirect"
@@ -28,8 +28,8 @@ const (
 	defaultStorageClass = "STANDARD"
 )
 
-// givenAttributes reads from the request's headers what to store with an object.
-func (q *request) givenAttributes() (objectstore.Attributes, error) {
+// attributesFromHeaders reads from the request's headers what to store with an object.
+func (q *request) attributesFromHeaders() (objectstore.Attributes, error) {
 	a := objectstore.Attributes{
 		ContentType:        q.r.Header.Get("Content-Type"),
 		ContentEncoding:    contentEncoding(q.r.Header.Values("Content-Encoding")),
@@ -44,13 +44,13 @@ func (q *request) givenAttributes() (objectstore.Attributes, error) {
 	if q.upstream() != nil {
 		return a, nil // an upstream bucket stores the other attributes itself
 	}
-	setReserved(&a, reservedExpires, q.r.Header.Get("Expires"))
+	setReservedMetadata(&a, reservedExpires, q.r.Header.Get("Expires"))
 	class := q.header("X-Amz-Storage-Class")
 	switch class {
 	case "", defaultStorageClass:
 	case "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER",
 		"DEEP_ARCHIVE", "OUTPOSTS", "GLACIER_IR", "SNOW", "EXPRESS_ONEZONE":
-		setReserved(&a, reservedClass, class)
+		setReservedMetadata(&a, reservedClass, class)
 	default:
 		return a, s3err.StorageClassInvalid.New()
 	}
@@ -58,7 +58,7 @@ func (q *request) givenAttributes() (objectstore.Attributes, error) {
 	if redirect != "" && !strings.HasPrefix(redirect, "/") && !strings.HasPrefix(redirect, "http://") && !strings.HasPrefix(redirect, "https://") {
 		return a, s3err.RedirectInvalid.New()
 	}
-	setReserved(&a, reservedRedirect, redirect)
+	setReservedMetadata(&a, reservedRedirect, redirect)
 	return a, nil
 }
 
@@ -98,8 +98,8 @@ func (q *request) userMetadata() (map[string]string, error) {
 	return metadata, nil
 }
 
-// setReserved stores a value in an object's metadata under a reserved key, unless the value is empty.
-func setReserved(a *objectstore.Attributes, key, value string) {
+// setReservedMetadata stores a value in an object's metadata under a reserved key, unless the value is empty.
+func setReservedMetadata(a *objectstore.Attributes, key, value string) {
 	if value == "" {
 		return
 	}
@@ -109,12 +109,11 @@ func setReserved(a *objectstore.Attributes, key, value string) {
 	a.Metadata[key] = value
 }
 
-// reserveChecksum keeps a checksum from a header of the request. One in a
-// trailer is known only after the Store got the attributes, unless the body was
-// buffered.
-func reserveChecksum(a *objectstore.Attributes, d checksum.Declared) {
+// storeChecksum stores the checksum from a request's header in an object's metadata. A checksum
+// in a trailer is known only after the Store got the attributes, unless the body was buffered.
+func storeChecksum(a *objectstore.Attributes, d checksum.Declared) {
 	if d.Value != "" {
-		setReserved(a, reservedChecksum, objectSum{checksum: d.Algorithm, value: d.Value}.text())
+		setReservedMetadata(a, reservedChecksum, objectSum{checksum: d.Algorithm, value: d.Value}.text())
 	}
 }
 
@@ -125,8 +124,7 @@ func storedChecksum(a objectstore.Attributes) (c checksum.Algorithm, value strin
 	return c, value, ok && value != ""
 }
 
-// storageClass returns the class that was asked for, S3's default when none
-// was.
+// storageClass returns the storage class that an object was written with, or S3's default.
 func storageClass(a objectstore.Attributes) string {
 	if class := a.Metadata[reservedClass]; class != "" {
 		return class
@@ -189,7 +187,7 @@ func (q *request) refuseUnsafeHeaders() error {
 		"X-Amz-Copy-Source-Server-Side-Encryption-Customer-Key", "X-Amz-Write-Offset-Bytes", "Content-Range",
 	} {
 		if q.header(name) != "" {
-			return unimplemented(name)
+			return unsupportedHeaderFailure(name)
 		}
 	}
 	return nil
@@ -230,5 +228,5 @@ func (x *exchange) refuseUnsupported() error {
 
 // checksumOf returns a checksum in the form of S3's XML documents.
 func checksumOf(c checksum.Algorithm, value string) document.Checksum {
-	return document.Checksum{Value: document.NewElement(c.Element(), value), Kind: kindOf(value)}
+	return document.Checksum{Value: document.NewElement(c.Element(), value), Kind: checksumKindOf(value)}
 }

@@ -16,7 +16,7 @@ import (
 // openPayload prepares the request's body, at most limit bytes. Nothing is
 // read, so that a client which expects 100-continue has not sent it yet.
 func (x *exchange) openPayload(limit int64) (*auth.Payload, error) {
-	return x.openPayloadWith(limit, x.lookup)
+	return x.openPayloadWith(limit, x.lookupHeader)
 }
 
 // openPayloadWith prepares the request's body, of at most limit bytes, with the checksum headers that lookup returns.
@@ -50,7 +50,7 @@ func (x *exchange) openBody(limit int64, lookup func(string) (string, bool), nee
 func (x *exchange) rawBody() io.Reader {
 	body := io.Reader(x.r.Body)
 	if x.options.StallTimeout > 0 {
-		body = &stallingBody{Reader: body, control: http.NewResponseController(x.w), limit: x.options.StallTimeout}
+		body = &stallTimeoutBody{Reader: body, control: http.NewResponseController(x.w), limit: x.options.StallTimeout}
 	}
 	if x.options.Authorize != nil {
 		body = revocableBody{body, x}
@@ -67,7 +67,7 @@ type revocableBody struct {
 func (b revocableBody) Read(p []byte) (int, error) {
 	n, err := b.Reader.Read(p)
 	if b.x.key != "" { // a form upload names its key later
-		if denied := b.x.allow(b.x.bucketName, b.x.key, true); denied != nil {
+		if denied := b.x.checkAccess(b.x.bucketName, b.x.key, true); denied != nil {
 			return 0, denied
 		}
 	}
@@ -83,10 +83,10 @@ func (x *exchange) expectsContinueForEmptyBody() bool {
 		strings.EqualFold(x.r.Header.Get("Expect"), "100-continue")
 }
 
-// body returns the payload as a Store takes it: small ones read whole and
+// bodyForStore returns the payload as a Store takes it: small ones read whole and
 // verified, so that the Store can repeat its write, larger ones as a stream.
 // release gives the memory back after the write.
-func (x *exchange) body(p *auth.Payload) (body objectstore.Body, release func(), err error) {
+func (x *exchange) bodyForStore(p *auth.Payload) (body objectstore.Body, release func(), err error) {
 	if p.Size() > x.options.BufferSize || !x.h.memory.TryAcquire(p.Size()) {
 		return objectstore.Stream(p, p.Size()), func() {}, nil
 	}
@@ -100,9 +100,9 @@ func (x *exchange) body(p *auth.Payload) (body objectstore.Body, release func(),
 	return objectstore.Bytes(b.Bytes()), release, nil
 }
 
-// takeMemory takes n bytes of the memory for bodies or asks the client to come back.
+// reserveMemory takes n bytes of the memory for bodies or asks the client to come back.
 // release gives them back.
-func (x *exchange) takeMemory(n int64) (release func(), err error) {
+func (x *exchange) reserveMemory(n int64) (release func(), err error) {
 	if !x.h.memory.TryAcquire(n) {
 		x.w.Header().Set("Retry-After", "1")
 		return nil, s3err.TooManyBodies.New()
@@ -110,13 +110,13 @@ func (x *exchange) takeMemory(n int64) (release func(), err error) {
 	return func() { x.h.memory.Release(n) }, nil
 }
 
-// takeForDocument reserves memory for a multiple of the size of the request's XML body, unless that body is small.
-func (x *exchange) takeForDocument(times int64) (release func(), err error) {
+// reserveDocumentMemory reserves memory for a multiple of the size of the request's XML body, unless that body is small.
+func (x *exchange) reserveDocumentMemory(times int64) (release func(), err error) {
 	size := x.payload.Size()
 	if size <= maxUnreservedDocument {
 		return func() {}, nil
 	}
-	return x.takeMemory(min(times*size, x.options.MaxBufferedBytes))
+	return x.reserveMemory(min(times*size, x.options.MaxBufferedBytes))
 }
 
 // readDocument reads and verifies a request's XML body. required says that it
@@ -124,7 +124,7 @@ func (x *exchange) takeForDocument(times int64) (release func(), err error) {
 // What child keeps may be as large as the body, so it counts against
 // Options.MaxBufferedBytes unless it is small.
 func (x *exchange) readDocument(root string, required bool, child func(xmlChild) error) error {
-	lookup := x.lookup
+	lookup := x.lookupHeader
 	if root == "CompleteMultipartUpload" {
 		// This request's x-amz-checksum- headers describe the object, not the body.
 		lookup = func(string) (string, bool) { return "", false }
@@ -133,7 +133,7 @@ func (x *exchange) readDocument(root string, required bool, child func(xmlChild)
 	if err != nil {
 		return err
 	}
-	release, err := x.takeForDocument(2)
+	release, err := x.reserveDocumentMemory(2)
 	if err != nil {
 		return err
 	}
@@ -152,8 +152,8 @@ func (x *exchange) readDocument(root string, required bool, child func(xmlChild)
 	return parseErr
 }
 
-// stallingBody fails a read of a request's body if the client sends nothing for too long.
-type stallingBody struct {
+// stallTimeoutBody fails a read of a request's body if the client sends nothing for too long.
+type stallTimeoutBody struct {
 	io.Reader
 	control *http.ResponseController
 	limit   time.Duration
@@ -161,7 +161,7 @@ type stallingBody struct {
 }
 
 // Read implements io.Reader.
-func (b *stallingBody) Read(p []byte) (int, error) {
+func (b *stallTimeoutBody) Read(p []byte) (int, error) {
 	if now := time.Now(); now.After(b.next) { //nolint:forbidigo // the network knows no other clock
 		_ = b.control.SetReadDeadline(now.Add(b.limit))
 		b.next = now.Add(b.limit / 8)

@@ -114,7 +114,7 @@ func (s *bucketSet) add(b *bucket) {
 	s.byName[b.name] = b
 }
 
-// remove takes b out, or reports that it is gone already.
+// remove removes a bucket from the set, and reports whether it was there.
 func (s *bucketSet) remove(b *bucket) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -208,7 +208,7 @@ func (x bucketOps) list() error {
 		return err
 	}
 	for _, b := range buckets {
-		if b.name <= after || !strings.HasPrefix(b.name, prefix) || x.allow(b.name, "", false) != nil {
+		if b.name <= after || !strings.HasPrefix(b.name, prefix) || x.checkAccess(b.name, "", false) != nil {
 			continue
 		}
 		if truncated = count == limit; truncated {

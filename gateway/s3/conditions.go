@@ -153,9 +153,9 @@ func (x *exchange) putCondition() (putCondition, error) {
 	return putCondition{objectstore.Update, objectstore.UpdateVersion{ETag: current.Meta.ETag}, true}, nil
 }
 
-// writeError turns a failed write into S3's answer: an update of a missing object gets
+// failureOfWrite turns a failed write into S3's answer: an update of a missing object gets
 // NoSuchKey, and a write whose own condition may still hold is to be tried again.
-func (x *exchange) writeError(err error, c putCondition) error {
+func (x *exchange) failureOfWrite(err error, c putCondition) error {
 	if asFailure(err).Row != s3err.PreconditionFailed {
 		return err
 	}

@@ -65,8 +65,8 @@ func (x *exchange) checkSource(source copySource) error {
 // copyOps serves CopyObject and UploadPartCopy.
 type copyOps struct{ *exchange }
 
-// source finds the object that the request copies from.
-func (x copyOps) source() (*bucket, objectstore.Path, *objectstore.GetOptions, error) {
+// findSource finds the object that the request copies from.
+func (x copyOps) findSource() (*bucket, objectstore.Path, *objectstore.GetOptions, error) {
 	source, err := parseCopySource(x.r.Header.Get("X-Amz-Copy-Source"))
 	if err != nil {
 		return nil, "", nil, err
@@ -74,7 +74,7 @@ func (x copyOps) source() (*bucket, objectstore.Path, *objectstore.GetOptions, e
 	if owner := x.header("X-Amz-Source-Expected-Bucket-Owner"); owner != "" && owner != x.owner() {
 		return nil, "", nil, s3err.AccessDenied.New()
 	}
-	if err := x.allow(source.bucket, source.key, false); err != nil {
+	if err := x.checkAccess(source.bucket, source.key, false); err != nil {
 		return nil, "", nil, err
 	}
 	b, err := x.h.bucket(x.r.Context(), source.bucket)
@@ -104,8 +104,8 @@ func sourceFailure(err error, o *objectstore.GetOptions) error {
 	return versionFailure(err, o)
 }
 
-// directive reads a directive's header: COPY, the default, or REPLACE.
-func (q *request) directive(kind string) (replace bool, err error) {
+// copyDirective reads a directive's header: COPY, the default, or REPLACE.
+func (q *request) copyDirective(kind string) (replace bool, err error) {
 	switch q.header("X-Amz-" + kind + "-Directive") {
 	case "", "COPY":
 		return false, nil
@@ -116,8 +116,8 @@ func (q *request) directive(kind string) (replace bool, err error) {
 	}
 }
 
-// object serves CopyObject.
-func (x copyOps) object() error {
+// copyObject serves CopyObject.
+func (x copyOps) copyObject() error {
 	if err := x.refuseUnsupported(); err != nil {
 		return err
 	}
@@ -128,11 +128,11 @@ func (x copyOps) object() error {
 			return s3err.ChecksumUnsupported.New()
 		}
 	}
-	replace, err := x.directive("Metadata")
+	replace, err := x.copyDirective("Metadata")
 	if err != nil {
 		return err
 	}
-	replaceTags, err := x.directive("Tagging")
+	replaceTags, err := x.copyDirective("Tagging")
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (x copyOps) object() error {
 	if err != nil {
 		return err
 	}
-	from, path, o, err := x.source()
+	from, path, o, err := x.findSource()
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (x copyOps) object() error {
 	c := copyJob{from: from, path: path, get: o, put: put, replace: replace, replaceTags: replaceTags, asked: asked}
 	version, err := x.run(c)
 	if err != nil {
-		return x.writeError(err, condition)
+		return x.failureOfWrite(err, condition)
 	}
 	result, err := x.statVersion(version)
 	if err != nil {
@@ -183,8 +183,8 @@ type copyJob struct {
 	rewrite     bool               // the write must replace the very object that was read
 }
 
-// isPlain reports whether a Store's own Copy does everything that was asked for.
-func (c copyJob) isPlain(to *bucket, conditions conditions) bool {
+// canUseStoreCopy reports whether a Store's own Copy does everything that was asked for.
+func (c copyJob) canUseStoreCopy(to *bucket, conditions conditions) bool {
 	return c.asked == "" && c.from == to && c.put.Mode != objectstore.Update && c.get.Version == "" &&
 		!c.replaceTags && conditions.isEmpty()
 }
@@ -194,13 +194,13 @@ func (c copyJob) isPlain(to *bucket, conditions conditions) bool {
 func (c copyJob) attributes(source objectstore.Attributes) objectstore.Attributes {
 	if c.replace {
 		a := c.put.Attributes.Clone()
-		setReserved(&a, reservedChecksum, source.Metadata[reservedChecksum])
+		setReservedMetadata(&a, reservedChecksum, source.Metadata[reservedChecksum])
 		return a
 	}
 	a := source.Clone()
 	delete(a.Metadata, reservedPartSums) // too long for many Stores
 	delete(a.Metadata, reservedRedirect)
-	setReserved(&a, reservedRedirect, c.put.Attributes.Metadata[reservedRedirect])
+	setReservedMetadata(&a, reservedRedirect, c.put.Attributes.Metadata[reservedRedirect])
 	return a
 }
 
@@ -222,7 +222,7 @@ func (x copyOps) copyInStore(c copyJob) error {
 // run has the Store copy where it can. Otherwise it streams one conditional read into one write. It also streams for
 // a Store that keeps versions, since Copy does not tell which version it wrote.
 func (x copyOps) run(c copyJob) (version string, err error) {
-	if !x.options.Versioned && c.isPlain(x.bucket, sourceConditions(x.header)) {
+	if !x.options.Versioned && c.canUseStoreCopy(x.bucket, sourceConditions(x.header)) {
 		if err := x.copyInStore(c); !errors.Is(err, objectstore.ErrUnsupported) {
 			return "", err
 		}
@@ -261,7 +261,7 @@ func (x copyOps) copyOntoItself(c copyJob) (version string, err error) {
 // copyByStreaming makes the copy with one read and one write.
 func (x copyOps) copyByStreaming(c copyJob) (version string, err error) {
 	ctx := x.r.Context()
-	sum, err := x.computeSum(c)
+	sum, err := x.computeChecksum(c)
 	if err != nil {
 		return "", err
 	}
@@ -291,17 +291,16 @@ func (x copyOps) copyByStreaming(c copyJob) (version string, err error) {
 		result.Attributes = result.Attributes.WithMetadata(map[string]string{reservedChecksum: sum.text()})
 	}
 	c.put.Attributes = c.attributes(result.Attributes)
-	written, err := x.bucket.store.Put(ctx, x.path, bodyOf(result.Body, result.Meta.Size), c.put)
+	written, err := x.bucket.store.Put(ctx, x.path, bodyForCopy(result.Body, result.Meta.Size), c.put)
 	if err != nil || !x.options.Versioned {
 		return "", err
 	}
 	return written.Version, nil
 }
 
-// computeSum reads the source to compute a checksum that was asked for and that
-// it lacks. What is read for the copy must then be the same, which c makes sure
-// of.
-func (x copyOps) computeSum(c copyJob) (sum objectSum, err error) {
+// computeChecksum reads a copy's source to compute a checksum that the request asks for and the source
+// lacks. It then pins c to the ETag that it has read, so that the same bytes are copied.
+func (x copyOps) computeChecksum(c copyJob) (sum objectSum, err error) {
 	if c.asked == "" {
 		return sum, nil
 	}
@@ -310,7 +309,7 @@ func (x copyOps) computeSum(c copyJob) (sum objectSum, err error) {
 		return sum, sourceFailure(err, c.get)
 	}
 	defer result.Body.Close()
-	if known, value, ok := storedChecksum(result.Attributes); ok && known == c.asked && kindOf(value) == fullObject {
+	if known, value, ok := storedChecksum(result.Attributes); ok && known == c.asked && checksumKindOf(value) == fullObject {
 		return sum, nil
 	}
 	h := c.asked.New()
@@ -321,9 +320,9 @@ func (x copyOps) computeSum(c copyJob) (sum objectSum, err error) {
 	return objectSum{checksum: c.asked, value: base64.StdEncoding.EncodeToString(h.Sum(nil))}, nil
 }
 
-// bodyOf makes what is read from one Store the body of a write to another, one
-// that the write can repeat where the source can be read again.
-func bodyOf(r io.Reader, size int64) objectstore.Body {
+// bodyForCopy returns the body for the write of a copy, given a reader of the source. The write can be
+// repeated if the source can be read again.
+func bodyForCopy(r io.Reader, size int64) objectstore.Body {
 	if at, ok := r.(io.ReaderAt); ok {
 		if _, isFile := r.(objectstore.FileBody); !isFile {
 			return objectstore.ReaderAt(at, size)
@@ -332,10 +331,11 @@ func bodyOf(r io.Reader, size int64) objectstore.Body {
 	return objectstore.Stream(r, size)
 }
 
-// hashedBody is bodyOf for content that must also be written to sum. Where the source can be read twice, the body is not
-// wrapped, so that a Store can recognize a copy of its own object.
+// hashedBody returns the body for the write of a copy, and also writes the content to sum. Where
+// the source can be read twice, the body is not wrapped, so that a Store can recognize a copy of
+// its own object.
 func hashedBody(r io.Reader, size int64, sum hash.Hash) (objectstore.Body, error) {
-	body := bodyOf(r, size)
+	body := bodyForCopy(r, size)
 	if !body.Replayable() {
 		return objectstore.Stream(io.TeeReader(r, sum), size), nil
 	}
@@ -343,13 +343,13 @@ func hashedBody(r io.Reader, size int64, sum hash.Hash) (objectstore.Body, error
 	return body, err
 }
 
-// part serves UploadPartCopy.
-func (x copyOps) part() error {
+// uploadPartCopy serves UploadPartCopy.
+func (x copyOps) uploadPartCopy() error {
 	id, number, err := x.partParameters()
 	if err != nil {
 		return err
 	}
-	from, path, o, err := x.source()
+	from, path, o, err := x.findSource()
 	if err != nil {
 		return err
 	}
@@ -370,9 +370,9 @@ func (x copyOps) part() error {
 	}
 	defer result.Body.Close()
 	if header != "" && objectstore.Bounded(result.Start, result.End).String() != header {
-		return copyRangeBeyond(nil, result.Meta.Size)
+		return copyRangeTooLargeFailure(nil, result.Meta.Size)
 	}
-	body, sum := bodyOf(result.Body, result.End-result.Start), hash.Hash(nil)
+	body, sum := bodyForCopy(result.Body, result.End-result.Start), hash.Hash(nil)
 	upload := completedUpload{x.bucket, x.path, id}
 	algorithm, _ := x.h.sums.algorithmOf(upload)
 	if algorithm != "" {
@@ -407,10 +407,10 @@ func (x copyOps) rangeBeyondSource(from *bucket, path objectstore.Path, o *objec
 	if headErr != nil {
 		return headErr
 	}
-	return copyRangeBeyond(err, result.Meta.Size)
+	return copyRangeTooLargeFailure(err, result.Meta.Size)
 }
 
-func copyRangeBeyond(err error, size int64) *Failure {
+func copyRangeTooLargeFailure(err error, size int64) *Failure {
 	return s3err.CopyRangeBeyond.Wrap(err, size).With("ArgumentName", "x-amz-copy-source-range")
 }
 

@@ -49,13 +49,13 @@ func (x deleteOps) deleteObject() error {
 		return err
 	}
 	if id := marker(x.path); id != "" {
-		x.setDeleteMarker(id)
+		x.setDeleteMarkerHeaders(id)
 	}
 	x.writeStatus(http.StatusNoContent)
 	return nil
 }
 
-// checkDelete calls Options.CheckDelete.
+// checkDelete lets Options.CheckDelete refuse the deletion of an object.
 func (x *exchange) checkDelete(path objectstore.Path) error {
 	if x.options.CheckDelete == nil || x.bucketName != x.options.Bucket {
 		return nil
@@ -63,8 +63,8 @@ func (x *exchange) checkDelete(path objectstore.Path) error {
 	return x.options.CheckDelete(x.r.Context(), path)
 }
 
-// unimplemented is the Failure of a header that asks for something unsupported.
-func unimplemented(header string) *Failure {
+// unsupportedHeaderFailure is the Failure of a header that asks for something unsupported.
+func unsupportedHeaderFailure(header string) *Failure {
 	return s3err.NotImplemented.New().With("Header", header)
 }
 
@@ -97,7 +97,7 @@ func (x deleteOps) deleteObjects() error {
 		}
 		path, err := parseKey(object.Key)
 		if err == nil {
-			err = x.allow(x.bucketName, object.Key, true)
+			err = x.checkAccess(x.bucketName, object.Key, true)
 		}
 		var condition deleteCondition
 		if err == nil {
@@ -126,7 +126,7 @@ func (x deleteOps) deleteObjects() error {
 		return malformedXML(errors.New("no keys"))
 	}
 	// The keys are kept until the client has read the answer, which repeats them escaped.
-	release, err := x.takeForDocument(deleteMemoryFactor)
+	release, err := x.reserveDocumentMemory(deleteMemoryFactor)
 	if err != nil {
 		return err
 	}
@@ -221,7 +221,7 @@ func parseDeleteCondition(etag, modified, size string) (c deleteCondition, err e
 func (x deleteOps) deleteIf(store objectstore.Store, path objectstore.Path, c deleteCondition) error {
 	conditional, ok := store.(objectstore.ConditionalDeleter)
 	if !ok {
-		return unimplemented("If-Match")
+		return unsupportedHeaderFailure("If-Match")
 	}
 	etag, err := x.checkCondition(path, c)
 	_, isDatabase := x.bucket.store.(MarkerStore)
@@ -242,7 +242,8 @@ func (x deleteOps) deleteIf(store objectstore.Store, path objectstore.Path, c de
 	return err
 }
 
-// checkCondition checks what a Store cannot, and returns the ETag that the object must still have.
+// checkCondition checks a delete's conditions on time and size, which a Store cannot check. It
+// returns the ETag that the object must still have.
 func (x deleteOps) checkCondition(path objectstore.Path, c deleteCondition) (etag string, err error) {
 	if c.modified == nil && c.size == nil {
 		return c.etag, nil
@@ -295,7 +296,7 @@ func newDeleter(store objectstore.Store) (objectstore.Store, func(objectstore.Pa
 		return store, func(objectstore.Path) string { return "" }
 	}
 	d := &deleter{Store: store, versioned: versioned, markers: make(map[objectstore.Path]string)}
-	return d, d.marker
+	return d, d.deleteMarkerID
 }
 
 func (d *deleter) Delete(ctx context.Context, path objectstore.Path) error {
@@ -312,14 +313,14 @@ func (d *deleter) DeleteMatching(ctx context.Context, path objectstore.Path, eta
 	return err
 }
 
-func (d *deleter) marker(path objectstore.Path) string {
+func (d *deleter) deleteMarkerID(path objectstore.Path) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.markers[path]
 }
 
-// setDeleteMarker says in the answer that it is about a delete marker.
-func (x *exchange) setDeleteMarker(id string) {
+// setDeleteMarkerHeaders says in the answer that it is about a delete marker.
+func (x *exchange) setDeleteMarkerHeaders(id string) {
 	x.w.Header().Set("X-Amz-Delete-Marker", "true")
 	x.w.Header().Set("X-Amz-Version-Id", id)
 }
@@ -336,22 +337,22 @@ func (x *exchange) findVersion(key, id string) ([]objectstore.ObjectVersion, int
 	return nil, -1, nil
 }
 
-// markerFailure returns the answer to a failed read. It tells apart a missing object, a missing version and a delete
+// notFoundFailure returns the answer to a failed read. It tells apart a missing object, a missing version and a delete
 // marker, as S3 does.
-func (x *exchange) markerFailure(err error, o *objectstore.GetOptions) error {
+func (x *exchange) notFoundFailure(err error, o *objectstore.GetOptions) error {
 	if x.options.Versioned && o.Version != "" && errors.Is(err, objectstore.ErrNotFound) {
 		versions, at, listErr := x.findVersion(string(x.path), o.Version)
 		if listErr != nil {
 			return listErr
 		}
 		if at >= 0 && versions[at].DeleteMarker {
-			x.setDeleteMarker(o.Version)
+			x.setDeleteMarkerHeaders(o.Version)
 			return s3err.MethodNotAllowed.Wrap(err)
 		}
 	}
 	if o.Version == "" && errors.Is(err, objectstore.ErrNotFound) {
 		if id, _ := x.bucket.deleteMarker(x.r.Context(), x.path); id != "" { // the object is missing either way
-			x.setDeleteMarker(id)
+			x.setDeleteMarkerHeaders(id)
 		}
 	}
 	return versionFailure(err, o)
@@ -388,7 +389,7 @@ func (x deleteOps) deleteVersion(id string, condition deleteCondition) error {
 		return failures[0].err
 	}
 	if x.w.Header().Set("X-Amz-Version-Id", id); deleted[0].DeleteMarker {
-		x.setDeleteMarker(id)
+		x.setDeleteMarkerHeaders(id)
 	}
 	x.writeStatus(http.StatusNoContent)
 	return nil
@@ -403,7 +404,7 @@ func (x deleteOps) deleteVersions(named map[objectstore.Path][]namedVersion) (de
 	}
 	ids := make(map[objectstore.Path][]string)
 	for _, path := range slices.Sorted(maps.Keys(named)) {
-		all, err := x.findNamed(path, named[path])
+		all, err := x.findNamedVersions(path, named[path])
 		for _, n := range named[path] {
 			d := document.Deleted{Key: string(path), VersionID: n.id}
 			at := slices.IndexFunc(all, func(v objectstore.ObjectVersion) bool { return v.Version == n.id })
@@ -437,8 +438,8 @@ type versionFinder interface {
 	VersionsToDelete(ctx context.Context, path objectstore.Path, ids []string) ([]objectstore.ObjectVersion, error)
 }
 
-// findNamed returns the named versions that a path has, and perhaps others.
-func (x deleteOps) findNamed(path objectstore.Path, named []namedVersion) ([]objectstore.ObjectVersion, error) {
+// findNamedVersions returns the named versions that a path has, and perhaps others.
+func (x deleteOps) findNamedVersions(path objectstore.Path, named []namedVersion) ([]objectstore.ObjectVersion, error) {
 	finder, ok := x.bucket.store.(versionFinder)
 	if !ok {
 		all, _, err := x.findVersion(string(path), "")

@@ -46,7 +46,7 @@ func (x *exchange) serve() error {
 		return err
 	}
 	x.calledName, x.key = splitPath(x.r, x.options.BasePath, x.options.Domain)
-	x.bucketName = x.ownName(x.calledName)
+	x.bucketName = x.localBucketName(x.calledName)
 	op, err := x.route()
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func (x *exchange) authorize() error {
 	if x.key == "" && x.r.Method == http.MethodPost && x.query.Has("delete") {
 		return nil // DeleteObjects authorizes each of its keys
 	}
-	return x.allow(x.bucketName, key, !read)
+	return x.checkAccess(x.bucketName, key, !read)
 }
 
 // stat returns the metadata of the version that the request is about, without

@@ -29,8 +29,8 @@ import (
 // the prefix here, and whatever else might name one is refused.
 type forwardOps struct{ *exchange }
 
-// object forwards a request for an object.
-func (x forwardOps) object() error {
+// forwardObject forwards a request for an object.
+func (x forwardOps) forwardObject() error {
 	request, err := x.objectRequest()
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (x forwardOps) object() error {
 	}
 	defer release()
 	response, err := x.upstream().ForwardS3(x.context(), request)
-	x.compareRead(response, err)
+	x.reportETagOfRead(response, err)
 	if err != nil {
 		x.invalidateAfter(request, err)
 		return err
@@ -58,13 +58,13 @@ func (x forwardOps) object() error {
 	if request.Op == objectstore.OpGet || request.Op == objectstore.OpHead {
 		return x.relay(response)
 	}
-	answer, err := x.receive(response)
+	answer, err := x.receiveDocument(response)
 	_ = response.Body.Close() // end the forwarded call before the Store makes another
 	x.invalidateAfter(request, err)
 	if err != nil {
 		return err
 	}
-	x.compareAttributes(answer)
+	x.reportETagOfAttributes(answer)
 	if x.query.Has("uploads") || x.query.Has("uploadId") {
 		answer = x.withClientNames(answer).Document
 	}
@@ -81,13 +81,13 @@ func (x forwardOps) objectRequest() (*objectstore.S3Request, error) {
 	if strings.Trim(string(key), "/") == "" && x.isUnsignedChange() {
 		return nil, s3err.UnsignedSetting.New()
 	}
-	if _, err := x.overrides(); err != nil {
+	if _, err := x.responseHeaderOverrides(); err != nil {
 		return nil, err
 	}
 	var query []auth.Param
 	for _, p := range x.query {
 		switch {
-		case isHeader(p.Key), isIncidental(p.Key):
+		case isHeaderParameter(p.Key), isIncidentalParameter(p.Key):
 		case p.Key == "uploadId" && (hasPathTraversal(p.Value) || strings.Trim(p.Value, `/\`) == ""):
 			return nil, s3err.NoSuchUpload.New()
 		case p.Key == "versionId" && hasPathTraversal(p.Value):
@@ -161,8 +161,8 @@ func (x forwardOps) invalidateAfter(request *objectstore.S3Request, err error) {
 	x.upstream().Invalidate(x.context(), x.path, err)
 }
 
-// compareRead tells the Upstream what the answer to a read says of the latest version.
-func (x forwardOps) compareRead(response *objectstore.S3Response, err error) {
+// reportETagOfRead tells the Upstream what the answer to a read says of the latest version.
+func (x forwardOps) reportETagOfRead(response *objectstore.S3Response, err error) {
 	if x.query.Has("versionId") {
 		return
 	}
@@ -178,8 +178,8 @@ func (x forwardOps) compareRead(response *objectstore.S3Response, err error) {
 	}
 }
 
-// compareAttributes tells the Upstream what the answer to a GetObjectAttributes says of the latest version.
-func (x forwardOps) compareAttributes(answer []byte) {
+// reportETagOfAttributes tells the Upstream what the answer to a GetObjectAttributes says of the latest version.
+func (x forwardOps) reportETagOfAttributes(answer []byte) {
 	if !x.query.Has("attributes") || x.query.Has("versionId") {
 		return
 	}
@@ -193,8 +193,8 @@ func (x forwardOps) isUnsignedChange() bool {
 	return x.identity.AccessKey == "" && x.settingOp() == objectstore.OpSetSetting
 }
 
-// setting forwards a request for a setting of the bucket.
-func (x forwardOps) setting(sub string) error {
+// forwardSetting forwards a request for a setting of the bucket.
+func (x forwardOps) forwardSetting(sub string) error {
 	if x.isUnsignedChange() {
 		return s3err.UnsignedSetting.New()
 	}
@@ -215,7 +215,7 @@ func (x forwardOps) setting(sub string) error {
 	return x.relay(response)
 }
 
-// parameters returns the first of each of some parameters.
+// parameters returns the first value of each named query parameter that the request has.
 func (x forwardOps) parameters(names ...string) (query []auth.Param) {
 	for _, name := range names {
 		if x.query.Has(name) {
@@ -229,12 +229,12 @@ func (x forwardOps) parameters(names ...string) (query []auth.Param) {
 func (x forwardOps) newRequest(op string, query []auth.Param) (*objectstore.S3Request, error) {
 	header := x.headers(func(name string) bool {
 		return strings.HasPrefix(name, "X-Amz-") || strings.HasPrefix(name, "If-") || name == "Range" || name == "Content-Range" ||
-			describesObject(name) || isBodyDigest(name)
+			isObjectMetadataHeader(name) || isBodyDigest(name)
 	})
 	for name := range header {
 		// S3 ignores Content-Range, and would replace the whole object by the piece.
 		if writesOtherKeys(name) || name == "Content-Range" {
-			return nil, unimplemented(name)
+			return nil, unsupportedHeaderFailure(name)
 		}
 	}
 	if sources := header["X-Amz-Copy-Source"]; sources != nil {
@@ -277,8 +277,8 @@ func (x forwardOps) upstreamCopySource(header string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	source.bucket = x.ownName(source.bucket)
-	if err := x.allow(source.bucket, source.key, false); err != nil {
+	source.bucket = x.localBucketName(source.bucket)
+	if err := x.checkAccess(source.bucket, source.key, false); err != nil {
 		return "", err
 	}
 	if source.bucket != x.bucketName {
@@ -311,7 +311,7 @@ func (x forwardOps) attachBody(request *objectstore.S3Request) (release func(), 
 	if copied || request.Op == objectstore.OpCreateMultipart || x.r.Method != http.MethodPut && x.r.Method != http.MethodPost {
 		return func() {}, nil
 	}
-	limit, lookup := int64(maxDocument), x.lookup
+	limit, lookup := int64(maxDocument), x.lookupHeader
 	switch request.Op {
 	case objectstore.OpPut, objectstore.OpUploadPart:
 		limit = x.options.MaxPutSize
@@ -322,11 +322,11 @@ func (x forwardOps) attachBody(request *objectstore.S3Request) (release func(), 
 	if err != nil {
 		return nil, err
 	}
-	request.Body, release, err = x.body(p)
+	request.Body, release, err = x.bodyForStore(p)
 	if err != nil {
 		return nil, err
 	}
-	request.S3Verbatim = x.verbatim(request.Header, p)
+	request.S3Verbatim = x.passThroughOptions(request.Header, p)
 	if x.query.Has("restore") && !hasNoOutputLocation(request.Body) {
 		release()
 		return nil, s3err.OperationNotImplemented.New("a restore into another location")
@@ -351,9 +351,9 @@ func hasNoOutputLocation(body objectstore.Body) bool {
 	}) == nil
 }
 
-// maxAnswer bounds a document of an Upstream, in bytes: a page has 1000 keys of 1024 bytes, which
+// maxUpstreamDocument bounds a document of an Upstream, in bytes: a page has 1000 keys of 1024 bytes, which
 // escaping may make six times as long.
-const maxAnswer = 32 << 20
+const maxUpstreamDocument = 32 << 20
 
 // relayHeader copies the headers of the Upstream's answer to the client, except those that concern only that
 // connection.
@@ -366,7 +366,7 @@ func (w *response) relayHeader(from map[string][]string) {
 		case strings.HasPrefix(name, "X-Amz-Meta-"):
 			header[strings.ToLower(name)] = values // as S3 spells them, which some clients keep
 		case name == "X-Amz-Request-Id", name == "X-Amz-Id-2", name == "X-Amz-Bucket-Region":
-		case strings.HasPrefix(name, "X-Amz-"), describesObject(name),
+		case strings.HasPrefix(name, "X-Amz-"), isObjectMetadataHeader(name),
 			name == "Accept-Ranges", name == "Content-Range", name == "Last-Modified", name == "Retry-After":
 			header[name] = values
 		}
@@ -387,9 +387,9 @@ func (x forwardOps) relay(response *objectstore.S3Response) error {
 	return err
 }
 
-// receive reads the document of an answer. During a long copy or completion S3 sends white space
+// receiveDocument reads the document of an answer. During a long copy or completion S3 sends white space
 // before it, which keeps the connection alive. That is passed on at once, with the header.
-func (x forwardOps) receive(response *objectstore.S3Response) ([]byte, error) {
+func (x forwardOps) receiveDocument(response *objectstore.S3Response) ([]byte, error) {
 	var answer bytes.Buffer
 	var piece [512]byte
 	for x.r.Method != http.MethodGet && response.Header["Content-Length"] == nil {
@@ -407,11 +407,11 @@ func (x forwardOps) receive(response *objectstore.S3Response) ([]byte, error) {
 		_ = http.NewResponseController(x.w).Flush()
 		answer.Reset()
 	}
-	if _, err := answer.ReadFrom(io.LimitReader(response.Body, maxAnswer+1)); err != nil {
+	if _, err := answer.ReadFrom(io.LimitReader(response.Body, maxUpstreamDocument+1)); err != nil {
 		return nil, s3err.InternalError.Wrap(fmt.Errorf("reading the bucket's answer: %w", err))
 	}
-	if answer.Len() > maxAnswer {
-		return nil, fmt.Errorf("the bucket's answer is longer than %d bytes", maxAnswer)
+	if answer.Len() > maxUpstreamDocument {
+		return nil, fmt.Errorf("the bucket's answer is longer than %d bytes", maxUpstreamDocument)
 	}
 	return answer.Bytes(), nil
 }
@@ -434,7 +434,7 @@ func (x forwardOps) relayDocument(response *objectstore.S3Response, answer []byt
 // withClientNames returns a document of the Upstream with the names that clients know.
 func (x forwardOps) withClientNames(answer []byte) rename.Result {
 	_, prefix := x.upstream().S3Location()
-	return rename.Document(answer, rename.Names{Bucket: x.calledName, Prefix: prefix, Location: x.location()})
+	return rename.Document(answer, rename.Names{Bucket: x.calledName, Prefix: prefix, Location: x.objectURL()})
 }
 
 // relayedFailure returns the Upstream's own refusal if that is what err says, and else nil.
@@ -507,22 +507,22 @@ func (x forwardOps) listPage(op string, query []auth.Param) (*objectstore.S3Resp
 	if err != nil {
 		return nil, rename.Result{}, err
 	}
-	return x.exchangeDocument(request)
+	return x.fetchDocument(request)
 }
 
-// exchangeDocument sends a request for the bucket, and returns its answer under the names that clients know.
-func (x forwardOps) exchangeDocument(request *objectstore.S3Request) (*objectstore.S3Response, rename.Result, error) {
+// fetchDocument sends a request for the bucket, and returns its answer under the names that clients know.
+func (x forwardOps) fetchDocument(request *objectstore.S3Request) (*objectstore.S3Response, rename.Result, error) {
 	response, err := x.upstream().ForwardS3(x.context(), request)
 	if err != nil {
 		return nil, rename.Result{}, err
 	}
 	defer response.Body.Close()
-	answer, err := x.receive(response)
+	answer, err := x.receiveDocument(response)
 	return response, x.withClientNames(answer), err
 }
 
-// deletion is the body of a DeleteObjects.
-type deletion struct {
+// deleteObjectsBody is the body of a DeleteObjects.
+type deleteObjectsBody struct {
 	XMLName xml.Name `xml:"http://s3.amazonaws.com/doc/2006-03-01/ Delete"`
 	Object  []deletedObject
 	Quiet   bool `xml:",omitempty"`
@@ -537,11 +537,11 @@ type deletedObject struct {
 // deleteMany forwards a DeleteObjects. Its body is written anew, so that the bucket cannot read
 // other keys in it than were read here.
 func (x forwardOps) deleteMany() error {
-	asked, refused, err := x.readDeletion()
+	asked, refused, err := x.readDeleteObjectsBody()
 	if err != nil {
 		return err
 	}
-	release, err := x.takeForDocument(deleteMemoryFactor)
+	release, err := x.reserveDocumentMemory(deleteMemoryFactor)
 	if err != nil {
 		return err
 	}
@@ -553,7 +553,7 @@ func (x forwardOps) deleteMany() error {
 	if err != nil {
 		return err
 	}
-	response, answer, err := x.exchangeDocument(request)
+	response, answer, err := x.fetchDocument(request)
 	_, prefix := x.upstream().S3Location()
 	ctx := clock.WithSharedWait(x.context())
 	for _, object := range asked.Object {
@@ -574,8 +574,9 @@ func (x forwardOps) deleteMany() error {
 	return x.relayDocument(response, rename.Append(answer.Document, more.Bytes()))
 }
 
-// readDeletion returns what the client asks for with whole keys, and the errors of the objects that it may not name.
-func (x forwardOps) readDeletion() (asked deletion, refused []document.DeleteError, _ error) {
+// readDeleteObjectsBody parses the body of a DeleteObjects. It returns the request with the Upstream's keys,
+// and an error for each object that the client may not name.
+func (x forwardOps) readDeleteObjectsBody() (asked deleteObjectsBody, refused []document.DeleteError, _ error) {
 	err := x.readDocument("Delete", true, func(c xmlChild) error {
 		switch c.name() {
 		case "Quiet":
@@ -595,7 +596,7 @@ func (x forwardOps) readDeletion() (asked deletion, refused []document.DeleteErr
 		}
 		key, err := x.upstreamKey(object.Key)
 		if err == nil {
-			err = x.allow(x.bucketName, object.Key, true)
+			err = x.checkAccess(x.bucketName, object.Key, true)
 		}
 		if err == nil && hasPathTraversal(object.VersionID) {
 			err = s3err.NoSuchVersion.New()
@@ -617,7 +618,7 @@ func (x forwardOps) readDeletion() (asked deletion, refused []document.DeleteErr
 	return asked, refused, err
 }
 
-func (x forwardOps) deletionRequest(asked deletion) (*objectstore.S3Request, error) {
+func (x forwardOps) deletionRequest(asked deleteObjectsBody) (*objectstore.S3Request, error) {
 	body, err := document.Marshal(asked)
 	if err != nil {
 		return nil, err

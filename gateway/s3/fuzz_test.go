@@ -93,12 +93,12 @@ func FuzzParseToken(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		last, err := parseToken(text)
+		last, err := parseContinuationToken(text)
 		wantFailure(t, err)
 		if err == nil && last == "" {
 			t.Errorf("%q restarts the list", text)
 		}
-		if key, err := parseToken(newToken(text)); key != text {
+		if key, err := parseContinuationToken(newContinuationToken(text)); key != text {
 			t.Errorf("the key %q comes back as %q, %v", text, key, err)
 		}
 	})

@@ -33,7 +33,7 @@ func (x objectOps) read(head bool) error {
 	if err != nil {
 		return err
 	}
-	overrides, err := x.overrides()
+	overrides, err := x.responseHeaderOverrides()
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (x objectOps) read(head bool) error {
 		o.Range = nil // resolved here: not every Store does so for a Head
 	}
 	result, tags, err := x.bucket.getTagged(x.r.Context(), x.path, o)
-	if err == nil && result.Body != nil && ranged != nil && !x.ifRange(result.Meta) {
+	if err == nil && result.Body != nil && ranged != nil && !x.ifRangeHolds(result.Meta) {
 		ranged, o.Range = nil, nil
 		_ = result.Body.Close()
 		result, tags, err = x.bucket.getTagged(x.r.Context(), x.path, o)
@@ -63,7 +63,7 @@ func (x objectOps) read(head bool) error {
 	}
 	start, end := result.Start, result.End
 	if head {
-		if ranged != nil && !x.ifRange(result.Meta) {
+		if ranged != nil && !x.ifRangeHolds(result.Meta) {
 			ranged = nil
 		}
 		if start, end, err = ranged.Resolve(result.Meta.Size); err != nil {
@@ -113,7 +113,7 @@ func setChecksum(h http.Header, a objectstore.Attributes, part int, whole bool) 
 	if !ok {
 		return
 	}
-	kind := kindOf(value)
+	kind := checksumKindOf(value)
 	if part > 0 {
 		if parts := partsOf(a); parts.sum(part) != "" {
 			c, value, whole = parts.checksum, parts.sum(part), true
@@ -172,9 +172,9 @@ func invalidPartNumber() *Failure {
 	return s3err.PartNumberInvalid.New(objectstore.MaxParts)
 }
 
-// ifRange reports whether a range applies: it does unless If-Range names
+// ifRangeHolds reports whether a range applies: it does unless If-Range names
 // another state of the object.
-func (q *request) ifRange(meta objectstore.ObjectMeta) bool {
+func (q *request) ifRangeHolds(meta objectstore.ObjectMeta) bool {
 	value := q.r.Header.Get("If-Range")
 	if value == "" {
 		return true
@@ -207,7 +207,7 @@ func (x objectOps) readFailure(err error, o *objectstore.GetOptions) error {
 			x.w.Header().Del("Content-Type")
 		}
 	}
-	return x.markerFailure(err, o)
+	return x.notFoundFailure(err, o)
 }
 
 func (x objectOps) invalidRange(err error, size int64) error {
@@ -219,10 +219,10 @@ func (x objectOps) invalidRange(err error, size int64) error {
 	return failure
 }
 
-// overrides reads the response- parameters, by the header that each sets. Only
+// responseHeaderOverrides reads the response- parameters, by the header that each sets. Only
 // requests with a key may use them: otherwise a link to an open object could
 // serve anything.
-func (q *request) overrides() (map[string]string, error) {
+func (q *request) responseHeaderOverrides() (map[string]string, error) {
 	var overrides map[string]string
 	for _, p := range q.query {
 		name, ok := strings.CutPrefix(p.Key, "response-")
@@ -245,8 +245,8 @@ func (q *request) overrides() (map[string]string, error) {
 	return overrides, nil
 }
 
-// attributes serves GetObjectAttributes.
-func (x objectOps) attributes() error {
+// getAttributes serves GetObjectAttributes.
+func (x objectOps) getAttributes() error {
 	wanted := make(map[string]bool)
 	for _, value := range x.r.Header.Values("X-Amz-Object-Attributes") {
 		for name := range strings.SplitSeq(value, ",") {
@@ -266,7 +266,7 @@ func (x objectOps) attributes() error {
 	o := &objectstore.GetOptions{Head: true, Version: x.version(), Extensions: x.extensions()}
 	result, err := x.bucket.store.Get(x.r.Context(), x.path, o)
 	if err != nil {
-		return x.markerFailure(err, o)
+		return x.notFoundFailure(err, o)
 	}
 	var d document.GetObjectAttributesResponse
 	if wanted["ObjectParts"] {

@@ -71,7 +71,7 @@ func NewHandler(store objectstore.Store, options Options) (*Handler, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var expiring sync.WaitGroup
 	if options.SaveLifecycle != nil {
-		expiring.Go(func() { h.keepExpiring(ctx) })
+		expiring.Go(func() { h.expirePeriodically(ctx) })
 	}
 	h.stopExpiring = func() { cancel(); expiring.Wait() }
 	return h, nil
@@ -120,7 +120,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if failure != nil {
 		o.Code, o.Err = failure.Code(), failure
 	}
-	h.observe(r.Context(), o)
+	h.recordRequest(r.Context(), o)
 	if x.broken {
 		// The status is sent but the body is incomplete: this is net/http's way to
 		// break the connection, so that the client can't take the body for complete.
@@ -138,8 +138,8 @@ func newRequestID() string {
 	return string(id[:])
 }
 
-// observe logs and reports how a request went.
-func (h *Handler) observe(ctx context.Context, o Observation) {
+// recordRequest logs and reports how a request went.
+func (h *Handler) recordRequest(ctx context.Context, o Observation) {
 	level, message := slog.LevelDebug, "s3 request"
 	if o.Status < http.StatusMultipleChoices && o.Code == s3err.RequestTimeout.Code() {
 		level, message = slog.LevelWarn, "s3 download cut, since its client was idle"

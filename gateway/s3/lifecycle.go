@@ -123,8 +123,8 @@ func (x settingOps) deleteLifecycle() error {
 	return nil
 }
 
-// keepExpiring calls Expire now and then, until ctx ends.
-func (h *Handler) keepExpiring(ctx context.Context) {
+// expirePeriodically calls Expire now and then, until ctx ends.
+func (h *Handler) expirePeriodically(ctx context.Context) {
 	next := time.NewTimer(firstExpiry)
 	defer next.Stop()
 	for {

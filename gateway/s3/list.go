@@ -43,31 +43,31 @@ func (l listing) isFull(n int, last string) bool {
 	return n >= l.limit && (!l.printed || document.Holds(last) || n >= l.limit+maxKeys)
 }
 
-// checkEnd refuses to end a page at a name that could not come back as a
+// checkLastName refuses to end a page at a name that could not come back as a
 // marker.
-func (l listing) checkEnd(last string) error {
+func (l listing) checkLastName(last string) error {
 	if l.printed && !document.Holds(last) {
 		return s3err.NamesUnprintable.New()
 	}
 	return nil
 }
 
-// page is what a listing found. An entry is an object or a common prefix.
-type page struct {
-	entries   []entry
+// listPage is what a listing found. An entry is an object or a common prefix.
+type listPage struct {
+	entries   []listEntry
 	size      int    // entries, each counted as often as it has versions
 	last      string // where the next page begins, when truncated
 	truncated bool
 }
 
-type entry struct {
+type listEntry struct {
 	prefix   string // of a common prefix; empty for an object
 	meta     objectstore.ObjectMeta
 	versions []objectstore.ObjectVersion // the latest first, if they were asked for
 }
 
 // name returns what the entry is sorted by.
-func (e entry) name() string {
+func (e listEntry) name() string {
 	if e.prefix != "" {
 		return e.prefix
 	}
@@ -76,15 +76,15 @@ func (e entry) name() string {
 
 // run lists one page. Any string can be the delimiter. The keys of a common
 // prefix are not read one by one if there are many.
-func (l listing) run(ctx context.Context, store objectstore.Store) (page, error) {
-	var p page
+func (l listing) run(ctx context.Context, store objectstore.Store) (listPage, error) {
+	var p listPage
 	if l.limit == 0 {
 		return p, nil
 	}
 	for offset, more := l.after, true; more; {
 		var err error
 		if offset, more, err = l.scan(ctx, store, offset, &p); err != nil {
-			return page{}, err
+			return listPage{}, err
 		}
 	}
 	return p, nil
@@ -93,14 +93,14 @@ func (l listing) run(ctx context.Context, store objectstore.Store) (page, error)
 // scan adds to the page what sorts after offset, until the page is full or a
 // common prefix has so many keys that a new list after them is faster: then it
 // returns the offset for that.
-func (l listing) scan(ctx context.Context, store objectstore.Store, offset string, p *page) (string, bool, error) {
+func (l listing) scan(ctx context.Context, store objectstore.Store, offset string, p *listPage) (string, bool, error) {
 	skipped := 0
 	for e, err := range l.keys(ctx, store, offset) {
 		if err != nil {
 			return "", false, err
 		}
 		if prefix := l.commonPrefix(e.name()); prefix != "" {
-			e = entry{prefix: prefix}
+			e = listEntry{prefix: prefix}
 		}
 		if e.prefix != "" && (e.prefix <= l.after || e.prefix == p.last) {
 			behind := e.prefix + maxRune
@@ -111,7 +111,7 @@ func (l listing) scan(ctx context.Context, store objectstore.Store, offset strin
 		}
 		if l.isFull(p.size, p.last) {
 			p.truncated = true
-			return "", false, l.checkEnd(p.last)
+			return "", false, l.checkLastName(p.last)
 		}
 		skipped = 0
 		p.entries = append(p.entries, e)
@@ -123,12 +123,12 @@ func (l listing) scan(ctx context.Context, store objectstore.Store, offset strin
 
 // keys yields an entry for each key after offset. On a store that keeps no versions every
 // object has one, "null".
-func (l listing) keys(ctx context.Context, store objectstore.Store, offset string) iter.Seq2[entry, error] {
+func (l listing) keys(ctx context.Context, store objectstore.Store, offset string) iter.Seq2[listEntry, error] {
 	options := &objectstore.ListOptions{Prefix: l.prefix, Offset: offset, Extensions: l.extensions}
 	if versioned, ok := store.(objectstore.VersionedStore); ok && l.versions {
-		return func(yield func(entry, error) bool) {
+		return func(yield func(listEntry, error) bool) {
 			for versions, err := range versioned.Versions(ctx, options) {
-				e := entry{versions: versions}
+				e := listEntry{versions: versions}
 				if len(versions) > 0 {
 					e.meta = versions[0].ObjectMeta
 				}
@@ -138,9 +138,9 @@ func (l listing) keys(ctx context.Context, store objectstore.Store, offset strin
 			}
 		}
 	}
-	return func(yield func(entry, error) bool) {
+	return func(yield func(listEntry, error) bool) {
 		for meta, err := range store.List(ctx, options) {
-			e := entry{meta: meta}
+			e := listEntry{meta: meta}
 			if l.versions {
 				meta.Version = "null"
 				e.versions = []objectstore.ObjectVersion{{ObjectMeta: meta}}
@@ -168,22 +168,22 @@ func (l listing) commonPrefix(key string) string {
 // listOps serve lists of objects, versions, parts and uploads.
 type listOps struct{ *exchange }
 
-// listParameters reads what all lists of names take, and the form in which these are
-// sent. most is the parameter that bounds a page.
+// listParameters reads the parameters that all listings share, and the encoding in which names are
+// sent. most names the parameter that bounds a page.
 func (q *request) listParameters(most string) (l listing, encode func(string) string, err error) {
 	l = listing{
 		prefix: q.query.Get("prefix"), delimiter: q.query.Get("delimiter"), extensions: q.extensions(),
 		printed: q.query.Get("encoding-type") == "",
 	}
-	if l.limit, err = q.limit(most); err != nil {
+	if l.limit, err = q.pageLimit(most); err != nil {
 		return l, nil, err
 	}
-	encode, err = q.encoder()
+	encode, err = q.nameEncoder()
 	return l, encode, err
 }
 
-// limit reads the parameter that bounds a page; S3's maximum is 1000.
-func (q *request) limit(name string) (int, error) {
+// pageLimit reads the parameter that bounds a page; S3's maximum is 1000.
+func (q *request) pageLimit(name string) (int, error) {
 	value := q.query.Get(name)
 	if value == "" {
 		return maxKeys, nil
@@ -195,8 +195,8 @@ func (q *request) limit(name string) (int, error) {
 	return int(min(n, maxKeys)), nil
 }
 
-// encoder returns the form in which a list's names are sent.
-func (q *request) encoder() (encode func(string) string, err error) {
+// nameEncoder returns the form in which a list's names are sent.
+func (q *request) nameEncoder() (encode func(string) string, err error) {
 	switch kind := q.query.Get("encoding-type"); kind {
 	case "":
 		return func(s string) string { return s }, nil
@@ -240,7 +240,7 @@ func (x listOps) objectsV2() error {
 	token := x.query.Get("continuation-token")
 	l.after = startAfter
 	if token != "" { // some clients send an empty token for the first page
-		if l.after, err = parseToken(token); err != nil {
+		if l.after, err = parseContinuationToken(token); err != nil {
 			return err
 		}
 	}
@@ -257,7 +257,7 @@ func (x listOps) objectsV2() error {
 		d.ContinuationToken = &token
 	}
 	if p.truncated {
-		d.NextContinuationToken = newToken(p.last)
+		d.NextContinuationToken = newContinuationToken(p.last)
 	}
 	var owner *document.Owner
 	if x.query.Get("fetch-owner") == "true" {
@@ -267,11 +267,13 @@ func (x listOps) objectsV2() error {
 	return x.writeDocument(http.StatusOK, d)
 }
 
-// A continuation token is the name of the last entry, so that it outlives a
-// restart; clients must not rely on that.
-func newToken(last string) string { return base64.RawURLEncoding.EncodeToString([]byte(last)) }
+// newContinuationToken returns a listing's continuation token. It encodes the name of the last entry, so that
+// it outlives a restart; clients must not rely on that.
+func newContinuationToken(last string) string {
+	return base64.RawURLEncoding.EncodeToString([]byte(last))
+}
 
-func parseToken(token string) (string, error) {
+func parseContinuationToken(token string) (string, error) {
 	last, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || len(last) == 0 {
 		return "", s3err.ContinuationTokenInvalid.New()
@@ -280,7 +282,7 @@ func parseToken(token string) (string, error) {
 }
 
 // objects returns the objects of the page in the form of S3's XML documents.
-func (p page) objects(encode func(string) string, owner *document.Owner) []document.Object {
+func (p listPage) objects(encode func(string) string, owner *document.Owner) []document.Object {
 	var all []document.Object
 	for _, e := range p.entries {
 		if e.prefix == "" {
@@ -294,7 +296,7 @@ func (p page) objects(encode func(string) string, owner *document.Owner) []docum
 }
 
 // prefixes returns the common prefixes of the page in the form of S3's XML documents.
-func (p page) prefixes(encode func(string) string) []document.CommonPrefix {
+func (p listPage) prefixes(encode func(string) string) []document.CommonPrefix {
 	var all []string
 	for _, e := range p.entries {
 		if e.prefix != "" {

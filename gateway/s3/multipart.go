@@ -24,7 +24,7 @@ func (x multipartOps) create() error {
 	if err := x.refuseUnsupported(); err != nil {
 		return err
 	}
-	attributes, err := x.givenAttributes()
+	attributes, err := x.attributesFromHeaders()
 	if err != nil {
 		return err
 	}
@@ -88,8 +88,8 @@ func (q *request) partParameters() (id string, number int, err error) {
 	return id, number, nil
 }
 
-// part serves UploadPart.
-func (x multipartOps) part() error {
+// uploadPart serves UploadPart.
+func (x multipartOps) uploadPart() error {
 	id, number, err := x.partParameters()
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (x multipartOps) part() error {
 	case sum != wanted:
 		return s3err.ChecksumTypeMismatch.New(wanted, sum)
 	}
-	body, release, err := x.body(p)
+	body, release, err := x.bodyForStore(p)
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (x multipartOps) part() error {
 	if err != nil {
 		return err
 	}
-	x.setWritten(&objectstore.PutResult{ETag: part.ETag}, checksum.Declared{})
+	x.setWriteResultHeaders(&objectstore.PutResult{ETag: part.ETag}, checksum.Declared{})
 	if sum != "" {
 		known := partSum{etag: part.ETag, checksum: sum, sum: p.Checksum()}
 		x.h.sums.add(upload, number, known)
@@ -139,7 +139,7 @@ func (x multipartOps) complete() error {
 	done := completedUpload{x.bucket, x.path, id}
 	result := x.h.completed.get(done)
 	if result == nil {
-		promised, err := x.promisedSum()
+		promised, err := x.declaredObjectChecksum()
 		if err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ func (x multipartOps) complete() error {
 			Mode: condition.mode, UpdateVersion: condition.version, Extensions: x.extensions(), Metadata: sum.metadata(parts),
 		})
 		if err != nil {
-			return x.writeError(err, condition)
+			return x.failureOfWrite(err, condition)
 		}
 		result = &completion{*written, objectSum{checksum: sum.checksum, value: sum.value}}
 		x.h.completed.add(done, result)
@@ -169,7 +169,7 @@ func (x multipartOps) complete() error {
 		x.w.Header().Set("X-Amz-Version-Id", result.Version)
 	}
 	d := document.CompleteMultipartUploadResult{
-		Location: x.location(), Bucket: x.bucketName, Key: x.key, ETag: document.ETag(result.ETag),
+		Location: x.objectURL(), Bucket: x.bucketName, Key: x.key, ETag: document.ETag(result.ETag),
 	}
 	if sum := result.sum; sum.value != "" {
 		d.Checksum = checksumOf(sum.checksum, sum.value)
@@ -283,9 +283,9 @@ func (x multipartOps) checkParts(id string, named []namedPart) ([]objectstore.Pa
 	return parts, nil
 }
 
-// checkInitiated compares the time at which an upload was begun with the request's condition on that time. A time in
+// checkInitiatedTime compares the time at which an upload was begun with the request's condition on that time. A time in
 // the future is ignored.
-func (x multipartOps) checkInitiated() error {
+func (x multipartOps) checkInitiatedTime() error {
 	want, ok := parseHTTPTime(x.header("X-Amz-If-Match-Initiated-Time"))
 	if !ok || want.After(x.options.Now()) {
 		return nil
@@ -303,7 +303,7 @@ func (x multipartOps) checkInitiated() error {
 
 // abort serves AbortMultipartUpload.
 func (x multipartOps) abort() error {
-	if err := x.checkInitiated(); err != nil {
+	if err := x.checkInitiatedTime(); err != nil {
 		return err
 	}
 	if err := x.bucket.uploads.AbortMultipart(x.r.Context(), x.path, x.query.Get("uploadId")); err != nil {
@@ -362,7 +362,7 @@ func (c *completedUploads) get(u completedUpload) *completion {
 // parts serves ListParts.
 func (x listOps) parts() error {
 	id := x.query.Get("uploadId")
-	limit, err := x.limit("max-parts")
+	limit, err := x.pageLimit("max-parts")
 	if err != nil {
 		return err
 	}
@@ -386,7 +386,7 @@ func (x listOps) parts() error {
 		}
 		parts = append(parts, part)
 	}
-	encode, err := x.encoder()
+	encode, err := x.nameEncoder()
 	if err != nil {
 		return err
 	}
@@ -443,7 +443,7 @@ func (x listOps) uploads() error {
 		MaxUploads: l.limit, IsTruncated: l.truncated, CommonPrefixes: commonPrefixes(l.prefixes, encode),
 	}
 	if l.truncated {
-		if err := l.checkEnd(l.nextKey); err != nil {
+		if err := l.checkLastName(l.nextKey); err != nil {
 			return err
 		}
 		d.NextKeyMarker, d.NextUploadIDMarker = encode(l.nextKey), l.nextID

@@ -149,17 +149,17 @@ func combineChecksums(c checksum.Algorithm, kind string, parts []objectstore.Par
 	return base64.StdEncoding.EncodeToString(h.Sum(nil)) + "-" + strconv.Itoa(len(parts)), true
 }
 
-// kindOf returns the kind of a checksum, judging by its value.
-func kindOf(value string) string {
+// checksumKindOf returns the kind of a checksum, judging by its value.
+func checksumKindOf(value string) string {
 	if strings.Contains(value, "-") {
 		return composite
 	}
 	return fullObject
 }
 
-// sizesText encodes the sizes of the parts, equal ones together: "3*5242880,17".
+// encodePartSizes encodes the sizes of the parts, equal ones together: "3*5242880,17".
 // It is "" when that would be long.
-func sizesText(parts []objectstore.Part) string {
+func encodePartSizes(parts []objectstore.Part) string {
 	var b strings.Builder
 	for i := 0; i < len(parts); {
 		n := 1
@@ -183,7 +183,7 @@ func sizesText(parts []objectstore.Part) string {
 // maxSizesText bounds the list of part sizes in an object's metadata, in bytes.
 const maxSizesText = 2 << 10
 
-// partRange returns the range of a part from what sizesText wrote, and how many
+// partRange returns the range of a part from what encodePartSizes wrote, and how many
 // parts there are; false when it does not have that part.
 func partRange(text string, number int) (start, end int64, count int, ok bool) {
 	var at int64
@@ -212,7 +212,7 @@ func partRange(text string, number int) (start, end int64, count int, ok bool) {
 type objectSum struct {
 	checksum checksum.Algorithm
 	value    string
-	parts    string // see sumsText
+	parts    string // see encodePartChecksums
 }
 
 // text encodes the checksum for an object's metadata. storedChecksum decodes it.
@@ -224,7 +224,7 @@ func (s objectSum) metadata(parts []objectstore.Part) map[string]string {
 	if s.value != "" {
 		kept[reservedChecksum] = s.text()
 	}
-	if sizes := sizesText(parts); sizes != "" {
+	if sizes := encodePartSizes(parts); sizes != "" {
 		kept[reservedParts] = sizes
 		if s.parts != "" {
 			kept[reservedPartSums] = s.parts
@@ -266,14 +266,14 @@ func (x multipartOps) checkObjectChecksum(id completedUpload, named []namedPart,
 	}
 	switch {
 	case promised.value == "":
-	case promised.checksum == c && kindOf(promised.value) != kind:
+	case promised.checksum == c && checksumKindOf(promised.value) != kind:
 		return sum, s3err.ChecksumMismatch.New(c)
 	case counted && count != strconv.Itoa(len(parts)):
 		return sum, s3err.ChecksumHeaderInvalid.New(promised.checksum.Header())
 	case c != "" && promised.checksum != c:
 		return sum, s3err.ChecksumTypeMismatch.New(c, promised.checksum)
 	default:
-		c, kind = promised.checksum, kindOf(promised.value)
+		c, kind = promised.checksum, checksumKindOf(promised.value)
 	}
 	if c == "" {
 		return sum, nil
@@ -287,13 +287,13 @@ func (x multipartOps) checkObjectChecksum(id completedUpload, named []namedPart,
 	case !ok:
 		return sum, nil
 	}
-	return objectSum{c, value, sumsText(c, parts, sums)}, nil
+	return objectSum{c, value, encodePartChecksums(c, parts, sums)}, nil
 }
 
-// promisedSum reads the checksum of the whole object from a completion's headers.
-func (q *request) promisedSum() (sum objectSum, err error) {
+// declaredObjectChecksum reads the checksum of the whole object from a completion's headers.
+func (q *request) declaredObjectChecksum() (sum objectSum, err error) {
 	for _, c := range checksum.Algorithms() {
-		value, ok := q.lookup(c.Header())
+		value, ok := q.lookupHeader(c.Header())
 		if !ok {
 			continue
 		}
@@ -313,9 +313,9 @@ func (q *request) promisedSum() (sum objectSum, err error) {
 // 10,000 CRC32s, or 1,500 SHA-256s.
 const maxSumsText = 64 << 10
 
-// sumsText encodes the checksums of parts: the algorithm, and all their bytes in base64. It is
+// encodePartChecksums encodes the checksums of parts: the algorithm, and all their bytes in base64. It is
 // "" when one is unknown, or that would be long.
-func sumsText(c checksum.Algorithm, parts []objectstore.Part, sums map[int]partSum) string {
+func encodePartChecksums(c checksum.Algorithm, parts []objectstore.Part, sums map[int]partSum) string {
 	var all []byte
 	for _, part := range parts {
 		known := sums[part.Number]
@@ -332,7 +332,7 @@ func sumsText(c checksum.Algorithm, parts []objectstore.Part, sums map[int]partS
 
 // storedParts is what is kept of the parts that an object was uploaded in.
 type storedParts struct {
-	sizes    string // see sizesText
+	sizes    string // see encodePartSizes
 	count    int    // 0 if the parts are not known
 	checksum checksum.Algorithm
 	sums     []byte // empty if the parts' checksums are not known

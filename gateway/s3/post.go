@@ -58,7 +58,7 @@ func (x formOps) post() error {
 	if x.path, err = parseKey(key); err != nil {
 		return err
 	}
-	if err := x.allow(x.bucketName, key, true); err != nil {
+	if err := x.checkAccess(x.bucketName, key, true); err != nil {
 		return err
 	}
 	if x.bucket, err = x.h.bucket(x.r.Context(), x.bucketName); err != nil {
@@ -129,9 +129,9 @@ func (x formOps) checkPolicy(f *form) (err error) {
 	return f.policy.Check(f.fields, x.options.Now())
 }
 
-// headers turns the fields into headers, so that they are read like those of a
+// copyFieldsToHeaders turns the fields into headers, so that they are read like those of a
 // PUT.
-func (x formOps) headers(f *form) error {
+func (x formOps) copyFieldsToHeaders(f *form) error {
 	h := make(http.Header)
 	for name, value := range f.fields {
 		if slices.Contains(auth.FormFields(), name) {
@@ -157,7 +157,7 @@ func (x formOps) headers(f *form) error {
 
 // store writes the file and answers.
 func (x formOps) store(f *form) error {
-	if err := x.headers(f); err != nil {
+	if err := x.copyFieldsToHeaders(f); err != nil {
 		return err
 	}
 	if err := x.refuseUnsupported(); err != nil {
@@ -166,7 +166,7 @@ func (x formOps) store(f *form) error {
 	if err := x.refuseUnsafeHeaders(); err != nil && x.upstream() != nil {
 		return err
 	}
-	attributes, err := x.givenAttributes()
+	attributes, err := x.attributesFromHeaders()
 	if err != nil {
 		return err
 	}
@@ -177,12 +177,12 @@ func (x formOps) store(f *form) error {
 		}
 	}
 	file := &formFile{part: f.file, policy: f.policy}
-	p, err := auth.FormFile(file, x.r.Header, x.lookup)
+	p, err := auth.FormFile(file, x.r.Header, x.lookupHeader)
 	if err != nil {
 		return err
 	}
 	if x.upstream() == nil {
-		reserveChecksum(&attributes, p.Declared())
+		storeChecksum(&attributes, p.Declared())
 	}
 	x.setEncryptionHeader()
 	result, err := x.putUnsized(p, &objectstore.PutOptions{Attributes: attributes, Tags: tags, Extensions: x.writeExtensions(p)})
@@ -213,8 +213,8 @@ func (f *formFile) Read(b []byte) (int, error) {
 // answerForm answers as the form asks: with a redirect, a document or nothing.
 func (x formOps) answerForm(f *form, result *objectstore.PutResult, declared checksum.Declared) error {
 	h := x.w.Header()
-	location := strings.TrimSuffix(x.location(), "/") + "/" + auth.Escape(x.key, true)
-	x.setWritten(result, declared)
+	location := strings.TrimSuffix(x.objectURL(), "/") + "/" + auth.Escape(x.key, true)
+	x.setWriteResultHeaders(result, declared)
 	h.Set("Location", location)
 	redirect := f.fields["success_action_redirect"]
 	if redirect == "" {

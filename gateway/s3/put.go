@@ -22,15 +22,15 @@ func (x objectOps) put() error {
 	if err != nil {
 		return err
 	}
-	p, err := x.openBody(x.options.MaxPutSize, x.lookup, false)
+	p, err := x.openBody(x.options.MaxPutSize, x.lookupHeader, false)
 	if err != nil {
 		return err
 	}
 	result, err := x.store(p, options)
 	if err != nil {
-		return x.writeError(err, condition)
+		return x.failureOfWrite(err, condition)
 	}
-	x.setWritten(result, p.Declared())
+	x.setWriteResultHeaders(result, p.Declared())
 	x.w.Header().Set("X-Amz-Object-Size", strconv.FormatInt(p.Received(), 10))
 	x.writeEmpty()
 	return nil
@@ -39,22 +39,22 @@ func (x objectOps) put() error {
 // store writes the body of a PutObject.
 func (x objectOps) store(p *auth.Payload, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	if p.Size() < 0 {
-		reserveChecksum(&options.Attributes, p.Declared())
+		storeChecksum(&options.Attributes, p.Declared())
 		return x.putUnsized(p, options)
 	}
-	body, release, err := x.body(p)
+	body, release, err := x.bodyForStore(p)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	reserveChecksum(&options.Attributes, p.Declared())
+	storeChecksum(&options.Attributes, p.Declared())
 	return x.bucket.store.Put(x.r.Context(), x.path, body, options)
 }
 
 // putOptions reads what the headers say about the object that is written: its
 // conditions, attributes and tags.
 func (x *exchange) putOptions() (_ *objectstore.PutOptions, c putCondition, _ error) {
-	attributes, err := x.givenAttributes()
+	attributes, err := x.attributesFromHeaders()
 	if err != nil {
 		return nil, c, err
 	}
@@ -66,8 +66,8 @@ func (x *exchange) putOptions() (_ *objectstore.PutOptions, c putCondition, _ er
 	return &objectstore.PutOptions{Mode: c.mode, UpdateVersion: c.version, Attributes: attributes, Tags: tags, Extensions: x.extensions()}, c, err
 }
 
-// setWritten sets the headers that describe an object that was just written.
-func (w *response) setWritten(result *objectstore.PutResult, declared checksum.Declared) {
+// setWriteResultHeaders sets the headers that describe an object that was just written.
+func (w *response) setWriteResultHeaders(result *objectstore.PutResult, declared checksum.Declared) {
 	h := w.w.Header()
 	if result.ETag != "" {
 		h["ETag"] = []string{document.ETag(result.ETag)}
@@ -107,7 +107,7 @@ func (x *exchange) putUnsized(p *auth.Payload, options *objectstore.PutOptions) 
 		return nil, err
 	}
 	if !last {
-		release, err := x.takeMemory(size)
+		release, err := x.reserveMemory(size)
 		if err != nil {
 			return nil, err
 		}

@@ -19,7 +19,7 @@ type request struct {
 
 	query      auth.Query
 	bucketName string
-	calledName string // the bucket's name as the client gave it; see ownName
+	calledName string // the bucket's name as the client gave it; see localBucketName
 	key        string
 	path       objectstore.Path // key, validated; empty for bucket operations
 	identity   auth.Identity
@@ -27,8 +27,8 @@ type request struct {
 	provenOwner string
 }
 
-// allow asks whether the client may read or write a bucket or an object.
-func (q *request) allow(bucket, key string, write bool) error {
+// checkAccess asks whether the client may read or write a bucket or an object.
+func (q *request) checkAccess(bucket, key string, write bool) error {
 	ask := q.options.Authorize
 	allowed := ask == nil || ask(q.context(), Access{AccessKey: q.identity.AccessKey, Bucket: bucket, Key: key, Write: write})
 	if allowed && q.identity.IsAmong(q.options.Keys()) {
@@ -42,12 +42,12 @@ func (q *request) context() context.Context { return q.r.Context() }
 // header returns a header of the request, "" when there is none. In a presigned
 // URL a client may give any x-amz- header in the query instead.
 func (q *request) header(name string) string {
-	value, _ := q.lookup(name)
+	value, _ := q.lookupHeader(name)
 	return value
 }
 
-// lookup returns a header of the request, or of a presigned URL's query, and whether it is there.
-func (q *request) lookup(name string) (string, bool) {
+// lookupHeader returns a header of the request, or of a presigned URL's query, and whether it is there.
+func (q *request) lookupHeader(name string) (string, bool) {
 	values := q.r.Header[name] // most names are given in canonical form
 	if values == nil {
 		values = q.r.Header.Values(name)
@@ -70,7 +70,7 @@ func (q *request) owner() string {
 	return q.identity.AccessKey
 }
 
-// extensions returns what is attached to the Store's calls.
+// extensions returns the extensions that the request attaches to its Store calls.
 func (q *request) extensions() (e objectstore.Extensions) {
 	if q.options.Extensions != nil {
 		e = q.options.Extensions(q.r, q.bucketName, q.path)
@@ -79,7 +79,7 @@ func (q *request) extensions() (e objectstore.Extensions) {
 		return e
 	}
 	if q.upstream() != nil {
-		return objectstore.WithExtension(e, objectstore.S3Verbatim{Header: q.headers(describesObject)})
+		return objectstore.WithExtension(e, objectstore.S3Verbatim{Header: q.headers(isObjectMetadataHeader)})
 	}
 	if q.options.ForwardStorage {
 		e = objectstore.WithExtension(e, objectstore.S3Storage{
@@ -103,8 +103,8 @@ func (q *request) subresource(is func(string) bool) (string, bool) {
 	return "", false
 }
 
-// location returns the URL of the object.
-func (q *request) location() string {
+// objectURL returns the URL of the object.
+func (q *request) objectURL() string {
 	scheme := "http"
 	if q.r.TLS != nil || q.r.Header.Get("X-Forwarded-Proto") == "https" {
 		scheme = "https"

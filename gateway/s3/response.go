@@ -83,7 +83,7 @@ func (w *response) send(body io.Reader, n int64) error {
 		return nil
 	}
 	if n >= minReadAheadSize {
-		return w.copyAhead(body, n)
+		return w.copyWithReadAhead(body, n)
 	}
 	return w.copyBody(body, n)
 }
@@ -192,21 +192,21 @@ func (m *readAheadPool) release(b *aheadBuffers) {
 	m.taken.Add(-1)
 }
 
-// piece is what was read of a body, or why nothing was.
-type piece struct {
+// readAheadPiece is one buffer that was read ahead from a body, or the error of that read.
+type readAheadPiece struct {
 	data []byte
 	err  error
 }
 
-// copyAhead sends n bytes of a body, and reads the next pieces while it sends one. It returns once it no longer reads
+// copyWithReadAhead sends n bytes of a body, and reads the next pieces while it sends one. It returns once it no longer reads
 // the body.
-func (w *response) copyAhead(body io.Reader, n int64) error {
+func (w *response) copyWithReadAhead(body io.Reader, n int64) error {
 	buffers := w.ahead.take()
 	if buffers == nil {
 		return w.copyBody(body, n)
 	}
 	defer w.ahead.release(buffers)
-	free, full := make(chan []byte, aheadDepth), make(chan piece, aheadDepth)
+	free, full := make(chan []byte, aheadDepth), make(chan readAheadPiece, aheadDepth)
 	for i := range buffers {
 		free <- buffers[i][:]
 	}
@@ -234,7 +234,7 @@ func (w *response) copyAhead(body io.Reader, n int64) error {
 
 // readAhead fills the buffers that become free, until n bytes are read, a read
 // fails, or free is closed. It closes full.
-func readAhead(body io.Reader, n int64, free <-chan []byte, full chan<- piece) {
+func readAhead(body io.Reader, n int64, free <-chan []byte, full chan<- readAheadPiece) {
 	defer close(full)
 	for buffer := range free {
 		if n == 0 {
@@ -242,7 +242,7 @@ func readAhead(body io.Reader, n int64, free <-chan []byte, full chan<- piece) {
 		}
 		data := buffer[:min(n, int64(len(buffer)))]
 		err := objectstore.ReadFull(body, data)
-		full <- piece{data, err} // there is room for every buffer
+		full <- readAheadPiece{data, err} // there is room for every buffer
 		if err != nil {
 			return
 		}

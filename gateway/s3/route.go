@@ -39,7 +39,7 @@ func (q *request) methodNotAllowed(resource string) *Failure {
 }
 
 func (x *exchange) routeBucket() (operation, error) {
-	if sub, ok := x.subresource(bucketSubresource); ok {
+	if sub, ok := x.subresource(isBucketSubresource); ok {
 		return x.routeBucketSubresource(sub)
 	}
 	switch x.r.Method {
@@ -69,7 +69,7 @@ func (x *exchange) routeBucket() (operation, error) {
 }
 
 func (x *exchange) routeObject() (operation, error) {
-	if sub, ok := x.subresource(objectSubresource); ok {
+	if sub, ok := x.subresource(isObjectSubresource); ok {
 		return x.routeObjectSubresource(sub)
 	}
 	_, copied := x.r.Header["X-Amz-Copy-Source"]
@@ -94,11 +94,11 @@ func (x *exchange) routeObject() (operation, error) {
 		case upload && !part:
 			return operation{}, x.methodNotAllowed("UPLOAD")
 		case part && copied:
-			return operation{name: "UploadPartCopy", serve: copyOps{x}.part}, nil
+			return operation{name: "UploadPartCopy", serve: copyOps{x}.uploadPartCopy}, nil
 		case part:
-			return operation{name: "UploadPart", serve: multipartOps{x}.part}, nil
+			return operation{name: "UploadPart", serve: multipartOps{x}.uploadPart}, nil
 		case copied:
-			return operation{name: "CopyObject", serve: copyOps{x}.object}, nil
+			return operation{name: "CopyObject", serve: copyOps{x}.copyObject}, nil
 		}
 		return operation{name: "PutObject", serve: objectOps{x}.put}, nil
 	case http.MethodPost:
@@ -122,9 +122,9 @@ func (x *exchange) notImplemented() error {
 	return s3err.OperationNotImplemented.New(x.operation)
 }
 
-// bucketSubresource reports whether a query parameter names something that a
+// isBucketSubresource reports whether a query parameter names something that a
 // bucket has besides its objects.
-func bucketSubresource(name string) bool {
+func isBucketSubresource(name string) bool {
 	switch name {
 	case "accelerate", "acl", "analytics", "cors", "encryption", "intelligent-tiering", "inventory",
 		"lifecycle", "location", "logging", "metadataConfiguration", "metadataTable", "metrics",
@@ -136,9 +136,9 @@ func bucketSubresource(name string) bool {
 	return false
 }
 
-// objectSubresource reports whether a query parameter names something that an
+// isObjectSubresource reports whether a query parameter names something that an
 // object has besides its content.
-func objectSubresource(name string) bool {
+func isObjectSubresource(name string) bool {
 	switch name {
 	case "acl", "attributes", "legal-hold", "renameObject", "restore", "retention", "select",
 		"tagging", "torrent":
@@ -178,21 +178,21 @@ func (x *exchange) routeBucketSubresource(sub string) (operation, error) {
 	serve := x.notImplemented
 	switch sub {
 	case "location":
-		serve = settingOps{x}.location
+		serve = settingOps{x}.getLocation
 	case "acl":
-		serve = settingOps{x}.acl
+		serve = settingOps{x}.getACL
 	case "versioning":
-		serve = settingOps{x}.versioning
+		serve = settingOps{x}.getVersioning
 	case "accelerate":
-		serve = x.serveFixed(document.NewEmpty("AccelerateConfiguration"))
+		serve = x.serveFixedDocument(document.NewEmpty("AccelerateConfiguration"))
 	case "logging":
-		serve = x.serveFixed(document.NewEmpty("BucketLoggingStatus"))
+		serve = x.serveFixedDocument(document.NewEmpty("BucketLoggingStatus"))
 	case "notification":
-		serve = x.serveFixed(document.NewEmpty("NotificationConfiguration"))
+		serve = x.serveFixedDocument(document.NewEmpty("NotificationConfiguration"))
 	case "requestPayment":
-		serve = x.serveFixed(document.RequestPaymentConfiguration{Payer: "BucketOwner"})
+		serve = x.serveFixedDocument(document.RequestPaymentConfiguration{Payer: "BucketOwner"})
 	case "ownershipControls":
-		serve = x.serveFixed(document.OwnershipControls{Ownership: "BucketOwnerEnforced"})
+		serve = x.serveFixedDocument(document.OwnershipControls{Ownership: "BucketOwnerEnforced"})
 	case "policy", "policyStatus":
 		serve = serveMissingSetting(s3err.NoSuchPolicy)
 	case "cors":
@@ -224,11 +224,11 @@ func (x *exchange) routeObjectSubresource(sub string) (operation, error) {
 	serve := x.notImplemented
 	switch x.r.Method + " " + sub {
 	case "GET acl":
-		serve = settingOps{x}.acl
+		serve = settingOps{x}.getACL
 	case "PUT acl":
 		serve = settingOps{x}.putACL
 	case "GET attributes":
-		serve = objectOps{x}.attributes
+		serve = objectOps{x}.getAttributes
 	case "GET tagging":
 		serve = tagOps{x}.get
 	case "PUT tagging":
@@ -254,8 +254,8 @@ func subresourceName(method, kind, sub string) string {
 	return verb + kind + "?" + sub
 }
 
-// serveFixed serves a document with a fixed content.
-func (x *exchange) serveFixed(d any) func() error {
+// serveFixedDocument serves a document with a fixed content.
+func (x *exchange) serveFixedDocument(d any) func() error {
 	return func() error { return x.writeDocument(http.StatusOK, d) }
 }
 

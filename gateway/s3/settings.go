@@ -9,11 +9,11 @@ import (
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
 )
 
-// settingOps serve what a bucket or an object has besides its content.
+// settingOps serve the settings of buckets and objects, such as ACLs, CORS and versioning.
 type settingOps struct{ *exchange }
 
-// location serves GetBucketLocation; S3 reports us-east-1 as an empty name.
-func (x settingOps) location() error {
+// getLocation serves GetBucketLocation; S3 reports us-east-1 as an empty name.
+func (x settingOps) getLocation() error {
 	region := x.options.Region
 	if region == "us-east-1" {
 		region = ""
@@ -21,9 +21,9 @@ func (x settingOps) location() error {
 	return x.writeDocument(http.StatusOK, document.LocationConstraint{Region: region})
 }
 
-// acl serves the access control list of a private bucket or object: its
+// getACL serves the access control list of a private bucket or object: its
 // owner may do everything.
-func (x settingOps) acl() error {
+func (x settingOps) getACL() error {
 	if x.path != "" {
 		if _, err := x.stat(); err != nil {
 			return err
@@ -182,8 +182,8 @@ func (x settingOps) deleteEncryption() error {
 	return nil
 }
 
-// versioning serves GetBucketVersioning.
-func (x settingOps) versioning() error {
+// getVersioning serves GetBucketVersioning.
+func (x settingOps) getVersioning() error {
 	if !x.options.Versioned {
 		return x.writeDocument(http.StatusOK, document.NewEmpty("VersioningConfiguration"))
 	}

@@ -12,7 +12,7 @@ func TestSizesOfPartsAreReadAsTheyWereWritten(t *testing.T) {
 		for i, size := range sizes {
 			parts[i] = objectstore.Part{Number: i + 1, Size: size}
 		}
-		text := sizesText(parts)
+		text := encodePartSizes(parts)
 		var at int64
 		for i, size := range sizes {
 			start, end, count, ok := partRange(text, i+1)

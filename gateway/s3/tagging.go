@@ -110,7 +110,7 @@ func (x tagOps) read() (map[string]string, error) {
 		o := &objectstore.GetOptions{Head: true, Version: x.version(), Extensions: x.extensions()}
 		result, tags, err := store.GetTagged(x.r.Context(), x.path, o)
 		if err != nil {
-			return nil, x.markerFailure(err, o)
+			return nil, x.notFoundFailure(err, o)
 		}
 		x.w.Header().Set("X-Amz-Version-Id", result.Meta.Version)
 		return tags, nil
@@ -129,7 +129,7 @@ func (x tagOps) read() (map[string]string, error) {
 // put serves PutObjectTagging.
 func (x tagOps) put() error {
 	tags := make(map[string]string)
-	if err := x.readDocument("Tagging", false, tagsInto(tags)); err != nil {
+	if err := x.readDocument("Tagging", false, tagElementReader(tags)); err != nil {
 		return err
 	}
 	if err := checkTags(tags); err != nil {
@@ -145,14 +145,14 @@ func (x tagOps) put() error {
 // parseTagging reads a document of tags.
 func parseTagging(r io.Reader) (map[string]string, error) {
 	tags := make(map[string]string)
-	if err := parseDocument(r, "Tagging", tagsInto(tags)); err != nil {
+	if err := parseDocument(r, "Tagging", tagElementReader(tags)); err != nil {
 		return nil, err
 	}
 	return tags, checkTags(tags)
 }
 
-// tagsInto reads the elements of a document of tags.
-func tagsInto(tags map[string]string) func(xmlChild) error {
+// tagElementReader reads the elements of a document of tags.
+func tagElementReader(tags map[string]string) func(xmlChild) error {
 	return func(c xmlChild) error {
 		if c.name() != "TagSet" {
 			return errors.New("an element other than TagSet")
@@ -215,7 +215,7 @@ func (x tagOps) set(tags map[string]string) error {
 		return err
 	}
 	defer result.Body.Close()
-	_, err = x.bucket.store.Put(ctx, x.path, bodyOf(result.Body, result.Meta.Size), &objectstore.PutOptions{
+	_, err = x.bucket.store.Put(ctx, x.path, bodyForCopy(result.Body, result.Meta.Size), &objectstore.PutOptions{
 		Mode:          objectstore.Update,
 		UpdateVersion: objectstore.UpdateVersion{ETag: result.Meta.ETag, Version: result.Meta.Version},
 		Attributes:    result.Attributes,
@@ -244,7 +244,7 @@ func (x settingOps) getTags() error {
 		return s3err.NoSuchTagSet.New()
 	}
 	tags := make(map[string]string)
-	err = parseDocument(bytes.NewReader(text), "Tagging", tagsInto(tags))
+	err = parseDocument(bytes.NewReader(text), "Tagging", tagElementReader(tags))
 	if err != nil {
 		return s3err.InternalError.Wrap(err) // the stored document is at fault, not the client's
 	}
@@ -254,7 +254,7 @@ func (x settingOps) getTags() error {
 // putTags serves PutBucketTagging.
 func (x settingOps) putTags() error {
 	tags := make(map[string]string)
-	err := x.readDocument("Tagging", false, tagsInto(tags))
+	err := x.readDocument("Tagging", false, tagElementReader(tags))
 	if err != nil {
 		return err
 	}

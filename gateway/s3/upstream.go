@@ -44,8 +44,8 @@ func (q *request) upstream() Upstream {
 	return q.options.Upstream
 }
 
-// forwarder returns what serves the request in front of an Upstream. It is nil where there is none,
-// and where the usual operation will do.
+// forwarder returns the function that serves a request for a bucket with an Upstream. It returns
+// nil if the bucket has no Upstream, or if the usual operation will do.
 func (x *exchange) forwarder() func() error {
 	if x.upstream() == nil {
 		return nil
@@ -56,7 +56,7 @@ func (x *exchange) forwarder() func() error {
 	x.provenOwner, _ = x.h.provenOwner.Load().(string)
 	f := forwardOps{x}
 	if x.key == "" {
-		return f.forBucket()
+		return f.bucketForwarder()
 	}
 	ownUpload := func() bool { return x.upstream().HasUpload(objectstore.Path(x.key), x.query.Get("uploadId")) }
 	switch x.operation {
@@ -70,31 +70,31 @@ func (x *exchange) forwarder() func() error {
 		}
 	case "CreateMultipartUpload":
 		if x.isPlainWrite(choosesChecksum, "uploads") && readConditions(x.r.Header).isEmpty() {
-			return f.create
+			return f.createUpload
 		}
 	case "UploadPart":
-		if x.hasOnlyKnown(isBodyDigest, "uploadId", "partNumber") && ownUpload() {
-			return f.part
+		if x.hasOnlyKnownHeaders(isBodyDigest, "uploadId", "partNumber") && ownUpload() {
+			return f.uploadPart
 		}
 	case "CompleteMultipartUpload":
-		if x.hasOnlyKnown(isObjectCheck, "uploadId") && isPlainCondition(x.r.Header) && ownUpload() {
-			return f.complete
+		if x.hasOnlyKnownHeaders(isWholeObjectCheckHeader, "uploadId") && isPlainCondition(x.r.Header) && ownUpload() {
+			return f.completeUpload
 		}
 	case "AbortMultipartUpload":
-		if x.hasOnlyKnown(noHeaders, "uploadId") && ownUpload() {
+		if x.hasOnlyKnownHeaders(noHeaders, "uploadId") && ownUpload() {
 			return multipartOps{x}.abort
 		}
 	}
-	return f.object
+	return f.forwardObject
 }
 
-// forBucket returns the function that forwards a request without a key, or nil if the usual operation serves it.
-func (x forwardOps) forBucket() func() error {
-	if sub, ok := x.subresource(bucketSubresource); ok {
+// bucketForwarder returns the function that forwards a request without a key, or nil if the usual operation serves it.
+func (x forwardOps) bucketForwarder() func() error {
+	if sub, ok := x.subresource(isBucketSubresource); ok {
 		if !x.forwardsSetting(sub) {
 			return nil
 		}
-		return func() error { return x.setting(sub) }
+		return func() error { return x.forwardSetting(sub) }
 	}
 	switch {
 	case x.operation == "DeleteObjects":
@@ -105,7 +105,8 @@ func (x forwardOps) forBucket() func() error {
 	return nil
 }
 
-// forwardsSetting reports whether a request for a setting of the bucket stays within what is served.
+// forwardsSetting reports whether a request for a bucket setting may go to the Upstream: it must
+// not reach beyond the prefix that this endpoint serves.
 func (x forwardOps) forwardsSetting(sub string) bool {
 	_, prefix := x.upstream().S3Location()
 	read := x.r.Method == http.MethodGet
@@ -126,23 +127,24 @@ func (q *request) isPlainRead() bool {
 	header := q.r.Header
 	known := func(name string) bool { return name == "X-Amz-Checksum-Mode" }
 	version := q.query.Get("versionId")
-	return q.hasOnlyKnown(known, "versionId", "response-cache-control", "response-content-disposition", "response-content-encoding",
+	return q.hasOnlyKnownHeaders(known, "versionId", "response-cache-control", "response-content-disposition", "response-content-encoding",
 		"response-content-language", "response-content-type", "response-expires") &&
 		(!q.query.Has("versionId") || version != "" && version != "null") &&
 		header["If-Range"] == nil && (header["Range"] == nil || parseRange(header.Get("Range")) != nil)
 }
 
-// isPlainWrite reports whether a copy of what the request writes can answer reads as the bucket would.
+// isPlainWrite reports whether a local copy of what the request writes can answer reads as the
+// upstream bucket would.
 func (q *request) isPlainWrite(known func(name string) bool, parameters ...string) bool {
-	if !q.hasOnlyKnown(func(name string) bool { return describesObject(name) || known(name) }, parameters...) {
+	if !q.hasOnlyKnownHeaders(func(name string) bool { return isObjectMetadataHeader(name) || known(name) }, parameters...) {
 		return false
 	}
-	for _, values := range q.headers(describesObject) {
+	for _, values := range q.headers(isObjectMetadataHeader) {
 		if len(values) > 1 || strings.ContainsFunc(values[0], func(c rune) bool { return c < ' ' || c > '~' }) {
 			return false // the bucket may store such characters in another form
 		}
 	}
-	_, err := q.givenAttributes()
+	_, err := q.attributesFromHeaders()
 	class := q.header("X-Amz-Storage-Class")
 	return err == nil && class != "GLACIER" && class != "DEEP_ARCHIVE" // archived objects cannot be read
 }
@@ -160,23 +162,23 @@ func isPlainCondition(header http.Header) bool {
 	return noneMatch == "" && len(tags) == 1 && tags[0] != "*"
 }
 
-// hasOnlyKnown reports whether all of a request's x-amz- headers and parameters are among the given ones, or are common
+// hasOnlyKnownHeaders reports whether all of a request's x-amz- headers and parameters are among the given ones, or are common
 // to all requests.
-func (q *request) hasOnlyKnown(header func(name string) bool, parameters ...string) bool {
+func (q *request) hasOnlyKnownHeaders(header func(name string) bool, parameters ...string) bool {
 	for _, p := range q.query {
-		if !isHeader(p.Key) && !isIncidental(p.Key) && !slices.Contains(parameters, p.Key) {
+		if !isHeaderParameter(p.Key) && !isIncidentalParameter(p.Key) && !slices.Contains(parameters, p.Key) {
 			return false
 		}
 	}
 	known := true
 	q.eachHeader(func(name string, values []string) {
-		known = known && (header(name) || q.isHarmless(name, values[0]) || !strings.HasPrefix(name, "X-Amz-") && name != "Content-Range")
+		known = known && (header(name) || q.isHarmlessHeader(name, values[0]) || !strings.HasPrefix(name, "X-Amz-") && name != "Content-Range")
 	})
 	return known
 }
 
-// isHarmless reports whether a header has no bearing on what is read or written.
-func (q *request) isHarmless(name, value string) bool {
+// isHarmlessHeader reports whether a header has no bearing on what is read or written.
+func (q *request) isHarmlessHeader(name, value string) bool {
 	switch name {
 	case "X-Amz-Request-Payer":
 		return value == "requester" // the context carries it to the bucket
@@ -186,9 +188,9 @@ func (q *request) isHarmless(name, value string) bool {
 	return false
 }
 
-// ownName returns the name under which the Handler knows a bucket that a client names. An Upstream
+// localBucketName returns the name under which the Handler knows a bucket that a client names. An Upstream
 // that is served whole answers to its own name too, so that a client need only change its endpoint.
-func (q *request) ownName(bucket string) string {
+func (q *request) localBucketName(bucket string) string {
 	o := q.options
 	if o.Upstream == nil || o.Buckets[bucket] != nil || o.OpenBucket != nil || o.CreateBucket != nil {
 		return bucket
@@ -200,8 +202,8 @@ func (q *request) ownName(bucket string) string {
 	return bucket
 }
 
-// eachHeader shows the headers by their canonical names, also those in a presigned URL. It leaves
-// out what is only about the request's way to this endpoint.
+// eachHeader calls see with the request's headers, by their canonical names, also those in a
+// presigned URL. It leaves out headers that only concern the request's way to this endpoint.
 func (q *request) eachHeader(see func(name string, values []string)) {
 	show := func(name string, values []string) {
 		switch name {
@@ -227,7 +229,7 @@ func (q *request) eachHeader(see func(name string, values []string)) {
 		}
 	}
 	for _, p := range q.query {
-		if q.identity.Presigned && isHeader(p.Key) && q.r.Header.Values(p.Key) == nil {
+		if q.identity.Presigned && isHeaderParameter(p.Key) && q.r.Header.Values(p.Key) == nil {
 			show(http.CanonicalHeaderKey(p.Key), []string{p.Value})
 		}
 	}
@@ -244,21 +246,21 @@ func (q *request) headers(wanted func(name string) bool) http.Header {
 	return header
 }
 
-// isHeader reports whether a parameter has the name of an x-amz- header. It counts as that in a
+// isHeaderParameter reports whether a parameter has the name of an x-amz- header. It counts as that in a
 // presigned URL, and is never forwarded as a parameter: a bucket might take it for the header.
-func isHeader(parameter string) bool {
+func isHeaderParameter(parameter string) bool {
 	return len(parameter) > len("x-amz-") && strings.EqualFold(parameter[:len("x-amz-")], "x-amz-")
 }
 
-// isIncidental reports whether a parameter is an SDK's name of the operation, or belongs to a signature.
-func isIncidental(parameter string) bool {
+// isIncidentalParameter reports whether a parameter is an SDK's name of the operation, or belongs to a signature.
+func isIncidentalParameter(parameter string) bool {
 	return parameter == "x-id" || parameter == "AWSAccessKeyId" || parameter == "Expires" || parameter == "Signature"
 }
 
 func noHeaders(string) bool { return false }
 
-// describesObject reports whether a header of a write says how to keep the object, and nothing else.
-func describesObject(name string) bool {
+// isObjectMetadataHeader reports whether a header of a write says how to keep the object, and nothing else.
+func isObjectMetadataHeader(name string) bool {
 	switch name {
 	case "Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Content-Type", "Expires",
 		"X-Amz-Acl", "X-Amz-Storage-Class", "X-Amz-Tagging", "X-Amz-Website-Redirect-Location":
@@ -278,8 +280,8 @@ func choosesChecksum(name string) bool {
 	return name == "X-Amz-Checksum-Algorithm" || name == "X-Amz-Sdk-Checksum-Algorithm" || name == "X-Amz-Checksum-Type"
 }
 
-// isObjectCheck reports whether a header of a completion is a check of the whole object.
-func isObjectCheck(name string) bool {
+// isWholeObjectCheckHeader reports whether a header of a completion is a check of the whole object.
+func isWholeObjectCheckHeader(name string) bool {
 	return name == "X-Amz-Mp-Object-Size" || choosesChecksum(name) || algorithmOf(name) != ""
 }
 
@@ -304,20 +306,20 @@ func writesOtherKeys(name string) bool {
 // The methods below serve the requests that the Store gets in front of an Upstream. The bucket gets the headers of a
 // write as they came, and is the one to check them.
 
-// read serves a plain GetObject or HeadObject. A range that a copy does not have is left to the
-// bucket: the object may have grown, and servers differ about ranges of an empty one.
+// read serves a plain GetObject or HeadObject. A range that the local copy lacks is left to the
+// upstream bucket: the object may have grown, and servers differ about ranges of an empty object.
 func (x forwardOps) read() error {
 	err := objectOps(x).read(x.head)
 	if _, refused := errors.AsType[*objectstore.S3Error](err); refused || x.status != 0 || !errors.Is(err, objectstore.ErrInvalidRange) {
 		return err
 	}
 	x.w.Header().Del("Content-Range")
-	return x.object()
+	return x.forwardObject()
 }
 
 // put serves a plain PutObject.
 func (x forwardOps) put() error {
-	attributes, err := x.givenAttributes()
+	attributes, err := x.attributesFromHeaders()
 	if err != nil {
 		return err
 	}
@@ -329,7 +331,7 @@ func (x forwardOps) put() error {
 	if err != nil {
 		return err
 	}
-	body, release, err := x.body(p)
+	body, release, err := x.bodyForStore(p)
 	if err != nil {
 		return err
 	}
@@ -340,12 +342,13 @@ func (x forwardOps) put() error {
 	if err != nil {
 		return err
 	}
-	x.setWritten(result, checksum.Declared{})
+	x.setWriteResultHeaders(result, checksum.Declared{})
 	x.writeEmpty()
 	return nil
 }
 
-// writeExtensions are the extensions of a Put of a payload. An Upstream gets its digests too.
+// writeExtensions returns the extensions for the Store's Put of a payload. For an Upstream they
+// include the payload's digests.
 func (q *request) writeExtensions(p *auth.Payload) objectstore.Extensions {
 	e := q.extensions()
 	verbatim, ok := objectstore.ExtensionOf[objectstore.S3Verbatim](e)
@@ -353,13 +356,14 @@ func (q *request) writeExtensions(p *auth.Payload) objectstore.Extensions {
 		return e
 	}
 	maps.Copy(verbatim.Header, q.headers(isBodyDigest))
-	return objectstore.WithExtension(e, q.verbatim(verbatim.Header, p))
+	return objectstore.WithExtension(e, q.passThroughOptions(verbatim.Header, p))
 }
 
-// verbatim adds to a header what depends on whether the payload has been read. Until then its
-// checksum stays a trailer, and a client that waits for consent waits for the bucket's. The bucket is also left to
-// check its SHA-256, which is the largest cost of a write; no copy is kept before the bucket has agreed.
-func (q *request) verbatim(header http.Header, p *auth.Payload) objectstore.S3Verbatim {
+// passThroughOptions returns the headers and checksums with which a write is passed on to the upstream
+// bucket. While the payload is unread, its checksum stays a trailer, and a client that expects 100
+// Continue waits for the bucket's. The bucket is also left to check the payload's SHA-256, which is
+// the largest cost of a write; no copy is kept before the bucket has agreed.
+func (q *request) passThroughOptions(header http.Header, p *auth.Payload) objectstore.S3Verbatim {
 	if p.Received() < p.Size() && strings.EqualFold(q.r.Header.Get("Expect"), "100-continue") {
 		header.Set("Expect", "100-continue")
 	}
@@ -379,13 +383,13 @@ func (q *request) verbatim(header http.Header, p *auth.Payload) objectstore.S3Ve
 	return verbatim
 }
 
-// create serves a plain CreateMultipartUpload.
-func (x forwardOps) create() error {
-	attributes, err := x.givenAttributes()
+// createUpload serves a plain CreateMultipartUpload.
+func (x forwardOps) createUpload() error {
+	attributes, err := x.attributesFromHeaders()
 	if err != nil {
 		return err
 	}
-	extensions := x.extensionsWithHeaders(func(name string) bool { return describesObject(name) || choosesChecksum(name) })
+	extensions := x.extensionsWithHeaders(func(name string) bool { return isObjectMetadataHeader(name) || choosesChecksum(name) })
 	id, err := x.bucket.uploads.CreateMultipart(x.context(), x.path, &objectstore.MultipartOptions{Attributes: attributes, Extensions: extensions})
 	if err != nil {
 		return err
@@ -399,8 +403,8 @@ func (x forwardOps) extensionsWithHeaders(wanted func(name string) bool) objects
 	return objectstore.WithExtension(x.extensions(), objectstore.S3Verbatim{Header: x.headers(wanted)})
 }
 
-// part serves UploadPart for an upload that the Store has seen.
-func (x forwardOps) part() error {
+// uploadPart serves UploadPart for an upload that the Store has seen.
+func (x forwardOps) uploadPart() error {
 	id, number, err := x.partParameters()
 	if err != nil {
 		return err
@@ -409,23 +413,23 @@ func (x forwardOps) part() error {
 	if err != nil {
 		return err
 	}
-	body, release, err := x.body(p)
+	body, release, err := x.bodyForStore(p)
 	if err != nil {
 		return err
 	}
 	defer release()
-	ctx := objectstore.WithS3Part(x.context(), x.verbatim(x.headers(isBodyDigest), p))
+	ctx := objectstore.WithS3Part(x.context(), x.passThroughOptions(x.headers(isBodyDigest), p))
 	part, err := x.bucket.uploads.UploadPart(ctx, x.path, id, number, body)
 	if err != nil {
 		return err
 	}
-	x.setWritten(&objectstore.PutResult{ETag: part.ETag, Headers: part.Headers}, checksum.Declared{})
+	x.setWriteResultHeaders(&objectstore.PutResult{ETag: part.ETag, Headers: part.Headers}, checksum.Declared{})
 	x.writeEmpty()
 	return nil
 }
 
-// complete serves CompleteMultipartUpload for an upload that the Store has seen.
-func (x forwardOps) complete() error {
+// completeUpload serves CompleteMultipartUpload for an upload that the Store has seen.
+func (x forwardOps) completeUpload() error {
 	named, err := multipartOps(x).readNamedParts()
 	if err != nil {
 		return err
@@ -442,13 +446,13 @@ func (x forwardOps) complete() error {
 		return err
 	}
 	result, err := x.bucket.uploads.CompleteMultipart(x.context(), x.path, x.query.Get("uploadId"), parts, &objectstore.CompleteOptions{
-		Mode: condition.mode, UpdateVersion: condition.version, Extensions: x.extensionsWithHeaders(isObjectCheck),
+		Mode: condition.mode, UpdateVersion: condition.version, Extensions: x.extensionsWithHeaders(isWholeObjectCheckHeader),
 	})
 	if err != nil {
 		return err
 	}
-	x.setWritten(result, checksum.Declared{})
-	answer := document.CompleteMultipartUploadResult{Location: x.location(), Bucket: x.calledName, Key: x.key, ETag: document.ETag(result.ETag)}
+	x.setWriteResultHeaders(result, checksum.Declared{})
+	answer := document.CompleteMultipartUploadResult{Location: x.objectURL(), Bucket: x.calledName, Key: x.key, ETag: document.ETag(result.ETag)}
 	for name, value := range result.Headers.All() {
 		algorithm := algorithmOf(name)
 		switch {

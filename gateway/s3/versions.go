@@ -83,7 +83,7 @@ func (x listOps) versions() error {
 		EncodingType: x.query.Get("encoding-type"), CommonPrefixes: commonPrefixes(p.prefixes, encode),
 	}
 	if p.truncated {
-		if err := l.checkEnd(p.nextKey); err != nil {
+		if err := l.checkLastName(p.nextKey); err != nil {
 			return err
 		}
 		d.NextKeyMarker, d.NextVersionIDMarker = encode(p.nextKey), p.nextID
@@ -124,7 +124,7 @@ func (x listOps) addChecksum(to *document.Version, meta objectstore.ObjectMeta) 
 		return err
 	}
 	if c, value, ok := storedChecksum(result.Attributes); ok {
-		to.ChecksumAlgorithm, to.ChecksumType = string(c), kindOf(value)
+		to.ChecksumAlgorithm, to.ChecksumType = string(c), checksumKindOf(value)
 	}
 	return nil
 }

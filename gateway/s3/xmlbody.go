@@ -145,15 +145,15 @@ func (g *xmlGuard) Read(p []byte) (int, error) {
 	}
 	n, err := g.r.Read(p)
 	for i, c := range p[:n] {
-		if g.err = g.next(c); g.err != nil {
+		if g.err = g.scanByte(c); g.err != nil {
 			return i, g.err
 		}
 	}
 	return n, err
 }
 
-// next takes one more byte of the document.
-func (g *xmlGuard) next(c byte) error {
+// scanByte takes one more byte of the document.
+func (g *xmlGuard) scanByte(c byte) error {
 	if g.token++; g.token > maxToken {
 		return errTooLarge
 	}
@@ -164,9 +164,9 @@ func (g *xmlGuard) next(c byte) error {
 		}
 		return nil
 	case afterAngle:
-		return g.begin(c)
+		return g.beginTag(c)
 	case inStartTag:
-		return g.inStart(c)
+		return g.scanStartTag(c)
 	case inEndTag:
 		if c == '>' {
 			g.depth--
@@ -179,42 +179,42 @@ func (g *xmlGuard) next(c byte) error {
 	case afterBang:
 		switch rest := string(g.tail); {
 		case rest == "--":
-			g.enter(inComment)
+			g.enterState(inComment)
 		case rest == "[CDATA[":
-			g.enter(inCDATA)
+			g.enterState(inCDATA)
 		case rest != "-" && !bytes.HasPrefix([]byte("[CDATA["), g.tail):
 			return errDirective
 		}
 	case inComment:
-		g.leaveAt("-->")
+		g.leaveStateAt("-->")
 	case inCDATA:
-		g.leaveAt("]]>")
+		g.leaveStateAt("]]>")
 	case inInstruction:
-		g.leaveAt("?>")
+		g.leaveStateAt("?>")
 	}
 	return nil
 }
 
-// begin takes the byte after "<".
-func (g *xmlGuard) begin(c byte) error {
+// beginTag takes the byte after "<".
+func (g *xmlGuard) beginTag(c byte) error {
 	switch c {
 	case '!':
-		g.enter(afterBang)
+		g.enterState(afterBang)
 	case '?':
-		g.enter(inInstruction)
+		g.enterState(inInstruction)
 	case '/':
-		g.enter(inEndTag)
+		g.enterState(inEndTag)
 	default:
 		if g.elements--; g.elements < 0 || g.depth == maxDepth {
 			return errTooMany
 		}
-		g.enter(inStartTag)
+		g.enterState(inStartTag)
 		g.token, g.quote = 1, 0
 	}
 	return nil
 }
 
-func (g *xmlGuard) inStart(c byte) error {
+func (g *xmlGuard) scanStartTag(c byte) error {
 	switch {
 	case g.quote != 0:
 		if c == g.quote {
@@ -232,13 +232,13 @@ func (g *xmlGuard) inStart(c byte) error {
 	return nil
 }
 
-func (g *xmlGuard) enter(state guardState) { g.state, g.tail = state, g.tail[:0] }
+func (g *xmlGuard) enterState(state guardState) { g.state, g.tail = state, g.tail[:0] }
 
-// leaveAt ends a comment or the like where its end is read. The text around it
+// leaveStateAt ends a comment or the like where its end is read. The text around it
 // goes on counting.
-func (g *xmlGuard) leaveAt(end string) {
+func (g *xmlGuard) leaveStateAt(end string) {
 	if bytes.HasSuffix(g.tail, []byte(end)) {
-		g.enter(inText)
+		g.enterState(inText)
 	} else if len(g.tail) > len(end) {
 		g.tail = append(g.tail[:0], g.tail[len(g.tail)-len(end):]...)
 	}

@@ -97,13 +97,13 @@ func (s *Site) credential(r *http.Request, now time.Time) (credential, error) {
 		return token, nil
 	}
 	if basic {
-		return s.password(r, name, secret, now)
+		return s.passwordCredential(r, name, secret, now)
 	}
 	return nil, s.failures.recordAttempt(clientKey(r), now, errToken)
 }
 
-// password returns the credential of a user with a password.
-func (s *Site) password(r *http.Request, name, password string, now time.Time) (credential, error) {
+// passwordCredential returns the credential of a user with a password.
+func (s *Site) passwordCredential(r *http.Request, name, password string, now time.Time) (credential, error) {
 	defer s.failures.awaitTurn(clientKey(r))()
 	if err := s.failures.recordAttempt(clientKey(r), now, nil); err != nil {
 		return nil, err
@@ -134,9 +134,9 @@ func (b revocableBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// clientKey returns what the wrong guesses of a request's sender are counted under.
+// clientKey returns the key under which the failed logins of a request's sender are counted.
 func clientKey(r *http.Request) string {
-	return limitKey(cmp.Or(requestInfoOf(r.Context()).client, peer(r)))
+	return limitKey(cmp.Or(requestInfoOf(r.Context()).client, peerAddress(r)))
 }
 
 // The number of failed attempts allowed per address per minute.

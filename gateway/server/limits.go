@@ -8,12 +8,12 @@ import (
 	"github.com/stardustdb/stardust/gateway/internal/admission"
 )
 
-// connectionShare bounds the connections of one address to one listener, unless that is a proxy's.
-func (s *Server) connectionShare() admission.Share {
+// connectionQuota bounds the connections of one address to one listener, unless that is a proxy's.
+func (s *Server) connectionQuota() admission.Share {
 	open := newQuota(s.options.MaxConnections)
 	return func(client net.Addr) func() {
 		tcp, ok := client.(*net.TCPAddr) // a Unix socket's clients have no address
-		if !ok || proxies(s.options.TrustedProxies).has(tcp.AddrPort().Addr()) {
+		if !ok || trustedProxies(s.options.TrustedProxies).has(tcp.AddrPort().Addr()) {
 			return func() {}
 		}
 		return open.take(tcp.IP.String())
@@ -50,7 +50,7 @@ func (s *Server) refuseBusy(w http.ResponseWriter, r *http.Request, n *requestIn
 		switch {
 		case s.sites[0].isS3(r):
 			admission.SlowDown(w, reached)
-		case s.ownPath(r) == healthPath: // a supervisor would restart a server that is only busy
+		case s.pathWithoutBase(r) == healthPath: // a supervisor would restart a server that is only busy
 			s.route(w, r, n)
 		default:
 			s.sites[0].refuse(w, r, http.StatusServiceUnavailable, "busy", reached.Message())

@@ -37,7 +37,7 @@ func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
 	w.Header().Set("Referrer-Policy", "no-referrer") // the address is the secret
 	path = "/" + path
 	switch {
-	case strings.HasPrefix(path, "/v1/") && s.api != nil && !within(path, sharesPath) && path != api.SessionPath:
+	case strings.HasPrefix(path, "/v1/") && s.api != nil && !isWithin(path, sharesPath) && path != api.SessionPath:
 		s.serve(s.api, w, s.withRevocation(r, g, link), path, g)
 	case s.page != nil && isPage(path):
 		s.serve(s.page, w, r, path, g)
@@ -54,7 +54,7 @@ func (s *Site) KeepLinked() (stop func()) {
 	if s.options.Accounts == nil || !s.keepsLinked.CompareAndSwap(false, true) {
 		return func() {}
 	}
-	end, err := s.db.KeepNeeded("share link", s.linkNeeds)
+	end, err := s.db.KeepNeeded("share link", s.revisionsNeededByLinks)
 	if err != nil { // the database is closed already
 		return func() {}
 	}
@@ -64,9 +64,9 @@ func (s *Site) KeepLinked() (stop func()) {
 	}
 }
 
-// linkNeeds returns the revisions that the stored links need. It runs before each forget, so
+// revisionsNeededByLinks returns the revisions that the stored links need. It runs before each forget, so
 // it sees the end of a link while the history still shows it.
-func (s *Site) linkNeeds() (needs []stardust.Need) {
+func (s *Site) revisionsNeededByLinks() (needs []stardust.Need) {
 	s.options.Accounts.Refresh() // a link may have been made just now, by another process
 	links := slices.DeleteFunc(s.options.Accounts.Links(s.options.Now()), func(link accounts.Link) bool {
 		return link.Database != s.options.Name
@@ -86,14 +86,14 @@ func (s *Site) linkNeeds() (needs []stardust.Need) {
 	return needs
 }
 
-// workingLinks returns those of some links that show something.
+// workingLinks returns the share links that have not ended and whose targets exist.
 func (s *Site) workingLinks(links []accounts.Link) (working []accounts.Link) {
 	for i, state := range s.linkStatesOf(links) {
 		if state.gone {
 			continue
 		}
 		// A link that cannot be checked is listed, so that it can be revoked.
-		if _, there, err := s.target(&links[i]); there || err != nil {
+		if _, there, err := s.linkTarget(&links[i]); there || err != nil {
 			working = append(working, links[i])
 		}
 	}
@@ -127,7 +127,7 @@ func (s *Site) openLink(link *accounts.Link) (*grant.Grant, error) {
 	if link.At != 0 {
 		return &grant.Grant{Name: "link", Root: link.Root, At: link.At, Since: link.At}, nil
 	}
-	entity, there, err := s.target(link)
+	entity, there, err := s.linkTarget(link)
 	if err != nil || !there {
 		return nil, err
 	}
@@ -147,9 +147,9 @@ func (s *Site) openLink(link *accounts.Link) (*grant.Grant, error) {
 	return &grant.Grant{Name: "link", Root: link.Root, Since: first.Revision(), HideRemoved: true}, nil
 }
 
-// target returns the node that a link to the present was made for, and whether that is at the
-// link's path now. The target of a link to one revision is always there.
-func (s *Site) target(link *accounts.Link) (entity int64, there bool, err error) {
+// linkTarget returns the node that a share link to the latest revision was made for, and whether that
+// is at the link's path now. The target of a link to one revision is always there.
+func (s *Site) linkTarget(link *accounts.Link) (entity int64, there bool, err error) {
 	if link.At != 0 {
 		return link.Entity, true, nil
 	}
@@ -164,7 +164,7 @@ func (s *Site) target(link *accounts.Link) (entity int64, there bool, err error)
 	return shared, shared == now, err
 }
 
-// sharedEntity returns the node that a link to the present was made for, or noEntity.
+// sharedEntity returns the node that a share link to the latest revision was made for, or noEntity.
 func (s *Site) sharedEntity(link *accounts.Link) (int64, error) {
 	if link.Entity != 0 {
 		return link.Entity, nil

@@ -42,7 +42,7 @@ type linkState struct {
 	// err says why the other fields are not known.
 	err error
 
-	// latest is the revision at which this was found, and stamp the [pathStamp] of the target then.
+	// latest is the revision at which this was found, and stamp the [newestRevisionOnPath] of the target then.
 	latest, stamp int64
 	// saves has the last save that passed the link on, which the accounts file may lack.
 	saves history.Saves
@@ -84,8 +84,8 @@ func (l *linkStates) keepOnly(links []accounts.Link) {
 	maps.DeleteFunc(l.known, func(id string, _ linkState) bool { return !ids[id] })
 }
 
-// linkStatesOf returns the state of each link, and notes new ends in the accounts file. It updates
-// the links that saves have passed on.
+// linkStatesOf returns the state of each share link, and records in the accounts file which links
+// have newly ended. It updates the links that an editor's save has moved to another node.
 func (s *Site) linkStatesOf(links []accounts.Link) []linkState {
 	states := make([]linkState, len(links))
 	now, err := s.db.Snapshot()
@@ -135,7 +135,7 @@ func (s *Site) stateAfterSaves(link *accounts.Link, now *stardust.Snapshot, know
 		return f
 	}
 	shared, errShared := s.sharedEntity(link)
-	made, errMade := s.madeAt(link)
+	made, errMade := s.linkCreationRevision(link)
 	saves, errSaves := history.FollowSaves(s.db, link.Root, cmp.Or(f.displaced, shared), made, s.options.Now())
 	now, errNow := s.db.Snapshot() // a new snapshot, which includes those saves
 	err := cmp.Or(errShared, errMade, errSaves, errNow)
@@ -199,7 +199,7 @@ func (s *Site) deletedSince(link *accounts.Link, entity int64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	made, err := s.madeAt(link)
+	made, err := s.linkCreationRevision(link)
 	if err != nil {
 		return false, err
 	}
@@ -212,7 +212,7 @@ func (s *Site) liveLinkState(link *accounts.Link, now *stardust.Snapshot, known 
 		return known
 	}
 	f := linkState{latest: now.Revision()}
-	f.stamp, f.err = pathStamp(now, link.Root)
+	f.stamp, f.err = newestRevisionOnPath(now, link.Root)
 	if f.err != nil || f.stamp == known.stamp {
 		return f
 	}
@@ -223,9 +223,9 @@ func (s *Site) liveLinkState(link *accounts.Link, now *stardust.Snapshot, known 
 	if err != nil {
 		return linkState{err: err}
 	}
-	f.proof, f.err = s.findDeparture(link, past)
+	f.proof, f.err = s.findRevisionWithoutTarget(link, past)
 	if f.proof == 0 && f.err == nil {
-		f.proof, f.source, f.err = s.findRevival(link, past)
+		f.proof, f.source, f.err = s.findRevisionWithOldContent(link, past)
 	}
 	if f.proof == 0 {
 		return f
@@ -240,9 +240,9 @@ func (s *Site) liveLinkState(link *accounts.Link, now *stardust.Snapshot, known 
 	return f
 }
 
-// pathStamp returns a number that changes whenever a node on a path is moved or removed, and
+// newestRevisionOnPath returns a number that changes whenever a node on a path is moved or removed, and
 // seldom otherwise. It is the highest of their revisions.
-func pathStamp(now *stardust.Snapshot, path string) (stamp int64, err error) {
+func newestRevisionOnPath(now *stardust.Snapshot, path string) (stamp int64, err error) {
 	var node stardust.Record
 	for name := range strings.FieldsFuncSeq(path, func(c rune) bool { return c == '/' }) {
 		node, err = now.Tree().Lookup(node.Entity, name)
@@ -257,21 +257,21 @@ func pathStamp(now *stardust.Snapshot, path string) (stamp int64, err error) {
 	return stamp, nil
 }
 
-// findDeparture returns a kept revision in which the target of a link to the present had left its
-// path, or zero if there is none.
-func (s *Site) findDeparture(link *accounts.Link, past stardust.PathHistory) (int64, error) {
+// findRevisionWithoutTarget returns a kept revision in which the target of a share link to the latest revision
+// had left its path, or zero if there is none.
+func (s *Site) findRevisionWithoutTarget(link *accounts.Link, past stardust.PathHistory) (int64, error) {
 	versions := past.Versions()
 	for i, v := range versions {
 		if link.Entity != 0 && v.Record.Entity != link.Entity {
 			continue
 		}
 		if i == 0 || !staysAtPath(versions[i-1], v) {
-			if proof, err := s.proofOfReturn(link, v); proof != 0 || err != nil {
+			if proof, err := s.absenceBeforeReturn(link, v); proof != 0 || err != nil {
 				return proof, err
 			}
 		}
 		if v.Until != 0 && (i == len(versions)-1 || !staysAtPath(v, versions[i+1])) {
-			if proof, err := s.proofOfLeaving(link, v); proof != 0 || err != nil {
+			if proof, err := s.absenceAfterLeaving(link, v); proof != 0 || err != nil {
 				return proof, err
 			}
 		}
@@ -279,14 +279,15 @@ func (s *Site) findDeparture(link *accounts.Link, past stardust.PathHistory) (in
 	return 0, nil
 }
 
-// findRevival returns a kept revision in which the file of a link to the present had the content of an earlier file of
-// its path, and one with that earlier file. Both are zero if there is none.
-func (s *Site) findRevival(link *accounts.Link, past stardust.PathHistory) (proof, source int64, _ error) {
+// findRevisionWithOldContent returns a kept revision in which a shared file had the content of an earlier file at
+// its path, and a revision that has that earlier file. Both are zero if there is none. The link
+// must be one to the latest revision.
+func (s *Site) findRevisionWithOldContent(link *accounts.Link, past stardust.PathHistory) (proof, source int64, _ error) {
 	shared, err := s.sharedEntity(link)
 	if err != nil {
 		return 0, 0, err
 	}
-	// Not madeAt, which is the revision of the last save once that has passed the link on.
+	// Not linkCreationRevision, which is the revision of the last save once that has passed the link on.
 	made := func() (int64, error) { return s.links.at(s.db, link.Made) }
 	found, err := history.FindRevival(s.db, past, shared, made)
 	if err != nil || found.Revision == 0 {
@@ -306,10 +307,10 @@ func staysAtPath(v, next stardust.PathVersion) bool {
 	return v.Until == next.Since && v.Record.Entity == next.Record.Entity
 }
 
-// proofOfLeaving returns a kept revision that lacks a link's target, or zero, given the version with which a node
+// absenceAfterLeaving returns a kept revision that lacks a link's target, or zero, given the version with which a node
 // left the link's path.
-func (s *Site) proofOfLeaving(link *accounts.Link, v stardust.PathVersion) (int64, error) {
-	made, err := s.madeAt(link)
+func (s *Site) absenceAfterLeaving(link *accounts.Link, v stardust.PathVersion) (int64, error) {
+	made, err := s.linkCreationRevision(link)
 	if err != nil || v.Until <= made {
 		return 0, err
 	}
@@ -317,17 +318,17 @@ func (s *Site) proofOfLeaving(link *accounts.Link, v stardust.PathVersion) (int6
 	if err != nil {
 		return 0, err
 	}
-	return s.proofIn(link, after)
+	return s.revisionIfTargetAbsent(link, after)
 }
 
-// proofOfReturn returns a kept revision that lacks a link's target, or zero, given the version with which a node came
+// absenceBeforeReturn returns a kept revision that lacks a link's target, or zero, given the version with which a node came
 // to the link's path. The version with which it had left may be forgotten.
-func (s *Site) proofOfReturn(link *accounts.Link, v stardust.PathVersion) (int64, error) {
+func (s *Site) absenceBeforeReturn(link *accounts.Link, v stardust.PathVersion) (int64, error) {
 	came, err := s.db.RevisionTime(v.Since)
 	if link.Revision == 0 && err == nil && !came.After(link.Made) {
-		return 0, nil // the usual case, for which madeAt need not read the log
+		return 0, nil // the usual case, for which linkCreationRevision need not read the log
 	}
-	made, err := s.madeAt(link)
+	made, err := s.linkCreationRevision(link)
 	if err != nil || v.Record.Entity > made {
 		return 0, err
 	}
@@ -335,11 +336,11 @@ func (s *Site) proofOfReturn(link *accounts.Link, v stardust.PathVersion) (int64
 	if err != nil || before.Revision() <= made {
 		return 0, err
 	}
-	return s.proofIn(link, before)
+	return s.revisionIfTargetAbsent(link, before)
 }
 
-// proofIn returns the number of a revision if it lacks the target of a link, and otherwise zero.
-func (s *Site) proofIn(link *accounts.Link, then *stardust.Snapshot) (int64, error) {
+// revisionIfTargetAbsent returns the number of a revision if it lacks the target of a link, and otherwise zero.
+func (s *Site) revisionIfTargetAbsent(link *accounts.Link, then *stardust.Snapshot) (int64, error) {
 	shared, err := s.sharedEntity(link)
 	if err != nil {
 		return 0, err
@@ -351,8 +352,8 @@ func (s *Site) proofIn(link *accounts.Link, then *stardust.Snapshot) (int64, err
 	return then.Revision(), nil
 }
 
-// madeAt returns the revision that was the latest when a link was made.
-func (s *Site) madeAt(link *accounts.Link) (int64, error) {
+// linkCreationRevision returns the revision that was the latest when a link was made.
+func (s *Site) linkCreationRevision(link *accounts.Link) (int64, error) {
 	if link.Revision != 0 {
 		return link.Revision, nil
 	}

@@ -8,20 +8,20 @@ import (
 	"strings"
 )
 
-// proxies are the networks whose X-Forwarded-For is believed.
-type proxies []netip.Prefix
+// trustedProxies are the networks whose X-Forwarded-For is believed.
+type trustedProxies []netip.Prefix
 
-func (p proxies) has(address netip.Addr) bool {
+func (p trustedProxies) has(address netip.Addr) bool {
 	address = address.Unmap().WithZone("")
 	return slices.ContainsFunc(p, func(network netip.Prefix) bool { return network.Contains(address) })
 }
 
-// client returns the address of whoever sent a request, and whether a proxy passed it on.
+// clientAddress returns the address of whoever sent a request, and whether a proxy passed it on.
 // Each proxy appends its peer to X-Forwarded-For, so the client is the last entry that is no
 // proxy; entries before it are the client's own words.
-func (p proxies) client(r *http.Request) (address string, forwarded bool) {
-	address = peer(r)
-	if from, _ := netip.ParseAddr(address); !p.has(from) && (len(p) == 0 || !overSocket(r)) {
+func (p trustedProxies) clientAddress(r *http.Request) (address string, forwarded bool) {
+	address = peerAddress(r)
+	if from, _ := netip.ParseAddr(address); !p.has(from) && (len(p) == 0 || !isOverUnixSocket(r)) {
 		return address, false
 	}
 	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
@@ -37,8 +37,8 @@ func (p proxies) client(r *http.Request) (address string, forwarded bool) {
 	return address, true
 }
 
-// peer returns the address at the other end of a request's connection.
-func peer(r *http.Request) string { return withoutPort(r.RemoteAddr) }
+// peerAddress returns the address at the other end of a request's connection.
+func peerAddress(r *http.Request) string { return withoutPort(r.RemoteAddr) }
 
 func withoutPort(address string) string {
 	if host, _, err := net.SplitHostPort(address); err == nil {
@@ -47,8 +47,8 @@ func withoutPort(address string) string {
 	return address
 }
 
-// overSocket reports whether a request came over a Unix socket.
-func overSocket(r *http.Request) bool {
+// isOverUnixSocket reports whether a request came over a Unix socket.
+func isOverUnixSocket(r *http.Request) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	return local != nil && local.Network() == "unix"
 }
@@ -63,7 +63,7 @@ func forwardedTLS(r *http.Request) bool {
 // ipv6Subnet is the prefix length of the IPv6 addresses that one machine can choose among.
 const ipv6Subnet = 64
 
-// limitKey returns what the limits per client count an address as.
+// limitKey returns the key under which the per-client limits count an address.
 func limitKey(address string) string {
 	if ip, err := netip.ParseAddr(address); err == nil && ip.Is6() && !ip.Is4In6() {
 		return netip.PrefixFrom(ip.WithZone(""), ipv6Subnet).Masked().String()

@@ -41,7 +41,7 @@ type countingWriter struct {
 	http.ResponseWriter
 
 	request *http.Request
-	body    *stallingBody // nil if the request has none
+	body    *stallTimeoutBody // nil if the request has none
 	control *http.ResponseController
 	stall   time.Duration
 	status  int
@@ -54,14 +54,14 @@ func (c *countingWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter 
 
 func (c *countingWriter) WriteHeader(status int) {
 	if c.status == 0 || c.status < http.StatusOK {
-		c.begin(status)
+		c.beginResponse(status)
 	}
 	c.ResponseWriter.WriteHeader(status)
 }
 
-// begin records the answer's status. net/http reads what is left of the body before it sends the answer: a refusal
+// beginResponse records the answer's status. net/http reads what is left of the body before it sends the answer: a refusal
 // must not wait for that, and nothing may wait for ever.
-func (c *countingWriter) begin(status int) {
+func (c *countingWriter) beginResponse(status int) {
 	c.status = status
 	if status == http.StatusServiceUnavailable && c.Header().Get("Retry-After") == "" {
 		c.Header().Set("Retry-After", "1")
@@ -77,7 +77,7 @@ func (c *countingWriter) begin(status int) {
 
 func (c *countingWriter) Write(p []byte) (int, error) {
 	if c.status == 0 {
-		c.begin(http.StatusOK)
+		c.beginResponse(http.StatusOK)
 	}
 	n, err := admission.Send(c.ResponseWriter, c.request.ProtoMajor == 1, c.stall, p)
 	c.bytes += int64(n)
@@ -92,8 +92,8 @@ func (c *countingWriter) FlushError() error {
 	return c.control.Flush()
 }
 
-// stallingBody is a body that ends when the client stops sending.
-type stallingBody struct {
+// stallTimeoutBody is a body that ends when the client stops sending.
+type stallTimeoutBody struct {
 	body interface {
 		Read(p []byte) (int, error)
 		Close() error
@@ -103,7 +103,7 @@ type stallingBody struct {
 	ended   atomic.Bool // the whole body was read
 }
 
-func (b *stallingBody) Read(p []byte) (int, error) {
+func (b *stallTimeoutBody) Read(p []byte) (int, error) {
 	_ = b.control.SetReadDeadline(time.Now().Add(b.stall)) //nolint:forbidigo // the network knows no other clock
 	n, err := b.body.Read(p)
 	if err == io.EOF {
@@ -115,7 +115,7 @@ func (b *stallingBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (b *stallingBody) Close() error { return b.body.Close() }
+func (b *stallTimeoutBody) Close() error { return b.body.Close() }
 
 // linkSecret matches the secret in a link's path, under any prefix: a request may be
 // refused before it is known to be a link's.

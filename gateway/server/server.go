@@ -128,7 +128,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 	}
 	serving, ended := errgroup.WithContext(ctx)
 	for _, listener := range listeners {
-		bounded := s.gate.Listener(listener, s.connectionShare())
+		bounded := s.gate.Listener(listener, s.connectionQuota())
 		serving.Go(func() error {
 			err := s.serve(server, bounded)
 			if errors.Is(err, http.ErrServerClosed) {
@@ -138,7 +138,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 		})
 	}
 	serving.Go(func() error {
-		s.sweep(ended)
+		s.sweepExpiredUploads(ended)
 		return nil
 	})
 	serving.Go(func() error {
@@ -154,8 +154,8 @@ func (s *Server) Serve(ctx context.Context, listeners ...net.Listener) error {
 	return serving.Wait()
 }
 
-// sweep removes expired uploads until ctx ends.
-func (s *Server) sweep(ctx context.Context) {
+// sweepExpiredUploads removes expired uploads until ctx ends.
+func (s *Server) sweepExpiredUploads(ctx context.Context) {
 	ticker := time.NewTicker(sweepEvery)
 	defer ticker.Stop()
 	for {
@@ -183,7 +183,7 @@ func (s *Server) serve(server *http.Server, listener net.Listener) error {
 // ServeHTTP implements http.Handler.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	start := time.Now() //nolint:forbidigo // measures, and the network knows no other clock
-	from, forwarded := proxies(s.options.TrustedProxies).client(r)
+	from, forwarded := trustedProxies(s.options.TrustedProxies).clientAddress(r)
 	n := &requestInfo{service: "server", client: from}
 	// A copy: net/http tells by the body of its own request whether the client still waits
 	// for 100 Continue.
@@ -191,14 +191,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	control := http.NewResponseController(w)
 	c := &countingWriter{ResponseWriter: w, request: r, control: control, stall: s.options.Stall}
 	if r.Body != nil && r.Body != http.NoBody {
-		c.body = &stallingBody{body: r.Body, control: control, stall: s.options.Stall}
+		c.body = &stallTimeoutBody{body: r.Body, control: control, stall: s.options.Stall}
 		r.Body = c.body
 	}
-	s.metrics.begin()
+	s.metrics.beginRequest()
 	defer func() {
 		_ = control.SetWriteDeadline(time.Now().Add(s.options.Stall)) //nolint:forbidigo // the network knows no other clock
 		took := time.Since(start)
-		s.metrics.end(n.service, c, took)
+		s.metrics.endRequest(n.service, c, took)
 		logRequest(s.options.Logger, r, n, c, took)
 	}()
 	reached := s.serveAdmitted(c, r, n, forwarded)
@@ -211,13 +211,13 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // can point at it.
 func (s *Server) isKnownHost(r *http.Request) bool {
 	host := hostname.Of(r)
-	return hostname.Fixed(host) || slices.Contains(s.options.Hosts, host) || overSocket(r)
+	return hostname.Fixed(host) || slices.Contains(s.options.Hosts, host) || isOverUnixSocket(r)
 }
 
-// ownPath returns a request's path without the base path. The pages for operators, who
+// pathWithoutBase returns a request's path without the base path. The pages for operators, who
 // reach them without the proxy, need none.
-func (s *Server) ownPath(r *http.Request) string {
-	if base := s.sites[0].base; within(r.URL.Path, base) {
+func (s *Server) pathWithoutBase(r *http.Request) string {
+	if base := s.sites[0].base; isWithin(r.URL.Path, base) {
 		return r.URL.Path[len(base):]
 	}
 	return r.URL.Path
@@ -233,10 +233,10 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *requestInfo) {
 	}
 	if s.sites[0].isS3(r) { // a bucket may be called "metrics"
 		// Going through the bucket's own site counts the request against that database's memory.
-		cmp.Or(s.site(r.URL.Path), s.sites[0]).ServeHTTP(w, r)
+		cmp.Or(s.siteFor(r.URL.Path), s.sites[0]).ServeHTTP(w, r)
 		return
 	}
-	switch s.ownPath(r) {
+	switch s.pathWithoutBase(r) {
 	case healthPath:
 		writePlainText(w, http.StatusOK, "ok")
 		return
@@ -261,26 +261,26 @@ func (s *Server) route(w http.ResponseWriter, r *http.Request, n *requestInfo) {
 		}
 		return
 	}
-	if site := s.site(r.URL.Path); site != nil {
+	if site := s.siteFor(r.URL.Path); site != nil {
 		site.ServeHTTP(w, r)
 		return
 	}
 	switch base := s.sites[0].base; {
 	case r.URL.Path == base+"/":
-		s.index(w)
+		s.serveIndex(w)
 	case r.URL.Path == base:
 		http.Redirect(w, r, base+"/", http.StatusTemporaryRedirect)
-	case within(r.URL.Path, base):
+	case isWithin(r.URL.Path, base):
 		s.sites[0].refuse(w, r, http.StatusNotFound, "", "there is no database of this name")
 	default:
 		s.sites[0].refuse(w, r, http.StatusNotFound, "", "this server's paths begin with "+base+"/, which a proxy must pass on")
 	}
 }
 
-// site returns the site that a path belongs to.
-func (s *Server) site(path string) *Site {
+// siteFor returns the site that a path belongs to.
+func (s *Server) siteFor(path string) *Site {
 	for _, site := range s.sites {
-		if within(path, site.prefix) {
+		if isWithin(path, site.prefix) {
 			return site
 		}
 	}
@@ -293,9 +293,9 @@ func writePlainText(w http.ResponseWriter, status int, text string) {
 	_, _ = w.Write([]byte(text + "\n")) // fails only if the client is gone
 }
 
-// index links to the databases of a server that has several. It does without
+// serveIndex links to the databases of a server that has several. It does without
 // html/template, which would make the whole program larger by a quarter.
-func (s *Server) index(w http.ResponseWriter) {
+func (s *Server) serveIndex(w http.ResponseWriter) {
 	var page strings.Builder
 	page.WriteString(`<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>Stardust</title><h1>Databases</h1><ul>`)
@@ -333,9 +333,9 @@ func newMetrics() *metrics {
 	return m
 }
 
-func (m *metrics) begin() { m.active.Inc() }
+func (m *metrics) beginRequest() { m.active.Inc() }
 
-func (m *metrics) end(service string, c *countingWriter, took time.Duration) {
+func (m *metrics) endRequest(service string, c *countingWriter, took time.Duration) {
 	m.active.Dec()
 	m.requests.WithLabelValues(service, strconv.Itoa(c.status)).Inc()
 	m.sent.WithLabelValues(service).Add(float64(c.bytes))

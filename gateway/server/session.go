@@ -85,7 +85,7 @@ func (s *Site) serveSession(w http.ResponseWriter, r *http.Request) {
 
 func (s *Site) logIn(w http.ResponseWriter, r *http.Request, login api.Login) {
 	// Never by a token: the session would have the rights of the user of its name.
-	user, err := s.password(r, login.User, login.Password, s.options.Now())
+	user, err := s.passwordCredential(r, login.User, login.Password, s.options.Now())
 	if err != nil {
 		s.refuseLogin(w, r, err)
 		return

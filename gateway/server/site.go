@@ -120,7 +120,8 @@ func NewSite(db *stardust.DB, options *Options) *Site {
 	return s
 }
 
-// lockHolders are the accounts of a site, of which there may be none, as WebDAV asks for them.
+// lockHolders gives WebDAV a site's accounts, against which it checks the holders of locks. The
+// site may have no accounts.
 type lockHolders struct {
 	file *accounts.File
 	now  func() time.Time
@@ -193,7 +194,8 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.route(w, s.withRevocation(r, g, c), path, g)
 }
 
-// withRevocation returns a request that is revoked once its credential grants anything else.
+// withRevocation returns a request that is revoked once its credential stops granting what it
+// grants now.
 func (s *Site) withRevocation(r *http.Request, g *grant.Grant, c credential) *http.Request {
 	holds := func() bool {
 		now := c(s.options.Now())
@@ -220,16 +222,16 @@ func (s *Site) route(w http.ResponseWriter, r *http.Request, path string, g *gra
 	case strings.HasPrefix(path, "/v1/") && s.api != nil:
 		info.service = "api"
 		s.serve(s.api, w, r, path, g)
-	case s.dav != nil && within(path, davPath):
+	case s.dav != nil && isWithin(path, davPath):
 		info.service = "webdav"
-		s.dav.ServeHTTP(w, r.WithContext(s.context(r.Context(), g)))
+		s.dav.ServeHTTP(w, r.WithContext(s.contextWithGrant(r.Context(), g)))
 	default:
 		s.refuse(w, r, http.StatusNotFound, "", "there is nothing at this path")
 	}
 }
 
-// context returns a request's context with its grant attached.
-func (s *Site) context(ctx context.Context, g *grant.Grant) context.Context {
+// contextWithGrant returns a request's context with its grant attached.
+func (s *Site) contextWithGrant(ctx context.Context, g *grant.Grant) context.Context {
 	if s.options.ReadOnly && g.Write {
 		reading := *g
 		reading.Write = false
@@ -242,7 +244,7 @@ func (s *Site) context(ctx context.Context, g *grant.Grant) context.Context {
 func (s *Site) serve(h http.Handler, w http.ResponseWriter, r *http.Request, path string, g *grant.Grant) {
 	ctx := r.Context()
 	if g != nil {
-		ctx = s.context(ctx, g)
+		ctx = s.contextWithGrant(ctx, g)
 	}
 	prefix := strings.TrimSuffix(r.URL.Path, path)
 	http.StripPrefix(prefix, h).ServeHTTP(w, r.WithContext(ctx))
@@ -250,7 +252,7 @@ func (s *Site) serve(h http.Handler, w http.ResponseWriter, r *http.Request, pat
 
 // isS3 reports whether a request is for the S3 endpoint, which authenticates it itself.
 func (s *Site) isS3(r *http.Request) bool {
-	return s.options.S3 != nil && within(r.URL.Path, s.base) && (isFromS3Client(r) || isS3Preflight(r) || s.postsForm(r))
+	return s.options.S3 != nil && isWithin(r.URL.Path, s.base) && (isFromS3Client(r) || isS3Preflight(r) || s.postsForm(r))
 }
 
 // postsForm reports whether a request posts a form to a bucket; its signature is in the form.
@@ -259,8 +261,8 @@ func (s *Site) postsForm(r *http.Request) bool {
 		!strings.Contains(strings.Trim(r.URL.Path[len(s.base):], "/"), "/")
 }
 
-// within reports whether a path is a prefix, which has no slash at its end, or beneath it.
-func within(path, prefix string) bool {
+// isWithin reports whether a path is a prefix, which has no slash at its end, or beneath it.
+func isWithin(path, prefix string) bool {
 	rest, ok := strings.CutPrefix(path, prefix)
 	return prefix == "" || ok && (rest == "" || rest[0] == '/')
 }

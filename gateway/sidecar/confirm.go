@@ -40,11 +40,11 @@ var confirmBackoff = objectstore.Backoff{Init: 100 * time.Millisecond, Max: 2 * 
 
 var errOutage = errors.New("the upstream does not answer")
 
-// ifRange is the extension of a read with an If-Range, a condition that GetOptions lack.
-type ifRange struct{}
+// ifRangeMark is the extension of a read with an If-Range, a condition that GetOptions lack.
+type ifRangeMark struct{}
 
 // read answers a client's GET or HEAD.
-func (c *fallback) read(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (c *fallbackStore) read(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	if slatedb.IsBoundary(path) {
 		return c.upstream.Get(ctx, path, options)
 	}
@@ -56,7 +56,7 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 	if result != nil || err != nil {
 		return result, err
 	}
-	now, err := c.confirm(ctx, path, options)
+	now, err := c.confirmWithBucket(ctx, path, options)
 	switch {
 	case errors.Is(err, errOutage):
 		return c.readUnconfirmed(ctx, path, options)
@@ -73,7 +73,7 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 		c.unconfirmed.forget(path)
 	}
 	if err := options.Check(now.Meta); err != nil {
-		return nil, withValidators(err, now)
+		return nil, withNotModifiedHeaders(err, now)
 	}
 	if options.Head {
 		return now, nil
@@ -82,7 +82,7 @@ func (c *fallback) read(ctx context.Context, path objectstore.Path, options *obj
 }
 
 // readConfirmed answers a GET with the version that the bucket has just named, or a later one.
-func (c *fallback) readConfirmed(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, now *objectstore.GetResult) (*objectstore.GetResult, error) {
+func (c *fallbackStore) readConfirmed(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, now *objectstore.GetResult) (*objectstore.GetResult, error) {
 	if now.Meta.ETag == "" {
 		return c.upstream.Get(ctx, path, options) // nothing shows that the copy is of that version
 	}
@@ -100,7 +100,7 @@ func (c *fallback) readConfirmed(ctx context.Context, path objectstore.Path, opt
 
 // readUnconfirmed answers a HEAD or conditional GET from the local copy without asking the bucket, and records that
 // answer for checkDelete.
-func (c *fallback) readUnconfirmed(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (c *fallbackStore) readUnconfirmed(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := c.readMirror(ctx, path, options)
 	if err == nil && options.Version == "" {
 		c.unconfirmed.add(path, result.Meta.ETag)
@@ -110,7 +110,7 @@ func (c *fallback) readUnconfirmed(ctx context.Context, path objectstore.Path, o
 
 // asksCurrentState reports whether a read asks about the object's current state, as a HEAD or a conditional GET does.
 func asksCurrentState(o *objectstore.GetOptions) bool {
-	_, ranged := objectstore.ExtensionOf[ifRange](o.Extensions)
+	_, ranged := objectstore.ExtensionOf[ifRangeMark](o.Extensions)
 	return o.Head || ranged || o.IfMatch != "" || o.IfNoneMatch != "" || !o.IfModifiedSince.IsZero() || !o.IfUnmodifiedSince.IsZero()
 }
 
@@ -122,9 +122,9 @@ func isNumberedFile(path objectstore.Path) bool {
 	return ok && name.Kind != slatedb.KindCompacted
 }
 
-// confirm returns the bucket's answer to a HEAD. It returns nil where the mirror is to answer: it
+// confirmWithBucket returns the bucket's answer to a HEAD. It returns nil where the mirror is to answer: it
 // has no bytes and will ask by itself. It returns errOutage if the bucket is down.
-func (c *fallback) confirm(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (c *fallbackStore) confirmWithBucket(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	asking, cancel := context.WithCancelCause(ctx)
 	var looking sync.WaitGroup
 	defer looking.Wait()
@@ -148,7 +148,7 @@ func (c *fallback) confirm(ctx context.Context, path objectstore.Path, options *
 }
 
 // headWithRetries repeats a HEAD until the bucket answers it, is down, or has failed it for confirmTimeout.
-func (c *fallback) headWithRetries(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (c *fallbackStore) headWithRetries(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	clock := mirror.SystemClock{}
 	deadline := clock.Now().Add(confirmTimeout)
 	once := &objectstore.GetOptions{Version: options.Version, Extensions: objectstore.WithExtension(options.Extensions, retry.Once{})}
@@ -157,7 +157,7 @@ func (c *fallback) headWithRetries(ctx context.Context, path objectstore.Path, o
 		if !objectstore.IsTransient(err) {
 			return now, err
 		}
-		if isNoAnswer(err) && c.outage.isDown() {
+		if isOutageError(err) && c.outage.isDown() {
 			return nil, errOutage
 		}
 		pause := max(confirmBackoff.Delay(try, rand.Float64()), objectstore.RetryAfter(err))
@@ -170,9 +170,9 @@ func (c *fallback) headWithRetries(ctx context.Context, path objectstore.Path, o
 	}
 }
 
-// withValidators adds to ErrNotModified the headers of a 304, for which the endpoint would make
+// withNotModifiedHeaders adds to ErrNotModified the headers of a 304, for which the endpoint would make
 // another call. Other errors pass, and so does a bucket's own 304.
-func withValidators(err error, object *objectstore.GetResult) error {
+func withNotModifiedHeaders(err error, object *objectstore.GetResult) error {
 	_, answered := errors.AsType[*objectstore.S3Error](err)
 	if answered || !errors.Is(err, objectstore.ErrNotModified) {
 		return err

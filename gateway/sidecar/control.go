@@ -35,15 +35,17 @@ const (
 	maxControlRequest = 16 << 20
 )
 
-// control is the JSON in CONTROL.
-type control struct {
+// controlFile is the JSON in the file CONTROL, which tells other processes how to reach the one that
+// has the mirror open.
+type controlFile struct {
 	Address string `json:"address"`
 	Token   string `json:"token"`
 	// Remotes are the mirror's identity and its upstream, as remoteName spells them. Release 0.5 writes none.
 	Remotes []string `json:"remotes,omitempty"`
 }
 
-// remoteName returns an identity without what LOCK's check ignores: credentials, and a slash at the end.
+// remoteName returns a remote's identity without credentials and without a slash at the end. The
+// check of the mirror's LOCK file ignores both.
 func remoteName(identity string) string { return strings.TrimRight(redact.URL(identity), "/") }
 
 // controlRequest has the arguments of all methods of a Maintainer; the URL's path names one.
@@ -68,7 +70,7 @@ func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slo
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	remotes := []string{remoteName(m.Handle().Identity()), remoteName(m.Handle().Remote().String())}
-	c, name := control{listener.Addr().String(), rand.Text(), remotes}, filepath.Join(dir, controlName)
+	c, name := controlFile{listener.Addr().String(), rand.Text(), remotes}, filepath.Join(dir, controlName)
 	server := &http.Server{
 		Handler: c.handler(maintainer{m}), ReadHeaderTimeout: time.Minute,
 		BaseContext: func(net.Listener) context.Context { return ctx },
@@ -100,12 +102,12 @@ func ServeControl(ctx context.Context, m *mirror.Mirror, dir string, logger *slo
 }
 
 // isWrittenTo reports whether a file is this process's CONTROL.
-func (c control) isWrittenTo(name string) bool {
+func (c controlFile) isWrittenTo(name string) bool {
 	data, _ := os.ReadFile(name) // an unreadable file counts as missing
 	return strings.Contains(string(data), c.Token)
 }
 
-func (c control) write(name string) error {
+func (c controlFile) write(name string) error {
 	// Somebody may be removing the directory, which a new file would prevent.
 	if _, err := os.Stat(filepath.Join(filepath.Dir(name), mirror.LockName)); err != nil {
 		return err
@@ -123,7 +125,7 @@ func (c control) write(name string) error {
 	return errors.Join(err, file.Close())
 }
 
-func (c control) handler(m maintainer) http.HandlerFunc {
+func (c controlFile) handler(m maintainer) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), []byte("Bearer "+c.Token)) != 1 {
 			writePlainText(w, http.StatusUnauthorized, "the token is not that of the directory's CONTROL\n")
@@ -151,7 +153,7 @@ func (c control) handler(m maintainer) http.HandlerFunc {
 			http.NotFound(w, r)
 			return
 		}
-		_ = json.NewEncoder(w).Encode(controlAnswer[any]{result, textOf(err)}) // fails only if the client is gone
+		_ = json.NewEncoder(w).Encode(controlAnswer[any]{result, errorText(err)}) // fails only if the client is gone
 	}
 }
 
@@ -168,7 +170,7 @@ func DialControlFor(dir, remote string) (Maintainer, error) {
 	if err != nil {
 		return nil, err
 	}
-	var c control
+	var c controlFile
 	if err := json.Unmarshal(data, &c); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
@@ -191,31 +193,31 @@ func withoutEndpoint(name string) string {
 	return strings.TrimRight(name, "/")
 }
 
-type controlClient struct{ control }
+type controlClient struct{ controlFile }
 
 func (c controlClient) Usage(ctx context.Context) (Usage, error) {
-	usage, err := callControl[Usage](ctx, c.control, "/usage", controlRequest{})
+	usage, err := callControl[Usage](ctx, c.controlFile, "/usage", controlRequest{})
 	usage.Startup = mirror.StartupResult{}
 	return usage, err
 }
 
 func (c controlClient) Verify(ctx context.Context, repair bool) (Verification, error) {
-	return callControl[Verification](ctx, c.control, "/verify", controlRequest{Repair: repair})
+	return callControl[Verification](ctx, c.controlFile, "/verify", controlRequest{Repair: repair})
 }
 
 func (c controlClient) Compare(ctx context.Context, repair bool) (Verification, error) {
-	return callControl[Verification](ctx, c.control, "/compare", controlRequest{Repair: repair})
+	return callControl[Verification](ctx, c.controlFile, "/compare", controlRequest{Repair: repair})
 }
 
 func (c controlClient) Scan(ctx context.Context) (mirror.ScanResult, error) {
-	return callControl[mirror.ScanResult](ctx, c.control, "/scan", controlRequest{})
+	return callControl[mirror.ScanResult](ctx, c.controlFile, "/scan", controlRequest{})
 }
 
 func (c controlClient) Evict(ctx context.Context, paths []objectstore.Path) (int, error) {
-	return callControl[int](ctx, c.control, "/evict", controlRequest{Paths: paths})
+	return callControl[int](ctx, c.controlFile, "/evict", controlRequest{Paths: paths})
 }
 
-func callControl[T any](ctx context.Context, c control, path string, request controlRequest) (none T, _ error) {
+func callControl[T any](ctx context.Context, c controlFile, path string, request controlRequest) (none T, _ error) {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return none, err

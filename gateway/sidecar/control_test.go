@@ -25,7 +25,7 @@ func TestARunningMirrorIsMaintainedByThoseWhoHaveItsToken(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stranger := controlClient{control{Address: m.(controlClient).Address, Token: "wrong"}}
+	stranger := controlClient{controlFile{Address: m.(controlClient).Address, Token: "wrong"}}
 	if _, err := stranger.Evict(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Errorf("with a wrong token: %v", err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
-// databasePolicy is the policy of a sidecar that mirrors SlateDB: a oneDatabase or a manyDatabases.
+// databasePolicy is the policy of a sidecar that mirrors SlateDB: a singleDatabasePolicy or a multiDatabasePolicy.
 type databasePolicy interface {
 	mirror.Policy
 	Retention() *mirror.Retention
@@ -28,45 +28,50 @@ type databasePolicy interface {
 	describe(*Status)
 }
 
-// oneDatabase is the policy without Options.Databases.
-type oneDatabase struct {
+// singleDatabasePolicy is the policy of a sidecar that mirrors a single SlateDB, because Options.Databases
+// is not set.
+type singleDatabasePolicy struct {
 	*slatedb.Policy
 	isNamed bool
 }
 
-func (p oneDatabase) hasDatabase(mirror.Handle) bool { return p.Status().ManifestID != 0 }
+func (p singleDatabasePolicy) hasDatabase(mirror.Handle) bool { return p.Status().ManifestID != 0 }
 
-func (p oneDatabase) OtherRoots() int64 { return p.Status().OtherRoots }
+func (p singleDatabasePolicy) OtherRoots() int64 { return p.Status().OtherRoots }
 
-func (p oneDatabase) warmAtStart(ctx context.Context, handle mirror.Handle) error {
+func (p singleDatabasePolicy) warmAtStart(ctx context.Context, handle mirror.Handle) error {
 	if !p.isNamed {
 		return nil
 	}
 	return p.Warm(ctx, handle)
 }
 
-func (p oneDatabase) describe(status *Status) { status.Database = new(statusOfDatabase(p.Status())) }
+func (p singleDatabasePolicy) describe(status *Status) {
+	status.Database = new(statusOfDatabase(p.Status()))
+}
 
-// manyDatabases is the policy with Options.Databases.
-type manyDatabases struct {
+// multiDatabasePolicy is the policy of a sidecar that mirrors the SlateDBs which Options.Databases
+// selects.
+type multiDatabasePolicy struct {
 	*slatedb.MultiPolicy
 	hasPattern bool
 }
 
-// hasDatabase counts the copies of an earlier run too, since the manifest of a database that only matches a pattern
-// is not read until a client asks for it.
-func (p manyDatabases) hasDatabase(handle mirror.Handle) bool {
+// hasDatabase reports whether any database is mirrored. It counts the copies of an earlier run too,
+// since the manifest of a database that only matches a pattern is not read until a client asks for
+// it.
+func (p multiDatabasePolicy) hasDatabase(handle mirror.Handle) bool {
 	return p.HasManifest() || p.hasPattern && handle.Stats().Objects > 0
 }
 
-// warmAtStart returns no error of a database, since that must not keep the others from being ready. The policy
-// reports such an error, and tries again.
-func (p manyDatabases) warmAtStart(ctx context.Context, handle mirror.Handle) error {
+// warmAtStart warms the selected databases. It returns no error of a single database, which must
+// not keep the others from being ready. The policy reports such an error, and tries again.
+func (p multiDatabasePolicy) warmAtStart(ctx context.Context, handle mirror.Handle) error {
 	_ = p.WarmNamed(ctx, handle)
 	return ctx.Err()
 }
 
-func (p manyDatabases) describe(status *Status) {
+func (p multiDatabasePolicy) describe(status *Status) {
 	status.Databases = []DatabaseStatus{}
 	for _, known := range p.Databases() {
 		d := statusOfDatabase(known.PolicyStatus)
@@ -78,20 +83,20 @@ func (p manyDatabases) describe(status *Status) {
 func statusOfDatabase(known slatedb.PolicyStatus) DatabaseStatus {
 	return DatabaseStatus{
 		Root: known.Root.String(), RootKnown: known.RootKnown, ManifestID: known.ManifestID,
-		Checkpoints: known.Checkpoints, Retained: known.Retained, Error: textOf(known.Err),
+		Checkpoints: known.Checkpoints, Retained: known.Retained, Error: errorText(known.Err),
 	}
 }
 
-// newDatabasePolicy returns the policy for options with Database.
+// newDatabasePolicy returns the policy of a sidecar that mirrors one or more SlateDBs.
 func (o *Options) newDatabasePolicy(each *slatedb.PolicyOptions) (databasePolicy, error) {
 	if o.Databases == nil {
-		return oneDatabase{slatedb.NewPolicy(each), each.Root != nil}, nil
+		return singleDatabasePolicy{slatedb.NewPolicy(each), each.Root != nil}, nil
 	}
 	policy, err := slatedb.NewMultiPolicy(*o.Databases, each)
 	if err != nil {
 		return nil, fmt.Errorf("sidecar: %w", err)
 	}
-	return manyDatabases{policy, slices.ContainsFunc(o.Databases.Roots, slatedb.IsPattern)}, nil
+	return multiDatabasePolicy{policy, slices.ContainsFunc(o.Databases.Roots, slatedb.IsPattern)}, nil
 }
 
 // renderDatabases returns the status page's list of Status.Databases.

@@ -19,7 +19,7 @@ func TestDeprecatedOptionsReachTheMirror(t *testing.T) {
 		{Options{Mirror: current, DownloadConcurrency: 3, RemoteScanInterval: time.Hour}, 3, time.Hour, false},
 		{Options{RemoteScanInterval: -1}, 0, 0, true},
 	} {
-		if o := c.given.mirror(nil); o.DownloadConcurrency != c.concurrency || o.RemoteScanInterval != c.interval || o.WithoutRemoteScan != c.off {
+		if o := c.given.mirrorOptions(nil); o.DownloadConcurrency != c.concurrency || o.RemoteScanInterval != c.interval || o.WithoutRemoteScan != c.off {
 			t.Errorf("%+v gives %+v", c.given, o)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// fallback hides local disk failures from the clients: it costs them only speed.
+// fallbackStore hides local disk failures from the clients: it costs them only speed.
 //
 // A read that the mirror can't serve because its disk failed goes upstream.
 //
@@ -21,7 +21,7 @@ import (
 // that gets an error repeats the write, and a conditional one then fails
 // against itself. Nothing is lost by saying yes: the first read downloads what
 // isn't local.
-type fallback struct {
+type fallbackStore struct {
 	*mirror.Mirror
 	upstream   objectstore.Store
 	identity   string // the identity that the mirror's directory records
@@ -32,23 +32,23 @@ type fallback struct {
 	metrics    *metrics
 	logger     *slog.Logger
 
-	outage      *outage // nil if local copies never answer during an outage
+	outage      *outageDetector // nil if local copies never answer during an outage
 	unconfirmed *unconfirmedAnswers
 }
 
-var _ objectstore.MultipartStore = (*fallback)(nil)
+var _ objectstore.MultipartStore = (*fallbackStore)(nil)
 
 // Get implements objectstore.Store.
-func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	if source, ok := objectstore.ExtensionOf[forWrite](options.Extensions); ok {
+func (c *fallbackStore) Get(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+	if source, ok := objectstore.ExtensionOf[writeRequestMark](options.Extensions); ok {
 		return c.getForWrite(ctx, path, options, source)
 	}
-	result, err := c.answerReader(ctx, path, options)
+	result, err := c.serveReservedKey(ctx, path, options)
 	if result == nil && err == nil {
 		result, err = c.read(ctx, path, options)
 	}
 	if err != nil && options.IfNoneMatch != "" && !strings.ContainsAny(options.IfNoneMatch, "*,") {
-		err = withValidators(err, &objectstore.GetResult{Meta: objectstore.ObjectMeta{ETag: options.IfNoneMatch}})
+		err = withNotModifiedHeaders(err, &objectstore.GetResult{Meta: objectstore.ObjectMeta{ETag: options.IfNoneMatch}})
 	}
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (c *fallback) Get(ctx context.Context, path objectstore.Path, options *obje
 
 // readMirror reads from the mirror. It reads from the upstream instead if the mirror's disk fails,
 // or if a download fails before its first byte.
-func (c *fallback) readMirror(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (c *fallbackStore) readMirror(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	result, err := c.Mirror.Get(ctx, path, options)
 	if err == nil && isFromNetwork(result.Body) {
 		if err := awaitFirstBytes(result); err != nil {
@@ -93,7 +93,7 @@ func isFromNetwork(body io.ReadCloser) bool {
 // a download cannot go on if the download fails and the object has been replaced.
 func awaitFirstBytes(result *objectstore.GetResult) error {
 	body := result.Body
-	buffered := bufio.NewReaderSize(body, int(min(result.End-result.Start, arrivingBuffer)))
+	buffered := bufio.NewReaderSize(body, int(min(result.End-result.Start, networkBufferSize)))
 	_, err := buffered.Peek(1)
 	if err != nil && err != io.EOF {
 		_ = body.Close() // closing a reader loses nothing
@@ -110,13 +110,13 @@ func awaitFirstBytes(result *objectstore.GetResult) error {
 // of it, during which a client on a slow link sees silence and gives up.
 type networkBody struct{ io.ReadCloser }
 
-// arrivingBuffer is the most that is read of a body from the network at a time.
-const arrivingBuffer = 256 << 10
+// networkBufferSize is the most that is read of a body from the network at a time.
+const networkBufferSize = 256 << 10
 
 // WriteN writes up to n bytes to w, each as soon as it has arrived. The last ones wait for
 // the body's end, which may say that they are wrong.
 func (b networkBody) WriteN(w io.Writer, n int64) (written int64, err error) {
-	buffer := make([]byte, min(n, arrivingBuffer))
+	buffer := make([]byte, min(n, networkBufferSize))
 	for written < n {
 		got, err := b.Read(buffer[:min(n-written, int64(len(buffer)))])
 		last := written+int64(got) == n
@@ -135,19 +135,19 @@ func (b networkBody) WriteN(w io.Writer, n int64) (written int64, err error) {
 }
 
 // Put implements objectstore.Store.
-func (c *fallback) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
+func (c *fallbackStore) Put(ctx context.Context, path objectstore.Path, body objectstore.Body, options *objectstore.PutOptions) (*objectstore.PutResult, error) {
 	result, err := c.Mirror.Put(ctx, path, body, options)
 	return c.acceptCommitted(path, result, err)
 }
 
 // CompleteMultipart implements objectstore.MultipartStore.
-func (c *fallback) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
+func (c *fallbackStore) CompleteMultipart(ctx context.Context, path objectstore.Path, id string, parts []objectstore.Part, options *objectstore.CompleteOptions) (*objectstore.PutResult, error) {
 	result, err := c.Mirror.CompleteMultipart(ctx, path, id, parts, options)
 	return c.acceptCommitted(path, result, err)
 }
 
 // acceptCommitted makes a success of a write whose local part failed.
-func (c *fallback) acceptCommitted(path objectstore.Path, result *objectstore.PutResult, err error) (*objectstore.PutResult, error) {
+func (c *fallbackStore) acceptCommitted(path objectstore.Path, result *objectstore.PutResult, err error) (*objectstore.PutResult, error) {
 	var local *mirror.WriteCommitted
 	committed := errors.As(err, &local)
 	if err == nil || committed {
@@ -169,9 +169,9 @@ const (
 	refetchPrefix = ".stardust-mirror/refetch/"
 )
 
-// answerReader answers a read of one of the keys that the sidecar itself serves, and returns nil and no error for any
+// serveReservedKey answers a read of one of the keys that the sidecar itself serves, and returns nil and no error for any
 // other.
-func (c *fallback) answerReader(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
+func (c *fallbackStore) serveReservedKey(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	doubted, refetch := strings.CutPrefix(string(path), refetchPrefix)
 	suspect, heal := strings.CutPrefix(string(path), healPrefix)
 	text := ""

@@ -16,8 +16,9 @@ import (
 // request that the mirror does not serve. In other stores the endpoint imitates S3's copies and
 // tagging, with the store's own Copy or with what it reads from the store.
 
-// bucketBehind returns an upstream that is an S3 bucket as the endpoint needs it, and else nil.
-func bucketBehind(front *fallback) s3.Upstream {
+// s3UpstreamOf returns the sidecar's upstream as an [s3.Upstream], to which the endpoint can
+// forward requests. It returns nil if the upstream is no S3 bucket.
+func s3UpstreamOf(front *fallbackStore) s3.Upstream {
 	forwarder, ok := front.upstream.(objectstore.S3Forwarder)
 	if !ok {
 		return nil
@@ -63,8 +64,8 @@ func (b mirroredBucket) Invalidate(ctx context.Context, path objectstore.Path, e
 	b.Mirror.Invalidate(ctx, path, err)
 }
 
-// forWrite marks the store calls of a request that writes, so that its reads bypass the local copies.
-type forWrite struct {
+// writeRequestMark marks the store calls of a request that writes, so that its reads bypass the local copies.
+type writeRequestMark struct {
 	tagging bool // an object is written again, for its tags
 }
 
@@ -72,16 +73,16 @@ type forWrite struct {
 // request that writes.
 func callExtensions(r *http.Request, _ string, _ objectstore.Path) (e objectstore.Extensions) {
 	if r.Method == http.MethodGet && r.Header["If-Range"] != nil {
-		return objectstore.WithExtension(e, ifRange{})
+		return objectstore.WithExtension(e, ifRangeMark{})
 	}
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return e
 	}
-	return objectstore.WithExtension(e, forWrite{tagging: r.URL.Query().Has("tagging")})
+	return objectstore.WithExtension(e, writeRequestMark{tagging: r.URL.Query().Has("tagging")})
 }
 
 // getForWrite reads from the upstream.
-func (c *fallback) getForWrite(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, write forWrite) (*objectstore.GetResult, error) {
+func (c *fallbackStore) getForWrite(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, write writeRequestMark) (*objectstore.GetResult, error) {
 	if write.tagging && !options.Head && isCloud(c.upstream) {
 		return nil, fmt.Errorf("%w: writing %q again for its tags would lose its encryption and storage class", objectstore.ErrUnsupported, string(path))
 	}
@@ -92,14 +93,15 @@ func (c *fallback) getForWrite(ctx context.Context, path objectstore.Path, optio
 	return result, err
 }
 
-// isCloud reports whether a store keeps more of an object than a Store shows.
+// isCloud reports whether a store is on S3, Google Cloud Storage or Azure. These keep more about an
+// object than a Store shows.
 func isCloud(store objectstore.Store) bool {
 	scheme, _, _ := strings.Cut(store.String(), "://")
 	return scheme == "s3" || scheme == "gs" || scheme == "az"
 }
 
 // Copy implements objectstore.Store, which a mirror refuses.
-func (c *fallback) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
+func (c *fallbackStore) Copy(ctx context.Context, from, to objectstore.Path, options *objectstore.CopyOptions) error {
 	err := c.upstream.Copy(ctx, from, to, options)
 	if err == nil {
 		c.unconfirmed.forget(to)

@@ -185,7 +185,7 @@ func TestThrottlingAndRefusedCredentialsShow(t *testing.T) {
 
 func TestRepeatedWarningsAreCountedAndNotLogged(t *testing.T) {
 	inScene(t, func(s *scene) {
-		logger := limitLog(s.log.Logger(slog.LevelInfo), mirror.SystemClock{}).With("of", "test")
+		logger := withRepeatLimit(s.log.Logger(slog.LevelInfo), mirror.SystemClock{}).With("of", "test")
 		for range 61 {
 			logger.Warn("again")
 			logger.Info("always")

@@ -15,13 +15,13 @@ const (
 	logWindow = time.Minute
 )
 
-// limitLog returns a logger that leaves out repeated warnings and errors, and says how many with
+// withRepeatLimit returns a logger that leaves out repeated warnings and errors, and says how many with
 // the next that it logs. A logger at level Debug is wanted in full.
-func limitLog(logger *slog.Logger, clock mirror.Clock) *slog.Logger {
+func withRepeatLimit(logger *slog.Logger, clock mirror.Clock) *slog.Logger {
 	if logger.Enabled(context.Background(), slog.LevelDebug) {
 		return logger
 	}
-	return slog.New(limitedHandler{logger.Handler(), &repeatCounter{clock: clock, messages: map[string]*repeat{}}})
+	return slog.New(limitedHandler{logger.Handler(), &repeatCounter{clock: clock, messages: map[string]*repeatedMessage{}}})
 }
 
 type limitedHandler struct {
@@ -59,10 +59,10 @@ type repeatCounter struct {
 	clock mirror.Clock
 
 	mu       sync.Mutex
-	messages map[string]*repeat
+	messages map[string]*repeatedMessage
 }
 
-type repeat struct {
+type repeatedMessage struct {
 	since time.Time
 	count int
 }
@@ -79,6 +79,6 @@ func (r *repeatCounter) admit(message string) (omitted int, ok bool) {
 	if seen != nil {
 		omitted = max(0, seen.count-logBurst)
 	}
-	r.messages[message] = &repeat{since: now, count: 1}
+	r.messages[message] = &repeatedMessage{since: now, count: 1}
 	return omitted, true
 }

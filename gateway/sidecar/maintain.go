@@ -65,15 +65,15 @@ func (m maintainer) Usage(context.Context) (Usage, error) {
 }
 
 func (m maintainer) Verify(ctx context.Context, repair bool) (Verification, error) {
-	return m.tally(ctx, m.Mirror.Verify(ctx), repair)
+	return m.countCheckResults(ctx, m.Mirror.Verify(ctx), repair)
 }
 
 func (m maintainer) Compare(ctx context.Context, repair bool) (Verification, error) {
-	return m.tally(ctx, m.VerifyRemote(ctx), repair)
+	return m.countCheckResults(ctx, m.VerifyRemote(ctx), repair)
 }
 
-// tally counts the outcomes of the checks of copies, and with repair replaces the damaged ones.
-func (m maintainer) tally(ctx context.Context, checks iter.Seq2[objectstore.Path, error], repair bool) (v Verification, refusal error) {
+// countCheckResults counts the outcomes of the checks of copies, and with repair replaces the damaged ones.
+func (m maintainer) countCheckResults(ctx context.Context, checks iter.Seq2[objectstore.Path, error], repair bool) (v Verification, refusal error) {
 	for path, err := range checks {
 		_, evicted := errors.AsType[*mirror.NotLocal](err)
 		_, local := errors.AsType[*mirror.Local](err)
@@ -90,7 +90,7 @@ func (m maintainer) tally(ctx context.Context, checks iter.Seq2[objectstore.Path
 		default:
 			damage := Damage{Path: path, Reason: causeOf(err)}
 			if repair {
-				damage.NotRepaired = causeOf(m.replace(ctx, path, err))
+				damage.NotRepaired = causeOf(m.replaceDamagedCopy(ctx, path, err))
 			}
 			v.Damaged = append(v.Damaged, damage)
 		}
@@ -98,9 +98,9 @@ func (m maintainer) tally(ctx context.Context, checks iter.Seq2[objectstore.Path
 	return v, refusal
 }
 
-// replace downloads a damaged local copy again. The eviction must be over
+// replaceDamagedCopy downloads a damaged local copy again. The eviction must be over
 // first: a fetch cancels one that still waits (RFC 0034, Ordering).
-func (m maintainer) replace(ctx context.Context, path objectstore.Path, damage error) error {
+func (m maintainer) replaceDamagedCopy(ctx context.Context, path objectstore.Path, damage error) error {
 	_, err := m.Mirror.Evict(ctx, path)
 	if err != nil || errors.Is(damage, objectstore.ErrNotFound) {
 		return err
@@ -130,5 +130,5 @@ func causeOf(err error) string {
 	if local, ok := errors.AsType[*mirror.Local](err); ok {
 		err = local.Source
 	}
-	return textOf(err)
+	return errorText(err)
 }

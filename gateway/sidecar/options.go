@@ -185,8 +185,8 @@ func (o *Options) policy() (mirror.Policy, databasePolicy, error) {
 	return p, p, err
 }
 
-// mirror returns the mirror's options.
-func (o *Options) mirror(database databasePolicy) *mirror.Options {
+// mirrorOptions returns the mirror's options.
+func (o *Options) mirrorOptions(database databasePolicy) *mirror.Options {
 	options := o.Mirror
 	o.applyDeprecated(&options)
 	options.Verify, options.KeepUploads = !o.WithoutVerification, true
@@ -220,13 +220,13 @@ func (o *Options) mirror(database databasePolicy) *mirror.Options {
 	return &options
 }
 
-func (o *Options) endpoint(front *fallback, observe func(s3.Observation)) s3.Options {
+func (o *Options) endpointOptions(front *fallbackStore, observe func(s3.Observation)) s3.Options {
 	options := s3.Options{
 		Bucket: o.Bucket, Credentials: o.Credentials, Anonymous: o.Anonymous, Region: o.Region,
 		CORSOrigins:           o.CORSOrigins,
 		MaxConcurrentRequests: o.MaxConcurrentRequests,
 		Now:                   o.Now, Logger: o.Logger, Observe: observe,
-		Upstream: bucketBehind(front), CheckDelete: front.checkDelete, Extensions: callExtensions,
+		Upstream: s3UpstreamOf(front), CheckDelete: front.checkDelete, Extensions: callExtensions,
 		Authorize: func(_ context.Context, access s3.Access) bool { return !access.Write || !o.ReadOnly },
 		// For an S3 bucket that a wrapper hides. Other stores would ignore the request for encryption.
 		ForwardStorage: strings.HasPrefix(o.Upstream.String(), "s3://"),

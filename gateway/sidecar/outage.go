@@ -33,8 +33,8 @@ const (
 	idleProbe = 4 * time.Second
 )
 
-// outage knows whether the bucket is down. A nil outage never says so. It may be used concurrently.
-type outage struct {
+// outageDetector knows whether the bucket is down. A nil outage never says so. It may be used concurrently.
+type outageDetector struct {
 	bucket objectstore.Store // the store to probe, without limits and retries
 	// uncounted is the store for idle probes. It bypasses the metrics, where their refusals would raise an operator's
 	// alerts.
@@ -49,14 +49,14 @@ type outage struct {
 }
 
 // requestProbe asks for the bucket to be probed, after a call has failed or taken long.
-func (o *outage) requestProbe() {
+func (o *outageDetector) requestProbe() {
 	if o != nil {
 		o.doubted.Store(true)
 	}
 }
 
 // isDown reports whether the bucket is down now.
-func (o *outage) isDown() bool {
+func (o *outageDetector) isDown() bool {
 	if o == nil {
 		return false
 	}
@@ -64,12 +64,12 @@ func (o *outage) isDown() bool {
 	return since != nil && !since.After(start) && !o.calls.LastAnswer().After(start)
 }
 
-// watch probes the bucket whenever there is a doubt or a silence, until ctx ends.
-func (o *outage) watch(ctx context.Context) {
+// watch probes the bucket after a failed or slow call, and after a silence, until ctx ends.
+func (o *outageDetector) watch(ctx context.Context) {
 	var probed time.Time
 	for o.clock.Sleep(ctx, probeInterval) == nil {
 		now, bucket := o.clock.Now(), o.bucket
-		doubted := o.doubted.Swap(false) || isNoAnswer(o.calls.Failure())
+		doubted := o.doubted.Swap(false) || isOutageError(o.calls.Failure())
 		if !doubted && o.since.Load() == nil {
 			if min(now.Sub(probed), now.Sub(o.calls.LastAnswer())) < idleProbe {
 				continue
@@ -78,13 +78,14 @@ func (o *outage) watch(ctx context.Context) {
 		}
 		probed = now
 		o.since.CompareAndSwap(nil, &now)
-		if !isNoAnswer(probe(ctx, bucket)) {
+		if !isOutageError(probe(ctx, bucket)) {
 			o.since.Store(nil)
 		}
 	}
 }
 
-// probe asks for a key that no object has. Any answer will do.
+// probe tests whether a bucket is reachable, by asking for a key that no object has. Any answer
+// will do.
 func probe(ctx context.Context, bucket objectstore.Store) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -92,8 +93,8 @@ func probe(ctx context.Context, bucket objectstore.Store) error {
 	return err
 }
 
-// isNoAnswer reports whether a call has failed as calls do in an outage.
-func isNoAnswer(err error) bool {
+// isOutageError reports whether a call has failed as calls do in an outage.
+func isOutageError(err error) bool {
 	ownLimit := system.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 	return objectstore.IsTransient(err) && !objectstore.IsThrottled(err) && !ownLimit
 }

@@ -167,11 +167,11 @@ func TestTheDriverTellsThrottlingFromAFailure(t *testing.T) {
 	for status, failed := range map[int]bool{429: false, 503: false, 403: false, 404: false, 500: true, 502: true, 504: true} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
 		bucket := upstreamOf(t, server.URL, "bucket")
-		if isNoAnswer(probe(t.Context(), bucket)) != failed {
+		if isOutageError(probe(t.Context(), bucket)) != failed {
 			t.Errorf("status %d counts as a failure: want %v", status, failed)
 		}
 		server.Close()
-		if !isNoAnswer(probe(t.Context(), bucket)) {
+		if !isOutageError(probe(t.Context(), bucket)) {
 			t.Error("a refused connection counts as an answer")
 		}
 	}

@@ -90,20 +90,20 @@ func readOnly(serve http.HandlerFunc) http.Handler {
 	})
 }
 
-// state says how much of what the policy keeps is local.
-type state string
+// warmState says how much of what the policy keeps is local.
+type warmState string
 
 const (
-	warming    state = "warming"         // the sidecar is not ready yet
-	warmed     state = "warm"            // all is local now
-	idle       state = "no database yet" // there is nothing to keep
-	catchingUp state = "catching up"     // what is missing is being downloaded
-	degraded   state = "degraded"        // something cannot be made local, and is tried again
+	warming    warmState = "warming"         // the sidecar is not ready yet
+	warmed     warmState = "warm"            // all is local now
+	idle       warmState = "no database yet" // there is nothing to keep
+	catchingUp warmState = "catching up"     // what is missing is being downloaded
+	degraded   warmState = "degraded"        // something cannot be made local, and is tried again
 )
 
-// health is what the pages say of a sidecar.
+// health is a sidecar's condition, as its status and readiness pages show it.
 type health struct {
-	state   state
+	state   warmState
 	missing int
 	notice  string // for the operator, though nothing fails
 	err     error  // why something is not local, or else of the latest call to the upstream
@@ -168,22 +168,22 @@ func renderStatus(s Status, nonce string) string {
 	if !s.LastScan.IsZero() {
 		scan = s.LastScan.UTC().Format("2006-01-02 15:04:05Z")
 	}
-	now := row("Objects that are not local", `class="n"`, humanize.Comma(int64(s.Missing))) +
+	now := tableRow("Objects that are not local", `class="n"`, humanize.Comma(int64(s.Missing))) +
 		warningRow("Of those, failing", int64(s.Failing)) +
 		warningRow("Objects that cannot be mirrored", int64(s.Unmirrorable)) +
-		row("Copies of immutable names", `class="n" id="immutable"`, humanize.Comma(s.ImmutableObjects)) +
-		row("Queued downloads", `class="n" id="queued"`, humanize.Comma(int64(s.QueuedDownloads))) +
-		row("Pending evictions", `class="n"`, humanize.Comma(int64(s.PendingEvictions))) +
-		row("Paths with an operation in line", `class="n"`, humanize.Comma(int64(s.BusyPaths))) +
-		row("Open files", `class="n"`, humanize.Comma(int64(s.OpenFiles))) +
-		row("Latest upstream scan", `class="n"`, scan)
-	counters := row("Reads that read through", `class="n"`, humanize.Comma(c.ReadThroughs)) +
-		row("Reads that were not local", `class="n"`, humanize.Comma(c.NotLocal)) +
-		row("Reads from upstream, by rule", `class="n"`, humanize.Comma(c.RemoteReads)) +
-		row("Mirrored writes", `class="n"`, humanize.Comma(c.MirrorWrites)) +
-		row("Downloads", `class="n" id="downloaded"`, humanize.Comma(c.Downloads)+" ("+size(c.DownloadedBytes)+")") +
-		row("Evictions", `class="n"`, humanize.Comma(c.Evictions)) +
-		row("Removed by upstream scans", `class="n"`, humanize.Comma(c.ScanRemoved)) +
+		tableRow("Copies of immutable names", `class="n" id="immutable"`, humanize.Comma(s.ImmutableObjects)) +
+		tableRow("Queued downloads", `class="n" id="queued"`, humanize.Comma(int64(s.QueuedDownloads))) +
+		tableRow("Pending evictions", `class="n"`, humanize.Comma(int64(s.PendingEvictions))) +
+		tableRow("Paths with an operation in line", `class="n"`, humanize.Comma(int64(s.BusyPaths))) +
+		tableRow("Open files", `class="n"`, humanize.Comma(int64(s.OpenFiles))) +
+		tableRow("Latest upstream scan", `class="n"`, scan)
+	counters := tableRow("Reads that read through", `class="n"`, humanize.Comma(c.ReadThroughs)) +
+		tableRow("Reads that were not local", `class="n"`, humanize.Comma(c.NotLocal)) +
+		tableRow("Reads from upstream, by rule", `class="n"`, humanize.Comma(c.RemoteReads)) +
+		tableRow("Mirrored writes", `class="n"`, humanize.Comma(c.MirrorWrites)) +
+		tableRow("Downloads", `class="n" id="downloaded"`, humanize.Comma(c.Downloads)+" ("+formatSize(c.DownloadedBytes)+")") +
+		tableRow("Evictions", `class="n"`, humanize.Comma(c.Evictions)) +
+		tableRow("Removed by upstream scans", `class="n"`, humanize.Comma(c.ScanRemoved)) +
 		warningRow("Immutable names that were overwritten", c.ImmutableOverwrites) +
 		warningRow("Failed downloads", c.DownloadFailures) +
 		warningRow("Failed upstream scans", c.ScanFailures) +
@@ -193,8 +193,8 @@ func renderStatus(s Status, nonce string) string {
 	return strings.NewReplacer(
 		"{{state}}", html.EscapeString(s.State), "{{busy}}", busy, "{{error}}", failed,
 		"{{bucket}}", html.EscapeString(s.Bucket), "{{upstream}}", html.EscapeString(s.Upstream),
-		"{{bytes}}", size(s.Bytes), "{{objects}}", humanize.Comma(s.Objects),
-		"{{share}}", localShare(*c), "{{hits}}", humanize.Comma(c.Hits), "{{misses}}", humanize.Comma(misses(*c)),
+		"{{bytes}}", formatSize(s.Bytes), "{{objects}}", humanize.Comma(s.Objects),
+		"{{share}}", localReadPercent(*c), "{{hits}}", humanize.Comma(c.Hits), "{{misses}}", humanize.Comma(countMisses(*c)),
 		"{{unhealed}}", unhealed, "{{heals}}", humanize.Comma(c.Heals),
 		"{{database}}", renderDatabase(s.Database)+renderDatabases(s.Databases), "{{downloads}}", renderDownloads(s.Downloads),
 		"{{now}}", now, "{{counters}}", counters, "{{nonce}}", nonce,
@@ -223,7 +223,7 @@ func renderDownloads(downloads []Download) string {
 	for _, d := range downloads {
 		path, of, done := html.EscapeString(d.Path), "…", percent(d.Done, d.Size)
 		if d.Size >= 0 {
-			of = size(d.Size)
+			of = formatSize(d.Size)
 		}
 		fmt.Fprintf(&b, `  <tr><td class="path">%s</td><td class="n">%s</td><td class="progress"><progress max="100" value="%d" aria-label="%s"></progress> %d %%</td><td class="n">%d</td></tr>
 `, path, of, done, path, done, d.Retries)
@@ -232,8 +232,8 @@ func renderDownloads(downloads []Download) string {
 	return b.String()
 }
 
-// row is a row of one of the page's tables. Its texts are the page's own.
-func row(what, attributes, value string) string {
+// tableRow is a row of one of the page's tables. Its texts are the page's own.
+func tableRow(what, attributes, value string) string {
 	return `  <tr><th scope="row">` + what + "</th><td " + attributes + ">" + value + "</td></tr>\n"
 }
 
@@ -244,10 +244,10 @@ func warningRow(what string, n int64) string {
 	if n > 0 {
 		class = `class="n bad"`
 	}
-	return row(what, class, humanize.Comma(n))
+	return tableRow(what, class, humanize.Comma(n))
 }
 
-func size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
+func formatSize(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
 
 func percent(done, size int64) int64 {
 	if size <= 0 {
@@ -256,13 +256,13 @@ func percent(done, size int64) int64 {
 	return min(100, done*100/size)
 }
 
-// misses counts the mirrored reads that found no local copy.
-func misses(c mirror.Counters) int64 { return c.ReadThroughs + c.NotLocal }
+// countMisses counts the mirrored reads that found no local copy.
+func countMisses(c mirror.Counters) int64 { return c.ReadThroughs + c.NotLocal }
 
-// localShare says how many of the mirrored reads were local. It rounds down, so
+// localReadPercent says how many of the mirrored reads were local. It rounds down, so
 // that 100 % means all.
-func localShare(c mirror.Counters) string {
-	reads := c.Hits + misses(c)
+func localReadPercent(c mirror.Counters) string {
+	reads := c.Hits + countMisses(c)
 	if reads == 0 {
 		return "–"
 	}

@@ -21,7 +21,7 @@ func TestTheShareOfLocalReadsIsRoundedDown(t *testing.T) {
 		{mirror.Counters{Hits: 1, ReadThroughs: 1, NotLocal: 2}, "25 %"},
 		{mirror.Counters{NotLocal: 1}, "0 %"},
 	} {
-		if got := localShare(c.counters); got != c.want {
+		if got := localReadPercent(c.counters); got != c.want {
 			t.Errorf("%+v: %s, want %s", c.counters, got, c.want)
 		}
 	}
@@ -67,7 +67,7 @@ func TestThePageSaysWhyWarmingFails(t *testing.T) {
 	o.Database, o.Policy = nil, &mirror.KeepAll{WithoutWarming: true}
 	s, _, url := serve(t, o)
 	<-s.Ready() // nothing else writes the state from now on
-	s.start.Store(&startup{err: errors.New("no <script> today")})
+	s.start.Store(&startupState{err: errors.New("no <script> today")})
 	code, text := page(t, url+"/status")
 	if code != http.StatusOK || !strings.Contains(text, "Failed and will be retried: no &lt;script&gt; today") ||
 		!strings.Contains(text, `class="state busy" id="state">warming<`) {

@@ -26,13 +26,13 @@ type Sidecar struct {
 	mirror   *mirror.Mirror
 	database databasePolicy // nil with another policy
 	calls    *objectmetrics.Collectors
-	outage   *outage // nil if local copies never answer during an outage
+	outage   *outageDetector // nil if local copies never answer during an outage
 	endpoint *s3.Handler
 	pages    map[string]http.Handler
 
 	cancel context.CancelFunc
 	work   sync.WaitGroup
-	start  atomic.Pointer[startup]
+	start  atomic.Pointer[startupState]
 	ready  chan struct{}
 	// admitted says that /readyz has stopped waiting for an upstream that is down; see warmUp.
 	admitted atomic.Bool
@@ -50,7 +50,7 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	if err := options.check(); err != nil {
 		return nil, err
 	}
-	options.Logger = limitLog(options.Logger, options.clock())
+	options.Logger = withRepeatLimit(options.Logger, options.clock())
 	calls := objectmetrics.NewCollectors(prometheus.Labels{"store": "upstream"})
 	bare, counted := options.Upstream, options.countedUpstream(calls)
 	options.Upstream = options.limitedUpstream(counted)
@@ -58,23 +58,23 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, err := mirror.Open(ctx, options.Dir, options.Upstream, policy, options.mirror(database))
+	m, err := mirror.Open(ctx, options.Dir, options.Upstream, policy, options.mirrorOptions(database))
 	if err != nil {
 		return nil, err
 	}
 	s := &Sidecar{options: options, mirror: m, database: database, calls: calls, ready: make(chan struct{})}
-	s.start.Store(&startup{})
+	s.start.Store(&startupState{})
 	if options.AnswersInOutages() {
-		s.outage = &outage{bucket: counted, uncounted: bare, calls: calls, after: outageAfter}
+		s.outage = &outageDetector{bucket: counted, uncounted: bare, calls: calls, after: outageAfter}
 	}
 	metrics, err := newMetrics(s)
 	if err == nil {
-		front := &fallback{
+		front := &fallbackStore{
 			Mirror: m, upstream: options.Upstream, identity: cmp.Or(options.Mirror.Identity, options.Upstream.String()),
 			writeOnce: options.WriteOnce, consistent: options.Consistent, clock: options.clock(), metrics: metrics, logger: options.Logger,
 			immutable: options.isImmutable, outage: s.outage, unconfirmed: newUnconfirmedAnswers(options.clock()),
 		}
-		s.endpoint, err = s3.NewHandler(front, options.endpoint(front, func(o s3.Observation) {
+		s.endpoint, err = s3.NewHandler(front, options.endpointOptions(front, func(o s3.Observation) {
 			metrics.observe(o)
 			s.logRefusal(o)
 		}))

@@ -60,10 +60,10 @@ func (s *Sidecar) Status() Status {
 		Gauges: stats.Gauges, Counters: stats.Counters, LastScan: stats.LastScan.Finished,
 		Downloads: make([]Download, 0, len(stats.Downloads)),
 	}
-	status.Error, status.Notice = textOf(health.err), health.notice
+	status.Error, status.Notice = errorText(health.err), health.notice
 	status.LastImmutableOverwrite = string(stats.LastImmutableOverwrite)
 	for _, d := range stats.Downloads {
-		status.Downloads = append(status.Downloads, Download{d.Path.String(), d.Size, d.Done, d.Retries, textOf(d.Err)})
+		status.Downloads = append(status.Downloads, Download{d.Path.String(), d.Size, d.Done, d.Retries, errorText(d.Err)})
 	}
 	if s.database != nil {
 		s.database.describe(&status)
@@ -71,8 +71,8 @@ func (s *Sidecar) Status() Status {
 	return status
 }
 
-// textOf returns an error's message, which is empty for nil.
-func textOf(err error) string {
+// errorText returns an error's message, which is empty for nil.
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}

@@ -16,10 +16,12 @@ import (
 // before the DELETE. That is needless once a client has read another version, or has written one. A
 // listing does not count: movers list at any time, and do not read again what it shows.
 
-// unconfirmedLifetime is how long after an answer a DELETE may belong to the same move.
+// unconfirmedLifetime is how long an answer that the bucket did not confirm is remembered. Within
+// that time, a DELETE may be the end of a move that relied on the answer.
 const unconfirmedLifetime = time.Hour
 
-// unconfirmedAnswers are the answers that copies gave in the bucket's place. It is safe for concurrent use.
+// unconfirmedAnswers are the answers that were given from local copies without asking the bucket.
+// It is safe for concurrent use.
 type unconfirmedAnswers struct {
 	clock mirror.Clock
 
@@ -70,9 +72,10 @@ func (u *unconfirmedAnswers) forget(path objectstore.Path) {
 	delete(u.answers, path)
 }
 
-// checkDelete implements s3.Options.CheckDelete. It refuses only once, and drops the stale copy, so
-// the client's next attempt succeeds.
-func (c *fallback) checkDelete(ctx context.Context, path objectstore.Path) error {
+// checkDelete implements s3.Options.CheckDelete. It refuses to delete an object that is newer than
+// the local copy which answered for it in an outage. It refuses only once, and drops the stale
+// copy, so the client's next attempt succeeds.
+func (c *fallbackStore) checkDelete(ctx context.Context, path objectstore.Path) error {
 	told, found := c.unconfirmed.find(path)
 	if !found {
 		return nil

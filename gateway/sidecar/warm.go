@@ -12,8 +12,8 @@ import (
 	"github.com/stardustdb/stardust/slatedb"
 )
 
-// startup is how far the first warming has got.
-type startup struct {
+// startupState is the progress of the sidecar's first warm-up.
+type startupState struct {
 	ready bool
 	err   error // the error of the warming step that is being retried
 }
@@ -36,8 +36,8 @@ func (s *Sidecar) warmUp(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		s.start.Store(&startup{err: err})
-		if objectstore.IsTransient(err) && clock.Now().Sub(began) >= outageAfter && s.servesAlone() {
+		s.start.Store(&startupState{err: err})
+		if objectstore.IsTransient(err) && clock.Now().Sub(began) >= outageAfter && s.canServeWithoutUpstream() {
 			s.admitted.Store(true) // a sidecar that had not restarted would be ready too
 		}
 		s.options.Logger.Warn("warming failed; will retry", "error", err)
@@ -45,19 +45,19 @@ func (s *Sidecar) warmUp(ctx context.Context) {
 			return
 		}
 	}
-	s.start.Store(&startup{})
+	s.start.Store(&startupState{})
 	for !s.hasTriedAllDownloads() || s.mayStillProgress(ctx) {
 		if clock.Sleep(ctx, warmPoll) != nil {
 			return
 		}
 	}
-	s.start.Store(&startup{ready: true})
+	s.start.Store(&startupState{ready: true})
 	s.options.Logger.Info("ready", "state", string(s.health().state))
 	close(s.ready)
 }
 
-// servesAlone reports whether the sidecar is of use without its upstream. A SlateDB needs its manifests.
-func (s *Sidecar) servesAlone() bool {
+// canServeWithoutUpstream reports whether the sidecar is of use without its upstream. A SlateDB needs its manifests.
+func (s *Sidecar) canServeWithoutUpstream() bool {
 	return s.options.WriteOnce && s.database == nil && s.mirror.Handle().Stats().Objects > 0
 }
 

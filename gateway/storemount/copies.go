@@ -17,14 +17,14 @@ type Copies interface {
 	Entries() iter.Seq[objectstore.ObjectMeta]
 }
 
-// listTimeout is how long the lookup of a name that the copies know waits for the store's list.
+// listTimeout is how long a lookup waits for the store's list, if the local copies have the name.
 const listTimeout = time.Second
 
 // findWithFallback looks up a name beneath a prefix. If the store's list fails or is slow, it answers from the local
 // copies, which may be nil.
-func findWithFallback(ctx context.Context, store objectstore.Store, copies Copies, prefix, name string) (entry, bool, error) {
+func findWithFallback(ctx context.Context, store objectstore.Store, copies Copies, prefix, name string) (dirEntry, bool, error) {
 	if copies == nil {
-		return find(ctx, store, prefix, name)
+		return findEntry(ctx, store, prefix, name)
 	}
 	listing, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -33,22 +33,22 @@ func findWithFallback(ctx context.Context, store objectstore.Store, copies Copie
 			cancel()
 		}
 	})
-	found, ok, err := find(listing, store, prefix, name)
+	found, ok, err := findEntry(listing, store, prefix, name)
 	slow.Stop()
 	if err == nil || ctx.Err() != nil {
 		return found, ok, err
 	}
 	if hasCopyUnder(copies, prefix+name+"/") {
-		return entry{name: name, directory: true}, true, nil
+		return dirEntry{name: name, directory: true}, true, nil
 	}
 	if key := objectstore.Path(prefix + name); copies.Contains(key) {
 		meta, err := objectstore.Head(ctx, store, key)
-		return entry{name: name, object: meta}, err == nil, err
+		return dirEntry{name: name, object: meta}, err == nil, err
 	}
 	if errors.Is(err, context.Canceled) { // the copy has just gone
-		return find(ctx, store, prefix, name)
+		return findEntry(ctx, store, prefix, name)
 	}
-	return entry{}, false, err
+	return dirEntry{}, false, err
 }
 
 func hasCopyUnder(copies Copies, prefix string) bool {

@@ -43,7 +43,7 @@ func (d *directory) Lookup(ctx context.Context, name string, out *fuse.EntryOut)
 	found, ok, err := findWithFallback(ctx, d.bucket.store, d.bucket.copies, d.prefix, name)
 	switch {
 	case err != nil:
-		return nil, d.bucket.fail("look up", d.prefix+name, err)
+		return nil, d.bucket.logFailure("look up", d.prefix+name, err)
 	case !ok:
 		return nil, syscall.ENOENT
 	}
@@ -51,13 +51,13 @@ func (d *directory) Lookup(ctx context.Context, name string, out *fuse.EntryOut)
 }
 
 // child returns the kernel's node of an entry.
-func (d *directory) child(ctx context.Context, e *entry, out *fuse.EntryOut) *fs.Inode {
+func (d *directory) child(ctx context.Context, e *dirEntry, out *fuse.EntryOut) *fs.Inode {
 	key := d.prefix + e.name
 	if e.directory {
-		d.bucket.fillDirectory(&out.Attr)
+		d.bucket.fillDirectoryAttr(&out.Attr)
 		return d.NewInode(ctx, &directory{bucket: d.bucket, prefix: key + "/"}, stableAttrOf(key, syscall.S_IFDIR))
 	}
-	d.bucket.fillObject(&e.object, &out.Attr)
+	d.bucket.fillObjectAttr(&e.object, &out.Attr)
 	if known := d.GetChild(e.name); known != nil {
 		if o, ok := known.Operations().(*object); ok && o.update(&e.object) {
 			return known
@@ -78,7 +78,7 @@ func stableAttrOf(key string, kind uint32) fs.StableAttr {
 
 // Getattr implements fs.NodeGetattrer.
 func (d *directory) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
-	d.bucket.fillDirectory(&out.Attr)
+	d.bucket.fillDirectoryAttr(&out.Attr)
 	return 0
 }
 
@@ -97,8 +97,8 @@ func (b *bucket) statfs(out *fuse.StatfsOut) syscall.Errno {
 	return 0
 }
 
-// fail logs an error, of which the program sees only the errno.
-func (b *bucket) fail(did, key string, err error) syscall.Errno {
+// logFailure logs an error, of which the program sees only the errno.
+func (b *bucket) logFailure(did, key string, err error) syscall.Errno {
 	errno := errnoOf(err)
 	if errno == syscall.EIO || errno == syscall.EACCES || errno == syscall.ETIMEDOUT {
 		b.log.Error("file system call failed", "did", did, "key", key, "error", err)

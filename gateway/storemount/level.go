@@ -8,8 +8,8 @@ import (
 	"github.com/stardustdb/stardust/objectstore"
 )
 
-// entry is a file or directory directly beneath a prefix.
-type entry struct {
+// dirEntry is a file or directory directly beneath a prefix.
+type dirEntry struct {
 	name      string
 	directory bool
 	object    objectstore.ObjectMeta // only for a file
@@ -44,14 +44,14 @@ const skipAfter = 1000
 // Keys come in the order of their bytes, so "a" comes before "a.b" and both before
 // "a/b": whether a directory has the name of an object shows only later. Objects wait
 // for that; each waiting name is a prefix of the next.
-func listLevel(ctx context.Context, store objectstore.Store, prefix string) iter.Seq2[entry, error] {
-	return func(yield func(entry, error) bool) {
+func listLevel(ctx context.Context, store objectstore.Store, prefix string) iter.Seq2[dirEntry, error] {
+	return func(yield func(dirEntry, error) bool) {
 		l := levelLister{prefix: prefix, yield: yield}
 		for offset, more := "", true; more && !l.ended; {
-			offset, more = l.pass(store.List(ctx, &objectstore.ListOptions{Prefix: prefix, Offset: offset}))
+			offset, more = l.consumeList(store.List(ctx, &objectstore.ListOptions{Prefix: prefix, Offset: offset}))
 		}
 		for !l.ended && len(l.waiting) > 0 {
-			l.pop("")
+			l.yieldLastWaiting("")
 		}
 	}
 }
@@ -59,19 +59,19 @@ func listLevel(ctx context.Context, store objectstore.Store, prefix string) iter
 // levelLister turns a store's flat list of keys into the entries of one directory.
 type levelLister struct {
 	prefix  string
-	yield   func(entry, error) bool
+	yield   func(dirEntry, error) bool
 	ended   bool
-	waiting []entry
+	waiting []dirEntry
 	inside  string // the directory whose objects come now
 	within  bool   // inside is set
 }
 
-// pass goes through a list, up to its end or to where it is better restarted.
-func (l *levelLister) pass(list iter.Seq2[objectstore.ObjectMeta, error]) (offset string, more bool) {
+// consumeList reads one list from the store, up to its end or to where starting a new list is faster.
+func (l *levelLister) consumeList(list iter.Seq2[objectstore.ObjectMeta, error]) (offset string, more bool) {
 	passed := 0
 	for meta, err := range list {
 		if err != nil {
-			l.yield(entry{}, err)
+			l.yield(dirEntry{}, err)
 			l.ended = true
 			return "", false
 		}
@@ -83,7 +83,7 @@ func (l *levelLister) pass(list iter.Seq2[objectstore.ObjectMeta, error]) (offse
 		case !deep && name == "":
 			// The object that makes this level a directory.
 		case !deep:
-			l.waiting = append(l.waiting, entry{name: name, object: meta, hidden: whyHidden(name)})
+			l.waiting = append(l.waiting, dirEntry{name: name, object: meta, hidden: whyHidden(name)})
 		case l.within && l.inside == name:
 			// No key has a greater character than this one after the slash.
 			beyond := l.prefix + name + "/\U0010FFFF"
@@ -92,14 +92,14 @@ func (l *levelLister) pass(list iter.Seq2[objectstore.ObjectMeta, error]) (offse
 			}
 		default:
 			l.inside, l.within, passed = name, true, 0
-			l.send(entry{name: name, directory: true, hidden: whyHidden(name)})
+			l.send(dirEntry{name: name, directory: true, hidden: whyHidden(name)})
 		}
 	}
 	return "", false
 }
 
-// yieldReady yields the waiting objects whose name no directory can have any more,
-// now that rest has come.
+// yieldReady yields the objects that were held back because a directory might have the same name,
+// once the key rest rules that out.
 func (l *levelLister) yieldReady(rest string) {
 	for !l.ended && len(l.waiting) > 0 {
 		after, longer := strings.CutPrefix(rest, l.waiting[len(l.waiting)-1].name)
@@ -110,12 +110,12 @@ func (l *levelLister) yieldReady(rest string) {
 		if longer && after != "" && after[0] == '/' {
 			taken = "a directory has its name"
 		}
-		l.pop(taken)
+		l.yieldLastWaiting(taken)
 	}
 }
 
-// pop yields the object that was added last.
-func (l *levelLister) pop(hidden string) {
+// yieldLastWaiting yields the object that was added last.
+func (l *levelLister) yieldLastWaiting(hidden string) {
 	last := l.waiting[len(l.waiting)-1]
 	l.waiting = l.waiting[:len(l.waiting)-1]
 	if last.hidden == "" {
@@ -124,21 +124,21 @@ func (l *levelLister) pop(hidden string) {
 	l.send(last)
 }
 
-func (l *levelLister) send(e entry) {
+func (l *levelLister) send(e dirEntry) {
 	if !l.ended && !l.yield(e, nil) {
 		l.ended = true
 	}
 }
 
-// find returns what a name of a level is, in one request as a rule. It returns false
-// when there is nothing of that name.
-func find(ctx context.Context, store objectstore.Store, prefix, name string) (entry, bool, error) {
+// findEntry returns the file or directory with a name directly beneath a prefix, usually in one request.
+// It returns false if there is none.
+func findEntry(ctx context.Context, store objectstore.Store, prefix, name string) (dirEntry, bool, error) {
 	key := prefix + name
-	found, ok := entry{name: name}, false
+	found, ok := dirEntry{name: name}, false
 	passed := 0
 	for meta, err := range store.List(ctx, &objectstore.ListOptions{Prefix: key}) {
 		if err != nil {
-			return entry{}, false, err
+			return dirEntry{}, false, err
 		}
 		rest := string(meta.Path)[len(key):]
 		switch {
@@ -146,14 +146,14 @@ func find(ctx context.Context, store objectstore.Store, prefix, name string) (en
 			found.object, ok = meta, true
 			continue
 		case rest[0] == '/':
-			return entry{name: name, directory: true}, true, nil
+			return dirEntry{name: name, directory: true}, true, nil
 		case rest[0] < '/':
 			if passed++; passed < skipAfter {
 				continue
 			}
-			directory, err := exists(ctx, store, key+"/")
+			directory, err := hasObjectWithPrefix(ctx, store, key+"/")
 			if directory || err != nil {
-				return entry{name: name, directory: true}, directory, err
+				return dirEntry{name: name, directory: true}, directory, err
 			}
 		}
 		break
@@ -161,8 +161,8 @@ func find(ctx context.Context, store objectstore.Store, prefix, name string) (en
 	return found, ok, nil
 }
 
-// exists reports whether there is an object with a prefix.
-func exists(ctx context.Context, store objectstore.Store, prefix string) (bool, error) {
+// hasObjectWithPrefix reports whether there is an object with a prefix.
+func hasObjectWithPrefix(ctx context.Context, store objectstore.Store, prefix string) (bool, error) {
 	for _, err := range store.List(ctx, &objectstore.ListOptions{Prefix: prefix}) {
 		return err == nil, err
 	}

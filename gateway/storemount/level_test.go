@@ -159,7 +159,7 @@ func checkLevel(t *testing.T, store objectstore.Store, keys map[string]bool, pre
 		if whyHidden(name) != "" {
 			continue
 		}
-		found, ok, err := find(t.Context(), store, prefix, name)
+		found, ok, err := findEntry(t.Context(), store, prefix, name)
 		if err != nil || ok != (directories[name] || objects[name]) || ok && found.directory != directories[name] {
 			t.Fatalf("keys %q: find %q in %q: %+v, %v, %v", slices.Collect(maps.Keys(keys)), name, prefix, found, ok, err)
 		}
@@ -177,7 +177,7 @@ func TestANameIsFoundBehindManyThatBeginWithIt(t *testing.T) {
 	}
 	store := &countingStore{Store: storeOf(t, keys...)}
 	for name, directory := range map[string]bool{"a": true, "c": false} {
-		found, ok, err := find(t.Context(), store, "", name)
+		found, ok, err := findEntry(t.Context(), store, "", name)
 		if err != nil || !ok || found.directory != directory {
 			t.Errorf("find %q: %+v, %v, %v", name, found, ok, err)
 		}
@@ -197,7 +197,7 @@ func TestAFailedListEndsALevelWithItsError(t *testing.T) {
 	if !errors.Is(failed, context.Canceled) {
 		t.Errorf("got %v", failed)
 	}
-	if _, _, err := find(ctx, storeOf(t, "a"), "", "a"); !errors.Is(err, context.Canceled) {
+	if _, _, err := findEntry(ctx, storeOf(t, "a"), "", "a"); !errors.Is(err, context.Canceled) {
 		t.Errorf("find: %v", err)
 	}
 }

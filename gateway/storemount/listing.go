@@ -23,18 +23,18 @@ type listing struct {
 
 	mu     sync.Mutex
 	at     uint64
-	last   entry              // what Lookup is asked for next
+	last   dirEntry           // what Lookup is asked for next
 	hidden int                // the number of unshowable keys so far
 	skip   uint64             // entries that a list which began again has yet to pass
-	next   <-chan listed      // nil when no list is under way
+	next   <-chan listResult  // nil when no list is under way
 	cancel context.CancelFunc // ends that list
 	// answered is the context of the latest request whose answer has an entry. It is only compared.
 	answered any
 }
 
-// listed is what a list yields.
-type listed struct {
-	entry entry
+// listResult is one result of listing a directory: an entry or an error.
+type listResult struct {
+	entry dirEntry
 	err   error
 }
 
@@ -50,7 +50,7 @@ var (
 func (l *listing) Readdirent(ctx context.Context) (*fuse.DirEntry, syscall.Errno) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	ok, errno := l.step(ctx)
+	ok, errno := l.nextEntry(ctx)
 	if errno != 0 && l.answered == ctx {
 		// go-fuse would remember an error within an answer, and give it in place of later entries.
 		// So the answer ends here, and the next request tries again.
@@ -70,13 +70,13 @@ func (l *listing) Readdirent(ctx context.Context) (*fuse.DirEntry, syscall.Errno
 // begin starts a list in a goroutine of its own, so that it outlasts a request that a signal interrupts.
 func (l *listing) begin(request context.Context) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(request))
-	next := make(chan listed)
+	next := make(chan listResult)
 	l.next, l.cancel = next, cancel
 	l.skip, l.hidden = l.at, 0
 	go func() {
 		defer close(next)
 		for e, err := range listLevel(ctx, l.directory.bucket.store, l.directory.prefix) {
-			next <- listed{e, err}
+			next <- listResult{e, err}
 			if ctx.Err() != nil {
 				return
 			}
@@ -84,14 +84,14 @@ func (l *listing) begin(request context.Context) {
 	}()
 }
 
-// step goes to the next entry. After an error of the store the next step begins the list again
+// nextEntry goes to the next entry. After an error of the store the next step begins the list again
 // and goes on where this one failed.
-func (l *listing) step(request context.Context) (ok bool, errno syscall.Errno) {
+func (l *listing) nextEntry(request context.Context) (ok bool, errno syscall.Errno) {
 	if l.next == nil {
 		l.begin(request)
 	}
 	for {
-		var got listed
+		var got listResult
 		select {
 		case got, ok = <-l.next:
 		case <-request.Done():
@@ -101,7 +101,7 @@ func (l *listing) step(request context.Context) (ok bool, errno syscall.Errno) {
 		switch {
 		case got.err != nil:
 			l.close()
-			return false, l.directory.bucket.fail(objectstore.OpList, l.directory.prefix, got.err)
+			return false, l.directory.bucket.logFailure(objectstore.OpList, l.directory.prefix, got.err)
 		case !ok:
 			if l.hidden > maxHidden {
 				l.directory.bucket.log.Warn("more keys are not valid paths", "prefix", l.directory.prefix, "keys", l.hidden-maxHidden)
@@ -159,7 +159,7 @@ func (l *listing) Seekdir(ctx context.Context, offset uint64) syscall.Errno {
 		l.at = 0
 	}
 	for l.at < offset {
-		if ok, errno := l.step(ctx); !ok || errno != 0 {
+		if ok, errno := l.nextEntry(ctx); !ok || errno != 0 {
 			return errno
 		}
 	}

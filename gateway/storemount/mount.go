@@ -111,14 +111,14 @@ type bucket struct {
 	uid, gid  uint32
 }
 
-func (b *bucket) fillDirectory(out *fuse.Attr) {
+func (b *bucket) fillDirectoryAttr(out *fuse.Attr) {
 	out.Mode = syscall.S_IFDIR | 0o555
 	out.Nlink = 1
 	out.Uid, out.Gid = b.uid, b.gid
 	out.SetTimes(&b.started, &b.started, &b.started)
 }
 
-func (b *bucket) fillObject(meta *objectstore.ObjectMeta, out *fuse.Attr) {
+func (b *bucket) fillObjectAttr(meta *objectstore.ObjectMeta, out *fuse.Attr) {
 	out.Mode = syscall.S_IFREG | 0o444
 	out.Nlink = 1
 	out.Size = uint64(meta.Size)

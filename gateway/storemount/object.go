@@ -37,7 +37,7 @@ var (
 	_ fs.NodeStatfser  = (*object)(nil)
 )
 
-// update notes a description of the object, and reports whether the node can stand for it.
+// update records an object's metadata, and reports whether this node can stand for that version.
 func (o *object) update(meta *objectstore.ObjectMeta) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -55,7 +55,7 @@ func (o *object) updateLocked(meta *objectstore.ObjectMeta) bool {
 // Getattr implements fs.NodeGetattrer.
 func (o *object) Getattr(ctx context.Context, h fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	if r, ok := h.(*objectReader); ok {
-		o.bucket.fillObject(&r.meta, &out.Attr)
+		o.bucket.fillObjectAttr(&r.meta, &out.Attr)
 		return 0
 	}
 	o.mu.Lock()
@@ -64,13 +64,13 @@ func (o *object) Getattr(ctx context.Context, h fs.FileHandle, out *fuse.AttrOut
 	if o.bucket.now().Sub(known) >= o.bucket.refresh {
 		var err error
 		if meta, err = objectstore.Head(ctx, o.bucket.store, o.key); err != nil {
-			return o.bucket.fail("stat", string(o.key), err)
+			return o.bucket.logFailure("stat", string(o.key), err)
 		}
 		if !o.update(&meta) {
 			return syscall.ESTALE
 		}
 	}
-	o.bucket.fillObject(&meta, &out.Attr)
+	o.bucket.fillObjectAttr(&meta, &out.Attr)
 	return 0
 }
 
@@ -87,11 +87,11 @@ func (o *object) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32,
 	}
 	open := openReader
 	if copies := o.bucket.copies; copies != nil && !copies.Contains(o.key) {
-		open = openUncopied
+		open = openRangeReader
 	}
 	r, err := open(ctx, o.bucket.store, o.key)
 	if err != nil {
-		return nil, 0, o.bucket.fail("open", string(o.key), err)
+		return nil, 0, o.bucket.logFailure("open", string(o.key), err)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -117,7 +117,7 @@ func (o *object) Open(ctx context.Context, flags uint32) (fs.FileHandle, uint32,
 func (o *object) Read(ctx context.Context, h fs.FileHandle, p []byte, offset int64) (fuse.ReadResult, syscall.Errno) {
 	n, err := h.(*objectReader).readAt(ctx, p, offset)
 	if err != nil {
-		return nil, o.bucket.fail("read", string(o.key), err)
+		return nil, o.bucket.logFailure("read", string(o.key), err)
 	}
 	return fuse.ReadResultData(p[:n]), 0
 }

@@ -70,9 +70,9 @@ func openReader(request context.Context, store objectstore.Store, key objectstor
 	return r, nil
 }
 
-// openUncopied is openReader for a store that would download all of an object that is asked
-// for whole: a program may want only a few bytes.
-func openUncopied(request context.Context, store objectstore.Store, key objectstore.Path) (*objectReader, error) {
+// openRangeReader opens an object that has no local copy, to be read in ranges. The store would
+// download all of an object that is asked for whole, and a program may want only a few bytes.
+func openRangeReader(request context.Context, store objectstore.Store, key objectstore.Path) (*objectReader, error) {
 	meta, err := objectstore.Head(request, store, key)
 	if err != nil {
 		return nil, err
@@ -112,14 +112,15 @@ func (r *objectReader) readPiece(request context.Context, p []byte, offset int64
 		if err == nil {
 			return nil
 		}
-		r.drop()
+		r.closeStream()
 		if try == maxTries || request.Err() != nil || !objectstore.IsTransient(err) {
 			return err
 		}
 	}
 }
 
-// readStream fills p from the stream, which it moves or begins again where it must.
+// readStream fills p from the download in progress, which it advances or restarts as the offset
+// requires.
 func (r *objectReader) readStream(request context.Context, p []byte, offset int64) error {
 	if err := request.Err(); err != nil {
 		return err
@@ -131,16 +132,16 @@ func (r *objectReader) readStream(request context.Context, p []byte, offset int6
 		if r.body != nil && offset != r.head {
 			r.size = minRange // the program has seeked
 		}
-		if err := r.begin(request, offset); err != nil {
+		if err := r.openStream(request, offset); err != nil {
 			return err
 		}
 	case offset > r.head:
 		// The kernel's request for the bytes in between is still on its way.
-		if err := r.fill(request, offset); err != nil {
+		if err := r.readUpTo(request, offset); err != nil {
 			return err
 		}
 	}
-	if err := r.fill(request, end); err != nil {
+	if err := r.readUpTo(request, end); err != nil {
 		return err
 	}
 	from = r.head - int64(len(r.kept))
@@ -148,11 +149,11 @@ func (r *objectReader) readStream(request context.Context, p []byte, offset int6
 	return nil
 }
 
-// fill reads on up to an offset of the object.
-func (r *objectReader) fill(request context.Context, to int64) error {
+// readUpTo reads on up to an offset of the object.
+func (r *objectReader) readUpTo(request context.Context, to int64) error {
 	for r.head < to {
 		if r.head == r.end {
-			if err := r.resume(request); err != nil {
+			if err := r.requestNextRange(request); err != nil {
 				return err
 			}
 		}
@@ -173,22 +174,22 @@ func (r *objectReader) fill(request context.Context, to int64) error {
 	return nil
 }
 
-// resume asks for the range that follows, with what was kept left as it is.
-func (r *objectReader) resume(request context.Context) error {
+// requestNextRange requests the object's next range, and keeps the bytes that are already buffered.
+func (r *objectReader) requestNextRange(request context.Context) error {
 	kept := r.kept
 	if r.uncopied && r.head == minRange {
 		r.size = maxRange // the program reads from the first byte on
 	}
-	if err := r.begin(request, r.head); err != nil {
+	if err := r.openStream(request, r.head); err != nil {
 		return err
 	}
 	r.kept = kept
 	return nil
 }
 
-// begin asks for the object from an offset on.
-func (r *objectReader) begin(request context.Context, offset int64) error {
-	r.drop()
+// openStream asks for the object from an offset on.
+func (r *objectReader) openStream(request context.Context, offset int64) error {
+	r.closeStream()
 	ctx, kept, cancel := detachableContext(request)
 	options := &objectstore.GetOptions{IfMatch: r.meta.ETag}
 	end := r.meta.Size
@@ -207,14 +208,14 @@ func (r *objectReader) begin(request context.Context, offset int64) error {
 	kept()
 	r.body, r.cancel, r.head, r.end = result.Body, cancel, result.Start, result.End
 	if !isSameVersion(&result.Meta, &r.meta) || r.head != offset || r.end != end {
-		r.drop()
+		r.closeStream()
 		return errChanged
 	}
 	return nil
 }
 
-// drop gives up the stream.
-func (r *objectReader) drop() {
+// closeStream closes the download that the reader has in progress.
+func (r *objectReader) closeStream() {
 	if r.body == nil {
 		return
 	}
@@ -226,5 +227,5 @@ func (r *objectReader) drop() {
 func (r *objectReader) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.drop()
+	r.closeStream()
 }

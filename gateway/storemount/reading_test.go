@@ -118,12 +118,12 @@ func TestJumpsAskForWhatTheyNeed(t *testing.T) {
 func TestABrokenStreamGoesOnWhereItBroke(t *testing.T) {
 	store, r, content := openStreams(t, 5<<20)
 	store.broken = 1<<20 + 5
-	r.drop()
+	r.closeStream()
 	for offset := 0; offset < len(content); offset += 1 << 17 {
 		checkRead(t, r, content, offset, 1<<17)
 	}
 	store.broken = 1
-	r.drop()
+	r.closeStream()
 	if _, err := r.readAt(t.Context(), make([]byte, 100), 0); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("a stream that always breaks: %v", err)
 	}
@@ -143,7 +143,7 @@ func TestAReplacedObjectEndsTheReading(t *testing.T) {
 
 func TestARequestThatEndsEndsItsRead(t *testing.T) {
 	_, r, _ := openStreams(t, 100)
-	r.drop()
+	r.closeStream()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := r.readAt(ctx, make([]byte, 100), 0); !errors.Is(err, context.Canceled) {

@@ -24,11 +24,11 @@ type recentEntries struct {
 }
 
 type recentEntry struct {
-	entry   entry
+	entry   dirEntry
 	expires time.Time
 }
 
-func (r *recentEntries) add(key string, e entry, expires time.Time) {
+func (r *recentEntries) add(key string, e dirEntry, expires time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.newer == nil || len(r.newer) == maxRecent {
@@ -38,14 +38,14 @@ func (r *recentEntries) add(key string, e entry, expires time.Time) {
 }
 
 // take returns an entry only once: if the kernel asks again, it doubts the first answer.
-func (r *recentEntries) take(key string, now time.Time) (entry, bool) {
+func (r *recentEntries) take(key string, now time.Time) (dirEntry, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	found := cmp.Or(r.newer[key], r.older[key])
 	delete(r.newer, key)
 	delete(r.older, key)
 	if found == nil || !now.Before(found.expires) {
-		return entry{}, false
+		return dirEntry{}, false
 	}
 	return found.entry, true
 }

@@ -21,7 +21,7 @@ const notice = `<!doctype html>
 // Notice answers with a page that says why a request is refused. The prefix is what precedes
 // the paths of [Handler], and the message is a sentence without its capital and period.
 func Notice(w http.ResponseWriter, prefix string, status int, message string) {
-	w.Header().Set("Content-Security-Policy", policy)
+	w.Header().Set("Content-Security-Policy", contentSecurityPolicy)
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Referrer-Policy", "no-referrer")
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")

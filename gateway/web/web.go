@@ -11,9 +11,9 @@ import (
 //go:embed static
 var static embed.FS
 
-// policy lets the page load only what this server has, and run only its own
-// modules.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob: data:; media-src 'self' blob:; " +
+// contentSecurityPolicy is the page's Content-Security-Policy. It lets the page load only what this server has,
+// and run only its own modules.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' blob: data:; media-src 'self' blob:; " +
 	"connect-src 'self'; frame-src 'self' blob:; object-src 'none'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; manifest-src 'self'"
 
 // Handler serves the page at / and its files at /static/.
@@ -21,7 +21,7 @@ func Handler() http.Handler {
 	files := http.FileServerFS(static)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		header := w.Header()
-		header.Set("Content-Security-Policy", policy)
+		header.Set("Content-Security-Policy", contentSecurityPolicy)
 		header.Set("X-Content-Type-Options", "nosniff")
 		header.Set("Referrer-Policy", "same-origin") // with no-referrer, a form hides its origin from this server too
 		header.Set("Cross-Origin-Opener-Policy", "same-origin")

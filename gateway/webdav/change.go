@@ -35,15 +35,15 @@ func (f *fileSystem) exists(lockPath string) bool {
 	return !errors.Is(err, stardust.StatusNotFound) && !errors.Is(err, stardust.StatusInvalidArgument)
 }
 
-// changeOf returns what a request would change of a name and its destination, if its header If
-// holds. Whoever adds or removes a name changes its directory, too.
-func (f *fileSystem) changeOf(r *http.Request, name, destination string) (*change, error) {
+// plannedChange returns the paths that a request would change, for the check against locks. It fails
+// unless the request's If header holds. Adding or removing a name changes its directory, too.
+func (f *fileSystem) plannedChange(r *http.Request, name, destination string) (*pendingChange, error) {
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
-	c := &change{user: f.grant.Name, client: fmt.Sprintf("%q %q %q", f.grant.Name, host, r.UserAgent()), exists: f.exists}
+	c := &pendingChange{user: f.grant.Name, client: fmt.Sprintf("%q %q %q", f.grant.Name, host, r.UserAgent()), exists: f.exists}
 	add := func(lockPath string, deep, ofDirectory bool) {
-		c.scopes = append(c.scopes, scope{lockPath, !deep})
+		c.scopes = append(c.scopes, lockScope{lockPath, !deep})
 		if ofDirectory {
-			c.scopes = append(c.scopes, scope{path.Dir(lockPath), true})
+			c.scopes = append(c.scopes, lockScope{path.Dir(lockPath), true})
 		}
 	}
 	lockPath := f.lockPath(name)
@@ -69,7 +69,7 @@ func (f *fileSystem) changeOf(r *http.Request, name, destination string) (*chang
 			c.tokens = append(c.tokens, term.token)
 		}
 	}
-	holds := func(look lookup) bool {
+	holds := func(look lookupFunc) bool {
 		return slices.ContainsFunc(lists, func(list ifList) bool { return f.ifListHolds(list, name, c, held, look) })
 	}
 	if !holds(f.tree.Resolve) {
@@ -81,7 +81,7 @@ func (f *fileSystem) changeOf(r *http.Request, name, destination string) (*chang
 
 // ifListHolds evaluates a list of the header If. It looks at a file only for an entity tag, so that a
 // commit depends on nothing else.
-func (f *fileSystem) ifListHolds(list ifList, own string, c *change, held []lock, look lookup) bool {
+func (f *fileSystem) ifListHolds(list ifList, own string, c *pendingChange, held []lock, look lookupFunc) bool {
 	name, served := own, true
 	if list.resource != "" {
 		u, err := url.Parse(list.resource)
@@ -97,7 +97,7 @@ func (f *fileSystem) ifListHolds(list ifList, own string, c *change, held []lock
 			is = record.Entity != 0 && strings.TrimPrefix(term.etag, "W/") == etagOf(record)
 		} else if i := slices.IndexFunc(held, func(one lock) bool { return one.Token == term.token }); i >= 0 && served {
 			// Clients name the locks of a destination or a directory without their URLs, too.
-			is = held[i].covers(f.lockPath(name)) || list.resource == "" && c.touches(held[i].scope)
+			is = held[i].covers(f.lockPath(name)) || list.resource == "" && c.touches(held[i].lockScope)
 		}
 		if is == term.not {
 			return false
@@ -171,18 +171,19 @@ func (f *fileSystem) pinSource(name string) (unpin func(), _ error) {
 	return now.Pin(f.ctx)
 }
 
-// write has the protocol's library make a change that no lock forbids, and makes the locks follow it.
+// write lets the WebDAV library serve a writing request, unless a lock forbids the change. It then
+// updates the locks of the changed paths.
 func (f *fileSystem) write(w http.ResponseWriter, r *http.Request, name, destination string) {
 	h := f.handler
-	c, err := f.changeOf(r, name, destination)
+	c, err := f.plannedChange(r, name, destination)
 	if err == nil {
-		err = h.locks.begin(c, nil)
+		err = h.locks.beginChange(c, nil)
 	}
 	if err != nil {
 		f.refuseChange(w, err)
 		return
 	}
-	defer h.locks.end(c)
+	defer h.locks.endChange(c)
 	r.Header.Del("If")
 	answer := &statusWriter{ResponseWriter: w, files: f}
 	(&webdav.Handler{

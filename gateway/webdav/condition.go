@@ -9,18 +9,19 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// lookup returns the node at a path of the database.
-type lookup func(path string) (stardust.Record, error)
+// lookupFunc returns the node at a path of the database.
+type lookupFunc func(path string) (stardust.Record, error)
 
-// condition is what a header asks of the tree. It is evaluated when the request arrives, and again within
-// its commit. The protocol's library supports conditions only for reads.
-type condition func(lookup) bool
+// condition is a precondition from a request's header, such as If-Match. It is evaluated when the
+// request arrives, and again within its commit. The protocol's library supports conditions only for
+// reads.
+type condition func(lookupFunc) bool
 
 // errPrecondition says that a file is not as the client knows it.
 var errPrecondition = errors.New("the file does not satisfy If-Match, If-None-Match or If-Unmodified-Since: read it again")
 
 // checkConditions returns a conflict unless all conditions of the request hold.
-func (f *fileSystem) checkConditions(look lookup) error {
+func (f *fileSystem) checkConditions(look lookupFunc) error {
 	for _, holds := range f.conditions {
 		if !holds(look) {
 			return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Op: "webdav", Message: "a condition of the request does not hold: read the file again"}
@@ -65,7 +66,7 @@ func (f *fileSystem) addPreconditions(r *http.Request, name string) error {
 	}
 	first, err := f.resolve(name)
 	if err != nil && !errors.Is(err, stardust.StatusNotFound) {
-		return f.fail("condition", name, err)
+		return f.pathError("condition", name, err)
 	}
 	dated := err == nil && match == "" && !since.IsZero()
 	if dated {
@@ -77,7 +78,7 @@ func (f *fileSystem) addPreconditions(r *http.Request, name string) error {
 			return errPrecondition
 		}
 	}
-	holds := func(look lookup) bool {
+	holds := func(look lookupFunc) bool {
 		record, err := look(f.grant.Path(name))
 		if err != nil {
 			return match == "" && !dated
@@ -123,17 +124,17 @@ var errIfHeader = errors.New(`the header If must have lists such as (<lock token
 func parseIf(text string) (lists []ifList, err error) {
 	p, resource := ifParser{text}, ""
 	for !p.atEnd() {
-		if url, ok := p.between("<", ">"); ok {
+		if url, ok := p.consumeBracketed("<", ">"); ok {
 			resource = url
 		}
 		list := ifList{resource: resource}
-		if !p.take("(") {
+		if !p.consume("(") {
 			return nil, errIfHeader
 		}
-		for len(list.terms) == 0 || !p.take(")") {
-			term, ok := ifTerm{not: p.take("Not")}, false
-			if term.token, ok = p.between("<", ">"); !ok {
-				term.etag, ok = p.between("[", "]")
+		for len(list.terms) == 0 || !p.consume(")") {
+			term, ok := ifTerm{not: p.consume("Not")}, false
+			if term.token, ok = p.consumeBracketed("<", ">"); !ok {
+				term.etag, ok = p.consumeBracketed("[", "]")
 			}
 			if !ok {
 				return nil, errIfHeader
@@ -153,7 +154,7 @@ func (p *ifParser) atEnd() bool {
 	return p.rest == ""
 }
 
-func (p *ifParser) take(word string) bool {
+func (p *ifParser) consume(word string) bool {
 	if p.atEnd() || len(p.rest) < len(word) || !strings.EqualFold(p.rest[:len(word)], word) {
 		return false
 	}
@@ -161,10 +162,10 @@ func (p *ifParser) take(word string) bool {
 	return true
 }
 
-// between consumes and returns a text between two brackets. If there is none, it consumes nothing.
-func (p *ifParser) between(opening, closing string) (string, bool) {
+// consumeBracketed consumes and returns a text between two brackets. If there is none, it consumes nothing.
+func (p *ifParser) consumeBracketed(opening, closing string) (string, bool) {
 	q := *p
-	if !q.take(opening) {
+	if !q.consume(opening) {
 		return "", false
 	}
 	text, rest, ok := strings.Cut(q.rest, closing)

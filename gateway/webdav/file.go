@@ -35,7 +35,7 @@ func (f *file) open() error {
 		return nil
 	}
 	if f.record.Kind == stardust.KindDirectory {
-		return f.files.fail("read", f.record.Name, fs.ErrInvalid)
+		return f.files.pathError("read", f.record.Name, fs.ErrInvalid)
 	}
 	var err error
 	f.reader, err = f.files.source.Waiting().Open(f.record.Digest)
@@ -79,7 +79,7 @@ func (f *file) Readdir(count int) ([]os.FileInfo, error) {
 			return infos, nil
 		}
 		if err != nil {
-			return infos, f.files.fail("readdir", f.record.Name, err)
+			return infos, f.files.pathError("readdir", f.record.Name, err)
 		}
 		one, err := f.files.info(f.files.source, record)
 		if err != nil {
@@ -101,8 +101,8 @@ func (f *file) Close() error {
 	return nil
 }
 
-// newFile is a file that is put, or the copy of another.
-type newFile struct {
+// pendingFile is a file that is put, or the copy of another.
+type pendingFile struct {
 	files  *fileSystem
 	name   string
 	parent stardust.Record
@@ -112,7 +112,7 @@ type newFile struct {
 }
 
 // ReadFrom implements io.ReaderFrom: the file appears once all of it was read.
-func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
+func (n *pendingFile) ReadFrom(from io.Reader) (int64, error) {
 	n.done = true
 	var err error
 	if source, ok := from.(*file); ok {
@@ -123,11 +123,11 @@ func (n *newFile) ReadFrom(from io.Reader) (int64, error) {
 	} else {
 		n.record, err = n.put(from)
 	}
-	return n.record.Size, n.files.fail("write", n.name, err)
+	return n.record.Size, n.files.pathError("write", n.name, err)
 }
 
 // put stores a body. The commit begins after its last byte, so that conditions meet the tree as it is then.
-func (n *newFile) put(body io.Reader) (none stardust.Record, _ error) {
+func (n *pendingFile) put(body io.Reader) (none stardust.Record, _ error) {
 	f := n.files
 	timed, err := f.attributesWithTime(n.name)
 	if err != nil {
@@ -160,10 +160,10 @@ func (n *newFile) put(body io.Reader) (none stardust.Record, _ error) {
 }
 
 // copy gives the file the content of another, along with its attributes.
-func (n *newFile) copy(source stardust.Record) (stardust.Record, error) {
+func (n *pendingFile) copy(source stardust.Record) (stardust.Record, error) {
 	kept, err := n.files.source.AttributesToCopy(source.Entity, false)
 	if err == nil {
-		kept, err = n.files.withTime(kept)
+		kept, err = n.files.withRequestedTime(kept)
 	}
 	if err != nil {
 		return stardust.Record{}, err
@@ -174,7 +174,7 @@ func (n *newFile) copy(source stardust.Record) (stardust.Record, error) {
 }
 
 // Write implements io.Writer; ReadFrom is what is used.
-func (n *newFile) Write(p []byte) (int, error) {
+func (n *pendingFile) Write(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
@@ -182,16 +182,16 @@ func (n *newFile) Write(p []byte) (int, error) {
 }
 
 // Read implements io.Reader.
-func (n *newFile) Read([]byte) (int, error) { return 0, fs.ErrPermission }
+func (n *pendingFile) Read([]byte) (int, error) { return 0, fs.ErrPermission }
 
 // Seek implements io.Seeker.
-func (n *newFile) Seek(int64, int) (int64, error) { return 0, fs.ErrPermission }
+func (n *pendingFile) Seek(int64, int) (int64, error) { return 0, fs.ErrPermission }
 
 // Readdir implements http.File.
-func (n *newFile) Readdir(int) ([]os.FileInfo, error) { return nil, fs.ErrInvalid }
+func (n *pendingFile) Readdir(int) ([]os.FileInfo, error) { return nil, fs.ErrInvalid }
 
 // Stat implements fs.File.
-func (n *newFile) Stat() (os.FileInfo, error) {
+func (n *pendingFile) Stat() (os.FileInfo, error) {
 	if !n.done {
 		if _, err := n.ReadFrom(strings.NewReader("")); err != nil {
 			return nil, err
@@ -201,7 +201,7 @@ func (n *newFile) Stat() (os.FileInfo, error) {
 }
 
 // Close implements io.Closer. A file to which nothing was written is empty.
-func (n *newFile) Close() error {
+func (n *pendingFile) Close() error {
 	if n.done {
 		return nil
 	}
@@ -209,8 +209,8 @@ func (n *newFile) Close() error {
 	return err
 }
 
-// info describes a node as a file system does.
-type info struct {
+// fileInfo describes a node as a file system does.
+type fileInfo struct {
 	record   stardust.Record
 	modified time.Time
 }
@@ -218,13 +218,13 @@ type info struct {
 func (f *fileSystem) info(tree stardust.Tree, record stardust.Record) (os.FileInfo, error) {
 	attributes, err := tree.FileAttributes(record.Entity)
 	if err != nil {
-		return nil, f.fail("stat", record.Name, err)
+		return nil, f.pathError("stat", record.Name, err)
 	}
 	when, err := f.modifiedAt(&stardust.Described{Record: record, File: attributes})
 	if err != nil {
-		return nil, f.fail("stat", record.Name, err)
+		return nil, f.pathError("stat", record.Name, err)
 	}
-	return &info{record, when}, nil
+	return &fileInfo{record, when}, nil
 }
 
 // modifiedAt returns a node's stored modification time, or else its commit time.
@@ -232,18 +232,18 @@ func (f *fileSystem) modifiedAt(node *stardust.Described) (time.Time, error) {
 	return f.handler.times.Modified(f.handler.db, &node.File, node.Revision)
 }
 
-func (i *info) Name() string {
+func (i *fileInfo) Name() string {
 	if i.record.Entity == 0 {
 		return "/"
 	}
 	return i.record.Name
 }
-func (i *info) Size() int64        { return i.record.Size }
-func (i *info) ModTime() time.Time { return i.modified }
-func (i *info) IsDir() bool        { return i.record.Kind == stardust.KindDirectory }
-func (i *info) Sys() any           { return nil }
+func (i *fileInfo) Size() int64        { return i.record.Size }
+func (i *fileInfo) ModTime() time.Time { return i.modified }
+func (i *fileInfo) IsDir() bool        { return i.record.Kind == stardust.KindDirectory }
+func (i *fileInfo) Sys() any           { return nil }
 
-func (i *info) Mode() fs.FileMode {
+func (i *fileInfo) Mode() fs.FileMode {
 	if i.IsDir() {
 		return fs.ModeDir | 0o755
 	}
@@ -264,7 +264,7 @@ func (f *fileSystem) get(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	if err == nil {
-		err = f.send(w, r, record)
+		err = f.sendFile(w, r, record)
 	}
 	if err != nil {
 		f.refuse(w, "get", name, err)
@@ -274,12 +274,12 @@ func (f *fileSystem) get(w http.ResponseWriter, r *http.Request, name string) {
 // refuse answers a read with the status of its error.
 func (f *fileSystem) refuse(w http.ResponseWriter, op, name string, err error) {
 	f.failed = 0
-	err = f.fail(op, name, err)
+	err = f.pathError(op, name, err)
 	http.Error(w, err.Error(), cmp.Or(f.failed, http.StatusNotFound))
 }
 
-// send sends a file. If it returns an error, nothing was sent.
-func (f *fileSystem) send(w http.ResponseWriter, r *http.Request, record stardust.Record) error {
+// sendFile sends a file. If it returns an error, nothing was sent.
+func (f *fileSystem) sendFile(w http.ResponseWriter, r *http.Request, record stardust.Record) error {
 	about, err := f.info(f.tree, record)
 	if err != nil {
 		return err
@@ -307,4 +307,4 @@ func (f *fileSystem) send(w http.ResponseWriter, r *http.Request, record stardus
 func etagOf(record stardust.Record) string { return `"` + record.Digest.String() + `"` }
 
 // ETag implements webdav.ETager.
-func (i *info) ETag(context.Context) (string, error) { return etagOf(i.record), nil }
+func (i *fileInfo) ETag(context.Context) (string, error) { return etagOf(i.record), nil }

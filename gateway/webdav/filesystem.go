@@ -44,8 +44,8 @@ type fileSystem struct {
 	reason string
 }
 
-// fail returns an error as a file system gives it.
-func (f *fileSystem) fail(op, name string, err error) error {
+// pathError returns an error as a file system gives it.
+func (f *fileSystem) pathError(op, name string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -124,13 +124,13 @@ func (f *fileSystem) Mkdir(_ context.Context, name string, _ os.FileMode) error 
 		options.Attributes, err = f.source.AttributesToCopy(f.opened, false)
 	}
 	if err != nil {
-		return f.fail("mkdir", name, err)
+		return f.pathError("mkdir", name, err)
 	}
 	_, err = f.replace(name, stardust.KindDirectory, func(b *stardust.Batch, path string) error { return b.Mkdir(path, options) })
 	if errors.Is(err, stardust.StatusConflict) && !status.HasCode(err, stardust.CodeStaleRevision) {
 		return &fs.PathError{Op: "mkdir", Path: name, Err: fs.ErrExist} // 405, as RFC 4918 says
 	}
-	return f.fail("mkdir", name, err)
+	return f.pathError("mkdir", name, err)
 }
 
 // OpenFile implements webdav.FileSystem.
@@ -138,16 +138,16 @@ func (f *fileSystem) OpenFile(_ context.Context, name string, flag int, _ os.Fil
 	if flag&(os.O_WRONLY|os.O_RDWR) != 0 && flag&os.O_CREATE != 0 {
 		parent, base, err := f.parent(name)
 		if err != nil {
-			return nil, f.fail("open", name, err)
+			return nil, f.pathError("open", name, err)
 		}
-		return &newFile{files: f, name: name, parent: parent, base: base}, nil
+		return &pendingFile{files: f, name: name, parent: parent, base: base}, nil
 	}
 	record, err := f.source.Resolve(f.grant.Path(name))
 	if err == nil && f.method == "COPY" {
 		err = f.checkConditions(f.source.Resolve) // what is copied may be older than what the commit sees
 	}
 	if err != nil {
-		return nil, f.fail("open", name, err)
+		return nil, f.pathError("open", name, err)
 	}
 	f.opened = record.Entity
 	return &file{files: f, name: name, record: record}, nil
@@ -166,7 +166,7 @@ func (f *fileSystem) RemoveAll(_ context.Context, name string) error {
 		f.replaced = trimSlashes(name)
 		return nil
 	case err == nil:
-		err = f.retryOvertakenSave(func() (bool, error) { return f.remove(f.grant.Path(name), record) })
+		err = f.retrySaveOnConflict(func() (bool, error) { return f.remove(f.grant.Path(name), record) })
 		if err == nil {
 			f.handler.saves.NoteLeft(&record)
 		}
@@ -174,7 +174,7 @@ func (f *fileSystem) RemoveAll(_ context.Context, name string) error {
 	if errors.Is(err, stardust.StatusNotFound) {
 		f.failed = http.StatusNotFound // another request has removed the node first
 	}
-	return f.fail("remove", name, err)
+	return f.pathError("remove", name, err)
 }
 
 // remove removes a node with all that is in it. If that takes several commits, a conditional
@@ -200,8 +200,8 @@ func (f *fileSystem) remove(path string, found stardust.Record) (isSave bool, _ 
 	return false, f.tree.Delete(path, options)
 }
 
-// retryOvertakenSave repeats a step of an editor's save while other writers change its files between the plan and the commit.
-func (f *fileSystem) retryOvertakenSave(try func() (isSave bool, _ error)) error {
+// retrySaveOnConflict repeats a step of an editor's save while other writers change its files between the plan and the commit.
+func (f *fileSystem) retrySaveOnConflict(try func() (isSave bool, _ error)) error {
 	defer func(own stardust.Tree) { f.tree = own }(f.tree)
 	return f.handler.db.RetryInTurn(f.ctx, func(ctx context.Context) (bool, error) {
 		f.tree = f.tree.WithContext(ctx)
@@ -210,7 +210,8 @@ func (f *fileSystem) retryOvertakenSave(try func() (isSave bool, _ error)) error
 	})
 }
 
-// move commits a MOVE into a slot.
+// move commits a MOVE to the directory and name that slot gives. It reports whether the move was an
+// editor's save.
 func (f *fileSystem) move(from, to string, slot saves.Slot) (isSave bool, _ error) {
 	record, err := f.resolve(from)
 	if err != nil {
@@ -260,14 +261,14 @@ func (f *fileSystem) replace(name string, kind stardust.RecordKind, edit func(b 
 func (f *fileSystem) Rename(_ context.Context, from, to string) error {
 	_, err := f.resolve(from)
 	if err != nil {
-		f.failed = http.StatusNotFound // fail sets another status for other errors
-		return f.fail("rename", from, err)
+		f.failed = http.StatusNotFound // pathError sets another status for other errors
+		return f.pathError("rename", from, err)
 	}
 	directory, base, err := f.parent(to)
 	if err != nil {
 		f.failed = http.StatusConflict // the directory is missing; fail sets another status for other errors
 	} else {
-		err = f.retryOvertakenSave(func() (bool, error) { return f.move(from, to, saves.Slot{Parent: directory.Entity, Name: base}) })
+		err = f.retrySaveOnConflict(func() (bool, error) { return f.move(from, to, saves.Slot{Parent: directory.Entity, Name: base}) })
 		if errors.Is(err, stardust.StatusNotFound) {
 			f.failed = http.StatusNotFound // another request has moved the source first
 		}
@@ -276,17 +277,17 @@ func (f *fileSystem) Rename(_ context.Context, from, to string) error {
 		f.failed = http.StatusPreconditionFailed
 		return &fs.PathError{Op: "rename", Path: to, Err: err}
 	}
-	return f.fail("rename", to, err)
+	return f.pathError("rename", to, err)
 }
 
 // Stat implements webdav.FileSystem.
 func (f *fileSystem) Stat(_ context.Context, name string) (os.FileInfo, error) {
 	if f.replaced != "" && f.replaced == trimSlashes(name) {
-		return nil, f.fail("stat", name, fs.ErrNotExist)
+		return nil, f.pathError("stat", name, fs.ErrNotExist)
 	}
 	record, err := f.resolve(name)
 	if err != nil {
-		return nil, f.fail("stat", name, err)
+		return nil, f.pathError("stat", name, err)
 	}
 	return f.info(f.tree, record)
 }

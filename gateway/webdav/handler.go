@@ -60,7 +60,7 @@ type Accounts interface {
 type Handler struct {
 	db      *stardust.DB
 	options Options
-	locks   *locks
+	locks   *lockTable
 	times   committed.Times
 	saves   *saves.Tracker
 }
@@ -104,7 +104,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, h.options.MaxUpload)
 	default:
-		r.Body = struct{ io.ReadCloser }{r.Body} // without a WriteTo, which would bypass [newFile.ReadFrom]
+		r.Body = struct{ io.ReadCloser }{r.Body} // without a WriteTo, which would bypass [pendingFile.ReadFrom]
 	}
 	name, destination, status, err := h.namesOf(r)
 	if err != nil {

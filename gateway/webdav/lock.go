@@ -33,14 +33,14 @@ type lockinfo struct {
 	Exclusive *struct{} `xml:"lockscope>exclusive"`
 	Shared    *struct{} `xml:"lockscope>shared"`
 	Write     *struct{} `xml:"locktype>write"`
-	Owner     owner     `xml:"owner"`
+	Owner     lockOwner `xml:"owner"`
 }
 
-// owner is a client's description of a lock's owner, as XML that needs none of the request's namespace declarations.
-type owner string
+// lockOwner is a client's description of a lock's owner, as XML that needs none of the request's namespace declarations.
+type lockOwner string
 
 // UnmarshalXML implements xml.Unmarshaler.
-func (o *owner) UnmarshalXML(d *xml.Decoder, _ xml.StartElement) error {
+func (o *lockOwner) UnmarshalXML(d *xml.Decoder, _ xml.StartElement) error {
 	var b strings.Builder
 	for depth := 0; ; {
 		token, err := d.Token()
@@ -55,7 +55,7 @@ func (o *owner) UnmarshalXML(d *xml.Decoder, _ xml.StartElement) error {
 			fmt.Fprintf(&b, `<%s xmlns="%s">`, token.Name.Local, escape(token.Name.Space))
 		case xml.EndElement:
 			if depth--; depth < 0 {
-				*o = owner(b.String())
+				*o = lockOwner(b.String())
 				return nil
 			}
 			fmt.Fprintf(&b, "</%s>", token.Name.Local)
@@ -96,7 +96,7 @@ func readLock(r *http.Request) (info *lockinfo, lasts time.Duration, err error) 
 	if err := xml.Unmarshal(body, &info); err != nil {
 		return nil, 0, err
 	}
-	if info.Write == nil || (info.Exclusive == nil) == (info.Shared == nil) || !wellFormed(ownerName, string(info.Owner)) {
+	if info.Write == nil || (info.Exclusive == nil) == (info.Shared == nil) || !isWellFormedProperty(ownerName, string(info.Owner)) {
 		return nil, 0, errors.New("a lockinfo needs one lockscope, the locktype write, and an owner that is well-formed")
 	}
 	return info, lasts, nil
@@ -114,16 +114,16 @@ func (f *fileSystem) lock(w http.ResponseWriter, r *http.Request, name string) {
 		return
 	}
 	locks, now := f.handler.locks, f.handler.locks.now()
-	one := lock{scope: scope{f.lockPath(name), r.Header.Get("Depth") == "0"}, User: f.grant.Name, Account: &f.grant.Account, Ends: now.Add(lasts)}
-	c, err := f.changeOf(r, name, "")
+	one := lock{lockScope: lockScope{f.lockPath(name), r.Header.Get("Depth") == "0"}, User: f.grant.Name, Account: &f.grant.Account, Ends: now.Add(lasts)}
+	c, err := f.plannedChange(r, name, "")
 	switch {
 	case err != nil:
 	case info == nil:
 		one, err = locks.refresh(c, one.Root, one.Ends)
 	default:
 		one.Token, one.Owner = tokenScheme+rand.Text(), string(info.Owner)
-		if err = locks.begin(c, &one); err == nil {
-			defer locks.end(c)
+		if err = locks.beginChange(c, &one); err == nil {
+			defer locks.endChange(c)
 		}
 	}
 	if err != nil {
@@ -132,7 +132,7 @@ func (f *fileSystem) lock(w http.ResponseWriter, r *http.Request, name string) {
 	}
 	status := http.StatusOK
 	if info != nil && !f.existed {
-		if status = http.StatusCreated; !f.makeEmpty(w, name) {
+		if status = http.StatusCreated; !f.createEmptyFile(w, name) {
 			_ = locks.afterRemove(one.Root) // on failure the lock still ends, since its file is missing
 			return
 		}
@@ -140,11 +140,11 @@ func (f *fileSystem) lock(w http.ResponseWriter, r *http.Request, name string) {
 	if info != nil {
 		w.Header().Set("Lock-Token", "<"+one.Token+">")
 	}
-	writeXML(w, status, "prop", "<D:lockdiscovery>"+f.activeLock(&one, now)+"</D:lockdiscovery>")
+	writeXML(w, status, "prop", "<D:lockdiscovery>"+f.activeLockXML(&one, now)+"</D:lockdiscovery>")
 }
 
-// makeEmpty makes the file that a lock is for, or answers why not.
-func (f *fileSystem) makeEmpty(w http.ResponseWriter, name string) bool {
+// createEmptyFile makes the file that a lock is for, or answers why not.
+func (f *fileSystem) createEmptyFile(w http.ResponseWriter, name string) bool {
 	_, err := f.tree.WriteFile(f.grant.Path(name), nil, &stardust.PutOptions{New: true})
 	switch {
 	case err == nil, status.HasCode(err, stardust.CodeNameTaken):
@@ -160,19 +160,19 @@ func (f *fileSystem) makeEmpty(w http.ResponseWriter, name string) bool {
 // unlock answers UNLOCK. Any name will do, since the file may have moved.
 func (f *fileSystem) unlock(w http.ResponseWriter, r *http.Request) {
 	p := ifParser{r.Header.Get("Lock-Token")}
-	token, ok := p.between("<", ">")
+	token, ok := p.consumeBracketed("<", ">")
 	if !ok || !p.atEnd() {
 		http.Error(w, "the header Lock-Token must have a token between < and >", http.StatusBadRequest)
-	} else if err := f.handler.locks.unlock(token, f.grant.Name, scope{Root: f.lockPath("")}); err != nil {
+	} else if err := f.handler.locks.unlock(token, f.grant.Name, lockScope{Root: f.lockPath("")}); err != nil {
 		f.refuseChange(w, err)
 	} else {
 		w.WriteHeader(http.StatusNoContent)
 	}
 }
 
-// activeLock describes a lock. Only its holder sees the token, and nobody sees an owner from
+// activeLockXML describes a lock. Only its holder sees the token, and nobody sees an owner from
 // outside of their grant.
-func (f *fileSystem) activeLock(one *lock, now time.Time) string {
+func (f *fileSystem) activeLockXML(one *lock, now time.Time) string {
 	var b strings.Builder
 	depth := "infinity"
 	if one.ZeroDepth {
@@ -204,7 +204,7 @@ func (f *fileSystem) lockDiscovery() func(name string) string {
 		lockPath := f.lockPath(name)
 		for at, below := lockPath, ""; at != below; at, below = path.Dir(at), at {
 			if one := byRoot[at]; one != nil && one.covers(lockPath) {
-				return f.activeLock(one, now)
+				return f.activeLockXML(one, now)
 			}
 		}
 		return ""

@@ -32,21 +32,23 @@ type lockedError struct{ root string }
 
 func (*lockedError) Error() string { return "it is locked" }
 
-// scope is a node of the tree, by its clean path with a slash in front, and perhaps all beneath it.
-type scope struct {
+// lockScope is a node of the tree, by its clean path with a slash in front, and perhaps all beneath it.
+type lockScope struct {
 	Root      string `json:"root"`
 	ZeroDepth bool   `json:"zeroDepth,omitempty"`
 }
 
-func (s scope) covers(path string) bool {
+func (s lockScope) covers(path string) bool {
 	return path == s.Root || !s.ZeroDepth && strings.HasPrefix(path, strings.TrimSuffix(s.Root, "/")+"/")
 }
 
-func (s scope) overlaps(other scope) bool { return s.covers(other.Root) || other.covers(s.Root) }
+func (s lockScope) overlaps(other lockScope) bool {
+	return s.covers(other.Root) || other.covers(s.Root)
+}
 
 // lock is an exclusive WebDAV write lock.
 type lock struct {
-	scope
+	lockScope
 	Token string    `json:"token"`
 	Owner string    `json:"owner,omitempty"` // the client's description of the owner, as XML
 	User  string    `json:"user,omitempty"`  // who alone may use the token; empty for anybody
@@ -62,25 +64,25 @@ type lock struct {
 
 func (o *lock) heldBy(user string) bool { return o.User == "" || o.User == user }
 
-// backedBy reports whether a grant is of the account that made the lock, and may still write there.
-func (o *lock) backedBy(g *grant.Grant) bool {
+// isAllowedBy reports whether a grant is of the account that made the lock, and may still write there.
+func (o *lock) isAllowedBy(g *grant.Grant) bool {
 	_, inside := g.Relative(o.Root)
 	return (o.Account == nil || *o.Account == g.Account) && g.Write && inside
 }
 
-// change describes a writing request for the check against locks.
-type change struct {
+// pendingChange describes a writing request for the check against locks.
+type pendingChange struct {
 	user   string
 	client string // tells clients apart as far as a request does
-	scopes []scope
+	scopes []lockScope
 	tokens []string // the lock tokens that the request submits
 	exists func(path string) bool
 }
 
-func (c *change) touches(s scope) bool { return slices.ContainsFunc(c.scopes, s.overlaps) }
+func (c *pendingChange) touches(s lockScope) bool { return slices.ContainsFunc(c.scopes, s.overlaps) }
 
-// locks are the locks of clients, all exclusive. It is safe for concurrent use.
-type locks struct {
+// lockTable are the locks of clients, all exclusive. It is safe for concurrent use.
+type lockTable struct {
 	path     string // the file that stores the locks, or empty
 	now      func() time.Time
 	accounts Accounts // may be nil
@@ -88,11 +90,11 @@ type locks struct {
 	mu   sync.Mutex
 	held []*lock
 	// changes are the running writes. They block new locks, but not each other, since no client asked for that.
-	changes map[*change]bool
+	changes map[*pendingChange]bool
 }
 
 // all returns copies of the locks that have not ended.
-func (l *locks) all() []lock {
+func (l *lockTable) all() []lock {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var all []lock
@@ -106,7 +108,7 @@ func (l *locks) all() []lock {
 }
 
 // endedFunc returns a function that reports whether a lock has expired by now, or has lost its account.
-func (l *locks) endedFunc() func(*lock) bool {
+func (l *lockTable) endedFunc() func(*lock) bool {
 	now := l.now()
 	grants := make(map[string][]*grant.Grant)
 	return func(one *lock) bool {
@@ -119,12 +121,12 @@ func (l *locks) endedFunc() func(*lock) bool {
 		if _, known := grants[one.User]; !known {
 			grants[one.User] = l.accounts.Grants(one.User)
 		}
-		return !slices.ContainsFunc(grants[one.User], one.backedBy)
+		return !slices.ContainsFunc(grants[one.User], one.isAllowedBy)
 	}
 }
 
 // isBeingChanged reports whether a change of a scope is under way. The caller holds mu.
-func (l *locks) isBeingChanged(s scope) bool {
+func (l *lockTable) isBeingChanged(s lockScope) bool {
 	for c := range l.changes {
 		if c.touches(s) {
 			return true
@@ -133,29 +135,30 @@ func (l *locks) isBeingChanged(s scope) bool {
 	return false
 }
 
-// drop removes the locks that have ended, and those that a function names. The caller holds mu.
-func (l *locks) drop(ends func(*lock) bool) (changed bool) {
+// removeEnded removes the locks that have ended, and the locks for which ends returns true. The caller
+// holds mu.
+func (l *lockTable) removeEnded(ends func(*lock) bool) (changed bool) {
 	ended, before := l.endedFunc(), len(l.held)
 	l.held = slices.DeleteFunc(l.held, func(one *lock) bool { return ended(one) || ends(one) })
 	return len(l.held) < before
 }
 
-// begin admits a change that has the tokens of all locks in its way, and with it grants a new
+// beginChange admits a change that has the tokens of all locks in its way, and with it grants a new
 // lock, unless that is nil. After success, call end.
-func (l *locks) begin(c *change, wanted *lock) error {
+func (l *lockTable) beginChange(c *pendingChange, wanted *lock) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	submits := func(one *lock) bool { return one.heldBy(c.user) && slices.Contains(c.tokens, one.Token) }
-	conflicts := func(one *lock) bool { return wanted != nil && wanted.overlaps(one.scope) }
-	changed := l.drop(func(one *lock) bool {
-		if !c.touches(one.scope) && !conflicts(one) {
+	conflicts := func(one *lock) bool { return wanted != nil && wanted.overlaps(one.lockScope) }
+	changed := l.removeEnded(func(one *lock) bool {
+		if !c.touches(one.lockScope) && !conflicts(one) {
 			return false
 		}
 		// Other front ends remove and move files without regard to locks.
-		return one.mover == c.client && !submits(one) || !l.isBeingChanged(one.scope) && !c.exists(one.Root)
+		return one.mover == c.client && !submits(one) || !l.isBeingChanged(one.lockScope) && !c.exists(one.Root)
 	})
 	for _, one := range l.held {
-		if conflicts(one) || c.touches(one.scope) && !submits(one) {
+		if conflicts(one) || c.touches(one.lockScope) && !submits(one) {
 			return &lockedError{one.Root}
 		}
 		if one.mover != "" && submits(one) {
@@ -167,7 +170,7 @@ func (l *locks) begin(c *change, wanted *lock) error {
 		if changed {
 			_ = l.save() // a full disk must not keep a file from being deleted
 		}
-	case l.isBeingChanged(wanted.scope):
+	case l.isBeingChanged(wanted.lockScope):
 		return &lockedError{wanted.Root}
 	case len(l.held) >= maxLocks:
 		return errTooManyLocks
@@ -182,18 +185,18 @@ func (l *locks) begin(c *change, wanted *lock) error {
 	return nil
 }
 
-// end records that a change which begin admitted has finished.
-func (l *locks) end(c *change) {
+// endChange records that a change which begin admitted has finished.
+func (l *lockTable) endChange(c *pendingChange) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.changes, c)
 }
 
 // afterRemove ends the locks of a path and of all beneath it.
-func (l *locks) afterRemove(path string) error {
+func (l *lockTable) afterRemove(path string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.drop(func(one *lock) bool { return scope{Root: path}.covers(one.Root) }) {
+	if l.removeEnded(func(one *lock) bool { return lockScope{Root: path}.covers(one.Root) }) {
 		return l.save()
 	}
 	return nil
@@ -202,13 +205,13 @@ func (l *locks) afterRemove(path string) error {
 // afterReplace updates the locks after a client's move to a path, or after a copy if from is empty. The path keeps its
 // own lock, which is what a save through a temporary file holds; those beneath it end. The source's locks move along,
 // unless that lock or one above it is in their way.
-func (l *locks) afterReplace(from, to, client string) error {
+func (l *lockTable) afterReplace(from, to, client string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	changed := l.drop(func(one *lock) bool { return one.Root != to && scope{Root: to}.covers(one.Root) })
+	changed := l.removeEnded(func(one *lock) bool { return one.Root != to && lockScope{Root: to}.covers(one.Root) })
 	over := slices.DeleteFunc(slices.Clone(l.held), func(one *lock) bool { return !one.covers(to) })
-	l.drop(func(one *lock) bool {
-		if from == "" || !(scope{Root: from}).covers(one.Root) {
+	l.removeEnded(func(one *lock) bool {
+		if from == "" || !(lockScope{Root: from}).covers(one.Root) {
 			return false
 		}
 		changed, one.Root = true, to+one.Root[len(from):]
@@ -216,7 +219,7 @@ func (l *locks) afterReplace(from, to, client string) error {
 		if soon := l.now().Add(movedLockLifetime); soon.Before(one.Ends) {
 			one.Ends = soon
 		}
-		return slices.ContainsFunc(over, func(other *lock) bool { return other.overlaps(one.scope) })
+		return slices.ContainsFunc(over, func(other *lock) bool { return other.overlaps(one.lockScope) })
 	})
 	if changed {
 		return l.save()
@@ -225,10 +228,12 @@ func (l *locks) afterReplace(from, to, client string) error {
 }
 
 // refresh extends the lock of a path, if the request submits its token.
-func (l *locks) refresh(c *change, path string, ends time.Time) (lock, error) {
+func (l *lockTable) refresh(c *pendingChange, path string, ends time.Time) (lock, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.drop(func(one *lock) bool { return one.covers(path) && !l.isBeingChanged(one.scope) && !c.exists(one.Root) })
+	l.removeEnded(func(one *lock) bool {
+		return one.covers(path) && !l.isBeingChanged(one.lockScope) && !c.exists(one.Root)
+	})
 	for _, one := range l.held {
 		if one.covers(path) && one.heldBy(c.user) && slices.Contains(c.tokens, one.Token) {
 			one.Ends, one.mover = ends, ""
@@ -239,7 +244,7 @@ func (l *locks) refresh(c *change, path string, ends time.Time) (lock, error) {
 }
 
 // unlock ends a user's lock within a scope.
-func (l *locks) unlock(token, user string, within scope) error {
+func (l *lockTable) unlock(token, user string, within lockScope) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.held, func(one *lock) bool { return one.Token == token && within.covers(one.Root) })
@@ -254,8 +259,8 @@ func (l *locks) unlock(token, user string, within scope) error {
 }
 
 // openLocks loads the locks stored in a file, unless path is empty. After an error it returns an empty table.
-func openLocks(path string) (*locks, error) {
-	l := &locks{path: path, now: time.Now, changes: make(map[*change]bool)} //nolint:forbidigo // clients count in real seconds
+func openLocks(path string) (*lockTable, error) {
+	l := &lockTable{path: path, now: time.Now, changes: make(map[*pendingChange]bool)} //nolint:forbidigo // clients count in real seconds
 	if path == "" {
 		return l, nil
 	}
@@ -271,7 +276,7 @@ func openLocks(path string) (*locks, error) {
 		return l, err
 	}
 	for _, one := range kept {
-		if !wellFormed(ownerName, one.Owner) {
+		if !isWellFormedProperty(ownerName, one.Owner) {
 			one.Owner = escape(one.Owner) // malformed XML would spoil the listing of the whole directory
 		}
 		l.held = append(l.held, &one)
@@ -280,7 +285,7 @@ func openLocks(path string) (*locks, error) {
 }
 
 // save writes the locks to their file, if there is one. The caller holds mu.
-func (l *locks) save() error {
+func (l *lockTable) save() error {
 	if l.path == "" {
 		return nil
 	}

@@ -17,9 +17,9 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
-// attribute has the properties that clients define: members named
-// "{NAMESPACE}NAME" with their XML.
-const attribute = attributes.NameDAV
+// attributeProperties is the name of the attribute that stores the properties that clients define: members
+// named "{NAMESPACE}NAME" with their XML.
+const attributeProperties = attributes.NameDAV
 
 // property is one client-defined property.
 type property struct {
@@ -36,7 +36,7 @@ func (f *file) DeadProps() (map[xml.Name]webdav.Property, error) {
 
 // Patch implements webdav.DeadPropsHolder.
 func (f *file) Patch(patches []webdav.Proppatch) ([]webdav.Propstat, error) {
-	return f.files.patch(f.name, f.record, patches)
+	return f.files.patchProperties(f.name, f.record, patches)
 }
 
 // liveProperties returns what the server itself says of a node (RFC 4918, section 15).
@@ -67,14 +67,14 @@ func (f *fileSystem) properties(record stardust.Record) (map[xml.Name]webdav.Pro
 	}
 	document, err := f.tree.Attributes(record.Entity)
 	if err != nil {
-		return nil, f.fail("properties", record.Name, err)
+		return nil, f.pathError("properties", record.Name, err)
 	}
 	defer func() { _ = document.Close() }() // this Close cannot fail
 	all, err := document.Root()
 	if err != nil {
-		return nil, f.fail("properties", record.Name, err)
+		return nil, f.pathError("properties", record.Name, err)
 	}
-	value, ok := all.Member(attribute)
+	value, ok := all.Member(attributeProperties)
 	if !ok {
 		return nil, nil
 	}
@@ -89,7 +89,7 @@ func (f *fileSystem) properties(record stardust.Record) (map[xml.Name]webdav.Pro
 			continue
 		}
 		name := xml.Name{Space: space, Local: local}
-		if !wellFormed(name, p.XML) {
+		if !isWellFormedProperty(name, p.XML) {
 			continue // not written by a WebDAV client
 		}
 		properties[name] = webdav.Property{XMLName: name, Lang: p.Lang, InnerXML: []byte(p.XML)}
@@ -97,10 +97,10 @@ func (f *fileSystem) properties(record stardust.Record) (map[xml.Name]webdav.Pro
 	return properties, nil
 }
 
-// patch sets and removes properties, all or none.
-func (f *fileSystem) patch(name string, record stardust.Record, patches []webdav.Proppatch) ([]webdav.Propstat, error) {
+// patchProperties sets and removes properties, all or none.
+func (f *fileSystem) patchProperties(name string, record stardust.Record, patches []webdav.Proppatch) ([]webdav.Propstat, error) {
 	changes := map[string]any{}
-	members := map[string]any{attribute: changes}
+	members := map[string]any{attributeProperties: changes}
 	done := webdav.Propstat{Status: http.StatusOK}
 	for _, patch := range patches {
 		for _, p := range patch.Props {
@@ -109,7 +109,7 @@ func (f *fileSystem) patch(name string, record stardust.Record, patches []webdav
 			switch {
 			case patch.Remove:
 				changes[key] = nil
-			case !wellFormed(p.XMLName, string(p.InnerXML)):
+			case !isWellFormedProperty(p.XMLName, string(p.InnerXML)):
 				done.Status = http.StatusConflict // as RFC 4918 says of a value that makes no sense
 			case p.XMLName == windowsTime, p.XMLName == ownCloudTime:
 				at, ok := parseTime(p.XMLName, string(p.InnerXML))
@@ -129,18 +129,18 @@ func (f *fileSystem) patch(name string, record stardust.Record, patches []webdav
 	if done.Status != http.StatusOK {
 		return []webdav.Propstat{done}, nil
 	}
-	err := f.merge(name, members)
+	err := f.mergeAttributes(name, members)
 	switch {
 	case errors.Is(err, stardust.StatusInvalidArgument): // the properties are too large, or not valid text
 		done.Status = http.StatusInsufficientStorage
 	case err != nil:
-		return nil, f.fail("properties", record.Name, err)
+		return nil, f.pathError("properties", record.Name, err)
 	}
 	return []webdav.Propstat{done}, nil
 }
 
-// document converts a value to a stardust.Document, by way of JSON.
-func document(members any) (*stardust.Document, error) {
+// toDocument converts a value to a stardust.Document, by way of JSON.
+func toDocument(members any) (*stardust.Document, error) {
 	text, err := json.Marshal(members)
 	if err != nil {
 		return nil, err
@@ -148,9 +148,9 @@ func document(members any) (*stardust.Document, error) {
 	return stardust.Parse(text, stardust.JSON)
 }
 
-// merge merges members into the attributes of a node.
-func (f *fileSystem) merge(name string, members any) error {
-	patch, err := document(members)
+// mergeAttributes merges members into the attributes of a node.
+func (f *fileSystem) mergeAttributes(name string, members any) error {
+	patch, err := toDocument(members)
 	if err != nil {
 		return err
 	}
@@ -221,8 +221,8 @@ func (f *fileSystem) attributesWithTime(name string) (*stardust.FileAttributes, 
 	return &stardust.FileAttributes{HasMode: old.HasMode, Mode: old.Mode, ModTime: f.modified}, nil
 }
 
-// withTime returns the attributes for a copy, with the request's time if it has one.
-func (f *fileSystem) withTime(all *stardust.Document) (*stardust.Document, error) {
+// withRequestedTime returns the attributes for a copy, with the request's time if it has one.
+func (f *fileSystem) withRequestedTime(all *stardust.Document) (*stardust.Document, error) {
 	if f.modified.IsZero() {
 		return all, nil
 	}
@@ -241,5 +241,5 @@ func (f *fileSystem) withTime(all *stardust.Document) (*stardust.Document, error
 	if members[attributes.NameFile], err = json.Marshal(file); err != nil {
 		return nil, err
 	}
-	return document(members)
+	return toDocument(members)
 }

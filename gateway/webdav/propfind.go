@@ -45,7 +45,7 @@ func parsePropfind(body []byte) (*propfind, error) {
 		return nil, errors.New("a propfind must have one of allprop, propname and prop")
 	}
 	for _, name := range q.requestedNames() {
-		if !wellFormed(name, "") {
+		if !isWellFormedProperty(name, "") {
 			return nil, fmt.Errorf("%q is not the name of a property", name.Local)
 		}
 	}
@@ -80,7 +80,7 @@ func (f *fileSystem) propfind(w http.ResponseWriter, r *http.Request, name strin
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	l := listing{fileSystem: f, question: q, named: q.requestedNames(), out: &multistatus{w: w}, lockOf: f.lockDiscovery()}
+	l := propfindWriter{fileSystem: f, question: q, named: q.requestedNames(), out: &multistatus{w: w}, lockOf: f.lockDiscovery()}
 	switch err := l.run(name, depth); {
 	case err == nil:
 	case !l.out.begun:
@@ -93,8 +93,8 @@ func (f *fileSystem) propfind(w http.ResponseWriter, r *http.Request, name strin
 	}
 }
 
-// listing holds the state of one PROPFIND while its answer is written.
-type listing struct {
+// propfindWriter holds the state of one PROPFIND while its answer is written.
+type propfindWriter struct {
 	*fileSystem
 	question *propfind
 	named    []xml.Name
@@ -102,7 +102,7 @@ type listing struct {
 	lockOf   func(name string) string
 }
 
-func (l *listing) run(name string, depth int) (err error) {
+func (l *propfindWriter) run(name string, depth int) (err error) {
 	if l.grant.At == 0 {
 		now, err := l.handler.db.Snapshot()
 		if err != nil {
@@ -127,7 +127,7 @@ func (l *listing) run(name string, depth int) (err error) {
 }
 
 // walk describes a node, and what is beneath it down to a depth.
-func (l *listing) walk(href string, node *stardust.Described, depth int) error {
+func (l *propfindWriter) walk(href string, node *stardust.Described, depth int) error {
 	directory := node.Kind == stardust.KindDirectory
 	if directory && href != "/" {
 		href += "/"
@@ -147,7 +147,7 @@ func (l *listing) walk(href string, node *stardust.Described, depth int) error {
 }
 
 // describe adds the requested properties of one node to the answer.
-func (l *listing) describe(href string, node *stardust.Described) error {
+func (l *propfindWriter) describe(href string, node *stardust.Described) error {
 	modified, err := l.modifiedAt(node)
 	if err != nil {
 		return err

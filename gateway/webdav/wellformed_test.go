@@ -33,7 +33,7 @@ func TestOnlyPropertiesThatFitInAnAnswerAreSent(t *testing.T) {
 		{"n:a", "", false},
 		{"1a", "", false},
 	} {
-		if got := wellFormed(xml.Name{Space: "urn:y", Local: test.name}, test.value); got != test.want {
+		if got := isWellFormedProperty(xml.Name{Space: "urn:y", Local: test.name}, test.value); got != test.want {
 			t.Errorf("%q, %q: %v", test.name, test.value, got)
 		}
 	}
@@ -43,7 +43,7 @@ func FuzzWellFormed(f *testing.F) {
 	f.Add("a", "<b>c</b>")
 	f.Add("a", "</a><a>")
 	f.Fuzz(func(t *testing.T, name, value string) {
-		if !wellFormed(xml.Name{Local: name}, value) {
+		if !isWellFormedProperty(xml.Name{Local: name}, value) {
 			return
 		}
 		// It must then parse as one element among others in a document.

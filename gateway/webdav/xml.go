@@ -92,10 +92,10 @@ func escape(text string) string {
 	return b.String()
 }
 
-// wellFormed reports whether a property can appear in a response, which is one document
+// isWellFormedProperty reports whether a property can appear in a response, which is one document
 // for a whole directory: its value closes every element it opens and declares the
 // prefixes that it uses. Whoever may write attributes can put anything there.
-func wellFormed(name xml.Name, value string) bool {
+func isWellFormedProperty(name xml.Name, value string) bool {
 	if name.Local == "" || strings.ContainsAny(name.Local, " \t\r\n/:<>&'\"=") {
 		return false
 	}

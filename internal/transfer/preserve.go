@@ -82,7 +82,7 @@ func (p Preserve) Filter(f *attributes.File) {
 		f.Mode &= 0o777
 	}
 	acl := f.Xattrs[attributes.XattrACL]
-	f.Xattrs = p.xattrs(f.Xattrs)
+	f.Xattrs = p.selectXattrs(f.Xattrs)
 	LeaveOutACL(f, acl)
 }
 
@@ -102,8 +102,8 @@ func LeaveOutACL(f *attributes.File, acl []byte) {
 	}
 }
 
-// xattrs returns the selected extended attributes.
-func (p Preserve) xattrs(all map[string][]byte) map[string][]byte {
+// selectXattrs returns the selected extended attributes.
+func (p Preserve) selectXattrs(all map[string][]byte) map[string][]byte {
 	if !p.Xattrs || len(all) == 0 {
 		return nil
 	}
@@ -111,16 +111,16 @@ func (p Preserve) xattrs(all map[string][]byte) map[string][]byte {
 		return all
 	}
 	users := maps.Clone(all)
-	maps.DeleteFunc(users, func(name string, _ []byte) bool { return !usersXattr(name) })
+	maps.DeleteFunc(users, func(name string, _ []byte) bool { return !isUserXattr(name) })
 	return users
 }
 
 // WantsXattr reports whether an extended attribute is kept.
-func (p Preserve) WantsXattr(name string) bool { return p.Privileges || usersXattr(name) }
+func (p Preserve) WantsXattr(name string) bool { return p.Privileges || isUserXattr(name) }
 
-// usersXattr reports whether an extended attribute is one that users may set
+// isUserXattr reports whether an extended attribute is one that users may set
 // freely and that grants nothing.
-func usersXattr(name string) bool { return strings.HasPrefix(name, "user.") }
+func isUserXattr(name string) bool { return strings.HasPrefix(name, "user.") }
 
 // openToAll are the permissions with which a directory hides nothing.
 const openToAll = 0o055
@@ -171,7 +171,7 @@ func (p Preserve) OmitsOf(all *attributes.File, isFile bool, known *localfs.Owne
 		_, restored := kept.Xattrs[name]
 		switch {
 		case restored:
-		case usersXattr(name):
+		case isUserXattr(name):
 			o.Xattrs = 1
 		default:
 			o.Privileges = 1

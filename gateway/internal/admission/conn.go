@@ -82,7 +82,7 @@ func (c *conn) Close() error {
 		c.giveBack()
 	}
 	c.closed = true
-	g.move(c, nil)
+	g.moveToList(c, nil)
 	return err
 }
 
@@ -96,8 +96,8 @@ func (c *conn) CloseWrite() error {
 	return half.CloseWrite()
 }
 
-// move puts a connection at the end of a list, or in none. The caller holds the mutex.
-func (g *Gate) move(c *conn, to *list.List) {
+// moveToList puts a connection at the end of a list, or in none. The caller holds the mutex.
+func (g *Gate) moveToList(c *conn, to *list.List) {
 	if c.list != nil {
 		c.list.Remove(c.element)
 	}
@@ -131,9 +131,9 @@ func (g *Gate) setIdle(c *conn, idle bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if idle {
-		g.move(c, &g.idle)
+		g.moveToList(c, &g.idle)
 	} else {
-		g.move(c, nil)
+		g.moveToList(c, nil)
 	}
 }
 
@@ -149,7 +149,8 @@ func (g *Gate) admit(c *conn) Limit {
 	return None
 }
 
-// tryAdmit is one attempt of admit. It may return an idle connection whose end would make room.
+// tryAdmit makes one attempt to give a connection a place in the pool. If the pool is full, it may
+// return an idle connection that could be closed to make room.
 func (g *Gate) tryAdmit(c *conn) (reached Limit, idle *conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -174,11 +175,12 @@ func (g *Gate) tryAdmit(c *conn) (reached Limit, idle *conn) {
 	g.connections++
 	c.giveBack = giveBack
 	c.admitted.Store(true)
-	g.move(c, nil)
+	g.moveToList(c, nil)
 	return None, nil
 }
 
-// enterLobby waits until the lobby has room for a connection. That takes no longer than patience.
+// enterLobby waits until the lobby, which holds the connections that are not admitted, has room for
+// c. The constant patience bounds the wait.
 func (g *Gate) enterLobby(c *conn) {
 	for {
 		leaving, wait := g.tryEnterLobby(c)
@@ -204,7 +206,7 @@ func (g *Gate) tryEnterLobby(c *conn) (leaving *conn, wait time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.waiting.Len()+g.queued.Len()+g.answered.Len() < g.lobbySize {
-		g.move(c, &g.waiting)
+		g.moveToList(c, &g.waiting)
 		return nil, 0
 	}
 	if g.answered.Len() > 0 {
@@ -220,6 +222,6 @@ func (g *Gate) tryEnterLobby(c *conn) (leaving *conn, wait time.Duration) {
 		return nil, wait
 	}
 	g.lastSilent = time.Now() //nolint:forbidigo // the network knows no other clock
-	g.report(oldest.reached, oldest.RemoteAddr().String())
+	g.logRefusal(oldest.reached, oldest.RemoteAddr().String())
 	return oldest, 0
 }

@@ -58,7 +58,7 @@ type Gate struct {
 	lobbySize      int
 
 	// Uploads that have their connection do not queue behind those that wait for one.
-	forConnection, forFiles queue
+	forConnection, forFiles uploadQueue
 
 	mu          sync.Mutex
 	connections int       // the admitted connections
@@ -69,7 +69,7 @@ type Gate struct {
 	answered    list.List // of the other *conn in the lobby
 	lastSilent  time.Time // when a connection last had to leave the lobby without an answer
 	moved       chan struct{}
-	reports     map[Limit]*report
+	reports     map[Limit]*refusalCount
 }
 
 // New returns the gate of a server that has so many databases or mirrors open. It logs refusals.
@@ -80,7 +80,7 @@ func New(stores int, log *slog.Logger) *Gate {
 }
 
 func newGate(descriptors int, log *slog.Logger) *Gate {
-	g := &Gate{log: log, moved: make(chan struct{}, 1), reports: make(map[Limit]*report)}
+	g := &Gate{log: log, moved: make(chan struct{}, 1), reports: make(map[Limit]*refusalCount)}
 	g.forConnection.head, g.forFiles.head = make(chan struct{}, 1), make(chan struct{}, 1)
 	g.lobbySize = min(max(descriptors/12, 2), largestLobby)
 	g.pool = max(descriptors-g.lobbySize, 1+maxFilesPerRequest)
@@ -114,7 +114,7 @@ func gateConnOf(c net.Conn) *conn {
 // for the request, it returns nil and the limit that is reached. The caller then answers through
 // [Gate.Refuse].
 func (g *Gate) Admit(r *http.Request) (leave func(), reached Limit) {
-	files := filesOf(r)
+	files := maxOpenFilesOf(r)
 	c, _ := r.Context().Value(connKey{}).(*conn)
 	if c != nil {
 		reached = g.admit(c)
@@ -128,7 +128,7 @@ func (g *Gate) Admit(r *http.Request) (leave func(), reached Limit) {
 	if files == 0 || r.Method == http.MethodPut && 0 < r.ContentLength && r.ContentLength < g.SmallBody {
 		return func() {}, None
 	}
-	reached = g.forFiles.wait(r.Context(), func() Limit { return g.takeFiles(files) })
+	reached = g.forFiles.wait(r.Context(), func() Limit { return g.reserveDescriptors(files) })
 	if reached != None {
 		return nil, reached
 	}
@@ -139,8 +139,8 @@ func (g *Gate) Admit(r *http.Request) (leave func(), reached Limit) {
 	}, None
 }
 
-// takeFiles takes descriptors for the files of a request, or returns the limit that is reached.
-func (g *Gate) takeFiles(files int) Limit {
+// reserveDescriptors takes descriptors for the files of a request, or returns the limit that is reached.
+func (g *Gate) reserveDescriptors(files int) Limit {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.connections+g.files+files > g.pool {
@@ -153,8 +153,8 @@ func (g *Gate) takeFiles(files int) Limit {
 // maxFilesPerRequest is the most files that one request may have open.
 const maxFilesPerRequest = 2
 
-// filesOf returns how many files a request may have open at a time.
-func filesOf(r *http.Request) int {
+// maxOpenFilesOf returns how many files a request may have open at a time.
+func maxOpenFilesOf(r *http.Request) int {
 	switch {
 	case r.Method == http.MethodGet, r.Method == http.MethodHead, r.Method == http.MethodOptions, r.Method == "PROPFIND":
 		return 0

@@ -13,14 +13,15 @@ const (
 	queuePoll = 5 * time.Millisecond
 )
 
-// queue lines up the uploads that wait for descriptors. It may be used concurrently.
-type queue struct {
+// uploadQueue lines up the uploads that wait for descriptors. It may be used concurrently.
+type uploadQueue struct {
 	head  chan struct{} // has an element while an upload is at the head, which alone uses still
 	still time.Duration // how long the queue has not moved
 }
 
-// wait repeats try at the head of the queue while that returns Descriptors, and returns its last result.
-func (q *queue) wait(ctx context.Context, try func() Limit) Limit {
+// wait waits for the caller's turn, and then repeats try while try reports that the descriptors are
+// used up. It returns try's last result.
+func (q *uploadQueue) wait(ctx context.Context, try func() Limit) Limit {
 	q.head <- struct{}{}
 	defer func() { <-q.head }()
 	for {
@@ -44,12 +45,12 @@ func (g *Gate) queueInLobby(ctx context.Context, c *conn) Limit {
 	if c.list != &g.waiting || g.queued.Len() >= g.lobbySize*3/4 {
 		return Descriptors
 	}
-	g.move(c, &g.queued)
+	g.moveToList(c, &g.queued)
 	g.mu.Unlock()
 	reached := g.forConnection.wait(ctx, func() Limit { return g.admit(c) })
 	g.mu.Lock()
 	if c.list == &g.queued {
-		g.move(c, &g.waiting)
+		g.moveToList(c, &g.waiting)
 	}
 	return reached
 }

@@ -46,17 +46,17 @@ func (l Limit) logMessage() string {
 // reportEvery is the least time between two warnings about one limit.
 const reportEvery = 10 * time.Second
 
-// report records when a limit was last logged, and how many requests it has refused.
-type report struct {
+// refusalCount records when a limit was last logged, and how many requests it has refused.
+type refusalCount struct {
 	last    time.Time
 	refused int // since the start
 }
 
-// report counts a refusal, and logs it unless it has just logged another. The caller holds the mutex.
-func (g *Gate) report(reached Limit, client string) {
+// logRefusal counts a refusal, and logs it unless it has just logged another. The caller holds the mutex.
+func (g *Gate) logRefusal(reached Limit, client string) {
 	r := g.reports[reached]
 	if r == nil {
-		r = new(report)
+		r = new(refusalCount)
 		g.reports[reached] = r
 	}
 	r.refused++
@@ -75,7 +75,7 @@ func (g *Gate) Refuse(w http.ResponseWriter, r *http.Request, reached Limit, cli
 	if answer.status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")
 		g.mu.Lock()
-		g.report(reached, client)
+		g.logRefusal(reached, client)
 		g.mu.Unlock()
 	}
 	c, _ := r.Context().Value(connKey{}).(*conn)
@@ -94,7 +94,7 @@ func (g *Gate) Refuse(w http.ResponseWriter, r *http.Request, reached Limit, cli
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.move(c, &g.answered)
+	g.moveToList(c, &g.answered)
 }
 
 // bufferedResponse is an http.ResponseWriter that buffers a short answer, so that its length can be sent first.

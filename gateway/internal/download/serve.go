@@ -24,11 +24,11 @@ func Serve(w http.ResponseWriter, r *http.Request, modified time.Time, reader *s
 		// ends before it begins.
 		r.Header.Set("Range", "bytes="+strconv.FormatInt(reader.Size(), 10)+"-")
 	}
-	content := &content{SectionReader: io.NewSectionReader(reader, 0, reader.Size()), reader: reader}
-	s := &sender{ResponseWriter: w}
+	content := &payloadReader{SectionReader: io.NewSectionReader(reader, 0, reader.Size()), reader: reader}
+	s := &payloadSender{ResponseWriter: w}
 	http.ServeContent(s, r, "", modified, content)
 	if content.err == nil || s.held == 0 {
-		s.begin()
+		s.sendHeldStatus()
 		return content.err
 	}
 	for _, name := range []string{"Cache-Control", "Content-Disposition", "Content-Length", "Content-Range", "Content-Type", "ETag", "Last-Modified"} {
@@ -43,27 +43,28 @@ type UnsentError struct{ Err error }
 // Error implements error.
 func (e *UnsentError) Error() string { return e.Err.Error() }
 
-// content remembers that a read failed, which http.ServeContent does not report.
-type content struct {
+// payloadReader reads a payload for http.ServeContent. It remembers that a read failed, which
+// http.ServeContent does not report.
+type payloadReader struct {
 	*io.SectionReader // has the position, and seeks without the database
 	reader            *stardust.Reader
 	err               error
 }
 
-func (c *content) recordError(err error) error {
+func (c *payloadReader) recordError(err error) error {
 	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Status != stardust.StatusCanceled {
 		c.err = err
 	}
 	return err
 }
 
-func (c *content) Read(p []byte) (int, error) {
+func (c *payloadReader) Read(p []byte) (int, error) {
 	n, err := c.SectionReader.Read(p)
 	return n, c.recordError(err)
 }
 
 // writeN writes at most limit bytes from the position on.
-func (c *content) writeN(w io.Writer, limit int64) (int64, error) {
+func (c *payloadReader) writeN(w io.Writer, limit int64) (int64, error) {
 	at, _ := c.Seek(0, io.SeekCurrent) // these seeks of a section cannot fail
 	if _, err := c.reader.Seek(at, io.SeekStart); err != nil {
 		return 0, err
@@ -73,39 +74,39 @@ func (c *content) writeN(w io.Writer, limit int64) (int64, error) {
 	return n, err
 }
 
-// sender sends a payload in larger writes than http.ServeContent would, and announces success
+// payloadSender sends a payload in larger writes than http.ServeContent would, and announces success
 // only once it has bytes to send.
-type sender struct {
+type payloadSender struct {
 	http.ResponseWriter
 	held int // the status that is held back until the first bytes, or zero
 }
 
-func (s *sender) WriteHeader(status int) {
+func (s *payloadSender) WriteHeader(status int) {
 	if s.held = status; status != http.StatusOK && status != http.StatusPartialContent {
-		s.begin()
+		s.sendHeldStatus()
 	}
 }
 
-func (s *sender) begin() {
+func (s *payloadSender) sendHeldStatus() {
 	if s.held != 0 {
 		s.ResponseWriter.WriteHeader(s.held)
 		s.held = 0
 	}
 }
 
-func (s *sender) Write(p []byte) (int, error) {
-	s.begin()
+func (s *payloadSender) Write(p []byte) (int, error) {
+	s.sendHeldStatus()
 	return s.ResponseWriter.Write(p)
 }
 
 // Unwrap lets http.ResponseController reach the connection.
-func (s *sender) Unwrap() http.ResponseWriter { return s.ResponseWriter }
+func (s *payloadSender) Unwrap() http.ResponseWriter { return s.ResponseWriter }
 
 // ReadFrom implements io.ReaderFrom, which io.CopyN uses.
-func (s *sender) ReadFrom(from io.Reader) (int64, error) {
+func (s *payloadSender) ReadFrom(from io.Reader) (int64, error) {
 	part, ok := from.(*io.LimitedReader)
 	if ok {
-		if c, ok := part.R.(*content); ok {
+		if c, ok := part.R.(*payloadReader); ok {
 			n, err := c.writeN(s, part.N)
 			part.N -= n
 			return n, c.recordError(err)

@@ -38,7 +38,7 @@ func New(dir string, uses []string, root fs.InodeEmbedder, options *fs.Options) 
 		return nil, err
 	} else if !info.IsDir() {
 		return nil, &os.PathError{Op: "mount", Path: dir, Err: syscall.ENOTDIR}
-	} else if i := slices.IndexFunc(uses, func(path string) bool { return within(path, info) }); i >= 0 {
+	} else if i := slices.IndexFunc(uses, func(path string) bool { return isWithin(path, info) }); i >= 0 {
 		// The process would wait for itself, and not even a kill would end it.
 		return nil, fmt.Errorf("mount %s: it would hide %s, which the mount needs; choose another directory", dir, uses[i])
 	}
@@ -48,7 +48,7 @@ func New(dir string, uses []string, root fs.InodeEmbedder, options *fs.Options) 
 	if options.Logger == nil {
 		options.Logger = log.New(io.Discard, "", 0)
 	}
-	server, err := fuse.NewServer(appending{fs.NewNodeFS(root, options)}, dir, &options.MountOptions)
+	server, err := fuse.NewServer(appendMarkingFS{fs.NewNodeFS(root, options)}, dir, &options.MountOptions)
 	if err == nil {
 		go server.Serve() // Mount.Wait waits for this goroutine
 		err = server.WaitMount()
@@ -67,8 +67,8 @@ func checkDevice(path string) error {
 	return nil
 }
 
-// within reports whether a path leads through a directory, as it is written or by its links.
-func within(path string, dir os.FileInfo) bool {
+// isWithin reports whether a path leads through a directory, as it is written or by its links.
+func isWithin(path string, dir os.FileInfo) bool {
 	written, _ := filepath.Abs(path)
 	resolved, _ := filepath.EvalSymlinks(written) // empty if it does not exist yet
 	for _, at := range []string{written, resolved} {
@@ -85,11 +85,11 @@ func within(path string, dir os.FileInfo) bool {
 // kernel's idea of its size may be out of date.
 const Append = -1
 
-// appending gives the writes of O_APPEND the offset Append. Only the request tells: a descriptor's flags can change,
+// appendMarkingFS gives the writes of O_APPEND the offset Append. Only the request tells: a descriptor's flags can change,
 // and its mapped pages are written in place whatever they are.
-type appending struct{ fuse.RawFileSystem }
+type appendMarkingFS struct{ fuse.RawFileSystem }
 
-func (a appending) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
+func (a appendMarkingFS) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
 	if in.Flags&syscall.O_APPEND != 0 && in.WriteFlags&fuse.WRITE_CACHE == 0 {
 		in.Offset = 1<<64 + Append
 	}
@@ -109,16 +109,16 @@ func (m *Mount) Unmount() error {
 		m.server.Wait()
 		return nil
 	}
-	if err := detach(m.dir); err != nil {
+	if err := unmountLazily(m.dir); err != nil {
 		return errors.Join(refused, err)
 	}
 	return nil
 }
 
-// detach unmounts a directory that is in use. The kernel ends the mount when
+// unmountLazily unmounts a directory that is in use. The kernel ends the mount when
 // its last user is gone; waiting for that could take forever, and the end of
 // the process ends it, too.
-func detach(dir string) error {
+func unmountLazily(dir string) error {
 	if err := syscall.Unmount(dir, syscall.MNT_DETACH|mntForce); err == nil {
 		return nil
 	}

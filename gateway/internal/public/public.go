@@ -44,24 +44,24 @@ func Message(g *grant.Grant, err error) (message string, withheld bool) {
 		e.Err = nil
 		return e.Error(), false // the client has gone
 	case e.Err == nil, e.Code == history.CodeChangedSince, e.Status == stardust.StatusInvalidArgument:
-		e.Message = relative(g, e.Message)
+		e.Message = withRelativePaths(g, e.Message)
 		return e.Error(), false
 	}
-	e.Message, e.Err = relative(g, e.Message), nil
+	e.Message, e.Err = withRelativePaths(g, e.Message), nil
 	return e.Error() + seeLog, true
 }
 
-// quoted matches a quoted text in a message, which may be cut short, with the words
+// quotedPathPattern matches a quoted text in a message, which may be cut short, with the words
 // around it that make it a path. Other texts are names, or what the client sent.
-var quoted = regexp.MustCompile(`(path )?("(?:[^"\\]|\\.)*")(… \(\d+ bytes\))?( does not exist| is a file)?`)
+var quotedPathPattern = regexp.MustCompile(`(path )?("(?:[^"\\]|\\.)*")(… \(\d+ bytes\))?( does not exist| is a file)?`)
 
-// relative rewrites the tree paths in a message as the holder of a grant knows them.
-func relative(g *grant.Grant, message string) string {
+// withRelativePaths rewrites the tree paths in a message as the holder of a grant knows them.
+func withRelativePaths(g *grant.Grant, message string) string {
 	if g.Path("") == "" {
 		return message
 	}
-	return quoted.ReplaceAllStringFunc(message, func(match string) string {
-		parts := quoted.FindStringSubmatch(match)
+	return quotedPathPattern.ReplaceAllStringFunc(message, func(match string) string {
+		parts := quotedPathPattern.FindStringSubmatch(match)
 		before, cut, after := parts[1], parts[3], parts[4]
 		if before == "" && after == "" {
 			return match

@@ -117,7 +117,7 @@ func (a *Area) load() error {
 }
 
 func (a *Area) loadOne(id string) error {
-	text, err := readBounded(a.file(id, descriptionSuffix))
+	text, err := readBounded(a.filePath(id, descriptionSuffix))
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (a *Area) loadOne(id string) error {
 			return err
 		}
 	}
-	u, err := parse(text, id)
+	u, err := parseDescription(text, id)
 	if err != nil {
 		return err
 	}
@@ -228,7 +228,7 @@ func (a *Area) Sweep() {
 	for id, u := range a.uploads {
 		if !u.Active && !now.Before(a.Expires(u)) {
 			if err := a.remove(id); err != nil {
-				a.options.Logger.Warn("cannot remove expired upload", "upload", a.file(id, descriptionSuffix), "error", err)
+				a.options.Logger.Warn("cannot remove expired upload", "upload", a.filePath(id, descriptionSuffix), "error", err)
 			}
 		}
 	}

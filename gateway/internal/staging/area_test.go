@@ -198,7 +198,7 @@ func FuzzParse(f *testing.F) {
 	f.Add([]byte(`{"id":"` + id + `","path":"a","size":5,"offset":2}`))
 	f.Add([]byte(`{"id":"` + id + `","path":"a","size":-1}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if u, err := parse(text, id); err == nil && (u.ID != id || u.Offset < 0 || u.Offset > u.Size || u.Path == "") {
+		if u, err := parseDescription(text, id); err == nil && (u.ID != id || u.Offset < 0 || u.Offset > u.Size || u.Path == "") {
 			t.Errorf("%q: %+v", text, u)
 		}
 	})
@@ -212,7 +212,7 @@ func TestBytesThatVanishedAreAskedForAgain(t *testing.T) {
 		"abcdef": func() error { return a.Finish(id, func(*Upload, io.Reader) error { return nil }) },
 	} {
 		_, err := a.Append(id, 0, strings.NewReader(sent))
-		if err := errors.Join(err, os.Truncate(a.file(id, content), 1)); err != nil {
+		if err := errors.Join(err, os.Truncate(a.filePath(id, content), 1)); err != nil {
 			t.Fatal(err)
 		}
 		if err := next(); err == nil || a.uploads[id].Offset != 1 {
@@ -225,10 +225,10 @@ func TestAnUploadThatCannotBeReadNowIsKept(t *testing.T) {
 	a := open(t, t.TempDir(), nil)
 	id := create(t, a, Upload{Path: "f", Size: 6})
 	_, err := a.Append(id, 0, strings.NewReader("abc"))
-	if err := errors.Join(err, os.Remove(a.file(id, descriptionSuffix)), os.Mkdir(a.file(id, descriptionSuffix), 0o700)); err != nil {
+	if err := errors.Join(err, os.Remove(a.filePath(id, descriptionSuffix)), os.Mkdir(a.filePath(id, descriptionSuffix), 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(open(t, a.dir, nil).file(id, content)); err != nil {
+	if _, err := os.Stat(open(t, a.dir, nil).filePath(id, content)); err != nil {
 		t.Error(err)
 	}
 }

@@ -21,13 +21,13 @@ const (
 	unfinished        = ".new"
 )
 
-// syncEach is the number of bytes between syncs.
-const syncEach = 64 << 20
+// bytesPerSync is the number of bytes between syncs.
+const bytesPerSync = 64 << 20
 
-func (a *Area) file(id, ending string) string { return filepath.Join(a.dir, id+ending) }
+func (a *Area) filePath(id, ending string) string { return filepath.Join(a.dir, id+ending) }
 
 func (a *Area) openContent(u *Upload, flag int) (*seal.File, error) {
-	disk, err := system.OpenFile(a.file(u.ID, content), flag, 0o600)
+	disk, err := system.OpenFile(a.filePath(u.ID, content), flag, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -92,8 +92,8 @@ func (a *Area) Append(id string, offset int64, from io.Reader) (n int64, err err
 	from = io.LimitReader(from, u.Size-offset)
 	for err == nil {
 		var some int64
-		some, err = io.CopyN(io.NewOffsetWriter(file, u.Offset), from, syncEach)
-		if saved := a.advance(&u, file, some); saved != nil {
+		some, err = io.CopyN(io.NewOffsetWriter(file, u.Offset), from, bytesPerSync)
+		if saved := a.syncAndAdvance(&u, file, some); saved != nil {
 			return u.Offset - offset, saved
 		}
 	}
@@ -114,7 +114,7 @@ func restartIfDamaged(u *Upload, err error) error {
 	return fmt.Errorf("received bytes are damaged; resume the upload at offset 0: %w", err)
 }
 
-// checkLength sets an upload back, and fails, if somebody has removed or truncated its file.
+// checkLength lowers an upload's offset, and fails, if somebody has removed or truncated its file.
 func checkLength(u *Upload, file *seal.File) error {
 	extent, err := file.Extent()
 	if err != nil || extent >= u.Offset {
@@ -124,8 +124,9 @@ func checkLength(u *Upload, file *seal.File) error {
 	return fmt.Errorf("received bytes have vanished; resume the upload at offset %d", u.Offset)
 }
 
-// advance syncs bytes and then counts them.
-func (a *Area) advance(u *Upload, file *seal.File, n int64) error {
+// syncAndAdvance syncs the bytes that were written to an upload's file, and only then counts them as
+// received.
+func (a *Area) syncAndAdvance(u *Upload, file *seal.File, n int64) error {
 	if n == 0 {
 		return nil
 	}
@@ -171,10 +172,10 @@ func (a *Area) Finish(id string, store func(u *Upload, from io.Reader) error) (e
 	// The file is stored now, even if cleaning up the staged upload fails.
 	u.Done, u.Touched = true, a.options.Now().UTC()
 	if err := a.save(&u); err != nil {
-		a.options.Logger.Warn("cannot mark upload as finished", "upload", a.file(id, descriptionSuffix), "error", err)
+		a.options.Logger.Warn("cannot mark upload as finished", "upload", a.filePath(id, descriptionSuffix), "error", err)
 	}
-	if err := os.Remove(a.file(id, content)); err != nil {
-		a.options.Logger.Warn("cannot remove staged data of finished upload", "upload", a.file(id, content), "error", err)
+	if err := os.Remove(a.filePath(id, content)); err != nil {
+		a.options.Logger.Warn("cannot remove staged data of finished upload", "upload", a.filePath(id, content), "error", err)
 	}
 	return nil
 }
@@ -191,14 +192,14 @@ func (a *Area) save(u *Upload) error {
 	if err := makeDirectory(a.dir); err != nil {
 		return err
 	}
-	temp := a.file(u.ID, unfinished)
+	temp := a.filePath(u.ID, unfinished)
 	file, err := system.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
 	_, err = file.Write(text)
 	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
-		err = system.Rename(temp, a.file(u.ID, descriptionSuffix))
+		err = system.Rename(temp, a.filePath(u.ID, descriptionSuffix))
 	}
 	if err != nil {
 		_ = os.Remove(temp) // a leftover only costs space
@@ -211,7 +212,7 @@ func (a *Area) save(u *Upload) error {
 func (a *Area) remove(id string) error {
 	var all error
 	for _, ending := range []string{content, descriptionSuffix} {
-		if err := os.Remove(a.file(id, ending)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(a.filePath(id, ending)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			all = errors.Join(all, err)
 		}
 	}

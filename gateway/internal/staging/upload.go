@@ -53,8 +53,8 @@ func validID(id string) bool {
 	return err == nil && len(b) == idSize && strings.ToLower(id) == id
 }
 
-// parse reads the description of the upload of an id.
-func parse(text []byte, id string) (*Upload, error) {
+// parseDescription reads the description of the upload of an id.
+func parseDescription(text []byte, id string) (*Upload, error) {
 	u := new(Upload)
 	if err := json.Unmarshal(text, u); err != nil {
 		return nil, err

@@ -202,17 +202,17 @@ const (
 	end // of the table
 )
 
-// entry is what a row says.
-type entry struct {
+// errorDefinition is the code, HTTP status and message of one S3 error.
+type errorDefinition struct {
 	code    string
 	status  int
 	message string // in the form of package fmt
 }
 
-// entry returns the row itself: the one place of codes, statuses and messages. The
-// messages are in the wording of S3 where clients are known to look at it.
-func (r Row) entry() entry {
-	return [end]entry{
+// definition returns an error's code, status and message, which are defined only here. The messages are
+// in the wording of S3 where clients are known to look at it.
+func (r Row) definition() errorDefinition {
+	return [end]errorDefinition{
 		AccessDenied:                 {"AccessDenied", http.StatusForbidden, "Access Denied."},
 		UnsignedFromElsewhere:        {"AccessDenied", http.StatusForbidden, "A request from another site's page, or for an unknown host name, must be signed."},
 		UnsignedSetting:              {"AccessDenied", http.StatusForbidden, "A request that changes a bucket's settings must be signed."},

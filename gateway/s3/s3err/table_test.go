@@ -19,7 +19,7 @@ import (
 func TestEveryRowIsWholeAndNoMessageIsThereTwice(t *testing.T) {
 	statuses, messages := make(map[string]int), make(map[string]Row)
 	for r := Row(1); r < end; r++ {
-		e := r.entry()
+		e := r.definition()
 		if e.code == "" || e.message == "" || http.StatusText(e.status) == "" {
 			t.Errorf("row %d is not whole: %+v", r, e)
 		}
@@ -53,7 +53,7 @@ func TestRowsGetWhatTheirMessagesName(t *testing.T) {
 	verb := regexp.MustCompile(`%[a-z]`)
 	verbs := make(map[string]int)
 	for name, r := range rowsByName(t) {
-		verbs[name] = len(verb.FindAllString(r.entry().message, -1))
+		verbs[name] = len(verb.FindAllString(r.definition().message, -1))
 	}
 	used := make(map[string]bool)
 	eachFile(t, func(path string, file *ast.File, set *token.FileSet) {

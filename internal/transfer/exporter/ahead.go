@@ -24,7 +24,8 @@ func (n *Node) release() {
 	}
 }
 
-// prefetchGroupSize is how many nodes are announced together. The walk is up to twice as many ahead.
+// prefetchGroupSize is how many nodes are announced together for prefetching. The walk runs up to
+// twice as many nodes ahead of the export.
 const prefetchGroupSize = 8192
 
 // walkResult is one result of a walk: a node or an error.
@@ -71,11 +72,11 @@ func (expect ExpectFunc) withPrefetch(walk iter.Seq2[Node, error], needed func(*
 	}
 }
 
-// firstNames returns a filter for the files of a walk that accepts each hard-linked file only under its first name.
-func firstNames(preserve transfer.Preserve) func(*Node) bool {
-	seen := make(map[linkGroup]bool)
+// firstHardLinkFilter returns a filter for the files of a walk that accepts each hard-linked file only under its first name.
+func firstHardLinkFilter(preserve transfer.Preserve) func(*Node) bool {
+	seen := make(map[hardLinkKey]bool)
 	return func(node *Node) bool {
-		group, linked := linkGroupOf(node)
+		group, linked := hardLinkKeyOf(node)
 		if !linked || !preserve.HardLinks {
 			return true
 		}
@@ -85,15 +86,16 @@ func firstNames(preserve transfer.Preserve) func(*Node) bool {
 	}
 }
 
-// minReadBackSize is the size from which a file that is there already is announced, as a source of
-// chunks for others.
+// minReadBackSize is the size from which an existing local file is offered as a source of chunks
+// for other files.
 const minReadBackSize = 256 << 10
 
-// shouldAnnounce reports whether a file will probably be written, or is there and may have chunks of others. So a second
-// export downloads only what the first has left out. It sets Old, New and Present. A wrong guess only costs time.
-func (ex *exporter) shouldAnnounce(ctx context.Context, node *Node) bool {
+// shouldPrefetch reports whether to announce a file for prefetching: the file will probably be
+// written, or exists locally and may have chunks of other files. So a second export downloads only
+// what the first has left out. It sets Old, New and Present. A wrong guess only costs time.
+func (ex *exporter) shouldPrefetch(ctx context.Context, node *Node) bool {
 	if ex.local != nil {
-		node.New = &readBack{root: ex.local, path: node.Path}
+		node.New = &exportedFileReader{root: ex.local, path: node.Path}
 	}
 	switch {
 	case node.Attributes.Type == attributes.Symlink: // a link's target is always read, to compare it
@@ -111,7 +113,7 @@ func (ex *exporter) shouldAnnounce(ctx context.Context, node *Node) bool {
 	}
 	node.Present = same
 	if ex.replace {
-		node.Old = &readBack{root: ex.local, path: node.Path}
+		node.Old = &exportedFileReader{root: ex.local, path: node.Path}
 	}
 	if same {
 		return node.Size >= minReadBackSize

@@ -20,8 +20,8 @@ const ownerAll = 0o700
 // A directory with a stored mode is made with the mode 1700, and gets its own as the last of its metadata. So nobody
 // else can enter it meanwhile, and the next export recognizes the directories that a killed export left unfinished.
 
-// isUnfinished reports whether an export has made a directory, and has not given it its mode.
-func (ex *exporter) isUnfinished(info fs.FileInfo, kept *attributes.File) bool {
+// isUnfinishedDirectory reports whether an export has made a directory, and has not given it its mode.
+func (ex *exporter) isUnfinishedDirectory(info fs.FileInfo, kept *attributes.File) bool {
 	if !kept.HasMode || info.Mode()&fs.ModeSticky == 0 {
 		return false
 	}
@@ -40,11 +40,11 @@ type unfinishedDirectory struct {
 	chmod  bool
 	mode   fs.FileMode // the permissions to set, if chmod is true
 	made   bool
-	access *access
+	access *extraRights
 }
 
-// directory makes a directory of the tree. The error ends the export.
-func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) error {
+// exportDirectory makes a directory of the tree. The error ends the export.
+func (ex *exporter) exportDirectory(ctx context.Context, in *openDir, node *Node) error {
 	info, err := in.lookUp(node.Name)
 	other := err == nil && info != nil && !info.IsDir()
 	if other && !ex.mayReplaceWithDirectory(node.Path, info) {
@@ -60,8 +60,8 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 		}
 	}
 	made := info == nil || other
-	if !made && !ex.isUnfinished(info, &node.Attributes) && ex.keepsOtherMetadata(info, &node.Attributes) {
-		ex.countOtherMetadata()
+	if !made && !ex.isUnfinishedDirectory(info, &node.Attributes) && ex.leavesMetadataMismatch(info, &node.Attributes) {
+		ex.countMetadataMismatch()
 	}
 	if !ex.Options.DryRun {
 		if made, err = ex.makeDirectory(in, node, info); err != nil {
@@ -85,9 +85,9 @@ func (ex *exporter) directory(ctx context.Context, in *openDir, node *Node) erro
 	return nil
 }
 
-// keepsOtherMetadata reports whether a directory that exists is left with other permissions or another owner.
-func (ex *exporter) keepsOtherMetadata(info fs.FileInfo, kept *attributes.File) bool {
-	return ex.keepsOtherOwner(info, kept) || !ex.replaceMetadata && ex.modeDiffers(info, kept) && !wasLeftWritable(info, kept)
+// leavesMetadataMismatch reports whether a directory that exists is left with other permissions or another owner.
+func (ex *exporter) leavesMetadataMismatch(info fs.FileInfo, kept *attributes.File) bool {
+	return ex.leavesOwnerMismatch(info, kept) || !ex.replaceMetadata && ex.modeDiffers(info, kept) && !wasLeftWritable(info, kept)
 }
 
 // mayReplaceWithDirectory reports whether a directory may take the place of a local entry of another kind.
@@ -102,13 +102,13 @@ func (ex *exporter) mayReplaceWithDirectory(path string, info fs.FileInfo) bool 
 func (ex *exporter) makeDirectory(in *openDir, node *Node, info fs.FileInfo) (made bool, err error) {
 	made, err = in.makeDirectory(node.Name, &node.Attributes)
 	if made {
-		ex.finishLater(node.Path, node)
+		ex.deferDirectoryMetadata(node.Path, node)
 	}
 	if made || err != nil {
 		return made, err
 	}
 	if info != nil && info.IsDir() {
-		ex.adopt(in.root, node.Path, info, node)
+		ex.adoptExistingDirectory(in.root, node.Path, info, node)
 	}
 	child, err := openChild(in.root, node.Name)
 	if err != nil {
@@ -117,8 +117,9 @@ func (ex *exporter) makeDirectory(in *openDir, node *Node, info fs.FileInfo) (ma
 	return false, errors.Join(localfs.RemoveTemporaries(child), child.Close())
 }
 
-// enterTop treats the directory that is exported into like those beneath it.
-func (ex *exporter) enterTop(top *openDir, node *Node) error {
+// prepareTop prepares the export's target directory to get its metadata, like the directories beneath
+// it.
+func (ex *exporter) prepareTop(top *openDir, node *Node) error {
 	if ex.delete {
 		ex.directories = append(ex.directories, *node)
 	}
@@ -131,22 +132,22 @@ func (ex *exporter) enterTop(top *openDir, node *Node) error {
 		return err
 	}
 	if !ex.madeTop {
-		if !ex.replaceMetadata && !ex.isUnfinished(info, kept) { // the target may be somebody's home, or /tmp
+		if !ex.replaceMetadata && !ex.isUnfinishedDirectory(info, kept) { // the target may be somebody's home, or /tmp
 			if kept.Owner != nil && !ex.Owns(info, kept.Owner) {
-				ex.countOtherMetadata()
+				ex.countMetadataMismatch()
 			}
 			kept.Owner, kept.Xattrs = nil, nil
 		}
-		ex.adopt(top.root, ".", info, node)
+		ex.adoptExistingDirectory(top.root, ".", info, node)
 		return nil
 	}
 	ex.countOmitted(node)
-	ex.finishLater(".", node)
+	ex.deferDirectoryMetadata(".", node)
 	return nil
 }
 
-// finishLater remembers a new directory, which gets its metadata once its contents are written.
-func (ex *exporter) finishLater(path string, node *Node) {
+// deferDirectoryMetadata remembers a new directory, which gets its metadata once its contents are written.
+func (ex *exporter) deferDirectoryMetadata(path string, node *Node) {
 	kept := &node.Attributes
 	ex.modeless.add(node, fs.ModePerm)
 	if kept.HasMode || !kept.MTime.IsZero() || kept.Owner != nil || kept.Xattrs != nil {
@@ -154,14 +155,15 @@ func (ex *exporter) finishLater(path string, node *Node) {
 	}
 }
 
-// adopt notes a directory that was there. It gets the stored time, and keeps its permissions
-// unless they are to be replaced or those that a killed export leaves. A read-only one is writable meanwhile, if an
-// export made it so or files may be replaced.
-func (ex *exporter) adopt(in *os.Root, path string, info fs.FileInfo, node *Node) {
+// adoptExistingDirectory records an existing local directory, to be finished later. The directory gets the stored
+// time. It keeps its permissions, unless they are to be replaced or a killed export has left them.
+// A read-only directory is writable meanwhile, if an export made it read-only or files may be
+// replaced.
+func (ex *exporter) adoptExistingDirectory(in *os.Root, path string, info fs.FileInfo, node *Node) {
 	kept := &node.Attributes
-	if ex.isUnfinished(info, kept) {
+	if ex.isUnfinishedDirectory(info, kept) {
 		_ = in.Chmod(transfer.BaseOf(path), info.Mode()|ownerAll) // finishDirectory reports a failure
-		ex.finishLater(path, node)
+		ex.deferDirectoryMetadata(path, node)
 		return
 	}
 	d := unfinishedDirectory{access: node.access, path: path, kept: attributes.File{MTime: kept.MTime}, mode: info.Mode()}
@@ -239,7 +241,7 @@ func (ex *exporter) finishDirectory(in *os.Root, d *unfinishedDirectory) error {
 	}
 	open, failed := child.Open(".")
 	if failed == nil {
-		failed = errors.Join(d.access.revokeForeignGrants(open), localfs.LostAttributes(ex.Restore(open, d.chmod, d.mode, &d.kept)), open.Close())
+		failed = errors.Join(d.access.removeUnwantedXattrs(open), localfs.LostAttributes(ex.Restore(open, d.chmod, d.mode, &d.kept)), open.Close())
 	}
 	return errors.Join(err, failed, child.Close())
 }

@@ -54,7 +54,7 @@ func Export(ctx context.Context, from Source, entity int64, to string, options O
 	if err := options.Guard.check(to, &options); err != nil {
 		return new(transfer.Report), err
 	}
-	unfinished := options.Guard.checkFinished()
+	unfinished := options.Guard.checkImportFinished()
 	if unfinished != nil {
 		options.Replace, options.Delete, options.DeleteExcluded = true, false, false
 	}
@@ -63,7 +63,7 @@ func Export(ctx context.Context, from Source, entity int64, to string, options O
 		replace: options.Replace || options.Delete || options.DeleteExcluded,
 		delete:  options.Delete || options.DeleteExcluded, deleteExcluded: options.DeleteExcluded,
 		rules: options.Exclude, guard: options.Guard, sparse: options.Sparse, expect: options.Expect,
-		preserve: options.Preserve, links: make(map[linkGroup]*linkedNames),
+		preserve: options.Preserve, links: make(map[hardLinkKey]*hardLinkGroup),
 		to: to, protected: findProtected(options.Protected), modeless: make(modelessDirectories),
 		files: make(chan exportFile, 4*options.Workers), writing: semaphore.NewWeighted(allWrites),
 		numericOwners: options.NumericOwners, linksSeen: make(map[string]bool),
@@ -106,19 +106,19 @@ type exporter struct {
 	expect        ExpectFunc
 	// links are files with several names; linkOrder lists those with names still to be
 	// created.
-	links     map[linkGroup]*linkedNames
-	linkOrder []*linkedNames
+	links     map[hardLinkKey]*hardLinkGroup
+	linkOrder []*hardLinkGroup
 	// directories are those that were made or found, with Delete.
 	directories []Node
 	files       chan exportFile
 	writing     *semaphore.Weighted // counts the queued files that are not written yet
-	siblings    []*siblings         // the accepted names in each directory that the walk is in, the innermost last
+	siblings    []*siblingNames     // the accepted names in each directory that the walk is in, the innermost last
 	unfinished  []unfinishedDirectory
 	madeTop     bool
 
 	to         string
-	local      *os.Root   // the target, from which the source may read chunks back; nil in a dry run, or without Expect
-	fileSystem fileSystem // the target's file system, with Delete
+	local      *os.Root     // the target, from which the source may read chunks back; nil in a dry run, or without Expect
+	fileSystem fileSystemID // the target's file system, with Delete
 	protected  protectedFiles
 	modeless   modelessDirectories // the new directories that have no stored mode
 }
@@ -128,7 +128,7 @@ type exportFile struct {
 	node Node
 	dir  *openDir // nil if a dry run did not make the directory
 	// group has the file's other names, if it has hard links.
-	group *linkedNames
+	group *hardLinkGroup
 }
 
 func (ex *exporter) run(caller context.Context, entity int64, to string) error {
@@ -150,14 +150,14 @@ func (ex *exporter) run(caller context.Context, entity int64, to string) error {
 		return ex.walk(ctx, entity, top)
 	})
 	for range ex.Options.Workers {
-		group.Go(func() error { return ex.write(ctx) })
+		group.Go(func() error { return ex.writeQueuedFiles(ctx) })
 	}
 	err = group.Wait()
 	for f := range ex.files { // drain items left by an error
 		f.dir.release()
 	}
 	if err == nil && len(ex.linkOrder) > 0 {
-		err = ex.makeLinks(caller, to)
+		err = ex.makeDeferredHardLinks(caller, to)
 	}
 	if err == nil && ex.delete {
 		err = ex.prune(caller, to)
@@ -233,9 +233,9 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 		path = newDirectoryChain(top)
 		defer path.close()
 	}
-	isFirst := firstNames(ex.preserve)
-	needed := func(node *Node) bool { return isFirst(node) && ex.shouldAnnounce(ctx, node) }
-	for node, err := range ex.expect.withPrefetch(ex.selected(entity), needed) {
+	isFirst := firstHardLinkFilter(ex.preserve)
+	needed := func(node *Node) bool { return isFirst(node) && ex.shouldPrefetch(ctx, node) }
+	for node, err := range ex.expect.withPrefetch(ex.selectedNodes(entity), needed) {
 		lost, isLost := errors.AsType[*LostError](err)
 		if isLost {
 			ex.reportFailed(&node, lost.Err)
@@ -244,9 +244,9 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 		if err != nil {
 			return err
 		}
-		ex.filter(&node)
+		ex.filterMetadata(&node)
 		if node.Path == "" {
-			err = ex.enterTop(top, &node)
+			err = ex.prepareTop(top, &node)
 		} else {
 			err = ex.visit(ctx, path, &node)
 		}
@@ -257,11 +257,11 @@ func (ex *exporter) walk(ctx context.Context, entity int64, top *openDir) error 
 	return nil
 }
 
-// selected yields the nodes that are not excluded.
-func (ex *exporter) selected(entity int64) iter.Seq2[Node, error] {
+// selectedNodes yields the nodes that are not excluded.
+func (ex *exporter) selectedNodes(entity int64) iter.Seq2[Node, error] {
 	return func(yield func(Node, error) bool) {
 		for node, err := range walkFrom(ex.from, entity) {
-			if !ex.excluded(&node) && !yield(node, err) {
+			if !ex.isExcluded(&node) && !yield(node, err) {
 				return
 			}
 		}
@@ -272,7 +272,7 @@ func (ex *exporter) selected(entity int64) iter.Seq2[Node, error] {
 func (ex *exporter) visit(ctx context.Context, path *directoryChain, node *Node) error {
 	dir, err := ex.parent(path, node.Path)
 	if err == nil {
-		err = ex.narrowParent(dir, node)
+		err = ex.restrictParentMode(dir, node)
 	}
 	if err == nil {
 		err = ex.claimName(ctx, dir, node)
@@ -288,22 +288,22 @@ func (ex *exporter) visit(ctx context.Context, path *directoryChain, node *Node)
 		ex.reportFailed(node, err)
 		return nil
 	case !node.File:
-		return ex.directory(ctx, dir, node)
+		return ex.exportDirectory(ctx, dir, node)
 	}
 	group, later := ex.deferHardLink(node, dir)
 	if later {
 		node.release()
 		return nil
 	}
-	err = ex.queue(ctx, exportFile{*node, dir, group})
-	if err == nil && mayBeShort(node.Name) {
+	err = ex.queueFile(ctx, exportFile{*node, dir, group})
+	if err == nil && looksLikeShortName(node.Name) {
 		return ex.awaitWrites(ctx) // or a later file could get that short name first
 	}
 	return err
 }
 
-// queue hands a file to the workers.
-func (ex *exporter) queue(ctx context.Context, f exportFile) error {
+// queueFile hands a file to the workers.
+func (ex *exporter) queueFile(ctx context.Context, f exportFile) error {
 	if err := ex.writing.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -319,9 +319,9 @@ func (ex *exporter) queue(ctx context.Context, f exportFile) error {
 	}
 }
 
-// excluded reports whether a node is left out, because of its name or that of a
+// isExcluded reports whether a node is left out, because of its name or that of a
 // directory above it.
-func (ex *exporter) excluded(node *Node) bool {
+func (ex *exporter) isExcluded(node *Node) bool {
 	if ex.rules == nil || node.Path == "" {
 		return false
 	}
@@ -359,8 +359,8 @@ func (ex *exporter) reportFailed(node *Node, err error) {
 	}
 }
 
-// write writes the files that the walk has queued. Each worker runs it.
-func (ex *exporter) write(ctx context.Context) error {
+// writeQueuedFiles writes the files that the walk has queued. Each worker runs it.
+func (ex *exporter) writeQueuedFiles(ctx context.Context) error {
 	for f := range ex.files {
 		outcome, err := ex.writeFile(ctx, &f)
 		f.dir.release()

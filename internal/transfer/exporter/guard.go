@@ -50,9 +50,10 @@ func (g *Guard) check(to string, o *Options) error {
 	return g.ObjectToEmpty(g.Database+":"+transfer.StoredForm(g.Path), "a new database")
 }
 
-// checkFinished returns the objection that lets an export write, but not remove: what an unfinished
-// import had not reached may have no other copy than the local one. g may be nil.
-func (g *Guard) checkFinished() error {
+// checkImportFinished objects if the last import at, above or beneath the exported path is unfinished.
+// The export may then write, but not remove: a file that the import had not reached may have no
+// other copy than the local one. g may be nil.
+func (g *Guard) checkImportFinished() error {
 	if g == nil {
 		return nil
 	}
@@ -70,9 +71,9 @@ func (g *Guard) checkFinished() error {
 	return nil
 }
 
-// isNewer reports whether a local file at a path of the export was modified after the last import
+// isNewerThanImport reports whether a local file at a path of the export was modified after the last import
 // of its directory. Without an import it is not. g may be nil.
-func (g *Guard) isNewer(path string, info fs.FileInfo) bool {
+func (g *Guard) isNewerThanImport(path string, info fs.FileInfo) bool {
 	if g == nil {
 		return false
 	}
@@ -94,28 +95,29 @@ var (
 	errLinkToDirectory    = errors.New("a symbolic link to a directory is in the way; remove it, or use the delete option")
 )
 
-// fileSystem identifies a mounted file system.
-type fileSystem struct{ device, mount uint64 }
+// fileSystemID identifies a mounted file system.
+type fileSystemID struct{ device, mount uint64 }
 
-func fileSystemOf(dir *os.File) (fileSystem, error) {
+func fileSystemOf(dir *os.File) (fileSystemID, error) {
 	info, err := dir.Stat()
 	if err != nil {
-		return fileSystem{}, err
+		return fileSystemID{}, err
 	}
-	return fileSystem{localfs.DeviceOf(info), localfs.MountOf(dir)}, nil
+	return fileSystemID{localfs.DeviceOf(info), localfs.MountOf(dir)}, nil
 }
 
 // topFileSystem returns the file system of the directory that is exported into.
-func topFileSystem(top *os.Root) (fileSystem, error) {
+func topFileSystem(top *os.Root) (fileSystemID, error) {
 	dir, err := top.Open(".")
 	if err != nil {
-		return fileSystem{}, err
+		return fileSystemID{}, err
 	}
 	defer func() { _ = dir.Close() }() // only read from
 	return fileSystemOf(dir)
 }
 
-// protectedFiles are local files, and the symbolic links that they were named by.
+// protectedFiles are the local files that an export must not change, and the symbolic links that
+// they were named by.
 type protectedFiles []fs.FileInfo
 
 func findProtected(paths []string) (files protectedFiles) {
@@ -136,9 +138,9 @@ func (s protectedFiles) has(info fs.FileInfo) bool {
 	return slices.ContainsFunc(s, func(protected fs.FileInfo) bool { return os.SameFile(protected, info) })
 }
 
-// leadsOutToDirectory reports whether the entry at a path is a link to a directory outside
+// isLinkToOutsideDirectory reports whether the entry at a path is a link to a directory outside
 // the export's.
-func (ex *exporter) leadsOutToDirectory(path string) bool {
+func (ex *exporter) isLinkToOutsideDirectory(path string) bool {
 	info, err := os.Stat(filepath.Join(ex.to, filepath.FromSlash(path)))
 	if err != nil || !info.IsDir() {
 		return false

@@ -14,59 +14,59 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// linkGroup is what the names of one file have in common. A database may claim that any
-// files are linked, and a claim may be out of date, but files with different content or
-// attributes never are.
-type linkGroup struct{ attributes, content digest.Digest }
+// hardLinkKey identifies the hard links of one file, by the digests of its attributes and its
+// content. A database's claim that files are linked may be false or out of date, so files that
+// differ in either are never linked.
+type hardLinkKey struct{ attributes, content digest.Digest }
 
-// linkGroupOf returns the group of a file or symbolic link, and whether it claims to have other names.
-func linkGroupOf(node *Node) (linkGroup, bool) {
+// hardLinkKeyOf returns the group of a file or symbolic link, and whether it claims to have other names.
+func hardLinkKeyOf(node *Node) (hardLinkKey, bool) {
 	if node.Attributes.Link == "" {
-		return linkGroup{}, false
+		return hardLinkKey{}, false
 	}
 	own := node.Attributes
 	own.ParentMode = 0
 	text, err := own.Encode()
-	return linkGroup{digest.Of(text), node.Digest}, err == nil
+	return hardLinkKey{digest.Of(text), node.Digest}, err == nil
 }
 
-// linkedNames are the names of one file: the first is written like any file, and the
+// hardLinkGroup are the names of one file: the first is written like any file, and the
 // others are linked once it exists.
-type linkedNames struct {
+type hardLinkGroup struct {
 	first   Node
 	outcome transfer.Outcome // the outcome of the first name; known once the workers are done
-	others  []otherName
+	others  []deferredHardLink
 }
 
-// otherName is a further name of a file, which is linked after the first name is written.
-type otherName struct {
+// deferredHardLink is a further name of a file, which is linked after the first name is written.
+type deferredHardLink struct {
 	node     Node
-	siblings *siblings
+	siblings *siblingNames
 	absent   bool // a dry run did not make its directory
 }
 
 // deferHardLink returns the group of a file with several names, and reports whether
 // this name is kept for later.
-func (ex *exporter) deferHardLink(node *Node, in *openDir) (group *linkedNames, later bool) {
-	key, linked := linkGroupOf(node)
+func (ex *exporter) deferHardLink(node *Node, in *openDir) (group *hardLinkGroup, later bool) {
+	key, linked := hardLinkKeyOf(node)
 	if !linked {
 		return nil, false
 	}
 	group = ex.links[key]
 	if group == nil {
-		group = &linkedNames{first: *node}
+		group = &hardLinkGroup{first: *node}
 		ex.links[key] = group
 		return group, false
 	}
 	if len(group.others) == 0 {
 		ex.linkOrder = append(ex.linkOrder, group)
 	}
-	group.others = append(group.others, otherName{*node, ex.siblingsOf(node), in == nil})
+	group.others = append(group.others, deferredHardLink{*node, ex.siblingsOf(node), in == nil})
 	return group, true
 }
 
-// makeLinks makes the names that were kept for later.
-func (ex *exporter) makeLinks(ctx context.Context, to string) error {
+// makeDeferredHardLinks creates the hard links that were deferred until their files were written.
+func (ex *exporter) makeDeferredHardLinks(ctx context.Context, to string) error {
 	root, err := os.OpenRoot(to)
 	var path *directoryChain // nil in a dry run that did not make the top
 	switch {
@@ -101,7 +101,7 @@ func (ex *exporter) makeLinks(ctx context.Context, to string) error {
 	return nil
 }
 
-// makeHardLink makes one more name of a file. If linking is impossible, it writes a
+// makeHardLink creates one hard link to an exported file. If linking is impossible, it writes a
 // separate file.
 func (ex *exporter) makeHardLink(ctx context.Context, top *os.Root, f *exportFile) error {
 	node, group := &f.node, f.group
@@ -132,7 +132,8 @@ func (ex *exporter) makeHardLink(ctx context.Context, top *os.Root, f *exportFil
 	return nil
 }
 
-// blockedError says that what is in the way of a link is in the way of a separate file, too.
+// blockedError says that a local entry is in the way of a hard link. Writing a separate file there
+// would fail, too.
 type blockedError struct{ error }
 
 func (e *blockedError) Unwrap() error { return e.error }
@@ -140,7 +141,7 @@ func (e *blockedError) Unwrap() error { return e.error }
 // linkFile creates a hard link, unless the name already refers to the file.
 func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (transfer.Outcome, error) {
 	node := &f.node
-	first, perm, err := ex.firstFile(top, f.group)
+	first, perm, err := ex.hardLinkTarget(top, f.group)
 	if err != nil {
 		return transfer.Failed, err
 	}
@@ -153,7 +154,7 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (
 	case first != nil && os.SameFile(first, info):
 		return transfer.Unchanged, nil
 	case node.Attributes.Type == attributes.Symlink && info.Mode().Type() == fs.ModeSymlink:
-		err = ex.mayReplace(info)
+		err = ex.checkReplaceable(info)
 	case !system.IsRegular(info):
 		if err = ex.removeObstacle(ctx, f.dir, node, info); err != nil {
 			err = &blockedError{err}
@@ -161,7 +162,7 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (
 	case perm&^info.Mode()&^ownerAll != 0 && !ex.replaceMetadata:
 		err = errors.New("that would give more people access to it")
 	default:
-		err = ex.mayReplace(info)
+		err = ex.checkReplaceable(info)
 	}
 	if err != nil {
 		return transfer.Failed, err
@@ -172,9 +173,9 @@ func (ex *exporter) linkFile(ctx context.Context, top *os.Root, f *exportFile) (
 	return outcome, linkAtomically(top, f.group.first.Path, node.Path, f.dir.root, node.Name)
 }
 
-// firstFile returns the file that the others are linked to, and its permissions. Of one
-// that a dry run did not write there are only the permissions that it would have.
-func (ex *exporter) firstFile(top *os.Root, group *linkedNames) (fs.FileInfo, fs.FileMode, error) {
+// hardLinkTarget returns the file that a group's hard links point to, and its permissions. If a dry run
+// did not write the file, it returns only the permissions that the file would have.
+func (ex *exporter) hardLinkTarget(top *os.Root, group *hardLinkGroup) (fs.FileInfo, fs.FileMode, error) {
 	kept := &group.first.Attributes
 	stored := fs.FileMode(0o644) // under the usual umask
 	if kept.HasMode {

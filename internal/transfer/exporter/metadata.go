@@ -32,31 +32,34 @@ func (ex *exporter) modeDiffers(info fs.FileInfo, kept *attributes.File) bool {
 
 // metadataDiffers reports whether a local file's permissions, owner or time are not the stored ones.
 func (ex *exporter) metadataDiffers(info fs.FileInfo, kept *attributes.File) bool {
-	differs := ex.modeDiffers(info, kept) || ex.keepsOtherOwner(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Truncate(system.TimeStep).Equal(info.ModTime())
+	differs := ex.modeDiffers(info, kept) || ex.leavesOwnerMismatch(info, kept) || !kept.MTime.IsZero() && !kept.MTime.Truncate(system.TimeStep).Equal(info.ModTime())
 	return differs && !ex.protected.has(info) && !ex.from.Owns(info)
 }
 
-// countOtherMetadata counts a file or directory that is left with other metadata.
-func (ex *exporter) countOtherMetadata() { ex.Update(func(r *transfer.Report) { r.OtherMetadata++ }) }
+// countMetadataMismatch counts a local file or directory that keeps metadata which differs from the
+// stored metadata.
+func (ex *exporter) countMetadataMismatch() {
+	ex.Update(func(r *transfer.Report) { r.OtherMetadata++ })
+}
 
-// updateExistingMetadata gives a file or link that was there before the export its stored permissions
-// and time, if that was asked for, and returns its outcome. Like refresh, it returns
-// errOtherNames instead of changing a file that has several names.
+// updateExistingMetadata gives a file or link that was there before the export its stored
+// permissions and time, if that was asked for, and returns its outcome. It returns errHardLinked
+// instead of changing a file that has several names.
 func (ex *exporter) updateExistingMetadata(root *os.Root, node *Node, outcome transfer.Outcome) (transfer.Outcome, error) {
 	kept := &node.Attributes
 	info, err := root.Lstat(node.Name)
 	if err != nil {
 		return transfer.Failed, err
 	}
-	more := ex.grantsMore(root, node, info)
+	more := ex.grantsUnwantedRights(root, node, info)
 	switch {
 	case !more && !ex.metadataDiffers(info, kept):
 		return outcome, nil
 	case !ex.replaceMetadata:
-		ex.countOtherMetadata()
+		ex.countMetadataMismatch()
 		return outcome, nil
 	case localfs.HasOtherNames(info):
-		return transfer.Failed, errOtherNames
+		return transfer.Failed, errHardLinked
 	case ex.Options.DryRun:
 		return transfer.Updated, nil
 	case info.Mode().Type() == fs.ModeSymlink:
@@ -68,29 +71,31 @@ func (ex *exporter) updateExistingMetadata(root *os.Root, node *Node, outcome tr
 	}
 	defer func() { _ = file.Close() }() // nothing was written through it
 	if more || ex.modeDiffers(info, kept) {
-		err = errors.Join(node.access.revokeForeignGrants(file), ex.Restore(file, true, kept.FileMode().Perm(), kept))
+		err = errors.Join(node.access.removeUnwantedXattrs(file), ex.Restore(file, true, kept.FileMode().Perm(), kept))
 	}
 	return transfer.Updated, localfs.LostAttributes(errors.Join(err, localfs.SetTime(root, node.Name, kept.MTime)))
 }
 
-// hasOwner reports whether a local file may keep its owner.
-func (ex *exporter) hasOwner(info fs.FileInfo, kept *attributes.File) bool {
+// mayKeepOwner reports whether a local file may keep its owner.
+func (ex *exporter) mayKeepOwner(info fs.FileInfo, kept *attributes.File) bool {
 	return !ex.updatesOwners() || kept.Owner == nil || ex.Owns(info, kept.Owner)
 }
 
-// updatesOwners reports whether what exists gets the owner and the extended attributes that are restored.
+// updatesOwners reports whether existing local files get their stored owner and extended
+// attributes.
 func (ex *exporter) updatesOwners() bool { return ex.replace || ex.replaceMetadata }
 
-// keepsOtherOwner reports whether a local file is left with another owner than the one to restore.
-func (ex *exporter) keepsOtherOwner(info fs.FileInfo, kept *attributes.File) bool {
+// leavesOwnerMismatch reports whether a local file is left with another owner than the one to restore.
+func (ex *exporter) leavesOwnerMismatch(info fs.FileInfo, kept *attributes.File) bool {
 	return !ex.updatesOwners() && kept.Owner != nil && !ex.Owns(info, kept.Owner)
 }
 
-// updateOwnerAndXattrs gives a file whose content is right the owner and the extended attributes that are
-// kept, if the export refreshes. Its permissions stay. It returns errOtherNames instead of
-// changing a file that has several names: the others may lie outside the export.
+// updateOwnerAndXattrs gives a file whose content is right the owner and the extended attributes
+// that are kept, if the export updates those of existing files. Its permissions stay. It returns
+// errHardLinked instead of changing a file that has several names: the others may lie outside the
+// export.
 func (ex *exporter) updateOwnerAndXattrs(root *os.Root, name string, info fs.FileInfo, kept *attributes.File) (transfer.Outcome, error) {
-	owned := ex.hasOwner(info, kept)
+	owned := ex.mayKeepOwner(info, kept)
 	if owned && (!ex.updatesOwners() || kept.Xattrs == nil) {
 		return transfer.Unchanged, nil
 	}
@@ -107,7 +112,7 @@ func (ex *exporter) updateOwnerAndXattrs(root *os.Root, name string, info fs.Fil
 	case owned && maps.EqualFunc(has, kept.Xattrs, bytes.Equal):
 		return transfer.Unchanged, nil
 	case localfs.HasOtherNames(info):
-		return transfer.Failed, errOtherNames
+		return transfer.Failed, errHardLinked
 	case ex.Options.DryRun:
 		return transfer.Updated, nil
 	case owned:
@@ -117,15 +122,15 @@ func (ex *exporter) updateOwnerAndXattrs(root *os.Root, name string, info fs.Fil
 	return transfer.Updated, localfs.LostAttributes(ex.Restore(file, kept.RunsAsOwner(), info.Mode().Perm(), kept))
 }
 
-var errOtherNames = errors.New("has other names")
+var errHardLinked = errors.New("has other names")
 
-// filter removes the metadata of a node that the export does not restore, and notes what that is.
-func (ex *exporter) filter(node *Node) {
+// filterMetadata removes the metadata of a node that the export does not restore, and notes what that is.
+func (ex *exporter) filterMetadata(node *Node) {
 	if ex.numericOwners && node.Attributes.Owner != nil {
 		node.Attributes.Owner = &attributes.Owner{UID: node.Attributes.Owner.UID, GID: node.Attributes.Owner.GID}
 	}
 	if ex.replaceMetadata && node.Attributes.HasMode {
-		node.access = &access{node.Attributes.FileMode() & setID, node.Attributes.Xattrs}
+		node.access = &extraRights{node.Attributes.FileMode() & setID, node.Attributes.Xattrs}
 	}
 	node.omitted = ex.preserve.OmitsOf(&node.Attributes, node.File, &ex.Owners)
 	if link := node.Attributes.Link; link != "" && !ex.preserve.HardLinks {
@@ -137,7 +142,7 @@ func (ex *exporter) filter(node *Node) {
 	ex.preserve.FilterNode(&node.Attributes, node.File)
 }
 
-// countOmitted reports what a node lacks, once it is written.
+// countOmitted adds to the report which of a written node's metadata was not restored.
 func (ex *exporter) countOmitted(node *Node) {
 	ex.Update(func(r *transfer.Report) {
 		r.Omitted.Add(node.omitted)

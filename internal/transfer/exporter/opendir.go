@@ -126,7 +126,7 @@ func (p *directoryChain) parent(path string) (*openDir, error) {
 	directory := parentPath(path)
 	rest, on := relativePath(directory, p.path)
 	for ; !on; rest, on = relativePath(directory, p.path) {
-		p.leave()
+		p.closeInnermost()
 	}
 	if rest != "" {
 		for name := range strings.SplitSeq(rest, "/") {
@@ -152,8 +152,8 @@ func (p *directoryChain) parent(path string) (*openDir, error) {
 	return p.dirs[depth], nil
 }
 
-// leave closes the innermost directory.
-func (p *directoryChain) leave() {
+// closeInnermost closes the innermost directory.
+func (p *directoryChain) closeInnermost() {
 	last := len(p.names)
 	if d := p.dirs[last]; d != nil {
 		d.release()

@@ -12,9 +12,10 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// access is what a node grants beyond its permissions, whether or not the export restores it. With
-// ReplaceMetadata a local file loses whatever else it grants. A nil *access takes nothing away.
-type access struct {
+// extraRights holds the set-ID bits and extended attributes by which a node grants rights beyond its
+// permissions, whether or not the export restores them. With ReplaceMetadata a local file loses all
+// other such rights. A nil pointer takes nothing away.
+type extraRights struct {
 	setID  fs.FileMode
 	xattrs map[string][]byte
 }
@@ -26,8 +27,8 @@ func grantsRights(name string) bool {
 	return name == attributes.XattrACL || name == attributes.XattrDefaultACL || name == "security.capability"
 }
 
-// foreignGrants returns the extended attributes by which an open file grants other rights than the node.
-func (a *access) foreignGrants(file *os.File) (names []string) {
+// unwantedXattrs returns the extended attributes by which an open file grants other rights than the node.
+func (a *extraRights) unwantedXattrs(file *os.File) (names []string) {
 	if a == nil {
 		return nil
 	}
@@ -40,9 +41,9 @@ func (a *access) foreignGrants(file *os.File) (names []string) {
 	return names
 }
 
-// revokeForeignGrants removes the extended attributes by which an open file grants other rights than the node.
-func (a *access) revokeForeignGrants(file *os.File) error {
-	for _, name := range a.foreignGrants(file) {
+// removeUnwantedXattrs removes the extended attributes by which an open file grants other rights than the node.
+func (a *extraRights) removeUnwantedXattrs(file *os.File) error {
+	for _, name := range a.unwantedXattrs(file) {
 		if err := localfs.RemoveXattr(file, name); err != nil {
 			return fmt.Errorf("its extended attribute %q is not in the database, and cannot be removed: %w", name, err)
 		}
@@ -50,8 +51,8 @@ func (a *access) revokeForeignGrants(file *os.File) error {
 	return nil
 }
 
-// grantsMore reports whether a local regular file grants rights that are to be taken away.
-func (ex *exporter) grantsMore(root *os.Root, node *Node, info fs.FileInfo) bool {
+// grantsUnwantedRights reports whether a local regular file grants rights that are to be taken away.
+func (ex *exporter) grantsUnwantedRights(root *os.Root, node *Node, info fs.FileInfo) bool {
 	if node.access == nil || !system.IsRegular(info) {
 		return false
 	}
@@ -59,7 +60,7 @@ func (ex *exporter) grantsMore(root *os.Root, node *Node, info fs.FileInfo) bool
 	file, err := localfs.OpenRegular(root, node.Name, info)
 	if err == nil {
 		defer file.Close()
-		more = more || len(node.access.foreignGrants(file)) > 0
+		more = more || len(node.access.unwantedXattrs(file)) > 0
 	}
 	return more && !ex.protected.has(info) && !ex.from.Owns(info)
 }
@@ -102,8 +103,9 @@ func walkFrom(from Source, entity int64) iter.Seq2[Node, error] {
 	}
 }
 
-// narrow returns the new permissions of a node's directory, if the node takes any away.
-func (m modelessDirectories) narrow(node *Node) (mode fs.FileMode, narrowed bool) {
+// restrictMode returns the new permissions of a node's directory, if the node's ParentMode takes any
+// away.
+func (m modelessDirectories) restrictMode(node *Node) (mode fs.FileMode, narrowed bool) {
 	old, found := m[parentPath(node.Path)]
 	mode = old & (fs.FileMode(node.Attributes.ParentMode) | ownerAll)
 	if !found || node.Path == "" || node.Attributes.ParentMode == 0 || mode == old {
@@ -113,9 +115,9 @@ func (m modelessDirectories) narrow(node *Node) (mode fs.FileMode, narrowed bool
 	return mode, true
 }
 
-// narrowParent applies a node's ParentMode to its directory, if the export made that.
-func (ex *exporter) narrowParent(in *openDir, node *Node) error {
-	mode, narrowed := ex.modeless.narrow(node)
+// restrictParentMode applies a node's ParentMode to its directory, if the export made that.
+func (ex *exporter) restrictParentMode(in *openDir, node *Node) error {
+	mode, narrowed := ex.modeless.restrictMode(node)
 	if !narrowed {
 		return nil
 	}

@@ -56,7 +56,7 @@ func (p *pruner) pruneDirectory(ctx context.Context, node *Node) error {
 		}
 		known[name] = true
 	}
-	names, err := p.names(node.Path)
+	names, err := p.listNames(node.Path)
 	if errors.Is(err, errOtherFileSystem) {
 		if slices.ContainsFunc(names, func(name string) bool { return !known[name] }) {
 			p.Skip(node.Path, err)
@@ -81,7 +81,7 @@ func (p *pruner) pruneDirectory(ctx context.Context, node *Node) error {
 	}
 	for _, name := range names {
 		if stored, found := spellings[name]; found {
-			p.respell(in, node.Path, name, stored)
+			p.renameToStoredSpelling(in, node.Path, name, stored)
 			name = stored
 		}
 		path := joinBelow(node.Path, name)
@@ -97,7 +97,7 @@ func (p *pruner) pruneDirectory(ctx context.Context, node *Node) error {
 				continue
 			}
 		}
-		if _, err := p.clear(ctx, path); err != nil {
+		if _, err := p.removeTree(ctx, path); err != nil {
 			return err
 		}
 	}
@@ -112,9 +112,9 @@ func joinBelow(directory, name string) string {
 	return directory + "/" + name
 }
 
-// names returns the names in a directory; empty is the chain's top. For a directory on another file system, which
+// listNames returns the names in a directory; empty is the chain's top. For a directory on another file system, which
 // must not be pruned, it also returns errOtherFileSystem.
-func (p *pruner) names(path string) ([]string, error) {
+func (p *pruner) listNames(path string) ([]string, error) {
 	dir, err := p.chain.parent(joinBelow(path, ""))
 	if err != nil {
 		return nil, err
@@ -147,10 +147,10 @@ type pruneStep struct {
 	locked fs.FileMode
 }
 
-// clear removes a file, or a directory with everything in it, and reports whether all
+// removeTree removes a file, or a directory with everything in it, and reports whether all
 // of it is gone. Anything left is reported, unless the rules exclude it, and its parent
 // directories are kept. The error ends the export.
-func (p *pruner) clear(ctx context.Context, path string) (gone bool, err error) {
+func (p *pruner) removeTree(ctx context.Context, path string) (gone bool, err error) {
 	stack := []pruneStep{{path: path, parent: -1}}
 	for len(stack) > 0 {
 		if err := ctx.Err(); err != nil {
@@ -180,7 +180,7 @@ func (p *pruner) clear(ctx context.Context, path string) (gone bool, err error) 
 			}
 		}
 		if s.stays && s.locked != 0 {
-			p.lockAgain(&s)
+			p.restorePermissions(&s)
 		}
 		if s.stays && s.parent >= 0 {
 			stack[s.parent].stays = true
@@ -213,7 +213,7 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 		p.Skip(transfer.Join(p.base, s.path), errors.New("belongs to the database being exported; not removed"))
 		return nil, nil
 	}
-	if isClaimed(in, transfer.BaseOf(s.path)) {
+	if belongsToClaimedDatabase(in, transfer.BaseOf(s.path)) {
 		s.stays = true
 		p.Skip(transfer.Join(p.base, s.path), errors.New("belongs to a database that is in use on a network file system; not removed"))
 		return nil, nil
@@ -233,17 +233,17 @@ func (p *pruner) enter(s *pruneStep) ([]string, error) {
 		return nil, nil
 	}
 	if !s.directory {
-		s.newer = p.guard.isNewer(transfer.Join(p.base, s.path), info)
+		s.newer = p.guard.isNewerThanImport(transfer.Join(p.base, s.path), info)
 		return nil, nil
 	}
 	if info.Mode()&ownerAll != ownerAll && !p.Options.DryRun && in.root.Chmod(transfer.BaseOf(s.path), info.Mode()|ownerAll) == nil {
 		s.locked = info.Mode()
 	}
-	return p.names(s.path)
+	return p.listNames(s.path)
 }
 
-// lockAgain gives a directory that could not be emptied the permissions that it had.
-func (p *pruner) lockAgain(s *pruneStep) {
+// restorePermissions gives a directory that could not be emptied the permissions that it had.
+func (p *pruner) restorePermissions(s *pruneStep) {
 	in, err := p.chain.parent(s.path)
 	if err == nil {
 		err = in.root.Chmod(transfer.BaseOf(s.path), s.locked)
@@ -268,9 +268,9 @@ func (p *pruner) isDatabaseSideFile(in *openDir, name string) bool {
 // claimSuffix ends the name of the file that lies beside a database while it is open on a share.
 const claimSuffix = "-stardust-claim"
 
-// isClaimed reports whether a name is that of a database with a claim, or of one of its auxiliary files. That
+// belongsToClaimedDatabase reports whether a name is that of a database with a claim, or of one of its auxiliary files. That
 // database may be the one being exported: through another mount, its files cannot be recognized.
-func isClaimed(in *openDir, name string) bool {
+func belongsToClaimedDatabase(in *openDir, name string) bool {
 	hasClaim := func(database string) bool {
 		_, err := in.root.Lstat(database + claimSuffix)
 		return err == nil
@@ -323,11 +323,11 @@ func (p *pruner) remove(s *pruneStep) error {
 // removeObstacle removes an entry of another kind that is in the way of a file or directory,
 // if the export is allowed to.
 func (ex *exporter) removeObstacle(ctx context.Context, in *openDir, node *Node, info fs.FileInfo) error {
-	if !ex.delete && info.Mode().Type() == fs.ModeSymlink && node.Attributes.Type != attributes.Symlink && ex.leadsOutToDirectory(node.Path) {
+	if !ex.delete && info.Mode().Type() == fs.ModeSymlink && node.Attributes.Type != attributes.Symlink && ex.isLinkToOutsideDirectory(node.Path) {
 		return errLinkToDirectory
 	}
 	if !ex.delete || !info.IsDir() {
-		return ex.mayReplace(info)
+		return ex.checkReplaceable(info)
 	}
 	if ex.Options.DryRun {
 		ex.swapped.Store(node.Path, true)
@@ -346,5 +346,5 @@ func (ex *exporter) removeEntryFor(ctx context.Context, in *openDir, node *Node)
 	in.retain()
 	p := pruner{exporter: ex, chain: newDirectoryChain(in), base: transfer.ParentOf(node.Path)}
 	defer p.chain.close()
-	return p.clear(ctx, node.Name)
+	return p.removeTree(ctx, node.Name)
 }

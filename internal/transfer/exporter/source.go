@@ -52,7 +52,7 @@ type Node struct {
 	Present  bool
 
 	omitted transfer.Omitted // the node's metadata that the export does not restore
-	access  *access
+	access  *extraRights
 }
 
 // EndError is an error that ends a transfer, because no other file could do

@@ -21,10 +21,11 @@ import (
 // spelling than the tree's.
 //
 // Inode numbers do not tell, since FUSE gives each spelling its own. What holds everywhere is
-// that such a disk finds a name that it does not list. fold only says which names are worth asking about.
+// that such a disk finds a name that it does not list. foldName only says which names are worth asking about.
 
-// fold returns the same text for names that some disk takes for one.
-func fold(name string) string {
+// foldName normalizes a name, so that two names give the same result if some file system treats them as
+// equal.
+func foldName(name string) string {
 	name = strings.TrimRight(name, ". ")
 	if strings.IndexFunc(name, func(r rune) bool { return r >= utf8.RuneSelf }) < 0 {
 		return strings.ToLower(name)
@@ -32,8 +33,8 @@ func fold(name string) string {
 	return norm.NFD.String(cases.Fold().String(strings.ToUpper(name)))
 }
 
-// siblings are the names that an export has accepted in one directory.
-type siblings struct {
+// siblingNames are the names that an export has accepted in one directory.
+type siblingNames struct {
 	path   string
 	byFold map[string][]string
 	listed map[string]bool // the names in the local directory when it was last listed
@@ -48,7 +49,7 @@ const maxSpellings = 16
 const allWrites = math.MaxInt32
 
 // siblingsOf returns the names that the export has accepted so far in a node's directory.
-func (ex *exporter) siblingsOf(node *Node) *siblings {
+func (ex *exporter) siblingsOf(node *Node) *siblingNames {
 	path := parentPath(node.Path)
 	for len(ex.siblings) > 0 {
 		last := ex.siblings[len(ex.siblings)-1]
@@ -60,12 +61,13 @@ func (ex *exporter) siblingsOf(node *Node) *siblings {
 		}
 		ex.siblings = ex.siblings[:len(ex.siblings)-1]
 	}
-	s := &siblings{path: path, byFold: make(map[string][]string)}
+	s := &siblingNames{path: path, byFold: make(map[string][]string)}
 	ex.siblings = append(ex.siblings, s)
 	return s
 }
 
-// claimName accepts a node's name in its directory, unless the disk takes it for one that came before.
+// claimName reserves a node's name in its directory, unless the local file system treats it as
+// equal to an earlier name.
 func (ex *exporter) claimName(ctx context.Context, in *openDir, node *Node) error {
 	if err := system.CheckName(node.Name); err != nil {
 		return fmt.Errorf("%w; get it under another name", err)
@@ -73,7 +75,7 @@ func (ex *exporter) claimName(ctx context.Context, in *openDir, node *Node) erro
 	if err := ex.checkShortName(ctx, in, node); err != nil {
 		return err
 	}
-	s, key := ex.siblingsOf(node), fold(node.Name)
+	s, key := ex.siblingsOf(node), foldName(node.Name)
 	if len(s.byFold[key]) > 0 {
 		if err := ex.awaitWrites(ctx); err != nil {
 			return err
@@ -97,15 +99,16 @@ func (ex *exporter) awaitWrites(ctx context.Context) error {
 	return nil
 }
 
-// mayBeShort reports whether a name has the form of those that Windows and FAT give to long ones, such as PROGRA~1.
-func mayBeShort(name string) bool {
+// looksLikeShortName reports whether a name has the form of those that Windows and FAT give to long ones, such as PROGRA~1.
+func looksLikeShortName(name string) bool {
 	stem, extension, _ := strings.Cut(name, ".")
 	return len(stem) <= 8 && len(extension) <= 3 && strings.Contains(strings.Trim(stem, "~"), "~")
 }
 
-// checkShortName returns an error if a name is the short one of another file.
+// checkShortName returns an error if a name is another file's short name on Windows or FAT, such as
+// PROGRA~1.
 func (ex *exporter) checkShortName(ctx context.Context, in *openDir, node *Node) error {
-	if !mayBeShort(node.Name) {
+	if !looksLikeShortName(node.Name) {
 		return nil
 	}
 	if err := ex.awaitWrites(ctx); err != nil || !in.has(node.Name) {
@@ -124,8 +127,8 @@ func (ex *exporter) checkShortName(ctx context.Context, in *openDir, node *Node)
 }
 
 // checkCollision returns an error if the disk has one file for a name and for another that was accepted.
-func (s *siblings) checkCollision(in *openDir, name string) error {
-	for _, rival := range s.byFold[fold(name)] {
+func (s *siblingNames) checkCollision(in *openDir, name string) error {
+	for _, rival := range s.byFold[foldName(name)] {
 		if rival == name || !in.has(name) || !in.has(rival) || s.listed[name] && s.listed[rival] {
 			continue
 		}
@@ -157,7 +160,7 @@ func otherSpellings(in *openDir, listed []string, known map[string]bool) (map[st
 	hidden := make(map[string]string) // names that the disk finds but does not list, by their folded form
 	for name := range known {
 		if !isListed[name] && in.has(name) {
-			hidden[fold(name)] = name
+			hidden[foldName(name)] = name
 		}
 	}
 	if len(hidden) == 0 {
@@ -166,7 +169,7 @@ func otherSpellings(in *openDir, listed []string, known map[string]bool) (map[st
 	spellings := make(map[string]string)
 	explained := make(map[string]bool)
 	for _, name := range listed {
-		stored, found := hidden[fold(name)]
+		stored, found := hidden[foldName(name)]
 		if found {
 			explained[stored] = true
 		}
@@ -180,9 +183,9 @@ func otherSpellings(in *openDir, listed []string, known map[string]bool) (map[st
 	return spellings, nil
 }
 
-// respell gives a local file the spelling that the tree has. If the disk refuses, the file is
+// renameToStoredSpelling gives a local file the spelling that the tree has. If the disk refuses, the file is
 // there all the same.
-func (p *pruner) respell(in *openDir, directory, listed, stored string) {
+func (p *pruner) renameToStoredSpelling(in *openDir, directory, listed, stored string) {
 	if !p.Options.DryRun && in.root.Rename(listed, stored) != nil {
 		return
 	}

@@ -18,8 +18,8 @@ import (
 // WriteTar writes a node, with everything beneath it, as a tar archive in the PAX form.
 // An error ends it: an archive cannot record omissions. expect may be nil.
 func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, preserve transfer.Preserve, expect ExpectFunc) error {
-	w := &tarWriter{Writer: tar.NewWriter(to), from: from, links: make(map[linkGroup]string), modeless: make(modelessDirectories)}
-	for node, err := range expect.withPrefetch(walkFrom(localSource{from}, entity), firstNames(preserve)) {
+	w := &tarWriter{Writer: tar.NewWriter(to), from: from, links: make(map[hardLinkKey]string), modeless: make(modelessDirectories)}
+	for node, err := range expect.withPrefetch(walkFrom(localSource{from}, entity), firstHardLinkFilter(preserve)) {
 		if err == nil {
 			err = ctx.Err()
 		}
@@ -28,7 +28,7 @@ func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, pres
 		}
 
 		preserve.FilterNode(&node.Attributes, node.File)
-		if err := w.node(&node); err != nil {
+		if err := w.writeNode(&node); err != nil {
 			return err
 		}
 	}
@@ -39,15 +39,15 @@ func WriteTar(ctx context.Context, from Source, entity int64, to io.Writer, pres
 type tarWriter struct {
 	*tar.Writer
 	from  Source
-	links map[linkGroup]string // the first names of files that have several
+	links map[hardLinkKey]string // the first names of files that have several
 
 	modeless modelessDirectories
 }
 
-func (w *tarWriter) node(node *Node) error {
+func (w *tarWriter) writeNode(node *Node) error {
 	defer node.release()
-	if mode, narrowed := w.modeless.narrow(node); narrowed {
-		if err := w.permissions(parentPath(node.Path), mode, node); err != nil {
+	if mode, narrowed := w.modeless.restrictMode(node); narrowed {
+		if err := w.writeDirectoryMode(parentPath(node.Path), mode, node); err != nil {
 			return err
 		}
 	}
@@ -69,8 +69,8 @@ func (w *tarWriter) node(node *Node) error {
 	return w.from.WriteContent(node, w)
 }
 
-// permissions writes an entry that only gives a directory its mode, with the time of a node's commit.
-func (w *tarWriter) permissions(path string, mode fs.FileMode, at *Node) error {
+// writeDirectoryMode writes an entry that only gives a directory its mode, with the time of a node's commit.
+func (w *tarWriter) writeDirectoryMode(path string, mode fs.FileMode, at *Node) error {
 	committed, err := w.from.Committed(at)
 	if err != nil {
 		return err
@@ -102,8 +102,8 @@ func (w *tarWriter) header(node *Node) (*tar.Header, error) {
 	default:
 		h.Typeflag, h.Mode, h.Size = tar.TypeReg, 0o644, node.Size
 	}
-	tarDescribe(h, kept)
-	if group, linked := linkGroupOf(node); linked && node.File {
+	fillTarHeader(h, kept)
+	if group, linked := hardLinkKeyOf(node); linked && node.File {
 		if first, there := w.links[group]; there {
 			h.Typeflag, h.Linkname, h.Size = tar.TypeLink, first, 0
 		} else {
@@ -113,9 +113,9 @@ func (w *tarWriter) header(node *Node) (*tar.Header, error) {
 	return h, nil
 }
 
-// tarDescribe fills a header with a node's stored metadata. It leaves out what a header
+// fillTarHeader fills a header with a node's stored metadata. It leaves out what a header
 // cannot hold: a database from elsewhere may contain anything.
-func tarDescribe(h *tar.Header, kept *attributes.File) {
+func fillTarHeader(h *tar.Header, kept *attributes.File) {
 	if kept.HasMode {
 		h.Mode = int64(kept.Mode)
 	}

@@ -32,7 +32,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 		return transfer.Failed, err
 	}
 	if node.Attributes.Type == attributes.Symlink {
-		return ex.writeLink(ctx, f, info)
+		return ex.writeSymlink(ctx, f, info)
 	}
 	if f.dir == nil {
 		ex.Update(func(r *transfer.Report) { r.Bytes += node.Size })
@@ -49,7 +49,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 			if err == nil {
 				outcome, err = ex.updateExistingMetadata(root, node, outcome)
 			}
-			if !errors.Is(err, errOtherNames) {
+			if !errors.Is(err, errHardLinked) {
 				ex.Update(func(r *transfer.Report) { r.Bytes += node.Size })
 				return outcome, err
 			}
@@ -61,7 +61,7 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 		}
 		outcome = transfer.Updated
 		if !ex.replaceMetadata && system.IsRegular(info) && ex.modeDiffers(info, &node.Attributes) {
-			ex.countOtherMetadata()
+			ex.countMetadataMismatch()
 		}
 	}
 	if ex.Options.DryRun {
@@ -81,8 +81,8 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 	}
 	var written int64
 	err = ex.Save(root, node.Name, info, &node.Attributes, ex.sparse, func(w io.Writer) error {
-		node.writingTo(w)
-		return ex.from.WriteContent(node, io.MultiWriter(w, &ex.Collector, counter{&written}))
+		node.setTemporaryFile(w)
+		return ex.from.WriteContent(node, io.MultiWriter(w, &ex.Collector, byteCounter{&written}))
 	})
 	if _, there := errors.AsType[*localfs.LostAttributesError](err); err != nil && !there {
 		ex.Lose(written)
@@ -124,7 +124,7 @@ func (ex *exporter) saveUnnamed(in *openDir, node *Node) error {
 	if err != nil {
 		return err
 	}
-	err = cmp.Or(ex.from.WriteContent(node, file), node.access.revokeForeignGrants(file)) // such as an inherited access list
+	err = cmp.Or(ex.from.WriteContent(node, file), node.access.removeUnwantedXattrs(file)) // such as an inherited access list
 	if err == nil {
 		err = ex.Restore(file, kept.HasMode, mode, kept)
 	}
@@ -155,16 +155,16 @@ func sameContent(ctx context.Context, root *os.Root, n *Node, info fs.FileInfo) 
 	return digest.Digest(h.Sum(nil)) == n.Digest, nil
 }
 
-type counter struct{ n *int64 }
+type byteCounter struct{ n *int64 }
 
-func (c counter) Write(p []byte) (int, error) {
+func (c byteCounter) Write(p []byte) (int, error) {
 	*c.n += int64(len(p))
 	return len(p), nil
 }
 
-// readBack reads a file of the export's directory, so that a source need not fetch what is there. It keeps
+// exportedFileReader reads a file of the export's directory, so that a source need not fetch what is there. It keeps
 // no descriptor between reads, since there is one for every file.
-type readBack struct {
+type exportedFileReader struct {
 	root *os.Root
 	path string
 	// temporary is the file's name while it is being written, or nil.
@@ -172,7 +172,7 @@ type readBack struct {
 }
 
 // ReadAt implements io.ReaderAt.
-func (r *readBack) ReadAt(p []byte, offset int64) (int, error) {
+func (r *exportedFileReader) ReadAt(p []byte, offset int64) (int, error) {
 	var file *os.File
 	temporary := r.temporary.Load()
 	if temporary != nil {
@@ -189,7 +189,7 @@ func (r *readBack) ReadAt(p []byte, offset int64) (int, error) {
 	return file.ReadAt(p, offset)
 }
 
-func (r *readBack) open(name string) (*os.File, error) {
+func (r *exportedFileReader) open(name string) (*os.File, error) {
 	info, err := r.root.Lstat(name)
 	if err != nil {
 		return nil, err
@@ -200,18 +200,18 @@ func (r *readBack) open(name string) (*os.File, error) {
 	return localfs.OpenRegular(r.root, name, info)
 }
 
-// writingTo records the temporary file that a node is being written to, so that its chunks can be read back from
+// setTemporaryFile records the temporary file that a node is being written to, so that its chunks can be read back from
 // there.
-func (n *Node) writingTo(w io.Writer) {
-	back, ok := n.New.(*readBack)
+func (n *Node) setTemporaryFile(w io.Writer) {
+	back, ok := n.New.(*exportedFileReader)
 	if ok {
 		back.temporary.Store(new(localfs.TemporaryOf(w)))
 	}
 }
 
-// writeLink puts a symbolic link of the tree in its place. It never follows
+// writeSymlink puts a symbolic link of the tree in its place. It never follows
 // one, and where it leads does not matter.
-func (ex *exporter) writeLink(ctx context.Context, f *exportFile, info fs.FileInfo) (transfer.Outcome, error) {
+func (ex *exporter) writeSymlink(ctx context.Context, f *exportFile, info fs.FileInfo) (transfer.Outcome, error) {
 	node := &f.node
 	var target localfs.TargetBuffer
 	if err := ex.from.WriteContent(node, &target); err != nil {
@@ -232,7 +232,7 @@ func (ex *exporter) writeLink(ctx context.Context, f *exportFile, info fs.FileIn
 			}
 			same = old == string(target.Text)
 		}
-		if same && ex.hasOwner(info, &node.Attributes) {
+		if same && ex.mayKeepOwner(info, &node.Attributes) {
 			return ex.updateExistingMetadata(root, node, transfer.Unchanged)
 		}
 		if !same || ex.replace { // otherwise the link is made again only for its owner
@@ -248,9 +248,9 @@ func (ex *exporter) writeLink(ctx context.Context, f *exportFile, info fs.FileIn
 	return outcome, ex.MakeLink(root, node.Name, string(target.Text), &node.Attributes)
 }
 
-// mayReplace returns why the entry in the way of a file or link cannot be replaced, or
+// checkReplaceable returns why the entry in the way of a file or link cannot be replaced, or
 // nil if it can.
-func (ex *exporter) mayReplace(info fs.FileInfo) error {
+func (ex *exporter) checkReplaceable(info fs.FileInfo) error {
 	switch {
 	case !system.IsRegular(info) && info.Mode().Type() != fs.ModeSymlink:
 		return fmt.Errorf("a %s of that name is in the way", localfs.KindOf(info.Mode()))

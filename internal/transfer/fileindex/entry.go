@@ -59,16 +59,16 @@ var errDamaged = errors.New("the index is damaged")
 func decodeEntries(block string, into []Entry) ([]Entry, error) {
 	d := decoder{rest: block}
 	for d.rest != "" {
-		e := Entry{Name: d.text()}
-		kind := d.byte()
+		e := Entry{Name: d.readText()}
+		kind := d.readByte()
 		e.Kind, e.Racy = Kind(kind&^racyBit), kind&racyBit != 0
-		e.Size = int64(d.unsigned())
-		e.MTime = d.signed()
-		e.CTime = e.MTime + d.signed()
-		e.Inode = d.unsigned()
-		e.Mode = uint32(d.unsigned())
-		e.Entity = int64(d.unsigned())
-		e.Revision = int64(d.unsigned())
+		e.Size = int64(d.readUvarint())
+		e.MTime = d.readVarint()
+		e.CTime = e.MTime + d.readVarint()
+		e.Inode = d.readUvarint()
+		e.Mode = uint32(d.readUvarint())
+		e.Entity = int64(d.readUvarint())
+		e.Revision = int64(d.readUvarint())
 		if d.bad || e.Kind > Link || e.Name == "" {
 			return nil, errDamaged
 		}
@@ -84,7 +84,7 @@ type decoder struct {
 	bad  bool
 }
 
-func (d *decoder) unsigned() uint64 {
+func (d *decoder) readUvarint() uint64 {
 	var v uint64
 	for i := 0; i < len(d.rest) && i < binary.MaxVarintLen64; i++ {
 		c := d.rest[i]
@@ -100,8 +100,8 @@ func (d *decoder) unsigned() uint64 {
 	return d.fail()
 }
 
-func (d *decoder) signed() int64 {
-	u := d.unsigned()
+func (d *decoder) readVarint() int64 {
+	u := d.readUvarint()
 	v := int64(u >> 1)
 	if u&1 != 0 {
 		v = ^v
@@ -109,7 +109,7 @@ func (d *decoder) signed() int64 {
 	return v
 }
 
-func (d *decoder) byte() byte {
+func (d *decoder) readByte() byte {
 	if d.rest == "" {
 		return byte(d.fail())
 	}
@@ -118,8 +118,8 @@ func (d *decoder) byte() byte {
 	return c
 }
 
-func (d *decoder) text() string {
-	n := d.unsigned()
+func (d *decoder) readText() string {
+	n := d.readUvarint()
 	if n > uint64(len(d.rest)) {
 		d.fail()
 		return ""

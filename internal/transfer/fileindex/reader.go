@@ -53,7 +53,7 @@ func (r *Reader) load() error {
 	if string(trailer[24:]) != magic || at < int64(len(magic)) || size < 0 || at > end || size != end-at {
 		return errDamaged
 	}
-	table, err := r.read(blockLocation{at, size, binary.LittleEndian.Uint64(trailer[16:])})
+	table, err := r.readBlock(blockLocation{at, size, binary.LittleEndian.Uint64(trailer[16:])})
 	if err != nil {
 		return err
 	}
@@ -64,8 +64,8 @@ func (r *Reader) load() error {
 // maxBlock bounds a block and the table, so that 32-bit systems can hold them.
 const maxBlock = 1 << 30
 
-// read reads bytes that have a checksum.
-func (r *Reader) read(p blockLocation) (string, error) {
+// readBlock reads a block of the index file, and verifies its checksum.
+func (r *Reader) readBlock(p blockLocation) (string, error) {
 	if p.size > maxBlock {
 		return "", errDamaged
 	}
@@ -101,7 +101,7 @@ func (r *Reader) Directory(path string) (entries []Entry, complete bool) {
 	d := r.directories[path]
 	entries = r.entries[:0]
 	for _, p := range d.blocks {
-		block, err := r.read(p)
+		block, err := r.readBlock(p)
 		if err == nil {
 			entries, err = decodeEntries(block, entries)
 		}

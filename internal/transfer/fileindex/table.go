@@ -29,7 +29,7 @@ type blockLocation struct {
 	sum          uint64
 }
 
-// directory is what the table says of one directory.
+// directory is one directory's entry in the table of an index file.
 type directory struct {
 	// complete says that at the binding's revision the tree's directory held
 	// the entries and nothing else.
@@ -77,18 +77,18 @@ func boolByte(v bool) byte {
 func decodeTable(text string, end int64) (Binding, map[string]*directory, error) {
 	var binding Binding
 	d := decoder{rest: text}
-	if err := json.Unmarshal([]byte(d.text()), &binding); err != nil {
+	if err := json.Unmarshal([]byte(d.readText()), &binding); err != nil {
 		return binding, nil, errDamaged
 	}
-	n := d.unsigned()
+	n := d.readUvarint()
 	directories := make(map[string]*directory, min(n, uint64(len(d.rest))/4))
 	for range n {
-		path := d.text()
-		entry := &directory{complete: d.byte() != 0}
-		blocks := d.unsigned()
+		path := d.readText()
+		entry := &directory{complete: d.readByte() != 0}
+		blocks := d.readUvarint()
 		entry.blocks = slices.Grow(entry.blocks, int(min(blocks, uint64(len(d.rest))/10)))
 		for range blocks {
-			p := blockLocation{offset: int64(d.unsigned()), size: int64(d.unsigned()), sum: d.fixed()}
+			p := blockLocation{offset: int64(d.readUvarint()), size: int64(d.readUvarint()), sum: d.readFixed()}
 			if d.bad || p.offset < 0 || p.size < 0 || p.offset > end || p.size > end-p.offset {
 				return binding, nil, errDamaged
 			}
@@ -105,7 +105,7 @@ func decodeTable(text string, end int64) (Binding, map[string]*directory, error)
 	return binding, directories, nil
 }
 
-func (d *decoder) fixed() uint64 {
+func (d *decoder) readFixed() uint64 {
 	if len(d.rest) < 8 {
 		return d.fail()
 	}

@@ -25,7 +25,7 @@ type Writer struct {
 	file        *os.File
 	out         *bufio.Writer
 	offset      int64
-	directories map[string]*draft
+	directories map[string]*pendingDirectory
 	block       []byte
 	fresh       bool // something differs from old
 	err         error
@@ -41,7 +41,7 @@ func Create(path string, old *Reader, cipher *seal.Cipher) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{path: path, old: old, cipher: cipher, file: file, out: bufio.NewWriterSize(file, 256<<10), directories: make(map[string]*draft)}
+	w := &Writer{path: path, old: old, cipher: cipher, file: file, out: bufio.NewWriterSize(file, 256<<10), directories: make(map[string]*pendingDirectory)}
 	w.write([]byte(magic))
 	return w, nil
 }
@@ -79,16 +79,16 @@ func (w *Writer) Add(path string, entries []Entry) {
 	d.blocks = append(d.blocks, w.writeBlock(w.block))
 }
 
-// draft is a directory of the new index.
-type draft struct {
+// pendingDirectory is a directory of the new index.
+type pendingDirectory struct {
 	directory
 	kept []blockLocation // blocks of the old index that come before the others
 }
 
-func (w *Writer) directory(path string) *draft {
+func (w *Writer) directory(path string) *pendingDirectory {
 	d := w.directories[path]
 	if d == nil {
-		d = new(draft)
+		d = new(pendingDirectory)
 		w.directories[path] = d
 	}
 	return d
@@ -158,7 +158,7 @@ func (w *Writer) Commit(binding Binding) error {
 func (w *Writer) finish(binding *Binding) error {
 	directories := make(map[string]*directory, len(w.directories))
 	for path, d := range w.directories {
-		if !w.copy(d) {
+		if !w.copyKeptBlocks(d) {
 			continue
 		}
 		directories[path] = &d.directory
@@ -178,12 +178,12 @@ func (w *Writer) finish(binding *Binding) error {
 	return errors.Join(w.err, w.file.Close())
 }
 
-// copy copies the blocks that a directory keeps. It reports whether they were intact:
-// without them, nothing is known of the directory.
-func (w *Writer) copy(d *draft) bool {
+// copyKeptBlocks copies the blocks that a directory keeps from the old index to the new one. It reports
+// whether they were intact: without them, nothing is known of the directory.
+func (w *Writer) copyKeptBlocks(d *pendingDirectory) bool {
 	var blocks []blockLocation
 	for _, p := range d.kept {
-		block, err := w.old.read(p)
+		block, err := w.old.readBlock(p)
 		if err != nil {
 			return false
 		}

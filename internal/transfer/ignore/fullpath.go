@@ -60,12 +60,12 @@ func withDrive(names []string) []string {
 func (f *FullPath) Beneath(tops []string) (patterns []string, itself bool) {
 	for _, top := range tops {
 		for _, names := range f.spellings {
-			for _, rest := range restsAfter(names, splitPath(top)) {
+			for _, rest := range remainingPatterns(names, splitPath(top)) {
 				if rest == "" {
 					itself = true
 					continue
 				}
-				patterns = append(patterns, anchored(rest, f.Includes, f.directory))
+				patterns = append(patterns, anchoredPattern(rest, f.Includes, f.directory))
 			}
 		}
 	}
@@ -73,8 +73,8 @@ func (f *FullPath) Beneath(tops []string) (patterns []string, itself bool) {
 	return slices.Compact(patterns), itself
 }
 
-// restsAfter returns what can be left of a pattern once its first names have matched those of a directory.
-func restsAfter(pattern, directory []string) (rests []string) {
+// remainingPatterns returns what can be left of a pattern once its first names have matched those of a directory.
+func remainingPatterns(pattern, directory []string) (rests []string) {
 	positions := []int{0} // indexes into pattern, ascending
 	for _, name := range directory {
 		var next []int
@@ -105,4 +105,6 @@ func matchesName(pattern, name string) bool {
 }
 
 // sameName reports whether two names are equal but for their Unicode form and, on Windows, their case.
-func sameName(a, b string) bool { return a == b || spell(a).Normal == spell(b).Normal }
+func sameName(a, b string) bool {
+	return a == b || comparableForms(a).Normal == comparableForms(b).Normal
+}

@@ -53,11 +53,11 @@ func (r *Rules) Add(line string) error {
 		return nil // "/" matches nothing
 	}
 	line, ok := translateBrackets(localname.Letters(localname.Unescape(line)))
-	add.pattern = translate(line)
+	add.pattern = toDoublestar(line)
 	if !ok || !doublestar.ValidatePattern(add.pattern) {
 		return fmt.Errorf("pattern %q: is not well formed", text)
 	}
-	add.spelled = spell(add.pattern)
+	add.spelled = comparableForms(add.pattern)
 	r.rules = append(r.rules, add)
 	r.lines = append(r.lines, localname.Stored(text))
 	fmt.Fprintf(&r.text, "%q\n", text)
@@ -98,9 +98,9 @@ func trimSpaces(line string) string {
 	return line
 }
 
-// translate turns a gitignore pattern, whose brackets are translated, into a doublestar
+// toDoublestar turns a gitignore pattern, whose brackets are translated, into a doublestar
 // pattern, part by part.
-func translate(pattern string) string {
+func toDoublestar(pattern string) string {
 	parts := strings.Split(pattern, "/")
 	for i, part := range parts {
 		if strings.Trim(part, "*") == "" && len(part) > 1 {
@@ -145,7 +145,7 @@ func (r *Rules) Match(path string, directory bool) bool {
 	if r == nil {
 		return false
 	}
-	spelled := spell(localname.Letters(path))
+	spelled := comparableForms(localname.Letters(path))
 	for i := range slices.Backward(r.rules) {
 		rule := &r.rules[i]
 		if rule.directory && !directory {
@@ -158,8 +158,8 @@ func (r *Rules) Match(path string, directory bool) bool {
 	return false
 }
 
-// spell returns the forms in which a name is compared on this system.
-func spell(name string) spelling.Text { return spelling.Of(name, system.Windows) }
+// comparableForms returns the forms in which a name is compared on this system.
+func comparableForms(name string) spelling.Text { return spelling.Of(name, system.Windows) }
 
 func (r *rule) matches(path spelling.Text) bool {
 	if r.anywhere {

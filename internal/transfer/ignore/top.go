@@ -63,14 +63,14 @@ func (t *Top) Patterns(line string, typed bool) (patterns []string, doubt error)
 		return []string{line}, fmt.Errorf("pattern %s: this user has no home, so ~ is taken for a name; write the full path", text)
 	}
 	body, directory := strings.CutSuffix(body, "/")
-	below, err := t.locate(body, typed)
+	below, err := t.interpretAsPath(body, typed)
 	patterns = []string{line}
 	switch {
 	case err != nil:
 		return patterns, fmt.Errorf("pattern %s: %w", text, err)
 	case below != "":
-		patterns = append(patterns, anchored(below, negated, directory))
-	case !negated && t.meansTwo(body):
+		patterns = append(patterns, anchoredPattern(below, negated, directory))
+	case !negated && t.isAmbiguous(body):
 		return patterns, fmt.Errorf("pattern %s: excludes %s, since %w (write .%s to say so)", text, filepath.Join(t.Dir, body), ErrAnchored, body)
 	}
 	if !typed && !utf8.ValidString(body) {
@@ -84,8 +84,8 @@ func Literal(path string) string {
 	return strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`).Replace(path)
 }
 
-// anchored returns the pattern for a path below the top.
-func anchored(below string, negated, directory bool) string {
+// anchoredPattern returns the gitignore pattern for a path relative to the top directory.
+func anchoredPattern(below string, negated, directory bool) string {
 	pattern := "/" + below
 	if directory {
 		pattern += "/"
@@ -96,9 +96,9 @@ func anchored(below string, negated, directory bool) string {
 	return pattern
 }
 
-// meansTwo reports whether a pattern names one thing below the top and another as a full path, as
+// isAmbiguous reports whether a pattern names one thing below the top and another as a full path, as
 // /tmp may in a home directory.
-func (t *Top) meansTwo(pattern string) bool {
+func (t *Top) isAmbiguous(pattern string) bool {
 	if !path.IsAbs(pattern) || strings.ContainsAny(pattern, wildcards) {
 		return false
 	}
@@ -110,28 +110,29 @@ func (t *Top) meansTwo(pattern string) bool {
 	return err == nil && !os.SameFile(outside, inside)
 }
 
-// locate returns the path below the top that a pattern also stands for, or nothing.
-func (t *Top) locate(pattern string, typed bool) (string, error) {
+// interpretAsPath interprets a pattern as a path, and returns that path relative to the top directory. It
+// returns "" if the pattern has only its gitignore meaning.
+func (t *Top) interpretAsPath(pattern string, typed bool) (string, error) {
 	clean := path.Clean(pattern)
 	asWritten := strings.TrimPrefix(clean, "/") // what gitignore means, once the path is clean
 	full, certain := t.fullPath(pattern, typed)
-	below, inside := t.below(full)
+	below, inside := t.relativePath(full)
 	if !inside && typed && t.Path != "" && path.IsAbs(pattern) {
 		below, inside = strings.CutPrefix(clean, "/"+t.Path+"/")
 		certain = false
 	}
 	switch {
-	case inside && below == "" && typed && !t.has(asWritten):
+	case inside && below == "" && typed && !t.hasLiteralPrefix(asWritten):
 		return "", fmt.Errorf("is all of %s, which no pattern leaves out; %w", t.Dir, ErrWhole)
 	case inside && below != "" && below != asWritten:
-		written, meant := t.has(asWritten), t.has(below)
+		written, meant := t.hasLiteralPrefix(asWritten), t.hasLiteralPrefix(below)
 		if written && meant && certain {
-			return "", &parse.AmbiguousError{One: t.reading(below), Other: t.reading(asWritten)}
+			return "", &parse.AmbiguousError{One: t.describeInterpretation(below), Other: t.describeInterpretation(asWritten)}
 		}
 		if !written && (certain || meant) {
 			return below, nil
 		}
-	case !inside && (clean == ".." || strings.HasPrefix(clean, "../") || strings.HasPrefix(pattern, "~/") && !t.has(asWritten)):
+	case !inside && (clean == ".." || strings.HasPrefix(clean, "../") || strings.HasPrefix(pattern, "~/") && !t.hasLiteralPrefix(asWritten)):
 		return "", fmt.Errorf("is outside %s, so it %w", t.Dir, ErrOutside)
 	}
 	if clean == pattern || asWritten == "" || asWritten == "." {
@@ -140,8 +141,8 @@ func (t *Top) locate(pattern string, typed bool) (string, error) {
 	return asWritten, nil
 }
 
-// reading describes a path below the top, and a pattern that matches only that.
-func (t *Top) reading(below string) string {
+// describeInterpretation describes a path below the top, and a pattern that matches only that.
+func (t *Top) describeInterpretation(below string) string {
 	first, rest := []rune(below)[0], string([]rune(below)[1:])
 	return fmt.Sprintf("%s (write /[%c]%s)", filepath.Join(t.Dir, below), first, rest)
 }
@@ -161,8 +162,8 @@ func (t *Top) fullPath(pattern string, typed bool) (full string, certain bool) {
 	return "", false
 }
 
-// below returns the rest of a full path, which may have wildcards, after the top directory.
-func (t *Top) below(full string) (rest string, inside bool) {
+// relativePath returns the rest of a full path, which may have wildcards, after the top directory.
+func (t *Top) relativePath(full string) (rest string, inside bool) {
 	if full == "" {
 		return "", false
 	}
@@ -171,7 +172,7 @@ func (t *Top) below(full string) (rest string, inside bool) {
 		dir = filepath.Join(t.Working, dir)
 	}
 	names := splitPath(full)
-	if rest, inside = t.after(names, splitPath(filepath.ToSlash(filepath.Clean(dir)))); inside {
+	if rest, inside = t.trimTopNames(names, splitPath(filepath.ToSlash(filepath.Clean(dir)))); inside {
 		return rest, true
 	}
 	top, err := os.Stat(dir)
@@ -186,15 +187,16 @@ func (t *Top) below(full string) (rest string, inside bool) {
 
 func splitPath(full string) []string { return strings.Split(strings.TrimSuffix(full, "/"), "/") }
 
-// after returns the names of a pattern after those that match the top directory's. Wildcards
-// count, as in /home/*/.cache, unless the pattern reads well in gitignore, as /tmp/* does.
-func (t *Top) after(names, top []string) (rest string, inside bool) {
+// trimTopNames returns the rest of a pattern's names, after those that match the path of the top
+// directory. Wildcards may match, as in /home/*/.cache, unless the pattern also makes sense in
+// gitignore, as /tmp/* does.
+func (t *Top) trimTopNames(names, top []string) (rest string, inside bool) {
 	wild := false
 	for i, name := range top {
 		if i < len(names) && sameName(names[i], name) {
 			continue
 		}
-		if i < 2 || i >= len(names) || t.has(names[1]) {
+		if i < 2 || i >= len(names) || t.hasLiteralPrefix(names[1]) {
 			return "", false
 		}
 		if wild = true; names[i] == "**" {
@@ -209,9 +211,9 @@ func (t *Top) after(names, top []string) (rest string, inside bool) {
 	return rest, !wild || strings.Trim(rest, "*/") != ""
 }
 
-// has reports whether something below the top has the names that a pattern begins with, up to
+// hasLiteralPrefix reports whether something below the top has the names that a pattern begins with, up to
 // its first wildcard.
-func (t *Top) has(pattern string) bool {
+func (t *Top) hasLiteralPrefix(pattern string) bool {
 	if i := strings.IndexAny(pattern, wildcards); i >= 0 {
 		pattern = path.Dir(pattern[:i] + "x")
 	}

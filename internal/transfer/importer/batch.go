@@ -41,8 +41,8 @@ func (p *nextCommit) add(item *Item) {
 	}
 }
 
-// isFull reports whether items should be committed without waiting for more.
-func (im *importer) isFull(p *nextCommit) bool {
+// isBatchFull reports whether the collected items are enough for a commit, without waiting for more.
+func (im *importer) isBatchFull(p *nextCommit) bool {
 	switch {
 	case p.content >= batchBytes, p.metadata >= maxMetadata:
 		return true
@@ -67,7 +67,7 @@ func (im *importer) commitBatches(ctx, caller context.Context) error {
 		if !ok && caller.Err() != nil {
 			ctx = last
 		}
-		if !ok || item.endsBatch || im.isFull(&next) {
+		if !ok || item.endsBatch || im.isBatchFull(&next) {
 			if err := im.commitLast(ctx, next.items, !ok && caller.Err() == nil); err != nil {
 				return err
 			}

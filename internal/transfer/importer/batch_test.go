@@ -17,7 +17,7 @@ func TestCommitsGrowWithTheDatabaseWithinBounds(t *testing.T) {
 		im := importer{lastEntity: c.entities}
 		item := &Item{Attributes: make([]byte, c.attributes)}
 		var next nextCommit
-		for !im.isFull(&next) {
+		for !im.isBatchFull(&next) {
 			next.add(item)
 		}
 		if len(next.items) != c.want {

@@ -46,7 +46,7 @@ const maxRecordedSources = 64
 // driveSuffix ends the name of a drive's directory if its letter alone is taken.
 const driveSuffix = "-drive"
 
-// drivePath is a full local path.
+// drivePath is a full local path, split into its Windows drive and the rest.
 type drivePath struct {
 	drive string // C, or SERVER/SHARE; empty on other systems
 	rest  string // in the form of the tree
@@ -59,8 +59,8 @@ func splitDrive(local string) drivePath {
 	return drivePath{strings.ToUpper(drive), transfer.StoredForm(filepath.ToSlash(local[len(volume):]))}
 }
 
-// directories returns the names that the drive's directory may have.
-func (p drivePath) directories() []string { return []string{p.drive, p.drive + driveSuffix} }
+// directoryNames returns the names that the drive's directory may have.
+func (p drivePath) directoryNames() []string { return []string{p.drive, p.drive + driveSuffix} }
 
 // driveOf returns the drive that a local path lies on.
 func driveOf(local string) string {
@@ -68,7 +68,7 @@ func driveOf(local string) string {
 	return splitDrive(full).drive
 }
 
-// driveOwners maps each path in the tree that a drive holds to that drive.
+// driveOwners maps paths in the tree to the Windows drive that was imported there.
 type driveOwners map[string]string
 
 // driveOwnersOf works out from the recorded runs which drive last imported to each path of the tree. sources are those
@@ -99,7 +99,7 @@ func (r PastRun) driveOwners(past Past, guess bool) driveOwners {
 	held := make(driveOwners)
 	paired := make(map[string]bool) // the destinations that have a source
 	pair := func(ending, drive string) bool {
-		treePath, destination := r.endingIn(ending, past, held)
+		treePath, destination := r.findPathEndingIn(ending, past, held)
 		if treePath != "" {
 			held[treePath] = drive
 			paired[destination] = true
@@ -114,7 +114,7 @@ func (r PastRun) driveOwners(past Past, guess bool) driveOwners {
 		}
 		all = append(all, source)
 		beneathDrive := func(directory string) bool { return pair(path.Join("/", directory, source.rest), source.drive) }
-		if !slices.ContainsFunc(source.directories(), beneathDrive) {
+		if !slices.ContainsFunc(source.directoryNames(), beneathDrive) {
 			driveless = append(driveless, source)
 		}
 	}
@@ -134,9 +134,10 @@ func (r PastRun) driveOwners(past Past, guess bool) driveOwners {
 	return held
 }
 
-// endingIn returns a tree path that is not held yet and has the given ending, with its destination. The path is
-// that destination itself, or a file in it. Both are empty if there is no such path.
-func (r PastRun) endingIn(ending string, past Past, held driveOwners) (treePath, destination string) {
+// findPathEndingIn returns a tree path that no drive owns yet and that has the given ending, with its
+// destination. The path is that destination itself, or a file in it. Both are empty if there is no
+// such path.
+func (r PastRun) findPathEndingIn(ending string, past Past, held driveOwners) (treePath, destination string) {
 	for _, destination := range r.Destinations {
 		if strings.HasSuffix(destination, ending) && held[destination] == "" {
 			return destination, destination
@@ -154,11 +155,11 @@ func (p Past) isFile(path string) bool {
 	return isFile
 }
 
-// overlap reports whether one of two paths in the tree is the other, or lies beneath it.
-func overlap(a, b string) bool { return treepath.Within(b, a) || treepath.Within(a, b) }
+// pathsOverlap reports whether one of two paths in the tree is the other, or lies beneath it.
+func pathsOverlap(a, b string) bool { return treepath.Within(b, a) || treepath.Within(a, b) }
 
-// any reports whether some holding meets a condition.
-func (h driveOwners) any(meets func(treePath, drive string) bool) bool {
+// containsFunc reports whether meets returns true for any tree path and the drive that owns it.
+func (h driveOwners) containsFunc(meets func(treePath, drive string) bool) bool {
 	for treePath, drive := range h {
 		if meets(treePath, drive) {
 			return true
@@ -189,7 +190,7 @@ func LayOutDrives(sources []Source, past Past) (layout DriveLayout) {
 	for i := range sources {
 		s := &sources[i]
 		drive := driveOf(s.Local)
-		if s.isMovable() && !s.reuseEarlierPath(held, drive) {
+		if s.hasDerivedPath() && !s.reuseEarlierPath(held, drive) {
 			s.Path = s.candidatePaths()[0]
 			open = append(open, s)
 		}
@@ -200,10 +201,10 @@ func LayOutDrives(sources []Source, past Past) (layout DriveLayout) {
 	}
 	for _, s := range open {
 		drive := driveOf(s.Local)
-		inTheWay := func(treePath, holder string) bool { return holder != drive && overlap(treePath, s.Path) }
-		blocked := held.any(inTheWay)
+		inTheWay := func(treePath, holder string) bool { return holder != drive && pathsOverlap(treePath, s.Path) }
+		blocked := held.containsFunc(inTheWay)
 		for other, theirs := range wanted {
-			blocked = blocked || other != drive && theirs.any(inTheWay)
+			blocked = blocked || other != drive && theirs.containsFunc(inTheWay)
 		}
 		if blocked {
 			s.Path = path.Join(s.driveDirectory(held, past), splitDrive(s.Local).rest)
@@ -212,19 +213,21 @@ func LayOutDrives(sources []Source, past Past) (layout DriveLayout) {
 	return layoutOf(sources, held)
 }
 
-// isMovable reports whether a source's path in the tree may be changed: Under has derived it from a local path that
-// begins at a drive's top.
-func (s *Source) isMovable() bool {
+// hasDerivedPath reports whether an import may choose another tree path for a source, to keep Windows
+// drives apart. That is so if the tree path was derived, beneath Source.Under, from a local path
+// that begins at a drive's root.
+func (s *Source) hasDerivedPath() bool {
 	rest := s.Local[len(filepath.VolumeName(s.Local)):]
 	fromTop := strings.HasPrefix(filepath.ToSlash(rest), "/") || filepath.IsAbs(s.Local)
 	return s.Under != "" && fromTop && slices.Contains(s.candidatePaths(), s.Path)
 }
 
-// candidatePaths returns where a movable source may go: first without its drive, then beneath each of its directories.
+// candidatePaths returns the tree paths that a source on a Windows drive may get: first the path
+// without the drive, then one for each name that the drive's directory may have.
 func (s *Source) candidatePaths() []string {
 	p := drivePath{driveOf(s.Local), splitDrive(s.Local).rest}
 	candidates := []string{path.Join(s.Under, p.rest)}
-	for _, directory := range p.directories() {
+	for _, directory := range p.directoryNames() {
 		candidates = append(candidates, path.Join(s.Under, directory, p.rest))
 	}
 	return candidates
@@ -246,7 +249,7 @@ func (s *Source) driveDirectory(held driveOwners, past Past) string {
 	drive := driveOf(s.Local)
 	directory := path.Join(s.Under, drive)
 	exists, _ := past.Look(directory)
-	isOwn := held.any(func(treePath, holder string) bool { return holder == drive && treepath.Within(treePath, directory) })
+	isOwn := held.containsFunc(func(treePath, holder string) bool { return holder == drive && treepath.Within(treePath, directory) })
 	if exists && !isOwn {
 		return directory + driveSuffix
 	}
@@ -258,7 +261,7 @@ func (s *Source) driveDirectory(held driveOwners, past Past) string {
 func layoutOf(sources []Source, held driveOwners) (layout DriveLayout) {
 	drives := make(driveOwners, len(sources))
 	addDirectory := func(under, treePath, drive string) {
-		for _, directory := range (drivePath{drive: drive}).directories() {
+		for _, directory := range (drivePath{drive: drive}).directoryNames() {
 			top, _, _ := strings.Cut(directory, "/")
 			if treepath.Within(treePath, path.Join(under, directory)) {
 				layout.directories = append(layout.directories, transfer.LocalForm(path.Join(under, top)))
@@ -268,7 +271,7 @@ func layoutOf(sources []Source, held driveOwners) (layout DriveLayout) {
 	for i := range sources {
 		s := &sources[i]
 		drives[s.Path] = driveOf(s.Local)
-		if s.isMovable() && s.Path != s.candidatePaths()[0] {
+		if s.hasDerivedPath() && s.Path != s.candidatePaths()[0] {
 			addDirectory(s.Under, s.Path, drives[s.Path])
 		}
 	}

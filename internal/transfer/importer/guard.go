@@ -113,19 +113,19 @@ func (g *Guard) sharesDestination(job Job, destination string, rules *ignore.Rul
 	rest, inside := transfer.Beneath(destination, job.Path)
 	if inside {
 		excluded := rest != "." && !g.Options.DeleteExcluded && rules.MatchAny(rest, true)
-		return !excluded && job.Newest > max(g.lastDeleted(destination), g.lastDeleted(job.Path))
+		return !excluded && job.Newest > max(g.lastDeletingImport(destination), g.lastDeletingImport(job.Path))
 	}
 	_, around := transfer.Beneath(job.Path, destination)
 	if !around {
 		return false
 	}
-	since := g.lastDeleted(destination)
+	since := g.lastDeletingImport(destination)
 	return job.Newest > since && g.Written(destination, since, job.Newest)
 }
 
-// lastDeleted returns the revision of this host's last deleting import into a destination, or zero. An import into
+// lastDeletingImport returns the revision of this host's last deleting import into a destination, or zero. An import into
 // a directory above does not count: it may have excluded or protected the destination.
-func (g *Guard) lastDeleted(destination string) (revision int64) {
+func (g *Guard) lastDeletingImport(destination string) (revision int64) {
 	for _, job := range g.Jobs {
 		if job.Path == destination && job.Host == g.Host && job.Deletes {
 			revision = max(revision, job.Newest)

@@ -67,12 +67,12 @@ func Import(ctx context.Context, to Target, from fs.FS, into int64, options Opti
 // ImportSources is Import for local sources, each to its place beneath the root.
 func ImportSources(ctx context.Context, to Target, from *Sources, root int64, options Options) (*transfer.Report, error) {
 	for _, source := range from.given {
-		from.addLevels(source)
+		from.addAncestors(source)
 	}
 	options.Shown = from.displayPath
 	im := newImporter(to, from, root, options)
 	im.local, im.sources = from, from
-	im.describeTop()
+	im.recordTopMetadata()
 	return im.runWithIndex(ctx)
 }
 
@@ -122,8 +122,8 @@ type importer struct {
 
 	entries []listedEntry // a reused buffer for the entries of the current directory
 	known   []bool        // a reused buffer for the flags of its index entries
-	index   indexUse
-	gone    []goneNode      // what the walk did not find, with Delete
+	index   indexState
+	gone    []vanishedNode  // what the walk did not find, with Delete
 	blocked []*Item         // files whose name is taken by a nonempty directory
 	left    map[string]bool // where files moved away from
 	// postponed has the directories above sources whose new times are committed only if something else changes.
@@ -152,7 +152,7 @@ func (im *importer) run(caller context.Context) error {
 		return im.walk(sendCtx)
 	})
 	for range im.Options.Workers {
-		senders.Go(func() error { return im.store(sendCtx) })
+		senders.Go(func() error { return im.storeQueuedFiles(sendCtx) })
 	}
 	group.Go(func() error {
 		defer close(im.stored)
@@ -161,16 +161,16 @@ func (im *importer) run(caller context.Context) error {
 	group.Go(func() error { return im.commitBatches(ctx, caller) })
 	err := group.Wait()
 	for item := range im.stored { // drain items left by an error
-		abandon([]*Item{item})
+		abandonContents([]*Item{item})
 	}
 	if err == nil {
 		err = im.storeDeferredLinks(caller)
 	}
 	if err == nil && im.o.Delete {
-		err = im.remove(caller)
+		err = im.removeVanished(caller)
 	}
 	if err == nil {
-		err = im.commitPostponed(caller)
+		err = im.commitPostponedModTimes(caller)
 	}
 	im.recordExclusions()
 	if err == nil && im.o.Message != "" {
@@ -193,7 +193,7 @@ func (im *importer) fail(path string, err error) {
 // reportUnreadable reports an error of the file system, and whether it counts as a failure: what was
 // removed since it was listed is only skipped.
 func (im *importer) reportUnreadable(path string, err error) (failed bool) {
-	if errors.Is(err, fs.ErrNotExist) && path != "." && im.sources.at(path) == nil {
+	if errors.Is(err, fs.ErrNotExist) && path != "." && im.sources.nodeAt(path) == nil {
 		im.skip(path, errVanished)
 		return false
 	}
@@ -224,8 +224,8 @@ func send(ctx context.Context, to chan<- *Item, item *Item) error {
 	}
 }
 
-// indexUse is an import's index state.
-type indexUse struct {
+// indexState is an import's index state.
+type indexState struct {
 	reader *fileindex.Reader // nil if no earlier index matches this import
 	exact  bool              // the tree is as the index says
 	writer *fileindex.Writer // nil if no new index is written

@@ -57,7 +57,7 @@ func (im *importer) findIndexDir() {
 
 // isIndexDir reports whether a directory of the file system is the one of the indexes.
 func (im *importer) isIndexDir(path string) bool {
-	if im.index.dir == nil || path != "." && im.sources.at(path) == nil && transfer.BaseOf(path) != im.index.dirName {
+	if im.index.dir == nil || path != "." && im.sources.nodeAt(path) == nil && transfer.BaseOf(path) != im.index.dirName {
 		return false
 	}
 	info, err := im.lstat(path)
@@ -73,7 +73,7 @@ func (im *importer) matchingIndex() *fileindex.Reader {
 	}
 	b := r.Binding()
 	then, err := im.to.State(b.Revision)
-	want := im.binding(then)
+	want := im.indexBinding(then)
 	// In a shared database the revision may be another writer's, who has forgotten it since. The index
 	// is then not exact, so each of its entries is compared with the tree's node.
 	sameHistory := b.Record == then.Record || then.Record == "" && then.Forgotten
@@ -90,8 +90,8 @@ func (im *importer) matchingIndex() *fileindex.Reader {
 // files may lack some.
 const indexedMetadata = "mode,mtime,type,sparse,acl"
 
-// binding returns the description of this import and of the database's state, which an index must match to be used.
-func (im *importer) binding(s State) fileindex.Binding {
+// indexBinding returns the description of this import and of the database's state, which an index must match to be used.
+func (im *importer) indexBinding(s State) fileindex.Binding {
 	return fileindex.Binding{
 		Identity: s.Identity, Revision: s.Last, Record: s.Record, Exact: s.Exact,
 		Source: localname.Escape(im.o.Source), Into: im.into, Rules: localname.Escape(im.describeRules()),
@@ -101,7 +101,7 @@ func (im *importer) binding(s State) fileindex.Binding {
 
 // describeRules describes the import's exclusions, for comparison with those that an index records.
 func (im *importer) describeRules() string {
-	text := im.o.Exclude.String() + im.sources.selection()
+	text := im.o.Exclude.String() + im.sources.fingerprint()
 	if im.o.DeleteExcluded {
 		text += "\x00deleted"
 	}
@@ -135,7 +135,7 @@ func (im *importer) closeIndex(finished bool) error {
 	}
 	// An interrupted import has not committed all that it saw, above all its removals.
 	after.Exact = after.Exact && finished
-	_ = im.index.writer.Commit(im.binding(after))
+	_ = im.index.writer.Commit(im.indexBinding(after))
 	return nil
 }
 
@@ -169,8 +169,8 @@ const (
 	cacheSignature = "Signature: 8a477f597d28d172789f06886806bc55"
 )
 
-// isCache reports whether a directory is marked as a cache.
-func (im *importer) isCache(path string) bool {
+// isCacheDirectory reports whether a directory is marked as a cache.
+func (im *importer) isCacheDirectory(path string) bool {
 	f, _, err := im.openKind(transfer.Join(path, cacheTag), 0)
 	if err != nil {
 		return false
@@ -206,8 +206,8 @@ type knownDirectory struct {
 	now map[string]Child
 }
 
-// loadKnown loads what the index and the tree know of a directory.
-func (im *importer) loadKnown(ctx context.Context, at *pendingDirectory) (*knownDirectory, error) {
+// loadKnownDirectory loads what the index and the tree know of a directory.
+func (im *importer) loadKnownDirectory(ctx context.Context, at *pendingDirectory) (*knownDirectory, error) {
 	k := &knownDirectory{im: im, dir: at}
 	if at.fresh || !at.exists {
 		return k, nil
@@ -302,9 +302,9 @@ func (k *knownDirectory) isUnchanged(e *listedEntry) bool {
 	return true
 }
 
-// directory returns the tree's directory of an item, and whether it is known to exist,
+// lookUpSubdirectory returns the tree's directory of an item, and whether it is known to exist,
 // to be absent, and to be unchanged.
-func (k *knownDirectory) directory(ctx context.Context, item *Item) (entity int64, there, fresh, same bool, err error) {
+func (k *knownDirectory) lookUpSubdirectory(ctx context.Context, item *Item) (entity int64, there, fresh, same bool, err error) {
 	if i := k.trustedEntry(item.Name); i >= 0 && k.entries[i].Kind == fileindex.Directory {
 		k.same[i] = item.stat.SameDirectory(&k.entries[i])
 		return k.entries[i].Entity, true, false, k.same[i], nil

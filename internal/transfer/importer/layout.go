@@ -65,7 +65,7 @@ func checkAnyUsable(failures []error) error {
 	return &transfer.NoSourceError{Count: len(failures), First: failures[0]}
 }
 
-// checkLayout refuses sources of which each would undo the import of another.
+// checkLayout refuses sources that would undo each other's import.
 func checkLayout(sources []Source, layout DriveLayout) error {
 	byPath := make(map[string]*Source, len(sources))
 	for i := range sources {
@@ -78,7 +78,7 @@ func checkLayout(sources []Source, layout DriveLayout) error {
 	}
 	for i := range sources {
 		s := &sources[i]
-		outer := s.enclosing(byPath)
+		outer := s.enclosingSource(byPath)
 		if outer != nil && !layout.separates(outer, s) && !outer.contains(s) {
 			return sharedPathError(outer, s)
 		}
@@ -105,8 +105,8 @@ func sharedPathError(one, other *Source) error {
 // localFormPath returns the source's path in the tree, with its names spelled as local names.
 func (s *Source) localFormPath() string { return transfer.LocalForm(filepath.ToSlash(s.Path)) }
 
-// enclosing returns the nearest source whose tree path lies above that of s, or nil.
-func (s *Source) enclosing(byPath map[string]*Source) (outer *Source) {
+// enclosingSource returns the nearest source whose tree path lies above that of s, or nil.
+func (s *Source) enclosingSource(byPath map[string]*Source) (outer *Source) {
 	for at := s.localFormPath(); at != "." && outer == nil; {
 		at = transfer.ParentOf(at)
 		outer = byPath[at]
@@ -192,15 +192,16 @@ func (s *Sources) displayPath(path string) string {
 	return rest
 }
 
-// visitLayoutNodes dispatches the sources and levels in a directory, and returns those that are to be listed.
+// visitLayoutNodes dispatches the sources in a directory and the directories that lead to sources,
+// and returns those that are to be listed.
 func (im *importer) visitLayoutNodes(ctx context.Context, in *pendingDirectory, k *knownDirectory) (below []pendingDirectory, _ error) {
-	here := im.sources.at(in.path)
+	here := im.sources.nodeAt(in.path)
 	if here == nil {
 		return nil, nil
 	}
 	for _, name := range here.children {
 		path := transfer.Join(in.path, name)
-		p := im.sources.at(path)
+		p := im.sources.nodeAt(path)
 		k.markSeen(name) // so that the name is not deleted, even if its import fails
 		e := listedEntry{name: name}
 		e.stat, e.err = im.statLayoutNode(path)
@@ -225,8 +226,9 @@ func (im *importer) visitLayoutNodes(ctx context.Context, in *pendingDirectory, 
 	return below, nil
 }
 
-// statLayoutNode returns the status of a source or level. Unlike statPath, it also checks whether the file system keeps
-// change times, since each source or level may lie on a file system of its own.
+// statLayoutNode returns the status of a source, or of a directory above one. Unlike statPath, it
+// also checks whether the file system keeps change times, since each of them may lie on a file
+// system of its own.
 func (im *importer) statLayoutNode(path string) (localfs.Stat, error) {
 	s, err := im.statPath(path)
 	if err != nil || !s.Mode.IsDir() && !s.Mode.IsRegular() {
@@ -240,9 +242,10 @@ func (im *importer) statLayoutNode(path string) (localfs.Stat, error) {
 	return s, nil
 }
 
-// postponeTime keeps a level's new time for the end of the import. That time changes with things
-// that are not imported, as it does in /tmp, so by itself it is no reason for a revision.
-func (im *importer) postponeTime(ctx context.Context, level *Item, entity int64) error {
+// postponeModTime holds back the new modification time of a directory above a source until the end of
+// the import. That time changes with things that are not imported, as it does in /tmp, so by itself
+// it is no reason for a revision.
+func (im *importer) postponeModTime(ctx context.Context, level *Item, entity int64) error {
 	text, err := im.to.Attributes(ctx, entity)
 	stored, _ := attributes.Decode(text) // attributes of an unknown form have no time
 	if err != nil || stored.MTime.IsZero() || stored.MTime.Equal(level.stat.MTime) {
@@ -250,14 +253,15 @@ func (im *importer) postponeTime(ctx context.Context, level *Item, entity int64)
 	}
 	later := *level
 	later.Made, later.aside = new(Directory), true
-	im.describeDirectory(&later)
+	im.setDirectoryMetadata(&later)
 	im.postponed = append(im.postponed, &later)
 	level.stat.MTime = stored.MTime
 	return nil
 }
 
-// commitPostponed records the new times of levels, if the import has changed anything else.
-func (im *importer) commitPostponed(ctx context.Context) error {
+// commitPostponedModTimes records the new modification times of the directories above the sources, if the
+// import has changed anything else.
+func (im *importer) commitPostponedModTimes(ctx context.Context) error {
 	if im.o.DryRun || !im.ChangedAnything() {
 		return nil
 	}

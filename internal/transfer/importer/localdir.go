@@ -56,21 +56,21 @@ type pathDir string
 
 func (d pathDir) OpenFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(string(d), name), flag, perm)
-	return f, withName(name, err)
+	return f, withErrorPath(name, err)
 }
 
 func (d pathDir) Lstat(name string) (fs.FileInfo, error) {
 	info, err := os.Lstat(filepath.Join(string(d), name))
-	return info, withName(name, err)
+	return info, withErrorPath(name, err)
 }
 
 func (d pathDir) Readlink(name string) (string, error) {
 	target, err := os.Readlink(filepath.Join(string(d), name))
-	return target, withName(name, err)
+	return target, withErrorPath(name, err)
 }
 
-// withName makes an error match the file system's own, which leave the directory out.
-func withName(name string, err error) error {
+// withErrorPath makes an error match the file system's own, which leave the directory out.
+func withErrorPath(name string, err error) error {
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		failed.Path = name
 	}

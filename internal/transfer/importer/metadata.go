@@ -11,9 +11,9 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// describe sets an item's file system metadata: none if the file system has neither
+// setMetadata sets an item's file system metadata: none if the file system has neither
 // permissions nor times. open, which may be nil, is the file.
-func (im *importer) describe(item *Item, open fs.File) {
+func (im *importer) setMetadata(item *Item, open fs.File) {
 	s := &item.stat
 	f := attributes.File{MTime: s.MTime, Sparse: item.holes, ParentMode: im.parentModeOf(item.path)}
 	item.Speaks = im.o.Preserve.Members()
@@ -78,26 +78,26 @@ func (im *importer) xattrsOfLink(path string) (map[string][]byte, error) {
 	return localfs.ReadLinkXattrs(dir, transfer.BaseOf(path), im.o.Preserve.WantsXattr)
 }
 
-// describeDirectory describes a directory that is not open.
-func (im *importer) describeDirectory(item *Item) {
+// setDirectoryMetadata describes a directory that is not open.
+func (im *importer) setDirectoryMetadata(item *Item) {
 	if !item.stat.Exact { // no extended attributes can be read on this file system
-		im.describe(item, nil)
+		im.setMetadata(item, nil)
 		return
 	}
 	dir, _, err := im.openKind(item.path, fs.ModeDir)
 	if err != nil { // listing the directory reports the error
-		im.describe(item, nil)
+		im.setMetadata(item, nil)
 		item.Speaks &^= attributes.MemberXattrs
 		return
 	}
-	im.describe(item, dir)
+	im.setMetadata(item, dir)
 	_ = dir.Close() // only read from
 }
 
-// describeTop records the metadata of a source directory that is imported into the root. The walk yields no item for
+// recordTopMetadata records the metadata of a source directory that is imported into the root. The walk yields no item for
 // the root.
-func (im *importer) describeTop() {
-	if im.sources.isOutside(".") || im.excluded(".", true) {
+func (im *importer) recordTopMetadata() {
+	if im.sources.isOutside(".") || im.isExcluded(".", true) {
 		return
 	}
 	stat, err := im.statPath(".")
@@ -105,7 +105,7 @@ func (im *importer) describeTop() {
 		return // listing the directory reports the error
 	}
 	top := &Item{path: ".", stat: stat}
-	im.describeDirectory(top)
+	im.setDirectoryMetadata(top)
 	im.to.DescribeTop(top)
 }
 
@@ -133,7 +133,8 @@ func privateMode(from fs.FS) fs.FileMode {
 	return transfer.Private(f.FileMode())
 }
 
-// setParentMode notes the private mode of the source's top, unless the target has its own.
+// setParentMode sets the ParentMode to record for the source's top-level entries, unless the target
+// directory has a mode of its own.
 func (im *importer) setParentMode(ctx context.Context, mode fs.FileMode) error {
 	im.parentMode = 0
 	if mode == 0 {

@@ -11,10 +11,10 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
-// visitOnlyPaths dispatches the entries at the selected paths, and returns the directories that
+// visitSelectedPaths dispatches the entries at the selected paths, and returns the directories that
 // are to be listed. If the file system has nothing at such a path, it was removed.
-func (im *importer) visitOnlyPaths(ctx context.Context, top pendingDirectory) ([]pendingDirectory, error) {
-	o := onlyPaths{importer: im, directories: map[string]*pendingDirectory{".": &top}}
+func (im *importer) visitSelectedPaths(ctx context.Context, top pendingDirectory) ([]pendingDirectory, error) {
+	o := selectedPathWalker{importer: im, directories: map[string]*pendingDirectory{".": &top}}
 	var below []pendingDirectory
 	paths := slices.Clone(im.o.Only)
 	for i := range paths {
@@ -23,7 +23,7 @@ func (im *importer) visitOnlyPaths(ctx context.Context, top pendingDirectory) ([
 			paths[i] = transfer.ParentOf(paths[i])
 		}
 	}
-	for _, path := range outermost(paths) {
+	for _, path := range outermostPaths(paths) {
 		if path == "." {
 			return []pendingDirectory{top}, nil
 		}
@@ -38,8 +38,8 @@ func (im *importer) visitOnlyPaths(ctx context.Context, top pendingDirectory) ([
 	return below, nil
 }
 
-// outermost removes from clean paths those that lie beneath another.
-func outermost(paths []string) []string {
+// outermostPaths removes from clean paths those that lie beneath another.
+func outermostPaths(paths []string) []string {
 	slices.SortFunc(paths, comparePaths)
 	kept := paths[:0]
 	for _, p := range paths {
@@ -59,16 +59,16 @@ func comparePaths(a, b string) int {
 	return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/"))
 }
 
-// onlyPaths imports the paths of Options.Only, together with the directories that lead to them.
-type onlyPaths struct {
+// selectedPathWalker imports the paths of Options.Only, together with the directories that lead to them.
+type selectedPathWalker struct {
 	*importer
 	directories map[string]*pendingDirectory // by path; nil for a directory that is missing or excluded
 }
 
-// visitPath dispatches the entry at a path. If it is a directory, bring returns it to be
+// visitPath dispatches the entry at a path. It returns the entry if that is a directory to be
 // listed.
-func (o *onlyPaths) visitPath(ctx context.Context, path string) (*pendingDirectory, error) {
-	in, err := o.directory(ctx, transfer.ParentOf(path))
+func (o *selectedPathWalker) visitPath(ctx context.Context, path string) (*pendingDirectory, error) {
+	in, err := o.visitAncestors(ctx, transfer.ParentOf(path))
 	if in == nil || err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (o *onlyPaths) visitPath(ctx context.Context, path string) (*pendingDirecto
 	if localfs.IsAbsent(e.err) {
 		return nil, o.noteMissing(ctx, in, path)
 	}
-	if o.o.DeleteExcluded && o.excluded(path, e.stat.Mode.IsDir()) {
+	if o.o.DeleteExcluded && o.isExcluded(path, e.stat.Mode.IsDir()) {
 		return nil, o.noteMissing(ctx, in, path)
 	}
 	if e.isSpecial() {
@@ -91,13 +91,13 @@ func (o *onlyPaths) visitPath(ctx context.Context, path string) (*pendingDirecto
 	return o.dispatch(ctx, in, &knownDirectory{im: o.importer, dir: in}, &e)
 }
 
-// directory returns the directory at a path, and dispatches its ancestors, too.
-func (o *onlyPaths) directory(ctx context.Context, path string) (*pendingDirectory, error) {
+// visitAncestors returns the directory at a path, and dispatches its ancestors, too.
+func (o *selectedPathWalker) visitAncestors(ctx context.Context, path string) (*pendingDirectory, error) {
 	if d, known := o.directories[path]; known {
 		return d, nil
 	}
 	d, err := o.visitPath(ctx, path)
-	if d != nil && !d.partial && o.o.SkipCaches && o.isCache(path) {
+	if d != nil && !d.partial && o.o.SkipCaches && o.isCacheDirectory(path) {
 		d = nil
 	}
 	o.directories[path] = d

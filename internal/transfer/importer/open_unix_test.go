@@ -130,7 +130,7 @@ func TestATagOfCachesIsAFile(t *testing.T) {
 	from := os.DirFS(dir)
 	im := &importer{from: from, local: localDirOf(from)}
 	done := make(chan bool)
-	go func() { done <- im.isCache(".") }()
+	go func() { done <- im.isCacheDirectory(".") }()
 	select {
 	case cache := <-done:
 		if cache {

@@ -9,8 +9,8 @@ import (
 	"github.com/stardustdb/stardust/internal/transfer"
 )
 
-// goneNode is a node of the tree that the file system no longer has.
-type goneNode struct {
+// vanishedNode is a node of the tree that the file system no longer has.
+type vanishedNode struct {
 	Gone
 	path string
 }
@@ -20,24 +20,24 @@ func (im *importer) noteVanished(at *pendingDirectory, child Child) {
 	if len(im.o.Protected) > 0 { // a protected node may stay, so the next import must find it again
 		im.markIncomplete(transfer.Join(at.path, child.Name))
 	}
-	im.gone = append(im.gone, goneFrom(at.entity, at.path, &child))
+	im.gone = append(im.gone, newVanishedNode(at.entity, at.path, &child))
 }
 
-// goneFrom returns the goneNode for a child to be removed from a directory.
-func goneFrom(directory int64, path string, child *Child) goneNode {
-	return goneNode{
+// newVanishedNode returns the vanishedNode for a child to be removed from a directory.
+func newVanishedNode(directory int64, path string, child *Child) vanishedNode {
+	return vanishedNode{
 		Gone: Gone{Entity: child.Entity, Parent: directory, Name: child.Name, File: child.File},
 		path: transfer.Join(path, child.Name),
 	}
 }
 
-// remove deletes the nodes that the file system no longer has, and then imports the
+// removeVanished deletes the nodes that the file system no longer has, and then imports the
 // files that they blocked.
-func (im *importer) remove(ctx context.Context) error {
+func (im *importer) removeVanished(ctx context.Context) error {
 	for _, item := range im.blocked {
-		var beneath []goneNode
-		top := goneNode{Gone: Gone{Entity: item.inTheWay}, path: item.path}
-		if err := im.children(ctx, &top, &beneath); err != nil {
+		var beneath []vanishedNode
+		top := vanishedNode{Gone: Gone{Entity: item.inTheWay}, path: item.path}
+		if err := im.appendChildren(ctx, &top, &beneath); err != nil {
 			return err
 		}
 		im.gone = append(im.gone, beneath...)
@@ -73,13 +73,13 @@ func (im *importer) remove(ctx context.Context) error {
 	return nil
 }
 
-// children appends the children of a directory of the tree.
-func (im *importer) children(ctx context.Context, of *goneNode, to *[]goneNode) error {
+// appendChildren appends the children of a directory of the tree.
+func (im *importer) appendChildren(ctx context.Context, of *vanishedNode, to *[]vanishedNode) error {
 	for child, err := range im.to.Children(ctx, of.Entity) {
 		if err != nil {
 			return err
 		}
-		*to = append(*to, goneFrom(of.Entity, of.path, &child))
+		*to = append(*to, newVanishedNode(of.Entity, of.path, &child))
 	}
 	return nil
 }
@@ -87,7 +87,7 @@ func (im *importer) children(ctx context.Context, of *goneNode, to *[]goneNode) 
 // remover removes nodes, innermost first, many per commit.
 type remover struct {
 	*importer
-	batch []goneNode
+	batch []vanishedNode
 	// limit, when not zero, makes it collect up to limit+1 nodes without removing any.
 	limit int
 	// occupied, when not nil, collects the directories in which something gone is kept.
@@ -96,7 +96,7 @@ type remover struct {
 
 // removeAll removes each vanished node with all its descendants.
 func (r *remover) removeAll(ctx context.Context) error {
-	slices.SortFunc(r.gone, func(a, b goneNode) int { return cmp.Compare(a.path, b.path) })
+	slices.SortFunc(r.gone, func(a, b vanishedNode) int { return cmp.Compare(a.path, b.path) })
 	for i := range r.gone {
 		if err := r.removeTree(ctx, r.gone[i]); err != nil || r.limit > 0 && len(r.batch) > r.limit {
 			return err
@@ -106,28 +106,28 @@ func (r *remover) removeAll(ctx context.Context) error {
 }
 
 // removeTree removes a node and all beneath it, without recursion.
-func (r *remover) removeTree(ctx context.Context, top goneNode) error {
+func (r *remover) removeTree(ctx context.Context, top vanishedNode) error {
 	type step struct {
-		goneNode
+		vanishedNode
 		entered bool
 		stays   bool // something in the directory is kept
 		parent  int
 	}
-	stack := []step{{goneNode: top, parent: -1}}
+	stack := []step{{vanishedNode: top, parent: -1}}
 	for len(stack) > 0 {
 		at := len(stack) - 1
 		s := &stack[at]
-		if !r.o.DeleteExcluded && r.excluded(s.path, !s.File) || r.isProtected(s.path) {
+		if !r.o.DeleteExcluded && r.isExcluded(s.path, !s.File) || r.isProtected(s.path) {
 			s.entered, s.stays = true, true
 		}
 		if !s.File && !s.entered {
 			s.entered = true
-			var inside []goneNode
-			if err := r.children(ctx, &s.goneNode, &inside); err != nil {
+			var inside []vanishedNode
+			if err := r.appendChildren(ctx, &s.vanishedNode, &inside); err != nil {
 				return err
 			}
 			for _, child := range inside {
-				stack = append(stack, step{goneNode: child, parent: at})
+				stack = append(stack, step{vanishedNode: child, parent: at})
 			}
 			continue
 		}
@@ -138,7 +138,7 @@ func (r *remover) removeTree(ctx context.Context, top goneNode) error {
 				r.occupied[s.Parent] = true
 			}
 		} else {
-			r.batch = append(r.batch, s.goneNode)
+			r.batch = append(r.batch, s.vanishedNode)
 		}
 		stack = stack[:at]
 		if r.limit > 0 {

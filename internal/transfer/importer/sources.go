@@ -65,8 +65,9 @@ type layoutNode struct {
 	root *os.Root    // a source's directory, if that is kept open
 }
 
-// isLevel reports whether nothing but the node's child layout nodes can be imported.
-func (p *layoutNode) isLevel() bool { return p.source == nil || p.source.Err != nil }
+// isOnlyAncestor reports whether the node is only a directory on the way to sources, of which nothing but
+// its child layout nodes is imported.
+func (p *layoutNode) isOnlyAncestor() bool { return p.source == nil || p.source.Err != nil }
 
 // maxOpenSources bounds the directories that stay open. The others are opened for each call.
 const maxOpenSources = 64
@@ -131,8 +132,8 @@ func (s *Sources) add(path string) *layoutNode {
 	return s.nodes[path]
 }
 
-// addLevels records, for the directories above a source in the tree, which local directories they stand for.
-func (s *Sources) addLevels(source *sourcePath) {
+// addAncestors records, for the directories above a source in the tree, which local directories they stand for.
+func (s *Sources) addAncestors(source *sourcePath) {
 	path, local := source.TreePath, source.Local
 	for up := 0; ; up++ {
 		p := s.nodes[path]
@@ -166,9 +167,10 @@ func (s *Sources) Close() {
 	}
 }
 
-// at returns the source or level at a path, or nil. Like the methods below that importers
-// call, it takes a nil receiver for a file system that has no sources.
-func (s *Sources) at(path string) *layoutNode {
+// nodeAt returns the source at a path, or the directory there that leads to sources, or nil. The
+// receiver is nil for a file system that has no sources, as in the other methods that importers
+// call.
+func (s *Sources) nodeAt(path string) *layoutNode {
 	if s == nil {
 		return nil
 	}
@@ -230,8 +232,8 @@ func (s *Sources) sorted() (sources []*sourcePath) {
 	return sources
 }
 
-// selection returns a text that differs if other things are imported or left out.
-func (s *Sources) selection() string {
+// fingerprint returns a fingerprint of what the sources import and exclude.
+func (s *Sources) fingerprint() string {
 	if s == nil {
 		return ""
 	}
@@ -273,11 +275,11 @@ func (s *Sources) OpenFile(name string, flag int, perm fs.FileMode) (*os.File, e
 	switch {
 	case p != nil && p.local == "":
 		return nil, errNoSource
-	case p != nil && (p.isLevel() || !p.info.IsDir()):
+	case p != nil && (p.isOnlyAncestor() || !p.info.IsDir()):
 		file, err := os.OpenFile(p.local, flag, perm)
 		return file, asSourceGone(err)
 	}
-	return inSource(s, name, func(root *os.Root, rest string) (*os.File, error) { return root.OpenFile(rest, flag, perm) })
+	return withSourceDirectory(s, name, func(root *os.Root, rest string) (*os.File, error) { return root.OpenFile(rest, flag, perm) })
 }
 
 // Lstat implements fs.ReadLinkFS. It follows a link that a source or a level is.
@@ -285,12 +287,12 @@ func (s *Sources) Lstat(name string) (fs.FileInfo, error) {
 	p := s.nodes[filepath.ToSlash(name)]
 	switch {
 	case p != nil && p.local == "":
-		return bareLevel(name), nil
-	case p != nil && (p.isLevel() || !p.info.IsDir()):
+		return virtualDirectoryInfo(name), nil
+	case p != nil && (p.isOnlyAncestor() || !p.info.IsDir()):
 		info, err := os.Stat(p.local)
 		return info, asSourceGone(err)
 	}
-	return inSource(s, name, (*os.Root).Lstat)
+	return withSourceDirectory(s, name, (*os.Root).Lstat)
 }
 
 // ReadLink implements fs.ReadLinkFS.
@@ -298,11 +300,11 @@ func (s *Sources) ReadLink(name string) (string, error) { return s.Readlink(name
 
 // Readlink is [os.Readlink].
 func (s *Sources) Readlink(name string) (string, error) {
-	return inSource(s, name, (*os.Root).Readlink)
+	return withSourceDirectory(s, name, (*os.Root).Readlink)
 }
 
-// inSource calls fn with the directory of the source that has a name, and the path from there.
-func inSource[T any](s *Sources, name string, fn func(*os.Root, string) (T, error)) (none T, _ error) {
+// withSourceDirectory calls fn with the directory of the source that has a name, and the path from there.
+func withSourceDirectory[T any](s *Sources, name string, fn func(*os.Root, string) (T, error)) (none T, _ error) {
 	top, rest := s.enclosingSource(filepath.ToSlash(name))
 	if top == nil || top.source.Err != nil {
 		return none, errNoSource
@@ -330,17 +332,18 @@ func asSourceGone(err error) error {
 	return err
 }
 
-// bareLevel describes a level that stands for no local directory: it has neither permissions nor a time.
-type bareLevel string
+// virtualDirectoryInfo describes a directory above a source that stands for no local directory: it has neither
+// permissions nor a time.
+type virtualDirectoryInfo string
 
-func (l bareLevel) Name() string { return filepath.Base(string(l)) }
+func (l virtualDirectoryInfo) Name() string { return filepath.Base(string(l)) }
 
-func (bareLevel) Size() int64 { return 0 }
+func (virtualDirectoryInfo) Size() int64 { return 0 }
 
-func (bareLevel) Mode() fs.FileMode { return fs.ModeDir }
+func (virtualDirectoryInfo) Mode() fs.FileMode { return fs.ModeDir }
 
-func (bareLevel) ModTime() time.Time { return time.Time{} }
+func (virtualDirectoryInfo) ModTime() time.Time { return time.Time{} }
 
-func (bareLevel) IsDir() bool { return true }
+func (virtualDirectoryInfo) IsDir() bool { return true }
 
-func (bareLevel) Sys() any { return nil }
+func (virtualDirectoryInfo) Sys() any { return nil }

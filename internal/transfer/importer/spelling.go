@@ -20,7 +20,7 @@ func Respell(sources []Source, tree fs.FS) (respelled []Source) {
 	typed := make(map[[2]string]string) // the first spelling of each pair of a local path and a tree path
 	for _, s := range sources {
 		local := s.Local
-		s.respell(known)
+		s.adoptTreeSpelling(known)
 		key := [2]string{filepath.Clean(s.Local), s.Path}
 		if typed[key] == "" || typed[key] == local { // an exact repeat is kept, for checkLayout to refuse
 			respelled = append(respelled, s)
@@ -30,7 +30,8 @@ func Respell(sources []Source, tree fs.FS) (respelled []Source) {
 	return respelled
 }
 
-// spellings has the names in directories of the tree, and those that sources will add, by their upper case.
+// spellings holds the names that the tree's directories have, or will get from sources. Names are
+// looked up by their upper-case form.
 type spellings struct {
 	tree  fs.FS
 	names map[string]map[string]string
@@ -51,14 +52,14 @@ func (k spellings) spellingOf(directory, name string) string {
 	return k.names[directory][strings.ToUpper(name)]
 }
 
-func (s *Source) respell(known spellings) {
-	local, top, names := s.ownNames()
+func (s *Source) adoptTreeSpelling(known spellings) {
+	local, top, names := s.namesFromLocalPath()
 	if len(names) == 0 {
 		return
 	}
 	home := top // on Windows this may become the drive's directory
-	if system.Windows && s.isMovable() {
-		for _, directory := range (drivePath{drive: driveOf(s.Local)}).directories() {
+	if system.Windows && s.hasDerivedPath() {
+		for _, directory := range (drivePath{drive: driveOf(s.Local)}).directoryNames() {
 			if known.spellingOf(path.Join(s.Under, directory), names[0]) != "" {
 				home = path.Join(s.Under, directory)
 			}
@@ -69,7 +70,7 @@ func (s *Source) respell(known spellings) {
 		spelled := known.spellingOf(home, name)
 		if spelled == "" {
 			known.names[home][strings.ToUpper(name)] = name
-		} else if spelled != name && isOneFile(filepath.Join(local, name), filepath.Join(local, spelled)) {
+		} else if spelled != name && isSameFile(filepath.Join(local, name), filepath.Join(local, spelled)) {
 			name, changed = spelled, true
 		}
 		local, top, home = filepath.Join(local, name), path.Join(top, name), path.Join(home, name)
@@ -79,8 +80,9 @@ func (s *Source) respell(known spellings) {
 	}
 }
 
-// ownNames returns the names that Path has taken from Local, and the two directories above them.
-func (s *Source) ownNames() (local, top string, names []string) {
+// namesFromLocalPath returns the last names of a source's tree path that were taken from its local path, with
+// the local directory and the tree directory above those names.
+func (s *Source) namesFromLocalPath() (local, top string, names []string) {
 	local, top = filepath.Clean(s.Local), s.Path
 	info, err := os.Stat(local)
 	if err != nil || s.Under == "" && info.IsDir() {
@@ -93,7 +95,7 @@ func (s *Source) ownNames() (local, top string, names []string) {
 	return local, top, names
 }
 
-func isOneFile(a, b string) bool {
+func isSameFile(a, b string) bool {
 	one, errOne := os.Lstat(a)
 	other, errOther := os.Lstat(b)
 	return errOne == nil && errOther == nil && os.SameFile(one, other)

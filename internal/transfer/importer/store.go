@@ -22,10 +22,10 @@ var (
 	errLater      = errors.New("is being stored under another of its names")
 )
 
-// store is a worker: it reads files and stores their content.
-func (im *importer) store(ctx context.Context) error {
+// storeQueuedFiles is a worker: it reads files and stores their content.
+func (im *importer) storeQueuedFiles(ctx context.Context) error {
 	for item := range im.files {
-		ok, err := im.tryItem(ctx, item)
+		ok, err := im.tryStoreItem(ctx, item)
 		if err != nil {
 			return err
 		}
@@ -40,9 +40,9 @@ func (im *importer) store(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// tryItem stores a file or a symbolic link and reports whether it should be added to
+// tryStoreItem stores a file or a symbolic link and reports whether it should be added to
 // the tree. The error ends the import.
-func (im *importer) tryItem(ctx context.Context, item *Item) (stored bool, _ error) {
+func (im *importer) tryStoreItem(ctx context.Context, item *Item) (stored bool, _ error) {
 	err := im.storeItem(ctx, item)
 	var source *transfer.SourceError
 	switch {
@@ -70,8 +70,8 @@ func (im *importer) storeItem(ctx context.Context, item *Item) (err error) {
 		item.Content, err = im.storeFile(ctx, item)
 		return err
 	}
-	if item.Content, err = im.storeLink(ctx, item); err == nil {
-		im.describe(item, nil)
+	if item.Content, err = im.storeSymlink(ctx, item); err == nil {
+		im.setMetadata(item, nil)
 	}
 	return err
 }
@@ -88,7 +88,7 @@ func (im *importer) storeFile(ctx context.Context, item *Item) (content Content,
 	}
 	defer func() {
 		if err == nil {
-			im.describe(item, f)
+			im.setMetadata(item, f)
 		}
 	}()
 	item.stat, item.looked = localfs.StatOf(before), im.o.Now()
@@ -101,9 +101,9 @@ func (im *importer) storeFile(ctx context.Context, item *Item) (content Content,
 	return im.readFile(ctx, item, f, before)
 }
 
-// storeLink stores the target of a symbolic link, which is not followed, as the
+// storeSymlink stores the target of a symbolic link, which is not followed, as the
 // content of a file.
-func (im *importer) storeLink(ctx context.Context, item *Item) (Content, error) {
+func (im *importer) storeSymlink(ctx context.Context, item *Item) (Content, error) {
 	item.looked = im.o.Now()
 	info, err := im.lstat(item.path)
 	if err != nil {
@@ -284,9 +284,9 @@ func (im *importer) storeDeferredLinks(ctx context.Context) error {
 		items := im.late[i:min(len(im.late), i+batchItems)]
 		stored := items[:0:0]
 		for _, item := range items {
-			ok, err := im.tryItem(ctx, item)
+			ok, err := im.tryStoreItem(ctx, item)
 			if err != nil {
-				abandon(stored)
+				abandonContents(stored)
 				return err
 			}
 			if ok {
@@ -300,7 +300,7 @@ func (im *importer) storeDeferredLinks(ctx context.Context) error {
 	return nil
 }
 
-func abandon(items []*Item) {
+func abandonContents(items []*Item) {
 	for _, item := range items {
 		if item.Content != nil {
 			item.Content.Abandon()

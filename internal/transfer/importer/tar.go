@@ -101,10 +101,10 @@ func (t *tarImport) run(ctx context.Context, r *tarfile.Archive, joined bool) er
 		if err != nil {
 			return err
 		}
-		if err := t.entry(ctx, header, r); err != nil {
+		if err := t.importEntry(ctx, header, r); err != nil {
 			return err
 		}
-		if t.isFull(&t.next) {
+		if t.isBatchFull(&t.next) {
 			if err := t.flush(ctx); err != nil {
 				return err
 			}
@@ -120,8 +120,8 @@ func (t *tarImport) flush(ctx context.Context) error {
 	return err
 }
 
-// entry imports one entry.
-func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader) error {
+// importEntry imports one entry.
+func (t *tarImport) importEntry(ctx context.Context, h *tar.Header, content io.Reader) error {
 	_, comment := h.PAXRecords["comment"]
 	if h.Typeflag == typeLabel || h.Typeflag == tar.TypeXGlobalHeader && comment && len(h.PAXRecords) == 1 {
 		return nil // this entry describes the archive, and is no file
@@ -133,7 +133,7 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 	}
 	if name == "" {
 		top := &Item{path: "."}
-		t.describe(top, h)
+		t.setMetadata(top, h)
 		t.to.DescribeTop(top)
 		return t.setParentMode(ctx, transfer.Private(attributes.FileMode(t.mode(h, false)))) // the entry is the archive's top directory
 	}
@@ -159,12 +159,12 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 	}
 	item := &Item{path: name, Name: path.Base(name), Replace: true}
 	if h.Typeflag != tar.TypeLink {
-		t.describe(item, h)
+		t.setMetadata(item, h)
 	}
 	var from io.Reader
 	switch h.Typeflag {
 	case tar.TypeDir:
-		return t.directory(ctx, item)
+		return t.importDirectory(ctx, item)
 	case tar.TypeReg, tar.TypeCont, tar.TypeGNUSparse:
 		from = io.TeeReader(content, &t.Collector)
 	case tar.TypeSymlink:
@@ -174,7 +174,7 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 		}
 		from = strings.NewReader(h.Linkname)
 	case tar.TypeLink:
-		return t.link(ctx, item, h.Linkname)
+		return t.importHardLink(ctx, item, h.Linkname)
 	case tar.TypeChar, tar.TypeBlock, tar.TypeFifo:
 		t.skip(name, fmt.Errorf("is a %s, which is not imported", localfs.KindOf(h.FileInfo().Mode())))
 		return nil
@@ -195,7 +195,7 @@ func (t *tarImport) entry(ctx context.Context, h *tar.Header, content io.Reader)
 
 // add puts an item into its directory.
 func (t *tarImport) add(ctx context.Context, item *Item) error {
-	parent, err := t.parent(ctx, transfer.ParentOf(item.path))
+	parent, err := t.ensureDirectory(ctx, transfer.ParentOf(item.path))
 	if err != nil {
 		if item.Content != nil {
 			item.Content.Abandon()
@@ -208,8 +208,8 @@ func (t *tarImport) add(ctx context.Context, item *Item) error {
 	return nil
 }
 
-// parent returns a directory, and makes those that the archive does not name.
-func (t *tarImport) parent(ctx context.Context, name string) (*Directory, error) {
+// ensureDirectory returns a directory, and makes those that the archive does not name.
+func (t *tarImport) ensureDirectory(ctx context.Context, name string) (*Directory, error) {
 	if d := t.directories[name]; d != nil {
 		return d, nil
 	}
@@ -221,8 +221,8 @@ func (t *tarImport) parent(ctx context.Context, name string) (*Directory, error)
 	return item.Made, nil
 }
 
-// directory imports a directory, some of whose contents may have come earlier.
-func (t *tarImport) directory(ctx context.Context, item *Item) error {
+// importDirectory imports a directory, some of whose contents may have come earlier.
+func (t *tarImport) importDirectory(ctx context.Context, item *Item) error {
 	item.Made = t.directories[item.path]
 	if item.Made == nil {
 		item.Made = new(Directory)
@@ -234,8 +234,8 @@ func (t *tarImport) directory(ctx context.Context, item *Item) error {
 	return nil
 }
 
-// link imports a hard link to an earlier file.
-func (t *tarImport) link(ctx context.Context, item *Item, target string) error {
+// importHardLink imports a hard link to an earlier file.
+func (t *tarImport) importHardLink(ctx context.Context, item *Item, target string) error {
 	target = path.Clean("/" + target)[1:]
 	if t.named[target] || t.named[transfer.ParentOf(target)] {
 		if err := t.flush(ctx); err != nil { // commit, so that the link's target is in the tree
@@ -298,8 +298,8 @@ func (t *tarImport) markLinked(ctx context.Context, target string, child *Child,
 	})
 }
 
-// describe sets an item's metadata from its tar header.
-func (t *tarImport) describe(item *Item, h *tar.Header) {
+// setMetadata sets an item's metadata from its tar header.
+func (t *tarImport) setMetadata(item *Item, h *tar.Header) {
 	p := t.o.Preserve
 	f := attributes.File{MTime: h.ModTime, Sparse: tarfile.IsSparse(h), ParentMode: t.parentModeOf(item.path)}
 	if h.Typeflag == tar.TypeSymlink {
@@ -385,7 +385,7 @@ func (t *tarImport) addPrivilegedXattrs(path string, h *tar.Header, f *attribute
 		case paxLabel:
 			name, value = "security.selinux", []byte(h.PAXRecords[record])
 		default:
-			if !isHandled(h, record) {
+			if !isKnownPAXRecord(h, record) {
 				t.skip(path, fmt.Errorf("its record %.80q is not kept", record))
 			}
 		}
@@ -425,9 +425,9 @@ const (
 	basicACLSize = 4 + 3*8
 )
 
-// isHandled reports whether a record is stored in some way, or tells nothing that a file
+// isKnownPAXRecord reports whether a record is stored in some way, or tells nothing that a file
 // has once it is unpacked.
-func isHandled(h *tar.Header, record string) bool {
+func isKnownPAXRecord(h *tar.Header, record string) bool {
 	if name, ok := strings.CutPrefix(record, "LIBARCHIVE.xattr."); ok { // bsdtar writes each extended attribute under two prefixes
 		_, twice := h.PAXRecords[tarfile.XattrPrefix+name]
 		return twice

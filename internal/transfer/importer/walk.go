@@ -51,7 +51,7 @@ func (im *importer) walk(ctx context.Context) error {
 	stack := []pendingDirectory{top}
 	if im.o.Only != nil {
 		var err error
-		if stack, err = im.visitOnlyPaths(ctx, top); err != nil {
+		if stack, err = im.visitSelectedPaths(ctx, top); err != nil {
 			return err
 		}
 	}
@@ -68,11 +68,11 @@ func (im *importer) walk(ctx context.Context) error {
 
 // visit dispatches the entries of a directory, and returns those that are to be listed.
 func (im *importer) visit(ctx context.Context, dir *pendingDirectory) ([]pendingDirectory, error) {
-	k, err := im.loadKnown(ctx, dir)
+	k, err := im.loadKnownDirectory(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	dir.cache = !dir.partial && im.o.SkipCaches && im.isCache(dir.path)
+	dir.cache = !dir.partial && im.o.SkipCaches && im.isCacheDirectory(dir.path)
 	if dir.cache {
 		im.markUnvisited(dir.path)
 	}
@@ -84,9 +84,9 @@ func (im *importer) visit(ctx context.Context, dir *pendingDirectory) ([]pending
 		im.finishListing(dir, k, false)
 		return below, ctx.Err()
 	}
-	isLayoutNode := im.sources.at(dir.path) != nil
+	isLayoutNode := im.sources.nodeAt(dir.path) != nil
 	whole, err := im.list(ctx, dir.path, func(e *listedEntry) error {
-		if isLayoutNode && im.sources.at(transfer.Join(dir.path, e.name)) != nil {
+		if isLayoutNode && im.sources.nodeAt(transfer.Join(dir.path, e.name)) != nil {
 			im.checkNotShadowed(dir.path, e)
 			return nil // visitLayoutNodes has dispatched this entry
 		}
@@ -107,7 +107,7 @@ func (im *importer) visit(ctx context.Context, dir *pendingDirectory) ([]pending
 func (im *importer) checkNotShadowed(directory string, e *listedEntry) {
 	path := transfer.Join(directory, e.name)
 	top, rest := im.sources.enclosingSource(directory)
-	if im.sources.at(path).ofDrive && top != nil && !top.source.Exclude.Match(transfer.Join(rest, e.name), e.stat.Mode.IsDir()) {
+	if im.sources.nodeAt(path).ofDrive && top != nil && !top.source.Exclude.Match(transfer.Join(rest, e.name), e.stat.Mode.IsDir()) {
 		im.fail(path, fmt.Errorf("%s %w", filepath.Join(top.local, rest, e.name), errOtherDrive))
 	}
 }
@@ -115,7 +115,7 @@ func (im *importer) checkNotShadowed(directory string, e *listedEntry) {
 // visitEntry dispatches an entry of a listing, and marks its name as seen. It returns a directory that is to be
 // listed.
 func (im *importer) visitEntry(ctx context.Context, dir *pendingDirectory, k *knownDirectory, e *listedEntry) (*pendingDirectory, error) {
-	if im.o.DeleteExcluded && im.excluded(transfer.Join(dir.path, e.name), e.stat.Mode.IsDir()) {
+	if im.o.DeleteExcluded && im.isExcluded(transfer.Join(dir.path, e.name), e.stat.Mode.IsDir()) {
 		im.Exclude()
 		return nil, nil // not marked as seen, so the tree's node is deleted
 	}
@@ -133,18 +133,18 @@ func (im *importer) visitEntry(ctx context.Context, dir *pendingDirectory, k *kn
 	return im.dispatch(ctx, dir, k, e)
 }
 
-// excluded reports whether a pattern leaves out a path, without considering the directories above it.
-func (im *importer) excluded(path string, directory bool) bool {
+// isExcluded reports whether a pattern leaves out a path, without considering the directories above it.
+func (im *importer) isExcluded(path string, directory bool) bool {
 	return im.o.Exclude.Match(path, directory) || im.sources.excludes(path, directory, false)
 }
 
-// dispatch dispatches a directory entry. If it is a directory, found returns it to be
-// listed, too.
+// dispatch passes a directory entry on to be imported. It returns the entry if that is a directory
+// to be listed.
 func (im *importer) dispatch(ctx context.Context, in *pendingDirectory, k *knownDirectory, e *listedEntry) (*pendingDirectory, error) {
 	item := &Item{path: transfer.Join(in.path, e.name), Name: e.name, Parent: in.dir, Replace: im.o.Delete, stat: e.stat}
-	p := im.sources.at(item.path)
+	p := im.sources.nodeAt(item.path)
 	leadsOn := p != nil && len(p.children) > 0
-	if !leadsOn && im.excluded(item.path, e.stat.Mode.IsDir()) {
+	if !leadsOn && im.isExcluded(item.path, e.stat.Mode.IsDir()) {
 		im.Exclude()
 		if k.inTree(e.name) { // the tree's node may be of the other kind, which the pattern may not exclude
 			im.markIncomplete(item.path)
@@ -162,7 +162,7 @@ func (im *importer) dispatch(ctx context.Context, in *pendingDirectory, k *known
 	mode := e.stat.Mode
 	switch {
 	case mode.IsDir():
-		return im.foundDirectory(ctx, in, k, item)
+		return im.dispatchDirectory(ctx, in, k, item)
 	case localfs.IsTemporary(item.Name):
 		im.skip(item.path, errors.New("is left over from an interrupted export or get, and is not imported"))
 		return nil, nil
@@ -183,20 +183,20 @@ func (im *importer) dispatch(ctx context.Context, in *pendingDirectory, k *known
 	return nil, nil
 }
 
-// foundDirectory sends a directory to the batcher, unless it is known to be unchanged.
-func (im *importer) foundDirectory(ctx context.Context, in *pendingDirectory, k *knownDirectory, item *Item) (*pendingDirectory, error) {
+// dispatchDirectory sends a directory to the batcher, unless it is known to be unchanged.
+func (im *importer) dispatchDirectory(ctx context.Context, in *pendingDirectory, k *knownDirectory, item *Item) (*pendingDirectory, error) {
 	below := &pendingDirectory{path: item.path, hasIndexes: im.isIndexDir(item.path), device: in.device}
 	if below.hasIndexes {
 		item.stat.MTime = time.Time{} // every import changes the time of the indexes' directory
 	}
-	p := im.sources.at(item.path)
+	p := im.sources.nodeAt(item.path)
 	if p != nil && p.source != nil {
 		below.device = item.stat.Device
 	}
 	mountPoint := im.o.OneDevice && item.stat.Device != below.device
 	if p != nil {
-		leftOut := im.sources.isOutside(item.path) || im.excluded(item.path, true)
-		below.partial = leftOut || p.isLevel() && (p.ofDrive || in.partial || in.cache || mountPoint)
+		leftOut := im.sources.isOutside(item.path) || im.isExcluded(item.path, true)
+		below.partial = leftOut || p.isOnlyAncestor() && (p.ofDrive || in.partial || in.cache || mountPoint)
 		item.given = p.source != nil || in.partial
 		item.Replace = item.Replace && !below.partial
 	}
@@ -215,7 +215,7 @@ func (im *importer) foundDirectory(ctx context.Context, in *pendingDirectory, k 
 func (im *importer) sendDirectory(ctx context.Context, k *knownDirectory, item *Item, below *pendingDirectory) error {
 	var same bool
 	var err error
-	if below.entity, below.exists, below.fresh, same, err = k.directory(ctx, item); err != nil {
+	if below.entity, below.exists, below.fresh, same, err = k.lookUpSubdirectory(ctx, item); err != nil {
 		return err
 	}
 	if same || below.exists && below.partial && item.stat.MTime.IsZero() {
@@ -224,14 +224,14 @@ func (im *importer) sendDirectory(ctx context.Context, k *knownDirectory, item *
 		return nil
 	}
 	if below.exists && below.partial {
-		if err := im.postponeTime(ctx, item, below.entity); err != nil {
+		if err := im.postponeModTime(ctx, item, below.entity); err != nil {
 			return err
 		}
 	}
 	// A new destination has a revision of its own, as it has when it is made before the import.
 	item.endsBatch = item.given && below.fresh && !below.partial && len(im.sources.given) == 1
 	item.Made = new(Directory)
-	im.describeDirectory(item)
+	im.setDirectoryMetadata(item)
 	below.dir = item.Made
 	return send(ctx, im.stored, item)
 }

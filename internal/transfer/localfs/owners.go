@@ -74,10 +74,10 @@ func OwnersName(name string) string {
 // Numbers returns the numbers that an owner has on this system: those of its
 // names, or, without such names here, the stored numbers.
 func (o *Owners) Numbers(of *attributes.Owner) (uid, gid int) {
-	return int(o.number(ownerName{of.User, false}, of.UID)), int(o.number(ownerName{of.Group, true}, of.GID))
+	return int(o.localID(ownerName{of.User, false}, of.UID)), int(o.localID(ownerName{of.Group, true}, of.GID))
 }
 
-func (o *Owners) number(n ownerName, kept uint32) int64 {
+func (o *Owners) localID(n ownerName, kept uint32) int64 {
 	if id := o.lookup(n); id >= 0 {
 		return id
 	}

@@ -50,8 +50,8 @@ func (s *Stat) Entry(name string, now time.Time) fileindex.Entry {
 	return e
 }
 
-// hasReliableCTime reports whether an equal change time means an unchanged file. One in whole
-// seconds was probably given to it by a program that builds images.
+// hasReliableCTime reports whether an equal change time means an unchanged file. A change time in
+// whole seconds was probably set by a program that builds images.
 func (s *Stat) hasReliableCTime() bool {
 	return s.Exact && s.KeepsCTime && s.CTime%int64(time.Second) != 0
 }

@@ -96,7 +96,7 @@ func readAll(read func(to []byte) (int, error)) ([]byte, error) {
 // SetXattrs gives an open file extended attributes, and leaves alone others that it
 // has. The error says which could not be set.
 func SetXattrs(file *os.File, xattrs map[string][]byte) error {
-	return setEach(xattrs, func(name string, value []byte) error { return unix.Fsetxattr(int(file.Fd()), name, value, 0) })
+	return setEachXattr(xattrs, func(name string, value []byte) error { return unix.Fsetxattr(int(file.Fd()), name, value, 0) })
 }
 
 // setLinkXattrs is SetXattrs for a symbolic link.
@@ -109,10 +109,10 @@ func setLinkXattrs(root *os.Root, link string, xattrs map[string][]byte) error {
 		return err
 	}
 	defer func() { _ = dir.Close() }() // nothing is written through it
-	return setEach(xattrs, func(name string, value []byte) error { return unix.Lsetxattr(pathIn(dir, link), name, value, 0) })
+	return setEachXattr(xattrs, func(name string, value []byte) error { return unix.Lsetxattr(pathIn(dir, link), name, value, 0) })
 }
 
-func setEach(xattrs map[string][]byte, set func(name string, value []byte) error) error {
+func setEachXattr(xattrs map[string][]byte, set func(name string, value []byte) error) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(xattrs)) {
 		if strings.ContainsRune(name, 0) {

@@ -50,7 +50,7 @@ type Archive struct {
 // NewArchive returns the archive that a reader yields.
 func NewArchive(from io.Reader) *Archive {
 	a := &Archive{from: bufio.NewReader(from)}
-	a.Reader = tar.NewReader(archiveBytes{a})
+	a.Reader = tar.NewReader(endTrackingReader{a})
 	return a
 }
 
@@ -104,7 +104,7 @@ func (a *Archive) NextArchive() (*tar.Header, error) {
 		_, _ = a.from.Discard(tarBlock) // cannot fail: the block is buffered
 		a.read += tarBlock
 	}
-	a.Reader = tar.NewReader(archiveBytes{a})
+	a.Reader = tar.NewReader(endTrackingReader{a})
 	header, err := a.Next()
 	if !errors.Is(err, tar.ErrHeader) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return header, err
@@ -140,10 +140,10 @@ func (a *Archive) checkCompressed() error {
 	return nil
 }
 
-// archiveBytes reads an archive and notes how it ends.
-type archiveBytes struct{ a *Archive }
+// endTrackingReader reads an archive and notes how it ends.
+type endTrackingReader struct{ a *Archive }
 
-func (b archiveBytes) Read(p []byte) (int, error) {
+func (b endTrackingReader) Read(p []byte) (int, error) {
 	n, err := b.a.from.Read(p)
 	b.a.read += int64(n)
 	if rest := len(bytes.TrimRight(p[:n], "\x00")); rest > 0 {

@@ -27,11 +27,11 @@ type pendingBatch struct {
 	first, last time.Time
 }
 
-func (p *pendingBatch) empty() bool { return !p.all && len(p.paths) == 0 }
+func (p *pendingBatch) isEmpty() bool { return !p.all && len(p.paths) == 0 }
 
 // add notes a change at a path.
 func (p *pendingBatch) add(path string, now time.Time) {
-	p.seen(now)
+	p.noteChangeTime(now)
 	if p.all {
 		return
 	}
@@ -45,19 +45,19 @@ func (p *pendingBatch) add(path string, now time.Time) {
 
 // addAll notes that anything may have changed.
 func (p *pendingBatch) addAll(now time.Time) {
-	p.seen(now)
+	p.noteChangeTime(now)
 	p.all, p.paths = true, nil
 }
 
-func (p *pendingBatch) seen(now time.Time) {
-	if p.empty() {
+func (p *pendingBatch) noteChangeTime(now time.Time) {
+	if p.isEmpty() {
 		p.first = now
 	}
 	p.last = now
 }
 
-// due returns when the batch is complete.
-func (p *pendingBatch) due(quiet, most time.Duration) time.Time {
+// dueTime returns when the batch is complete.
+func (p *pendingBatch) dueTime(quiet, most time.Duration) time.Time {
 	calm, late := p.last.Add(quiet), p.first.Add(most)
 	if late.Before(calm) {
 		return late

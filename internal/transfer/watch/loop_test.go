@@ -27,7 +27,7 @@ func (p *paths) observe(c change) (bool, error) {
 	return c.path != "skipped", nil
 }
 
-func (p *paths) renew() error { p.renewed++; return nil }
+func (p *paths) restartWatching() error { p.renewed++; return nil }
 
 func (p *paths) touchMarker() bool { return false }
 
@@ -43,7 +43,7 @@ func looped(t *testing.T, test func(p *paths, batches <-chan handled, end func()
 		began := time.Now()
 		p := &paths{out: make(chan change), moved: "moved", release: make(chan bool)}
 		batches := make(chan handled, 100)
-		l := &loop{
+		l := &batchLoop{
 			options: Options{Quiet: time.Second, Most: 10 * time.Second, Retry: 5 * time.Second, Now: time.Now}, tree: p,
 			handle: func(ctx context.Context, b Batch) ([]string, error) {
 				batches <- handled{b, time.Since(began)}
@@ -242,7 +242,7 @@ func TestARescanComesWithoutAnyEvent(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 150*time.Second)
 		defer cancel()
 		whole := 0
-		l := &loop{options: Options{Rescan: time.Minute, Now: time.Now}, tree: &paths{}}
+		l := &batchLoop{options: Options{Rescan: time.Minute, Now: time.Now}, tree: &paths{}}
 		l.handle = func(_ context.Context, b Batch) ([]string, error) {
 			if b.All {
 				whole++

@@ -57,9 +57,9 @@ func (t *tree) open() (err error) {
 	t.stop, t.directories, t.marker = make(chan struct{}), make(map[string]bool), newMarker()
 	w, stop := t.watcher, t.stop
 	known := newMounts(t.dir)
-	t.pumps.Go(func() { t.pump(w, known, stop) })
-	t.pumps.Go(func() { t.pumpErrors(w, stop) })
-	if err := t.add("."); err != nil {
+	t.pumps.Go(func() { t.forwardEvents(w, known, stop) })
+	t.pumps.Go(func() { t.forwardErrors(w, stop) })
+	if err := t.watchRecursively("."); err != nil {
 		t.close()
 		return err
 	}
@@ -84,7 +84,7 @@ func (t *tree) touchMarker() bool {
 	return t.marker != nil && t.watcher.Add(t.marker.path) == nil && t.marker.touch() == nil
 }
 
-func (t *tree) renew() error {
+func (t *tree) restartWatching() error {
 	t.close()
 	now, err := os.Stat(t.dir)
 	if err != nil || !os.SameFile(t.top, now) {
@@ -95,9 +95,9 @@ func (t *tree) renew() error {
 
 func (t *tree) changes() <-chan change { return t.out }
 
-// pump passes events on. A mount causes no event, so pump checks for new mounts now and then, and before a marker
+// forwardEvents passes events on. A mount causes no event, so pump checks for new mounts now and then, and before a marker
 // event.
-func (t *tree) pump(w *fsnotify.Watcher, known *mounts, stop <-chan struct{}) {
+func (t *tree) forwardEvents(w *fsnotify.Watcher, known *mounts, stop <-chan struct{}) {
 	send := func(c change) {
 		select {
 		case t.out <- c:
@@ -119,7 +119,7 @@ func (t *tree) pump(w *fsnotify.Watcher, known *mounts, stop <-chan struct{}) {
 			if !open {
 				return
 			}
-			if c, ok := t.translate(&e); ok {
+			if c, ok := t.changeOfEvent(&e); ok {
 				if c.isMarker {
 					sendMounts()
 				}
@@ -133,8 +133,8 @@ func (t *tree) pump(w *fsnotify.Watcher, known *mounts, stop <-chan struct{}) {
 // unmounted, the watcher drops it without a word.
 const unmountPoll = 3 * time.Second
 
-// pumpErrors passes errors on at once, since the watcher waits until they are read.
-func (t *tree) pumpErrors(w *fsnotify.Watcher, stop <-chan struct{}) {
+// forwardErrors passes errors on at once, since the watcher waits until they are read.
+func (t *tree) forwardErrors(w *fsnotify.Watcher, stop <-chan struct{}) {
 	var waiting *change
 	look := time.NewTicker(unmountPoll)
 	defer look.Stop()
@@ -166,8 +166,8 @@ func (t *tree) pumpErrors(w *fsnotify.Watcher, stop <-chan struct{}) {
 	}
 }
 
-// translate turns an event into a change.
-func (t *tree) translate(e *fsnotify.Event) (c change, ok bool) {
+// changeOfEvent turns an event into a change.
+func (t *tree) changeOfEvent(e *fsnotify.Event) (c change, ok bool) {
 	if t.marker != nil && e.Name == t.marker.path {
 		return change{isMarker: true}, true
 	}
@@ -207,15 +207,15 @@ func (t *tree) observe(c change) (matters bool, err error) {
 		return false, nil
 	}
 	if (c.kind == appeared || !known) && err == nil && directory { // the directory may have become readable
-		return true, t.add(c.path)
+		return true, t.watchRecursively(c.path)
 	}
 	return c.path != "." || c.kind != changed, nil
 }
 
 func (t *tree) path(path string) string { return filepath.Join(t.dir, filepath.FromSlash(path)) }
 
-// add watches a directory and all beneath it, each before it is read.
-func (t *tree) add(path string) error {
+// watchRecursively watches a directory and all beneath it, each before it is read.
+func (t *tree) watchRecursively(path string) error {
 	for stack := []string{path}; len(stack) > 0; {
 		at := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]

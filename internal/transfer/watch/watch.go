@@ -55,18 +55,18 @@ func Run(ctx context.Context, o Options, handle Func) error {
 		return err
 	}
 	defer t.close()
-	l := &loop{options: o, tree: t, handle: handle}
+	l := &batchLoop{options: o, tree: t, handle: handle}
 	return l.run(ctx)
 }
 
-// watched is what a loop needs of a tree.
-type watched interface {
+// changeSource is the part of a watched directory tree that the batching loop uses.
+type changeSource interface {
 	// changes yields paths as they change.
 	changes() <-chan change
 	// observe takes a change into account, and reports whether it matters.
 	observe(c change) (matters bool, err error)
-	// renew watches everything again.
-	renew() error
+	// restartWatching watches everything again.
+	restartWatching() error
 	// touchMarker triggers a marker event that arrives after everything that happened so far.
 	// It returns false where it cannot.
 	touchMarker() bool
@@ -76,26 +76,26 @@ type watched interface {
 // may have happened. An err ends the watch.
 type change struct {
 	path     string
-	kind     kind
+	kind     changeKind
 	lost     bool
 	isMarker bool
 	err      error
 }
 
-// kind says what happened at a changed path.
-type kind int
+// changeKind says what happened at a changed path.
+type changeKind int
 
 const (
-	changed kind = iota // also when the kind is unknown
+	changed changeKind = iota // also when the kind is unknown
 	appeared
 	left // moved away
 	ended
 )
 
-// loop makes batches of changes.
-type loop struct {
+// batchLoop makes batches of changes.
+type batchLoop struct {
 	options Options
-	tree    watched
+	tree    changeSource
 	handle  Func
 
 	next  pendingBatch
@@ -104,18 +104,18 @@ type loop struct {
 	ready bool // a batch was stored
 	busy  bool // a batch is being handled
 	wait  time.Time
-	done  chan outcome
+	done  chan batchOutcome
 }
 
-// outcome is what the handler returned for a batch.
-type outcome struct {
+// batchOutcome is what the handler returned for a batch.
+type batchOutcome struct {
 	batch Batch
 	again []string
 	err   error
 }
 
-func (l *loop) run(ctx context.Context) error {
-	l.done = make(chan outcome, 1)
+func (l *batchLoop) run(ctx context.Context) error {
+	l.done = make(chan batchOutcome, 1)
 	l.next.addAll(l.options.Now())
 	l.wait = l.options.Now() // at once
 	timer := time.NewTimer(0)
@@ -123,24 +123,24 @@ func (l *loop) run(ctx context.Context) error {
 	rescan := time.Tick(l.options.Rescan) // nil for zero
 	for {
 		var fire <-chan time.Time
-		if !l.busy && !l.next.empty() {
-			timer.Reset(l.due().Sub(l.options.Now()))
+		if !l.busy && !l.next.isEmpty() {
+			timer.Reset(l.dueTime().Sub(l.options.Now()))
 			fire = timer.C
 		}
 		select {
 		case c := <-l.tree.changes():
-			if err := l.observe(c); err != nil {
+			if err := l.noteChange(c); err != nil {
 				return errors.Join(err, l.awaitBatch())
 			}
 		case <-rescan:
 			l.stale = true
 			l.next.addAll(l.options.Now())
 		case <-fire:
-			if err := l.begin(ctx); err != nil {
+			if err := l.beginBatch(ctx); err != nil {
 				return err
 			}
 		case o := <-l.done:
-			if err := l.ended(o); err != nil {
+			if err := l.endBatch(o); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -149,16 +149,16 @@ func (l *loop) run(ctx context.Context) error {
 	}
 }
 
-// due returns when the next batch is complete.
-func (l *loop) due() time.Time {
+// dueTime returns when the next batch is complete.
+func (l *batchLoop) dueTime() time.Time {
 	if !l.wait.IsZero() {
 		return l.wait
 	}
-	return l.next.due(l.options.Quiet, l.options.Most)
+	return l.next.dueTime(l.options.Quiet, l.options.Most)
 }
 
-// observe takes a change into account.
-func (l *loop) observe(c change) error {
+// noteChange takes a change into account.
+func (l *batchLoop) noteChange(c change) error {
 	if c.err != nil {
 		return c.err
 	}
@@ -178,10 +178,10 @@ func (l *loop) observe(c change) error {
 	return err
 }
 
-// begin hands a batch over.
-func (l *loop) begin(ctx context.Context) error {
+// beginBatch passes the pending batch of changes to the handler.
+func (l *batchLoop) beginBatch(ctx context.Context) error {
 	if l.stale {
-		if err := l.tree.renew(); err != nil {
+		if err := l.tree.restartWatching(); err != nil {
 			return err
 		}
 		l.stale = false
@@ -193,13 +193,13 @@ func (l *loop) begin(ctx context.Context) error {
 	}
 	go func() { // reports to l.done, which the loop reads before it returns
 		again, err := l.handle(ctx, b)
-		l.done <- outcome{b, again, err}
+		l.done <- batchOutcome{b, again, err}
 	}()
 	return nil
 }
 
-// ended takes the outcome of a batch.
-func (l *loop) ended(o outcome) error {
+// endBatch processes what the handler has returned for a batch.
+func (l *batchLoop) endBatch(o batchOutcome) error {
 	l.busy = false
 	now := l.options.Now()
 	if errors.Is(o.err, ErrLater) {
@@ -220,11 +220,11 @@ func (l *loop) ended(o outcome) error {
 }
 
 // awaitBatch waits for the batch under way.
-func (l *loop) awaitBatch() error {
+func (l *batchLoop) awaitBatch() error {
 	if !l.busy {
 		return nil
 	}
-	return l.ended(<-l.done)
+	return l.endBatch(<-l.done)
 }
 
 // markerWait is how long to wait for a marker event that is on its way.
@@ -232,7 +232,7 @@ const markerWait = 5 * time.Second
 
 // drain takes the changes that happened so far. Some may be in flight; the arrival of a marker event shows that
 // none are left.
-func (l *loop) drain() error {
+func (l *batchLoop) drain() error {
 	expectsMarker := l.tree.touchMarker()
 	late := time.NewTimer(markerWait)
 	defer late.Stop()
@@ -254,7 +254,7 @@ func (l *loop) drain() error {
 		if c.isMarker {
 			return nil
 		}
-		if err := l.observe(c); err != nil {
+		if err := l.noteChange(c); err != nil {
 			return err
 		}
 	}
@@ -262,15 +262,15 @@ func (l *loop) drain() error {
 }
 
 // finish handles the remaining changes when the caller stops the watch.
-func (l *loop) finish(ctx context.Context) error {
+func (l *batchLoop) finish(ctx context.Context) error {
 	err := l.awaitBatch()
 	if err == nil {
 		err = l.drain()
 	}
-	if err != nil || l.next.empty() || !l.begun {
+	if err != nil || l.next.isEmpty() || !l.begun {
 		return err
 	}
-	if err := l.begin(context.WithoutCancel(ctx)); err != nil {
+	if err := l.beginBatch(context.WithoutCancel(ctx)); err != nil {
 		return err
 	}
 	if err := l.awaitBatch(); err != nil {

@@ -30,7 +30,7 @@ func New(args []string) (*Program, error) {
 	}
 	p := &Program{cmd: exec.Command(args[0], args[1:]...), signals: make(chan os.Signal, 16)}
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	p.catch(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	p.catchSignals(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	return p, nil
 }
 
@@ -43,8 +43,8 @@ func (p *Program) Run(ctx context.Context) (code int, err error) { return p.run(
 // Close gives signals their usual effect again.
 func (p *Program) Close() { signal.Stop(p.signals) }
 
-// catch subscribes to signals, except those that are ignored, as under nohup: the program must inherit that.
-func (p *Program) catch(signals ...os.Signal) {
+// catchSignals subscribes to signals, except those that are ignored, as under nohup: the program must inherit that.
+func (p *Program) catchSignals(signals ...os.Signal) {
 	for _, s := range signals {
 		if !signal.Ignored(s) {
 			signal.Notify(p.signals, s)

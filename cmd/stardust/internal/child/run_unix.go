@@ -25,8 +25,8 @@ const (
 	orphanPoll = time.Second
 )
 
-// group is the processes of a program that was started.
-type group struct {
+// processGroup is the processes of a program that was started.
+type processGroup struct {
 	leader   int  // the program, and the id of the group
 	terminal bool // the group is in the foreground of a terminal
 	ended    bool // the leader has ended
@@ -36,12 +36,12 @@ type group struct {
 func (p *Program) run(ctx context.Context) (int, error) {
 	runtime.LockOSThread() // Linux sends Pdeathsig when the starting thread ends
 	defer runtime.UnlockOSThread()
-	p.catch(syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGALRM)
+	p.catchSignals(syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGALRM)
 	changes := make(chan os.Signal, 1)
 	signal.Notify(changes, syscall.SIGCHLD)
 	defer signal.Stop(changes)
 
-	g := group{terminal: inForeground()}
+	g := processGroup{terminal: inForeground()}
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Foreground: g.terminal}
 	bind(p.cmd.SysProcAttr)
 	if err := p.cmd.Start(); err != nil {
@@ -58,7 +58,7 @@ func (p *Program) run(ctx context.Context) (int, error) {
 	return g.code, nil
 }
 
-func (p *Program) awaitProgram(ctx context.Context, g *group, changes <-chan os.Signal) {
+func (p *Program) awaitProgram(ctx context.Context, g *processGroup, changes <-chan os.Signal) {
 	orphans := time.NewTicker(orphanPoll)
 	defer orphans.Stop()
 	stop := ctx.Done()
@@ -66,7 +66,7 @@ func (p *Program) awaitProgram(ctx context.Context, g *group, changes <-chan os.
 	for !g.ended {
 		select {
 		case s := <-p.signals:
-			send(g.leader, s)
+			sendSignal(g.leader, s)
 		case <-changes:
 			g.reap(-g.leader)
 		case <-orphans.C:
@@ -74,27 +74,27 @@ func (p *Program) awaitProgram(ctx context.Context, g *group, changes <-chan os.
 			// helper.
 			g.reap(-1)
 		case <-stop:
-			send(g.leader, syscall.SIGTERM)
+			sendSignal(g.leader, syscall.SIGTERM)
 			stop, kill = nil, time.After(p.Timeout)
 		case <-kill:
 			p.Warn("%s has not ended %v after SIGTERM; killing it", p.cmd.Args[0], p.Timeout)
-			send(g.leader, syscall.SIGKILL)
+			sendSignal(g.leader, syscall.SIGKILL)
 		}
 	}
 }
 
-func (p *Program) awaitWorkers(g *group) {
-	send(-g.leader, syscall.SIGTERM)
-	if p.awaitEmpty(g, p.Timeout) {
+func (p *Program) awaitWorkers(g *processGroup) {
+	sendSignal(-g.leader, syscall.SIGTERM)
+	if p.awaitGroupExit(g, p.Timeout) {
 		return
 	}
 	p.Warn("workers of %s have not ended %v after it; killing them", p.cmd.Args[0], p.Timeout)
-	send(-g.leader, syscall.SIGKILL)
-	p.awaitEmpty(g, time.Second) // a worker that hangs in the kernel can acknowledge no more writes
+	sendSignal(-g.leader, syscall.SIGKILL)
+	p.awaitGroupExit(g, time.Second) // a worker that hangs in the kernel can acknowledge no more writes
 }
 
-// awaitEmpty reports whether all processes of the group have ended within a time.
-func (p *Program) awaitEmpty(g *group, within time.Duration) bool {
+// awaitGroupExit reports whether all processes of the group have ended within a time.
+func (p *Program) awaitGroupExit(g *processGroup, within time.Duration) bool {
 	deadline := time.After(within)
 	for {
 		g.reap(-g.leader)
@@ -103,7 +103,7 @@ func (p *Program) awaitEmpty(g *group, within time.Duration) bool {
 		}
 		select {
 		case s := <-p.signals:
-			send(-g.leader, s)
+			sendSignal(-g.leader, s)
 		case <-time.After(workerPoll):
 		case <-deadline:
 			return false
@@ -112,7 +112,7 @@ func (p *Program) awaitEmpty(g *group, within time.Duration) bool {
 }
 
 // reap collects the children that have ended, among those that wait4 selects by which.
-func (g *group) reap(which int) {
+func (g *processGroup) reap(which int) {
 	for {
 		var status syscall.WaitStatus
 		pid, err := syscall.Wait4(which, &status, syscall.WNOHANG|syscall.WUNTRACED, nil)
@@ -121,7 +121,7 @@ func (g *group) reap(which int) {
 			return
 		case status.Stopped():
 			if g.terminal && status.StopSignal() == syscall.SIGTSTP {
-				send(-g.leader, syscall.SIGCONT) // the shell waits for this process, so Ctrl-Z would leave the terminal dead
+				sendSignal(-g.leader, syscall.SIGCONT) // the shell waits for this process, so Ctrl-Z would leave the terminal dead
 			}
 		case pid != g.leader:
 		case status.Signaled():
@@ -132,8 +132,8 @@ func (g *group) reap(which int) {
 	}
 }
 
-// send signals a process, or with a negative id a group.
-func send(id int, s os.Signal) {
+// sendSignal signals a process, or with a negative id a group.
+func sendSignal(id int, s os.Signal) {
 	_ = syscall.Kill(id, s.(syscall.Signal)) // the process may have ended
 }
 

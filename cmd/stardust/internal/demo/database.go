@@ -22,14 +22,14 @@ func showDatabase(ctx context.Context, s *script) error {
 
 	s.say("%s of %s lie in work/, with a disk image of %s.", ui.Files(int64(len(p.files))), p.origin, ui.Size(imageSize))
 	s.say("Import stores them; the database is one file:\n")
-	if err := s.command(ctx, "import", db, work); err != nil {
+	if err := s.runCommand(ctx, "import", db, work); err != nil {
 		return err
 	}
-	first, err := describe(db)
+	first, err := databaseInfo(db)
 	if err != nil {
 		return err
 	}
-	if err := s.command(ctx, "tree", db, p.smallDirectory()); err != nil {
+	if err := s.runCommand(ctx, "tree", db, p.smallDirectory()); err != nil {
 		return err
 	}
 
@@ -38,21 +38,21 @@ func showDatabase(ctx context.Context, s *script) error {
 	if err := p.edit(); err != nil {
 		return err
 	}
-	if err := s.command(ctx, "import", db, work); err != nil {
+	if err := s.runCommand(ctx, "import", db, work); err != nil {
 		return err
 	}
-	second, err := describe(db)
+	second, err := databaseInfo(db)
 	if err != nil {
 		return err
 	}
 	s.say("The files have %s; %s were added to the database.",
-		ui.Size(p.bytes()), ui.Size(second.ChunkBytes-first.ChunkBytes))
+		ui.Size(p.totalBytes()), ui.Size(second.ChunkBytes-first.ChunkBytes))
 	for _, args := range [][]string{
 		{"mv", db, p.renamed, p.renamed + ".moved"},
 		{"rm", db, p.removed},
 		{"du", db, "--summary"},
 	} {
-		if err := s.command(ctx, args...); err != nil {
+		if err := s.runCommand(ctx, args...); err != nil {
 			return err
 		}
 	}
@@ -69,7 +69,7 @@ func showPast(ctx context.Context, s *script, db string, p *samples, first int64
 		{"cat", db, p.edited[0], "--length", strconv.Itoa(len(editLine))},
 		{"cat", db, p.edited[0], "--length", strconv.Itoa(len(editLine)), "--at", then},
 	} {
-		if err := s.command(ctx, args...); err != nil {
+		if err := s.runCommand(ctx, args...); err != nil {
 			return err
 		}
 		if args[0] == "cat" {
@@ -77,14 +77,14 @@ func showPast(ctx context.Context, s *script, db string, p *samples, first int64
 		}
 	}
 	s.say("\nWhat was removed comes back, and a check reads every byte:\n")
-	if err := s.command(ctx, "restore", db, p.removed, "--at", then); err != nil {
+	if err := s.runCommand(ctx, "restore", db, p.removed, "--at", then); err != nil {
 		return err
 	}
-	return s.command(ctx, "check", db)
+	return s.runCommand(ctx, "check", db)
 }
 
-// describe returns the figures of a database.
-func describe(file string) (stardust.Info, error) {
+// databaseInfo returns the figures of a database.
+func databaseInfo(file string) (stardust.Info, error) {
 	db, err := stardust.Open(file, &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}, ReadOnly: true})
 	if err != nil {
 		return stardust.Info{}, err

@@ -36,7 +36,7 @@ func Run(ctx context.Context, t ui.Terminal, options Options) (err error) {
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	}
 	if options.Source == "" {
-		options.Source = ownSource()
+		options.Source = moduleSourceDir()
 	}
 	t.OutTerminal, t.ErrTerminal, t.Quiet = true, false, true // people watch, even through a pipe
 	s := &script{Options: options, terminal: t, dir: dir}
@@ -65,9 +65,9 @@ func servePage(ctx context.Context, s *script) error {
 	})
 }
 
-// ownSource returns the source tree of this module, when the working directory is in
+// moduleSourceDir returns the source tree of this module, when the working directory is in
 // it, or empty.
-func ownSource() string {
+func moduleSourceDir() string {
 	dir, err := os.Getwd()
 	for err == nil {
 		text, err := os.ReadFile(filepath.Join(dir, "go.mod"))

@@ -58,12 +58,12 @@ func newSamples(ctx context.Context, dir, source string) (*samples, error) {
 		}
 	}
 	slices.Sort(p.files)
-	p.choose()
-	return p, p.write(imageName, image())
+	p.chooseFilesToChange()
+	return p, p.write(imageName, randomDiskImage())
 }
 
-// choose picks the files that the demo edits, renames and removes, spread over the tree.
-func (p *samples) choose() {
+// chooseFilesToChange picks the files that the demo edits, renames and removes, spread over the tree.
+func (p *samples) chooseFilesToChange() {
 	part := func(i int) string { return p.files[i*len(p.files)/8] }
 	p.edited = []string{part(1), part(3), part(5)}
 	p.renamed, p.removed = part(2), part(6)
@@ -104,7 +104,7 @@ func (p *samples) copy(ctx context.Context, source string) error {
 	})
 }
 
-// generate writes files for when there are no others.
+// generate writes sample files, for a demo that has no directory to copy.
 func (p *samples) generate() error {
 	for i := range 24 {
 		name := fmt.Sprintf("essays/%d/chapter-%02d.txt", 2024+i/8, i%8+1)
@@ -131,7 +131,7 @@ func (p *samples) edit() error {
 			return err
 		}
 	}
-	data := image()
+	data := randomDiskImage()
 	if err := p.write(imageCopy, data); err != nil {
 		return err
 	}
@@ -147,8 +147,8 @@ func (p *samples) write(name string, data []byte) error {
 	return os.WriteFile(localPath, data, 0o666)
 }
 
-// bytes returns how many bytes the files have by now.
-func (p *samples) bytes() (total int64) {
+// totalBytes returns how many bytes the files have by now.
+func (p *samples) totalBytes() (total int64) {
 	_ = filepath.WalkDir(p.dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Type().IsRegular() {
 			if info, err := entry.Info(); err == nil {
@@ -160,7 +160,7 @@ func (p *samples) bytes() (total int64) {
 	return total
 }
 
-// smallDirectory returns the directory that makes the best picture: around ten
+// smallDirectory returns the directory that looks best in the output of tree: one with around ten
 // nodes.
 func (p *samples) smallDirectory() string {
 	nodes := make(map[string]int)
@@ -179,8 +179,8 @@ func (p *samples) smallDirectory() string {
 	return best
 }
 
-// image returns as many random bytes as the disk image has.
-func image() []byte {
+// randomDiskImage returns as many random bytes as the disk image has.
+func randomDiskImage() []byte {
 	data := make([]byte, imageSize)
 	random := rand.NewChaCha8([32]byte([]byte("the disk image of stardust demo.")))
 	_, _ = random.Read(data)

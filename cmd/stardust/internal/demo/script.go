@@ -29,9 +29,9 @@ func (s *script) prompt(line string) { s.terminal.Println("$ " + line) }
 // path returns the place of a file in the demo's directory.
 func (s *script) path(name string) string { return filepath.Join(s.dir, name) }
 
-// command shows a command line of stardust and runs it. Arguments that s.path
+// runCommand shows a command line of stardust and runs it. Arguments that s.path
 // made are shown as seen from the directory.
-func (s *script) command(ctx context.Context, args ...string) error {
+func (s *script) runCommand(ctx context.Context, args ...string) error {
 	shown := make([]string, len(args))
 	for i, arg := range args {
 		shown[i] = ui.ShellWord(strings.TrimPrefix(arg, s.dir+string(filepath.Separator)))

@@ -57,7 +57,7 @@ func (o *Opener) openBucket(ctx context.Context, text string, options *stardust.
 		return db, nil
 	case status.HasCode(err, stardust.CodeInUse):
 		err = errors.New("another command on this machine is writing to it; --lock-timeout says how long to wait for that")
-	case isFull(err):
+	case isLocalDiskFull(err):
 		err = fullCacheError(err)
 	}
 	return nil, AboutStore(text, errors.Join(err, db.Close()))
@@ -74,7 +74,7 @@ func (o *Opener) openReplica(ctx context.Context, db *Database, at Remote, raw o
 		return store, err
 	}
 	r, err := bucketdb.OpenReplica(ctx, recordingEncryption, bucketdb.ReplicaOptions{
-		Cache: *at.Cache(raw), Path: db.File, Database: *options, OpenFile: o.openAsking, Timeout: o.Outage.stallTimeout(),
+		Cache: *at.Cache(raw), Path: db.File, Database: *options, OpenFile: o.openWithPrompt, Timeout: o.Outage.stallTimeout(),
 		Problem: func(err error) { log.Warn("bucket", "error", err) },
 		Warning: func(err error) { o.Warn("warning: %s", ui.Explain(at.WithChoices(err))) },
 	})
@@ -82,7 +82,7 @@ func (o *Opener) openReplica(ctx context.Context, db *Database, at Remote, raw o
 		return err
 	}
 	db.DB, db.File, db.replica, db.bucket = r.DB, r.Path, r, raw
-	db.ends = append(db.ends, r.Close, func() error { return o.audit(ctx, r) })
+	db.ends = append(db.ends, r.Close, func() error { return o.auditBucket(ctx, r) })
 	if !options.ReadOnly && plain.Load() && !r.Encrypted() {
 		o.WarnOfPlainCopy(Redacted(at.Text))
 	}
@@ -118,14 +118,14 @@ func (o *Opener) CreateBucket(ctx context.Context, text string, plain bool) erro
 	return at.InStore(ctx, o, true, func(store objectstore.Store) error {
 		cache := at.Cache(store)
 		switch err := CheckDatabase(ctx, store); {
-		case err == nil && plain && opensPlain(ctx, store) && cache.Observe(store) != nil:
+		case err == nil && plain && opensWithoutKey(ctx, store) && cache.Observe(store) != nil:
 			return errors.Join(cache.AllowPlain(), cache.AcceptPlain(ctx, store))
 		case err == nil:
 			return errors.New("a database already exists there")
 		case !errors.Is(err, bucketdb.ErrNoDatabase):
 			return err
 		}
-		err := o.pushEmpty(ctx, at, store, options, plain)
+		err := o.pushEmptyDatabase(ctx, at, store, options, plain)
 		if err == nil && plain {
 			_ = cache.AcceptPlain(ctx, store) // without a cache, nothing remembers the URL as encrypted
 		}
@@ -133,8 +133,8 @@ func (o *Opener) CreateBucket(ctx context.Context, text string, plain bool) erro
 	})
 }
 
-// pushEmpty begins a database in a store with a file that is made for that alone.
-func (o *Opener) pushEmpty(ctx context.Context, at Remote, store objectstore.Store, options *stardust.Options, plain bool) error {
+// pushEmptyDatabase creates a database in a store, by pushing an empty temporary file there.
+func (o *Opener) pushEmptyDatabase(ctx context.Context, at Remote, store objectstore.Store, options *stardust.Options, plain bool) error {
 	dir, err := os.MkdirTemp("", "stardust-")
 	if err != nil {
 		return err
@@ -169,8 +169,8 @@ func fullCacheError(err error) error {
 	return fmt.Errorf("the cache in %s is full; make room there, or name another with XDG_CACHE_HOME: %s", ui.Quote(dir), ui.Explain(err))
 }
 
-// isFull reports whether a local disk is full, other than that of a store.
-func isFull(err error) bool {
+// isLocalDiskFull reports whether a local disk is full, other than that of a store.
+func isLocalDiskFull(err error) bool {
 	full := status.HasCause(err, stardust.CodeNoSpace) || system.IsFull(err)
 	return full && !errors.Is(err, objectstore.ErrNoSpace)
 }
@@ -249,10 +249,10 @@ func runEvery(ctx context.Context, pause time.Duration, job func(context.Context
 	}
 }
 
-// track pulls from a URL until the database is closed. After an error that ends a
+// pullInBackground pulls from a URL until the database is closed. After an error that ends a
 // [bucketdb.Track], reads go on, and it begins anew with the credentials that there are then.
 // Closing the database returns such an error if nothing has succeeded since.
-func (o *Opener) track(ctx context.Context, db *Database, url string) {
+func (o *Opener) pullInBackground(ctx context.Context, db *Database, url string) {
 	log := o.ServiceLogger()
 	ctx, stop := context.WithCancel(ctx)
 	var failure error

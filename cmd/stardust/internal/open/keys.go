@@ -78,7 +78,7 @@ func (o *Opener) NewEncryption(ctx context.Context) (*stardust.Encryption, error
 	case !o.Keys.Encrypt:
 		return nil, nil
 	case len(o.Keys.recipients) == 0 && o.Keys.newFile == "":
-		return o.newFromGivenKeys(ctx)
+		return o.encryptionForNewDatabase(ctx)
 	}
 	with := &stardust.Encryption{Recipients: o.Keys.recipients}
 	var err error
@@ -88,9 +88,9 @@ func (o *Opener) NewEncryption(ctx context.Context) (*stardust.Encryption, error
 	return with, err
 }
 
-// newFromGivenKeys returns the keys that open databases as those of a new one: the identities,
-// or else the passphrase.
-func (o *Opener) newFromGivenKeys(ctx context.Context) (*stardust.Encryption, error) {
+// encryptionForNewDatabase returns the encryption for a new database, made from the keys that were given
+// for opening databases: the identities, or else the passphrase.
+func (o *Opener) encryptionForNewDatabase(ctx context.Context) (*stardust.Encryption, error) {
 	with, err := o.Encryption(ctx)
 	if err != nil {
 		return nil, err
@@ -135,13 +135,13 @@ func (k *KeySources) read(ctx context.Context, problems io.Writer) error {
 	case k.command != "" && k.PassphraseFile != "":
 		return ui.Usagef("%s and --passphrase-file cannot be used together", passphraseCommandFlag)
 	case k.command != "":
-		p, err := passphraseFrom(ctx, k.command, problems)
+		p, err := passphraseFromCommand(ctx, k.command, problems)
 		if err != nil {
 			return err
 		}
 		k.passphrase = &p
 	case k.PassphraseFile != "":
-		p, err := passphraseIn(k.PassphraseFile)
+		p, err := passphraseFromFile(k.PassphraseFile)
 		if err != nil {
 			return err
 		}

@@ -38,9 +38,9 @@ func NewOutage(ctx context.Context, t *ui.Terminal, timeout time.Duration) *Outa
 	return &Outage{timeout: timeout, stopped: ctx.Done(), notice: t.Notice}
 }
 
-// retry returns how the calls to a URL are repeated. A command that is no job has a nil Outage, and
+// retryOptions returns how the calls to a URL are repeated. A command that is no job has a nil Outage, and
 // counts its attempts.
-func (w *Outage) retry(url string, retries objectstore.Retries) *retry.Options {
+func (w *Outage) retryOptions(url string, retries objectstore.Retries) *retry.Options {
 	if w == nil || retries == objectstore.NoRetries {
 		return &retry.Options{MaxRetries: retries}
 	}
@@ -76,7 +76,8 @@ func (w *Outage) onFailure(url string, since time.Duration, err error) error {
 	return nil
 }
 
-// admit implements retry.Options.Admit. At a server that hangs, even one attempt for each file is too many.
+// admit implements retry.Options.Admit. It refuses calls for a while after one has given up on a
+// server that hangs: there, even one attempt for each file is too many.
 func (w *Outage) admit() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -86,9 +87,9 @@ func (w *Outage) admit() error {
 	return nil
 }
 
-// requestSilence returns how long one request waits for a silent server, such that the last attempt ends
+// silenceTimeout returns how long one request waits for a silent server, such that the last attempt ends
 // with the timeout. Zero means the usual time. w may be nil.
-func (w *Outage) requestSilence() time.Duration {
+func (w *Outage) silenceTimeout() time.Duration {
 	if w == nil {
 		return 0
 	}

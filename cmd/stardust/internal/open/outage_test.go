@@ -43,7 +43,7 @@ func TestAJobWaitsForItsBucketOnce(t *testing.T) {
 			job, stop := context.WithTimeout(t.Context(), c.interrupt)
 			defer stop()
 			began, outage := time.Now(), NewOutage(job, &ui.Terminal{Err: &said}, DefaultOutageTimeout)
-			store := retry.New(absentStore{memory.New(nil), began.Add(c.outage)}, outage.retry("s3://b", CommandRetries))
+			store := retry.New(absentStore{memory.New(nil), began.Add(c.outage)}, outage.retryOptions("s3://b", CommandRetries))
 			err := errors.Join(store.Delete(t.Context(), "a"), store.Delete(t.Context(), "b"))
 			took := time.Since(began).Truncate(time.Minute)
 			if (err != nil) != c.fails || took != c.want || !strings.Contains(said.String(), "waiting up to") {
@@ -69,7 +69,7 @@ func TestTheTimeoutAlsoBoundsAServerThatHangs(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			outage := NewOutage(t.Context(), &ui.Terminal{Err: new(strings.Builder)}, timeout)
-			store := retry.New(hangingStore{memory.New(nil), outage.requestSilence()}, outage.retry("s3://b", CommandRetries))
+			store := retry.New(hangingStore{memory.New(nil), outage.silenceTimeout()}, outage.retryOptions("s3://b", CommandRetries))
 			for range 100 {
 				if store.Delete(t.Context(), "a") == nil {
 					t.Fatal("a call succeeded")

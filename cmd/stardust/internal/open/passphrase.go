@@ -34,8 +34,8 @@ type passphrase struct {
 	raw  string // the bytes as they were saved, which an existing key may be made of
 }
 
-// passphraseIn returns the first line of a file.
-func passphraseIn(file string) (passphrase, error) {
+// passphraseFromFile returns the first line of a file.
+func passphraseFromFile(file string) (passphrase, error) {
 	data, err := readSecret(file)
 	if err != nil {
 		return passphrase{}, keyFileError(err)
@@ -62,7 +62,8 @@ func passphraseOf(from, raw string) passphrase {
 	return passphrase{from, strings.TrimRight(strings.TrimLeft(raw, parse.ByteOrderMark), "\r\n"), raw}
 }
 
-// forNewKey returns the text, unless nobody could type it once its file is lost.
+// forNewKey returns the passphrase for making a new key. It refuses a passphrase that nobody could
+// type once its file is lost.
 func (p passphrase) forNewKey() (string, error) {
 	switch {
 	case !utf8.ValidString(p.text), strings.ContainsRune(p.text, 0), p.text == "" && !utf8.ValidString(p.raw):
@@ -75,7 +76,7 @@ func (p passphrase) forNewKey() (string, error) {
 
 // ReadPassphrase reads the passphrase of a new key from the first line of a file.
 func ReadPassphrase(file string) (string, error) {
-	p, err := passphraseIn(file)
+	p, err := passphraseFromFile(file)
 	if err != nil {
 		return "", err
 	}
@@ -95,8 +96,8 @@ func (p passphrase) spellings() []string {
 	return all
 }
 
-// spelling returns one of the spellings, or nothing after the last.
-func spelling(all []string, i int) string {
+// spellingAt returns spelling i of a passphrase, or "" if there are no more.
+func spellingAt(all []string, i int) string {
 	if i < len(all) {
 		return all[i]
 	}
@@ -107,7 +108,7 @@ func spelling(all []string, i int) string {
 func (p passphrase) addTo(with *stardust.Encryption) {
 	all := p.spellings()
 	with.Passphrase = all[0]
-	with.AnotherPassphrase = func(failed int) (string, error) { return spelling(all, failed), nil }
+	with.AnotherPassphrase = func(failed int) (string, error) { return spellingAt(all, failed), nil }
 }
 
 // enablePrompt lets the keys ask the terminal for a passphrase, and again after a wrong one.
@@ -132,7 +133,7 @@ func (o *Opener) enablePrompt(ctx context.Context, with *stardust.Encryption) {
 			}
 			o.Keys.Asked, left = typed, passphraseOf("", typed).spellings()
 		}
-		return spelling(left, 0), nil
+		return spellingAt(left, 0), nil
 	}
 }
 
@@ -183,9 +184,9 @@ func (o *Opener) AskPassphrase(ctx context.Context, fresh bool) (_ string, err e
 
 const passphraseCommandFlag = "--passphrase-command"
 
-// passphraseFrom runs a line of the shell and returns the first line that it prints. Its
+// passphraseFromCommand runs a line of the shell and returns the first line that it prints. Its
 // messages go to problems. Errors do not repeat the command, which may hold a secret.
-func passphraseFrom(ctx context.Context, command string, problems io.Writer) (passphrase, error) {
+func passphraseFromCommand(ctx context.Context, command string, problems io.Writer) (passphrase, error) {
 	cmd := system.Shell(ctx, command)
 	out := new(secretBuffer)
 	cmd.Stdout, cmd.Stderr = out, problems // standard input may be the data to store

@@ -27,7 +27,7 @@ func TestAPassphraseFileIsWhatWouldBeTyped(t *testing.T) {
 			t.Errorf("%q is %q, %v", data, got, err)
 		}
 		raw, _, _ := strings.Cut(data, "\n")
-		if p, err := passphraseIn(file); err != nil || !slices.Contains(p.spellings(), strings.TrimSuffix(raw, "\r")) {
+		if p, err := passphraseFromFile(file); err != nil || !slices.Contains(p.spellings(), strings.TrimSuffix(raw, "\r")) {
 			t.Errorf("%q does not open a key made of its bytes: %q, %v", data, p.spellings(), err)
 		}
 	}

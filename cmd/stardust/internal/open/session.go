@@ -47,7 +47,7 @@ func (o *Opener) Read(ctx context.Context, file string, at Revision, fn func(*Se
 	defer func() {
 		// An export only counts its failures, so damage cannot be told from other causes.
 		if err != nil && ctx.Err() == nil && !errors.Is(err, fs.ErrNotExist) && !ui.IsUsage(err) {
-			db.distrust()
+			db.markCacheSuspect()
 		}
 		_ = db.Close()
 	}()
@@ -99,27 +99,28 @@ func (o *Opener) ReadOrNothing(ctx context.Context, file string, fn func(*Sessio
 // with create does it make a missing file, and says so. If a server, a mount or a shared program
 // holds the file, it writes through that. Otherwise shared programs may write through this process.
 func (o *Opener) Write(ctx context.Context, file string, create bool, fn func(*Session) error) error {
-	return o.write(ctx, file, create, role{guest: true, sharedOnly: true}, fn)
+	return o.write(ctx, file, create, sharingRole{guest: true, sharedOnly: true}, fn)
 }
 
 // WriteAlone is Write for a command that must hold the file itself.
 func (o *Opener) WriteAlone(ctx context.Context, file string, create bool, fn func(*Session) error) error {
-	return o.write(ctx, file, create, role{sharedOnly: true}, fn)
+	return o.write(ctx, file, create, sharingRole{sharedOnly: true}, fn)
 }
 
 // WriteForOthers is Write for a command that calls AcceptGuests. Its job, unless that is zero, makes it one that
 // runs for long: see OpenToServe.
 func (o *Opener) WriteForOthers(ctx context.Context, file string, create bool, job container.Job, fn func(*Session) error) error {
-	return o.write(ctx, file, create, role{guest: job == 0, job: job}, fn)
+	return o.write(ctx, file, create, sharingRole{guest: job == 0, job: job}, fn)
 }
 
-// role says how a command shares a file, unless it has a bucket behind it.
-type role struct {
+// sharingRole says how a command shares a database file with other processes. It does not apply to the
+// replica of a bucket.
+type sharingRole struct {
 	guest, sharedOnly bool // see stardust.Options
 	job               container.Job
 }
 
-func (o *Opener) write(ctx context.Context, file string, create bool, as role, fn func(*Session) error) (err error) {
+func (o *Opener) write(ctx context.Context, file string, create bool, as sharingRole, fn func(*Session) error) (err error) {
 	_, missing := os.Stat(file)
 	options := o.Options(false)
 	options.MustExist = !create
@@ -140,12 +141,12 @@ func (o *Opener) write(ctx context.Context, file string, create bool, as role, f
 	}
 	err = fn(&Session{db.DB, db.Tree().WithContext(ctx), db.File})
 	if errors.Is(err, stardust.StatusEvaluationFailed) {
-		db.distrust()
+		db.markCacheSuspect()
 	}
 	if db.File != file && errors.Is(err, container.ErrMoved) {
 		return errCacheGone
 	}
-	if db.File != file && isFull(err) {
+	if db.File != file && isLocalDiskFull(err) {
 		return fullCacheError(err)
 	}
 	return OnFullDisk(file, err)
@@ -296,7 +297,8 @@ func (o *Opener) AcceptGuests(ctx context.Context, db *stardust.DB) (stop func(c
 	return stop
 }
 
-// jobPoll is how long one try to open a file for a job waits for its lock.
+// jobPoll is how long a server or a mount waits for the file's lock in each attempt to open the
+// file.
 const jobPoll = 100 * time.Millisecond
 
 // openForJob opens a database for writing, for a server or a mount if job is not zero. Beside shared programs it
@@ -312,7 +314,7 @@ func (o *Opener) openForJob(ctx context.Context, file string, job container.Job,
 		options.Shared = container.WriterUsesJobLocks(file) && !container.IsJobLocked(file, job)
 		db, err = o.openToWrite(ctx, file, options)
 		if err == nil {
-			err = takeJob(db, job)
+			err = lockJob(db, job)
 		}
 		if !errors.Is(err, container.ErrLocked) || container.FailedWithoutWaiting(err) || clock.Sleep(patience, jobPoll) != nil {
 			return db, err
@@ -320,8 +322,9 @@ func (o *Opener) openForJob(ctx context.Context, file string, job container.Job,
 	}
 }
 
-// takeJob closes the database if another process has the job.
-func takeJob(db *Database, job container.Job) error {
+// lockJob takes the lock that only one server, or one mount, of a database may hold. If that fails,
+// it closes the database.
+func lockJob(db *Database, job container.Job) error {
 	end, err := container.LockJob(db.File, job)
 	if err != nil {
 		return errors.Join(&stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeInUse, Err: err}, db.Close())

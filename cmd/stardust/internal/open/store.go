@@ -54,8 +54,8 @@ func (o *Opener) openStore(ctx context.Context, text, storeURL string, exists bo
 
 // openURL opens the store at storeURL, which the caller must close. Failed calls are repeated up to retries times.
 func (o *Opener) openURL(ctx context.Context, text, storeURL string, files file.Options, retries objectstore.Retries) (objectstore.Store, func() error, error) {
-	store, closer, err := registry(files, o.Bandwidth, o.Outage.requestSilence()).Open(ctx, storeURL, &storeurl.Options{
-		Retry: o.Outage.retry(text, retries),
+	store, closer, err := driverRegistry(files, o.Bandwidth, o.Outage.silenceTimeout()).Open(ctx, storeURL, &storeurl.Options{
+		Retry: o.Outage.retryOptions(text, retries),
 	})
 	if err != nil {
 		return nil, nil, openingError(text, err)
@@ -113,7 +113,7 @@ func (o *Opener) WithObject(ctx context.Context, rawURL, name string, write bool
 	if err != nil {
 		return err
 	}
-	path, err := l.object(name)
+	path, err := l.objectPath(name)
 	if err != nil {
 		return err
 	}
@@ -128,10 +128,10 @@ const CommandRetries = 8
 
 // Registry returns the stores that commands take URLs of.
 func Registry(files file.Options) *storeurl.Registry {
-	return registry(files, objectstore.Bandwidth{}, 0)
+	return driverRegistry(files, objectstore.Bandwidth{}, 0)
 }
 
-func registry(files file.Options, bandwidth objectstore.Bandwidth, silence time.Duration) *storeurl.Registry {
+func driverRegistry(files file.Options, bandwidth objectstore.Bandwidth, silence time.Duration) *storeurl.Registry {
 	r := &storeurl.Registry{}
 	r.Register("s3", s3.Opener(&s3.Options{Silence: silence, Bandwidth: bandwidth}))
 	r.Register("gs", gcs.Opener(&gcs.Options{Silence: silence, Bandwidth: bandwidth}))

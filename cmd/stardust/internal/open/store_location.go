@@ -116,9 +116,9 @@ func Listed(ctx context.Context, store objectstore.Store) iter.Seq2[objectstore.
 	}
 }
 
-// object returns the path of an object. A name completes a location that is a
+// objectPath returns the path of an object. A name completes a location that is a
 // directory: it is empty or ends in a slash.
-func (l Location) object(name string) (objectstore.Path, error) {
+func (l Location) objectPath(name string) (objectstore.Path, error) {
 	full := l.path
 	if name != "" && (full == "" || strings.HasSuffix(full, "/")) {
 		full += name

@@ -57,7 +57,7 @@ func TestLocationsOfObjects(t *testing.T) {
 			t.Errorf("%s: %v", c.url, err)
 			continue
 		}
-		path, err := l.object(c.name)
+		path, err := l.objectPath(c.name)
 		if strings.TrimSuffix(l.store, "//") != c.store || path.String() != c.path || err != nil {
 			t.Errorf("%s lies in %q at %q (%v), want %q at %q", c.url, l.store, path, err, c.store, c.path)
 		}
@@ -68,7 +68,7 @@ func TestLocationsThatAreNone(t *testing.T) {
 	for _, raw := range []string{"%zz", "s3://bucket", "s3://bucket/", "file:%zz", "s3://b/%00"} {
 		l, err := Locate(raw, true)
 		if err == nil {
-			_, err = l.object("")
+			_, err = l.objectPath("")
 		}
 		if !ui.IsUsage(err) {
 			t.Errorf("%s: %v", raw, err)
@@ -122,7 +122,7 @@ func FuzzLocate(f *testing.F) {
 		if strings.HasPrefix(l.store, "file:") && (l.path == ".." || strings.HasPrefix(l.path, "../") || strings.HasPrefix(l.path, "/")) {
 			t.Errorf("%q lies at %q of %q", raw, l.path, l.store)
 		}
-		if path, err := l.object("name"); err == nil && path == "" {
+		if path, err := l.objectPath("name"); err == nil && path == "" {
 			t.Errorf("%q is an object without a name", raw)
 		}
 	})

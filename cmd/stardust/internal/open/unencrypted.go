@@ -14,8 +14,8 @@ import (
 // Keys only open databases; nothing is encrypted without --encrypt. Whoever gives a key to a
 // command that makes a plain database must not be left believing otherwise.
 
-// source returns the name of the flag or variable that gave a key, or nothing.
-func (k *KeySources) source() string {
+// flagOrVariable returns the name of the flag or variable that gave a key, or nothing.
+func (k *KeySources) flagOrVariable() string {
 	switch {
 	case k.PassphraseFile != "":
 		return "--passphrase-file"
@@ -30,18 +30,18 @@ func (k *KeySources) source() string {
 }
 
 // Given reports whether the command has a key without asking for one.
-func (k *KeySources) Given() bool { return k.source() != "" }
+func (k *KeySources) Given() bool { return k.flagOrVariable() != "" }
 
 // RefusePlain is called before data goes into a new, plain database. It refuses that if a key
 // was given.
 func (o *Opener) RefusePlain(name, advice string) error {
 	if o.Keys.Given() {
-		return plainError(name, o.Keys.source(), advice)
+		return unencryptedError(name, o.Keys.flagOrVariable(), advice)
 	}
 	return nil
 }
 
-func plainError(name, source, advice string) error {
+func unencryptedError(name, source, advice string) error {
 	return ui.Usagef("%s would not be encrypted, since %s only opens databases that are: %s", ui.Quote(name), source, advice)
 }
 
@@ -64,7 +64,7 @@ func (o *Opener) OpensWithoutKey(file string) bool {
 // warning. The advice may be empty.
 func (o *Opener) CheckPlainCopy(name, advice string) error {
 	if o.Keys.Variable != "" {
-		return plainError(name, PassphraseVariable, cmp.Or(advice, "stardust clone --encrypt makes an encrypted copy")+"; for a plain one, unset the variable")
+		return unencryptedError(name, PassphraseVariable, cmp.Or(advice, "stardust clone --encrypt makes an encrypted copy")+"; for a plain one, unset the variable")
 	}
 	o.WarnOfPlainCopy(name)
 	return nil
@@ -74,7 +74,7 @@ func (o *Opener) CheckPlainCopy(name, advice string) error {
 // that protect against loss are never refused for that: no copy would be the greater harm.
 func (o *Opener) WarnOfPlainCopy(name string) {
 	if o.Keys.Given() {
-		o.Warn("%s is not encrypted: %s only opens databases that are; see --encrypt of stardust create, clone and push", ui.Quote(name), o.Keys.source())
+		o.Warn("%s is not encrypted: %s only opens databases that are; see --encrypt of stardust create, clone and push", ui.Quote(name), o.Keys.flagOrVariable())
 	}
 }
 
@@ -83,8 +83,8 @@ func isEncrypted(store objectstore.Store) bool {
 	return encrypted
 }
 
-// opensPlain reports whether the database in a store opens without a key.
-func opensPlain(ctx context.Context, store objectstore.Store) bool {
+// opensWithoutKey reports whether the database in a store opens without a key.
+func opensWithoutKey(ctx context.Context, store objectstore.Store) bool {
 	_, err := bucketdb.Encrypt(ctx, store, &stardust.Encryption{Optional: true})
 	return err == nil
 }

@@ -41,8 +41,8 @@ type Database struct {
 	restartTracking atomic.Pointer[context.CancelFunc]
 }
 
-// distrust has a replica in the cache checked before its next use.
-func (db *Database) distrust() {
+// markCacheSuspect marks a cached replica to be checked before its next use.
+func (db *Database) markCacheSuspect() {
 	if db.replica != nil {
 		db.replica.Distrust()
 	}
@@ -61,7 +61,7 @@ func (db *Database) Close() (err error) {
 // OpenFile opens a database. If the passphrase that was typed for another one does not open
 // it, its own is asked for.
 func (o *Opener) OpenFile(file string, options *stardust.Options) (*Database, error) {
-	db, err := o.openAsking(file, options)
+	db, err := o.openWithPrompt(file, options)
 	if err != nil {
 		return nil, Failure(file, err)
 	}
@@ -73,7 +73,9 @@ func (o *Opener) warnStale(file string) {
 	o.Warn("warning: stardust replicate --live does not run, so %s may lack other machines' commits", ui.Quote(file))
 }
 
-func (o *Opener) openAsking(file string, options *stardust.Options) (*stardust.DB, error) {
+// openWithPrompt opens a database file. If a passphrase that was typed earlier does not open the file,
+// it asks for another.
+func (o *Opener) openWithPrompt(file string, options *stardust.Options) (*stardust.DB, error) {
 	options.Upgraded = func(u stardust.Upgrade) { // even with --quiet
 		fmt.Fprintf(o.Err, "upgraded %s: its %s format is now version %d, not %d; earlier releases of stardust refuse it\n",
 			ui.Printable(ui.Quote(file)), u.Format, u.To, u.From)
@@ -125,7 +127,7 @@ func (o *Opener) openToRead(ctx context.Context, file string, options *stardust.
 	if err != nil {
 		return nil, err
 	}
-	if err := o.fetchFor(ctx, db); err != nil {
+	if err := o.enableFetching(ctx, db); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return db, nil
@@ -142,7 +144,7 @@ func (o *Opener) ReadBeside(ctx context.Context, file string, fn func(*stardust.
 	if err != nil {
 		return err
 	}
-	if err = o.fetchFor(ctx, db); err == nil {
+	if err = o.enableFetching(ctx, db); err == nil {
 		err = fn(db.DB)
 	}
 	return cmp.Or(err, db.Close())
@@ -154,15 +156,15 @@ func Exists(file string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// noReplica is the error of a command with --upstream that does not make a missing file.
-func (o *Opener) noReplica(file string) error {
+// noReplicaError is the error of a command with --upstream that does not make a missing file.
+func (o *Opener) noReplicaError(file string) error {
 	return fmt.Errorf("%s: no such database; stardust clone %s %s makes a replica, with --lazy without its content",
 		file, o.Name(Redacted(o.Upstream)), file)
 }
 
-// fetchFor lets a database read missing content from the bucket. The bucket is not
+// enableFetching lets a database read missing content from the bucket. The bucket is not
 // contacted until then, or until something is to be evicted.
-func (o *Opener) fetchFor(ctx context.Context, db *Database) error {
+func (o *Opener) enableFetching(ctx context.Context, db *Database) error {
 	url := o.Upstream
 	if db.Replica().IsLive() && container.AcceptsGuests(db.File, container.RankAny) {
 		return nil // the process that holds the file fetches the content
@@ -217,7 +219,7 @@ func (o *Opener) OpenToServe(ctx context.Context, file string, options *stardust
 	}
 	db, err := o.openToRead(ctx, file, options)
 	if err == nil && db.replica != nil && (db.replica.Held || o.UsesBucket(file)) {
-		o.track(ctx, db, cmp.Or(o.Upstream, file))
+		o.pullInBackground(ctx, db, cmp.Or(o.Upstream, file))
 	}
 	return db, err
 }
@@ -247,13 +249,13 @@ func (o *Opener) openToWrite(ctx context.Context, file string, options *stardust
 		if err != nil {
 			return nil, err
 		}
-		if err := o.fetchFor(ctx, db); err != nil {
+		if err := o.enableFetching(ctx, db); err != nil {
 			return nil, errors.Join(err, db.Close())
 		}
 		return db, nil
 	}
 	if options.MustExist && !Exists(file) {
-		return nil, o.noReplica(file)
+		return nil, o.noReplicaError(file)
 	}
 	return o.writeUpstream(ctx, file, options)
 }
@@ -261,7 +263,7 @@ func (o *Opener) openToWrite(ctx context.Context, file string, options *stardust
 // readUpstream opens a replica of --upstream for reading.
 func (o *Opener) readUpstream(ctx context.Context, file string, options *stardust.Options) (*Database, error) {
 	if !Exists(file) {
-		return nil, o.noReplica(file)
+		return nil, o.noReplicaError(file)
 	}
 	// The file will do if the bucket does not answer, so only reads of missing content wait for it.
 	impatient, end, err := o.openPrefix(ctx, o.Upstream, filestore.Options{MustExist: true}, objectstore.NoRetries)
@@ -337,7 +339,7 @@ func (o *Opener) checkCreation(ctx context.Context, store objectstore.Store, fil
 		return o.CheckPlainCopy(Redacted(o.Upstream), "stardust push --encrypt makes an encrypted bucket")
 	case isEmpty && !encrypts:
 		return o.refusePlainFile(file)
-	case err != nil, Exists(file), !opensPlain(ctx, store):
+	case err != nil, Exists(file), !opensWithoutKey(ctx, store):
 		return nil // opening says what else is wrong
 	case encrypts:
 		return AboutStore(o.Upstream, errors.New("the database there is not encrypted, so its replica cannot be; nothing was made"))
@@ -345,9 +347,9 @@ func (o *Opener) checkCreation(ctx context.Context, store objectstore.Store, fil
 	return o.CheckPlainCopy(file, "")
 }
 
-// audit ends a command that wrote to a bucket. It fails if what the command wrote cannot be restored.
-// A command that was told to stop does not wait for it.
-func (o *Opener) audit(ctx context.Context, db *bucketdb.Replica) error {
+// auditBucket checks a bucket for lost objects after a command has written to it. It fails if what the
+// command wrote cannot be restored. A command that was told to stop does not wait for the check.
+func (o *Opener) auditBucket(ctx context.Context, db *bucketdb.Replica) error {
 	if ctx.Err() != nil {
 		return nil
 	}

@@ -34,11 +34,11 @@ func (t *Terminal) NewBar(label string, total int64) *Bar {
 		return b
 	}
 	b.progress = mpb.New(mpb.WithConsoleWriter(newConsole(t.Err)), mpb.WithAutoRefresh())
-	r := rate{start: t.Now(), now: t.Now}
+	r := barLabels{start: t.Now(), now: t.Now}
 	b.bar = b.progress.New(0,
 		mpb.BarStyle().Lbound("[").Filler("=").Tip(">").Padding(" ").Rbound("]"),
-		mpb.PrependDecorators(decor.Name(label+"  "), decor.Any(r.done)),
-		mpb.AppendDecorators(decor.NewPercentage("%d", decor.WC{W: 5}), decor.Any(r.speed, decor.WC{W: 12}), decor.Any(r.left, decor.WC{W: 14})))
+		mpb.PrependDecorators(decor.Name(label+"  "), decor.Any(r.amountDone)),
+		mpb.AppendDecorators(decor.NewPercentage("%d", decor.WC{W: 5}), decor.Any(r.speed, decor.WC{W: 12}), decor.Any(r.timeLeft, decor.WC{W: 14})))
 	b.SetTotal(total)
 	return b
 }
@@ -126,18 +126,18 @@ func (b *Bar) Salvage(p stardust.SalvageProgress) {
 	b.Set(p.Read + p.Saved)
 }
 
-// rate says in words how far a bar is, how fast it goes, and how long it will
+// barLabels says in words how far a bar is, how fast it goes, and how long it will
 // take. Its methods are the bar's decorators.
-type rate struct {
+type barLabels struct {
 	start time.Time
 	now   func() time.Time
 }
 
-func (r rate) done(s decor.Statistics) string {
+func (r barLabels) amountDone(s decor.Statistics) string {
 	return Size(s.Current) + " / " + Size(s.Total) + " "
 }
 
-func (r rate) speed(s decor.Statistics) string {
+func (r barLabels) speed(s decor.Statistics) string {
 	seconds := r.now().Sub(r.start).Seconds()
 	if seconds <= 0 {
 		return ""
@@ -145,7 +145,7 @@ func (r rate) speed(s decor.Statistics) string {
 	return Size(int64(float64(s.Current)/seconds)) + "/s"
 }
 
-func (r rate) left(s decor.Statistics) string {
+func (r barLabels) timeLeft(s decor.Statistics) string {
 	if s.Completed || s.Current <= 0 || s.Total < s.Current {
 		return ""
 	}

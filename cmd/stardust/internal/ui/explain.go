@@ -98,15 +98,15 @@ func explainStatus(e *stardust.Error) string {
 	case e.Err != nil && e.Code == "" && (e.Status == stardust.StatusIO || e.Status == stardust.StatusEvaluationFailed):
 		text += ": " + Explain(e.Err)
 	}
-	if hint := hint(e); hint != "" {
+	if hint := adviceFor(e); hint != "" {
 		text += "; " + hint
 	}
 	return text
 }
 
-// hint says what can be done on the command line about an error of the
+// adviceFor says what can be done on the command line about an error of the
 // database.
-func hint(e *stardust.Error) string {
+func adviceFor(e *stardust.Error) string {
 	switch {
 	case e.Code == stardust.CodeEmptySource:
 		return "to remove everything, add --allow-empty"

@@ -21,14 +21,14 @@ func TestRateInWords(t *testing.T) {
 		{time.Second, decor.Statistics{Current: 10, Total: 5}, "10 B / 5 B ", "10 B/s", ""},
 		{time.Second, decor.Statistics{Current: 5, Total: 5, Completed: true}, "5 B / 5 B ", "5 B/s", ""},
 	} {
-		r := rate{start, func() time.Time { return start.Add(test.elapsed) }}
-		if got := r.done(test.stat); got != test.done {
+		r := barLabels{start, func() time.Time { return start.Add(test.elapsed) }}
+		if got := r.amountDone(test.stat); got != test.done {
 			t.Errorf("done %+v is %q, want %q", test.stat, got, test.done)
 		}
 		if got := r.speed(test.stat); got != test.speed {
 			t.Errorf("speed %+v is %q, want %q", test.stat, got, test.speed)
 		}
-		if got := r.left(test.stat); got != test.left {
+		if got := r.timeLeft(test.stat); got != test.left {
 			t.Errorf("left %+v is %q, want %q", test.stat, got, test.left)
 		}
 	}

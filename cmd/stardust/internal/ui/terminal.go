@@ -57,24 +57,24 @@ func (t *Terminal) CheckInput() error {
 // Printf writes a part of the command's result. A broken stream shows when run
 // flushes it.
 func (t *Terminal) Printf(format string, args ...any) {
-	fmt.Fprintf(t.text(), format, args...)
+	fmt.Fprintf(t.textWriter(), format, args...)
 }
 
 // Println writes a line of the command's result.
 func (t *Terminal) Println(line string) {
-	_, _ = io.WriteString(t.text(), line)
+	_, _ = io.WriteString(t.textWriter(), line)
 	_ = t.Out.WriteByte('\n')
 }
 
 // PrintJSON writes v as one line of JSON.
 func (t *Terminal) PrintJSON(v any) error {
-	encoder := json.NewEncoder(t.text())
+	encoder := json.NewEncoder(t.textWriter())
 	encoder.SetEscapeHTML(false)
 	return encoder.Encode(v)
 }
 
-// text returns the writer for a result that is not a file's content. A pipe gets the result as it is.
-func (t *Terminal) text() io.Writer {
+// textWriter returns the writer for a result that is not a file's content. A pipe gets the result as it is.
+func (t *Terminal) textWriter() io.Writer {
 	if t.OutTerminal {
 		return escapingWriter{t.Out}
 	}

@@ -21,7 +21,7 @@ func Printable(s string) string {
 	var b strings.Builder
 	for len(s) > 0 {
 		r, size := utf8.DecodeRuneInString(s)
-		if isPlain(r, size) {
+		if needsNoEscape(r, size) {
 			b.WriteString(s[:size])
 		} else {
 			quoted := strconv.Quote(s[:size])
@@ -42,7 +42,7 @@ func (e escapingWriter) Write(text []byte) (int, error) {
 	for rest := text; len(rest) > 0; {
 		r, size := utf8.DecodeRune(rest)
 		switch {
-		case isPlain(r, size), r == '\n', r == '\t':
+		case needsNoEscape(r, size), r == '\n', r == '\t':
 			escaped = append(escaped, rest[:size]...)
 		default:
 			for _, unit := range utf16.AppendRune(nil, r) {
@@ -71,7 +71,7 @@ func Quote(name string) string {
 func Plain(s string) bool {
 	for i := 0; i < len(s); {
 		r, size := utf8.DecodeRuneInString(s[i:])
-		if !isPlain(r, size) {
+		if !needsNoEscape(r, size) {
 			return false
 		}
 		i += size
@@ -79,7 +79,7 @@ func Plain(s string) bool {
 	return true
 }
 
-func isPlain(r rune, size int) bool {
+func needsNoEscape(r rune, size int) bool {
 	return (r != utf8.RuneError || size > 1) && strconv.IsPrint(r)
 }
 

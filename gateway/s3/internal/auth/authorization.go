@@ -21,8 +21,9 @@ const (
 	maxSignedHeaders = 128
 )
 
-// scope is what a signing key is good for.
-type scope struct {
+// credentialScope is the credential scope of a signature: the access key, day, region and service that a
+// signing key is valid for.
+type credentialScope struct {
 	accessKey string
 	day       string // as 20060102
 	region    string
@@ -30,14 +31,14 @@ type scope struct {
 }
 
 // String returns the scope as it stands in a string to sign.
-func (s scope) String() string {
+func (s credentialScope) String() string {
 	return s.day + "/" + s.region + "/" + s.service + "/aws4_request"
 }
 
 // authorization is what a request says about its signature, whether in the
 // Authorization header or in the query.
 type authorization struct {
-	scope         scope
+	scope         credentialScope
 	signedHeaders []string // lower case, in the order given
 	signature     string   // 64 hexadecimal digits
 	time          time.Time
@@ -138,13 +139,13 @@ func parsePresigned(q Query) (authorization, error) {
 
 // parseCredential parses "AKID/20060102/region/s3/aws4_request". An access key
 // may itself hold "/".
-func parseCredential(s string, malformed s3err.Row) (scope, error) {
+func parseCredential(s string, malformed s3err.Row) (credentialScope, error) {
 	parts := strings.Split(s, "/")
 	if len(parts) < 5 || len(parts) > 5 && parts[len(parts)-1] != "aws4_request" {
-		return scope{}, malformedError(malformed, "the Credential is mal-formed; expecting \"<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request\".")
+		return credentialScope{}, malformedError(malformed, "the Credential is mal-formed; expecting \"<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request\".")
 	}
 	n := len(parts)
-	sc := scope{
+	sc := credentialScope{
 		accessKey: strings.Join(parts[:n-4], "/"),
 		day:       parts[n-4],
 		region:    parts[n-3],

@@ -28,28 +28,28 @@ const (
 type chunkSigner struct {
 	key      *signingKey
 	timeText string
-	scope    scope
+	scope    credentialScope
 	previous string
 }
 
-// chunk returns the signature of the next chunk with this digest.
-func (s *chunkSigner) chunk(digest []byte) string {
-	b := s.head("AWS4-HMAC-SHA256-PAYLOAD")
+// signChunk returns the signature of the next chunk with this digest.
+func (s *chunkSigner) signChunk(digest []byte) string {
+	b := s.stringToSignPrefix("AWS4-HMAC-SHA256-PAYLOAD")
 	b = append(b, emptySHA256+"\n"...)
-	return s.next(hex.AppendEncode(b, digest))
+	return s.signNext(hex.AppendEncode(b, digest))
 }
 
-// trailer returns the signature of the trailer in its canonical form.
-func (s *chunkSigner) trailer(canonical []byte) string {
+// signTrailer returns the signature of the trailer in its canonical form.
+func (s *chunkSigner) signTrailer(canonical []byte) string {
 	digest := sha256.Sum256(canonical)
-	return s.next(hex.AppendEncode(s.head("AWS4-HMAC-SHA256-TRAILER"), digest[:]))
+	return s.signNext(hex.AppendEncode(s.stringToSignPrefix("AWS4-HMAC-SHA256-TRAILER"), digest[:]))
 }
 
-func (s *chunkSigner) head(kind string) []byte {
+func (s *chunkSigner) stringToSignPrefix(kind string) []byte {
 	return append(make([]byte, 0, 320), kind+"\n"+s.timeText+"\n"+s.scope.String()+"\n"+s.previous+"\n"...)
 }
 
-func (s *chunkSigner) next(text []byte) string {
+func (s *chunkSigner) signNext(text []byte) string {
 	s.previous = s.key.sign(text)
 	return s.previous
 }
@@ -91,7 +91,7 @@ func newChunkedReader(r io.Reader, signer *chunkSigner, trailer bool, name strin
 // Read implements io.Reader.
 func (c *chunkedReader) Read(p []byte) (int, error) {
 	for c.err == nil && c.left == 0 {
-		c.err = c.advance()
+		c.err = c.nextChunk()
 	}
 	if c.err != nil || len(p) == 0 {
 		return 0, c.err
@@ -108,18 +108,18 @@ func (c *chunkedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// advance ends the current chunk, if any, and begins the next. After the last
+// nextChunk ends the current chunk, if any, and begins the next. After the last
 // one it reads the trailer and returns io.EOF.
-func (c *chunkedReader) advance() error {
+func (c *chunkedReader) nextChunk() error {
 	if c.begun {
-		if err := c.endOfChunk(); err != nil {
+		if err := c.readChunkEnd(); err != nil {
 			return err
 		}
 		if err := c.checkChunk(); err != nil {
 			return err
 		}
 	}
-	line, err := c.chunkLine()
+	line, err := c.readChunkLine()
 	if err != nil {
 		return err
 	}
@@ -146,9 +146,9 @@ func (c *chunkedReader) advance() error {
 	return c.finish()
 }
 
-// endOfChunk reads the line end after a chunk's data.
-func (c *chunkedReader) endOfChunk() error {
-	line, err := c.chunkLine()
+// readChunkEnd reads the line end after a chunk's data.
+func (c *chunkedReader) readChunkEnd() error {
+	line, err := c.readChunkLine()
 	if err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (c *chunkedReader) endOfChunk() error {
 }
 
 func (c *chunkedReader) checkChunk() error {
-	if c.signer != nil && !equalSignatures(c.signer.chunk(c.digest.Sum(nil)), c.want) {
+	if c.signer != nil && !equalSignatures(c.signer.signChunk(c.digest.Sum(nil)), c.want) {
 		return s3err.SignatureDoesNotMatch.New()
 	}
 	return nil
@@ -174,7 +174,7 @@ func (c *chunkedReader) finish() error {
 	var canonical bytes.Buffer
 	signature := ""
 	for range maxTrailerLines {
-		line, _, err := c.line()
+		line, _, err := c.readLine()
 		if errors.Is(err, io.EOF) {
 			return c.finishTrailer(canonical.Bytes(), signature)
 		}
@@ -200,15 +200,15 @@ func (c *chunkedReader) finish() error {
 }
 
 func (c *chunkedReader) finishTrailer(canonical []byte, signature string) error {
-	if c.signedTrailer && !equalSignatures(c.signer.trailer(canonical), signature) {
+	if c.signedTrailer && !equalSignatures(c.signer.signTrailer(canonical), signature) {
 		return s3err.SignatureDoesNotMatch.New()
 	}
 	return io.EOF
 }
 
-// chunkLine reads a line of the chunks, which must end in "\r\n".
-func (c *chunkedReader) chunkLine() (string, error) {
-	line, proper, err := c.line()
+// readChunkLine reads a line of the chunks, which must end in "\r\n".
+func (c *chunkedReader) readChunkLine() (string, error) {
+	line, proper, err := c.readLine()
 	switch {
 	case errors.Is(err, io.EOF):
 		return "", io.ErrUnexpectedEOF
@@ -218,9 +218,9 @@ func (c *chunkedReader) chunkLine() (string, error) {
 	return line, err
 }
 
-// line reads one line and strips its end; proper says that it was "\r\n". At
+// readLine reads one line and strips its end; proper says that it was "\r\n". At
 // the very end it returns io.EOF.
-func (c *chunkedReader) line() (text string, proper bool, err error) {
+func (c *chunkedReader) readLine() (text string, proper bool, err error) {
 	b, err := c.r.ReadSlice('\n')
 	switch {
 	case errors.Is(err, bufio.ErrBufferFull):

@@ -21,7 +21,7 @@ func exampleChunks() (body string, signer func() *chunkSigner) {
 		"400;chunk-signature=0055627c9e194cb4542bae2aa5492e3c1575bbb81b612b7d234b86a503ef5497\r\n" + strings.Repeat("a", 1024) + "\r\n" +
 		"0;chunk-signature=b6c6ea8a5354eaf15b3cb7646744f4275b71ea724fed81ceb9323e279d449df9\r\n\r\n"
 	return body, func() *chunkSigner {
-		s := scope{exampleAccess, "20130524", "us-east-1", "s3"}
+		s := credentialScope{exampleAccess, "20130524", "us-east-1", "s3"}
 		return &chunkSigner{
 			key: deriveKey(exampleSecret, s), scope: s, timeText: "20130524T000000Z",
 			previous: "4f232c4386841ef735655705268965c44a0e4690baa4adea153f7db9fa80a0a9",
@@ -78,7 +78,7 @@ func TestSignedChunksOfTheDocumentation(t *testing.T) {
 // TestSignedTrailerOfTheDocumentation is the example of "Including Trailing
 // Headers": the same bytes with a trailing CRC32C.
 func TestSignedTrailerOfTheDocumentation(t *testing.T) {
-	s := scope{exampleAccess, "20130524", "us-east-1", "s3"}
+	s := credentialScope{exampleAccess, "20130524", "us-east-1", "s3"}
 	signer := func() *chunkSigner {
 		return &chunkSigner{
 			key: deriveKey(exampleSecret, s), scope: s, timeText: "20130524T000000Z",

@@ -31,8 +31,8 @@ const (
 	unsignedChunksTrailer // STREAMING-UNSIGNED-PAYLOAD-TRAILER
 )
 
-func (k payloadKind) chunked() bool { return k >= signedChunks }
-func (k payloadKind) trailer() bool { return k >= signedChunksTrailer }
+func (k payloadKind) isChunked() bool  { return k >= signedChunks }
+func (k payloadKind) hasTrailer() bool { return k >= signedChunksTrailer }
 
 // parsePayload parses the value of x-amz-content-sha256. The digest is set for
 // hashedPayload only.
@@ -68,7 +68,7 @@ type Payload struct {
 	size     int64 // less than 0 if the request does not say
 	inForm   bool
 	read     int64
-	checks   []check
+	checks   []digestCheck
 	digest   []byte // the SHA-256 that the request promises; may be nil
 	declared checksum.Declared
 	chunks   *chunkedReader // nil unless aws-chunked
@@ -77,8 +77,8 @@ type Payload struct {
 	skipsSHA256 atomic.Bool
 }
 
-// check is one digest of the body.
-type check struct {
+// digestCheck compares one digest of a request's body with the value that the client has declared.
+type digestCheck struct {
 	hash    hash.Hash
 	want    []byte // nil when it comes in the trailer, or is only computed
 	failure func(want, got []byte) *s3err.Failure
@@ -92,7 +92,7 @@ type check struct {
 
 // Compute asks for a checksum that the request did not promise.
 func (p *Payload) Compute(c checksum.Algorithm) {
-	p.checks = append(p.checks, check{additional: true, computed: true, hash: c.New()})
+	p.checks = append(p.checks, digestCheck{additional: true, computed: true, hash: c.New()})
 }
 
 // Checksum returns the additional checksum of a body that was read to its end,
@@ -125,19 +125,19 @@ func (id Identity) Payload(r *http.Request, raw io.Reader, header func(string) (
 	if p.declared, err = checksum.ReadDeclared(header); err != nil {
 		return nil, err
 	}
-	if kind.chunked() {
+	if kind.isChunked() {
 		if err := p.decodeChunks(r, kind, id.signer); err != nil {
 			return nil, err
 		}
 	}
-	if p.declared.Trailer && !kind.trailer() {
+	if p.declared.Trailer && !kind.hasTrailer() {
 		return nil, s3err.TrailerUnannounced.New()
 	}
 	if kind == hashedPayload {
 		p.digest = id.digest
-		p.checks = append(p.checks, check{hash: sha256.New(), want: id.digest, failure: sha256Mismatch, ofSignature: true})
+		p.checks = append(p.checks, digestCheck{hash: sha256.New(), want: id.digest, failure: sha256Mismatch, ofSignature: true})
 	}
-	if err := p.expect(r.Header); err != nil {
+	if err := p.addDigestChecks(r.Header); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -154,23 +154,23 @@ func FormFile(raw io.Reader, h http.Header, header func(string) (string, bool)) 
 	if p.declared.Trailer {
 		return nil, s3err.TrailerUnannounced.New()
 	}
-	if err := p.expect(h); err != nil {
+	if err := p.addDigestChecks(h); err != nil {
 		return nil, err
 	}
 	return p, nil
 }
 
-// expect compares the body with the digests that the headers promise.
-func (p *Payload) expect(h http.Header) error {
+// addDigestChecks adds a check for each digest that the request's headers declare for the body.
+func (p *Payload) addDigestChecks(h http.Header) error {
 	sum, err := checksum.ContentMD5(h)
 	if err != nil {
 		return err
 	}
 	if sum != nil {
-		p.checks = append(p.checks, check{hash: md5.New(), want: sum, failure: md5Mismatch})
+		p.checks = append(p.checks, digestCheck{hash: md5.New(), want: sum, failure: md5Mismatch})
 	}
 	if c := p.declared.Algorithm; c != "" {
-		p.checks = append(p.checks, check{additional: true, hash: c.New(), want: p.declared.Sum, failure: func(_, _ []byte) *s3err.Failure {
+		p.checks = append(p.checks, digestCheck{additional: true, hash: c.New(), want: p.declared.Sum, failure: func(_, _ []byte) *s3err.Failure {
 			return s3err.ChecksumMismatch.New(c)
 		}})
 	}
@@ -193,10 +193,10 @@ func (p *Payload) decodeChunks(r *http.Request, kind payloadKind, signer *chunkS
 		return s3err.SignedChunksUnsigned.New()
 	}
 	trailer := ""
-	if p.declared.Trailer && kind.trailer() {
+	if p.declared.Trailer && kind.hasTrailer() {
 		trailer = p.declared.Algorithm.Header()
 	}
-	p.chunks = newChunkedReader(p.r, signer, kind.trailer(), trailer)
+	p.chunks = newChunkedReader(p.r, signer, kind.hasTrailer(), trailer)
 	p.r = p.chunks
 	return nil
 }
@@ -224,7 +224,7 @@ func (p *Payload) SkipSHA256() { p.skipsSHA256.Store(true) }
 // SkipsSHA256 reports whether SkipSHA256 was called. p may be nil.
 func (p *Payload) SkipsSHA256() bool { return p != nil && p.skipsSHA256.Load() }
 
-func (p *Payload) skips(c *check) bool { return c.ofSignature && p.SkipsSHA256() }
+func (p *Payload) skipsCheck(c *digestCheck) bool { return c.ofSignature && p.SkipsSHA256() }
 
 // Read implements io.Reader.
 func (p *Payload) Read(b []byte) (int, error) {
@@ -234,7 +234,7 @@ func (p *Payload) Read(b []byte) (int, error) {
 	n, err := p.r.Read(b)
 	p.read += int64(n)
 	for _, c := range p.checks {
-		if !p.skips(&c) {
+		if !p.skipsCheck(&c) {
 			c.hash.Write(b[:n])
 		}
 	}
@@ -262,7 +262,7 @@ func (p *Payload) Explain(err error) *s3err.Failure {
 	return p.truncationError().Wrap(err)
 }
 
-// truncationError is the row of a body that ends too early.
+// truncationError returns the S3 error for a body that ends too early.
 func (p *Payload) truncationError() s3err.Row {
 	switch {
 	case p.chunks != nil:
@@ -280,12 +280,12 @@ func (p *Payload) verify() error {
 	}
 	for i := range p.checks {
 		c := &p.checks[i]
-		if c.computed || p.skips(c) {
+		if c.computed || p.skipsCheck(c) {
 			continue
 		}
 		if c.want == nil {
 			var err error
-			if c.want, err = p.fromTrailer(); err != nil {
+			if c.want, err = p.readTrailerChecksum(); err != nil {
 				return err
 			}
 		}
@@ -296,8 +296,8 @@ func (p *Payload) verify() error {
 	return io.EOF
 }
 
-// fromTrailer reads the checksum that the trailer carries.
-func (p *Payload) fromTrailer() ([]byte, error) {
+// readTrailerChecksum reads the checksum that the trailer carries.
+func (p *Payload) readTrailerChecksum() ([]byte, error) {
 	name := p.declared.Algorithm.Header()
 	value, ok := p.chunks.trailers[name]
 	if !ok {

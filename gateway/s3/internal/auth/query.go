@@ -99,7 +99,7 @@ func (q Query) appendCanonical(b []byte, presigned bool) []byte {
 func Escape(s string, slash bool) string {
 	clean := true
 	for i := 0; i < len(s) && clean; i++ {
-		clean = unreserved(s[i], slash)
+		clean = isUnreserved(s[i], slash)
 	}
 	if clean {
 		return s
@@ -110,7 +110,7 @@ func Escape(s string, slash bool) string {
 func appendEscaped(b []byte, s string, slash bool) []byte {
 	const digits = "0123456789ABCDEF"
 	for i := range len(s) {
-		if c := s[i]; unreserved(c, slash) {
+		if c := s[i]; isUnreserved(c, slash) {
 			b = append(b, c)
 		} else {
 			b = append(b, '%', digits[c>>4], digits[c&15])
@@ -119,7 +119,7 @@ func appendEscaped(b []byte, s string, slash bool) []byte {
 	return b
 }
 
-func unreserved(c byte, slash bool) bool {
+func isUnreserved(c byte, slash bool) bool {
 	switch {
 	case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
 		return true

@@ -43,7 +43,7 @@ func (k *signingKey) sign(text []byte) string {
 }
 
 // deriveKey derives the signing key of a scope, four HMACs deep.
-func deriveKey(secret string, s scope) *signingKey {
+func deriveKey(secret string, s credentialScope) *signingKey {
 	key := []byte("AWS4" + secret)
 	for _, text := range [...]string{s.day, s.region, s.service, "aws4_request"} {
 		mac := hmac.New(sha256.New, key)
@@ -59,15 +59,15 @@ type keyCache struct {
 	secrets func() map[string]string // by access key
 
 	mu   sync.Mutex
-	keys map[scope]*signingKey
+	keys map[credentialScope]*signingKey
 }
 
 func newKeyCache(secrets func() map[string]string) *keyCache {
-	return &keyCache{secrets: secrets, keys: make(map[scope]*signingKey)}
+	return &keyCache{secrets: secrets, keys: make(map[credentialScope]*signingKey)}
 }
 
 // key returns the signing key of a scope, or false for an unknown access key.
-func (c *keyCache) key(s scope) (*signingKey, bool) {
+func (c *keyCache) key(s credentialScope) (*signingKey, bool) {
 	secret := c.secrets()[s.accessKey]
 	if secret == "" {
 		return nil, false
@@ -106,7 +106,7 @@ func appendCanonicalRequest(b []byte, r *http.Request, q Query, a authorization,
 			if i > 0 {
 				b = append(b, ',')
 			}
-			b = appendFolded(b, value)
+			b = appendWithFoldedSpaces(b, value)
 		}
 		b = append(b, '\n')
 	}
@@ -148,9 +148,9 @@ func headerValues(r *http.Request, name string) []string {
 	return nil
 }
 
-// appendFolded appends a header value with its ends trimmed and every run of
+// appendWithFoldedSpaces appends a header value with its ends trimmed and every run of
 // spaces made one.
-func appendFolded(b []byte, value string) []byte {
+func appendWithFoldedSpaces(b []byte, value string) []byte {
 	space, start := false, len(b)
 	for i := range len(value) {
 		c := value[i]

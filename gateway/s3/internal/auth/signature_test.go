@@ -162,7 +162,7 @@ func TestClockSkewAndExpiry(t *testing.T) {
 func TestKeyCacheIsBoundedAndRight(t *testing.T) {
 	c := newKeyCache(func() map[string]string { return map[string]string{"a": "secret"} })
 	for i := range 3 * maxCachedKeys {
-		s := scope{"a", "20130524", strings.Repeat("r", i+1), "s3"}
+		s := credentialScope{"a", "20130524", strings.Repeat("r", i+1), "s3"}
 		key, ok := c.key(s)
 		if !ok || key.key != deriveKey("secret", s).key {
 			t.Fatalf("wrong key for scope %d", i)
@@ -171,14 +171,14 @@ func TestKeyCacheIsBoundedAndRight(t *testing.T) {
 			t.Fatalf("%d keys cached", len(c.keys))
 		}
 	}
-	if _, ok := c.key(scope{accessKey: "unknown"}); ok {
+	if _, ok := c.key(credentialScope{accessKey: "unknown"}); ok {
 		t.Error("a key for an unknown access key")
 	}
 }
 
 func TestHeaderValuesAreFolded(t *testing.T) {
 	for in, want := range map[string]string{"  a  b\t c ": "a b c", "": "", "a: b": "a: b", " , x": ", x", "\"a   b\"": "\"a b\""} {
-		if got := string(appendFolded([]byte("name:"), in)); got != "name:"+want {
+		if got := string(appendWithFoldedSpaces([]byte("name:"), in)); got != "name:"+want {
 			t.Errorf("%q folds to %q, want %q", in, got, "name:"+want)
 		}
 	}

@@ -78,25 +78,25 @@ func (v *Verifier) Verify(r *http.Request, q Query) (Identity, error) {
 		if err != nil {
 			return Identity{}, err
 		}
-		return v.fromHeader(r, q, a)
+		return v.verifyHeader(r, q, a)
 	case inQuery:
 		a, err := parsePresigned(q)
 		if err != nil {
 			return Identity{}, err
 		}
-		return v.fromQuery(r, q, a)
+		return v.verifyPresigned(r, q, a)
 	case !v.options.Anonymous:
 		return Identity{}, s3err.AccessDenied.New()
 	}
-	return v.anonymous(r)
+	return v.verifyAnonymous(r)
 }
 
 // Hashed reports whether the request has the SHA-256 of its whole body.
 func (id Identity) Hashed() bool { return id.payload == hashedPayload }
 
-// anonymous describes a request without a signature. Its body may still be
+// verifyAnonymous describes a request without a signature. Its body may still be
 // protected by a digest or a trailer.
-func (v *Verifier) anonymous(r *http.Request) (Identity, error) {
+func (v *Verifier) verifyAnonymous(r *http.Request) (Identity, error) {
 	value := r.Header.Get("X-Amz-Content-Sha256")
 	if value == "" {
 		return Identity{}, nil
@@ -105,8 +105,8 @@ func (v *Verifier) anonymous(r *http.Request) (Identity, error) {
 	return Identity{payload: kind, digest: digest}, err
 }
 
-// fromHeader checks a request that is signed in its Authorization header.
-func (v *Verifier) fromHeader(r *http.Request, q Query, a authorization) (Identity, error) {
+// verifyHeader checks a request that is signed in its Authorization header.
+func (v *Verifier) verifyHeader(r *http.Request, q Query, a authorization) (Identity, error) {
 	var err error
 	if a.time, a.timeText, err = requestTime(r); err != nil {
 		return Identity{}, err
@@ -157,8 +157,8 @@ func requestTime(r *http.Request) (time.Time, string, error) {
 	return t, text, nil
 }
 
-// fromQuery checks a request with a presigned URL.
-func (v *Verifier) fromQuery(r *http.Request, q Query, a authorization) (Identity, error) {
+// verifyPresigned checks a request with a presigned URL.
+func (v *Verifier) verifyPresigned(r *http.Request, q Query, a authorization) (Identity, error) {
 	now := v.options.Now()
 	switch {
 	case a.time.Format(signDayFormat) != a.scope.day:

@@ -39,7 +39,7 @@ func (v *Verifier) VerifyV2(r *http.Request, q Query, bucket, key string) (Ident
 	if bucket != "" && key == "" {
 		return Identity{}, nil, s3err.AuthMechanismUnsupported.New(signAlgorithm)
 	}
-	signed, err := splitV2(q, r.Header)
+	signed, err := signedParametersV2(q, r.Header)
 	if err != nil {
 		return Identity{}, nil, err
 	}
@@ -60,13 +60,14 @@ func (v *Verifier) VerifyV2(r *http.Request, q Query, bucket, key string) (Ident
 			lines = append(lines, strings.ToLower(name)+":"+r.Header.Get(name))
 		}
 	}
-	lines = append(lines, resourceV2(bucket, key, signed))
+	lines = append(lines, canonicalResourceV2(bucket, key, signed))
 	id, err := v.checkV2(q.Get("AWSAccessKeyId"), strings.Join(lines, "\n"), q.Get("Signature"))
 	return id, signed, err
 }
 
-// splitV2 returns the signed parameters in order, and adds those that stand for a header to h.
-func splitV2(q Query, h http.Header) (signed Query, _ error) {
+// signedParametersV2 returns the query parameters that Signature Version 2 signs, in order, and adds those
+// that stand for a header to h.
+func signedParametersV2(q Query, h http.Header) (signed Query, _ error) {
 	for _, p := range q {
 		name := http.CanonicalHeaderKey(p.Key)
 		isHeader := strings.HasPrefix(name, "X-Amz-") || name == "Content-Type" || name == "Content-Md5"
@@ -98,8 +99,9 @@ func isSignedV2(name string) bool {
 	return strings.HasPrefix(name, "response-") && !strings.ContainsAny(name, "=&")
 }
 
-// resourceV2 returns the last line of what is signed. boto3 leaves the endpoint's own path out of it.
-func resourceV2(bucket, key string, signed Query) string {
+// canonicalResourceV2 returns the last line of the text that Signature Version 2 signs. boto3 leaves the
+// endpoint's own path out of it.
+func canonicalResourceV2(bucket, key string, signed Query) string {
 	resource := []byte("/")
 	if bucket != "" {
 		resource = appendEscaped(resource, bucket+"/"+key, true)

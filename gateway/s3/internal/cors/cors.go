@@ -54,12 +54,12 @@ func (c *Configuration) Check() error {
 			}
 		}
 		for _, method := range rule.Methods {
-			if !knownMethod(method) {
+			if !isKnownMethod(method) {
 				return s3err.CORSMethodUnsupported.New(method)
 			}
 		}
 		for _, header := range slices.Concat(rule.Headers, rule.Expose) {
-			if !token(header) || strings.Count(header, "*") > 1 {
+			if !isHeaderName(header) || strings.Count(header, "*") > 1 {
 				return s3err.CORSHeaderInvalid.New(header)
 			}
 		}
@@ -93,7 +93,7 @@ type Request struct {
 func Read(h http.Header, method string) (Request, error) {
 	q := Request{Origin: h.Get("Origin"), Method: method}
 	if wanted := h.Get("Access-Control-Request-Method"); wanted != "" {
-		if !knownMethod(wanted) {
+		if !isKnownMethod(wanted) {
 			return q, s3err.CORSRequestMethod.New(wanted)
 		}
 		q.Method = wanted
@@ -102,7 +102,7 @@ func Read(h http.Header, method string) (Request, error) {
 		name := strings.TrimSpace(header)
 		switch {
 		case name == "":
-		case !token(name):
+		case !isHeaderName(name):
 			return q, s3err.CORSRequestHeader.New(header)
 		default:
 			q.Headers = append(q.Headers, strings.ToLower(name))
@@ -124,12 +124,12 @@ func (c *Configuration) Grant(q Request) (Grant, bool) {
 	}
 	for i := range c.Rules {
 		rule := &c.Rules[i]
-		at := slices.IndexFunc(rule.Origins, func(pattern string) bool { return fits(pattern, q.Origin) })
+		at := slices.IndexFunc(rule.Origins, func(pattern string) bool { return matchesWildcard(pattern, q.Origin) })
 		if at < 0 || !slices.Contains(rule.Methods, q.Method) {
 			continue
 		}
 		allowed := func(name string) bool {
-			return slices.ContainsFunc(rule.Headers, func(pattern string) bool { return fits(strings.ToLower(pattern), name) })
+			return slices.ContainsFunc(rule.Headers, func(pattern string) bool { return matchesWildcard(strings.ToLower(pattern), name) })
 		}
 		if slices.ContainsFunc(q.Headers, func(name string) bool { return !allowed(name) }) {
 			continue
@@ -143,8 +143,8 @@ func (c *Configuration) Grant(q Request) (Grant, bool) {
 	return Grant{}, false
 }
 
-// fits reports whether a text matches a pattern, in which "*" stands for anything.
-func fits(pattern, text string) bool {
+// matchesWildcard reports whether a text matches a pattern, in which "*" stands for anything.
+func matchesWildcard(pattern, text string) bool {
 	before, after, wild := strings.Cut(pattern, "*")
 	if !wild {
 		return pattern == text
@@ -152,7 +152,7 @@ func fits(pattern, text string) bool {
 	return len(text) >= len(before)+len(after) && strings.HasPrefix(text, before) && strings.HasSuffix(text, after)
 }
 
-func knownMethod(method string) bool {
+func isKnownMethod(method string) bool {
 	switch method {
 	case http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodDelete:
 		return true
@@ -160,8 +160,8 @@ func knownMethod(method string) bool {
 	return false
 }
 
-// token reports whether a text can be the name of a header.
-func token(s string) bool {
+// isHeaderName reports whether a text can be the name of a header.
+func isHeaderName(s string) bool {
 	for i := range len(s) {
 		c := s[i]
 		switch {

@@ -106,7 +106,7 @@ func FuzzHeaders(f *testing.F) {
 		if method != "" && method != "GET" && method != "PUT" {
 			t.Errorf("the method %q is allowed", method)
 		}
-		if !fits(allowedOrigin, origin) {
+		if !matchesWildcard(allowedOrigin, origin) {
 			t.Errorf("%q is allowed by %q", origin, allowedOrigin)
 		}
 	})

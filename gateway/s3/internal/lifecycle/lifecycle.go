@@ -121,13 +121,13 @@ func (r *Rule) selects(key objectstore.Path) bool {
 	return r.Status == "Enabled" && (prefix == nil || strings.HasPrefix(string(key), *prefix))
 }
 
-// due reports whether some days have passed, which S3 rounds up to the next midnight in UTC.
-func due(since time.Time, days int, now time.Time) bool {
+// haveDaysPassed reports whether some days have passed, which S3 rounds up to the next midnight in UTC.
+func haveDaysPassed(since time.Time, days int, now time.Time) bool {
 	return !since.IsZero() && !now.Before(since.Add(time.Duration(days)*day+day-1).Truncate(day))
 }
 
-// arrival returns the time from which a version's age counts.
-func arrival(v *objectstore.ObjectVersion) time.Time {
+// ageStartOf returns the time from which a version's age counts.
+func ageStartOf(v *objectstore.ObjectVersion) time.Time {
 	if v.Arrived.IsZero() {
 		return v.LastModified
 	}
@@ -143,12 +143,12 @@ func (c *Configuration) Expired(versions []objectstore.ObjectVersion, now time.T
 		if !r.selects(latest.Path) {
 			continue
 		}
-		object = object || !latest.DeleteMarker && r.Expiration.due(arrival(latest), now)
+		object = object || !latest.DeleteMarker && r.Expiration.isDue(ageStartOf(latest), now)
 		old, newer := r.NoncurrentVersionExpiration, 0
 		for j := 1; old != nil && j < len(versions); j++ {
 			if !versions[j].DeleteMarker {
 				newer++
-				going[j] = going[j] || newer > old.NewerNoncurrentVersions && due(arrival(&versions[j-1]), old.NoncurrentDays, now)
+				going[j] = going[j] || newer > old.NewerNoncurrentVersions && haveDaysPassed(ageStartOf(&versions[j-1]), old.NoncurrentDays, now)
 			}
 		}
 	}
@@ -160,9 +160,9 @@ func (c *Configuration) Expired(versions []objectstore.ObjectVersion, now time.T
 	return object, ids
 }
 
-func (e *Expiration) due(modified, now time.Time) bool {
+func (e *Expiration) isDue(modified, now time.Time) bool {
 	if e == nil || e.Date == nil {
-		return e != nil && e.Days != nil && due(modified, *e.Days, now)
+		return e != nil && e.Days != nil && haveDaysPassed(modified, *e.Days, now)
 	}
 	date, err := time.Parse(time.RFC3339, *e.Date)
 	return err == nil && !now.Before(date)
@@ -172,7 +172,7 @@ func (e *Expiration) due(modified, now time.Time) bool {
 func (c *Configuration) Abandoned(upload objectstore.MultipartUpload, now time.Time) bool {
 	for i := range c.Rules {
 		r := &c.Rules[i]
-		if abort := r.AbortIncompleteMultipartUpload; abort != nil && r.selects(upload.Path) && due(upload.Initiated, abort.DaysAfterInitiation, now) {
+		if abort := r.AbortIncompleteMultipartUpload; abort != nil && r.selects(upload.Path) && haveDaysPassed(upload.Initiated, abort.DaysAfterInitiation, now) {
 			return true
 		}
 	}

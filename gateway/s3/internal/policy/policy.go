@@ -69,7 +69,7 @@ func Parse(text string) (*Policy, error) {
 		return nil, s3err.PolicyInvalid.New("too many conditions.")
 	}
 	for _, raw := range conditions {
-		if err := p.add(raw); err != nil {
+		if err := p.addCondition(raw); err != nil {
 			return nil, err
 		}
 	}
@@ -91,9 +91,9 @@ func parseExpiration(raw json.RawMessage) (time.Time, error) {
 	return t, nil
 }
 
-// add adds a condition: an object with one field, or a list of an operation and its
+// addCondition adds a condition: an object with one field, or a list of an operation and its
 // arguments.
-func (p *Policy) add(raw json.RawMessage) error {
+func (p *Policy) addCondition(raw json.RawMessage) error {
 	var simple map[string]json.RawMessage
 	if json.Unmarshal(raw, &simple) == nil && simple != nil {
 		if len(simple) != 1 {
@@ -130,15 +130,15 @@ func (p *Policy) add(raw json.RawMessage) error {
 		return s3err.PolicyInvalid.New(fmt.Sprintf("Invalid %s: wrong number of arguments.", operation))
 	}
 	if operation == "content-length-range" {
-		least, errLeast := number(list[1])
-		most, errMost := number(list[2])
+		least, errLeast := parseByteCount(list[1])
+		most, errMost := parseByteCount(list[2])
 		if errLeast != nil || errMost != nil {
 			return s3err.PolicyInvalid.New("Invalid JSON.")
 		}
 		p.Least, p.Most = max(p.Least, least), min(p.Most, most)
 		return nil
 	}
-	c := condition{prefix: operation == "starts-with", text: compact(raw)}
+	c := condition{prefix: operation == "starts-with", text: compactJSON(raw)}
 	if json.Unmarshal(list[1], &c.field) != nil || json.Unmarshal(list[2], &c.value) != nil {
 		return s3err.PolicyInvalid.New("Invalid JSON.")
 	}
@@ -151,13 +151,13 @@ func (p *Policy) add(raw json.RawMessage) error {
 	return nil
 }
 
-// number reads a number of bytes, which may be in quotes.
-func number(raw json.RawMessage) (int64, error) {
+// parseByteCount reads a number of bytes, which may be in quotes.
+func parseByteCount(raw json.RawMessage) (int64, error) {
 	n, err := strconv.ParseUint(strings.Trim(string(raw), `"`), 10, 63)
 	return int64(n), err
 }
 
-func compact(raw json.RawMessage) string {
+func compactJSON(raw json.RawMessage) string {
 	var list []json.RawMessage
 	_ = json.Unmarshal(raw, &list) // the caller has parsed raw as a list already
 	parts := make([]string, len(list))

@@ -32,18 +32,19 @@ type Result struct {
 // Document edits a listing, or the answer to a DeleteObjects or to a request about an upload. It leaves
 // out entries whose keys are outside the prefix. Bytes that are not XML pass unchanged.
 func Document(document []byte, names Names) Result {
-	e := editor{Names: names, encoded: bytes.Contains(document, []byte("<EncodingType>url<"))}
+	e := xmlEditor{Names: names, encoded: bytes.Contains(document, []byte("<EncodingType>url<"))}
 	e.Document = make([]byte, 0, len(document))
 	for len(document) > 0 {
 		var t token
-		t, document = next(document)
-		e.take(t)
+		t, document = nextToken(document)
+		e.handleToken(t)
 	}
 	return e.Result
 }
 
-// editor is the state of Document. The children of the root are leaves, or entries with leaves of their own.
-type editor struct {
+// xmlEditor holds the state of [Document] while it rewrites an XML document. The children of the root
+// are leaves, or entries with leaves of their own.
+type xmlEditor struct {
 	Names
 	Result
 	encoded bool // keys are percent-encoded
@@ -51,25 +52,25 @@ type editor struct {
 	depth  int
 	leaf   string // the element that was opened last, until another tag comes
 	textAt int    // where the text of leaf begins in Document
-	entry  entry
+	entry  rootChild
 }
 
-// entry is a child of the root.
-type entry struct {
+// rootChild is a child of an XML document's root element, such as one object of a listing.
+type rootChild struct {
 	at      int // where the entry begins in Document
 	object  objectstore.ObjectMeta
 	latest  bool
 	outside bool
 }
 
-func (e *editor) take(t token) {
+func (e *xmlEditor) handleToken(t token) {
 	switch t.kind {
 	case opening:
 		if e.depth == 0 {
 			e.Root = t.name
 		}
 		if e.depth == 1 {
-			e.entry = entry{at: len(e.Document), latest: t.name == "Contents"}
+			e.entry = rootChild{at: len(e.Document), latest: t.name == "Contents"}
 		}
 		e.depth++
 		e.Document = append(e.Document, t.raw...)
@@ -90,24 +91,24 @@ func (e *editor) take(t token) {
 }
 
 // editLeaf replaces or notes the text of the element that ends.
-func (e *editor) editLeaf(text string) {
+func (e *xmlEditor) editLeaf(text string) {
 	switch e.depth {
 	case 2:
 		switch e.leaf {
 		case "Name", "Bucket", "BucketName":
-			e.replace(escape(e.Bucket))
+			e.replaceLeafText(escape(e.Bucket))
 		case "Location":
-			e.replace(escape(e.Location))
+			e.replaceLeafText(escape(e.Location))
 		case "Key", "Prefix", "Marker", "NextMarker", "StartAfter", "KeyMarker", "NextKeyMarker":
 			rest, _ := e.cutPrefix(text)
-			e.replace(rest)
+			e.replaceLeafText(rest)
 		}
 	case 3:
 		switch object := &e.entry.object; e.leaf {
 		case "Key", "Prefix":
 			rest, inside := e.cutPrefix(text)
-			e.replace(rest)
-			object.Path, e.entry.outside = objectstore.Path(e.decode(rest)), !inside || rest == ""
+			e.replaceLeafText(rest)
+			object.Path, e.entry.outside = objectstore.Path(e.decodeKey(rest)), !inside || rest == ""
 			e.HadPrefixItself = e.HadPrefixItself || inside && rest == ""
 		case "ETag":
 			object.ETag = strings.Trim(unescape(text), `"`)
@@ -121,9 +122,9 @@ func (e *editor) editLeaf(text string) {
 	}
 }
 
-func (e *editor) replace(text string) { e.Document = append(e.Document[:e.textAt], text...) }
+func (e *xmlEditor) replaceLeafText(text string) { e.Document = append(e.Document[:e.textAt], text...) }
 
-func (e *editor) endEntry(name string) {
+func (e *xmlEditor) endEntry(name string) {
 	object := e.entry.object
 	switch {
 	case e.entry.outside:
@@ -139,12 +140,12 @@ func (e *editor) endEntry(name string) {
 		}
 		e.Latest = append(e.Latest, object)
 	}
-	e.entry = entry{at: len(e.Document)}
+	e.entry = rootChild{at: len(e.Document)}
 }
 
 // cutPrefix returns a key as the document spells it, without the prefix, and whether it had that.
 // Servers differ in what they percent-encode, and leave some elements out.
-func (e *editor) cutPrefix(text string) (rest string, inside bool) {
+func (e *xmlEditor) cutPrefix(text string) (rest string, inside bool) {
 	if e.encoded {
 		if rest, inside := cutDecoded(text, e.Prefix, true); inside {
 			return rest, true
@@ -162,7 +163,7 @@ func cutDecoded(text, prefix string, encoded bool) (rest string, found bool) {
 		plain, length := text[:1], 1
 		switch {
 		case text[0] == '&':
-			plain, length = entity(text)
+			plain, length = decodeEntity(text)
 		case encoded && text[0] == '+':
 			plain = " "
 		case encoded && text[0] == '%':
@@ -178,8 +179,8 @@ func cutDecoded(text, prefix string, encoded bool) (rest string, found bool) {
 	return text, true
 }
 
-// decode returns the key that a text stands for.
-func (e *editor) decode(text string) string {
+// decodeKey returns the key that a text stands for.
+func (e *xmlEditor) decodeKey(text string) string {
 	text = unescape(text)
 	if decoded, err := url.QueryUnescape(text); e.encoded && err == nil {
 		return decoded
@@ -202,7 +203,7 @@ func Append(document, elements []byte) []byte {
 	if at < 0 {
 		return document
 	}
-	last, _ := next(document[at:])
+	last, _ := nextToken(document[at:])
 	if last.kind == empty {
 		opened := bytes.TrimSuffix(last.raw, []byte("/>"))
 		return bytes.Join([][]byte{document[:at], opened, []byte(">"), elements, []byte("</" + last.name + ">")}, nil)
@@ -214,7 +215,7 @@ func Append(document, elements []byte) []byte {
 func IsProlog(data []byte) bool {
 	for len(data) > 0 {
 		var t token
-		t, data = next(data)
+		t, data = nextToken(data)
 		if t.kind != declaration && len(bytes.TrimSpace(t.raw)) > 0 {
 			return false
 		}

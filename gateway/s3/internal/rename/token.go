@@ -6,25 +6,25 @@ import (
 	"strings"
 )
 
-type kind uint8
+type tokenKind uint8
 
 const (
-	plain       kind = iota // text, or a tag that does not end
-	opening                 // <a>
-	closing                 // </a>
-	empty                   // <a/>
-	declaration             // <?xml?>, <!-- -->
+	plain       tokenKind = iota // text, or a tag that does not end
+	opening                      // <a>
+	closing                      // </a>
+	empty                        // <a/>
+	declaration                  // <?xml?>, <!-- -->
 )
 
 // token is a tag, or the text between two.
 type token struct {
-	kind kind
+	kind tokenKind
 	name string
 	raw  []byte
 }
 
-// next returns the first token of some bytes, and the rest.
-func next(data []byte) (t token, rest []byte) {
+// nextToken returns the first token of some bytes, and the rest.
+func nextToken(data []byte) (t token, rest []byte) {
 	if data[0] != '<' {
 		end := bytes.IndexByte(data, '<')
 		if end < 0 {
@@ -53,9 +53,9 @@ func next(data []byte) (t token, rest []byte) {
 	return t, data[end+1:]
 }
 
-// entity returns what the reference at the beginning of text stands for, and its length. An "&"
+// decodeEntity returns what the reference at the beginning of text stands for, and its length. An "&"
 // that begins none stands for itself.
-func entity(text string) (plain string, length int) {
+func decodeEntity(text string) (plain string, length int) {
 	const longest = len("&#x0010FFFF;")
 	name, _, ends := strings.Cut(text[1:min(len(text), longest)], ";")
 	if !ends {
@@ -97,7 +97,7 @@ func unescape(text string) string {
 		if at < 0 {
 			return b.String() + text
 		}
-		plain, length := entity(text[at:])
+		plain, length := decodeEntity(text[at:])
 		b.WriteString(text[:at])
 		b.WriteString(plain)
 		text = text[at+length:]
