@@ -12,8 +12,8 @@ import (
 // attributeMap has a node's attributes by name, as JSON.
 type attributeMap = map[string]json.RawMessage
 
-// otherAttributes returns a node's attributes other than its parent, name and content.
-func otherAttributes(tree stardust.Tree, entity int64) (attributeMap, error) {
+// readWrittenAttributes returns a node's attributes other than its parent, name and content.
+func readWrittenAttributes(tree stardust.Tree, entity int64) (attributeMap, error) {
 	return writtenAttributes(tree.Attributes(entity))
 }
 

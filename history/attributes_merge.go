@@ -42,9 +42,9 @@ func mergeContent[T comparable](base, wanted, present T) contentOrigin {
 func (m attributeMerge) result(content contentOrigin) (merged attributeMap, conflicts []string) {
 	merged = make(attributeMap)
 	for _, name := range namesIn(m.base, m.wanted, m.present) {
-		value, ok := m.value(name, name == attributes.NameETag, content)
+		value, ok := m.mergeValue(name, name == attributes.NameETag, content)
 		if attributes.Shared(name) {
-			value, ok = m.valueByMembers(name, content)
+			value, ok = m.mergeByMembers(name, content)
 		}
 		if !ok {
 			conflicts = append(conflicts, name)
@@ -54,8 +54,8 @@ func (m attributeMerge) result(content contentOrigin) (merged attributeMap, conf
 	return merged, conflicts
 }
 
-// value merges one value whole, and reports false for a conflict. A value that describes the content never conflicts.
-func (m attributeMerge) value(name string, describesContent bool, content contentOrigin) (json.RawMessage, bool) {
+// mergeValue merges one value whole, and reports false for a conflict. A value that describes the content never conflicts.
+func (m attributeMerge) mergeValue(name string, describesContent bool, content contentOrigin) (json.RawMessage, bool) {
 	base, wanted, present := m.base[name], m.wanted[name], m.present[name]
 	switch {
 	case describesContent && content == wantedContent:
@@ -66,17 +66,17 @@ func (m attributeMerge) value(name string, describesContent bool, content conten
 	return wanted, describesContent || slices.Equal(present, base) || slices.Equal(present, wanted)
 }
 
-func (m attributeMerge) valueByMembers(name string, content contentOrigin) (json.RawMessage, bool) {
+func (m attributeMerge) mergeByMembers(name string, content contentOrigin) (json.RawMessage, bool) {
 	members := attributeMerge{membersOf(m.base[name]), membersOf(m.wanted[name]), membersOf(m.present[name])}
 	merged := make(attributeMap)
 	for _, member := range namesIn(members.base, members.wanted, members.present) {
-		value, ok := members.value(member, attributes.DescribesContent(name, member), content)
+		value, ok := members.mergeValue(member, attributes.DescribesContent(name, member), content)
 		if !ok {
 			return nil, false
 		}
 		setOrDelete(merged, member, value)
 	}
-	whole, ok := m.value(name, false, content)
+	whole, ok := m.mergeValue(name, false, content)
 	switch { // an existing value is preferred, since it may be empty or no object
 	case ok && equalAttributes(merged, membersOf(whole)):
 		return whole, true
@@ -106,8 +106,8 @@ type AttributeGuard interface {
 	MayChange(kind stardust.RecordKind, name string) bool
 }
 
-// guarded returns the merge without its changes of the attributes that guard protects. guard may be nil.
-func (m attributeMerge) guarded(guard AttributeGuard, kind stardust.RecordKind) attributeMerge {
+// withoutProtected returns the merge without its changes of the attributes that guard protects. guard may be nil.
+func (m attributeMerge) withoutProtected(guard AttributeGuard, kind stardust.RecordKind) attributeMerge {
 	if guard == nil {
 		return m
 	}

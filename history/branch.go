@@ -29,10 +29,10 @@ func Branch(ctx context.Context, db *stardust.DB, from, to, tag string) (revisio
 	defer unpin()
 	source, unpinSource, errPin := db.Tree().WithContext(ctx).PinLocal()
 	defer unpinSource()
-	if err := cmp.Or(errPin, checkDirectory(source, from, "the source"), checkFree(source, to)); err != nil {
+	if err := cmp.Or(errPin, checkDirectory(source, from, "the source"), checkPathIsFree(source, to)); err != nil {
 		return 0, err
 	}
-	top, err := copyAtOnce(ctx, db, source, from, to)
+	top, err := copyAtomically(ctx, db, source, from, to)
 	if top.Entity == 0 {
 		return 0, err
 	}
@@ -48,27 +48,27 @@ func Branch(ctx context.Context, db *stardust.DB, from, to, tag string) (revisio
 	return top.Revision, nil
 }
 
-// copyAtOnce makes a copy that appears at its path with one commit, so that nobody edits a part of it. A large copy is
+// copyAtomically makes a copy that appears at its path with one commit, so that nobody edits a part of it. A large copy is
 // made under another name, and then renamed. The record is that of the copy, if one is left, also after an error.
-func copyAtOnce(ctx context.Context, db *stardust.DB, source stardust.Tree, from, to string) (top stardust.Record, _ error) {
+func copyAtomically(ctx context.Context, db *stardust.DB, source stardust.Tree, from, to string) (top stardust.Record, _ error) {
 	original, err := source.Resolve(from)
 	if err != nil {
 		return top, err
 	}
 	copyTo := func(ctx context.Context, job copyJob) error {
-		job.originals = walkOriginals(source, original.Entity)
+		job.originals = walkSourceNodes(source, original.Entity)
 		report, err := runCopies(ctx, db, source, []copyJob{job}, CopyOptions{Parents: true})
 		if err == nil {
 			top = report.Top
 		}
 		return err
 	}
-	err = copyTo(ctx, copyJob{to: absolute(to), isOneCommit: true})
+	err = copyTo(ctx, copyJob{to: absolutePath(to), isOneCommit: true})
 	if !errors.Is(err, errSeveralCommits) {
 		return top, err
 	}
 	err = db.Run(ctx, &stardust.RunOptions{Command: commandCopy}, func(ctx context.Context) error {
-		temporary := path.Join(path.Dir(absolute(to)), ".branch-"+rand.Text())
+		temporary := path.Join(path.Dir(absolutePath(to)), ".branch-"+rand.Text())
 		if err := copyTo(ctx, copyJob{to: temporary}); err != nil {
 			return err
 		}
@@ -81,19 +81,20 @@ func copyAtOnce(ctx context.Context, db *stardust.DB, source stardust.Tree, from
 
 func checkNewTag(db *stardust.DB, tag string) error {
 	if err := tree.CheckTag(tag); err != nil {
-		return invalid("%v", err)
+		return invalidArgumentError("%v", err)
 	}
 	_, err := db.TagRevision(tag)
-	return takenUnlessAbsent(err, fmt.Sprintf("the tag %q", tag))
+	return nameTakenUnlessAbsent(err, fmt.Sprintf("the tag %q", tag))
 }
 
-func checkFree(now stardust.Tree, at string) error {
+func checkPathIsFree(now stardust.Tree, at string) error {
 	_, err := now.Resolve(at)
-	return takenUnlessAbsent(err, fmt.Sprintf("the path %q", at))
+	return nameTakenUnlessAbsent(err, fmt.Sprintf("the path %q", at))
 }
 
-// takenUnlessAbsent converts the outcome of the lookup of a name that must be free.
-func takenUnlessAbsent(err error, what string) error {
+// nameTakenUnlessAbsent takes the error of looking up a name that must be free. It returns nil if the
+// name was not found, and CodeNameTaken if the lookup succeeded.
+func nameTakenUnlessAbsent(err error, what string) error {
 	switch {
 	case isAbsent(err):
 		return nil

@@ -167,7 +167,7 @@ func (all *Changes) addAttributes(more map[int64][]string) {
 
 // addMoveOfAncestor reports the scope's top node as created or removed, if a move of one of its ancestors has brought the
 // node to the scope's path or taken it away. told has the entities whose changes are counted already.
-func (all *Changes) addMoveOfAncestor(before, after *view, told map[int64]bool, limit int) error {
+func (all *Changes) addMoveOfAncestor(before, after *scopeView, told map[int64]bool, limit int) error {
 	old, errOld := before.top()
 	now, errNow := after.top()
 	err := cmp.Or(errOld, errNow)
@@ -231,7 +231,7 @@ func changesFromFacts(t *stardust.Transaction, previous int64) []Change {
 
 // locate fills in a change's record and paths, and reports whether the scope has the node.
 // A new node's facts say where it is, so it is read only if its record is wanted.
-func (c *Change) locate(before, after *view, wanted bool) (seen bool, err error) {
+func (c *Change) locate(before, after *scopeView, wanted bool) (seen bool, err error) {
 	if c.Action == Created && after.exact && c.Record.Parent != unknownParent && c.Record.Name != "" {
 		if node, err := after.locateByParent(c.Record); node == nil || !wanted {
 			return node != nil, err

@@ -104,11 +104,11 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 		if err != nil {
 			return new(CopyReport), err
 		}
-		to := absolute(pair.To)
+		to := absolutePath(pair.To)
 		if err := o.checkTarget(top.Kind, to); err != nil {
 			return new(CopyReport), err
 		}
-		jobs[i] = copyJob{to: to, isAtSourcePath: to == absolute(pair.From), originals: walkOriginals(source, top.Entity)}
+		jobs[i] = copyJob{to: to, isAtSourcePath: to == absolutePath(pair.From), originals: walkSourceNodes(source, top.Entity)}
 		if o.Exact && o.Merge && jobs[i].isAtSourcePath {
 			jobs[i].differences = now.Compare(source, to)
 			exact = append(exact, to)
@@ -137,27 +137,27 @@ type copyJob struct {
 	isAtSourcePath bool   // the copy goes where the source was, and so keeps its hard links
 	isOneCommit    bool   // see editor.isOneCommit
 	// originals yields the node and its contents, in the order of [stardust.Tree.Walk].
-	originals iter.Seq2[original, error]
+	originals iter.Seq2[sourceNode, error]
 	// differences compares the source with the present, for an exact copy.
 	differences iter.Seq2[stardust.EntryPair, error]
 }
 
-// original is a node to copy.
-type original struct {
+// sourceNode is a node to copy.
+type sourceNode struct {
 	stardust.Entry
 	attributes func(linked bool) (*stardust.Document, error) // see [stardust.Tree.AttributesToCopy]
 }
 
-func originalIn(source stardust.Tree, entry stardust.Entry) original {
-	return original{entry, func(linked bool) (*stardust.Document, error) {
+func readSourceNode(source stardust.Tree, entry stardust.Entry) sourceNode {
+	return sourceNode{entry, func(linked bool) (*stardust.Document, error) {
 		return source.AttributesToCopy(entry.Record.Entity, linked)
 	}}
 }
 
-func walkOriginals(source stardust.Tree, top int64) iter.Seq2[original, error] {
-	return func(yield func(original, error) bool) {
+func walkSourceNodes(source stardust.Tree, top int64) iter.Seq2[sourceNode, error] {
+	return func(yield func(sourceNode, error) bool) {
 		for entry, err := range source.Walk(top) {
-			if !yield(originalIn(source, entry), err) {
+			if !yield(readSourceNode(source, entry), err) {
 				return
 			}
 		}
@@ -224,11 +224,11 @@ func (c *copier) walk(job *copyJob, first bool) error {
 		if err != nil {
 			return err
 		}
-		at := absolute(job.to + "/" + node.Path)
+		at := absolutePath(job.to + "/" + node.Path)
 		if at == "" || strings.HasPrefix(node.Path, skipped) { // the present root is always there
 			continue
 		}
-		there, err := c.occupant(at)
+		there, err := c.existingNodeAt(at)
 		if err != nil {
 			return err
 		}
@@ -262,7 +262,7 @@ func (c *copier) removeSurplus(job *copyJob) error {
 		}
 		stays := pair.Before != nil && pair.After != nil && pair.Before.Kind == pair.After.Kind
 		if pair.After != nil && !stays {
-			c.removed[absolute(job.to+"/"+pair.Path)] = true
+			c.removed[absolutePath(job.to+"/"+pair.Path)] = true
 		}
 	}
 	for _, at := range slices.Backward(slices.Sorted(maps.Keys(c.removed))) {
@@ -276,8 +276,8 @@ func (c *copier) removeSurplus(job *copyJob) error {
 	return nil
 }
 
-// occupant returns the node that a merging copy finds at a path, or the zero Record.
-func (c *copier) occupant(at string) (stardust.Record, error) {
+// existingNodeAt returns the node that a merging copy finds at a path, or the zero Record.
+func (c *copier) existingNodeAt(at string) (stardust.Record, error) {
 	there, isPending := c.pending[at]
 	_, inNewDirectory := c.pending[path.Dir(at)]
 	if isPending || inNewDirectory || c.removed[at] || !c.options.Merge {
@@ -291,9 +291,9 @@ func (c *copier) occupant(at string) (stardust.Record, error) {
 }
 
 // copy adds the edits that create a copy of node at a path, or that update the existing node there to match.
-func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Record, first bool) error {
+func (c *copier) copy(job *copyJob, node *sourceNode, at string, there stardust.Record, first bool) error {
 	if there == node.Record && !c.isForBatch { // in a batch, an edited node keeps its revision
-		c.count(there, there)
+		c.countChange(there, there)
 		return nil
 	}
 	isTop, isNew := node.Path == "", there.Kind == ""
@@ -303,7 +303,7 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 	if isTop && !c.options.Merge {
 		c.add(func(b *stardust.Batch) error { return b.RequireFree(at) })
 	}
-	adjusted := original{node.Entry, func(bool) (*stardust.Document, error) { return c.attributesOfCopy(job, node, at, &there) }}
+	adjusted := sourceNode{node.Entry, func(bool) (*stardust.Document, error) { return c.attributesOfCopy(job, node, at, &there) }}
 	if err := c.addCopy(&adjusted, at, job.isAtSourcePath, stardust.PutOptions{New: !c.options.Merge}); err != nil {
 		return err
 	}
@@ -314,7 +314,7 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 		if !c.mayOverlap {
 			delete(c.pending, at)
 		}
-		c.count(there, after)
+		c.countChange(there, after)
 		if isTop && isNew {
 			c.made = append(c.made, after.Entity)
 		}
@@ -325,7 +325,7 @@ func (c *copier) copy(job *copyJob, node *original, at string, there stardust.Re
 	return c.commitIfFull()
 }
 
-func (c *copier) count(before, after stardust.Record) {
+func (c *copier) countChange(before, after stardust.Record) {
 	switch {
 	case before.Kind == "":
 		c.report.Created++
@@ -346,17 +346,17 @@ func (c *copier) count(before, after stardust.Record) {
 func CopyInBatch(batch *stardust.Batch, source *stardust.Tree, from, to string, options *CopyOptions) error {
 	o := *cmp.Or(options, new(CopyOptions))
 	o.Guard = nil
-	job := copyJob{to: absolute(to), isAtSourcePath: absolute(to) == absolute(from)}
+	job := copyJob{to: absolutePath(to), isAtSourcePath: absolutePath(to) == absolutePath(from)}
 	var top stardust.Record
 	var err error
 	if source == nil {
 		top, err = batchTarget{batch}.Resolve(from)
-		job.originals = originalsInBatch(batch, absolute(from))
+		job.originals = sourceNodesInBatch(batch, absolutePath(from))
 	} else {
 		pinned, unpin, errPin := source.Pin()
 		defer unpin()
 		top, err = pinned.Resolve(from)
-		err, job.originals = cmp.Or(errPin, err), walkOriginals(pinned, top.Entity)
+		err, job.originals = cmp.Or(errPin, err), walkSourceNodes(pinned, top.Entity)
 	}
 	if err := cmp.Or(err, o.checkTarget(top.Kind, job.to)); err != nil {
 		return err
@@ -382,15 +382,15 @@ func (t batchTarget) PathAttributes(path string) (*stardust.Document, error) {
 	return t.batch.Attributes(path)
 }
 
-// originalsInBatch yields the node at an absolute path and its contents, as a batch sees them.
-func originalsInBatch(batch *stardust.Batch, top string) iter.Seq2[original, error] {
-	at := func(path string, r stardust.Record) original {
+// sourceNodesInBatch yields the node at an absolute path and its contents, as a batch sees them.
+func sourceNodesInBatch(batch *stardust.Batch, top string) iter.Seq2[sourceNode, error] {
+	at := func(path string, r stardust.Record) sourceNode {
 		relative := strings.TrimPrefix(strings.TrimPrefix(path, top), "/")
-		return original{stardust.Entry{Path: relative, Record: r}, func(linked bool) (*stardust.Document, error) {
+		return sourceNode{stardust.Entry{Path: relative, Record: r}, func(linked bool) (*stardust.Document, error) {
 			return batch.AttributesToCopy(path, linked)
 		}}
 	}
-	return func(yield func(original, error) bool) {
+	return func(yield func(sourceNode, error) bool) {
 		if top == "" && !yield(at("", stardust.Record{Kind: stardust.KindDirectory}), nil) { // Find omits the root
 			return
 		}

@@ -20,7 +20,7 @@ const (
 )
 
 // attributesOfCopy returns the attributes to write with the copy of a node. there is the node that has the copy's path.
-func (c *copier) attributesOfCopy(job *copyJob, node *original, at string, there *stardust.Record) (*stardust.Document, error) {
+func (c *copier) attributesOfCopy(job *copyJob, node *sourceNode, at string, there *stardust.Record) (*stardust.Document, error) {
 	document, err := node.attributes(job.isAtSourcePath)
 	isNew := there.Kind == "" || c.pending[at].Kind != ""
 	guard, kind := c.options.Guard, node.Record.Kind
@@ -38,10 +38,10 @@ func (c *copier) attributesOfCopy(job *copyJob, node *original, at string, there
 	if err != nil {
 		return nil, err
 	}
-	c.handleAdded(job, write, present)
+	c.keepOrRemoveAddedAttributes(job, write, present)
 	if guard != nil {
 		origin := mergeContent(there.Digest, node.Record.Digest, there.Digest)
-		allowed, _ := attributeMerge{present, withoutNulls(write), present}.guarded(guard, kind).result(origin) // only one side has changes
+		allowed, _ := attributeMerge{present, withoutNulls(write), present}.withoutProtected(guard, kind).result(origin) // only one side has changes
 		for name := range write {
 			write[name] = allowed[name]
 		}
@@ -49,8 +49,8 @@ func (c *copier) attributesOfCopy(job *copyJob, node *original, at string, there
 	return documentOf(write)
 }
 
-// handleAdded amends the attributes to write, so that they keep or remove the present ones that the source lacks.
-func (c *copier) handleAdded(job *copyJob, write, present attributeMap) {
+// keepOrRemoveAddedAttributes amends the attributes to write, so that they keep or remove the present ones that the source lacks.
+func (c *copier) keepOrRemoveAddedAttributes(job *copyJob, write, present attributeMap) {
 	rule, isExact := c.options.AddedAttributes, job.differences != nil
 	removes := rule == RemoveAdded || rule == RemoveAddedIfExact && isExact
 	for name := range present {
@@ -63,8 +63,9 @@ func (c *copier) handleAdded(job *copyJob, write, present attributeMap) {
 	}
 }
 
-// withLastProtectedValues returns the attributes of a new copy. Those of a program that the guard protects are as in the
-// last version of the original. Otherwise a caller could change them by removing a file and restoring it.
+// withLastProtectedValues returns the attributes of a new copy. The user attributes that the guard
+// protects keep their values from the last version of the original. Otherwise a caller could change
+// them by removing a file and restoring it.
 func (c *copier) withLastProtectedValues(node *stardust.Record, write attributeMap) (*stardust.Document, error) {
 	last, errLast := c.lastAttributes(node)
 	result := maps.Clone(write)
@@ -79,7 +80,7 @@ func (c *copier) withLastProtectedValues(node *stardust.Record, write attributeM
 
 // lastAttributes returns the attributes that a node has in the tree now, or had when it was removed.
 func lastAttributes(ctx context.Context, db *stardust.DB, now stardust.Tree, entity int64) (attributeMap, error) {
-	present, err := otherAttributes(now, entity)
+	present, err := readWrittenAttributes(now, entity)
 	if !isAbsent(err) {
 		return present, err
 	}
@@ -92,6 +93,6 @@ func lastAttributes(ctx context.Context, db *stardust.DB, now stardust.Tree, ent
 		if err != nil {
 			return nil, err
 		}
-		return otherAttributes(then.Tree().WithContext(ctx), entity)
+		return readWrittenAttributes(then.Tree().WithContext(ctx), entity)
 	})
 }

@@ -143,7 +143,7 @@ func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope 
 	}
 	sorted := make([]string, len(paths))
 	for i, path := range paths {
-		sorted[i] = absolute(path)
+		sorted[i] = absolutePath(path)
 	}
 	slices.SortFunc(sorted, treepath.Compare)
 
@@ -162,7 +162,7 @@ func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope 
 		if err != nil {
 			return new(CopyReport), err
 		}
-		jobs = append(jobs, copyJob{to: path, isAtSourcePath: r.Path == r.From, originals: scope.originals(ctx, db, r)})
+		jobs = append(jobs, copyJob{to: path, isAtSourcePath: r.Path == r.From, originals: scope.removedNodes(ctx, db, r)})
 	}
 	now, unpinNow, err := db.Tree().WithContext(ctx).PinLocal()
 	if err != nil {
@@ -286,7 +286,7 @@ func (s nameHistory) child(past stardust.PathHistory) nameHistory {
 // isTaken reports whether a node has the name now.
 func (s nameHistory) isTaken() bool { return s.last.Record.Entity != 0 && s.last.Until == 0 }
 
-// deletedFinder finds lost nodes as of one revision.
+// deletionFinder finds the deleted nodes as of one revision.
 type deletionFinder struct{ tree stardust.Tree }
 
 func newDeletionFinder(ctx context.Context, db *stardust.DB) (deletionFinder, error) {

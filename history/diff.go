@@ -46,7 +46,7 @@ func Diff(before, after stardust.Tree, path string) ([]Difference, error) {
 		if err != nil {
 			return nil, err
 		}
-		at := cmp.Or(absolute(path+"/"+pair.Path), "/")
+		at := cmp.Or(absolutePath(path+"/"+pair.Path), "/")
 		switch {
 		case pair.After == nil:
 			c.removed = append(c.removed, stardust.Entry{Path: at, Record: *pair.Before})
@@ -89,8 +89,8 @@ func (c *comparison) compare(old, now stardust.Entry) error {
 }
 
 func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
-	was, errOld := otherAttributes(c.before, old)
-	is, errNew := otherAttributes(c.after, now)
+	was, errOld := readWrittenAttributes(c.before, old)
+	is, errNew := readWrittenAttributes(c.after, now)
 	if err := cmp.Or(errOld, errNew); err != nil {
 		return nil, err
 	}

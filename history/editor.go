@@ -78,7 +78,7 @@ func (e *editor) afterCommit(committed func(stardust.Record)) {
 }
 
 // addCopy adds the edit that makes the node at a path like an original. The options say what must be there now.
-func (e *editor) addCopy(from *original, to string, linked bool, options stardust.PutOptions) (err error) {
+func (e *editor) addCopy(from *sourceNode, to string, linked bool, options stardust.PutOptions) (err error) {
 	options.Attributes, err = from.attributes(linked)
 	if err != nil {
 		return err
@@ -121,13 +121,13 @@ func (e *editor) commit(tree stardust.Tree) error {
 	if err != nil {
 		return unwrapEditError(err)
 	}
-	e.tellCommitted(result)
+	e.runCommitCallbacks(result)
 	e.reset()
 	return nil
 }
 
-// tellCommitted runs the callbacks of afterCommit. The batch must have had only the editor's edits.
-func (e *editor) tellCommitted(result stardust.BatchResult) {
+// runCommitCallbacks runs the callbacks of afterCommit. The batch must have had only the editor's edits.
+func (e *editor) runCommitCallbacks(result stardust.BatchResult) {
 	for i, committed := range e.committed {
 		committed(result.Records[i])
 	}

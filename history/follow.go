@@ -23,12 +23,12 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// reads remembers the first error of the many reads of a plan. A failed read finds nothing, so the plan goes on, and
+// readErrorKeeper remembers the first error of the many reads of a plan. A failed read finds nothing, so the plan goes on, and
 // its caller must check err before it uses the plan.
-type reads struct{ err error }
+type readErrorKeeper struct{ err error }
 
-// found reports whether a read has succeeded. The absence of a node is no error.
-func (r *reads) found(err error) bool {
+// succeeded reports whether a read has succeeded. The absence of a node is no error.
+func (r *readErrorKeeper) succeeded(err error) bool {
 	isBeneathFile := errors.Is(err, stardust.StatusInvalidArgument)
 	if !isAbsent(err) && !isBeneathFile {
 		r.fail(err)
@@ -36,28 +36,28 @@ func (r *reads) found(err error) bool {
 	return err == nil
 }
 
-func (r *reads) fail(err error) { r.err = cmp.Or(r.err, err) }
+func (r *readErrorKeeper) fail(err error) { r.err = cmp.Or(r.err, err) }
 
-// node returns the result of a read of a node, or nil.
-func (r *reads) node(record stardust.Record, err error) *stardust.Record {
-	if !r.found(err) {
+// nodeOrNil returns the result of a read of a node, or nil.
+func (r *readErrorKeeper) nodeOrNil(record stardust.Record, err error) *stardust.Record {
+	if !r.succeeded(err) {
 		return nil
 	}
 	return &record
 }
 
 // attributes returns the result of a read of a node's attributes. The map is never nil.
-func (r *reads) attributes(document *stardust.Document, err error) attributeMap {
+func (r *readErrorKeeper) attributes(document *stardust.Document, err error) attributeMap {
 	all, err := writtenAttributes(document, err)
 	r.fail(err)
 	return withoutNulls(all)
 }
 
 // pathOf returns the absolute path of a node that the tree has.
-func (r *reads) pathOf(tree stardust.Tree, entity int64) string {
+func (r *readErrorKeeper) pathOf(tree stardust.Tree, entity int64) string {
 	names, err := tree.Path(entity)
 	r.fail(err)
-	return absolute(strings.Join(names, "/"))
+	return absolutePath(strings.Join(names, "/"))
 }
 
 // slot is a name in a directory.
@@ -68,9 +68,9 @@ type slot struct {
 
 func slotOf(r *stardust.Record) slot { return slot{r.Parent, r.Name} }
 
-// follower finds the present nodes of earlier files and directories. The history must be pinned.
-type follower struct {
-	reads
+// nodeFollower finds the present nodes of earlier files and directories. The history must be pinned.
+type nodeFollower struct {
+	readErrorKeeper
 	ctx context.Context //nolint:containedctx // a follower lives only as long as one call
 	db  *stardust.DB
 	now stardust.Tree
@@ -80,15 +80,15 @@ type follower struct {
 	firstVersions map[slot][]stardust.PathVersion // a cache of arrivals
 }
 
-func newFollower(ctx context.Context, db *stardust.DB, now stardust.Tree) follower {
-	return follower{
+func newNodeFollower(ctx context.Context, db *stardust.DB, now stardust.Tree) nodeFollower {
+	return nodeFollower{
 		ctx: ctx, db: db, now: now,
 		swapped: make(map[int64]int64), annotations: make(map[int64]map[string]bool), firstVersions: make(map[slot][]stardust.PathVersion),
 	}
 }
 
 // tree returns the tree of a snapshot that was just looked up.
-func (f *follower) tree(at *stardust.Snapshot, err error) stardust.Tree {
+func (f *nodeFollower) tree(at *stardust.Snapshot, err error) stardust.Tree {
 	f.fail(err)
 	if err != nil {
 		return f.now
@@ -98,20 +98,21 @@ func (f *follower) tree(at *stardust.Snapshot, err error) stardust.Tree {
 
 // follow returns the present node of the file or directory that was entity at a revision, or nil if that is gone.
 // backups are earlier nodes of the file that saves have left under other names.
-func (f *follower) follow(entity, since int64) (present *stardust.Record, backups []*stardust.Record) {
+func (f *nodeFollower) follow(entity, since int64) (present *stardust.Record, backups []*stardust.Record) {
 	for ; entity != 0 && f.err == nil; entity = f.successor(entity, since) {
 		if present != nil {
 			backups = append(backups, present)
 		}
-		present = f.node(f.now.Get(entity))
+		present = f.nodeOrNil(f.now.Get(entity))
 	}
 	return present, backups
 }
 
-// successor returns the entity that has continued another after a revision, or zero.
-func (f *follower) successor(entity, since int64) int64 {
+// successor returns the entity that has taken over as the same file or directory from entity after
+// a revision, or zero.
+func (f *nodeFollower) successor(entity, since int64) int64 {
 	versions, err := f.now.History(entity)
-	if !f.found(err) {
+	if !f.succeeded(err) {
 		return 0
 	}
 	last := &versions[len(versions)-1]
@@ -123,7 +124,7 @@ func (f *follower) successor(entity, since int64) int64 {
 		if v.Until <= since || !leavesSlot || v.Kind != stardust.KindFile {
 			continue
 		}
-		later := f.arrivals(v.Parent, v.Name, v.Until)
+		later := f.nodesArrivedAt(v.Parent, v.Name, v.Until)
 		left := stardust.PathVersion{Record: v.Record, Until: v.Until, Removed: v.Removed}
 		check := saveCheck{db: f.db, tree: f.now}
 		isSave := len(later) > 0 && check.isSave(left, later[0], since)
@@ -135,8 +136,8 @@ func (f *follower) successor(entity, since int64) int64 {
 	return f.successorAfterRemoval(versions)
 }
 
-// arrivals returns the first version of each node that has come to a path beneath a directory, from a revision on.
-func (f *follower) arrivals(directory int64, path string, from int64) []stardust.PathVersion {
+// nodesArrivedAt returns the first version of each node that has come to a path beneath a directory, from a revision on.
+func (f *nodeFollower) nodesArrivedAt(directory int64, path string, from int64) []stardust.PathVersion {
 	all, isKnown := f.firstVersions[slot{directory, path}]
 	if !isKnown {
 		past, err := f.now.PathHistory(directory, path)
@@ -150,25 +151,26 @@ func (f *follower) arrivals(directory int64, path string, from int64) []stardust
 	return all[first:]
 }
 
-// successorAfterRemoval returns the entity as which a node with these versions was brought back, or zero.
-func (f *follower) successorAfterRemoval(versions []stardust.Version) int64 {
+// successorAfterRemoval returns the entity under which a removed node was created again, or zero.
+// versions are those of the removed node.
+func (f *nodeFollower) successorAfterRemoval(versions []stardust.Version) int64 {
 	last := versions[len(versions)-1]
 	if !last.Removed {
 		return 0
 	}
 	path := f.pathOf(f.tree(f.db.KeptBefore(last.Until)), last.Entity)
-	for _, came := range slices.Concat(f.arrivals(last.Parent, last.Name, last.Until), f.arrivals(0, path, last.Until)) {
+	for _, came := range slices.Concat(f.nodesArrivedAt(last.Parent, last.Name, last.Until), f.nodesArrivedAt(0, path, last.Until)) {
 		isNew := came.Record.Entity > last.Until // entities and revisions come from one sequence
-		if isNew && f.repeatsVersion(&came.Record, versions) || f.hasInherited(&came, &last) {
+		if isNew && f.matchesAnyVersion(&came.Record, versions) || f.hasInheritedAttributes(&came, &last) {
 			return came.Record.Entity
 		}
 	}
 	return 0
 }
 
-// hasInherited reports whether a gateway has given a node the attributes of a removed one. A gateway knows of more saves than
+// hasInheritedAttributes reports whether a gateway has given a node the attributes of a removed one. A gateway knows of more saves than
 // the versions show.
-func (f *follower) hasInherited(came *stardust.PathVersion, old *stardust.Version) bool {
+func (f *nodeFollower) hasInheritedAttributes(came *stardust.PathVersion, old *stardust.Version) bool {
 	if came.Record.Entity <= old.Entity {
 		return false
 	}
@@ -176,34 +178,35 @@ func (f *follower) hasInherited(came *stardust.PathVersion, old *stardust.Versio
 	if len(inherited) == 0 || !equalAttributes(inherited, f.explicitAttributesOf(&old.Record)) {
 		return false
 	}
-	own, err := otherAttributes(f.tree(f.db.KeptBefore(came.Since)), came.Record.Entity)
-	if !f.found(err) { // any other writer may have chosen the same attributes for a new file
+	own, err := readWrittenAttributes(f.tree(f.db.KeptBefore(came.Since)), came.Record.Entity)
+	if !f.succeeded(err) { // any other writer may have chosen the same attributes for a new file
 		return f.hasAnnotation(came.Since, catalog.AttributeBurst)
 	}
 	return len(explicitAttributes(own)) == 0
 }
 
-// successorInSwap returns the entity that a swap has given to a node, which the commit of a revision has removed, or
-// zero. In a swap each node takes the place of the next, so the successor ends the chain that begins at the node's place.
-func (f *follower) successorInSwap(entity, revision int64) int64 {
+// successorInSwap returns the new entity of a node that a swap of names has removed and created
+// again in a revision, or zero. In a swap each node takes the place of the next, so the successor
+// ends the chain that begins at the node's place.
+func (f *nodeFollower) successorInSwap(entity, revision int64) int64 {
 	known, isKnown := f.swapped[entity]
 	if isKnown {
 		return known
 	}
 	f.swapped[entity] = 0 // also ends a recursion
 	before, after := f.tree(f.db.KeptBefore(revision)), f.tree(f.db.KeptFrom(revision))
-	old := f.node(before.Get(entity))
+	old := f.nodeOrNil(before.Get(entity))
 	for vacated := old; vacated != nil; {
 		parent := vacated.Parent
-		if parent != 0 && f.node(after.Get(parent)) == nil {
+		if parent != 0 && f.nodeOrNil(after.Get(parent)) == nil {
 			parent = cmp.Or(f.successorInSwap(parent, revision), parent)
 		}
-		heir := f.node(after.Lookup(parent, vacated.Name))
+		heir := f.nodeOrNil(after.Lookup(parent, vacated.Name))
 		if heir == nil {
 			break
 		}
-		formerly := f.node(before.Get(heir.Entity))
-		if formerly == nil && vacated != old && heir.Kind == old.Kind && f.isRemade(old, heir, before, after) {
+		formerly := f.nodeOrNil(before.Get(heir.Entity))
+		if formerly == nil && vacated != old && heir.Kind == old.Kind && f.isRecreatedBySwap(old, heir, before, after) {
 			f.swapped[entity] = heir.Entity
 		}
 		vacated = formerly
@@ -211,16 +214,17 @@ func (f *follower) successorInSwap(entity, revision int64) int64 {
 	return f.swapped[entity]
 }
 
-// isRemade tells a swap from a rotation, which removes the oldest node and makes a new one. A commit records the files
-// that it remakes. A remade directory has the children of the old one.
-func (f *follower) isRemade(old, made *stardust.Record, before, after stardust.Tree) bool {
+// isRecreatedBySwap reports whether made is the node old, removed and created again by a swap of names. A
+// rotation looks similar, but removes the oldest node and makes a new one. A commit records the
+// files that it remakes. A remade directory has the children of the old one.
+func (f *nodeFollower) isRecreatedBySwap(old, made *stardust.Record, before, after stardust.Tree) bool {
 	if old.Kind == stardust.KindFile {
 		return f.hasAnnotation(made.Revision, tree.RemadeAnnotation(made.Entity))
 	}
 	hasLostChildren := false
 	for child, err := range before.Children(old.Entity) {
 		f.fail(err)
-		kept := f.node(after.Get(child.Entity))
+		kept := f.nodeOrNil(after.Get(child.Entity))
 		if kept != nil && kept.Parent == made.Entity {
 			return true
 		}
@@ -230,7 +234,7 @@ func (f *follower) isRemade(old, made *stardust.Record, before, after stardust.T
 }
 
 // hasAnnotation reports whether a commit has written an attribute of the root.
-func (f *follower) hasAnnotation(revision int64, name string) bool {
+func (f *nodeFollower) hasAnnotation(revision int64, name string) bool {
 	if f.annotations[revision] == nil {
 		t, err := transactionAt(f.db, revision)
 		f.fail(err)
@@ -244,16 +248,16 @@ func (f *follower) hasAnnotation(revision int64, name string) bool {
 	return f.annotations[revision][name]
 }
 
-func (f *follower) repeatsVersion(node *stardust.Record, versions []stardust.Version) bool {
+func (f *nodeFollower) matchesAnyVersion(node *stardust.Record, versions []stardust.Version) bool {
 	return slices.ContainsFunc(versions, func(v stardust.Version) bool { return f.areAlike(node, &v.Record) })
 }
 
 // areAlike reports whether two versions have the same kind, content and explicit attributes.
-func (f *follower) areAlike(a, b *stardust.Record) bool {
+func (f *nodeFollower) areAlike(a, b *stardust.Record) bool {
 	return sameKindAndContent(a, b) && equalAttributes(f.explicitAttributesOf(a), f.explicitAttributesOf(b))
 }
 
-func (f *follower) explicitAttributesOf(version *stardust.Record) attributeMap {
+func (f *nodeFollower) explicitAttributesOf(version *stardust.Record) attributeMap {
 	return explicitAttributes(f.attributes(f.tree(f.db.KeptFrom(version.Revision)).Attributes(version.Entity)))
 }
 

@@ -25,28 +25,29 @@ import (
 	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
-// lineage is a search for the versions of a file.
-type lineage struct {
+// lineageSearch is a search for the versions of a file.
+type lineageSearch struct {
 	db     *stardust.DB
 	tree   stardust.Tree
 	treeAt func(*stardust.Snapshot) stardust.Tree // returns a snapshot's tree, bound to the search's context
 
 	found    []Version
 	pasts    map[string]*searchedPath
-	followed map[origin]bool
+	followed map[moveOrigin]bool
 }
 
-// searchedPath is what a search knows of one path.
+// searchedPath is what the search for a file's versions knows of one path.
 type searchedPath struct {
 	stays []stayAtPath
 	taken []bool // whether the search has added each of stays
 	// origins are where the nodes came from that were moved here; valid once hasOrigins is set.
-	origins    []origin
+	origins    []moveOrigin
 	hasOrigins bool
 }
 
-// origin is an absolute path, up to the last kept revision before something was moved away from it.
-type origin struct {
+// moveOrigin is the absolute path from which a node was moved, with the last kept revision before the
+// move.
+type moveOrigin struct {
 	path     string
 	revision int64
 }
@@ -58,14 +59,14 @@ func lineageOf(ctx context.Context, db *stardust.DB, path string) ([]Version, er
 	if err != nil {
 		return nil, err
 	}
-	l := &lineage{db: db, pasts: make(map[string]*searchedPath), followed: make(map[origin]bool)}
+	l := &lineageSearch{db: db, pasts: make(map[string]*searchedPath), followed: make(map[moveOrigin]bool)}
 	l.treeAt = func(s *stardust.Snapshot) stardust.Tree { return s.Tree().WithContext(ctx) }
 	l.tree = l.treeAt(now)
-	past, err := l.pastOf(path)
+	past, err := l.pathHistory(path)
 	if err != nil {
 		return nil, err
 	}
-	if err := l.addStays(origin{path, now.Revision()}, 0, len(past.stays)); err != nil {
+	if err := l.addVersionsAtPath(moveOrigin{path, now.Revision()}, 0, len(past.stays)); err != nil {
 		return nil, err
 	}
 	if len(past.stays) > 0 {
@@ -74,7 +75,7 @@ func lineageOf(ctx context.Context, db *stardust.DB, path string) ([]Version, er
 	return l.found, err
 }
 
-func (l *lineage) pastOf(path string) (*searchedPath, error) {
+func (l *lineageSearch) pathHistory(path string) (*searchedPath, error) {
 	if known := l.pasts[path]; known != nil {
 		return known, nil
 	}
@@ -87,9 +88,9 @@ func (l *lineage) pastOf(path string) (*searchedPath, error) {
 	return l.pasts[path], nil
 }
 
-// addStays adds the versions of a path's stays[from:to] to the result, and the versions that those nodes had at earlier
+// addVersionsAtPath adds the versions of a path's stays[from:to] to the result, and the versions that those nodes had at earlier
 // paths.
-func (l *lineage) addStays(at origin, from, to int) error {
+func (l *lineageSearch) addVersionsAtPath(at moveOrigin, from, to int) error {
 	past := l.pasts[at.path]
 	for i := from; i < to; i++ {
 		past.taken[i] = true
@@ -121,12 +122,12 @@ func (l *lineage) addStays(at origin, from, to int) error {
 }
 
 // followEarlierPath adds the versions that the file had at an earlier path.
-func (l *lineage) followEarlierPath(at origin) error {
+func (l *lineageSearch) followEarlierPath(at moveOrigin) error {
 	if l.followed[at] {
 		return nil
 	}
 	l.followed[at] = true
-	past, err := l.pastOf(at.path)
+	past, err := l.pathHistory(at.path)
 	if err != nil {
 		return err
 	}
@@ -141,12 +142,12 @@ func (l *lineage) followEarlierPath(at origin) error {
 			break
 		}
 	}
-	return l.addStays(at, from, to)
+	return l.addVersionsAtPath(at, from, to)
 }
 
 // followDirectories follows a path to where it was before each move of a directory above it,
 // from a revision on. That also finds a file that was deleted before the move and restored after it.
-func (l *lineage) followDirectories(at origin, since int64) error {
+func (l *lineageSearch) followDirectories(at moveOrigin, since int64) error {
 	for directory := path.Dir(at.path); len(directory) > 1; directory = path.Dir(directory) {
 		origins, err := l.originsOf(directory)
 		if err != nil {
@@ -156,7 +157,7 @@ func (l *lineage) followDirectories(at origin, since int64) error {
 			if earlier.revision < since || earlier.revision >= at.revision {
 				continue
 			}
-			if err := l.followEarlierPath(origin{earlier.path + at.path[len(directory):], earlier.revision}); err != nil {
+			if err := l.followEarlierPath(moveOrigin{earlier.path + at.path[len(directory):], earlier.revision}); err != nil {
 				return err
 			}
 		}
@@ -165,8 +166,8 @@ func (l *lineage) followDirectories(at origin, since int64) error {
 }
 
 // originsOf returns where the directories came from that were moved to a path.
-func (l *lineage) originsOf(directory string) ([]origin, error) {
-	past, err := l.pastOf(directory)
+func (l *lineageSearch) originsOf(directory string) ([]moveOrigin, error) {
+	past, err := l.pathHistory(directory)
 	if err != nil {
 		return nil, err
 	}
@@ -191,24 +192,24 @@ func (l *lineage) originsOf(directory string) ([]origin, error) {
 
 // originOf returns the path that a node had before it arrived at another. moved is false if the node was created on
 // arrival.
-func (l *lineage) originOf(arrival stardust.PathVersion) (earlier origin, moved bool, err error) {
+func (l *lineageSearch) originOf(arrival stardust.PathVersion) (earlier moveOrigin, moved bool, err error) {
 	before, err := l.db.KeptBefore(arrival.Since)
 	if err != nil {
-		return origin{}, false, err
+		return moveOrigin{}, false, err
 	}
 	if arrival.Record.Entity > before.Revision() { // entities and revisions come from one sequence
-		return origin{}, false, nil
+		return moveOrigin{}, false, nil
 	}
 	names, err := l.treeAt(before).Path(arrival.Record.Entity)
 	if isAbsent(err) {
-		return origin{}, false, nil
+		return moveOrigin{}, false, nil
 	}
-	return origin{"/" + strings.Join(names, "/"), before.Revision()}, err == nil, err
+	return moveOrigin{"/" + strings.Join(names, "/"), before.Revision()}, err == nil, err
 }
 
 // becameAnotherFile reports whether the node of stays[0] had moved away by a revision and lives on as a separate
 // file. A node that an editor only set aside during a save does not count.
-func (l *lineage) becameAnotherFile(stays []stayAtPath, revision int64) (bool, error) {
+func (l *lineageSearch) becameAnotherFile(stays []stayAtPath, revision int64) (bool, error) {
 	left := stays[0][len(stays[0])-1]
 	if left.Removed || left.Until == 0 || left.Until > revision {
 		return false, nil
@@ -234,7 +235,7 @@ func (l *lineage) becameAnotherFile(stays []stayAtPath, revision int64) (bool, e
 }
 
 // addLaterVersions adds the versions that a node has had since it was moved away from the searched path.
-func (l *lineage) addLaterVersions(last stayAtPath) error {
+func (l *lineageSearch) addLaterVersions(last stayAtPath) error {
 	v := last[len(last)-1]
 	if v.Until == 0 || v.Removed {
 		return nil

@@ -186,7 +186,7 @@ type Commit struct {
 func Commits(ctx context.Context, db *stardust.DB, before int64, options *ChangesOptions) iter.Seq2[Commit, error] {
 	return func(yield func(Commit, error) bool) {
 		transactions := transactionsBackward(ctx, db, before)
-		if options != nil && absolute(options.Scope.Path) != "" {
+		if options != nil && absolutePath(options.Scope.Path) != "" {
 			revisions, all, err := revisionsBeneath(db.Tree().WithContext(ctx), options.Scope.Path)
 			if err != nil {
 				yield(Commit{}, err)

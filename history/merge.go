@@ -52,7 +52,7 @@ func Merge(ctx context.Context, db *stardust.DB, source, target string, options 
 		return Merged{}, unwrapEditError(err)
 	}
 	if result.Revision != 0 {
-		m.editor.tellCommitted(result)
+		m.editor.runCommitCallbacks(result)
 	}
 	return Merged{Outcome{result.Revision, differencesOf(m.steps)}, m.at}, nil
 }
@@ -82,20 +82,20 @@ type merge struct {
 	pins           []func()
 
 	// steps and editor are those of the last call of addTo.
-	steps  []*step
+	steps  []*nodeStep
 	editor *editor
 }
 
 // newMerge checks the arguments, and pins both revisions. The caller calls unpin, also after an error.
 func newMerge(ctx context.Context, db *stardust.DB, source, target string, o *MergeOptions) (*merge, error) {
-	m := &merge{options: o, source: absolute(source), target: absolute(target), skip: make(map[string]bool)}
+	m := &merge{options: o, source: absolutePath(source), target: absolutePath(target), skip: make(map[string]bool)}
 	switch {
 	case strings.TrimSpace(o.Since) == "":
-		return m, invalid("since: give the tag or the revision at which the source began")
+		return m, invalidArgumentError("since: give the tag or the revision at which the source began")
 	case isWithin(m.target, m.source):
-		return m, invalid("the target %q is the source, or lies within it", target)
+		return m, invalidArgumentError("the target %q is the source, or lies within it", target)
 	}
-	if err := cmp.Or(m.readSkip(), db.Replica().BeforeDecision(ctx)); err != nil {
+	if err := cmp.Or(m.parseSkippedPaths(), db.Replica().BeforeDecision(ctx)); err != nil {
 		return m, err
 	}
 	base, since, errBase := m.pin(ctx, db, o.Since)
@@ -104,18 +104,18 @@ func newMerge(ctx context.Context, db *stardust.DB, source, target string, o *Me
 		return m, err
 	}
 	if at < since {
-		return m, invalid("at: revision %d is before since, which is %d", at, since)
+		return m, invalidArgumentError("at: revision %d is before since, which is %d", at, since)
 	}
 	m.base, m.head, m.at = base, head, at
 	return m, cmp.Or(checkDirectory(head, source, "the source"), checkDirectory(base, source, fmt.Sprintf("at revision %d, the source", since)))
 }
 
-func (m *merge) readSkip() error {
+func (m *merge) parseSkippedPaths() error {
 	for _, given := range m.options.Skip {
 		clean := path.Clean(given)
 		switch {
 		case given == "", strings.HasPrefix(clean+"/", "../"):
-			return invalid("skip: %q is no path within the source", given)
+			return invalidArgumentError("skip: %q is no path within the source", given)
 		case clean == ".":
 			clean = ""
 		case path.IsAbs(clean) && isWithin(clean, m.source):
@@ -123,7 +123,7 @@ func (m *merge) readSkip() error {
 		case path.IsAbs(clean) && isWithin(clean, m.target):
 			clean = clean[len(m.target):]
 		}
-		m.skip[absolute(clean)] = true
+		m.skip[absolutePath(clean)] = true
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func (m *merge) addTo(batch *stardust.Batch) (err error) {
 	err = m.editor.addSteps(m.steps, false)
 	switch {
 	case len(m.editor.edits) > stardust.MaxEdits:
-		return mergeTooLarge()
+		return mergeTooLargeError()
 	case err != nil, m.options.DryRun:
 		return err
 	case m.options.Message != "":
@@ -174,7 +174,7 @@ func (m *merge) addTo(batch *stardust.Batch) (err error) {
 	return cmp.Or(err, m.editor.addTo(batch))
 }
 
-func mergeTooLarge() error {
+func mergeTooLargeError() error {
 	return &stardust.Error{
 		Status: stardust.StatusInvalidArgument, Code: stardust.CodeTooLarge,
 		Message: fmt.Sprintf("the merge takes more than %d edits, which is all that fits in one transaction; skip some directories, and merge those afterward", stardust.MaxEdits),
@@ -186,13 +186,13 @@ func checkDirectory(tree copyTarget, at, what string) error {
 	node, err := tree.Resolve(at)
 	switch {
 	case isAbsent(err):
-		return &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("%s %q does not exist", what, absolute(at))}
+		return &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("%s %q does not exist", what, absolutePath(at))}
 	case err == nil && node.Kind != stardust.KindDirectory:
-		return &stardust.Error{Status: stardust.StatusInvalidArgument, Code: stardust.CodeNotDirectory, Message: fmt.Sprintf("%s %q is not a directory", what, absolute(at))}
+		return &stardust.Error{Status: stardust.StatusInvalidArgument, Code: stardust.CodeNotDirectory, Message: fmt.Sprintf("%s %q is not a directory", what, absolutePath(at))}
 	}
 	return err
 }
 
-func invalid(format string, args ...any) error {
+func invalidArgumentError(format string, args ...any) error {
 	return &stardust.Error{Status: stardust.StatusInvalidArgument, Message: fmt.Sprintf(format, args...)}
 }

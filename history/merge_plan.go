@@ -32,7 +32,7 @@ import (
 
 // mergedNode is a file or directory that the source has changed.
 type mergedNode struct {
-	step
+	nodeStep
 	// base is nil if the source has created the node, and head if the source has removed it.
 	base, head *stardust.Record
 	// from and to differ for a renamed file. They are relative to the source, and begin with a slash unless they are empty.
@@ -40,40 +40,40 @@ type mergedNode struct {
 	kind     stardust.RecordKind
 }
 
-// pathOfKind identifies a node on all sides of a merge.
-type pathOfKind struct {
+// pathAndKind identifies a node on all sides of a merge.
+type pathAndKind struct {
 	path string
 	kind stardust.RecordKind
 }
 
 // mergePlan is one attempt to plan a merge.
 type mergePlan struct {
-	reads
+	readErrorKeeper
 	*merge
 	batch *stardust.Batch
 
 	inTarget map[string]*stardust.Record // a cache of targetNode
-	exists   map[pathOfKind]bool         // whether the result has a node, where the merge decides that
+	exists   map[pathAndKind]bool        // whether the result has a node, where the merge decides that
 	// leftOut has the paths of the nodes that are skipped or in conflict, and of the directories above them.
 	leftOut   map[string]bool
 	conflicts map[string]Conflict
 }
 
 // planMerge returns what a merge must do, or the error that refuses it.
-func planMerge(m *merge, batch *stardust.Batch) (steps []*step, _ error) {
+func planMerge(m *merge, batch *stardust.Batch) (steps []*nodeStep, _ error) {
 	p := mergePlan{merge: m, batch: batch, inTarget: make(map[string]*stardust.Record), leftOut: make(map[string]bool), conflicts: make(map[string]Conflict)}
 	skip := maps.Clone(m.skip)
 	var nodes []*mergedNode
-	for _, n := range p.without(p.changesOfSource(), skip) {
-		if p.err == nil && p.decide(n) {
+	for _, n := range p.withoutSkipped(p.changesOfSource(), skip) {
+		if p.err == nil && p.planNode(n) {
 			nodes = append(nodes, n)
 		}
 		if len(nodes) > stardust.MaxEdits {
-			return nil, mergeTooLarge()
+			return nil, mergeTooLargeError()
 		}
 	}
-	nodes = p.fitting(nodes)
-	for known := 0; known < len(p.conflicts); nodes = p.fitting(p.without(nodes, skip)) {
+	nodes = p.nodesThatFitTarget(nodes)
+	for known := 0; known < len(p.conflicts); nodes = p.nodesThatFitTarget(p.withoutSkipped(nodes, skip)) {
 		known = len(p.conflicts)
 		for at := range p.conflicts {
 			skip[at] = true
@@ -83,10 +83,10 @@ func planMerge(m *merge, batch *stardust.Batch) (steps []*step, _ error) {
 		describe := func(c Conflict) string {
 			return fmt.Sprintf("%q: the source %s, and the target %s", c.Path, c.Source, c.Target)
 		}
-		return nil, refusal(slices.Collect(maps.Values(p.conflicts)), describe, "skip those paths, or make both sides equal there")
+		return nil, conflictsError(slices.Collect(maps.Values(p.conflicts)), describe, "skip those paths, or make both sides equal there")
 	}
 	for _, n := range nodes {
-		steps = append(steps, &n.step)
+		steps = append(steps, &n.nodeStep)
 	}
 	return steps, p.err
 }
@@ -96,7 +96,7 @@ func (p *mergePlan) changesOfSource() (nodes []*mergedNode) {
 	left := make(map[int64]*mergedNode)
 	for pair, err := range p.head.Compare(p.base, p.source) {
 		p.fail(err)
-		at, base, head := absolute(pair.Path), pair.Before, pair.After
+		at, base, head := absolutePath(pair.Path), pair.Before, pair.After
 		if base != nil && (head == nil || head.Kind != base.Kind) {
 			left[base.Entity] = &mergedNode{base: base, from: at, to: at, kind: base.Kind}
 			base = nil
@@ -119,8 +119,8 @@ func (p *mergePlan) changesOfSource() (nodes []*mergedNode) {
 
 func parentOf(at string) string { return strings.TrimSuffix(path.Dir(at), "/") }
 
-// without leaves out the nodes at and beneath some paths. The empty path stands only for the top itself.
-func (p *mergePlan) without(nodes []*mergedNode, skip map[string]bool) []*mergedNode {
+// withoutSkipped leaves out the nodes at and beneath some paths. The empty path stands only for the top itself.
+func (p *mergePlan) withoutSkipped(nodes []*mergedNode, skip map[string]bool) []*mergedNode {
 	isSkipped := func(at string) bool {
 		for !skip[at] && strings.LastIndex(at, "/") > 0 {
 			at = parentOf(at)
@@ -145,12 +145,12 @@ func (p *mergePlan) leaveOut(at string) {
 	}
 }
 
-// refuse records a conflict. inTarget says what the target did.
-func (p *mergePlan) refuse(n *mergedNode, inTarget string) {
+// addConflict records a conflict. inTarget says what the target did.
+func (p *mergePlan) addConflict(n *mergedNode, inTarget string) {
 	inSource := didPatch
 	switch {
 	case n.base == nil:
-		inSource = didPutThere(n.kind)
+		inSource = describeCreation(n.kind)
 	case n.head == nil:
 		inSource = didRemove
 	case n.from != n.to:
@@ -166,7 +166,7 @@ func (p *mergePlan) refuse(n *mergedNode, inTarget string) {
 func (p *mergePlan) targetNode(at string, kind stardust.RecordKind) *stardust.Record {
 	node, isKnown := p.inTarget[at]
 	if !isKnown {
-		node = p.node(batchTarget{p.batch}.Resolve(p.target + at))
+		node = p.nodeOrNil(batchTarget{p.batch}.Resolve(p.target + at))
 		p.inTarget[at] = node
 	}
 	if node == nil || node.Kind != kind {
@@ -181,7 +181,8 @@ type nodeState struct {
 	attributes attributeMap
 }
 
-// content identifies the content, which has another meaning in a symbolic link.
+// content returns a value that identifies the node's content. A symbolic link differs from a file
+// with the same bytes.
 func (s nodeState) content() string {
 	if s.node == nil {
 		return ""
@@ -189,8 +190,8 @@ func (s nodeState) content() string {
 	return s.node.Digest.String() + string(membersOf(s.attributes[AttributeFile])["type"])
 }
 
-// settings returns the attributes, and the members of reserved ones, that do not merely describe the content.
-func (s nodeState) settings() attributeMap {
+// nonContentAttributes returns the attributes, and the members of reserved ones, that do not merely describe the content.
+func (s nodeState) nonContentAttributes() attributeMap {
 	some := explicitAttributes(s.attributes)
 	for _, name := range attributes.SharedNames() {
 		for member, value := range membersOf(s.attributes[name]) {
@@ -203,7 +204,7 @@ func (s nodeState) settings() attributeMap {
 }
 
 func (s nodeState) isLike(other nodeState) bool {
-	return s.content() == other.content() && equalAttributes(s.settings(), other.settings())
+	return s.content() == other.content() && equalAttributes(s.nonContentAttributes(), other.nonContentAttributes())
 }
 
 func (p *mergePlan) stateInSource(tree stardust.Tree, node *stardust.Record) nodeState {
@@ -221,8 +222,8 @@ func (p *mergePlan) stateInTarget(at string, kind stardust.RecordKind) nodeState
 	return nodeState{node, p.attributes(p.batch.AttributesToCopy(p.target+at, true))}
 }
 
-// decide fills in a node's step, and reports whether the target needs it.
-func (p *mergePlan) decide(n *mergedNode) bool {
+// planNode plans what the merge does to one node, and reports whether the target must change.
+func (p *mergePlan) planNode(n *mergedNode) bool {
 	base, head := p.stateInSource(p.base, n.base), p.stateInSource(p.head, n.head)
 	n.moves = n.from != n.to
 	if !n.moves && base.isLike(head) {
@@ -240,23 +241,23 @@ func (p *mergePlan) decide(n *mergedNode) bool {
 		conflict = "put another file there"
 	case present.node != nil:
 		n.present = &stardust.Entry{Path: p.target + n.from, Record: *present.node}
-		conflict = p.decidePresent(n, base, head, present)
+		conflict = p.planExistingNode(n, base, head, present)
 	case n.head == nil:
 		return false
 	case n.base != nil:
 		conflict = "removed or renamed it"
 	default:
 		n.result = &stardust.Entry{Path: p.target + n.to, Record: uncommittedCopy(n.head)}
-		n.original = new(originalIn(p.head, stardust.Entry{Record: *n.head}))
+		n.original = new(readSourceNode(p.head, stardust.Entry{Record: *n.head}))
 	}
 	if conflict != "" {
-		p.refuse(n, conflict)
+		p.addConflict(n, conflict)
 	}
 	return conflict == "" && !n.changesNothing()
 }
 
-// decidePresent plans the change of a node that the target has. For a conflict it returns what the target did.
-func (p *mergePlan) decidePresent(n *mergedNode, base, head, present nodeState) (conflict string) {
+// planExistingNode plans the change of a node that the target has. For a conflict it returns what the target did.
+func (p *mergePlan) planExistingNode(n *mergedNode, base, head, present nodeState) (conflict string) {
 	origin := mergeContent(base.content(), head.content(), present.content())
 	merged, names := attributeMerge{base.attributes, head.attributes, present.attributes}.result(origin)
 	switch {
@@ -269,7 +270,7 @@ func (p *mergePlan) decidePresent(n *mergedNode, base, head, present nodeState) 
 	case n.head == nil:
 		return ""
 	case len(names) > 0:
-		return didChangeAttributes(names)
+		return describeAttributeChange(names)
 	}
 	content := present.node
 	if origin == wantedContent {
@@ -280,12 +281,12 @@ func (p *mergePlan) decidePresent(n *mergedNode, base, head, present nodeState) 
 	return ""
 }
 
-// fitting returns the nodes without those that do not fit into the resulting tree. nodes has children first.
-func (p *mergePlan) fitting(nodes []*mergedNode) []*mergedNode {
-	p.exists = make(map[pathOfKind]bool)
+// nodesThatFitTarget returns the nodes without those that do not fit into the resulting tree. nodes has children first.
+func (p *mergePlan) nodesThatFitTarget(nodes []*mergedNode) []*mergedNode {
+	p.exists = make(map[pathAndKind]bool)
 	for _, n := range nodes {
-		p.exists[pathOfKind{n.from, n.kind}] = false
-		p.exists[pathOfKind{n.to, n.kind}] = n.head != nil
+		p.exists[pathAndKind{n.from, n.kind}] = false
+		p.exists[pathAndKind{n.to, n.kind}] = n.head != nil
 	}
 	nodes = slices.DeleteFunc(nodes, p.keepsDirectory)
 	return slices.DeleteFunc(nodes, func(n *mergedNode) bool {
@@ -293,9 +294,9 @@ func (p *mergePlan) fitting(nodes []*mergedNode) []*mergedNode {
 		case n.present != nil && !n.moves:
 			return false
 		case p.willExist(n.to, stardust.KindFile) && p.willExist(n.to, stardust.KindDirectory):
-			p.refuse(n, "has a "+string(p.inTarget[n.to].Kind)+" there")
+			p.addConflict(n, "has a "+string(p.inTarget[n.to].Kind)+" there")
 		case !p.willExist(parentOf(n.to), stardust.KindDirectory):
-			p.refuse(n, "removed or renamed its directory")
+			p.addConflict(n, "removed or renamed its directory")
 		default:
 			return false
 		}
@@ -315,16 +316,16 @@ func (p *mergePlan) keepsDirectory(n *mergedNode) bool {
 		if !p.willExist(at, child.Kind) {
 			continue
 		}
-		p.exists[pathOfKind{n.to, n.kind}] = true
+		p.exists[pathAndKind{n.to, n.kind}] = true
 		if !p.leftOut[at] {
-			p.refuse(n, fmt.Sprintf("added %q to it", child.Name))
+			p.addConflict(n, fmt.Sprintf("added %q to it", child.Name))
 			break
 		}
 	}
-	return p.exists[pathOfKind{n.to, n.kind}]
+	return p.exists[pathAndKind{n.to, n.kind}]
 }
 
 func (p *mergePlan) willExist(at string, kind stardust.RecordKind) bool {
-	exists, isDecided := p.exists[pathOfKind{at, kind}]
+	exists, isDecided := p.exists[pathAndKind{at, kind}]
 	return exists || !isDecided && p.targetNode(at, kind) != nil
 }

@@ -54,8 +54,8 @@ func (e *ConflictError) Paths() []string {
 // maxConflictsInMessage is how many conflicts the message of an error describes.
 const maxConflictsInMessage = 3
 
-// refusal returns the error for some conflicts. Its message describes the first ones, and ends with advice.
-func refusal(conflicts []Conflict, describe func(Conflict) string, advice string) error {
+// conflictsError returns the error for some conflicts. Its message describes the first ones, and ends with advice.
+func conflictsError(conflicts []Conflict, describe func(Conflict) string, advice string) error {
 	slices.SortStableFunc(conflicts, func(a, b Conflict) int { return treepath.Compare(a.Path, b.Path) })
 	conflicts = slices.CompactFunc(conflicts, func(a, b Conflict) bool { return a.Path == b.Path })
 	var clauses []string
@@ -75,7 +75,7 @@ const (
 	didMove   = "moved it"
 )
 
-func didChangeAttributes(names []string) string {
+func describeAttributeChange(names []string) string {
 	quoted := make([]string, len(names))
 	for i, name := range names {
 		quoted[i] = strconv.Quote(name)
@@ -83,4 +83,4 @@ func didChangeAttributes(names []string) string {
 	return "changed the attribute " + strings.Join(quoted, " and ")
 }
 
-func didPutThere(kind stardust.RecordKind) string { return "put a " + string(kind) + " there" }
+func describeCreation(kind stardust.RecordKind) string { return "put a " + string(kind) + " there" }

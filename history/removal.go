@@ -63,7 +63,7 @@ func (s Scope) removalOf(ctx context.Context, db *stardust.DB, top *deletedNode)
 	}
 
 	revisions, written := removalsAndLastWrite(top)
-	revisions, err = lastBurst(db, revisions, written)
+	revisions, err = revisionsOfLastDeletion(db, revisions, written)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +92,8 @@ func (s Scope) setRevisionBefore(ctx context.Context, db *stardust.DB, r *remova
 	return true, nil
 }
 
-// findBefore finds a node in the last kept revision before another; nil if the scope lacks it then.
+// findBefore finds a node in the last kept revision before the given one. It returns nil if the
+// node was not within the scope then.
 func (s Scope) findBefore(ctx context.Context, db *stardust.DB, entity, revision int64) (*stardust.Snapshot, *locatedNode, error) {
 	then, err := db.KeptBefore(revision)
 	if err != nil {
@@ -117,16 +118,16 @@ func removalsAndLastWrite(top *deletedNode) (removed []int64, written int64) {
 	return slices.Compact(removed), written
 }
 
-// lastBurst returns the tail of some ascending revisions that counts as one deletion. The tail has no pause longer
+// revisionsOfLastDeletion returns the tail of some ascending revisions that counts as one deletion. The tail has no pause longer
 // than maxPause, and begins at most maxPause before the revision written.
-func lastBurst(db *stardust.DB, revisions []int64, written int64) ([]int64, error) {
-	lastWrite, err := timeOf(db, written)
+func revisionsOfLastDeletion(db *stardust.DB, revisions []int64, written int64) ([]int64, error) {
+	lastWrite, err := commitTime(db, written)
 	if err != nil {
 		return nil, err
 	}
 	var following time.Time
 	for i, revision := range slices.Backward(revisions) {
-		at, err := timeOf(db, revision)
+		at, err := commitTime(db, revision)
 		if err != nil {
 			return nil, err
 		}
@@ -140,8 +141,8 @@ func lastBurst(db *stardust.DB, revisions []int64, written int64) ([]int64, erro
 	return revisions, nil
 }
 
-// timeOf returns when a revision was committed; zero if the log has forgotten that.
-func timeOf(db *stardust.DB, revision int64) (time.Time, error) {
+// commitTime returns when a revision was committed; zero if the log has forgotten that.
+func commitTime(db *stardust.DB, revision int64) (time.Time, error) {
 	at, err := db.RevisionTime(revision)
 	if isAbsent(err) {
 		return time.Time{}, nil
@@ -149,9 +150,9 @@ func timeOf(db *stardust.DB, revision int64) (time.Time, error) {
 	return at, err
 }
 
-// originals yields the nodes of a removal that the scope had when they were removed.
-func (s Scope) originals(ctx context.Context, db *stardust.DB, r *removal) iter.Seq2[original, error] {
-	return func(yield func(original, error) bool) {
+// removedNodes yields the nodes of a removal that the scope had when they were removed.
+func (s Scope) removedNodes(ctx context.Context, db *stardust.DB, r *removal) iter.Seq2[sourceNode, error] {
+	return func(yield func(sourceNode, error) bool) {
 		for stack := []*deletedNode{r.top}; len(stack) > 0; {
 			node := stack[len(stack)-1]
 			stack = stack[:len(stack)-1]
@@ -159,7 +160,7 @@ func (s Scope) originals(ctx context.Context, db *stardust.DB, r *removal) iter.
 			if !r.hasLastContentOf(node) {
 				then, found, err := s.findBefore(ctx, db, node.last.Record.Entity, node.last.Until)
 				if err != nil {
-					yield(original{}, err)
+					yield(sourceNode{}, err)
 					return
 				}
 				if found == nil {
@@ -168,7 +169,7 @@ func (s Scope) originals(ctx context.Context, db *stardust.DB, r *removal) iter.
 				tree = then.Tree().WithContext(ctx)
 			}
 			entry := stardust.Entry{Path: strings.TrimPrefix(node.path[len(r.top.path):], "/"), Record: node.last.Record}
-			if !yield(originalIn(tree, entry), nil) {
+			if !yield(readSourceNode(tree, entry), nil) {
 				return
 			}
 			for _, child := range slices.Backward(node.children) {

@@ -88,7 +88,7 @@ func ResolveUndo(ctx context.Context, db *stardust.DB, name, path string) (int64
 		for entry, err := range Runs(ctx, db, 0, &ChangesOptions{Scope: Scope{Path: path}, Limit: 1}) {
 			isWork := err == nil && entry.Changes.Total > 0
 			if isWork {
-				isWork, err = hasWork(db, &entry)
+				isWork, err = hasUserCommits(db, &entry)
 			}
 			if err != nil || isWork {
 				revision = cmp.Or(interruptedUndo(db, entry.Transaction.Run()), entry.Transaction.ID)
@@ -100,8 +100,8 @@ func ResolveUndo(ctx context.Context, db *stardust.DB, name, path string) (int64
 	return revision, err
 }
 
-// hasWork reports whether an entry has any commit but the bookkeeping of a mount.
-func hasWork(db *stardust.DB, entry *RunEntry) (bool, error) {
+// hasUserCommits reports whether an entry has any commit but the bookkeeping of a mount.
+func hasUserCommits(db *stardust.DB, entry *RunEntry) (bool, error) {
 	last := entry.Transaction.Burst()
 	if !last.IsBookkeeping {
 		return true, nil
@@ -150,13 +150,14 @@ func Timestamp(db *stardust.DB, revision int64, committed time.Time) string {
 // It is safe for concurrent use.
 func Previous(ctx context.Context, db *stardust.DB, path string) (revision int64, then string, err error) {
 	err = db.ReadHistory(ctx, func() (err error) {
-		revision, then, err = previous(ctx, db, path)
+		revision, then, err = previousVersion(ctx, db, path)
 		return err
 	})
 	return revision, then, err
 }
 
-func previous(ctx context.Context, db *stardust.DB, path string) (revision int64, then string, err error) {
+// previousVersion returns the revision of a path's previous version, and the path that the node had then.
+func previousVersion(ctx context.Context, db *stardust.DB, path string) (revision int64, then string, err error) {
 	now, err := db.Tree().WithContext(ctx).Resolve(path)
 	then = path
 	switch {
@@ -197,7 +198,7 @@ func lastVersionBeforeMove(ctx context.Context, db *stardust.DB, path string, no
 }
 
 func relativePath(path string) string {
-	if whole := absolute(path); whole != "" {
+	if whole := absolutePath(path); whole != "" {
 		return whole[1:]
 	}
 	return ""

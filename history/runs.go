@@ -33,7 +33,7 @@ type RunEntry struct {
 func Runs(ctx context.Context, db *stardust.DB, before int64, options *ChangesOptions) iter.Seq2[RunEntry, error] {
 	return func(yield func(RunEntry, error) bool) {
 		l := runLog{db: db, options: *cmp.Or(options, new(ChangesOptions)), tags: make(map[int64][]string)}
-		ends, err := l.candidates(ctx, before)
+		ends, err := l.candidateTransactions(ctx, before)
 		if err != nil {
 			yield(RunEntry{}, err)
 			return
@@ -79,8 +79,8 @@ func runID(t *stardust.Transaction) string {
 	return run.ID
 }
 
-// candidates reads the runs and tags, and returns the transactions that may have an entry, the last first.
-func (l *runLog) candidates(ctx context.Context, before int64) (iter.Seq2[stardust.Transaction, error], error) {
+// candidateTransactions reads the runs and tags, and returns the transactions that may have an entry, the last first.
+func (l *runLog) candidateTransactions(ctx context.Context, before int64) (iter.Seq2[stardust.Transaction, error], error) {
 	latest, errLatest := l.db.Snapshot()
 	tags, errTags := l.db.Tags()
 	runs, errRuns := l.db.RunRevisions()
@@ -94,7 +94,7 @@ func (l *runLog) candidates(ctx context.Context, before int64) (iter.Seq2[stardu
 	if before == 0 { // a run may have gone on since the snapshot
 		before = slices.Max(slices.AppendSeq([]int64{latest.Revision()}, maps.Keys(runs))) + 1
 	}
-	if absolute(l.options.Scope.Path) == "" {
+	if absolutePath(l.options.Scope.Path) == "" {
 		return transactionsBackward(ctx, l.db, before), nil
 	}
 	revisions, all, err := revisionsBeneath(l.db.Tree().WithContext(ctx), l.options.Scope.Path)
@@ -194,8 +194,8 @@ func transactionsBetween(db *stardust.DB, after, last int64) iter.Seq2[stardust.
 func IsIncomplete(db *stardust.DB, revision int64, path string) (bool, error) {
 	runs, err := db.UnfinishedRuns(revision)
 	return slices.ContainsFunc(runs, func(run stardust.UnfinishedRun) bool {
-		_, above := Scope{Path: run.Destination}.relativePath(absolute(path))
-		_, beneath := Scope{Path: path}.relativePath(absolute(run.Destination))
+		_, above := Scope{Path: run.Destination}.relativePath(absolutePath(path))
+		_, beneath := Scope{Path: path}.relativePath(absolutePath(run.Destination))
 		return above || beneath
 	}), err
 }
@@ -223,7 +223,7 @@ func contextForRestore(ctx context.Context, db *stardust.DB, revision int64, pat
 			return ctx, err
 		}
 		if !incomplete {
-			restored = append(restored, cmp.Or(absolute(path), "/"))
+			restored = append(restored, cmp.Or(absolutePath(path), "/"))
 		}
 	}
 	slices.Sort(restored)
@@ -256,6 +256,6 @@ func contextForUndo(ctx context.Context, db *stardust.DB, before, revision int64
 }
 
 func isWithin(path, top string) bool {
-	_, within := Scope{Path: top}.relativePath(absolute(path))
+	_, within := Scope{Path: top}.relativePath(absolutePath(path))
 	return within
 }

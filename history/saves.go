@@ -40,7 +40,7 @@ func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Tim
 		found.Left = cmp.Or(found.Left, left.Until)
 		check := saveCheck{db: db, tree: db.Tree()}
 		if i+1 == len(all) || !check.isSave(left, all[i+1][0], after) {
-			found.Pending = check.wasRenamedInDirectory(left) && now.Sub(check.time(left.Until)).Abs() < saves.MaxPause
+			found.Pending = check.wasRenamedInDirectory(left) && now.Sub(check.commitTime(left.Until)).Abs() < saves.MaxPause
 			return found, check.err
 		}
 		found.Entity, found.Revision = all[i+1][0].Record.Entity, all[i+1][0].Since
@@ -55,8 +55,8 @@ type saveCheck struct {
 	err  error
 }
 
-func (c *saveCheck) time(revision int64) time.Time {
-	at, err := timeOf(c.db, revision)
+func (c *saveCheck) commitTime(revision int64) time.Time {
+	at, err := commitTime(c.db, revision)
 	c.err = cmp.Or(c.err, err)
 	return at
 }
@@ -69,8 +69,8 @@ func (c *saveCheck) versions(of stardust.PathVersion) []stardust.Version {
 
 // areCloseInTime reports whether two revisions may be steps of one save.
 func (c *saveCheck) areCloseInTime(a, b int64) bool {
-	at := c.time(a)
-	return !at.IsZero() && c.time(b).Sub(at).Abs() < saves.MaxPause
+	at := c.commitTime(a)
+	return !at.IsZero() && c.commitTime(b).Sub(at).Abs() < saves.MaxPause
 }
 
 // wasRenamedInDirectory reports whether a node left its path for another name in the same directory.
@@ -159,7 +159,8 @@ func FindRevival(db *stardust.DB, past stardust.PathHistory, entity int64, after
 	return Revival{}, nil
 }
 
-// repeatsContent reports whether two occupants of a path had the same content. If not, there is no revival.
+// repeatsContent reports whether two of the nodes that have had a path had the same nonempty
+// content. If not, no earlier file's content has come back to that path.
 func repeatsContent(all []stayAtPath) bool {
 	firstStay := make(map[stardust.Digest]int)
 	for i, s := range all {

@@ -19,17 +19,17 @@ type Scope struct {
 }
 
 func (s Scope) isUnrestricted() bool {
-	return absolute(s.Path) == "" && s.Visible == nil && s.Since == 0
+	return absolutePath(s.Path) == "" && s.Visible == nil && s.Since == 0
 }
 
 // relativePath returns the part of an absolute path within the scope, and whether it lies there.
 func (s Scope) relativePath(path string) (string, bool) {
-	rest, ok := strings.CutPrefix(path, absolute(s.Path))
+	rest, ok := strings.CutPrefix(path, absolutePath(s.Path))
 	return rest, ok && (rest == "" || rest[0] == '/')
 }
 
-// absolute returns a path with a slash before each name, which is empty for the root.
-func absolute(path string) string {
+// absolutePath returns a path with a slash before each name, which is empty for the root.
+func absolutePath(path string) string {
 	var b strings.Builder
 	for name := range strings.SplitSeq(path, "/") {
 		if name != "" {
@@ -39,8 +39,8 @@ func absolute(path string) string {
 	return b.String()
 }
 
-// view finds the nodes of a scope at one revision.
-type view struct {
+// scopeView finds the nodes of a scope at one revision.
+type scopeView struct {
 	scope       Scope
 	tree        stardust.Tree
 	visible     bool
@@ -54,8 +54,8 @@ type locatedNode struct {
 	path   string
 }
 
-func (s Scope) view(ctx context.Context, at *stardust.Snapshot) (v *view, err error) {
-	v = &view{scope: s, tree: at.Tree().WithContext(ctx), visible: at.Revision() >= s.Since, directories: map[int64]string{0: ""}}
+func (s Scope) view(ctx context.Context, at *stardust.Snapshot) (v *scopeView, err error) {
+	v = &scopeView{scope: s, tree: at.Tree().WithContext(ctx), visible: at.Revision() >= s.Since, directories: map[int64]string{0: ""}}
 	if v.visible && s.Visible != nil {
 		v.visible, err = s.Visible(v.tree)
 	}
@@ -63,7 +63,7 @@ func (s Scope) view(ctx context.Context, at *stardust.Snapshot) (v *view, err er
 }
 
 // find returns the node of an entity with its path, or nil if the node is absent or outside the scope.
-func (v *view) find(entity int64) (*locatedNode, error) {
+func (v *scopeView) find(entity int64) (*locatedNode, error) {
 	if !v.visible {
 		return nil, nil
 	}
@@ -78,7 +78,7 @@ func (v *view) find(entity int64) (*locatedNode, error) {
 }
 
 // top returns the node at the scope's path, or nil.
-func (v *view) top() (*stardust.Record, error) {
+func (v *scopeView) top() (*stardust.Record, error) {
 	record, err := v.tree.Resolve(v.scope.Path)
 	if !v.visible || isAbsent(err) || errors.Is(err, stardust.StatusInvalidArgument) { // a file may be in the way
 		return nil, nil
@@ -87,7 +87,7 @@ func (v *view) top() (*stardust.Record, error) {
 }
 
 // locateByParent finds a node by its parent and name; nil if that is not in the scope.
-func (v *view) locateByParent(record stardust.Record) (*locatedNode, error) {
+func (v *scopeView) locateByParent(record stardust.Record) (*locatedNode, error) {
 	if !v.visible {
 		return nil, nil
 	}

@@ -30,14 +30,14 @@ import (
 	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
-// step is the change of one node.
-type step struct {
+// nodeStep is the change that an undo or a merge plans for one node.
+type nodeStep struct {
 	// present is nil for a node that is created, and result for one that is removed. Their paths are absolute.
 	present, result *stardust.Entry
 	// moves is true if the node gets another name or parent. Its path also changes if a directory above it moves.
 	moves bool
 	// original is what a new node is a copy of. Without one, the node is a plain directory.
-	original *original
+	original *sourceNode
 	// write has the attributes to write to a present node; nil removes one. It is nil if the node is not rewritten.
 	write attributeMap
 	// changedAttributes names the attributes that the step changes or removes.
@@ -47,8 +47,9 @@ type step struct {
 	isCommitted bool
 }
 
-// rewrite plans that a present node with the attributes from gets the attributes to, and some content.
-func (s *step) rewrite(content *stardust.Record, from, to attributeMap) {
+// rewrite plans new content for an existing node, and the change of its attributes from the values
+// from to the values to.
+func (s *nodeStep) rewrite(content *stardust.Record, from, to attributeMap) {
 	s.result.Record.Digest, s.result.Record.Size = content.Digest, content.Size
 	s.changedAttributes = differingNames(from, to)
 	if len(s.changedAttributes) == 0 && content.Digest == s.present.Record.Digest {
@@ -61,14 +62,14 @@ func (s *step) rewrite(content *stardust.Record, from, to attributeMap) {
 	}
 }
 
-func (s *step) changesNothing() bool {
+func (s *nodeStep) changesNothing() bool {
 	return s.present != nil && s.result != nil && !s.moves && s.write == nil
 }
 
 // addSteps adds the edits of some steps, and commits whenever a commit is full. linked says whether new files keep
 // their hard links.
-func (e *editor) addSteps(steps []*step, linked bool) error {
-	var inPlace, leaving, arriving, newFiles []*step
+func (e *editor) addSteps(steps []*nodeStep, linked bool) error {
+	var inPlace, leaving, arriving, newFiles []*nodeStep
 	for _, s := range steps {
 		isFile := cmp.Or(s.present, s.result).Record.Kind == stardust.KindFile
 		switch {
@@ -84,8 +85,8 @@ func (e *editor) addSteps(steps []*step, linked bool) error {
 			inPlace = append(inPlace, s)
 		}
 	}
-	slices.SortFunc(leaving, func(a, b *step) int { return treepath.Compare(b.present.Path, a.present.Path) })
-	slices.SortFunc(arriving, func(a, b *step) int { return treepath.Compare(a.result.Path, b.result.Path) })
+	slices.SortFunc(leaving, func(a, b *nodeStep) int { return treepath.Compare(b.present.Path, a.present.Path) })
+	slices.SortFunc(arriving, func(a, b *nodeStep) int { return treepath.Compare(a.result.Path, b.result.Path) })
 	for _, s := range slices.Concat(inPlace, leaving) {
 		if err := e.addAtPresentPath(s); err != nil {
 			return err
@@ -105,8 +106,9 @@ const (
 	factBytes   = 32
 )
 
-// addAtPresentPath adds the edits that remove, rewrite or park a node.
-func (e *editor) addAtPresentPath(s *step) error {
+// addAtPresentPath adds the edits that remove or rewrite a node, or that park it under a temporary
+// name.
+func (e *editor) addAtPresentPath(s *nodeStep) error {
 	at, expected := s.present.Path, s.present.Record
 	if e.isForBatch { // the batch checks what the plan has read
 		expected = stardust.Record{}
@@ -123,7 +125,7 @@ func (e *editor) addAtPresentPath(s *step) error {
 		if expected.Kind == stardust.KindDirectory { // Mkdir takes no expected revision
 			e.add(func(b *stardust.Batch) error { return b.Require(at, expected.Revision) })
 		}
-		state := original{*s.result, func(bool) (*stardust.Document, error) { return documentOf(s.write) }}
+		state := sourceNode{*s.result, func(bool) (*stardust.Document, error) { return documentOf(s.write) }}
 		err := e.addCopy(&state, at, true, stardust.PutOptions{ExpectedRevision: expected.Revision, ExpectedEntity: expected.Entity})
 		if err != nil {
 			return err
@@ -139,7 +141,7 @@ func (e *editor) addAtPresentPath(s *step) error {
 }
 
 // addAtNewPath adds the edit that creates a node, or that moves a parked one to its place.
-func (e *editor) addAtNewPath(s *step, linked bool) error {
+func (e *editor) addAtNewPath(s *nodeStep, linked bool) error {
 	at := s.result.Path
 	switch {
 	case s.moves:
@@ -156,7 +158,7 @@ func (e *editor) addAtNewPath(s *step, linked bool) error {
 	return e.commitIfFull()
 }
 
-func (s *step) markCommitted(record stardust.Record) {
+func (s *nodeStep) markCommitted(record stardust.Record) {
 	s.isCommitted = true
 	if s.result != nil {
 		s.result.Record = record
@@ -170,7 +172,7 @@ func (e *editor) addRename(from, to string, expected int64) {
 }
 
 // differencesOf describes steps as [Diff] describes nodes.
-func differencesOf(steps []*step) []Difference {
+func differencesOf(steps []*nodeStep) []Difference {
 	var all []Difference
 	for _, s := range steps {
 		add := func(action Action, names []string) { all = append(all, Difference{action, s.present, s.result, names}) }

@@ -68,7 +68,7 @@ func TakeBack(ctx context.Context, db *stardust.DB, revision int64, options *Und
 		return Outcome{}, err
 	}
 	defer unpin()
-	undone, err := readUndone(ctx, db, revision, o)
+	undone, err := readCommitToUndo(ctx, db, revision, o)
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -83,26 +83,26 @@ func TakeBack(ctx context.Context, db *stardust.DB, revision int64, options *Und
 	ctx, commits := stardust.TrackCommits(ctx)
 	steps, err := undone.commit(ctx, db, o)
 	if err != nil && commits.Last() != 0 {
-		err = partlyUndone(revision, err)
+		err = partlyUndoneError(revision, err)
 	}
 	return Outcome{commits.Last(), differencesOf(steps)}, err
 }
 
 // plan returns the steps that undo the commit in the file's latest state.
-func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions) ([]*step, error) {
+func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions) ([]*nodeStep, error) {
 	now, unpin, err := db.Tree().WithContext(ctx).PinLocal()
 	defer unpin()
 	if err != nil {
 		return nil, err
 	}
 	u := undoPlan{
-		follower:     newFollower(ctx, db, now),
-		undoneCommit: c, top: absolute(o.Scope.Path), guard: o.Guard,
+		nodeFollower: newNodeFollower(ctx, db, now),
+		undoneCommit: c, top: absolutePath(o.Scope.Path), guard: o.Guard,
 		byPresent: make(map[int64]*undoneNode), followedDirectories: make(map[int64]*stardust.Record),
 	}
 	steps, err := u.steps()
 	if err != nil || len(steps) == 0 {
-		return nil, cmp.Or(err, nothingToUndo(c.revision))
+		return nil, cmp.Or(err, nothingToUndoError(c.revision))
 	}
 	return steps, nil
 }
@@ -111,7 +111,7 @@ func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions
 const undoTries = 16
 
 // commit plans and commits the undo. It returns the steps that were committed, also after an error.
-func (c *undoneCommit) commit(ctx context.Context, db *stardust.DB, o *UndoOptions) (done []*step, _ error) {
+func (c *undoneCommit) commit(ctx context.Context, db *stardust.DB, o *UndoOptions) (done []*nodeStep, _ error) {
 	run := stardust.RunOptions{Command: commandUndo, Sources: []string{sourceOfUndo(db, c.revision)}}
 	err := withEditor(ctx, db, run, true, func(e *editor) error {
 		for range undoTries {
@@ -123,7 +123,7 @@ func (c *undoneCommit) commit(ctx context.Context, db *stardust.DB, o *UndoOptio
 			if err == nil {
 				err = e.commitRest()
 			}
-			done = append(done, slices.DeleteFunc(steps, func(s *step) bool { return !s.isCommitted })...)
+			done = append(done, slices.DeleteFunc(steps, func(s *nodeStep) bool { return !s.isCommitted })...)
 			if !isLostRace(err) {
 				return err
 			}
@@ -163,7 +163,7 @@ func interruptedUndo(db *stardust.DB, run *stardust.Run) (revision int64) {
 	return revision
 }
 
-func partlyUndone(revision int64, cause error) error {
+func partlyUndoneError(revision int64, cause error) error {
 	status := stardust.StatusIO
 	known, ok := errors.AsType[*stardust.Error](cause)
 	if ok {
@@ -173,14 +173,14 @@ func partlyUndone(revision int64, cause error) error {
 	return &stardust.Error{Status: status, Code: CodePartlyUndone, Message: message, Err: cause}
 }
 
-func nothingToUndo(revision int64) error {
+func nothingToUndoError(revision int64) error {
 	return &stardust.Error{
 		Status: stardust.StatusConflict, Code: CodeNothingToUndo,
 		Message: fmt.Sprintf("nothing that revision %d did here is left to undo", revision),
 	}
 }
 
-func changedSince(conflicts []Conflict) error {
+func changedSinceError(conflicts []Conflict) error {
 	describe := func(c Conflict) string { return fmt.Sprintf("%q has changed since then", c.Path) }
-	return refusal(conflicts, describe, "undo the later changes first, or undo only another path")
+	return conflictsError(conflicts, describe, "undo the later changes first, or undo only another path")
 }

@@ -15,20 +15,20 @@ type undoneCommit struct {
 	changes            []Change
 	// foreign has what other writers changed between the commits of a run. contested has the entities of which the run
 	// changed such a field too.
-	foreign   map[field]bool
+	foreign   map[nodeField]bool
 	contested map[int64]bool
-	// bookkept has the entities that the bookkeeping of a mount has written, such as swap files.
-	bookkept map[int64]bool
+	// bookkeeping has the entities that the bookkeeping of a mount has written, such as swap files.
+	bookkeeping map[int64]bool
 }
 
-// field is the parent, the name, the content or an attribute of a node.
-type field struct {
+// nodeField is the parent, the name, the content or an attribute of a node.
+type nodeField struct {
 	entity    int64
 	attribute string
 }
 
-// readUndone reads the commit of a revision, or its run, with the changes that the options select.
-func readUndone(ctx context.Context, db *stardust.DB, revision int64, o *UndoOptions) (*undoneCommit, error) {
+// readCommitToUndo reads the commit of a revision, or its run, with the changes that the options select.
+func readCommitToUndo(ctx context.Context, db *stardust.DB, revision int64, o *UndoOptions) (*undoneCommit, error) {
 	var runs runIndex
 	var err error
 	if o.Run {
@@ -40,7 +40,7 @@ func readUndone(ctx context.Context, db *stardust.DB, revision int64, o *UndoOpt
 	last, errLast := transactionAt(db, run[len(run)-1])
 	err = cmp.Or(err, errAfter, errBefore, errLast)
 	if err != nil || last.ID == 0 {
-		return nil, cmp.Or(err, nothingToUndo(revision))
+		return nil, cmp.Or(err, nothingToUndoError(revision))
 	}
 	info := last.Run()
 	if !o.Run {
@@ -93,7 +93,7 @@ func checkNotForgotten(db *stardust.DB, run []int64, info *stardust.Run) error {
 
 // readRun finds a run's net change of each node. Changes of forgotten commits outside the run's destinations were
 // made by others, and are left out.
-func (u *undoneCommit) readRun(db *stardust.DB, run []int64, destinations []string, before, after *view) error {
+func (u *undoneCommit) readRun(db *stardust.DB, run []int64, destinations []string, before, after *scopeView) error {
 	joined, ofKept, err := u.joinCommits(db, run)
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (u *undoneCommit) readRun(db *stardust.DB, run []int64, destinations []stri
 		if err := cmp.Or(errSeen, errWas); err != nil {
 			return err
 		}
-		isBookkeeping := u.bookkept[c.Record.Entity] && c.Record.Parent <= u.previous // a new directory goes whole
+		isBookkeeping := u.bookkeeping[c.Record.Entity] && c.Record.Parent <= u.previous // a new directory goes whole
 		if !seen || !isOwn(&c) || isBookkeeping {
 			continue
 		}
@@ -123,9 +123,9 @@ func (u *undoneCommit) readRun(db *stardust.DB, run []int64, destinations []stri
 }
 
 // joinCommits returns the facts of a run as one transaction, and the entities that its kept commits wrote. It also
-// fills u.foreign, u.contested and u.bookkept.
+// fills u.foreign, u.contested and u.bookkeeping.
 func (u *undoneCommit) joinCommits(db *stardust.DB, run []int64) (joined stardust.Transaction, ofKept map[int64]bool, _ error) {
-	u.foreign, u.contested, u.bookkept = make(map[field]bool), make(map[int64]bool), make(map[int64]bool)
+	u.foreign, u.contested, u.bookkeeping = make(map[nodeField]bool), make(map[int64]bool), make(map[int64]bool)
 	isOwn, ofKept := make(map[int64]bool), make(map[int64]bool)
 	for t, err := range commitsOfRun(db, run, 0) {
 		if err != nil {
@@ -135,7 +135,7 @@ func (u *undoneCommit) joinCommits(db *stardust.DB, run []int64) (joined stardus
 		joined.Facts = append(joined.Facts, t.Facts...)
 		isBookkeeping := t.Burst().IsBookkeeping
 		for _, fact := range t.Facts {
-			u.bookkept[fact.Entity] = isBookkeeping
+			u.bookkeeping[fact.Entity] = isBookkeeping
 			ofKept[fact.Entity] = ofKept[fact.Entity] || !t.Forgotten
 		}
 	}
@@ -147,11 +147,11 @@ func (u *undoneCommit) joinCommits(db *stardust.DB, run []int64) (joined stardus
 			continue
 		}
 		for _, fact := range t.Facts {
-			u.foreign[field{fact.Entity, fact.Attribute}] = true
+			u.foreign[nodeField{fact.Entity, fact.Attribute}] = true
 		}
 	}
 	for _, fact := range joined.Facts {
-		if u.foreign[field{fact.Entity, fact.Attribute}] {
+		if u.foreign[nodeField{fact.Entity, fact.Attribute}] {
 			u.contested[fact.Entity] = true
 		}
 	}
@@ -160,13 +160,13 @@ func (u *undoneCommit) joinCommits(db *stardust.DB, run []int64) (joined stardus
 
 // keepForeignChanges gives a node's record from before a run what other writers changed during the run.
 func (u *undoneCommit) keepForeignChanges(before, after *stardust.Record) {
-	if u.foreign[field{after.Entity, attributeParent}] {
+	if u.foreign[nodeField{after.Entity, attributeParent}] {
 		before.Parent = after.Parent
 	}
-	if u.foreign[field{after.Entity, attributeName}] {
+	if u.foreign[nodeField{after.Entity, attributeName}] {
 		before.Name = after.Name
 	}
-	if u.foreign[field{after.Entity, attributeDigest}] {
+	if u.foreign[nodeField{after.Entity, attributeDigest}] {
 		before.Digest, before.Size = after.Digest, after.Size
 	}
 }

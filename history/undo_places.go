@@ -7,13 +7,13 @@ import (
 	"github.com/stardustdb/stardust/internal/base/treepath"
 )
 
-// placement finds the places of the nodes that an undo moves or brings back.
+// undoPlacer finds the places of the nodes that an undo moves or brings back.
 //
 // Such a node returns to its former path, and missing directories are made. But if the undo follows other nodes of the
 // former directory to a new path, the node goes there too.
 //
 // A node of the resulting tree is identified by its present entity. One that the undo creates has a negative number.
-type placement struct {
+type undoPlacer struct {
 	*undoPlan
 	byFormer map[int64]*undoneNode // by the entity before the commit
 	// followed has the directories that, after the commit, lay above a node which the undo has followed.
@@ -26,8 +26,8 @@ type placement struct {
 }
 
 // placeNodes completes the plan's steps with their paths, and returns those that change anything.
-func placeNodes(u *undoPlan) (steps []*step) {
-	p := placement{
+func placeNodes(u *undoPlan) (steps []*nodeStep) {
+	p := undoPlacer{
 		undoPlan: u, byFormer: make(map[int64]*undoneNode), followed: make(map[int64]bool), homes: map[int64]int64{0: 0},
 		arrivals: make(map[slot]*stardust.Record), slots: make(map[int64]slot), paths: map[int64]string{0: ""},
 	}
@@ -35,7 +35,7 @@ func placeNodes(u *undoPlan) (steps []*step) {
 		if n.moves {
 			p.moveBack(n)
 		} else {
-			p.bringBack(n)
+			p.recreate(n)
 		}
 	}
 	for _, n := range u.nodes {
@@ -46,7 +46,7 @@ func placeNodes(u *undoPlan) (steps []*step) {
 			n.result.Record = uncommittedCopy(&n.result.Record)
 		}
 		if (n.present != nil || n.result != nil) && !n.changesNothing() {
-			steps = append(steps, &n.step)
+			steps = append(steps, &n.nodeStep)
 		}
 	}
 	return steps
@@ -58,7 +58,7 @@ func uncommittedCopy(r *stardust.Record) stardust.Record {
 }
 
 // returningNodes indexes the plan's nodes, and returns those that need a place, parents first.
-func (p *placement) returningNodes() (returning []*undoneNode) {
+func (p *undoPlacer) returningNodes() (returning []*undoneNode) {
 	for _, n := range p.nodes {
 		if n.before != nil && !n.isBackup {
 			p.byFormer[n.before.Record.Entity] = n
@@ -80,7 +80,7 @@ func (p *placement) returningNodes() (returning []*undoneNode) {
 	return returning
 }
 
-func (p *placement) markFollowed(directory int64) {
+func (p *undoPlacer) markFollowed(directory int64) {
 	for directory != 0 && !p.followed[directory] {
 		p.followed[directory] = true
 		record, err := p.after.Get(directory)
@@ -91,7 +91,7 @@ func (p *placement) markFollowed(directory int64) {
 
 // addChildren adds the children of a removed directory that the commit does not name. A directory that was moved out of
 // the scope has such children.
-func (p *placement) addChildren(directory *stardust.Entry) {
+func (p *undoPlacer) addChildren(directory *stardust.Entry) {
 	for child, err := range p.before.Children(directory.Record.Entity) {
 		p.fail(err)
 		if err == nil && p.byFormer[child.Entity] == nil {
@@ -101,12 +101,13 @@ func (p *placement) addChildren(directory *stardust.Entry) {
 	}
 }
 
-// occupant returns the node that has a slot in the resulting tree, as far as that is planned, or nil.
-func (p *placement) occupant(at slot) *stardust.Record {
+// occupant returns the node that will have a name in a directory after the undo, as far as that is
+// planned, or nil.
+func (p *undoPlacer) occupant(at slot) *stardust.Record {
 	if p.arrivals[at] != nil || at.parent < 0 {
 		return p.arrivals[at]
 	}
-	node := p.node(p.now.Lookup(at.parent, at.name))
+	node := p.nodeOrNil(p.now.Lookup(at.parent, at.name))
 	if node == nil {
 		return nil
 	}
@@ -117,65 +118,65 @@ func (p *placement) occupant(at slot) *stardust.Record {
 	return node
 }
 
-// place puts a node into a slot. It is a conflict if the slot is taken.
-func (p *placement) place(n *undoneNode, at slot, undone string) {
+// place gives a node a name in a directory. It records a conflict if the name is taken.
+func (p *undoPlacer) place(n *undoneNode, at slot, undone string) {
 	other := p.occupant(at)
 	if other != nil {
-		p.refuseAt(n.before.Path, undone, didPutThere(other.Kind))
+		p.addConflictAt(n.before.Path, undone, describeCreation(other.Kind))
 	}
 	p.arrivals[at], p.slots[n.result.Record.Entity] = &n.result.Record, at
 }
 
-func (p *placement) moveBack(n *undoneNode) {
+func (p *undoPlacer) moveBack(n *undoneNode) {
 	at := slotOf(&n.result.Record)
 	if n.leavesDirectory {
-		at.parent = p.home(n.before.Record.Parent)
+		at.parent = p.resultDirectory(n.before.Record.Parent)
 	}
 	p.place(n, at, "moved it away")
 	n.moves = at != slotOf(&n.present.Record)
 }
 
-// bringBack creates a removed node again. If the node is back already, that one gets the former explicit attributes.
-func (p *placement) bringBack(n *undoneNode) {
+// recreate creates a removed node again. If the node is back already, that one gets the former explicit attributes.
+func (p *undoPlacer) recreate(n *undoneNode) {
 	former := &n.before.Record
-	at := slot{p.home(former.Parent), former.Name}
+	at := slot{p.resultDirectory(former.Parent), former.Name}
 	other := p.occupant(at)
 	isUnclaimed := other != nil && other.Entity > 0 && p.byPresent[other.Entity] == nil
 	switch {
-	case isUnclaimed && sameKindAndContent(other, former) && p.claim(n, other):
+	case isUnclaimed && sameKindAndContent(other, former) && p.setPresentNode(n, other):
 		n.result = new(*n.present)
-		p.planState(n)
+		p.planContentAndAttributes(n)
 	case other != nil && other.Kind == stardust.KindDirectory && former.Kind == other.Kind:
 		p.homes[former.Entity] = other.Entity
-	case isUnclaimed && p.continues(other, former): // the node came back, and was written since
+	case isUnclaimed && p.isSuccessorOf(other, former): // the node came back, and was written since
 	default:
-		n.original = new(originalIn(p.before, *n.before))
+		n.original = new(readSourceNode(p.before, *n.before))
 		p.create(n, at, didRemove)
 	}
 }
 
-func (p *placement) continues(node, former *stardust.Record) bool {
+func (p *undoPlacer) isSuccessorOf(node, former *stardust.Record) bool {
 	present, _ := p.follow(former.Entity, p.revision)
 	return present != nil && present.Entity == node.Entity
 }
 
-func (p *placement) create(n *undoneNode, at slot, undone string) {
+func (p *undoPlacer) create(n *undoneNode, at slot, undone string) {
 	n.result = new(*n.before)
 	n.result.Record.Entity = -n.before.Record.Entity
 	p.place(n, at, undone)
 }
 
-// home returns the directory of the resulting tree that stands for a directory from before the commit.
-func (p *placement) home(former int64) int64 {
+// resultDirectory returns the directory of the resulting tree that stands for a directory from before the commit.
+func (p *undoPlacer) resultDirectory(former int64) int64 {
 	directory, isKnown := p.homes[former]
 	if !isKnown {
-		directory = p.findHome(former)
+		directory = p.findResultDirectory(former)
 		p.homes[former] = directory
 	}
 	return directory
 }
 
-func (p *placement) findHome(former int64) int64 {
+func (p *undoPlacer) findResultDirectory(former int64) int64 {
 	n := p.byFormer[former]
 	if n != nil && n.result != nil {
 		return n.result.Record.Entity
@@ -185,7 +186,7 @@ func (p *placement) findHome(former int64) int64 {
 	}
 	record, err := p.before.Get(former)
 	p.fail(err)
-	at := slot{p.home(record.Parent), record.Name}
+	at := slot{p.resultDirectory(record.Parent), record.Name}
 	other := p.occupant(at)
 	if other != nil && other.Kind == stardust.KindDirectory {
 		return other.Entity
@@ -197,11 +198,11 @@ func (p *placement) findHome(former int64) int64 {
 }
 
 // resultPath returns the absolute path of a node in the resulting tree. It is a conflict if the node lies within itself.
-func (p *placement) resultPath(entity int64) string {
+func (p *undoPlacer) resultPath(entity int64) string {
 	const climbing = "?" // in place of a path, while the directories above the node are visited
 	known, isKnown := p.paths[entity]
 	if known == climbing {
-		p.refuseAt(p.pathOf(p.now, max(entity, 0)), didMove, "moved its former directory into it")
+		p.addConflictAt(p.pathOf(p.now, max(entity, 0)), didMove, "moved its former directory into it")
 	}
 	if isKnown {
 		return known

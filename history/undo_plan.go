@@ -29,7 +29,7 @@ import (
 
 // undoneNode is a file or directory that the undone commit has changed. All paths are absolute.
 type undoneNode struct {
-	step
+	nodeStep
 	// before is nil if the commit has created the node, and after if the commit has removed it.
 	before, after *stardust.Entry
 	// isBackup marks a node that a later save has set aside. Only its attributes go back.
@@ -40,7 +40,7 @@ type undoneNode struct {
 
 // undoPlan is one attempt to plan an undo.
 type undoPlan struct {
-	follower
+	nodeFollower
 	*undoneCommit
 	top   string // the absolute path of the scope
 	guard AttributeGuard
@@ -56,8 +56,8 @@ type undoPlan struct {
 }
 
 // steps returns what the undo must do, or the error that refuses it.
-func (u *undoPlan) steps() ([]*step, error) {
-	u.pairStates()
+func (u *undoPlan) steps() ([]*nodeStep, error) {
+	u.pairBeforeAndAfter()
 	u.followNodes()
 	present := slices.SortedFunc(maps.Values(u.byPresent), func(a, b *undoneNode) int {
 		return treepath.Compare(b.present.Path, a.present.Path)
@@ -67,7 +67,7 @@ func (u *undoPlan) steps() ([]*step, error) {
 		if n.before == nil {
 			u.planRemoval(n)
 		} else {
-			u.planState(n)
+			u.planContentAndAttributes(n)
 			u.planMove(n)
 		}
 	}
@@ -76,7 +76,7 @@ func (u *undoPlan) steps() ([]*step, error) {
 		u.conflicts = u.removedSince
 	}
 	if u.err == nil && len(u.conflicts) > 0 {
-		return nil, changedSince(u.conflicts)
+		return nil, changedSinceError(u.conflicts)
 	}
 	return steps, u.err
 }
@@ -89,8 +89,9 @@ func (u *undoPlan) entryIn(tree stardust.Tree, node *stardust.Record) *stardust.
 	return &stardust.Entry{Path: u.pathOf(tree, node.Parent) + "/" + node.Name, Record: *node}
 }
 
-// pairStates fills u.nodes. A node that the commit has replaced by a new one, as a save or a swap does, is one node.
-func (u *undoPlan) pairStates() {
+// pairBeforeAndAfter fills u.nodes with each changed node's states before and after the commit. A node that
+// the commit has replaced by a new one, as a save or a swap does, is one node.
+func (u *undoPlan) pairBeforeAndAfter() {
 	created := make(map[int64]*undoneNode)
 	var removed []*stardust.Entry
 	for _, c := range u.changes {
@@ -103,9 +104,9 @@ func (u *undoPlan) pairStates() {
 		case Created:
 			created[c.Record.Entity] = n
 		default:
-			n.before = u.entryIn(u.before, u.node(u.before.Get(c.Record.Entity)))
+			n.before = u.entryIn(u.before, u.nodeOrNil(u.before.Get(c.Record.Entity)))
 			if n.before == nil { // another writer has created the node during the run
-				u.refuseAt(entry.Path, "changed it", didCreate)
+				u.addConflictAt(entry.Path, "changed it", didCreate)
 				continue
 			}
 			u.keepForeignChanges(&n.before.Record, &c.Record)
@@ -125,7 +126,7 @@ func (u *undoPlan) pairStates() {
 	}
 	for _, n := range u.nodes {
 		if n.before != nil && u.contested[n.before.Record.Entity] || n.after != nil && u.contested[n.after.Record.Entity] {
-			u.refuse(n, "changed it during the run")
+			u.addConflict(n, "changed it during the run")
 		}
 	}
 }
@@ -133,13 +134,13 @@ func (u *undoPlan) pairStates() {
 // replacementOf returns the entity that may stand for a removed node after the commit, or zero.
 func (u *undoPlan) replacementOf(old *stardust.Entry) int64 {
 	var swapped int64
-	if u.node(u.after.Get(old.Record.Entity)) == nil { // or the node has only left the scope
+	if u.nodeOrNil(u.after.Get(old.Record.Entity)) == nil { // or the node has only left the scope
 		swapped = u.successorInSwap(old.Record.Entity, u.revision)
 	}
 	if swapped != 0 || old.Record.Kind != stardust.KindFile {
 		return swapped
 	}
-	saved := u.node(u.after.Resolve(old.Path))
+	saved := u.nodeOrNil(u.after.Resolve(old.Path))
 	if saved == nil || saved.Kind != stardust.KindFile {
 		return 0
 	}
@@ -153,32 +154,33 @@ func (u *undoPlan) followNodes() {
 		if n.after == nil {
 			continue
 		}
-		same := u.node(u.now.Get(n.after.Record.Entity))
+		same := u.nodeOrNil(u.now.Get(n.after.Record.Entity))
 		isAt := func(e *stardust.Entry) bool { return same != nil && e != nil && slotOf(same) == slotOf(&e.Record) }
 		isInPlace := isAt(n.after) || isAt(n.before)
-		if !isInPlace || !u.claim(n, same) {
+		if !isInPlace || !u.setPresentNode(n, same) {
 			displaced = append(displaced, n)
 		}
 	}
 	for _, n := range displaced {
 		present, backups := u.follow(n.after.Record.Entity, u.revision)
-		u.claim(n, present)
+		u.setPresentNode(n, present)
 		for _, node := range backups {
 			backup := &undoneNode{before: n.before, after: n.after, isBackup: true}
-			if n.before != nil && u.claim(backup, node) {
+			if n.before != nil && u.setPresentNode(backup, node) {
 				u.nodes = append(u.nodes, backup)
 			}
 		}
 	}
 	for _, n := range displaced {
 		if n.present == nil {
-			u.planGone(n)
+			u.planMissingNode(n)
 		}
 	}
 }
 
-// claim makes a node the present one of n, unless it is nil, claimed already or outside the scope.
-func (u *undoPlan) claim(n *undoneNode, node *stardust.Record) bool {
+// setPresentNode records node as the present form of the changed node n, and reports whether it has. It
+// refuses a node that is nil, outside the scope, or matched with another already.
+func (u *undoPlan) setPresentNode(n *undoneNode, node *stardust.Record) bool {
 	present := u.entryIn(u.now, node)
 	if present == nil || u.byPresent[node.Entity] != nil || !u.isInScope(present.Path) {
 		return false
@@ -189,23 +191,24 @@ func (u *undoPlan) claim(n *undoneNode, node *stardust.Record) bool {
 
 func (u *undoPlan) isInScope(at string) bool { return at != u.top && isWithin(at, u.top) }
 
-// planGone handles a node that could not be followed. A later node at its path stands for it if nothing tells them apart.
-func (u *undoPlan) planGone(n *undoneNode) {
+// planMissingNode plans the undo for a changed node that is missing from the present tree. A later node at
+// its path stands for the missing one if nothing tells them apart.
+func (u *undoPlan) planMissingNode(n *undoneNode) {
 	after := &n.after.Record
-	other := u.node(u.now.Resolve(n.after.Path))
+	other := u.nodeOrNil(u.now.Resolve(n.after.Path))
 	isReplaced := other != nil && other.Entity > u.revision && other.Kind == after.Kind && u.byPresent[other.Entity] == nil
 	if isReplaced && n.before == nil { // an earlier part of this undo may have brought back what the path had
-		former := u.node(u.before.Resolve(n.after.Path))
+		former := u.nodeOrNil(u.before.Resolve(n.after.Path))
 		isReplaced = former == nil || !sameKindAndContent(former, other)
 	}
 	switch {
 	case isReplaced && u.areAlike(other, after):
-		u.claim(n, other)
+		u.setPresentNode(n, other)
 	case isReplaced && n.action() == didPatch:
 		u.planPatchOfReplaced(n, other)
 	case n.action() == didPatch:
 	case isReplaced && after.Kind == stardust.KindFile:
-		u.refuse(n, "replaced it")
+		u.addConflict(n, "replaced it")
 	case n.before != nil && n.before.Record.Entity != after.Entity && n.before.Path == n.after.Path:
 		n.after = nil // the file that the commit has replaced comes back
 	case n.before != nil:
@@ -213,8 +216,9 @@ func (u *undoPlan) planGone(n *undoneNode) {
 	}
 }
 
-// planPatchOfReplaced handles a patched node whose path another node has taken. With the same explicit attributes, that
-// is the same file. If it has only some value that the commit wrote, nobody can tell.
+// planPatchOfReplaced plans the undo of an attribute change whose node has since been replaced by
+// other. If other has the same explicit attributes, it counts as the same file. If it has only some
+// of the values that the commit wrote, that is a conflict, since nobody can tell.
 func (u *undoPlan) planPatchOfReplaced(n *undoneNode, other *stardust.Record) {
 	before := explicitAttributes(u.attributes(u.before.Attributes(n.before.Record.Entity)))
 	after := explicitAttributes(u.attributes(u.after.Attributes(n.after.Record.Entity)))
@@ -222,9 +226,9 @@ func (u *undoPlan) planPatchOfReplaced(n *undoneNode, other *stardust.Record) {
 	isStillThere := func(name string) bool { return after[name] != nil && slices.Equal(after[name], present[name]) }
 	switch {
 	case len(after) > 0 && equalAttributes(after, present):
-		u.claim(n, other)
+		u.setPresentNode(n, other)
 	case slices.ContainsFunc(differingNames(before, after), isStillThere):
-		u.refuse(n, "replaced it")
+		u.addConflict(n, "replaced it")
 	}
 }
 
@@ -243,20 +247,20 @@ func (n *undoneNode) action() string {
 	return didPatch
 }
 
-// refuse records a conflict. later says what later commits did to the node.
-func (u *undoPlan) refuse(n *undoneNode, later string) {
-	u.refuseAt(cmp.Or(n.present, n.after, n.before).Path, n.action(), later)
+// addConflict records a conflict. later says what later commits did to the node.
+func (u *undoPlan) addConflict(n *undoneNode, later string) {
+	u.addConflictAt(cmp.Or(n.present, n.after, n.before).Path, n.action(), later)
 }
 
-func (u *undoPlan) refuseAt(at, undone, later string) {
+func (u *undoPlan) addConflictAt(at, undone, later string) {
 	if !u.isInScope(at) {
 		at = u.top + "/"
 	}
 	u.conflicts = append(u.conflicts, Conflict{at[len(u.top):], undone, later})
 }
 
-// attributesOf returns the merge that takes back the commit's changes of a present node's attributes.
-func (u *undoPlan) attributesOf(n *undoneNode) attributeMerge {
+// attributeMergeFor returns the merge that takes back the commit's changes of a present node's attributes.
+func (u *undoPlan) attributeMergeFor(n *undoneNode) attributeMerge {
 	m := attributeMerge{present: u.attributes(u.now.Attributes(n.present.Record.Entity))}
 	if n.before != nil {
 		m.wanted = u.attributes(u.before.Attributes(n.before.Record.Entity))
@@ -269,7 +273,7 @@ func (u *undoPlan) attributesOf(n *undoneNode) attributeMerge {
 	isSuccessor := n.before != nil && n.present.Record.Entity != n.after.Record.Entity
 	for _, name := range namesIn(m.base, m.wanted) {
 		wentWithOldNode := isSuccessor && m.base[name] != nil && m.present[name] == nil
-		if wentWithOldNode || u.foreign[field{n.after.Record.Entity, name}] {
+		if wentWithOldNode || u.foreign[nodeField{n.after.Record.Entity, name}] {
 			setOrDelete(m.base, name, m.wanted[name])
 		}
 	}
@@ -278,7 +282,7 @@ func (u *undoPlan) attributesOf(n *undoneNode) attributeMerge {
 
 // planRemoval removes a node that the commit has created. A directory that others have used since stays.
 func (u *undoPlan) planRemoval(n *undoneNode) {
-	present, m := &n.present.Record, u.attributesOf(n)
+	present, m := &n.present.Record, u.attributeMergeFor(n)
 	var later string
 	switch {
 	case present.Digest != n.after.Record.Digest:
@@ -291,7 +295,7 @@ func (u *undoPlan) planRemoval(n *undoneNode) {
 	switch {
 	case present.Kind == stardust.KindDirectory && (later != "" || !u.becomesEmpty(present.Entity)):
 	case later != "":
-		u.refuse(n, later)
+		u.addConflict(n, later)
 	default:
 		n.result, n.leavesDirectory, n.changedAttributes = nil, true, namesIn(m.present)
 	}
@@ -308,8 +312,8 @@ func (u *undoPlan) becomesEmpty(directory int64) bool {
 	return true
 }
 
-// planState gives a present node the content and attributes that the commit took from it.
-func (u *undoPlan) planState(n *undoneNode) {
+// planContentAndAttributes plans to restore the content and attributes that a node had before the undone commit.
+func (u *undoPlan) planContentAndAttributes(n *undoneNode) {
 	content, origin := &n.present.Record, presentContent
 	if n.after != nil && !n.isBackup {
 		origin = mergeContent(n.after.Record.Digest, n.before.Record.Digest, content.Digest)
@@ -317,13 +321,13 @@ func (u *undoPlan) planState(n *undoneNode) {
 	if origin == wantedContent {
 		content = &n.before.Record
 	}
-	m := u.attributesOf(n).guarded(u.guard, content.Kind)
+	m := u.attributeMergeFor(n).withoutProtected(u.guard, content.Kind)
 	merged, conflicts := m.result(origin)
 	switch {
 	case origin == contentConflict:
-		u.refuse(n, didWrite)
+		u.addConflict(n, didWrite)
 	case len(conflicts) > 0:
-		u.refuse(n, didChangeAttributes(conflicts))
+		u.addConflict(n, describeAttributeChange(conflicts))
 	default:
 		n.rewrite(content, m.present, merged)
 	}
@@ -339,7 +343,7 @@ func (u *undoPlan) planMove(n *undoneNode) {
 	hasThirdName := isRenamed && present.Name != after.Name && present.Name != before.Name
 	hasThirdParent := isReparented && !u.isInDirectoryOf(n.present, n.after) && !u.isInDirectoryOf(n.present, n.before)
 	if hasThirdName || hasThirdParent {
-		u.refuse(n, didMove)
+		u.addConflict(n, didMove)
 		return
 	}
 	if isRenamed {

@@ -30,12 +30,12 @@ type Version struct {
 // not made of names, and the errors of reading a tree. It is safe for concurrent use.
 func Versions(ctx context.Context, db *stardust.DB, path string, scope Scope) ([]Version, error) {
 	return readConsistently(ctx, db, func() ([]Version, error) {
-		all, err := lineageOf(ctx, db, absolute(path))
+		all, err := lineageOf(ctx, db, absolutePath(path))
 		if err != nil {
 			return nil, err
 		}
 		slices.SortStableFunc(all, func(a, b Version) int { return cmp.Compare(a.Since, b.Since) })
-		return scope.locate(ctx, db, all)
+		return scope.locateVersions(ctx, db, all)
 	})
 }
 
@@ -57,7 +57,7 @@ func EntityVersions(ctx context.Context, db *stardust.DB, entity int64, scope Sc
 		if err != nil {
 			return nil, err
 		}
-		return scope.locate(ctx, db, wrapVersions(own))
+		return scope.locateVersions(ctx, db, wrapVersions(own))
 	})
 }
 
@@ -69,9 +69,9 @@ func wrapVersions(own []stardust.Version) []Version {
 	return versions
 }
 
-// locate fills in the paths and times of versions, and drops those outside the scope. A version that moved with its
+// locateVersions fills in the paths and times of versions, and drops those outside the scope. A version that moved with its
 // directory is returned once: with its first path in the scope, and lasting until it last left the scope.
-func (s Scope) locate(ctx context.Context, db *stardust.DB, all []Version) ([]Version, error) {
+func (s Scope) locateVersions(ctx context.Context, db *stardust.DB, all []Version) ([]Version, error) {
 	var kept []Version
 	positions := make(map[[2]int64]int)
 	for _, v := range all {
@@ -96,7 +96,7 @@ func (s Scope) locate(ctx context.Context, db *stardust.DB, all []Version) ([]Ve
 			continue
 		}
 		v.Path = node.path
-		v.Time, err = timeOf(db, v.Since)
+		v.Time, err = commitTime(db, v.Since)
 		if err != nil {
 			return nil, err
 		}

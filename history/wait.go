@@ -86,7 +86,7 @@ func Wait(ctx context.Context, db *stardust.DB, after int64, timeout time.Durati
 		if err := ctx.Err(); err != nil {
 			return News{}, &stardust.Error{Status: stardust.StatusCanceled, Op: "wait", Err: err}
 		}
-		news, err := readNews(ctx, db, after, options)
+		news, err := readNewCommits(ctx, db, after, options)
 		if err != nil {
 			return news, err
 		}
@@ -110,8 +110,8 @@ func awaitCommit(ctx context.Context, db *stardust.DB, after int64) {
 	}
 }
 
-// readNews returns the commits after a revision, up to the limits of one result of Wait. It does not wait.
-func readNews(ctx context.Context, db *stardust.DB, after int64, options *ChangesOptions) (News, error) {
+// readNewCommits returns the commits after a revision, up to the limits of one result of Wait. It does not wait.
+func readNewCommits(ctx context.Context, db *stardust.DB, after int64, options *ChangesOptions) (News, error) {
 	news := News{Revision: after}
 	commits, changes := 0, 0
 	for c, err := range CommitsAfter(ctx, db, after, options) {

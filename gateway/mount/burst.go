@@ -32,8 +32,9 @@ const (
 	programMemory = time.Minute
 )
 
-// bursts assigns commits to bursts. It is safe for concurrent use.
-type bursts struct {
+// burstTracker groups the mount's commits into bursts. A burst is the commits of one action of a program,
+// such as "rm -r". It is safe for concurrent use.
+type burstTracker struct {
 	now func() time.Time
 
 	mu        sync.Mutex
@@ -48,7 +49,8 @@ type knownThread struct {
 	program *program
 }
 
-// program is a process with its last burst. bursts.mu guards the fields of the burst.
+// program is a process that writes to the mount, with its latest burst of commits. burstTracker.mu guards
+// the fields of the burst.
 type program struct {
 	process process
 
@@ -59,8 +61,8 @@ type program struct {
 	lastActive  time.Time
 }
 
-func newBursts(now func() time.Time) *bursts {
-	return &bursts{
+func newBurstTracker(now func() time.Time) *burstTracker {
+	return &burstTracker{
 		now: now, lockFiles: make(map[saves.Slot]process),
 		byThread: recent.NewMap[uint32, knownThread](programMemory, now), byProcess: recent.NewMap[process, *program](programMemory, now),
 	}
@@ -70,7 +72,8 @@ func newBurstID() string { return rand.Text()[:12] }
 
 func (p *program) beginBurst() { p.burstID, p.first = newBurstID(), 0 }
 
-// noteActive notes that the program is working, and begins a burst if it had paused.
+// noteActive notes that the program is working. If the program had paused, it begins a new burst of
+// commits.
 func (p *program) noteActive(now time.Time) {
 	if p.running == 0 && now.Sub(p.lastActive) >= burstPause {
 		p.beginBurst()
@@ -78,8 +81,9 @@ func (p *program) noteActive(now time.Time) {
 	p.lastActive = now
 }
 
-// noteWrite notes that a thread writes to a draft, which is no pause.
-func (b *bursts) noteWrite(thread uint32) {
+// noteWrite notes that a thread has written to an open file, so that its program does not count as
+// paused.
+func (b *burstTracker) noteWrite(thread uint32) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	known := b.byThread.Get(thread)
@@ -88,8 +92,9 @@ func (b *bursts) noteWrite(thread uint32) {
 	}
 }
 
-// step is one change by a program. Only one goroutine may use it.
-type step struct {
+// programChange is one change that a program makes through the mount, such as a rename. Only one goroutine
+// may use it.
+type programChange struct {
 	view   *view
 	thread uint32
 	knownThread
@@ -98,10 +103,11 @@ type step struct {
 	isBookkeeping bool
 }
 
-// beginStep begins a thread's change of the node in a slot. The slot may be zero. The caller must call end.
-func (v *view) beginStep(thread uint32, slot saves.Slot) *step {
-	b, stat := v.bursts, statOf(thread)
-	s := &step{view: v, thread: thread, knownThread: b.byThread.Get(thread)}
+// beginChange begins a thread's change of the node at slot, a name in a directory. The slot may be
+// zero. The caller must call end.
+func (v *view) beginChange(thread uint32, slot saves.Slot) *programChange {
+	b, stat := v.bursts, threadStatOf(thread)
+	s := &programChange{view: v, thread: thread, knownThread: b.byThread.Get(thread)}
 	s.ctx, s.commits = stardust.TrackCommits(v.cache.markOwnWrite(context.Background()))
 	isGone := stat == threadStat{} // the kernel releases files after their program has ended
 	if s.program == nil || !isGone && stat.started != s.started {
@@ -111,7 +117,7 @@ func (v *view) beginStep(thread uint32, slot saves.Slot) *step {
 	defer b.mu.Unlock()
 	p := cmp.Or(b.byProcess.Get(s.program.process), s.program)
 	s.program = p
-	s.remember()
+	s.rememberProgram()
 	if !isGone && stat.childFaults != p.childFaults {
 		p.childFaults = stat.childFaults
 		p.beginBurst()
@@ -122,31 +128,33 @@ func (v *view) beginStep(thread uint32, slot saves.Slot) *step {
 	return s
 }
 
-// ownsLockFile reports whether a slot has a swap or lock file of the step's program. The caller holds bursts.mu.
-func (s *step) ownsLockFile(slot saves.Slot) bool {
+// ownsLockFile reports whether a directory entry is a swap or lock file of the program that makes
+// this change. The caller holds burstTracker.mu.
+func (s *programChange) ownsLockFile(slot saves.Slot) bool {
 	creator, isLockFile := s.view.bursts.lockFiles[slot]
 	return isLockFile && creator == s.program.process
 }
 
-// remember lets later steps find the step's program, unless that is unknown. The caller holds bursts.mu.
-func (s *step) remember() {
+// rememberProgram records the program that makes this change, if it is known, so that its later changes
+// find it. The caller holds burstTracker.mu.
+func (s *programChange) rememberProgram() {
 	if s.program.process != (process{}) {
 		s.view.bursts.byThread.Put(s.thread, s.knownThread)
 		s.view.bursts.byProcess.Put(s.program.process, s.program)
 	}
 }
 
-func (s *step) end() {
+func (s *programChange) end() {
 	b, p := s.view.bursts, s.program
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	p.running--
 	p.lastActive, p.first = b.now(), cmp.Or(p.first, s.commits.Last())
-	s.remember()
+	s.rememberProgram()
 }
 
-// willCreate notes that the step makes a file or a link in a slot.
-func (s *step) willCreate(slot saves.Slot) {
+// willCreate notes that the program is about to create a file or a link under a name.
+func (s *programChange) willCreate(slot saves.Slot) {
 	if !saves.IsLockName(slot.Name) {
 		return
 	}
@@ -156,15 +164,15 @@ func (s *step) willCreate(slot saves.Slot) {
 	b.lockFiles[slot], s.isBookkeeping = s.program.process, true
 }
 
-// noteVacated notes that a slot has lost its node.
-func (b *bursts) noteVacated(slot saves.Slot) {
+// noteNameRemoved notes that a name in a directory has been removed or renamed away.
+func (b *burstTracker) noteNameRemoved(slot saves.Slot) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	delete(b.lockFiles, slot)
 }
 
-// willChange notes that the step changes a version of a file.
-func (s *step) willChange(old *stardust.Record, replacesContent bool) {
+// willChange notes that the program is about to change a version of a file.
+func (s *programChange) willChange(old *stardust.Record, replacesContent bool) {
 	b, p := s.view.bursts, s.program
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -174,12 +182,13 @@ func (s *step) willChange(old *stardust.Record, replacesContent bool) {
 	}
 }
 
-// inBurst returns a context whose commits belong to the step's burst. ctx must come from s.ctx.
-func (s *step) inBurst(ctx context.Context) context.Context {
+// burstContext returns a context whose commits belong to the program's current burst of commits. ctx
+// must come from s.ctx.
+func (s *programChange) burstContext(ctx context.Context) context.Context {
 	s.view.bursts.mu.Lock()
 	defer s.view.bursts.mu.Unlock()
 	return commit.WithBurst(ctx, tree.Burst{ID: s.program.burstID, IsBookkeeping: s.isBookkeeping})
 }
 
-// tree returns the tree to which the step commits.
-func (s *step) tree() stardust.Tree { return s.view.tree.WithContext(s.inBurst(s.ctx)) }
+// tree returns the tree to which this change is committed.
+func (s *programChange) tree() stardust.Tree { return s.view.tree.WithContext(s.burstContext(s.ctx)) }

@@ -52,7 +52,8 @@ const (
 	dropTimeout = 10 * time.Second
 )
 
-// nameCache knows what the kernel caches. It is safe for concurrent use.
+// nameCache tracks which names the kernel has cached, so that a commit can invalidate them. It is
+// safe for concurrent use.
 type nameCache struct {
 	tree    stardust.Tree
 	log     *slog.Logger
@@ -126,18 +127,19 @@ func (c *nameCache) close() {
 	c.dropping.Wait()
 }
 
-// ownWrite is the key of a context's value that marks the writes of a mount.
-type ownWrite struct{ cache *nameCache }
+// ownWriteKey is the key of a context's value that marks the writes of a mount.
+type ownWriteKey struct{ cache *nameCache }
 
 // markOwnWrite marks a context as that of the mount's own write, for which the kernel's cache needs no invalidation.
 func (c *nameCache) markOwnWrite(ctx context.Context) context.Context {
-	return context.WithValue(ctx, ownWrite{c}, true)
+	return context.WithValue(ctx, ownWriteKey{c}, true)
 }
 
 // noEpoch is the epoch of a read that is not to be cached.
 const noEpoch = -1
 
-// beginRead returns the epoch for what the caller is about to read from the tree.
+// beginRead returns the cache's current epoch. Take it before reading a name from the tree, and
+// pass it to [nameCache.admit], which decides whether the kernel may cache the name.
 func (c *nameCache) beginRead() (epoch int64) {
 	if !c.seesAll() {
 		return noEpoch
@@ -174,7 +176,7 @@ func (c *nameCache) add(entity int64, name cachedName) {
 	}
 }
 
-// namesOf returns the noted names of an entity. The caller holds mu.
+// namesOf returns the names of an entity that the kernel may have cached. The caller holds mu.
 func (c *nameCache) namesOf(entity int64) []cachedName {
 	return slices.Concat(c.recent[entity], c.older[entity])
 }
@@ -186,8 +188,8 @@ func (c *nameCache) has(entity int64) bool {
 	return len(c.recent[entity])+len(c.older[entity]) > 0
 }
 
-// isBehind reports whether another writer may have made a commit that the kernel has not been told of.
-func (c *nameCache) isBehind() bool {
+// mayHaveMissedCommit reports whether another writer may have made a commit that the kernel has not been told of.
+func (c *nameCache) mayHaveMissedCommit() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.foreignWrites > 0
@@ -202,9 +204,9 @@ func (c *nameCache) willRename(entity int64, to cachedName) {
 	}
 }
 
-// beginWrite is the mount's [commit.Watcher].
+// beginWrite is called when a write to the database begins. It is the mount's [commit.Watcher].
 func (c *nameCache) beginWrite(ctx context.Context) (end func(commit.Touched)) {
-	if ctx.Value(ownWrite{c}) != nil {
+	if ctx.Value(ownWriteKey{c}) != nil {
 		c.countWrites(1, 0)
 		return func(commit.Touched) { c.countWrites(-1, 0) }
 	}

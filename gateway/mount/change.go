@@ -29,8 +29,8 @@ var (
 	_ fs.NodeSetattrer = (*directory)(nil)
 )
 
-// newName returns the stored name of a new node, or refuses it.
-func (d *directory) newName(local string) (string, syscall.Errno) {
+// checkNewName returns the stored name of a new node, or refuses it.
+func (d *directory) checkNewName(local string) (string, syscall.Errno) {
 	if !d.view.writable {
 		return "", syscall.EROFS
 	}
@@ -43,7 +43,7 @@ func (d *directory) newName(local string) (string, syscall.Errno) {
 
 // createNode commits a new node that needs no later writes, such as a directory or a link.
 func (d *directory) createNode(request context.Context, name string, digest *stardust.Digest, m *meta) (*stardust.Record, syscall.Errno) {
-	s := d.view.beginStep(threadOf(request), saves.Slot{})
+	s := d.view.beginChange(threadOf(request), saves.Slot{})
 	defer s.end()
 	if m.symlink {
 		s.willCreate(d.slot(name))
@@ -59,7 +59,7 @@ func (d *directory) createNode(request context.Context, name string, digest *sta
 
 // Create implements fs.NodeCreater. The file is in the database once it is closed.
 func (d *directory) Create(ctx context.Context, name string, flags, mode uint32, out *fuse.EntryOut) (*fs.Inode, fs.FileHandle, uint32, syscall.Errno) {
-	if d.view.catchUp(flags, d.entity) {
+	if d.view.pullBeforeWrite(flags, d.entity) {
 		return nil, nil, 0, syscall.ESTALE
 	}
 	f, errno := d.createFile(ctx, name, mode)
@@ -72,14 +72,14 @@ func (d *directory) Create(ctx context.Context, name string, flags, mode uint32,
 	}
 	f.setWriter(threadOf(ctx))
 	m := f.stat()
-	node := d.view.node(ctx, d.EmbeddedInode(), f.identity, &m, out)
+	node := d.view.kernelNode(ctx, d.EmbeddedInode(), f.identity, &m, out)
 	return node, newHandle(f, node, flags), 0, 0
 }
 
 // createFile makes an empty file and opens it. The kernel serializes creates within a
 // directory.
 func (d *directory) createFile(request context.Context, local string, mode uint32) (*file, syscall.Errno) {
-	name, errno := d.newName(local)
+	name, errno := d.checkNewName(local)
 	if errno != 0 {
 		return nil, errno
 	}
@@ -88,10 +88,10 @@ func (d *directory) createFile(request context.Context, local string, mode uint3
 	} else if errno := errnoOf(err); errno != syscall.ENOENT {
 		return nil, errno
 	}
-	s := d.view.beginStep(threadOf(request), saves.Slot{})
+	s := d.view.beginChange(threadOf(request), saves.Slot{})
 	defer s.end()
 	s.willCreate(d.slot(name))
-	setAside, err := s.setAsideFrom(d.slot(name))
+	setAside, err := s.fileMovedAwayFrom(d.slot(name))
 	if err != nil {
 		return nil, errnoOf(err)
 	}
@@ -115,12 +115,12 @@ func (d *directory) Mknod(ctx context.Context, name string, mode, _ uint32, out 
 		return nil, errnoOf(err)
 	}
 	m := f.stat()
-	return d.view.node(ctx, d.EmbeddedInode(), f.identity, &m, out), 0
+	return d.view.kernelNode(ctx, d.EmbeddedInode(), f.identity, &m, out), 0
 }
 
 // Mkdir implements fs.NodeMkdirer.
 func (d *directory) Mkdir(ctx context.Context, local string, mode uint32, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	name, errno := d.newName(local)
+	name, errno := d.checkNewName(local)
 	if errno != 0 {
 		return nil, errno
 	}
@@ -129,19 +129,19 @@ func (d *directory) Mkdir(ctx context.Context, local string, mode uint32, out *f
 	if errno != 0 {
 		return nil, errno
 	}
-	return d.view.node(ctx, d.EmbeddedInode(), newIdentity(record.Entity), &m, out), 0
+	return d.view.kernelNode(ctx, d.EmbeddedInode(), newIdentity(record.Entity), &m, out), 0
 }
 
 // Symlink implements fs.NodeSymlinker.
 func (d *directory) Symlink(ctx context.Context, target, local string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	name, errno := d.newName(local)
+	name, errno := d.checkNewName(local)
 	if errno != 0 {
 		return nil, errno
 	}
-	if target == "" || len(target) > maxTarget {
+	if target == "" || len(target) > maxSymlinkTarget {
 		return nil, syscall.ENAMETOOLONG
 	}
-	published, err := publish(d.view.tree, []byte(target))
+	published, err := publishPayload(d.view.tree, []byte(target))
 	if err != nil {
 		return nil, errnoOf(err)
 	}
@@ -150,7 +150,7 @@ func (d *directory) Symlink(ctx context.Context, target, local string, out *fuse
 	if errno != 0 {
 		return nil, errno
 	}
-	return d.view.node(ctx, d.EmbeddedInode(), newIdentity(record.Entity), &m, out), 0
+	return d.view.kernelNode(ctx, d.EmbeddedInode(), newIdentity(record.Entity), &m, out), 0
 }
 
 // Link implements fs.NodeLinker: it refuses, since a file has one name.
@@ -182,7 +182,7 @@ func (d *directory) remove(request context.Context, local string, isDirectory bo
 			return syscall.ENOTDIR
 		}
 		if f.removeIfPending() {
-			d.view.bursts.noteVacated(d.slot(name))
+			d.view.bursts.noteNameRemoved(d.slot(name))
 			d.view.touchDirectory(d.entity)
 			return 0
 		}
@@ -200,7 +200,7 @@ func (d *directory) remove(request context.Context, local string, isDirectory bo
 		return syscall.ENOTEMPTY
 	}
 	undo := d.prepareUnlink(&record)
-	s := d.view.beginStep(threadOf(request), d.slot(name))
+	s := d.view.beginChange(threadOf(request), d.slot(name))
 	defer s.end()
 	whileNamed := func() error {
 		d.view.renaming.RLock()
@@ -208,7 +208,7 @@ func (d *directory) remove(request context.Context, local string, isDirectory bo
 		return s.changeByPath(record, s.remove)
 	}
 	err = whileNamed()
-	if errnoOf(err) == syscall.ENOSPC && d.view.discard(record.Entity) {
+	if errnoOf(err) == syscall.ENOSPC && d.view.discardFailedChanges(record.Entity) {
 		// The file's own draft may be what fills the disk.
 		err = whileNamed()
 	}
@@ -223,7 +223,7 @@ func (d *directory) remove(request context.Context, local string, isDirectory bo
 
 // changeByPath calls change with a node's path and record, unless another writer has moved or removed the node since
 // its lookup. change must address the node by that path, and expect that record. The caller holds the lock renaming.
-func (s *step) changeByPath(record stardust.Record, change func(ctx context.Context, path string, node *stardust.Record) error) error {
+func (s *programChange) changeByPath(record stardust.Record, change func(ctx context.Context, path string, node *stardust.Record) error) error {
 	v := s.view
 	directory, err := v.pathOf(record.Parent)
 	if err != nil {
@@ -231,7 +231,7 @@ func (s *step) changeByPath(record stardust.Record, change func(ctx context.Cont
 	}
 	path := directory + "/" + record.Name
 	isRepeated := false
-	return v.db.RetryInTurn(s.inBurst(s.ctx), func(ctx context.Context) (bool, error) {
+	return v.db.RetryInTurn(s.burstContext(s.ctx), func(ctx context.Context) (bool, error) {
 		if isRepeated {
 			now, gone := v.tree.Resolve(path)
 			if gone != nil || now.Entity != record.Entity {
@@ -241,12 +241,12 @@ func (s *step) changeByPath(record stardust.Record, change func(ctx context.Cont
 		}
 		isRepeated = true
 		err := change(ctx, path, &record)
-		return isStale(err), err
+		return isStaleRevision(err), err
 	})
 }
 
 // move gives a node another directory and name, and has the open files follow.
-func (s *step) move(record stardust.Record, to saves.Slot, replace bool) error {
+func (s *programChange) move(record stardust.Record, to saves.Slot, replace bool) error {
 	v := s.view
 	v.renaming.Lock()
 	defer v.renaming.Unlock()
@@ -289,9 +289,9 @@ func (d *directory) prepareUnlink(record *stardust.Record) (undo func()) {
 	return func() {}
 }
 
-// discard drops the uncommittable changes of a file that nobody has open, and reports
+// discardFailedChanges drops the uncommittable changes of a file that nobody has open, and reports
 // whether there were any.
-func (v *view) discard(entity int64) bool {
+func (v *view) discardFailedChanges(entity int64) bool {
 	f := v.openFile(entity)
 	return f != nil && f.discardChanges()
 }
@@ -347,7 +347,7 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 		// Commit the file under its old name first, and then rename it.
 		commit := f.commit // a file that replaces another must be complete, also after a crash
 		if _, err := d.view.tree.Lookup(to.entity, newName); errnoOf(err) == syscall.ENOENT {
-			commit = f.commitName
+			commit = f.commitAtLeastName
 		}
 		if err := commit(ctx); errors.Is(err, errConflict) {
 			return syscall.EEXIST // after ESTALE the kernel would rename the other writer's file
@@ -373,7 +373,7 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 	case err == nil && replaced.Kind == stardust.KindDirectory && len(d.view.pendingFilesIn(replaced.Entity)) > 0:
 		return syscall.ENOTEMPTY
 	}
-	s := d.view.beginStep(threadOf(ctx), saves.Slot{})
+	s := d.view.beginChange(threadOf(ctx), saves.Slot{})
 	defer s.end()
 	undo := func() {}
 	if err == nil && replaced.Entity != record.Entity {
@@ -401,7 +401,7 @@ func (d *directory) Rename(ctx context.Context, local string, newParent fs.Inode
 
 // Setattr implements fs.NodeSetattrer. The root has no attributes, so another mode is refused.
 func (d *directory) Setattr(ctx context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
-	if errno := d.view.mayChange(in); errno != 0 {
+	if errno := d.view.checkSetattr(in); errno != 0 {
 		return errno
 	}
 	var c change
@@ -412,11 +412,11 @@ func (d *directory) Setattr(ctx context.Context, _ fs.FileHandle, in *fuse.SetAt
 		}
 		c.mode = &mode
 	}
-	if t, ok := timeOf(in); ok {
+	if t, ok := requestedModTime(in); ok {
 		c.mtime = &t
 	}
 	if d.entity != 0 && c != (change{}) {
-		if err := d.change(ctx, &c); err != nil {
+		if err := d.commitAttributes(ctx, &c); err != nil {
 			return errnoOf(err)
 		}
 	}

@@ -52,15 +52,15 @@ func (f *file) commit(request context.Context) error {
 // commitLocked commits the file's pending changes. The caller holds f.turn and f.mu. f.mu is released while the content is
 // stored.
 func (f *file) commitLocked(request context.Context) error {
-	if f.view.ending.Load() && f.onlyLengthened() {
+	if f.view.ending.Load() && f.hasManyAddedZeros() {
 		return errLengthened
 	}
 	if f.dropIfPurged() {
 		return errPurged
 	}
-	s := f.view.beginStep(cmp.Or(threadOf(request), f.writer), f.slot())
+	s := f.view.beginChange(cmp.Or(threadOf(request), f.writer), f.slot())
 	defer s.end()
-	digest, base, err := f.publish(request)
+	digest, base, err := f.storeContent(request)
 	if !f.isDirty() { // the file was removed during the upload
 		if base != nil {
 			_ = base.Close() // closing a reader loses nothing
@@ -71,12 +71,12 @@ func (f *file) commitLocked(request context.Context) error {
 		return err
 	}
 	defer f.expireAttributes() // a commit sets the change time
-	defer f.freeze()()
+	defer f.freezeMetadata()()
 	if f.identity.entity.Load() == 0 {
 		err = f.commitNew(s, digest)
 		f.recordPath()
 	} else {
-		err = f.update(s, digest)
+		err = f.commitExisting(s, digest)
 	}
 	if err != nil && !errors.Is(err, errConflict) {
 		if base != nil {
@@ -92,14 +92,14 @@ func (f *file) commitLocked(request context.Context) error {
 	}
 	if f.written {
 		f.written = false
-		f.rebase(base)
+		f.setBaseContent(base)
 	}
 	return err
 }
 
-// freeze publishes a copy of the file's metadata, so that listings need not wait for f.mu during a commit. A commit
+// freezeMetadata publishes a copy of the file's metadata, so that listings need not wait for f.mu during a commit. A commit
 // may wait long, for other writes or a bucket.
-func (f *file) freeze() (thaw func()) {
+func (f *file) freezeMetadata() (thaw func()) {
 	f.loadAttributes()
 	f.frozen.Store(new(f.meta))
 	return func() { f.frozen.Store(nil) }
@@ -112,9 +112,9 @@ func (f *file) refreshRevision() {
 	}
 }
 
-// publish stores the content, unless the database has it, and returns its digest
+// storeContent stores the content, unless the database has it, and returns its digest
 // and a reader of it. An empty content needs no reader.
-func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Reader, error) {
+func (f *file) storeContent(request context.Context) (*stardust.Digest, *stardust.Reader, error) {
 	if !f.written {
 		if f.identity.entity.Load() != 0 {
 			return nil, nil, nil
@@ -122,7 +122,7 @@ func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Rea
 		digest, err := f.view.emptyPayload()
 		return digest, nil, err
 	}
-	ctx, cancel := interruptible(request)
+	ctx, cancel := interruptibleContext(request)
 	defer cancel()
 	f.stopCommit = cancel
 	if f.draft.IsAppend() {
@@ -139,8 +139,8 @@ func (f *file) publish(request context.Context) (*stardust.Digest, *stardust.Rea
 	return &published.Digest, base, err
 }
 
-// rebase makes the newly committed content the base for further writes.
-func (f *file) rebase(base *stardust.Reader) {
+// setBaseContent makes the newly committed content the base for further writes.
+func (f *file) setBaseContent(base *stardust.Reader) {
 	if f.base != nil {
 		_ = f.base.Close() // closing a reader loses nothing
 	}
@@ -180,14 +180,16 @@ func upload(tree stardust.Tree, content io.Reader) (stardust.Published, error) {
 	return upload.Finish()
 }
 
-// maxAwaitedZeros is how many bytes of zeros take too long to wait for when a program or the mount is stopped.
+// maxAwaitedZeros is the most unwritten zeros, in bytes, whose commit is worth waiting for when a
+// program or the mount is stopped.
 const maxAwaitedZeros = 1 << 30
 
 var errLengthened = errors.New("the mount ended before the file's new length was committed; nothing had been written to it")
 
-// onlyLengthened reports whether a commit would be long, and bring nothing but zeros that no
-// program wrote. The caller holds mu.
-func (f *file) onlyLengthened() bool {
+// hasManyAddedZeros reports whether the file has been extended by more than maxAwaitedZeros bytes of
+// zeros that no program wrote, as by a large truncate. Committing those would take long. The caller
+// holds mu.
+func (f *file) hasManyAddedZeros() bool {
 	return f.written && f.draft.AddedZeros() > maxAwaitedZeros
 }
 
@@ -226,11 +228,11 @@ func (f *file) release() {
 	}
 	f.mu.RLock()
 	err := f.failed // already reported by close
-	unwanted := f.interrupted && f.onlyLengthened()
+	unwanted := f.interrupted && f.hasManyAddedZeros()
 	f.mu.RUnlock()
 	if unwanted {
 		if f.discardChanges() {
-			f.view.log.Error("a file keeps its old length, since the commit of the new one was interrupted", "file", f.label())
+			f.view.log.Error("a file keeps its old length, since the commit of the new one was interrupted", "file", f.displayName())
 		}
 		return
 	}
@@ -241,17 +243,17 @@ func (f *file) release() {
 	case err == nil, errors.Is(err, errConflict):
 	case errnoOf(err) == syscall.ENOSPC:
 		if f.discardChanges() {
-			f.view.log.Error("no space to commit closed file; writes since its last commit are lost", "file", f.label(), "error", err)
+			f.view.log.Error("no space to commit closed file; writes since its last commit are lost", "file", f.displayName(), "error", err)
 		}
 		return
 	default:
-		f.view.log.Error("cannot commit closed file; will retry at unmount", "file", f.label(), "error", err)
+		f.view.log.Error("cannot commit closed file; will retry at unmount", "file", f.displayName(), "error", err)
 	}
 	f.freeIfUnused()
 }
 
-// discardChanges discards what is not committed, and frees the file. It reports false if a program has
-// the file open: that one may have seen the draft, and its release decides.
+// discardChanges discards what is not committed, and frees the file. It reports false if a program
+// has the file open: that program may have seen the draft, and its release decides.
 func (f *file) discardChanges() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -265,7 +267,7 @@ func (f *file) discardChanges() bool {
 		f.meta.removed = true
 		f.view.pendingFiles.drop(f)
 	}
-	f.view.unlist(f)
+	f.view.forgetFile(f)
 	f.cancelCommit()
 	f.close()
 	f.expireAttributes()
@@ -287,7 +289,7 @@ func (f *file) freeIfUnused() {
 	f.view.mu.Lock()
 	done := f.opens == 0 && !f.isDirty()
 	if done && f.view.live {
-		f.view.unlist(f)
+		f.view.forgetFile(f)
 	}
 	f.view.mu.Unlock()
 	if done {
@@ -347,6 +349,6 @@ func (f *file) commitInBackground() {
 	case errors.Is(err, errConflict):
 		f.unreportedErr = err
 	case err != nil:
-		f.view.log.Warn("cannot commit open file", "file", f.label(), "error", err)
+		f.view.log.Warn("cannot commit open file", "file", f.displayName(), "error", err)
 	}
 }

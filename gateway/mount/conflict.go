@@ -79,7 +79,7 @@ func (f *file) detach() {
 	if v.stateOf(f.identity) != f {
 		return // the file is detached already, or has been freed
 	}
-	v.unlist(f)
+	v.forgetFile(f)
 	v.pendingFiles.drop(f)
 	v.detached[f], f.identity.stale = true, true
 	if entity := f.identity.entity.Load(); entity != 0 {
@@ -107,9 +107,9 @@ func (f *file) closeErrno(err error) syscall.Errno {
 	return errnoOf(err)
 }
 
-// update commits the changes of a file that the database has; digest is nil if its content is
+// commitExisting commits the changes of a file that the database has; digest is nil if its content is
 // not among them. The caller holds f.mu.
-func (f *file) update(s *step, digest *stardust.Digest) error {
+func (f *file) commitExisting(s *programChange, digest *stardust.Digest) error {
 	f.view.renaming.RLock()
 	defer f.view.renaming.RUnlock()
 	entity := f.identity.entity.Load()
@@ -127,9 +127,9 @@ func (f *file) update(s *step, digest *stardust.Digest) error {
 			commitElsewhere = func() error { return f.commitConflictCopy(digest, record.Parent, record.Name) }
 		default:
 			s.willChange(&record, digest != nil && !f.hasCommitted)
-			err = f.patchAt(s.inBurst(ctx), now, &record, digest)
+			err = f.patchAt(s.burstContext(ctx), now, &record, digest)
 		}
-		return isStale(err), err
+		return isStaleRevision(err), err
 	})
 	switch {
 	case commitElsewhere != nil:
@@ -145,7 +145,7 @@ func (f *file) update(s *step, digest *stardust.Digest) error {
 	return f.commitConflictCopy(digest, last.Record.Parent, last.Record.Name)
 }
 
-func isStale(err error) bool {
+func isStaleRevision(err error) bool {
 	refused, ok := errors.AsType[*stardust.Error](err)
 	return ok && refused.Code == stardust.CodeStaleRevision
 }

@@ -37,13 +37,13 @@ func (d *directory) Lookup(ctx context.Context, local string, out *fuse.EntryOut
 	}
 	if f := d.view.pendingFile(d.entity, name); f != nil {
 		m := f.stat()
-		return d.view.node(ctx, d.EmbeddedInode(), f.identity, &m, out), 0
+		return d.view.kernelNode(ctx, d.EmbeddedInode(), f.identity, &m, out), 0
 	}
 	epoch := d.view.beginRead()
 	record, err := d.view.tree.Lookup(d.entity, name)
-	if errnoOf(err) == syscall.ENOENT && d.IsRoot() && name == pastName {
+	if errnoOf(err) == syscall.ENOENT && d.IsRoot() && name == revisionsDirectoryName {
 		p := &revisionsDirectory{shared: d.view.mountState}
-		p.fill(&out.Attr)
+		p.fillAttr(&out.Attr)
 		return d.NewInode(ctx, p, fs.StableAttr{Mode: syscall.S_IFDIR, Ino: pastNumber}), 0
 	}
 	if err != nil {
@@ -57,7 +57,7 @@ func (d *directory) Lookup(ctx context.Context, local string, out *fuse.EntryOut
 		return nil, errnoOf(err)
 	}
 	d.allowCaching(epoch, &record, out)
-	return d.view.node(ctx, d.EmbeddedInode(), d.view.identityOf(record.Entity), &m, out), 0
+	return d.view.kernelNode(ctx, d.EmbeddedInode(), d.view.identityOf(record.Entity), &m, out), 0
 }
 
 // allowCaching lets the kernel cache an entry of the present tree that was read in an epoch, and reports whether it
@@ -79,7 +79,7 @@ func (d *directory) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOu
 	errno := d.view.getattr(d.entity, out)
 	if errno == syscall.ENOENT {
 		// The directory was removed, but a program has it open or as its working directory.
-		d.view.fill(d.entity, &meta{directory: true, removed: true, mode: 0o755, mtime: d.view.now()}, &out.Attr)
+		d.view.fillAttr(d.entity, &meta{directory: true, removed: true, mode: 0o755, mtime: d.view.now()}, &out.Attr)
 		errno = 0
 	}
 	return errno
@@ -129,10 +129,10 @@ var (
 func (l *listing) Readdirent(context.Context) (*fuse.DirEntry, syscall.Errno) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.step()
+	return l.nextEntry()
 }
 
-func (l *listing) step() (*fuse.DirEntry, syscall.Errno) {
+func (l *listing) nextEntry() (*fuse.DirEntry, syscall.Errno) {
 	if l.next == nil {
 		l.begin()
 	}
@@ -164,7 +164,7 @@ func (l *listing) step() (*fuse.DirEntry, syscall.Errno) {
 		mode = syscall.S_IFLNK
 	}
 	l.last = &record
-	return &fuse.DirEntry{Name: localname.Unescape(record.Name), Mode: mode, Ino: inodeNumber(l.view.numberOf(record.Entity), l.view.revision), Off: l.at}, 0
+	return &fuse.DirEntry{Name: localname.Unescape(record.Name), Mode: mode, Ino: inodeNumber(l.view.kernelNumberOf(record.Entity), l.view.revision), Off: l.at}, 0
 }
 
 // isNameTooLong reports whether the kernel would refuse a listing with a stored name.
@@ -195,15 +195,15 @@ func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (
 	case !isLast:
 		return l.directory.Lookup(ctx, name, out)
 	}
-	m := l.view.metaWith(&l.last.Record, &l.last.File)
-	return l.view.node(ctx, l.directory.EmbeddedInode(), l.view.identityOf(l.last.Entity), &m, out), 0
+	m := l.view.metaFromAttributes(&l.last.Record, &l.last.File)
+	return l.view.kernelNode(ctx, l.directory.EmbeddedInode(), l.view.identityOf(l.last.Entity), &m, out), 0
 }
 
 // Fsyncdir implements fs.FileFsyncdirer: the names of files that are still open come
 // into the database, too.
 func (l *listing) Fsyncdir(ctx context.Context, _ uint32) syscall.Errno {
 	for _, f := range l.view.pendingFilesIn(l.directory.entity) {
-		if err := f.commitName(ctx); err != nil {
+		if err := f.commitAtLeastName(ctx); err != nil {
 			return errnoOf(err)
 		}
 	}
@@ -219,7 +219,7 @@ func (l *listing) Seekdir(_ context.Context, offset uint64) syscall.Errno {
 		l.at = 0
 	}
 	for l.at < offset {
-		if entry, errno := l.step(); errno != 0 || entry == nil {
+		if entry, errno := l.nextEntry(); errno != 0 || entry == nil {
 			return errno
 		}
 	}

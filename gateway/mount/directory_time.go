@@ -37,8 +37,9 @@ func (s *mountState) clearDirectoryTime(directory int64) {
 	delete(s.directoryTimes, directory)
 }
 
-// addEntryTime amends a directory's stored metadata by the last change of its entries.
-func (v *view) addEntryTime(directory int64, m *meta) {
+// applyEntriesModTime updates the times in a directory's stored metadata with the time at which its
+// entries last changed.
+func (v *view) applyEntriesModTime(directory int64, m *meta) {
 	if !v.live {
 		return
 	}
@@ -56,21 +57,21 @@ func (v *view) addEntryTime(directory int64, m *meta) {
 	}
 }
 
-// change commits a directory's new mode or time.
-func (d *directory) change(request context.Context, c *change) error {
+// commitAttributes commits a directory's new mode or time.
+func (d *directory) commitAttributes(request context.Context, c *change) error {
 	v := d.view
 	if c.mtime == nil {
-		return v.apply(request, d.entity, c)
+		return v.commitChange(request, d.entity, c)
 	}
 	stored, errStored := v.tree.FileAttributes(d.entity)
 	committed, errCommitted := v.db.EntryTime(&v.entryTimes, d.entity)
 	err := cmp.Or(errStored, errCommitted)
 	if err == nil && committed.OutdatesStored && stored.ModTime.Equal(*c.mtime) {
 		// Setting the stored time again would make no commit, and so leave it outdated.
-		err = v.apply(request, d.entity, &change{mtime: &committed.Time})
+		err = v.commitChange(request, d.entity, &change{mtime: &committed.Time})
 	}
 	if err == nil {
-		err = v.apply(request, d.entity, c)
+		err = v.commitChange(request, d.entity, c)
 	}
 	if err == nil {
 		v.clearDirectoryTime(d.entity)
@@ -90,7 +91,7 @@ func (s *mountState) storeDirectoryTimes() error {
 		err := s.db.RetryInTurn(ctx, func(ctx context.Context) (bool, error) {
 			v := &view{mountState: s, tree: s.db.Tree().WithContext(ctx), live: true}
 			err := commitEdits(v.tree, func(b *stardust.Batch) error { return v.patchTimes(b, directories) })
-			return isStale(err), err
+			return isStaleRevision(err), err
 		})
 		if err != nil {
 			return fmt.Errorf("the times of directories: %w", err)

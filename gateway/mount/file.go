@@ -94,7 +94,7 @@ func (v *view) open(who *identity) (*file, error) {
 	return f, nil
 }
 
-// stateOf returns the state of a file that has one, or nil. The caller holds
+// stateOf returns the shared state of an open or uncommitted file, or nil. The caller holds
 // mountState.mu.
 func (v *view) stateOf(who *identity) *file {
 	if entity := who.entity.Load(); entity != 0 {
@@ -103,8 +103,8 @@ func (v *view) stateOf(who *identity) *file {
 	return v.files[who.number]
 }
 
-// unlist forgets the state of a file. The caller holds mountState.mu.
-func (v *view) unlist(f *file) {
+// forgetFile forgets the state of a file. The caller holds mountState.mu.
+func (v *view) forgetFile(f *file) {
 	delete(v.detached, f)
 	for _, key := range []int64{f.identity.number, f.identity.entity.Load()} {
 		if v.files[key] == f {
@@ -119,7 +119,7 @@ func (f *file) load() error {
 		return syscall.ESTALE // the file was created, removed and closed without a commit
 	}
 	record, err := f.view.tree.Get(entity)
-	f.meta = f.view.metaWith(&record, &stardust.FileAttributes{ModTime: f.view.started}) // a placeholder until the stored attributes are read
+	f.meta = f.view.metaFromAttributes(&record, &stardust.FileAttributes{ModTime: f.view.started}) // a placeholder until the stored attributes are read
 	if errnoOf(err) == syscall.ENOENT {
 		f.meta, err = f.view.statRemoved(f.identity)
 		f.described = true
@@ -155,8 +155,8 @@ func (f *file) awaitsClose() bool {
 	return f.writers.Load() > 0 && (f.written || f.identity.entity.Load() == 0)
 }
 
-// label names the file in messages.
-func (f *file) label() string {
+// displayName names the file in messages.
+func (f *file) displayName() string {
 	if entity := f.identity.entity.Load(); entity != 0 {
 		return fmt.Sprintf("entity %d", entity)
 	}
@@ -187,7 +187,7 @@ func (f *file) loadAttributes() {
 	}
 	kept, err := f.view.tree.FileAttributes(f.identity.entity.Load())
 	if err != nil {
-		f.view.log.Warn("cannot read file attributes", "file", f.label(), "error", err)
+		f.view.log.Warn("cannot read file attributes", "file", f.displayName(), "error", err)
 		return
 	}
 	f.described = true
@@ -294,7 +294,7 @@ func (f *file) noteRenamed() {
 	}
 }
 
-// touch sets the time of the content. The caller holds mu.
+// touch updates the file's modification time. The caller holds mu.
 func (f *file) touch(t time.Time) {
 	f.willChange()
 	f.meta.mtime = t

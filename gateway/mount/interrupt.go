@@ -19,10 +19,10 @@ const (
 	pollEvery      = 200 * time.Millisecond
 )
 
-// interruptible returns a context that ends when the program behind a request is killed, or
+// interruptibleContext returns a context that ends when the program behind a request is killed, or
 // interrupted from the keyboard. The request's own will not do: it ends at any signal, also a
 // timer's, for which programs don't repeat a close, and not for the closes of a dying process.
-func interruptible(request context.Context) (context.Context, context.CancelFunc) {
+func interruptibleContext(request context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	thread, signaled := threadOf(request), request.Done()
 	if signaled == nil {
@@ -30,7 +30,7 @@ func interruptible(request context.Context) (context.Context, context.CancelFunc
 	}
 	var look func()
 	look = func() {
-		stopped, known := isStopped(thread)
+		stopped, known := isThreadInterrupted(thread)
 		select {
 		case <-ctx.Done():
 			return
@@ -48,9 +48,9 @@ func interruptible(request context.Context) (context.Context, context.CancelFunc
 	return ctx, func() { first.Stop(); cancel() }
 }
 
-// isStopped reports whether a thread has SIGKILL (which any deadly signal becomes), SIGINT or
+// isThreadInterrupted reports whether a thread has SIGKILL (which any deadly signal becomes), SIGINT or
 // SIGQUIT pending, or is dying of a signal, and whether /proc could tell.
-func isStopped(thread uint32) (stopped, known bool) {
+func isThreadInterrupted(thread uint32) (stopped, known bool) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
 	if err != nil {
 		return false, false
@@ -68,7 +68,7 @@ func isStopped(thread uint32) (stopped, known bool) {
 // isDying reports whether a thread has the flag PF_SIGNALED.
 func isDying(thread uint32) bool {
 	const signaled = 0x400
-	return statOf(thread).flags&signaled != 0
+	return threadStatOf(thread).flags&signaled != 0
 }
 
 // interruptibleLock is a lock for which a program stops waiting when it is interrupted.
@@ -88,7 +88,7 @@ func (t interruptibleLock) lock(request context.Context) error {
 	if t.tryLock() {
 		return nil
 	}
-	ctx, cancel := interruptible(request)
+	ctx, cancel := interruptibleContext(request)
 	defer cancel()
 	select {
 	case t <- struct{}{}:

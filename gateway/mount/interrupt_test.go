@@ -85,10 +85,10 @@ func TestUnmountDoesNotWaitForZeros(t *testing.T) {
 }
 
 func TestOnlySignalsThatStopAProgramInterrupt(t *testing.T) {
-	if stopped, known := isStopped(uint32(os.Getpid())); stopped || !known {
+	if stopped, known := isThreadInterrupted(uint32(os.Getpid())); stopped || !known {
 		t.Errorf("this process: %v, %v", stopped, known)
 	}
-	if _, known := isStopped(0); known {
+	if _, known := isThreadInterrupted(0); known {
 		t.Error("a thread of another namespace is known")
 	}
 }

@@ -11,29 +11,29 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// link is the node of a symbolic link, whose target is its content.
-type link struct {
+// symlinkNode is the node of a symbolic link, whose target is its content.
+type symlinkNode struct {
 	fs.Inode
 	view   *view
 	entity int64
 }
 
 var (
-	_ fs.NodeReadlinker = (*link)(nil)
-	_ fs.NodeGetattrer  = (*link)(nil)
-	_ fs.NodeSetattrer  = (*link)(nil)
+	_ fs.NodeReadlinker = (*symlinkNode)(nil)
+	_ fs.NodeGetattrer  = (*symlinkNode)(nil)
+	_ fs.NodeSetattrer  = (*symlinkNode)(nil)
 )
 
-// maxTarget is the longest target that Linux takes.
-const maxTarget = 4095
+// maxSymlinkTarget is the longest target that Linux takes.
+const maxSymlinkTarget = 4095
 
 // Readlink implements fs.NodeReadlinker.
-func (l *link) Readlink(context.Context) ([]byte, syscall.Errno) {
+func (l *symlinkNode) Readlink(context.Context) ([]byte, syscall.Errno) {
 	record, err := l.view.tree.Get(l.entity)
 	if err != nil {
 		return nil, staleIfGone(errnoOf(err))
 	}
-	if record.Size > maxTarget {
+	if record.Size > maxSymlinkTarget {
 		return nil, syscall.EIO
 	}
 	reader, err := l.view.tree.Open(record.Digest)
@@ -46,7 +46,7 @@ func (l *link) Readlink(context.Context) ([]byte, syscall.Errno) {
 }
 
 // Getattr implements fs.NodeGetattrer.
-func (l *link) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
+func (l *symlinkNode) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	return staleIfGone(l.view.getattr(l.entity, out))
 }
 
@@ -59,12 +59,12 @@ func staleIfGone(errno syscall.Errno) syscall.Errno {
 }
 
 // Setattr implements fs.NodeSetattrer.
-func (l *link) Setattr(ctx context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
-	if errno := l.view.mayChange(in); errno != 0 {
+func (l *symlinkNode) Setattr(ctx context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
+	if errno := l.view.checkSetattr(in); errno != 0 {
 		return errno
 	}
-	if t, ok := timeOf(in); ok {
-		if err := l.view.apply(ctx, l.entity, &change{mtime: &t}); err != nil {
+	if t, ok := requestedModTime(in); ok {
+		if err := l.view.commitChange(ctx, l.entity, &change{mtime: &t}); err != nil {
 			return errnoOf(err)
 		}
 	}

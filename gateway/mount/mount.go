@@ -124,7 +124,7 @@ func (m *Mount) Unmount() error {
 	m.shared.ending.Store(true)
 	for f := range m.shared.allFiles() {
 		f.mu.RLock()
-		if f.onlyLengthened() {
+		if f.hasManyAddedZeros() {
 			f.cancelCommit()
 		}
 		f.mu.RUnlock()
@@ -167,11 +167,11 @@ type mountState struct {
 	releasing     sync.WaitGroup // releases that no request waits for
 	ending        atomic.Bool    // Unmount was called
 
-	bursts *bursts
+	bursts *burstTracker
 	saves  *saves.Tracker
 	// lastRead has the entity that each thread has last opened for reading, and movedOut those that were then removed.
 	lastRead *recent.Map[uint32, int64]
-	movedOut *recent.Map[movedOut, int64]
+	movedOut *recent.Map[movedOutKey, int64]
 
 	entryTimes tree.EntryTimes
 	cache      *nameCache
@@ -208,8 +208,8 @@ func newMountState(db *stardust.DB, path string, options *Options) *mountState {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
-	s.bursts, s.saves = newBursts(s.now), saves.NewTracker(db, db.Now)
-	s.lastRead, s.movedOut = recent.NewMap[uint32, int64](saves.MaxPause, s.now), recent.NewMap[movedOut, int64](burstPause, s.now)
+	s.bursts, s.saves = newBurstTracker(s.now), saves.NewTracker(db, db.Now)
+	s.lastRead, s.movedOut = recent.NewMap[uint32, int64](saves.MaxPause, s.now), recent.NewMap[movedOutKey, int64](burstPause, s.now)
 	s.cache = newNameCache(db, s.log)
 	return s
 }
@@ -230,7 +230,7 @@ func (s *mountState) commitAll() error {
 	var failed []error
 	for f := range s.allFiles() {
 		if err := f.commit(context.Background()); err != nil {
-			failed = append(failed, fmt.Errorf("%s: %w", f.label(), err))
+			failed = append(failed, fmt.Errorf("%s: %w", f.displayName(), err))
 		}
 	}
 	if err := s.storeDirectoryTimes(); err != nil {
@@ -242,7 +242,7 @@ func (s *mountState) commitAll() error {
 // emptyPayload returns the digest of the payload without bytes, published.
 func (s *mountState) emptyPayload() (*stardust.Digest, error) {
 	if s.empty.Load() == nil {
-		published, err := publish(s.db.Tree().WithContext(s.cache.markOwnWrite(context.Background())), nil)
+		published, err := publishPayload(s.db.Tree().WithContext(s.cache.markOwnWrite(context.Background())), nil)
 		if err != nil {
 			return nil, err
 		}
@@ -251,8 +251,8 @@ func (s *mountState) emptyPayload() (*stardust.Digest, error) {
 	return s.empty.Load(), nil
 }
 
-// publish stores bytes as a payload.
-func publish(tree stardust.Tree, content []byte) (stardust.Published, error) {
+// publishPayload stores bytes as a payload.
+func publishPayload(tree stardust.Tree, content []byte) (stardust.Published, error) {
 	upload, err := tree.Upload()
 	if err != nil {
 		return stardust.Published{}, err

@@ -19,9 +19,9 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// pastName is the directory in the root that has every revision. Listings leave
+// revisionsDirectoryName is the directory in the root that has every revision. Listings leave
 // it out, and a node of the tree with this name takes precedence.
-const pastName = ".stardust"
+const revisionsDirectoryName = ".stardust"
 
 // revisionsDirectory is the directory of revisions. Each is a directory by its number, and
 // runsName and tagsName have links to them.
@@ -43,15 +43,15 @@ const (
 	tagsNumber
 )
 
-func (p *revisionsDirectory) fill(out *fuse.Attr) {
+func (p *revisionsDirectory) fillAttr(out *fuse.Attr) {
 	view := &view{mountState: p.shared}
-	view.fill(0, &meta{directory: true, mode: 0o555, mtime: p.shared.started}, out)
+	view.fillAttr(0, &meta{directory: true, mode: 0o555, mtime: p.shared.started}, out)
 	out.Ino = pastNumber
 }
 
 // Getattr implements fs.NodeGetattrer.
 func (p *revisionsDirectory) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
-	p.fill(&out.Attr)
+	p.fillAttr(&out.Attr)
 	return 0
 }
 
@@ -62,7 +62,7 @@ func (p *revisionsDirectory) Lookup(ctx context.Context, name string, out *fuse.
 		if name == tagsName {
 			n.list, ino = tagsByName, tagsNumber
 		}
-		p.fill(&out.Attr)
+		p.fillAttr(&out.Attr)
 		return p.NewInode(ctx, n, fs.StableAttr{Mode: syscall.S_IFDIR, Ino: ino}), 0
 	}
 	revision, err := strconv.ParseInt(name, 10, 64)
@@ -84,7 +84,7 @@ func (p *revisionsDirectory) Lookup(ctx context.Context, name string, out *fuse.
 		return nil, errnoOf(err)
 	}
 	m.mode = 0o555
-	node := v.node(ctx, p.EmbeddedInode(), newIdentity(0), &m, out)
+	node := v.kernelNode(ctx, p.EmbeddedInode(), newIdentity(0), &m, out)
 	out.SetEntryTimeout(0) // each path into the past must notice a forget or a purge
 	return node, 0
 }
@@ -105,7 +105,7 @@ func (p *revisionsDirectory) Readdir(context.Context) (fs.DirStream, syscall.Err
 	return fs.NewListDirStream(list), 0
 }
 
-// The directories in pastName that give revisions names.
+// The directories in revisionsDirectoryName that give revisions names.
 const (
 	runsName = "runs"
 	tagsName = "tags"
@@ -169,7 +169,7 @@ func (n *revisionLinks) names(fresh bool) (_ map[string]int64, err error) {
 
 // Getattr implements fs.NodeGetattrer.
 func (n *revisionLinks) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
-	n.past.fill(&out.Attr)
+	n.past.fillAttr(&out.Attr)
 	out.Ino = n.StableAttr().Ino
 	return 0
 }
@@ -187,7 +187,7 @@ func (n *revisionLinks) Lookup(ctx context.Context, name string, out *fuse.Entry
 		return nil, syscall.ENOENT
 	}
 	link := &fs.MemSymlink{Data: fmt.Append(nil, "../", revision)}
-	n.past.fill(&link.Attr)
+	n.past.fillAttr(&link.Attr)
 	link.Attr.Ino, link.Attr.Mode, link.Attr.Size = 0, syscall.S_IFLNK|0o777, uint64(len(link.Data))
 	out.Attr = link.Attr
 	return n.NewInode(ctx, link, fs.StableAttr{Mode: syscall.S_IFLNK}), 0

@@ -21,9 +21,9 @@ import (
 //   - Every change is committed by the path at which the mount saw its node, and expects that node there.
 //     The mount's own renames keep that path up to date.
 
-// catchUp brings a live database up to date for an open whose writes build on what is there. It reports
-// whether that has taken an entity from its path.
-func (v *view) catchUp(flags uint32, entity int64) (moved bool) {
+// pullBeforeWrite pulls a live database's new commits before an open whose writes build on the existing
+// content. It reports whether those commits have moved or removed the entity.
+func (v *view) pullBeforeWrite(flags uint32, entity int64) (moved bool) {
 	replaces := flags&(syscall.O_TRUNC|syscall.O_EXCL) == syscall.O_TRUNC
 	onlyReads := flags&(syscall.O_ACCMODE|syscall.O_CREAT) == syscall.O_RDONLY
 	if replaces || onlyReads {
@@ -39,7 +39,7 @@ func (v *view) catchUp(flags uint32, entity int64) (moved bool) {
 // has not returned yet.
 func (r *regularFile) hasLeftCachedPath() bool {
 	entity := r.identity.entity.Load()
-	if entity == 0 || !r.view.cache.isBehind() {
+	if entity == 0 || !r.view.cache.mayHaveMissedCommit() {
 		return false
 	}
 	now, _ := r.view.pathOf(entity) // a file that is gone has lost its path too

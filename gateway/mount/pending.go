@@ -81,11 +81,12 @@ func (v *view) newPendingFile(slot saves.Slot, mode uint32, creator process, set
 	return f
 }
 
-// slot returns where this state has created its file, or the zero value.
+// slot returns the directory and name under which the mount has created the file, or the zero
+// value.
 func (f *file) slot() saves.Slot { return saves.Slot{Parent: f.parent, Name: f.name} }
 
 // commitNew creates a new file in the database, with its content so far, in one commit. The caller holds f.mu.
-func (f *file) commitNew(s *step, digest *stardust.Digest) error {
+func (f *file) commitNew(s *programChange, digest *stardust.Digest) error {
 	inherited, err := f.view.saves.ForNewFile(f.slot(), f.setAside)
 	if err != nil {
 		return err
@@ -106,12 +107,13 @@ func (f *file) commitNew(s *step, digest *stardust.Digest) error {
 	return nil
 }
 
-// largeFile is the size from which a commit is too long for a directory to wait for it.
+// largeFile is the file size from which a commit takes too long to keep the file's directory locked
+// meanwhile.
 const largeFile = 64 << 20
 
-// commitName commits a file for a request during which the kernel lets nobody list the directory. Of a large file it
+// commitAtLeastName commits a file for a request during which the kernel lets nobody list the directory. Of a large file it
 // commits only the name, as an empty file, if the database lacks it.
-func (f *file) commitName(request context.Context) error {
+func (f *file) commitAtLeastName(request context.Context) error {
 	if f.stat().size < largeFile {
 		return f.commit(request)
 	}
@@ -121,8 +123,8 @@ func (f *file) commitName(request context.Context) error {
 	if err != nil || f.meta.removed || f.identity.entity.Load() != 0 {
 		return err
 	}
-	defer f.freeze()()
-	s := f.view.beginStep(threadOf(request), f.slot())
+	defer f.freezeMetadata()()
+	s := f.view.beginChange(threadOf(request), f.slot())
 	defer s.end()
 	if err = f.commitNew(s, empty); err == nil || errors.Is(err, errConflict) {
 		f.recordPath()

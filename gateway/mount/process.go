@@ -60,8 +60,8 @@ type threadStat struct {
 	started     uint64
 }
 
-// statOf returns the zero value if the thread is gone or hidden.
-func statOf(thread uint32) threadStat {
+// threadStatOf returns the zero value if the thread is gone or hidden.
+func threadStatOf(thread uint32) threadStat {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", thread))
 	opening, closing := bytes.IndexByte(text, '('), bytes.LastIndexByte(text, ')') // the name may have spaces and brackets
 	const firstAfterName, parent, flags, childFaults, started = 3, 4, 9, 11, 22
@@ -82,9 +82,9 @@ func processOf(thread uint32) process {
 	_, rest, _ := strings.Cut(string(status), "\nTgid:")
 	var id uint32
 	_, _ = fmt.Sscan(rest, &id) // zero names no process
-	stat := statOf(id)
-	for stat.name == "rsync" && statOf(stat.parent).name == "rsync" { // one rsync writes files, and its parent does the rest
-		id, stat = stat.parent, statOf(stat.parent)
+	stat := threadStatOf(id)
+	for stat.name == "rsync" && threadStatOf(stat.parent).name == "rsync" { // one rsync writes files, and its parent does the rest
+		id, stat = stat.parent, threadStatOf(stat.parent)
 	}
 	return process{id, stat.started}
 }

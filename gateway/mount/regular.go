@@ -18,14 +18,14 @@ type regularFile struct {
 	identity *identity
 }
 
-// handle is a file that a program opened.
-type handle struct {
+// fileHandle is a file that a program opened.
+type fileHandle struct {
 	file   *file
 	writes bool // a reader's close commits nothing and so can't fail
 }
 
-func newHandle(f *file, node *fs.Inode, flags uint32) *handle {
-	h := &handle{f, flags&syscall.O_ACCMODE != syscall.O_RDONLY}
+func newHandle(f *file, node *fs.Inode, flags uint32) *fileHandle {
+	h := &fileHandle{f, flags&syscall.O_ACCMODE != syscall.O_RDONLY}
 	if h.writes {
 		f.writers.Add(1)
 		f.node.Store(node)
@@ -62,7 +62,7 @@ func (r *regularFile) open(ctx context.Context, flags uint32, repeated bool) (fs
 	if (!reads || empties) && !r.view.writable {
 		return nil, 0, syscall.EROFS
 	}
-	if !repeated && (r.view.catchUp(flags, r.identity.entity.Load()) || (!reads || empties) && r.hasLeftCachedPath()) {
+	if !repeated && (r.view.pullBeforeWrite(flags, r.identity.entity.Load()) || (!reads || empties) && r.hasLeftCachedPath()) {
 		return nil, 0, syscall.ESTALE
 	}
 	f, err := r.view.open(r.identity)
@@ -72,7 +72,7 @@ func (r *regularFile) open(ctx context.Context, flags uint32, repeated bool) (fs
 	// The kernel would cut new content at the old size. For reads it is enough to expire the attributes, but sendfile
 	// needs another lookup.
 	isNew := f.hasNewContent() && !empties
-	if isNew || r.view.live && r.view.cache.isBehind() {
+	if isNew || r.view.live && r.view.cache.mayHaveMissedCommit() {
 		expireNodeAttributes(r.EmbeddedInode())
 	}
 	if isNew && !repeated {
@@ -105,7 +105,7 @@ func (r *regularFile) open(ctx context.Context, flags uint32, repeated bool) (fs
 
 // Read implements fs.NodeReader.
 func (r *regularFile) Read(_ context.Context, h fs.FileHandle, p []byte, offset int64) (fuse.ReadResult, syscall.Errno) {
-	n, err := h.(*handle).file.readAt(p, offset)
+	n, err := h.(*fileHandle).file.readAt(p, offset)
 	if err != nil {
 		return nil, errnoOf(err)
 	}
@@ -115,7 +115,7 @@ func (r *regularFile) Read(_ context.Context, h fs.FileHandle, p []byte, offset 
 // Write implements fs.NodeWriter.
 func (r *regularFile) Write(ctx context.Context, h fs.FileHandle, p []byte, offset int64) (uint32, syscall.Errno) {
 	r.view.bursts.noteWrite(threadOf(ctx))
-	n, err := h.(*handle).file.writeAt(ctx, p, offset)
+	n, err := h.(*fileHandle).file.writeAt(ctx, p, offset)
 	if n > 0 {
 		return uint32(n), 0
 	}
@@ -124,7 +124,7 @@ func (r *regularFile) Write(ctx context.Context, h fs.FileHandle, p []byte, offs
 
 // Flush implements fs.NodeFlusher: it is what close waits for.
 func (r *regularFile) Flush(ctx context.Context, h fs.FileHandle) syscall.Errno {
-	opened := h.(*handle)
+	opened := h.(*fileHandle)
 	if !opened.writes {
 		return 0
 	}
@@ -144,13 +144,13 @@ func (r *regularFile) OnForget() { r.view.forgetIdentity(r.identity) }
 
 // Fsync implements fs.NodeFsyncer.
 func (r *regularFile) Fsync(ctx context.Context, h fs.FileHandle, _ uint32) syscall.Errno {
-	f := h.(*handle).file
+	f := h.(*fileHandle).file
 	return f.closeErrno(f.commit(ctx))
 }
 
 // Release implements fs.NodeReleaser.
 func (r *regularFile) Release(_ context.Context, h fs.FileHandle) syscall.Errno {
-	opened := h.(*handle)
+	opened := h.(*fileHandle)
 	if opened.writes {
 		opened.file.writers.Add(-1)
 	}
@@ -161,7 +161,7 @@ func (r *regularFile) Release(_ context.Context, h fs.FileHandle) syscall.Errno 
 // Getattr implements fs.NodeGetattrer.
 func (r *regularFile) Getattr(_ context.Context, h fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	var m meta
-	if opened, ok := h.(*handle); ok {
+	if opened, ok := h.(*fileHandle); ok {
 		m = opened.file.stat()
 	} else {
 		entity := r.identity.entity.Load()
@@ -174,17 +174,17 @@ func (r *regularFile) Getattr(_ context.Context, h fs.FileHandle, out *fuse.Attr
 			out.SetTimeout(cacheTime)
 		}
 	}
-	r.view.fill(r.identity.number, &m, &out.Attr)
+	r.view.fillAttr(r.identity.number, &m, &out.Attr)
 	return 0
 }
 
 // Setattr implements fs.NodeSetattrer.
 func (r *regularFile) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
-	if errno := r.view.mayChange(in); errno != 0 {
+	if errno := r.view.checkSetattr(in); errno != 0 {
 		return errno
 	}
 	var f *file
-	if opened, ok := h.(*handle); ok {
+	if opened, ok := h.(*fileHandle); ok {
 		f = opened.file
 	} else {
 		var err error
@@ -204,7 +204,7 @@ func (r *regularFile) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.Set
 	if mode, ok := in.GetMode(); ok {
 		f.setMode(mode & 0o7777)
 	}
-	if t, ok := timeOf(in); ok {
+	if t, ok := requestedModTime(in); ok {
 		f.setTime(t)
 	}
 	if h == nil && !f.awaitsClose() {
@@ -214,7 +214,7 @@ func (r *regularFile) Setattr(ctx context.Context, h fs.FileHandle, in *fuse.Set
 		}
 	}
 	m := f.stat()
-	r.view.fill(r.identity.number, &m, &out.Attr)
+	r.view.fillAttr(r.identity.number, &m, &out.Attr)
 	return 0
 }
 
@@ -228,12 +228,13 @@ func (v *view) getattr(entity int64, out *fuse.AttrOut) syscall.Errno {
 	if err != nil {
 		return errnoOf(err)
 	}
-	v.fill(entity, &m, &out.Attr)
+	v.fillAttr(entity, &m, &out.Attr)
 	return 0
 }
 
-// mayChange refuses what can't be changed: everything in the past, and owners.
-func (v *view) mayChange(in *fuse.SetAttrIn) syscall.Errno {
+// checkSetattr refuses a change of attributes that the mount does not allow: any change in a past
+// revision, and a change of owner.
+func (v *view) checkSetattr(in *fuse.SetAttrIn) syscall.Errno {
 	if !v.writable {
 		return syscall.EROFS
 	}
@@ -246,8 +247,8 @@ func (v *view) mayChange(in *fuse.SetAttrIn) syscall.Errno {
 	return 0
 }
 
-// timeOf returns the modification time that a change sets.
-func timeOf(in *fuse.SetAttrIn) (time.Time, bool) {
+// requestedModTime returns the modification time that a change sets.
+func requestedModTime(in *fuse.SetAttrIn) (time.Time, bool) {
 	t, ok := in.GetMTime()
 	// Ignore times that the attribute cannot represent.
 	return t, ok && t.UTC().Year() >= 0 && t.UTC().Year() <= 9999

@@ -12,31 +12,33 @@ import (
 
 // Package saves carries a file's attributes through an editor's save. The mount adds what it knows of programs.
 
-// movedOut identifies a file that a thread has read and then removed, as a move to another file system does. Vim sets a
+// movedOutKey identifies a file that a thread has read and then removed, as a move to another file system does. Vim sets a
 // file aside in that way if its backups are kept elsewhere.
-type movedOut struct {
+type movedOutKey struct {
 	slot   saves.Slot
 	thread uint32
 }
 
 func (d *directory) slot(name string) saves.Slot { return saves.Slot{Parent: d.entity, Name: name} }
 
-// noteLeft notes that a node has been renamed or removed.
-func (s *step) noteLeft(node *stardust.Record) {
+// noteRenamedOrRemoved notes that a node has been renamed or removed.
+func (s *programChange) noteRenamedOrRemoved(node *stardust.Record) {
 	s.view.saves.NoteLeft(node)
-	s.view.bursts.noteVacated(saves.SlotOf(node))
+	s.view.bursts.noteNameRemoved(saves.SlotOf(node))
 }
 
-// setAsideFrom returns the entity of the file that a new one in a slot may be a save of, or zero.
-func (s *step) setAsideFrom(slot saves.Slot) (int64, error) {
-	key := movedOut{slot, s.thread}
+// fileMovedAwayFrom returns the entity of the file that was just renamed or moved away from a name, or
+// zero. A new file under that name may be an editor's save of that file.
+func (s *programChange) fileMovedAwayFrom(slot saves.Slot) (int64, error) {
+	key := movedOutKey{slot, s.thread}
 	defer s.view.movedOut.Delete(key)
 	renamed, err := s.view.saves.SetAsideFrom(slot)
 	return cmp.Or(renamed, s.view.movedOut.Get(key)), err
 }
 
-// rename commits a rename, with the attributes of the file that it saves.
-func (s *step) rename(ctx context.Context, r *saves.Rename) error {
+// rename commits a rename. If the rename is an editor's save, the file gets the attributes of the
+// file that it replaces.
+func (s *programChange) rename(ctx context.Context, r *saves.Rename) error {
 	creator := s.view.identityOf(r.Node.Entity).creator
 	r.IsTemporaryFor = func(old *stardust.Record) bool {
 		isMadeSinceLastChange := r.Node.Entity > old.Revision // entities and revisions come from one sequence
@@ -52,13 +54,13 @@ func (s *step) rename(ctx context.Context, r *saves.Rename) error {
 	}
 	_, err = to.Rename(r.From, r.To, &stardust.RenameOptions{New: !r.Replaces, ExpectedRevision: r.Node.Revision})
 	if err == nil {
-		s.noteLeft(&r.Node)
+		s.noteRenamedOrRemoved(&r.Node)
 	}
 	return err
 }
 
 // remove commits the removal of a node. If that completes a save, the new file gets the node's attributes.
-func (s *step) remove(ctx context.Context, at string, node *stardust.Record) (err error) {
+func (s *programChange) remove(ctx context.Context, at string, node *stardust.Record) (err error) {
 	var handovers []saves.Edits
 	if node.Kind == stardust.KindFile {
 		handovers, err = s.view.saves.PlanRemoval(node, at)
@@ -74,9 +76,9 @@ func (s *step) remove(ctx context.Context, at string, node *stardust.Record) (er
 	if err != nil {
 		return err
 	}
-	s.noteLeft(node)
+	s.noteRenamedOrRemoved(node)
 	if s.view.lastRead.Get(s.thread) == node.Entity {
-		s.view.movedOut.Put(movedOut{saves.SlotOf(node), s.thread}, node.Entity)
+		s.view.movedOut.Put(movedOutKey{saves.SlotOf(node), s.thread}, node.Entity)
 	}
 	return nil
 }

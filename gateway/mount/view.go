@@ -20,7 +20,7 @@ import (
 	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
-// view is a tree that nodes belong to.
+// view is the tree that the mount's nodes show: the latest one, or that of a past revision.
 type view struct {
 	*mountState
 	tree     stardust.Tree
@@ -37,7 +37,8 @@ func (s *mountState) snapshotView(snapshot *stardust.Snapshot) *view {
 	return &view{mountState: s, tree: snapshot.Tree(), revision: snapshot.Revision()}
 }
 
-// beginRead returns the epoch for what the caller is about to read; see [nameCache.admit].
+// beginRead returns the name cache's current epoch, to be taken before a read; see
+// [nameCache.admit].
 func (v *view) beginRead() (epoch int64) {
 	if !v.live {
 		return noEpoch
@@ -61,11 +62,11 @@ type meta struct {
 // metaOf returns a node's stored metadata.
 func (v *view) metaOf(record *stardust.Record) (meta, error) {
 	kept, err := v.tree.FileAttributes(record.Entity)
-	return v.metaWith(record, &kept), err
+	return v.metaFromAttributes(record, &kept), err
 }
 
-// metaWith returns the metadata of a node whose attributes are known.
-func (v *view) metaWith(record *stardust.Record, kept *stardust.FileAttributes) meta {
+// metaFromAttributes returns the metadata of a node whose attributes are known.
+func (v *view) metaFromAttributes(record *stardust.Record, kept *stardust.FileAttributes) meta {
 	m := meta{directory: record.Kind == stardust.KindDirectory, size: record.Size, digest: record.Digest, revision: record.Revision, mode: 0o644, mtime: v.modTime(kept, record.Revision)}
 	if m.directory {
 		m.mode = 0o755
@@ -75,7 +76,7 @@ func (v *view) metaWith(record *stardust.Record, kept *stardust.FileAttributes) 
 	}
 	m.symlink = kept.Symlink && !m.directory
 	if m.directory {
-		v.addEntryTime(record.Entity, &m)
+		v.applyEntriesModTime(record.Entity, &m)
 	}
 	return m
 }
@@ -108,7 +109,7 @@ const rootMode = 0o755
 func (v *view) stat(entity int64) (meta, error) {
 	if entity == 0 {
 		m := meta{directory: true, mode: rootMode, mtime: v.started}
-		v.addEntryTime(0, &m)
+		v.applyEntriesModTime(0, &m)
 		return m, nil
 	}
 	record, err := v.tree.Get(entity)
@@ -167,7 +168,8 @@ func (v *view) lastVersion(entity int64) (stardust.Version, error) {
 	return versions[len(versions)-1], nil
 }
 
-// openFile returns the state of an entity that has one, or nil.
+// openFile returns the shared state of an entity's file if that is open or uncommitted, and
+// otherwise nil.
 func (v *view) openFile(entity int64) *file {
 	if !v.live {
 		return nil
@@ -206,8 +208,8 @@ func (m *meta) kind() uint32 {
 	return syscall.S_IFREG
 }
 
-// fill fills in the attributes for the kernel.
-func (v *view) fill(entity int64, m *meta, out *fuse.Attr) {
+// fillAttr fills in the attributes for the kernel.
+func (v *view) fillAttr(entity int64, m *meta, out *fuse.Attr) {
 	out.Ino = inodeNumber(entity, v.revision)
 	out.Mode = m.kind() | m.mode
 	if m.symlink {
@@ -224,16 +226,16 @@ func (v *view) fill(entity int64, m *meta, out *fuse.Attr) {
 	out.SetTimes(&m.mtime, &m.mtime, new(v.changeTime(m)))
 }
 
-// node returns the kernel's node, beneath parent.
-func (v *view) node(ctx context.Context, parent *fusefs.Inode, who *identity, m *meta, out *fuse.EntryOut) *fusefs.Inode {
-	v.fill(who.number, m, &out.Attr)
+// kernelNode returns the kernel's node, beneath parent.
+func (v *view) kernelNode(ctx context.Context, parent *fusefs.Inode, who *identity, m *meta, out *fuse.EntryOut) *fusefs.Inode {
+	v.fillAttr(who.number, m, &out.Attr)
 	stable := fusefs.StableAttr{Mode: m.kind(), Ino: out.Ino, Gen: uint64(v.generation)}
 	var ops fusefs.InodeEmbedder
 	switch {
 	case m.directory:
 		ops = &directory{view: v, entity: who.number}
 	case m.symlink:
-		ops = &link{view: v, entity: who.number}
+		ops = &symlinkNode{view: v, entity: who.number}
 	default:
 		who.content.CompareAndSwap(nil, new(m.digest))
 		ops = &regularFile{view: v, identity: who}
@@ -251,13 +253,13 @@ type change struct {
 	mtime  *time.Time
 }
 
-// apply commits a change of a directory or a link.
-func (v *view) apply(request context.Context, entity int64, c *change) error {
-	s := v.beginStep(threadOf(request), saves.Slot{})
+// commitChange commits a change of a directory or a link.
+func (v *view) commitChange(request context.Context, entity int64, c *change) error {
+	s := v.beginChange(threadOf(request), saves.Slot{})
 	defer s.end()
 	patch, err := c.patch()
 	if err == nil {
-		_, err = v.db.PatchContext(s.inBurst(s.ctx), entity, patch, 0)
+		_, err = v.db.PatchContext(s.burstContext(s.ctx), entity, patch, 0)
 	}
 	return err
 }
@@ -320,8 +322,8 @@ func (v *view) identityOf(entity int64) *identity {
 	return newIdentity(entity)
 }
 
-// numberOf returns the number that the kernel knows an entity by.
-func (v *view) numberOf(entity int64) int64 {
+// kernelNumberOf returns the number that the kernel knows an entity by.
+func (v *view) kernelNumberOf(entity int64) int64 {
 	if !v.live {
 		return entity
 	}

@@ -16,14 +16,14 @@ import (
 // tagPrefix begins the root's attributes that are tags.
 const tagPrefix = "stardust/tag/"
 
-func (r *replayer) findTheirTags(context.Context) error {
-	r.theirTags = make(map[string]string)
+func (r *replayer) findTargetTags(context.Context) error {
+	r.targetTags = make(map[string]string)
 	for t, err := range r.to.Transactions(r.common + 1) {
 		if err != nil {
 			return err
 		}
 		for _, name := range t.TagNames() {
-			r.theirTags[name] = ""
+			r.targetTags[name] = ""
 		}
 	}
 	return nil
@@ -56,15 +56,15 @@ func (r *replayer) setTag(ctx context.Context, name string, revision int64) erro
 	if revision > r.common {
 		revision = r.revisionFor(revision)
 	}
-	as, contested := r.theirTags[name]
+	as, contested := r.targetTags[name]
 	if as == "" {
 		as = name
 		if theirs, err := r.to.TagRevision(name); contested && err == nil && theirs != revision {
 			as = conflictName(name, stardust.MaxTagLength)
-			r.theirTags[name] = as
+			r.targetTags[name] = as
 			r.report.Conflicts = append(r.report.Conflicts, Conflict{Name: name, Tag: true, KeptAs: as})
 		} else {
-			delete(r.theirTags, name)
+			delete(r.targetTags, name)
 		}
 	}
 	err := r.to.SetTag(ctx, as, revision)
@@ -86,7 +86,7 @@ func (r *replayer) revisionFor(number int64) int64 {
 }
 
 func (r *replayer) removeTag(ctx context.Context, name string) error {
-	as, contested := r.theirTags[name]
+	as, contested := r.targetTags[name]
 	if !contested {
 		as = name
 	} else if as == "" {
@@ -159,7 +159,7 @@ func (r *replayer) replayRootMetadata(ctx context.Context, t *stardust.Transacti
 	if err := cmp.Or(errOurs, errTheirs); err != nil {
 		return err
 	}
-	before := members{} // not nil, so that differing modification times do not count as a conflict
+	before := jsonMembers{} // not nil, so that differing modification times do not count as a conflict
 	maps.Copy(before, membersOf(r.root))
 	r.root = after
 	want, clash := mergeMembers(before, membersOf(after), membersOf(now))

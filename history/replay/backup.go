@@ -54,7 +54,7 @@ func (r *replayer) findBackups(ctx context.Context) error {
 	restorer := backups.NewRestorer(r.from, r.to, r.common, func(at string) { r.addConflict(Conflict{Name: at, Reason: ReasonBackup}) })
 	restorer.OnMaybeExcluded = func(at string) { r.addConflict(Conflict{Name: at, Reason: ReasonMaybeExcluded}) }
 	restorer.Counterparts, restorer.Edited = r.nodes, make(map[string]bool)
-	restorer.TargetPurges.Purge = r.theirPurge
+	restorer.TargetPurges.Purge = r.targetPurge
 	restorer.Base = restorer.RootOf(ctx, r.baseDB, r.baseSnapshot)
 	restorer.Latest, err = restorer.CurrentRoot(ctx)
 	if err != nil {
@@ -68,8 +68,9 @@ func (r *replayer) findBackups(ctx context.Context) error {
 	return err
 }
 
-// isRestoredWhole reports whether a backup needs to be restored as a state, and can be.
-func (r *replayer) isRestoredWhole(ctx context.Context, s *backups.Commit) (bool, error) {
+// shouldRestoreWhole reports whether a backup of the source must be restored as a whole state instead
+// of edit by edit, and whether its content is still there for that.
+func (r *replayer) shouldRestoreWhole(ctx context.Context, s *backups.Commit) (bool, error) {
 	then, err := r.from.KeptBefore(r.applied + 1)
 	if err != nil {
 		return false, err
@@ -90,8 +91,8 @@ func (r *replayer) isRestoredWhole(ctx context.Context, s *backups.Commit) (bool
 	return err == nil, err
 }
 
-// restore replays the commits from first to last, which end in the backup s.
-func (r *replayer) restore(ctx context.Context, first int64, last *stardust.Transaction, s *backups.Commit) error {
+// restoreBackup replays the commits from first to last, which end in the backup s.
+func (r *replayer) restoreBackup(ctx context.Context, first int64, last *stardust.Transaction, s *backups.Commit) error {
 	for t, err := range r.commits(first, last.ID) {
 		err = cmp.Or(err, r.recordReads(&t))
 		if err != nil {
@@ -127,15 +128,16 @@ func (r *replayer) restore(ctx context.Context, first int64, last *stardust.Tran
 	return cmp.Or(err, r.matchByPath(ctx, s))
 }
 
-// replayStamp returns the stamp of commits that are no backup. They form a run that is never finished, so no retention
-// rule counts it.
+// replayStamp returns the time and annotations for replayed commits that are no backup. They form a
+// run that is never finished, so no retention rule counts it.
 func replayStamp(s *backups.Commit, id, message string) *commit.ReplayMetadata {
 	stamp := stampOf(s, tree.RunInfo{ID: backups.CommandReplay + "-" + id, Command: backups.CommandReplay, Stepwise: true}, message)
 	stamp.Time = time.Time{}
 	return stamp
 }
 
-// endRestoring lets the next step replay all changes again.
+// endRestoring ends the restoring of a backup, so that the next commit's changes are replayed in
+// full again.
 func (r *replayer) endRestoring() {
 	r.restoring = nil
 	if r.restorer != nil {
@@ -143,7 +145,7 @@ func (r *replayer) endRestoring() {
 	}
 }
 
-// stampOf returns the time and the annotations of a commit that restores s.
+// stampOf returns the time and the annotations of a commit that restores the backup s.
 func stampOf(s *backups.Commit, run tree.RunInfo, message string) *commit.ReplayMetadata {
 	annotations := make(map[string][]byte)
 	for _, name := range run.Attributes() {
@@ -155,9 +157,9 @@ func stampOf(s *backups.Commit, run tree.RunInfo, message string) *commit.Replay
 	return &commit.ReplayMetadata{Time: s.Time, Annotations: annotations}
 }
 
-// isLeftToBackup reports whether a change lies within the destinations of the backup that is being restored.
+// isCoveredByBackup reports whether a change lies within the destinations of the backup that is being restored.
 // It reports a conflict if the backup will lack the change because of a purge.
-func (s *step) isLeftToBackup(c *change) (bool, error) {
+func (s *commitStep) isCoveredByBackup(c *change) (bool, error) {
 	if s.restoring == nil {
 		return false, nil
 	}
@@ -215,10 +217,11 @@ func (r *replayer) matchByPath(ctx context.Context, s *backups.Commit) error {
 	return nil
 }
 
-// endReinstating adds a commit without changes if the target's last one reinstates what is newer than a backup. That
-// last commit's run is never finished, so readers would take the latest state for the middle of an import.
-func (r *replayer) endReinstating(ctx context.Context) error {
-	last, err := r.lastOfTarget()
+// addClosingCommit adds an empty commit if the target's last commit only put back files that are
+// newer than a restored backup. That last commit's run is never finished, so readers would take the
+// latest state for the middle of an import.
+func (r *replayer) addClosingCommit(ctx context.Context) error {
+	last, err := r.lastTargetCommit()
 	if err != nil || last.Run() == nil || last.Run().Command != backups.CommandReplay {
 		return err
 	}

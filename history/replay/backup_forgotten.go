@@ -15,9 +15,10 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
-// restoreForgotten brings a forgotten backup as the next kept revision shows it, if the target has backed up the same
-// directory. As edits, the two backups would conflict. The step of that revision brings the rest.
-func (r *replayer) restoreForgotten(ctx context.Context, s *backups.Commit) error {
+// restoreForgottenBackup restores a forgotten backup as the next kept revision shows it, if the target
+// has backed up the same directory. As edits, the two backups would conflict. The other changes are
+// replayed with that revision.
+func (r *replayer) restoreForgottenBackup(ctx context.Context, s *backups.Commit) error {
 	if !r.restorer.HasRival(s) {
 		return nil
 	}
@@ -33,15 +34,15 @@ func (r *replayer) restoreForgotten(ctx context.Context, s *backups.Commit) erro
 	return cmp.Or(err, r.matchByPath(ctx, s))
 }
 
-// laterFacts says what the commits after a forgotten backup have recorded of one node. A forget moves the facts of a
+// factsAfterBackup says what the commits after a forgotten backup have recorded of one node. A forget moves the facts of a
 // dropped version to the next kept one, so a commit that only labels a file may seem to write or move it too.
-type laterFacts struct {
+type factsAfterBackup struct {
 	inBatch, ofFile, ofPath, ofContent, ofOthers bool
-	// followsCopyIn says that the facts may have moved here from a commit for which mayCopyIn is true.
+	// followsCopyIn says that the facts may have moved here from a commit for which mayWriteOldModTimes is true.
 	followsCopyIn bool
 }
 
-func (l *laterFacts) add(attribute string) {
+func (l *factsAfterBackup) add(attribute string) {
 	switch attribute {
 	case attributes.NameFile:
 		l.ofFile = true
@@ -54,29 +55,30 @@ func (l *laterFacts) add(attribute string) {
 	}
 }
 
-// isEdit reports whether the commits have done more than label the node. hasOldTime says that the node has a
-// modification time that the import can have seen. An ordinary write replaces or removes that time.
-func (l *laterFacts) isEdit(hasOldTime bool) bool {
+// isEdit reports whether the commits after a forgotten backup have done more than set the node's
+// attributes. hasOldTime says that the node has a modification time that the import can have seen.
+// An ordinary write replaces or removes that time.
+func (l *factsAfterBackup) isEdit(hasOldTime bool) bool {
 	isLabel := l.ofOthers && hasOldTime && !l.followsCopyIn
 	return l.inBatch || (l.ofFile || l.ofPath) && !isLabel || l.ofContent && !hasOldTime
 }
 
-// mayCopyIn reports whether a commit may have written files with old modification times, as "cp -p" does.
-func mayCopyIn(t *stardust.Transaction) bool {
+// mayWriteOldModTimes reports whether a commit may have written files with old modification times, as "cp -p" does.
+func mayWriteOldModTimes(t *stardust.Transaction) bool {
 	run := t.Run()
 	return t.Burst().ID != "" || run != nil && slices.Contains([]string{"put", "import", "untar", "restore"}, run.Command)
 }
 
 // factsAfter reads the commits after a backup, up to a revision. Its result is by entity.
-func (r *replayer) factsAfter(s *backups.Commit, last int64) (map[int64]laterFacts, error) {
-	all := make(map[int64]laterFacts)
+func (r *replayer) factsAfter(s *backups.Commit, last int64) (map[int64]factsAfterBackup, error) {
+	all := make(map[int64]factsAfterBackup)
 	followsCopyIn := false
 	for t, err := range r.commits(s.Revision+1, last) {
 		if err != nil {
 			return nil, err
 		}
 		isBatch := annotationOf(&t, readset.NodesAnnotation) != nil || annotationOf(&t, readset.Annotation) != nil
-		followsCopyIn = followsCopyIn || r.backups[t.ID] == nil && mayCopyIn(&t)
+		followsCopyIn = followsCopyIn || r.backups[t.ID] == nil && mayWriteOldModTimes(&t)
 		for _, f := range t.Facts {
 			if f.Entity != 0 && r.backups[t.ID] == nil {
 				facts := all[f.Entity]

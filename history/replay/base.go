@@ -10,8 +10,8 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// findBase finds the tree of the common revision. No other tree will do: each difference from it
-// would pass for a change of the source, and undo what the target did.
+// findBase finds the tree of the last revision that source and target share. No other tree will do:
+// each difference from it would pass for a change of the source, and undo what the target did.
 func (r *replayer) findBase(ctx context.Context) error {
 	purged, err := r.from.LastPurge()
 	if err != nil {
@@ -48,8 +48,8 @@ func isForgotten(err error) bool {
 	return ok && e.Code == stardust.CodeForgotten
 }
 
-// theirChange is what the target did to one of its nodes between the base and the replay.
-type theirChange struct {
+// changeInTarget is what the target did to one of its nodes between the base and the replay.
+type changeInTarget struct {
 	made, moved, rewritten bool
 	// was and now are the node in the base and before the replay. Either may be nil.
 	was, now *stardust.Record
@@ -60,21 +60,21 @@ type theirChange struct {
 //
 // A step cannot tell this from its own three states: if both sides made the same change, the target's
 // node equals the source's, and the source's next change would undo the target's.
-func (r *replayer) targetChange(entity int64) (c theirChange, err error) {
+func (r *replayer) targetChange(entity int64) (c changeInTarget, err error) {
 	if r.agreed[entity] {
 		return c, nil
 	}
-	if c.now, err = orNil(r.theirs.Get(entity)); c.now == nil {
+	if c.now, err = recordOrNil(r.theirs.Get(entity)); c.now == nil {
 		return c, err
 	}
-	entity = r.originOf(entity)
+	entity = r.entityBeforeSwaps(entity)
 	if entity <= r.common {
-		if c.was, err = orNil(r.base.Get(entity)); err != nil {
+		if c.was, err = recordOrNil(r.base.Get(entity)); err != nil {
 			return c, err
 		}
 	}
 	c.made = c.was == nil
-	c.moved = !c.made && (c.was.Parent != r.originOf(c.now.Parent) || c.was.Name != c.now.Name)
+	c.moved = !c.made && (c.was.Parent != r.entityBeforeSwaps(c.now.Parent) || c.was.Name != c.now.Name)
 	c.rewritten = !c.made && c.was.Digest != c.now.Digest
 	return c, nil
 }
@@ -93,5 +93,5 @@ func (r *replayer) targetTouched(entity int64) (bool, error) {
 	}
 	was, errBase := attributesOf(r.base, c.was)
 	now, errTheirs := attributesOf(r.theirs, c.now)
-	return !maps.EqualFunc(withoutTime(was), withoutTime(now), sameValue), cmp.Or(errBase, errTheirs)
+	return !maps.EqualFunc(withoutModTime(was), withoutModTime(now), sameValue), cmp.Or(errBase, errTheirs)
 }

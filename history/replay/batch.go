@@ -30,9 +30,9 @@ func annotationOf(t *stardust.Transaction, attribute string) *stardust.Document 
 	return nil
 }
 
-// tryBatch reports whether the step replays a batch, which may be among its forgotten commits, and whether that batch
+// checkBatchConflict reports whether the step replays a batch, which may be among its forgotten commits, and whether that batch
 // conflicts with the target.
-func (s *step) tryBatch(ctx context.Context, t *stardust.Transaction) (together, clashes bool, err error) {
+func (s *commitStep) checkBatchConflict(ctx context.Context, t *stardust.Transaction) (together, clashes bool, err error) {
 	reads := s.reads
 	if reads == nil {
 		return false, false, nil
@@ -52,7 +52,7 @@ func (s *step) tryBatch(ctx context.Context, t *stardust.Transaction) (together,
 }
 
 // buildsOnStaleState reports whether a change builds on a state that the target does not have.
-func (s *step) buildsOnStaleState(c *change) bool {
+func (s *commitStep) buildsOnStaleState(c *change) bool {
 	switch {
 	case s.differs[c.entity], s.copies[c.entity], c.after != nil && s.copies[c.after.Parent]:
 		return true
@@ -63,7 +63,7 @@ func (s *step) buildsOnStaleState(c *change) bool {
 	}
 	// A replayed swap of names gives a node a new entity, so compare the content too.
 	rewrittenThere := c.theirs.rewritten || c.theirs.made || c.now.Digest != c.before.Digest
-	return c.rewritten() && rewrittenThere || c.after != nil && c.moved() && c.theirs.moved
+	return c.isRewritten() && rewrittenThere || c.after != nil && c.isMovedOrCreated() && c.theirs.moved
 }
 
 // trialMerge merges a commit without committing, and reports whether that meets a conflict.
@@ -77,7 +77,7 @@ func (r *replayer) trialMerge(ctx context.Context, t *stardust.Transaction) (boo
 	for _, c := range s.changes {
 		known[c.entity] = r.nodes[c.entity]
 	}
-	err = s.perform(ctx, s.mergePhases())
+	err = s.runPhases(ctx, s.mergePhases())
 	for entity, counterpart := range known {
 		r.nodes[entity] = counterpart
 		if counterpart == 0 {
@@ -85,13 +85,13 @@ func (r *replayer) trialMerge(ctx context.Context, t *stardust.Transaction) (boo
 		}
 	}
 	return slices.ContainsFunc(s.changes, func(c *change) bool {
-		madeByBoth := c.before == nil && c.rewritten() && !c.made
+		madeByBoth := c.before == nil && c.isRewritten() && !c.made
 		return c.conflicts() || madeByBoth
 	}), err
 }
 
 // keepAsConflictCopies keeps what a batch made or wrote in conflict copies, and leaves out its other changes.
-func (s *step) keepAsConflictCopies(context.Context) error {
+func (s *commitStep) keepAsConflictCopies(context.Context) error {
 	s.reason = ReasonTransaction
 	for _, c := range s.changes {
 		if err := s.keepAsConflictCopy(c); err != nil {
@@ -104,12 +104,12 @@ func (s *step) keepAsConflictCopies(context.Context) error {
 	return nil
 }
 
-func (s *step) keepAsConflictCopy(c *change) error {
+func (s *commitStep) keepAsConflictCopy(c *change) error {
 	if c == nil || c.positioned || c.leftOut != "" {
 		return nil
 	}
 	c.positioned = true
-	if c.before != nil && !c.rewritten() {
+	if c.before != nil && !c.isRewritten() {
 		c.dropped = true
 		return nil
 	}
@@ -168,7 +168,7 @@ func (r *replayer) followsForgotten(t *stardust.Transaction) (bool, error) {
 
 // readsAreStale reports whether the target differs from the source in anything that a batch has read. If not, the
 // step's commit records the same reads, since it may have to be replayed again.
-func (s *step) readsAreStale(reads *readset.Set) (stale bool, err error) {
+func (s *commitStep) readsAreStale(reads *readset.Set) (stale bool, err error) {
 	stale = reads.Everything && s.targetEdited
 	s.carried.Everything = reads.Everything
 	// check runs a test on a node of the source that the target knows, and returns its entity there.
@@ -194,7 +194,7 @@ func (s *step) readsAreStale(reads *readset.Set) (stale bool, err error) {
 	}
 	for _, name := range reads.Absent {
 		name.Parent = check(name.Parent, func(source, target int64) (bool, error) {
-			return s.isTaken(source, readset.Name{Parent: target, Hash: name.Hash})
+			return s.isNameTakenInTarget(source, readset.Name{Parent: target, Hash: name.Hash})
 		})
 		s.carried.Absent = append(s.carried.Absent, name)
 	}
@@ -206,11 +206,11 @@ const noEntity = -1
 
 // targetEntity returns the entity that a node of the source has in the target. For a directory that the
 // step makes, it is that of the directory with which it would be merged.
-func (s *step) targetEntity(entity int64) (int64, error) {
+func (s *commitStep) targetEntity(entity int64) (int64, error) {
 	if entity == 0 {
 		return 0, nil
 	}
-	now, err := s.counterpart(entity)
+	now, err := s.nodeInTarget(entity)
 	if now != nil {
 		return now.Entity, nil
 	}
@@ -222,7 +222,7 @@ func (s *step) targetEntity(entity int64) (int64, error) {
 	if parent == noEntity {
 		return noEntity, err
 	}
-	now, err = s.target.occupant(slot{parent, made.Name})
+	now, err = s.target.nodeAt(slot{parent, made.Name})
 	if now == nil || now.Kind == stardust.KindFile || s.byTarget[now.Entity] != nil {
 		return noEntity, err
 	}
@@ -230,18 +230,18 @@ func (s *step) targetEntity(entity int64) (int64, error) {
 }
 
 // createsNode reports whether a node of the source is new in this step.
-func (s *step) createsNode(entity int64) bool {
+func (s *commitStep) createsNode(entity int64) bool {
 	c := s.bySource[entity]
 	return c != nil && c.before == nil
 }
 
 // isStale reports whether a node that the source read is missing or different in the target.
-func (s *step) isStale(entity int64) (bool, error) {
-	ours, err := orNil(s.before.Get(entity))
+func (s *commitStep) isStale(entity int64) (bool, error) {
+	ours, err := recordOrNil(s.before.Get(entity))
 	if ours == nil {
 		return false, err
 	}
-	now, err := s.counterpart(entity)
+	now, err := s.nodeInTarget(entity)
 	if now == nil || now.Digest != ours.Digest || s.differs[entity] {
 		return true, err
 	}
@@ -249,7 +249,7 @@ func (s *step) isStale(entity int64) (bool, error) {
 }
 
 // isListingStale reports whether a directory has other children in the target than it had for the source.
-func (s *step) isListingStale(source, target int64) (bool, error) {
+func (s *commitStep) isListingStale(source, target int64) (bool, error) {
 	if target == noEntity {
 		return false, nil // the directory itself is stale, or only the batch has made it
 	}
@@ -276,16 +276,16 @@ func (s *step) isListingStale(source, target int64) (bool, error) {
 	return false, nil
 }
 
-// isTaken reports whether the target has a name that a directory of the source lacked.
-func (s *step) isTaken(source int64, name readset.Name) (bool, error) {
+// isNameTakenInTarget reports whether the target has a name that a directory of the source lacked.
+func (s *commitStep) isNameTakenInTarget(source int64, name readset.Name) (bool, error) {
 	if name.Parent == noEntity {
 		return false, nil
 	}
-	names, err := s.theirNames(name.Parent)
+	names, err := s.namesInTarget(name.Parent)
 	if err != nil || names[name] == "" {
 		return false, err
 	}
-	occupant, err := s.target.occupant(slot{name.Parent, names[name]})
+	occupant, err := s.target.nodeAt(slot{name.Parent, names[name]})
 	if occupant == nil {
 		return false, err
 	}
@@ -294,14 +294,14 @@ func (s *step) isTaken(source int64, name readset.Name) (bool, error) {
 	return c == nil || c.before == nil || slotOf(c.before) != slot{source, occupant.Name}, nil
 }
 
-// theirNames returns the names that a directory of the target had before the replay.
-func (r *replayer) theirNames(directory int64) (map[readset.Name]string, error) {
+// namesInTarget returns the names that a directory of the target had before the replay.
+func (r *replayer) namesInTarget(directory int64) (map[readset.Name]string, error) {
 	if r.names[directory] != nil {
 		return r.names[directory], nil
 	}
 	names := make(map[readset.Name]string)
 	for child, err := range r.theirs.Children(directory) {
-		if _, err := orNil(child, err); err != nil { // the replay may have made the directory
+		if _, err := recordOrNil(child, err); err != nil { // the replay may have made the directory
 			return nil, err
 		}
 		names[readset.NewName(directory, child.Name)] = child.Name

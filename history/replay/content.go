@@ -13,13 +13,13 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// upload publishes the content that the target lacks.
-func (s *step) upload(ctx context.Context) error {
+// uploadContent publishes the content that the target lacks.
+func (s *commitStep) uploadContent(ctx context.Context) error {
 	var needing []*change
 	var digests []stardust.Digest
 	for _, c := range s.changes {
 		isNew := c.after != nil && c.after.Kind == stardust.KindFile && c.now == nil
-		needed := isNew || c.rewritten()
+		needed := isNew || c.isRewritten()
 		if needed && c.leftOut == "" {
 			needing, digests = append(needing, c), append(digests, c.after.Digest)
 		}
@@ -33,8 +33,8 @@ func (s *step) upload(ctx context.Context) error {
 	return cmp.Or(err, s.requireContent())
 }
 
-// update gives the nodes that the target had their new content and attributes.
-func (s *step) update(context.Context) error {
+// updateNodes gives the nodes that the target had their new content and attributes.
+func (s *commitStep) updateNodes(context.Context) error {
 	for _, c := range s.changes {
 		if c.after == nil || c.now == nil || c.made || c.leftOut != "" {
 			continue
@@ -49,7 +49,7 @@ func (s *step) update(context.Context) error {
 	return nil
 }
 
-func (s *step) updateNode(c *change) error {
+func (s *commitStep) updateNode(c *change) error {
 	before, err1 := attributesOf(s.before, c.before)
 	after, err2 := attributesOf(s.after, c.after)
 	now, err3 := attributesOf(s.target.Tree, s.target.withCommittedEntity(c.now))
@@ -57,17 +57,17 @@ func (s *step) updateNode(c *change) error {
 		return err
 	}
 	target := now
-	if c.rewritten() && c.before != nil { // the time belongs to the content
-		before, target = withoutTime(before), withoutTime(maps.Clone(now))
+	if c.isRewritten() && c.before != nil { // the time belongs to the content
+		before, target = withoutModTime(before), withoutModTime(maps.Clone(now))
 	}
 	want, clash := mergeMembers(before, after, target)
 	// If both sides created the node, the target's attributes stand, and that is no conflict.
 	c.dropped = c.dropped || clash && c.before != nil
-	if !c.rewritten() && maps.EqualFunc(want, now, sameValue) {
+	if !c.isRewritten() && maps.EqualFunc(want, now, sameValue) {
 		return nil
 	}
 	digest := c.now.Digest
-	if c.rewritten() {
+	if c.isRewritten() {
 		digest = c.after.Digest
 	}
 	for name := range now {
@@ -75,7 +75,7 @@ func (s *step) updateNode(c *change) error {
 			want[name] = nil
 		}
 	}
-	attributes, err := document(want)
+	attributes, err := toDocument(want)
 	if err != nil {
 		return err
 	}
@@ -94,8 +94,8 @@ const attributeFile = "stardust/file"
 
 // attributesOfNew returns the attributes of a node that is to be created. If its directory is gone, the node loses
 // all permissions for group and others, since the directory may have been what kept it private.
-func (s *step) attributesOfNew(c *change, gone bool) (*stardust.Document, error) {
-	if !gone {
+func (s *commitStep) attributesOfNew(c *change, isParentMissing bool) (*stardust.Document, error) {
+	if !isParentMissing {
 		return s.after.AttributesToCopy(c.entity, true)
 	}
 	all, err := attributesOf(s.after, c.after)
@@ -110,14 +110,14 @@ func (s *step) attributesOfNew(c *change, gone bool) (*stardust.Document, error)
 	if err != nil {
 		return nil, err
 	}
-	return document(all)
+	return toDocument(all)
 }
 
-// members holds the members of a JSON object. A nil value is written as null.
-type members map[string]json.RawMessage
+// jsonMembers holds the members of a JSON object. A nil value is written as null.
+type jsonMembers map[string]json.RawMessage
 
 // membersOf returns the members of a JSON object, or nil for any other value.
-func membersOf(value json.RawMessage) (m members) {
+func membersOf(value json.RawMessage) (m jsonMembers) {
 	if json.Unmarshal(value, &m) != nil {
 		return nil
 	}
@@ -126,7 +126,7 @@ func membersOf(value json.RawMessage) (m members) {
 
 func sameValue(a, b json.RawMessage) bool { return bytes.Equal(a, b) }
 
-func document(m members) (*stardust.Document, error) {
+func toDocument(m jsonMembers) (*stardust.Document, error) {
 	text, err := json.Marshal(m)
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func document(m members) (*stardust.Document, error) {
 }
 
 // attributesOf returns the attributes that were written to a node, which may be nil.
-func attributesOf(tree stardust.Tree, node *stardust.Record) (members, error) {
+func attributesOf(tree stardust.Tree, node *stardust.Record) (jsonMembers, error) {
 	if node == nil {
 		return nil, nil
 	}
@@ -153,8 +153,8 @@ func attributesOf(tree stardust.Tree, node *stardust.Record) (members, error) {
 // directory's time whenever they add to it, so it is never a conflict.
 const memberTime = "mtime"
 
-// withoutTime removes the time of modification from a node's attributes, and returns them.
-func withoutTime(all members) members {
+// withoutModTime removes the time of modification from a node's attributes, and returns them.
+func withoutModTime(all jsonMembers) jsonMembers {
 	file := membersOf(all[attributeFile])
 	delete(file, memberTime)
 	delete(all, attributeFile)
@@ -166,10 +166,10 @@ func withoutTime(all members) members {
 
 // mergeMembers is a three-way merge: it applies to now the changes from before to after. A member that now has changed
 // differently keeps its value, and sets clash.
-func mergeMembers(before, after, now members) (result members, clash bool) {
-	result = members{}
+func mergeMembers(before, after, now jsonMembers) (result jsonMembers, clash bool) {
+	result = jsonMembers{}
 	maps.Copy(result, now)
-	changed := members{}
+	changed := jsonMembers{}
 	maps.Copy(changed, after)
 	for name := range before {
 		changed[name] = after[name]
@@ -183,7 +183,7 @@ func mergeMembers(before, after, now members) (result members, clash bool) {
 		case ours != nil && theirs != nil:
 			base := membersOf(before[name])
 			if base == nil && before != nil && name == attributeFile { // both gave the node its first time
-				base = members{}
+				base = jsonMembers{}
 			}
 			inner, innerClash := mergeMembers(base, ours, theirs)
 			result[name], _ = json.Marshal(inner) // valid JSON cannot fail to marshal

@@ -16,19 +16,19 @@ func conflictName(name string, longest int) string {
 	return strings.ToValidUTF8(name[:min(len(name), longest-len(suffix))], "") + suffix
 }
 
-// moved reports whether the source created a node, or gave it another parent or name.
-func (c *change) moved() bool {
+// isMovedOrCreated reports whether the source created a node, or gave it another parent or name.
+func (c *change) isMovedOrCreated() bool {
 	return c.before == nil || c.before.Parent != c.after.Parent || c.before.Name != c.after.Name
 }
 
-// rewritten reports whether the source gave a file new content.
-func (c *change) rewritten() bool {
+// isRewritten reports whether the source gave a file new content.
+func (c *change) isRewritten() bool {
 	return c.after != nil && c.after.Kind == stardust.KindFile && (c.before == nil || c.before.Digest != c.after.Digest)
 }
 
 // isRewrittenByBoth reports whether both sides gave a file new content, and not the same.
 func (c *change) isRewrittenByBoth() bool {
-	if !c.rewritten() || c.now.Digest == c.after.Digest {
+	if !c.isRewritten() || c.now.Digest == c.after.Digest {
 		return false
 	}
 	return c.theirs.made || c.theirs.rewritten || c.before == nil || c.now.Digest != c.before.Digest
@@ -37,9 +37,9 @@ func (c *change) isRewrittenByBoth() bool {
 // parkMovedNodes temporarily moves to the root each node that will get a new name or directory. Then their names are free, and
 // they are in no directory that is removed or moved. A batch commits only the difference that it makes, so nobody
 // sees them there.
-func (s *step) parkMovedNodes(context.Context) error {
+func (s *commitStep) parkMovedNodes(context.Context) error {
 	for _, c := range s.changes {
-		if c.now == nil || c.after == nil || c.leftOut != "" || !c.moved() || c.isRewrittenByBoth() || c.theirs.made || c.theirs.moved {
+		if c.now == nil || c.after == nil || c.leftOut != "" || !c.isMovedOrCreated() || c.isRewrittenByBoth() || c.theirs.made || c.theirs.moved {
 			continue
 		}
 		exists, err := s.willHaveDirectory(c.after.Parent)
@@ -55,17 +55,17 @@ func (s *step) parkMovedNodes(context.Context) error {
 }
 
 // willHaveDirectory reports whether the target has a directory of the source, or gets it in this step.
-func (s *step) willHaveDirectory(entity int64) (bool, error) {
+func (s *commitStep) willHaveDirectory(entity int64) (bool, error) {
 	c := s.bySource[entity]
 	if entity == 0 || c != nil && c.before == nil && c.leftOut == "" {
 		return true, nil
 	}
-	directory, err := s.counterpart(entity)
+	directory, err := s.nodeInTarget(entity)
 	return directory != nil, err
 }
 
-// move gives their new name and directory to the changed nodes that exist in the target.
-func (s *step) move(context.Context) error {
+// moveNodes gives their new name and directory to the changed nodes that exist in the target.
+func (s *commitStep) moveNodes(context.Context) error {
 	for _, c := range s.changes {
 		if c.now == nil {
 			continue
@@ -77,8 +77,8 @@ func (s *step) move(context.Context) error {
 	return nil
 }
 
-// create creates the changed nodes that the target lacks.
-func (s *step) create(context.Context) error {
+// createNodes creates the changed nodes that the target lacks.
+func (s *commitStep) createNodes(context.Context) error {
 	for _, c := range s.changes {
 		if err := s.placeNode(c); err != nil {
 			return err
@@ -91,47 +91,47 @@ func (s *step) create(context.Context) error {
 }
 
 // placeNode gives a node its name and directory in the target, once.
-func (s *step) placeNode(c *change) error {
+func (s *commitStep) placeNode(c *change) error {
 	if c == nil || c.positioned || c.after == nil || c.leftOut != "" {
 		return nil
 	}
 	c.positioned = true
 	switch {
 	case c.now == nil && c.before != nil && c.after.Kind != stardust.KindFile:
-		c.conflict = c.moved() // the target has removed the directory with all its contents
+		c.conflict = c.isMovedOrCreated() // the target has removed the directory with all its contents
 		return nil
 	case c.now == nil:
 		return s.createNode(c, c.before != nil)
 	case c.isRewrittenByBoth():
 		return s.createNode(c, true)
-	case c.moved():
-		return s.relocate(c)
+	case c.isMovedOrCreated():
+		return s.moveNode(c)
 	}
 	return nil
 }
 
 // destination returns the name and directory that a node should get in the target, and the node that has that name
 // now. If the directory is gone, it returns the root instead.
-func (s *step) destination(c *change) (to slot, gone bool, occupant *stardust.Record, err error) {
+func (s *commitStep) destination(c *change) (to slot, isParentMissing bool, occupant *stardust.Record, err error) {
 	to.name = c.after.Name
 	if entity := c.after.Parent; entity != 0 {
 		if err := s.placeNode(s.bySource[entity]); err != nil {
 			return to, false, nil, err
 		}
-		directory, err := s.counterpart(entity)
+		directory, err := s.nodeInTarget(entity)
 		if err != nil || directory == nil {
 			return to, true, nil, err
 		}
 		to.parent = directory.Entity
 	}
-	occupant, err = s.target.occupant(to)
+	occupant, err = s.target.nodeAt(to)
 	return to, false, occupant, err
 }
 
-// createNode creates a node, unless the target has created an equal one. If aside is true, the node gets the name of a
-// conflict copy.
-func (s *step) createNode(c *change, aside bool) error {
-	to, gone, occupant, err := s.destination(c)
+// createNode creates a node, unless the target has created an equal one. If asConflictCopy is true,
+// the node gets the name of a conflict copy.
+func (s *commitStep) createNode(c *change, asConflictCopy bool) error {
+	to, isParentMissing, occupant, err := s.destination(c)
 	if err != nil {
 		return err
 	}
@@ -140,16 +140,17 @@ func (s *step) createNode(c *change, aside bool) error {
 		c.made = occupant.Entity < 0
 		return nil
 	}
-	c.conflict = aside || gone || occupant != nil
+	c.conflict = asConflictCopy || isParentMissing || occupant != nil
 	if c.conflict {
 		to.name = conflictName(to.name, stardust.MaxNameLength)
 	}
-	return s.createNodeAt(c, to, gone)
+	return s.createNodeAt(c, to, isParentMissing)
 }
 
-// createNodeAt creates a node under a name that is free. gone says that the node's own directory is missing in the target.
-func (s *step) createNodeAt(c *change, to slot, gone bool) error {
-	attributes, err := s.attributesOfNew(c, gone)
+// createNodeAt creates a node under a name that is free. isParentMissing says that the node's own
+// directory is missing in the target.
+func (s *commitStep) createNodeAt(c *change, to slot, isParentMissing bool) error {
+	attributes, err := s.attributesOfNew(c, isParentMissing)
 	if err != nil {
 		return err
 	}
@@ -161,13 +162,13 @@ func (s *step) createNodeAt(c *change, to slot, gone bool) error {
 	return nil
 }
 
-// relocate moves a node that the target has.
-func (s *step) relocate(c *change) error {
-	to, gone, occupant, err := s.destination(c)
+// moveNode moves a node that the target has.
+func (s *commitStep) moveNode(c *change) error {
+	to, isParentMissing, occupant, err := s.destination(c)
 	if err != nil || occupant != nil && occupant.Entity == c.now.Entity {
 		return err
 	}
-	if gone {
+	if isParentMissing {
 		return s.cancelMove(c)
 	}
 	if c.theirs.made || c.theirs.moved {
@@ -187,7 +188,7 @@ func (s *step) relocate(c *change) error {
 
 // cancelMove returns a node that cannot be moved to its old name. If that name is taken or its directory is gone, the node
 // stays parked in the root.
-func (s *step) cancelMove(c *change) error {
+func (s *commitStep) cancelMove(c *change) error {
 	c.conflict = true
 	if c.parked == nil {
 		return nil
@@ -198,7 +199,7 @@ func (s *step) cancelMove(c *change) error {
 			return err
 		}
 	}
-	occupant, err := s.target.occupant(*c.parked)
+	occupant, err := s.target.nodeAt(*c.parked)
 	if err == nil && occupant == nil {
 		c.now, err = s.target.move(c.now, *c.parked)
 	}

@@ -59,7 +59,7 @@ func (r *replayer) findPurge(ctx context.Context, purger, other *stardust.DB, re
 		return nil, err
 	}
 	record.Add(p.requested.Paths...)
-	err = p.addMovedOut(ctx)
+	err = p.addFilesMovedOut(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (r *replayer) findPurge(ctx context.Context, purger, other *stardust.DB, re
 	if err != nil {
 		return nil, err
 	}
-	return p, r.reportUnproven(ctx, p)
+	return p, r.reportPossiblyPurged(ctx, p)
 }
 
 func (p *purge) selection() *tree.Selection {
@@ -76,10 +76,10 @@ func (p *purge) selection() *tree.Selection {
 	return of
 }
 
-// addMovedOut extends the purge to files that were purged with their directory, but that the other side has moved out
+// addFilesMovedOut extends the purge to files that were purged with their directory, but that the other side has moved out
 // and has forgotten ever having there. Their versions after the base are removed, unless an import may have inferred
 // the move.
-func (p *purge) addMovedOut(ctx context.Context) error {
+func (p *purge) addFilesMovedOut(ctx context.Context) error {
 	imports, err := p.other.Replica().Imports(ctx)
 	if err != nil {
 		return err
@@ -106,7 +106,7 @@ func (p *purge) addMovedOut(ctx context.Context) error {
 				break
 			}
 			p.record.Add(at)
-			p.requested.Cut[idOf(v)] = true
+			p.requested.Cut[versionIDOf(v)] = true
 		}
 	}
 	return nil
@@ -194,7 +194,7 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 	of.Inherited = p.record.Without(p.widened.Paths)
 	for _, versions := range going {
 		for _, v := range versions {
-			of.NotExempt[idOf(v)] = true
+			of.NotExempt[versionIDOf(v)] = true
 		}
 	}
 	plan, err := r.to.Replica().FindPurge(ctx, of)
@@ -203,12 +203,12 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 	}
 	r.report.Purged = treepath.Topmost(slices.Concat(plan.Paths, p.purgedDirectories(r.theirs)))
 	for _, name := range r.report.Purged {
-		err = r.reportUnseen(p, plan, name)
+		err = r.reportFilesUnseenByPurge(p, plan, name)
 		if err != nil {
 			return err
 		}
 	}
-	err = r.reportSpared(p, going)
+	err = r.reportFilesSparedByPurge(p, going)
 	if err != nil {
 		return err
 	}
@@ -231,8 +231,8 @@ func (p *purge) purgedDirectories(in stardust.Tree) (paths []string) {
 	return paths
 }
 
-// reportUnseen reports the target's files at and beneath a purged path that the source has not seen.
-func (r *replayer) reportUnseen(p *purge, plan *tree.Purge, name string) error {
+// reportFilesUnseenByPurge reports the target's files at and beneath a purged path that the source has not seen.
+func (r *replayer) reportFilesUnseenByPurge(p *purge, plan *tree.Purge, name string) error {
 	top, err := r.theirs.Resolve(name)
 	if err != nil {
 		return nil // the target has nothing there now
@@ -252,9 +252,9 @@ func (r *replayer) reportUnseen(p *purge, plan *tree.Purge, name string) error {
 	return nil
 }
 
-// reportSpared reports the files that the target has made at a purged path, and that stay. Such a file may be only in
+// reportFilesSparedByPurge reports the files that the target has made at a purged path, and that stay. Such a file may be only in
 // the target's history, and may well have the secret: two machines can each import the same file.
-func (r *replayer) reportSpared(p *purge, going map[int64][]stardust.Version) error {
+func (r *replayer) reportFilesSparedByPurge(p *purge, going map[int64][]stardust.Version) error {
 	for _, entity := range slices.Sorted(maps.Keys(going)) {
 		if entity <= r.common {
 			continue
@@ -280,9 +280,9 @@ func (r *replayer) reportSpared(p *purge, going map[int64][]stardust.Version) er
 	return nil
 }
 
-// findTheirPurge finds what the target's purges remove from the source's commits, including the source's new nodes at
+// findTargetPurge finds what the target's purges remove from the source's commits, including the source's new nodes at
 // the purged paths.
-func (r *replayer) findTheirPurge(ctx context.Context) error {
+func (r *replayer) findTargetPurge(ctx context.Context) error {
 	own, err := r.from.Replica().PurgedSince(ctx, r.common)
 	if err != nil {
 		return err
@@ -301,7 +301,7 @@ func (r *replayer) findTheirPurge(ctx context.Context) error {
 			p.requested.Entities[entity] = true
 		}
 	}
-	r.theirPurge = p.requested
+	r.targetPurge = p.requested
 	for id := range p.requested.Cut {
 		r.partlyPurged[id.Entity] = !p.requested.Entities[id.Entity]
 	}
@@ -310,16 +310,16 @@ func (r *replayer) findTheirPurge(ctx context.Context) error {
 
 // skipPurged leaves out the changes to nodes that the target has purged (step 3). If only some versions of a file are
 // purged, its move into a purged directory becomes a removal, and its move out a creation.
-func (s *step) skipPurged(context.Context) error {
-	isPurged := func(r *stardust.Record) bool { return r != nil && s.theirPurge.Takes(r.Entity, r.Revision) }
+func (s *commitStep) skipPurged(context.Context) error {
+	isPurged := func(r *stardust.Record) bool { return r != nil && s.targetPurge.Takes(r.Entity, r.Revision) }
 	for _, c := range s.changes {
 		switch {
-		case c.after == nil, c.now != nil && !c.moved():
+		case c.after == nil, c.now != nil && !c.isMovedOrCreated():
 		case !isPurged(c.after):
 			if c.now == nil && isPurged(c.before) {
 				c.before = nil
 			}
-		case s.partlyPurged[c.entity] && c.now != nil && !c.rewritten():
+		case s.partlyPurged[c.entity] && c.now != nil && !c.isRewritten():
 			c.after = nil
 		default:
 			c.leftOut = ReasonPurged
@@ -328,9 +328,9 @@ func (s *step) skipPurged(context.Context) error {
 	return nil
 }
 
-// reportUnproven reports the nodes that may have been purged (step 4): those that the other side has, and that the
+// reportPossiblyPurged reports the nodes that may have been purged (step 4): those that the other side has, and that the
 // purger once had but has no trace of. Purge records of earlier releases list no nodes, and may lack paths.
-func (r *replayer) reportUnproven(ctx context.Context, p *purge) error {
+func (r *replayer) reportPossiblyPurged(ctx context.Context, p *purge) error {
 	first, err := p.other.KeptFrom(r.common)
 	if err != nil || p.record.IsComplete(first.Revision() == r.common) {
 		return err
@@ -361,11 +361,11 @@ func (r *replayer) reportUnproven(ctx context.Context, p *purge) error {
 // withoutPurgedNames takes the paths that the target has purged out of the description of a run.
 func (r *replayer) withoutPurgedNames(run tree.RunInfo) tree.RunInfo {
 	isPurged := func(at string) bool {
-		_, found := slices.BinarySearch(r.theirPurge.Paths, at)
+		_, found := slices.BinarySearch(r.targetPurge.Paths, at)
 		return found
 	}
 	run.Excluded = run.Excluded.WithoutPurged(isPurged, func(name string) bool {
-		return slices.ContainsFunc(r.theirPurge.Paths, func(at string) bool { return path.Base(at) == name })
+		return slices.ContainsFunc(r.targetPurge.Paths, func(at string) bool { return path.Base(at) == name })
 	})
 	run.Files = slices.DeleteFunc(slices.Clone(run.Files), isPurged)
 	if slices.ContainsFunc(run.Destinations, isPurged) {
@@ -374,7 +374,7 @@ func (r *replayer) withoutPurgedNames(run tree.RunInfo) tree.RunInfo {
 	return run
 }
 
-func idOf(v stardust.Version) catalog.VersionID {
+func versionIDOf(v stardust.Version) catalog.VersionID {
 	return catalog.VersionID{Entity: v.Entity, Revision: v.Revision}
 }
 

@@ -111,8 +111,8 @@ func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report,
 func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnamed []stardust.Digest) (*Report, error) {
 	r := newReplayer(from, to, common)
 	steps := []func(context.Context) error{
-		r.findBase, r.findTheirTags, r.findImports, r.findTheirPurge, r.repeatPurges, r.findTheirSwaps, r.findBackups,
-		r.replayPolicies, r.replayAll, r.endReinstating, r.reportOlderBackups,
+		r.findBase, r.findTargetTags, r.findImports, r.findTargetPurge, r.repeatPurges, r.findTargetSwaps, r.findBackups,
+		r.replayPolicies, r.replayAll, r.addClosingCommit, r.reportOlderBackups,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -127,7 +127,7 @@ func newReplayer(from, to *stardust.DB, common int64) *replayer {
 	return &replayer{
 		from: from, to: to, common: common, applied: common, report: new(Report),
 		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
-		reported: make(map[Conflict]bool), theirPurge: new(tree.Purge), backups: make(map[int64]*backups.Commit),
+		reported: make(map[Conflict]bool), targetPurge: new(tree.Purge), backups: make(map[int64]*backups.Commit),
 		partlyPurged: make(map[int64]bool), agreed: make(map[int64]bool),
 		differs: make(map[int64]bool), copies: make(map[int64]bool), names: make(map[int64]map[readset.Name]string), origins: make(map[int64]int64),
 	}
@@ -171,8 +171,8 @@ type replayer struct {
 	// nodes and revisions map the source's entities and revisions to the target's. Up to common, the numbers are
 	// equal.
 	nodes, revisions map[int64]int64
-	// theirTags maps each tag that the target has changed to the name under which the source's tag is kept.
-	theirTags map[string]string
+	// targetTags maps each tag that the target has changed to the name under which the source's tag is kept.
+	targetTags map[string]string
 	// reported has the conflicts that are in the report already.
 	reported map[Conflict]bool
 	// differs has the source's nodes that have met a conflict. copies has those that were kept as conflict copies.
@@ -181,12 +181,12 @@ type replayer struct {
 	origins map[int64]int64
 	// reads is the read set of the batches that the next step replays, or nil if it replays none.
 	reads *readset.Set
-	// names caches the results of theirNames, by directory.
+	// names caches the results of namesInTarget, by directory.
 	names map[int64]map[readset.Name]string
 
-	// theirPurge is what the target's purges would remove from the source. partlyPurged has the files that would keep
+	// targetPurge is what the target's purges would remove from the source. partlyPurged has the files that would keep
 	// some versions.
-	theirPurge   *tree.Purge
+	targetPurge  *tree.Purge
 	partlyPurged map[int64]bool
 	// imports lists the source's imports.
 	imports tree.Imports
@@ -246,28 +246,28 @@ func (r *replayer) replayRun(ctx context.Context, first int64, last *stardust.Tr
 	ctx = stardust.WithAuthor(ctx, last.Author())
 	backup := r.backups[last.ID]
 	if backup == nil {
-		return r.runAsEdits(ctx, first, last)
+		return r.replayRunAsEdits(ctx, first, last)
 	}
 	if backup.IsForgotten() {
-		if err := r.restoreForgotten(ctx, backup); err != nil {
+		if err := r.restoreForgottenBackup(ctx, backup); err != nil {
 			return err
 		}
-		return r.runAsEdits(ctx, first, last)
+		return r.replayRunAsEdits(ctx, first, last)
 	}
-	whole, err := r.isRestoredWhole(ctx, backup)
+	whole, err := r.shouldRestoreWhole(ctx, backup)
 	if err != nil {
 		return err
 	}
 	if whole {
-		return r.restore(ctx, first, last, backup)
+		return r.restoreBackup(ctx, first, last, backup)
 	}
-	err = r.runAsEdits(ctx, first, last)
+	err = r.replayRunAsEdits(ctx, first, last)
 	backup.TargetRevision = r.revisions[last.ID]
 	r.restorer.AddBackup(backup)
 	return err
 }
 
-func (r *replayer) runAsEdits(ctx context.Context, first int64, last *stardust.Transaction) error {
+func (r *replayer) replayRunAsEdits(ctx context.Context, first int64, last *stardust.Transaction) error {
 	was := last.Run()
 	excluded := make(ignore.Exclusions)
 	for _, at := range was.Destinations {
@@ -352,8 +352,8 @@ func (r *replayer) mapRevision(revision int64) error {
 	return err
 }
 
-// lastOfTarget returns the target's latest commit, or the zero value if it has none.
-func (r *replayer) lastOfTarget() (stardust.Transaction, error) {
+// lastTargetCommit returns the target's latest commit, or the zero value if it has none.
+func (r *replayer) lastTargetCommit() (stardust.Transaction, error) {
 	now, err := r.to.Snapshot()
 	if err != nil {
 		return stardust.Transaction{}, err

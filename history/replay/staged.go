@@ -11,9 +11,9 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// commitEdits is how many edits make a commit, where forgotten commits are replayed as one step. Any
-// single commit of the source stays one.
-const commitEdits = 4096
+// editsPerCommit is the number of edits after which the replay of several forgotten commits makes a
+// commit. A single commit of the source is never split.
+const editsPerCommit = 4096
 
 // stagedTree is the target as the edits of a step have left it so far. The edits go into a batch. A node
 // that they make has a negative entity until the end.
@@ -88,7 +88,7 @@ func (t *stagedTree) node(entity int64) (*stardust.Record, error) {
 	if edited {
 		return r, nil
 	}
-	return orNil(t.Get(entity))
+	return recordOrNil(t.Get(entity))
 }
 
 // withCommittedEntity returns a copy of r in which a provisional entity is replaced by the committed one.
@@ -98,13 +98,13 @@ func (t *stagedTree) withCommittedEntity(r *stardust.Record) *stardust.Record {
 	return &known
 }
 
-// occupant returns the node that has a name, or nil.
-func (t *stagedTree) occupant(at slot) (*stardust.Record, error) {
+// nodeAt returns the node that has a name, or nil.
+func (t *stagedTree) nodeAt(at slot) (*stardust.Record, error) {
 	r := t.names[at]
 	if r != nil || at.parent < 0 {
 		return r, nil
 	}
-	r, err := orNil(t.Lookup(cmp.Or(t.made[at.parent], at.parent), at.name))
+	r, err := recordOrNil(t.Lookup(cmp.Or(t.made[at.parent], at.parent), at.name))
 	if r == nil || t.isMovedOrRemoved(r.Entity) {
 		return nil, err
 	}

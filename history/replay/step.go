@@ -17,7 +17,7 @@ type change struct {
 	entity        int64
 	before, after *stardust.Record // in the source
 	now           *stardust.Record // in the target
-	theirs        theirChange      // what the target itself did to the node
+	theirs        changeInTarget   // what the target itself did to the node
 
 	positioned bool  // the node's name and directory are decided, or being decided
 	made       bool  // the step has created the node, with its content and attributes
@@ -31,8 +31,9 @@ type change struct {
 
 func (c *change) conflicts() bool { return c.conflict || c.dropped || c.leftOut != "" }
 
-// step replays what one commit did to the tree, by comparing each node's three states.
-type step struct {
+// commitStep replays what one commit did to the tree, by comparing three states of each node: in the
+// source before and after the commit, and in the target.
+type commitStep struct {
 	*replayer
 	before, after stardust.Tree // the source's trees around the commit
 	target        *stagedTree
@@ -49,7 +50,7 @@ type step struct {
 	skipped map[int64]bool
 }
 
-// phase is one part of a step.
+// phase is one stage in the replay of a commit, such as its removals or its moves.
 type phase func(context.Context) error
 
 func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) error {
@@ -58,7 +59,7 @@ func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) erro
 	if err != nil {
 		return err
 	}
-	together, clashes, err := s.tryBatch(ctx, t)
+	together, clashes, err := s.checkBatchConflict(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -66,10 +67,10 @@ func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) erro
 	s.target.together = together && !clashes
 	edits := s.mergePhases()
 	if clashes {
-		edits = []phase{s.skipPurged, s.upload, s.keepAsConflictCopies}
+		edits = []phase{s.skipPurged, s.uploadContent, s.keepAsConflictCopies}
 	}
 	s.target.message = r.stepMessage(t)
-	err = s.perform(ctx, append(edits, s.reportConflicts, s.commit))
+	err = s.runPhases(ctx, append(edits, s.reportConflicts, s.commit))
 	if s.target.hasRecordedMessage {
 		r.messageRecordedOf = t.ID
 	}
@@ -77,7 +78,7 @@ func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) erro
 }
 
 // newStep returns the step of a commit, with its changes.
-func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step, error) {
+func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*commitStep, error) {
 	before, err := r.from.KeptBefore(r.applied + 1)
 	if err != nil {
 		return nil, err
@@ -87,7 +88,7 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step,
 		return nil, err
 	}
 	carried := new(readset.Set)
-	s := &step{
+	s := &commitStep{
 		carried:  carried,
 		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStagedTree(r.to.Tree().WithContext(readset.Carry(ctx, carried))),
 		bySource: make(map[int64]*change), byTarget: make(map[int64]*change), skipped: make(map[int64]bool),
@@ -110,12 +111,12 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*step,
 
 // mergePhases returns the phases that merge node by node. What moves is parked first: it may leave a
 // directory that is removed, and then take its name.
-func (s *step) mergePhases() []phase {
-	return []phase{s.skipPurged, s.upload, s.parkMovedNodes, s.remove, s.move, s.create, s.update}
+func (s *commitStep) mergePhases() []phase {
+	return []phase{s.skipPurged, s.uploadContent, s.parkMovedNodes, s.removeNodes, s.moveNodes, s.createNodes, s.updateNodes}
 }
 
-// perform runs phases, and abandons the edits that they do not commit.
-func (s *step) perform(ctx context.Context, phases []phase) error {
+// runPhases runs phases, and abandons the edits that they do not commit.
+func (s *commitStep) runPhases(ctx context.Context, phases []phase) error {
 	defer s.target.close()
 	for _, next := range phases {
 		if err := next(ctx); err != nil {
@@ -126,7 +127,7 @@ func (s *step) perform(ctx context.Context, phases []phase) error {
 }
 
 // collectChanges finds the nodes that changed since a revision.
-func (s *step) collectChanges(t *stardust.Transaction, since int64) error {
+func (s *commitStep) collectChanges(t *stardust.Transaction, since int64) error {
 	for next, err := range s.from.Transactions(since + 1) {
 		if err != nil {
 			return err
@@ -137,19 +138,19 @@ func (s *step) collectChanges(t *stardust.Transaction, since int64) error {
 		break
 	}
 	for _, fact := range t.Facts {
-		if err := s.add(fact.Entity); err != nil {
+		if err := s.addChange(fact.Entity); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *step) collectChangesByWalk() error {
+func (s *commitStep) collectChangesByWalk() error {
 	s.includesForgotten = true
 	for _, tree := range []stardust.Tree{s.before, s.after} {
 		for entry, err := range tree.Walk(0) {
 			if err == nil {
-				err = s.add(entry.Record.Entity)
+				err = s.addChange(entry.Record.Entity)
 			}
 			if err != nil {
 				return err
@@ -159,34 +160,34 @@ func (s *step) collectChangesByWalk() error {
 	return nil
 }
 
-func (s *step) add(entity int64) (err error) {
+func (s *commitStep) addChange(entity int64) (err error) {
 	if entity == 0 || s.bySource[entity] != nil || s.skipped[entity] {
 		return nil
 	}
 	c := &change{entity: entity}
-	if c.before, err = orNil(s.before.Get(entity)); err != nil {
+	if c.before, err = recordOrNil(s.before.Get(entity)); err != nil {
 		return err
 	}
-	if c.after, err = orNil(s.after.Get(entity)); err != nil || c.before == c.after {
+	if c.after, err = recordOrNil(s.after.Get(entity)); err != nil || c.before == c.after {
 		return err
 	}
 	if c.before != nil && c.after != nil && *c.before == *c.after {
 		return nil
 	}
-	leftToBackup, err := s.isLeftToBackup(c)
+	leftToBackup, err := s.isCoveredByBackup(c)
 	if err != nil || leftToBackup {
 		s.skipped[entity] = true
 		return err
 	}
 	contested := false
 	if s.adjust != nil {
-		contested, err = s.applyAdjust(c)
+		contested, err = s.callAdjustCallback(c)
 	}
 	if err != nil || c.before == c.after {
 		s.skipped[entity] = true
 		return err
 	}
-	c.now, err = s.counterpart(entity)
+	c.now, err = s.nodeInTarget(entity)
 	if c.now != nil && s.byTarget[c.now.Entity] != nil {
 		c.now = nil // one target node matches two equal nodes of the source, and can follow only the first
 	}
@@ -201,8 +202,8 @@ func (s *step) add(entity int64) (err error) {
 	return err
 }
 
-// counterpart returns the target's node for one of the source, or nil.
-func (s *step) counterpart(entity int64) (now *stardust.Record, err error) {
+// nodeInTarget returns the target's node for one of the source, or nil.
+func (s *commitStep) nodeInTarget(entity int64) (now *stardust.Record, err error) {
 	other, known := s.nodes[entity]
 	if known || entity <= s.common {
 		now, err = s.target.node(cmp.Or(other, entity))
@@ -210,11 +211,11 @@ func (s *step) counterpart(entity int64) (now *stardust.Record, err error) {
 	if err != nil || s.adjust == nil {
 		return now, err
 	}
-	return s.stepCounterpart(entity, now)
+	return s.nodeInTargetForStepper(entity, now)
 }
 
-// orNil turns the absence of a node into a nil record.
-func orNil(r stardust.Record, err error) (*stardust.Record, error) {
+// recordOrNil turns the absence of a node into a nil record.
+func recordOrNil(r stardust.Record, err error) (*stardust.Record, error) {
 	if err == nil {
 		return &r, nil
 	}
@@ -224,8 +225,8 @@ func orNil(r stardust.Record, err error) (*stardust.Record, error) {
 	return nil, err
 }
 
-// remove repeats the source's removals, except where the target has changed the node or something in it.
-func (s *step) remove(context.Context) error {
+// removeNodes repeats the source's removals, except where the target has changed the node or something in it.
+func (s *commitStep) removeNodes(context.Context) error {
 	goes := make(map[int64]bool)
 	for _, c := range s.changes {
 		if _, err := s.canRemove(c, goes); err != nil {
@@ -249,7 +250,7 @@ func (s *step) remove(context.Context) error {
 }
 
 // canRemove reports whether a node can be removed with all its descendants. It caches the answer in known.
-func (s *step) canRemove(c *change, known map[int64]bool) (goes bool, err error) {
+func (s *commitStep) canRemove(c *change, known map[int64]bool) (goes bool, err error) {
 	if c == nil || c.after != nil || c.now == nil {
 		return false, nil
 	}
@@ -280,7 +281,7 @@ func (s *step) canRemove(c *change, known map[int64]bool) (goes bool, err error)
 
 // isInMovedDirectory reports whether the source removed a node together with a directory above it
 // that the target has moved. Such a directory stays whole.
-func (s *step) isInMovedDirectory(c *change) bool {
+func (s *commitStep) isInMovedDirectory(c *change) bool {
 	for above := s.bySource[c.before.Parent]; above != nil && above.after == nil; above = s.bySource[above.before.Parent] {
 		if above.theirs.moved {
 			return true
@@ -290,7 +291,7 @@ func (s *step) isInMovedDirectory(c *change) bool {
 }
 
 // commit makes the step's edits one commit, and learns the entities of its new nodes.
-func (s *step) commit(context.Context) error {
+func (s *commitStep) commit(context.Context) error {
 	if err := s.target.commit(); err != nil {
 		return err
 	}
@@ -307,15 +308,15 @@ func (s *step) commit(context.Context) error {
 }
 
 // commitPart commits the edits so far, if the step may be too large for one commit.
-func (s *step) commitPart() error {
-	if !s.includesForgotten || s.target.edits < commitEdits {
+func (s *commitStep) commitPart() error {
+	if !s.includesForgotten || s.target.edits < editsPerCommit {
 		return nil
 	}
 	return s.target.commit()
 }
 
 // reportConflicts adds the step's conflicts to the report.
-func (s *step) reportConflicts(context.Context) error {
+func (s *commitStep) reportConflicts(context.Context) error {
 	for _, c := range s.changes {
 		if c.made && (c.conflict || s.copies[c.after.Parent]) {
 			s.copies[c.entity] = true

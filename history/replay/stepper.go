@@ -33,7 +33,7 @@ func NewStepper(ctx context.Context, from, to *stardust.DB, common int64, base s
 	}
 	r := newReplayer(from, to, common)
 	r.base, r.theirs = base, theirs.Tree().WithContext(ctx)
-	return &Stepper{r}, cmp.Or(r.findImports(ctx), r.findTheirSwaps(ctx))
+	return &Stepper{r}, cmp.Or(r.findImports(ctx), r.findTargetSwaps(ctx))
 }
 
 // Step replays what the source did after one readable revision, up to a commit, and returns the new conflicts.
@@ -57,9 +57,9 @@ func (s *Stepper) Step(ctx context.Context, since int64, last *stardust.Transact
 	return r.report.Conflicts, err
 }
 
-// applyAdjust passes a change to the callback of Stepper.Step, which may alter it, and reports whether the callback
+// callAdjustCallback passes a change to the callback of Stepper.Step, which may alter it, and reports whether the callback
 // marked it as contested.
-func (s *step) applyAdjust(c *change) (contested bool, err error) {
+func (s *commitStep) callAdjustCallback(c *change) (contested bool, err error) {
 	if c.after != nil && c.after.Revision <= s.common { // the node only seems changed, because the base is older than the common revision
 		c.before, c.after = nil, nil
 		return false, nil
@@ -79,18 +79,18 @@ func (s *step) applyAdjust(c *change) (contested bool, err error) {
 }
 
 // findByPath returns the counterpart of a node that may have come to the target in another way, or nil.
-func (s *step) findByPath(entity int64) (*stardust.Record, error) {
+func (s *commitStep) findByPath(entity int64) (*stardust.Record, error) {
 	source := s.before
-	ours, err := orNil(source.Get(entity))
+	ours, err := recordOrNil(source.Get(entity))
 	if ours == nil && err == nil && s.skipped[entity] {
 		source = s.after
-		ours, err = orNil(source.Get(entity))
+		ours, err = recordOrNil(source.Get(entity))
 	}
 	if ours == nil {
 		return nil, err
 	}
 	at, errPath := pathOf(source, entity)
-	theirs, err := orNil(s.target.Resolve(at))
+	theirs, err := recordOrNil(s.target.Resolve(at))
 	if errors.Is(err, stardust.StatusInvalidArgument) { // the path lies beneath a file
 		err = nil
 	}
@@ -101,16 +101,16 @@ func (s *step) findByPath(entity int64) (*stardust.Record, error) {
 	return s.target.node(theirs.Entity)
 }
 
-// stepCounterpart returns the target's node for a source entity during Stepper.Step. now is the node found by entity;
+// nodeInTargetForStepper returns the target's node for a source entity during Stepper.Step. now is the node found by entity;
 // if it is nil, the node is looked up by path.
-func (s *step) stepCounterpart(entity int64, now *stardust.Record) (_ *stardust.Record, err error) {
+func (s *commitStep) nodeInTargetForStepper(entity int64, now *stardust.Record) (_ *stardust.Record, err error) {
 	if now == nil {
 		now, err = s.findByPath(entity)
 	}
 	if now == nil {
 		return nil, err
 	}
-	ours, err := orNil(s.before.Get(entity))
+	ours, err := recordOrNil(s.before.Get(entity))
 	if ours != nil && ours.Revision > s.common && ours.Digest == now.Digest && ours.Name == now.Name {
 		s.agreed[now.Entity] = true
 	}
@@ -118,7 +118,7 @@ func (s *step) stepCounterpart(entity int64, now *stardust.Record) (_ *stardust.
 }
 
 // requireContent fails a Stepper's step if some content has expired, so that no step is committed in part.
-func (s *step) requireContent() error {
+func (s *commitStep) requireContent() error {
 	if s.adjust == nil || !slices.ContainsFunc(s.changes, func(c *change) bool { return c.leftOut == ReasonExpired }) {
 		return nil
 	}

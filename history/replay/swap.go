@@ -46,7 +46,7 @@ func findSwaps(changes []*change) map[*change]*change {
 }
 
 // joinSwapped turns the removal and re-creation of a node, which a swap of names caused in the source, into one move.
-func (s *step) joinSwapped() {
+func (s *commitStep) joinSwapped() {
 	if s.includesForgotten {
 		return
 	}
@@ -62,8 +62,8 @@ func (s *step) joinSwapped() {
 	s.changes = slices.DeleteFunc(s.changes, func(c *change) bool { return s.bySource[c.entity] == nil })
 }
 
-// findTheirSwaps notes whether the target has edited its tree, and the common nodes that its batches have made anew.
-func (r *replayer) findTheirSwaps(ctx context.Context) error {
+// findTargetSwaps notes whether the target has edited its tree, and the common nodes that its batches have made anew.
+func (r *replayer) findTargetSwaps(ctx context.Context) error {
 	for t, err := range r.to.Transactions(r.common + 1) {
 		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
@@ -78,7 +78,7 @@ func (r *replayer) findTheirSwaps(ctx context.Context) error {
 			return err
 		}
 		for c, former := range findSwaps(changes) {
-			origin := r.originOf(former.entity)
+			origin := r.entityBeforeSwaps(former.entity)
 			if origin <= r.common {
 				r.origins[c.entity] = origin
 				r.nodes[origin] = c.entity
@@ -88,8 +88,8 @@ func (r *replayer) findTheirSwaps(ctx context.Context) error {
 	return nil
 }
 
-// originOf returns the entity that a node of the target had before any swap.
-func (r *replayer) originOf(entity int64) int64 { return cmp.Or(r.origins[entity], entity) }
+// entityBeforeSwaps returns the entity that a node of the target had before any swap.
+func (r *replayer) entityBeforeSwaps(entity int64) int64 { return cmp.Or(r.origins[entity], entity) }
 
 // changesOf returns a commit's nodes as they were before and after it.
 func changesOf(db *stardust.DB, t *stardust.Transaction) (changes []*change, _ error) {
@@ -102,8 +102,8 @@ func changesOf(db *stardust.DB, t *stardust.Transaction) (changes []*change, _ e
 		if f.Entity == 0 || i > 0 && f.Entity == t.Facts[i-1].Entity {
 			continue
 		}
-		was, errBefore := orNil(before.Tree().Get(f.Entity))
-		is, errAfter := orNil(after.Tree().Get(f.Entity))
+		was, errBefore := recordOrNil(before.Tree().Get(f.Entity))
+		is, errAfter := recordOrNil(after.Tree().Get(f.Entity))
 		if err := cmp.Or(errBefore, errAfter); err != nil {
 			return nil, err
 		}

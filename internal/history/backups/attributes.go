@@ -12,24 +12,25 @@ import (
 // No import writes a lasting attribute, so whichever backup is newer says nothing about those. A node of the latest tree
 // keeps the target's, with what the source has changed in the forgotten commits before its backup.
 
-// withMergedAttributes returns chosen with the lasting attributes of both replicas. chosen is old or now, which are the
-// target's nodes at a path before and after the backup was restored.
+// withMergedAttributes returns chosen with both replicas' lasting attributes, those that no import
+// writes. chosen is old or now, which are the target's nodes at a path before and after the backup
+// was restored.
 func (b *backupRestore) withMergedAttributes(at string, chosen, old, now Node) (Node, error) {
 	if !chosen.Exists() || !IsWithin(at, b.commit.Destinations) || isSameVersion(old, now) {
 		return chosen, nil
 	}
-	theirs, errTheirs := sameFile(chosen, old, b.targetBefore)
-	restored, errRestored := sameFile(chosen, now, b.targetAfter)
+	theirs, errTheirs := counterpartIn(chosen, old, b.targetBefore)
+	restored, errRestored := counterpartIn(chosen, now, b.targetAfter)
 	if err := cmp.Or(errTheirs, errRestored); err != nil || !theirs.Exists() || !restored.Exists() {
 		return chosen, err
 	}
-	base, err := b.beforeBackup(restored)
+	base, err := b.nodeBeforeBackup(restored)
 	lasting := func(n Node) attributes.Set {
 		all, errRead := n.attributes()
 		err = cmp.Or(err, errRead)
 		return all.Lasting()
 	}
-	merged, isConflict := mergeSets(lasting(base), lasting(restored), lasting(theirs))
+	merged, isConflict := mergeAttributeSets(lasting(base), lasting(restored), lasting(theirs))
 	b.reportConflictIf(at, isConflict)
 	own, errOwn := chosen.attributes()
 	ownLasting := own.Lasting()
@@ -45,21 +46,22 @@ func (b *backupRestore) withMergedAttributes(at string, chosen, old, now Node) (
 	return chosen, cmp.Or(err, errOwn)
 }
 
-// sameFile returns what a node is in the tree of root: the node at its path there, or else the one with its entity.
-func sameFile(n, atPath, root Node) (Node, error) {
+// counterpartIn returns the counterpart of n in the tree of root: atPath, the node at the same path, if
+// that is of the same kind, or else the node with n's entity.
+func counterpartIn(n, atPath, root Node) (Node, error) {
 	if atPath.Kind == n.Kind {
 		return atPath, nil
 	}
 	return root.get(n.Entity)
 }
 
-// beforeBackup returns what a restored node was in the source before the backup, or the zero node.
-func (b *backupRestore) beforeBackup(restored Node) (Node, error) {
+// nodeBeforeBackup returns what a restored node was in the source before the backup, or the zero node.
+func (b *backupRestore) nodeBeforeBackup(restored Node) (Node, error) {
 	names, errPath := restored.tree.Path(restored.Entity)
 	at := "/" + strings.Join(names, "/")
 	ours, errOurs := b.rootAfter.Find(at)
 	atPath, errAtPath := b.sourceBase().Find(at)
-	base, err := sameFile(ours, atPath, b.sourceBase())
+	base, err := counterpartIn(ours, atPath, b.sourceBase())
 	return base, cmp.Or(errPath, errOurs, errAtPath, err)
 }
 
@@ -71,9 +73,9 @@ func (b *backupRestore) sourceBase() Node {
 	return b.rootBefore
 }
 
-// mergeSets applies to theirs the changes from base to ours. Objects merge member by member. Where both have changed a
+// mergeAttributeSets applies to theirs the changes from base to ours. Objects merge member by member. Where both have changed a
 // value, that of theirs stays.
-func mergeSets(base, ours, theirs attributes.Set) (merged attributes.Set, isConflict bool) {
+func mergeAttributeSets(base, ours, theirs attributes.Set) (merged attributes.Set, isConflict bool) {
 	merged = make(attributes.Set)
 	for _, name := range SortedKeys(ours, theirs) {
 		value, clashes := mergeValues(base[name], ours[name], theirs[name])
@@ -97,6 +99,6 @@ func mergeValues(base, ours, theirs json.RawMessage) (merged json.RawMessage, is
 		return theirs, true
 	}
 	_ = json.Unmarshal(base, &baseMembers) // any other value has no members
-	members, isConflict := mergeSets(baseMembers, ourMembers, theirMembers)
+	members, isConflict := mergeAttributeSets(baseMembers, ourMembers, theirMembers)
 	return members.JSON(), isConflict
 }

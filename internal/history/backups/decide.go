@@ -19,50 +19,51 @@ type pathChange struct {
 	err              error
 }
 
-// stays reports whether the latest tree should keep the change. It adds any conflict to the report.
-func (c *pathChange) stays() bool {
+// isKept reports whether the latest tree should keep the change. It adds any conflict to the report.
+func (c *pathChange) isKept() bool {
 	isDirectory := cmp.Or(c.old.Kind, c.now.Kind) == stardust.KindDirectory
 	coverage := c.commit.coverageOf(c.at, isDirectory)
-	hasNewer, byNewerMirror := c.rank.newerAt(c.at, isDirectory)
+	hasNewer, byNewerMirror := c.rank.newerBackupAt(c.at, isDirectory)
 	isOldPut := c.commit.isPut() && c.IsInNewerMirror(c.at, c.latest, c.commit)
 	switch {
 	case coverage == ignore.Excluded:
-		return c.staysAsEdit()
+		return c.isKeptAtExcludedPath()
 	case c.rank.isIgnored, isOldPut, byNewerMirror == ignore.Covered:
 		c.conflictIf(c.commit.isPut())
 		return false
 	case byNewerMirror == ignore.Unknown:
-		return c.staysBesideNewerMirror()
+		return c.isKeptDespiteNewerBackup()
 	}
-	isChanged := c.node(c.rootAfter.Find(c.at)).Revision > c.Common || !c.isIn(c.now, c.rootBefore)
+	isChanged := c.checkedNode(c.rootAfter.Find(c.at)).Revision > c.Common || !c.matchesNodeIn(c.now, c.rootBefore)
 	switch {
 	case c.isEdited():
 	case c.commit.IsFullMirror() && !hasNewer:
-		return coverage == ignore.Covered || c.staysAsNewestMirror()
+		return coverage == ignore.Covered || c.isKeptAsNewestBackup()
 	case !isChanged || !c.now.Exists(): // the backup only adds files, or a newer backup does
 		return false
-	case c.isUntouched(c.isIn) || !hasNewer:
+	case c.isUntouched(c.matchesNodeIn) || !hasNewer:
 		return true
 	}
 	c.conflictIf(isChanged)
 	return false
 }
 
-// staysAsEdit decides at a path that the import has excluded. Any change of the source's there is that of a forgotten commit.
-func (c *pathChange) staysAsEdit() bool {
-	if c.isIn(c.now, c.sourceBase()) {
+// isKeptAtExcludedPath reports whether the latest tree keeps the source's change at a path that the import
+// has excluded. Any change there comes from a forgotten commit of the source.
+func (c *pathChange) isKeptAtExcludedPath() bool {
+	if c.matchesNodeIn(c.now, c.sourceBase()) {
 		return false
 	}
-	isUntouched := c.comparison()(c.old, c.sourceBase())
+	isUntouched := c.isUnchangedFunc()(c.old, c.sourceBase())
 	c.conflictIf(!isUntouched)
 	return isUntouched
 }
 
-// staysAsNewestMirror decides for the newest backup if its exclusions are unknown. A file of the target's stays where the
-// source has changed nothing.
-func (c *pathChange) staysAsNewestMirror() bool {
+// isKeptAsNewestBackup reports whether the latest tree keeps a change by the newest backup, if that
+// backup's exclusions are unknown. A file of the target stays where the source has changed nothing.
+func (c *pathChange) isKeptAsNewestBackup() bool {
 	switch {
-	case !c.old.Exists(), c.old.Digest == c.now.Digest, c.hasMoved(), !c.isIn(c.now, c.sourceBase()):
+	case !c.old.Exists(), c.old.Digest == c.now.Digest, c.hasMoved(), !c.matchesNodeIn(c.now, c.sourceBase()):
 		return true
 	case c.now.Exists():
 		c.conflictIf(true)
@@ -72,48 +73,51 @@ func (c *pathChange) staysAsNewestMirror() bool {
 	return false
 }
 
-// staysBesideNewerMirror decides if the exclusions of the target's newer backup are unknown. A new file of the source's stays.
-func (c *pathChange) staysBesideNewerMirror() bool {
+// isKeptDespiteNewerBackup reports whether the latest tree keeps a restored backup's change, if the
+// target has a newer backup whose exclusions are unknown. Only a new file of the source is kept.
+func (c *pathChange) isKeptDespiteNewerBackup() bool {
 	switch {
-	case !c.now.Exists(), c.old.Digest == c.now.Digest, c.isIn(c.now, c.sourceBase()):
+	case !c.now.Exists(), c.old.Digest == c.now.Digest, c.matchesNodeIn(c.now, c.sourceBase()):
 	case c.old.Exists():
-		c.conflictIf(c.commit.isPut() || c.isUntouched(c.isIn))
-	case !c.node(c.targetBefore.get(c.now.Entity)).Exists():
+		c.conflictIf(c.commit.isPut() || c.isUntouched(c.matchesNodeIn))
+	case !c.checkedNode(c.targetBefore.get(c.now.Entity)).Exists():
 		c.reportOnce(c.at, c.OnMaybeExcluded)
 		return true
 	}
 	return false
 }
 
-// isEdited reports whether a commit of the target that is no import has made the old node what it is.
+// isEdited reports whether the target's node at the path was last changed by a commit that is no
+// import.
 func (c *pathChange) isEdited() bool {
-	isIn, written := c.comparison(), c.latest
+	isIn, written := c.isUnchangedFunc(), c.latest
 	if c.commit.IsRescued { // a backup from an earlier repair was made without the commits that now precede it
 		return !isIn(c.old, c.rank.newestRoot)
 	}
-	if c.isUntouched(isIn) || !c.isIn(c.old, c.Latest) {
+	if c.isUntouched(isIn) || !c.matchesNodeIn(c.old, c.Latest) {
 		return false
 	}
 	if !c.removesFile() {
-		written = c.beforeLabels(written)
+		written = c.beforeAttributeEdits(written)
 	}
 	writer := c.lastNonImportWriter(written)
 	wasPut := writer != nil && writer.Revision > c.Common && !writer.IsRescued
 	return wasPut || !isIn(c.latest, c.rank.newestRoot)
 }
 
-// beforeLabels goes back from a node of the target over the versions that have changed only lasting attributes.
-func (c *pathChange) beforeLabels(n Node) Node {
+// beforeAttributeEdits returns a node of the target as it was before its latest changes of only such
+// attributes as no import writes.
+func (c *pathChange) beforeAttributeEdits(n Node) Node {
 	for n.Revision > c.Common && c.lastNonImportWriter(n) != nil {
 		then, err := c.Target.KeptBefore(n.Revision)
 		if err != nil {
-			return c.node(n, err)
+			return c.checkedNode(n, err)
 		}
 		root := c.RootOf(context.Background(), c.Target, then)
-		if !c.isIn(n, root) {
+		if !c.matchesNodeIn(n, root) {
 			break
 		}
-		n = c.node(root.Find(c.at))
+		n = c.checkedNode(root.Find(c.at))
 	}
 	return n
 }
@@ -123,23 +127,24 @@ func (c *pathChange) isUntouched(isIn func(n, root Node) bool) bool {
 }
 
 func (c *pathChange) hasMoved() bool {
-	return !c.now.Exists() && c.node(c.targetAfter.get(c.old.Entity)).Exists()
+	return !c.now.Exists() && c.checkedNode(c.targetAfter.get(c.old.Entity)).Exists()
 }
 
 func (c *pathChange) removesFile() bool { return c.old.Kind != c.now.Kind && !c.hasMoved() }
 
-// comparison returns how to tell whether the target has changed the old node. Its lasting attributes count only if they
-// would go with it.
-func (c *pathChange) comparison() func(n, root Node) bool {
+// isUnchangedFunc returns the function that tests whether the target has left its node unchanged.
+// Attributes that no import writes count only if the backup removes the file, since they would be
+// lost with it.
+func (c *pathChange) isUnchangedFunc() func(n, root Node) bool {
 	if !c.removesFile() {
-		return c.isIn
+		return c.matchesNodeIn
 	}
-	return func(n, root Node) bool { return c.holds(equalNodes(n, c.node(root.Find(c.at)))) }
+	return func(n, root Node) bool { return c.checkedBool(equalNodes(n, c.checkedNode(root.Find(c.at)))) }
 }
 
-// isIn reports whether the tree of root has a node like n at the path, in all that an import writes.
-func (c *pathChange) isIn(n, root Node) bool {
-	return c.holds(equalAsImported(n, c.node(root.Find(c.at))))
+// matchesNodeIn reports whether the tree of root has a node like n at the path, in all that an import writes.
+func (c *pathChange) matchesNodeIn(n, root Node) bool {
+	return c.checkedBool(equalAsImported(n, c.checkedNode(root.Find(c.at))))
 }
 
 // conflictIf reports a conflict, unless only the metadata of a directory differs.
@@ -147,12 +152,14 @@ func (c *pathChange) conflictIf(isConflict bool) {
 	c.reportConflictIf(c.at, isConflict && !(c.old.isDirectory() && c.now.isDirectory()))
 }
 
-func (c *pathChange) node(n Node, err error) Node {
+// checkedNode returns n, and keeps err if it is the first error.
+func (c *pathChange) checkedNode(n Node, err error) Node {
 	c.err = cmp.Or(c.err, err)
 	return n
 }
 
-func (c *pathChange) holds(result bool, err error) bool {
+// checkedBool returns result, and keeps err if it is the first error.
+func (c *pathChange) checkedBool(result bool, err error) bool {
 	c.err = cmp.Or(c.err, err)
 	return result
 }

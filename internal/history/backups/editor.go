@@ -229,8 +229,9 @@ func (e *editor) commit(ctx context.Context, part, last *commit.ReplayMetadata) 
 	return e.commitEdits(ctx, e.edits[first:], last)
 }
 
-// copyContent returns CodeForgotten if some payloads are missing. The others are still copied: another machine may
-// have the missing ones, and can then restore the backup.
+// copyContent copies the payloads that the edits need to the target. It returns CodeForgotten if
+// some are missing. The others are still copied: another machine may have the missing ones, and can
+// then restore the backup.
 func (e *editor) copyContent(ctx context.Context) error {
 	missing, err := Payloads(ctx, e.Source, e.Target, e.content)
 	if err == nil && len(missing) > 0 {

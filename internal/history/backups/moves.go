@@ -19,8 +19,8 @@ type placedNode struct {
 	edit int
 }
 
-// leavingFiles indexes the files that a plan removes.
-type leavingFiles struct {
+// removedFiles indexes the files that a plan removes.
+type removedFiles struct {
 	byEntity map[int64]placedNode
 	// labeled has the entities of those with lasting attributes, by content. An import takes equal content for a move.
 	labeled map[stardust.Digest][]int64
@@ -31,7 +31,7 @@ func (e *editor) planMoves() (hasMoves bool, _ error) {
 	if len(e.arriving) == 0 {
 		return false, nil
 	}
-	leaving := leavingFiles{make(map[int64]placedNode), make(map[stardust.Digest][]int64)}
+	leaving := removedFiles{make(map[int64]placedNode), make(map[stardust.Digest][]int64)}
 	for _, n := range e.leaving {
 		if err := leaving.add(n); err != nil {
 			return false, err
@@ -44,7 +44,7 @@ func (e *editor) planMoves() (hasMoves bool, _ error) {
 	for i, to := range e.arriving {
 		from := origins[i]
 		if !from.Exists() && !e.restoresTargetNodes {
-			from = leaving.takeLabeled(to.Digest)
+			from = leaving.takeByContent(to.Digest)
 		}
 		if !from.Exists() {
 			continue
@@ -70,7 +70,7 @@ func (r *Restorer) entityInTarget(n Node) int64 {
 }
 
 // add indexes the files at and beneath a node.
-func (l leavingFiles) add(n placedNode) error {
+func (l removedFiles) add(n placedNode) error {
 	if !n.isDirectory() {
 		l.byEntity[n.Entity] = n
 		all, err := n.attributes()
@@ -89,12 +89,12 @@ func (l leavingFiles) add(n placedNode) error {
 }
 
 // take returns the file of an entity, once. Otherwise it returns the zero value.
-func (l leavingFiles) take(entity int64) placedNode {
+func (l removedFiles) take(entity int64) placedNode {
 	defer delete(l.byEntity, entity)
 	return l.byEntity[entity]
 }
 
-func (l leavingFiles) takeLabeled(content stardust.Digest) (file placedNode) {
+func (l removedFiles) takeByContent(content stardust.Digest) (file placedNode) {
 	for !file.Exists() && len(l.labeled[content]) > 0 {
 		file = l.take(l.labeled[content][0])
 		l.labeled[content] = l.labeled[content][1:]

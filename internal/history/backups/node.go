@@ -57,8 +57,8 @@ func (r *Restorer) CurrentRoot(ctx context.Context) (Node, error) {
 	return r.RootOf(ctx, r.Target, now), nil
 }
 
-// rootsAround returns the root directories before the run of commit s, and after s.
-func (r *Restorer) rootsAround(ctx context.Context, s *Commit) (before, after Node, _ error) {
+// rootsBeforeAndAfter returns the root directories before the run of commit s, and after s.
+func (r *Restorer) rootsBeforeAndAfter(ctx context.Context, s *Commit) (before, after Node, _ error) {
 	first, errFirst := s.DB.KeptBefore(s.runStart)
 	last, errLast := s.DB.KeptFrom(s.visibleRevision)
 	if err := cmp.Or(errFirst, errLast); err != nil {
@@ -134,14 +134,16 @@ func (n Node) attributes() (attributes.Set, error) {
 }
 
 // equalNodes reports whether two nodes have the same kind, content and attributes.
-func equalNodes(a, b Node) (bool, error) { return equalBy(a, b, equalSets) }
+func equalNodes(a, b Node) (bool, error) { return equalBy(a, b, equalAttributeSets) }
 
 // equalAsImported reports whether two nodes agree in all that an import writes.
 func equalAsImported(a, b Node) (bool, error) {
 	return equalBy(a, b, func(x, y attributes.Set) bool { return bytes.Equal(x[attributes.NameFile], y[attributes.NameFile]) })
 }
 
-func equalSets(a, b attributes.Set) bool { return maps.EqualFunc(a, b, slices.Equal[json.RawMessage]) }
+func equalAttributeSets(a, b attributes.Set) bool {
+	return maps.EqualFunc(a, b, slices.Equal[json.RawMessage])
+}
 
 // isSameVersion reports whether two nodes are one stored version. After the common revision, the two replicas use the
 // same ids for different things.

@@ -36,9 +36,9 @@ type precedence struct {
 
 func (p *precedence) hasNewer() bool { return len(p.newer) > 0 }
 
-// newerAt reports whether a newer backup may have changed a path, and tells the best coverage of the path by a newer
+// newerBackupAt reports whether a newer backup may have changed a path, and tells the best coverage of the path by a newer
 // full mirror.
-func (p *precedence) newerAt(at string, isDirectory bool) (hasNewer bool, byMirror ignore.Coverage) {
+func (p *precedence) newerBackupAt(at string, isDirectory bool) (hasNewer bool, byMirror ignore.Coverage) {
 	for _, other := range p.newer {
 		coverage := other.coverageOf(at, isDirectory)
 		hasNewer = hasNewer || coverage != ignore.Excluded
@@ -60,7 +60,7 @@ type Stamps struct {
 // Restore commits the source's backup s to the target, and sets s.TargetRevision. A second commit then reinstates
 // whatever was newer in the target. If some content is missing, it commits nothing and returns CodeForgotten.
 func (r *Restorer) Restore(ctx context.Context, s *Commit, stamps Stamps) error {
-	before, after, errSource := r.rootsAround(ctx, s)
+	before, after, errSource := r.rootsBeforeAndAfter(ctx, s)
 	old, errOld := r.CurrentRoot(ctx)
 	if err := cmp.Or(errSource, errOld); err != nil {
 		return err
@@ -86,11 +86,11 @@ func (r *Restorer) Restore(ctx context.Context, s *Commit, stamps Stamps) error 
 	_, err = r.applyGoal(ctx, s.Destinations, goal{root, b.childGoals(ctx, old, now)}, stamps.Back, nil)
 	s.TargetRevision = revision
 	r.AddBackup(s)
-	return cmp.Or(err, b.noteOlder(ctx))
+	return cmp.Or(err, b.noteSupersededBackups(ctx))
 }
 
-// noteOlder records, for each destination that both replicas have backed up, the backup that is not the latest state.
-func (b *backupRestore) noteOlder(ctx context.Context) error {
+// noteSupersededBackups records, for each destination that both replicas have backed up, the backup that is not the latest state.
+func (b *backupRestore) noteSupersededBackups(ctx context.Context) error {
 	for _, at := range b.commit.Destinations {
 		rank, err := b.precedenceAt(ctx, at)
 		switch {
@@ -128,15 +128,16 @@ func (b *backupRestore) goalOf(ctx context.Context, at string, old, now Node) (g
 	if b.Edited[at] {
 		return subtreeGoal(old), nil
 	}
-	chosen, err := b.choose(ctx, at, old, now)
+	chosen, err := b.chooseNode(ctx, at, old, now)
 	if err == nil {
 		chosen.Node, err = b.withMergedAttributes(at, chosen.Node, old, now)
 	}
 	return chosen, err
 }
 
-// choose is goalOf, apart from the lasting attributes.
-func (b *backupRestore) choose(ctx context.Context, at string, old, now Node) (goal, error) {
+// chooseNode decides whether the latest tree has the node old or the restored node now at a path. It
+// does not merge their attributes.
+func (b *backupRestore) chooseNode(ctx context.Context, at string, old, now Node) (goal, error) {
 	stays, err := equalAsImported(old, now)
 	if err == nil && !stays {
 		stays, err = b.keepsBackupChange(ctx, at, old, now)
@@ -175,7 +176,7 @@ func (b *backupRestore) keepsBackupChange(ctx context.Context, at string, old, n
 		return false, err
 	}
 	c := pathChange{backupRestore: b, rank: rank, at: at, old: old, now: now, latest: latest}
-	stays := c.stays()
+	stays := c.isKept()
 	return stays, c.err
 }
 
@@ -249,7 +250,7 @@ func (b *backupRestore) precedenceAt(ctx context.Context, at string) (*precedenc
 	}
 	r.isIgnored = !wrote
 	if err == nil && newest != nil {
-		_, r.newestRoot, err = b.rootsAround(ctx, newest)
+		_, r.newestRoot, err = b.rootsBeforeAndAfter(ctx, newest)
 	}
 	r.newest, b.precedences[at] = newest, r
 	return r, err
@@ -281,7 +282,7 @@ func (r *Restorer) wroteTo(ctx context.Context, s *Commit, at string) (bool, err
 	if slices.Contains(s.Destinations, at) {
 		return true, nil
 	}
-	before, after, err := r.rootsAround(ctx, s)
+	before, after, err := r.rootsBeforeAndAfter(ctx, s)
 	if err != nil {
 		return false, err
 	}

@@ -103,10 +103,10 @@ func (r *Restorer) IsEdited(at string) bool {
 
 // HasRival reports whether the target has made a backup of its own, since the common revision, that overlaps s.
 func (r *Restorer) HasRival(s *Commit) bool {
-	return r.hasOverlapping(s, func(other *Commit) bool { return other.DB == r.Target && other.Revision > r.Common && !other.isPut() })
+	return r.hasOverlappingBackup(s, func(other *Commit) bool { return other.DB == r.Target && other.Revision > r.Common && !other.isPut() })
 }
 
-func (r *Restorer) hasOverlapping(s *Commit, counts func(*Commit) bool) bool {
+func (r *Restorer) hasOverlappingBackup(s *Commit, counts func(*Commit) bool) bool {
 	for at, others := range r.Backups {
 		overlaps := slices.ContainsFunc(s.Destinations, func(own string) bool { return treepath.Within(at, own) || treepath.Within(own, at) })
 		if overlaps && slices.ContainsFunc(others, counts) {
@@ -119,7 +119,7 @@ func (r *Restorer) hasOverlapping(s *Commit, counts func(*Commit) bool) bool {
 // IsContested reports whether the edits that led the source from the root before to its backup s would fail to
 // give that backup in the target, or would replace a newer one.
 func (r *Restorer) IsContested(ctx context.Context, s *Commit, before Node) (bool, error) {
-	if r.hasOverlapping(s, func(other *Commit) bool { return r.isNewer(other, s) }) {
+	if r.hasOverlappingBackup(s, func(other *Commit) bool { return r.isNewer(other, s) }) {
 		return true, nil
 	}
 	e, _, err := r.plan(ctx, s.Destinations, subtreeGoal(before))
@@ -128,7 +128,7 @@ func (r *Restorer) IsContested(ctx context.Context, s *Commit, before Node) (boo
 
 // CopyContent gives the target the content that it needs for the backup s. It returns CodeForgotten if some is missing.
 func (r *Restorer) CopyContent(ctx context.Context, s *Commit) error {
-	_, after, err := r.rootsAround(ctx, s)
+	_, after, err := r.rootsBeforeAndAfter(ctx, s)
 	if err != nil {
 		return err
 	}

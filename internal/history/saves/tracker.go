@@ -72,7 +72,7 @@ func (t *Tracker) SetAsideFrom(slot Slot) (int64, error) {
 // aside from there when the new one was begun, or zero.
 func (t *Tracker) ForNewFile(slot Slot, setAside int64) (*stardust.Document, error) {
 	old, err := t.predecessor(setAside)
-	if old == nil || t.awaitsRemoval(old, slot, nil) {
+	if old == nil || t.deferHandover(old, slot, nil) {
 		return nil, err
 	}
 	return old.attributesFor(nil)
@@ -105,7 +105,7 @@ func (t *Tracker) PlanRename(r *Rename) (Edits, error) {
 	if old == nil {
 		return nil, err
 	}
-	inherited, err := t.forRenamedFile(r, old)
+	inherited, err := t.attributesForRenamedFile(r, old)
 	if inherited == nil {
 		return nil, err
 	}
@@ -119,8 +119,8 @@ func (t *Tracker) PlanRename(r *Rename) (Edits, error) {
 	}, nil
 }
 
-// forRenamedFile returns the attributes that a renamed file takes over from the one that had its new name, or nil.
-func (t *Tracker) forRenamedFile(r *Rename, old *predecessor) (*stardust.Document, error) {
+// attributesForRenamedFile returns the attributes that a renamed file takes over from the one that had its new name, or nil.
+func (t *Tracker) attributesForRenamedFile(r *Rename, old *predecessor) (*stardust.Document, error) {
 	// Entities and revisions come from one sequence.
 	isYounger, isMadeAfterRemoval := r.Node.Entity > old.Entity, old.Removed && r.Node.Entity > old.Until
 	versions, errVersions := t.db.Tree().History(r.Node.Entity)
@@ -130,7 +130,7 @@ func (t *Tracker) forRenamedFile(r *Rename, old *predecessor) (*stardust.Documen
 	}
 	isKnownTemporary := len(own) == 0 && r.IsTemporaryFor != nil && r.IsTemporaryFor(&old.Record)
 	isTemporary := isKnownTemporary || isYounger && IsJustWritten(versions, r.Node.Digest, t.isRecent)
-	if !isTemporary || t.awaitsRemoval(old, r.Slot, own) {
+	if !isTemporary || t.deferHandover(old, r.Slot, own) {
 		return nil, nil
 	}
 	return old.attributesFor(own)
@@ -141,9 +141,10 @@ func (t *Tracker) isRecent(revision int64) bool {
 	return err == nil && t.now().Sub(committed).Abs() < MaxPause
 }
 
-// awaitsRemoval reports whether a file that has left a slot may live on as another file, and if so notes that. own are
+// deferHandover reports whether a file that was renamed away from slot may live on as a separate
+// file. If so, it puts off handing over the file's attributes until the file is removed. own are
 // the attributes of the slot's new file: two files with attributes may just be trading names.
-func (t *Tracker) awaitsRemoval(old *predecessor, slot Slot, own attributes.Set) bool {
+func (t *Tracker) deferHandover(old *predecessor, slot Slot, own attributes.Set) bool {
 	if old.Removed || SlotOf(&old.Record) == slot || len(own) == 0 && IsBackupName(old.Name, slot.Name) {
 		return false
 	}
@@ -159,7 +160,7 @@ func (t *Tracker) PlanRemoval(node *stardust.Record, at string) (all []Edits, _ 
 		candidates = t.undecided.Keys()
 	}
 	for _, entity := range candidates {
-		edits, err := t.planHandover(entity, path.Join("/", at))
+		edits, err := t.planAttributeHandover(entity, path.Join("/", at))
 		if ignoreAbsent(err) != nil {
 			return nil, err
 		}
@@ -170,8 +171,9 @@ func (t *Tracker) PlanRemoval(node *stardust.Record, at string) (all []Edits, _ 
 	return all, nil
 }
 
-// planHandover returns the edits that give a file's attributes to its heir, if the removal of a path takes the file.
-func (t *Tracker) planHandover(entity int64, removed string) (Edits, error) {
+// planAttributeHandover returns the edits that give a file's attributes to the file that has taken its name,
+// if the removal of a path deletes the former.
+func (t *Tracker) planAttributeHandover(entity int64, removed string) (Edits, error) {
 	slot := t.undecided.Get(entity)
 	if slot == (Slot{}) {
 		return nil, nil
@@ -208,7 +210,8 @@ type predecessor struct {
 	lasting attributes.Set
 }
 
-// predecessor returns nil if entity is zero, is forgotten, or has no attributes to hand over.
+// predecessor returns the last version of a file that a save may replace. It returns nil if entity
+// is zero, is forgotten, or has no attributes to hand over.
 func (t *Tracker) predecessor(entity int64) (_ *predecessor, err error) {
 	if entity == 0 {
 		return nil, nil
@@ -241,7 +244,8 @@ func (t *Tracker) lastVersion(entity int64) (last stardust.Version, in stardust.
 	return last, then.Tree(), nil
 }
 
-// attributesFor returns the attributes that an heir lacks, given its own, or nil if it lacks none.
+// attributesFor returns the old file's attributes that the file replacing it lacks, or nil. own are
+// the attributes of that new file.
 func (p *predecessor) attributesFor(own attributes.Set) (*stardust.Document, error) {
 	lacking := maps.Clone(p.lasting)
 	for name := range own {
