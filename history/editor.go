@@ -77,7 +77,8 @@ func (e *editor) afterCommit(committed func(stardust.Record)) {
 	e.committed[len(e.edits)-1] = committed
 }
 
-// addCopy adds the edit that makes the node at a path like an original. The options say what must be there now.
+// addCopy adds the edit that makes the node at a path a copy of a source node. The options say what
+// must be there now.
 func (e *editor) addCopy(from *sourceNode, to string, linked bool, options stardust.PutOptions) (err error) {
 	options.Attributes, err = from.attributes(linked)
 	if err != nil {

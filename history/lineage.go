@@ -88,8 +88,8 @@ func (l *lineageSearch) pathHistory(path string) (*searchedPath, error) {
 	return l.pasts[path], nil
 }
 
-// addVersionsAtPath adds the versions of a path's stays[from:to] to the result, and the versions that those nodes had at earlier
-// paths.
+// addVersionsAtPath adds to the result the versions of the nodes at.stays[from:to], which have had
+// one path in turn, and the versions that those nodes had at earlier paths.
 func (l *lineageSearch) addVersionsAtPath(at moveOrigin, from, to int) error {
 	past := l.pasts[at.path]
 	for i := from; i < to; i++ {

@@ -281,7 +281,8 @@ func (p *mergePlan) planExistingNode(n *mergedNode, base, head, present nodeStat
 	return ""
 }
 
-// nodesThatFitTarget returns the nodes without those that do not fit into the resulting tree. nodes has children first.
+// nodesThatFitTarget returns those of the changed nodes that fit into the tree which the merge
+// produces. nodes has children first.
 func (p *mergePlan) nodesThatFitTarget(nodes []*mergedNode) []*mergedNode {
 	p.exists = make(map[pathAndKind]bool)
 	for _, n := range nodes {

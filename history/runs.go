@@ -121,9 +121,9 @@ func (r runIndex) isLastOfRun(revision int64) bool {
 	return run[len(run)-1] == revision
 }
 
-// commitsOfRun yields what leads from the kept state before a run to the one after it: the run's kept commits, each
-// after what remains of the forgotten commits before it. The log and an undo both take a run from here. Commits up
-// to the revision since are left out.
+// commitsOfRun yields a run's kept commits, each preceded by what remains of the forgotten commits
+// before it. Together they lead from the kept state before the run to the kept state after it. The
+// log and an undo both read a run this way. Commits up to the revision since are left out.
 func commitsOfRun(db *stardust.DB, run []int64, since int64) iter.Seq2[stardust.Transaction, error] {
 	return func(yield func(stardust.Transaction, error) bool) {
 		for _, revision := range run {

@@ -67,7 +67,8 @@ func (c *saveCheck) versions(of stardust.PathVersion) []stardust.Version {
 	return own
 }
 
-// areCloseInTime reports whether two revisions may be steps of one save.
+// areCloseInTime reports whether two revisions are close enough in time to be steps of one save by
+// an editor.
 func (c *saveCheck) areCloseInTime(a, b int64) bool {
 	at := c.commitTime(a)
 	return !at.IsZero() && c.commitTime(b).Sub(at).Abs() < saves.MaxPause

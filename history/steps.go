@@ -140,7 +140,8 @@ func (e *editor) addAtPresentPath(s *nodeStep) error {
 	return e.commitIfFull()
 }
 
-// addAtNewPath adds the edit that creates a node, or that moves a parked one to its place.
+// addAtNewPath adds the edit that creates a node, or that moves a node from its temporary name to
+// its new path.
 func (e *editor) addAtNewPath(s *nodeStep, linked bool) error {
 	at := s.result.Path
 	switch {
@@ -171,7 +172,7 @@ func (e *editor) addRename(from, to string, expected int64) {
 	})
 }
 
-// differencesOf describes steps as [Diff] describes nodes.
+// differencesOf converts the planned changes of an undo or a merge to the form that [Diff] returns.
 func differencesOf(steps []*nodeStep) []Difference {
 	var all []Difference
 	for _, s := range steps {

@@ -158,7 +158,8 @@ func (u *undoneCommit) joinCommits(db *stardust.DB, run []int64) (joined stardus
 	return joined, ofKept, nil
 }
 
-// keepForeignChanges gives a node's record from before a run what other writers changed during the run.
+// keepForeignChanges applies to a node's record from before a run the changes that other writers
+// made during the run, so that the undo keeps them.
 func (u *undoneCommit) keepForeignChanges(before, after *stardust.Record) {
 	if u.foreign[nodeField{after.Entity, attributeParent}] {
 		before.Parent = after.Parent

@@ -57,7 +57,8 @@ func uncommittedCopy(r *stardust.Record) stardust.Record {
 	return stardust.Record{Name: r.Name, Kind: r.Kind, Size: r.Size, Digest: r.Digest}
 }
 
-// returningNodes indexes the plan's nodes, and returns those that need a place, parents first.
+// returningNodes indexes the plan's nodes, and returns those that the undo moves back or creates
+// again, parents first.
 func (p *undoPlacer) returningNodes() (returning []*undoneNode) {
 	for _, n := range p.nodes {
 		if n.before != nil && !n.isBackup {

@@ -25,7 +25,7 @@ type callbackRunner struct {
 	done   chan struct{} // signals that a callback has returned
 }
 
-// callbacks are a caller's stardust_watch.
+// callbacks holds the callbacks and the cancel handle of a caller's stardust_watch.
 type callbacks struct {
 	progress C.stardust_progress_fn
 	problem  C.stardust_problem_fn
@@ -33,7 +33,7 @@ type callbacks struct {
 	cancel   C.stardust_cancel
 }
 
-// callbacksOf copies a caller's watch, which may be nil.
+// callbacksOf copies a caller's stardust_watch, which may be nil.
 func callbacksOf(given *C.stardust_const_watch) callbacks {
 	if given == nil {
 		return callbacks{}

@@ -30,7 +30,7 @@ func (d *database) snapshotOf(handle C.stardust_snapshot) (*stardust.Snapshot, e
 	return s.view, nil
 }
 
-// treeAt returns the tree of a snapshot, or the latest tree if that is nil.
+// treeAt returns the tree of a snapshot, or the latest tree if the snapshot is nil.
 func (d *database) treeAt(ctx context.Context, at *stardust.Snapshot) stardust.Tree {
 	if at == nil {
 		return d.db.Tree().WithContext(ctx)

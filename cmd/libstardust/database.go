@@ -159,8 +159,9 @@ func openFile(path string, options *stardust.Options) (db *stardust.DB, file str
 // defaultLockTimeout is how long an open waits for another writer. The command line has the same default.
 const defaultLockTimeout = 5 * time.Second
 
-// openOptions reads the options of a database, which may be 0. Unless they say otherwise, a
-// program meets another writer as a command does: it writes through it, or waits for it.
+// openOptions reads the options for opening a database from a document, whose handle may be 0. By
+// default, if another process is writing the file, the program writes through that process or waits
+// for it, as a command does.
 func openOptions(handle C.stardust_document) (*stardust.Options, error) {
 	given, err := borrowDocument(handle, true)
 	if err != nil {

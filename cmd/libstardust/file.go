@@ -187,7 +187,8 @@ func (p objectPath) write(source []byte, flags C.stardust_flags, options *stardu
 	return nodeResult(written, p.putError(err, options.ExpectedRevision))
 }
 
-// putError gives the refusal of a put the codes of the other calls by path.
+// putError converts the error of a refused put, so that it has the same code as in the other calls
+// that take a path.
 func (p objectPath) putError(err error, expected int64) error {
 	if expected != 0 && errors.Is(err, stardust.StatusNotFound) {
 		return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeStaleRevision, Message: asError(err).Message}
@@ -262,7 +263,8 @@ func (p objectPath) newUpload(finish func(*stardust.Upload) (*stardust.Document,
 	return &fileWriter{target: p, ctx: p.of.ctx, upload: u, store: finish}, err
 }
 
-// newAppend returns a writer whose bytes wait in a spool. Unless it is shared, it fails if the file changes meanwhile.
+// newAppend returns a writer that appends to a file, and buffers the bytes in a spool until it is
+// finished. Unless shared is true, the append fails if the file changes meanwhile.
 func (p objectPath) newAppend(options *stardust.PutOptions, shared bool) (*fileWriter, error) {
 	old, err := p.resolveFile()
 	if err != nil && !errors.Is(err, stardust.StatusNotFound) {

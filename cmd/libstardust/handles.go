@@ -36,8 +36,8 @@ func (k handleKind) String() string {
 	return [1 << kindBits]string{"nothing", "a database", "a document", "a stream", "a snapshot", "a hold", "a cancel handle", "a result", "a batch", "a job", "a retry", "a search"}[k&(1<<kindBits-1)]
 }
 
-// handleObject is what a handle may refer to. Its kind doesn't depend on its value. It embeds its table entry, which
-// saves an allocation for each handle.
+// handleObject is a Go object that a C handle may refer to. Its kind doesn't depend on its value.
+// It embeds its table entry, which saves an allocation for each handle.
 type handleObject interface {
 	kind() handleKind
 	tableEntry() *handleEntry

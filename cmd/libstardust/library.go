@@ -17,14 +17,15 @@ import (
 // main is never called: the package is built as a library.
 func main() {}
 
-// table has every live handle. It is a variable of the package, since a C
-// library has no other place for what its caller's numbers mean.
+// table is the table of all live handles. It is a variable of the package, since a C library has no
+// other place for what its caller's numbers mean.
 var table = newHandleTable()
 
 //export stardust_abi_version
 func stardust_abi_version() C.uint32_t { return C.STARDUST_ABI_VERSION }
 
-// versionText lies in static memory, so that a caller's leak checker finds nothing of ours.
+// versionText is the library's version as a C string. It lies in static memory, so that a caller's
+// leak checker finds nothing of ours.
 var versionText = func() *C.char {
 	text := (*[C.STARDUST_VERSION_ROOM]C.char)(unsafe.Pointer(C.stardust_version_room()))
 	copy(bytesOfCharArray(text[:len(text)-1]), release.Version)

@@ -358,7 +358,7 @@ func (f *forgetCommand) useBucketSizes(db *stardust.DB, report *stardust.PurgeRe
 	return err
 }
 
-// describeForget says in one line when a forget reached a bucket, and what it took.
+// describeForget says in one line when a forget reached a bucket, and what it removed.
 func describeForget(f *bucketdb.Forget) string {
 	var ranges, parts []string
 	for _, r := range f.Ranges {
@@ -541,7 +541,7 @@ func (f *forgetCommand) detaches(remote stardust.Place) bool {
 	return f.Detach && (f.DetachFrom == "" || f.DetachFrom == remote.Name)
 }
 
-// noticeOriginKept tells of an origin that could not be detached.
+// noticeOriginKept prints a notice if the file could not be detached from its origin.
 func (f *forgetCommand) noticeOriginKept(ctx context.Context, e *env, db *stardust.DB) {
 	if !slices.ContainsFunc(f.remotes, func(p stardust.Place) bool { return p.Origin && f.detaches(p) }) {
 		return

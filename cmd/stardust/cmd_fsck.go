@@ -165,7 +165,8 @@ func (f *fsckCommand) run(ctx context.Context, e *env, at open.Remote, db *stard
 	})
 }
 
-// checkOptionsWithBar returns options with which a check shows its progress and its problems on a bar.
+// checkOptionsWithBar returns options with which a check shows its progress and its problems on a
+// progress bar.
 func checkOptionsWithBar(b *ui.Bar, read bool) *bucketdb.CheckOptions {
 	return &bucketdb.CheckOptions{
 		Read:    read,

@@ -95,9 +95,9 @@ func runGet(ctx context.Context, e *env, s *open.Session, path, local string, re
 	return ui.Stopped(ctx, err, "no local file was written")
 }
 
-// localDestination returns where a file called name lands for LOCAL: in it if it is a
-// directory, in the working directory if it is empty, otherwise under that
-// name.
+// localDestination returns the local path at which get stores a file called name. If local is a
+// directory, the file goes into it; if local is "", into the working directory. Otherwise local is
+// the file's path.
 func localDestination(local, name string) (directory, file string, err error) {
 	directory, file = filepath.Split(local)
 	if info, err := os.Stat(local); local == "" || err == nil && info.IsDir() || strings.HasSuffix(local, string(filepath.Separator)) {
@@ -129,8 +129,8 @@ func fileAt(s *open.Session, path string) (stardust.Record, error) {
 // nil.
 type contentFunc func(to io.Writer, old io.ReaderAt) (int64, error)
 
-// saveLocal writes a new file and then gives it its name. What a killed get
-// left behind is removed first.
+// saveLocal writes a local file under a temporary name, and then renames it. It first removes the
+// temporary files that a killed get has left.
 func saveLocal(content contentFunc, b *ui.Bar, directory, name string, kept *attributes.File, replace bool) (err error) {
 	root, err := os.OpenRoot(directory)
 	if err != nil {

@@ -220,7 +220,7 @@ func countImportBytes(ctx context.Context, list *sourceList, b *ui.Bar) (end fun
 	}
 }
 
-// store imports the sources as one run, and says what that did.
+// store imports the sources as one run, and prints the outcome.
 func (im *importFlags) store(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
 	before, err := s.DB.Snapshot()
 	if err := cmp.Or(err, checkNoFileInPath(s, list.into)); err != nil {
@@ -303,7 +303,7 @@ func (im *importFlags) options(e *env) *stardust.ImportOptions {
 	}
 }
 
-// transfer imports the sources, with a bar.
+// transfer imports the sources, with a progress bar.
 func (im *importFlags) transfer(ctx context.Context, e *env, s *open.Session, list *sourceList) (*stardust.TransferReport, error) {
 	b := e.NewBar("import", 0)
 	scanned := countImportBytes(ctx, list, b)
@@ -337,7 +337,8 @@ func (im *importFlags) guards(e *env, file string) stardust.Guards {
 	return g
 }
 
-// isGuardRefusal reports whether a guard has kept a transfer from beginning.
+// isGuardRefusal reports whether an error says that a safety check has refused to begin an import
+// or export.
 func isGuardRefusal(err error) bool {
 	e, ok := errors.AsType[*stardust.Error](err)
 	return ok && e.Code != stardust.CodeUnfinishedRun && slices.Contains(stardust.AllGuards(), e.Code)

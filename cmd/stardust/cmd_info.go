@@ -58,7 +58,8 @@ func newInfoCommand(e *env) *cobra.Command {
 	return cmd
 }
 
-// reportUnfinishedUploads tells of the space in a bucket that no policy frees.
+// reportUnfinishedUploads prints a notice about a bucket's unfinished uploads, whose space no
+// retention policy frees.
 func reportUnfinishedUploads(ctx context.Context, e *env, db *stardust.DB) {
 	size, _ := db.UnfinishedBytes(ctx) // reporting damage is left to check
 	if size > 0 {

@@ -13,7 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 )
 
-// nodePrinter is how ls and find print nodes.
+// nodePrinter holds the flags that say how ls and find print nodes.
 type nodePrinter struct {
 	long bool
 	// metadata adds permissions, time and link target, which are read from tree.

@@ -280,7 +280,8 @@ func (p *policyFlags) buildRules() (*mirror.Rules, error) {
 	return policy, nil
 }
 
-// retentionOf returns what a long-running mirror keeps local by itself under a policy; nil for none.
+// retentionOf returns the rule by which a long-running mirror keeps objects local under a policy,
+// or nil if there is none.
 func retentionOf(policy mirror.Policy) *mirror.Retention {
 	if p, ok := policy.(interface{ Retention() *mirror.Retention }); ok {
 		return p.Retention()
@@ -354,7 +355,7 @@ func (w *downloadWatch) updateBar() {
 	w.bar.Set(stats.DownloadedBytes)
 }
 
-// done ends the bar and returns the mirror's statistics.
+// done ends the progress bar and returns the mirror's statistics.
 func (w *downloadWatch) done() mirror.Stats {
 	w.cancel()
 	<-w.ended

@@ -179,7 +179,7 @@ func serveMirror(ctx context.Context, e *env, f *serveFlags) (err error) {
 	return s3.NewServer(s, serverOptions).Serve(ctx, listener)
 }
 
-// checkMode refuses modes that contradict each other, and patterns that are none.
+// checkMode refuses modes that contradict each other, and malformed patterns.
 func (f *serveFlags) checkMode() error {
 	if f.consistent && f.writeOnce {
 		return ui.Usagef("--consistent and --write-once exclude each other: give --consistent if other clients change objects")

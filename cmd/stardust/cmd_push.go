@@ -154,7 +154,7 @@ func (p *pushCommand) open(ctx context.Context, args []string, fn func(*stardust
 	})
 }
 
-// pushOnce pushes what the file has, up to a revision.
+// pushOnce pushes the file's commits, up to a revision.
 func (p *pushCommand) pushOnce(ctx context.Context, args []string, at *revisionFlag) error {
 	return p.open(ctx, args, func(db *stardust.DB, to open.Remote) (err error) {
 		p.at, err = at.resolve(db)

@@ -353,7 +353,8 @@ func isRegular(f *os.File) bool {
 	return err == nil && system.IsRegular(info)
 }
 
-// commandGrace is how long a command may take to end once it was asked to.
+// commandGrace is how long the command whose output put stores may take to exit, once it was asked
+// to stop.
 const commandGrace = 10 * time.Second
 
 // runCommand stores what a command prints at a path, unless it fails.

@@ -299,7 +299,7 @@ type settingError struct{ error }
 func (s *settingError) Unwrap() error        { return s.error }
 func (s *settingError) Is(target error) bool { return target == objectstore.ErrInvalidOption }
 
-// explain says whether an error is about the file or about the bucket.
+// explain adds to an error whether it is about the file or about the bucket.
 func (r *replicateCommand) explain(err error) error {
 	if errors.Is(err, bucketdb.ErrEncrypted) {
 		return fmt.Errorf("%s is encrypted, and the database in %s is not", ui.Quote(r.file), r.name())

@@ -10,7 +10,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 )
 
-// nodeDetails is what stat knows of a node beyond its record.
+// nodeDetails is what the stat command shows of a node beyond its record.
 type nodeDetails struct {
 	nodeJSON
 	Time       time.Time       `json:"time,omitzero"`

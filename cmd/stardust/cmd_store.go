@@ -479,7 +479,7 @@ func reportUnlisted(e *env, unlisted map[string]error) error {
 	return errors.New(ui.Plural(int64(len(unlisted)), "file or directory has a name", "files or directories have names") + " that no object can have")
 }
 
-// copier copies objects from one store to another and tells a bar.
+// copier copies objects from one store to another and updates a progress bar.
 type copier struct {
 	from    objectstore.Store
 	fromURL string

@@ -15,8 +15,8 @@ import (
 // completer proposes values for one argument; args are those before it.
 type completer func(e *env, cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective)
 
-// complete completes each argument by its own completer; the last one serves all
-// that follow.
+// complete returns a shell completion that uses one completer for each argument. The last completer
+// serves all further arguments.
 func complete(e *env, completers ...completer) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		e.Keys.Silent = true // nobody expects a question while typing

@@ -317,8 +317,8 @@ func acceptsBucketURL(cmd *cobra.Command) bool {
 	return cmd.Parent() == cmd.Root() && !slices.Contains(others, cmd.Name())
 }
 
-// bucketAt returns the bucket that check or compact was given, and whether it is one. A directory
-// counts even without its first object, which may be what is damaged.
+// bucketAt returns the bucket that check or compact was given, and whether the argument names a
+// bucket. A directory counts even without its first object, which may be what is damaged.
 func bucketAt(text string) (at open.Remote, found bool, err error) {
 	if info, err := os.Stat(text); !open.IsBucket(text) && (err != nil || !info.IsDir()) {
 		return open.Remote{}, false, nil

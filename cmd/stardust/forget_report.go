@@ -23,7 +23,7 @@ import (
 // maxRemnantNotices bounds the notices about purged content that stays; --json lists all of it.
 const maxRemnantNotices = 20
 
-// printNotices says what a forget has left that its user may not expect.
+// printNotices prints notices about the effects of a forget that the user may not expect.
 func (f *forgetCommand) printNotices(e *env, report *stardust.PurgeReport) {
 	hasRuns := func(s stardust.Series) bool { return treepath.Within(s.Destination, f.In) }
 	if f.In != "" && report.Forgotten == 0 && !slices.ContainsFunc(report.Series, hasRuns) {

@@ -213,8 +213,8 @@ type sharedPattern struct {
 	doubt   error
 }
 
-// applyShared gives their patterns to the sources of an import with --into. A full path means that path alone; every
-// other pattern holds in each source.
+// applyShared distributes the command line's patterns to the sources of an import with --into. A
+// full path means that path alone; every other pattern holds in each source.
 func (p *patterns) applyShared(t *ui.Terminal, list *sourceList) error {
 	if err := p.checkFlagPatterns(); err != nil || len(p.list) == 0 {
 		return err

@@ -113,8 +113,8 @@ func (f *followFlags) check() error {
 	return nil
 }
 
-// monitorLag returns options whose Status shows a bucket that falls behind, in the metrics and through say,
-// until end is called.
+// monitorLag returns options whose Status callback reports when the bucket falls behind the file.
+// It reports in the metrics and through say, until end is called.
 func (f *followFlags) monitorLag(ctx context.Context, e *env, to open.Remote, say func(string, ...any)) (_ bucketdb.FollowOptions, end func(), _ error) {
 	f.collector = bucketmetrics.NewCollector(e.Now)
 	stopServing, err := f.serveMetrics(ctx, e, f.collector)

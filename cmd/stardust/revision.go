@@ -201,7 +201,8 @@ func (r *revisionFlag) warnIfIncomplete(db *stardust.DB, number int64, t *ui.Ter
 	r.warnOfMissedRevision(db, number, say)
 }
 
-// warnRescued says if a repair has brought a revision back, unless the command reads only where its run wrote.
+// warnRescued warns if a revision was lost and a repair has brought it back, unless the command
+// reads only paths that the revision's run wrote.
 func (r *revisionFlag) warnRescued(db *stardust.DB, number int64, say func(string, ...any)) {
 	annotation, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescuing, number) // the command's own reads report damage
 	if annotation.Value == nil {
@@ -223,7 +224,8 @@ func (r *revisionFlag) warnRescued(db *stardust.DB, number int64, say func(strin
 	}
 }
 
-// warnUnfinished says if a revision lies in the middle of a run into what the command reads.
+// warnUnfinished warns if a revision lies in the middle of a run, such as an import, that writes to
+// the paths which the command reads.
 func (r *revisionFlag) warnUnfinished(db *stardust.DB, number int64, say func(string, ...any)) {
 	runs, _ := db.UnfinishedRuns(number) // the command's own reads report damage
 	runs = slices.DeleteFunc(runs, func(run stardust.UnfinishedRun) bool {

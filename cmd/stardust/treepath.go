@@ -71,7 +71,7 @@ func resolvePath(s *open.Session, p string) (stardust.Record, error) {
 	return r, &removedError{err: err, until: last.Until, shownAt: shownAt, directory: isDirectory(last.Record)}
 }
 
-// removedError says that the history has a path that does not exist.
+// removedError says that a path does not exist now, but did in an earlier revision.
 type removedError struct {
 	err            error
 	until, shownAt int64
@@ -324,7 +324,7 @@ func (f placedSources) add(e *env, path, source string) {
 	f[path] = source
 }
 
-// existing returns the record that has that name already, if any.
+// existing returns the record of the node that a source called name would replace, if any.
 func (d destination) existing(s *open.Session, name string) (r stardust.Record, found bool, err error) {
 	if d.name != "" {
 		name = d.name

@@ -44,7 +44,7 @@ func (h *Handler) addChangeRoutes() {
 	}, h.serveChanges)
 }
 
-// serveChanges sends commits as they are made, until the client disconnects.
+// serveChanges streams commits to the client as they are made, until the client disconnects.
 func (h *Handler) serveChanges(w http.ResponseWriter, r *http.Request) {
 	next, err := h.firstRevisionToStream(r)
 	var since int64

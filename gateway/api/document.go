@@ -89,7 +89,8 @@ func writeValue(w http.ResponseWriter, r *http.Request, status int, v any) {
 	_, _ = w.Write(text) // fails only if the client is gone
 }
 
-// serveUncached serves what a function returns, and tells caches to revalidate it.
+// serveUncached returns a handler that answers with the value that find returns, and tells caches
+// to revalidate it.
 func serveUncached[T any](find func(*http.Request) (T, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		found, err := find(r)

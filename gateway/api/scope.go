@@ -33,8 +33,8 @@ func checkMayWrite(ctx context.Context) error {
 	return nil
 }
 
-// requireWholeTree refuses calls by entity or digest from a request that is bounded to a
-// part of the tree: only paths can be checked.
+// requireWholeTree refuses calls by entity or digest from a request that is confined to a part of
+// the tree: only paths can be checked.
 func requireWholeTree(ctx context.Context) error {
 	if grant.From(ctx).Bounded() {
 		return newProblem(stardust.StatusUnavailable, codeBounded,
@@ -63,8 +63,8 @@ func hiddenRevisionError(revision int64) error {
 	return newProblem(stardust.StatusUnavailable, codeBounded, "this link does not show revision "+strconv.FormatInt(revision, 10), http.StatusForbidden)
 }
 
-// objectsAt returns the operations at the revision that a request asks for, zero
-// being the present.
+// objectsAt returns the database's operations at the revision that a request asks for, zero being
+// the present.
 func (h *Handler) objectsAt(ctx context.Context, asked int64) (stardust.Objects, error) {
 	revision, err := effectiveRevision(ctx, asked)
 	if err != nil {

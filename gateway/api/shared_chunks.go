@@ -167,7 +167,7 @@ func (c *chunkComparison) search(ctx context.Context, directory, done string) er
 	return nil
 }
 
-// compare adds what one other file shares to the result.
+// compare adds to the result which chunks one other file shares with the compared file.
 func (c *chunkComparison) compare(name string, other stardust.Record) error {
 	result := &c.result
 	result.Compared++

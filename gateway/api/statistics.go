@@ -253,10 +253,10 @@ type Outline struct {
 	After    []string `json:"after" nullable:"false" doc:"The name after which each page but the first begins, for file-read's after."`
 }
 
-// outlineStep is how many children a page of an outline has.
+// outlineStep is how many children a page of a directory's outline has.
 const outlineStep = 1000
 
-// maxOutlines bounds how many outlines are remembered.
+// maxOutlines bounds how many directory outlines are cached.
 const maxOutlines = 8
 
 // outlineCache caches the outlines of the most recently requested directories: clients ask

@@ -190,7 +190,8 @@ func (s *Store) DeleteVersions(ctx context.Context, versions map[objectstore.Pat
 	return failures
 }
 
-// prepareVersionDeletion makes the newest version that stays the current one, and returns the records to hide.
+// prepareVersionDeletion prepares the deletion of some versions of a key. It makes the newest
+// surviving version the current one, and returns the records to hide.
 func (s *Store) prepareVersionDeletion(ctx context.Context, path objectstore.Path, ids []string) ([]stardust.Record, error) {
 	if err := checkKeys(ctx, path); err != nil {
 		return nil, err

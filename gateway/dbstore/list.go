@@ -57,7 +57,7 @@ func (s *Store) ListWithDelimiter(ctx context.Context, options *objectstore.List
 	return result, nil
 }
 
-// errStop ends a walk when the consumer stops.
+// errStop ends a listing's walk when the consumer stops iterating.
 var errStop = errors.New("the list is not wanted any more")
 
 // lister walks directories in the order of the keys.
@@ -184,7 +184,8 @@ func (l *lister) visitChild(base string, record stardust.Record, held *directory
 	return l.emit(base+record.Name, record)
 }
 
-// listPostponed lists the held-back directories whose keys sort before a name, or all of them for "".
+// listPostponed lists the postponed directories whose keys sort before a name, or all of them for
+// "".
 func (l *lister) listPostponed(base, before string, held *directoryHeap) error {
 	for len(*held) > 0 && (before == "" || (*held)[0].Name+"/" < before) {
 		record := heap.Pop(held).(stardust.Record)

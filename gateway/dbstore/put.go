@@ -62,7 +62,8 @@ type objectWrite struct {
 	copied fileattributes.Set
 }
 
-// withCopiedAttributes returns the attributes that S3 sets together with the copied ones.
+// withCopiedAttributes returns the attributes that an S3 write sets, together with those that it
+// copies from a source object.
 func (w *objectWrite) withCopiedAttributes(own writtenAttributes) fileattributes.Set {
 	var all fileattributes.Set
 	text, _ := json.Marshal(own) // neither conversion can fail for this type
@@ -243,8 +244,8 @@ func (from copySource) attributesBeyondS3() (all fileattributes.Set, _ error) {
 	return all, err
 }
 
-// put writes the copy. It has the original's permissions and time, since S3 clients rename
-// by copying, and its ETag.
+// put writes a copy of the source file. The copy has the original's permissions and time, since S3
+// clients rename by copying, and its ETag.
 func (from copySource) put(to *writeTarget) (stardust.Record, error) {
 	o, err := objectOf(from.tree, from.record)
 	if err == nil {

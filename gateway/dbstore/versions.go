@@ -55,8 +55,9 @@ func (l *versionLister) run(ctx context.Context) (err error) {
 	return l.walk(history, base)
 }
 
-// walk yields what has been beneath a path whose key is base. Directories are held back as
-// in [lister.walk]; each held one's name begins with that of the one before.
+// walk yields the versions of all files that have been beneath a path whose key is base.
+// Directories are held back as in [lister.walk]; each held one's name begins with that of the one
+// before.
 func (l *versionLister) walk(in stardust.PathHistory, base string) error {
 	if err := l.yieldFolder(base); err != nil {
 		return err

@@ -57,7 +57,7 @@ type program struct {
 	burstID     string
 	first       int64 // the revision of the burst's first commit, or zero
 	childFaults uint64
-	running     int // the steps under way
+	running     int // the changes under way
 	lastActive  time.Time
 }
 
@@ -98,7 +98,7 @@ type programChange struct {
 	view   *view
 	thread uint32
 	knownThread
-	ctx           context.Context //nolint:containedctx // a step lives only as long as its request
+	ctx           context.Context //nolint:containedctx // a change lives only as long as its request
 	commits       stardust.CommitTracker
 	isBookkeeping bool
 }

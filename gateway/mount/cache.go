@@ -135,7 +135,7 @@ func (c *nameCache) markOwnWrite(ctx context.Context) context.Context {
 	return context.WithValue(ctx, ownWriteKey{c}, true)
 }
 
-// noEpoch is the epoch of a read that is not to be cached.
+// noEpoch is the name cache's epoch of a read that is not to be cached.
 const noEpoch = -1
 
 // beginRead returns the cache's current epoch. Take it before reading a name from the tree, and

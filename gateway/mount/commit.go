@@ -156,7 +156,7 @@ func (f *file) committedContent() io.ReaderAt {
 	return f.base
 }
 
-// draftReader reads the draft of a file that may be freed meanwhile.
+// draftReader reads the uncommitted content of a file that may be freed meanwhile.
 type draftReader struct{ *file }
 
 func (f draftReader) ReadAt(p []byte, offset int64) (int, error) {

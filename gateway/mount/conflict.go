@@ -188,7 +188,7 @@ func (f *file) commitAtOldPath(digest *stardust.Digest, seen string) error {
 	return err
 }
 
-// goneDirectory is an entity that no node has.
+// goneDirectory stands for a directory that was removed. No node has this entity.
 const goneDirectory = math.MaxInt64
 
 // commitConflictCopy commits a file under a new name beside the one that it lost, or in the root if the

@@ -60,8 +60,10 @@ func (d *directory) Lookup(ctx context.Context, local string, out *fuse.EntryOut
 	return d.view.kernelNode(ctx, d.EmbeddedInode(), d.view.identityOf(record.Entity), &m, out), 0
 }
 
-// allowCaching lets the kernel cache an entry of the present tree that was read in an epoch, and reports whether it
-// has. A file that is open is never cached, since its name may come to lead to another node without a commit.
+// allowCaching lets the kernel cache an entry of the present tree, unless a commit may have changed
+// the entry since it was read in the given epoch. It reports whether the entry may be cached. A
+// file that is open is never cached, since its name may come to lead to another node without a
+// commit.
 func (d *directory) allowCaching(epoch int64, record *stardust.Record, out *fuse.EntryOut) bool {
 	if d.view.openFile(record.Entity) != nil || !d.view.cache.admit(epoch, record.Entity, cachedName{d, record.Name}) {
 		return false

@@ -103,7 +103,8 @@ func (s *mountState) storeDirectoryTimes() error {
 	return nil
 }
 
-// patchTimes adds the edits that store the shown times of some directories.
+// patchTimes adds to a batch the edits that store the modification times which the mount shows for
+// some directories.
 func (v *view) patchTimes(b *stardust.Batch, directories []int64) error {
 	for _, directory := range directories {
 		m, errStat := v.stat(directory)

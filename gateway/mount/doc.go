@@ -10,6 +10,6 @@
 //   - A file is the state of a file that is open or was not committed yet. What
 //     programs write goes to its draft, and to the database in one commit when
 //     they close it or ask for fsync.
-//   - A step is one change by a program. The steps that a program makes without a pause
+//   - A programChange is one change by a program. The changes that a program makes without a pause
 //     are a burst, which is one entry of the log.
 package mount

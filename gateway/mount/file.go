@@ -214,7 +214,7 @@ func (f *file) readAt(p []byte, offset int64) (n int, err error) {
 	return n, err
 }
 
-// writeAt writes to the file's draft. The offset fusemount.Append means the end.
+// writeAt writes to the file's uncommitted content. The offset fusemount.Append means the end.
 func (f *file) writeAt(request context.Context, p []byte, offset int64) (int, error) {
 	if err := f.turn.lock(request); err != nil {
 		return 0, err
@@ -323,7 +323,7 @@ func (f *file) setWriter(thread uint32) {
 	f.writer = thread
 }
 
-// remove makes the file nameless: it lasts until it is closed.
+// remove marks an open file as unlinked. It lasts until it is closed.
 func (f *file) remove() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

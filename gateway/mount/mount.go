@@ -145,7 +145,7 @@ func (m *Mount) Unmount() error {
 	return err
 }
 
-// finish commits what is left after the mount has ended.
+// finish commits the changes that are still pending after the mount has ended.
 func (s *mountState) finish() error {
 	s.cache.close()
 	s.stopWriteBack()

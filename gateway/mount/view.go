@@ -226,7 +226,7 @@ func (v *view) fillAttr(entity int64, m *meta, out *fuse.Attr) {
 	out.SetTimes(&m.mtime, &m.mtime, new(v.changeTime(m)))
 }
 
-// kernelNode returns the kernel's node, beneath parent.
+// kernelNode returns the FUSE inode of a child of parent.
 func (v *view) kernelNode(ctx context.Context, parent *fusefs.Inode, who *identity, m *meta, out *fuse.EntryOut) *fusefs.Inode {
 	v.fillAttr(who.number, m, &out.Attr)
 	stable := fusefs.StableAttr{Mode: m.kind(), Ino: out.Ino, Gen: uint64(v.generation)}
@@ -310,7 +310,7 @@ func newIdentity(entity int64) *identity {
 	return i
 }
 
-// identityOf returns the identity of an entity.
+// identityOf returns the identity by which the kernel and the database know an entity's file.
 func (v *view) identityOf(entity int64) *identity {
 	if v.live {
 		v.mu.Lock()

@@ -144,7 +144,7 @@ func contentEncoding(values []string) string {
 	return strings.TrimSpace(strings.Join(kept, ","))
 }
 
-// setObjectHeaders sets what describes an object in a response.
+// setObjectHeaders sets the response headers that describe an object.
 func setObjectHeaders(h http.Header, meta objectstore.ObjectMeta, a objectstore.Attributes) {
 	contentType := a.ContentType
 	if contentType == "" {

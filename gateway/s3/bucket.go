@@ -44,7 +44,7 @@ func (s *bucketSet) get(name string) (*bucket, error) {
 	return nil, noSuchBucket(name)
 }
 
-// bucket returns the bucket of that name, which may have been made elsewhere.
+// bucket returns the bucket of that name, which another program may have created.
 func (h *Handler) bucket(ctx context.Context, name string) (*bucket, error) {
 	b, err := h.buckets.get(name)
 	if err == nil || h.options.OpenBucket == nil {
@@ -68,7 +68,7 @@ func (h *Handler) bucket(ctx context.Context, name string) (*bucket, error) {
 	return b, nil
 }
 
-// listBuckets returns all buckets by name, those made elsewhere included.
+// listBuckets returns all buckets by name, including those that other programs have created.
 func (h *Handler) listBuckets(ctx context.Context) ([]*bucket, error) {
 	each, err := h.eachBucket(ctx)
 	if err != nil {
@@ -77,7 +77,8 @@ func (h *Handler) listBuckets(ctx context.Context) ([]*bucket, error) {
 	return slices.SortedFunc(each, func(x, y *bucket) int { return strings.Compare(x.name, y.name) }), nil
 }
 
-// eachBucket yields the buckets of listBuckets in no order. It keeps no list of them, since there may be millions.
+// eachBucket yields all buckets, in no order. It keeps no list of them, since there may be
+// millions.
 func (h *Handler) eachBucket(ctx context.Context) (iter.Seq[*bucket], error) {
 	known := h.buckets.list()
 	if h.options.ListBuckets == nil {

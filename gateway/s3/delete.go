@@ -395,8 +395,9 @@ func (x deleteOps) deleteVersion(id string, condition deleteCondition) error {
 	return nil
 }
 
-// deleteVersions deletes versions that namesVersion has accepted. A version never changes, so its
-// condition can be checked before; one that is gone already meets any.
+// deleteVersions deletes the versions that a request names, once namesVersion has accepted them. A
+// version never changes, so its condition can be checked beforehand. A version that is gone already
+// meets any condition.
 func (x deleteOps) deleteVersions(named map[objectstore.Path][]namedVersion) (deleted []document.Deleted, failures []failedVersion) {
 	store, ok := x.bucket.store.(objectstore.VersionDeleter)
 	if !ok || len(named) == 0 {

@@ -71,7 +71,8 @@ func (x forwardOps) forwardObject() error {
 	return x.relayDocument(response, answer)
 }
 
-// objectRequest returns the request for the bucket, without its body.
+// objectRequest returns the request that is sent to the upstream bucket for an object, without its
+// body.
 func (x forwardOps) objectRequest() (*objectstore.S3Request, error) {
 	key, err := x.upstreamKey(x.key)
 	if err != nil {
@@ -225,7 +226,7 @@ func (x forwardOps) parameters(names ...string) (query []auth.Param) {
 	return query
 }
 
-// newRequest returns a request for the bucket with the client's method and headers.
+// newRequest returns a request for the upstream bucket, with the client's method and headers.
 func (x forwardOps) newRequest(op string, query []auth.Param) (*objectstore.S3Request, error) {
 	header := x.headers(func(name string) bool {
 		return strings.HasPrefix(name, "X-Amz-") || strings.HasPrefix(name, "If-") || name == "Range" || name == "Content-Range" ||
@@ -373,7 +374,7 @@ func (w *response) relayHeader(from map[string][]string) {
 	}
 }
 
-// relay gives the client an answer as it arrives.
+// relay streams the Upstream's answer to the client as it arrives.
 func (x forwardOps) relay(response *objectstore.S3Response) error {
 	x.relayHeader(response.Header)
 	inert.AllowPDF(x.w.Header())
@@ -416,7 +417,8 @@ func (x forwardOps) receiveDocument(response *objectstore.S3Response) ([]byte, e
 	return answer.Bytes(), nil
 }
 
-// relayDocument gives the client an answer whose document was received.
+// relayDocument sends the client an answer of the Upstream whose XML document has been read
+// already.
 func (x forwardOps) relayDocument(response *objectstore.S3Response, answer []byte) error {
 	if x.status == 0 {
 		x.relayHeader(response.Header)
@@ -510,7 +512,8 @@ func (x forwardOps) listPage(op string, query []auth.Param) (*objectstore.S3Resp
 	return x.fetchDocument(request)
 }
 
-// fetchDocument sends a request for the bucket, and returns its answer under the names that clients know.
+// fetchDocument sends a request to the upstream bucket, and returns its answer with the bucket name
+// and keys that clients know.
 func (x forwardOps) fetchDocument(request *objectstore.S3Request) (*objectstore.S3Response, rename.Result, error) {
 	response, err := x.upstream().ForwardS3(x.context(), request)
 	if err != nil {

@@ -78,7 +78,7 @@ func (q *request) uploadChecksum() (c checksum.Algorithm, kind string, err error
 	return c, kind, nil
 }
 
-// partParameters reads what names a part.
+// partParameters reads the upload id and the part number from the request.
 func (q *request) partParameters() (id string, number int, err error) {
 	id = q.query.Get("uploadId")
 	number, err = strconv.Atoi(q.query.Get("partNumber"))

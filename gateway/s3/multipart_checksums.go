@@ -49,7 +49,7 @@ type partSum struct {
 
 func (p partSum) value() string { return base64.StdEncoding.EncodeToString(p.sum) }
 
-// begin remembers an upload.
+// begin begins to record the checksums of a multipart upload.
 func (u *uploadSums) begin(id completedUpload, c checksum.Algorithm, kind string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -116,7 +116,7 @@ func (u *uploadSums) add(id completedUpload, number int, part partSum) {
 	u.trim()
 }
 
-// end forgets an upload.
+// end forgets the checksums of a multipart upload.
 func (u *uploadSums) end(id completedUpload) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -183,8 +183,8 @@ func encodePartSizes(parts []objectstore.Part) string {
 // maxSizesText bounds the list of part sizes in an object's metadata, in bytes.
 const maxSizesText = 2 << 10
 
-// partRange returns the range of a part from what encodePartSizes wrote, and how many
-// parts there are; false when it does not have that part.
+// partRange returns the range of a part from an object's encoded part sizes, and how many parts
+// there are; false when it does not have that part.
 func partRange(text string, number int) (start, end int64, count int, ok bool) {
 	var at int64
 	for item := range strings.SplitSeq(text, ",") {

@@ -133,7 +133,7 @@ func (x *exchange) putUnsized(p *auth.Payload, options *objectstore.PutOptions) 
 	return result, err
 }
 
-// fillPiece reads until a piece has reached its capacity, or the payload its end.
+// fillPiece reads the request's body into a buffer, until the buffer is full or the body ends.
 func (x *exchange) fillPiece(p *auth.Payload, piece []byte) (_ []byte, last bool, _ error) {
 	for len(piece) < cap(piece) {
 		n, err := p.Read(piece[len(piece):cap(piece)])

@@ -149,7 +149,7 @@ func (q *request) isPlainWrite(known func(name string) bool, parameters ...strin
 	return err == nil && class != "GLACIER" && class != "DEEP_ARCHIVE" // archived objects cannot be read
 }
 
-// isPlainCondition reports whether the condition of a write is one that a Store has.
+// isPlainCondition reports whether the condition of a write is one that a Store can check.
 func isPlainCondition(header http.Header) bool {
 	match, noneMatch := header.Get("If-Match"), header.Get("If-None-Match")
 	if header["If-Modified-Since"] != nil || header["If-Unmodified-Since"] != nil {
@@ -317,7 +317,8 @@ func (x forwardOps) read() error {
 	return x.forwardObject()
 }
 
-// put serves a plain PutObject.
+// put serves a PutObject for a bucket with an Upstream, if the request asks for nothing that a
+// Store cannot do.
 func (x forwardOps) put() error {
 	attributes, err := x.attributesFromHeaders()
 	if err != nil {
@@ -383,7 +384,8 @@ func (q *request) passThroughOptions(header http.Header, p *auth.Payload) object
 	return verbatim
 }
 
-// createUpload serves a plain CreateMultipartUpload.
+// createUpload serves a CreateMultipartUpload for a bucket with an Upstream, if the request asks
+// for nothing that a Store cannot do.
 func (x forwardOps) createUpload() error {
 	attributes, err := x.attributesFromHeaders()
 	if err != nil {

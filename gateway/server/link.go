@@ -15,7 +15,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/grant"
 )
 
-// serveLink serves what a link shows: the page and the interface, for reading.
+// serveLink serves a request under a share link: the web page and the API, read-only.
 func (s *Site) serveLink(w http.ResponseWriter, r *http.Request, rest string) {
 	info := requestInfoOf(r.Context())
 	info.service, info.user = "link", "link"
@@ -202,7 +202,7 @@ func isAbsent(err error) bool {
 	return errors.Is(err, stardust.StatusNotFound) || errors.Is(err, stardust.StatusInvalidArgument)
 }
 
-// maxLinkRevisions bounds what a linkRevisions remembers.
+// maxLinkRevisions bounds the cache of the revisions at which share links were made.
 const maxLinkRevisions = 1024
 
 // linkRevisions remembers which revision was the latest when a link was made, since

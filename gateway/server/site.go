@@ -240,7 +240,7 @@ func (s *Site) contextWithGrant(ctx context.Context, g *grant.Grant) context.Con
 	return grant.With(ctx, g)
 }
 
-// serve hands a request to a handler that knows no prefix.
+// serve passes a request to a handler, without the site's prefix in its path.
 func (s *Site) serve(h http.Handler, w http.ResponseWriter, r *http.Request, path string, g *grant.Grant) {
 	ctx := r.Context()
 	if g != nil {

@@ -122,8 +122,9 @@ func isNumberedFile(path objectstore.Path) bool {
 	return ok && name.Kind != slatedb.KindCompacted
 }
 
-// confirmWithBucket returns the bucket's answer to a HEAD. It returns nil where the mirror is to answer: it
-// has no bytes and will ask by itself. It returns errOutage if the bucket is down.
+// confirmWithBucket returns the bucket's answer to a HEAD. It returns nil if there is no local copy
+// to confirm, since the mirror will then ask the bucket itself. It returns errOutage if the bucket
+// is down.
 func (c *fallbackStore) confirmWithBucket(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	asking, cancel := context.WithCancelCause(ctx)
 	var looking sync.WaitGroup

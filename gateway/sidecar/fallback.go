@@ -146,7 +146,8 @@ func (c *fallbackStore) CompleteMultipart(ctx context.Context, path objectstore.
 	return c.acceptCommitted(path, result, err)
 }
 
-// acceptCommitted makes a success of a write whose local part failed.
+// acceptCommitted reports a write as successful if the upstream has stored it, and only its local
+// copy has failed.
 func (c *fallbackStore) acceptCommitted(path objectstore.Path, result *objectstore.PutResult, err error) (*objectstore.PutResult, error) {
 	var local *mirror.WriteCommitted
 	committed := errors.As(err, &local)

@@ -81,7 +81,8 @@ func callExtensions(r *http.Request, _ string, _ objectstore.Path) (e objectstor
 	return objectstore.WithExtension(e, writeRequestMark{tagging: r.URL.Query().Has("tagging")})
 }
 
-// getForWrite reads from the upstream.
+// getForWrite reads an object for a request that writes. It reads from the upstream, and not from a
+// local copy.
 func (c *fallbackStore) getForWrite(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions, write writeRequestMark) (*objectstore.GetResult, error) {
 	if write.tagging && !options.Head && isCloud(c.upstream) {
 		return nil, fmt.Errorf("%w: writing %q again for its tags would lose its encryption and storage class", objectstore.ErrUnsupported, string(path))

@@ -21,8 +21,8 @@ func (o *Options) countedUpstream(collectors *objectmetrics.Collectors) objectst
 	return store
 }
 
-// limitedUpstream returns the counted upstream as the sidecar calls it: within the bounds, and retried above
-// them. Time spent waiting for those bounds does not count toward a call's duration.
+// limitedUpstream wraps the upstream in the configured limits, and in retries on top of those. Time
+// spent waiting for the limits does not count toward a call's duration.
 func (o *Options) limitedUpstream(store objectstore.Store) objectstore.Store {
 	if o.UpstreamBytesPerSecond > 0 {
 		store = throttle.New(store, &throttle.Options{BytesPerSecond: o.UpstreamBytesPerSecond})

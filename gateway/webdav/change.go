@@ -231,7 +231,7 @@ var (
 	errDots       = errors.New(`a path cannot have "." or ".." as a name`)
 )
 
-// nameOf returns the name that the path of a URL stands for.
+// nameOf converts the path of a URL to a file's name in the WebDAV file system.
 func (h *Handler) nameOf(urlPath string) (string, error) {
 	name, ok := strings.CutPrefix(urlPath, h.options.Prefix)
 	switch {

@@ -266,7 +266,7 @@ func (f *fileSystem) Rename(_ context.Context, from, to string) error {
 	}
 	directory, base, err := f.parent(to)
 	if err != nil {
-		f.failed = http.StatusConflict // the directory is missing; fail sets another status for other errors
+		f.failed = http.StatusConflict // the directory is missing; pathError sets another status for other errors
 	} else {
 		err = f.retrySaveOnConflict(func() (bool, error) { return f.move(from, to, saves.Slot{Parent: directory.Entity, Name: base}) })
 		if errors.Is(err, stardust.StatusNotFound) {

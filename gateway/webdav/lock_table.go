@@ -81,7 +81,7 @@ type pendingChange struct {
 
 func (c *pendingChange) touches(s lockScope) bool { return slices.ContainsFunc(c.scopes, s.overlaps) }
 
-// lockTable are the locks of clients, all exclusive. It is safe for concurrent use.
+// lockTable holds the WebDAV locks of clients, all exclusive. It is safe for concurrent use.
 type lockTable struct {
 	path     string // the file that stores the locks, or empty
 	now      func() time.Time
@@ -143,8 +143,8 @@ func (l *lockTable) removeEnded(ends func(*lock) bool) (changed bool) {
 	return len(l.held) < before
 }
 
-// beginChange admits a change that has the tokens of all locks in its way, and with it grants a new
-// lock, unless that is nil. After success, call end.
+// beginChange admits a change that has the tokens of all locks in its way. It also grants the new
+// lock wanted, unless that is nil. After success, call endChange.
 func (l *lockTable) beginChange(c *pendingChange, wanted *lock) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -185,7 +185,7 @@ func (l *lockTable) beginChange(c *pendingChange, wanted *lock) error {
 	return nil
 }
 
-// endChange records that a change which begin admitted has finished.
+// endChange records that a change which beginChange admitted has finished.
 func (l *lockTable) endChange(c *pendingChange) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -202,7 +202,7 @@ func formatTime(name xml.Name, at time.Time) string {
 	return at.UTC().Format(http.TimeFormat)
 }
 
-// storedTime is a time as the attribute of a file has it.
+// storedTime converts a time to the form in which a file's attribute stores it.
 func storedTime(at time.Time) string { return at.UTC().Format(time.RFC3339Nano) }
 
 // attributesWithTime returns the attributes that give a file the request's time, nil if it has none. A write replaces all file

@@ -51,7 +51,8 @@ func (s *commitStep) checkBatchConflict(ctx context.Context, t *stardust.Transac
 	return true, clashes, err
 }
 
-// buildsOnStaleState reports whether a change builds on a state that the target does not have.
+// buildsOnStaleState reports whether a change of the source builds on a state of its node that the
+// target does not have.
 func (s *commitStep) buildsOnStaleState(c *change) bool {
 	switch {
 	case s.differs[c.entity], s.copies[c.entity], c.after != nil && s.copies[c.after.Parent]:
@@ -131,7 +132,8 @@ func (s *commitStep) keepAsConflictCopy(c *change) error {
 	return s.createNodeAt(c, to, gone)
 }
 
-// recordReads remembers what a commit has read, if it is a batch, for the step that it is part of.
+// recordReads remembers which nodes a batch of the source has read, so that its replay can check
+// them against the target.
 func (r *replayer) recordReads(t *stardust.Transaction) error {
 	nodes, rest := annotationOf(t, readset.NodesAnnotation), annotationOf(t, readset.Annotation)
 	if nodes == nil && rest == nil {
@@ -153,7 +155,8 @@ func (r *replayer) recordReads(t *stardust.Transaction) error {
 	return err
 }
 
-// followsForgotten reports whether the source has forgotten a commit of its own just before another.
+// followsForgotten reports whether the source has forgotten a commit of its own just before the
+// given commit.
 func (r *replayer) followsForgotten(t *stardust.Transaction) (bool, error) {
 	if t.ID-1 <= r.common {
 		return false, nil
@@ -229,7 +232,7 @@ func (s *commitStep) targetEntity(entity int64) (int64, error) {
 	return now.Entity, nil
 }
 
-// createsNode reports whether a node of the source is new in this step.
+// createsNode reports whether a node of the source is created by the commit that is being replayed.
 func (s *commitStep) createsNode(entity int64) bool {
 	c := s.bySource[entity]
 	return c != nil && c.before == nil

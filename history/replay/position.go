@@ -64,7 +64,7 @@ func (s *commitStep) willHaveDirectory(entity int64) (bool, error) {
 	return directory != nil, err
 }
 
-// moveNodes gives their new name and directory to the changed nodes that exist in the target.
+// moveNodes moves each changed node that the target has to its new name and directory.
 func (s *commitStep) moveNodes(context.Context) error {
 	for _, c := range s.changes {
 		if c.now == nil {

@@ -32,7 +32,8 @@ import (
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
-// purge is what the purges of one side, the purger, mean for the other side.
+// purge describes what the purges of one database of a replay, the purger, must remove from the
+// other database.
 type purge struct {
 	purger, other *stardust.DB
 	common        int64

@@ -15,8 +15,8 @@ import (
 // commit. A single commit of the source is never split.
 const editsPerCommit = 4096
 
-// stagedTree is the target as the edits of a step have left it so far. The edits go into a batch. A node
-// that they make has a negative entity until the end.
+// stagedTree is the target's tree with the edits that the replay of one commit has made so far. The
+// edits go into a batch. A node that they make has a negative entity until the end.
 type stagedTree struct {
 	stardust.Tree
 	batch *stardust.Batch

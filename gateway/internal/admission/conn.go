@@ -96,7 +96,8 @@ func (c *conn) CloseWrite() error {
 	return half.CloseWrite()
 }
 
-// moveToList puts a connection at the end of a list, or in none. The caller holds the mutex.
+// moveToList moves a connection to the end of one of the gate's lists or, for nil, takes it off its
+// list. The caller holds the mutex.
 func (g *Gate) moveToList(c *conn, to *list.List) {
 	if c.list != nil {
 		c.list.Remove(c.element)

@@ -27,10 +27,10 @@ var (
 
 // Defaults of [Options].
 const (
-	DefaultKeep    = 24 * time.Hour
-	defaultMost    = 1000
-	defaultPerUser = 200
-	keepDone       = 10 * time.Minute
+	DefaultKeep       = 24 * time.Hour
+	defaultMaxUploads = 1000
+	defaultPerUser    = 200
+	keepDone          = 10 * time.Minute
 )
 
 // Options are the options of [Open]. Zero fields have defaults.
@@ -68,7 +68,7 @@ func Open(dir string, options *Options) (*Area, error) {
 		o.Keep = DefaultKeep
 	}
 	if o.Most <= 0 {
-		o.Most = defaultMost
+		o.Most = defaultMaxUploads
 	}
 	if o.PerUser <= 0 {
 		o.PerUser = defaultPerUser
@@ -108,7 +108,7 @@ func (a *Area) load() error {
 	for _, entry := range entries {
 		ending := filepath.Ext(entry.Name())
 		id := strings.TrimSuffix(entry.Name(), ending)
-		left := ending == unfinished || (ending == descriptionSuffix || ending == content) && a.uploads[id] == nil
+		left := ending == unfinishedSuffix || (ending == descriptionSuffix || ending == contentSuffix) && a.uploads[id] == nil
 		if left && validID(id) && !unread[id] {
 			_ = os.Remove(filepath.Join(a.dir, entry.Name())) // a leftover only costs space
 		}

@@ -49,7 +49,7 @@ func TestAnUploadGoesOnAfterABreakAndARestart(t *testing.T) {
 		t.Fatalf("a broken body: %d, %v", n, err)
 	}
 	// Data that was written but never made durable does not count.
-	part, err := os.OpenFile(filepath.Join(dir, id+content), os.O_WRONLY|os.O_APPEND, 0)
+	part, err := os.OpenFile(filepath.Join(dir, id+contentSuffix), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func TestOneRequestAtATimeAddsToAnUpload(t *testing.T) {
 func TestWhatIsNoUploadStaysAlone(t *testing.T) {
 	dir := t.TempDir()
 	const id = "00112233445566778899aabbccddeeff"
-	for name, text := range map[string]string{"notes.txt": "x", id + descriptionSuffix: "not JSON", id + content: "x", "short.part": "x"} {
+	for name, text := range map[string]string{"notes.txt": "x", id + descriptionSuffix: "not JSON", id + contentSuffix: "x", "short.part": "x"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -186,7 +186,7 @@ func TestWhatIsNoUploadStaysAlone(t *testing.T) {
 	if a := open(t, dir, nil); len(a.List()) != 0 {
 		t.Error("it has uploads")
 	}
-	for name, there := range map[string]bool{"notes.txt": true, "short.part": true, id + descriptionSuffix: false, id + content: false} {
+	for name, there := range map[string]bool{"notes.txt": true, "short.part": true, id + descriptionSuffix: false, id + contentSuffix: false} {
 		if _, err := os.Stat(filepath.Join(dir, name)); (err == nil) != there {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -212,7 +212,7 @@ func TestBytesThatVanishedAreAskedForAgain(t *testing.T) {
 		"abcdef": func() error { return a.Finish(id, func(*Upload, io.Reader) error { return nil }) },
 	} {
 		_, err := a.Append(id, 0, strings.NewReader(sent))
-		if err := errors.Join(err, os.Truncate(a.filePath(id, content), 1)); err != nil {
+		if err := errors.Join(err, os.Truncate(a.filePath(id, contentSuffix), 1)); err != nil {
 			t.Fatal(err)
 		}
 		if err := next(); err == nil || a.uploads[id].Offset != 1 {
@@ -228,7 +228,7 @@ func TestAnUploadThatCannotBeReadNowIsKept(t *testing.T) {
 	if err := errors.Join(err, os.Remove(a.filePath(id, descriptionSuffix)), os.Mkdir(a.filePath(id, descriptionSuffix), 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(open(t, a.dir, nil).filePath(id, content)); err != nil {
+	if _, err := os.Stat(open(t, a.dir, nil).filePath(id, contentSuffix)); err != nil {
 		t.Error(err)
 	}
 }

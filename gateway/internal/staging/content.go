@@ -17,8 +17,8 @@ import (
 // File name suffixes of an upload.
 const (
 	descriptionSuffix = ".upload"
-	content           = ".part"
-	unfinished        = ".new"
+	contentSuffix     = ".part"
+	unfinishedSuffix  = ".new"
 )
 
 // bytesPerSync is the number of bytes between syncs.
@@ -27,11 +27,11 @@ const bytesPerSync = 64 << 20
 func (a *Area) filePath(id, ending string) string { return filepath.Join(a.dir, id+ending) }
 
 func (a *Area) openContent(u *Upload, flag int) (*seal.File, error) {
-	disk, err := system.OpenFile(a.filePath(u.ID, content), flag, 0o600)
+	disk, err := system.OpenFile(a.filePath(u.ID, contentSuffix), flag, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	return seal.NewFile(disk, u.cipher, u.ID+content), nil
+	return seal.NewFile(disk, u.cipher, u.ID+contentSuffix), nil
 }
 
 // acquire marks an upload as active, so that no other call changes it.
@@ -174,8 +174,8 @@ func (a *Area) Finish(id string, store func(u *Upload, from io.Reader) error) (e
 	if err := a.save(&u); err != nil {
 		a.options.Logger.Warn("cannot mark upload as finished", "upload", a.filePath(id, descriptionSuffix), "error", err)
 	}
-	if err := os.Remove(a.filePath(id, content)); err != nil {
-		a.options.Logger.Warn("cannot remove staged data of finished upload", "upload", a.filePath(id, content), "error", err)
+	if err := os.Remove(a.filePath(id, contentSuffix)); err != nil {
+		a.options.Logger.Warn("cannot remove staged data of finished upload", "upload", a.filePath(id, contentSuffix), "error", err)
 	}
 	return nil
 }
@@ -192,7 +192,7 @@ func (a *Area) save(u *Upload) error {
 	if err := makeDirectory(a.dir); err != nil {
 		return err
 	}
-	temp := a.filePath(u.ID, unfinished)
+	temp := a.filePath(u.ID, unfinishedSuffix)
 	file, err := system.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -211,7 +211,7 @@ func (a *Area) save(u *Upload) error {
 // holds mu.
 func (a *Area) remove(id string) error {
 	var all error
-	for _, ending := range []string{content, descriptionSuffix} {
+	for _, ending := range []string{contentSuffix, descriptionSuffix} {
 		if err := os.Remove(a.filePath(id, ending)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			all = errors.Join(all, err)
 		}

@@ -20,12 +20,12 @@ func TestADamagedEncryptedUploadCanBeResumed(t *testing.T) {
 			if _, err := a.Append(id, 0, bytes.NewReader(whole[:received])); err != nil {
 				t.Fatal(err)
 			}
-			part, err := os.ReadFile(a.filePath(id, content))
+			part, err := os.ReadFile(a.filePath(id, contentSuffix))
 			if err != nil {
 				t.Fatal(err)
 			}
 			part[at] ^= 1
-			if err := os.WriteFile(a.filePath(id, content), part, 0o600); err != nil {
+			if err := os.WriteFile(a.filePath(id, contentSuffix), part, 0o600); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := resume(a, id, whole); !errors.Is(err, seal.ErrOpen) {

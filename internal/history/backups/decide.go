@@ -19,7 +19,8 @@ type pathChange struct {
 	err              error
 }
 
-// isKept reports whether the latest tree should keep the change. It adds any conflict to the report.
+// isKept reports whether the latest tree should keep the restored backup's change at this path. It
+// adds any conflict to the report.
 func (c *pathChange) isKept() bool {
 	isDirectory := cmp.Or(c.old.Kind, c.now.Kind) == stardust.KindDirectory
 	coverage := c.commit.coverageOf(c.at, isDirectory)

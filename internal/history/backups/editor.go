@@ -28,7 +28,7 @@ type goal struct {
 // only cover those names.
 type goalsFunc func(at string, onlyNames []string) (map[string]goal, error)
 
-// subtreeGoal returns the goal of having node n with its whole subtree.
+// subtreeGoal returns the goal, or wanted state, in which a path has node n with its whole subtree.
 func subtreeGoal(n Node) goal {
 	return goal{n, func(_ string, onlyNames []string) (map[string]goal, error) {
 		children, err := n.children(onlyNames)

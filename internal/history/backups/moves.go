@@ -88,7 +88,8 @@ func (l removedFiles) add(n placedNode) error {
 	return err
 }
 
-// take returns the file of an entity, once. Otherwise it returns the zero value.
+// take returns the removed file that has an entity, and takes it out of the index. It returns the
+// zero value if there is none.
 func (l removedFiles) take(entity int64) placedNode {
 	defer delete(l.byEntity, entity)
 	return l.byEntity[entity]

@@ -45,8 +45,8 @@ type deferredHardLink struct {
 	absent   bool // a dry run did not make its directory
 }
 
-// deferHardLink returns the group of a file with several names, and reports whether
-// this name is kept for later.
+// deferHardLink returns the group of a file that has hard links, and reports whether this name is
+// to be linked later instead of written now.
 func (ex *exporter) deferHardLink(node *Node, in *openDir) (group *hardLinkGroup, later bool) {
 	key, linked := hardLinkKeyOf(node)
 	if !linked {

@@ -73,7 +73,7 @@ func (e *LostError) Error() string { return e.Err.Error() }
 // Unwrap returns the error itself.
 func (e *LostError) Unwrap() error { return e.Err }
 
-// localSource is a Source that yields local names.
+// localSource is a Source that converts the tree's stored names to local file names.
 type localSource struct{ Source }
 
 func (s localSource) Walk(entity int64) iter.Seq2[Node, error] {

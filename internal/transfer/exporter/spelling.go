@@ -40,8 +40,8 @@ type siblingNames struct {
 	listed map[string]bool // the names in the local directory when it was last listed
 }
 
-// maxSpellings bounds the spellings that a name is compared with. A disk that has accepted so many
-// tells them all apart.
+// maxSpellings bounds with how many similar names, such as those in another case, a name is
+// compared. A disk that has accepted so many tells them all apart.
 const maxSpellings = 16
 
 // allWrites is the capacity of the semaphore that counts queued files. Acquiring all of it waits until they are
@@ -90,7 +90,7 @@ func (ex *exporter) claimName(ctx context.Context, in *openDir, node *Node) erro
 	return nil
 }
 
-// awaitWrites waits until the files that were accepted are on the disk.
+// awaitWrites waits until all queued files are on the disk.
 func (ex *exporter) awaitWrites(ctx context.Context) error {
 	if err := ex.writing.Acquire(ctx, allWrites); err != nil {
 		return err
@@ -126,7 +126,8 @@ func (ex *exporter) checkShortName(ctx context.Context, in *openDir, node *Node)
 	return errors.New("this disk takes its name for the short name of another file; export it to another place")
 }
 
-// checkCollision returns an error if the disk has one file for a name and for another that was accepted.
+// checkCollision returns an error if the local file system treats a name as equal to one that the
+// export has already used in the directory.
 func (s *siblingNames) checkCollision(in *openDir, name string) error {
 	for _, rival := range s.byFold[foldName(name)] {
 		if rival == name || !in.has(name) || !in.has(rival) || s.listed[name] && s.listed[rival] {

@@ -97,9 +97,9 @@ func (ex *exporter) writeFile(ctx context.Context, f *exportFile) (transfer.Outc
 // smallFile is the size up to which the system calls around a file cost more than its bytes.
 const smallFile = 64 << 10
 
-// saveSmall writes a new small file without a name, and then links it into its directory. That takes
-// half of save's system calls. After an error nothing is left of it: save then tries, and knows how
-// to tell what is wrong.
+// saveSmall writes a new small file without a name, and then links it into its directory. That
+// takes half the system calls of an ordinary save. After an error nothing is left of the file: the
+// ordinary save then tries, and can tell what is wrong.
 func (ex *exporter) saveSmall(f *exportFile) error {
 	node, kept := &f.node, &f.node.Attributes
 	if node.Size > smallFile || ex.sparse || kept.Sparse || f.dir.refusesUnnamed.Load() {

@@ -152,7 +152,7 @@ func (im *importer) commit(ctx context.Context, items []*Item, r *remover) error
 	return nil
 }
 
-// reportOutcome reports an item's outcome.
+// reportOutcome adds what became of an imported file or directory to the report.
 func (im *importer) reportOutcome(item *Item) {
 	if item.aside && item.Err == nil {
 		return

@@ -207,7 +207,8 @@ func (im *importer) skip(path string, why error) {
 	im.Collector.Skip(path, why)
 }
 
-// markIncomplete notes that the tree may differ from a path's directory.
+// markIncomplete notes that something at a path was not imported, so the tree may differ from the
+// local directory that holds the path.
 func (im *importer) markIncomplete(path string) {
 	im.failing.Lock()
 	defer im.failing.Unlock()

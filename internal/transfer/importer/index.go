@@ -231,7 +231,7 @@ func (im *importer) loadKnownDirectory(ctx context.Context, at *pendingDirectory
 	return k, nil
 }
 
-// markSeen notes that the directory lists a name.
+// markSeen notes that the local directory's listing has a name.
 func (k *knownDirectory) markSeen(name string) {
 	if i := k.find(name); i >= 0 {
 		k.seen[i] = true
@@ -242,7 +242,7 @@ func (k *knownDirectory) markSeen(name string) {
 	}
 }
 
-// inTree reports whether the tree is known to have a name that was seen.
+// inTree reports whether the tree is known to have a name from the local directory's listing.
 func (k *knownDirectory) inTree(name string) bool {
 	_, read := k.now[name]
 	return read || k.find(name) >= 0
@@ -292,7 +292,7 @@ func (k *knownDirectory) trustedEntry(name string) int {
 	return i
 }
 
-// isUnchanged reports whether a file need not be looked at further.
+// isUnchanged reports whether a file is unchanged since the last import, and need not be read.
 func (k *knownDirectory) isUnchanged(e *listedEntry) bool {
 	i := k.trustedEntry(e.name)
 	if i < 0 || !e.stat.Unchanged(&k.entries[i]) {

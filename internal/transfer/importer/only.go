@@ -65,8 +65,8 @@ type selectedPathWalker struct {
 	directories map[string]*pendingDirectory // by path; nil for a directory that is missing or excluded
 }
 
-// visitPath dispatches the entry at a path. It returns the entry if that is a directory to be
-// listed.
+// visitPath passes the entry at a path on to be imported. It returns the entry if that is a
+// directory to be listed.
 func (o *selectedPathWalker) visitPath(ctx context.Context, path string) (*pendingDirectory, error) {
 	in, err := o.visitAncestors(ctx, transfer.ParentOf(path))
 	if in == nil || err != nil {

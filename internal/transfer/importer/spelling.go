@@ -37,7 +37,8 @@ type spellings struct {
 	names map[string]map[string]string
 }
 
-// spellingOf returns how a directory spells a name, or nothing if it lacks it.
+// spellingOf returns a name in the case in which a directory of the tree has it, or "" if the
+// directory lacks the name.
 func (k spellings) spellingOf(directory, name string) string {
 	if _, err := fs.Lstat(k.tree, path.Join(".", directory, name)); err == nil {
 		return name

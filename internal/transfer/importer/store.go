@@ -278,7 +278,7 @@ func (im *importer) deferHardLink(item *Item) {
 	im.late = append(im.late, item)
 }
 
-// storeDeferredLinks stores the deferred names, when everything else is committed.
+// storeDeferredLinks stores the hard links that were deferred, when everything else is committed.
 func (im *importer) storeDeferredLinks(ctx context.Context) error {
 	for i := 0; i < len(im.late); i += batchItems {
 		items := im.late[i:min(len(im.late), i+batchItems)]

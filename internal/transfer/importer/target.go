@@ -163,7 +163,7 @@ type Directory struct {
 // An import works with local names throughout. localTarget converts them on their way into the database and out of
 // it.
 
-// localTarget is a Target that takes and yields local names.
+// localTarget is a Target that converts between local file names and the tree's stored names.
 type localTarget struct{ Target }
 
 func (t localTarget) CheckName(name string) error { return t.Target.CheckName(localname.Escape(name)) }

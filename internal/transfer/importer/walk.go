@@ -66,7 +66,8 @@ func (im *importer) walk(ctx context.Context) error {
 	return nil
 }
 
-// visit dispatches the entries of a directory, and returns those that are to be listed.
+// visit passes the entries of a directory on to be imported, and returns the subdirectories that
+// are to be listed.
 func (im *importer) visit(ctx context.Context, dir *pendingDirectory) ([]pendingDirectory, error) {
 	k, err := im.loadKnownDirectory(ctx, dir)
 	if err != nil {

@@ -38,8 +38,8 @@ func NewOutage(ctx context.Context, t *ui.Terminal, timeout time.Duration) *Outa
 	return &Outage{timeout: timeout, stopped: ctx.Done(), notice: t.Notice}
 }
 
-// retryOptions returns how the calls to a URL are repeated. A command that is no job has a nil Outage, and
-// counts its attempts.
+// retryOptions returns the options for retrying the calls to a URL. A command that does not wait
+// out outages has a nil Outage, and makes a fixed number of attempts.
 func (w *Outage) retryOptions(url string, retries objectstore.Retries) *retry.Options {
 	if w == nil || retries == objectstore.NoRetries {
 		return &retry.Options{MaxRetries: retries}

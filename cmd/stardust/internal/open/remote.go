@@ -109,7 +109,7 @@ func (p Remote) Connect(ctx context.Context, o *Opener, patient bool) (_ objects
 	return own.openPrefix(ctx, p.Text, file.Options{MustExist: true}, upstreamRetries)
 }
 
-// InBucket is inStore for the database there, which is opened if it is encrypted; see
+// InBucket is InStore for the database there, which is opened if it is encrypted; see
 // Opener.unlock.
 func (p Remote) InBucket(ctx context.Context, o *Opener, db *stardust.DB, fn func(objectstore.Store) error) error {
 	return p.InStore(ctx, o, false, func(store objectstore.Store) error {

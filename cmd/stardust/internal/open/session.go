@@ -301,8 +301,9 @@ func (o *Opener) AcceptGuests(ctx context.Context, db *stardust.DB) (stop func(c
 // file.
 const jobPoll = 100 * time.Millisecond
 
-// openForJob opens a database for writing, for a server or a mount if job is not zero. Beside shared programs it
-// becomes one of them. Only one process at a time has each job, since it keeps files of its own beside the database.
+// openForJob opens a database for writing, for a server or a mount if job is not zero. If other
+// programs have the file open as shared writers, this process joins them. Only one process at a
+// time has each job, since it keeps files of its own beside the database.
 func (o *Opener) openForJob(ctx context.Context, file string, job container.Job, options *stardust.Options) (db *Database, err error) {
 	if job == 0 || o.Upstream != "" || o.UsesBucket(file) || system.Windows {
 		return o.openToWrite(ctx, file, options)

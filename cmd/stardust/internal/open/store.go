@@ -141,7 +141,8 @@ func driverRegistry(files file.Options, bandwidth objectstore.Bandwidth, silence
 	return r
 }
 
-// throttled limits a driver that has no option for it: a directory may be on another machine.
+// throttled limits the bandwidth of a store driver that has no option for that: a directory may be
+// on another machine.
 func throttled(open storeurl.Opener, bandwidth objectstore.Bandwidth) storeurl.Opener {
 	return func(ctx context.Context, u *url.URL, params *storeurl.Params) (objectstore.Store, io.Closer, string, error) {
 		store, closer, prefix, err := open(ctx, u, params)

@@ -18,7 +18,7 @@ const barStep = 256 << 10
 
 // Bar shows bytes done, their rate and the time left, on standard error and only
 // when that is a terminal; elsewhere it does nothing. All methods but done may
-// be called concurrently; done ends it, once, and waits for its goroutines.
+// be called concurrently; Done ends it, once, and waits for its goroutines.
 type Bar struct {
 	out      io.Writer
 	progress *mpb.Progress // nil when nothing is shown
@@ -82,7 +82,7 @@ func (b *Bar) Done(n int64) {
 	b.progress.Wait()
 }
 
-// countingReader tells a bar of the bytes that pass.
+// countingReader advances a progress bar by the bytes that are read.
 type countingReader struct {
 	r io.Reader
 	b *Bar
@@ -94,7 +94,7 @@ func (c countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// countingWriter tells a bar of the bytes that pass.
+// countingWriter advances a progress bar by the bytes that are written.
 type countingWriter struct{ b *Bar }
 
 func (c countingWriter) Write(p []byte) (int, error) {
