@@ -185,16 +185,21 @@ func (s *commitStep) isCoveredByBackup(c *change) (bool, error) {
 func (r *replayer) matchByPath(ctx context.Context, s *backups.Commit) error {
 	then, errThen := r.from.KeptFrom(s.Revision)
 	now, errNow := r.restorer.CurrentRoot(ctx)
-	err := cmp.Or(errThen, errNow)
+	restored, errRestored := r.to.KeptFrom(s.TargetRevision)
+	err := cmp.Or(errThen, errNow, errRestored)
 	if err != nil {
 		return err
 	}
 	source := then.Tree().WithContext(ctx)
 	match := func(at string, ours stardust.Record) error {
 		theirs, err := now.Find(at)
+		isInPlace := theirs.Exists()
+		if err == nil && !isInPlace { // a newer backup may have moved the node
+			theirs, err = now.Follow(r.restorer.RootOf(ctx, r.to, restored), at)
+		}
 		if theirs.Kind == ours.Kind && !r.restorer.IsEdited(at) {
 			r.nodes[ours.Entity] = theirs.Entity
-			r.agreed[theirs.Entity] = theirs.Digest == ours.Digest
+			r.agreed[theirs.Entity] = isInPlace && theirs.Digest == ours.Digest
 			delete(r.differs, ours.Entity)
 			delete(r.copies, ours.Entity)
 		}

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
@@ -36,11 +37,7 @@ func (r *replayer) restoreForgottenBackup(ctx context.Context, s *backups.Commit
 
 // factsAfterBackup says what the commits after a forgotten backup have recorded of one node. A forget moves the facts of a
 // dropped version to the next kept one, so a commit that only labels a file may seem to write or move it too.
-type factsAfterBackup struct {
-	inBatch, ofFile, ofPath, ofContent, ofOthers bool
-	// followsCopyIn says that the facts may have moved here from a commit for which mayWriteOldModTimes is true.
-	followsCopyIn bool
-}
+type factsAfterBackup struct{ inBatch, ofFile, ofPath, ofContent, ofOthers bool }
 
 func (l *factsAfterBackup) add(attribute string) {
 	switch attribute {
@@ -55,36 +52,42 @@ func (l *factsAfterBackup) add(attribute string) {
 	}
 }
 
-// isEdit reports whether the commits after a forgotten backup have done more than set the node's
-// attributes. hasOldTime says that the node has a modification time that the import can have seen.
-// An ordinary write replaces or removes that time.
-func (l *factsAfterBackup) isEdit(hasOldTime bool) bool {
-	isLabel := l.ofOthers && hasOldTime && !l.followsCopyIn
-	return l.inBatch || (l.ofFile || l.ofPath) && !isLabel || l.ofContent && !hasOldTime
+// isEdit reports whether the commits have done more than label the node. hasTime says that the node has a modification
+// time, which any write after the import would have replaced or removed.
+func (l *factsAfterBackup) isEdit(hasTime bool) bool {
+	return l.inBatch || l.ofFile || l.ofPath && !l.ofOthers || (l.ofPath || l.ofContent) && !hasTime
 }
 
-// mayWriteOldModTimes reports whether a commit may have written files with old modification times, as "cp -p" does.
-func mayWriteOldModTimes(t *stardust.Transaction) bool {
-	run := t.Run()
-	return t.Burst().ID != "" || run != nil && slices.Contains([]string{"put", "import", "untar", "restore"}, run.Command)
+// mayBeOfImport reports whether all that makes isEdit true may have moved here from the backup s. paths are those of the
+// node before and after, and modified is its last modification time.
+func (l *factsAfterBackup) mayBeOfImport(s *backups.Commit, paths []string, modified time.Time) bool {
+	isOnlyMoved := len(paths) == 2 && paths[0] != paths[1] && !l.ofOthers
+	return !l.inBatch && !isOnlyMoved && !modified.IsZero() && !modified.After(s.Time)
+}
+
+// isBackedUpAgain reports whether a backup of the source after a revision has replaced whatever was at a path.
+func (r *replayer) isBackedUpAgain(at string, after int64) bool {
+	for _, later := range r.backups {
+		if later.Revision >= after && later.Covers(at) {
+			return true
+		}
+	}
+	return false
 }
 
 // factsAfter reads the commits after a backup, up to a revision. Its result is by entity.
 func (r *replayer) factsAfter(s *backups.Commit, last int64) (map[int64]factsAfterBackup, error) {
 	all := make(map[int64]factsAfterBackup)
-	followsCopyIn := false
 	for t, err := range r.commits(s.Revision+1, last) {
 		if err != nil {
 			return nil, err
 		}
 		isBatch := annotationOf(&t, readset.NodesAnnotation) != nil || annotationOf(&t, readset.Annotation) != nil
-		followsCopyIn = followsCopyIn || r.backups[t.ID] == nil && mayWriteOldModTimes(&t)
 		for _, f := range t.Facts {
 			if f.Entity != 0 && r.backups[t.ID] == nil {
 				facts := all[f.Entity]
 				facts.add(f.Attribute)
 				facts.inBatch = facts.inBatch || isBatch
-				facts.followsCopyIn = followsCopyIn
 				all[f.Entity] = facts
 			}
 		}
@@ -107,8 +110,9 @@ func (r *replayer) findEditsAfter(ctx context.Context, s *backups.Commit) error 
 			return err
 		}
 		isOutside := slices.ContainsFunc(paths, func(at string) bool { return !backups.IsWithin(at, s.Destinations) })
-		hasOldTime := !file.ModTime.IsZero() && !file.ModTime.After(s.Time)
-		if facts.ofPath && isOutside || facts.isEdit(hasOldTime) {
+		// In doubt a change is an edit, unless the source has not kept its result either.
+		isOfImport := facts.mayBeOfImport(s, paths, file.ModTime) && r.isBackedUpAgain(paths[len(paths)-1], after.Revision())
+		if facts.ofPath && isOutside || facts.isEdit(!file.ModTime.IsZero()) && !isOfImport {
 			for _, at := range paths {
 				r.restorer.Edited[at] = true
 			}

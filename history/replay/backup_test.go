@@ -3,7 +3,6 @@ package replay_test
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -54,7 +53,7 @@ func describe(db *stardust.DB) (text string) {
 func TestAReplayOfBackupsEqualsTakingTurns(t *testing.T) {
 	need.SlowUnderWine(t)
 	need.Long(t)
-	kit.EachSeed(t, need.Seeds(t, 20, 400), func(t *testing.T, seed uint64) {
+	kit.EachSeed(t, need.Seeds(t, 30, 400), func(t *testing.T, seed uint64) {
 		random := rand.New(rand.NewPCG(seed, 105))
 		job := stardust.ImportOptions{Exclude: []string{"/scans"}, Workers: 1}
 		disk, paths := fstest.MapFS{"a": {Data: []byte("text0")}, "b": {Data: []byte("text1")}}, []string{"a", "b"}
@@ -155,21 +154,34 @@ func TestAnEditAfterAForgottenBackupStays(t *testing.T) {
 
 // The forget moves the facts of the write to the label's commit, just as those of the import.
 func TestALabeledWriteAfterAForgottenBackupStays(t *testing.T) {
-	for command, modified := range map[string]string{"a program": "2020-01-01T00:00:00Z", "put": "1970-01-01T01:00:00Z"} {
-		ours, theirs, common := diverged(t, "put diary 0; tag base")
-		backUp(t, ours, fstest.MapFS{}, 1, stardust.ImportOptions{})
-		kit.Must(t, ours.Run(t.Context(), &stardust.RunOptions{Command: command}, func(ctx context.Context) error {
-			file := must(stardust.Parse(fmt.Appendf(nil, `{"stardust/file":{"mtime":%q}}`, modified), stardust.JSON))
-			_, err := ours.Tree().WithContext(ctx).WriteFile("diary", []byte("written"), &stardust.PutOptions{Attributes: file})
-			return err
-		}))
-		play(t, ours, "patch diary {my 1}; put other 2")
-		backUp(t, ours, fstest.MapFS{}, 2, stardust.ImportOptions{Exclude: []string{"/diary"}})
-		play(t, ours, "forget")
-		backUp(t, theirs, fstest.MapFS{}, 3, stardust.ImportOptions{})
-		must(replay.Commits(t.Context(), ours, theirs, common))
-		if pathWith(theirs, "written") == "" {
-			t.Errorf("the write of %s is lost:\n%s", command, describe(theirs))
+	ours, theirs, common := diverged(t, "put diary 0; tag base")
+	backUp(t, ours, fstest.MapFS{}, 1, stardust.ImportOptions{})
+	must(ours.Tree().WriteFile("diary", []byte("written"), &stardust.PutOptions{File: &stardust.FileAttributes{ModTime: time.Unix(1, 0)}}))
+	play(t, ours, "patch diary {my 1}; put other 2")
+	backUp(t, ours, fstest.MapFS{}, 2, stardust.ImportOptions{Exclude: []string{"/diary"}})
+	play(t, ours, "forget")
+	backUp(t, theirs, fstest.MapFS{}, 3, stardust.ImportOptions{})
+	must(replay.Commits(t.Context(), ours, theirs, common))
+	if pathWith(theirs, "written") == "" {
+		t.Errorf("the write is lost:\n%s", describe(theirs))
+	}
+}
+
+// That the two files are one is a guess, so only a label follows it.
+func TestEditsOfANewFileThatTheOtherSideHasUnderALaterName(t *testing.T) {
+	for edit, want := range map[string]string{
+		"patch first {my {a 1}}": "diary=2 later=textmy:{a:1}, 0 conflicts",
+		"rm first":               "diary=2 later=text, 1 conflicts",
+		"put first other":        "diary=2 first~=other later=text, 1 conflicts",
+	} {
+		ours, theirs, common := diverged(t, "put diary 0")
+		backUp(t, ours, fstest.MapFS{"first": {Data: []byte("text")}}, 1, stardust.ImportOptions{})
+		play(t, ours, edit)
+		backUp(t, theirs, fstest.MapFS{"later": {Data: []byte("text")}}, 2, stardust.ImportOptions{})
+		report := must(replay.Commits(t.Context(), ours, theirs, common))
+		got := fmt.Sprintf("%s, %d conflicts", show(theirs, theirs.Tree()), len(report.Conflicts))
+		if got != want {
+			t.Errorf("%s: got %s, want %s", edit, got, want)
 		}
 	}
 }

@@ -64,6 +64,11 @@ func (s *Commit) coverageOf(at string, isDirectory bool) ignore.Coverage {
 	return coverage
 }
 
+// Covers reports whether the backup is known to have looked for a file at a path.
+func (s *Commit) Covers(at string) bool {
+	return IsWithin(at, s.Destinations) && s.coverageOf(at, false) == ignore.Covered
+}
+
 // Supersedes reports whether this backup replaces earlier, a backup that was committed before it. It is true if
 // earlier is nil.
 func (s *Commit) Supersedes(earlier *Commit) bool {

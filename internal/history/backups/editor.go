@@ -57,15 +57,16 @@ type edit struct {
 	bytes int
 }
 
-// applyGoal commits the edits that make the destinations match want, the goal of the root, and returns the last
+// applyGoal commits the edits that make the destinations of s match want, the goal of the root, and returns the last
 // revision. The final commit gets the stamp last, and any earlier commits get part. If last is nil, part is used
 // throughout, and nothing is committed when nothing changes.
-func (r *Restorer) applyGoal(ctx context.Context, destinations []string, want goal, part, last *commit.ReplayMetadata) (int64, error) {
+func (r *Restorer) applyGoal(ctx context.Context, s *Commit, want goal, part, last *commit.ReplayMetadata) (int64, error) {
+	destinations := s.Destinations
 	e, have, err := r.plan(ctx, destinations, want)
 	if err != nil {
 		return 0, err
 	}
-	hasMoves, err := e.planMoves()
+	hasMoves, err := e.planMoves(s)
 	if err != nil {
 		return 0, err
 	}

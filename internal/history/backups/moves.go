@@ -22,16 +22,17 @@ type placedNode struct {
 // removedFiles indexes the files that a plan removes.
 type removedFiles struct {
 	byEntity map[int64]placedNode
-	// labeled has the entities of those with lasting attributes, by content. An import takes equal content for a move.
-	labeled map[stardust.Digest][]int64
+	// byContent has the entities of the files that backup covers. An import takes equal content for a move.
+	byContent map[stardust.Digest][]int64
+	backup    *Commit
 }
 
 // planMoves turns the creations of files that the target has elsewhere into moves, and reports whether there were any.
-func (e *editor) planMoves() (hasMoves bool, _ error) {
+func (e *editor) planMoves(s *Commit) (hasMoves bool, _ error) {
 	if len(e.arriving) == 0 {
 		return false, nil
 	}
-	leaving := removedFiles{make(map[int64]placedNode), make(map[stardust.Digest][]int64)}
+	leaving := removedFiles{make(map[int64]placedNode), make(map[stardust.Digest][]int64), s}
 	for _, n := range e.leaving {
 		if err := leaving.add(n); err != nil {
 			return false, err
@@ -43,7 +44,7 @@ func (e *editor) planMoves() (hasMoves bool, _ error) {
 	}
 	for i, to := range e.arriving {
 		from := origins[i]
-		if !from.Exists() && !e.restoresTargetNodes {
+		if !from.Exists() && !e.restoresTargetNodes && s.Covers(to.at) {
 			from = leaving.takeByContent(to.Digest)
 		}
 		if !from.Exists() {
@@ -73,11 +74,10 @@ func (r *Restorer) entityInTarget(n Node) int64 {
 func (l removedFiles) add(n placedNode) error {
 	if !n.isDirectory() {
 		l.byEntity[n.Entity] = n
-		all, err := n.attributes()
-		if n.Size > 0 && len(all.Lasting()) > 0 {
-			l.labeled[n.Digest] = append(l.labeled[n.Digest], n.Entity)
+		if n.Size > 0 && l.backup.Covers(n.at) {
+			l.byContent[n.Digest] = append(l.byContent[n.Digest], n.Entity)
 		}
-		return err
+		return nil
 	}
 	children, err := n.children(nil)
 	for _, name := range slices.Sorted(maps.Keys(children)) {
@@ -96,9 +96,9 @@ func (l removedFiles) take(entity int64) placedNode {
 }
 
 func (l removedFiles) takeByContent(content stardust.Digest) (file placedNode) {
-	for !file.Exists() && len(l.labeled[content]) > 0 {
-		file = l.take(l.labeled[content][0])
-		l.labeled[content] = l.labeled[content][1:]
+	for !file.Exists() && len(l.byContent[content]) > 0 {
+		file = l.take(l.byContent[content][0])
+		l.byContent[content] = l.byContent[content][1:]
 	}
 	return file
 }

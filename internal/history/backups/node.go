@@ -86,6 +86,15 @@ func ignoreAbsent(err error) error {
 // Find returns the node at path at, or the zero node.
 func (v *view) Find(at string) (Node, error) { return v.nodeOf(v.tree.Resolve(at)) }
 
+// Follow returns what has become of the node at a path in an earlier tree of the same replica, or the zero node.
+func (v *view) Follow(earlierRoot Node, at string) (Node, error) {
+	was, err := earlierRoot.Find(at)
+	if err != nil {
+		return Node{}, err
+	}
+	return v.get(was.Entity)
+}
+
 // get returns the node of an entity, or the zero node.
 func (v *view) get(entity int64) (Node, error) {
 	if entity == 0 {

@@ -70,7 +70,7 @@ func (r *Restorer) Restore(ctx context.Context, s *Commit, stamps Stamps) error 
 	if err != nil {
 		return err
 	}
-	revision, err := r.applyGoal(ctx, s.Destinations, subtreeGoal(after), stamps.Part, stamps.Last(first.hasNewer()))
+	revision, err := r.applyGoal(ctx, s, subtreeGoal(after), stamps.Part, stamps.Last(first.hasNewer()))
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (r *Restorer) Restore(ctx context.Context, s *Commit, stamps Stamps) error 
 	if first.hasNewer() {
 		root = old
 	}
-	_, err = r.applyGoal(ctx, s.Destinations, goal{root, b.childGoals(ctx, old, now)}, stamps.Back, nil)
+	_, err = r.applyGoal(ctx, s, goal{root, b.childGoals(ctx, old, now)}, stamps.Back, nil)
 	s.TargetRevision = revision
 	r.AddBackup(s)
 	return cmp.Or(err, b.noteSupersededBackups(ctx))
