@@ -141,7 +141,7 @@ func stardust_db_open_until(path *C.stardust_const_char, options C.stardust_docu
 // openFile opens a database, and returns the path of its file. A temporary database's path is not known earlier.
 func openFile(path string, options *stardust.Options) (db *stardust.DB, file string, unlist func(), err error) {
 	if !options.Temporary {
-		db, unlist, err = openUnshared(path, func() (*stardust.DB, error) { return stardust.Open(path, options) })
+		db, unlist, err = openHiddenFromForks(path, func() (*stardust.DB, error) { return stardust.Open(path, options) })
 		return db, path, unlist, err
 	}
 	db, err = stardust.Open(path, options)
@@ -152,7 +152,7 @@ func openFile(path string, options *stardust.Options) (db *stardust.DB, file str
 	if err != nil {
 		return nil, "", nil, errors.Join(err, db.Close())
 	}
-	db, unlist, err = openUnshared(info.Path, func() (*stardust.DB, error) { return db, nil })
+	db, unlist, err = openHiddenFromForks(info.Path, func() (*stardust.DB, error) { return db, nil })
 	return db, info.Path, unlist, err
 }
 

@@ -13,9 +13,9 @@ import (
 	"github.com/stardustdb/stardust"
 )
 
-// openUnshared opens a database so that a forked child inherits none of its files and locks. Call forget after
+// openHiddenFromForks opens a database so that a forked child inherits none of its files and locks. Call forget after
 // closing the database. See fork_linux.c.
-func openUnshared(file string, open func() (*stardust.DB, error)) (db *stardust.DB, forget func(), err error) {
+func openHiddenFromForks(file string, open func() (*stardust.DB, error)) (db *stardust.DB, forget func(), err error) {
 	path := C.CString(realPath(file))
 	defer C.free(unsafe.Pointer(path))
 	listed := C.libstardust_fork_list(path) // before there is any lock

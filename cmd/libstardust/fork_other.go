@@ -4,8 +4,8 @@ package main
 
 import "github.com/stardustdb/stardust"
 
-// openUnshared opens a database. Only on Linux does a forked child let go of it.
-func openUnshared(_ string, open func() (*stardust.DB, error)) (db *stardust.DB, forget func(), err error) {
+// openHiddenFromForks opens a database. Only on Linux does a forked child let go of it.
+func openHiddenFromForks(_ string, open func() (*stardust.DB, error)) (db *stardust.DB, forget func(), err error) {
 	db, err = open()
 	return db, func() {}, err
 }

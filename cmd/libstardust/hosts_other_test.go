@@ -4,4 +4,6 @@ package main_test
 
 import "testing"
 
-func (*library) testSignalHandlers(t *testing.T) { t.Skip("only Linux signals another process's threads") }
+func (*library) testSignalHandlers(t *testing.T) {
+	t.Skip("only Linux signals another process's threads")
+}

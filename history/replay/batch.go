@@ -30,8 +30,8 @@ func annotationOf(t *stardust.Transaction, attribute string) *stardust.Document 
 	return nil
 }
 
-// checkBatchConflict reports whether the step replays a batch, which may be among its forgotten commits, and whether that batch
-// conflicts with the target.
+// checkBatchConflict reports whether the commit being replayed, or a forgotten commit that is
+// replayed with it, is a batch, and whether that batch conflicts with the target.
 func (s *commitStep) checkBatchConflict(ctx context.Context, t *stardust.Transaction) (together, clashes bool, err error) {
 	reads := s.reads
 	if reads == nil {

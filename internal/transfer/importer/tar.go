@@ -425,8 +425,8 @@ const (
 	basicACLSize = 4 + 3*8
 )
 
-// isKnownPAXRecord reports whether a record is stored in some way, or tells nothing that a file
-// has once it is unpacked.
+// isKnownPAXRecord reports whether the import loses nothing of a tar header's PAX record: the
+// record is stored in some way, or says nothing about the unpacked file.
 func isKnownPAXRecord(h *tar.Header, record string) bool {
 	if name, ok := strings.CutPrefix(record, "LIBARCHIVE.xattr."); ok { // bsdtar writes each extended attribute under two prefixes
 		_, twice := h.PAXRecords[tarfile.XattrPrefix+name]

@@ -199,7 +199,7 @@ func (t *tree) observe(c change) (matters bool, err error) {
 		delete(t.directories, c.path)
 	}
 	directory := known
-	info, err := os.Lstat(t.path(c.path))
+	info, err := os.Lstat(t.localPath(c.path))
 	if err == nil {
 		directory = info.IsDir()
 	}
@@ -212,14 +212,14 @@ func (t *tree) observe(c change) (matters bool, err error) {
 	return c.path != "." || c.kind != changed, nil
 }
 
-func (t *tree) path(path string) string { return filepath.Join(t.dir, filepath.FromSlash(path)) }
+func (t *tree) localPath(path string) string { return filepath.Join(t.dir, filepath.FromSlash(path)) }
 
 // watchRecursively watches a directory and all beneath it, each before it is read.
 func (t *tree) watchRecursively(path string) error {
 	for stack := []string{path}; len(stack) > 0; {
 		at := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
-		err := t.watcher.Add(t.path(at))
+		err := t.watcher.Add(t.localPath(at))
 		if errors.Is(err, fs.ErrNotExist) && at != "." {
 			continue // the directory's removal arrives as the next change
 		}
@@ -227,10 +227,10 @@ func (t *tree) watchRecursively(path string) error {
 			continue // importing the directory will also fail, and be reported
 		}
 		if err != nil {
-			return limit(t.path(at), err)
+			return limit(t.localPath(at), err)
 		}
 		t.directories[at] = true
-		entries, err := os.ReadDir(t.path(at))
+		entries, err := os.ReadDir(t.localPath(at))
 		if err != nil && at == "." {
 			return err
 		}
