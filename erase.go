@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/db/engine"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // While a reader keeps erased bytes in the file, [DB.Erase] retries the compaction up to eraseRetries times. The

@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
+	"github.com/stardustdb/stardust/internal/base/ignore"
 )
 
 // transferReport is the JSON form of a [stardust.TransferReport].

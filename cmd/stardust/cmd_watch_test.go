@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
+	"github.com/stardustdb/stardust/internal/base/ignore"
 )
 
 // watchProcess is a watch whose lines a test reads.

@@ -13,11 +13,11 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/backups"
 	"github.com/stardustdb/stardust/internal/storage/readset"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Report says what a replay did.

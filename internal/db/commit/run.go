@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Run groups the commits of one command. The queue adds the run's tree.RunInfo, as annotations, to each write that

@@ -3,9 +3,9 @@ package replica
 import (
 	"context"
 
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Annotation returns the note with a name that a revision shows. Its Value is nil if there is none.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Each commit of a run writes the run's mark, as one attribute of the root directory for each

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/db/tree"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Commit describes a readable commit of either replica, or what a forget has left of an import's commit.

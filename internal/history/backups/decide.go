@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
+	"github.com/stardustdb/stardust/internal/base/ignore"
 )
 
 // pathChange is what a restored backup has changed at one path within its destinations. It keeps the first error of its reads.

@@ -7,8 +7,8 @@ import (
 	"path"
 	"slices"
 
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/db/commit"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // backupRestore holds the state for restoring one backup of the source: an import into a directory, or a put of files.

@@ -4,8 +4,8 @@ import (
 	"path"
 	"slices"
 
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/transfer"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // markUnvisited notes that the tree stays as it is at and beneath a path.

@@ -5,9 +5,9 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/transfer"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 )
 
 // Guard looks for signs that an import would remove files by mistake.

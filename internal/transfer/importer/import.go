@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/fileindex"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 

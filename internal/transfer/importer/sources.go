@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/transfer"
-	"github.com/stardustdb/stardust/internal/transfer/ignore"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
