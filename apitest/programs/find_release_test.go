@@ -101,8 +101,11 @@ func checkQueriesBesideAnOlderRelease(t *testing.T, program string) {
 	_ = holder.Wait()
 
 	for _, line := range [][]string{
-		{"patch", file, "/described", `{"a": -1.5, "b": [1]}`}, {"forget", file, "--keep-last", "2"}, {"forget", file, "--path", "/described"},
-		{"compact", file}, {"check", file},
+		{"patch", file, "/described", `{"a": -1.5, "b": [1]}`},
+		{"forget", file, "--keep-last", "2"},
+		{"forget", file, "--path", "/described"},
+		{"compact", file},
+		{"check", file},
 	} {
 		kit.Run(t, exec.CommandContext(t.Context(), program, line...))
 		db = m.open(file)

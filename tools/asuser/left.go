@@ -55,14 +55,14 @@ func runShort(args []string, run func([]string) error, file string) error {
 	if err != nil {
 		return err
 	}
-	pattern := patternOf(names)
+	patterns := []string{patternOf(names)}
 	for _, arg := range args {
 		skipped, ok := strings.CutPrefix(arg, "-test.skip=")
 		if ok {
-			pattern += "|" + skipped
+			patterns = append(patterns, skipped)
 		}
 	}
-	return os.WriteFile(file, []byte(pattern), 0o600)
+	return os.WriteFile(file, []byte(strings.Join(patterns, "|")), 0o600)
 }
 
 // patternOf returns a pattern for exactly the tests that a list names, a line each.
