@@ -76,7 +76,7 @@ function writeFlags(given, { exclusive }) {
 // The options that cause no warning: those that every write takes, and those of fs that make no difference here.
 const HARMLESS_OPTIONS = new Set(["signal", "encoding", "highWaterMark", "mode", "flush", "autoClose", "emitClose", "start", "maxRetries", "retryDelay"]);
 /** @type {Set<string>} */
-const ignored = new Set();
+const warnedOptions = new Set();
 
 /**
  * Reports whether a value is a Date or a snapshot. Both are objects, so they could pass for options.
@@ -109,8 +109,8 @@ function warnOfIgnored(what, options, taken) {
     : [`a ${typeof options} in place of the options`];
   if (options instanceof AbortSignal) names.push("a signal in place of the options");
   for (const name of names) {
-    if (taken.includes(name) || HARMLESS_OPTIONS.has(name) || ignored.has(name)) continue;
-    ignored.add(name);
+    if (taken.includes(name) || HARMLESS_OPTIONS.has(name) || warnedOptions.has(name)) continue;
+    warnedOptions.add(name);
     process.emitWarning(`this ${what} ignores ${name}; stardust.d.ts lists its options`, {
       type: "IgnoredOptionWarning", code: "STARDUST_IGNORED_OPTION",
     });

@@ -5,7 +5,7 @@
 /** @import * as api from "../stardust" */
 /** @import { WriteArguments } from "./arguments" */
 /** @import { WithState } from "./snapshot" */
-/** @import { Surroundings } from "./transaction" */
+/** @import { TransactionContext } from "./transaction" */
 
 const { pipeline } = require("node:stream/promises");
 const {
@@ -158,7 +158,7 @@ class Database extends View {
    * @template T
    * @param {api.TransactionOptions | undefined} options
    * @param {boolean} isExclusive
-   * @param {(writer: Writer, surroundings: Surroundings) => Promise<T>} run
+   * @param {(writer: Writer, context: TransactionContext) => Promise<T>} run
    */
   #transact(options, isExclusive, run) {
     this.#guard.beforeWrite();
@@ -171,25 +171,25 @@ class Database extends View {
   /** @type {api.Database["transaction"]} */
   async transaction(build, options) {
     warnOfUnknownOptions(options, "exclusive", "message", ...(options?.exclusive ? ["timeout"] : []));
-    return this.#transact(options, Boolean(options?.exclusive), async (writer, surroundings) => {
+    return this.#transact(options, Boolean(options?.exclusive), async (writer, context) => {
       const batch = await (options?.exclusive ? exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)) : writer.call(c.db_batch, writer.handle, 0, null));
-      return (await Transaction.run(batch, surroundings, build)).revision;
+      return (await Transaction.run(batch, context, build)).revision;
     });
   }
 
   /** @type {api.Database["exclusively"]} */
   async exclusively(build, options = {}) {
     warnOfUnknownOptions(options, "timeout", "message");
-    const { value } = await this.#transact(options, true, async (writer, surroundings) =>
-      Transaction.run(await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)), surroundings, build));
+    const { value } = await this.#transact(options, true, async (writer, context) =>
+      Transaction.run(await exclusiveBatch(writer, this.#lane, timeoutOf(options.timeout)), context, build));
     return value;
   }
 
   /** @type {api.Database["atomically"]} */
   async atomically(build, options = {}) {
     warnOfUnknownOptions(options, "timeout", "message");
-    const { value } = await this.#transact(options, false, (writer, surroundings) =>
-      retryOnConflict(writer, this.#lane, timeoutOf(options.timeout), (batch) => Transaction.run(batch, surroundings, build)));
+    const { value } = await this.#transact(options, false, (writer, context) =>
+      retryOnConflict(writer, this.#lane, timeoutOf(options.timeout), (batch) => Transaction.run(batch, context, build)));
     return value;
   }
 
@@ -216,14 +216,14 @@ class Database extends View {
   /** @type {api.Database["writeFile"]} */
   async writeFile(path, data, options) {
     const all = optionsOf(options);
-    const terms = writeArguments(all, "flag");
+    const writeArgs = writeArguments(all, "flag");
     all.signal?.throwIfAborted();
     await this.#writeAtPath(path, async (handle) => {
-      if (isIterableContent(data)) return this.#writePieces(handle, path, data, terms, all);
+      if (isIterableContent(data)) return this.#writePieces(handle, path, data, writeArgs, all);
       const bytes = bytesOf(data, all.encoding);
-      if (bytes.length <= PIECE) return this.#write(handle, all, c.db_write_file_with_attributes, path, bytes, bytes.length, ...terms);
+      if (bytes.length <= PIECE) return this.#write(handle, all, c.db_write_file_with_attributes, path, bytes, bytes.length, ...writeArgs);
       return this.#withWriter(handle, all, async (writer) =>
-        writer.upload(await writer.createFile(path, terms), [bytes], all));
+        writer.upload(await writer.createFile(path, writeArgs), [bytes], all));
     });
   }
 
@@ -231,18 +231,18 @@ class Database extends View {
    * @param {number} handle
    * @param {string} path
    * @param {api.Pieces} pieces
-   * @param {WriteArguments} terms
+   * @param {WriteArguments} writeArgs
    * @param {api.ReadOptions} options
    */
-  async #writePieces(handle, path, pieces, terms, { encoding, signal }) {
+  async #writePieces(handle, path, pieces, writeArgs, { encoding, signal }) {
     const writer = new Writer(handle, this.#lane, undefined, this.#lookups.ended());
-    const open = () => writer.createFile(path, terms);
-    const { stream, fate } = writeStream(this, path, writer, open, { encoding });
+    const open = () => writer.createFile(path, writeArgs);
+    const { stream, outcome } = writeStream(this, path, writer, open, { encoding });
     try {
       await pipeline(pieces, copyPieces, stream, { signal });
     } catch (error) { // an abort ends the pipeline at once, also during the commit
       stream.destroy();
-      const made = await fate();
+      const made = await outcome();
       if (made !== true) throw made || error;
     }
   }
@@ -256,13 +256,13 @@ class Database extends View {
   /** @type {api.Database["createWriteStream"]} */
   createWriteStream(path, options) {
     const all = optionsOf(options);
-    const terms = writeArguments(all, "flags");
+    const writeArgs = writeArguments(all, "flags");
     if ("start" in all && all.start) throw wrongValue("start is no option: a file is written from its beginning, or appended to");
     text(path, "path");
     this.#guard.beforeWrite();
     const writer = new Writer(this.handle, this.#lane, undefined, this.#lookups.ended());
     // The stream asks for its file a tick later. By then closeAsync may have begun, which waits for it.
-    const opened = this.atPath(path, () => writer.createFile(path, terms));
+    const opened = this.atPath(path, () => writer.createFile(path, writeArgs));
     return writeStream(this, path, writer, () => opened, all, () => this.#guard.beforeMaintenance()).stream;
   }
 

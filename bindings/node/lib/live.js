@@ -1,4 +1,4 @@
-// Waits for the bucket of a live database, which take no thread.
+// Lets calls on a live database wait for its bucket without occupying a thread.
 "use strict";
 
 const { done, output } = require("./calls");

@@ -8,7 +8,7 @@ const { clearInterval, setInterval } = require("node:timers");
 const { done } = require("./calls");
 const { c } = require("./library");
 
-const POLL = 250; // milliseconds
+const POLL = 250; // milliseconds between two fetches of messages
 
 /**
  * Passes a database's log messages to a callback as they appear. Returns a function that stops this; call it before

@@ -26,7 +26,7 @@ class Opened {
 }
 
 /**
- * The last of the opens for writing that are under way, by path.
+ * Maps a file's path to its newest pending open for writing. The next open waits for that one.
  * @type {Map<string, Promise<unknown>>}
  */
 const opening = new Map();

@@ -43,7 +43,7 @@ const BUFFER_SIZE = 128 << 10;
 /** @type {ReadBuffer[]} */
 const freeBuffers = [];
 let buffersMade = 0;
-const quickBuffer = new ReadBuffer(BUFFER_SIZE); // for the answers from memory
+const quickBuffer = new ReadBuffer(BUFFER_SIZE); // for nonblocking reads, which the library answers from its cache
 
 function takeBuffer() {
   if (freeBuffers.length > 0 || buffersMade === MAX_BUFFERS) return freeBuffers.pop();

@@ -148,7 +148,7 @@ class CommittingStream extends Writable {
 }
 
 /**
- * Returns a stream that commits a file, and the promise of the commit's fate: true if it was made, its
+ * Returns a stream that commits a file, and a promise of the commit's outcome: true if it was made, its
  * error if that is unknown, and otherwise false. The stream closes the writer.
  * @param {object} database
  * @param {string} path
@@ -160,7 +160,7 @@ class CommittingStream extends Writable {
 function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_MARK, encoding, signal }, beforeEnd = () => {}) {
   const file = new File(path, open);
   /** @type {Promise<boolean | Error>} */
-  let fate = Promise.resolve(false);
+  let outcome = Promise.resolve(false);
   const stream = new CommittingStream({
     ...file.lifecycle, highWaterMark, signal, defaultEncoding: encoding ?? undefined,
     writev(pieces, callback) {
@@ -168,24 +168,24 @@ function writeStream(database, path, writer, open, { highWaterMark = HIGH_WATER_
       const written = writer.write(file.handle, data).then(() => {
         stream.bytesWritten += data.length;
       });
-      fate = written.then(() => false, () => false);
+      outcome = written.then(() => false, () => false);
       file.report(written, callback);
     },
     final(callback) {
       const committed = stream.commit(file.handle);
-      fate = committed.then(() => true, (error) => error?.reason === "unknown_outcome" && error);
+      outcome = committed.then(() => true, (error) => error?.reason === "unknown_outcome" && error);
       file.report(committed, callback);
     },
     destroy(error, callback) {
       writer.abort();
-      fate.then((known) => {
+      outcome.then((known) => {
         writer.close();
         file.lifecycle.destroy(known instanceof Error ? known : error ?? (known ? null : unfinished(stream)), callback);
       });
     },
   }, writer, beforeEnd);
   watch(stream, path, database, finalizerOf(file, writer));
-  return { stream, fate: () => fate };
+  return { stream, outcome: () => outcome };
 }
 
 /**

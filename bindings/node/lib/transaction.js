@@ -27,15 +27,15 @@ const ended = () => closed("the transaction has ended");
  * @param {api.WriteOptions} options
  */
 function checkedWriteArguments(options) {
-  const terms = writeArguments(options, "flag");
-  if (terms[0] & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
+  const writeArgs = writeArguments(options, "flag");
+  if (writeArgs[0] & Flag.APPEND) throw wrongValue("a transaction cannot append: read the file from it, and write it whole");
   options.signal?.throwIfAborted();
-  return terms;
+  return writeArgs;
 }
 
 /**
  * What a transaction gets from its database.
- * @typedef {{writer: Writer, enter: Enter, withState: WithState, message: string}} Surroundings
+ * @typedef {{writer: Writer, enter: Enter, withState: WithState, message: string}} TransactionContext
  */
 
 /** @implements {api.Transaction} */
@@ -52,7 +52,7 @@ class Transaction extends Reader {
 
   /**
    * @param {number} batch
-   * @param {Surroundings} surroundings
+   * @param {TransactionContext} context
    */
   constructor(batch, { writer, withState }) {
     super(batch, c.batch_release, "batch");
@@ -64,12 +64,12 @@ class Transaction extends Reader {
    * Commits the edits that build adds to a batch, and then releases the batch.
    * @template T
    * @param {number} batch
-   * @param {Surroundings} surroundings
+   * @param {TransactionContext} context
    * @param {(transaction: api.Transaction) => T | PromiseLike<T>} build
    */
-  static async run(batch, surroundings, build) {
-    const { writer, enter, message } = surroundings;
-    const transaction = new Transaction(batch, surroundings);
+  static async run(batch, context, build) {
+    const { writer, enter, message } = context;
+    const transaction = new Transaction(batch, context);
     try {
       if (message) done(c.batch_set_message(batch, message));
       const value = await enter(() => transaction.#build(build));
@@ -174,11 +174,11 @@ class Transaction extends Reader {
     try {
       text(path, "path");
       const all = optionsOf(options);
-      const terms = checkedWriteArguments(all);
-      if (isIterableContent(data)) return this.#order.upload(path, data, (pieces) => this.#add(path, () => this.#upload(path, pieces, terms, all)));
+      const writeArgs = checkedWriteArguments(all);
+      if (isIterableContent(data)) return this.#order.upload(path, data, (pieces) => this.#add(path, () => this.#upload(path, pieces, writeArgs, all)));
       const bytes = bytesOf(data, all.encoding);
-      const isHeld = this.#order.unfinished === 0 && this.#tryAddSmallFile(path, bytes, terms);
-      return isHeld ? Promise.resolve(yieldSometimes(undefined)) : this.#addInOrder(path, () => this.#store(path, bytes, terms, all));
+      const isAdded = this.#order.unfinished === 0 && this.#tryAddSmallFile(path, bytes, writeArgs);
+      return isAdded ? Promise.resolve(yieldSometimes(undefined)) : this.#addInOrder(path, () => this.#store(path, bytes, writeArgs, all));
     } catch (error) {
       if (isStream(data)) data.on("error", () => {}); // an error event without a listener would end the process
       return this.#addInOrder(path, () => Promise.reject(error));
@@ -189,7 +189,7 @@ class Transaction extends Reader {
    * Adds a small file without leaving this thread, and reports whether it could.
    * @param {string} path
    * @param {Buffer} bytes
-   * @param {WriteArguments} terms
+   * @param {WriteArguments} writeArgs
    */
   #tryAddSmallFile(path, bytes, [flags, ...rest]) {
     return tryNonblocking(c.batch_write_file_with_attributes, this.live(), path, bytes, bytes.length, flags | Flag.AT_ONCE, ...rest);
@@ -198,24 +198,24 @@ class Transaction extends Reader {
   /**
    * @param {string} path
    * @param {Buffer} bytes
-   * @param {WriteArguments} terms
+   * @param {WriteArguments} writeArgs
    * @param {api.ReadOptions} options
    */
-  #store(path, bytes, terms, options) {
+  #store(path, bytes, writeArgs, options) {
     options.signal?.throwIfAborted();
-    if (bytes.length > PIECE) return this.#upload(path, [bytes], terms, options);
-    const isHeld = this.#tryAddSmallFile(path, bytes, terms);
-    return isHeld ? yieldSometimes(undefined) : this.#writer.callOnPool(c.batch_write_file_with_attributes, this.live(), path, bytes, bytes.length, ...terms);
+    if (bytes.length > PIECE) return this.#upload(path, [bytes], writeArgs, options);
+    const isAdded = this.#tryAddSmallFile(path, bytes, writeArgs);
+    return isAdded ? yieldSometimes(undefined) : this.#writer.callOnPool(c.batch_write_file_with_attributes, this.live(), path, bytes, bytes.length, ...writeArgs);
   }
 
   /**
    * @param {string} path
    * @param {api.Pieces} pieces
-   * @param {WriteArguments} terms
+   * @param {WriteArguments} writeArgs
    * @param {api.ReadOptions} options
    */
-  async #upload(path, pieces, terms, options) {
-    const stored = outputAsync(c.batch_create_file_with_attributes, this.live(), path, ...terms).then((stream) => this.#writer.upload(stream, pieces, options));
+  async #upload(path, pieces, writeArgs, options) {
+    const stored = outputAsync(c.batch_create_file_with_attributes, this.live(), path, ...writeArgs).then((stream) => this.#writer.upload(stream, pieces, options));
     this.#uploads.add(stored);
     await stored;
     this.#uploads.delete(stored);
@@ -226,8 +226,8 @@ class Transaction extends Reader {
     try {
       // The arguments are read now, since the caller may change the objects before this edit's turn.
       const digits = text(typeof digest === "string" ? digest : digest?.["#sha256"], "digest");
-      const terms = checkedWriteArguments(plainOptions(options) ?? {});
-      return this.#edit(c.batch_write_published_with_attributes, path, () => [digits, ...terms]);
+      const writeArgs = checkedWriteArguments(plainOptions(options) ?? {});
+      return this.#edit(c.batch_write_published_with_attributes, path, () => [digits, ...writeArgs]);
     } catch (error) {
       return this.#addInOrder(path, () => Promise.reject(error));
     }

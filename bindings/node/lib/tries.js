@@ -10,7 +10,7 @@ const { onPool, output } = require("./calls");
 const { StardustError } = require("./errors");
 const { c } = require("./library");
 
-const SHORTEST_WAIT = 50; // milliseconds; a guest needs some to get a turn that is free
+const SHORTEST_WAIT = 50; // milliseconds; a guest needs a round trip to the holder even if the write lock is free
 
 /**
  * Waits for the write lock, and returns an exclusive batch.
@@ -25,7 +25,7 @@ function exclusiveBatch(writer, line, timeout) {
 }
 
 /**
- * Calls run with a batch, and after each conflict with another.
+ * Calls run with a batch. After each conflict, it calls run again with a new batch.
  * @template T
  * @param {Writer} writer
  * @param {Lane} line where the database's writes wait
@@ -34,7 +34,7 @@ function exclusiveBatch(writer, line, timeout) {
  */
 async function retryOnConflict(writer, line, timeout, run) {
   const retry = output(c.db_retry, writer.handle, timeout === undefined ? 0 : Math.max(timeout, 1));
-  const timer = timeout === undefined ? undefined : setTimeout(writer.abort, timeout); // for the waits outside the library
+  const timer = timeout === undefined ? undefined : setTimeout(writer.abort, timeout); // the library's own timeout does not end a wait in our queue
   /** @type {StardustError | undefined} */
   let conflict;
   try {

@@ -20,7 +20,7 @@ const { Flag, c } = require("./library");
 // the memory.
 const PIECE = 4 << 20;
 
-const LAST_CHANCE = 50; // milliseconds for which a write goes on after its deadline
+const GRACE_PERIOD = 50; // milliseconds for which a write goes on after its deadline
 const LOCK_WAIT_LIMIT = 29_000; // milliseconds; nearly what the library waits for a turn
 
 /** Makes the library calls of one write, stream or transaction. It must be closed. */
@@ -35,7 +35,7 @@ class Writer {
   /** @type {NodeJS.Timeout | undefined} */
   #lastChance;
   /**
-   * What an abort calls to end each wait.
+   * The callbacks that end this writer's pending waits when it is aborted.
    * @type {Set<() => void>}
    */
   #waits = new Set();
@@ -77,7 +77,7 @@ class Writer {
       return;
     }
     c.db_hurry(this.handle);
-    this.#lastChance = setTimeout(this.abort, LAST_CHANCE);
+    this.#lastChance = setTimeout(this.abort, GRACE_PERIOD);
   }
 
   abort = () => {
@@ -170,12 +170,12 @@ class Writer {
   /**
    * Begins the upload of a file. In a live database, that may wait for the bucket.
    * @param {string} path
-   * @param {WriteArguments} terms
+   * @param {WriteArguments} writeArgs
    * @returns {Promise<number>}
    */
-  createFile(path, terms) {
-    if (!c.db_is_live(this.handle)) return outputAsync(c.db_create_file_with_attributes, this.handle, path, ...terms);
-    return this.#done(c.db_create_file_with_attributes(this.handle, path, ...terms, null));
+  createFile(path, writeArgs) {
+    if (!c.db_is_live(this.handle)) return outputAsync(c.db_create_file_with_attributes, this.handle, path, ...writeArgs);
+    return this.#done(c.db_create_file_with_attributes(this.handle, path, ...writeArgs, null));
   }
 
   /**

@@ -239,6 +239,7 @@ class Owner:
         return self._handle
 
     def close(self) -> None:
+        """Releases this object, as the end of its with statement does. A transaction drops its edits. A second call does nothing."""
         handle, self._handle = self._handle, 0
         try:
             if handle:

@@ -28,7 +28,7 @@ def track(database: Owner) -> Iterator[list[int]]:
 class Bound(Owner):
     """A further handle of a database, for the calls of one write."""
 
-    _told = 0  # the last commit that the trackers know
+    _tracked_commit = 0  # the last commit that the trackers know
 
     def __init__(self, database: int, cancel: int = 0, flags: int = 0) -> None:
         self._database = database
@@ -44,9 +44,9 @@ class Bound(Owner):
     def tell_trackers(self) -> None:
         """Adds the handle's commit to the lists of track_commits, if it has made a new one."""
         commit = c.db_last_commit(self._handle)
-        if commit <= self._told:
+        if commit <= self._tracked_commit:
             return
-        self._told = commit
+        self._tracked_commit = commit
         for database, commits in _trackers.get():
             if database._handle == self._database:
                 commits.append(commit)
@@ -56,5 +56,5 @@ class Bound(Owner):
         if not isinstance(value, dict):
             return value
         result = WriteResult(value)
-        result.commit = self._told
+        result.commit = self._tracked_commit
         return result

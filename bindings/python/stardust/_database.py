@@ -63,7 +63,7 @@ from ._types import (
     Version,
     WriteOptions,
 )
-from ._view import _checked_limit, last_name, own, take_buffer
+from ._view import _checked_limit, last_name, take_buffer, this_thread
 from ._waits import Waits, may_block
 from ._watch import Cancel, OnProblem, OnProgress
 
@@ -99,23 +99,42 @@ class Hold(Owner):
 
 
 class Database(Writable):
-    """An open database, which is made if it is missing. Any thread may use it.
+    """An open database, which is made if it is missing. Any thread may use it. Close it, or use it in a with statement.
 
-    options are those of stardust_db_open in stardust.h, and the keywords add to them. With a passphrase, age identities or
-    recipients, a new file is encrypted. lock_timeout is how many seconds to wait for another writer; None means five.
-    With shared, any number of processes write the file at once. A write that has waited for write_timeout seconds raises
-    TimeoutError if it has changed nothing, and otherwise an Error with the code unknown_outcome. With maintain, the policy of
-    set_retention is applied in the background, by one of the processes that ask for it. With fast_commits, small commits
-    flush once; the file keeps that until an open says False. With checksum_reads, reads go by checksums and not by digests.
+    Paths in the database begin at its root, with or without a slash. Each write is one commit, whose number is its revision.
+    The dict that a write returns has that number as `.commit`, which is 0 if the write changed nothing.
+    Its member "revision" may be that of somebody's earlier commit. `track_commits` tells the commit of every write.
 
-    In another process, after a fork or a pickle, it opens its file again. A pickle has the keys.
+    Writes share these keywords:
 
-    A write with an expected_revision raises an Error with the code stale_revision unless its node
-    has that revision, and with an expected_entity unless it is also that entity. One with exclusive raises
-    FileExistsError unless the name is free.
+    - `attributes`: each member replaces the file's attribute of that name, and None removes it. The others stay.
+    - `exclusive`: raises FileExistsError unless the name is free.
+    - `expected_revision`: raises an Error with the code stale_revision unless the node has that revision. 0 allows any.
+    - `expected_entity`: does the same unless the node is that entity. Two files of one commit have the same revision.
 
-    A dict that a write returns has the attribute commit: the revision that the write made, or 0 if it changed nothing.
-    track_commits tells that of every write. A node's "revision" may be that of somebody's earlier commit.
+    In another process, after a fork or a pickle, it opens its file again. A pickle has the keys in the clear.
+
+    Args:
+        path: The database's file.
+        options: A dict of rarer options, or DUST text. It must have `"plugins": {"objects": {}}`.
+            "memoryBudget" is the number of bytes for buffers and caches, 256 MiB by default.
+            "compression" is "none" or "zstd", for new content. "mustExist" refuses to make the file.
+            "guest", if False, waits for a running serve, mount or watch instead of writing through it.
+            "sharedOnly" admits only processes that ask for shared too.
+        read_only: Refuses writes. Another process may write meanwhile.
+        passphrase: Opens an encrypted file, or encrypts a new one.
+        identities: Private keys of age, which do the same.
+        recipients: Public keys of age, for which a new file is encrypted too.
+        lock_timeout: How many seconds to wait for another writer to close the file. None means five.
+        shared: Lets any number of processes write the file at once.
+        write_timeout: How many seconds a write may wait. It then raises TimeoutError, and has changed nothing.
+            If it may have been made, it raises an Error with the code unknown_outcome instead.
+        maintain: Applies the policy of `set_retention` in the background. Of several processes, one does the work.
+        fast_commits: Lets a small commit flush the disk once, which is as durable. The file keeps this until an open says False.
+        checksum_reads: Lets a read verify only the checksums of its blocks, which is faster than hashing whole chunks.
+
+    Raises:
+        Error: With the code in_use, not_a_database, newer_format, key_required, wrong_key or not_encrypted.
     """
 
     _prefix = "db_"
@@ -156,7 +175,7 @@ class Database(Writable):
         self._opening = opening
         self._callbacks = threading.local()
         self._uploads: weakref.WeakSet[Upload] = weakref.WeakSet()  # the files that were opened for writing
-        self._reads_only = False  # until the first write; see _reopen
+        self._reads_only = False  # whether a forked child has the file open read-only, as it does until its first write
         self._read_only_handle: Handle | None = None  # the read-only handle that was used until the first write
 
     def _note_writer(self) -> None:
@@ -251,6 +270,11 @@ class Database(Writable):
         return handle
 
     def call(self, operation: str, request: Request) -> Any:
+        """Runs a low-level operation, which names nodes by their entities: `db.call("get", {"entity": 1})`.
+
+        The reads are get, lookup, children, path, files and manifest. The writes are create, update, move and remove.
+        docs/reference/objects.md has their requests and results.
+        """
         if operation not in _WRITES:
             return super().call(operation, request)
         with document(request) as given:
@@ -267,6 +291,7 @@ class Database(Writable):
             raise invalid(f"a callback can't {action} the database that its call works on")
 
     def close(self) -> None:
+        """Closes the database. Files that are still being written are dropped. A second call does nothing."""
         if self._handle and not sys.is_finalizing():  # gevent's thread-locals are gone by then, and so are all callbacks
             self._refuse_in_callback("close")
         super().close()
@@ -276,12 +301,16 @@ class Database(Writable):
             return Stream(new_handle(c.db_plugin_stream_open, self._live(), b"objects", b"open", given), False, self)
 
     def upload(self) -> Stream:
-        """Begins a payload without a name."""
+        """Begins to store content without a name. Write to the stream, and call its finish. It waits for no transaction."""
         waits = self._waits(self._upload_handle())
         return Stream(waits.handle(c.db_plugin_stream_open, b"objects", b"upload", 0), True, self, waits)
 
     def put(self, data: Bytes) -> Report:
-        """Publishes bytes as one payload without a name."""
+        """Stores content without a name. It waits for no transaction.
+
+        Returns "digest", "size" in bytes, and "deduplicated": whether the database had that content already.
+        `Transaction.write_published` takes the digest, and gives the content a path.
+        """
         with self.upload() as upload:
             upload.write(data)
             return upload.finish()
@@ -304,12 +333,15 @@ class Database(Writable):
         return transaction._begin_in_turn(timeout) if exclusive else transaction._begin()
 
     def atomically(self, function: Callable[[Transaction], _T], *, timeout: float | None = None, message: str = "") -> _T:
-        """Calls a function with a transaction, commits that, and returns what the function did.
+        """Calls a function with a transaction, commits that, and returns the function's result.
 
         If another writer has changed what the transaction read, it waits for its turn and calls the function again.
-        So that must have no other effect than its edits. After timeout seconds it raises the last
-        conflict. The timeout also ends a wait, as write_timeout does. Without one, it tries for 30 seconds.
-        A stream that one try has read is used up in the next. So store an upload first, with put or upload, and only name it here.
+        So the function must have no other effect than its edits. A stream that one try has read is used up in the next:
+        store an upload first, with put or upload, and only name it here.
+
+        After timeout seconds it raises the last conflict. The timeout also ends a wait, as write_timeout does.
+        Without one, it tries for 30 seconds. The message describes the commit in the log.
+
         Inside another transaction of this database it raises ValueError, since it would commit by itself.
         """
         self._writable()
@@ -368,32 +400,36 @@ class Database(Writable):
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
         *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> Node:
+        """Stores text as `write_bytes` stores bytes. encoding and errors are those of str.encode, with UTF-8 as the default."""
         encoded = str.encode(data, encoding or "utf-8", errors or "strict")
         return self.write_bytes(
             path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive, **with_attributes(attributes),
         )
 
     def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> Node:
+        """Makes a directory, and returns it. parents also makes the missing ones above it. exist_ok accepts one that exists."""
         return cast(Node, self._write_at_path(c.db_make_directory, path, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
 
     def makedirs(self, path: Path, *, exist_ok: bool = False) -> Node:
+        """Makes a directory and the missing ones above it, and returns it. exist_ok accepts one that exists."""
         return self.mkdir(path, parents=True, exist_ok=exist_ok)
 
     def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
-        """Moves a node as os.replace does."""
-        own.note_removal(source)
+        """Moves a file or directory with its attributes, and returns it. As os.replace does, it replaces a file at the target."""
+        this_thread.note_removal(source)
         with tree_path(target) as name:
             return cast(Node, self._write_at_path(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
 
     def _remove(self, path: Path, flags: int, expects: Conditions) -> None:
         self._write_at_path(c.db_remove_if_entity, path, flags, *expects)
-        own.note_removal(path)
+        this_thread.note_removal(path)
 
     def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
         """Removes a file. History keeps it."""
         self._remove(path, 0, conditions(expected_revision, expected_entity))
 
     def rmdir(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
+        """Removes an empty directory. One with entries raises an Error with the code not_empty."""
         self._remove(path, DIRECTORY, conditions(expected_revision, expected_entity))
 
     def rmtree(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
@@ -489,6 +525,8 @@ class Database(Writable):
         If both sides have changed the same thing, nothing changes, and it raises an Error with the code changed_since.
         Its report["conflicts"] has all relative paths, and report["details"] says what each side did.
         To merge later work of the same branch, first move the tag to the result's "at".
+
+        The message describes the commit in the log.
         """
         with tree_path(source) as name:
             handle = self._wait_for_transactions(self._writable())
@@ -510,9 +548,29 @@ class Database(Writable):
         keep_monthly: int = 0, keep_yearly: int = 0, keep_within: timedelta | str | None = None,
         unnamed: bool = False, dry_run: bool = False, end_series: str | Sequence[str] | None = None,
     ) -> Report:
-        """Drops for good the revisions that no rule keeps; see stardust_db_forget in stardust.h.
+        """Drops for good the revisions that no rule keeps, and the content that only they had. `compact` then frees the space.
 
-        end_series has the ids of series to end first. The report lists the series.
+        The latest revision and tagged ones always stay. The rules count runs: a run is one commit, or all commits of one import.
+        They apply to each series by itself, such as the imports into one directory. A count of -1 keeps all.
+
+        Args:
+            keep_last: Keeps so many of the newest runs.
+            keep_hourly: Keeps the last run of each of so many hours.
+            keep_daily: The same for days, in the local time zone.
+            keep_weekly: The same for weeks, which begin on Monday.
+            keep_monthly: The same for months.
+            keep_yearly: The same for years.
+            keep_within: Keeps every state of a recent time, such as "30d".
+            unnamed: Also frees the content of a put or upload that never got a path.
+            dry_run: Only reports.
+            end_series: The ids of series to end first, so that their last runs can expire.
+
+        Returns:
+            The numbers of revisions "kept" and "forgotten", and what went: "versions", "payloads", "payloadBytes", "chunks"
+            and "chunkBytes". If there are "series", each has its "id" and "destination", and counts its "runs" and those "kept".
+
+        Raises:
+            ValueError: There is no rule.
         """
         options = _without_none(
             keepLast=keep_last, keepHourly=keep_hourly, keepDaily=keep_daily, keepWeekly=keep_weekly,
@@ -527,8 +585,9 @@ class Database(Writable):
         self, *, keep_last: int = 0, keep_hourly: int = 0, keep_daily: int = 0, keep_weekly: int = 0,
         keep_monthly: int = 0, keep_yearly: int = 0, keep_within: timedelta | str | None = None, unnamed: bool = False,
     ) -> None:
-        """Stores the rules of forget as the policy that maintain applies. Storing the same one again makes no commit.
+        """Stores the policy that the option maintain applies. Storing the same one again makes no commit.
 
+        keep_last, keep_hourly, keep_daily, keep_weekly, keep_monthly, keep_yearly, keep_within and unnamed are the rules of `forget`.
         Without keep_within, maintain also keeps every state of the last day.
         """
         policy = _without_none(
@@ -547,11 +606,15 @@ class Database(Writable):
         self._write(self._writable(), c.db_remove_retention)
 
     def erase(self, path: Path, *, missing_ok: bool = False, dry_run: bool = False, compact: bool = True) -> Erased:
-        """Removes a file or directory from every revision, and its bytes from the database's file.
+        """Removes a file or directory from every revision, and its bytes from the database's file. That cannot be undone.
 
-        The path is literal. The result's "stays" says what is left, and why. With missing_ok, a path that no
-        revision has raises nothing, and what an expiry or an earlier erase has left is still erased.
-        For many erases in a row, pass compact=False, and call compact() once after them.
+        The result's "stays" says what is left, and why.
+
+        Args:
+            path: It is taken literally, without wildcards. It may have been removed already.
+            missing_ok: Accepts a path that no revision has, and still wipes what an expiry or an earlier erase has left.
+            dry_run: Only reports.
+            compact: False leaves the bytes to the next `compact`, which is faster for many erases in a row.
         """
         options = {"ifExists": missing_ok, "dryRun": dry_run, "noCompact": not compact}
         with tree_path(path) as name, document(options) as given:
@@ -559,7 +622,11 @@ class Database(Writable):
             return cast(Erased, self._call_untimed(handle, c.db_erase, name, given))
 
     def compact(self) -> Report:
-        """Gives free space back to the file system."""
+        """Wipes forgotten bytes, and gives free space back to the file system. Other writes wait while it rewrites the tables.
+
+        Returns the file's length as "sizeBefore" and "sizeAfter", and its use of the disk as "storedBefore" and "storedAfter",
+        all in bytes. "waiting" says that a reader has kept some space for the next time.
+        """
         return cast(Report, self._call_untimed(self._wait_for_transactions(self._writer()), c.db_compact))
 
     def keys(self) -> list[Key]:
@@ -567,22 +634,37 @@ class Database(Writable):
         return cast("list[Key]", done(c.db_keys(self._live())))
 
     def add_passphrase(self, passphrase: str, label: str = "") -> Key:
+        """Lets a further passphrase open an encrypted file, which can have ten keys. label is a note that `keys` shows."""
         return cast(Key, done(c.db_add_passphrase(self._writer(), text(passphrase, "passphrase"), text(label, "label"))))
 
     def add_recipient(self, recipient: str) -> Key:
+        """Lets the identity of a public key of age open an encrypted file, which can have ten keys."""
         return cast(Key, done(c.db_add_recipient(self._writer(), text(recipient, "recipient"))))
 
     def remove_key(self, number: int) -> None:
+        """Removes a key by its "number", unless it is the last. Whoever had the key may have kept what decrypts the file."""
         done(c.db_remove_key(self._writer(), integer(number, "number", 32)))
 
     def info(self) -> Report:
+        """Describes the database.
+
+        - "path", "format", "identity", "compression" and "fileSize" describe its file. "fastCommits" is there if that is on.
+        - "lastRevision" is the newest commit. "files" and "directories" count the nodes.
+        - "payloads" and "payloadBytes" count the different contents, and "chunks" and "chunkBytes" their different pieces.
+        - "storedBytes" is the size of those pieces after compression.
+        - "attributeIndex" and "elementIndex" say whether the file has those indexes for queries.
+        """
         return cast(Report, done(c.db_info(self._live())))
 
     def hold_writes(self, cancel: Cancel | None = None) -> Hold:
-        """Refuses all writes until it is closed: use it in a with statement."""
+        """Refuses all writes until the result is closed, so that the file can be copied: `with db.hold_writes():`.
+
+        Writes raise an Error with the code writes_held meanwhile. cancel ends the wait for earlier writes.
+        """
         return Hold(self._writer(), cancel._handle if cancel else 0)
 
     def snapshot(self) -> Snapshot:
+        """Returns the tree as it is now. Later writes do not change it. Use it in a with statement."""
         if self._reads_by_snapshot:
             return self.as_of("latest")
         return Snapshot(new_handle(c.db_snapshot, self._live()), self)
@@ -609,6 +691,7 @@ class Database(Writable):
             self._write(handle, c.db_set_tag, text(name, "name"), kept.revision())
 
     def remove_tag(self, name: str) -> None:
+        """Removes a tag. Its revision stays until it is forgotten."""
         self._write(self._writable_with_warning(), c.db_remove_tag, text(name, "name"))
 
     def tags(self) -> list[Tag]:
@@ -616,12 +699,19 @@ class Database(Writable):
         return cast("list[Tag]", done(c.db_tags(self._live())))
 
     def backup(self, path: Path, progress: OnProgress = None, cancel: Cancel | None = None) -> None:
-        """Copies the database to a new file, while others read and write."""
+        """Copies the database to a new file, while others read and write.
+
+        The path must not exist, and a failure leaves no file. progress and cancel are as for `import_`.
+        """
         arguments = self._live(), local_path(path)
         self._watch(progress, None, cancel).run(c.db_backup, *arguments)
 
     def check(self, progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None) -> Report:
-        """Verifies the whole file. Damage is in the report, and raises nothing."""
+        """Verifies the whole file. Damage is in the report, and raises nothing.
+
+        The report counts the problems in "damaged", and has the first 1000 as text in "problems". It counts what was verified
+        in "chunks", "bytes", "payloads", "nodes", "versions" and "transactions". progress, problem and cancel are as for `import_`.
+        """
         self._refuse_in_callback("check")
         handle = self._live()
         return cast(Report, self._watch(progress, problem, cancel).run(c.db_check, handle))
@@ -630,9 +720,23 @@ class Database(Writable):
         self, path: Path, into: Place = 0, options: Request = None,
         progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None,
     ) -> Report:
-        """Copies a directory of the operating system into one of the database.
+        """Copies a directory of the operating system into the database. After an interruption, call it again.
 
-        That is given by its entity, or by its path, which is made if it is missing. The default is the root.
+        Args:
+            path: The local directory.
+            into: A directory's path, which is made if it is missing, or its entity. The default is the root.
+            options: A dict. "exclude" has patterns as in gitignore. "delete" removes what the source lacks,
+                and "deleteExcluded" also what is excluded. "allowEmpty" says that a source without files is no mistake.
+                "strict" refuses every deletion that looks like a mistake, and False only adds it to the report's "warnings".
+                "workers" is the number of files at a time, and "host" names this machine.
+            progress: Is called with a `Progress` now and then. It stops the call by returning False, or by raising.
+            problem: Is called with a path, whether that was only skipped, and the Error. It can stop the call too.
+            cancel: Stops the call from another thread.
+
+        Returns:
+            The numbers of "directories", "files" and "bytes", and of the files "created", "updated", "unchanged", "skipped" and "failed".
+            "moved", "removed" and "excluded" are there unless they are 0. A file that cannot be read raises nothing:
+            "problems" has the first 1000, each with "path", "error" and "skipped".
         """
         source = local_path(path)
         watch = self._watch(progress, problem, cancel)

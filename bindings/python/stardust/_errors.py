@@ -17,10 +17,18 @@ _NAMES = (
 
 
 class Error(OSError):
-    """What went wrong: status (a number) and its name, code, operation, errno and a message.
+    """A call of the database has failed.
 
     It is also a FileNotFoundError, FileExistsError, IsADirectoryError, NotADirectoryError,
-    PermissionError or ValueError where a call of the os module would raise that.
+    PermissionError, TimeoutError or ValueError where a call of the os module would raise that.
+
+    Attributes:
+        code: The cause, such as "stale_revision". It may be empty. docs/reference/errors.md lists the codes.
+        status: The kind of failure as a number, such as stardust.CONFLICT.
+        name: The status as text, such as "conflict".
+        operation: What was being done.
+        filename: The path in the database, if the call had one.
+        report: Details or None: the "conflicts" of an undo or merge, a transaction's failed edit, or how far a long call came.
     """
 
     def __init__(self, error: CError, report: Report | None = None) -> None:
@@ -30,7 +38,7 @@ class Error(OSError):
         self.name: str = _NAMES[error.status] if 0 <= error.status < len(_NAMES) else "unknown"
         self.code: str = error.code.decode()
         self.operation: str = error.operation.decode()
-        self.report = report  # describes the long call that was stopped, or the transaction's failed edit
+        self.report = report
         self.errno, self.strerror = _class_and_errno(error)[1], message
 
     def __str__(self) -> str:

@@ -23,7 +23,7 @@ from ._library import APPEND, EXCLUSIVE, SHARED
 from ._raw import File, Opener, SmallFile, Upload
 from ._types import Path, WriteOptions
 
-_BUFFER = 128 << 10  # bytes; a call of the library costs as much as copying some thousands
+_BUFFER = 128 << 10  # bytes; a call of the library costs as much as copying a few kilobytes
 _SMALL_BUFFER = 32 << 10  # bytes, for a file that is in memory; a larger buffer takes longer to allocate
 _FLAGS = {"r": 0, "w": 0, "x": EXCLUSIVE, "a": APPEND | SHARED}
 
@@ -60,7 +60,7 @@ class Written(io.BufferedIOBase):
 
     def _discard_after(self, failure: type[BaseException]) -> None:
         try:
-            if issubclass(failure, (SystemExit, GeneratorExit)):  # these print no traceback, so the loss would go unnoticed
+            if issubclass(failure, (SystemExit, GeneratorExit)):  # these exceptions print no traceback, so the loss would go unnoticed
                 self.raw.warn_if_open(f"was left by {failure.__name__}", "close it first to store it")
         finally:
             self.discard()
@@ -76,7 +76,7 @@ class Written(io.BufferedIOBase):
         elif error is None or error is self._handled_before or self.closed:
             self._finish()
         elif self._with_frame:
-            if is_called_by(self._with_frame):  # else it may be a wrapper's cleanup, and the end of the with decides
+            if is_called_by(self._with_frame):  # another caller may be a wrapper that cleans up, so the with statement's end decides
                 self._finish()
         elif has_reached_a_library(error):
             self._discard_after(type(error))
@@ -116,7 +116,7 @@ class _TurnWriter(_Writer):
 
 class _Updater(Written, io.BufferedRandom):  # type: ignore[misc]
     def write(self, data: Any) -> int:
-        self.raw._worth_a_warning = True  # the bytes may stay in the buffer
+        self.raw._warns_if_dropped = True  # the raw file may never see these bytes, if they stay in the buffer
         self._keep_turn_alive()
         return super().write(data)
 

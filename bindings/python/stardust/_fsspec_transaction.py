@@ -14,7 +14,7 @@ from ._file import Written
 from ._fsspec_edits import Edits
 from ._fsspec_output import Output
 from ._types import NewAttributes
-from ._view import own
+from ._view import this_thread
 
 
 class FileSystemTransaction(Transaction):  # type: ignore[misc]
@@ -28,9 +28,9 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
         self._depth = 0  # how deeply the with blocks are nested
         self._failure: type[BaseException] | None = None
         self._edits: Edits | None = None
-        self._ending = ExitStack()  # closes the batch, and gives the database back
+        self._cleanups = ExitStack()  # closes the batch, and gives the database back
         self._has_read = False
-        self._seen = threading.local()  # how many of a thread's own writes the batch has seen
+        self._seen_writes = threading.local()  # how many of a thread's own writes the batch has seen
         self._appends: dict[str, Output] = {}  # appended files stay open here, so that the next append need not copy them again
 
     def __enter__(self) -> FileSystemTransaction:  # noqa: PYI034 (Self needs Python 3.11)
@@ -54,13 +54,13 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
         caller writes outside the transaction.
         """
         if self._edits is None:
-            batch = self._ending.enter_context(self.fs._borrow(write=True)).transaction()
-            self._ending.callback(batch.close)
+            batch = self._cleanups.enter_context(self.fs._borrow(write=True)).transaction()
+            self._cleanups.callback(batch.close)
             self._edits = Edits(batch, self.fs._with_view(batch), is_single=False)
-        if reads and (not self._has_read or getattr(self._seen, "writes", own.writes) != own.writes):
+        if reads and (not self._has_read or getattr(self._seen_writes, "writes", this_thread.writes) != this_thread.writes):
             self._edits.batch._refresh()
         if reads:
-            self._has_read, self._seen.writes = True, own.writes
+            self._has_read, self._seen_writes.writes = True, this_thread.writes
         return self._edits
 
     @contextmanager
@@ -92,7 +92,7 @@ class FileSystemTransaction(Transaction):  # type: ignore[misc]
             return Output(file, mode, autocommit=True) if behind_output else file
 
     def complete(self, commit: bool = True) -> None:
-        with self._lock, self._ending:
+        with self._lock, self._cleanups:
             edits, self._edits, self._has_read = self._edits, None, False
             self.files.extend(self._appends.values())
             self._appends = {}

@@ -83,7 +83,7 @@ def borrow(path: str, write: bool, options: dict[str, Any], lock_timeout: float 
         _close_unused(path)  # an idle database may belong to a file that has since been replaced
         lent = _SharedDatabase(_open(path, write, lock_timeout, **options))
         if writers.get(path) is lent.database:
-            del writers[path]  # or it would pass for a database that the program has opened
+            del writers[path]  # a lent database must not pass for one that the program has opened
         loan = Loan(lent.database, lent, keep_open)
         _lent[path, _inode(path), repr(options), write] = lent
         return loan
@@ -93,7 +93,7 @@ def _open(path: str, write: bool, lock_timeout: float | None, passphrase: str | 
     options: dict[str, Any] = {"plugins": {"objects": {}}, **(_WRITER if write else {})}
     given = {name: key for name, key in {"passphrase": passphrase, "identities": identities}.items() if key is not None}
     if given:
-        options["encryption"] = {**given, "remember": True}  # or each call would derive the key
+        options["encryption"] = {**given, "remember": True}  # deriving the key from a passphrase is too slow to repeat for each call
     return Database(path, options, read_only=not write, lock_timeout=lock_timeout, **more)
 
 
@@ -110,7 +110,7 @@ def _close_unused(path: str | None = None, when_due: bool = False) -> None:
         for key, lent in list(_lent.items()):
             if path in (None, key[0]) and not lent.loans and not (when_due and time.monotonic() < lent.until):
                 _lent.pop(key, None)
-                with suppress(OSError):  # its commits are durable, and the file may have been removed
+                with suppress(OSError):  # a failed close loses no commit, and the file may have been removed
                     lent.database.close()
 
 
@@ -176,7 +176,7 @@ class _ExitDelay:
     pyarrow waits for it forever.
     """
 
-    _GRACE = 0.1  # seconds
+    _GRACE = 0.1  # seconds for which the exit waits after the last file has closed
 
     def __init__(self) -> None:
         self.reset()

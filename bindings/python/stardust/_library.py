@@ -32,7 +32,16 @@ class CListing(ctypes.Structure):
 
 
 class Progress(ctypes.Structure):
-    """How far a call has come; see stardust_progress in stardust.h."""
+    """How far a long call has come. What does not apply is 0.
+
+    Attributes:
+        directories: The directories that an import or export has made or found.
+        files: The files that an import or export has finished.
+        chunks: The pieces of content that a check or backup has verified.
+        total_chunks: The pieces that it must verify.
+        bytes: The bytes that were read or written so far.
+        total_bytes: The bytes that a check or backup must read.
+    """
 
     _fields_ = [(name, c_int64) for name in ("directories", "files", "chunks", "total_chunks", "bytes", "total_bytes")]
 

@@ -17,7 +17,7 @@ from ._stream import PIECE, Stream
 from ._types import Path, WriteOptions
 from ._view import Reader, take_buffer
 
-_SMALL = 32 << 10  # bytes of a file that is read whole when it is opened
+_SMALL_FILE_SIZE = 32 << 10  # bytes of a file that is read whole when it is opened
 
 
 class Name(UserString):
@@ -94,9 +94,9 @@ def open_to_read(database: Reader, path: Path) -> File | SmallFile:
     """Opens a file, a small one with one call of the library. A stream would take twice as long."""
     buffer, snapshot = take_buffer(), c_uint64()
     try:  # without tree_path, which would cost a tenth of this call's time
-        done(c.db_read_and_keep(database._live(), text(os.fspath(path), "path"), buffer.address, _SMALL, buffer.for_a_file[2], byref(snapshot)))
+        done(c.db_read_and_keep(database._live(), text(os.fspath(path), "path"), buffer.address, _SMALL_FILE_SIZE, buffer.for_a_file[2], byref(snapshot)))
         size = buffer.version.size
-        if size > _SMALL:  # from the snapshot, so that a live database catches up only once
+        if size > _SMALL_FILE_SIZE:  # from the snapshot, so that a live database catches up only once
             large = File(new_handle(c.snapshot_open_file, snapshot.value, text(os.fspath(path), "path")), False, database)
             large.path = path
             return large
@@ -118,22 +118,22 @@ class Upload(File):
     """
 
     _source: Opener
-    opened_at = ("", 0)  # the program's file and line
+    opened_at = ("", 0)  # the source file and line that opened this file, for the warning
     is_in_turn = False  # whether the file belongs to an exclusive transaction
     _options = PLAIN_WRITE
     _old: File | None = None
-    _kept = 0  # bytes of the old content that the stream lacks
+    _uncopied_size = 0  # bytes of the old content that the stream lacks
     _size = _position = 0
     _is_whole = False  # the stream replaces the whole file, even in append mode
-    _is_written = _worth_a_warning = True
+    _is_written = _warns_if_dropped = True
 
     def begin(self, mode: str, old: File | None, options: WriteOptions) -> None:
         """Sets the file's binary mode, such as "rb+", and its present content."""
         self.mode, self._old, self._options = mode, old, options
-        self._kept = self._size = old.size() if old else super().size()
+        self._uncopied_size = self._size = old.size() if old else super().size()
         self._position = self._size if mode[0] == "a" else 0
         self._is_written = mode[0] != "r"
-        self._worth_a_warning = mode not in ("rb+", "ab+")  # a file in these modes may be opened just to read
+        self._warns_if_dropped = mode not in ("rb+", "ab+")  # a file in these modes may be opened just to read
 
     def size(self) -> int:
         self._live()
@@ -164,24 +164,24 @@ class Upload(File):
     def read_at(self, length: int, offset: int) -> bytes:
         end = min(offset + length, self._size)
         data = b""
-        if offset < min(end, self._kept):
+        if offset < min(end, self._uncopied_size):
             self._old = self._old or self._source._open_file(self.path).verified()
-            wanted = min(end, self._kept) - offset
+            wanted = min(end, self._uncopied_size) - offset
             data = self._old.read_at(wanted, offset).ljust(wanted, b"\0")  # the file that is appended to may have shrunk
-        start = max(offset, self._kept)
+        start = max(offset, self._uncopied_size)
         if start >= end:
             return data
         if self.mode[0] != "a" or self._is_whole:  # a stream's first read may wait for another process, so make an interruptible call first
             self._write(c.stream_truncate, self._live(), self._size)
-        return data + super().read_at(end - start, start - self._kept)
+        return data + super().read_at(end - start, start - self._uncopied_size)
 
     def write(self, data: Any) -> int:
         count = memoryview(data).nbytes
-        self._is_written = self._worth_a_warning = True
+        self._is_written = self._warns_if_dropped = True
         if self.mode[0] == "a":
             self._position = self._size
-        elif self._kept:
-            self.copy_old_content(self._kept)
+        elif self._uncopied_size:
+            self.copy_old_content(self._uncopied_size)
         if self._position == self._size:
             super().write(data)
         else:
@@ -199,11 +199,11 @@ class Upload(File):
         size = _offset(self.tell() if size is None else size)
         if size == self._size:
             return size
-        self._is_written = self._worth_a_warning = True
+        self._is_written = self._warns_if_dropped = True
         if self.mode[0] == "a" and not self._is_whole:
             self._replace_append(min(size, self._size))
-        elif self._kept:
-            self.copy_old_content(min(size, self._kept))
+        elif self._uncopied_size:
+            self.copy_old_content(min(size, self._uncopied_size))
         if size != self._size:
             self._write(c.stream_truncate, self._live(), size)
         self._size = size
@@ -214,7 +214,7 @@ class Upload(File):
         empty, and not an append.
         """
         self._copy(self, size)
-        self._kept, self._size, self._is_whole, self._is_written = 0, size, True, True
+        self._uncopied_size, self._size, self._is_whole, self._is_written = 0, size, True, True
 
     def _replace_append(self, size: int) -> None:
         """Replaces the stream of an append by that of a whole file."""
@@ -225,14 +225,14 @@ class Upload(File):
             self._held, whole._held, self._waits = whole._held, self._held, whole._waits
         finally:
             whole.discard()
-        self._kept, self._size, self._is_whole = 0, size, True
+        self._uncopied_size, self._size, self._is_whole = 0, size, True
 
     def _copy(self, to: Stream, size: int) -> None:
         try:
             for offset in range(0, size, PIECE):
                 Stream.write(to, self.read_at(min(PIECE, size - offset), offset))
         except BaseException:
-            self.discard()  # or a close would store the partial copy
+            self.discard()  # a later close must not store the partial copy
             raise
 
     def close(self) -> None:
@@ -250,8 +250,8 @@ class Upload(File):
 
     def warn_if_open(self, why: str = "was not closed", advice: str = "close it, or use a with statement") -> None:
         """Says, once, that the file will not be stored."""
-        if self._handle and self._worth_a_warning:
-            self._worth_a_warning = False
+        if self._handle and self._warns_if_dropped:
+            self._warns_if_dropped = False
             message = f"{str(self.name)!r} {why}, so what was written to it is dropped; {advice}"
             warnings.warn_explicit(message, DataDroppedWarning, *self.opened_at)
 

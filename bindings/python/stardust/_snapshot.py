@@ -61,7 +61,7 @@ class View(Opener):
             return number(c.snapshot_resolve, self._live(), name)
 
     def call(self, operation: str, request: Request) -> Any:
-        """Runs an operation of the objects plugin."""
+        """Runs a low-level read, as `Database.call` does."""
         with document(request) as given:
             return value_of(new_handle(self._function("call"), self._live(), b"objects", text(operation, "operation"), given))
 
@@ -69,7 +69,11 @@ class View(Opener):
         self, entity: Place, to: Path, options: Request = None,
         progress: OnProgress = None, problem: OnProblem = None, cancel: Cancel | None = None,
     ) -> Report:
-        """Copies a file or directory, given by its path or entity, to a directory of the operating system."""
+        """Copies a file or directory, given by its path or entity, to a directory of the operating system.
+
+        options are those of `Database.import_`, without "host". "replace" overwrites local files that have other content.
+        progress, problem, cancel and the report are as there.
+        """
         with document(options) as given, self._at_one_revision() as view:
             arguments = view._live(), view._entity(entity), local_path(to), given
             return cast(Report, self._watch(progress, problem, cancel).run(c.snapshot_export, *arguments))
@@ -174,7 +178,11 @@ def _names_payload(request: object) -> bool:
 
 
 class Snapshot(View):
-    """The tree at a revision. In another process, after a fork or a pickle, it opens that revision again."""
+    """The tree at a revision, which can only be read. `Database.snapshot` and `Database.as_of` return one.
+
+    Close it, or use it in a with statement, since it keeps its revision from being forgotten.
+    In another process, after a fork or a pickle, it opens that revision again.
+    """
 
     _prefix = "snapshot_"
 
@@ -197,5 +205,6 @@ class Snapshot(View):
         c.snapshot_release(handle)
 
     def revision(self) -> int:
+        """Returns the number of the revision that this snapshot shows."""
         self._live()
         return self._number

@@ -31,6 +31,7 @@ class Stream(Owner, io.RawIOBase):
         c.stream_close(handle)
 
     def close(self) -> None:
+        """Closes the stream. An upload that was not finished stores nothing."""
         Owner.close(self)
         io.RawIOBase.close(self)
         self._source = self._waits = None
@@ -39,15 +40,19 @@ class Stream(Owner, io.RawIOBase):
         return self._waits.call(function, *arguments) if self._waits else done(function(*arguments))
 
     def writable(self) -> bool:
+        """Reports whether this is an upload."""
         return self._upload
 
     def readable(self) -> bool:
+        """Reports whether this is a reader."""
         return not self._upload
 
     def seekable(self) -> bool:
+        """Reports whether this is a reader, since an upload is written from start to end."""
         return not self._upload
 
     def write(self, data: Any) -> int:
+        """Adds all of some bytes to an upload, and returns their number."""
         whole = as_bytes(data)
         for start in range(0, len(whole) or 1, PIECE):
             piece = whole[start:start + PIECE]
@@ -55,22 +60,25 @@ class Stream(Owner, io.RawIOBase):
         return len(whole)
 
     def finish(self) -> Report:
-        """Publishes what was written; returns digest, size and deduplicated."""
+        """Stores what was written. Returns "digest", "size" and "deduplicated", as `Database.put` does."""
         published: Report = self._write(c.stream_finish, self._live())
         return published
 
     def readinto(self, buffer: Any) -> int:
+        """Reads into a buffer, and returns the number of bytes. That is 0 at the end."""
         length, count = memoryview(buffer).nbytes, c_size_t()
         done(c.stream_read(self._live(), (ctypes.c_char * length).from_buffer(buffer), length, byref(count)))
         return count.value
 
     def read(self, size: int | None = -1) -> bytes:
+        """Returns up to size bytes, and by default all that are left."""
         left = max(self.size() - self.tell(), 1)  # at least 1, so that the library refuses a read of an upload
         buffer = bytearray(left if size is None or size < 0 else min(size, left))
         del buffer[self.readinto(buffer):]
         return bytes(buffer)
 
     def readall(self) -> bytes:
+        """Returns all bytes that are left."""
         return self.read()
 
     def read_at(self, length: int, offset: int) -> bytes:
@@ -83,11 +91,13 @@ class Stream(Owner, io.RawIOBase):
         return buffer.raw[: count.value]
 
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        """Moves a reader's position, and returns it. whence is os.SEEK_SET, os.SEEK_CUR or os.SEEK_END."""
         position = c_int64()
         done(c.stream_seek(self._live(), integer(offset, "offset"), integer(whence, "whence", 32), byref(position)))
         return position.value
 
     def tell(self) -> int:
+        """Returns the position, in bytes from the start."""
         return self.size() if self._upload else self.seek(0, os.SEEK_CUR)
 
     def size(self) -> int:

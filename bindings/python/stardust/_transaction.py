@@ -36,25 +36,25 @@ from ._raw import File, Opener, Upload
 from ._snapshot import Snapshot, View, name_of
 from ._stream import PIECE
 from ._types import Attributes, Bytes, Merged, NewAttributes, Node, Path, Revision, WriteOptions
-from ._view import own, take_buffer
-from ._waits import Waits, blocked_loop, in_turn, may_block
+from ._view import take_buffer, this_thread
+from ._waits import Waits, blocked_loop, lock_holders, may_block
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-_SHORTEST_WAIT = 50  # milliseconds; a guest needs some to get a turn that is free
+_SHORTEST_WAIT = 50  # milliseconds; a guest needs a round trip to the holder even if the write lock is free
 
 _T = TypeVar("_T")
 
 # The transactions whose with statements this thread or task is in.
 entered: ContextVar[tuple[Transaction, ...]] = ContextVar("entered", default=())
 # The exclusive transactions that this thread or task has begun, perhaps for a with statement elsewhere.
-_begun: ContextVar[tuple[weakref.ref[Transaction], ...]] = ContextVar("begun", default=())
+_begun_exclusive: ContextVar[tuple[weakref.ref[Transaction], ...]] = ContextVar("begun", default=())
 # The exclusive transactions in a with statement, each with its task's loop or None. A blocking write stops all tasks
 # of its loop.
-_turns: dict[Transaction, object] = {}
+_entered_exclusive: dict[Transaction, object] = {}
 # The exclusive transactions whose with statements began on a thread of AnyIO's pool.
-_turns_of_steps: set[Transaction] = set()
+_entered_on_pool: set[Transaction] = set()
 
 
 class Writable(View):
@@ -128,17 +128,17 @@ class Writable(View):
         return transaction
 
     def _before_write(self) -> None:
-        own.writes += 1
-        if not _turns and not _begun.get():
+        this_thread.writes += 1
+        if not _entered_exclusive and not _begun_exclusive.get():
             return
-        mine = [one for one in entered.get() if one in _turns] + [one for one in _open_transactions(_begun.get()) if one not in _turns]
+        mine = [one for one in entered.get() if one in _entered_exclusive] + [one for one in _open_transactions(_begun_exclusive.get()) if one not in _entered_exclusive]
         mine = not_inherited(mine)
         task = _pool.waiting_task()
-        mine += [one for one in _turns_of_steps.copy() if task and one._step and one._step.task is task]
+        mine += [one for one in _entered_on_pool.copy() if task and one._step and one._step.task is task]
         if any(self._waits_for(one) for one in mine if not one._is_ending):
             raise invalid("this write would wait for its caller's exclusive transaction; make it on tx, or after the transaction")
         own_loop = blocked_loop()
-        if own_loop and any(self._waits_for(one) for one, loop in _turns.copy().items() if own_loop in (loop, one._loop_of_next_step())):
+        if own_loop and any(self._waits_for(one) for one, loop in _entered_exclusive.copy().items() if own_loop in (loop, one._loop_of_next_step())):
             raise invalid(
                 "this write would block the thread of another task's exclusive transaction, and wait for that; "
                 "use stardust.aio for both",
@@ -149,7 +149,7 @@ class Writable(View):
         return is_in_line and turn._database._opening.real_path == self._opening.real_path
 
 
-_probe: ContextVar[object] = ContextVar("probe")
+_context_marker: ContextVar[object] = ContextVar("probe")
 
 
 def not_inherited(transactions: list[Transaction]) -> list[Transaction]:
@@ -162,8 +162,8 @@ def not_inherited(transactions: list[Transaction]) -> list[Transaction]:
         return transactions
     first_context = getattr(threading.current_thread(), "_context", None) or {}
     marker = object()
-    _probe.set(marker)
-    return own_ones if first_context.get(_probe) is marker else transactions
+    _context_marker.set(marker)
+    return own_ones if first_context.get(_context_marker) is marker else transactions
 
 
 def _open_transactions(references: tuple[weakref.ref[Transaction], ...]) -> list[Transaction]:
@@ -179,6 +179,8 @@ class Transaction(Opener):
 
     Its reads see one revision, with its own edits. The commit raises an Error with the code
     stale_revision if another writer has changed what they saw. Database.atomically then tries again.
+
+    The edits take the keywords of `Database`'s writes. After the commit, `revision` is its number, or 0 if nothing changed.
     """
 
     _prefix = "batch_"
@@ -217,15 +219,15 @@ class Transaction(Opener):
         finally:
             self._is_waiting = False
         self._waits.timeout = each
-        in_turn.add(self._waits)
+        lock_holders.add(self._waits)
 
     def _begin_in_turn(self, timeout: float | None) -> Self:
         _pool.find_from_thread()
         try:
             with self._awaiting_turn(timeout) as limit:
                 self._handle = self._waits.begin(c.db_batch_exclusive, 0, limit, None, undo=c.batch_release)
-            begun: list[Transaction] = [*_open_transactions(_begun.get()), self]
-            _begun.set(tuple(weakref.ref(one) for one in begun))
+            begun: list[Transaction] = [*_open_transactions(_begun_exclusive.get()), self]
+            _begun_exclusive.set(tuple(weakref.ref(one) for one in begun))
         except BaseException:  # the traceback of an interrupt would keep the transaction, and its write lock, alive
             self.close()
             raise
@@ -243,7 +245,7 @@ class Transaction(Opener):
 
     def _end(self, handle: int) -> None:
         c.batch_release(handle)
-        in_turn.discard(self._waits)
+        lock_holders.discard(self._waits)
         if not self._is_retried:
             self._waits.close()
 
@@ -253,9 +255,9 @@ class Transaction(Opener):
             self._thread = threading.get_ident()
             if self._is_exclusive:
                 self._step = _pool.current_step()
-                _turns[self] = blocked_loop()
+                _entered_exclusive[self] = blocked_loop()
                 if self._step:
-                    _turns_of_steps.add(self)
+                    _entered_on_pool.add(self)
         except BaseException as interrupt:  # the with statement will not call __exit__
             self.__exit__(interrupt)
             raise
@@ -269,8 +271,8 @@ class Transaction(Opener):
 
     def _leave(self) -> None:
         entered.set(tuple(one for one in entered.get() if one is not self))
-        _turns.pop(self, None)
-        _turns_of_steps.discard(self)
+        _entered_exclusive.pop(self, None)
+        _entered_on_pool.discard(self)
 
     def _is_unfinished(self) -> bool:
         """Reports whether the end of the transaction's with statement has edits to commit, or an error to raise."""
@@ -294,7 +296,7 @@ class Transaction(Opener):
         if self._message:
             done(c.batch_set_message(self._live(), self._message))
         if self._is_exclusive:
-            own.writes += 1
+            this_thread.writes += 1
         else:
             self._database._before_write()
 
@@ -342,6 +344,7 @@ class Transaction(Opener):
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
         *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> None:
+        """Stores text as a file, with missing directories. The encoding is UTF-8 by default."""
         with self._edit(path):
             encoded = str.encode(data, encoding or "utf-8", errors or "strict")
         self.write_bytes(
@@ -423,16 +426,18 @@ class Transaction(Opener):
             return cast(Attributes, done(c.batch_attributes(self._live(), name)))
 
     def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> None:
+        """Makes a directory. parents also makes the missing ones above it. exist_ok accepts one that exists."""
         with self._edit(path) as name:
             done(c.batch_make_directory(self._handle, name, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
 
     def makedirs(self, path: Path, *, exist_ok: bool = False) -> None:
+        """Makes a directory and the missing ones above it. exist_ok accepts one that exists."""
         self.mkdir(path, parents=True, exist_ok=exist_ok)
 
     def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> None:
         """Moves a node as os.replace does. exclusive requires that the target is free."""
         self._move(source, target, EXCLUSIVE if exclusive else 0, expected_revision)
-        own.note_removal(source)
+        this_thread.note_removal(source)
 
     def _move(self, source: Path, target: Path, flags: int, revision: int) -> None:
         with self._edit(source) as name:
@@ -441,18 +446,22 @@ class Transaction(Opener):
     def _remove(self, path: Path, flags: int, revision: int, entity: int, missing_ok: bool) -> None:
         with self._edit(path) as name:
             done(c.batch_remove_if_entity(self._handle, name, flags | (IF_EXISTS if missing_ok else 0), *conditions(revision, entity)))
-        own.note_removal(path)
+        this_thread.note_removal(path)
 
     def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        """Removes a file. missing_ok accepts a path that does not exist."""
         self._remove(path, 0, expected_revision, expected_entity, missing_ok)
 
     def rmdir(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        """Removes an empty directory. missing_ok accepts a path that does not exist."""
         self._remove(path, DIRECTORY, expected_revision, expected_entity, missing_ok)
 
     def rmtree(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        """Removes a directory and all that is in it. missing_ok accepts a path that does not exist."""
         self._remove(path, DIRECTORY | RECURSIVE, expected_revision, expected_entity, missing_ok)
 
     def patch(self, path: Path, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> None:
+        """Changes a node's attributes: None removes a member, dictionaries merge, and anything else replaces."""
         with self._edit(path) as name, patch_document(patch) as given:
             done(c.batch_patch(self._handle, name, given, expected(expected_revision)))
 

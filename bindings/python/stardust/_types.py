@@ -1,4 +1,4 @@
-"""The shapes of arguments and results. stardust.h says what each member means."""
+"""The shapes of arguments and results. Each result is a dict."""
 
 from __future__ import annotations
 
@@ -30,22 +30,42 @@ class _Node(TypedDict):
 
 
 class Node(_Node, total=False):
-    """A file or directory. Only a file has a digest."""
+    """A file or directory.
+
+    Attributes:
+        entity: The node's number, which stays when it is moved. The root is 0.
+        parent: The entity of its directory.
+        revision: The last commit that changed it.
+        name: Its name in that directory.
+        kind: "file" or "directory".
+        size: A file's length in bytes.
+        digest: The hash of a file's content, as `{"#sha256": digits}`. A directory has none.
+    """
 
     digest: dict[str, str]
 
 
 class Stat(Node, total=False):
-    """A node with its time, as RFC 3339 writes it, if that is known."""
+    """A `Node` with its time.
+
+    Attributes:
+        modified: The time that an import kept, or else that of its last commit, as RFC 3339 text. It is absent if unknown.
+    """
 
     modified: str
 
 
 class Match(Stat):
-    """A node that find has found. A find with after=match["cursor"] continues behind it."""
+    """A node that find has found. It has the members of `Stat` too.
+
+    Attributes:
+        path: Its path from the root.
+        attributes: Its attributes. They are absent with omit_attributes.
+        cursor: Pass this to find as after, to continue behind this match.
+    """
 
     path: str
-    attributes: Attributes  # absent with omit_attributes
+    attributes: Attributes
     cursor: str
 
 
@@ -57,13 +77,27 @@ class _Version(Node):
 
 
 class Version(_Version, total=False):
-    """A node as it was from the revision since, up to until; that is 0 while it lasts."""
+    """A `Node` as it was for some time.
+
+    Attributes:
+        path: Where it was then.
+        since: A revision at which `Database.as_of` shows it there.
+        until: The revision that ended it, or 0 while it lasts.
+        removed: Whether it ended by a removal.
+        time: When it began, as RFC 3339 text. It is absent if unknown.
+    """
 
     time: str
 
 
 class Tag(TypedDict):
-    """A name of a revision, with the time when it was set."""
+    """A name for a revision.
+
+    Attributes:
+        name: The tag.
+        revision: The revision that it names and keeps.
+        time: When it was set, as RFC 3339 text.
+    """
 
     name: str
     revision: int
@@ -71,7 +105,13 @@ class Tag(TypedDict):
 
 
 class Key(TypedDict):
-    """One of the keys that open a database, without its secret."""
+    """One of the keys that open a database, without its secret.
+
+    Attributes:
+        number: What `Database.remove_key` takes.
+        kind: "passphrase" or "age".
+        label: A note that tells the keys apart.
+    """
 
     number: int
     kind: Literal["passphrase", "age"]
@@ -84,7 +124,17 @@ class _Stay(TypedDict):
 
 
 class Stay(_Stay, total=False):
-    """Something that an erase has left. The path and revision are those of another file."""
+    """Something that an erase has left.
+
+    Attributes:
+        reason: Why it stays. "shared": another file has the same content. "unnamed": it was also uploaded without a path.
+            "namesake": a conflict copy, or another file with that path, may hold a version. "in_use": somebody still reads it.
+            "uncompacted": the erase had compact=False. "set_aside": an earlier file or log lies beside the database.
+        message: The same for people.
+        path: The other file, if there is one.
+        revision: A revision that has the other file.
+        bytes: How much stays, if that is known.
+    """
 
     path: str
     revision: int
@@ -92,7 +142,15 @@ class Stay(_Stay, total=False):
 
 
 class Erased(TypedDict):
-    """What an erase took, and what it left."""
+    """What an erase took, and what it left.
+
+    Attributes:
+        paths: All names that went.
+        bytes: The stored size of the content that went.
+        stays: What the database's file still has. It is empty if all is gone.
+        places: The remotes, which keep their copies until a push and a gc.
+        policies: The paths whose retention policies went.
+    """
 
     paths: list[str]
     bytes: int
@@ -113,13 +171,23 @@ _Moved = TypedDict("_Moved", {"from": str}, total=False)
 
 
 class Change(_Change, _Moved):
-    """What a commit did to one node. One that moved has its former path in "from"."""
+    """What a commit did to one node.
+
+    Attributes:
+        action: "created", "removed", "moved", "changed" for new content, or "patched" for other attributes.
+        path: Where the node is, or where it was before its removal.
+        from: Where a moved node was.
+        entity: The node's number.
+        kind: "file" or "directory".
+        size: A file's length in bytes.
+    """
 
 
 class Difference(Change, total=False):
-    """How a node differs between two revisions.
+    """How a node differs between two revisions. It has the members of `Change` too.
 
-    One that is "patched" has the names of its attributes that differ. One that is "changed" names only a program's own and the tags.
+    Attributes:
+        attributes: The names of the attributes that differ. Beside new content, it names only a program's own and S3's tags.
     """
 
     attributes: list[str]
@@ -134,7 +202,19 @@ class _LogEntry(TypedDict):
 
 
 class LogEntry(_LogEntry, total=False):
-    """A commit, or the commits of one command from first to revision. changes has the first 1000 of total."""
+    """A commit, or all commits of one command.
+
+    Attributes:
+        revision: Its last commit, which `Database.undo` takes.
+        first: Its first commit.
+        time: When it was made, as RFC 3339 text.
+        changes: Its first 1000 changes.
+        total: The number of all its changes.
+        message: What a transaction or an import said of it, if anything.
+        author: The server's account that made it, if any.
+        command: The command that made it, if any.
+        tags: The tags that name it, if any.
+    """
 
     message: str
     author: str
@@ -143,7 +223,13 @@ class LogEntry(_LogEntry, total=False):
 
 
 class Restored(TypedDict):
-    """How many files and directories a restore has created, and how many files it has changed or left."""
+    """What a restore has done.
+
+    Attributes:
+        created: How many files and directories it has brought back.
+        changed: How many files it has overwritten.
+        unchanged: How many files were as they should be.
+    """
 
     created: int
     changed: int
@@ -151,20 +237,38 @@ class Restored(TypedDict):
 
 
 class Outcome(TypedDict):
-    """What an undo has changed. commit is the revision that it made, or the last of several."""
+    """What an undo has changed.
+
+    Attributes:
+        commit: The revision that it made, or the last of several.
+        changes: Its changes, in the order of their paths.
+    """
 
     commit: int
     changes: list[Difference]
 
 
 class Merged(Outcome):
-    """What a merge has changed. commit is 0 if it made none. at is the revision of the source that it merged."""
+    """What a merge has changed.
+
+    Attributes:
+        commit: The revision that it made, or 0 if it made none.
+        changes: Its changes, in the order of their paths.
+        at: The revision of the source that it merged. Move the branch's tag there before the next merge.
+    """
 
     at: int
 
 
 class Commit(TypedDict):
-    """A revision with its changes. erased counts the nodes that an erase took, anywhere."""
+    """One commit that `Database.changes` has found.
+
+    Attributes:
+        revision: Its number.
+        time: When it was made, as RFC 3339 text.
+        changes: What it did at and beneath the path.
+        erased: How many nodes an erase took, anywhere. They are not named.
+    """
 
     revision: int
     time: str
@@ -173,11 +277,17 @@ class Commit(TypedDict):
 
 
 class _Cursor(TypedDict, total=False):
-    cursor: int  # stands for the revision in changes, which then notices a restore
+    cursor: int
 
 
 class News(_Cursor):
-    """The commits that a wait has found, and the revision to wait after next."""
+    """The result of `Database.changes`.
+
+    Attributes:
+        commits: At most 1000 commits, the oldest first. There are none after a timeout.
+        revision: The revision to wait after next.
+        cursor: If present, pass this in place of the revision. The next call then also notices a restored database.
+    """
 
     revision: int
     commits: list[Commit]

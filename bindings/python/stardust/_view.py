@@ -114,7 +114,7 @@ class _ThreadActivity(threading.local):
             del walks[id(removed)]
 
 
-own = _ThreadActivity()
+this_thread = _ThreadActivity()
 
 
 class Reader(Owner):
@@ -131,6 +131,7 @@ class Reader(Owner):
         return nullcontext(self)
 
     def read_bytes(self, path: Path) -> bytes:
+        """Returns a file's whole content. It raises FileNotFoundError or IsADirectoryError if the path is not a file's."""
         return self.read_version(path)[0]
 
     def read_version(self, path: Path) -> tuple[bytes, int]:
@@ -155,9 +156,11 @@ class Reader(Owner):
             buffer.give_back()
 
     def read_text(self, path: Path, encoding: str | None = None, errors: str | None = None) -> str:
+        """Returns a file's whole text. encoding and errors are those of the built-in open, with UTF-8 as the default."""
         return io.TextIOWrapper(io.BytesIO(self.read_bytes(path)), encoding or "utf-8", errors).read()
 
     def stat(self, path: Path) -> Stat:
+        """Returns the kind, size, revision and time of a file or directory. It raises FileNotFoundError if there is none."""
         if self._reads_by_snapshot:
             with tree_path(path), self._at_one_revision() as view:
                 return view.stat(path)
@@ -186,12 +189,15 @@ class Reader(Owner):
             buffer.give_back()
 
     def exists(self, path: Path) -> bool:
+        """Reports whether a path names a file or directory."""
         return self._kind(path) is not None
 
     def isfile(self, path: Path) -> bool:
+        """Reports whether a path names a file."""
         return self._kind(path) == "file"
 
     def isdir(self, path: Path) -> bool:
+        """Reports whether a path names a directory."""
         return self._kind(path) == "directory"
 
     def _fetch(self, path: Path, after: str, limit: int, flags: int) -> tuple[bytes, list[str]]:
@@ -227,6 +233,7 @@ class Reader(Owner):
         yield from self._list(path, after, _checked_limit(limit))
 
     def listdir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> list[str]:
+        """Returns the sorted names in a directory: at most limit names, behind the name after, which need not exist."""
         if type(self).scandir is Reader.scandir:
             return self._fetch(path, after, _checked_limit(limit), NAMES)[1]
         whole = not after and limit is None  # a subclass may have a scandir that takes only a path
@@ -243,15 +250,25 @@ class Reader(Owner):
 
             db.find("/docs", {"owner": "ada", "year": {"$gte": 2020}}, order_by="-year", limit=50)
 
-        A filter has equality, $ne, $gt, $gte, $lt, $lte, $in, $nin, $all and $exists. $or and $and take a list of
-        filters. None also matches a missing attribute. A date or a datetime stands for the text that a write stores.
-
-        where has conditions as a person types them, such as "due<yesterday". name, iname (in any case) and
-        path_pattern take patterns such as "*.pdf".
-        Sizes are in bytes, digest may be the first eight or more digits, and since is a revision.
-
-        order_by is an attribute, "$name", "$size" or "$modified", with "-" in front for the reverse order. Without
-        it, the matches are in the order of their paths. after is the "cursor" of the match to continue behind.
+        Args:
+            path: Where to search.
+            filter: Conditions, which must all hold. A value must equal the attribute, or an element of it.
+                The operators are $ne, $gt, $gte, $lt, $lte, $in, $nin, $all and $exists. $or and $and take a list of filters.
+                None also matches a missing attribute. A date or a datetime stands for the text that a write stores.
+            order_by: An attribute, "$name", "$size" or "$modified", with "-" in front for the reverse order.
+                Without it, the matches are in the order of their paths.
+            limit: The largest number of matches.
+            after: The "cursor" of the match to continue behind.
+            where: Conditions as a person types them, such as `due<yesterday`.
+            name: A pattern for the name, such as `*.pdf`.
+            iname: The same, but it ignores case.
+            path_pattern: A pattern for the path, in which `**` stands for any number of directories.
+            kind: "file", "directory" or "symlink".
+            min_size: The least size, in bytes.
+            max_size: The largest size, in bytes.
+            digest: A file's "digest", or its first 8 to 64 digits.
+            since: A revision after which the node has changed.
+            omit_attributes: Leaves "attributes" out of the matches, which is faster.
         """
         arguments = find_arguments(
             filter, order_by=order_by, limit=limit, after=after, where=where, name=name, iname=iname, path_pattern=path_pattern,
@@ -294,7 +311,7 @@ class Reader(Owner):
         All is of one revision, without the names that the caller has removed or renamed since. If the caller
         adds a name to the directories, as after renaming one, the walk goes on at the latest revision.
         """
-        with own.removals() as removed:
+        with this_thread.removals() as removed:
             yield from self._walk(top, removed)
 
     def _is_gone(self, path: str, removed: set[str]) -> bool:

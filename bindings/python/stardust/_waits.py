@@ -20,14 +20,14 @@ from ._errors import CANCELED, Error, timed_out
 from ._library import BACKGROUND, IF_FREE, c
 from ._watch import Cancel
 
-_FIRST_STEP, STEP = 2, 50  # milliseconds; most writes end within the first
-_GEVENT_STEP = 0.002  # seconds
+_FIRST_STEP, STEP = 2, 50  # milliseconds of the first and of each later wait for a job; most writes need only one
+_GEVENT_STEP = 0.002  # seconds between two polls of a job under gevent
 _MAY_HAVE_WRITTEN = "unknown_outcome", "partly_undone"  # codes that a timeout or an interrupt must not hide
 
 Undo = Callable[[Any], object]
 
 # The Waits of this process's exclusive transactions that hold a write lock.
-in_turn: weakref.WeakSet[Waits] = weakref.WeakSet()
+lock_holders: weakref.WeakSet[Waits] = weakref.WeakSet()
 
 
 def blocked_loop() -> object:
@@ -136,7 +136,7 @@ class Waits:
 
     def _wait(self, job: c_uint64) -> None:
         began = time.monotonic()
-        while not in_turn:
+        while not lock_holders:
             if _poll_job(job):
                 return
             self.check_timeout(began)

@@ -26,6 +26,7 @@ class Cancel(Owner):
         self._handle = c.cancel_new()
 
     def now(self) -> None:
+        """Stops the calls that were given this object. They raise an Error with the status CANCELED."""
         c.cancel_now(self._handle)
 
     def _end(self, handle: int) -> None:

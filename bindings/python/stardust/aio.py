@@ -4,7 +4,7 @@
         async with db.transaction(exclusive=True) as tx:
             await tx.write_text("/next", "1")
 
-The calls are those of stardust.Database and stardust.Transaction, which describe them. None blocks the loop,
+The calls have the options and errors of `stardust.Database` and `stardust.Transaction`. None blocks the loop,
 and waiting for a turn takes no thread. A task that is cancelled frees its turn. Its write is made whole or not at all.
 """
 
@@ -61,7 +61,7 @@ from ._types import (
     Version,
     WriteOptions,
 )
-from ._view import own, removals_of_task
+from ._view import removals_of_task, this_thread
 from ._waits import Undo, Waits
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ if TYPE_CHECKING:
 __all__ = ["Database", "File", "Snapshot", "Transaction", "connect"]
 
 _FLAGS = {"wb": 0, "xb": EXCLUSIVE, "ab": APPEND | SHARED}
-_READ = 256 << 10  # bytes that an iteration yields at a time
+_READ_SIZE = 256 << 10  # bytes that an iteration yields at a time
 _PAGE = 1000  # nodes that a thread fetches at a time
 
 _T = TypeVar("_T")
@@ -89,10 +89,12 @@ class File:
         self._lock = asyncio.Lock()
 
     async def read(self, size: int = -1) -> bytes:
+        """Returns up to size bytes, and by default all that are left."""
         async with self._lock:
             return await in_thread(self._stream.read, size, undo=lambda data: self._stream.seek(-len(data), os.SEEK_CUR))
 
     async def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        """Moves the position of a file that is read, and returns it. whence is os.SEEK_SET, os.SEEK_CUR or os.SEEK_END."""
         if self._stream.writable():
             raise invalid("a file of stardust.aio is written from start to end")
         async with self._lock:
@@ -102,12 +104,13 @@ class File:
         return self
 
     async def __anext__(self) -> bytes:
-        piece = await self.read(_READ)
+        piece = await self.read(_READ_SIZE)
         if not piece:
             raise StopAsyncIteration
         return piece
 
     async def write(self, data: Bytes) -> int:
+        """Adds all of some bytes to the file, and returns their number."""
         whole = as_bytes(data)
         try:
             async with self._lock:
@@ -115,7 +118,7 @@ class File:
                     piece = whole[start:start + PIECE]
                     await self._call(c.stream_write, piece, len(piece))
         except asyncio.CancelledError:
-            if self._stream._waits:  # or the file would be stored with a gap
+            if self._stream._waits:  # cancel the upload, or the file would be stored with a gap
                 self._stream._waits.cancel()
             raise
         return len(whole)
@@ -146,33 +149,43 @@ class _View(Generic[_Sync]):
             return await in_thread(read, view, undo=undo)
 
     async def read_bytes(self, path: Path) -> bytes:
+        """Returns a file's whole content."""
         return await self._read(lambda view: view.read_bytes(path))
 
     async def read_text(self, path: Path, encoding: str | None = None, errors: str | None = None) -> str:
+        """Returns a file's whole text. The encoding is UTF-8 by default."""
         return await self._read(lambda view: view.read_text(path, encoding, errors))
 
     async def read_version(self, path: Path) -> tuple[bytes, int]:
+        """Returns a file's content, and the revision that a write which depends on it should expect."""
         return await self._read(lambda view: view.read_version(path))
 
     async def stat(self, path: Path) -> Stat:
+        """Returns the kind, size, revision and time of a file or directory."""
         return await self._read(lambda view: view.stat(path))
 
     async def exists(self, path: Path) -> bool:
+        """Reports whether a path names a file or directory."""
         return await self._read(lambda view: view.exists(path))
 
     async def isfile(self, path: Path) -> bool:
+        """Reports whether a path names a file."""
         return await self._read(lambda view: view.isfile(path))
 
     async def isdir(self, path: Path) -> bool:
+        """Reports whether a path names a directory."""
         return await self._read(lambda view: view.isdir(path))
 
     async def attributes(self, path: Path) -> Attributes:
+        """Returns all attributes of a file or directory."""
         return await self._read(lambda view: view.attributes(path))
 
     async def listdir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> list[str]:
+        """Returns the sorted names in a directory: at most limit names, behind the name after."""
         return await self._read(lambda view: view.listdir(path, after=after, limit=limit))
 
     async def scandir(self, path: Path = "/", *, after: str = "", limit: int | None = None) -> AsyncIterator[Node]:
+        """Yields a directory's nodes in the order of their names: at most limit nodes, behind the name after."""
         with await self._reader() as view:
             nodes = view.scandir(path, after=after, limit=limit)
             while True:
@@ -188,6 +201,11 @@ class _View(Generic[_Sync]):
         kind: Kind | None = None, min_size: int | None = None, max_size: int | None = None,
         digest: str | Mapping[str, str] | None = None, since: int | None = None, omit_attributes: bool | None = None,
     ) -> AsyncIterator[Match]:
+        """Yields the nodes at and beneath a path whose attributes match a filter. `stardust.Database.find` has the options.
+
+            async for match in db.find("/docs", {"owner": "ada"}, order_by="-year", limit=50):
+                print(match["path"])
+        """
         arguments = find_arguments(
             filter, order_by=order_by, limit=limit, after=after, where=where, name=name, iname=iname, path_pattern=path_pattern,
             kind=kind, min_size=min_size, max_size=max_size, digest=digest, since=since, omit_attributes=omit_attributes,
@@ -220,7 +238,7 @@ class _View(Generic[_Sync]):
             return facet_pairs(await as_job(waits, c.facets, view, text(attribute, "attribute"), top, *arguments, *waits.job_arguments()))
 
     async def walk(self, top: Path = "/") -> AsyncIterator[tuple[str, list[str], list[str]]]:
-        """Also leaves out a directory that it has listed, and that the task has removed since."""
+        """Yields what os.walk does, from the top down. All is of one revision, without what the task has removed since."""
         removed = removals_of_task()
         steps = (step for step in self.sync._walk(top, removed) if not self.sync._is_gone(step[0], removed))
         while True:
@@ -289,7 +307,7 @@ class Transaction(_View[_transaction.Transaction]):
 
     @property
     def revision(self) -> int:
-        """After the commit; 0 if nothing changed."""
+        """The number of the commit, once that is made. It is 0 if nothing changed."""
         return self.sync.revision
 
     @contextmanager
@@ -322,6 +340,7 @@ class Transaction(_View[_transaction.Transaction]):
         self, path: Path, data: Bytes,
         *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> None:
+        """Stores a file, with missing directories. It takes the keywords of the writes of `stardust.Database`."""
         with self._edit(path):
             await self._write_file(path, data, expected_revision, expected_entity, exclusive, attributes)
 
@@ -329,6 +348,7 @@ class Transaction(_View[_transaction.Transaction]):
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
         *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> None:
+        """Stores text as a file, with missing directories. The encoding is UTF-8 by default."""
         with self._edit(path):
             encoded = str.encode(data, encoding or "utf-8", errors or "strict")
             await self._write_file(path, encoded, expected_revision, expected_entity, exclusive, attributes)
@@ -337,12 +357,14 @@ class Transaction(_View[_transaction.Transaction]):
         self, path: Path, digest: str | Mapping[str, str],
         *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> None:
+        """Stores a file whose content the database has. digest is the "digest" of a put or a file, or its digits."""
         await in_thread(
             self.sync.write_published, path, digest, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive,
             attributes=attributes,
         )
 
     async def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> None:
+        """Copies a file or directory with its attributes. Without the revision at, the original is as this transaction sees it."""
         await in_thread(self.sync.copy, source, target, at=_sync_state(at), exclusive=exclusive)
 
     async def merge(
@@ -354,35 +376,47 @@ class Transaction(_View[_transaction.Transaction]):
             return cast(Merged, await as_job(self.sync._waits, c.batch_merge, self.sync._live(), name, *arguments))
 
     async def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> None:
+        """Makes a directory. parents also makes the missing ones above it. exist_ok accepts one that exists."""
         await in_thread(self.sync.mkdir, path, parents=parents, exist_ok=exist_ok)
 
     async def makedirs(self, path: Path, *, exist_ok: bool = False) -> None:
+        """Makes a directory and the missing ones above it. exist_ok accepts one that exists."""
         await self.mkdir(path, parents=True, exist_ok=exist_ok)
 
     async def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> None:
+        """Moves a file or directory as os.replace does. exclusive requires that the target is free."""
         await in_thread(self.sync.rename, source, target, expected_revision=expected_revision, exclusive=exclusive)
 
     async def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        """Removes a file. missing_ok accepts a path that does not exist."""
         await in_thread(self.sync._remove, path, 0, expected_revision, expected_entity, missing_ok)
 
     async def rmdir(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        """Removes an empty directory. missing_ok accepts a path that does not exist."""
         await in_thread(self.sync._remove, path, DIRECTORY, expected_revision, expected_entity, missing_ok)
 
     async def rmtree(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0, missing_ok: bool = False) -> None:
+        """Removes a directory and all that is in it. missing_ok accepts a path that does not exist."""
         await in_thread(self.sync._remove, path, DIRECTORY | RECURSIVE, expected_revision, expected_entity, missing_ok)
 
     async def patch(self, path: Path, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> None:
+        """Changes a node's attributes: None removes a member, dictionaries merge, and anything else replaces."""
         await in_thread(self.sync.patch, path, patch, expected_revision)
 
     async def require(self, path: Path, revision: int) -> None:
+        """Refuses the transaction unless a node still has a revision, as for a file that was only read."""
         await in_thread(self.sync.require, path, revision)
 
     async def require_free(self, path: Path) -> None:
+        """Refuses the transaction if anything has a path."""
         await in_thread(self.sync.require_free, path)
 
 
 class Database(_View[_database.Database]):
-    """An open stardust.Database, for the tasks of any loop."""
+    """An open database, for the tasks of any loop. `connect` returns one.
+
+    Its calls have the options and errors of `stardust.Database`. `sync` is that blocking object, which has all other calls.
+    """
 
     def __init__(self, sync: _database.Database) -> None:
         if not isinstance(sync, _database.Database):
@@ -390,6 +424,7 @@ class Database(_View[_database.Database]):
         super().__init__(sync)
 
     async def close(self) -> None:
+        """Closes the database. A second call does nothing."""
         await in_thread(self.sync.close)
 
     @asynccontextmanager
@@ -469,6 +504,7 @@ class Database(_View[_database.Database]):
         self, path: Path, data: Bytes,
         *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> Node:
+        """Stores a file with its attributes and missing directories, in one commit, and returns it."""
         whole = as_bytes(data)
         if len(whole) > PIECE:
             return await self._write_file(path, whole, expected_revision, expected_entity, exclusive, attributes)
@@ -479,13 +515,17 @@ class Database(_View[_database.Database]):
         self, path: Path, data: str, encoding: str | None = None, errors: str | None = None,
         *, expected_revision: int = 0, expected_entity: int = 0, exclusive: bool = False, attributes: NewAttributes = None,
     ) -> Node:
+        """Stores text as `write_bytes` stores bytes. The encoding is UTF-8 by default."""
         encoded = str.encode(data, encoding or "utf-8", errors or "strict")
         return await self.write_bytes(
             path, encoded, expected_revision=expected_revision, expected_entity=expected_entity, exclusive=exclusive, **with_attributes(attributes),
         )
 
     async def put(self, data: Bytes | AsyncIterable[bytes]) -> Report:
-        """Publishes bytes, or the pieces of a stream, as one payload without a name. It needs no turn."""
+        """Stores bytes, or the pieces of a stream, without a name. It waits for no transaction.
+
+        `Transaction.write_published` takes the result's "digest", and gives the content a path.
+        """
         upload = await in_thread(self.sync.upload, undo=Stream.close)
         file = File(upload)
         try:
@@ -499,54 +539,66 @@ class Database(_View[_database.Database]):
             await in_thread(upload.close)
 
     async def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> Node:
+        """Makes a directory, and returns it. parents also makes the missing ones above it. exist_ok accepts one that exists."""
         return cast(Node, await self._write_at_path(c.db_make_directory, path, (RECURSIVE if parents else 0) | (0 if exist_ok else EXCLUSIVE)))
 
     async def makedirs(self, path: Path, *, exist_ok: bool = False) -> Node:
+        """Makes a directory and the missing ones above it, and returns it. exist_ok accepts one that exists."""
         return await self.mkdir(path, parents=True, exist_ok=exist_ok)
 
     async def rename(self, source: Path, target: Path, *, expected_revision: int = 0, exclusive: bool = False) -> Node:
-        own.note_removal(source)
+        """Moves a file or directory as os.replace does, and returns it. exclusive requires that the target is free."""
+        this_thread.note_removal(source)
         with tree_path(target) as name:
             return cast(Node, await self._write_at_path(c.db_move_if, source, name, EXCLUSIVE if exclusive else 0, expected(expected_revision)))
 
     async def _remove(self, path: Path, flags: int, revision: int, entity: int) -> None:
-        own.note_removal(path)
+        this_thread.note_removal(path)
         await self._write_at_path(c.db_remove_if_entity, path, flags, *conditions(revision, entity))
 
     async def remove(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
+        """Removes a file. History keeps it."""
         await self._remove(path, 0, expected_revision, expected_entity)
 
     async def rmdir(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
+        """Removes an empty directory."""
         await self._remove(path, DIRECTORY, expected_revision, expected_entity)
 
     async def rmtree(self, path: Path, *, expected_revision: int = 0, expected_entity: int = 0) -> None:
+        """Removes a directory and all that is in it, in one commit."""
         await self._remove(path, DIRECTORY | RECURSIVE, expected_revision, expected_entity)
 
     async def patch(self, path: Path, patch: Mapping[str, Any] | str, expected_revision: int = 0) -> Attributes:
+        """Changes a node's attributes, and returns them all. None removes a member, dictionaries merge, and anything else replaces."""
         with patch_document(patch) as given:
             return cast(Attributes, await self._write_at_path(c.db_patch_path, path, given, expected(expected_revision)))
 
     async def history(self, path: Path) -> list[Version]:
+        """Returns the versions that a path had, the oldest first."""
         return await in_thread(self.sync.history, path)
 
     async def copy(self, source: Path, target: Path, *, at: Revision | Snapshot | None = None, exclusive: bool = False) -> Node:
+        """Copies a file or directory with its attributes, as it is now or at a revision. See `stardust.Database.copy`."""
         with tree_path(source) as name:
             database, flags = await self._wait_for_transactions(), EXCLUSIVE if exclusive else 0
             async with self._snapshot_handle(at) as originals:
                 return cast(Node, await self._call_untimed(database, c.db_copy, name, text(os.fspath(target), "target"), originals, flags, 0))
 
     async def restore(self, path: Path, at: Revision | Snapshot, *, exact: bool = False, keep_attributes: bool = False) -> Restored:
+        """Gives a path the content and attributes that it had at a revision, as a new commit. See `stardust.Database.restore`."""
         with tree_path(path) as name:
             database = await self._wait_for_transactions()
             async with self._snapshot_handle(at) as then:
                 return cast(Restored, await self._call_untimed(database, c.db_restore, name, then, _database.restore_flags(exact, keep_attributes), 0))
 
     async def diff(self, before: Revision | Snapshot, after: Revision | Snapshot | None = None, *, path: Path = "/") -> list[Difference]:
+        """Returns what differs at and beneath a path between two revisions. after is by default the latest."""
         with tree_path(path) as name:
             async with self._snapshot_handle(before) as older, self._snapshot_handle(after) as newer:
                 return cast("list[Difference]", await self._call_untimed(await in_thread(self.sync._live), c.db_diff, name, older, newer, 0))
 
     async def log(self, path: Path = "/", *, before: int | None = None, limit: int | None = None) -> AsyncIterator[LogEntry]:
+        """Yields what has changed a path or anything beneath it, the newest first: at most limit entries, before a revision."""
         pages = _database.LogPages(before, limit)
         while pages.size:
             with tree_path(path) as name:
@@ -555,6 +607,7 @@ class Database(_View[_database.Database]):
                 yield entry
 
     async def undo(self, revision: int | str, *, path: Path = "/") -> Outcome:
+        """Takes back what an entry of the log did at and beneath a path. Later work stays. See `stardust.Database.undo`."""
         with tree_path(path) as name:
             database = await self._wait_for_transactions()
             return cast(Outcome, await self._call_untimed(database, c.db_take_back, name, _database.revision_text(revision), 0))
@@ -582,6 +635,7 @@ class Database(_View[_database.Database]):
         return self.sync.track_commits()
 
     async def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
+        """Waits for commits at or beneath a path, after a revision. After timeout seconds, the result has no "commits"."""
         limit = seconds(timeout, "timeout")
         wait = -1 if limit is None else milliseconds(limit)
         if after == "latest" and self.sync._is_consistent:
@@ -593,6 +647,7 @@ class Database(_View[_database.Database]):
 
     @asynccontextmanager
     async def as_of(self, revision: Revision = "latest") -> AsyncGenerator[Snapshot, None]:
+        """Gives an async with the tree at a revision: a number, "latest", a tag or a time."""
         with await self._as_of(revision) as snapshot:
             yield Snapshot(snapshot)
 

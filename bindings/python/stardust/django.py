@@ -62,6 +62,7 @@ class StardustFile(File):  # type: ignore[misc]
 
     @property
     def size(self) -> int:
+        """The file's length in bytes."""
         return self._storage.size(self.name) if self.closed else cast(int, super().size)
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None) -> None:
@@ -142,6 +143,7 @@ class StardustStorage(Storage):  # type: ignore[misc]
         return StardustFile(self, os.fsdecode(name), mode)
 
     def get_available_name(self, name: str, max_length: int | None = None) -> str:
+        """Returns a free name of at most max_length characters. With allow_overwrite, every name counts as free."""
         chooser: Any = _Overwriting() if self._allow_overwrite else super()
         if not self._allow_overwrite and self.exists(name):  # another machine may have freed the name
             with suppress(Error):  # the write will report the same error
@@ -178,16 +180,18 @@ class StardustStorage(Storage):  # type: ignore[misc]
                 self.database.rmdir(path)
 
     def erase(self, name: Path, *, missing_ok: bool = False) -> Erased:
-        """Removes a file or directory for good, with all its versions; see Database.erase."""
+        """Removes a file or directory for good, with all its versions. See `stardust.Database.erase`."""
         return self.database.erase(self._path_to_remove(name), missing_ok=missing_ok)
 
     def exists(self, name: Path) -> bool:
+        """Reports whether a file or directory has the name."""
         place = self._path_of(name)
         if not ("_database" in self.__dict__ or self._options.get("read_only") or os.path.lexists(self._file)):
             return False  # without making the file, which may yet be restored
         return "\0" not in place and self.database.exists(place)
 
     def listdir(self, path: Path) -> tuple[list[str], list[str]]:
+        """Returns the names of a directory's directories, and those of its files."""
         place = self._path_of(path)
         directories: list[str] = []
         files: list[str] = []
@@ -200,15 +204,18 @@ class StardustStorage(Storage):  # type: ignore[misc]
         return directories, files
 
     def size(self, name: Path) -> int:
+        """Returns a file's length in bytes."""
         return self.database.stat(self._path_of(name))["size"]
 
     def url(self, name: Path) -> str:
+        """Returns a file's address beneath base_url. Route `serve` there."""
         base = settings.MEDIA_URL if self._base_url is None else self._base_url
         if base is None:
             raise ValueError("the file has no URL: set MEDIA_URL, or the option base_url")
         return f"{base.rstrip('/')}/{filepath_to_uri(name).lstrip('/')}"
 
     def get_modified_time(self, name: Path) -> datetime:
+        """Returns when a file last changed: in UTC with USE_TZ, and otherwise in local time without a zone."""
         modified = self.database.stat(self._path_of(name)).get("modified")
         if modified is None:
             raise NotImplementedError(f"the database has no time for {name!r}")

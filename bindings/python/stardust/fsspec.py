@@ -38,7 +38,7 @@ from ._raw import Opener
 from ._snapshot import Snapshot
 from ._transaction import Transaction, atomically
 from ._types import NewAttributes, Path, Revision
-from ._view import own
+from ._view import this_thread
 
 # The options that fsspec and its users pass to every file system. They are ignored, since this one caches no
 # listings.
@@ -54,11 +54,14 @@ class _PerCloneState:
 
 
 class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[misc]
-    """The files of a database. Any thread may use it.
+    """The files of a database. Any thread may use it, and any number of processes may write at once.
 
-    database is the path of its file, or an open Database. A file is closed after each use, or
-    keep_open seconds later; the first write makes it. Other writers that ask to share it may. as_of shows an earlier revision, as
-    Database.as_of does, and refuses writes. The other options are those of Database.
+    Args:
+        database: The path of the database's file, which the first write makes. Or an open Database.
+        as_of: A revision to read, as `stardust.Database.as_of` takes it. Writes are then refused.
+        keep_open: For how many seconds the file stays open after a call. Set it for many small calls.
+
+    fsspec passes fo, target_protocol and target_options for a URL with "::". The other options are those of `stardust.Database`.
     """
 
     protocol = "stardust"
@@ -147,10 +150,10 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         """Returns a clone of this file system that reads a snapshot or a transaction. The two share their __dict__,
         so a subclass's state stays.
         """
-        twin: StardustFileSystem = object.__new__(type(self))
-        twin.__dict__ = self.__dict__
-        twin._snapshot, twin._listed = view, {}
-        return twin
+        clone: StardustFileSystem = object.__new__(type(self))
+        clone.__dict__ = self.__dict__
+        clone._snapshot, clone._listed = view, {}
+        return clone
 
     @contextmanager
     def _at_one_revision(self) -> Iterator[StardustFileSystem]:
@@ -199,28 +202,33 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
     get_file = partialmethod(_read_many, "get_file", is_copied=True)
 
     def glob(self, path: str, maxdepth: int | None = None, **options: Any) -> Any:
+        """Returns the paths that match a pattern, all of one revision."""
         if isinstance(self._snapshot, Transaction) and has_magic(path):  # so that the transaction depends only on the matches
             nodes = self._snapshot._glob(to_library_pattern(normalize(path)))
             return Matches({name: _details(name, node) for name, node in nodes.items()}).glob(path, maxdepth, **options)
         return self._read_many("glob", path, maxdepth, **options)
 
     def expand_path(self, path: Any, recursive: bool = False, maxdepth: int | None = None, **_: object) -> list[str]:
+        """Returns the paths that patterns and directories stand for. A name that exists is taken literally."""
         with self._at_one_revision() as fixed:
             return list(expand(fixed, path, recursive, maxdepth))
 
     def get(self, rpath: Any, lpath: Any, recursive: bool = False, *more: Any, **options: Any) -> None:
+        """Copies files of one revision to the local disk."""
         with self._at_one_revision() as fixed:
             if isinstance(rpath, str) and isinstance(lpath, str) and has_magic(rpath) and not pattern_of(fixed, rpath):
                 _, rpath, lpath = plan_copy(fixed, rpath, make_path_posix(lpath), os.path.isdir, recursive, options.get("maxdepth"))
             AbstractFileSystem.get(fixed, rpath, lpath, recursive, *more, **options)
 
     def pipe(self, path: Any, value: Any = None, **options: Any) -> None:
+        """Stores bytes under a path, or each value of a dict under its key."""
         with self._kept_open():
             super().pipe(path, value, **options)
 
     def put(
         self, lpath: Any, rpath: Any, recursive: bool = False, callback: Any = None, maxdepth: int | None = None, **options: Any,
     ) -> None:
+        """Copies local files into the database. Outside a transaction, each file is a commit."""
         source = make_path_posix(lpath) if isinstance(lpath, str) else lpath
         with self._kept_open():
             _, sources, targets = plan_copy(LocalFileSystem(), source, rpath, self._is_target_directory, recursive, maxdepth)
@@ -239,6 +247,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         return self._kind_of_target(path) == "directory"
 
     def copy(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, *more: Any, **options: Any) -> None:
+        """Copies files within the database, without reading their content."""
         with self._kept_open(), self._as_source() as fixed:
             listed, sources, targets = plan_copy(fixed, path1, path2, fixed._is_target_directory, recursive, maxdepth)
             reads_own_target = not listed and not set(normalize(sources)).isdisjoint(normalize(targets))
@@ -247,6 +256,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
             AbstractFileSystem.copy(copier, sources, targets, recursive, maxdepth, *more, **options)
 
     def cp_file(self, path1: str, path2: str, **_: object) -> None:
+        """Gives path2 the content of path1. For a directory, it only makes path2."""
         with self._kept_open(), self._as_source() as fixed:  # the fixed view keeps the content from being forgotten
             source = self._listed.get(path1) or fixed.info(path1)
             if source["type"] == "directory":
@@ -255,17 +265,20 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
                 self._edit(lambda edits: edits.copy(source["sha256"], normalize(path2)))
 
     def cat(self, path: Any, recursive: bool = False, on_error: str = "raise", **options: Any) -> Any:
+        """Returns a file's content. For a pattern or a list, it returns a dict of contents by path, all of one revision."""
         if isinstance(path, str) and not has_magic(path) and not recursive:
             return self.cat_file(path, **options)
         return self._read_many("cat", path, recursive, on_error, **options)
 
     def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> Any:
+        """Returns a file's bytes from the offset start, up to but without end."""
         if start is not None or end is not None or options:
             return super().cat_file(path, start, end, **options)
         with self._view() as view:
             return view.read_bytes(self._strip_protocol(path))
 
     def info(self, path: str, **_: object) -> dict[str, Any]:
+        """Returns a node's "name", "type", "size" and "revision", a file's "sha256", and "mtime" in seconds if that is known."""
         path = self._strip_protocol(path)
         with self._view() as view:
             try:
@@ -274,12 +287,15 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
                 raise FileNotFoundError(path) from error
 
     def exists(self, path: str, **_: object) -> bool:
+        """Reports whether a path names a file or directory."""
         return self._kind(path) is not None
 
     def isfile(self, path: str) -> bool:
+        """Reports whether a path names a file."""
         return self._kind(path) == "file"
 
     def isdir(self, path: str) -> bool:
+        """Reports whether a path names a directory."""
         return self._kind(path) == "directory"
 
     def _kind(self, path: str) -> str | None:
@@ -296,6 +312,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         return datetime.fromtimestamp(self.info(path).get("mtime", 0), timezone.utc)
 
     def ls(self, path: str, detail: bool = True, **_: object) -> list[Any]:
+        """Returns the `info` of each entry of a directory, or without detail only their paths."""
         with self._at_one_revision() as fixed, fixed._view() as view:
             itself = fixed.info(path)
             top = itself["name"]
@@ -309,11 +326,11 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         return found if detail else [one["name"] for one in found]
 
     def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = None, **options: Any) -> Any:
-        """Reads one revision, without what the caller has removed since."""
+        """Yields what os.walk does. All is of one revision, without what the caller has removed since."""
         def is_gone(path: str) -> bool:
             return not removed.isdisjoint([path, *ancestors(path)]) and not self.exists(path)
 
-        with self._at_one_revision() as fixed, own.removals() as removed:
+        with self._at_one_revision() as fixed, this_thread.removals() as removed:
             for top, directories, files in AbstractFileSystem.walk(fixed, path, maxdepth, topdown, on_error or _omit_missing, **options):
                 for names in (directories, files) if removed else ():
                     for name in [name for name in names if is_gone(posixpath.join(top, name))]:
@@ -322,6 +339,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
                     yield top, directories, files
 
     def find(self, path: str, maxdepth: int | None = None, withdirs: bool = False, detail: bool = False, **options: Any) -> Any:
+        """Returns all files beneath a path, and with withdirs the directories too. `stardust.Database.find` searches by attributes."""
         try:
             found = self._read_many("find", path, maxdepth, withdirs, detail=True, **options)
         except FileNotFoundError:  # there is no database yet
@@ -334,6 +352,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         self, path: str, mode: str = "rb", block_size: int | None = None, cache_options: object = None,
         compression: str | None = None, **options: Any,
     ) -> Any:
+        """Opens a file. One that is written is stored when it is closed, together with the keyword attributes."""
         how = raw_mode(mode)
         if "b" not in mode and how != "rb":
             of_text = {name: options.pop(name, None) for name in ("encoding", "errors", "newline")}
@@ -381,15 +400,19 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         self._edit(lambda edits: edits.make_directory(self._strip_protocol(path), parents, exist_ok), reads=False)
 
     def mkdir(self, path: str, create_parents: bool = True, **_: object) -> None:
+        """Makes a directory that must not exist. create_parents also makes the missing ones above it."""
         self._make_directory(path, create_parents, exist_ok=False)
 
     def makedirs(self, path: str, exist_ok: bool = False) -> None:
+        """Makes a directory and the missing ones above it. exist_ok accepts one that exists."""
         self._make_directory(path, True, exist_ok)
 
     def rmdir(self, path: str) -> None:
+        """Removes an empty directory."""
         self._edit(lambda edits: edits.rmdir(self._strip_protocol(path)))
 
     def rm_file(self, path: str) -> None:
+        """Removes a file. History keeps it."""
         self._edit(lambda edits: edits.rm_file(self._strip_protocol(path)))
 
     def rm(self, path: str | list[str], recursive: bool = False, maxdepth: int | None = None) -> None:
@@ -397,6 +420,7 @@ class StardustFileSystem(AbstractFileSystem, _PerCloneState):  # type: ignore[mi
         self._edit(lambda edits: edits.rm(path, recursive, maxdepth))
 
     def touch(self, path: str, truncate: bool = True, **options: Any) -> None:
+        """Stores an empty file. Without truncate, one that exists raises NotImplementedError, since its time cannot be set."""
         try:
             self.open(path, "wb" if truncate else "xb", **options).close()
         except (FileExistsError, IsADirectoryError):

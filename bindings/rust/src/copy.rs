@@ -41,9 +41,9 @@ pub struct OpenCopy {
     name: PathBuf,
     file: File,
     opened: Metadata,
-    /// By block.
+    /// The checksums of each block's pieces, once they are known.
     pieces: Vec<OnceLock<Box<Pieces>>>,
-    /// By window: whether the `.sums` file was looked at.
+    /// For each window of blocks, whether its records were read from the `.sums` file.
     windows: Vec<Once>,
     /// Has a permit for each further block, of any copy, that may get checksums of its pieces.
     memory: Arc<Semaphore>,

@@ -84,7 +84,7 @@ pub fn read_document(name: &std::path::Path) -> io::Result<Vec<u8>> {
 #[derive(Deserialize)]
 struct Lock {
     format: u64,
-    /// A newer format may give it another type.
+    /// Any JSON value, since a newer format may give this member another type.
     #[serde(default)]
     identity: serde_json::Value,
 }

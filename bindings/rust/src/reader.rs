@@ -30,7 +30,7 @@ type Body = BoxStream<'static, Result<Bytes>>;
 pub struct Stats {
     /// GETs and HEADs of compacted SSTs that the directory answered.
     pub local_reads: u64,
-    /// Those that went to the sidecar. A long read that meets damage on its way counts in both.
+    /// GETs and HEADs of compacted SSTs that went to the sidecar. A long read that meets damage on its way counts in both.
     pub sidecar_reads: u64,
     /// The copies that are kept open now.
     pub open_files: usize,

@@ -19,7 +19,7 @@ use crate::format;
 const IDENTITY_KEY: &str = ".stardust-mirror/identity";
 const HEAL_PREFIX: &str = ".stardust-mirror/heal/";
 const REFETCH_PREFIX: &str = ".stardust-mirror/refetch/";
-/// Bounds a question for the identity, and a report. The store below may retry for minutes.
+/// The timeout for asking the sidecar's identity, or reporting a damaged copy. The store below may retry for minutes.
 const PATIENCE: Duration = Duration::from_secs(4);
 /// Bounds the copies that are reported between two ticks.
 const MAX_REPORTS: usize = 1024;
