@@ -19,6 +19,8 @@ type keeper interface {
 	age(versions []*object)
 	// expire removes the versions of the next part of that day.
 	expire(part time.Duration)
+	// expireAll lets all past versions expire within minutes of the store's clock, so that no daily check falls due.
+	expireAll()
 	// forget removes all past versions.
 	forget()
 	// maintain removes versions that are a second old, until the context ends.
@@ -79,9 +81,13 @@ func (k *ourKeeper) age(versions []*object) {
 	inCrowd(busyFiles, versions[alone:], put)
 }
 
-func (k *ourKeeper) expire(part time.Duration) {
-	check(k.SetRetention(context.Background(), &stardust.ForgetOptions{KeepWithin: day}))
-	k.ahead.Add(int64(part))
+func (k *ourKeeper) expire(part time.Duration) { k.applyPolicy(day, part) }
+func (k *ourKeeper) expireAll()                { k.applyPolicy(time.Minute, 2*time.Minute) }
+
+// applyPolicy advances the clock, and then runs one pass of a policy.
+func (k *ourKeeper) applyPolicy(keepWithin, advance time.Duration) {
+	check(k.SetRetention(context.Background(), &stardust.ForgetOptions{KeepWithin: keepWithin}))
+	k.ahead.Add(int64(advance))
 	check(k.Expire(context.Background(), nil))
 }
 
@@ -137,7 +143,8 @@ func (s sqlite) removeAll(dir string) {
 // guest returns the same connection, since SQLite has no holder.
 func (s sqlite) guest(string) (keeper, func()) { return s, func() {} }
 
-func (s sqlite) forget() { s.writer.exec(`DELETE FROM past`) }
+func (s sqlite) expireAll() { s.forget() }
+func (s sqlite) forget()    { s.writer.exec(`DELETE FROM past`) }
 
 func (s sqlite) maintain(ctx context.Context) {
 	for {

@@ -252,6 +252,16 @@ func (c *corpus) askSQLite(queries []query) (microseconds float64, results int64
 	return microseconds, results
 }
 
+// warmUp asks a row's queries without measuring them. The first rounds fill each side's page cache, and so are slower
+// than in a running service. A query that takes long reads so much that few rounds are enough.
+func (c *corpus) warmUp(row queryRow) {
+	const mostRounds, longest = 30, 3 * time.Second
+	began := time.Now()
+	for round := 0; round < mostRounds && time.Since(began) < longest; round++ {
+		c.measure(row, 1)
+	}
+}
+
 // measure returns each side's median CPU time for one query or write, in microseconds. The sides take turns.
 func (c *corpus) measure(row queryRow, rounds int) map[string]float64 {
 	times := make(map[string][]float64)
@@ -291,9 +301,13 @@ func compareQueries(dir string, files, rounds int, only, earlier, profile string
 		fmt.Fprintf(&notes, "%s: %d bytes for each file\n", a.name, must(os.Stat(a.file)).Size()/int64(c.files))
 	}
 	fmt.Printf("| µs of CPU among %s files | Stardust | 0.9 | SQLite |\n| --- | --- | --- | --- |\n", figure(float64(c.files)))
-	for _, row := range append(c.queryRows(), c.writeRows()...) {
+	queries := c.queryRows()
+	for n, row := range slices.Concat(queries, c.writeRows()) {
 		if !must(regexp.MatchString(only, row.name)) {
 			continue
+		}
+		if n < len(queries) {
+			c.warmUp(row)
 		}
 		medians, cells := c.measure(row, rounds), []string{row.name, "", "", ""}
 		for i, side := range []string{"Stardust", "0.9", "SQLite"} {

@@ -36,6 +36,7 @@ func scenes() []scene {
 		{"a later pass expires one minute", true, small(false, expiresAMinute)},
 		{"the same pass in a guest", true, small(true, expiresAMinute)},
 		{"a later pass expires one removal of 10,000 files", false, expiresARemoval},
+		{"a later pass with the daily check of all tables", false, checksTables},
 		{"`Erase` of one file, with `NoCompact`", true, small(false, erasesOne(false))},
 		{"the same erase in a guest", true, small(true, erasesOne(false))},
 		{"`Erase` of one file, with its compaction", true, small(false, erasesOne(true))},
@@ -154,8 +155,19 @@ func erasesOne(compact bool) func(keeper, int) {
 
 func expiresARemoval(s *stage) {
 	s.put(overwrites(11, 10_000, "/removed", 10_000)...)
-	s.warm().expire(day + time.Minute)
+	s.warm().expireAll() // the first pass checks all tables
 	s.removeAll("/removed")
+	before := s.versions("/removed/000")
+	s.beside(s.expireAll)
+	if s.versions("/removed/000") == before {
+		panic(s.name + " kept the removed files")
+	}
+}
+
+// checksTables expires a few versions, a day after the last check. SQLite makes no such check.
+func checksTables(s *stage) {
+	s.warm().expire(day + time.Minute)
+	s.put(overwrites(12, 10, "/probe", 10)...)
 	s.beside(func() { s.expire(day + time.Minute) })
 }
 
