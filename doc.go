@@ -14,6 +14,24 @@
 //	}
 //	text, err := tree.ReadFile("/hello.txt")
 //
+// Each file can have attributes, which are named values as in JSON. [Tree.Find] searches them, and needs no
+// schema or declared index:
+//
+//	attributes, err := stardust.Parse([]byte(`{"owner": "ada", "year": 2026}`), stardust.JSON)
+//	if err != nil {
+//		return err
+//	}
+//	if _, err := tree.Patch("/hello.txt", attributes, nil); err != nil {
+//		return err
+//	}
+//	filter := stardust.Filter{"owner": "ada", "year": stardust.Filter{"$gte": 2020}}
+//	for match, err := range tree.Find("/", filter, nil) {
+//		if err != nil {
+//			return err
+//		}
+//		fmt.Println(match.Path)
+//	}
+//
 // # Calls by task
 //
 //   - Open a database: [OpenTree], with [Options.Shared] for several processes.
@@ -21,9 +39,11 @@
 //   - Read a file: [Tree.ReadFile], [Tree.OpenFile], or [Tree.FS] for io/fs and net/http.
 //   - Inspect the tree: [Tree.Stat], [Tree.List], [Tree.Walk].
 //   - Organize the tree: [Tree.Mkdir], [Tree.Rename], [Tree.Delete].
-//   - Change several files at once: [Tree.Exclusively], or [Tree.Atomically], which retries after a conflict
-//     and so does not suit uploads.
-//   - Read the past: [DB.AsOf], and package history.
+//   - Set attributes: [PutOptions.Attributes], [Tree.Patch].
+//   - Query attributes: [Tree.Find], [Tree.Count], [Tree.Facets].
+//   - Change several files at once: [Tree.Exclusively], or [Tree.Atomically], which retries after a conflict.
+//   - Read the past: [DB.AsOf].
+//   - Undo, restore, branch and merge: [github.com/stardustdb/stardust/history].
 //   - Copy directories in and out: [Tree.Import], [Tree.Export].
 //   - Reclaim space: [DB.Forget] and [DB.Compact], or [DB.Maintain].
 //   - Back up and verify: [DB.Backup], [DB.Check].
@@ -32,6 +52,8 @@
 //
 //   - Deleting or replacing a file frees no space. Every version stays until it is forgotten.
 //   - Each write waits for the disk. Store many files in one [Batch], or from several goroutines.
+//   - Keep slow uploads out of transactions: other writers wait for Exclusively, and Atomically may run twice.
+//     Store the content first with [Tree.Publish], and name it with [Batch.PutPublished].
 //   - An open database has a write-ahead log beside its file. Copy a database with Backup, or after Close.
 //   - Without Options.Shared, one process writes a file at a time. Others may read it meanwhile.
 //   - [Open] gives a database no tree unless its options enable the objects plugin.

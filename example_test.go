@@ -2,6 +2,7 @@ package stardust_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -286,6 +287,116 @@ func ExampleTree_Find() {
 	// Output:
 	// /bill.pdf 2026 <nil>
 	// /lease.pdf 2021 <nil>
+}
+
+func ExampleTree_Patch() {
+	_, tree, remove := notes()
+	defer remove()
+
+	for _, text := range []string{`{"owner": "ada", "draft": true}`, `{"draft": null}`} { // null removes
+		patch, err := stardust.Parse([]byte(text), stardust.JSON)
+		if err != nil {
+			log.Fatal(err)
+		}
+		all, err := tree.Patch("/todo.txt", patch, nil)
+		if err != nil {
+			log.Fatal(err)
+		}
+		var attributes map[string]any
+		err = all.Decode(&attributes)
+		fmt.Println(attributes["owner"], attributes["draft"], err)
+	}
+	// Output:
+	// ada true <nil>
+	// ada <nil> <nil>
+}
+
+func ExampleTree_Facets() {
+	_, tree, remove := notes()
+	defer remove()
+	for path, text := range map[string]string{
+		"/rent.pdf":  `{"labels": ["home"]}`,
+		"/power.pdf": `{"labels": ["home", "paid"]}`,
+	} {
+		attributes, err := stardust.Parse([]byte(text), stardust.JSON)
+		if err != nil {
+			log.Fatal(err)
+		}
+		if _, err := tree.WriteFile(path, nil, &stardust.PutOptions{Attributes: attributes}); err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	fmt.Println(tree.Facets("labels", "/", nil, nil))
+	fmt.Println(tree.Count("/", stardust.Filter{"labels": "paid"}, nil))
+	// Output:
+	// [{home 2} {paid 1}] <nil>
+	// 1 <nil>
+}
+
+// A write with an expected revision does not overwrite what somebody has saved since the read.
+func ExampleTree_WriteFile() {
+	_, tree, remove := notes()
+	defer remove()
+	_, read, err := tree.ReadVersion("/todo.txt")
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	unchanged := &stardust.PutOptions{ExpectedRevision: read.Revision}
+	_, err = tree.WriteFile("/todo.txt", []byte("Buy tea"), unchanged)
+	fmt.Println(err)
+	_, err = tree.WriteFile("/todo.txt", []byte("Buy coffee"), unchanged)
+	fmt.Println(errors.Is(err, stardust.StatusConflict))
+	// Output:
+	// <nil>
+	// true
+}
+
+// The upload is stored first, so that other writers wait only while it gets its number.
+func ExampleTree_Exclusively() {
+	_, tree, remove := notes()
+	defer remove()
+	upload, err := tree.Publish(strings.NewReader("a slow upload"))
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	var path string
+	_, err = tree.Exclusively(func(b *stardust.Batch) error {
+		files, err := b.ReadDir("/")
+		if err != nil {
+			return err
+		}
+		path = fmt.Sprintf("/%d.txt", len(files)+1)
+		return b.PutPublished(path, upload.Digest, nil)
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	text, err := tree.ReadFile(path)
+	fmt.Println(path, string(text), err)
+	// Output: /2.txt a slow upload <nil>
+}
+
+// The function runs again if another writer changes the file between the read and the commit.
+func ExampleTree_Atomically() {
+	_, tree, remove := notes()
+	defer remove()
+
+	_, err := tree.Atomically(func(b *stardust.Batch) error {
+		text, err := b.ReadFile("/todo.txt")
+		if err != nil {
+			return err
+		}
+		return b.WriteFile("/todo.txt", append(text, " and tea"...), nil)
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	text, err := tree.ReadFile("/todo.txt")
+	fmt.Println(string(text), err)
+	// Output: Buy milk and tea <nil>
 }
 
 func ExampleTree_Transact() {

@@ -8,7 +8,7 @@
 //   - [Versions] lists what a path held, and [EntityVersions] what became of one node.
 //   - [Commits] lists what changed a directory, and [Deletions] what was removed from it.
 //   - [Wait] waits for the commits after a revision, from any process.
-//   - [Restore], [RestoreDeleted], [Copy] and [Undo] bring files and directories back, without moving content.
+//   - [Restore], [RestoreDeleted], [Copy] and [TakeBack] bring files and directories back, without moving content.
 //     [CopyInBatch] copies within a transaction.
 //   - [Branch] makes a copy to try changes in, and [Merge] or [MergeInBatch] publishes those.
 //
