@@ -15,7 +15,8 @@ class _SameAsDict(type):
         return hash(dict)
 
 
-class _Result(dict, metaclass=_SameAsDict):  # type: ignore[type-arg]
+# mypy sees a conflict of metaclasses, since its stubs derive dict from an abstract class. Python does not.
+class _Result(dict, metaclass=_SameAsDict):  # type: ignore[type-arg, misc]
     """A dict whose copies and pickles are plain dicts."""
 
     __slots__ = ()
@@ -24,18 +25,18 @@ class _Result(dict, metaclass=_SameAsDict):  # type: ignore[type-arg]
         return dict, (dict(self),)
 
 
-class WriteResult(_Result):
+class WriteResult(_Result):  # type: ignore[misc]
     """The dict that a write returns. Its attribute commit is the revision that the write made, or 0. A copy or a pickle is a plain dict."""
 
     __slots__ = ("commit",)
     commit: int
 
 
-class MatchResult(_Result):
+class MatchResult(_Result):  # type: ignore[misc]
     """The dict that find yields. It also equals a dict that lacks only "modified", such as one built from a write's result."""
 
     __slots__ = ()
-    __hash__ = None
+    __hash__ = None  # type: ignore[assignment]
 
     def __eq__(self, other: object) -> bool:
         if isinstance(other, dict) and "modified" in self:
