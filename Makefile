@@ -4,7 +4,7 @@ GO       ?= go
 # Programs that tests and lint need, built once from pinned modules.
 BIN      := $(CURDIR)/bin
 
-.PHONY: test test-store test-platforms platform-deps pythons ci release-check slow long race-all planted lint fmt generate build unit race serial encrypted roles explore packages size small fuzz bench bench-backup bench-embedded bench-deps deps clean demo release vulnerabilities
+.PHONY: test test-store test-platforms platform-deps pythons ci release-check slow long race-all planted lint fmt generate build unit race serial encrypted roles explore packages size small fuzz bench bench-backup bench-embedded bench-deps deps clean demo release vulnerabilities site test-site
 
 # Go obeys only the last -tags, so ours repeat those in the user's GOFLAGS.
 USER_FLAGS := $(shell $(GO) env GOFLAGS)
@@ -17,7 +17,7 @@ INLINED := std github.com/stardustdb/stardust/... github.com/ncruces/... github.
 # With -trimpath, another checkout finds them compiled too.
 QUICK   := -trimpath -tags=invariants$(USER_TAGS:%=,%) '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB' '-gcflags=all=-dwarf=false -l' \
            $(INLINED:%=-gcflags=%=-dwarf=false) $(if $(filter linux/amd64 linux/arm64,$(lastword $(shell $(GO) version))),-buildmode=pie)
-CHECKS  := demo test test-store test-platforms ci release-check slow long race-all planted deps lint unit race serial encrypted roles small explore packages
+CHECKS  := demo test test-store test-platforms ci release-check slow long race-all planted deps lint unit race serial encrypted roles small explore packages test-site
 $(CHECKS): export GOFLAGS := $(USER_FLAGS) $(QUICK)
 $(CHECKS): export GORACE := atexit_sleep_ms=0
 
@@ -44,7 +44,7 @@ demo:
 # "make release-check PARTS=slow". Each part is a target too.
 ci: PARTS := serial race lint size
 ci: export STARDUST_WITHOUT := wine,qemu,mingw,sshfs,ceph,newest-python,$(STARDUST_WITHOUT)
-release-check: PARTS := explore race-all test-platforms packages planted small encrypted roles slow
+release-check: PARTS := explore race-all test-platforms packages planted small encrypted roles test-site slow
 release-check: platform-deps pythons
 
 # A missing program stops them, unless STARDUST_WITHOUT names it. What went untested is named
@@ -175,6 +175,14 @@ ifndef DIST
 	GO=$(GO) DIST=$(BUILD)/dist TARGETS=$(SYSTEM)/$$($(GO) env GOARCH) tools/release.sh
 endif
 	STARDUST_DIST="$(abspath $(or $(DIST),$(BUILD)/dist))" $(TEST) ./e2e/packages
+
+# The manual and the references of Python and Node, as a searchable site.
+site:
+	tools/install-test-deps.sh site
+	PYTHONPATH="$(BIN)/_site:$(CURDIR)/bindings/python" python3 tools/site/build.py "$(BUILD)/site"
+
+test-site: site
+	if $(GO) run ./tools/needs chromium; then node e2e/page/site.mjs "$(BUILD)/site" "$$(command -v chromium || command -v chromium-browser || command -v google-chrome)"; fi
 
 # That the seeded tests can fail.
 planted:

@@ -6,8 +6,10 @@
             file.write("Buy milk")
         print(db.listdir("/lists"), db.history("/lists/todo.txt"))
 
-Requests and results are Python values, as the json module has them. Calls that fail raise
-stardust.Error, which is an OSError. The module stardust.aio is for asyncio.
+Begin with `Database`, which also gives you a `Transaction` or a `Snapshot`. Results are dicts and lists, as the json
+module has them. Calls that fail raise `Error`, which is an OSError. The constants, such as CONFLICT, are its statuses.
+
+`stardust.aio` is for asyncio, `stardust.django` for Django, and `stardust.fsspec` for pandas and other users of fsspec.
 """
 
 from ._database import Database
