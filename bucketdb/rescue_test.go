@@ -194,20 +194,27 @@ func TestALostImportThatWasCutShortStaysUnfinishedUnlessANewerOneFollowed(t *tes
 			return end
 		})
 	}
-	for _, followed := range []bool{false, true} {
+	for _, newer := range []string{"nothing", "import", "run"} {
 		b := lostAndNewer(t, func(db *stardust.DB) { into(db, "half", context.Canceled) })
-		if followed {
-			r := b.open(false)
+		r := b.open(false)
+		switch newer {
+		case "import":
+			top, _, err := r.Tree().MakeDirectories("d")
+			must(t, err, errOf(r.Tree().Import(t.Context(), fstest.MapFS{"whole": {}}, top.Entity, &stardust.ImportOptions{Delete: true})))
+		case "run": // does not record what it has excluded, so the lost file is kept and named
 			into(r.DB, "whole", nil)
-			must(t, r.Close())
 		}
-		must(t, errOf(b.cache.Resend(t.Context(), b.store)))
+		must(t, r.Close())
+		report, err := b.cache.Resend(t.Context(), b.store)
+		if err != nil || strings.Contains(fmt.Sprint(report.Conflicts), "/d/half") != (newer == "run") {
+			t.Errorf("followed by %s: %+v, %v", newer, report, err)
+		}
 		db := mustClone(t, b.store)
 		now, err := db.Snapshot()
 		must(t, err)
 		runs, err := db.UnfinishedRuns(now.Revision())
-		if err != nil || (len(runs) == 0) != followed || (errOf(db.Tree().Resolve("d/half")) != nil) != followed {
-			t.Errorf("followed %v: %+v, %v", followed, runs, err)
+		if err != nil || (len(runs) > 0) != (newer == "nothing") || (errOf(db.Tree().Resolve("d/half")) != nil) != (newer == "import") {
+			t.Errorf("followed by %s: %+v, %v", newer, runs, err)
 		}
 	}
 }
