@@ -50,6 +50,19 @@ func (db *DB) SetNewTag(ctx context.Context, name string, revision int64) error 
 	return db.setTag(ctx, name, revision, false)
 }
 
+// RequireUnchangedTree makes the commit conflict as [Batch.Find] does, and has its errors. It reports whether the batch
+// itself has edited a node at or beneath path. It is for use within this module.
+func (b *Batch) RequireUnchangedTree(path string) (isEdited bool, _ error) {
+	top, _ := tree.SplitPath(path) // read checks the path
+	isWithin := func(t commit.Target) bool { return len(t.Names) >= len(top) && slices.Equal(t.Names[:len(top)], top) }
+	err := b.read(commit.Stat, path, func(_ *catalog.View, found *commit.Found) error {
+		b.view.staging.TrackSearch(&found.Node)
+		isEdited = slices.ContainsFunc(b.edits, func(e commit.Edit) bool { return e.Verb < commit.Require && (isWithin(e.At) || isWithin(e.To)) })
+		return nil
+	})
+	return isEdited, err
+}
+
 // Now returns the time by the clock of the database's commits. It is for use within this module.
 func (db *DB) Now() time.Time { return db.options.Now() }
 

@@ -57,10 +57,18 @@ func Merge(ctx context.Context, db *stardust.DB, source, target string, options 
 	return Merged{Outcome{result.Revision, differencesOf(m.steps)}, m.at}, nil
 }
 
-// MergeInBatch adds the edits of a [Merge] to a batch of db. The target is as the batch sees it, and the source as it is
-// committed. After conflicts it has added no edit, and the batch can go on: merge again with their paths in Skip, and
-// write those yourself. The result has no Commit.
+// MergeInBatch adds the edits of a [Merge] to a batch of db, and has its errors. The target is as the batch sees it.
+// After conflicts it has added no edit, and the batch can go on: make the target equal to the source there, or put the
+// paths into Skip, and merge again. The result has no Commit.
+//
+// Without At, the commit conflicts if another writer has changed the source. So the batch can safely remove the source.
+// The batch's own edits of the source cannot be merged, and are refused with StatusInvalidArgument.
 func MergeInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch, source, target string, options MergeOptions) (Merged, error) {
+	if options.At == "" {
+		if err := readSourceIn(batch, absolutePath(source)); err != nil {
+			return Merged{}, err
+		}
+	}
 	m, err := newMerge(ctx, db, source, target, &options)
 	defer m.unpin()
 	if err == nil {
@@ -70,6 +78,19 @@ func MergeInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch, s
 		return Merged{}, err
 	}
 	return Merged{Outcome{Changes: differencesOf(m.steps)}, m.at}, nil
+}
+
+// readSourceIn makes all of a merge's source a read of the batch. If the batch commits, each later revision that the
+// merge may pin has had the same source.
+func readSourceIn(batch *stardust.Batch, source string) error {
+	if err := checkDirectory(batchTarget{batch}, source, "the source"); err != nil {
+		return err
+	}
+	isEdited, err := batch.RequireUnchangedTree(source)
+	if isEdited {
+		return invalidArgumentError("the transaction has edited the source %q, and only committed changes can be merged; commit first, or edit the target", source)
+	}
+	return err
 }
 
 // merge is one call of Merge or MergeInBatch.

@@ -202,6 +202,30 @@ func TestABranchIsMergedAsReviewedAndThenAgain(t *testing.T) {
 	want(t, append(conflicts, result), "a=2")
 }
 
+func TestATransactionThatDiscardsABranchLosesNoLateWork(t *testing.T) {
+	db := branched(t, "put /d/a 0")
+	mergeIn := func(b *stardust.Batch) error {
+		_, err := history.MergeInBatch(t.Context(), db, b, "try", "app", history.MergeOptions{Since: "fork"})
+		return err
+	}
+	own := db.Tree().NewBatch(nil)
+	kit.Must(t, own.WriteFile("try/d/own", nil, nil))
+	if err := mergeIn(own); !errors.Is(err, stardust.StatusInvalidArgument) {
+		t.Errorf("after an edit of the source: %v", err)
+	}
+	kit.Must(t, own.Close())
+	for _, late := range []string{"put try/d/a 1", "put try/d/b 2", "put app/other 3"} {
+		b := db.Tree().NewBatch(nil)
+		kit.Must(t, mergeIn(b), b.Delete("try", &stardust.DeleteOptions{Recursive: true}))
+		play(t, db, late)
+		_, err := b.Commit()
+		if errors.Is(err, stardust.StatusConflict) != strings.Contains(late, "try") {
+			t.Errorf("after %q: %v", late, err)
+		}
+	}
+	want(t, []string{contents(t, db)}, "app/ app/d/ app/d/a=1 app/d/b=2 app/other=3")
+}
+
 func TestTheRootCanBeBranched(t *testing.T) {
 	db := empty(t)
 	play(t, db, "put a 1")

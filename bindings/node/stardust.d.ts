@@ -448,7 +448,8 @@ export interface Transaction extends Reader, Pick<Database, "writeFile" | "copy"
    */
   writePublished(path: string, digest: Digest | string, options?: Omit<WriteOptions, "encoding">): Promise<void>;
   /**
-   * Adds the edits of Database.merge. The target is as this transaction sees it, and the source as it is committed.
+   * Adds the edits of Database.merge. The target is as this transaction sees it.
+   * Without `at`, the transaction must not have edited the source, and its commit conflicts if another writer has.
    * Conflicts reject, but do not end the transaction. Merge again with their paths in skip, and write those yourself.
    */
   merge(from: string, into: string, options: MergeOptions): Promise<Merged>;

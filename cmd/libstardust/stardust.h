@@ -971,6 +971,7 @@ stardust_result stardust_db_branch(stardust_db db, const char *from, const char 
  * STARDUST_INVALID_ARGUMENT too_large: the changes exceed one batch.
  *
  * In a batch, into is as the batch sees it, and commit is 0. Conflicts do not end the batch.
+ * Without at, the batch must not have edited from, and its commit conflicts if another writer has.
  */
 stardust_result stardust_db_merge(stardust_db db, const char *from, const char *into, const char *options, stardust_cancel cancel);
 stardust_result stardust_batch_merge(stardust_batch batch, const char *from, const char *into, const char *options);

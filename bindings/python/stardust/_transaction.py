@@ -372,8 +372,9 @@ class Transaction(Opener):
     def merge(
         self, source: Path, target: Path, *, since: Revision | Snapshot, at: Revision | Snapshot | None = None, skip: Iterable[Path] = (),
     ) -> Merged:
-        """Adds the edits of Database.merge. The target is as this transaction sees it, and the source as it is committed.
+        """Adds the edits of Database.merge. The target is as this transaction sees it.
 
+        Without at, the transaction must not have edited the source, and its commit conflicts if another writer has.
         Conflicts raise, but do not end the transaction. Merge again with their paths in skip, and write those yourself.
         """
         with self._edit(source) as name:
