@@ -129,7 +129,9 @@ func (f *nodeFollower) successor(entity, since int64) int64 {
 		check := saveCheck{db: f.db, tree: f.now}
 		isSave := len(later) > 0 && check.isSave(left, later[0], since)
 		f.fail(check.err)
-		if isSave {
+		returnsToFirstName := entity > since && !v.Removed && slotOf(&versions[i+1].Record) == slotOf(&versions[0].Record)
+		isUndoneSave := returnsToFirstName && len(later) > 0 && later[0].Since == v.Until && later[0].Record.Entity > v.Revision
+		if isSave || isUndoneSave { // the undo of a save moves the temporary file back, and makes the file anew
 			return later[0].Record.Entity
 		}
 	}

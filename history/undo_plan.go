@@ -171,6 +171,7 @@ func (u *undoPlan) followNodes() {
 			}
 		}
 	}
+	u.pairSavedNodes()
 	for _, n := range displaced {
 		if n.present == nil {
 			u.planMissingNode(n)
@@ -209,8 +210,8 @@ func (u *undoPlan) planMissingNode(n *undoneNode) {
 	case n.action() == didPatch:
 	case isReplaced && after.Kind == stardust.KindFile:
 		u.addConflict(n, "replaced it")
-	case n.before != nil && n.before.Record.Entity != after.Entity && n.before.Path == n.after.Path:
-		n.after = nil // the file that the commit has replaced comes back
+	case n.before != nil && n.before.Record.Entity != after.Entity && n.before.Path == n.after.Path && !u.isWorkOnMount():
+		n.after = nil // the file that the commit has replaced comes back; on a mount, that was a save of the removed file
 	case n.before != nil:
 		u.removedSince = append(u.removedSince, Conflict{n.after.Path[len(u.top):], n.action(), didRemove})
 	}

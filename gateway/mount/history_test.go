@@ -82,6 +82,76 @@ func TestOnlyASaveHandsAttributesOver(t *testing.T) {
 	}
 }
 
+// wantFile compares a file's content and lasting attributes.
+func (f *fixture) wantFile(at, want string) {
+	f.t.Helper()
+	var all attributes.Set
+	content, errRead := f.db.Tree().ReadFile(at)
+	document, err := f.db.Tree().PathAttributes(at)
+	kit.Must(f.t, errRead, err)
+	kit.Must(f.t, document.Decode(&all))
+	got := string(content) + string(all.Lasting().JSON())
+	if got != want {
+		f.t.Errorf("%s has %s, want %s", at, got, want)
+	}
+}
+
+func TestAnUndoneSaveKeepsTheFileAndItsLabels(t *testing.T) {
+	t.Parallel()
+	for _, save := range []string{"sed -i.bak s/1/2/ f", "printf 2 >t; mv t f", "sed -i s/1/2/ f"} {
+		for later, want := range map[string]string{"nothing": `1{"a":1}`, "tidy": `1{"a":1}`, "label": `1{"a":1,"c":3}`} {
+			t.Run(save+", "+later, func(t *testing.T) {
+				f, _ := mountedWithPauses(t)
+				f.putWith("f", "1", "{a 1}")
+				labeled := f.putWith("f", "1", "{b 2}")
+				f.sh(save)
+				saved := f.revision()
+				switch later {
+				case "tidy":
+					f.sh("rm -f f.bak")
+				case "label":
+					f.putWith("f", "2", "{c 3}")
+				}
+				for _, revision := range []int64{saved, labeled} {
+					kit.Must(t, history.Undo(t.Context(), f.db, revision, &history.UndoOptions{Run: true}))
+				}
+				f.wantFile("f", want)
+				f.sh("test ! -e f.bak")
+			})
+		}
+	}
+}
+
+func TestAnUndoneSaveLeavesARemovedFileRemoved(t *testing.T) {
+	t.Parallel()
+	f, _ := mountedWithPauses(t)
+	f.sh("printf 1 | tee a b; sed -i s/1/2/ a b")
+	saved := f.revision()
+	kit.Must(t, f.db.Tree().Delete("a", nil), history.Undo(t.Context(), f.db, saved, &history.UndoOptions{Run: true}))
+	f.sh("test ! -e a; grep 1 b")
+}
+
+func TestASaveKeepsAttributesBesideOtherWork(t *testing.T) {
+	t.Parallel()
+	f, _ := mountedWithPauses(t)
+	names := []string{"a", "b"}
+	for _, name := range names { // as git apply does, the program reads all files first
+		f.putWith(name, "1", "{a 1}")
+		_, err := os.ReadFile(f.path(name))
+		kit.Must(t, err)
+	}
+	f.sh("cat a b")
+	for _, name := range names {
+		kit.Must(t, os.Remove(f.path(name)), os.WriteFile(f.path(name), []byte("2"), 0o600))
+		f.sh("sync " + name)
+		f.wantFile(name, `2{"a":1}`)
+	}
+	f.sh("cp a t; printf 3 >>t")
+	f.putWith("a", "2", "{b 2}")
+	f.sh("mv t a")
+	f.wantFile("a", `23{"a":1,"b":2}`)
+}
+
 func TestAnUndoTakesBackOneProgramsWork(t *testing.T) {
 	t.Parallel()
 	need.Ask(t, need.Rsync)

@@ -169,9 +169,10 @@ type mountState struct {
 
 	bursts *burstTracker
 	saves  *saves.Tracker
-	// lastRead has the entity that each thread has last opened for reading, and movedOut those that were then removed.
-	lastRead *recent.Map[uint32, int64]
-	movedOut *recent.Map[movedOutKey, int64]
+	// readers has the threads that have read each entity, and movedOut the files that their reader has then removed.
+	readersMu sync.Mutex
+	readers   *recent.Map[int64, recentReaders]
+	movedOut  *recent.Map[movedOutKey, int64]
 
 	entryTimes tree.EntryTimes
 	cache      *nameCache
@@ -209,7 +210,7 @@ func newMountState(db *stardust.DB, path string, options *Options) *mountState {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.bursts, s.saves = newBurstTracker(s.now), saves.NewTracker(db, db.Now)
-	s.lastRead, s.movedOut = recent.NewMap[uint32, int64](saves.MaxPause, s.now), recent.NewMap[movedOutKey, int64](burstPause, s.now)
+	s.readers, s.movedOut = recent.NewMap[int64, recentReaders](saves.MaxPause, s.now), recent.NewMap[movedOutKey, int64](burstPause, s.now)
 	s.cache = newNameCache(db, s.log)
 	return s
 }

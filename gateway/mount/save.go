@@ -5,6 +5,7 @@ package mount
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/saves"
@@ -12,11 +13,38 @@ import (
 
 // Package saves carries a file's attributes through an editor's save. The mount adds what it knows of programs.
 
-// movedOutKey identifies a file that a thread has read and then removed, as a move to another file system does. Vim sets a
+// movedOutKey identifies a file that a program has read and then removed, as a move to another file system does. Vim sets a
 // file aside in that way if its backups are kept elsewhere.
 type movedOutKey struct {
-	slot   saves.Slot
-	thread uint32
+	slot    saves.Slot
+	program uint32 // the id of the process, or of the thread if the process is hidden
+}
+
+func (s *programChange) movedOutKey(slot saves.Slot) movedOutKey {
+	return movedOutKey{slot, cmp.Or(s.program.process.id, s.thread)}
+}
+
+// recentReaders has the last threads that have opened a file for reading, the latest first.
+type recentReaders [8]uint32
+
+// noteRead notes that a thread has opened a file for reading.
+func (s *mountState) noteRead(entity int64, thread uint32) {
+	s.readersMu.Lock()
+	defer s.readersMu.Unlock()
+	threads := s.readers.Get(entity)
+	if !slices.Contains(threads[:], thread) {
+		copy(threads[1:], threads[:])
+		threads[0] = thread
+	}
+	s.readers.Put(entity, threads)
+}
+
+// hasRead reports whether the program has just read a file.
+func (s *programChange) hasRead(entity int64) bool {
+	threads := s.view.readers.Get(entity)
+	return slices.ContainsFunc(threads[:], func(reader uint32) bool {
+		return reader != 0 && (reader == s.thread || isSameProcess(reader, s.thread))
+	})
 }
 
 func (d *directory) slot(name string) saves.Slot { return saves.Slot{Parent: d.entity, Name: name} }
@@ -30,10 +58,24 @@ func (s *programChange) noteRenamedOrRemoved(node *stardust.Record) {
 // fileMovedAwayFrom returns the entity of the file that was just renamed or moved away from a name, or
 // zero. A new file under that name may be an editor's save of that file.
 func (s *programChange) fileMovedAwayFrom(slot saves.Slot) (int64, error) {
-	key := movedOutKey{slot, s.thread}
+	key := s.movedOutKey(slot)
 	defer s.view.movedOut.Delete(key)
 	renamed, err := s.view.saves.SetAsideFrom(slot)
 	return cmp.Or(renamed, s.view.movedOut.Get(key)), err
+}
+
+// hadContentAt reports whether a file already had its content when another node was created. It reports false if the
+// history cannot be read.
+func (v *view) hadContentAt(file *stardust.Record, created int64) bool {
+	if file.Revision < created { // entities and revisions come from one sequence
+		return true
+	}
+	then, err := v.db.KeptBefore(created)
+	if err != nil {
+		return false
+	}
+	earlier, err := then.Tree().Get(file.Entity)
+	return err == nil && earlier.Digest == file.Digest
 }
 
 // rename commits a rename. If the rename is an editor's save, the file gets the attributes of the
@@ -41,8 +83,7 @@ func (s *programChange) fileMovedAwayFrom(slot saves.Slot) (int64, error) {
 func (s *programChange) rename(ctx context.Context, r *saves.Rename) error {
 	creator := s.view.identityOf(r.Node.Entity).creator
 	r.IsTemporaryFor = func(old *stardust.Record) bool {
-		isMadeSinceLastChange := r.Node.Entity > old.Revision // entities and revisions come from one sequence
-		return creator != process{} && (creator == s.program.process || isMadeSinceLastChange)
+		return creator != process{} && (creator == s.program.process || s.view.hadContentAt(old, r.Node.Entity))
 	}
 	save, err := s.view.saves.PlanRename(r)
 	if err != nil {
@@ -77,8 +118,8 @@ func (s *programChange) remove(ctx context.Context, at string, node *stardust.Re
 		return err
 	}
 	s.noteRenamedOrRemoved(node)
-	if s.view.lastRead.Get(s.thread) == node.Entity {
-		s.view.movedOut.Put(movedOutKey{saves.SlotOf(node), s.thread}, node.Entity)
+	if s.hasRead(node.Entity) {
+		s.view.movedOut.Put(s.movedOutKey(saves.SlotOf(node)), node.Entity)
 	}
 	return nil
 }

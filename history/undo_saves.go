@@ -1,0 +1,48 @@
+package history
+
+import (
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/saves"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// A save can involve a second name: it leaves a backup, or it renames a temporary file of an earlier commit. An undo
+// usually moves such nodes back. But that would lose the file if its backup is gone, and would lose the attributes that
+// the file has got since the save. In those cases the undo gives the former content to the saved node.
+
+// pairSavedNodes makes a saved node stand for the file that it has replaced, where moving back would lose something.
+func (u *undoPlan) pairSavedNodes() {
+	byPath := make(map[string]*undoneNode)
+	for _, n := range u.nodes {
+		if n.present != nil && !n.isBackup && n.after.Record.Kind == stardust.KindFile {
+			byPath[n.after.Path] = n
+		}
+	}
+	for _, old := range u.nodes {
+		if old.before == nil || old.isBackup || old.before.Record.Kind != stardust.KindFile {
+			continue
+		}
+		saved := byPath[old.before.Path]
+		if saved != nil && saved != old && u.needsUndoInPlace(old, saved) {
+			saved.before, old.before = old.before, saved.before
+			delete(byPath, saved.after.Path)
+		}
+	}
+}
+
+// needsUndoInPlace reports whether saved is a save of old that moving the nodes back cannot undo.
+func (u *undoPlan) needsUndoInPlace(old, saved *undoneNode) bool {
+	former := &old.before.Record
+	if old.after == nil {
+		isRenamedOver := saved.before != nil && (u.isWorkOnMount() || u.isRelabeled(saved.before, saved.after))
+		return isRenamedOver && u.isRelabeled(saved.after, saved.present) && u.successor(former.Entity, former.Entity) == saved.after.Record.Entity
+	}
+	leavesBackup := saved.before == nil && saves.IsBackupName(old.after.Record.Name, former.Name)
+	return leavesBackup && (old.present == nil || u.isRelabeled(saved.after, saved.present))
+}
+
+func (u *undoPlan) isRelabeled(earlier, later *stardust.Entry) bool {
+	return !equalAttributes(u.explicitAttributesOf(&earlier.Record), u.explicitAttributesOf(&later.Record))
+}
+
+func (u *undoPlan) isWorkOnMount() bool { return u.hasAnnotation(u.revision, catalog.AttributeBurst) }
