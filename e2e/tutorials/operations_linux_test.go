@@ -15,7 +15,7 @@ import (
 type operation struct {
 	line   int
 	option string // the option that the row is about, such as "message"; usually empty
-	// The names in each front end. The route is empty if HTTP lacks the operation.
+	// The names in each front end. The command or the route is empty where the table says "none".
 	inGo, inC, inPython, inNode, command, route string
 }
 
@@ -95,7 +95,9 @@ func (o *operation) checks(source string) []string {
 		fmt.Sprintf(checkC, source, o.inC),
 		fmt.Sprintf(checkPython, o.inPython, o.option),
 		fmt.Sprintf(checkNode, o.inNode),
-		fmt.Sprintf(checkCommand, command, flag),
+	}
+	if command != "" {
+		checks = append(checks, fmt.Sprintf(checkCommand, command, flag))
 	}
 	method, route, hasRoute := strings.Cut(o.route, " ")
 	if hasRoute {
