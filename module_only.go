@@ -45,9 +45,21 @@ func (db *DB) RetryInTurn(ctx context.Context, try func(context.Context) (isOver
 	return db.retryInTurn(ctx, try)
 }
 
-// SetNewTag is [DB.SetTag], but refuses a tag that exists with CodeNameTaken. It is for use within this module.
-func (db *DB) SetNewTag(ctx context.Context, name string, revision int64) error {
-	return db.setTag(ctx, name, revision, false)
+// StoreTag is [DB.SetTag] for a tag with all its fields. Without mayMove, it refuses a tag that exists with
+// CodeNameTaken. It is for use within this module.
+func (db *DB) StoreTag(ctx context.Context, tag tree.Tag, mayMove bool) error {
+	return db.setTag(ctx, tag, mayMove)
+}
+
+// StoredTags is [DB.Tags] with all fields of each tag. It is for use within this module.
+func (db *DB) StoredTags() (tags []tree.Tag, _ error) {
+	err := db.viewLatest(context.Background(), false, func(v *catalog.View) error {
+		return tree.Tags(v, func(t tree.Tag) bool {
+			tags = append(tags, t)
+			return true
+		})
+	})
+	return tags, withOp("tags", err)
 }
 
 // RequireUnchangedTree makes the commit conflict as [Batch.Find] does, and has its errors. It reports whether the batch

@@ -155,31 +155,36 @@ type Tag struct {
 // number or "latest"; StatusNotFound when the revision is negative, later than
 // the last commit or forgotten; StatusConflict when the database holds writes.
 func (db *DB) SetTag(ctx context.Context, name string, revision int64) error {
-	return db.setTag(ctx, name, revision, true)
+	return db.setTag(ctx, tree.Tag{Name: name, Revision: revision}, true)
 }
 
-func (db *DB) setTag(ctx context.Context, name string, revision int64, mayMove bool) error {
+func (db *DB) setTag(ctx context.Context, tag tree.Tag, mayMove bool) error {
 	const op = "set_tag"
-	if err := tree.CheckTag(name); err != nil {
+	if err := tree.CheckTag(tag.Name); err != nil {
 		return withOp(op, err)
 	}
 	if err := db.checkWritable(); err != nil {
 		return withOp(op, err)
 	}
-	value, err := json.Marshal(tree.Tag{Revision: revision, Time: db.options.Now().UTC()})
-	if err != nil {
-		return withOp(op, err)
-	}
-	_, err = db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
-		err := checkCommitted(&p.Tx().View, revision)
+	tag.Time = db.options.Now().UTC()
+	_, err := db.commit(ctx, commit.Write{Plan: func(p *commit.Plan) error {
+		err := checkCommitted(&p.Tx().View, tag.Revision)
 		if err == nil {
-			err = p.Tx().CheckRevisionReadable(revision)
+			err = p.Tx().CheckRevisionReadable(tag.Revision)
 		}
 		if err == nil && !mayMove {
-			err = tree.CheckTagIsFree(&p.Tx().View, name)
+			err = tree.CheckTagIsFree(&p.Tx().View, tag.Name)
 		}
+		stored := tag // the plan may run again
+		if err == nil && tag.Branch == 0 {
+			stored.Branch, err = tree.BranchOfTag(&p.Tx().View, tag.Name)
+		}
+		if err != nil {
+			return err
+		}
+		value, err := json.Marshal(stored)
 		if err == nil {
-			p.Annotate(tree.TagPrefix+name, value)
+			p.Annotate(tree.TagPrefix+tag.Name, value)
 		}
 		return err
 	}})
@@ -205,14 +210,12 @@ func (db *DB) RemoveTag(ctx context.Context, name string) error {
 
 // Tags returns all tags, in the order of their names.
 func (db *DB) Tags() ([]Tag, error) {
+	stored, err := db.StoredTags()
 	var tags []Tag
-	err := db.viewLatest(context.Background(), false, func(v *catalog.View) error {
-		return tree.Tags(v, func(t tree.Tag) bool {
-			tags = append(tags, Tag(t))
-			return true
-		})
-	})
-	return tags, withOp("tags", err)
+	for _, t := range stored {
+		tags = append(tags, Tag{t.Name, t.Revision, t.Time})
+	}
+	return tags, err
 }
 
 // TagRevision returns the revision that a tag points to. It returns StatusNotFound when

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
+	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/commit"
@@ -40,7 +42,7 @@ func Branch(ctx context.Context, db *stardust.DB, from, to, tag string) (revisio
 	last, stop := db.Outlast(commit.WithTracker(ctx, nil))
 	defer stop()
 	if err == nil {
-		err = db.SetNewTag(last, tag, top.Revision)
+		err = db.StoreTag(last, tree.Tag{Name: tag, Revision: top.Revision, Branch: top.Entity}, false)
 	}
 	if err != nil {
 		return 0, errors.Join(err, db.Tree().WithContext(last).RemoveAll(top.Entity))
@@ -85,6 +87,31 @@ func checkNewTag(db *stardust.DB, tag string) error {
 	}
 	_, err := db.TagRevision(tag)
 	return nameTakenUnlessAbsent(err, fmt.Sprintf("the tag %q", tag))
+}
+
+// checkTagIsUnaltered refuses a name that is a tag, if a replay has changed what the source of a merge has there.
+// tagged is the tree that the name stands for.
+func checkTagIsUnaltered(db *stardust.DB, name string, tagged stardust.Tree, source string) error {
+	tags, err := db.StoredTags()
+	i := slices.IndexFunc(tags, func(t tree.Tag) bool { return t.Name == strings.TrimSpace(name) })
+	if err != nil || i < 0 {
+		return err
+	}
+	for _, entity := range tags[i].Altered {
+		names, err := tagged.Path(entity)
+		if isAbsent(err) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		branch := absolutePath(strings.Join(names, "/"))
+		if isWithin(source, branch) || isWithin(branch, source) {
+			const format = "a replay has changed what %q has at the tag %q; compare that with the target, and then set the tag again"
+			return &stardust.Error{Status: stardust.StatusConflict, Message: fmt.Sprintf(format, branch, name)}
+		}
+	}
+	return nil
 }
 
 func checkPathIsFree(now stardust.Tree, at string) error {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
 // MergeOptions are the options of [Merge] and [MergeInBatch].
@@ -40,13 +41,15 @@ type Merged struct {
 //
 // It returns StatusConflict with [CodeChangedSince] and all conflicts; StatusNotFound if the source or the target is
 // missing, and with CodeForgotten if a revision is; StatusInvalidArgument, with CodeTooLarge if the changes exceed one
-// transaction; and the errors of [stardust.Tree.Atomically]. It is safe for concurrent use.
+// transaction; and the errors of [stardust.Tree.Atomically]. A tag at which a replay has changed the source is refused
+// with StatusConflict. It is safe for concurrent use.
 func Merge(ctx context.Context, db *stardust.DB, source, target string, options MergeOptions) (Merged, error) {
 	m, err := newMerge(ctx, db, source, target, &options)
 	defer m.unpin()
 	if err != nil {
 		return Merged{}, err
 	}
+	ctx = readset.Carry(ctx, &readset.Set{OmitsImplied: true})
 	result, err := db.Tree().WithContext(ctx).Atomically(m.addTo)
 	if err != nil {
 		return Merged{}, unwrapEditError(err)
@@ -162,7 +165,10 @@ func (m *merge) pin(ctx context.Context, db *stardust.DB, name string) (tree sta
 		}
 		pinned, unpin, err := then.Tree().WithContext(ctx).Pin()
 		tree, m.pins = pinned, append(m.pins, unpin)
-		return err
+		if err != nil {
+			return err
+		}
+		return checkTagIsUnaltered(db, name, tree, m.source)
 	})
 	return tree, revision, err
 }

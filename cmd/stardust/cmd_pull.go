@@ -117,6 +117,7 @@ type replayOutcome struct {
 	Replayed  int64             `json:"replayed"`
 	Conflicts []replay.Conflict `json:"conflicts"`
 	Purged    []string          `json:"purged,omitempty"`
+	Copies    []string          `json:"copies,omitempty"`
 	Older     []replay.Backup   `json:"older,omitempty"`
 	Original  string            `json:"original,omitempty"`
 }
@@ -191,7 +192,7 @@ func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bo
 	out := replayOutcome{replicationOutcome: newReplicationOutcome(&r.Report), Conflicts: []replay.Conflict{}, Original: r.Original}
 	if r.Replayed != nil {
 		out.Replayed, out.Conflicts = r.Replayed.Commits, append(out.Conflicts, r.Replayed.Conflicts...)
-		out.Purged, out.Older = r.Replayed.Purged, r.Replayed.Older
+		out.Purged, out.Copies, out.Older = r.Replayed.Purged, r.Replayed.Copies, r.Replayed.Older
 	}
 	if asJSON {
 		return e.PrintJSON(out)
@@ -200,6 +201,9 @@ func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bo
 	printConflicts(e, func(format string, args ...any) { e.Printf(format+"\n", args...) }, out.Conflicts)
 	for _, path := range out.Purged {
 		e.Printf("purged again: %s\n", e.Name(path))
+	}
+	for _, path := range out.Copies {
+		e.Printf(purgedCopyFormat+"\n", e.Name(path))
 	}
 	for _, backup := range out.Older {
 		whose := "the other side's"
@@ -222,6 +226,8 @@ func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bo
 		ui.Plural(out.Replayed, "commit", "commits"), e.Name(r.Original), advice)
 	return nil
 }
+
+const purgedCopyFormat = "stays: %s has the content of a purged file, now or in its history; purge it too if that must go"
 
 const maybeExcludedFormat = "conflict: %s: the newest backup lacks it, but may have excluded it; it stays until an import with --delete removes it"
 
@@ -254,6 +260,12 @@ func printConflicts(e *env, say func(format string, args ...any), conflicts []re
 			say("conflict: %s: left out, since its content is not in this file and has expired in the bucket", name)
 		case c.Reason == replay.ReasonPolicy:
 			say("conflict: both sides changed the retention policy of %s; the other side's policy was kept; save yours again if you need it", name)
+		case c.Reason == replay.ReasonBranch && c.Tag:
+			say("conflict: %s: this file's change was left out, since its branch may have work that is not merged; merge the branch again", name)
+		case c.Reason == replay.ReasonBranch:
+			say("conflict: %s: this file has removed the branch, but the other side has worked in it, so it stays", name)
+		case c.Reason == replay.ReasonPartlyRemoved:
+			say("conflict: %s: this file's change was left out in part: the directory stays, with only what the other side has changed in it", name)
 		case c.KeptAs == "":
 			say("conflict: %s: this file's change was left out", name)
 		default:

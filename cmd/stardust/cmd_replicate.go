@@ -335,6 +335,9 @@ func (r *replicateCommand) logReplay(report *bucketdb.ReplayReport) {
 		warnOfStaleReaders(r.env, r.file)
 	}
 	printConflicts(r.env, r.env.Warn, report.Replayed.Conflicts)
+	for _, path := range report.Replayed.Copies {
+		r.env.Warn(purgedCopyFormat, r.env.Name(path))
+	}
 	if !report.Superseded {
 		r.env.Warn("only %s has what was left out", ui.Quote(report.Original))
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 // tagPrefix begins the root's attributes that are tags.
@@ -31,16 +32,22 @@ func (r *replayer) findTargetTags(context.Context) error {
 
 // replayTags replays the tags that a commit set or removed.
 func (r *replayer) replayTags(ctx context.Context, t *stardust.Transaction) error {
+	if !t.Forgotten {
+		if err := r.setWaitingTags(ctx); err != nil {
+			return err
+		}
+	}
 	for _, fact := range t.Facts {
 		name, isTag := strings.CutPrefix(fact.Attribute, tagPrefix)
 		if !isTag || fact.Entity != 0 {
 			continue
 		}
+		delete(r.waitingTags, name)
 		var err error
 		if value, set := fact.Value.(*stardust.Document); set {
-			var tag stardust.Tag
+			tag := tree.Tag{Name: name}
 			if err = value.Decode(&tag); err == nil {
-				err = r.setTag(ctx, name, tag.Revision)
+				err = r.setTagOrWait(ctx, tag)
 			}
 		} else {
 			err = r.removeTag(ctx, name)
@@ -52,7 +59,21 @@ func (r *replayer) replayTags(ctx context.Context, t *stardust.Transaction) erro
 	return nil
 }
 
-func (r *replayer) setTag(ctx context.Context, name string, revision int64) error {
+func (r *replayer) setTag(ctx context.Context, tag tree.Tag) error {
+	name, revision := tag.Name, tag.Revision
+	hides, err := r.wouldHideWork(tag)
+	if err != nil {
+		return err
+	}
+	if hides {
+		r.addConflict(Conflict{Name: name, Tag: true, Reason: ReasonBranch})
+		return nil
+	}
+	altered, err := r.alteredBranches(tag)
+	if err != nil {
+		return err
+	}
+	r.addBranch(tag.Branch)
 	if revision > r.common {
 		revision = r.revisionFor(revision)
 	}
@@ -67,7 +88,7 @@ func (r *replayer) setTag(ctx context.Context, name string, revision int64) erro
 			delete(r.targetTags, name)
 		}
 	}
-	err := r.to.SetTag(ctx, as, revision)
+	err = r.to.StoreTag(ctx, tree.Tag{Name: as, Revision: revision, Branch: r.counterpart(tag.Branch), Altered: altered}, true)
 	if errors.Is(err, stardust.StatusNotFound) { // the target has forgotten the revision
 		r.report.Conflicts = append(r.report.Conflicts, Conflict{Name: name, Tag: true})
 		return nil
@@ -87,6 +108,15 @@ func (r *replayer) revisionFor(number int64) int64 {
 
 func (r *replayer) removeTag(ctx context.Context, name string) error {
 	as, contested := r.targetTags[name]
+	isNeeded, err := r.isInUseByTarget(r.sharedBranchTags[name])
+	if err != nil {
+		return err
+	}
+	if isNeeded && as == "" {
+		r.targetTags[name] = "" // so that a new branch of the source does not take the tag
+		r.addConflict(Conflict{Name: name, Tag: true, Reason: ReasonBranch})
+		return nil
+	}
 	if !contested {
 		as = name
 	} else if as == "" {

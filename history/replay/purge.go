@@ -17,8 +17,10 @@ package replay
 //  2. Run that one purge in the target. It frees the names that the source has used again.
 //  3. Leave out of each replayed commit what the target's purges take, so that those bytes never reach the target.
 //  4. Where a record is incomplete, keep what is in doubt, and report it as [ReasonUnproven].
+//  5. Name the copies that stay, which the purge itself could not see.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -177,6 +179,9 @@ func Purges(ctx context.Context, from, to *stardust.DB, common int64) (*Report, 
 		r.theirs = theirs.Tree().WithContext(ctx)
 		err = r.repeatPurges(ctx)
 	}
+	if err == nil {
+		err = r.reportCopiesOfPurged(ctx)
+	}
 	return r.report, err
 }
 
@@ -190,6 +195,7 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	maps.Copy(r.purgedContent, p.contents)
 	of := p.selection()
 	of.Exempt, of.NotExempt, of.Expired = slices.Sorted(maps.Keys(going)), make(map[catalog.VersionID]bool), true
 	of.Inherited = p.record.Without(p.widened.Paths)
@@ -268,11 +274,7 @@ func (r *replayer) reportFilesSparedByPurge(p *purge, going map[int64][]stardust
 		if first < 0 || versions[first].Kind != stardust.KindFile {
 			continue
 		}
-		then, err := r.to.KeptFrom(versions[first].Revision)
-		if err != nil {
-			return err
-		}
-		at, err := pathOf(then.Tree(), entity)
+		at, err := pathAt(r.to, entity, versions[first].Revision)
 		if err != nil {
 			return err
 		}
@@ -302,6 +304,7 @@ func (r *replayer) findTargetPurge(ctx context.Context) error {
 			p.requested.Entities[entity] = true
 		}
 	}
+	maps.Copy(r.purgedContent, p.contents)
 	r.targetPurge = p.requested
 	for id := range p.requested.Cut {
 		r.partlyPurged[id.Entity] = !p.requested.Entities[id.Entity]
@@ -357,6 +360,62 @@ func (r *replayer) reportPossiblyPurged(ctx context.Context, p *purge) error {
 		r.addConflict(Conflict{Name: name, Reason: ReasonUnproven})
 	}
 	return nil
+}
+
+// reportCopiesOfPurged fills in Report.Copies (step 5).
+func (r *replayer) reportCopiesOfPurged(ctx context.Context) error {
+	if len(r.purgedContent) == 0 {
+		return nil
+	}
+	copies := make(map[int64]bool)
+	for t, err := range r.to.Transactions(r.common + 1) {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		for _, f := range t.Facts {
+			digest, isContent := f.Value.(stardust.Digest)
+			_, isPurged := r.purgedContent[digest]
+			if isContent && isPurged {
+				copies[f.Entity] = true
+			}
+		}
+	}
+	paths := make(map[string]bool)
+	for entity := range copies {
+		at, err := r.pathOfCopy(entity)
+		if err != nil {
+			return err
+		}
+		if at != "" && !r.reported[Conflict{Name: at, Reason: ReasonSpared}] {
+			paths[at] = true
+		}
+	}
+	r.report.Copies = slices.Sorted(maps.Keys(paths))
+	return nil
+}
+
+// pathOfCopy returns the present path of a file of the target that has had purged content, or else a former path. It
+// returns "" if that content is empty.
+func (r *replayer) pathOfCopy(entity int64) (string, error) {
+	versions, err := historyOf(r.to, entity)
+	purged := purge{contents: r.purgedContent}
+	if !slices.ContainsFunc(versions, purged.hasPurgedContent) {
+		return "", err
+	}
+	last := versions[len(versions)-1]
+	if last.Until == 0 {
+		return pathOf(r.to.Tree(), entity)
+	}
+	return pathAt(r.to, entity, last.Revision)
+}
+
+// pathAt returns the path of a node in the first kept revision from the given one on.
+func pathAt(db *stardust.DB, entity, revision int64) (string, error) {
+	then, err := db.KeptFrom(revision)
+	if err != nil {
+		return "", err
+	}
+	return pathOf(then.Tree(), entity)
 }
 
 // withoutPurgedNames takes the paths that the target has purged out of the description of a run.

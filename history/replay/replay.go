@@ -27,6 +27,9 @@ type Report struct {
 	Conflicts []Conflict
 	// Purged lists the paths that the source had purged, and that were now purged in the target.
 	Purged []string
+	// Copies has the sorted paths of the files that stay, though they got content since the common revision that either
+	// side has purged. Such a file may have that content only in its history.
+	Copies []string
 	// Older has, for each destination that both have imported into, the last import that is not the latest state.
 	Older []Backup
 }
@@ -72,6 +75,11 @@ const (
 	ReasonExpired = "expired"
 	// ReasonPolicy: both changed the retention policy of one path. The name is that path, or the root for the general policy.
 	ReasonPolicy = "policy"
+	// ReasonBranch: it is a branch or the tag of one, and stays as the target has it. The source's change would have made
+	// later merges skip work, or remove files.
+	ReasonBranch = "branch"
+	// ReasonPartlyRemoved: the source removed the directory. It stays, with only what the target has changed in it.
+	ReasonPartlyRemoved = "partly_removed"
 )
 
 // Commits repeats in to what from has committed after the last revision that both have, with
@@ -112,7 +120,8 @@ func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnam
 	r := newReplayer(from, to, common)
 	steps := []func(context.Context) error{
 		r.findBase, r.findTargetTags, r.findImports, r.findTargetPurge, r.repeatPurges, r.findTargetSwaps, r.findBackups,
-		r.replayPolicies, r.replayAll, r.addClosingCommit, r.reportOlderBackups,
+		r.findBranches, r.replayPolicies, r.replayAll, r.setWaitingTags, r.addClosingCommit,
+		r.reportOlderBackups, r.reportCopiesOfPurged,
 	}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
@@ -128,7 +137,7 @@ func newReplayer(from, to *stardust.DB, common int64) *replayer {
 		from: from, to: to, common: common, applied: common, report: new(Report),
 		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
 		reported: make(map[Conflict]bool), targetPurge: new(tree.Purge), backups: make(map[int64]*backups.Commit),
-		partlyPurged: make(map[int64]bool), agreed: make(map[int64]bool),
+		partlyPurged: make(map[int64]bool), agreed: make(map[int64]bool), purgedContent: make(map[stardust.Digest]bool),
 		differs: make(map[int64]bool), copies: make(map[int64]bool), names: make(map[int64]map[readset.Name]string), origins: make(map[int64]int64),
 	}
 }
@@ -188,8 +197,12 @@ type replayer struct {
 	// some versions.
 	targetPurge  *tree.Purge
 	partlyPurged map[int64]bool
+	// purgedContent has, as its keys, the digests of the common files' versions that either side has purged.
+	purgedContent map[stardust.Digest]bool
 	// imports lists the source's imports.
 	imports tree.Imports
+
+	branchState
 
 	// backups has the source's imports that are whole states, by revision. restorer is nil if there are none.
 	backups  map[int64]*backups.Commit

@@ -18,6 +18,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -53,6 +54,14 @@ func do(db *stardust.DB, step string) error {
 		})
 	case words[0] == "tag":
 		err = db.SetTag(context.Background(), words[1], latest(db))
+	case words[0] == "branch": // of /d, with a tag of the branch's name
+		_, err = history.Branch(context.Background(), db, "d", words[1], words[1])
+	case words[0] == "merge":
+		var merged history.Merged
+		merged, err = history.Merge(context.Background(), db, words[1], "d", history.MergeOptions{Since: words[1]})
+		if err == nil {
+			err = db.SetTag(context.Background(), words[1], merged.At)
+		}
 	case words[0] == "untag":
 		err = db.RemoveTag(context.Background(), words[1])
 	case words[0] == "forget":

@@ -27,6 +27,10 @@ type change struct {
 	leftOut string
 	// dropped says that part of the change was left out because the target changed the same thing.
 	dropped bool
+	// partlyRemoved says that a directory which the source has removed stays, but loses some of what was in it.
+	partlyRemoved bool
+	// keptBranch is the path of the discarded branch with which the node stays, or empty.
+	keptBranch string
 }
 
 func (c *change) conflicts() bool { return c.conflict || c.dropped || c.leftOut != "" }
@@ -35,6 +39,7 @@ func (c *change) conflicts() bool { return c.conflict || c.dropped || c.leftOut 
 // source before and after the commit, and in the target.
 type commitStep struct {
 	*replayer
+	revision      int64         // of the commit, in the source
 	before, after stardust.Tree // the source's trees around the commit
 	target        *stagedTree
 	carried       *readset.Set // what the replayed batch has read, by the target's entities
@@ -63,6 +68,9 @@ func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) erro
 	if err != nil {
 		return err
 	}
+	if clashes {
+		r.beforeLastLeftOut = r.applied
+	}
 	r.applied = t.ID
 	s.target.together = together && !clashes
 	edits := s.mergePhases()
@@ -89,7 +97,7 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*commi
 	}
 	carried := new(readset.Set)
 	s := &commitStep{
-		carried:  carried,
+		revision: t.ID, carried: carried,
 		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStagedTree(r.to.Tree().WithContext(readset.Carry(ctx, carried))),
 		bySource: make(map[int64]*change), byTarget: make(map[int64]*change), skipped: make(map[int64]bool),
 	}
@@ -245,6 +253,9 @@ func (s *commitStep) removeNodes(context.Context) error {
 		c.conflict = false
 		going = append(going, c.now)
 		c.now = nil
+		for above := s.bySource[c.before.Parent]; above != nil && above.after == nil; above = s.bySource[above.before.Parent] {
+			above.partlyRemoved = true
+		}
 	}
 	return s.target.remove(going, goes)
 }
@@ -256,6 +267,10 @@ func (s *commitStep) canRemove(c *change, known map[int64]bool) (goes bool, err 
 	}
 	if goes, ok := known[c.now.Entity]; ok {
 		return goes, nil
+	}
+	c.keptBranch, err = s.keptBranchOf(c)
+	if err != nil || c.keptBranch != "" {
+		return false, err
 	}
 	touched, err := s.targetTouched(c.now.Entity)
 	if err != nil {
@@ -325,7 +340,14 @@ func (s *commitStep) reportConflicts(context.Context) error {
 			continue
 		}
 		s.differs[c.entity] = true
+		if c.keptBranch != "" {
+			s.addConflict(Conflict{Name: c.keptBranch, Reason: ReasonBranch})
+			continue
+		}
 		conflict := Conflict{Reason: cmp.Or(c.leftOut, s.reason)}
+		if c.partlyRemoved {
+			conflict.Reason = ReasonPartlyRemoved
+		}
 		var err error
 		if c.after == nil {
 			conflict.Name, err = pathOf(s.before, c.entity)

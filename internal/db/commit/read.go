@@ -333,6 +333,9 @@ func (p *Plan) annotateBatch(nodes []catalog.Node, carried *readset.Set) {
 	s := &p.reads
 	if carried != nil {
 		s.Add(carried)
+		if carried.OmitsImplied {
+			p.omitImpliedReads(nodes)
+		}
 	}
 	for i := range nodes {
 		if nodes[i].File && nodes[i].Revision != 0 {
@@ -360,6 +363,20 @@ func (p *Plan) annotateBatch(nodes []catalog.Node, carried *readset.Set) {
 		text, _ := json.Marshal(s) // never fails for numbers
 		p.Annotate(readset.Annotation, text)
 	}
+}
+
+// omitImpliedReads implements [readset.Set.OmitsImplied]. nodes are the result nodes of the batch's edits.
+func (p *Plan) omitImpliedReads(nodes []catalog.Node) {
+	taken := make(map[readset.Name]bool)
+	for i := range nodes {
+		taken[readset.NewName(nodes[i].Parent, nodes[i].Name)] = true
+		p.traversedDirs = append(p.traversedDirs, nodes[i].Parent)
+	}
+	p.reads.Absent = slices.DeleteFunc(p.reads.Absent, func(name readset.Name) bool { return taken[name] })
+	p.reads.Listed = slices.DeleteFunc(p.reads.Listed, func(directory int64) bool {
+		edited := p.overlay.nodes[directory]
+		return edited != nil && edited.removed
+	})
 }
 
 // changesOrTraversesAll reports whether the plan changes each of the entities, or only passes through it on a path.

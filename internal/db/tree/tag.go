@@ -32,6 +32,10 @@ type Tag struct {
 	Name     string    `json:"-"`
 	Revision int64     `json:"revision"`
 	Time     time.Time `json:"time"`
+	// Branch is the entity of the directory for which history.Branch made the tag, or zero. It stays when the tag moves.
+	Branch int64 `json:"branch,omitempty"`
+	// Altered has the entities of the branches that a replay has left different, at Revision, from what was tagged.
+	Altered []int64 `json:"altered,omitempty"`
 }
 
 // Tags calls fn with the tags in the order of their names, until fn returns false.
@@ -62,6 +66,14 @@ func FindTag(v *catalog.View, name string) (tag Tag, err error) {
 		err = Refuse(Missing, "there is no tag %s", Quote(name))
 	}
 	return tag, err
+}
+
+// BranchOfTag returns the Branch of a tag, or zero if there is no such tag.
+func BranchOfTag(v *catalog.View, name string) (int64, error) {
+	annotation, err := v.Annotation(TagPrefix + name)
+	var tag Tag
+	_ = json.Unmarshal(annotation.Value, &tag) // a damaged tag can be replaced, like a missing one
+	return tag.Branch, err
 }
 
 // CheckTagIsFree refuses with Taken if there is a tag of that name.

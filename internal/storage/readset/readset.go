@@ -26,6 +26,9 @@ type Set struct {
 	Absent []Name  `json:"absent,omitempty"`
 	// Everything says that it has read too much to note.
 	Everything bool `json:"everything,omitempty"`
+	// OmitsImplied, in a carried set, keeps the commit from noting the reads that its changes imply: that a name which
+	// it takes was free, and what a directory held which it removes. A replay then treats those changes as plain edits.
+	OmitsImplied bool `json:"-"`
 }
 
 // Add makes the set depend on another one too.

@@ -1,0 +1,269 @@
+package replay
+
+// The problem: a replayed tag names a revision that has the target's changes too, and lacks what the replay left out.
+// A merge takes all that a branch has at its tag for merged, and all that it has at another tag for reviewed. It also
+// repeats each removal in the branch.
+//
+// A branch is a directory that some tag names as its [tree.Tag.Branch]. The rules:
+//
+//  1. A branch's tag does not move if the target has changed the branch, or after a batch was left out, which may have
+//     been a merge.
+//  2. Any other tag is replayed, and lists the branches that differ from what was tagged. A merge refuses those.
+//  3. If the source discards a branch that the target has changed, the branch stays whole, with its tag.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/db/tree"
+)
+
+// branchState is what a replay knows of branches. Entities and revisions are the source's.
+type branchState struct {
+	// branches has the common branches, and those whose tags were replayed so far.
+	branches map[int64]bool
+	// sharedBranchTags maps the target's tags of common branches to those branches.
+	sharedBranchTags map[string]int64
+	// changedBranches caches the results of isChangedByTarget for common branches.
+	changedBranches map[int64]bool
+	// keptBranches has the branches of rule 3, each with the last revision that wrote a file in it. A discard can take
+	// many commits, as on a mount, so all later removals count as the discard.
+	keptBranches map[int64]int64
+	// beforeLastLeftOut is the revision before the last batch that was left out, or zero.
+	beforeLastLeftOut int64
+	// waitingTags has the tags that setTagOrWait has put off, by name.
+	waitingTags map[string]tree.Tag
+}
+
+// findBranches finds the common branches, and those of them that stay by rule 3.
+func (r *replayer) findBranches(ctx context.Context) error {
+	r.branchState = branchState{
+		branches: make(map[int64]bool), sharedBranchTags: make(map[string]int64),
+		changedBranches: make(map[int64]bool), keptBranches: make(map[int64]int64), waitingTags: make(map[string]tree.Tag),
+	}
+	ours, errOurs := r.from.StoredTags()
+	theirs, errTheirs := r.to.StoredTags()
+	if err := cmp.Or(errOurs, errTheirs); err != nil {
+		return err
+	}
+	for _, tag := range slices.Concat(ours, theirs) {
+		if tag.Branch <= r.common {
+			r.addBranch(tag.Branch)
+		}
+	}
+	for _, tag := range theirs {
+		if r.branches[tag.Branch] {
+			r.sharedBranchTags[tag.Name] = tag.Branch
+		}
+	}
+	for branch := range r.branches {
+		if err := r.keepIfDiscardedInUse(ctx, branch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *replayer) addBranch(entity int64) {
+	if entity != 0 {
+		r.branches[entity] = true
+	}
+}
+
+// counterpart returns the entity that a node of the source has or had in the target, or zero.
+func (r *replayer) counterpart(entity int64) int64 {
+	if entity <= r.common {
+		return cmp.Or(r.nodes[entity], entity)
+	}
+	return r.nodes[entity]
+}
+
+// isChangedByTarget reports whether the target has changed anything in a branch, other than by a purge. For a new
+// branch of the source, it reports whether the target has made that directory too.
+func (r *replayer) isChangedByTarget(branch int64) (changed bool, _ error) {
+	if branch > r.common {
+		c, err := r.targetChange(r.counterpart(branch))
+		return c.now != nil && c.now.Entity != 0, err
+	}
+	changed, isKnown := r.changedBranches[branch]
+	if isKnown {
+		return changed, nil
+	}
+	at, err := pathIfExists(r.base, branch)
+	if at == "" {
+		return false, err
+	}
+	for pair, err := range r.theirs.Compare(r.base, at) {
+		switch {
+		case err != nil:
+		case pair.After == nil:
+			changed = !r.targetPurge.Takes(pair.Before.Entity, pair.Before.Revision)
+		default:
+			changed, err = r.targetTouched(pair.After.Entity)
+		}
+		if err != nil {
+			return false, err
+		}
+		if changed {
+			break
+		}
+	}
+	r.changedBranches[branch] = changed
+	return changed, nil
+}
+
+// setTagOrWait replays the setting of a tag. A branch's tag waits while a forgotten batch is not replayed yet, since
+// rule 1 asks whether that batch is left out.
+func (r *replayer) setTagOrWait(ctx context.Context, tag tree.Tag) error {
+	if tag.Branch == 0 || r.reads == nil {
+		return r.setTag(ctx, tag)
+	}
+	r.waitingTags[tag.Name] = tag
+	return nil
+}
+
+func (r *replayer) setWaitingTags(ctx context.Context) error {
+	for _, name := range slices.Sorted(maps.Keys(r.waitingTags)) {
+		if err := r.setTag(ctx, r.waitingTags[name]); err != nil {
+			return err
+		}
+	}
+	clear(r.waitingTags)
+	return nil
+}
+
+// wouldHideWork reports whether rule 1 leaves out the setting of a tag.
+func (r *replayer) wouldHideWork(tag tree.Tag) (bool, error) {
+	switch {
+	case tag.Branch == 0:
+		return false, nil
+	case r.beforeLastLeftOut >= tag.Branch: // entities and revisions are numbered together, so the branch existed then
+		return true, nil
+	case tag.Revision <= r.common, !r.branches[tag.Branch]: // both sides have that tree, or the branch begins here
+		return false, nil
+	}
+	return r.isChangedByTarget(tag.Branch)
+}
+
+// alteredBranches returns the [tree.Tag.Altered] that a tag gets in the target (rule 2).
+func (r *replayer) alteredBranches(tag tree.Tag) ([]int64, error) {
+	altered := make(map[int64]bool)
+	for _, branch := range tag.Altered { // from an earlier replay
+		altered[r.counterpart(branch)] = true
+	}
+	for branch := range r.branches {
+		if tag.Branch != 0 || tag.Revision <= r.common {
+			break
+		}
+		isAltered, err := r.differsFromSource(branch)
+		if err != nil {
+			return nil, err
+		}
+		if isAltered {
+			altered[r.counterpart(branch)] = true
+		}
+	}
+	delete(altered, 0)
+	return slices.Sorted(maps.Keys(altered)), nil
+}
+
+// differsFromSource reports whether the target has changed a branch, or a change in it has met a conflict.
+func (r *replayer) differsFromSource(branch int64) (bool, error) {
+	changed, err := r.isChangedByTarget(branch)
+	if changed || err != nil {
+		return changed, err
+	}
+	at, err := pathIfExists(r.to.Tree(), r.counterpart(branch))
+	isInBranch := func(c Conflict) bool { return !c.Tag && treepath.Within(c.Name, at) }
+	return at != "" && slices.ContainsFunc(r.report.Conflicts, isInBranch), err
+}
+
+// isInUseByTarget reports whether the target has changed a common branch, and still has it. The branch may be zero.
+func (r *replayer) isInUseByTarget(branch int64) (bool, error) {
+	at, err := pathIfExists(r.theirs, branch)
+	if at == "" {
+		return false, err
+	}
+	return r.isChangedByTarget(branch)
+}
+
+// keepIfDiscardedInUse adds a common branch to keptBranches, if rule 3 applies to it.
+func (r *replayer) keepIfDiscardedInUse(ctx context.Context, branch int64) error {
+	ours, err := recordOrNil(r.from.Tree().Get(branch))
+	if ours != nil || err != nil {
+		return err
+	}
+	isInUse, err := r.isInUseByTarget(branch)
+	if isInUse {
+		r.keptBranches[branch], err = r.lastWriteIn(ctx, branch)
+	}
+	return err
+}
+
+// lastWriteIn returns the source's last revision that made or changed a file in a common directory, or zero.
+func (r *replayer) lastWriteIn(ctx context.Context, directory int64) (last int64, _ error) {
+	before := r.base
+	for t, err := range r.from.Transactions(r.common + 1) {
+		if err != nil {
+			return 0, err
+		}
+		if t.Forgotten {
+			continue
+		}
+		then, err := r.from.AsOf(t.ID)
+		if err != nil {
+			return 0, err
+		}
+		after := then.Tree().WithContext(ctx)
+		at, err := pathIfExists(after, directory)
+		if at == "" {
+			return last, err
+		}
+		for pair, err := range after.Compare(before, at) {
+			if err != nil {
+				return 0, err
+			}
+			if pair.After != nil && pair.After.Kind == stardust.KindFile {
+				last = t.ID
+			}
+		}
+		before = after
+	}
+	return last, nil
+}
+
+// keptBranchOf returns the path of the branch with which a removed node stays (rule 3), or "".
+func (s *commitStep) keptBranchOf(c *change) (string, error) {
+	if len(s.keptBranches) == 0 {
+		return "", nil
+	}
+	for entity := c.entity; entity != 0; {
+		lastWrite, isKept := s.keptBranches[entity]
+		if isKept && s.revision > lastWrite {
+			return pathOf(s.before, entity)
+		}
+		node, err := s.before.Get(entity)
+		if err != nil {
+			return "", err
+		}
+		entity = node.Parent
+	}
+	return "", nil
+}
+
+// pathIfExists returns the path of a node. It returns "" for a missing node, for the entity zero, and with an error.
+func pathIfExists(in stardust.Tree, entity int64) (string, error) {
+	at, err := pathOf(in, entity)
+	switch {
+	case entity == 0, errors.Is(err, stardust.StatusNotFound) && !isForgotten(err):
+		return "", nil
+	case err != nil:
+		return "", err
+	}
+	return at, nil
+}
