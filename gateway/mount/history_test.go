@@ -59,6 +59,9 @@ func TestOnlyASaveHandsAttributesOver(t *testing.T) {
 		"echo 2 >t; echo 3 >>t; mv t f":              kept,
 		"mv f aside; echo 2 >f; rm aside":            kept,
 		"mv f aside; exec 3>f; rm aside; echo 2 >&3": kept,
+		"install older f":                            kept,
+		"tar cf t f; tar xf t":                       kept,
+		"rm f; cp older f":                           `{}`,
 		"mv younger f":                               `{"owner":"bob","stardust/http":{"contentType":"text"}}`,
 		"mv f other; echo 2 >f":                      `{}`,
 		"cat f; rm f; echo 2 >f":                     `{}`,
@@ -66,7 +69,7 @@ func TestOnlyASaveHandsAttributesOver(t *testing.T) {
 		"mv older f":                                 `{}`,
 		"mv f f.tmp; mv younger f; mv f.tmp younger": `{"owner":"bob"}`,
 	} {
-		f := mounted(t, nil)
+		f, _ := mountedWithPauses(t)
 		f.putWith("older", "0", "{}")
 		f.putWith("f", "1", "{owner ada stardust/http {contentType text contentEncoding gzip}}")
 		f.putWith("younger", "2", "{owner bob}")
@@ -98,7 +101,7 @@ func (f *fixture) wantFile(at, want string) {
 
 func TestAnUndoneSaveKeepsTheFileAndItsLabels(t *testing.T) {
 	t.Parallel()
-	for _, save := range []string{"sed -i.bak s/1/2/ f", "printf 2 >t; mv t f", "sed -i s/1/2/ f"} {
+	for _, save := range []string{"sed -i.bak s/1/2/ f", "printf 2 >t; mv t f", "sed -i s/1/2/ f", "printf 2 >t; install t f"} {
 		for later, want := range map[string]string{"nothing": `1{"a":1}`, "tidy": `1{"a":1}`, "label": `1{"a":1,"c":3}`} {
 			t.Run(save+", "+later, func(t *testing.T) {
 				f, _ := mountedWithPauses(t)
@@ -150,6 +153,11 @@ func TestASaveKeepsAttributesBesideOtherWork(t *testing.T) {
 	f.putWith("a", "2", "{b 2}")
 	f.sh("mv t a")
 	f.wantFile("a", `23{"a":1,"b":2}`)
+
+	f.putWith("unread", "1", "{a 1}")
+	kit.Must(t, os.Remove(f.path("unread")), os.WriteFile(f.path("unread"), []byte("2"), 0o600))
+	f.sh("sync unread")
+	f.wantFile("unread", "2{}")
 }
 
 func TestAnUndoTakesBackOneProgramsWork(t *testing.T) {

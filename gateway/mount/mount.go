@@ -169,10 +169,10 @@ type mountState struct {
 
 	bursts *burstTracker
 	saves  *saves.Tracker
-	// readers has the threads that have read each entity, and movedOut the files that their reader has then removed.
+	// readersMu orders the updates of readers, which has the threads that have read each entity.
 	readersMu sync.Mutex
 	readers   *recent.Map[int64, recentReaders]
-	movedOut  *recent.Map[movedOutKey, int64]
+	removals  *recent.Map[removalKey, removal]
 
 	entryTimes tree.EntryTimes
 	cache      *nameCache
@@ -210,7 +210,7 @@ func newMountState(db *stardust.DB, path string, options *Options) *mountState {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.bursts, s.saves = newBurstTracker(s.now), saves.NewTracker(db, db.Now)
-	s.readers, s.movedOut = recent.NewMap[int64, recentReaders](saves.MaxPause, s.now), recent.NewMap[movedOutKey, int64](burstPause, s.now)
+	s.readers, s.removals = recent.NewMap[int64, recentReaders](saves.MaxPause, s.now), recent.NewMap[removalKey, removal](burstPause, s.now)
 	s.cache = newNameCache(db, s.log)
 	return s
 }

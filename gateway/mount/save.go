@@ -13,15 +13,21 @@ import (
 
 // Package saves carries a file's attributes through an editor's save. The mount adds what it knows of programs.
 
-// movedOutKey identifies a file that a program has read and then removed, as a move to another file system does. Vim sets a
-// file aside in that way if its backups are kept elsewhere.
-type movedOutKey struct {
+// removal is a file that a program has just removed, and may be about to replace.
+type removal struct {
+	entity int64
+	// wasRead is true if the program had read the file. Vim does that if its backups are on another file system.
+	wasRead bool
+}
+
+// removalKey says which program has removed a file, and where.
+type removalKey struct {
 	slot    saves.Slot
 	program uint32 // the id of the process, or of the thread if the process is hidden
 }
 
-func (s *programChange) movedOutKey(slot saves.Slot) movedOutKey {
-	return movedOutKey{slot, cmp.Or(s.program.process.id, s.thread)}
+func (s *programChange) removalKey(slot saves.Slot) removalKey {
+	return removalKey{slot, cmp.Or(s.program.process.id, s.thread)}
 }
 
 // recentReaders has the last threads that have opened a file for reading, the latest first.
@@ -57,11 +63,18 @@ func (s *programChange) noteRenamedOrRemoved(node *stardust.Record) {
 
 // fileMovedAwayFrom returns the entity of the file that was just renamed or moved away from a name, or
 // zero. A new file under that name may be an editor's save of that file.
-func (s *programChange) fileMovedAwayFrom(slot saves.Slot) (int64, error) {
-	key := s.movedOutKey(slot)
-	defer s.view.movedOut.Delete(key)
+//
+// isExclusive says that the new file is created with O_EXCL. That is how git, tar, install and mv replace a file
+// that they have removed unread.
+func (s *programChange) fileMovedAwayFrom(slot saves.Slot, isExclusive bool) (int64, error) {
+	key := s.removalKey(slot)
+	removed := s.view.removals.Get(key)
+	s.view.removals.Delete(key)
 	renamed, err := s.view.saves.SetAsideFrom(slot)
-	return cmp.Or(renamed, s.view.movedOut.Get(key)), err
+	if renamed == 0 && (removed.wasRead || isExclusive) {
+		return removed.entity, err
+	}
+	return renamed, err
 }
 
 // hadContentAt reports whether a file already had its content when another node was created. It reports false if the
@@ -118,8 +131,8 @@ func (s *programChange) remove(ctx context.Context, at string, node *stardust.Re
 		return err
 	}
 	s.noteRenamedOrRemoved(node)
-	if s.hasRead(node.Entity) {
-		s.view.movedOut.Put(s.movedOutKey(saves.SlotOf(node)), node.Entity)
+	if node.Kind == stardust.KindFile {
+		s.view.removals.Put(s.removalKey(saves.SlotOf(node)), removal{node.Entity, s.hasRead(node.Entity)})
 	}
 	return nil
 }
