@@ -15,6 +15,9 @@ rm -rf "$kept/source"
 mkdir "$kept/source"
 tar -cf - --exclude ./.git --exclude ./.lint-cache --exclude ./bin --exclude ./build --exclude ./dist \
 	--exclude node_modules --exclude rust/target . | tar -xf - -C "$kept/source"
+# cgo's output names its source by its place too, and Go's cache would give the linter that of another checkout.
+# A further header gives the copy its own entry there.
+echo "// $kept" >"$kept/source/cmd/libstardust/linted.h"
 
 export GOLANGCI_LINT_CACHE="$kept/cache" GOGC=400 GOMEMLIMIT=3GiB
 for module in . bench/embedded; do
