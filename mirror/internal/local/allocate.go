@@ -44,8 +44,11 @@ func (d *Dir) ProbeSpace(ctx context.Context, path objectstore.Path, size int64)
 	if err != nil {
 		return err
 	}
-	defer s.Discard()
 	err = s.probe(ctx, size)
+	waitForRemoval := s.beginDiscard()
+	if err == nil { // the copy that follows may need the probe's own space
+		waitForRemoval()
+	}
 	if err != nil && ctx.Err() == nil {
 		d.ErrorCounts.IOErrors.Add(1)
 	}

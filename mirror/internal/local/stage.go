@@ -139,16 +139,20 @@ func (s *StagedCopy) Finish() (err error) {
 
 // Discard removes the temporary file and releases the claimed name. It does nothing after Install or another
 // Discard.
-func (s *StagedCopy) Discard() {
+func (s *StagedCopy) Discard() { s.beginDiscard() }
+
+// beginDiscard is Discard, and returns a function that waits until the file's space is free.
+func (s *StagedCopy) beginDiscard() (wait func()) {
 	if s.isDisposed {
-		return
+		return func() {}
 	}
 	s.isDisposed = true
-	s.d.Disk.RunInBackground(func() {
+	wait = s.d.Disk.RunInBackground(func() {
 		_ = s.Writer.Close()
 		s.d.RemoveTemp(s.Path, s.TempPath)
 	})
 	s.ReleaseName()
+	return wait
 }
 
 // ReleaseName releases the copy's file name. The temporary file can still be written, read and discarded, but not

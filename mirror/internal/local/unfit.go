@@ -23,7 +23,7 @@ type NoSpacePaths struct {
 	mu           sync.Mutex
 	paths        map[objectstore.Path]struct{}
 	cause        error
-	backoffCount int       // backoffs since a remembered path last fitted
+	backoffCount int       // backoffs since a remembered path last fitted, or a copy was removed
 	backoffUntil time.Time // the end of the latest backoff
 }
 
@@ -76,8 +76,9 @@ func (r *NoSpacePaths) Record(path objectstore.Path, err error) {
 }
 
 // endBackoff ends the current backoff early. It is called when the removal of a copy has freed disk space.
+// The next backoff is the shortest, since an attempt that failed before the removal may still be recorded.
 func (r *NoSpacePaths) endBackoff() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.backoffUntil = time.Time{}
+	r.backoffCount, r.backoffUntil = 0, time.Time{}
 }
