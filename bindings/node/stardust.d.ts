@@ -450,7 +450,7 @@ export interface Transaction extends Reader, Pick<Database, "writeFile" | "copy"
   /**
    * Adds the edits of Database.merge. The target is as this transaction sees it.
    * Without `at`, the transaction must not have edited the source, and its commit conflicts if another writer has.
-   * Conflicts reject, but do not end the transaction. Merge again with their paths in skip, and write those yourself.
+   * Conflicts reject, but do not end the transaction. Make the same change in the target, or skip the path, and merge again.
    */
   merge(from: string, into: string, options: MergeOptions): Promise<Merged>;
   /** A number in place of the options is the expected revision. */

@@ -257,7 +257,8 @@ func (h *Handler) listing(r *http.Request) (*Listing, error) {
 			return nil, err
 		}
 	}
-	if out.Node, err = h.listingEntry(tree, node); err != nil || node.Kind == stardust.KindFile {
+	out.Node, err = h.listingEntry(tree, node)
+	if err != nil || node.Kind == stardust.KindFile {
 		return out, err
 	}
 	sorted, err := h.sortDirectory(r.Context(), tree, sortKey{node.Entity, out.Revision, by, boolParam(r, "descending")})

@@ -133,7 +133,8 @@ func parseIf(text string) (lists []ifList, err error) {
 		}
 		for len(list.terms) == 0 || !p.consume(")") {
 			term, ok := ifTerm{not: p.consume("Not")}, false
-			if term.token, ok = p.consumeBracketed("<", ">"); !ok {
+			term.token, ok = p.consumeBracketed("<", ">")
+			if !ok {
 				term.etag, ok = p.consumeBracketed("[", "]")
 			}
 			if !ok {

@@ -132,7 +132,8 @@ func (f *fileSystem) lock(w http.ResponseWriter, r *http.Request, name string) {
 	}
 	status := http.StatusOK
 	if info != nil && !f.existed {
-		if status = http.StatusCreated; !f.createEmptyFile(w, name) {
+		status = http.StatusCreated
+		if !f.createEmptyFile(w, name) {
 			_ = locks.afterRemove(one.Root) // on failure the lock still ends, since its file is missing
 			return
 		}

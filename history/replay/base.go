@@ -64,7 +64,8 @@ func (r *replayer) targetChange(entity int64) (c changeInTarget, err error) {
 	if r.agreed[entity] {
 		return c, nil
 	}
-	if c.now, err = recordOrNil(r.theirs.Get(entity)); c.now == nil {
+	c.now, err = recordOrNil(r.theirs.Get(entity))
+	if c.now == nil {
 		return c, err
 	}
 	entity = r.entityBeforeSwaps(entity)

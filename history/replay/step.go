@@ -176,7 +176,8 @@ func (s *commitStep) addChange(entity int64) (err error) {
 	if c.before, err = recordOrNil(s.before.Get(entity)); err != nil {
 		return err
 	}
-	if c.after, err = recordOrNil(s.after.Get(entity)); err != nil || c.before == c.after {
+	c.after, err = recordOrNil(s.after.Get(entity))
+	if err != nil || c.before == c.after {
 		return err
 	}
 	if c.before != nil && c.after != nil && *c.before == *c.after {

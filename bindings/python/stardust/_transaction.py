@@ -375,7 +375,7 @@ class Transaction(Opener):
         """Adds the edits of Database.merge. The target is as this transaction sees it.
 
         Without at, the transaction must not have edited the source, and its commit conflicts if another writer has.
-        Conflicts raise, but do not end the transaction. Merge again with their paths in skip, and write those yourself.
+        Conflicts raise, but do not end the transaction. Make the same change in the target, or skip the path, and merge again.
         """
         with self._edit(source) as name:
             return cast(Merged, self._write(c.batch_merge, name, *self._database._merge_arguments(target, since, at, skip)))

@@ -172,7 +172,8 @@ func (t *Top) relativePath(full string) (rest string, inside bool) {
 		dir = filepath.Join(t.Working, dir)
 	}
 	names := splitPath(full)
-	if rest, inside = t.trimTopNames(names, splitPath(filepath.ToSlash(filepath.Clean(dir)))); inside {
+	rest, inside = t.trimTopNames(names, splitPath(filepath.ToSlash(filepath.Clean(dir))))
+	if inside {
 		return rest, true
 	}
 	top, err := os.Stat(dir)

@@ -70,7 +70,8 @@ func (im *importer) storeItem(ctx context.Context, item *Item) (err error) {
 		item.Content, err = im.storeFile(ctx, item)
 		return err
 	}
-	if item.Content, err = im.storeSymlink(ctx, item); err == nil {
+	item.Content, err = im.storeSymlink(ctx, item)
+	if err == nil {
 		im.setMetadata(item, nil)
 	}
 	return err
