@@ -5,8 +5,8 @@ import "github.com/stardustdb/stardust/objectstore"
 // A download that follows ranged reads fetches bytes that nobody has asked for. It pays off only if the copy stays
 // long enough. Under a limit, copies can evict each other before that, and the mirror then fetches more than its
 // readers would without it. So under an LRU, a download may evict copies only if its object's misses have already
-// cost as much as the whole object, and twice what those copies have saved in the same time. A loop over too many
-// objects then keeps a part of them, and a download that evicts at most doubles what its object has cost.
+// cost more than the whole object, and twice what those copies have saved in the same time. A loop over too many
+// objects then keeps a part of them, and a download that evicts adds at most two thirds to its object's cost.
 // A draft of ranges takes room too, and follows the same rule unless its reader may go on to read everything.
 //
 // Time is measured in bytes read, so the rule depends on no clock. A read of a whole object and a write fetch nothing
@@ -114,8 +114,11 @@ func (l *LRU) decideDownload(plan downloadPlan, missed usage) downloadDecision {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	isRoomScarce := l.hasEvicted || l.shortfall(plan.missing) > 0 // a draft may have evicted for this download
+	// A scan reads a little more than the object, such as a footer twice, and then never comes back. So the bytes
+	// beyond one pass must pay for half of the download.
+	isReadAgain := missed.bytes-plan.size >= plan.missing/2
 	switch {
-	case plan.isPathBusy, isRoomScarce && missed.bytes < plan.size:
+	case plan.isPathBusy, isRoomScarce && !isReadAgain:
 		return downloadLater
 	case plan.size > l.maxBytes, !l.outweighsVictims(plan.missing, missed):
 		return downloadRefused

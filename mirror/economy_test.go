@@ -106,11 +106,21 @@ func TestAnLRUThatIsTooSmallFetchesLittleMoreThanItsReaders(t *testing.T) {
 				m.readRange(object, from, size/4)
 			}
 		})},
-		"one burst for each object": {2, func(m *metered, random *rand.Rand) {
+		"one scan of each object, out of order": {1.1, func(m *metered, random *rand.Rand) {
 			for range objects {
 				path := objects + random.IntN(1<<30)
 				m.store(numbered(path), strings.Repeat("x", size))
-				for range 16 {
+				m.readRange(path, size-kib, kib)
+				for _, part := range random.Perm(4) {
+					m.readRange(path, part*size/4, size/4)
+				}
+			}
+		}},
+		"one burst for each object": {1.7, func(m *metered, random *rand.Rand) {
+			for range objects {
+				path := objects + random.IntN(1<<30)
+				m.store(numbered(path), strings.Repeat("x", size))
+				for range 24 { // just enough for a download, which nobody then reads
 					m.readRange(path, size/2, size/16)
 				}
 			}
@@ -158,10 +168,10 @@ func TestAnLRUFollowsItsReadersToOtherObjects(t *testing.T) {
 	})
 }
 
-func TestAFullLRUCopiesANewHotObjectOnceItsMissesHaveCostItsSize(t *testing.T) {
+func TestAFullLRUCopiesANewHotObjectAfterOneAndAHalfPasses(t *testing.T) {
 	const size, piece = 2 * mib, 16 * kib
 	withLimit(t, 2*size, 3, size, func(m *metered) {
-		for object, reads := range []int{size / piece / 3, size / piece / 3, size/piece + 1} {
+		for object, reads := range []int{size / piece / 3, size / piece / 3, size / piece * 3 / 2} {
 			for i := range reads {
 				m.readRange(object, i*7*piece%size, piece)
 			}
