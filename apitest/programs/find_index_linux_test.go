@@ -1,13 +1,17 @@
 package programs
 
 import (
+	"bytes"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
@@ -31,6 +35,55 @@ func TestAnIndexWaitsUntilTheDiskHasRoom(t *testing.T) {
 	db, tree := openAt(t, file, nil)
 	write(t, tree, "/next", "")
 	wantIndexes(t, db, "both")
+}
+
+// leaveFree resizes a volume so that it has this many free bytes.
+func leaveFree(t *testing.T, volume string, free int64) {
+	t.Helper()
+	var stat syscall.Statfs_t
+	ok(t, syscall.Statfs(volume, &stat))
+	used := int64(stat.Blocks-stat.Bfree) * int64(os.Getpagesize())
+	ok(t, syscall.Mount("tmpfs", volume, "tmpfs", syscall.MS_REMOUNT, fmt.Sprint("size=", used+free)))
+}
+
+func TestARemovalOnAFullDiskNeedsNoRoomForTheElementIndex(t *testing.T) {
+	need.Ask(t, need.Mount)
+	t.Parallel()
+	const files = 400
+	var labels strings.Builder // a file's rows for these lie on different pages
+	for i := range 60 {
+		fmt.Fprint(&labels, " label", i)
+	}
+	volume := mountVolume(t, 32<<20)
+	file := filepath.Join(volume, "db")
+	db, tree := openAt(t, file, nil)
+	putAll(t, tree, manyFiles(files, func(i int) string { return fmt.Sprintf("labels [secret%05d%s]", i, &labels) })...)
+	wantIndexes(t, db, "both")
+	ok(t, db.Close())
+
+	var log bytes.Buffer
+	db, tree = openAt(t, file, &stardust.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	leaveFree(t, volume, 120<<10)
+	ok(t, tree.Delete("/files/00007", nil))
+	wantIndexes(t, db, "attributes")
+	wantCount(t, tree, stardust.Filter{"labels": "label1"}, files-1)
+	wantSound(t, db)
+
+	leaveFree(t, volume, 32<<20)
+	ok(t, errorOf(db.Erase(t.Context(), "/files/00008", nil)))
+	stored, err := os.ReadFile(file)
+	ok(t, err)
+	if bytes.Contains(stored, []byte("secret00008")) {
+		t.Error("the pages of the dropped index keep an erased label")
+	}
+	write(t, tree, "/next", "")
+	kit.Eventually(t, "the index is built again", func() bool { return indexesOf(t, db) == "both" })
+	wantCount(t, tree, stardust.Filter{"labels": "label1"}, files-2)
+	wantSound(t, db)
+	ok(t, db.Close())
+	if strings.Count(log.String(), "queries are slower") != 1 {
+		t.Errorf("the log should warn once:\n%s", &log)
+	}
 }
 
 func TestASortLeavesAFullTemporaryDirectory(t *testing.T) {

@@ -79,23 +79,34 @@ func (e *Engine) ReserveDiskSpace() {
 }
 
 // retryWithDiskReserve calls write, which must be a write that frees space. If the disk is full, it releases the disk
-// reserve, empties SQLite's WAL, and calls write again.
+// reserve, empties SQLite's WAL, and calls write again. If that is not enough, it tries once more without the element
+// index, of which a removal can rewrite a page for each label.
 func (e *Engine) retryWithDiskReserve(write func() error) error {
 	err := write()
-	if !errors.Is(err, catalog.ErrFull) && !system.IsFull(err) {
+	if !isDiskFull(err) {
 		return err
 	}
-	takeBack, lent := e.Container.ReleaseDiskReserve()
-	if !lent {
-		return err
-	}
-	defer takeBack()
 	// On failure, the WAL just keeps its size.
 	emptyLog := func() { _, _ = e.Catalog.WithEmptyWAL(context.Background(), func() error { return nil }) }
+	takeBack, lent := e.Container.ReleaseDiskReserve()
+	if lent {
+		defer takeBack()
+		emptyLog()
+		defer emptyLog()
+		err = write()
+	}
+	if !isDiskFull(err) {
+		return err
+	}
+	dropped, _ := e.Catalog.DropElementIndex(context.Background()) // the write's error says more
+	if !dropped {
+		return err
+	}
 	emptyLog()
-	defer emptyLog()
 	return write()
 }
+
+func isDiskFull(err error) bool { return errors.Is(err, catalog.ErrFull) || system.IsFull(err) }
 
 // compaction holds the state of one compaction.
 type compaction struct {

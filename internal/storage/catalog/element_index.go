@@ -236,6 +236,16 @@ func (t *Tx) unindexAll() error {
 	return t.conn.execAll(`DELETE FROM element`)
 }
 
+// dropElementIndex leaves the file without the element index, and writes only a few pages for that.
+//
+// The freed pages are not zeroed, since SQLite's WAL would need room for all of them. A salvage takes no row from
+// them, and the Vacuum that follows an erase discards them.
+func (t *Tx) dropElementIndex() error {
+	t.elements = elementWriter{}
+	err := t.conn.execAll(`PRAGMA secure_delete = FAST; DELETE FROM element; DELETE FROM element_anchor`)
+	return errors.Join(err, t.conn.execAll(`PRAGMA secure_delete = ON`))
+}
+
 // estimateElementIndex returns about how many bytes the element index would take, or zero if no value belongs in it.
 // It takes a value's commas for the number of its terms, and its pages for two thirds full.
 func (v *View) estimateElementIndex() (int64, error) {

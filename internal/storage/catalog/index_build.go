@@ -260,6 +260,8 @@ func (v *View) tableBytes() (int64, error) {
 	return v.conn.queryInt(`SELECT page_count * page_size FROM pragma_page_count, pragma_page_size`)
 }
 
+const noRoomWarning = "queries are slower until there is room for an index"
+
 // noRoomError says that a build would leave too little free space.
 type noRoomError struct{ neededBytes, freeBytes int64 }
 
@@ -335,7 +337,7 @@ func (b *indexBuilder) settle(writer *conn, index string, outcome error) {
 		b.dueRevision = 2 * last
 	case lacksRoom:
 		neededBytes = noRoom.neededBytes
-		b.Logger.Warn("queries are slower until there is room for an index", "index", index, "error", outcome)
+		b.Logger.Warn(noRoomWarning, "index", index, "error", outcome)
 	default:
 		b.Logger.Warn("queries are slower, since an index could not be built; the first write after a compact tries again", "index", index, "error", outcome)
 	}
@@ -352,6 +354,25 @@ func (c *Catalog) RetryIndexes(ctx context.Context) error {
 		c.indexBuilder.commitsUntilDue = 0
 		return t.endPostponements()
 	})
+}
+
+// DropElementIndex gives up the element index on a full disk, so that a removal or a Vacuum needs no room for its
+// pages. A later commit builds the index again once there is room. DropElementIndex reports whether it has dropped
+// an index. It requires [Catalog.BuildIndexes].
+func (c *Catalog) DropElementIndex(ctx context.Context) (dropped bool, err error) {
+	b := c.indexBuilder
+	err = c.Write(ctx, func(t *Tx) error {
+		if !t.elements.exists || b.IsPaused() {
+			return nil
+		}
+		t.OnCommit(func() {
+			dropped = true
+			b.isPostponed, b.commitsUntilDue, b.dueRevision = true, commitsPerRetry, math.MaxInt64
+			b.Logger.Warn(noRoomWarning, "index", elementIndexName, "error", ErrFull)
+		})
+		return t.dropElementIndex()
+	})
+	return dropped, err
 }
 
 func (t *Tx) endPostponements() error {
