@@ -22,6 +22,7 @@ type user struct {
 
 	program, home string
 	env           []string
+	rounds        int // of raceAndKill
 }
 
 // shell returns a command of the shell, which has the program as $S.
@@ -51,13 +52,17 @@ func TestMerges(t *testing.T) {
 		t.Skip("builds the program")
 	}
 	need.Long(t)
+	rounds := 4
+	if os.Getenv(need.LongVariable) != "" {
+		rounds = 40
+	}
 	program := peertest.Program(t)
 	for name, test := range map[string]func(*user){
 		"as a guest": asGuest, "encrypted": encrypted, "live on S3": liveOnS3, "after work on a mount": onMount, "after editors' saves": afterSaves,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(&user{T: t, program: program, home: kit.PlainDir(t)})
+			test(&user{T: t, program: program, home: kit.PlainDir(t), rounds: rounds})
 		})
 	}
 }
@@ -88,7 +93,7 @@ func raceAndKill(u *user, database string) {
 	u.env = append(u.env, "DB="+database+" --quiet --lock-timeout 5m", fmt.Sprint("FILES=", files))
 	u.run("$S mkdir $DB /app; mkdir new")
 	lasted := time.Hour // of the last round's merges
-	for round := range need.Seeds(u, 4, 40) {
+	for round := range u.rounds {
 		var merges []*exec.Cmd
 		for _, side := range []string{"a", "b"} {
 			name := fmt.Sprint("B=", side, round, "; export XDG_CACHE_HOME=~/", side, "; ")

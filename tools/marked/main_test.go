@@ -25,7 +25,7 @@ func TestMarksAreFoundInTestsAlone(t *testing.T) {
 }
 
 func TestTheProjectsOwnMarksCanBeListed(t *testing.T) {
-	for _, directive := range []string{"NoRace", "BeforeRelease", "AlsoEncrypted", "Long"} {
+	for _, directive := range []string{"NoRace", "BeforeRelease", "AlsoEncrypted", "Also32Bit", "Long", "Seeds"} {
 		if _, _, err := find(os.DirFS("../.."), directive); err != nil {
 			t.Error(err)
 		}
