@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	_ "time/tzdata" // as in the program, since Windows has no zone files
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/client"
