@@ -315,6 +315,20 @@ func TestChildEditsUntilItDies(t *testing.T) {
 
 const diedAsPlanned = 9
 
+// eraseSomething erases a random node. An erase refuses a path from which a present node has moved away, since that
+// node would go too. Another path is then tried.
+func (m *findModel) eraseSomething(db *stardust.DB) {
+	nodes := scan(m.t, db.Tree(), "/")
+	for range nodes {
+		_, err := db.Erase(m.t.Context(), pick(m, nodes...).path, nil)
+		if err == nil || !strings.Contains(err.Error(), "purge its present path too") {
+			ok(m.t, err)
+			return
+		}
+	}
+	m.t.Fatalf("seed %d: every erase was refused", m.seed)
+}
+
 // modelSteps is the number of steps that upset knows.
 const modelSteps = 11
 
@@ -328,7 +342,7 @@ func (m *findModel) upset(step int, db *stardust.DB, file string) *stardust.DB {
 	}
 	forgetOrErase := func(erases bool) {
 		if erases {
-			ok(t, errorOf(db.Erase(t.Context(), pick(m, scan(t, db.Tree(), "/")...).path, nil)))
+			m.eraseSomething(db)
 		} else {
 			ok(t, errorOf(db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 2})))
 		}
