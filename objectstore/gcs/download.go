@@ -1,11 +1,13 @@
 package gcs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/crc"
@@ -104,6 +106,19 @@ func describedBy(path objectstore.Path, header http.Header) *object {
 	return found
 }
 
+// lengthOf returns the length of a download's body, or -1 if the answer does not tell. Over HTTP/1.1, Google sends a
+// large gzip object in chunks, and gives only its stored length. That length does not fit a range, or a body that was
+// decompressed on its way.
+func lengthOf(answer *http.Response) int64 {
+	encoding := func(header string) string { return cmp.Or(answer.Header.Get(header), "identity") }
+	isAsStored := answer.StatusCode == http.StatusOK && encoding("Content-Encoding") == encoding("X-Goog-Stored-Content-Encoding")
+	stored, err := strconv.ParseInt(answer.Header.Get("X-Goog-Stored-Content-Length"), 10, 64)
+	if answer.ContentLength >= 0 || !isAsStored || err != nil {
+		return answer.ContentLength
+	}
+	return stored
+}
+
 // resultOf joins an object's description with its download, whatever the server made of the range. After an error it
 // closes the answer's body.
 func resultOf(found *object, answer *http.Response, options *objectstore.GetOptions) (_ *objectstore.GetResult, err error) {
@@ -119,7 +134,7 @@ func resultOf(found *object, answer *http.Response, options *objectstore.GetOpti
 	if generation != found.Generation {
 		return nil, objectstore.Transient(fmt.Errorf("asked for generation %s, the response has %s", found.Generation, generation), 0)
 	}
-	received := wire.Answer{Body: answer.Body, Length: answer.ContentLength, ContentRange: answer.Header.Get("Content-Range")}
+	received := wire.Answer{Body: answer.Body, Length: lengthOf(answer), ContentRange: answer.Header.Get("Content-Range")}
 	result, err := received.Result(found.meta(), options)
 	if err != nil {
 		return nil, err

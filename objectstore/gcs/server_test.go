@@ -174,6 +174,27 @@ func TestAReadTrustsNeitherACacheNorAServerWithoutTheXMLAPI(t *testing.T) {
 	}
 }
 
+func TestADownloadWithoutALengthHasItsStoredOne(t *testing.T) {
+	for name, c := range map[string]struct{ encoding, sent, want string }{
+		"as stored":    {"gzip", "stored", "stored"},
+		"cut short":    {"gzip", "sto", ""},
+		"decompressed": {"", "much longer than stored", ""},
+	} {
+		s := fake(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X-Goog-Generation", "7")
+			w.Header().Set("X-Goog-Stored-Content-Length", "6")
+			w.Header().Set("X-Goog-Stored-Content-Encoding", "gzip")
+			w.Header().Set("Content-Encoding", c.encoding)
+			_ = http.NewResponseController(w).Flush() // so the body goes in chunks
+			_, _ = io.WriteString(w, c.sent)
+		})
+		data, _, err := objectstore.ReadAll(t.Context(), s, "object")
+		if (err != nil) != (c.want == "") || err == nil && string(data) != c.want {
+			t.Errorf("%s: %q, %v", name, data, err)
+		}
+	}
+}
+
 func TestBytesDamagedOnTheWayAreNoticed(t *testing.T) {
 	s := fake(t, func(w http.ResponseWriter, r *http.Request) {
 		if !isDownload(r) {

@@ -19,7 +19,7 @@ type Answer struct {
 // and conditions. meta describes the object; its size comes from the answer. The caller
 // adds the attributes, and closes the answer's body after an error.
 func (a *Answer) Result(meta objectstore.ObjectMeta, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
-	if a.Length < 0 {
+	if a.Length < 0 && a.ContentRange == "" {
 		return nil, errors.New("the response has no object length")
 	}
 	start, end, size := int64(0), a.Length, a.Length
@@ -28,6 +28,9 @@ func (a *Answer) Result(meta objectstore.ObjectMeta, options *objectstore.GetOpt
 			return nil, fmt.Errorf("the response has the range %q: %w", a.ContentRange, err)
 		}
 		end++
+	}
+	if a.Length < 0 {
+		a.Length = end - start
 	}
 	meta.Size = size
 	if err := options.Check(meta); err != nil {

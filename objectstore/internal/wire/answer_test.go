@@ -21,6 +21,7 @@ func TestAnAnswerGivesWhatWasAskedForOrAnError(t *testing.T) {
 		{"more than the range", "bytes 1-5/10", "12345", 5, "234"},
 		{"less than the range", "bytes 2-3/10", "23", 2, ""},
 		{"another length than the range's", "bytes 2-4/10", "23", 2, ""},
+		{"a range without a length", "bytes 2-4/10", "234", -1, "234"},
 		{"no length", "", "0123456789", -1, ""},
 		{"a range that is none", "bytes */10", "234", 3, ""},
 	} {
