@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/azure"
@@ -134,6 +135,33 @@ func TestASlowUploadNeverTimesOut(t *testing.T) {
 	}, func(t *testing.T, store objectstore.Store) {
 		if _, err := store.Put(t.Context(), "k", objectstore.Bytes(make([]byte, size)), nil); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestAnUploadThatMetSilenceGetsMoreTimeAtItsNextTry(t *testing.T) {
+	t.Parallel()
+	const limit, size, tries = 200 * time.Millisecond, 1 << 20, 8
+	eachDriver(t, limit, func(w http.ResponseWriter, r *http.Request) { // a buffering proxy
+		_, _ = io.Copy(io.Discard, r.Body)
+		if clock.Sleep(r.Context(), 3*limit) == nil {
+			acceptObject(w, r, size)
+		}
+	}, func(t *testing.T, store objectstore.Store) {
+		put := func() error {
+			_, err := store.Put(t.Context(), "k", objectstore.Bytes(make([]byte, size)), nil)
+			return err
+		}
+		err := put()
+		for try := 1; try < tries && silence.Before(err) > 0; try++ {
+			err = put()
+		}
+		if err != nil {
+			t.Error(err)
+		}
+		_, err = objectstore.Head(t.Context(), store, "k")
+		if silence.Before(err) != limit {
+			t.Errorf("a request without a body: %v", err)
 		}
 	})
 }

@@ -43,7 +43,7 @@ type Options struct {
 	// After a silence, the store closes its idle connections. A client that uses HTTP/2 should send pings.
 	HTTPClient *http.Client
 	// Silence is how long the server may neither take nor send a byte before the request fails
-	// with a transient error; zero means a minute.
+	// with a transient error; zero means a minute. After an upload has met such a silence, uploads get longer.
 	Silence time.Duration
 	// Bandwidth limits transfers; the zero value does not.
 	Bandwidth objectstore.Bandwidth

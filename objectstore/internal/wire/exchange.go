@@ -30,6 +30,7 @@ type exchange struct {
 	last        time.Time // when a byte moved
 	silentSince time.Time // when the timer was last started; zero unless it is the server's turn
 	hasAnswer   bool      // what is still sent no longer sets the timer
+	hasWritten  bool      // conn has taken the request's whole body
 	conn        net.Conn  // carries the request's body and nothing else; may be nil
 	queued      int       // the bytes that waited in conn at the last inspection
 }
@@ -61,6 +62,20 @@ func (w *exchange) connected(info httptrace.GotConnInfo) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.conn, w.queued = conn, 0
+}
+
+// wrote notes that the request has been written.
+func (w *exchange) wrote(info httptrace.WroteRequestInfo) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.hasWritten = info.Err == nil
+}
+
+// silenceAfterBody returns the time since a byte last moved, and whether the peer has taken a whole body.
+func (w *exchange) silenceAfterBody() (_ time.Duration, isWhole bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return now().Sub(w.last), w.hasWritten && w.queued == 0
 }
 
 // inspect notices what no read of a body shows: that the kernel is still sending, or that the server is silent.

@@ -20,19 +20,22 @@ const Silence = time.Minute
 // Watched sends requests, and ends those that meet silence, before or inside a body, with a
 // time-out. One that progresses may take any time, and so may the caller's own reading and writing.
 type Watched struct {
-	Send  func(*http.Request) (*http.Response, error)
-	Limit time.Duration // zero or less means Silence
+	Send func(*http.Request) (*http.Response, error)
 	// Up and Down slow the bodies; nil means no limit.
 	Up, Down *pace.Line
 
-	spoke *atomic.Bool // the server has answered in HTTP
-	pool  *pool
+	spoke    *atomic.Bool // the server has answered in HTTP
+	pool     *pool
+	patience *patience
 }
 
 // NewWatched returns a Watched whose requests share a bandwidth. send is a method of client. If client has the
-// method CloseIdleConnections, the requests after a silence get new connections.
+// method CloseIdleConnections, the requests after a silence get new connections. A limit of zero or less means Silence.
 func NewWatched(client any, send func(*http.Request) (*http.Response, error), limit time.Duration, bandwidth objectstore.Bandwidth) Watched {
-	return Watched{send, limit, pace.New(bandwidth.Up), pace.New(bandwidth.Down), new(atomic.Bool), &pool{client: client}}
+	if limit <= 0 {
+		limit = Silence
+	}
+	return Watched{send, pace.New(bandwidth.Up), pace.New(bandwidth.Down), new(atomic.Bool), &pool{client: client}, &patience{usual: limit}}
 }
 
 // Watch returns a copy of a client that is Watched.
@@ -76,16 +79,17 @@ func (c Watched) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func (c Watched) watch(r *http.Request) (*http.Response, error) {
-	if c.Limit <= 0 {
-		c.Limit = Silence
-	}
 	if silence.IsResent(r.Context()) {
 		c.pool.distrust(now())
 	}
-	w := newExchange(r.Context(), c.Limit, c.pool)
+	limit, hasBody := c.patience.usual, r.Body != nil && r.Body != http.NoBody
+	if hasBody {
+		limit = c.patience.limitFor(r.ContentLength)
+	}
+	w := newExchange(r.Context(), limit, c.pool)
 	r = r.WithContext(w.timer)
-	if r.Body != nil && r.Body != http.NoBody {
-		r = r.WithContext(httptrace.WithClientTrace(w.timer, &httptrace.ClientTrace{GotConn: w.connected}))
+	if hasBody {
+		r = r.WithContext(httptrace.WithClientTrace(w.timer, &httptrace.ClientTrace{GotConn: w.connected, WroteRequest: w.wrote}))
 		r.Body = sentBody{r.Body, w, c.Up}
 	}
 	if again := r.GetBody; again != nil {
@@ -98,11 +102,18 @@ func (c Watched) watch(r *http.Request) (*http.Response, error) {
 		}
 	}
 	response, err := c.Send(r)
+	waited, isWhole := w.silenceAfterBody()
 	w.receiving(false)
 	if err != nil {
 		err = w.failed(err)
 		w.end()
+		if isWhole && silence.Before(err) > 0 {
+			c.patience.metSilence(r.ContentLength, limit)
+		}
 		return response, err
+	}
+	if isWhole && response.StatusCode < http.StatusMultipleChoices { // a refusal may be the proxy's own
+		c.patience.wasAnswered(r.ContentLength, waited)
 	}
 	w.moved(response.StatusCode < http.StatusMultipleChoices)
 	response.Body = receivedBody{response.Body, w, c.Down}
