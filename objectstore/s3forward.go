@@ -46,10 +46,11 @@ type S3Verbatim struct {
 	TrailerLength int
 	TrailerValue  func() string
 	// SHA256 is the body's digest in hexadecimal, or empty. The driver signs it instead of hashing
-	// the body, and the bucket refuses a body that has another.
+	// the body, and most buckets refuse a body that has another.
 	SHA256 string
-	// OnSHA256Signed, if not nil, is called before the body is sent, if SHA256 goes into a signature. The caller then
-	// need not check the body itself. So the bucket's refusal of the digest is taken as final, not as damage on the way.
+	// OnSHA256Signed, if not nil, is called before the body is sent, if the bucket is known to check SHA256, as Amazon
+	// and MinIO are. The caller then need not check the body itself. So the bucket's refusal of the digest is taken as
+	// final, not as damage on the way.
 	OnSHA256Signed func()
 }
 

@@ -16,8 +16,16 @@ import (
 	"github.com/stardustdb/stardust/objectstore/s3"
 )
 
-func TestTheBucketGetsTheClientsDigestAndIsLeftToCheckALargeBody(t *testing.T) {
+func TestOnlyABucketThatIsKnownToCheckIsLeftALargeBodysDigest(t *testing.T) {
+	for server, isTrusted := range map[string]bool{"MinIO": true, "SeaweedFS 30GB 4.18": false, "AmazonS3": false, "": false} {
+		t.Run(server, func(t *testing.T) { checkWhoChecksTheDigest(t, server, isTrusted) })
+	}
+}
+
+// checkWhoChecksTheDigest has a bucket that gives a server's name, and checks nothing.
+func checkWhoChecksTheDigest(t *testing.T, server string, isTrusted bool) {
 	fake, _, endpoint := beforeFake(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Server", server)
 		w.Header().Set("Etag", `"e"`)
 		if r.URL.Query().Has("uploads") {
 			fmt.Fprint(w, "<InitiateMultipartUploadResult><UploadId>own</UploadId></InitiateMultipartUploadResult>")
@@ -36,7 +44,7 @@ func TestTheBucketGetsTheClientsDigestAndIsLeftToCheckALargeBody(t *testing.T) {
 				t.Errorf("%d bytes with %q: the bucket got %s", size, query, sent)
 			}
 			got := client.do("PUT", "k", query, body, "X-Amz-Content-Sha256", strings.Repeat("0", 64))
-			if (got.text("Code") == "XAmzContentSHA256Mismatch") != (size == 10) { // this bucket checks nothing
+			if (got.text("Code") == "XAmzContentSHA256Mismatch") != (size == 10 || !isTrusted) {
 				t.Errorf("%d bytes with %q and a wrong digest: %d %s", size, query, got.status, got.body)
 			}
 		}

@@ -57,7 +57,7 @@ func (s *Store) forward(ctx context.Context, request *objectstore.S3Request) (*o
 	if err != nil {
 		return nil, err
 	}
-	isUnchecked := request.OnSHA256Signed != nil && request.SHA256 != "" && request.Trailer == "" && !s.anonymous
+	isUnchecked := request.OnSHA256Signed != nil && request.SHA256 != "" && request.Trailer == "" && !s.anonymous && s.digests.isKnown()
 	if isUnchecked {
 		request.OnSHA256Signed()
 	}

@@ -230,3 +230,15 @@ func TestEmptyHashIsThatOfNothing(t *testing.T) {
 
 // SetMaxCopy makes the store copy larger objects by ranges, for tests.
 func (s *Store) SetMaxCopy(bytes int64) { s.maxCopy = bytes }
+
+func TestAmazonIsKnownByItsAddress(t *testing.T) {
+	for host, want := range map[string]bool{
+		"s3.amazonaws.com": true, "s3.eu-west-1.amazonaws.com": true, "s3-fips.dualstack.us-gov-west-1.amazonaws.com": true,
+		"s3.cn-north-1.amazonaws.com.cn": true, "bucket.vpce-1a2b.s3.us-east-1.vpce.amazonaws.com": true,
+		"s3-lb-1.us-east-1.elb.amazonaws.com": false, "ec2-192-0-2-1.compute-1.amazonaws.com": false, "s3.example.com": false,
+	} {
+		if isAmazon(new("https://"+host)) != want {
+			t.Errorf("%s: want %v", host, want)
+		}
+	}
+}

@@ -57,7 +57,7 @@ type Options struct {
 	// for one copy request are copied. Zero means 1 GiB.
 	PartSize int64
 	// Silence is how long the server may neither take nor send a byte before the request fails
-	// with a transient error; zero means a minute.
+	// with a transient error; zero means a minute. After an upload has met such a silence, uploads get longer.
 	Silence time.Duration
 	// Bandwidth limits transfers; the zero value does not.
 	Bandwidth objectstore.Bandwidth
@@ -77,7 +77,8 @@ type Store struct {
 	anonymous bool
 	secrets   *redact.Secrets
 	// etags says how the server takes an ETag in a write's If-Match.
-	etags atomic.Int32
+	etags   atomic.Int32
+	digests digestChecking
 }
 
 var (
@@ -136,7 +137,8 @@ func New(ctx context.Context, options Options) (*Store, error) {
 		if options.HTTPClient == nil {
 			o.HTTPClient = withOwnTransport(o.HTTPClient)
 		}
-		o.HTTPClient = wire.NewWatched(o.HTTPClient, o.HTTPClient.Do, options.Silence, options.Bandwidth)
+		s.digests.isAmazon = isAmazon(o.BaseEndpoint)
+		o.HTTPClient = wire.NewWatched(o.HTTPClient, s.digests.observing(o.HTTPClient.Do), options.Silence, options.Bandwidth)
 		o.UsePathStyle = o.UsePathStyle || options.PathStyle || needsPathStyle(o.BaseEndpoint)
 		o.APIOptions = append(o.APIOptions, acceptCharges(options.RequesterPays))
 		// S3 sends no checksum with parts of an object, which the SDK would
