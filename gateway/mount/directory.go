@@ -12,6 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 	"github.com/stardustdb/stardust/internal/base/localname"
 )
 
@@ -138,6 +139,10 @@ func (l *listing) nextEntry() (*fuse.DirEntry, syscall.Errno) {
 	if l.next == nil {
 		l.begin()
 	}
+	if l.at < fusemount.Dots {
+		l.at++
+		return &fusemount.DotEntries(&l.directory.Inode)[l.at-1], 0
+	}
 	if len(l.waiting) > 0 {
 		f := l.waiting[0]
 		l.waiting = l.waiting[1:]
@@ -192,7 +197,7 @@ func (l *listing) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (
 	defer l.mu.Unlock()
 	isLast := l.last != nil && localname.Unescape(l.last.Name) == name
 	switch {
-	case l.at > maxEntriesWithAttributes, l.view.live && !(isLast && l.directory.allowCaching(l.epoch, &l.last.Record, out)):
+	case l.at > fusemount.Dots+maxEntriesWithAttributes, l.view.live && !(isLast && l.directory.allowCaching(l.epoch, &l.last.Record, out)):
 		return nil, syscall.ENODATA // the name is still listed, and looked up when needed
 	case !isLast:
 		return l.directory.Lookup(ctx, name, out)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stardustdb/stardust"
@@ -52,5 +54,28 @@ func TestALargeDirectoryIsListedInBoundedMemory(t *testing.T) {
 	}
 	if _, err := os.Stat(f.path(nodes[batch-1].Name)); err != nil {
 		t.Errorf("the last entry: %v", err)
+	}
+}
+
+func TestListingsHaveDotsAndNumbersThatADoubleHolds(t *testing.T) {
+	f := mounted(t, nil)
+	f.sh("mkdir d; echo 1 >d/one; echo 2 >d/two")
+	if err := f.db.SetTag(t.Context(), "first", 0); err != nil {
+		t.Fatal(err)
+	}
+	past := ".stardust/" + itoa(f.revision())
+	for _, dir := range []string{".", "d", ".stardust", ".stardust/tags", past + "/d"} {
+		if listed := f.sh("ls -f " + dir); !strings.HasPrefix(listed, ".\n..\n") {
+			t.Errorf("%s has %q", dir, listed)
+		}
+	}
+	seen := make(map[uint64]string)
+	for _, name := range []string{".", "d", "d/one", "d/two", ".stardust", ".stardust/runs", ".stardust/tags", ".stardust/tags/first", past, past + "/d/one"} {
+		var stat syscall.Stat_t
+		err := syscall.Lstat(f.path(name), &stat)
+		if err != nil || stat.Ino >= 1<<53 || seen[stat.Ino] != "" {
+			t.Errorf("%s has the number %d, like %q: %v", name, stat.Ino, seen[stat.Ino], err)
+		}
+		seen[stat.Ino] = name
 	}
 }

@@ -95,7 +95,7 @@ func New(db *stardust.DB, dir string, options *Options) (*Mount, error) {
 		// No EntryTimeout: each answer says whether its name may be cached; see cache.go.
 		AttrTimeout: new(briefCacheTime), NullPermissions: true,
 		UID: s.uid, GID: s.gid,
-		RootStableAttr: &fs.StableAttr{Ino: inodeNumber(0, 0)},
+		RootStableAttr: &fs.StableAttr{Ino: inodeNumber(0, 0)}, FirstAutomaticIno: firstLinkNumber,
 	})
 	if err != nil {
 		s.cache.close()

@@ -194,7 +194,7 @@ func TestALargeDirectoryIsListedWhole(t *testing.T) {
 	if _, err := f.db.Tree().Create(nodes...); err != nil {
 		t.Fatal(err)
 	}
-	if got := f.sh("ls -f | sort | uniq | wc -l; ls | wc -l; rm -rf ./*11*; ls | wc -l; df -P . | wc -l"); got != "1500\n1500\n1377\n2\n" {
+	if got := f.sh("ls -f | sort | uniq | wc -l; ls | wc -l; rm -rf ./*11*; ls | wc -l; df -P . | wc -l"); got != "1502\n1500\n1377\n2\n" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 )
 
 // revisionsDirectoryName is the directory in the root that has every revision. Listings leave
@@ -34,13 +35,6 @@ var (
 	_ fs.NodeLookuper  = (*revisionsDirectory)(nil)
 	_ fs.NodeReaddirer = (*revisionsDirectory)(nil)
 	_ fs.NodeGetattrer = (*revisionsDirectory)(nil)
-)
-
-// The inode numbers of .stardust and of its directories runs and tags. No entity has them.
-const (
-	pastNumber = 1<<63 - 1 - iota
-	runsNumber
-	tagsNumber
 )
 
 func (p *revisionsDirectory) fillAttr(out *fuse.Attr) {
@@ -97,7 +91,7 @@ func (p *revisionsDirectory) Readdir(context.Context) (fs.DirStream, syscall.Err
 	if err != nil {
 		return nil, errnoOf(err)
 	}
-	var list []fuse.DirEntry
+	list := fusemount.DotEntries(&p.Inode)
 	if revision := latest.Revision(); revision > 0 {
 		list = append(list, fuse.DirEntry{Name: strconv.FormatInt(revision, 10), Mode: syscall.S_IFDIR, Ino: inodeNumber(0, revision)})
 	}
@@ -199,7 +193,7 @@ func (n *revisionLinks) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
 	if err != nil {
 		return nil, errnoOf(err)
 	}
-	var list []fuse.DirEntry
+	list := fusemount.DotEntries(&n.Inode)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		list = append(list, fuse.DirEntry{Name: name, Mode: syscall.S_IFLNK})
 	}

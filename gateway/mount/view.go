@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"hash/fnv"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -179,25 +178,6 @@ func (v *view) openFile(entity int64) *file {
 	return v.files[entity]
 }
 
-// inodeNumber is the inode number of an entity, or of a file that the mount made. Nodes of
-// past revisions get different numbers, since programs treat two directories with the
-// same number as a loop.
-func inodeNumber(entity, revision int64) uint64 {
-	switch {
-	case revision == 0 && entity >= 0:
-		return uint64(entity) + 1
-	case revision == 0:
-		return 1<<62 | uint64(-entity)
-	}
-	h := fnv.New64a()
-	for _, n := range []int64{revision, entity} {
-		for shift := 0; shift < 64; shift += 8 {
-			_, _ = h.Write([]byte{byte(n >> shift)}) // writing to a hash cannot fail
-		}
-	}
-	return h.Sum64() | 1<<63
-}
-
 func (m *meta) kind() uint32 {
 	switch {
 	case m.directory:
@@ -229,7 +209,8 @@ func (v *view) fillAttr(entity int64, m *meta, out *fuse.Attr) {
 // kernelNode returns the FUSE inode of a child of parent.
 func (v *view) kernelNode(ctx context.Context, parent *fusefs.Inode, who *identity, m *meta, out *fuse.EntryOut) *fusefs.Inode {
 	v.fillAttr(who.number, m, &out.Attr)
-	stable := fusefs.StableAttr{Mode: m.kind(), Ino: out.Ino, Gen: uint64(v.generation)}
+	// With the revision in the generation, two nodes stay apart even if they share a number.
+	stable := fusefs.StableAttr{Mode: m.kind(), Ino: out.Ino, Gen: uint64(v.generation + v.revision)}
 	var ops fusefs.InodeEmbedder
 	switch {
 	case m.directory:

@@ -12,6 +12,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -72,7 +73,7 @@ func (d *directory) child(ctx context.Context, e *dirEntry, out *fuse.EntryOut) 
 // bits of a digest that no two keys share them.
 func stableAttrOf(key string, kind uint32) fs.StableAttr {
 	sum := sha256.Sum256([]byte(key))
-	ino := binary.LittleEndian.Uint64(sum[:])>>1 | 2 // not the root's, nor zero
+	ino := binary.LittleEndian.Uint64(sum[:])%fusemount.InodeLimit | 2 // not the root's, nor zero
 	return fs.StableAttr{Mode: kind, Ino: ino, Gen: binary.LittleEndian.Uint64(sum[8:])}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -22,7 +23,8 @@ type listing struct {
 	directory *directory
 
 	mu     sync.Mutex
-	at     uint64
+	dots   uint64             // how many of the entries . and .. were read
+	at     uint64             // how many other entries were read
 	last   dirEntry           // what Lookup is asked for next
 	hidden int                // the number of unshowable keys so far
 	skip   uint64             // entries that a list which began again has yet to pass
@@ -50,6 +52,14 @@ var (
 func (l *listing) Readdirent(ctx context.Context) (*fuse.DirEntry, syscall.Errno) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.dots < fusemount.Dots {
+		l.dots++
+		l.answered = ctx
+		return &fusemount.DotEntries(&l.directory.Inode)[l.dots-1], 0
+	}
+	if l.at == 0 && l.answered == ctx {
+		return nil, 0 // the dots are an answer of their own, so that a failing store is not asked twice
+	}
 	ok, errno := l.nextEntry(ctx)
 	if errno != 0 && l.answered == ctx {
 		// go-fuse would remember an error within an answer, and give it in place of later entries.
@@ -64,7 +74,7 @@ func (l *listing) Readdirent(ctx context.Context) (*fuse.DirEntry, syscall.Errno
 	if l.last.directory {
 		kind = syscall.S_IFDIR
 	}
-	return &fuse.DirEntry{Name: l.last.name, Mode: kind, Ino: stableAttrOf(l.directory.prefix+l.last.name, kind).Ino, Off: l.at}, 0
+	return &fuse.DirEntry{Name: l.last.name, Mode: kind, Ino: stableAttrOf(l.directory.prefix+l.last.name, kind).Ino, Off: l.dots + l.at}, 0
 }
 
 // begin starts a list in a goroutine of its own, so that it outlasts a request that a signal interrupts.
@@ -154,6 +164,8 @@ func (l *listing) Fsyncdir(context.Context, uint32) syscall.Errno { return 0 }
 func (l *listing) Seekdir(ctx context.Context, offset uint64) syscall.Errno {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.dots = min(offset, fusemount.Dots)
+	offset -= l.dots
 	if offset < l.at || offset == 0 {
 		l.close()
 		l.at = 0

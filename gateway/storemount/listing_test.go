@@ -11,10 +11,14 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -133,13 +137,25 @@ func TestAListingThatIsInterruptedTwiceRepeatsNoName(t *testing.T) {
 	defer l.Releasedir(t.Context(), 0)
 	var names []string
 	for range 3 * len(keys) {
-		e, _ := l.Readdirent(t.Context())
+		e, _ := l.Readdirent(&fuse.Context{}) // each is a request of its own
 		if e != nil {
 			names = append(names, e.Name)
 		}
 	}
-	if !slices.Equal(names, keys) {
-		t.Errorf("listed %q, want %q", names, keys)
+	if !slices.Equal(names, append([]string{".", ".."}, keys...)) {
+		t.Errorf("listed %q, want %q after the dots", names, keys)
+	}
+}
+
+func TestAListingHasDotsAndNumbersThatADoubleHolds(t *testing.T) {
+	dir := mounted(t, storeOf(t, "a", "b", "c", "d"), nil)
+	if listed := sh(t, dir, "ls -f"); listed != ".\n..\na\nb\nc\nd\n" {
+		t.Errorf("listed %q", listed)
+	}
+	for number := range strings.FieldsSeq(sh(t, dir, "stat -c %i *")) {
+		if _, err := strconv.ParseUint(number, 10, 53); err != nil {
+			t.Error(err)
+		}
 	}
 }
 
