@@ -143,6 +143,17 @@ func TestABadQueryIsRefusedWithItsCause(t *testing.T) {
 	}
 }
 
+func TestAFilterWithAHugeTextGetsItsAnswer(t *testing.T) {
+	need.NoRace(t)
+	_, tree := openAt(t, newPath(t), nil)
+	putAll(t, tree, manyFiles(100, func(int) string { return "token a" })...)
+	putAll(t, tree, "/short", "token "+strings.Repeat("x", 250), "/long", "token "+strings.Repeat("x", 2000), "/after", "token y")
+	huge := strings.Repeat("x", 70<<20)
+	wantCount(t, tree, stardust.Filter{"token": huge}, 0)
+	wantFound(t, tree, stardust.Filter{"token": stardust.Filter{"$gt": huge}}, nil, "/after")
+	wantFound(t, tree, stardust.Filter{"token": stardust.Filter{"$gt": "b", "$lte": huge}}, &stardust.FindOptions{OrderBy: "token"}, "/short /long")
+}
+
 func TestACursorContinuesInItsRevisionUntilThatIsForgotten(t *testing.T) {
 	t.Parallel()
 	db, tree := openAt(t, newPath(t), nil)

@@ -57,19 +57,20 @@ func oneHolds(filters []filter, object dust.Value) bool {
 }
 
 func (c *condition) holds(value dust.Value, exists bool) bool {
+	items := elementsOf(value, len(c.tests))
 	for i := range c.tests {
-		if !c.tests[i].passes(value, exists) {
+		if !c.tests[i].passes(value, &items, exists) {
 			return false
 		}
 	}
 	return true
 }
 
-func (t *test) passes(value dust.Value, exists bool) bool {
+func (t *test) passes(value dust.Value, items *elements, exists bool) bool {
 	if !exists {
 		return t.acceptsMissing != t.isNegated
 	}
-	isAccepted := t.acceptsAny || t.accepts(value) || slices.ContainsFunc(value.Items(), t.accepts)
+	isAccepted := t.acceptsAny || t.accepts(value) || items.hasAccepted(t)
 	return isAccepted != t.isNegated
 }
 

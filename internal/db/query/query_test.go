@@ -1,6 +1,8 @@
 package query
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
@@ -45,6 +47,30 @@ func checkIndexesAgree(t *testing.T, f *filter, stored dust.Value) {
 	}
 	for _, branch := range slices.Concat(f.choices...) {
 		checkIndexesAgree(t, &branch, stored)
+	}
+}
+
+func TestManyTestsOnALongArrayGiveTheAnswersOfEachAlone(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 1))
+	some := func(count int, forms ...string) string {
+		var text strings.Builder
+		for range count {
+			fmt.Fprintf(&text, forms[random.IntN(len(forms))]+" ", random.IntN(12))
+		}
+		return text.String()
+	}
+	values := []string{"%d", "%d.0", `"a text that is longer than a term %d"`, "[%d]", "[[%d]]", "{a %d}", "{a [1 %d] b 1}"}
+	for range 50 {
+		array, _ := dust.Parse([]byte("["+some(40, values...)+"]"), dust.DUST)
+		wanted := some(40, append(values, "{a {$gt %d} b 1}", "{a {$ne %d}}", "{c null a %d}")...)
+		document, _ := dust.Parse([]byte("{x {$all ["+wanted+"]}}"), dust.DUST)
+		tests := newOrRefused(t, document, Options{}).filter.conditions[0].tests
+		sorted, plain := elementsOf(array, len(tests)), elementsOf(array, 1)
+		for i := range tests {
+			if sorted.byTerm == nil || sorted.hasAccepted(&tests[i]) != plain.hasAccepted(&tests[i]) {
+				t.Fatalf("value %d of %s is found differently in %s", i, wanted, dust.AppendJSON(nil, array))
+			}
+		}
 	}
 }
 

@@ -52,13 +52,16 @@ func offersFor(clause *filter) []offer {
 // demands returns sets of terms. A value at a place that meets the condition has a term in each set.
 func (c *condition) demands(place valuekey.Place) (all []valuekey.Set) {
 	for i := range c.tests {
-		all = append(all, c.tests[i].demands(place)...)
+		if !c.tests[i].isNegated {
+			all = append(all, c.tests[i].termsOfAccepted(place)...)
+		}
 	}
 	return all
 }
 
-func (t *test) demands(place valuekey.Place) []valuekey.Set {
-	if t.isNegated || t.acceptsAny || t.acceptsMissing {
+// termsOfAccepted returns sets of terms. A value at a place that the test accepts has a term in each set.
+func (t *test) termsOfAccepted(place valuekey.Place) []valuekey.Set {
+	if t.acceptsAny || t.acceptsMissing {
 		return nil
 	}
 	var oneOf []valuekey.Range

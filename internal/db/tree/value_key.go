@@ -42,7 +42,7 @@ func Terms(attribute string, json []byte) []string {
 		return []string{place.Oversized()}
 	}
 	value, err := dust.Parse(json, dust.JSON)
-	terms := appendTerms(make([]string, 0, 4), place, value)
+	terms := AppendTerms(make([]string, 0, 4), place, value)
 	if err != nil || len(terms) > maxIndexedScalars { // a query examines an oversized value, and so reports a malformed one
 		return []string{place.Oversized()}
 	}
@@ -50,15 +50,16 @@ func Terms(attribute string, json []byte) []string {
 	return slices.Compact(terms)
 }
 
-func appendTerms(terms []string, place valuekey.Place, value dust.Value) []string {
+// AppendTerms appends the term of each scalar within a value at a place, however large the value is.
+func AppendTerms(terms []string, place valuekey.Place, value dust.Value) []string {
 	if value.Kind() != dust.Array && value.Kind() != dust.Object {
 		return append(terms, place.Term(ValueKey(value)))
 	}
 	for _, item := range value.Items() {
-		terms = appendTerms(terms, place, item)
+		terms = AppendTerms(terms, place, item)
 	}
 	for _, m := range value.Members() {
-		terms = appendTerms(terms, place.Member(m.Name), m.Value)
+		terms = AppendTerms(terms, place.Member(m.Name), m.Value)
 	}
 	return terms
 }

@@ -60,6 +60,13 @@ const (
 	longRows       = ` FROM attribute INDEXED BY attribute_long_value WHERE ` + isLongSQL + ` AND name = ?1`
 )
 
+// keyBound returns a key as a statement's argument. A filter's key may be longer than SQLite's memory. But the index has
+// only keys of short values, and each of those compares with the start of a longer key as it does with the whole key.
+func keyBound(key string) []byte {
+	const longerThanAnyStored = 512
+	return []byte(key[:min(len(key), longerThanAnyStored)])
+}
+
 // estimateAttributeIndex returns about how many bytes the index would take. An entry has a short value twice: as it
 // is, and as a key.
 func (v *View) estimateAttributeIndex() (int64, error) {
@@ -111,7 +118,7 @@ func (v *View) KeyedValues(name string, keys valuekey.Range, from *KeyedValue, d
 		return more, nil
 	}
 	if from != nil && keys.Contains(from.Key) {
-		err = v.conn.query(ties, row, []byte(name), v.at, []byte(from.Key), from.Entity)
+		err = v.conn.query(ties, row, []byte(name), v.at, keyBound(from.Key), from.Entity)
 	}
 	switch {
 	case err != nil || !more:
@@ -121,7 +128,7 @@ func (v *View) KeyedValues(name string, keys valuekey.Range, from *KeyedValue, d
 	case from != nil:
 		keys.From = max(keys.From, valuekey.Next(from.Key))
 	}
-	return v.conn.query(rest, row, []byte(name), v.at, []byte(keys.From), []byte(keys.To))
+	return v.conn.query(rest, row, []byte(name), v.at, keyBound(keys.From), keyBound(keys.To))
 }
 
 // UnkeyedValues calls fn with an attribute's unkeyed values, in no particular order, until fn returns false. It may
@@ -145,7 +152,7 @@ func (v *View) UnkeyedValues(name string, keys valuekey.Set, fn func(entity int6
 			row, []byte(name), v.at, []byte(encodeAttributeName(name, newestVersion)))
 	}
 	for _, r := range unkeyedRanges(keys) {
-		err = v.conn.query(selectRow+currentInKeys+existedThen, row, []byte(name), v.at, []byte(r.From), []byte(r.To))
+		err = v.conn.query(selectRow+currentInKeys+existedThen, row, []byte(name), v.at, keyBound(r.From), keyBound(r.To))
 		if err != nil || !more {
 			return err
 		}
@@ -168,7 +175,7 @@ func (v *View) EntitiesWithKeys(name string, keys valuekey.Range, fn func(entity
 	if err != nil || !isIndexed {
 		return err
 	}
-	return v.conn.queryInts(`SELECT entity`+currentInKeys+existedThen, fn, []byte(name), v.at, []byte(keys.From), []byte(keys.To))
+	return v.conn.queryInts(`SELECT entity`+currentInKeys+existedThen, fn, []byte(name), v.at, keyBound(keys.From), keyBound(keys.To))
 }
 
 // CountKeyedValues returns how many rows [View.KeyedValues] reads for a range. It stops counting at most.
@@ -177,7 +184,7 @@ func (v *View) CountKeyedValues(name string, keys valuekey.Range, most int64) (i
 	if err != nil || !isIndexed {
 		return 0, err
 	}
-	return v.conn.queryInt(`SELECT count(*) FROM (SELECT 1`+currentInKeys+` LIMIT ?5)`, []byte(name), v.at, []byte(keys.From), []byte(keys.To), most)
+	return v.conn.queryInt(`SELECT count(*) FROM (SELECT 1`+currentInKeys+` LIMIT ?5)`, []byte(name), v.at, keyBound(keys.From), keyBound(keys.To), most)
 }
 
 // CountUnkeyedValues returns about how many values [View.UnkeyedValues] reads. It may stop counting at most.
@@ -191,7 +198,7 @@ func (v *View) CountUnkeyedValues(name string, keys valuekey.Set, most int64) (i
 	}
 	ranges := unkeyedRanges(keys)
 	return v.conn.queryInt(`SELECT count(*) FROM (SELECT 1`+currentInKeys+` UNION ALL SELECT 1`+endedLater+` UNION ALL SELECT 1`+longRows+` LIMIT ?5)`,
-		[]byte(name), v.at, []byte(ranges[0].From), []byte(ranges[len(ranges)-1].To), most)
+		[]byte(name), v.at, keyBound(ranges[0].From), keyBound(ranges[len(ranges)-1].To), most)
 }
 
 // FilesWithDigest calls fn with the entity of each file whose content has a digest, until fn returns false.

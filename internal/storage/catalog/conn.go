@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // conn is a SQLite connection with its prepared statements, used by one
@@ -36,6 +39,24 @@ type conn struct {
 	foundAttributeIndex bool
 	// foundElementDamage is true once a write has met damage in the element index.
 	foundElementDamage bool
+	// outOfMemory, if not nil, fails every statement until the pool has replaced the connection; see recoverOutOfMemory.
+	outOfMemory error
+}
+
+// recoverOutOfMemory turns the panic by which SQLite's driver reports a lack of memory into *err. It must be deferred.
+// The panic may have left SQLite in the middle of a statement, so the connection is not used again.
+func (c *conn) recoverOutOfMemory(err *error) {
+	cause := recover()
+	if cause == nil {
+		return
+	}
+	failure, isError := cause.(error)
+	isOutOfMemory := isError && (errors.Is(failure, syscall.ENOMEM) || failure.Error() == "sqlite3: out of memory") // the driver does not export its error
+	if !isOutOfMemory {
+		panic(cause)
+	}
+	c.outOfMemory = &status.Error{Status: status.OutOfMemory, Message: "a value is too large for SQLite's memory, or the system has none left", Err: failure}
+	*err = c.outOfMemory
 }
 
 // translateError classifies a SQLite error like the package-level translateError. Where SQLite reports only an I/O
@@ -65,6 +86,9 @@ func (c *conn) stmt(query string) (*sqlite3.Stmt, error) {
 
 // prepare is stmt for the statements that insert the waiting rows.
 func (c *conn) prepare(query string) (*sqlite3.Stmt, error) {
+	if c.outOfMemory != nil {
+		return nil, c.outOfMemory
+	}
 	if s, ok := c.stmts[query]; ok {
 		return s, nil
 	}
@@ -82,7 +106,8 @@ func (c *conn) prepare(query string) (*sqlite3.Stmt, error) {
 
 // exec runs a query that returns no rows. Its arguments are int64, []byte or
 // nil.
-func (c *conn) exec(query string, args ...any) error {
+func (c *conn) exec(query string, args ...any) (err error) {
+	defer c.recoverOutOfMemory(&err)
 	s, err := c.stmt(query)
 	if err != nil {
 		return err
@@ -96,7 +121,8 @@ func (c *conn) exec(query string, args ...any) error {
 
 // query runs a query and calls row for every row until it returns false or an
 // error. The row's blobs are valid only within the call.
-func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args ...any) error {
+func (c *conn) query(query string, row func(s *sqlite3.Stmt) (bool, error), args ...any) (err error) {
+	defer c.recoverOutOfMemory(&err)
 	s, err := c.stmt(query)
 	if err != nil {
 		return err
@@ -192,14 +218,16 @@ func (c *conn) truncateWAL() {
 	}
 }
 
-func (c *conn) close() error {
+func (c *conn) close() (err error) {
+	defer c.recoverOutOfMemory(&err)
 	for _, s := range c.stmts {
 		_ = s.Close()
 	}
 	return translateError(c.sqlite.Close())
 }
 
-func (c *conn) execAll(statements ...string) error {
+func (c *conn) execAll(statements ...string) (err error) {
+	defer c.recoverOutOfMemory(&err)
 	if err := c.insertWaitingRows(); err != nil {
 		return err
 	}
@@ -298,10 +326,24 @@ func (p *pool) takeIdle() *conn {
 }
 
 func (p *pool) giveBack(c *conn) {
+	if c.outOfMemory != nil {
+		c = p.replace(c)
+	}
 	p.mu.Lock()
 	p.idle = append(p.idle, c)
 	p.mu.Unlock()
 	<-p.inUse
+}
+
+// replace returns a new connection for one that is of no more use, or the old one if none can be opened. The old one
+// closes last, since SQLite removes its shared memory with its last connection.
+func (p *pool) replace(old *conn) *conn {
+	made, err := p.connect()
+	if err != nil {
+		return old
+	}
+	_ = old.close() // its caller has got an error already
+	return made
 }
 
 // drain waits until all connections have been given back, and returns them. The pool lends nothing afterwards.

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // SQLite's planner may look at the values that are bound, and then compiles the statement
@@ -198,5 +200,32 @@ func TestNoCommitWaitsForALongRead(t *testing.T) {
 		if longest < 4*autoCheckpointFrames || waits > 0 {
 			t.Errorf("the log had %d frames, and %d commits waited", longest, waits)
 		}
+	})
+}
+
+func TestALackOfMemoryIsAnErrorAndTheNextCallWorks(t *testing.T) {
+	c := openTest(t)
+	exhaust := func(v *View) error {
+		_, err := v.conn.queryInt(`SELECT length(randomblob(900000000))`)
+		return err
+	}
+	errRead := c.Read(t.Context(), LatestRevision, exhaust)
+	errWrite := c.Write(t.Context(), func(tx *Tx) error {
+		_, _ = tx.SetSetting("name", "lost"), exhaust(&tx.View) // a Tx that overlooks the error must fail too
+		return nil
+	})
+	if !errors.Is(errRead, status.OutOfMemory) || !errors.Is(errWrite, status.OutOfMemory) {
+		t.Fatalf("the read says %v, and the write %v", errRead, errWrite)
+	}
+	if err := c.Write(t.Context(), func(tx *Tx) error { return tx.SetSetting("other", "kept") }); err != nil {
+		t.Fatal(err)
+	}
+	read(t, c, LatestRevision, func(v *View) error {
+		lost, errLost := v.Setting("name")
+		kept, errKept := v.Setting("other")
+		if lost != "" || kept != "kept" {
+			t.Errorf("the settings are %q and %q", lost, kept)
+		}
+		return errors.Join(errLost, errKept)
 	})
 }

@@ -100,7 +100,8 @@ func (c *conn) insertRows(w *waitingRows, query string, rows int) {
 	w.values, w.blobs = w.values[:0], w.blobs[:0]
 }
 
-func (c *conn) execWith(query string, values []waitingValue, blobs []byte) error {
+func (c *conn) execWith(query string, values []waitingValue, blobs []byte) (err error) {
+	defer c.recoverOutOfMemory(&err)
 	s, err := c.prepare(query)
 	if err != nil {
 		return err
