@@ -221,7 +221,7 @@ func (m *Mirror) publishRecovered(r *local.Recovery) {
 	c.bits = nil
 	c.mu.Unlock()
 	for _, path := range outdated {
-		m.evictions.enqueue(path, &eviction{isUncancelable: true, skipsIfIndexed: true})
+		m.evictions.enqueue(path, &queuedEviction{isUncancelable: true, skipsIfIndexed: true})
 		m.ensureStaleMarker(path)
 	}
 }

@@ -157,7 +157,7 @@ func (m *Mirror) openBody(ctx context.Context, path objectstore.Path, version st
 	if m.options.Verify || m.options.DiskTimeout > 0 {
 		return m.openVerified(ctx, path, version, h, start, end)
 	}
-	m.economy.recordHit(path, end-start) // in advance, since the kernel may send the file
+	m.cache.Read(path, 0, end-start) // in advance, since the kernel may send the file
 	b := &unverifiedBody{reader: unverifiedReader{m, h, path}}
 	b.localBody.reader, b.start, b.size = &b.reader, start, end-start
 	fillResult(&b.result, path, h.Entry, start, end)
@@ -219,7 +219,7 @@ func (r *verifiedReader) readAt(p []byte, off int64) error {
 	}
 	r.mu.RUnlock()
 	if h != nil && damage == nil {
-		r.m.economy.recordHit(r.path, int64(len(p)))
+		r.m.cache.Read(r.path, 0, int64(len(p)))
 		return nil
 	}
 	rest := r.switchToFallback(damage)

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"sync"
 
+	"github.com/stardustdb/stardust/internal/eviction"
 	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/objectstore"
@@ -17,7 +18,7 @@ import (
 //     object. It also waits while readers are likely to fetch the rest themselves, since a download would race
 //     with their GETs for the same bytes.
 //
-// A policy with a limit can refuse both; see economy.
+// A policy with a limit can refuse both; see package eviction.
 
 const (
 	// An object is due for a download once its size is at most smallObjectSize plus downloadFactor times the bytes
@@ -34,8 +35,8 @@ const (
 type demand struct {
 	path      objectstore.Path
 	openReads int
-	usage
-	run draft.Span // the last series of adjacent ranges
+	cost      int64      // the bytes that were read, plus what the policy counts for the requests
+	run       draft.Span // the last series of adjacent ranges
 }
 
 // demandTable has the demands for the objects that were missed last. The zero value is empty. It may be used
@@ -46,8 +47,8 @@ type demandTable struct {
 	byPath    map[objectstore.Path]*list.Element
 }
 
-// beginRead returns the demand for path, with one more open read. now is the economy's time.
-func (t *demandTable) beginRead(path objectstore.Path, now int64) *demand {
+// beginRead returns the demand for path, with one more open read.
+func (t *demandTable) beginRead(path objectstore.Path) *demand {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byPath == nil {
@@ -55,7 +56,7 @@ func (t *demandTable) beginRead(path objectstore.Path, now int64) *demand {
 	}
 	element := t.byPath[path]
 	if element == nil {
-		element = t.byRecency.PushFront(&demand{path: path, usage: usage{since: now}})
+		element = t.byRecency.PushFront(&demand{path: path})
 		t.byPath[path] = element
 	}
 	t.byRecency.MoveToFront(element)
@@ -73,6 +74,13 @@ func (t *demandTable) endRead(d *demand) {
 	d.openReads--
 }
 
+// restart counts the misses of an object from zero, so that a download that fails is not repeated at once.
+func (t *demandTable) restart(d *demand) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	d.cost = 0
+}
+
 // forget drops the demand for a path that has got a local copy.
 func (t *demandTable) forget(path objectstore.Path) {
 	t.mu.Lock()
@@ -87,12 +95,9 @@ func (t *demandTable) forget(path objectstore.Path) {
 // isWorthKeeping reports whether the bytes of a response to this miss should be written into the draft.
 func (x *streamedMiss) isWorthKeeping(response *objectstore.GetResult) bool {
 	size, length := response.Meta.Size, response.End-response.Start
-	if length == size {
-		return true
-	}
 	t := &x.m.demands
 	t.mu.Lock()
-	used, run, openReads := x.demand.usage, x.demand.run, x.demand.openReads
+	run, openReads := x.demand.run, x.demand.openReads
 	t.mu.Unlock()
 	runLength := length
 	if run.To == response.Start {
@@ -102,9 +107,8 @@ func (x *streamedMiss) isWorthKeeping(response *objectstore.GetResult) bool {
 		return false
 	}
 	_, isBegun := x.draft.Version()
-	used.bytes += length
 	mayReadAll := response.Start == 0 || openReads > 1 && length >= draft.MinFeedSize // in order, or in parallel parts
-	return isBegun || x.m.economy.admitsRange(size, used, mayReadAll)
+	return isBegun || x.m.cache == nil || x.m.cache.AdmitsBytes(eviction.Miss{Path: x.path, Size: size, Length: length}, mayReadAll)
 }
 
 // countAndDownloadIfDue counts a finished read of length bytes from the offset start, and starts the download of the
@@ -114,38 +118,57 @@ func (x *streamedMiss) countAndDownloadIfDue(start, length, size int64) {
 	if m.local.Contains(x.path) {
 		return
 	}
-	plan := downloadPlan{path: x.path, size: size, missing: size, isPathBusy: !m.pathQueues.IsIdle(x.path)}
+	miss := eviction.Miss{Path: x.path, Size: size, Length: length, Missing: size}
 	current := m.drafts.Find(x.path)
 	if current != nil {
-		plan.missing = max(0, size-current.CountBytes())
+		miss.Missing = max(0, size-current.CountBytes())
 	}
-	isLongRange := x.isRanged && length >= draft.MinFeedSize
-	isDue := m.demands.countAndDecide(x.demand, draft.Span{From: start, To: start + length}, isLongRange, plan, m.economy)
-	if isDue && m.admits(x.path, size) { // the download would ask only after its GET
+	isDue := x.count(draft.Span{From: start, To: start + length}, size) && m.pathQueues.IsIdle(x.path)
+	if m.cache != nil {
+		isDue = m.cache.Missed(miss, isDue)
+	}
+	if !isDue {
+		return
+	}
+	m.demands.restart(x.demand)
+	if m.admits(x.path, size) { // the download would ask only after its GET
 		m.downloads.Launch(x.path, download.Request{Background: true, Detached: true})
 	}
 }
 
-// countAndDecide adds a finished read to d, and reports whether the planned download should start now.
-func (t *demandTable) countAndDecide(d *demand, read draft.Span, isLongRange bool, plan downloadPlan, judge economy) bool {
+// count adds a finished read to the miss's demand, and reports whether an object of size bytes is due for a download.
+func (x *streamedMiss) count(read draft.Span, size int64) bool {
+	t, d := &x.m.demands, x.demand
+	length, requestCost := read.To-read.From, int64(0)
+	if x.m.cache != nil {
+		requestCost = x.m.cache.RequestCost
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	d.bytes += read.To - read.From
+	d.cost += length + requestCost
 	isInOrder := read.From == d.run.To || read.From == 0
 	if read.From != d.run.To {
 		d.run.From = read.From
 	}
 	d.run.To = read.To
-	isDue := plan.size <= smallObjectSize+downloadFactor*d.bytes
+	isDue := size <= smallObjectSize+downloadFactor*d.cost
 	// Each open read may belong to another program that reads everything. Bytes beyond that are read repeatedly.
-	mayBeFirstPass := d.bytes/int64(d.openReads+1) < plan.size
-	readersGoOn := d.openReads > 0 || isLongRange && isInOrder && read.To < plan.size
-	if !isDue || mayBeFirstPass && readersGoOn {
-		return false
+	mayBeFirstPass := d.cost/int64(d.openReads+1) < size && length >= requestCost
+	isLongRange := x.isRanged && length >= draft.MinFeedSize
+	readersGoOn := d.openReads > 0 || isLongRange && isInOrder && read.To < size
+	return isDue && (!mayBeFirstPass || !readersGoOn)
+}
+
+// isWorthDownloading decides a miss that is not streamed, and so would wait for the download of the whole object.
+func (m *Mirror) isWorthDownloading(path objectstore.Path) bool {
+	if m.cache == nil {
+		return true
 	}
-	decision := judge.decideDownload(plan, d.usage)
-	if decision != downloadLater {
-		d.usage = usage{since: judge.now()}
+	size, _ := m.cache.Lookup(path)
+	miss := eviction.Miss{Path: path, Size: size, Length: size, Missing: size}
+	if m.cache.AdmitsBytes(miss, true) {
+		return true
 	}
-	return decision == downloadNow
+	m.cache.Read(path, 0, size)
+	return m.cache.Missed(miss, false)
 }

@@ -30,7 +30,7 @@ func (m *Mirror) Evict(ctx context.Context, paths ...objectstore.Path) (removed 
 	outcomes := make(chan outcome, len(paths))
 	for _, path := range paths {
 		m.staleOrDamagedPaths.remove(path)
-		m.evictions.enqueue(path, &eviction{onDone: func(wasRemoved bool, err error) { outcomes <- outcome{wasRemoved, err} }})
+		m.evictions.enqueue(path, &queuedEviction{onDone: func(wasRemoved bool, err error) { outcomes <- outcome{wasRemoved, err} }})
 	}
 	var failed error
 	for range paths {
@@ -66,7 +66,7 @@ func (m *Mirror) retryFailedRemovals() {
 	var wg sync.WaitGroup
 	for _, path := range m.local.FailedRemovals.All() {
 		wg.Add(1)
-		m.evictions.enqueue(path, &eviction{skipsIfIndexed: true, onDone: func(bool, error) { wg.Done() }})
+		m.evictions.enqueue(path, &queuedEviction{skipsIfIndexed: true, onDone: func(bool, error) { wg.Done() }})
 	}
 	wg.Wait()
 }
@@ -99,14 +99,14 @@ type evictor struct {
 
 	wg           sync.WaitGroup
 	mu           sync.Mutex
-	queue        []*eviction
+	queue        []*queuedEviction
 	isWorking    bool
 	workingSince time.Time // when isWorking last became true
 	closed       bool
 }
 
-// eviction is a queued request to remove the local copy of one path.
-type eviction struct {
+// queuedEviction is a request to remove the local copy of one path.
+type queuedEviction struct {
 	ticket *order.Ticket
 	// skipsIfIndexed skips the removal if the path has an index entry, because such a copy is newer than the
 	// decision to remove.
@@ -126,7 +126,7 @@ func (v *evictor) evict(path objectstore.Path) {
 	if !v.local.Contains(path) && v.pathQueues.IsIdle(path) {
 		return
 	}
-	v.enqueue(path, &eviction{})
+	v.enqueue(path, &queuedEviction{})
 }
 
 // evictAfterWrite hides the local copy of path after a write, and queues its removal. It retains a copy with the given
@@ -135,7 +135,7 @@ func (v *evictor) evict(path objectstore.Path) {
 // operation.
 func (v *evictor) evictAfterWrite(ctx context.Context, path objectstore.Path, etag string) {
 	done := make(chan struct{})
-	e := &eviction{isUncancelable: true, keepETag: etag, onDone: func(bool, error) { close(done) }}
+	e := &queuedEviction{isUncancelable: true, keepETag: etag, onDone: func(bool, error) { close(done) }}
 	if v.local.Disk.IsAsync() {
 		e.onBegin = v.local.Index.BlockWriteInstalls(path)
 	}
@@ -170,7 +170,7 @@ func (v *evictor) isBacklogged() bool {
 }
 
 // enqueue puts an eviction into the queue of its path.
-func (v *evictor) enqueue(path objectstore.Path, e *eviction) {
+func (v *evictor) enqueue(path objectstore.Path, e *queuedEviction) {
 	kind := order.Evict
 	if e.isUncancelable {
 		kind = order.Delete
@@ -194,7 +194,7 @@ func (v *evictor) enqueue(path objectstore.Path, e *eviction) {
 
 // handToWorker hands an eviction that has reached the head of its path's queue to the background goroutine. After
 // close, it runs the eviction directly.
-func (v *evictor) handToWorker(e *eviction) {
+func (v *evictor) handToWorker(e *queuedEviction) {
 	v.mu.Lock()
 	if v.closed {
 		v.mu.Unlock()
@@ -229,7 +229,7 @@ func (v *evictor) workerLoop() {
 
 // run takes the path lock, removes the copy, and releases the lock. It does nothing if the eviction was canceled.
 // If closed is true, only a mandatory eviction removes its copy.
-func (v *evictor) run(e *eviction, closed bool) {
+func (v *evictor) run(e *queuedEviction, closed bool) {
 	if v.pathQueues.Begin(e.ticket) {
 		if e.onBegin != nil {
 			e.onBegin()
@@ -254,7 +254,7 @@ func (v *evictor) hideUnlessETag(path objectstore.Path, keep string) {
 
 // remove deletes the files of the eviction's path, if the eviction's conditions allow it. The caller holds the path
 // lock.
-func (v *evictor) remove(e *eviction) (bool, error) {
+func (v *evictor) remove(e *queuedEviction) (bool, error) {
 	path := e.ticket.Path
 	if e.isUncancelable && v.local.Disk.IsAsync() && !v.local.Index.HasFiles(path) {
 		// Skip the disk. Otherwise repeated writes of one key could queue removals faster than a slow disk
@@ -276,7 +276,7 @@ func (v *evictor) remove(e *eviction) (bool, error) {
 }
 
 // notify passes the eviction's result to onDone, if that is set.
-func (e *eviction) notify(removed bool, err error) {
+func (e *queuedEviction) notify(removed bool, err error) {
 	if e.onDone != nil {
 		e.onDone(removed, err)
 	}
@@ -389,7 +389,7 @@ func (m *Mirror) hideAndRemove(path objectstore.Path, why discardReason) bool {
 	if !m.local.Hide(path, why.entry) {
 		return false
 	}
-	m.evictions.enqueue(path, &eviction{isUncancelable: true, skipsIfIndexed: true})
+	m.evictions.enqueue(path, &queuedEviction{isUncancelable: true, skipsIfIndexed: true})
 	if why.cause != causeUnreadable {
 		m.ensureStaleMarker(path)
 	}

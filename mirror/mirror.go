@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/eviction"
 	"github.com/stardustdb/stardust/mirror/internal/download"
 	"github.com/stardustdb/stardust/mirror/internal/draft"
 	"github.com/stardustdb/stardust/mirror/internal/local"
@@ -43,9 +44,9 @@ type Mirror struct {
 	retention           *retentionWorker // nil without Options.Retention
 	drafts              *draft.Table
 	demands             demandTable
-	economy             economy
-	limiter             PathLimiter // may be nil
-	staleOrDamagedPaths pathSet     // paths whose copies were dropped as stale or damaged, and are not local again yet
+	cache               *eviction.Cache // nil unless the policy is one of ours with a limit
+	limiter             PathLimiter     // may be nil
+	staleOrDamagedPaths pathSet         // paths whose copies were dropped as stale or damaged, and are not local again yet
 	staleMarkers        staleMarkers
 	etagFormats         etagFormatSet
 	startup             atomic.Pointer[local.StartupResult]
@@ -321,7 +322,7 @@ func newMirror(dir string, remote objectstore.Store, policy Policy, o Options) *
 		remote: remote, policy: policy, options: o, logger: o.Logger,
 		pathQueues: order.New(),
 	}
-	m.economy, m.limiter = economyOf(policy), limiterOf(policy)
+	m.cache, m.limiter = eviction.Of(policy), limiterOf(policy)
 	m.staleCheckingRemote = staleCheckingRemote{remote, m}
 	if o.Retention != nil {
 		m.retention = newRetentionWorker(m, *o.Retention)
@@ -410,6 +411,12 @@ func (m *Mirror) newDrafts() *draft.Table {
 func (m *Mirror) admits(path objectstore.Path, size int64) bool {
 	admitter, isSelective := m.policy.(Admitter)
 	return !isSelective || admitter.Admit(path, size)
+}
+
+// downloadsUnasked reports whether the mirror downloads an object that has been written or overwritten before a read
+// asks for the object.
+func (m *Mirror) downloadsUnasked(path objectstore.Path) bool {
+	return !m.options.StreamMisses || m.cache == nil || m.cache.NeedOf(path) != eviction.OnDemand
 }
 
 // stageDraft creates the temporary file for a draft. It returns draft.ErrNotKept if the policy does not admit the

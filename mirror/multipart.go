@@ -206,7 +206,7 @@ func (m *Mirror) installUpload(ctx context.Context, lock *writePathLock, p *loca
 func (m *Mirror) downloadAfterWrite(ctx context.Context, path objectstore.Path) error {
 	if m.options.StreamMisses { // reads do not wait for downloads, so the writer need not wait either
 		m.discard(path, discardReason{cause: causeOutdated})
-		if m.downloadsUnasked() {
+		if m.downloadsUnasked(path) {
 			m.prefetch([]objectstore.Path{path})
 		}
 		return nil

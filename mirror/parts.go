@@ -479,7 +479,7 @@ func (w *assembledFile) readPart(x *localPart, file io.ReaderAt, off int64) erro
 		if x.file == w.file {
 			continue
 		}
-		if _, err := w.file.Writer.WriteAt(data, off+done); err != nil {
+		if err := w.file.Write(data, off+done); err != nil {
 			return err
 		}
 	}

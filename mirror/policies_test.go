@@ -322,3 +322,24 @@ func TestAnLRUEvictsWhenTheDiskFillsAndGrowsWhenItCan(t *testing.T) {
 		}
 	})
 }
+
+func TestAnLRUKeepsAPartOfALoop(t *testing.T) {
+	remote := newHookStore()
+	for i := range 9 {
+		put(t, remote.Store, numbered(i), big(100))
+	}
+	lru, err := mirror.NewLRU(800)
+	if err != nil {
+		t.Fatal(err)
+	}
+	with(t, lru, remote, func(t *testing.T, m *mirror.Mirror) {
+		for i := range 10 * 9 {
+			if _, _, err := objectstore.ReadAll(t.Context(), m, numbered(i%9)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if s := m.Handle().Stats(); s.Hits != 9*8 || s.Evictions != 1 {
+			t.Errorf("%+v", s.Counters)
+		}
+	})
+}

@@ -190,6 +190,9 @@ func (m *Mirror) getReadThrough(ctx context.Context, path objectstore.Path, opti
 		if m.options.StreamMisses {
 			return m.getMiss(ctx, path, options)
 		}
+		if !m.isWorthDownloading(path) {
+			return m.staleCheckingRemote.Get(ctx, path, options)
+		}
 		if err := m.awaitDownload(ctx, m.downloads.Launch(path, download.Request{})); err != nil {
 			switch {
 			case isNotLocal(err):
@@ -308,7 +311,7 @@ type streamedMiss struct {
 
 // newMiss registers a streamed miss. The caller must pass the read's result to handOver.
 func (m *Mirror) newMiss(path objectstore.Path, options *objectstore.GetOptions) *streamedMiss {
-	return &streamedMiss{m: m, path: path, options: options, isRanged: options.Range != nil, demand: m.demands.beginRead(path, m.economy.now())}
+	return &streamedMiss{m: m, path: path, options: options, isRanged: options.Range != nil, demand: m.demands.beginRead(path)}
 }
 
 // handOver leaves the end of the miss to the Body of result. It ends the miss at once if there is no such Body.
@@ -435,7 +438,7 @@ func (x *streamedMiss) newBody(r io.Reader, result *objectstore.GetResult, end f
 	b := &missBody{Reader: m.downloads.PrioritizeReader(r)}
 	b.onClose = sync.OnceFunc(func() {
 		m.demands.endRead(x.demand)
-		m.economy.recordMiss(b.bytesRead.Load())
+		m.cache.Read(x.path, 0, b.bytesRead.Load())
 		end(func() { x.countAndDownloadIfDue(start, b.bytesRead.Load(), size) })
 	})
 	return b

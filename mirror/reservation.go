@@ -1,9 +1,13 @@
 package mirror
 
 import (
+	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
+	"time"
 
+	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/mirror/internal/local"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -33,6 +37,8 @@ func (l anyPathLimiter) ReleaseFor(_ objectstore.Path, size int64) { l.Release(s
 type reservation struct {
 	m    *Mirror
 	path objectstore.Path
+	// usableBytes is a part of bytes for which the disk is known to have been cleared.
+	usableBytes atomic.Int64
 
 	mu                   sync.Mutex
 	bytes                int64
@@ -42,10 +48,32 @@ type reservation struct {
 
 // GrowTo raises the reservation to at least the given number of bytes, and reports whether the policy allows that.
 func (r *reservation) GrowTo(bytes int64) bool {
-	if r.m.limiter == nil || r.reserve(bytes) {
+	if r.m.limiter == nil || bytes <= r.usableBytes.Load() {
 		return true
 	}
-	return r.m.drafts.RetireIdle() && r.reserve(bytes)
+	patience, cancel := context.WithTimeout(context.Background(), r.m.options.MaxCopyDelay)
+	defer cancel()
+	isGranted := r.reserve(bytes) || r.m.drafts.RetireIdle() && r.reserve(bytes)
+	if !isGranted || !r.awaitFreedSpace(patience) {
+		return false
+	}
+	r.usableBytes.Store(bytes)
+	return true
+}
+
+// removalPoll is how often a reservation looks whether the removals that it waits for are done.
+const removalPoll = 2 * time.Millisecond
+
+// awaitFreedSpace waits until the files that are still being removed fit the limit beside all others, and reports
+// whether they do before ctx ends. The policy has stopped counting those files, whoever has evicted them.
+func (r *reservation) awaitFreedSpace(ctx context.Context) bool {
+	m := r.m
+	for m.cache != nil && m.local.Disk.IsAsync() && m.cache.Slack(r.path) < m.local.UnfreedBytes() {
+		if clock.Sleep(ctx, removalPoll) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // reserve asks the limiter to raise the reservation to bytes. To free space, the limiter may evict the copies of
@@ -98,6 +126,7 @@ func (r *reservation) Release() {
 		r.m.limiter.ReleaseFor(r.path, r.bytes)
 	}
 	r.bytes, r.isReleased = 0, true
+	r.usableBytes.Store(0)
 }
 
 // recordCopyOutcome records the result of trying to make a local copy of size bytes. If the disk was full, further

@@ -249,7 +249,7 @@ func (s *scanner) checkWithHead(ctx context.Context, x scannedCopy, found *scanF
 		m.local.Index.SetTrust(x.entry, local.Trusted)
 	case err == nil, x.isListedAsOtherVersion && ctx.Err() == nil:
 		idle := m.pathQueues.IsIdle(x.path) // on a busy path, a download could cancel a waiting eviction
-		if m.discard(x.path, overwrittenReason(x.entry)).hadCopy && idle && m.downloadsUnasked() {
+		if m.discard(x.path, overwrittenReason(x.entry)).hadCopy && idle && m.downloadsUnasked(x.path) {
 			found.addRefetch(m.downloads.Launch(x.path, download.Request{Background: true, Detached: true}))
 		}
 	}
@@ -270,7 +270,7 @@ func (s *scanner) remove(paths []objectstore.Path) int {
 	var removed atomic.Int64
 	for _, path := range paths {
 		wg.Add(1)
-		s.m.evictions.enqueue(path, &eviction{skipsIfIndexed: true, onDone: func(did bool, _ error) {
+		s.m.evictions.enqueue(path, &queuedEviction{skipsIfIndexed: true, onDone: func(did bool, _ error) {
 			defer wg.Done()
 			if did {
 				removed.Add(1)

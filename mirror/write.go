@@ -331,7 +331,7 @@ func (t *writePathLock) finish(ctx context.Context, install func(context.Context
 		defer rest.release()
 		err := install(ctx)
 		stopCopyTimer()
-		if errors.Is(err, stall.ErrTooSlow) && ctx.Err() == nil && m.downloadsUnasked() {
+		if errors.Is(err, stall.ErrTooSlow) && ctx.Err() == nil && m.downloadsUnasked(path) {
 			m.downloads.Launch(path, download.Request{Background: true, Detached: true})
 		}
 		select {
@@ -492,7 +492,7 @@ func (m *Mirror) afterUnlockedWrite(ctx context.Context, path objectstore.Path, 
 	m.staleOrDamagedPaths.add(path)
 	m.dropSupersededCopy(ctx, path, result, err)
 	m.retention.trackMissing(path)
-	if err == nil && m.downloadsUnasked() {
+	if err == nil && m.downloadsUnasked(path) {
 		m.downloads.Launch(path, download.Request{Background: true, Detached: true})
 	}
 }

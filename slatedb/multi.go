@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/eviction"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
-	"github.com/stardustdb/stardust/slatedb/internal/space"
 )
 
 // MultiPolicy mirrors the compacted SSTs of many SlateDB databases. Make one with [NewMultiPolicy], one for each
@@ -25,12 +25,14 @@ import (
 // A database that was deleted is forgotten, and its SSTs are evicted. If it was idle by then, the mirror's remote
 // scan removes the copies first.
 type MultiPolicy struct {
-	selection  Selection
-	options    PolicyOptions
-	began      time.Time
-	ledger     *space.Ledger // calls find, so it is never called under mu
-	otherRoots atomic.Int64
-	handle     atomic.Pointer[mirror.Handle] // nil until the mirror has a copy or a manifest, or calls Run
+	cacheOwner
+	selection    Selection
+	options      PolicyOptions
+	began        time.Time
+	cache        *eviction.Cache // calls find, so it is never called under mu
+	lastFullDisk atomic.Int64    // a time of now
+	otherRoots   atomic.Int64
+	handle       atomic.Pointer[mirror.Handle] // nil until the mirror has a copy or a manifest, or calls Run
 	// ownerlessReads has, by SST root, the time (see now) of the last read of a copy whose owner is not known.
 	// It is filled only with Selection.EvictIdle.
 	ownerlessReads sync.Map
@@ -66,6 +68,7 @@ type database struct {
 	isNamed bool
 	tenancy
 
+	idle atomic.Bool
 	// wasUsed says that there was a call since the last look of Run's loop.
 	wasUsed atomic.Bool
 	// isOpened says that a caller has asked for the database's metadata. Until then, only its SSTs have been used,
@@ -88,7 +91,7 @@ type database struct {
 	nextCheck time.Duration // see MultiPolicy.isGone
 }
 
-func (d *database) isIdle() bool { return d.tenant.IsIdle.Load() }
+func (d *database) isIdle() bool { return d.idle.Load() }
 
 // NewMultiPolicy returns a policy for one mirror. Each database gets the options, which may be nil; their Root is
 // ignored, and PathTags is always on. The only errors are those of [Selection.Check].
@@ -105,7 +108,7 @@ func NewMultiPolicy(selection Selection, options *PolicyOptions) (*MultiPolicy, 
 	}
 	m.options.Root, m.options.PathTags = nil, true
 	m.began = m.options.Clock.Now()
-	m.ledger = space.New(space.Config{Limit: selection.Limit, SpareAfter: selection.IdleAfter, Now: m.now, IsExempt: m.isExempt})
+	m.initCache()
 	for _, name := range selection.Roots {
 		if !IsPattern(name) {
 			m.addNamed(objectstore.Path(name))
@@ -131,7 +134,8 @@ func (m *MultiPolicy) newDatabase(root objectstore.Path, name *objectstore.Path)
 	options := m.options
 	options.Root, options.Logger = name, options.Logger.With(slog.String("database", string(root)))
 	d := &database{policy: NewPolicy(&options), sstRoot: SSTRoot(root)}
-	d.tenant, d.isLimited = new(space.Tenant), name == nil && m.selection.Limit > 0
+	d.isLimited = name == nil && m.selection.Limit > 0
+	d.needs.Store(new(map[objectstore.Path]int64))
 	if d.isLimited {
 		d.policy.onlyTracks, d.policy.readsCheckpoints = true, d.isInUse.Load
 	}
@@ -142,7 +146,7 @@ func (m *MultiPolicy) newDatabase(root objectstore.Path, name *objectstore.Path)
 		m.handle.CompareAndSwap(nil, &handle)
 		m.enterBorrower(d)
 		m.evictUnretained(handle, paths)
-		m.claim(d)
+		m.updateNeeds(d)
 	}
 	return d
 }
@@ -206,7 +210,7 @@ func (m *MultiPolicy) activate(root objectstore.Path, opens bool) *database {
 		m.databases[d.sstRoot] = d
 	}
 	d.wasUsed.Store(true)
-	d.tenant.IsIdle.Store(false)
+	d.idle.Store(false)
 	if opens {
 		d.isOpened.Store(true)
 	}
@@ -265,7 +269,7 @@ func (m *MultiPolicy) ReadRoute(path objectstore.Path, _ *objectstore.GetOptions
 // routeSSTRead is ReadRoute for a compacted SST. The read of a shared SST is no call for any database, since it does
 // not show which of them is read.
 func (m *MultiPolicy) routeSSTRead(path objectstore.Path, name Name) mirror.ReadRoute {
-	m.ledger.Read(path)
+	m.cache.Read(path, 1, 0)
 	owner, borrowers := m.find(name.Root)
 	for _, d := range borrowers {
 		if d.retains(name) {
@@ -302,9 +306,6 @@ func (m *MultiPolicy) PutRoute(path objectstore.Path, options *objectstore.PutOp
 		return mirror.WriteRemote, nil
 	}
 	m.recordUse(d)
-	if d.tenant.LacksRoom() && !isMetadata(path) {
-		return mirror.WriteRemote, nil
-	}
 	return d.policy.PutRoute(path, &objectstore.PutOptions{Mode: options.Mode})
 }
 
@@ -315,9 +316,6 @@ func (m *MultiPolicy) MultipartRoute(path objectstore.Path, options *objectstore
 		return mirror.MultipartRemote, nil
 	}
 	m.recordUse(d)
-	if d.tenant.LacksRoom() && !isMetadata(path) {
-		return mirror.MultipartRemote, nil
-	}
 	return d.policy.MultipartRoute(path, &objectstore.MultipartOptions{Mode: options.Mode})
 }
 

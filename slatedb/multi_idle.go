@@ -61,13 +61,12 @@ func (m *MultiPolicy) Run(ctx context.Context, handle mirror.Handle) error {
 	})
 	nextSweep := m.selection.IdleAfter
 	for {
-		m.ledger.Trim(func(victim objectstore.Path) { handle.Evict(victim) })
 		err := m.options.Clock.Sleep(ctx, min(max(m.selection.IdleAfter/4, time.Millisecond), maxTidyInterval))
 		if err != nil {
 			return err
 		}
 		downloadErrs := m.downloadErrs()
-		for _, d := range m.all() {
+		for _, d := range slices.SortedStableFunc(slices.Values(m.all()), byLastRead) { // the copies become spare in this order
 			d.hasFailingSSTs.Store(downloadErrs[d] != nil)
 			m.tidy(ctx, handle, d)
 		}
@@ -126,7 +125,7 @@ func (m *MultiPolicy) stopIf(d *database, condition func() bool, change func()) 
 		m.mu.Unlock()
 		return false
 	}
-	d.tenant.IsIdle.Store(true)
+	d.idle.Store(true)
 	change()
 	stop := d.stopPolls
 	d.stopPolls = nil

@@ -75,8 +75,9 @@ func (m *MultiPolicy) evictUnretained(handle mirror.Handle, paths []objectstore.
 func (m *MultiPolicy) Retention() *mirror.Retention {
 	return &mirror.Retention{Keeps: func(path objectstore.Path) bool {
 		name, ok := ParseName(path)
+		_, hasRoom := m.cache.Lookup(path)
 		isNeeded := func(d *database) bool {
-			return !d.isIdle() && d.retains(name) && (!d.isLimited || m.ledger.IsPinned(path))
+			return !d.isIdle() && d.retains(name) && (!d.isLimited || hasRoom)
 		}
 		return ok && name.Kind == KindCompacted && m.anyUser(name.Root, isNeeded)
 	}}
@@ -85,7 +86,7 @@ func (m *MultiPolicy) Retention() *mirror.Retention {
 // Installed implements mirror.LocalWatcher.
 func (m *MultiPolicy) Installed(path objectstore.Path, size int64, handle mirror.Handle) {
 	m.handle.CompareAndSwap(nil, &handle)
-	m.ledger.Installed(path, size)
+	handle.Evict(m.cache.Installed(path, size)...)
 	name, _ := ParseName(path)
 	owner, borrowers := m.find(name.Root)
 	if owner != nil {
@@ -98,10 +99,13 @@ func (m *MultiPolicy) Installed(path objectstore.Path, size int64, handle mirror
 
 // Removed implements mirror.LocalWatcher: an idle database that loses a copy may have been deleted.
 func (m *MultiPolicy) Removed(path objectstore.Path) {
-	m.ledger.Removed(path)
+	m.cache.Removed(path)
 	name, _ := ParseName(path)
 	owner, _ := m.find(name.Root)
 	if owner != nil && owner.isIdle() {
 		owner.hasLostCopy.Store(true)
+	}
+	if owner != nil && !owner.isIdle() && !owner.isInUse.Load() {
+		owner.lastLoss.Store(int64(m.now()))
 	}
 }

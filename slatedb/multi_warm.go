@@ -100,10 +100,10 @@ func (m *MultiPolicy) warm(ctx context.Context, handle mirror.Handle, roots []ob
 func (m *MultiPolicy) warmOne(ctx context.Context, handle mirror.Handle, d *database) error {
 	m.recordUse(d)
 	err := d.policy.Warm(ctx, handle)
-	if err != nil || !d.isLimited || d.tenant.LacksRoom() {
+	if err != nil || !d.isLimited {
 		return err
 	}
-	err = handle.Fetch(slices.Sorted(maps.Keys(d.liveSSTs()))...).Wait(ctx)
+	err = handle.Fetch(slices.DeleteFunc(slices.Sorted(maps.Keys(*d.needs.Load())), m.lacksRoom)...).Wait(ctx)
 	_, hasNoRoom := errors.AsType[*mirror.NotLocal](err)
 	if hasNoRoom {
 		return nil

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"strconv"
 	"strings"
 
+	"github.com/stardustdb/stardust/internal/eviction"
 	"github.com/stardustdb/stardust/mirror"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -28,6 +30,8 @@ type fallbackStore struct {
 	writeOnce  bool   // Options.WriteOnce
 	consistent bool   // Options.Consistent
 	immutable  func(objectstore.Path) bool
+	policy     mirror.Policy
+	cache      *eviction.Cache // nil without a limit
 	clock      mirror.Clock
 	metrics    *metrics
 	logger     *slog.Logger
@@ -163,11 +167,12 @@ func (c *fallbackStore) acceptCommitted(path objectstore.Path, result *objectsto
 }
 
 // Programs that read the directory themselves (bindings/rust) have only an S3 client to ask the
-// sidecar with. So it answers three kinds of keys itself; docs/design/formats-mirror.md has them.
+// sidecar with. So it answers four kinds of keys itself; docs/design/formats-mirror.md has them.
 const (
 	identityKey   = ".stardust-mirror/identity"
 	healPrefix    = ".stardust-mirror/heal/"
 	refetchPrefix = ".stardust-mirror/refetch/"
+	readsPrefix   = ".stardust-mirror/reads/"
 )
 
 // serveReservedKey answers a read of one of the keys that the sidecar itself serves, and returns nil and no error for any
@@ -175,6 +180,7 @@ const (
 func (c *fallbackStore) serveReservedKey(ctx context.Context, path objectstore.Path, options *objectstore.GetOptions) (*objectstore.GetResult, error) {
 	doubted, refetch := strings.CutPrefix(string(path), refetchPrefix)
 	suspect, heal := strings.CutPrefix(string(path), healPrefix)
+	report, isReport := strings.CutPrefix(string(path), readsPrefix)
 	text := ""
 	switch {
 	case refetch:
@@ -183,6 +189,8 @@ func (c *fallbackStore) serveReservedKey(ctx context.Context, path objectstore.P
 	case heal:
 		// The check of a large copy may outlast the reader's patience.
 		c.Heal(context.WithoutCancel(ctx), objectstore.Path(suspect))
+	case isReport:
+		c.countReads(report)
 	case path == identityKey:
 		text = c.identity
 	default:
@@ -193,4 +201,23 @@ func (c *fallbackStore) serveReservedKey(ctx context.Context, path objectstore.P
 		Meta: objectstore.ObjectMeta{Path: path, Size: size, ETag: "sidecar", LastModified: c.clock.Now()},
 		End:  size, Body: io.NopCloser(strings.NewReader(text)),
 	}, nil
+}
+
+// reportedReadSize is how many bytes a reported read is taken to have: one block of an SST.
+const reportedReadSize = 4 << 10
+
+// countReads tells the policy of the reads that a program has made of the copies' files. The report is a folder, a slash,
+// and a list of name=count with commas. Malformed items are ignored.
+func (c *fallbackStore) countReads(report string) {
+	slash := strings.LastIndexByte(report, '/')
+	for item := range strings.SplitSeq(report[slash+1:], ",") {
+		name, number, _ := strings.Cut(item, "=")
+		count, err := strconv.ParseUint(number, 10, 32)
+		path := objectstore.Path(report[:slash+1] + name)
+		if err != nil || count == 0 || !c.Handle().Contains(path) {
+			continue
+		}
+		_, _ = c.policy.ReadRoute(path, &objectstore.GetOptions{}) // a policy learns of a use by routing the read
+		c.cache.Read(path, int64(count)-1, int64(count)*reportedReadSize)
+	}
 }

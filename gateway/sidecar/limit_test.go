@@ -10,7 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
+	"github.com/stardustdb/stardust/mirror"
+	"github.com/stardustdb/stardust/mirror/vfs"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/slatedb"
 )
@@ -76,6 +79,30 @@ func (s *scene) wantWarm(tenants ...*tenant) {
 	s.wantCopies(ssts...)
 }
 
+// wantAmongCopies is wantWarm, but allows other copies in the room that is left.
+func (s *scene) wantAmongCopies(tenants ...*tenant) {
+	s.Helper()
+	pass(time.Second)
+	for _, x := range tenants {
+		for _, sst := range x.ssts {
+			if !s.Mirror().Handle().Contains(sst.path()) {
+				s.Errorf("%s has no copy", sst.path())
+			}
+		}
+	}
+}
+
+// readOften reads a few bytes of each of a tenant's SSTs, in each of some seconds.
+func (s *scene) readOften(x *tenant, seconds int) {
+	s.call(http.MethodGet, "/mirror/"+x.manifest, nil, nil)
+	for range seconds {
+		for _, sst := range x.ssts {
+			s.call(http.MethodGet, "/mirror/"+string(sst.path()), http.Header{"Range": {"bytes=100-109"}}, nil)
+		}
+		pass(time.Second)
+	}
+}
+
 func TestTheDatabaseThatWasUnusedLongestLosesItsCopies(t *testing.T) {
 	for _, bound := range []string{"the limit", "the disk", "the disk below a limit"} {
 		t.Run(bound, func(t *testing.T) {
@@ -90,19 +117,19 @@ func TestTheDatabaseThatWasUnusedLongestLosesItsCopies(t *testing.T) {
 				pass(untilIdle)
 				s.wantWarm(a, b, c)
 				s.visit(d)
-				s.wantWarm(a, c, d)
+				s.wantAmongCopies(a, c, d)
 				s.restart(func() {})
 				s.visit(a, d, e)
-				s.wantWarm(a, d, e)
+				s.wantAmongCopies(a, d, e)
 				s.wantState(0, http.StatusOK, "warm", "")
 			})
 		})
 	}
 }
 
-func TestActiveDatabasesDoNotDisplaceEachOther(t *testing.T) {
-	underLimit(t, 5, func(s *scene) {
-		a, b, c := s.newTenant("a", 2), s.newTenant("b", 2), s.newTenant("c", 2)
+func TestEqualDatabasesDoNotDisplaceEachOther(t *testing.T) {
+	underLimit(t, 2, func(s *scene) {
+		a, b, c := s.newTenant("a", 1), s.newTenant("b", 1), s.newTenant("c", 1)
 		s.start()
 		s.visit(a, b)
 		calls := s.countCalls("/compacted/")
@@ -130,7 +157,36 @@ func TestADatabaseAboveTheLimitEvictsNothing(t *testing.T) {
 		s.visit(small)
 		pass(untilIdle)
 		s.visit(large, large)
-		s.wantWarm(small)
+		s.wantCopies(append(small.ssts, large.ssts[:2]...)...)
+	})
+}
+
+func TestABusyDatabaseTakesTheRoomOfAQuietOne(t *testing.T) {
+	underLimit(t, 4, func(s *scene) {
+		quiet, steady, busy := s.newTenant("quiet", 2), s.newTenant("steady", 2), s.newTenant("busy", 2)
+		s.start()
+		s.readOften(steady, 10)
+		s.readOften(quiet, 1)
+		s.readOften(busy, 15)
+		s.wantWarm(steady, busy)
+		s.wantState(0, http.StatusOK, "degraded", `"tenants/quiet": no room`)
+	})
+}
+
+func TestReplacedSSTsMakeWayFirstEvenIfTheyAreRead(t *testing.T) {
+	underLimit(t, 6, func(s *scene) {
+		idle, a := s.newTenant("idle", 2), s.newTenant("a", 2)
+		s.start()
+		s.visit(idle)
+		pass(untilIdle)
+		s.visit(a)
+		replaced, next := *a, firstSSTs(a.root, 6)[2:]
+		s.advance(a, next[:2]...)
+		s.visit(a)
+		s.readOften(&replaced, 20)
+		s.commitManifest(a.root, &slatedb.Manifest{ID: 3, Checkpoints: []slatedb.Checkpoint{{ManifestID: 1}}}, sstSize, next)
+		s.read(string(slatedb.ManifestPath(a.root, 3)))
+		s.wantCopies(append(idle.ssts, next...)...)
 	})
 }
 
@@ -216,7 +272,7 @@ func TestALowerLimitHoldsFromTheStart(t *testing.T) {
 		a, b := s.newTenant("a", 2), s.newTenant("b", 2)
 		s.start()
 		s.visit(a, b)
-		s.restart(func() { s.given.Databases.Limit = 3 * sstSize })
+		s.restart(func() { s.given.Databases.Limit = 2 * sstSize })
 		s.wantWarm(b)
 	})
 }
@@ -233,12 +289,13 @@ func TestADatabaseThatIsOnlyPolledGivesWay(t *testing.T) {
 	})
 }
 
-// The crate asks the sidecar for manifests, and for the SSTs that have no copy.
-func TestReadersOfTheFilesDisplaceEachOtherEverMoreRarely(t *testing.T) {
+// The crate of release 0.10 asks the sidecar only for manifests, and for the SSTs that have no copy.
+func TestReadersThatDoNotReportDisplaceEachOtherRarely(t *testing.T) {
 	underLimit(t, 1, func(s *scene) {
 		s.given.Databases.IdleAfter = 30 * time.Second
 		tenants := []*tenant{s.newTenant("a", 1), s.newTenant("b", 1)}
 		s.start()
+		calls := s.countCalls("/compacted/")
 		for began := time.Now(); time.Since(began) < time.Hour; pass(15 * time.Second) {
 			for _, x := range tenants {
 				s.read(x.manifest)
@@ -247,10 +304,32 @@ func TestReadersOfTheFilesDisplaceEachOtherEverMoreRarely(t *testing.T) {
 				}
 			}
 		}
-		if s.Status().Counters.Downloads > 15 {
-			s.Errorf("%d downloads", s.Status().Counters.Downloads)
+		if calls.Load() > 240*115/100 { // one of the two has no copy in each of 240 rounds
+			s.Errorf("%d calls, with %d downloads", calls.Load(), s.Status().Counters.Downloads)
 		}
 	})
+}
+
+func TestReportedReadsKeepACopy(t *testing.T) {
+	for _, reports := range []bool{true, false} {
+		underLimit(t, 2, func(s *scene) {
+			direct, other := s.newTenant("direct", 2), s.newTenant("other", 2)
+			s.start()
+			s.visit(direct)
+			report := readsPrefix + direct.ssts[0].path().Parent() + "/"
+			for _, sst := range direct.ssts {
+				report += sst.id().String() + ".sst=100,"
+			}
+			for range 2 * untilIdle / (30 * time.Second) {
+				s.read(direct.manifest)
+				if reports && s.call(http.MethodHead, "/mirror/"+report+"malformed,x=-1", nil, nil).status != http.StatusOK {
+					s.Fatal("the report was refused")
+				}
+				s.readOften(other, 30)
+			}
+			s.wantWarm(map[bool]*tenant{true: direct, false: other}[reports])
+		})
+	}
 }
 
 func TestADeletedDatabaseIsNoticedWithoutPolls(t *testing.T) {
@@ -262,6 +341,44 @@ func TestADeletedDatabaseIsNoticedWithoutPolls(t *testing.T) {
 		s.call(http.MethodDelete, "/mirror/"+string(a.ssts[0].path()), nil, nil)
 		s.wantState(30*time.Second, http.StatusOK, "no database yet", "")
 	})
+}
+
+func TestTheLimitHoldsWhileRemovalsLag(t *testing.T) {
+	const room, size = 5, 100_000
+	for _, lag := range []time.Duration{DefaultCopyDelay / 10, DefaultCopyDelay * 2} {
+		inScene(t, func(s *scene) {
+			lru, err := mirror.NewLRU(room * size)
+			kit.Must(s, err)
+			s.keep(lru, nil)
+			s.given.WriteOnce = true
+			s.given.Mirror.VFS = vfs.NewFaulty(s.disk, func(op vfs.Op, _ string) error {
+				if op == vfs.OpRemove {
+					pass(lag)
+				}
+				if s.disk.Used() > room*size+size/2 { // with the copies' metadata
+					s.Errorf("the disk has %d bytes", s.disk.Used())
+				}
+				return nil
+			})
+			s.start()
+			var clients sync.WaitGroup
+			for client := range 4 {
+				clients.Go(func() {
+					for i := range 10 {
+						key := fmt.Sprint(client, "-", i)
+						s.write(key, size)
+						s.read(key)
+						s.put(key+"-written", make([]byte, size))
+					}
+				})
+			}
+			clients.Wait()
+			pass(time.Minute)
+			if s.Status().Counters.Evictions == 0 {
+				s.Error("nothing was evicted")
+			}
+		})
+	}
 }
 
 func TestTheLimitHoldsAndNoRoomIsLost(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/gateway/s3/s3err"
+	"github.com/stardustdb/stardust/internal/eviction"
 	"github.com/stardustdb/stardust/mirror"
 	objectmetrics "github.com/stardustdb/stardust/objectstore/metrics"
 )
@@ -72,6 +73,7 @@ func New(ctx context.Context, options Options) (*Sidecar, error) {
 		front := &fallbackStore{
 			Mirror: m, upstream: options.Upstream, identity: cmp.Or(options.Mirror.Identity, options.Upstream.String()),
 			writeOnce: options.WriteOnce, consistent: options.Consistent, clock: options.clock(), metrics: metrics, logger: options.Logger,
+			policy: policy, cache: eviction.Of(policy),
 			immutable: options.isImmutable, outage: s.outage, unconfirmed: newUnconfirmedAnswers(options.clock()),
 		}
 		s.endpoint, err = s3.NewHandler(front, options.endpointOptions(front, func(o s3.Observation) {

@@ -30,6 +30,7 @@ func (s *StagedCopy) allocate(size int64) (answered bool, _ error) {
 	if !ok {
 		return false, nil
 	}
+	s.taken.Add(size)
 	err := WrapError("allocate the temporary file", s.Path, allocator.Allocate(size))
 	if err != nil && !errors.Is(err, objectstore.ErrNoSpace) {
 		return false, nil

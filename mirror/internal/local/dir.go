@@ -102,6 +102,10 @@ func (d *Dir) Join(name string) string { return filepath.Join(d.Dir, name) }
 // Contains reports whether there is a local copy of path.
 func (d *Dir) Contains(path objectstore.Path) bool { return d.Index.Get(path) != nil }
 
+// UnfreedBytes returns the size of the copies and temporary files that have been given up, but are still on the disk.
+// It may be too high for a temporary file.
+func (d *Dir) UnfreedBytes() int64 { return d.Index.unfreed.Load() }
+
 // Open opens the local copy of path that e describes, or the copy that has replaced it meanwhile. It returns nil if
 // the path has no copy any more. If the file was removed externally, Open drops the entry from the index, so that
 // the next fetch downloads the object again.
@@ -235,6 +239,8 @@ func (d *Dir) removeFiles(path objectstore.Path) (bool, error) {
 	e := d.Index.Get(path)
 	plain, hashed := d.Layout.Name(path, false), d.Layout.Name(path, true)
 	if e != nil {
+		d.Index.unfreed.Add(e.Size)
+		defer d.Index.unfreed.Add(-e.Size)
 		d.DropEntry(path, e)
 		name := plain
 		if e.hasHashedName {
@@ -244,6 +250,7 @@ func (d *Dir) removeFiles(path objectstore.Path) (bool, error) {
 	}
 	hidden := d.Index.takeHidden(path)
 	if hidden != nil {
+		defer d.Index.unfreed.Add(-hidden.Size)
 		defer d.Layout.release(path, hidden.hasHashedName)
 		return true, d.unlink(path, d.Layout.Name(path, hidden.hasHashedName))
 	}

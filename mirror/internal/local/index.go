@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stardustdb/stardust/objectstore"
@@ -107,6 +108,8 @@ type Index struct {
 	// hidden holds the entries that reads must not see, but whose files are not yet removed. Their paths are absent
 	// from entries.
 	hidden map[objectstore.Path]*Entry
+	// unfreed is what Dir.UnfreedBytes returns. It is here, since hiding an entry must add to it in the same step.
+	unfreed atomic.Int64
 	// suspectUntil has the paths with a failed write that the remote may still apply, and the time until which that
 	// is possible.
 	suspectUntil    map[objectstore.Path]time.Time
@@ -175,6 +178,9 @@ func (x *Index) put(path objectstore.Path, e *Entry) *Entry {
 		old = x.hidden[path]
 		delete(x.hidden, path)
 		x.countIfImmutable(path, 1)
+		if old != nil {
+			x.unfreed.Add(-old.Size) // the new files have replaced the hidden ones
+		}
 	}
 	x.entries[path] = e
 	x.bytes += e.Size
@@ -227,6 +233,7 @@ func (x *Index) hide(path objectstore.Path, only *Entry) *Entry {
 	old := x.removeLocked(path, only)
 	if old != nil {
 		x.hidden[path] = old
+		x.unfreed.Add(old.Size)
 	}
 	return old
 }
@@ -238,7 +245,7 @@ func (x *Index) HasFiles(path objectstore.Path) bool {
 	return x.entries[path] != nil || x.hidden[path] != nil
 }
 
-// takeHidden removes and returns the hidden entry of path, or nil.
+// takeHidden removes and returns the hidden entry of path, or nil. The caller takes its size from x.unfreed.
 func (x *Index) takeHidden(path objectstore.Path) *Entry {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -287,6 +294,7 @@ func (x *Index) takeEntriesOf(other *Index) {
 	defer x.mu.Unlock()
 	x.entries, x.hidden, x.sharedAttributes = other.entries, other.hidden, other.sharedAttributes
 	x.bytes, x.immutableCount, x.changeCount = other.bytes, other.immutableCount, other.changeCount
+	x.unfreed.Add(other.unfreed.Load())
 }
 
 // PathEntry is an index entry together with its object path.

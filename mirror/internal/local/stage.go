@@ -32,6 +32,7 @@ type StagedCopy struct {
 	// [Index.BlockWriteInstalls] blocks only such copies.
 	IsFromWrite bool
 	revoked     atomic.Bool
+	taken       atomic.Int64 // the bytes that were written or allocated
 }
 
 // ErrRevoked is returned by Install if Revoke or Index.BlockWriteInstalls has prevented the installation.
@@ -83,6 +84,7 @@ func (d *Dir) stage(ctx context.Context, path objectstore.Path, maxWaits int) (*
 
 // Write writes p to the temporary file at the offset off. The error is an [Error].
 func (s *StagedCopy) Write(p []byte, off int64) error {
+	s.taken.Add(int64(len(p)))
 	_, err := s.Writer.WriteAt(p, off)
 	return WrapError("write the temporary file", s.Path, err)
 }
@@ -147,7 +149,10 @@ func (s *StagedCopy) beginDiscard() (wait func()) {
 		return func() {}
 	}
 	s.isDisposed = true
+	taken := s.taken.Load()
+	s.d.Index.unfreed.Add(taken)
 	wait = s.d.Disk.RunInBackground(func() {
+		defer s.d.Index.unfreed.Add(-taken)
 		_ = s.Writer.Close()
 		s.d.RemoveTemp(s.Path, s.TempPath)
 	})
