@@ -37,7 +37,7 @@ func main() {
 	series := flag.Int("worker", 0, "be one of several processes, which writes this series into the store in -dir")
 	files := flag.Int("upkeep", 0, "measure upkeep among so many files, in Stardust and SQLite")
 	queried := flag.Int("queries", 0, "measure queries among so many files, in Stardust and SQLite")
-	earlier := flag.String("earlier", "", "with -queries, a directory with the source of release 0.9, to measure in turns")
+	earlier := flag.String("earlier", "", "with -queries, a directory with the source of the last release, to measure in turns")
 	victim := flag.Bool("victim", false, "be the process that puts into the store in -dir until it is killed")
 	readme := flag.Bool("readme", false, "measure the rows of the README, in place of -only and -stores")
 	disk := flag.String("disk", "", "measure the commits that have goals on this kind of disk: memory, own, journal or slow; see disks.sh")

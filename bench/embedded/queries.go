@@ -29,6 +29,8 @@ type job struct {
 	Writes  []document
 	InBatch bool // one commit makes all writes
 	Patches bool // the writes change only attributes
+	IsFirst bool // the caches are emptied beforehand, so that no answer is remembered
+	isOne   bool // the queries count as one
 }
 
 type query struct {
@@ -38,7 +40,19 @@ type query struct {
 	After   stardust.Filter // finds the match after which the query continues
 	At      int64
 	Counts  bool
-	sql     string // the same query for SQLite, from its WHERE or JOIN on
+	Facets  string // the attribute whose values are counted
+	sql     string // the same query for SQLite; see statement
+}
+
+// statement returns the query in SQL. That of a count or of facets gives one number: the sum of the counts.
+func (q *query) statement() string {
+	switch {
+	case q.Counts:
+		return `SELECT count(*) FROM ` + q.sql
+	case q.Facets != "":
+		return fmt.Sprintf(`SELECT sum(n) FROM (SELECT count(*) AS n FROM %s GROUP BY label ORDER BY n DESC, label LIMIT %d)`, q.sql, q.Options.Limit)
+	}
+	return `SELECT path, attributes FROM file ` + q.sql
 }
 
 type document struct {
@@ -58,7 +72,11 @@ type asker struct {
 // startAsker builds the program with the source of a release, and starts it. profile may be empty.
 func startAsker(name, source, dir, profile string) *asker {
 	program := filepath.Join(dir, name)
-	build := exec.Command("go", "build", "-C", source, "-o", program, must(filepath.Abs("asker/main.go")))
+	// The program imports an internal package, so an overlay shows it within the release's source.
+	within, overlay := must(filepath.Abs(filepath.Join(source, "asker/main.go"))), program+".json"
+	replacement := map[string]any{"Replace": map[string]string{within: must(filepath.Abs("asker/main.go"))}}
+	check(os.WriteFile(overlay, must(json.Marshal(replacement)), 0o600))
+	build := exec.Command("go", "build", "-C", source, "-overlay", overlay, "-o", program, within)
 	build.Stderr = os.Stderr
 	check(build.Run())
 	a := &asker{name: name, file: program + ".stardust"}
@@ -78,12 +96,13 @@ func (a *asker) run(j job) (microseconds float64, results, revision int64) {
 }
 
 // corpus is the same documents in each release, and in SQLite. SQLite has a column with an index for each scalar, a
-// table of labels and tags, and statistics.
+// table of labels, one of tags, and statistics.
 type corpus struct {
-	askers []*asker
-	sqlite *connection
-	files  int
-	filled int64 // the revision after which rareMatches documents were written again
+	askers  []*asker
+	sqlite  *connection
+	files   int
+	filled  int64 // the revision after which rareMatches documents were written again
+	commits int64 // stands for the time of the last commit in SQLite
 }
 
 // document returns a file with seven attributes, which have five elements. A status and a region each have a tenth of
@@ -102,46 +121,67 @@ func (c *corpus) document(i int) document {
 	return d
 }
 
-func (c *corpus) documents(first, count, step int) (all []document) {
+func (c *corpus) documents(from, count, step int) (all []document) {
 	for i := range count {
-		all = append(all, c.document(first+i*step))
+		all = append(all, c.document(from+i*step))
 	}
 	return all
 }
 
 func (c *corpus) fill() {
-	c.sqlite.exec(`CREATE TABLE file(id INTEGER PRIMARY KEY, path UNIQUE, size, revision, attributes, owner, team, status, region, created)`)
+	c.sqlite.exec(`CREATE TABLE file(id INTEGER PRIMARY KEY, path UNIQUE, size, revision, modified, attributes, owner, team, status, region, created)`)
 	c.sqlite.exec(`CREATE TABLE label(label, id INTEGER, PRIMARY KEY(label, id)) WITHOUT ROWID`)
+	c.sqlite.exec(`CREATE TABLE tag(tag, id INTEGER, PRIMARY KEY(tag, id)) WITHOUT ROWID`)
 	c.sqlite.exec(`BEGIN`)
-	for first := 0; first < c.files; first += filesPerBatch {
-		batch := job{Writes: c.documents(first, filesPerBatch, 1), InBatch: true}
+	for from := 0; from < c.files; from += filesPerBatch {
+		batch := job{Writes: c.documents(from, filesPerBatch, 1), InBatch: true}
 		for _, a := range c.askers {
 			_, _, c.filled = a.run(batch)
 		}
+		c.commits++
 		for _, d := range batch.Writes {
-			c.sqlite.exec(`INSERT INTO file VALUES(NULL, ?1, ?2, 0, ?3, ?3 ->> 'owner', ?3 ->> 'team', ?3 ->> 'status', ?3 ->> 'region', ?3 ->> 'created')`,
-				d.Path, int64(d.Size), d.Attributes)
+			c.sqlite.exec(`INSERT INTO file VALUES(NULL, ?1, ?2, 0, ?3, ?4, ?4 ->> 'owner', ?4 ->> 'team', ?4 ->> 'status', ?4 ->> 'region', ?4 ->> 'created')`,
+				d.Path, int64(d.Size), c.commits, d.Attributes)
 		}
 	}
-	for _, d := range c.documents(3, rareMatches, c.files/rareMatches) {
-		for _, a := range c.askers {
-			a.run(job{Writes: []document{d}})
-		}
-		c.sqlite.exec(`UPDATE file SET revision = 1 WHERE path = ?`, d.Path)
-	}
-	c.sqlite.exec(`INSERT INTO label SELECT atom, file.id FROM file, json_tree(attributes) AS part WHERE part.path <> '$'`)
-	for _, column := range []string{"size", "revision", "owner", "team", "status", "region", "created"} {
+	c.rewrite(c.documents(3, rareMatches, c.files/rareMatches))
+	c.sqlite.exec(`INSERT INTO label SELECT atom, file.id FROM file, json_each(attributes, '$.labels')`)
+	c.sqlite.exec(`INSERT INTO tag SELECT atom, file.id FROM file, json_each(attributes, '$."stardust/tags"')`)
+	for _, column := range []string{"size", "revision", "modified", "owner", "team", "status", "region", "created"} {
 		c.sqlite.exec(fmt.Sprintf(`CREATE INDEX %s ON file(%[1]s)`, column))
 	}
 	c.sqlite.exec(`ANALYZE`)
 	c.sqlite.exec(`COMMIT`)
 }
 
+// rewrite gives documents new content, each in a commit of its own.
+func (c *corpus) rewrite(documents []document) {
+	for _, d := range documents {
+		for _, a := range c.askers {
+			a.run(job{Writes: []document{d}})
+		}
+		c.commits++
+		c.sqlite.exec(`UPDATE file SET revision = 1, modified = ? WHERE path = ?`, c.commits, d.Path)
+	}
+}
+
 // queryRow is one row of the table. All sides return the paths and the attributes of the matches, in the same order.
 type queryRow struct {
 	name string
-	goal float64 // of release 0.9's time
+	goal float64 // of the earlier release's time
 	job  func(round int) job
+}
+
+// noSlower is the goal of a row that need only keep its speed.
+const noSlower = 1.05
+
+// first makes a row's job begin without remembered answers.
+func first(jobOf func(int) job) func(int) job {
+	return func(round int) job {
+		j := jobOf(round)
+		j.IsFirst = true
+		return j
+	}
 }
 
 func (c *corpus) queryRows() []queryRow {
@@ -169,37 +209,66 @@ func (c *corpus) queryRows() []queryRow {
 		return query{Filter: f{"labels": fmt.Sprint("label", k)}, sql: fmt.Sprintf(`JOIN label USING(id) WHERE label = 'label%d'`+byPath, k)}
 	}
 	return []queryRow{
-		{"an owner", 1.1, ask(10, owner)},
-		{"an owner again", 1.1, same(50, owner(7))},
-		{"the newest 50", 1.1, same(50, query{Options: o{OrderBy: "-created", Limit: 50}, sql: newest})},
-		{"the newest 50 of a team", 1.1, ask(1, func(k int) query {
+		{"an owner", noSlower, ask(10, owner)},
+		{"an owner again", noSlower, same(50, owner(7))},
+		{"the newest 50", noSlower, same(50, query{Options: o{OrderBy: "-created", Limit: 50}, sql: newest})},
+		{"the newest 50 of a team", noSlower, first(ask(1, func(k int) query {
 			return query{Filter: f{"team": k % 20}, Options: o{OrderBy: "-created", Limit: 50}, sql: fmt.Sprint(`WHERE +team = `, k%20, newest)}
-		})},
-		{"a status in one folder", 1.1, ask(10, func(k int) query {
+		}))},
+		{"a status in one folder", noSlower, ask(10, func(k int) query {
 			folder := fmt.Sprintf("/docs/%03d", k%(c.files/filesPerFolder))
 			return query{Path: folder, Filter: f{"status": 3}, sql: fmt.Sprintf(`WHERE path > '%s/' AND path < '%[1]s0' AND +status = 3 ORDER BY path`, folder)}
 		})},
-		{"a rare label", 0.03, ask(2, label)},
-		{"a rare label in the past", 0, ask(2, func(k int) query { return query{Filter: label(k).Filter, At: c.filled, sql: label(k).sql} })},
-		{"an S3 tag", 0.03, ask(2, func(k int) query {
-			return query{Filter: f{"stardust/tags": f{"project": fmt.Sprint("p", k)}}, sql: fmt.Sprintf(`JOIN label USING(id) WHERE label = 'p%d'`+byPath, k)}
+		{"a rare label", noSlower, ask(2, label)},
+		{"a rare label in the past", noSlower, ask(2, func(k int) query { return query{Filter: label(k).Filter, At: c.filled, sql: label(k).sql} })},
+		{"an S3 tag", noSlower, ask(2, func(k int) query {
+			return query{Filter: f{"stardust/tags": f{"project": fmt.Sprint("p", k)}}, sql: fmt.Sprintf(`JOIN tag USING(id) WHERE tag = 'p%d'`+byPath, k)}
 		})},
-		{"two common values", 0.12, ask(1, func(k int) query {
+		{"two common values", noSlower, first(ask(1, func(k int) query {
 			return query{Filter: f{"status": k % 10, "region": k % 10}, sql: fmt.Sprintf(`WHERE status = %d AND region = %[1]d`+byPath, k%10)}
-		})},
-		{"since a revision", 0.03, same(1, query{Options: o{Since: c.filled}, sql: `WHERE revision > 0` + byPath})},
-		{"a size", 0.2, same(1, query{Options: o{MinSize: new(int64(largeSize))}, sql: fmt.Sprint(`WHERE size >= `, largeSize, byPath)})},
-		{"a name pattern", 0.2, ask(1, func(k int) query {
+		}))},
+		{"since a revision", noSlower, first(same(1, query{Options: o{Since: c.filled}, sql: `WHERE revision > 0` + byPath}))},
+		{"a size", noSlower, first(same(1, query{Options: o{MinSize: new(int64(largeSize))}, sql: fmt.Sprint(`WHERE size >= `, largeSize, byPath)}))},
+		{"a name pattern", noSlower, first(ask(1, func(k int) query {
 			return query{Options: o{Name: fmt.Sprintf("*-c%dx.pdf", k)}, sql: fmt.Sprintf(`WHERE path GLOB '*-c%dx.pdf' ORDER BY path`, k)}
-		})},
-		{"a count of 5 %", 0.1, ask(1, func(k int) query {
-			return query{Filter: f{"team": k % 20}, Counts: true, sql: fmt.Sprint(`WHERE team = `, k%20)}
-		})},
-		{"the largest 20", 0.15, same(1, query{Options: o{OrderBy: "-$size", Limit: 20}, sql: `ORDER BY size DESC LIMIT 20`})},
-		{"the last sorted page", 0.02, same(1, query{
+		}))},
+		{"the largest 20", noSlower, first(same(1, query{Options: o{OrderBy: "-$size", Limit: 20}, sql: `ORDER BY size DESC LIMIT 20`}))},
+		{"the last sorted page", noSlower, same(1, query{
 			Filter: f{"created": f{"$gte": 0}}, After: f{"created": 20}, Options: o{OrderBy: "-created", Limit: 50}, sql: `WHERE created < 20` + newest,
 		})},
 	}
+}
+
+// pageRows returns the counts and the facets of an application's page. Each is measured the first time, and again after
+// two writes.
+func (c *corpus) pageRows() (rows []queryRow) {
+	type f = stardust.Filter
+	type o = stardust.FindOptions
+	// This is the view of examples/library.
+	view := f{"$and": []f{{"owner": f{"$exists": true}}, {"labels": f{"$ne": "archived"}}}}
+	const inView = ` WHERE owner IS NOT NULL AND id NOT IN (SELECT id FROM label WHERE label = 'archived')`
+	for _, row := range []struct {
+		name                 string
+		firstGoal, againGoal float64
+		queries              []query
+	}{
+		{"a count of 5 %", 0.3, 0, []query{{Path: "/docs", Filter: f{"team": 3}, Counts: true, sql: `file WHERE team = 3`}}},
+		{"a count of a common label", 0.2, 0, []query{{Path: "/docs", Filter: f{"labels": "inbox"}, Counts: true, sql: `label WHERE label = 'inbox'`}}},
+		{"all labels", 0.2, 0, []query{{Path: "/docs", Facets: "labels", Options: o{Limit: 10}, sql: `label`}}},
+		{"the library's page", 0.5, 0.01, []query{
+			{Path: "/", Filter: view, Counts: true, sql: `file` + inView},
+			{Path: "/", Filter: view, Facets: "labels", Options: o{Limit: 10}, sql: `label JOIN file USING(id)` + inView},
+			{Path: "/", Filter: view, Options: o{OrderBy: "-$modified", Limit: 50}, sql: inView + ` ORDER BY modified DESC LIMIT 50`},
+		}},
+	} {
+		ask := func(int) job { return job{Queries: row.queries, isOne: true} }
+		askAfterWrites := func(round int) job {
+			c.rewrite(c.documents(int(c.commits)*131%(c.files/2), 2, c.files/2))
+			return ask(round)
+		}
+		rows = append(rows, queryRow{row.name + ", the first time", row.firstGoal, first(ask)}, queryRow{row.name + ", after two writes", row.againGoal, askAfterWrites})
+	}
+	return rows
 }
 
 func (c *corpus) writeRows() []queryRow {
@@ -225,24 +294,21 @@ func (c *corpus) writeRows() []queryRow {
 		return j
 	}
 	return []queryRow{
-		{"write: a put without attributes", 1.03, put(300, false)},
-		{"write: a put with five elements", 1.3, put(300, true)},
-		{"write: one label changed", 0, relabel},
-		{"write: a file of a batch", 0, put(filesPerBatch, false)},
-		{"write: a file of a batch, with five elements", 0, put(filesPerBatch, true)},
+		{"write: a put without attributes", noSlower, put(300, false)},
+		{"write: a put with five elements", noSlower, put(300, true)},
+		{"write: one label changed", noSlower, relabel},
+		{"write: a file of a batch", noSlower, put(filesPerBatch, false)},
+		{"write: a file of a batch, with five elements", noSlower, put(filesPerBatch, true)},
 	}
 }
 
 // askSQLite is [asker.run] for SQLite. It prepares the statements before it measures.
 func (c *corpus) askSQLite(queries []query) (microseconds float64, results int64) {
 	for _, q := range queries {
-		text := `SELECT path, attributes FROM file ` + q.sql
-		if q.Counts {
-			text = `SELECT count(*) FROM file ` + q.sql
-		}
+		text := q.statement()
 		c.sqlite.statement(text)
 		began := cpuTime()
-		if q.Counts {
+		if q.Counts || q.Facets != "" {
 			results += c.sqlite.value(text).(int64)
 		} else {
 			results += int64(c.sqlite.count(text))
@@ -268,6 +334,9 @@ func (c *corpus) measure(row queryRow, rounds int) map[string]float64 {
 	for round := range rounds {
 		j := row.job(round)
 		count := float64(len(j.Queries) + len(j.Writes))
+		if j.isOne {
+			count = 1
+		}
 		took, want := c.askSQLite(j.Queries)
 		times["SQLite"] = append(times["SQLite"], took/count)
 		for i := range c.askers {
@@ -287,21 +356,21 @@ func (c *corpus) measure(row queryRow, rounds int) map[string]float64 {
 }
 
 // compareQueries prints the rows whose names match, among so many files. earlier is a directory with the source of
-// release 0.9, or empty.
+// the last release, or empty.
 func compareQueries(dir string, files, rounds int, only, earlier, profile string) {
 	dir = must(filepath.Abs(must(os.MkdirTemp(dir, "stardust-queries-"))))
 	defer os.RemoveAll(dir)
 	c := &corpus{askers: []*asker{startAsker("Stardust", "../..", dir, profile)}, sqlite: connect(dir), files: max(files/filesPerBatch, 1) * filesPerBatch}
 	if earlier != "" {
-		c.askers = append(c.askers, startAsker("0.9", earlier, dir, ""))
+		c.askers = append(c.askers, startAsker("earlier", earlier, dir, ""))
 	}
 	c.fill()
 	var notes strings.Builder
 	for _, a := range c.askers {
 		fmt.Fprintf(&notes, "%s: %d bytes for each file\n", a.name, must(os.Stat(a.file)).Size()/int64(c.files))
 	}
-	fmt.Printf("| µs of CPU among %s files | Stardust | 0.9 | SQLite |\n| --- | --- | --- | --- |\n", figure(float64(c.files)))
-	queries := c.queryRows()
+	fmt.Printf("| µs of CPU among %s files | Stardust | earlier | SQLite |\n| --- | --- | --- | --- |\n", figure(float64(c.files)))
+	queries := slices.Concat(c.queryRows(), c.pageRows())
 	for n, row := range slices.Concat(queries, c.writeRows()) {
 		if !must(regexp.MatchString(only, row.name)) {
 			continue
@@ -310,13 +379,13 @@ func compareQueries(dir string, files, rounds int, only, earlier, profile string
 			c.warmUp(row)
 		}
 		medians, cells := c.measure(row, rounds), []string{row.name, "", "", ""}
-		for i, side := range []string{"Stardust", "0.9", "SQLite"} {
+		for i, side := range []string{"Stardust", "earlier", "SQLite"} {
 			if medians[side] > 0 {
 				cells[1+i] = figure(medians[side])
 			}
 		}
 		fmt.Printf("| %s |\n", strings.Join(cells, " | "))
-		notes.WriteString(verdict(row.name, medians, "Stardust", "0.9", row.goal))
+		notes.WriteString(verdict(row.name, medians, "Stardust", "earlier", row.goal))
 	}
 	fmt.Printf("\n%s", &notes)
 	for _, a := range c.askers {

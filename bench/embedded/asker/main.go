@@ -1,7 +1,7 @@
 // Command asker is Stardust's side of the benchmark of queries. It opens the database that its argument names, reads
 // jobs as JSON, and answers each with its CPU time and its number of results.
 //
-// It also compiles with release 0.9, where it counts and sorts in a loop what that release cannot ask for.
+// It must also compile with the last release.
 package main
 
 import (
@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/access"
 )
 
 // job is a list of queries, or of writes. The benchmark's queries.go describes the fields.
@@ -23,7 +24,7 @@ type job struct {
 		Path, Attributes string
 		Size             int
 	}
-	InBatch, Patches bool
+	InBatch, Patches, IsFirst bool
 }
 
 type query struct {
@@ -32,10 +33,7 @@ type query struct {
 	Options       stardust.FindOptions
 	At            int64
 	Counts        bool
-}
-
-type counter interface {
-	Count(path string, filter stardust.Filter, options *stardust.FindOptions) (int64, error)
+	Facets        string
 }
 
 func main() {
@@ -50,6 +48,9 @@ func main() {
 		check(in.Decode(&j))
 		for i := range j.Queries {
 			j.Queries[i].findCursor(db.Tree())
+		}
+		if j.IsFirst {
+			access.Engine(db).Catalog.DropCache()
 		}
 		runtime.GC()
 		began, results := cpuTime(), int64(0)
@@ -76,20 +77,18 @@ func (q *query) ask(db *stardust.DB) (results int64) {
 	if q.At != 0 {
 		tree = must(db.AsOf(q.At)).Tree()
 	}
-	current, isCurrent := any(tree).(counter)
-	options, sortsInLoop := q.Options, !isCurrent && q.Options.OrderBy == "-$size"
 	switch {
-	case q.Counts && isCurrent:
-		return must(current.Count(q.Path, q.Filter, &options))
-	case q.Counts, sortsInLoop: // the time to keep the largest is left out
-		options = stardust.FindOptions{OmitAttributes: true}
+	case q.Counts:
+		return must(tree.Count(q.Path, q.Filter, &q.Options))
+	case q.Facets != "":
+		for _, facet := range must(tree.Facets(q.Facets, q.Path, q.Filter, &q.Options)) {
+			results += facet.Count
+		}
+		return results
 	}
-	for _, err := range tree.Find(q.Path, q.Filter, &options) {
+	for _, err := range tree.Find(q.Path, q.Filter, &q.Options) {
 		check(err)
 		results++
-	}
-	if sortsInLoop {
-		return min(results, int64(q.Options.Limit))
 	}
 	return results
 }
