@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -103,4 +104,20 @@ func decode(t *testing.T, text []byte) any {
 		t.Fatalf("encoding/json refuses %q: %v", text, err)
 	}
 	return v
+}
+
+// FuzzFlatArrays checks that ParseFlatArray accepts only what Parse accepts, with the same value.
+func FuzzFlatArrays(f *testing.F) {
+	flat := []string{`[]`, `[""]`, `["a,b","é]",-1.5,0,1e60]`}
+	others := []string{`[`, `[,]`, `[1,]`, `[01]`, `["a""b"]`, `["a"1]`, `["a]`, `["\""]`, "[\"\n\"]", "[\"\xff\"]", `[[1]]`, `[1],[2]`, `[true]`}
+	for _, s := range slices.Concat(flat, others, seeds()) {
+		f.Add([]byte(s))
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		got, isFlat := dust.ParseFlatArray(text, make([]dust.Value, 2))
+		want, err := dust.Parse(text, dust.JSON)
+		if isFlat && (err != nil || !dust.Equal(got, want)) || !isFlat && slices.Contains(flat, string(text)) {
+			t.Errorf("%q gives %s, %t; Parse gives %s, %v", text, dust.AppendJSON(nil, got), isFlat, dust.AppendJSON(nil, want), err)
+		}
+	})
 }

@@ -35,6 +35,10 @@ func (s *Search) check(c *candidate) (_ *Match, size int, _ error) {
 	if !q.matchesPathAndDigest(s.topPath, path, c.node) {
 		return nil, 0, nil
 	}
+	isRuledOut, err := s.failsFirstCondition(c)
+	if err != nil || isRuledOut {
+		return nil, 0, err
+	}
 	d, err := s.detailsOf(c)
 	if err != nil {
 		return nil, 0, err
@@ -58,6 +62,19 @@ func (s *Search) check(c *candidate) (_ *Match, size int, _ error) {
 		m.Attributes = d.attributes
 	}
 	return m, d.size, nil
+}
+
+// failsFirstCondition reports whether one attribute rules out a candidate. One is read faster than all, which pays in a
+// walk where most nodes fail. Otherwise it reports false.
+func (s *Search) failsFirstCondition(c *candidate) (bool, error) {
+	_, isWalk := s.source.(*pathStream)
+	conditions := s.query.filter.conditions
+	if !isWalk || len(conditions) == 0 || s.sieve.included != nil || s.progress.misses <= s.progress.matches {
+		return false, nil
+	}
+	c.wasLoaded = true
+	value, exists, err := s.tree.value(c.entity, conditions[0].name)
+	return !conditions[0].holds(value, exists), err
 }
 
 // mayMatch reports whether a node meets the options that a scan can tell. An uncommitted edit is later than every

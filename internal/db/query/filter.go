@@ -83,12 +83,15 @@ func (t *test) accepts(value dust.Value) bool {
 		isEmpty := len(value.Items()) == 0
 		return isEmpty && t.acceptsMemberless || slices.ContainsFunc(t.arrays, func(array dust.Value) bool { return equal(array, value) })
 	}
+	text, isText := value.Text()
 	if t.times != nil {
-		text, _ := value.Text()
 		isTime, isWithin := t.times.contains(text)
 		if isTime {
 			return isWithin
 		}
+	}
+	if isText { // this key needs no allocation
+		return t.acceptsMemberless || t.scalars.Contains(valuekey.OfText(text))
 	}
 	return t.acceptsMemberless || t.scalars.Contains(tree.ValueKey(value))
 }

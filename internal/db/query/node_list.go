@@ -124,6 +124,9 @@ func (l *subtreeList) cost(s *Search, most int64) (int64, error) {
 	if isWalking || most <= shortListCost { // the walker's first page alone costs more
 		return unavailable, nil
 	}
+	if l.walker == nil && s.findOutside() { // the list would rule out few nodes
+		return unavailable, nil
+	}
 	if l.walker == nil {
 		l.walker = s.newWalker()
 		l.walked.add(s.top.Entity)
@@ -144,4 +147,32 @@ func (l *subtreeList) cost(s *Search, most int64) (int64, error) {
 func (l *subtreeList) read(_ *Search, into *entitySet) (bool, error) {
 	*into = l.walked
 	return false, nil
+}
+
+// maxOutside is the most nodes that findOutside reads.
+const maxOutside = 32
+
+// findOutside sets s.outside, and reports true, if the search covers all but a few nodes of the tree.
+func (s *Search) findOutside() bool {
+	if s.outside != nil {
+		return true
+	}
+	outside := new(entitySet)
+	if s.query.options.FrontEnd.OmitTop {
+		outside.add(s.top.Entity)
+	}
+	for pending := []int64{catalog.Root}; len(pending) > 0 && s.top.Entity != catalog.Root; pending = pending[1:] {
+		err := s.tree.state.Children(pending[0], "", func(n *catalog.Node) bool {
+			if n.Entity != s.top.Entity && outside.add(n.Entity) && !n.File {
+				pending = append(pending, n.Entity)
+			}
+			return outside.size() <= maxOutside
+		})
+		if err != nil || outside.size() > maxOutside { // the search reports damage if it needs those rows
+			return false
+		}
+	}
+	outside.seal()
+	s.outside = outside
+	return true
 }

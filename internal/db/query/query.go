@@ -2,6 +2,7 @@ package query
 
 import (
 	"cmp"
+	"reflect"
 	"strings"
 	"time"
 
@@ -46,7 +47,26 @@ type FrontEndOptions struct {
 }
 
 func (o *Options) needsFile() bool {
-	return o.Kind == kindFile || o.Kind == kindSymlink || o.MinSize != nil || o.MaxSize != nil || o.Digest != ""
+	return o.Kind == kindFile || o.Kind == kindSymlink || o.testsContent()
+}
+
+// testsContent reports whether an option needs a file's size or digest.
+func (o *Options) testsContent() bool { return o.MinSize != nil || o.MaxSize != nil || o.Digest != "" }
+
+// conditions returns the options without those that only say which part of the matches is returned, and how. So a new
+// option counts as a condition unless it is named here.
+func (o *Options) conditions() Options {
+	c := *o
+	c.OrderBy, c.Limit, c.After, c.OmitAttributes = "", 0, "", false
+	c.FrontEnd.ValuePart, c.FrontEnd.OmitModified = "", false
+	return c
+}
+
+// testsNodes reports whether an option needs a node's row to decide whether the node matches.
+func (o *Options) testsNodes() bool {
+	c := o.conditions()
+	c.Where, c.FrontEnd.Zone, c.FrontEnd.OmitTop = nil, nil, false
+	return !reflect.ValueOf(c).IsZero()
 }
 
 // MaxValues is the largest number of values, at any depth, in a filter and its typed conditions together.

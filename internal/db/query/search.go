@@ -76,6 +76,7 @@ type Search struct {
 	// What the search remembers, since many candidates need it:
 	directories map[int64]catalog.Node
 	lastParent  directoryPath
+	outside     *entitySet          // the nodes that are not searched; nil unless findOutside has found them
 	commitTimes map[int64]time.Time // by revision
 
 	matches  int

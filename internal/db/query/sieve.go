@@ -105,6 +105,18 @@ func newSieve(f *filter) *sieve {
 
 func (v *sieve) offer(l list) { v.unread = append(v.unread, offer{list: l}) }
 
+// offerExactLists replaces the unread lists by one that decides each undecided condition. Such a list reads the whole
+// values from the attribute index.
+func (v *sieve) offerExactLists() {
+	v.unread = nil
+	for _, clause := range v.undecided {
+		if len(clause.conditions) == 1 && len(v.unread) < maxLists {
+			c := &clause.conditions[0]
+			v.unread = append(v.unread, offer{list: newValueList(c), excludes: !c.needsValue(), clause: clause})
+		}
+	}
+}
+
 func (v *sieve) rejects(entity int64) bool {
 	if v.included != nil {
 		return !v.included.has(entity)

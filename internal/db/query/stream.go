@@ -166,12 +166,15 @@ func (k *attributeWindows) read(s *Search, window *sorter) error {
 	if err != nil {
 		return err
 	}
-	err = s.tree.unkeyedValues(o.attribute, valuekey.Set{k.keys}, func(entity int64, value dust.Value) {
+	isWanted := func(entity int64) bool {
+		unkeyed++
+		return !s.sieve.rejects(entity)
+	}
+	err = s.tree.unkeyedValues(o.attribute, valuekey.Set{k.keys}, isWanted, func(entity int64, value dust.Value) {
 		key := tree.ValueKey(value)
 		if k.keys.Contains(key) {
 			window.add(candidate{position: position{key: key, entity: entity}})
 		}
-		unkeyed++
 	})
 	k.windowKeys = max(min(2*k.windowKeys, usualKeys), min(unkeyed, mostKeys))
 	return err

@@ -56,6 +56,12 @@ func (t *Tree) editCount() int64 {
 	return int64(t.edits.EditCount())
 }
 
+// estimateNodes returns about how many nodes there are.
+func (t *Tree) estimateNodes() (int64, error) {
+	nodes, err := t.tables.EstimateScan(new(catalog.NodeScan))
+	return nodes + t.editCount(), err
+}
+
 // node finds a single node, in the row cache if possible.
 func (t *Tree) node(entity int64) (catalog.Node, bool, error) {
 	if t.cache != nil {
@@ -101,16 +107,31 @@ func (t *Tree) keyedValues(name string, keys valuekey.Range, from *catalog.Keyed
 }
 
 // unkeyedValues calls fn with the parsed values that keyedValues omits. It may omit those whose keys are not in keys.
-func (t *Tree) unkeyedValues(name string, keys valuekey.Set, fn func(entity int64, value dust.Value)) error {
+// It omits the nodes for which isWanted reports false. fn must not keep a value.
+func (t *Tree) unkeyedValues(name string, keys valuekey.Set, isWanted func(entity int64) bool, fn func(entity int64, value dust.Value)) error {
 	var bad error
+	buffer := make([]dust.Value, usualElements)
 	err := t.tables.UnkeyedValues(name, keys, func(entity int64, text []byte) bool {
-		if !t.isEdited(entity) {
+		if t.isEdited(entity) || !isWanted(entity) {
+			return true
+		}
+		array, isFlat := dust.ParseFlatArray(text, buffer)
+		if isFlat {
+			fn(entity, array)
+		} else {
 			bad = withParsed(entity, name, text, fn)
 		}
 		return bad == nil
 	})
-	return cmp.Or(err, bad, t.editedValues(name, keys, fn))
+	return cmp.Or(err, bad, t.editedValues(name, keys, func(entity int64, value dust.Value) {
+		if isWanted(entity) {
+			fn(entity, value)
+		}
+	}))
 }
+
+// usualElements is the number of elements that few arrays exceed.
+const usualElements = 16
 
 // editedValues is the part of unkeyedValues for the edited nodes.
 func (t *Tree) editedValues(name string, keys valuekey.Set, fn func(entity int64, value dust.Value)) error {

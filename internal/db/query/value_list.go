@@ -23,6 +23,9 @@ type valueList struct {
 	terms valuekey.Set
 	// needsElements is true if the list would only repeat another one without the element index.
 	needsElements bool
+	// isExact is true if the list must have no other nodes. It then examines the value of each node that has a term. A
+	// term alone proves nothing, since an array within an array has the terms of its elements too.
+	isExact bool
 
 	// The choices of cost:
 	unkeyed         int64 // how many unkeyed values there are
@@ -32,13 +35,15 @@ type valueList struct {
 
 // offersFor returns the lists for a clause of one condition. If nodes without the attribute meet the condition, only
 // the nodes that fail it can be listed.
-func offersFor(clause *filter) []offer {
+func offersFor(clause *filter) (offers []offer) {
 	c := &clause.conditions[0]
-	needsValue := c.needsValue()
-	l := &valueList{name: c.name, keys: c.keys(needsValue), accepts: func(value dust.Value) bool { return c.holds(value, true) == needsValue }}
-	l.comparesTimes = slices.ContainsFunc(c.tests, func(t test) bool { return t.times != nil })
-	offers := []offer{{l, !needsValue, clause}}
-	demands := c.demands(valuekey.PlaceOf(c.name))
+	l, place := newValueList(c), valuekey.PlaceOf(c.name)
+	if !c.needsValue() {
+		l.terms, l.isExact = c.termsOfFailing(place), true
+		return []offer{{list: l, excludes: true, clause: clause}}
+	}
+	offers = append(offers, offer{list: l, clause: clause})
+	demands := c.demands(place)
 	for i, terms := range demands[:min(len(demands), maxLists)] {
 		if i > 0 {
 			l = new(*l)
@@ -47,6 +52,31 @@ func offersFor(clause *filter) []offer {
 		l.terms, l.needsElements = terms, i > 0
 	}
 	return offers
+}
+
+// newValueList returns the list of the nodes that meet a condition, or of those that fail it if it needs no value. The
+// list has no terms.
+func newValueList(c *condition) *valueList {
+	needsValue := c.needsValue()
+	return &valueList{
+		name: c.name, keys: c.keys(needsValue),
+		accepts:       func(value dust.Value) bool { return c.holds(value, true) == needsValue },
+		comparesTimes: slices.ContainsFunc(c.tests, func(t test) bool { return t.times != nil }),
+	}
+}
+
+// termsOfFailing returns a set that has a term of every value at a place that fails the condition, or nil if there is
+// no such set.
+func (c *condition) termsOfFailing(place valuekey.Place) valuekey.Set {
+	var all []valuekey.Range
+	for i := range c.tests {
+		demands := c.tests[i].termsOfAccepted(place)
+		if !c.tests[i].isNegated || demands == nil {
+			return nil
+		}
+		all = append(all, demands[0]...)
+	}
+	return valuekey.Union(all...)
 }
 
 // demands returns sets of terms. A value at a place that meets the condition has a term in each set.
@@ -116,28 +146,62 @@ func costOfRanges(ranges valuekey.Set, most int64, count func(r valuekey.Range, 
 	return sum, nil
 }
 
+// costAtWorst is like cost, but counts few rows. It takes a long list to have a value of every node.
+func (l *valueList) costAtWorst(s *Search, most int64) (int64, error) {
+	nodes, err := s.tree.estimateNodes()
+	if err != nil {
+		return 0, err
+	}
+	cost, err := l.costOfUnkeyed(s, nodes/2)
+	if err != nil || cost <= nodes/2 {
+		return nodes + cost, err
+	}
+	l.usesElements = false
+	// Without keys, this counts only what can outnumber the nodes, such as replaced values.
+	others, err := s.tree.tables.CountUnkeyedValues(l.name, nil, most/costOfParse+1)
+	return costOfParse * max(nodes, others), err
+}
+
 // costOfUnkeyed chooses how the unkeyed values are found.
 func (l *valueList) costOfUnkeyed(s *Search, most int64) (_ int64, err error) {
 	l.usesElements = false
-	l.unkeyed, err = s.tree.tables.CountUnkeyedValues(l.name, l.keys, fewUnkeyed)
+	tables := s.tree.tables
+	l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, fewUnkeyed)
 	if err != nil || l.unkeyed < fewUnkeyed {
 		return costOfParse * l.unkeyed, err
 	}
+	byTerms, isPossible, err := l.costByTerms(s, most)
+	switch {
+	case err != nil && !errors.Is(err, catalog.ErrCorrupt):
+		return 0, err
+	case err != nil || !isPossible:
+		byTerms = unavailable
+	case !l.isExact: // a term costs less than a value
+		l.usesElements = true
+		return byTerms, nil
+	}
+	l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, min(most, byTerms)/costOfParse+1)
+	l.usesElements = byTerms <= min(most, costOfParse*l.unkeyed)
+	return min(byTerms, costOfParse*l.unkeyed), err
+}
+
+// costByTerms returns the cost of readElements. isPossible is false if the element index cannot serve the list, or
+// leaves more to examine than there is without it.
+func (l *valueList) costByTerms(s *Search, most int64) (_ int64, isPossible bool, _ error) {
 	tables := s.tree.tables
 	rest, err := l.costBeyondTerms(s, most)
 	if err == nil && rest <= most && rest >= costOfParse*l.unkeyed {
 		l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, rest/costOfParse+1)
 	}
-	var terms int64
-	if err == nil && rest <= most && rest < costOfParse*l.unkeyed {
-		terms, err = costOfRanges(l.terms, most-rest, tables.CountTerms)
-		l.usesElements = err == nil
+	if err != nil || rest > most || rest >= costOfParse*l.unkeyed {
+		return 0, false, err
 	}
-	if l.usesElements || err != nil && !errors.Is(err, catalog.ErrCorrupt) {
-		return rest + terms, err
+	costOfTerm := int64(1)
+	if l.isExact {
+		costOfTerm = costOfSeek
 	}
-	l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, most/costOfParse+1)
-	return costOfParse * l.unkeyed, err
+	terms, err := costOfRanges(l.terms, (most-rest)/costOfTerm, tables.CountTerms)
+	return rest + terms*costOfTerm, true, err
 }
 
 // costBeyondTerms returns the cost of the values that readElements examines.
@@ -183,27 +247,31 @@ func (l *valueList) read(s *Search, into *entitySet) (isExact bool, err error) {
 	}
 	switch {
 	case l.usesElements:
-		return false, cmp.Or(l.readElements(s, add), t.editedValues(l.name, l.keys, examine))
+		return l.isExact, cmp.Or(l.readElements(s, add), t.editedValues(l.name, l.keys, examine))
 	case l.unkeyed == 0:
 		return true, t.editedValues(l.name, l.keys, examine)
 	}
-	return true, t.unkeyedValues(l.name, l.keys, examine)
+	return true, t.unkeyedValues(l.name, l.keys, func(int64) bool { return true }, examine)
 }
 
 // readElements calls add with the nodes that have one of the terms. It examines the values of which the indexes say
 // nothing: the oversized ones, and those that have changed since the revision of the search or of the element index.
 func (l *valueList) readElements(s *Search, add func(entity int64) bool) error {
 	tables := s.tree.tables
-	for _, terms := range l.terms {
-		if err := tables.EntitiesWithTerms(terms, add); err != nil {
-			return err
-		}
-	}
 	var failed error
 	examine := func(entity int64) bool {
 		value, exists, err := s.tree.value(entity, l.name)
 		failed = cmp.Or(failed, err)
 		return err == nil && (!exists || !l.accepts(value) || add(entity))
+	}
+	withTerm := add
+	if l.isExact {
+		withTerm = examine
+	}
+	for _, terms := range l.terms {
+		if err := tables.EntitiesWithTerms(terms, withTerm); err != nil {
+			return err
+		}
 	}
 	errOversized := tables.EntitiesWithTerms(l.oversized(), examine)
 	errChanged := tables.ChangedEntities(min(l.elementRevision, s.revision), catalog.LatestRevision, l.name, examine)

@@ -1,0 +1,245 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/base/spelling"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/valuekey"
+)
+
+// MaxFacets is the largest number of values that [Search.Facets] returns.
+const MaxFacets = 1000
+
+// Facet is a value of an attribute, and the number of matches that have it.
+type Facet struct {
+	Value dust.Value
+	Count int64
+}
+
+// Facets returns the commonest numbers, texts and booleans that the matches have as an attribute, or as its elements.
+// The query's limit applies to those values. It is called instead of NextPage.
+func (s *Search) Facets(ctx context.Context, t *Tree, attribute string) ([]Facet, error) {
+	limit := cmp.Or(s.query.options.Limit, MaxFacets)
+	if limit > MaxFacets {
+		return nil, invalid("limit: there are at most %d facets, not %d", MaxFacets, limit)
+	}
+	if err := checkAttributeName(attribute); err != nil {
+		return nil, tree.Within("attribute", err)
+	}
+	s.tree = t
+	s.sieve.offer(&valueList{name: attribute, keys: valuekey.Set{valuekey.All()}, accepts: func(dust.Value) bool { return true }})
+	if err := s.narrowForCount(); err != nil {
+		return nil, err
+	}
+	var best []*valueCount
+	for rest := valuekey.Sortable(); rest.From < rest.To; {
+		pass := facetPass{attribute: attribute, keys: rest, counts: make(map[string]*valueCount)}
+		if err := pass.run(ctx, s); err != nil {
+			return nil, err
+		}
+		best = slices.AppendSeq(best, maps.Values(pass.counts))
+		slices.SortFunc(best, func(a, b *valueCount) int {
+			return cmp.Or(cmp.Compare(b.count, a.count), strings.Compare(a.key, b.key))
+		})
+		var err error
+		best, err = s.firstWanted(ctx, attribute, best, limit)
+		if err != nil {
+			return nil, err
+		}
+		rest.From = pass.keys.To
+	}
+	facets := make([]Facet, len(best))
+	for i, c := range best {
+		value, err := c.value(t, attribute)
+		if err != nil {
+			return nil, err
+		}
+		facets[i] = Facet{value, c.count}
+	}
+	return facets, nil
+}
+
+// firstWanted returns the first values that contain [FrontEndOptions.ValuePart], at most limit.
+func (s *Search) firstWanted(ctx context.Context, attribute string, values []*valueCount, limit int) (wanted []*valueCount, _ error) {
+	part := spelling.Of(s.query.options.FrontEnd.ValuePart, true).Normal
+	if part == "" {
+		return slices.Delete(values, min(len(values), limit), len(values)), nil
+	}
+	for i := 0; i < len(values) && len(wanted) < limit; i++ {
+		value, err := values[i].value(s.tree, attribute)
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		text, isText := value.Text()
+		if !isText {
+			text = string(dust.AppendJSON(nil, value))
+		}
+		if strings.Contains(spelling.Of(text, true).Normal, part) {
+			wanted = append(wanted, values[i])
+		}
+	}
+	return wanted, nil
+}
+
+// valueCount counts the nodes that have a value.
+type valueCount struct {
+	key   string
+	count int64
+	// oldest is the lowest entity that has the value, and latest is the entity that was counted last.
+	oldest, latest int64
+}
+
+// valueCountBytes is about the memory of a valueCount in a map, without its key.
+const valueCountBytes = 96
+
+// value returns the counted value. A number is spelled as its oldest node spells it.
+func (c *valueCount) value(t *Tree, attribute string) (dust.Value, error) {
+	text, isText := valuekey.Text(c.key)
+	if isText {
+		return dust.NewString(text), nil
+	}
+	value, _, err := t.value(c.oldest, attribute)
+	for _, item := range value.Items() {
+		if tree.ValueKey(item) == c.key {
+			return item, err
+		}
+	}
+	return value, err
+}
+
+// facetPass counts the values in a range of keys. If they exceed maxSortBytes, it shortens the range, and leaves the
+// rest to another pass.
+type facetPass struct {
+	attribute string
+	keys      valuekey.Range
+	counts    map[string]*valueCount
+	bytes     int
+}
+
+func (p *facetPass) run(ctx context.Context, s *Search) error {
+	if s.sieve.included == nil && s.isDecidedByLists() && p.isReadingAllCheaper(s, unknownCount) {
+		return cmp.Or(p.countAmong(s.tree, s.passesLists), ctx.Err())
+	}
+	var matches entitySet
+	var failed error
+	err := s.eachMatch(ctx, func(entity int64) {
+		matches.add(entity)
+		if matches.size() == maxListed {
+			failed = cmp.Or(failed, p.drain(s, &matches))
+		}
+	})
+	if err != nil || failed != nil {
+		return cmp.Or(failed, err)
+	}
+	return p.drain(s, &matches)
+}
+
+// drain counts the values of some matches, and empties their set.
+func (p *facetPass) drain(s *Search, matches *entitySet) error {
+	defer func() { matches.entities = matches.entities[:0] }()
+	matches.seal()
+	if p.isReadingAllCheaper(s, matches.size()) {
+		return p.countAmong(s.tree, matches.has)
+	}
+	return p.countEach(s.tree, matches.entities)
+}
+
+// unknownCount stands for a number of matches that may be that of all nodes.
+const unknownCount = math.MaxInt64
+
+// isReadingAllCheaper reports whether reading all values of the attribute is cheaper than finding those of so many
+// matches. It reports false after an error, since a damaged index is not needed.
+func (p *facetPass) isReadingAllCheaper(s *Search, matches int64) bool {
+	all := valueList{name: p.attribute, keys: p.listedKeys()}
+	nodes, err := s.tree.estimateNodes()
+	most := min(matches, nodes) * costOfSeek
+	var cost int64
+	switch {
+	case err != nil:
+	case matches > nodes/2:
+		cost, err = all.costAtWorst(s, most)
+	default:
+		most /= 2 // a row takes twice as long with its key
+		cost, err = all.cost(s, most)
+	}
+	return err == nil && cost <= most
+}
+
+// listedKeys returns the keys of the values that have something to count.
+func (p *facetPass) listedKeys() valuekey.Set { return valuekey.Set{p.keys, valuekey.Arrays()} }
+
+// countAmong reads all values of the attribute, and counts those of the matches.
+func (p *facetPass) countAmong(t *Tree, isMatch func(entity int64) bool) error {
+	err := t.keyedValues(p.attribute, p.keys, nil, false, func(v catalog.KeyedValue) bool {
+		if isMatch(v.Entity) {
+			p.countKey(v.Entity, v.Key)
+		}
+		return v.Key < p.keys.To
+	})
+	if err != nil {
+		return err
+	}
+	return t.unkeyedValues(p.attribute, p.listedKeys(), isMatch, p.countValue)
+}
+
+func (p *facetPass) countEach(t *Tree, entities []int64) error {
+	for _, entity := range entities {
+		value, _, err := t.value(entity, p.attribute)
+		if err != nil {
+			return err
+		}
+		p.countValue(entity, value)
+	}
+	return nil
+}
+
+func (p *facetPass) countValue(entity int64, value dust.Value) {
+	items := value.Items()
+	if value.Kind() != dust.Array {
+		items = []dust.Value{value}
+	}
+	for _, item := range items {
+		text, isText := item.Text()
+		if isText { // this key needs no allocation
+			p.countKey(entity, valuekey.OfText(text))
+		} else {
+			p.countKey(entity, tree.ValueKey(item))
+		}
+	}
+}
+
+func (p *facetPass) countKey(entity int64, key string) {
+	c := p.counts[key]
+	if c == nil {
+		if !p.keys.Contains(key) {
+			return
+		}
+		c = &valueCount{key: strings.Clone(key), oldest: entity}
+		p.counts[c.key] = c
+		p.bytes += valueCountBytes + len(key)
+	}
+	if c.latest != entity {
+		c.count++
+		c.oldest, c.latest = min(c.oldest, entity), entity
+	}
+	if p.bytes > maxSortBytes {
+		p.dropLaterHalf()
+	}
+}
+
+func (p *facetPass) dropLaterHalf() {
+	keys := slices.Sorted(maps.Keys(p.counts))
+	p.keys.To = keys[len(keys)/2] // no single value takes maxSortBytes, so one stays
+	for _, key := range keys[len(keys)/2:] {
+		delete(p.counts, key)
+		p.bytes -= valueCountBytes + len(key)
+	}
+}
