@@ -207,45 +207,63 @@ func (m *findModel) options(nodes []scanned) (o stardust.FindOptions) {
 	return o
 }
 
-// compare runs random queries, and reads each to its end by cursors. It returns how many matches there were.
+// modelQuery is a query for a count, for facets and for matches.
+type modelQuery struct {
+	top, facet    string
+	filter, meant map[string]any // meant includes the typed conditions
+	options       stardust.FindOptions
+}
+
+func (m *findModel) query(nodes []scanned) modelQuery {
+	text := m.filter(2)
+	q := modelQuery{filter: decodeJSON[map[string]any](m.t, text)}
+	q.top, q.options, q.meant = pick(m, "/", "/", path.Dir(pick(m, nodes...).path), pick(m, nodes...).path), m.options(nodes), q.filter
+	if m.IntN(6) == 0 {
+		typed := pick(m, typedConditions...)
+		q.options.Where, q.options.FrontEnd.Zone = typed[:1], time.UTC
+		q.meant = decodeJSON[map[string]any](m.t, `{"$and":[`+text+","+typed[1]+"]}")
+	}
+	q.facet = pick(m, modelNames...)
+	return q
+}
+
+// compare runs random queries, and returns how many matches there were.
 func (m *findModel) compare(what string, in finder, queries int) (total int) {
 	m.t.Helper()
 	nodes := scan(m.t, in, "/")
 	for range queries {
-		text := m.filter(2)
-		filter, top, o := decodeJSON[map[string]any](m.t, text), pick(m, "/", "/", path.Dir(pick(m, nodes...).path), pick(m, nodes...).path), m.options(nodes)
+		q := m.query(nodes)
 		if _, isBatch := in.(*stardust.Batch); isBatch { // a scan cannot tell which nodes the batch has edited
-			o.Since = 0
+			q.options.Since = 0
 		}
-		meant := filter
-		if m.IntN(6) == 0 {
-			typed := pick(m, typedConditions...)
-			o.Where, o.FrontEnd.Zone = typed[:1], time.UTC
-			meant = decodeJSON[map[string]any](m.t, `{"$and":[`+text+","+typed[1]+"]}")
-		}
-		want := expectedMatches(nodes, top, meant, &o)
-		name := pick(m, modelNames...)
-		count, errCount := in.Count(top, filter, &o)
-		facets, err := in.Facets(name, top, filter, &o)
-		ok(m.t, errCount, err)
-		wantFacets := expectedFacets(want, name)
-		if count != int64(len(want)) || !slices.Equal(facets, wantFacets[:min(len(wantFacets), cmp.Or(o.Limit, stardust.MaxFacets))]) {
-			m.t.Fatalf("seed %d: %s: %s %s %+v: %d matches, with %s %v; a scan has %d, with %v", m.seed, what, top, text, o, count, name, facets, len(want), wantFacets)
-		}
-		if o.Limit > 0 { // three pages are enough
-			want = want[:min(len(want), 3*o.Limit)]
-		}
-		got := m.pages(in, top, filter, o, 3)
-		for i := range max(len(got), len(want)) {
-			if i == len(got) || i == len(want) || got[i].path != want[i].path || got[i].record != want[i].record ||
-				!got[i].modified.Equal(want[i].modified) || !sameValue(got[i].attributes, want[i].attributes) {
-				m.t.Fatalf("seed %d: %s: %s %s %+v: match %d of %d is %v; a scan has %d, and %v",
-					m.seed, what, top, text, o, i, len(got), got[i:min(i+1, len(got))], len(want), want[i:min(i+1, len(want))])
-			}
-		}
-		total += len(got)
+		total += m.check(what, in, &q, expectedMatches(nodes, q.top, q.meant, &q.options))
 	}
 	return total
+}
+
+// check compares a query's answers with its expected matches, and reads them by cursors. It returns how many it has read.
+func (m *findModel) check(what string, in finder, q *modelQuery, want []scanned) int {
+	m.t.Helper()
+	o := q.options
+	count, errCount := in.Count(q.top, q.filter, &o)
+	facets, err := in.Facets(q.facet, q.top, q.filter, &o)
+	ok(m.t, errCount, err)
+	wantFacets := expectedFacets(want, q.facet)
+	if count != int64(len(want)) || !slices.Equal(facets, wantFacets[:min(len(wantFacets), cmp.Or(o.Limit, stardust.MaxFacets))]) {
+		m.t.Fatalf("seed %d: %s: %+v: %d matches, with %v; a scan has %d, with %v", m.seed, what, *q, count, facets, len(want), wantFacets)
+	}
+	if o.Limit > 0 { // three pages are enough
+		want = want[:min(len(want), 3*o.Limit)]
+	}
+	got := m.pages(in, q.top, q.filter, o, 3)
+	for i := range max(len(got), len(want)) {
+		if i == len(got) || i == len(want) || got[i].path != want[i].path || got[i].record != want[i].record ||
+			!got[i].modified.Equal(want[i].modified) || !sameValue(got[i].attributes, want[i].attributes) {
+			m.t.Fatalf("seed %d: %s: %+v: match %d of %d is %v; a scan has %d, and %v",
+				m.seed, what, *q, i, len(got), got[i:min(i+1, len(got))], len(want), want[i:min(i+1, len(want))])
+		}
+	}
+	return len(got)
 }
 
 func (m *findModel) pages(in finder, top string, filter map[string]any, o stardust.FindOptions, most int) (found []scanned) {
@@ -315,6 +333,14 @@ func TestChildEditsUntilItDies(t *testing.T) {
 
 const diedAsPlanned = 9
 
+func (m *findModel) editInAChildThatDies(file string) {
+	child := kit.Child(m.t, "TestChildEditsUntilItDies", file, fmt.Sprint(m.Uint32()))
+	output, _ := child.CombinedOutput()
+	if child.ProcessState.ExitCode() != diedAsPlanned {
+		m.t.Fatalf("seed %d: the child says %s", m.seed, output)
+	}
+}
+
 // eraseSomething erases a random node. An erase refuses a path from which a present node has moved away, since that
 // node would go too. Another path is then tried.
 func (m *findModel) eraseSomething(db *stardust.DB) {
@@ -373,11 +399,7 @@ func (m *findModel) upset(step int, db *stardust.DB, file string) *stardust.DB {
 	case 9:
 		ok(t, db.Close())
 		runSQL(t, file, pick(m, "", dropElementIndex, dropAttributeIndex+dropElementIndex))
-		child := kit.Child(t, "TestChildEditsUntilItDies", file, fmt.Sprint(m.Uint32()))
-		output, _ := child.CombinedOutput()
-		if child.ProcessState.ExitCode() != diedAsPlanned {
-			t.Fatalf("seed %d: the child says %s", m.seed, output)
-		}
+		m.editInAChildThatDies(file)
 		db = m.open(file)
 	case 10:
 		store, replicaFile := memory.New(nil), fmt.Sprint(file, m.Uint32())

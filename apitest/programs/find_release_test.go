@@ -16,16 +16,13 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
 
-// These are all releases that can open a file with the element index, and none of them knows it.
+// These are all releases that can open a file with the element index, and do not know it.
 func TestOlderReleasesWorkOnAnIndexedFile(t *testing.T) {
 	need.BeforeRelease(t)
 	need.NotOnWindows(t, need.NoGuests)
 	for release, commit := range map[string]string{"0.4": "a38e37b7", "0.5": "39de5140", "0.6": "c762c764", "0.7": "b3226886", "0.8": "ca7a788a", "0.9": "57d6a425"} {
 		t.Run(release, func(t *testing.T) {
-			build := exec.CommandContext(t.Context(), "go", "build", "-o", "release", "./cmd/stardust")
-			build.Dir = kit.Release(t, commit)
-			kit.Run(t, build)
-			program := filepath.Join(build.Dir, "release")
+			program := buildRelease(t, commit)
 			for _, passphrase := range []string{"", "a long passphrase"} {
 				checkThatAnOlderEraseLeavesNoTerm(t, program, passphrase)
 			}
@@ -34,6 +31,14 @@ func TestOlderReleasesWorkOnAnIndexedFile(t *testing.T) {
 			}
 		})
 	}
+}
+
+// buildRelease returns the program of a commit.
+func buildRelease(t *testing.T, commit string) string {
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", "release", "./cmd/stardust")
+	build.Dir = kit.Release(t, commit)
+	kit.Run(t, build)
+	return filepath.Join(build.Dir, "release")
 }
 
 func checkThatAnOlderEraseLeavesNoTerm(t *testing.T, program, passphrase string) {

@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/client"
 	"github.com/stardustdb/stardust/gateway/api"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 )
 
@@ -86,7 +87,9 @@ func TestCountsAndSuggestionsRevealOnlyWhatAnAccountMayRead(t *testing.T) {
 	putWithAttributes(t, db, "homely/hidden", "owner hidden labels [hidden]")
 	putWithAttributes(t, db, "home/a=b", `labels [paid] "app/state" hidden`)
 	putWithAttributes(t, db, "home/a=b", `owner ada "app/hidden" 1`)
+	access.Engine(db).Catalog.Answers().AddedCost.Store(1 << 30) // so that each query leaves its answer for the next account
 	h := api.New(db, nil)
+	owner := serve(t, h, &grant.Grant{})
 	confined, link := serve(t, h, &grant.Grant{Root: "home"}), serve(t, h, &grant.Grant{Root: "home", HideRemoved: true})
 	for _, c := range []struct{ request, confined, link string }{ // an empty answer is a refusal
 		{"count/?", `"count":1,`, `"count":1,`},
@@ -107,6 +110,7 @@ func TestCountsAndSuggestionsRevealOnlyWhatAnAccountMayRead(t *testing.T) {
 		{"suggestions/?text=app/state>a owner=", "", ""},
 		{"commits/?runs=true", `["owner"]`, `"patched"`},
 	} {
+		expectAnswer(t, owner, c.request, http.StatusOK, "")
 		for base, want := range map[string]string{confined: c.confined, link: c.link} {
 			status := http.StatusOK
 			if want == "" {

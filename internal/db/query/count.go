@@ -17,17 +17,91 @@ import (
 // NextPage. Damage is an error.
 func (s *Search) Count(ctx context.Context, t *Tree) (count int64, err error) {
 	s.tree = t
-	if err := s.narrowForCount(); err != nil {
+	matches := s.recallMatches()
+	if matches != nil {
+		count = matches.count
+	} else {
+		matches = &contributions{isFull: t.answers == nil}
+		count, err = s.countFromNothing(ctx, matches)
+	}
+	if err == nil && !matches.isFull && s.isCostly() {
+		s.leave(kindOfCount, matches, matches.bytes())
+	}
+	return count, err
+}
+
+func (s *Search) countFromNothing(ctx context.Context, matches *contributions) (count int64, _ error) {
+	err := s.narrowForCount()
+	if err != nil {
 		return 0, err
 	}
-	err = s.eachMatch(ctx, func(int64) { count++ })
+	err = s.eachMatch(ctx, func(entity int64) {
+		matches.add(entity, 0)
+		count++
+	})
 	return count, err
+}
+
+// kindOfCount is the kind of the answer that a count leaves: the [contributions] of all matches.
+const kindOfCount = "count"
+
+// recallMatches returns all matches if an earlier count has left them, or else nil.
+func (s *Search) recallMatches() *contributions {
+	a := s.recall(kindOfCount)
+	if a == nil {
+		return nil
+	}
+	fix := s.correctionOf(kindOfCount, a)
+	if fix == nil {
+		return nil
+	}
+	earlier, _ := a.Value.(*contributions)
+	matches := earlier.without(&fix.changed, func(int64, int) {})
+	for _, entity := range fix.matches {
+		matches.add(entity, 0)
+	}
+	if matches.isFull {
+		return nil
+	}
+	return matches
+}
+
+// countedList lists the matches that an earlier count has left. A page asks for its total, its facets and its first
+// matches under the same conditions, and so reads the other lists only once.
+type countedList struct{}
+
+// countedPerRow is how many matches in memory take as long to list as a row of an index.
+const countedPerRow = 16
+
+func (countedList) cost(s *Search, most int64) (int64, error) {
+	if most <= shortListCost { // correcting the answer alone costs more
+		return unavailable, nil
+	}
+	a := s.recall(kindOfCount)
+	if a == nil {
+		return unavailable, nil
+	}
+	matches, _ := a.Value.(*contributions)
+	return matches.count / countedPerRow, nil
+}
+
+func (countedList) read(s *Search, into *entitySet) (bool, error) {
+	matches := s.recallMatches()
+	if matches == nil || matches.count > maxListed {
+		into.isFull = true
+		return false, nil
+	}
+	for entity := range matches.all() {
+		into.add(entity)
+	}
+	s.sieve.unread, s.sieve.undecided, s.sieve.hasOnlyMatches = nil, nil, true
+	return true, nil
 }
 
 // narrowForCount reads the lists that are worth their cost.
 func (s *Search) narrowForCount() error {
 	v := s.sieve
-	scan, err := s.costOfScan(s.query.nodeScan())
+	scan, err := s.tree.costOfScan(s.query.nodeScan())
 	if err == nil {
 		err = v.narrow(s, min(scan, shortListCost), costOfSeek)
 	}
@@ -50,7 +124,7 @@ func (s *Search) narrowForCount() error {
 	if err != nil || v.included == nil || v.included.size() <= firstCandidates {
 		return err
 	}
-	v.offerExactLists()
+	v.offerUndecided(true)
 	return v.narrow(s, clauseBudget, costOfSeek)
 }
 
@@ -74,11 +148,11 @@ func (s *Search) readOnlyList(budget int64) error {
 
 // isDecidedByLists reports whether [Search.passesLists] tells of every node whether it matches.
 func (s *Search) isDecidedByLists() bool {
-	return len(s.sieve.undecided) == 0 && s.outside != nil && s.query.doubts == nil && !s.query.options.testsNodes()
+	return s.sieve.hasOnlyMatches || len(s.sieve.undecided) == 0 && s.outside != nil && s.query.doubts == nil && !s.query.options.testsNodes()
 }
 
 func (s *Search) passesLists(entity int64) bool {
-	return !s.sieve.rejects(entity) && !s.outside.has(entity)
+	return !s.sieve.rejects(entity) && (s.sieve.hasOnlyMatches || !s.outside.has(entity))
 }
 
 // eachMatch calls fn with the entity of each match, in no particular order.
@@ -86,7 +160,7 @@ func (s *Search) eachMatch(ctx context.Context, fn func(entity int64)) error {
 	q, scan, candidates := s.query, s.query.nodeScan(), s.sieve.included
 	if candidates != nil && s.isDecidedByLists() { // a removal also ends a node's attributes, so every candidate exists
 		for _, entity := range candidates.entities {
-			if !s.outside.has(entity) {
+			if s.sieve.hasOnlyMatches || !s.outside.has(entity) {
 				fn(entity)
 			}
 		}
@@ -102,7 +176,7 @@ func (s *Search) eachMatch(ctx context.Context, fn func(entity int64)) error {
 	}
 	examine := s.examiner(&undecided, fn)
 	visit := func(n *catalog.Node) error { return cmp.Or(examine(n), ctx.Err()) }
-	cost, err := s.costOfScan(scan)
+	cost, err := s.tree.costOfScan(scan)
 	if err != nil {
 		return err
 	}

@@ -35,21 +35,20 @@ func (s *Search) Facets(ctx context.Context, t *Tree, attribute string) ([]Facet
 		return nil, tree.Within("attribute", err)
 	}
 	s.tree = t
-	s.sieve.offer(&valueList{name: attribute, keys: valuekey.Set{valuekey.All()}, accepts: func(dust.Value) bool { return true }})
-	if err := s.narrowForCount(); err != nil {
-		return nil, err
-	}
 	var best []*valueCount
 	for rest := valuekey.Sortable(); rest.From < rest.To; {
-		pass := facetPass{attribute: attribute, keys: rest, counts: make(map[string]*valueCount)}
-		if err := pass.run(ctx, s); err != nil {
+		pass, err := s.countValues(ctx, attribute, rest)
+		if err != nil {
 			return nil, err
 		}
-		best = slices.AppendSeq(best, maps.Values(pass.counts))
+		for _, c := range pass.counts {
+			if c.count > 0 {
+				best = append(best, c)
+			}
+		}
 		slices.SortFunc(best, func(a, b *valueCount) int {
 			return cmp.Or(cmp.Compare(b.count, a.count), strings.Compare(a.key, b.key))
 		})
-		var err error
 		best, err = s.firstWanted(ctx, attribute, best, limit)
 		if err != nil {
 			return nil, err
@@ -65,6 +64,83 @@ func (s *Search) Facets(ctx context.Context, t *Tree, attribute string) ([]Facet
 		facets[i] = Facet{value, c.count}
 	}
 	return facets, nil
+}
+
+// countValues returns a pass that has counted the values in a range of keys, or in its first part.
+func (s *Search) countValues(ctx context.Context, attribute string, keys valuekey.Range) (*facetPass, error) {
+	if keys != valuekey.Sortable() { // the first pass has read the lists
+		pass := newFacetPass(attribute, keys, false)
+		return pass, pass.run(ctx, s)
+	}
+	kind := "facets of " + attribute
+	pass := s.recallFacets(kind, attribute)
+	if pass == nil {
+		s.sieve.offer(countedList{})
+		s.sieve.offer(&valueList{name: attribute, keys: valuekey.Set{valuekey.All()}, accepts: func(dust.Value) bool { return true }})
+		pass = newFacetPass(attribute, keys, s.tree.answers != nil)
+		err := s.narrowForCount()
+		if err == nil {
+			err = pass.run(ctx, s)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if !pass.sources.isFull && s.isCostly() {
+		s.leave(kind, &countedValues{pass.numbered, pass.sources}, int64(pass.bytes)+pass.sources.bytes())
+	}
+	return pass, nil
+}
+
+// countedValues is the answer that facets leave. It has the fields of a [facetPass] that has counted all values.
+type countedValues struct {
+	numbered []*valueCount
+	sources  *contributions
+}
+
+// recallFacets returns a pass that has counted all values, if an earlier search has left them, or else nil.
+func (s *Search) recallFacets(kind, attribute string) *facetPass {
+	a := s.recall(kind)
+	if a == nil {
+		return nil
+	}
+	fix := s.correctionOf(kind, a)
+	if fix == nil {
+		return nil
+	}
+	earlier, _ := a.Value.(*countedValues)
+	p := earlier.without(attribute, &fix.changed)
+	err := p.countEach(s.tree, fix.matches)
+	if err != nil || p.sources.isFull {
+		return nil
+	}
+	return p
+}
+
+// without returns a pass that has counted the values of all other nodes.
+func (v *countedValues) without(attribute string, nodes *entitySet) *facetPass {
+	p := &facetPass{attribute: attribute, keys: valuekey.Sortable(), counts: make(map[string]*valueCount, len(v.numbered)), sources: v.sources}
+	copies := make([]valueCount, len(v.numbered))
+	for i, c := range v.numbered {
+		copies[i] = valueCount{key: c.key, count: c.count, oldest: c.oldest}
+		p.insert(&copies[i])
+	}
+	var lackOldest []*valueCount
+	p.sources = v.sources.without(nodes, func(entity int64, number int) {
+		c := p.numbered[number]
+		c.count--
+		if c.oldest == entity {
+			c.oldest = math.MaxInt64
+			lackOldest = append(lackOldest, c)
+		}
+	})
+	needsOldest := func(c *valueCount) bool { return c.count > 0 && !valuekey.Texts().Contains(c.key) }
+	if slices.ContainsFunc(lackOldest, needsOldest) {
+		for entity, number := range p.sources.all() {
+			p.numbered[number].oldest = min(p.numbered[number].oldest, entity)
+		}
+	}
+	return p
 }
 
 // firstWanted returns the first values that contain [FrontEndOptions.ValuePart], at most limit.
@@ -91,14 +167,16 @@ func (s *Search) firstWanted(ctx context.Context, attribute string, values []*va
 
 // valueCount counts the nodes that have a value.
 type valueCount struct {
-	key   string
-	count int64
-	// oldest is the lowest entity that has the value, and latest is the entity that was counted last.
+	key    string
+	number int // the index in facetPass.numbered
+	count  int64
+	// oldest is the lowest entity that has the value. It is valid only if the value is no text. latest is the entity that
+	// was counted last.
 	oldest, latest int64
 }
 
 // valueCountBytes is about the memory of a valueCount in a map, without its key.
-const valueCountBytes = 96
+const valueCountBytes = 112
 
 // value returns the counted value. A number is spelled as its oldest node spells it.
 func (c *valueCount) value(t *Tree, attribute string) (dust.Value, error) {
@@ -122,6 +200,13 @@ type facetPass struct {
 	keys      valuekey.Range
 	counts    map[string]*valueCount
 	bytes     int
+	// sources has the values of each counted node, by their indexes in numbered. It is full if the pass is no answer.
+	sources  *contributions
+	numbered []*valueCount
+}
+
+func newFacetPass(attribute string, keys valuekey.Range, isAnswer bool) *facetPass {
+	return &facetPass{attribute: attribute, keys: keys, counts: make(map[string]*valueCount), sources: &contributions{isFull: !isAnswer}}
 }
 
 func (p *facetPass) run(ctx context.Context, s *Search) error {
@@ -223,19 +308,29 @@ func (p *facetPass) countKey(entity int64, key string) {
 			return
 		}
 		c = &valueCount{key: strings.Clone(key), oldest: entity}
-		p.counts[c.key] = c
-		p.bytes += valueCountBytes + len(key)
+		p.insert(c)
 	}
 	if c.latest != entity {
 		c.count++
 		c.oldest, c.latest = min(c.oldest, entity), entity
+		p.sources.add(entity, c.number)
 	}
 	if p.bytes > maxSortBytes {
 		p.dropLaterHalf()
 	}
 }
 
+func (p *facetPass) insert(c *valueCount) {
+	p.counts[c.key] = c
+	p.bytes += valueCountBytes + len(c.key)
+	c.number = len(p.numbered)
+	if !p.sources.isFull {
+		p.numbered = append(p.numbered, c)
+	}
+}
+
 func (p *facetPass) dropLaterHalf() {
+	p.sources, p.numbered = &contributions{isFull: true}, nil
 	keys := slices.Sorted(maps.Keys(p.counts))
 	p.keys.To = keys[len(keys)/2] // no single value takes maxSortBytes, so one stays
 	for _, key := range keys[len(keys)/2:] {

@@ -29,9 +29,9 @@ func isSelective(scan *catalog.NodeScan) bool {
 }
 
 // costOfScan returns the cost of a scan of all nodes.
-func (s *Search) costOfScan(scan *catalog.NodeScan) (int64, error) {
-	rows, err := s.tree.tables.EstimateScan(scan)
-	rows += s.tree.editCount()
+func (t *Tree) costOfScan(scan *catalog.NodeScan) (int64, error) {
+	rows, err := t.tables.EstimateScan(scan)
+	rows += t.editCount()
 	switch {
 	case isSelective(scan):
 		return rows / 3, err
@@ -48,7 +48,7 @@ func (l scanList) cost(s *Search, _ int64) (int64, error) {
 	if !isSelective(l.scan) && len(s.query.names) == 0 && s.sieve.excluded.size() == 0 { // it would list every node
 		return unavailable, nil
 	}
-	return s.costOfScan(l.scan)
+	return s.tree.costOfScan(l.scan)
 }
 
 func (l scanList) read(s *Search, into *entitySet) (bool, error) {

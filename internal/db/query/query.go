@@ -87,20 +87,22 @@ const (
 
 // Query is a checked filter with its options. It is immutable, so goroutines may share it.
 type Query struct {
-	options  Options // with Digest in lower case, and without decorations in Path
-	filter   filter
-	doubts   []doubt
-	names    []pattern // a node's name must match all
-	nameLike string    // see Options.nameLike
-	path     pattern
-	order    order
-	cursor   *Cursor // nil without Options.After
+	options    Options    // with Digest in lower case, and without decorations in Path
+	document   dust.Value // the filter as it was given
+	filter     filter
+	typedTimes []*timeRange // what the typed conditions' times stand for
+	doubts     []doubt
+	names      []pattern // a node's name must match all
+	nameLike   string    // see Options.nameLike
+	path       pattern
+	order      order
+	cursor     *Cursor // nil without Options.After
 }
 
 // New checks a filter document and options. A null document is no filter. Typed times such as "yesterday" count from
 // now. All errors are refusals with the reason [tree.Invalid].
 func New(document dust.Value, o Options, now time.Time) (*Query, error) {
-	q := &Query{options: o, order: parseOrder(o.OrderBy)}
+	q := &Query{options: o, document: document, order: parseOrder(o.OrderBy)}
 	q.options.Digest = strings.TrimPrefix(strings.ToLower(strings.TrimSpace(o.Digest)), "sha256:")
 	if len(o.Path) > 1 {
 		q.options.Path = strings.TrimSuffix(strings.TrimPrefix(o.Path, "./"), "/")
@@ -165,7 +167,7 @@ func (q *Query) parseConditions(document dust.Value, now time.Time) error {
 			return tree.Within("condition "+tree.Quote(typed), err)
 		}
 	}
-	q.doubts = p.doubts
+	q.doubts, q.typedTimes = p.doubts, p.times
 	if q.options.Kind != kindSymlink {
 		return nil
 	}

@@ -31,7 +31,8 @@ import (
 //  3. Whenever that work has doubled, read the lists that cost a few times as much. The stream loads no node that they
 //     rule out. Change to a lookup once that costs no more either.
 //
-// So a search takes at most a few times as long as the better way would have.
+// So a search takes at most a few times as long as the better way would have. answer.go says how a repeated search
+// avoids that work.
 
 const (
 	// boldness is how many times the stream's wasted work a list or a lookup may cost.
@@ -79,6 +80,11 @@ type Search struct {
 	outside     *entitySet          // the nodes that are not searched; nil unless findOutside has found them
 	commitTimes map[int64]time.Time // by revision
 
+	memory memory
+	// matched has the positions of the matches so far, while mayLeaveMatches is set; see firstMatches.
+	matched         []position
+	mayLeaveMatches bool
+
 	matches  int
 	progress progress
 	isDone   bool
@@ -95,8 +101,9 @@ type progress struct {
 // tables that the search reads.
 func (q *Query) Search(names []string, top catalog.Node, revision int64) *Search {
 	s := &Search{
-		query: q, revision: revision, top: top, sieve: newSieve(&q.filter),
+		query: q, revision: revision, top: top, sieve: newSieve(&q.filter, false),
 		directories: make(map[int64]catalog.Node), commitTimes: make(map[int64]time.Time),
+		mayLeaveMatches: q.cursor == nil,
 	}
 	if len(names) > 0 {
 		s.topPath = "/" + strings.Join(names, "/")
@@ -124,22 +131,35 @@ func (s *Search) MayScan() bool { return s.source != nil || s.query.order.field 
 // search is not done. t must show the same state in every call.
 func (s *Search) NextPage(t *Tree) ([]Match, error) {
 	s.tree = t
-	defer func() { s.tree = nil }()
+	defer func() {
+		s.memory.work += t.work
+		s.tree = nil
+	}()
 	if s.source == nil {
+		earlier := s.recall(s.kindOfFirstMatches())
+		if earlier != nil { // correcting it may take long, which the first page must not
+			s.source = &recalled{earlier: earlier}
+			return nil, nil
+		}
 		s.beginStream()
 	}
 	var page []Match
+	var err error
 	mostMatches, bytes := max(firstPageMatches, s.matches), 0
 	for steps := 0; !s.isDone && steps < maxSteps && len(page) < mostMatches && bytes < maxPageBytes; steps++ {
-		m, size, err := s.step()
+		var m *Match
+		var size int
+		m, size, err = s.step()
 		if m != nil {
 			page, bytes = append(page, *m), bytes+size
+			s.noteMatch(m)
 		}
 		s.isDone = err != nil || s.matches > 0 && s.matches == s.query.options.Limit
-		if err != nil && !errors.Is(err, io.EOF) {
-			return page, err
-		}
 	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		return page, err
+	}
+	s.leaveFirstMatches(err != nil)
 	return page, nil
 }
 
@@ -162,13 +182,17 @@ func (s *Search) step() (m *Match, size int, err error) {
 		s.matches++
 		s.progress.matches++
 	case c != nil && c.wasLoaded:
-		s.progress.misses++
-		s.progress.wasted += costOfLoad
+		s.noteMiss(costOfLoad)
 	case c != nil:
-		s.progress.misses++
-		s.progress.wasted += costOfSkip
+		s.noteMiss(costOfSkip)
 	}
 	return m, size, err
+}
+
+func (s *Search) noteMiss(cost int64) {
+	s.progress.misses++
+	s.progress.wasted += cost
+	s.tree.work += cost
 }
 
 // chooseSource narrows the sieve if it is time to decide, and replaces a stream by a lookup if few candidates remain.
@@ -176,7 +200,8 @@ func (s *Search) step() (m *Match, size int, err error) {
 func (s *Search) chooseSource() error {
 	p := &s.progress
 	_, isLookup := s.source.(*lookup)
-	if isLookup || p.wasted < p.nextDecision || p.wasted < costOfLoad*p.matches {
+	_, isRecalled := s.source.(*recalled)
+	if isLookup || isRecalled || p.wasted < p.nextDecision || p.wasted < costOfLoad*p.matches {
 		return nil
 	}
 	p.nextDecision = max(2*p.wasted, firstWaste)

@@ -11,7 +11,7 @@ import (
 // The cost of work is counted in rows of an index. These are the costs of other work, as measured roughly.
 const (
 	costOfStatement = 4  // beginning a query of SQLite's
-	costOfParse     = 4  // reading and testing a value that has no key
+	costOfParse     = 4  // reading and testing a value that its key does not decide
 	costOfSkip      = 6  // passing over a node in a stream
 	costOfSeek      = 10 // finding one attribute of a node
 	costOfLoad      = 32 // loading a node with its attributes
@@ -78,44 +78,42 @@ type offer struct {
 type sieve struct {
 	unread []offer
 	// undecided has the parts of the filter that a node which passes the sieve can still fail.
-	undecided []*filter
-	included  *entitySet // nil until a list has been read that includes
-	excluded  entitySet  // used only while included is nil
+	undecided      []*filter
+	included       *entitySet // nil until a list has been read that includes
+	excluded       entitySet  // used only while included is nil
+	hasOnlyMatches bool       // included has no other nodes, and nothing is left to decide
 }
 
-// newSieve returns a sieve with the lists for the clauses of a filter.
-func newSieve(f *filter) *sieve {
+// newSieve returns a sieve with the lists for the clauses of a filter. isExact asks for lists that decide their clauses,
+// which cost more.
+func newSieve(f *filter, isExact bool) *sieve {
 	v := new(sieve)
 	for i := range f.conditions {
-		clause := &filter{conditions: f.conditions[i : i+1]}
-		v.undecided = append(v.undecided, clause)
-		if len(v.unread) < maxLists {
-			v.unread = append(v.unread, offersFor(clause)...)
-		}
+		v.undecided = append(v.undecided, &filter{conditions: f.conditions[i : i+1]})
 	}
-	for i, branches := range f.choices {
-		clause := &filter{choices: f.choices[i : i+1]}
-		v.undecided = append(v.undecided, clause)
-		if len(v.unread) < maxLists {
-			v.unread = append(v.unread, offer{list: &choiceList{branches: branches}, clause: clause})
-		}
+	for i := range f.choices {
+		v.undecided = append(v.undecided, &filter{choices: f.choices[i : i+1]})
 	}
+	v.offerUndecided(isExact)
 	return v
 }
 
-func (v *sieve) offer(l list) { v.unread = append(v.unread, offer{list: l}) }
-
-// offerExactLists replaces the unread lists by one that decides each undecided condition. Such a list reads the whole
-// values from the attribute index.
-func (v *sieve) offerExactLists() {
+// offerUndecided replaces the unread lists by those for the undecided clauses.
+func (v *sieve) offerUndecided(isExact bool) {
 	v.unread = nil
 	for _, clause := range v.undecided {
-		if len(clause.conditions) == 1 && len(v.unread) < maxLists {
-			c := &clause.conditions[0]
-			v.unread = append(v.unread, offer{list: newValueList(c), excludes: !c.needsValue(), clause: clause})
+		switch {
+		case len(v.unread) >= maxLists:
+			return
+		case clause.conditions != nil:
+			v.unread = append(v.unread, offersFor(clause, isExact)...)
+		default:
+			v.unread = append(v.unread, offer{list: &choiceList{branches: clause.choices[0], isExact: isExact}, clause: clause})
 		}
 	}
 }
+
+func (v *sieve) offer(l list) { v.unread = append(v.unread, offer{list: l}) }
 
 func (v *sieve) rejects(entity int64) bool {
 	if v.included != nil {
@@ -170,6 +168,7 @@ func (v *sieve) read(s *Search, i int) error {
 		listed.entities = slices.Clone(v.excluded.entities)
 	}
 	isExact, err := o.read(s, listed)
+	s.tree.work += listed.size()
 	if listed.isFull || errors.Is(err, catalog.ErrCorrupt) {
 		return nil
 	}
@@ -195,6 +194,7 @@ func (v *sieve) read(s *Search, i int) error {
 // choiceList lists the nodes that meet one of several filters.
 type choiceList struct {
 	branches []filter
+	isExact  bool // the lists of the branches should be exact
 	// For each branch, cost leaves a sieve and the index of its cheapest list.
 	sieves     []*sieve
 	firstLists []int
@@ -203,7 +203,7 @@ type choiceList struct {
 func (l *choiceList) cost(s *Search, most int64) (sum int64, _ error) {
 	l.sieves, l.firstLists = nil, nil
 	for i := 0; i < len(l.branches) && sum <= most; i++ {
-		v := newSieve(&l.branches[i])
+		v := newSieve(&l.branches[i], l.isExact)
 		first, cost, err := v.cheapest(s, most-sum, false)
 		if err != nil {
 			return 0, err

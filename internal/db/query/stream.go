@@ -17,11 +17,14 @@ type source interface {
 	// next returns the next candidate, or nil if it has only made progress. It returns io.EOF after the last
 	// candidate. A candidate together with an error says where the source has met damage, and the source continues.
 	next(s *Search) (*candidate, error)
+	// ahead returns the next candidates, as far as the source has found them. isAll is true if no others follow.
+	ahead() (_ []candidate, isAll bool)
 }
 
-// beginStream sets the first source of a search.
+// beginStream turns a search to the nodes after its position.
 func (s *Search) beginStream() {
 	o := &s.query.order
+	s.sieve.offer(countedList{})
 	if o.field == "" { // the windows of a field are such scans themselves
 		s.sieve.offer(scanList{s.query.nodeScan()})
 	}
@@ -84,6 +87,8 @@ func (p *pathStream) next(s *Search) (*candidate, error) {
 	return c, err
 }
 
+func (*pathStream) ahead() ([]candidate, bool) { return nil, false }
+
 // begin moves the walk to the search's position. If that is the start, it returns the searched node, which the walk
 // omits. The root is never a candidate.
 func (p *pathStream) begin(s *Search) (*candidate, error) {
@@ -125,6 +130,8 @@ func (k *keyStream) next(s *Search) (c *candidate, err error) {
 	}
 	return c, err
 }
+
+func (k *keyStream) ahead() ([]candidate, bool) { return k.window, false }
 
 // A window of an attribute has firstKeys keyed values. That number doubles up to usualKeys. It grows further, up to
 // mostKeys, while reading the unkeyed values takes longer than reading the keyed ones.
@@ -199,7 +206,7 @@ func newFieldWindows(s *Search) *fieldWindows {
 	w.scan.WithSizes = w.scan.WithSizes || q.order.field == fieldSize
 	w.scan.WithStoredTimes = q.order.field == fieldModified
 	// The stream costs a scan before its first candidate, so the first decision may spend as much.
-	cost, _ := s.costOfScan(&w.scan) // the scan meets the same error
+	cost, _ := s.tree.costOfScan(&w.scan) // the scan meets the same error
 	s.progress.wasted = cost / boldness
 	return w
 }

@@ -33,12 +33,15 @@ type Tree struct {
 	cache    *catalog.Lookup // nil in a transaction
 	edits    Edited          // nil outside a transaction
 	editTime time.Time
+	answers  *catalog.AnswerCache // nil in a transaction
+	// work is about the cost of what was read through this Tree, other than the matches themselves.
+	work int64
 }
 
 // Committed returns the Tree that a lookup shows.
 func Committed(l *catalog.Lookup) (*Tree, error) {
 	view, err := l.View()
-	return &Tree{state: view, tables: view, cache: l}, err
+	return &Tree{state: view, tables: view, cache: l, answers: l.Answers()}, err
 }
 
 // WithEdits returns the Tree of a transaction that reads view. An edited node without a stored time counts as modified
@@ -79,6 +82,7 @@ func (t *Tree) editedNodes() iter.Seq[*catalog.Node] {
 
 // value returns one attribute of a node, and whether the node has it.
 func (t *Tree) value(entity int64, name string) (value dust.Value, exists bool, err error) {
+	t.work += costOfSeek
 	var row catalog.AttributeRow
 	if t.isEdited(entity) {
 		row.Value, err = t.edits.Attribute(entity, name)
@@ -103,7 +107,10 @@ func (t *Tree) storedTime(entity int64) (time.Time, error) {
 
 // keyedValues is [catalog.View.KeyedValues] without the edited nodes.
 func (t *Tree) keyedValues(name string, keys valuekey.Range, from *catalog.KeyedValue, descending bool, fn func(catalog.KeyedValue) bool) error {
-	return t.tables.KeyedValues(name, keys, from, descending, func(v catalog.KeyedValue) bool { return t.isEdited(v.Entity) || fn(v) })
+	return t.tables.KeyedValues(name, keys, from, descending, func(v catalog.KeyedValue) bool {
+		t.work++
+		return t.isEdited(v.Entity) || fn(v)
+	})
 }
 
 // unkeyedValues calls fn with the parsed values that keyedValues omits. It may omit those whose keys are not in keys.
@@ -112,6 +119,7 @@ func (t *Tree) unkeyedValues(name string, keys valuekey.Set, isWanted func(entit
 	var bad error
 	buffer := make([]dust.Value, usualElements)
 	err := t.tables.UnkeyedValues(name, keys, func(entity int64, text []byte) bool {
+		t.work += costOfParse
 		if t.isEdited(entity) || !isWanted(entity) {
 			return true
 		}
@@ -169,7 +177,12 @@ func withParsed(entity int64, name string, text []byte, fn func(entity int64, va
 }
 
 // scanNodes is [catalog.View.ScanNodes] with the edits.
-func (t *Tree) scanNodes(scan *catalog.NodeScan, fn func(*catalog.ScannedNode) error) (err error) {
+func (t *Tree) scanNodes(scan *catalog.NodeScan, fn func(*catalog.ScannedNode) error) error {
+	cost, err := t.costOfScan(scan)
+	if err != nil {
+		return err
+	}
+	t.work += cost
 	for n := range t.editedNodes() {
 		scanned := catalog.ScannedNode{Node: *n}
 		if scan.WithStoredTimes {
@@ -193,6 +206,7 @@ func (t *Tree) scanNodes(scan *catalog.NodeScan, fn func(*catalog.ScannedNode) e
 // nodesOf calls fn with the node of each entity that has one. The entities must ascend. Unless withContent is set, a
 // node may lack its size and digest.
 func (t *Tree) nodesOf(entities []int64, withContent bool, fn func(*catalog.Node) error) error {
+	t.work += costOfSkip * int64(len(entities))
 	var others []int64
 	for _, entity := range entities {
 		if !withContent && !t.isEdited(entity) {

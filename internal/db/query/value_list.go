@@ -34,15 +34,18 @@ type valueList struct {
 }
 
 // offersFor returns the lists for a clause of one condition. If nodes without the attribute meet the condition, only
-// the nodes that fail it can be listed.
-func offersFor(clause *filter) (offers []offer) {
+// the nodes that fail it can be listed. isExact asks for lists that decide the clause.
+func offersFor(clause *filter, isExact bool) []offer {
 	c := &clause.conditions[0]
-	l, place := newValueList(c), valuekey.PlaceOf(c.name)
-	if !c.needsValue() {
-		l.terms, l.isExact = c.termsOfFailing(place), true
-		return []offer{{list: l, excludes: true, clause: clause}}
+	needsValue, place := c.needsValue(), valuekey.PlaceOf(c.name)
+	l := &valueList{name: c.name, keys: c.keys(needsValue), accepts: func(value dust.Value) bool { return c.holds(value, true) == needsValue }}
+	l.comparesTimes = slices.ContainsFunc(c.tests, func(t test) bool { return t.times != nil })
+	l.isExact = isExact || !needsValue // a node that is excluded is never examined
+	offers := []offer{{l, !needsValue, clause}}
+	if !needsValue {
+		l.terms = c.termsOfFailing(place)
+		return offers
 	}
-	offers = append(offers, offer{list: l, clause: clause})
 	demands := c.demands(place)
 	for i, terms := range demands[:min(len(demands), maxLists)] {
 		if i > 0 {
@@ -52,17 +55,6 @@ func offersFor(clause *filter) (offers []offer) {
 		l.terms, l.needsElements = terms, i > 0
 	}
 	return offers
-}
-
-// newValueList returns the list of the nodes that meet a condition, or of those that fail it if it needs no value. The
-// list has no terms.
-func newValueList(c *condition) *valueList {
-	needsValue := c.needsValue()
-	return &valueList{
-		name: c.name, keys: c.keys(needsValue),
-		accepts:       func(value dust.Value) bool { return c.holds(value, true) == needsValue },
-		comparesTimes: slices.ContainsFunc(c.tests, func(t test) bool { return t.times != nil }),
-	}
 }
 
 // termsOfFailing returns a set that has a term of every value at a place that fails the condition, or nil if there is
@@ -152,56 +144,61 @@ func (l *valueList) costAtWorst(s *Search, most int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	cost, err := l.costOfUnkeyed(s, nodes/2)
-	if err != nil || cost <= nodes/2 {
+	cost, readsAll, err := l.chooseUnkeyed(s, most)
+	if err != nil || !readsAll {
 		return nodes + cost, err
 	}
-	l.usesElements = false
 	// Without keys, this counts only what can outnumber the nodes, such as replaced values.
 	others, err := s.tree.tables.CountUnkeyedValues(l.name, nil, most/costOfParse+1)
 	return costOfParse * max(nodes, others), err
 }
 
-// costOfUnkeyed chooses how the unkeyed values are found.
-func (l *valueList) costOfUnkeyed(s *Search, most int64) (_ int64, err error) {
+// costOfUnkeyed is the part of cost for the unkeyed values.
+func (l *valueList) costOfUnkeyed(s *Search, most int64) (int64, error) {
+	cost, readsAll, err := l.chooseUnkeyed(s, most)
+	if err != nil || !readsAll {
+		return cost, err
+	}
+	l.unkeyed, err = s.tree.tables.CountUnkeyedValues(l.name, l.keys, most/costOfParse+1)
+	return costOfParse * l.unkeyed, err
+}
+
+// chooseUnkeyed chooses how the unkeyed values are found, and returns the cost of that. If there are many and all are
+// read, it reports readsAll instead, and has not counted them.
+func (l *valueList) chooseUnkeyed(s *Search, most int64) (_ int64, readsAll bool, err error) {
 	l.usesElements = false
 	tables := s.tree.tables
 	l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, fewUnkeyed)
 	if err != nil || l.unkeyed < fewUnkeyed {
-		return costOfParse * l.unkeyed, err
+		return costOfParse * l.unkeyed, false, err
 	}
-	byTerms, isPossible, err := l.costByTerms(s, most)
-	switch {
-	case err != nil && !errors.Is(err, catalog.ErrCorrupt):
-		return 0, err
-	case err != nil || !isPossible:
-		byTerms = unavailable
-	case !l.isExact: // a term costs less than a value
-		l.usesElements = true
-		return byTerms, nil
-	}
-	l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, min(most, byTerms)/costOfParse+1)
-	l.usesElements = byTerms <= min(most, costOfParse*l.unkeyed)
-	return min(byTerms, costOfParse*l.unkeyed), err
-}
-
-// costByTerms returns the cost of readElements. isPossible is false if the element index cannot serve the list, or
-// leaves more to examine than there is without it.
-func (l *valueList) costByTerms(s *Search, most int64) (_ int64, isPossible bool, _ error) {
-	tables := s.tree.tables
 	rest, err := l.costBeyondTerms(s, most)
 	if err == nil && rest <= most && rest >= costOfParse*l.unkeyed {
 		l.unkeyed, err = tables.CountUnkeyedValues(l.name, l.keys, rest/costOfParse+1)
 	}
-	if err != nil || rest > most || rest >= costOfParse*l.unkeyed {
+	var terms int64
+	if err == nil && rest <= most && rest < costOfParse*l.unkeyed {
+		terms, l.usesElements, err = l.costOfTerms(s, most-rest)
+	}
+	if errors.Is(err, catalog.ErrCorrupt) { // the element index is not needed
+		return 0, true, nil
+	}
+	return rest + terms, !l.usesElements, err
+}
+
+// costOfTerms returns the cost of reading the list's terms, and whether that is cheaper than reading all values.
+func (l *valueList) costOfTerms(s *Search, most int64) (cost int64, isCheaper bool, err error) {
+	if !l.isExact {
+		cost, err = costOfRanges(l.terms, most, s.tree.tables.CountTerms)
+		return cost, err == nil, err
+	}
+	nodes, err := s.tree.estimateNodes()
+	if err != nil {
 		return 0, false, err
 	}
-	costOfTerm := int64(1)
-	if l.isExact {
-		costOfTerm = costOfSeek
-	}
-	terms, err := costOfRanges(l.terms, (most-rest)/costOfTerm, tables.CountTerms)
-	return rest + terms*costOfTerm, true, err
+	allValues := nodes * costOfParse / 2 // most arrays are flat, and so take half the time
+	rows, err := costOfRanges(l.terms, min(most, allValues)/costOfSeek, s.tree.tables.CountTerms)
+	return rows * costOfSeek, err == nil && rows*costOfSeek <= allValues, err
 }
 
 // costBeyondTerms returns the cost of the values that readElements examines.
@@ -235,6 +232,7 @@ func (l *valueList) read(s *Search, into *entitySet) (isExact bool, err error) {
 	for _, keys := range l.keys.Intersect(valuekey.Scalars()) {
 		if l.comparesTimes {
 			err = t.tables.KeyedValues(l.name, keys, nil, false, func(v catalog.KeyedValue) bool {
+				t.work += costOfParse
 				text, isText := valuekey.Text(v.Key)
 				return isText && !l.accepts(dust.NewString(text)) || add(v.Entity)
 			})
@@ -264,12 +262,23 @@ func (l *valueList) readElements(s *Search, add func(entity int64) bool) error {
 		failed = cmp.Or(failed, err)
 		return err == nil && (!exists || !l.accepts(value) || add(entity))
 	}
-	withTerm := add
-	if l.isExact {
-		withTerm = examine
+	buffer := make([]dust.Value, usualElements)
+	examineArray := func(entity int64, json []byte) bool {
+		s.tree.work += costOfSeek
+		array, isFlat := dust.ParseFlatArray(json, buffer)
+		if !isFlat {
+			return examine(entity)
+		}
+		return !l.accepts(array) || add(entity)
 	}
 	for _, terms := range l.terms {
-		if err := tables.EntitiesWithTerms(terms, withTerm); err != nil {
+		var err error
+		if l.isExact {
+			err = tables.ArraysWithTerms(l.name, terms, examineArray)
+		} else {
+			err = tables.EntitiesWithTerms(terms, add)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -30,6 +30,7 @@ type typedParser struct {
 	now    time.Time // in the zone of the person
 	values int       // counts toward MaxValues
 	doubts []doubt
+	times  []*timeRange // of all tests that compare times
 	// hasWordsAsBound is true if a value is compared with several unquoted words that are neither a time nor a number.
 	hasWordsAsBound bool
 }

@@ -58,6 +58,9 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 	if errYear == nil {
 		t.times = c.times(year, year.AddDate(1, 0, 0))
 	}
+	if t.times != nil {
+		p.times = append(p.times, t.times)
+	}
 	t.isNegated = c.sign == "!="
 	return filter{conditions: []condition{{c.name, []test{t}}}}, err
 }

@@ -34,7 +34,7 @@ import (
 // CommitStamp is a value that every commit changes.
 type CommitStamp = [48]byte
 
-// MemoryBudget grants memory to the row cache, in bytes. The cache never calls a MemoryBudget while it holds a lock.
+// MemoryBudget grants memory to the catalog's caches, in bytes. A cache never calls a MemoryBudget while it holds a lock.
 type MemoryBudget interface {
 	// TryReserve reports whether a borrower that already holds has bytes may take more bytes in addition.
 	TryReserve(has, more int64) bool
@@ -151,11 +151,11 @@ type rowCache struct {
 	tableState          tableState // the state that the cached rows belong to; used only in a read-only catalog
 }
 
-// SetBudget enables the row cache, with memory from b. Call it before the first [Catalog.WithLookup].
-func (c *Catalog) SetBudget(b MemoryBudget) { c.cache.budget = b }
+// SetBudget enables the row cache and the cache of answers, with memory from b. Call it before the first [Catalog.WithLookup].
+func (c *Catalog) SetBudget(b MemoryBudget) { c.cache.budget, c.answers.budget = b, b }
 
-// DropCache frees the cached rows and pages, and returns their memory to the budget. It reports whether any memory
-// was returned.
+// DropCache frees the cached rows, pages and answers, and returns their memory to the budget. It reports whether any
+// memory was returned.
 func (c *Catalog) DropCache() bool {
 	m := &c.cache
 	lent := c.lookupConn.drop()
@@ -166,7 +166,8 @@ func (c *Catalog) DropCache() bool {
 	if lent > 0 {
 		m.budget.Release(lent)
 	}
-	return lent > 0
+	hadAnswers := c.answers.drop()
+	return lent > 0 || hadAnswers
 }
 
 func (m *rowCache) get(k cacheKey) *cachedRow {

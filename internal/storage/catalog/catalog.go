@@ -61,6 +61,7 @@ type Catalog struct {
 	digests    digestFilter
 	walLimiter walLimiter
 	cache      rowCache
+	answers    AnswerCache
 	lookupConn lookupConn
 	// versionsEndedByWriter tracks the node versions that this catalog's own commits ended.
 	versionsEndedByWriter endedVersions
@@ -360,6 +361,9 @@ func (c *Catalog) commit(t *Tx) error {
 	err := t.conn.exec(`COMMIT`)
 	if err == nil && t.hasTotals && !t.cacheInvalidation.all {
 		t.conn.lastCounters = new(t.counters)
+	}
+	if t.purges {
+		c.answers.drop()
 	}
 	c.warmCacheReadsLeft.Store(maxWarmCacheReads)
 	return err

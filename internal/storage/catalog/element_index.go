@@ -387,3 +387,20 @@ func (v *View) CountTerms(terms valuekey.Range, most int64) (int64, error) {
 func (v *View) EntitiesWithTerms(terms valuekey.Range, fn func(entity int64) bool) error {
 	return v.conn.queryInts(`SELECT entity`+withTerms, fn, []byte(terms.From), []byte(terms.To))
 }
+
+// ArraysWithTerms is like [View.EntitiesWithTerms], but also gives each entity's value of an attribute at the view's
+// revision, if the attribute index has that value as a current array. Otherwise the value is nil. It is compact JSON,
+// and is valid only during the call. The rows are not verified.
+func (v *View) ArraysWithTerms(name string, terms valuekey.Range, fn func(entity int64, array []byte) bool) error {
+	isIndexed, err := v.isIndexed(name)
+	if err != nil {
+		return err
+	}
+	if !isIndexed {
+		return v.EntitiesWithTerms(terms, func(entity int64) bool { return fn(entity, nil) })
+	}
+	const array = `(SELECT value` + currentWithKey + existedThen + ` AND entity = element.entity)`
+	return v.conn.query(`SELECT entity, `+array+` FROM element WHERE anchor = 0 AND term >= ?4 AND term < ?5`,
+		func(s *sqlite3.Stmt) (bool, error) { return fn(s.ColumnInt64(0), s.ColumnRawBlob(1)), nil },
+		[]byte(name), v.at, []byte(valuekey.Array), []byte(terms.From), []byte(terms.To))
+}

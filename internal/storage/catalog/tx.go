@@ -41,6 +41,7 @@ type Tx struct {
 	termChanges     []termChange // the changes of the element index that are not written yet
 	// needsElementIndex is true if the file lacks the element index, and this Tx has written a value that belongs in it.
 	needsElementIndex bool
+	purges            bool // this Tx deletes nodes from all revisions
 }
 
 // counters caches numbers that a Tx reads from the tables. Each is zero until it is first read. There is only one

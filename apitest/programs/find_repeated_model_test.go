@@ -1,0 +1,330 @@
+package programs
+
+import (
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"os/exec"
+	"path"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/storage/container"
+	"github.com/stardustdb/stardust/internal/testing/access"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/plant"
+	"github.com/stardustdb/stardust/objectstore"
+	"github.com/stardustdb/stardust/objectstore/memory"
+)
+
+// repeatModel asks the same queries after every kind of change, through handles that stay open and remember every
+// answer.
+type repeatModel struct {
+	*findModel
+	file     string
+	queries  []modelQuery
+	writer   *stardust.DB
+	askers   map[string]*stardust.DB
+	catchUp  func()       // brings the askers that have files of their own up to date
+	failures atomic.Int32 // how many of the writer's next changes of the disk fail
+}
+
+// keepEveryAnswer makes a small database remember and correct its answers as a large one does.
+func keepEveryAnswer(db *stardust.DB) { access.Engine(db).Catalog.Answers().AddedCost.Store(1 << 30) }
+
+func newRepeatModel(t *testing.T, seed uint64) *repeatModel {
+	return &repeatModel{findModel: newFindModel(t, seed), file: newPath(t), askers: make(map[string]*stardust.DB), catchUp: func() {}}
+}
+
+func (m *repeatModel) sharedOptions() *stardust.Options {
+	options := &stardust.Options{Shared: true, LockTimeout: time.Minute, Now: m.now, Logger: slog.New(slog.DiscardHandler)}
+	options.Plugins.Objects = new(stardust.ObjectsPlugin)
+	access.SetHook(options, func(_ container.Op, do func() error) error {
+		if m.failures.Load() > 0 && m.failures.Add(-1) >= 0 {
+			return syscall.EIO
+		}
+		return do()
+	})
+	return options
+}
+
+func (m *repeatModel) openShared(name string) *stardust.DB {
+	m.askers[name], _ = openAt(m.t, m.file, m.sharedOptions())
+	return m.askers[name]
+}
+
+// fill writes the first tree, and chooses the queries. The fixed ones have many matches, and notice a directory's move.
+func (m *repeatModel) fill() {
+	m.commit(m.writer.Tree(), 90)
+	ok(m.t, errorOf(m.writer.Tree().Transact(func(b *stardust.Batch) (err error) {
+		for i := 0; i < 6 && err == nil; i++ {
+			err = b.WriteFile(fmt.Sprint("/", []string{"d", "d.e"}[i%2], "/box/inner/", i), nil, &stardust.PutOptions{Parents: true, Attributes: m.attributes()})
+		}
+		return err
+	})))
+	for _, o := range []stardust.FindOptions{{OrderBy: "-$modified", Limit: 4}, {Limit: 12}, {OrderBy: "a", Limit: 30}} {
+		m.queries = append(m.queries, modelQuery{top: []string{"/", "/d", "/d"}[len(m.queries)], facet: "b", options: o})
+	}
+	for nodes := scan(m.t, m.writer.Tree(), "/"); len(m.queries) < 9; {
+		m.queries = append(m.queries, m.query(nodes))
+	}
+	m.ask("at first")
+}
+
+// ask repeats the queries in the latest revision.
+func (m *repeatModel) ask(what string) {
+	m.catchUp()
+	latest, err := m.writer.Snapshot()
+	ok(m.t, err)
+	m.askAt(what, latest.Revision(), m.queries)
+}
+
+// askAt leaves out some queries, so that answers of different ages meet the next change.
+func (m *repeatModel) askAt(what string, revision int64, queries []modelQuery) {
+	at := func(db *stardust.DB) stardust.Tree {
+		keepEveryAnswer(db)
+		snapshot, err := db.AsOf(revision)
+		ok(m.t, err)
+		return snapshot.Tree()
+	}
+	nodes := scan(m.t, at(m.writer), "/")
+	for i, q := range queries {
+		if q.top != "/" && !slices.ContainsFunc(nodes, func(n scanned) bool { return n.path == q.top }) {
+			continue
+		}
+		want := expectedMatches(nodes, q.top, q.meant, &q.options)
+		for _, name := range slices.Sorted(maps.Keys(m.askers)) {
+			if i < 2 || m.IntN(3) == 0 {
+				m.check(fmt.Sprintf("%s, %s at %d", what, name, revision), at(m.askers[name]), &q, want)
+			}
+		}
+	}
+}
+
+func (m *repeatModel) put(at string) stardust.Record {
+	m.seconds.Add(1)
+	record, err := m.writer.Tree().WriteFile(at, fmt.Append(nil, m.Uint32()), &stardust.PutOptions{Parents: true, Attributes: m.attributes()})
+	ok(m.t, err)
+	return record
+}
+
+func (m *repeatModel) forget(o *stardust.ForgetOptions) {
+	m.seconds.Add(3600) // beyond any grace period
+	ok(m.t, errorOf(m.writer.Forget(m.t.Context(), o)))
+}
+
+// move moves a directory of two files into the searched directory, and returns a function that moves it back.
+func (m *repeatModel) move() (back func()) {
+	outside, tree := fmt.Sprint("/box", m.Uint32()), m.writer.Tree()
+	m.put(outside + "/one")
+	m.put(outside + "/deep/two")
+	m.put("/d/anchor")
+	m.ask("before a move")
+	kept, err := m.writer.Snapshot()
+	ok(m.t, err, m.writer.SetTag(m.t.Context(), "kept", kept.Revision()), errorOf(tree.Rename(outside, "/d"+outside, nil)))
+	m.ask("after a move")
+	return func() {
+		ok(m.t, errorOf(tree.Transact(func(b *stardust.Batch) error {
+			ok(m.t, b.Rename("/d"+outside, outside, nil))
+			return b.Patch(outside, m.attributes(), 0)
+		})))
+	}
+}
+
+// changes are the changes that any writer can make.
+func (m *repeatModel) changes() map[string]func() {
+	t := m.t
+	return map[string]func(){
+		"edits": func() { m.commit(m.writer.Tree(), 30) },
+		"a page that empties": func() {
+			newest, err := findAll(m.writer.Tree(), "/", nil, &stardust.FindOptions{Kind: "file", OrderBy: "-$modified", Limit: 10})
+			for _, match := range newest {
+				ok(t, err, m.writer.Tree().Delete(match.Path, nil))
+			}
+		},
+		"an erase": func() { m.eraseSomething(m.writer) },
+		"a file that is forgotten whole": func() {
+			at := fmt.Sprint("/d/brief", m.Uint32())
+			m.put(at)
+			m.ask("before a removal")
+			ok(t, m.writer.Tree().Delete(at, nil))
+			m.put("/d/anchor")
+			m.forget(&stardust.ForgetOptions{KeepLast: 1})
+		},
+		"a move that is undone and forgotten": func() {
+			m.move()()
+			m.forget(&stardust.ForgetOptions{KeepLast: 1})
+		},
+		"a forgotten version": func() {
+			at := fmt.Sprint("/d/versions", m.Uint32())
+			m.put(at)
+			second := m.put(at)
+			m.put(at)
+			m.catchUp()
+			// No other query has this condition, so its answers are those of the past.
+			ofThePast := []modelQuery{{top: "/d", facet: "a", options: stardust.FindOptions{Since: second.Revision - 1}}}
+			m.askAt("before a version goes", second.Revision, ofThePast)
+			ok(t, errorOf(m.writer.ForgetVersions(t.Context(), []stardust.Record{second})))
+			m.catchUp()
+			m.askAt("after a version has gone", second.Revision, ofThePast)
+		},
+		"a look at the past": func() {
+			past, err := m.writer.Snapshot()
+			ok(t, err)
+			m.move()
+			m.askAt("in the past", past.Revision(), m.queries)
+		},
+	}
+}
+
+// changesOfAFile are the changes that need a file without a bucket.
+func (m *repeatModel) changesOfAFile(replica *stardust.DB, store objectstore.Store) map[string]func() {
+	t := m.t
+	whileClosed := func(change func()) {
+		ok(t, m.askers["the guest"].Close(), m.writer.Close())
+		change()
+		m.writer = m.openShared("the holder")
+		m.openShared("the guest")
+	}
+	return map[string]func(){
+		"a compaction": func() { ok(t, errorOf(m.writer.Compact(t.Context(), nil))) },
+		"a failed commit": func() {
+			m.failures.Store(1)
+			_, err := m.writer.Tree().Patch(pick(m.findModel, scan(t, m.writer.Tree(), "/")...).path, m.attributes(), nil)
+			if m.failures.Swap(0) == 0 && err == nil {
+				t.Logf("seed %d: the commit has got over its failure", m.seed)
+			}
+			m.ask("after a failure")
+			m.commit(m.writer.Tree(), 3)
+		},
+		"a takeover": func() {
+			ok(t, m.writer.Close())
+			m.writer, m.askers["the holder"] = m.askers["the guest"], m.askers["the guest"]
+			m.commit(m.writer.Tree(), 3)
+			m.openShared("the guest")
+		},
+		"a kill, while an index is built": func() {
+			whileClosed(func() {
+				runSQL(t, m.file, dropElementIndex)
+				m.editInAChildThatDies(m.file)
+			})
+		},
+		"a pull that reloads the replica": func() {
+			ok(t, errorOf(replica.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1, Detach: true})))
+			m.commit(m.writer.Tree(), 3)
+			m.forget(&stardust.ForgetOptions{KeepLast: 3})
+			ok(t, errorOf(bucketdb.Push(t.Context(), m.writer, store, nil)))
+		},
+	}
+}
+
+func (m *repeatModel) run(changes map[string]func()) {
+	names := slices.Sorted(maps.Keys(changes))
+	for _, i := range m.Perm(len(names)) {
+		m.commit(m.writer.Tree(), pick(m.findModel, 1, 3))
+		changes[names[i]]()
+		m.ask("after " + names[i])
+	}
+}
+
+func TestARepeatedQueryFindsWhatAScanFinds(t *testing.T) {
+	t.Parallel()
+	need.NotOnWindows(t, need.NoGuests)
+	kit.EachSeed(t, need.Seeds(t, 1, 100), func(t *testing.T, seed uint64) {
+		m, store, replicaFile := newRepeatModel(t, seed), memory.New(nil), newPath(t)
+		m.writer = m.openShared("the holder")
+		m.openShared("the guest")
+		m.askers["a reader"], _ = openAt(t, m.file, &stardust.Options{ReadOnly: true})
+		write(t, m.writer.Tree(), "/first", "")
+		ok(t, errorOf(bucketdb.Push(t.Context(), m.writer, store, nil)), errorOf(bucketdb.Clone(t.Context(), store, replicaFile, nil)))
+		replica := m.open(replicaFile)
+		m.askers["a replica"] = replica
+		m.catchUp = func() {
+			ok(t, errorOf(bucketdb.Push(t.Context(), m.writer, store, nil)), errorOf(bucketdb.Pull(t.Context(), replica, store, nil)))
+		}
+		m.fill()
+		changes := m.changes()
+		maps.Copy(changes, m.changesOfAFile(replica, store))
+		m.run(changes)
+	})
+}
+
+func TestARepeatedQueryOfALiveFileFindsWhatAScanFinds(t *testing.T) {
+	t.Parallel()
+	kit.EachSeed(t, need.Seeds(t, 1, 100), func(t *testing.T, seed uint64) {
+		m, store := newRepeatModel(t, seed), memory.New(nil)
+		open := func() *bucketdb.DB {
+			options := &stardust.Options{Now: m.now, Plugins: stardust.Plugins{Objects: new(stardust.ObjectsPlugin)}}
+			live, err := bucketdb.Open(t.Context(), store, newPath(t), &bucketdb.LiveOptions{Database: options, Now: m.now})
+			ok(t, err)
+			t.Cleanup(func() { _ = live.Close() })
+			return live
+		}
+		one, other := open(), open()
+		m.writer, m.askers["the writer"], m.askers["another machine"] = one.DB, one.DB, other.DB
+		m.catchUp = func() { ok(t, other.Sync(t.Context())) }
+		m.fill()
+		changes := m.changes()
+		changes["a write that comes too late, and is planned again"] = func() {
+			write(t, other.Tree(), fmt.Sprint("/d/elsewhere", m.Uint32()), "")
+			m.put("/d/anchor")
+		}
+		m.run(changes)
+	})
+}
+
+// The last release holds the file here, and makes every commit. Its commands then forget and erase.
+func TestARepeatedQueryBesideTheLastReleaseFindsWhatAScanFinds(t *testing.T) {
+	need.BeforeRelease(t)
+	need.NotOnWindows(t, need.NoGuests)
+	program := buildRelease(t, "59ff440d")
+	kit.EachSeed(t, need.Seeds(t, 2, 20), func(t *testing.T, seed uint64) {
+		m := newRepeatModel(t, seed)
+		ok(t, m.open(m.file).Close())
+		holder := exec.CommandContext(t.Context(), program, "serve", m.file, "--listen", "127.0.0.1:0")
+		holder.Stderr = io.Discard
+		ok(t, holder.Start())
+		defer func() {
+			_ = holder.Process.Kill()
+			_ = holder.Wait()
+		}()
+		kit.Eventually(t, "it serves", func() bool { return container.AcceptsGuests(m.file, container.RankShared) })
+		m.writer = m.openShared("a guest")
+		m.askers["a reader"], _ = openAt(t, m.file, &stardust.Options{ReadOnly: true})
+		m.fill()
+		changes := m.changes()
+		run := func(arguments ...string) { kit.Run(t, exec.CommandContext(t.Context(), program, arguments...)) }
+		changes["its commands"] = func() {
+			at := fmt.Sprint("/d/by-command", m.Uint32())
+			m.put(path.Join(at, "file"))
+			run("patch", m.file, at, `{"a": -1.5, "b": [1]}`)
+			m.ask("after its patch")
+			run("forget", m.file, "--keep-last", "1")
+			m.ask("after its forget")
+			run("forget", m.file, "--path", at)
+		}
+		m.run(changes)
+	})
+}
+
+func TestPlantedBugsOfRepeatedQueriesAreCaught(t *testing.T) {
+	need.Long(t)
+	const changes, query = "../../internal/storage/catalog/changes.go", "../../internal/db/query/"
+	for name, bug := range map[string]plant.Bug{
+		"a forget names no node":         {File: changes, Right: "for _, record := range c.records {", Wrong: "for _, record := range c.records[:0] {"},
+		"a forget hides a move":          {File: changes, Right: "mayHaveMoved := after <", Wrong: "mayHaveMoved := false && after <"},
+		"a move takes nothing along":     {File: changes, Right: "slices.ContainsFunc(facts, moves)", Wrong: "slices.ContainsFunc(facts[:0], moves)"},
+		"the past is the present":        {File: changes, Right: "after, through := min(then.revision, now.revision)", Wrong: "after, through := then.revision"},
+		"a page has no end":              {File: query + "first_matches.go", Right: "isAll || hasEnded", Wrong: "isAll || hasEnded || s.isDone"},
+		"a number keeps an old spelling": {File: query + "facets.go", Right: "slices.ContainsFunc(lackOldest, needsOldest)", Wrong: "slices.ContainsFunc(lackOldest[:0], needsOldest)"},
+	} {
+		t.Run(name, func(t *testing.T) { bug.Check(t, "TestARepeatedQueryFindsWhatAScanFinds") })
+	}
+}
