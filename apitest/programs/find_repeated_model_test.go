@@ -2,7 +2,6 @@ package programs
 
 import (
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
 	"os/exec"
@@ -28,12 +27,12 @@ import (
 // answer.
 type repeatModel struct {
 	*findModel
-	file     string
-	queries  []modelQuery
-	writer   *stardust.DB
-	askers   map[string]*stardust.DB
-	catchUp  func()       // brings the askers that have files of their own up to date
-	failures atomic.Int32 // how many of the writer's next changes of the disk fail
+	file       string
+	queries    []modelQuery
+	writer     *stardust.DB
+	askers     map[string]*stardust.DB
+	catchUp    func()      // brings the askers that have files of their own up to date
+	failsFlush atomic.Bool // the next flush of SQLite's log fails
 }
 
 // keepEveryAnswer makes a small database remember and correct its answers as a large one does.
@@ -46,8 +45,8 @@ func newRepeatModel(t *testing.T, seed uint64) *repeatModel {
 func (m *repeatModel) sharedOptions() *stardust.Options {
 	options := &stardust.Options{Shared: true, LockTimeout: time.Minute, Now: m.now, Logger: slog.New(slog.DiscardHandler)}
 	options.Plugins.Objects = new(stardust.ObjectsPlugin)
-	access.SetHook(options, func(_ container.Op, do func() error) error {
-		if m.failures.Load() > 0 && m.failures.Add(-1) >= 0 {
+	access.SetHook(options, func(op container.Op, do func() error) error {
+		if op.WAL && op.Kind == container.OpSync && m.failsFlush.Swap(false) {
 			return syscall.EIO
 		}
 		return do()
@@ -196,10 +195,10 @@ func (m *repeatModel) changesOfAFile(replica *stardust.DB, store objectstore.Sto
 	return map[string]func(){
 		"a compaction": func() { ok(t, errorOf(m.writer.Compact(t.Context(), nil))) },
 		"a failed commit": func() {
-			m.failures.Store(1)
-			_, err := m.writer.Tree().Patch(pick(m.findModel, scan(t, m.writer.Tree(), "/")...).path, m.attributes(), nil)
-			if m.failures.Swap(0) == 0 && err == nil {
-				t.Logf("seed %d: the commit has got over its failure", m.seed)
+			m.failsFlush.Store(true)
+			_, err := m.writer.Tree().WriteFile("/d/failed", nil, &stardust.PutOptions{Parents: true, Attributes: m.attributes()})
+			if err == nil {
+				t.Fatalf("seed %d: the commit has not failed", m.seed)
 			}
 			m.ask("after a failure")
 			m.commit(m.writer.Tree(), 3)
@@ -289,7 +288,6 @@ func TestARepeatedQueryBesideTheLastReleaseFindsWhatAScanFinds(t *testing.T) {
 		m := newRepeatModel(t, seed)
 		ok(t, m.open(m.file).Close())
 		holder := exec.CommandContext(t.Context(), program, "serve", m.file, "--listen", "127.0.0.1:0")
-		holder.Stderr = io.Discard
 		ok(t, holder.Start())
 		defer func() {
 			_ = holder.Process.Kill()
