@@ -394,7 +394,7 @@ func (b *Batch) Put(path string, from io.Reader, options *PutOptions) error {
 		if _, err := stream.ReadFrom(from); err != nil {
 			return nil, err
 		}
-		return stream.detachDraft()
+		return b.tree.db.detachDraft(opBatch, &Upload{stream})
 	})
 }
 
@@ -470,18 +470,16 @@ func (b *Batch) HoldFile(path string, data []byte, options *PutOptions) (held bo
 // PutUpload adds an edit that finishes an upload as the file at path, as [Tree.PutUpload] does. Afterwards the only
 // valid call on the upload is Close.
 func (b *Batch) PutUpload(path string, upload *Upload, options *PutOptions) error {
-	return b.addFile(path, options, func() (*payload.Draft, error) {
-		stream := upload.pluginStream()
-		if stream == nil || stream.db != b.tree.db {
-			return nil, invalidArgumentError("upload: does not belong to this database")
-		}
-		return stream.detachDraft()
-	})
+	return b.addFile(path, options, func() (*payload.Draft, error) { return b.tree.db.detachDraft(opBatch, upload) })
 }
 
 // detachDraft ends an upload and returns its staged content. The caller must publish or abandon the draft.
-func (s *PluginStream) detachDraft() (d *payload.Draft, err error) {
-	err = s.withUpload(opBatch, func(u *payload.Upload) (err error) {
+func (db *DB) detachDraft(op string, upload *Upload) (d *payload.Draft, err error) {
+	s := upload.pluginStream()
+	if s == nil || s.db != db {
+		return nil, invalidArgumentError("upload: does not belong to this database")
+	}
+	err = s.withUpload(op, func(u *payload.Upload) (err error) {
 		d, err = s.takeDraft(u)
 		return err
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/db/payload"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
@@ -323,8 +324,11 @@ type NewNode struct {
 	// Under, if not zero, creates the node inside a directory that appears earlier in the same Create call, instead
 	// of in Parent. It is that directory's position in the call, counting from 1.
 	Under int
-	// Digest is the published payload of a file. Nil makes a directory.
+	// Digest is the published payload of a file. Without it and without Upload, the node is a directory.
 	Digest *Digest
+	// Upload is the content of a file, instead of Digest. The commit that creates the node also publishes the content.
+	// Afterwards the only valid call on the upload is Close, even if Create has failed.
+	Upload *Upload
 	// File, if not nil, is file system metadata that is stored with the node in the same commit.
 	File *FileAttributes
 	// Attributes, if not nil, are stored with the node in the same commit; see [PutOptions.Attributes].
@@ -346,7 +350,12 @@ func (v Tree) Create(nodes ...NewNode) ([]Record, error) {
 	if err != nil {
 		return nil, withOp(opCreate, err)
 	}
-	r, err := v.apply(changeOf(edits...))
+	change := changeOf(edits...)
+	err = v.db.attachUploads(change, nodes)
+	if err != nil {
+		return nil, withOp(opCreate, err)
+	}
+	r, err := v.apply(change)
 	if refused, ok := errors.AsType[*commit.EditError](err); ok {
 		err = tree.Within(fmt.Sprintf("nodes[%d]", refused.Index), refused.Err)
 	}
@@ -419,12 +428,34 @@ func (db *DB) createEdits(nodes []NewNode) ([]commit.Edit, error) {
 		}
 		at := commit.Target{Entity: n.Parent, Under: n.Under, Names: []string{n.Name}}
 		edits[i] = commit.Edit{Verb: commit.Mkdir, At: at, New: true, File: attributes, Changes: changes}
-		if n.Digest != nil {
-			edits[i].Verb, edits[i].Digest = commit.Put, *n.Digest
+		if n.isFile() {
+			edits[i].Verb, edits[i].Digest = commit.Put, orZero(n.Digest)
 		}
 	}
 	return edits, nil
 }
+
+// attachUploads ends the uploads of new nodes, and makes each the content of its edit in a change.
+func (db *DB) attachUploads(change *engine.Change, nodes []NewNode) error {
+	for i, n := range nodes {
+		if n.Upload == nil {
+			continue
+		}
+		d, err := db.detachDraft(opCreate, n.Upload)
+		if err != nil {
+			change.AbandonDrafts()
+			return err
+		}
+		if change.Drafts == nil {
+			change.Drafts = make([]*payload.Draft, len(nodes))
+		}
+		change.Drafts[i] = d
+		engine.AttachDraft(&change.List[i], d)
+	}
+	return nil
+}
+
+func (n *NewNode) isFile() bool { return n.Digest != nil || n.Upload != nil }
 
 // check validates the node's name and parent. before has the nodes that precede n in the same Create call.
 func (n *NewNode) check(before []NewNode) error {
@@ -435,13 +466,15 @@ func (n *NewNode) check(before []NewNode) error {
 		return err
 	}
 	switch {
+	case n.Digest != nil && n.Upload != nil:
+		return invalidArgumentError("Upload: conflicts with Digest; give only one")
 	case n.Under == 0:
 		return nil
 	case n.Parent != 0:
 		return invalidArgumentError("under: conflicts with parent; give only one")
 	case n.Under < 0 || n.Under > len(before):
 		return invalidArgumentError("under: %d is not the position of an earlier node; the first is 1", n.Under)
-	case before[n.Under-1].Digest != nil:
+	case before[n.Under-1].isFile():
 		return invalidArgumentError("under: %d is the position of nodes[%d], a file, not a directory", n.Under, n.Under-1)
 	}
 	return nil

@@ -82,7 +82,7 @@ func (o Objects) Manifest(ctx context.Context, digest stardust.Digest) (manifest
 }
 
 // Create is [stardust.Tree.Create]. The server's operation has no place for
-// NewNode.File, which must be nil.
+// NewNode.File and NewNode.Upload, which must be nil.
 func (o Objects) Create(ctx context.Context, nodes ...stardust.NewNode) (records []stardust.Record, err error) {
 	type node struct {
 		Name   string           `json:"name"`
@@ -94,6 +94,9 @@ func (o Objects) Create(ctx context.Context, nodes ...stardust.NewNode) (records
 	for i, n := range nodes {
 		if n.File != nil {
 			return nil, fmt.Errorf("nodes[%d].File: the server's create takes no attributes; patch the node", i)
+		}
+		if n.Upload != nil {
+			return nil, fmt.Errorf("nodes[%d].Upload: the server's create takes only the digest of a published payload", i)
 		}
 		in[i] = node{n.Name, n.Parent, n.Under, n.Digest}
 	}

@@ -60,6 +60,12 @@ func (f *file) commitLocked(request context.Context) error {
 	}
 	s := f.view.beginChange(cmp.Or(threadOf(request), f.writer), f.slot())
 	defer s.end()
+	if f.written && f.identity.entity.Load() == 0 && f.draft.Size() <= maxOneWrite {
+		err := f.commitWithContent(request, s)
+		if !errors.Is(err, errNeedsTwoWrites) {
+			return err
+		}
+	}
 	digest, base, err := f.storeContent(request)
 	if !f.isDirty() { // the file was removed during the upload
 		if base != nil {
@@ -84,17 +90,68 @@ func (f *file) commitLocked(request context.Context) error {
 		}
 		return err
 	}
-	f.pending, f.edited, f.emptied, f.dirtyChecks = change{}, false, false, 0
+	if f.written {
+		f.setBaseContent(base)
+	}
+	f.noteCommitted(digest)
+	return err
+}
+
+// maxOneWrite is the largest size, in bytes, of a new file whose content and node are one write. No signal ends that
+// write, and calls on the file wait for it. Beside the content of a larger file, one more flush costs little.
+const maxOneWrite = 4 << 20
+
+// errNeedsTwoWrites says that commitWithContent has committed nothing, and that the content must be published first.
+var errNeedsTwoWrites = errors.New("the content must be published first")
+
+// commitWithContent is the part of commitLocked that creates a file with its content in one write.
+func (f *file) commitWithContent(request context.Context, s *programChange) error {
+	ctx, cancel := interruptibleContext(request)
+	defer cancel()
+	upload, err := f.view.tree.WithContext(ctx).Upload()
+	if err != nil {
+		return err
+	}
+	defer upload.Close()
+	err = f.readContent(cancel, func(content io.Reader) error {
+		_, err := upload.ReadFrom(content)
+		return err
+	})
+	switch {
+	case !f.isDirty(): // the file was removed during the upload
+		return nil
+	case err != nil:
+		return err
+	case f.identity.entity.Load() != 0: // its name was committed meanwhile
+		return errNeedsTwoWrites
+	}
+	defer f.expireAttributes() // a commit sets the change time
+	defer f.freezeMetadata()()
+	made, err := f.createNode(s, stardust.NewNode{Upload: upload})
+	if isNameLost(err) { // a conflict copy may take several tries
+		return errNeedsTwoWrites
+	}
+	if err != nil {
+		return err
+	}
+	f.recordPath()
+	base, err := f.view.openContent(made.Digest, made.Size)
+	if err == nil { // otherwise the draft goes on serving the content, which is committed in any case
+		f.setBaseContent(base)
+	}
+	f.noteCommitted(&made.Digest)
+	return nil
+}
+
+// noteCommitted notes that the file has no pending changes. digest is nil if its content was not among them. The caller
+// holds mu.
+func (f *file) noteCommitted(digest *stardust.Digest) {
+	f.pending, f.written, f.edited, f.emptied, f.dirtyChecks = change{}, false, false, false, 0
 	f.refreshRevision()
 	if digest != nil {
 		f.meta.digest, f.hasCommitted = *digest, true
 		f.identity.content.Store(digest)
 	}
-	if f.written {
-		f.written = false
-		f.setBaseContent(base)
-	}
-	return err
 }
 
 // freezeMetadata publishes a copy of the file's metadata, so that listings need not wait for f.mu during a commit. A commit
@@ -124,19 +181,40 @@ func (f *file) storeContent(request context.Context) (*stardust.Digest, *stardus
 	}
 	ctx, cancel := interruptibleContext(request)
 	defer cancel()
-	f.stopCommit = cancel
 	if f.draft.IsAppend() {
 		ctx = payload.WithAppend(ctx)
 	}
-	content := io.NewSectionReader(draftReader{f}, 0, f.draft.Size())
-	f.mu.Unlock()
-	defer func() { f.mu.Lock(); f.stopCommit = nil }()
-	published, err := upload(f.view.tree.WithContext(f.view.cache.markOwnWrite(ctx)), content)
-	if err != nil || published.Size == 0 {
-		return &published.Digest, nil, err
-	}
-	base, err := f.view.tree.Open(published.Digest)
+	var published stardust.Published
+	var base *stardust.Reader
+	err := f.readContent(cancel, func(content io.Reader) (err error) {
+		published, err = upload(f.view.tree.WithContext(f.view.cache.markOwnWrite(ctx)), content)
+		if err == nil {
+			base, err = f.view.openContent(published.Digest, published.Size)
+		}
+		return err
+	})
 	return &published.Digest, base, err
+}
+
+// readContent calls read with the uncommitted content. The caller holds mu, which is released meanwhile. A removal of
+// the file calls cancel.
+func (f *file) readContent(cancel context.CancelFunc, read func(io.Reader) error) error {
+	content := io.NewSectionReader(draftReader{f}, 0, f.draft.Size())
+	f.stopCommit = cancel
+	f.mu.Unlock()
+	defer func() {
+		f.mu.Lock()
+		f.stopCommit = nil
+	}()
+	return read(content)
+}
+
+// openContent returns a reader of a published payload, or nil for an empty one.
+func (v *view) openContent(digest stardust.Digest, size int64) (base *stardust.Reader, err error) {
+	if size > 0 {
+		base, err = v.tree.Open(digest)
+	}
+	return base, err
 }
 
 // setBaseContent makes the newly committed content the base for further writes.

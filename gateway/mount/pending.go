@@ -85,18 +85,31 @@ func (v *view) newPendingFile(slot saves.Slot, mode uint32, creator process, set
 // value.
 func (f *file) slot() saves.Slot { return saves.Slot{Parent: f.parent, Name: f.name} }
 
-// commitNew creates a new file in the database, with its content so far, in one commit. The caller holds f.mu.
+// commitNew creates a new file in the database, with a published content. The caller holds f.mu.
 func (f *file) commitNew(s *programChange, digest *stardust.Digest) error {
-	inherited, err := f.view.saves.ForNewFile(f.slot(), f.setAside)
-	if err != nil {
-		return err
-	}
-	made, err := s.tree().Create(stardust.NewNode{Name: f.name, Parent: f.parent, Digest: digest, File: f.meta.fileAttributes(), Attributes: inherited})
-	if errno := errnoOf(err); errno == syscall.EEXIST || errno == syscall.ENOENT {
+	_, err := f.createNode(s, stardust.NewNode{Digest: digest})
+	if isNameLost(err) {
 		return f.commitConflictCopy(digest, f.parent, f.name)
 	}
+	return err
+}
+
+// isNameLost reports whether another writer has taken a new file's name, or removed its directory.
+func isNameLost(err error) bool {
+	errno := errnoOf(err)
+	return errno == syscall.EEXIST || errno == syscall.ENOENT
+}
+
+// createNode commits the node of a new file. node has only the content. The caller holds f.mu.
+func (f *file) createNode(s *programChange, node stardust.NewNode) (_ stardust.Record, err error) {
+	node.Name, node.Parent, node.File = f.name, f.parent, f.meta.fileAttributes()
+	node.Attributes, err = f.view.saves.ForNewFile(f.slot(), f.setAside)
 	if err != nil {
-		return err
+		return stardust.Record{}, err
+	}
+	made, err := s.tree().Create(node)
+	if err != nil {
+		return stardust.Record{}, err
 	}
 	f.view.mu.Lock()
 	defer f.view.mu.Unlock()
@@ -104,7 +117,7 @@ func (f *file) commitNew(s *programChange, digest *stardust.Digest) error {
 	f.view.made[made[0].Entity] = f.identity
 	f.view.files[made[0].Entity] = f
 	f.view.pendingFiles.drop(f)
-	return nil
+	return made[0], nil
 }
 
 // largeFile is the file size from which a commit takes too long to keep the file's directory locked

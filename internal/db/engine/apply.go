@@ -192,6 +192,9 @@ func (c *Change) endDrafts(r *commit.Result, err error) {
 	}
 }
 
+// AbandonDrafts ends the drafts of a change that will not be applied.
+func (c *Change) AbandonDrafts() { c.endDrafts(new(commit.Result), nil) }
+
 // endDraft ends a draft after its commit: as published if err is nil, and otherwise as abandoned.
 func endDraft(d *payload.Draft, err error) {
 	if err == nil {
