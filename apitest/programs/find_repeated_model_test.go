@@ -19,7 +19,6 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/plant"
-	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
@@ -116,6 +115,7 @@ func (m *repeatModel) put(at string) stardust.Record {
 
 func (m *repeatModel) forget(o *stardust.ForgetOptions) {
 	m.seconds.Add(3600) // beyond any grace period
+	m.catchUp()         // or the revision of the answers would be kept for the replica
 	ok(m.t, errorOf(m.writer.Forget(m.t.Context(), o)))
 }
 
@@ -184,7 +184,7 @@ func (m *repeatModel) changes() map[string]func() {
 }
 
 // changesOfAFile are the changes that need a file without a bucket.
-func (m *repeatModel) changesOfAFile(replica *stardust.DB, store objectstore.Store) map[string]func() {
+func (m *repeatModel) changesOfAFile(replica *stardust.DB) map[string]func() {
 	t := m.t
 	whileClosed := func(change func()) {
 		ok(t, m.askers["the guest"].Close(), m.writer.Close())
@@ -218,8 +218,7 @@ func (m *repeatModel) changesOfAFile(replica *stardust.DB, store objectstore.Sto
 		"a pull that reloads the replica": func() {
 			ok(t, errorOf(replica.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1, Detach: true})))
 			m.commit(m.writer.Tree(), 3)
-			m.forget(&stardust.ForgetOptions{KeepLast: 3})
-			ok(t, errorOf(bucketdb.Push(t.Context(), m.writer, store, nil)))
+			ok(t, errorOf(m.writer.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 3})))
 		},
 	}
 }
@@ -250,7 +249,7 @@ func TestARepeatedQueryFindsWhatAScanFinds(t *testing.T) {
 		}
 		m.fill()
 		changes := m.changes()
-		maps.Copy(changes, m.changesOfAFile(replica, store))
+		maps.Copy(changes, m.changesOfAFile(replica))
 		m.run(changes)
 	})
 }

@@ -38,9 +38,7 @@ func TestANewFileFlushesAsOftenAsAPutBeforeItsCloseReturns(t *testing.T) {
 		size           int
 		flushes        int64
 	}{{true, 1000, 1}, {true, 100_000, 2}, {false, 1000, 2}} {
-		if !c.hasFastCommits {
-			kit.Must(t, db.SetFastCommits(t.Context(), false))
-		}
+		kit.Must(t, db.SetFastCommits(t.Context(), c.hasFastCommits))
 		name, content := fmt.Sprint("file", i), noise.Bytes(uint64(i), c.size)
 		flushes.Store(0)
 		kit.Must(t, os.WriteFile(f.path(name), content, 0o600))
