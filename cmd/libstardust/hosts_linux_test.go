@@ -45,6 +45,15 @@ func (l *library) testSignalHandlers(t *testing.T) {
 		"Archive": func(t *testing.T) { // without the linker's --wrap, Go's threads keep their small signal stacks
 			runUnderSignals(t, "", l.link(t, "cc", "handlers-static", "-DFRAME=2048", host+".c", l.installed("lib/libstardust.a"), "-ldl"))
 		},
+		"Kept": func(t *testing.T) {
+			program := l.link(t, "cc", "handlers-kept", "testdata/handlers/kept.c", "-ldl")
+			for keep, want := range map[string]string{"1": "0 0", "0": "1 1"} {
+				flags := runIn(t, ".", []string{"STARDUST_KEEP_SIGNAL_HANDLERS=" + keep}, program, l.installed("lib/libstardust.so"))
+				if flags != want {
+					t.Errorf("with %s, the flags are %s", keep, flags)
+				}
+			}
+		},
 		"Node": func(t *testing.T) {
 			need.Ask(t, need.Koffi)
 			runUnderSignals(t, "", need.Program(t, need.Node), host+".js", absolute(t, "../../bindings/node"), "100", "10000")

@@ -18,6 +18,9 @@
  *     of its heap, which is too little for a handler that expects a thread's stack.
  *  3. A call into Go adds the flag to the handlers that have bypassed step 1, as all do
  *     on macOS. That takes a system call for each signal, so most calls skip this step.
+ *
+ * Some handlers need the stack that they interrupt, such as that of Boehm's collector. So
+ * STARDUST_KEEP_SIGNAL_HANDLERS=1 skips steps 1 and 3, and takes back the flags that Go has added.
  */
 #define _GNU_SOURCE
 #include "redirect.h"
@@ -27,6 +30,7 @@
 #include <signal.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <time.h>
 #include <unistd.h>
@@ -80,8 +84,7 @@ static int wrapped_siginterrupt(int number, int interrupt) {
 	return failed;
 }
 
-/* The priority puts this constructor before Go's. */
-__attribute__((constructor(101))) static void wrap_libc(void) {
+static void wrap_libc(void) {
 	real_sigaction = (sigaction_function)libstardust_find_function("sigaction");
 	if (real_sigaction == NULL) return;
 	real_siginterrupt = (siginterrupt_function)libstardust_find_function("siginterrupt");
@@ -89,6 +92,34 @@ __attribute__((constructor(101))) static void wrap_libc(void) {
 	libstardust_redirect((libstardust_function)real_siginterrupt, (libstardust_function)wrapped_siginterrupt);
 	libstardust_redirect(libstardust_find_function("signal"), (libstardust_function)wrapped_signal);
 	libstardust_redirect(libstardust_find_function("__sysv_signal"), (libstardust_function)wrapped_sysv_signal);
+}
+
+/* Whether the program's handlers stay as they are. If so, the handlers that lacked the flag before Go's constructor. */
+static int keeps_handlers;
+static signal_handler unflagged[NSIG];
+
+/* The priority puts this constructor before Go's. */
+__attribute__((constructor(101))) static void before_go_starts(void) {
+	const char *keep = getenv("STARDUST_KEEP_SIGNAL_HANDLERS");
+	keeps_handlers = keep != NULL && keep[0] != '\0' && strcmp(keep, "0") != 0;
+	if (!keeps_handlers) {
+		wrap_libc();
+		return;
+	}
+	for (int number = 1; number < NSIG; number++) {
+		struct sigaction action;
+		if (sigaction(number, NULL, &action) == 0 && lacks_flag(&action)) unflagged[number] = action.sa_handler;
+	}
+}
+
+/* Takes the flag from the handlers that must stay as they were. threads.go calls this after Go's constructor. */
+HIDDEN void libstardust_restore_handlers(void) {
+	for (int number = 1; number < NSIG; number++) {
+		struct sigaction action;
+		if (unflagged[number] == NULL || sigaction(number, NULL, &action) != 0 || action.sa_handler != unflagged[number]) continue;
+		action.sa_flags &= ~SA_ONSTACK;
+		sigaction(number, &action, NULL);
+	}
 }
 
 /* ---- 2. Signal stacks */
@@ -202,6 +233,6 @@ HIDDEN void libstardust_enter_go(void (*function)(void *), void *arguments, int 
 		provide_signal_stack();
 		has_entered = 1;
 	}
-	if (scan_is_due()) scan_handlers();
+	if (!keeps_handlers && scan_is_due()) scan_handlers();
 	crosscall2(function, arguments, size, context);
 }

@@ -53,6 +53,10 @@
  * in the whole process. Elsewhere, and in a static program, pass the flag yourself:
  * the library adds it only at a later call. A thread that calls the library gets a
  * signal stack of 1 MiB, unless it has one.
+ *
+ * If STARDUST_KEEP_SIGNAL_HANDLERS=1 is in the environment at loading, the library adds
+ * the flag to no handler. A handler without the flag must then never run on a thread
+ * that is inside a call, nor on one of the library's threads.
  */
 #ifndef STARDUST_H
 #define STARDUST_H

@@ -18,9 +18,12 @@ __attribute__((constructor(101))) static void block_signals(void) {
 	pthread_sigmask(SIG_BLOCK, &all, &mask_at_load);
 }
 
+extern void libstardust_restore_handlers(void); // in signals.c
+
 // Constructors without a priority run in the order of linking. This one follows Go's also
 // out of the archive, since only Go's code refers to this file, through thisThread.
 __attribute__((constructor)) static void restore_signals(void) {
+	libstardust_restore_handlers();
 	pthread_sigmask(SIG_SETMASK, &mask_at_load, NULL);
 }
 
