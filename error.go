@@ -202,12 +202,18 @@ func asError(err error) error {
 	case payload.IsDamage(err), errors.Is(err, container.ErrTruncated):
 		return &Error{Status: StatusEvaluationFailed, Err: err}
 	case errors.Is(err, catalog.ErrFull), system.IsFull(err):
-		return &Error{
-			Status: StatusIO, Code: CodeNoSpace,
-			Message: "the disk is full; make room and try again, nothing was lost", Err: err,
-		}
+		return noSpaceError(err)
 	}
 	return &Error{Status: StatusIO, Err: err}
+}
+
+// noSpaceError converts the error of a full disk. Its message says what needs room, by the deepest cause that knows.
+func noSpaceError(err error) *Error {
+	message := "the disk is full"
+	for room := new(status.RoomError); errors.As(err, &room); err = room.Err {
+		message = "the disk is full: " + room.Need
+	}
+	return &Error{Status: StatusIO, Code: CodeNoSpace, Message: message + "; make room and try again, nothing was lost", Err: err}
 }
 
 // refusalToError converts a refused request to an *Error whose status and code match the reason for the refusal.

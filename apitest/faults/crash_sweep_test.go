@@ -590,6 +590,8 @@ type worker struct {
 	form      string // of its transactions
 	pinned    *stardust.Snapshot
 	journal   *os.File
+	// lacksHoles makes the file system one that punches no holes.
+	lacksHoles atomic.Bool
 
 	mu sync.Mutex
 	// The worker counts the moments at which it could die, and the operations that could fail.
@@ -613,6 +615,9 @@ func (w *worker) moment() {
 // hook has a moment before each operation. It has another after a flush and after a note of the head,
 // since SQLite changes its index between those and the next operation.
 func (w *worker) hook(op container.Op, do func() error) error {
+	if op.Kind == container.OpPunch && w.lacksHoles.Load() {
+		return nil
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.moment()
@@ -701,6 +706,14 @@ func (w *worker) obey(ctx context.Context, line string) (answer string, err erro
 		_, err = w.db.Forget(ctx, &stardust.ForgetOptions{KeepLast: 1})
 	case "compact":
 		_, err = w.db.Compact(ctx, nil)
+	case "erase":
+		_, err = w.db.Erase(ctx, "/secret", nil)
+	case "heal":
+		_, err = w.db.Heal(ctx, &stardust.HealOptions{Directory: filepath.Dir(w.path)})
+	case "index": // the first array starts the build
+		err = addFolders(w.db.Tree(), "/labelled", 30, "[old new]")
+	case "holes":
+		w.lacksHoles.Store(argument == "false")
 	case "pin":
 		err = w.pin(ctx)
 	case "look":

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/container"
@@ -66,47 +65,6 @@ func (e *Engine) compact(ctx context.Context, o compactOptions, progress func(Co
 	err = e.retryWithDiskReserve(func() error { return run(ctx) })
 	return c.report, err
 }
-
-// ReserveDiskSpace makes the file's holder reserve disk space for writes that free space, as far as the volume allows;
-// see retryWithDiskReserve. The reserve lasts until the holder exits or calls DropDiskReserve. Call ReserveDiskSpace
-// periodically to refill the reserve.
-func (e *Engine) ReserveDiskSpace() {
-	if e.guest != nil {
-		e.guest.link.sendOneWay(&message{Op: opReserveDiskSpace})
-		return
-	}
-	e.Container.ReserveDiskSpace()
-}
-
-// retryWithDiskReserve calls write, which must be a write that frees space. If the disk is full, it releases the disk
-// reserve, empties SQLite's WAL, and calls write again. If that is not enough, it tries once more without the element
-// index, of which a removal can rewrite a page for each label.
-func (e *Engine) retryWithDiskReserve(write func() error) error {
-	err := write()
-	if !isDiskFull(err) {
-		return err
-	}
-	// On failure, the WAL just keeps its size.
-	emptyLog := func() { _, _ = e.Catalog.WithEmptyWAL(context.Background(), func() error { return nil }) }
-	takeBack, lent := e.Container.ReleaseDiskReserve()
-	if lent {
-		defer takeBack()
-		emptyLog()
-		defer emptyLog()
-		err = write()
-	}
-	if !isDiskFull(err) {
-		return err
-	}
-	dropped, _ := e.Catalog.DropElementIndex(context.Background()) // the write's error says more
-	if !dropped {
-		return err
-	}
-	emptyLog()
-	return write()
-}
-
-func isDiskFull(err error) bool { return errors.Is(err, catalog.ErrFull) || system.IsFull(err) }
 
 // compaction holds the state of one compaction.
 type compaction struct {

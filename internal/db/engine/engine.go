@@ -78,7 +78,8 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Pragmas:      container.Pragmas(),
 		Terms:        tree.Terms,
 		BeforeCreate: c.Begin, OnCreate: setCompression(cmp.Or(o.Compression, defaultCompression)),
-		LastDamagedPage: c.LastPageDamage, CheckStillAtPath: c.CheckStillAtPath, CommitStamp: c.CommitStamp, EraseFailedCommit: c.EraseFailedCommit, OnUpgrade: o.Upgraded, ChunkRecords: heapRecords{f.Heap},
+		LastDamagedPage: c.LastPageDamage, TakeShortage: c.TakeShortage, CheckStillAtPath: c.CheckStillAtPath,
+		CommitStamp: c.CommitStamp, EraseFailedCommit: c.EraseFailedCommit, OnUpgrade: o.Upgraded, ChunkRecords: heapRecords{f.Heap},
 	})
 	if err != nil {
 		return nil, errors.Join(err, f.close())
@@ -141,7 +142,7 @@ func (e *Engine) start(ctx context.Context) error {
 	e.Queue = commit.Start(e.Catalog, e.Heap.Sync, e.options.Now, last)
 	e.Queue.WithDiskReserve, e.Queue.CheckFence = e.retryWithDiskReserve, e.checkFence
 	e.Queue.OnLongTurn = e.logLongTurn
-	e.Catalog.BuildIndexes(catalog.IndexOptions{Disk: e.Container, Logger: e.options.Logger.With("path", e.Container.Path()), IsPaused: e.Queue.IsOnHold})
+	e.Catalog.BuildIndexes(catalog.IndexOptions{FreeSpace: e.Container.FreeSpace, Logger: e.options.Logger.With("path", e.Container.Path()), IsPaused: e.Queue.IsOnHold})
 	e.inheritTurn()
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/db/tree"
@@ -36,12 +37,15 @@ import (
 //  4. If the pin remains, or there is a new tag, policy or forget, the caller decides again.
 //  5. After the third decision, a background pass leaves the rest to the next pass. Any other forget then plans and
 //     deletes in a single commit.
+//
+// A step needs room in SQLite's WAL for each page that it changes. On a full disk the holder plans smaller steps.
 
 const (
 	defaultRowsPerStep = 400                  // rows per step; a step takes about as long as twenty small writes
 	pauseBetweenSteps  = 5 * time.Millisecond // between two steps, if others are writing
 	maxReaderPinPolls  = 100                  // how many times a step waits forgetPollInterval for a reader's pin to end
 	maxForgetAttempts  = 3
+	smallerStepDivisor = 8 // by which a step's rows shrink on a full disk
 )
 
 // ForgetPacing controls how a forget is divided into commits.
@@ -184,13 +188,20 @@ func (e *Engine) executeDecision(ctx context.Context, d *forgetDecision) (decisi
 	if e.guest != nil {
 		return e.guest.executeDecision(ctx, d)
 	}
-	s := incrementalForget{engine: e, decision: d}
+	s := incrementalForget{engine: e, decision: *d, rowsPerStep: e.ForgetPacing.RowsPerStep}
 	err := s.run(ctx)
+	for isDiskFull(err) && s.rowsPerStep > 1 && s.rowsPerStep != math.MaxInt {
+		s.rowsPerStep = max(1, s.rowsPerStep/smallerStepDivisor)
+		err = s.run(ctx)
+	}
 	if errors.Is(err, catalog.ErrOutdated) || errors.Is(err, errPinned) {
 		return decisionResult{s.freed, true}, nil
 	}
 	if err != nil && s.hasCommitted {
 		err = fmt.Errorf("a part is forgotten, and the next forget takes the rest: %w", err)
+	}
+	if isDiskFull(err) {
+		err = &status.RoomError{Need: "a forget needs room for the history that it rewrites, and to erase a large file needs less", Err: err}
 	}
 	return decisionResult{Freed: s.freed}, err
 }
@@ -201,7 +212,8 @@ var errPinned = errors.New("a reader uses what is to be forgotten")
 // incrementalForget holds the holder's state while it commits one forget decision step by step.
 type incrementalForget struct {
 	engine              *Engine
-	decision            *forgetDecision
+	decision            forgetDecision // what remains of it
+	rowsPerStep         int            // math.MaxInt if there must be a single step
 	steps               *catalog.ForgetSteps
 	deletesOrphanChunks bool // also delete the chunks that belong to no payload
 	// releasedTemporaryPayloads has the temporary payloads that no Scratch held when the steps were planned. The value
@@ -239,7 +251,7 @@ func (s *incrementalForget) run(ctx context.Context) error {
 // plan finds the rows to delete, and divides them into steps. It exempts no payload, since each step checks what is
 // in use at that time.
 func (s *incrementalForget) plan(v *catalog.View) error {
-	e, d := s.engine, s.decision
+	e, d := s.engine, &s.decision
 	generation, err := v.ForgetGeneration()
 	if err != nil {
 		return err
@@ -257,6 +269,9 @@ func (s *incrementalForget) plan(v *catalog.View) error {
 	if err != nil {
 		return err
 	}
+	if s.hasCommitted { // the first step has made the extra removals
+		d.Also = catalog.ExtraRemovals{}
+	}
 	gone, err := v.PlanForget(d.Keep, catalog.ForgetContentOptions{DeleteUnreferenced: d.Unnamed, DeleteOrphanChunks: s.deletesOrphanChunks, ReleasedPayloads: release}, d.Also)
 	if err != nil {
 		return err
@@ -272,13 +287,12 @@ func (s *incrementalForget) plan(v *catalog.View) error {
 	if err != nil {
 		return err
 	}
-	rows := e.ForgetPacing.RowsPerStep
 	// Use a single step. With a bucket, one batch can be undone as a whole. In a file that has only part of its
 	// content, each commit rewrites all chunk locations.
 	if e.Queue.HasUpstream() || partial {
-		rows = math.MaxInt
+		s.rowsPerStep = math.MaxInt
 	}
-	s.steps, err = v.PlanSteps(gone, rows, func(revision int64) bool {
+	s.steps, err = v.PlanSteps(gone, s.rowsPerStep, func(revision int64) bool {
 		_, joined := slices.BinarySearch(d.Joined, revision)
 		return joined
 	})
@@ -317,6 +331,7 @@ func (s *incrementalForget) step(ctx context.Context) error {
 		return errors.Join(err, refusal)
 	}
 	s.steps.MarkStepDone(f.toDelete, generation)
+	s.decision.Mark = generation
 	s.hasCommitted, s.freed = true, s.freed.plus(countFreed(f.toDelete))
 	return nil
 }

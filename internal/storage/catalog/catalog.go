@@ -27,6 +27,9 @@ type Options struct {
 	// LastDamagedPage, if not nil, returns an error that names the page that was last found damaged. SQLite's own
 	// errors do not name the page.
 	LastDamagedPage func() error
+	// TakeShortage, if not nil, returns an error that says how much space the tables need, if they have just failed to
+	// grow.
+	TakeShortage func() error
 	// CheckStillAtPath, if not nil, returns an error if the database file is missing from its path. That error explains
 	// a failed write or open better than SQLite's error does.
 	CheckStillAtPath func() error
@@ -194,7 +197,7 @@ func (c *Catalog) connect(readOnly bool) (*conn, error) {
 		return nil, errors.Join(translateError(err), sq.Close())
 	}
 	made := &conn{sqlite: sq, stmts: make(map[string]*sqlite3.Stmt), codec: c.codec, lastDamagedPage: c.options.LastDamagedPage, checkStillAtPath: c.options.CheckStillAtPath}
-	made.manifestIndex, made.terms = c.manifestIndex, c.options.Terms
+	made.manifestIndex, made.terms, made.takeShortage = c.manifestIndex, c.options.Terms, c.options.TakeShortage
 	// The write connection sees uncommitted transactions, so it does not share c.versionsEndedInLog.
 	made.versionsEndedByWriter, made.versionsEndedInLog = &c.versionsEndedByWriter, new(endedVersions)
 	pragmas := c.options.Pragmas

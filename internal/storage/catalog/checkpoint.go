@@ -69,7 +69,7 @@ func (c *conn) drainWAL(ctx context.Context, mode sqlite3.CheckpointMode, timeou
 	for range timeout / checkpointPollInterval {
 		_, _, err := c.sqlite.WALCheckpoint("main", mode)
 		if !errors.Is(err, sqlite3.BUSY) {
-			return err == nil, translateError(err)
+			return err == nil, c.translateError(err)
 		}
 		if err := clock.Sleep(ctx, checkpointPollInterval); err != nil {
 			return false, err

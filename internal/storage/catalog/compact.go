@@ -5,11 +5,12 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"os"
 	"strconv"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // vacuumFreeDivisor sets when a Vacuum is worthwhile: at least 1/vacuumFreeDivisor of the pages must be free.
@@ -87,8 +88,8 @@ func (c *Catalog) vacuum(ctx context.Context, got *conn) (token string, _ error)
 	}
 	if errors.Is(err, sqlite3.IOERR_GETTEMPPATH) || errors.Is(err, sqlite3.IOERR_WRITE) || errors.Is(err, ErrFull) {
 		// SQLite does not say which of the two files it could not write.
-		err = fmt.Errorf("rewrite the tables, which needs room for a copy of them beside the file, and for another there or in %s (TMPDIR): %w",
-			cmp.Or(os.Getenv("SQLITE_TMPDIR"), os.TempDir()), err)
+		err = &status.RoomError{Err: err, Need: "to rewrite the tables needs room for a copy of them beside the file, and for another there or in " +
+			cmp.Or(os.Getenv("SQLITE_TMPDIR"), os.TempDir()) + " (TMPDIR)"}
 	}
 	if err == nil && forgot != "" {
 		token = rand.Text() // a later forget or Vacuum overwrites the stored token

@@ -27,6 +27,7 @@ type conn struct {
 	manifestIndex                             *manifestIndex // shared with the Catalog
 	// lastDamagedPage, if not nil, returns an error that names the page that was last found damaged.
 	lastDamagedPage func() error
+	takeShortage    func() error // see Options.TakeShortage
 	// checkStillAtPath, if not nil, returns an error if the database file is missing from its path.
 	checkStillAtPath func() error
 	// uncommittedTotals is the change that the connection's open Tx has made to the totals.
@@ -60,7 +61,8 @@ func (c *conn) recoverOutOfMemory(err *error) {
 }
 
 // translateError classifies a SQLite error like the package-level translateError. Where SQLite reports only an I/O
-// error or a missing table, it names the damaged page or the moved file instead.
+// error or a missing table, it names the damaged page or the moved file instead. For a full disk it names the
+// space that the tables need.
 func (c *conn) translateError(err error) error {
 	if (errors.Is(err, sqlite3.IOERR) || errors.Is(err, sqlite3.ERROR)) && c.checkStillAtPath != nil {
 		if moved := c.checkStillAtPath(); moved != nil {
@@ -70,6 +72,11 @@ func (c *conn) translateError(err error) error {
 	if errors.Is(err, sqlite3.IOERR_DATA) && c.lastDamagedPage != nil {
 		if page := c.lastDamagedPage(); page != nil {
 			return fmt.Errorf("%w: %w", ErrCorrupt, page)
+		}
+	}
+	if errors.Is(err, sqlite3.FULL) && c.takeShortage != nil {
+		if shortage := c.takeShortage(); shortage != nil {
+			return fmt.Errorf("%w: %w", ErrFull, shortage)
 		}
 	}
 	return translateError(err)

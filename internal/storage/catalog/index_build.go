@@ -8,11 +8,9 @@ import (
 	"log/slog"
 	"math"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/clock"
-	"github.com/stardustdb/stardust/internal/base/system"
 )
 
 // The problem: a file may lack the attribute index or the element index. Queries work without them, so building one
@@ -21,8 +19,6 @@ import (
 // Invariants:
 //
 //   - Only a commit starts a build. So a program that only reads never changes the file.
-//   - The file grows for a step's pages before the step commits. So SQLite's WAL can always be checkpointed, even
-//     under a quota that the free space does not show.
 //   - A build that fails leaves a postponement in the file, so the next process does not try again at once.
 //
 // Steps:
@@ -31,18 +27,11 @@ import (
 //  2. Create the index. SQLite fills the attribute index in that one transaction.
 //  3. Fill the element index in short transactions. If that is more work than the commit was, a goroutine does it.
 
-// Disk is the volume and the file that hold the tables.
-type Disk interface {
-	// FreeSpace returns how many bytes may still be written beside the file. It is math.MaxInt64 if that is unknown.
-	FreeSpace() int64
-	// ReservePages grows the file until it has room for so many pages of SQLite's.
-	ReservePages(pages int64) error
-}
-
 // IndexOptions are the arguments of [Catalog.BuildIndexes]. All fields are required.
 type IndexOptions struct {
-	Disk   Disk
-	Logger *slog.Logger
+	// FreeSpace returns how many bytes may still be written beside the file. It is math.MaxInt64 if that is unknown.
+	FreeSpace func() int64
+	Logger    *slog.Logger
 	// IsPaused reports whether the file must not change. It is called while no write can run.
 	IsPaused func() bool
 }
@@ -142,7 +131,7 @@ func (b *indexBuilder) buildAttributeIndex(writer *View) error {
 		return err
 	}
 	return writer.conn.withTemporaryFiles(func() error {
-		return b.commitStep(writer.conn, func(t *Tx) error { return t.conn.execAll(createAttributeIndex) })
+		return b.catalog.transact(writer.conn, func(t *Tx) error { return t.conn.execAll(createAttributeIndex) })
 	})
 }
 
@@ -197,7 +186,7 @@ func (b *indexBuilder) buildElementIndex(exists bool, read, write func(func(*Vie
 		return err
 	}
 	for err == nil && !isDone {
-		err = write(func(writer *View) error { return b.commitStep(writer.conn, step) })
+		err = write(func(writer *View) error { return b.catalog.transact(writer.conn, step) })
 	}
 	return err
 }
@@ -234,28 +223,6 @@ func (b *indexBuilder) buildInBackground(exists bool) {
 	})
 }
 
-// commitStep runs one step of a build in a transaction. The step's pages have their room in SQLite's WAL and in the
-// file before it commits.
-func (b *indexBuilder) commitStep(writer *conn, step func(*Tx) error) error {
-	return b.catalog.transact(writer, func(t *Tx) error {
-		if err := step(t); err != nil {
-			return err
-		}
-		if err := t.commitElements(); err != nil {
-			return err
-		}
-		pages, err := writer.queryInt(`PRAGMA page_count`)
-		if err = cmp.Or(err, writer.translateError(writer.sqlite.CacheFlush())); err != nil {
-			return err
-		}
-		err = b.Disk.ReservePages(pages)
-		if system.IsFull(err) || system.Is(err, syscall.EFBIG) { // so that transact frees the step's part of the WAL
-			return fmt.Errorf("%w: %w", ErrFull, err)
-		}
-		return err
-	})
-}
-
 func (v *View) tableBytes() (int64, error) {
 	return v.conn.queryInt(`SELECT page_count * page_size FROM pragma_page_count, pragma_page_size`)
 }
@@ -277,7 +244,7 @@ func (b *indexBuilder) checkRoomForIndex(v *View, size int64) error {
 }
 
 func (b *indexBuilder) checkRoom(neededBytes int64) error {
-	free := b.Disk.FreeSpace()
+	free := b.FreeSpace()
 	if free < neededBytes {
 		return &noRoomError{neededBytes, free}
 	}
@@ -308,7 +275,7 @@ func (b *indexBuilder) checkNotPostponed(v *View, index string) error {
 	case neededBytes == 0 && !b.sawElements:
 		b.dueRevision = revision
 		return errStillNotNeeded
-	case neededBytes > 0 && b.Disk.FreeSpace() <= neededBytes:
+	case neededBytes > 0 && b.FreeSpace() <= neededBytes:
 		return errPostponed
 	}
 	return nil

@@ -68,6 +68,7 @@ func (c *Container) Begin() error {
 	if err := c.finishKeySlotChange(); err != nil {
 		return err
 	}
+	c.findBackedPages()
 	c.extendToSize = 0
 	c.changesAllowed.Store(true)
 	return c.locks.Set(writerReadyByte, true)

@@ -74,6 +74,13 @@ type Container struct {
 	// pageExtents lists the extents that store SQLite's pages. The list is replaced as a whole, never modified.
 	pageExtents atomic.Pointer[extents]
 
+	// backedBytes is how many bytes of SQLite's database are known to have their space on the disk; see growth.go.
+	backedBytes atomic.Int64
+	// hasStraySuperblock is set while a slot may have a later superblock than the current one, as after a failed sync.
+	hasStraySuperblock atomic.Bool
+	// lastShortage is the error that TakeShortage returns next.
+	lastShortage atomic.Pointer[error]
+
 	// lastDamage is the error for the most recently found damaged page.
 	lastDamage atomic.Pointer[error]
 

@@ -76,6 +76,11 @@ func (f *walFile) ReadAt(p []byte, off int64) (int, error) {
 	if !checkFrame(f.frame[:], before) || !f.c.lostWriteDetector.verifyFrame(f.frame[:]) {
 		return 0, vfs.SystemError(fmt.Errorf("%w: frame %d of the write-ahead log does not match its checksum", ErrDamagedPage, n+1), sqlite3.IOERR_DATA)
 	}
+	if binary.BigEndian.Uint32(f.frame[:]) == 1 { // the frame has the first page
+		if err := f.c.confirmExtents(); err != nil {
+			return 0, vfs.SystemError(err, sqlite3.IOERR_READ)
+		}
+	}
 	return copy(p, f.frame[frameHeaderSize:]), nil
 }
 
@@ -83,6 +88,9 @@ func (f *walFile) ReadAt(p []byte, off int64) (int, error) {
 func (f *walFile) WriteAt(p []byte, off int64) (n int, err error) {
 	if err := f.prepareWrite(p, off); err != nil {
 		return 0, err
+	}
+	if err := f.makeRoomForCommit(p, off); err != nil {
+		return 0, writeError(err)
 	}
 	f.trackWrite(p, off)
 	defer func() {
@@ -124,6 +132,39 @@ func (f *walFile) prepareWrite(p []byte, off int64) error {
 		return writeError(f.c.beginWAL(p))
 	}
 	return nil
+}
+
+// makeRoomForCommit grows the file before p is written, if p is the header of a commit's last frame. Such a header
+// has the size of the database after the commit.
+func (f *walFile) makeRoomForCommit(p []byte, off int64) error {
+	_, isHeader := frameOfPageOffset(off + frameHeaderSize)
+	if !isHeader || len(p) < frameHeaderSize {
+		return nil
+	}
+	size := int64(binary.BigEndian.Uint32(p[4:])) * PageSize
+	if size == 0 || f.c.hasRoomForPages(size) {
+		return nil
+	}
+	// The WAL takes all its space first. If it found none afterwards, the file would have grown for nothing.
+	if err := f.extendTo(off + frameSize); err != nil {
+		return err
+	}
+	return f.c.reservePages(size)
+}
+
+// extendTo writes what is buffered, and then zeros until the WAL has size bytes.
+func (f *walFile) extendTo(size int64) error {
+	if err := f.flush(); err != nil {
+		return err
+	}
+	has, err := f.Size()
+	if err != nil || has >= size {
+		return err
+	}
+	if _, err := f.bufferedWAL.WriteAt(make([]byte, size-has), has); err != nil {
+		return err
+	}
+	return f.flush()
 }
 
 // trackWrite updates firstFrameWithoutChecksum and unsyncedCommit for a write to the WAL. A page that is written

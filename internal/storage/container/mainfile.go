@@ -69,6 +69,11 @@ func (f *mainFile) readPage(p []byte, off int64) error {
 	if logged {
 		return vfs.SystemError(err, sqlite3.IOERR_READ)
 	}
+	if off == 0 {
+		if err := f.c.confirmExtents(); err != nil {
+			return vfs.SystemError(err, sqlite3.IOERR_READ)
+		}
+	}
 	at, err := f.locate(off)
 	if err != nil {
 		return err
@@ -180,15 +185,18 @@ func (f *mainFile) writePage(off int64) error {
 	})
 }
 
-// grow adds an extent, if needed, so that SQLite's database can have size bytes.
+// grow makes room for size bytes of SQLite's database. Commits do that themselves, but those of release 0.10 and
+// earlier did not.
 func (f *mainFile) grow(size int64) error {
-	if size <= f.c.pageExtents.Load().capacity() {
+	if f.c.hasRoomForPages(size) {
 		return nil
 	}
 	if err := f.c.checkSQLiteMayWrite(); err != nil {
 		return err
 	}
-	return writeError(f.c.growPages(size))
+	// A checkpoint writes the first page first. So that page tells the whole size, for which the error must ask.
+	whole, _ := f.size()
+	return writeError(f.c.reservePages(align(max(size, whole), PageSize)))
 }
 
 // SizeHint implements vfs.FileSizeHint. It allocates the space before a checkpoint begins.

@@ -88,10 +88,7 @@ func (c *Container) TrimPages() ([]Extent, error) {
 		n++
 	}
 	c.lostWriteDetector.truncate(size)
-	// Blank the unused pages of the last extent, so that a salvage cannot find old rows there if the first page is
-	// lost.
-	unused := max(0, list[:n].capacity()-size)
-	if err := writeBlankPages(c.disk, c.pageChecksummer, Extent{list[n-1].End() - unused, unused}, size); err != nil {
+	if err := c.clearPagesAfter(size, list[:n].capacity()); err != nil {
 		return nil, err
 	}
 	if n == len(list) {
@@ -103,13 +100,55 @@ func (c *Container) TrimPages() ([]Extent, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = c.moveTrailer(slices.Clone(list[:n]), at, func() { c.undoAllocate(from, Extent{at, trailerSize}) })
+	err = c.moveTrailer(slices.Clone(list[:n]), at, func() { c.undoAllocate(from) })
 	if err != nil {
 		return nil, err
 	}
 	c.addUnusedRange(from, at)
 	c.logger.Debug("released space for SQLite pages", "path", c.path, "extents", len(gone)-1)
 	return gone, nil
+}
+
+// clearPagesAfter leaves no old page after the first size bytes of SQLite's database. The extents will be cut to kept
+// bytes. c.mu must be held.
+//
+// A page that stays backed becomes blank, so that a salvage cannot find old rows there if the first page is lost. All
+// later pages lose their checksums, and do so before the superblock releases them. Readers of release 0.10 and earlier
+// reload their list of extents only when a checksum fails, and no interruption may hide the change from them.
+func (c *Container) clearPagesAfter(size, kept int64) error {
+	list := c.superblock.extents
+	backed := max(size, min(c.backedBytes.Load(), kept))
+	c.backedBytes.Store(backed)
+	for _, e := range list.ranges(size, backed) { // at most one, since size ends in the last extent that is kept
+		if err := writeBlankPages(c.disk, c.pageChecksummer, e, size); err != nil {
+			return err
+		}
+	}
+	for _, e := range slices.Backward(list.ranges(backed, list.capacity())) { // findBackedPages looks at the last page
+		if _, err := c.Erase(e.Offset, e.Size); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// PunchSparePages gives the pages after the end of SQLite's database back to the file system, if that punches holes.
+// The WAL must be fully checkpointed and empty, and nobody may write to the database meanwhile.
+func (c *Container) PunchSparePages() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	size, err := c.databaseSize(make([]byte, PageSize))
+	if err != nil {
+		return err
+	}
+	list := c.superblock.extents
+	c.backedBytes.Store(min(size, list.capacity()))
+	for _, e := range slices.Backward(list.ranges(size, list.capacity())) {
+		if _, err := c.PunchHole(e.Offset, e.Size); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // TrailerSize is the size of the file's trailer, in bytes.

@@ -2,16 +2,9 @@ package container
 
 import (
 	"cmp"
-	"crypto/rand"
-	"errors"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"syscall"
 
 	"github.com/stardustdb/stardust/internal/base/system"
 )
@@ -209,58 +202,6 @@ func (c *Container) FreeSpace() int64 {
 	return int64(min(bytes, math.MaxInt64))
 }
 
-// ReservePages grows the file until SQLite's database can have so many pages. If the disk has no room for them, the
-// file gives back what it has taken.
-func (c *Container) ReservePages(pages int64) error {
-	before, _, err := c.Sizes()
-	if err != nil {
-		return err
-	}
-	err = c.growPages(pages * PageSize)
-	if !isNoSpace(err) {
-		return err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return errors.Join(err, c.disk.truncate(max(before, c.tail)))
-}
-
-// growPages adds an extent so that SQLite's database can have need bytes. The new pages are on the disk before the
-// superblock references them, and the superblock is on the disk before SQLite uses them.
-func (c *Container) growPages(need int64) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	have := c.superblock.extents.capacity()
-	if need <= have {
-		return nil
-	}
-	size := c.superblock.nextExtentSize(need)
-	from := c.tail
-	off, err := c.allocateAligned(size+trailerSize, PageSize)
-	if err != nil {
-		return err
-	}
-	e, taken := Extent{off, size}, Extent{off, size + trailerSize}
-	longer := c.superblock.extents.appended(e)
-	if len(longer) > c.superblock.maxExtents() {
-		return fmt.Errorf("%s: SQLite's database needs %d bytes, more than the file's list of extents can name", c.path, need)
-	}
-	if err := writeBlankPages(c.disk, c.pageChecksummer, e, have); err != nil {
-		c.undoAllocate(from, taken)
-		return err
-	}
-	old := c.superblock.trailerOffset
-	if err := c.moveTrailer(longer, e.End(), func() { c.undoAllocate(from, taken) }); err != nil {
-		return err
-	}
-	if old != 0 {
-		c.addUnusedRange(old, old+trailerSize)
-	}
-	c.addUnusedRange(from, off)
-	c.logger.Debug("added space for SQLite pages", "path", c.path, "offset", off, "size", size)
-	return nil
-}
-
 // addUnusedRange records the unused range [from, until) for TakeUnusedRanges. c.mu must be held.
 func (c *Container) addUnusedRange(from, until int64) {
 	from = align(from, c.superblock.recordAlignment())
@@ -278,13 +219,6 @@ func (c *Container) TakeUnusedRanges() []Extent {
 	ranges := c.unusedRanges
 	c.unusedRanges = nil
 	return ranges
-}
-
-// undoAllocate resets the tail to from, if e is still the last range that was allocated.
-func (c *Container) undoAllocate(from int64, e Extent) {
-	if c.tail == e.End() {
-		c.tail = from
-	}
 }
 
 // writeSuperblock durably writes a superblock with the given extents and tail, and makes it current. c.mu must be held,
@@ -310,193 +244,17 @@ func (c *Container) replaceSuperblock(next superblock) error {
 	p := c.encodeSuperblock(&next)
 	other := superblockSlots - 1 - c.intactSlot
 	c.superblock.generation++ // never reuse a generation, even if this write fails partway
+	c.hasStraySuperblock.Store(true)
 	if err := c.disk.write(int64(other)*PageSize, p); err != nil {
 		return err
 	}
 	if err := c.disk.sync(SyncSuperblock); err != nil {
 		return err
 	}
+	c.hasStraySuperblock.Store(false)
 	whole := c.intactSlot
 	c.superblock, c.intactSlot = next, other
 	c.pageExtents.Store(&next.extents)
 	// The second slot becomes durable with the next sync. Until then the slot just synced is enough.
 	return c.disk.write(int64(whole)*PageSize, p)
-}
-
-// reloadPages reads the superblock again, to pick up the writer's changes to the extents. It does nothing in a
-// writer, which always has the current superblock.
-func (c *Container) reloadPages() error {
-	if !c.readOnly {
-		return nil
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s, slot, _, err := readSuperblock(c.disk.readAt, c.keys)
-	if err != nil {
-		return err
-	}
-	if s.identity != c.identity {
-		return fmt.Errorf("%w: another file took the place of %s", ErrDamagedPage, c.path)
-	}
-	if s.generation > c.superblock.generation {
-		c.superblock, c.intactSlot = *s, slot
-		c.pageExtents.Store(&s.extents)
-	}
-	return nil
-}
-
-// Extent is a range of the file, in bytes.
-type Extent struct{ Offset, Size int64 }
-
-// End returns the offset of the first byte after the extent.
-func (e Extent) End() int64 { return e.Offset + e.Size }
-
-// extents lists the file ranges that hold SQLite's main database, in page order. A list that others may be reading
-// is never modified; it is replaced.
-type extents []Extent
-
-// capacity returns the total size of the extents, in bytes.
-func (x extents) capacity() (n int64) {
-	for _, e := range x {
-		n += e.Size
-	}
-	return n
-}
-
-// locate converts an offset in SQLite's database to an offset in the file. It reports false when the offset lies
-// beyond the extents.
-func (x extents) locate(off int64) (int64, bool) {
-	if off < 0 {
-		return 0, false
-	}
-	for _, e := range x {
-		if off < e.Size {
-			return e.Offset + off, true
-		}
-		off -= e.Size
-	}
-	return 0, false
-}
-
-// appended returns a copy of the list with e added at the end. If e directly follows the last extent, the two are
-// merged.
-func (x extents) appended(e Extent) extents {
-	longer := slices.Clone(x)
-	if last := len(longer) - 1; last >= 0 && longer[last].End() == e.Offset {
-		longer[last].Size += e.Size
-		return longer
-	}
-	return append(longer, e)
-}
-
-// check returns an error unless the extents are page-aligned, do not overlap, and lie between the file's head and
-// the given tail.
-func (x extents) check(tail int64) error {
-	if tail < headSize {
-		return fmt.Errorf("the tail %d lies within the head", tail)
-	}
-	sorted := slices.SortedFunc(slices.Values(x), func(a, b Extent) int {
-		return cmp.Compare(a.Offset, b.Offset)
-	})
-	free := int64(headSize)
-	for _, e := range sorted {
-		switch {
-		case e.Offset%PageSize != 0 || e.Size%PageSize != 0 || e.Size <= 0:
-			return fmt.Errorf("the extent %d+%d is not made of pages", e.Offset, e.Size)
-		case e.Offset < free:
-			return fmt.Errorf("the extent %d+%d overlaps what lies before it", e.Offset, e.Size)
-		case e.Size > tail || e.Offset > tail-e.Size:
-			return fmt.Errorf("the extent %d+%d lies beyond the tail %d", e.Offset, e.Size, tail)
-		}
-		free = e.End()
-	}
-	return nil
-}
-
-// diskReserveBytes is the size of the disk reserve. It is enough for the WAL frames of a few hundred removals.
-const diskReserveBytes = 4 << 20
-
-// diskReserve is disk space that a holder sets aside, as an unnamed file next to the database.
-//
-// Removing files and forgetting them are commits, so they need free space before they free any. A server whose
-// clients have filled its volume has nobody to free that space. So the server releases its reserve for the duration
-// of such a commit.
-type diskReserve struct {
-	mu             sync.Mutex
-	file           *os.File // nil while no reserve is kept
-	size           int64
-	activeReleases int // number of active ReleaseDiskReserve calls; the file is empty meanwhile
-	// isReleased is set while there are borrowers. New chunk records are refused meanwhile, so that uploads cannot use
-	// up the released space.
-	isReleased atomic.Bool
-}
-
-// ReserveDiskSpace sets aside diskReserveBytes of disk space until DropDiskReserve or Close. If the volume is too
-// full, it takes what it can, and a later call tops the reserve up. If the reserve's file cannot be created, there is
-// no reserve.
-func (c *Container) ReserveDiskSpace() {
-	r := &c.diskReserve
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.file == nil {
-		r.file, _ = system.CreateNameless(filepath.Dir(c.path), ".stardust-reserve-")
-	}
-	r.fill()
-}
-
-// DropDiskReserve releases the reserved disk space, if there is any.
-func (c *Container) DropDiskReserve() {
-	r := &c.diskReserve
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.file != nil {
-		_, _ = r.file.Truncate(0), r.file.Close() // the file's content does not matter
-	}
-	r.file, r.size = nil, 0
-}
-
-func (r *diskReserve) fill() {
-	if r.file == nil || r.activeReleases > 0 || r.size >= diskReserveBytes {
-		return
-	}
-	piece := make([]byte, 64<<10)
-	for r.size < diskReserveBytes {
-		_, _ = rand.Read(piece) // random bytes, since a file system may compress zeros
-		n, err := r.file.WriteAt(piece, r.size)
-		r.size += int64(n)
-		if err != nil {
-			return
-		}
-	}
-}
-
-// ReleaseDiskReserve releases the reserved disk space until takeBack is called, and reports whether there is a reserve.
-// Meanwhile no new chunk record can be written.
-func (c *Container) ReleaseDiskReserve() (takeBack func(), ok bool) {
-	r := &c.diskReserve
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.file == nil {
-		return nil, false
-	}
-	r.activeReleases++
-	r.isReleased.Store(true)
-	if r.file.Truncate(0) == nil {
-		r.size = 0
-	}
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.activeReleases--
-		r.fill()
-		r.isReleased.Store(r.activeReleases > 0)
-	}, true
-}
-
-// check returns ENOSPC while the reserve is released, so that no new chunk record is written.
-func (r *diskReserve) check() error {
-	if r.isReleased.Load() {
-		return fmt.Errorf("the last room is being used to free space: %w", syscall.ENOSPC)
-	}
-	return nil
 }

@@ -91,7 +91,7 @@ func (c *Container) checkpoint() error {
 		err = errors.Join(err, conn.Close())
 	}
 	if errors.Is(err, sqlite3.FULL) {
-		err = fmt.Errorf("%w: %w", syscall.ENOSPC, err)
+		err = fmt.Errorf("%w: %w", syscall.ENOSPC, cmp.Or(c.TakeShortage(), err))
 	}
 	return err
 }

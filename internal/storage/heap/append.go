@@ -172,7 +172,7 @@ func (h *Heap) reserve(records []newRecord) (failedSyncs uint64, err error) {
 // releaseAll makes the reserved ranges of records free again. h.mu is held.
 func (h *Heap) releaseAll(records []newRecord) {
 	for i := range records {
-		h.release(records[i].location)
+		h.discard(records[i].location)
 	}
 }
 

@@ -32,10 +32,10 @@ func newFree() *free {
 
 func class(n int64) int { return bits.Len64(uint64(n)) - 1 }
 
-// add makes a range free. It must not overlap one that is.
-func (f *free) add(off, n int64) {
+// add makes a range free, and returns it joined with its free neighbours. It must not overlap one that is free.
+func (f *free) add(off, n int64) span {
 	if n <= 0 {
-		return
+		return span{}
 	}
 	_, twice := f.size[off]
 	invariants.Check(!twice, "the range at %d was freed twice", off)
@@ -53,6 +53,7 @@ func (f *free) add(off, n int64) {
 	if f.listed > 4*len(f.size)+1024 {
 		f.dropStale()
 	}
+	return span{off, off + n}
 }
 
 // dropStale leaves one entry for each range in classes. take never comes across most of the stale ones.

@@ -131,13 +131,25 @@ func (h *Heap) untrack(loc Location) {
 	delete(h.suspect, loc.Offset)
 }
 
-// release makes a record's range free. h.mu is held.
-func (h *Heap) release(loc Location) {
+// release makes a record's range free, and returns the free range that it has joined. h.mu is held.
+func (h *Heap) release(loc Location) span {
 	h.untrack(loc)
 	if h.ignorant.Load() && loc.Offset < h.unknown {
-		return // Learn will find it
+		return span{} // Learn will find it
 	}
-	h.free.add(loc.Offset, h.span(loc))
+	return h.free.add(loc.Offset, h.span(loc))
+}
+
+// discard releases a record that no commit has used, and gives its pages back to the file system. A refused write may
+// have filled the holes that a compaction has made, and SQLite's WAL cannot use free space within the file. h.mu is held.
+func (h *Heap) discard(loc Location) {
+	const page = container.PageSize
+	free := h.release(loc)
+	begin := max(free.begin, loc.Offset/page*page)
+	end := min(free.end, (loc.Offset+h.span(loc)+page-1)/page*page)
+	if end-begin >= page {
+		_, _ = h.file.PunchHole(begin, end-begin) // after a failure, the next compaction punches it
+	}
 }
 
 // Free gives back the space of a record referenced neither by a catalog nor by a commit
@@ -145,7 +157,7 @@ func (h *Heap) release(loc Location) {
 func (h *Heap) Free(loc Location) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.release(loc)
+	h.discard(loc)
 }
 
 // Erase is Free, and leaves no byte of the record. The space is free even after an error.

@@ -1,0 +1,250 @@
+package faults
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/testing/access"
+	"github.com/stardustdb/stardust/internal/testing/kit"
+	"github.com/stardustdb/stardust/internal/testing/need"
+	"github.com/stardustdb/stardust/internal/testing/noise"
+)
+
+// What docs/retention.md asks a user to free on a disk that the database has filled, and on one that others have.
+const roomAfterTheDatabase, roomAfterOthers = 100 << 10, 250 << 10
+
+// volume is a small file system with a database on it.
+type volume struct {
+	*testing.T
+	dir     string
+	options *stardust.Options
+	db      *stardust.DB
+	random  *rand.Rand
+	names   int
+}
+
+func newVolume(t *testing.T, seed uint64, size int) *volume {
+	v := &volume{T: t, dir: t.TempDir(), options: withObjects(), random: rand.New(rand.NewPCG(seed, 2))}
+	kit.Must(t, syscall.Mount("tmpfs", v.dir, "tmpfs", 0, fmt.Sprint("size=", size)))
+	t.Cleanup(func() {
+		if v.db != nil {
+			_ = v.db.Close() // the test has failed, or has closed it
+		}
+		_ = syscall.Unmount(v.dir, 0)
+	})
+	return v
+}
+
+func (v *volume) open() {
+	v.Helper()
+	db, err := stardust.Open(filepath.Join(v.dir, "db"), v.options)
+	kit.Must(v.T, err)
+	v.db = db
+}
+
+// space returns the volume's used and free bytes.
+func (v *volume) space() (used, free int64) {
+	var stat syscall.Statfs_t
+	kit.Must(v.T, syscall.Statfs(v.dir, &stat))
+	page := int64(os.Getpagesize())
+	return int64(stat.Blocks-stat.Bfree) * page, int64(stat.Bfree) * page
+}
+
+// leaveFree resizes the volume, as if other programs had taken or freed space.
+func (v *volume) leaveFree(free int64) {
+	used, _ := v.space()
+	kit.Must(v.T, syscall.Mount("tmpfs", v.dir, "tmpfs", syscall.MS_REMOUNT, fmt.Sprint("size=", used+free)))
+}
+
+func isNoSpace(err error) bool {
+	failure, ok := errors.AsType[*stardust.Error](err)
+	return ok && failure.Code == stardust.CodeNoSpace
+}
+
+// write commits so many files with content and attributes of about those sizes, and reports whether they have fit.
+func (v *volume) write(files, content, attributes int) bool {
+	v.Helper()
+	_, err := v.db.Tree().Transact(func(b *stardust.Batch) error {
+		for range files {
+			v.names++
+			text := fmt.Sprintf(`labels [l%d], note "%x"`, v.names%9, noise.Bytes(v.random.Uint64(), v.random.IntN(attributes/2+1)))
+			document, err := stardust.Parse([]byte(text), stardust.DUST)
+			kit.Must(v.T, err)
+			name := fmt.Sprint("/work/", v.random.IntN(2*v.names)) // some are overwritten
+			_ = b.Put(name, bytes.NewReader(noise.Bytes(v.random.Uint64(), content)), &stardust.PutOptions{Attributes: document, Parents: true})
+		}
+		return b.Err()
+	})
+	if !isNoSpace(err) {
+		kit.Must(v.T, err)
+	}
+	return err == nil
+}
+
+// fill works at random until even small writes are refused. Content, tables or the log may be what fills the volume.
+func (v *volume) fill() {
+	content, attributes := 1<<v.random.IntN(19), 1<<(4+v.random.IntN(9))
+	for refusals := 0; refusals < 12; {
+		files := max(1, 64>>v.random.IntN(12)>>refusals)
+		if !v.write(files, v.random.IntN(content)>>refusals, attributes) {
+			refusals++
+		}
+	}
+}
+
+const videos, videoSize = 3, 1 << 20
+
+func (v *volume) storeVideos() {
+	for i := range uint64(videos) {
+		kit.Must(v.T, errorOf(v.db.Tree().WriteFile(fmt.Sprint("/videos/", i), noise.Bytes(i, videoSize), &stardust.PutOptions{Parents: true})))
+	}
+}
+
+// mustFreeContent accepts that a compaction has no room to rewrite the tables, since it frees the content first.
+func (v *volume) mustFreeContent(err error) {
+	v.Helper()
+	if err != nil && !(isNoSpace(err) && strings.Contains(err.Error(), "rewrite the tables")) {
+		v.Fatal(err)
+	}
+}
+
+func (v *volume) eraseVideos() {
+	v.Helper()
+	v.mustFreeContent(errorOf(v.db.Erase(v.Context(), "/videos", nil)))
+}
+
+// forgetVideos removes, forgets and compacts. If others have filled the disk, the room may be too little to forget a
+// commit that has replaced many files. The manual then advises an erase.
+func (v *volume) forgetVideos(othersFill bool) {
+	v.Helper()
+	kit.Must(v.T, v.db.Tree().Delete("/videos", &stardust.DeleteOptions{Recursive: true}))
+	_, err := v.db.Forget(v.Context(), &stardust.ForgetOptions{KeepLast: 1})
+	if isNoSpace(err) && othersFill {
+		v.eraseVideos()
+		return
+	}
+	kit.Must(v.T, err)
+	v.mustFreeContent(errorOf(v.db.Compact(v.Context(), nil)))
+}
+
+func TestAFullVolumeIsFreedByTheStepsOfTheManual(t *testing.T) {
+	need.Ask(t, need.Mount)
+	need.NoRace(t)
+	need.Long(t)
+	for seed := range need.Seeds(t, 8, 400) {
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { fillAndFree(t, seed) }) {
+			return
+		}
+	}
+}
+
+func fillAndFree(t *testing.T, seed uint64) {
+	v := newVolume(t, seed, 32<<20)
+	toss := func() bool { return v.random.IntN(2) == 0 }
+	maintains, restarts, othersFill, erases := seed%2 == 0, toss(), toss(), toss()
+	v.options = sweepOptions(toss())
+	v.options.FastCommits = toss()
+	t.Logf("maintains: %v, restarts: %v, others fill: %v, erases: %v", maintains, restarts, othersFill, erases)
+	v.open()
+	v.storeVideos()
+	stop := func() {}
+	if maintains {
+		stop = v.maintain()
+		defer stop()
+	}
+	v.leaveFree(100<<10 + v.random.Int64N(1<<(20+v.random.IntN(4))))
+	v.fill()
+	if restarts {
+		stop()
+		kit.Must(t, v.db.Close())
+	}
+	_, free := v.space()
+	hasReserve := maintains && !restarts
+	switch {
+	case hasReserve && othersFill:
+		v.leaveFree(0)
+	case othersFill:
+		v.leaveFree(roomAfterOthers)
+	case !hasReserve:
+		v.leaveFree(free + roomAfterTheDatabase)
+	}
+	if restarts {
+		v.open()
+	}
+	if erases {
+		v.eraseVideos()
+	} else {
+		v.forgetVideos(othersFill)
+	}
+	if !v.write(1, videoSize, 0) {
+		t.Fatal("there is still no room")
+	}
+	kit.Must(t, checkClean(v.db), v.db.Close())
+}
+
+func TestARefusedWriteGivesItsRoomBack(t *testing.T) {
+	need.Ask(t, need.Mount)
+	need.NoRace(t)
+	v := newVolume(t, 0, 32<<20)
+	v.open()
+	v.storeVideos()
+	v.write(1, 100, 0) // so that the videos leave holes
+	v.eraseVideos()
+	const free = 2 << 20
+	v.leaveFree(free)
+	for name, fits := range map[string]func() bool{
+		"content in the holes":     func() bool { return v.write(1, 3<<20, 0) },
+		"small files in the holes": func() bool { return v.write(1500, 2000, 0) },
+		"rows that fit in the log": func() bool { return v.write(400, 0, 6000) },
+	} {
+		hasFit := fits()
+		if _, left := v.space(); hasFit || left < free-16<<10 {
+			t.Errorf("%s: written: %v, and %d of %d bytes are still free", name, hasFit, left, free)
+		}
+	}
+	kit.Must(t, checkClean(v.db), v.db.Close())
+}
+
+func TestAForgetOnAFullVolumeTakesSmallerSteps(t *testing.T) {
+	need.Ask(t, need.Mount)
+	need.NoRace(t)
+	v := newVolume(t, 0, 32<<20)
+	v.open()
+	for range 150 {
+		v.write(1, 0, 30_000)
+		kit.Must(t, v.db.Tree().Delete("/work", &stardust.DeleteOptions{Recursive: true}))
+	}
+	kit.Must(t, v.db.Close())
+	v.leaveFree(400 << 10)
+	v.open()
+	report, err := v.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1})
+	kit.Must(t, err, checkClean(v.db), v.db.Close())
+	if report.Forgotten != 299 || report.Versions != 300 {
+		t.Errorf("the report is %+v", report)
+	}
+}
+
+// maintain runs Maintain, and waits for its reserve.
+func (v *volume) maintain() (stop func()) {
+	ctx, cancel := context.WithCancel(v.Context())
+	done := make(chan struct{})
+	db := v.db
+	go func() {
+		defer close(done)
+		_ = db.Maintain(ctx, nil) // it ends with ctx or the database
+	}()
+	access.Engine(db).ReserveDiskSpace()
+	return func() {
+		cancel()
+		<-done
+	}
+}
