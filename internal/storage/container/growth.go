@@ -69,7 +69,7 @@ func (c *Container) reservePages(need int64) error {
 	}
 	if isNoSpace(err) {
 		missing := need - c.backedBytes.Load() + bytesBesidePages
-		err = &status.RoomError{Need: fmt.Sprintf("the tables need %d bytes of free space to grow", missing), Err: err}
+		err = &status.RoomError{Need: fmt.Sprintf("the tables need %d bytes more to grow", missing), Err: err}
 		c.lastShortage.Store(new(err))
 	} else {
 		c.lastShortage.Store(nil)
@@ -184,8 +184,13 @@ func (c *Container) addExtent(size, backed int64) error {
 		return err
 	}
 	old := c.superblock.trailerOffset
-	if err := c.moveTrailer(longer, e.End(), undo); err != nil {
+	err = c.moveTrailer(longer, e.End(), undo)
+	if c.superblock.trailerOffset != e.End() {
 		return err
+	}
+	if err != nil { // the extent is in effect, but the other slot may still refer to the old trailer
+		c.logger.Warn("cannot finish moving the trailer", "path", c.path, "error", err)
+		return nil
 	}
 	if old != 0 {
 		c.addUnusedRange(old, old+trailerSize)
