@@ -37,47 +37,56 @@ type test struct {
 }
 
 // holds reports whether an object meets all conditions. Any other value counts as an object without members.
-func (f *filter) holds(object dust.Value) bool {
+func (f *filter) holds(object dust.Value) bool { return f.holdsFor(&subject{object: object}) }
+
+func (f *filter) holdsFor(s *subject) bool {
 	for i := range f.conditions {
-		c := &f.conditions[i]
-		if !c.holds(object.Member(c.name)) {
+		if !s.meets(&f.conditions[i]) {
 			return false
 		}
 	}
 	for _, branches := range f.choices {
-		if !oneHolds(branches, object) {
+		if !oneHolds(branches, s) {
 			return false
 		}
 	}
 	return true
 }
 
-func oneHolds(filters []filter, object dust.Value) bool {
-	return slices.ContainsFunc(filters, func(f filter) bool { return f.holds(object) })
+func oneHolds(filters []filter, s *subject) bool {
+	return slices.ContainsFunc(filters, func(f filter) bool { return f.holdsFor(s) })
 }
 
 func (c *condition) holds(value dust.Value, exists bool) bool {
-	items := elementsOf(value, len(c.tests))
+	return c.passesAll(value, asLongArray(value), exists)
+}
+
+// passesAll reports whether a value passes all tests. long is nil unless the value is a long array.
+func (c *condition) passesAll(value dust.Value, long *longArray, exists bool) bool {
 	for i := range c.tests {
-		if !c.tests[i].passes(value, &items, exists) {
+		if !c.tests[i].passes(value, long, exists) {
 			return false
 		}
 	}
 	return true
 }
 
-func (t *test) passes(value dust.Value, items *elements, exists bool) bool {
-	if !exists {
+func (t *test) passes(value dust.Value, long *longArray, exists bool) bool {
+	switch {
+	case !exists:
 		return t.acceptsMissing != t.isNegated
+	case t.acceptsAny || t.accepts(value):
+		return !t.isNegated
+	case long != nil:
+		return long.hasAccepted(t) != t.isNegated
 	}
-	isAccepted := t.acceptsAny || t.accepts(value) || items.hasAccepted(t)
-	return isAccepted != t.isNegated
+	return slices.ContainsFunc(value.Items(), t.accepts) != t.isNegated
 }
 
 // accepts reports whether the test accepts a value itself, without regard to an array's elements.
 func (t *test) accepts(value dust.Value) bool {
 	if value.Kind() == dust.Object {
-		return oneHolds(t.objects, value)
+		return oneHolds(t.objects, &subject{object: value})
 	}
 	if value.Kind() == dust.Array {
 		isEmpty := len(value.Items()) == 0

@@ -65,11 +65,14 @@ func TestManyTestsOnALongArrayGiveTheAnswersOfEachAlone(t *testing.T) {
 		wanted := some(40, append(values, "{a {$gt %d} b 1}", "{a {$ne %d}}", "{c null a %d}")...)
 		document, _ := dust.Parse([]byte("{x {$all ["+wanted+"]}}"), dust.DUST)
 		tests := newOrRefused(t, document, Options{}).filter.conditions[0].tests
-		sorted, plain := elementsOf(array, len(tests)), elementsOf(array, 1)
+		long := asLongArray(array)
 		for i := range tests {
-			if sorted.byTerm == nil || sorted.hasAccepted(&tests[i]) != plain.hasAccepted(&tests[i]) {
+			if tests[i].passes(array, long, true) != tests[i].passes(array, nil, true) {
 				t.Fatalf("value %d of %s is found differently in %s", i, wanted, dust.AppendJSON(nil, array))
 			}
+		}
+		if !long.isSorted {
+			t.Fatal("each test has read the whole array")
 		}
 	}
 }
