@@ -138,7 +138,7 @@ func New(ctx context.Context, options Options) (*Store, error) {
 			o.HTTPClient = withOwnTransport(o.HTTPClient)
 		}
 		s.digests.isAmazon = isAmazon(o.BaseEndpoint)
-		o.HTTPClient = wire.NewWatched(o.HTTPClient, s.digests.observing(o.HTTPClient.Do), options.Silence, options.Bandwidth)
+		o.HTTPClient = wire.NewWatched(o.HTTPClient, s.digests.observing(o.HTTPClient.Do), options.Silence, options.Bandwidth) //nolint:bodyclose // the SDK closes each answer
 		o.UsePathStyle = o.UsePathStyle || options.PathStyle || needsPathStyle(o.BaseEndpoint)
 		o.APIOptions = append(o.APIOptions, acceptCharges(options.RequesterPays))
 		// S3 sends no checksum with parts of an object, which the SDK would
