@@ -4,10 +4,10 @@
 //! for the disk, and runs on the blocking pool. That includes closing a file: the last close of
 //! one that was removed frees its space.
 
-use std::io;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{io, mem};
 
 use lru::LruCache;
 use object_store::path::Path;
@@ -17,16 +17,25 @@ use tokio::task::spawn_blocking;
 use crate::copy::{Mode, OpenCopy};
 use crate::disk::Disk;
 use crate::os;
+use crate::reads::Reads;
 
 /// Bounds the files that are kept open, as does a quarter of what the process may open.
 const MAX_OPEN: u64 = 512;
 /// Bounds the blocks with checksums of their pieces: 48 MiB, for 32 GiB that are read often.
 const MAX_PIECED_BLOCKS: usize = 1 << 19;
 
+struct Slot {
+    copy: Arc<OpenCopy>,
+    /// The reads since the last report. They are counted under the lock that a read takes anyway.
+    reads: u32,
+}
+
 pub struct Copies {
     pub directory: PathBuf,
     /// No file is opened, read or closed under this lock.
-    open: Mutex<LruCache<Path, Arc<OpenCopy>>>,
+    open: Mutex<LruCache<Path, Slot>>,
+    /// The unreported reads of copies that were closed to make room for others.
+    reads_of_closed: Mutex<Reads>,
     pub disk: Arc<Disk>,
     memory: Arc<Semaphore>,
 }
@@ -38,6 +47,7 @@ impl Copies {
         Self {
             directory,
             open: Mutex::new(LruCache::new(most)),
+            reads_of_closed: Mutex::default(),
             disk,
             memory: Arc::new(Semaphore::new(MAX_PIECED_BLOCKS)),
         }
@@ -75,7 +85,7 @@ impl Copies {
     pub fn close_removed(&self) {
         let paths: Vec<Path> = self.lock().iter().map(|(path, _)| path.clone()).collect();
         for path in paths {
-            let copy = self.lock().peek(&path).cloned();
+            let copy = self.lock().peek(&path).map(|slot| slot.copy.clone());
             if copy.is_some_and(|copy| !copy.is_current()) {
                 self.close(&path);
             }
@@ -90,20 +100,40 @@ impl Copies {
         }
     }
 
+    /// Returns the reads since the last call.
+    pub fn take_reads(&self) -> Reads {
+        let mut reads = mem::take(&mut *lock(&self.reads_of_closed));
+        for (path, slot) in self.lock().iter_mut() {
+            add(&mut reads, path, mem::take(&mut slot.reads));
+        }
+        reads
+    }
+
     pub fn count(&self) -> usize {
         self.lock().len()
     }
 
     fn find(&self, path: &Path) -> Option<Arc<OpenCopy>> {
-        self.lock().get(path).cloned()
+        let mut open = self.lock();
+        let slot = open.get_mut(path)?;
+        slot.reads = slot.reads.saturating_add(1);
+        Some(slot.copy.clone())
     }
 
     fn find_or_open(&self, path: &Path) -> io::Result<Arc<OpenCopy>> {
-        if let Some(copy) = self.find(path).filter(|copy| copy.is_current()) {
+        let known = self.lock().peek(path).map(|slot| slot.copy.clone());
+        if let Some(copy) = known.filter(|copy| copy.is_current()) {
             return Ok(copy);
         }
         let copy = Arc::new(OpenCopy::open(&self.directory, path, self.memory.clone())?);
-        let _closed_without_the_lock = self.lock().push(path.clone(), copy.clone());
+        let slot = Slot {
+            copy: copy.clone(),
+            reads: 1,
+        };
+        let closed_without_the_lock = self.lock().push(path.clone(), slot);
+        if let Some((path, slot)) = closed_without_the_lock {
+            add(&mut lock(&self.reads_of_closed), &path, slot.reads);
+        }
         Ok(copy)
     }
 
@@ -111,8 +141,19 @@ impl Copies {
         let _closed_without_the_lock = self.lock().pop(path);
     }
 
-    fn lock(&self) -> MutexGuard<'_, LruCache<Path, Arc<OpenCopy>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, LruCache<Path, Slot>> {
+        lock(&self.open)
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn add(reads: &mut Reads, path: &Path, count: u32) {
+    if count > 0 {
+        let sum = reads.entry(path.clone()).or_default();
+        *sum = sum.saturating_add(count);
     }
 }
 
@@ -139,6 +180,9 @@ mod tests {
             assert_eq!(read.await.unwrap(), "yte");
         }
         assert!(copies.count() <= 512);
+        let reads = copies.take_reads();
+        assert!(reads.len() >= 2_000 && reads.values().all(|&count| count == 1));
+        assert!(copies.take_reads().is_empty());
         assert_eq!(
             MAX_PIECED_BLOCKS - copies.memory.available_permits(),
             copies.count()

@@ -23,6 +23,9 @@
 //! only speed: the read goes to the sidecar, which replaces the copy. So does a read that the disk
 //! has not answered after two seconds.
 //!
+//! Every five seconds, the store tells the sidecar how often it has read each SST. A sidecar with a
+//! limit keeps the copies that save the most.
+//!
 //! SlateDB repeats a read whose bytes it cannot decode, and tags it as a retry. With the feature
 //! `slatedb`, such a read gets the bucket's bytes, and the copy is replaced.
 
@@ -35,6 +38,7 @@ mod disk;
 mod format;
 mod os;
 mod reader;
+mod reads;
 mod sidecar;
 mod store;
 

@@ -140,6 +140,13 @@ impl Reader {
     }
 
     async fn ask_copy(&self, path: &Path, options: &GetOptions) -> Result<Answer, Miss> {
+        if self.sidecar.take_tick() {
+            let (sidecar, copies) = (self.sidecar.clone(), self.copies.clone());
+            tokio::spawn(async move {
+                sidecar.check_directory().await;
+                sidecar.send_counts(&copies.take_reads()).await;
+            });
+        }
         if !self.sidecar.directory_is_usable() {
             return Err(Miss::Plain);
         }

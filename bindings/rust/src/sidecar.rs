@@ -1,5 +1,5 @@
 //! What a sidecar is asked besides the program's own calls: whether the directory is of its bucket,
-//! to look at a copy that could not be read, and to replace one whose bytes are wrong.
+//! to look at a copy that could not be read, to replace one whose bytes are wrong, and to count reads.
 
 use std::collections::HashSet;
 use std::io::ErrorKind;
@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use crate::disk::{Disk, STALLED};
 use crate::format;
+use crate::reads::{self, Reads};
 
 /// The sidecar answers these keys itself; see docs/design/formats-mirror.md.
 const IDENTITY_KEY: &str = ".stardust-mirror/identity";
@@ -23,13 +24,15 @@ const REFETCH_PREFIX: &str = ".stardust-mirror/refetch/";
 const PATIENCE: Duration = Duration::from_secs(4);
 /// Bounds the copies that are reported between two ticks.
 const MAX_REPORTS: usize = 1024;
+/// How many ticks a sidecar gets no counts after it has not known their key. It passes such a key on to its bucket.
+const TICKS_AFTER_REFUSAL: u32 = 120;
 
 pub struct Sidecar {
     pub store: Arc<dyn ObjectStore>,
     directory: PathBuf,
     disk: Arc<Disk>,
     usable: AtomicBool,
-    check_due: AtomicBool,
+    has_ticked: AtomicBool,
     notes: Mutex<Notes>,
 }
 
@@ -41,6 +44,8 @@ struct Notes {
     warned: HashSet<String>,
     /// The copies that were reported since the last tick.
     reported: HashSet<Path>,
+    /// The ticks until reads are counted again.
+    ticks_without_counts: u32,
 }
 
 impl Sidecar {
@@ -50,24 +55,45 @@ impl Sidecar {
             directory,
             disk,
             usable: false.into(),
-            check_due: false.into(),
+            has_ticked: false.into(),
             notes: Mutex::default(),
         }
     }
 
-    /// Has the next read check the directory again, and lets copies be reported again.
+    /// Has the next read check the directory and send the counts, and lets copies be reported again.
     pub fn tick(&self) {
-        self.check_due.store(true, Relaxed);
-        self.notes().reported.clear();
+        self.has_ticked.store(true, Relaxed);
+        let mut notes = self.notes();
+        notes.reported.clear();
+        notes.ticks_without_counts = notes.ticks_without_counts.saturating_sub(1);
     }
 
-    /// Reports whether the directory passed its last check. If another is due, it starts that.
-    pub fn directory_is_usable(self: &Arc<Self>) -> bool {
-        if self.check_due.load(Relaxed) && self.check_due.swap(false, Relaxed) {
-            let sidecar = self.clone();
-            tokio::spawn(async move { sidecar.check_directory().await });
-        }
+    /// Reports whether the directory passed its last check.
+    pub fn directory_is_usable(&self) -> bool {
         self.usable.load(Relaxed)
+    }
+
+    /// Returns true once after each tick. The caller then checks the directory, and sends the counts.
+    pub fn take_tick(&self) -> bool {
+        self.has_ticked.load(Relaxed) && self.has_ticked.swap(false, Relaxed)
+    }
+
+    /// Tells the sidecar of local reads. Those that do not arrive are lost, which may cost a copy.
+    pub async fn send_counts(&self, reads: &Reads) {
+        if self.notes().ticks_without_counts > 0 {
+            return;
+        }
+        let keys = reads::keys_of(reads);
+        for key in keys.iter().filter_map(|key| Path::parse(key).ok()) {
+            match timeout(PATIENCE, self.store.head(&key)).await {
+                Ok(Ok(_)) => continue,
+                Ok(Err(Error::NotFound { .. } | Error::PermissionDenied { .. })) => {
+                    self.notes().ticks_without_counts = TICKS_AFTER_REFUSAL;
+                }
+                Ok(Err(_)) | Err(_) => {}
+            }
+            return;
+        }
     }
 
     pub async fn check_directory(&self) {

@@ -20,7 +20,7 @@ use crate::format::is_compacted_sst;
 use crate::reader::{Reader, Stats};
 use crate::sidecar::Sidecar;
 
-/// How often removed copies are closed, and how often at most the directory is checked.
+/// How often removed copies are closed, and how often at most the directory is checked and reads are reported.
 const TICK: Duration = Duration::from_secs(5);
 
 /// An [`ObjectStore`] that reads compacted SSTs from a sidecar's directory, and sends all else to

@@ -410,3 +410,22 @@ async fn the_ssts_of_many_databases_are_local_and_outlive_their_idle_copies() {
     read("a").await;
     read("b").await;
 }
+
+#[tokio::test]
+async fn local_reads_keep_a_copy_under_a_limit() {
+    let sidecar = Sidecar::with_flags(&["--policy", "lru", "--limit", "250000B", "--write-once"]);
+    let (store, s3) = (sidecar.store().await, sidecar.s3());
+    let bytes = sidecar.write(100_000).await;
+    let unread = "other/first".into();
+    s3.put(&unread, bytes.clone().into()).await.unwrap();
+    eventually("the reads are reported", async || {
+        assert!(reads_locally(&store, &bytes, 0..10).await);
+        sidecar
+            .page("metrics")
+            .contains(r#"operation="HeadObject""#)
+    })
+    .await;
+    let newer = "other/second".into();
+    s3.put(&newer, bytes.clone().into()).await.unwrap();
+    assert!(reads_locally(&*sidecar.store().await, &bytes, 0..10).await);
+}

@@ -1,4 +1,5 @@
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -90,6 +91,13 @@ impl Sidecar {
         names
             .find(|name| name.extension() == Some(extension.as_ref()))
             .unwrap()
+    }
+
+    /// Returns the answer to a GET of one of the sidecar's own pages.
+    pub fn page(&self, name: &str) -> String {
+        let mut connection = TcpStream::connect(&self.address).unwrap();
+        write!(connection, "GET /{name} HTTP/1.0\r\n\r\n").unwrap();
+        std::io::read_to_string(connection).unwrap()
     }
 
     pub fn s3(&self) -> Arc<AmazonS3> {
