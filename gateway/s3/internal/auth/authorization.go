@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"slices"
@@ -184,7 +185,9 @@ func parseSignedHeaders(s string, malformed s3err.Row) ([]string, error) {
 }
 
 func checkSignatureForm(signature string) error {
-	if _, err := hex.DecodeString(signature); err != nil || len(signature) != 64 {
+	var sum [sha256.Size]byte
+	_, err := hex.AppendDecode(sum[:0], []byte(signature))
+	if err != nil || len(signature) != 2*sha256.Size {
 		return s3err.SignatureDoesNotMatch.New()
 	}
 	return nil

@@ -124,10 +124,11 @@ func appendCanonicalRequest(b []byte, r *http.Request, q Query, a authorization,
 // headerValues returns the values of a header as the client sent it, also of
 // those that net/http keeps elsewhere.
 func headerValues(r *http.Request, name string) []string {
-	if name == "host" {
-		return []string{r.Host}
-	}
 	switch name { // nearly every request signs these, so skip making their canonical form
+	case "host":
+		return []string{r.Host}
+	case "range":
+		return r.Header["Range"]
 	case "x-amz-date":
 		return r.Header["X-Amz-Date"]
 	case "x-amz-content-sha256":
@@ -186,10 +187,10 @@ func unsignedHeaders(r *http.Request, a authorization) []string {
 		if !strings.HasPrefix(name, "X-Amz-") {
 			continue // net/http has made the names canonical
 		}
-		lower := strings.ToLower(name)
-		if slices.Contains(a.signedHeaders, lower) {
+		if slices.ContainsFunc(a.signedHeaders, func(signed string) bool { return len(signed) == len(name) && strings.EqualFold(signed, name) }) {
 			continue
 		}
+		lower := strings.ToLower(name)
 		if a.presigned && lower == "x-amz-content-sha256" {
 			continue // this header can only make the check of the body stricter
 		}

@@ -19,7 +19,7 @@ const (
 	exampleScope  = "Credential=" + exampleAccess + "/20130524/us-east-1/s3/aws4_request"
 )
 
-func exampleVerifier(t *testing.T, now string) *Verifier {
+func exampleVerifier(t testing.TB, now string) *Verifier {
 	t.Helper()
 	at, err := time.Parse(time.RFC3339, now)
 	if err != nil {
@@ -180,6 +180,18 @@ func TestHeaderValuesAreFolded(t *testing.T) {
 	for in, want := range map[string]string{"  a  b\t c ": "a b c", "": "", "a: b": "a: b", " , x": ", x", "\"a   b\"": "\"a b\""} {
 		if got := string(appendWithFoldedSpaces([]byte("name:"), in)); got != "name:"+want {
 			t.Errorf("%q folds to %q, want %q", in, got, "name:"+want)
+		}
+	}
+}
+
+func BenchmarkVerifyARangedGet(b *testing.B) {
+	v := exampleVerifier(b, "2013-05-24T00:10:00Z")
+	r := exampleRequest(http.MethodGet, "/test.txt", "host;range;x-amz-content-sha256;x-amz-date",
+		"f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41", "Range", "bytes=0-9")
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := authenticateRequest(v, r); err != nil {
+			b.Fatal(err)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package auth
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -111,7 +110,7 @@ func (v *Verifier) verifyHeader(r *http.Request, q Query, a authorization) (Iden
 	if a.time, a.timeText, err = requestTime(r); err != nil {
 		return Identity{}, err
 	}
-	if a.time.Format(signDayFormat) != a.scope.day {
+	if !strings.HasPrefix(a.timeText, a.scope.day) {
 		return Identity{}, s3err.SignatureOtherDay.New(a.scope.day, a.time.Format(signDayFormat))
 	}
 	if skew := v.options.Now().Sub(a.time).Abs(); skew > maxSkew {
@@ -129,7 +128,7 @@ func (v *Verifier) verifyHeader(r *http.Request, q Query, a authorization) (Iden
 		return id, err
 	}
 	id.payload, id.digest = kind, digest
-	if kind == hashedPayload && r.ContentLength == 0 && hex.EncodeToString(digest) != emptySHA256 {
+	if kind == hashedPayload && r.ContentLength == 0 && !strings.EqualFold(value, emptySHA256) {
 		return id, sha256Mismatch(digest, sha256.New().Sum(nil))
 	}
 	return id, nil
