@@ -62,11 +62,13 @@ func TestTheGuidesPatternsMatchOnlyNamesThatAreNeverUsedAgain(t *testing.T) {
 	for format, names := range map[string]map[bool]string{
 		"Delta": {
 			true: `day=1/part-00000-#-c000.snappy.parquet _change_data/cdc-00000-#.c000.parquet ab/deletion_vector_#.bin
-				_delta_log/00000000000000000010.checkpoint.#.json _delta_log/_sidecars/#.parquet`,
+				_delta_log/00000000000000000010.checkpoint.#.json _delta_log/_sidecars/#.parquet
+				01a2d95a5c827930a4a04de202ba72d1/01a2d95a5ec7785398588fcdc38189a100000000.parquet`,
 			false: `part-0.parquet user=#/part-0.parquet _delta_log/_last_checkpoint _delta_log/00000000000000000001.json
 				_delta_log/00000000000000000001.crc _delta_log/00000000000000000010.checkpoint.parquet
 				_delta_log/00000000000000000010.checkpoint.0000000001.0000000002.parquet
-				_delta_log/00000000000000000004.00000000000000000006.compacted.json user=#/ user=#_$folder$`,
+				_delta_log/00000000000000000004.00000000000000000006.compacted.json user=#/ user=#_$folder$
+				01a2d95a5c827930a4a04de202ba72d1/part-0.parquet`,
 		},
 		"Iceberg": {
 			true:  `data/day=1/00000-0-#.parquet data/#-deletes.puffin metadata/#-m0.avro metadata/snap-1-1-#.avro metadata/00001-#.metadata.json`,
