@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -18,8 +16,7 @@ import (
 
 // slateTenants counts what a service with 50 databases asks of its bucket: through a sidecar that holds ten, and directly.
 func slateTenants(b *bench) error {
-	if _, absent := os.Stat("bin/_slatedb"); errors.Is(absent, os.ErrNotExist) {
-		b.lacks("SlateDB for Python")
+	if !b.pythonInstalled() {
 		return nil
 	}
 	ours, err := b.runTenants(true)
@@ -35,11 +32,13 @@ func slateTenants(b *bench) error {
 	b.figures.line("the whole run", cell(ours.all), cell(direct.all))
 	b.figures.line("its reads of SSTs", cell(ours.reads), cell(direct.reads))
 	b.figures.line("those of a settled hot set", cell(ours.settled), cell(direct.settled))
+	b.figures.line("those of 1,000 skewed gets", cell(ours.skewed), cell(direct.skewed))
+	b.add(row{what: "skewed gets, SST reads of direct", ratio: float64(ours.skewed.requests) / float64(direct.skewed.requests), bar: 0.35, atMost: true})
 	b.add(row{what: "a settled hot set, SST reads of direct", ratio: float64(ours.settled.requests) / float64(direct.settled.requests), bar: 0.05, atMost: true})
 	return nil
 }
 
-type tenantTraffic struct{ all, reads, settled traffic }
+type tenantTraffic struct{ all, reads, settled, skewed traffic }
 
 func (b *bench) runTenants(hasSidecar bool) (counted tenantTraffic, _ error) {
 	upstream, err := b.openUpstream()
@@ -68,19 +67,17 @@ func (b *bench) runTenants(hasSidecar bool) (counted tenantTraffic, _ error) {
 		}
 		endpoint, service.KillSidecar = "http://"+sidecar.address, sidecar.restart
 	}
-	service.StartWorker = func() (*slatenode.Worker, error) {
-		return slatenode.Start(b.ctx, &slatenode.Options{
-			Command: []string{"python3", "-B", filepath.Join(nodeFolder, "worker.py")}, Env: []string{"PYTHONPATH=bin/_slatedb"},
-			Endpoint: endpoint, Access: benchAccess, Secret: benchSecret, Limit: nodeLimit,
-		})
+	service.StartWorker = func() (*slatenode.Worker, error) { return b.startPython(endpoint) }
+	countInto := func(part *traffic) func(read func()) {
+		return func(read func()) {
+			counted.reads = counted.reads.plus(reads.taken())
+			read()
+			*part = part.plus(reads.taken())
+		}
 	}
-	service.Settled = func(readHot func()) {
-		counted.reads = counted.reads.plus(reads.taken())
-		readHot()
-		counted.settled = counted.settled.plus(reads.taken())
-	}
+	service.Settled, service.Skewed = countInto(&counted.settled), countInto(&counted.skewed)
 	err = service.Run(b.ctx)
-	counted.reads = counted.reads.plus(counted.settled).plus(reads.taken())
+	counted.reads = counted.reads.plus(counted.settled).plus(counted.skewed).plus(reads.taken())
 	counted.all = counted.reads.plus(others.taken())
 	return counted, err
 }

@@ -8,6 +8,7 @@ import hashlib
 import json
 import os
 import sys
+import time
 from unittest import mock
 
 from slatedb import uniffi as slate
@@ -107,7 +108,10 @@ class Worker:
         await self.db.flush_with_options(slate.FlushOptions(flush_type=slate.FlushType.MEM_TABLE))
 
     async def get(self, keys, generation, size):
-        return {"bad": [row for row in keys if await self.db.get(key(row)) != value(row, generation, size)]}
+        """Answers with the rows that are wrong, and the microseconds of CPU that all gets took."""
+        began = time.process_time()
+        bad = [row for row in keys if await self.db.get(key(row)) != value(row, generation, size)]
+        return {"bad": bad, "micros": (time.process_time() - began) * 1e6}
 
     async def scan(self, generation, size):
         rows = await self.db.scan(keys_between())

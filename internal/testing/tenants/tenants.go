@@ -2,12 +2,14 @@
 //
 // The service has three shifts. In each, a new process opens another set of hot databases, overwrites and compacts
 // half of them, and reads them all. Now and then it opens a cold database, reads it and closes it. The last shift has a
-// clone whose parent is cold. Every row that is read is compared with a model.
+// clone whose parent is cold. At the end, one process opens all databases, the quietest first, and reads them by Zipf's
+// law. Every row that is read is compared with a model.
 package tenants
 
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -21,6 +23,7 @@ import (
 const (
 	count, hotCount, shifts = 50, 8, 3
 	rows, rowSize           = 60, 1000
+	skewedGets              = 1000
 	idleAfter               = 3 * time.Second
 
 	// Limit holds the SSTs of ten databases, in bytes.
@@ -42,6 +45,8 @@ type Service struct {
 	KillSidecar func() error
 	// Settled calls readHot, which reads a hot set that has had time to become local.
 	Settled func(readHot func())
+	// Skewed calls read, which reads all databases as unevenly as they have been read for a while.
+	Skewed func(read func())
 }
 
 // tenant is the model of a database: all its rows are of a generation that no other database writes.
@@ -79,7 +84,33 @@ func (s *Service) Run(ctx context.Context) error {
 			r.playShift(ctx, hot, cold)
 		})
 	}
+	r.inNewProcess(func() { r.readUnevenly(all) })
 	return r.err
+}
+
+// readUnevenly reads random rows. The ten busiest of the tenants get three quarters of those reads.
+func (r *run) readUnevenly(all []*tenant) {
+	for _, t := range slices.Backward(all) {
+		r.open(t, slatenode.Args{"compactor_options": nil})
+		r.get(t, 0)
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	zipf := rand.NewZipf(random, 1.2, 1, count-1)
+	read := func() {
+		for range skewedGets {
+			r.get(all[zipf.Uint64()], random.IntN(rows))
+		}
+	}
+	read()
+	r.Skewed(read)
+}
+
+func (r *run) get(t *tenant, row int) {
+	r.do("use", slatenode.Args{"path": t.root})
+	got := r.do("get", slatenode.Args{"keys": []int{row}, "generation": t.generation, "size": rowSize})
+	if r.err == nil && len(got.Bad) > 0 {
+		r.err = fmt.Errorf("row %d of %s is wrong", row, t.root)
+	}
 }
 
 // inNewProcess calls work with a new worker, and then kills that with its open databases.
