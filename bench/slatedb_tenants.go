@@ -58,11 +58,11 @@ func (b *bench) runTenants(hasSidecar bool) (counted tenantTraffic, _ error) {
 		return counted, err
 	}
 	defer stop()
-	service := tenants.Service{URL: "s3://" + fastBucket, Bucket: upstream.store, KillSidecar: func() error { return nil }}
+	service := tenants.Service{URL: "s3://" + fastBucket, Bucket: upstream.store, KillSidecar: func([]string) error { return nil }}
 	if hasSidecar {
 		sidecar := &tenantSidecar{b: b, upstream: endpoint}
 		defer sidecar.kill()
-		if err := sidecar.restart(); err != nil {
+		if err := sidecar.restart(tenants.SidecarFlags()); err != nil {
 			return counted, err
 		}
 		endpoint, service.KillSidecar = "http://"+sidecar.address, sidecar.restart
@@ -89,7 +89,7 @@ type tenantSidecar struct {
 	process           *exec.Cmd // nil until it has started
 }
 
-func (s *tenantSidecar) restart() error {
+func (s *tenantSidecar) restart(flags []string) error {
 	s.kill()
 	program, err := s.b.ourProgram()
 	if err == nil && s.address == "" {
@@ -100,7 +100,7 @@ func (s *tenantSidecar) restart() error {
 	}
 	url := "s3://" + fastBucket + "?region=" + benchRegion + "&endpoint=" + s.upstream
 	args := []string{"mirror", "serve", "--upstream", url, "--dir", filepath.Join(s.b.dir, "sidecar"), "--listen", s.address}
-	process := s.b.command(program, append(args, tenants.SidecarFlags()...)...)
+	process := s.b.command(program, append(args, flags...)...)
 	process.Env = []string{
 		"AWS_ACCESS_KEY_ID=" + benchAccess, "AWS_SECRET_ACCESS_KEY=" + benchSecret, "AWS_EC2_METADATA_DISABLED=true",
 		"STARDUST_ACCESS_KEY_ID=" + benchAccess, "STARDUST_SECRET_ACCESS_KEY=" + benchSecret, "HOME=" + s.b.dir,

@@ -146,8 +146,9 @@ func TestFiftyDatabasesShareTheRoomOfTen(t *testing.T) {
 	service := tenants.Service{
 		URL: "s3://" + bucket, Bucket: r.store,
 		StartWorker: func() (*slatenode.Worker, error) { return s.worker().Worker, nil },
-		KillSidecar: func() error {
+		KillSidecar: func(flags []string) error {
 			s.kill()
+			s.flags = flags
 			s.start()
 			return nil
 		},

@@ -30,8 +30,10 @@ const (
 	Limit = 10 * rows * (rowSize + 80)
 )
 
-// SidecarFlags returns the policy of the service's sidecar.
-func SidecarFlags() []string {
+// SidecarFlags returns the policy with which the service's sidecar starts.
+func SidecarFlags() []string { return flagsWith(idleAfter) }
+
+func flagsWith(idleAfter time.Duration) []string {
 	return []string{"--policy", "slatedb", "--root", "tenants/*", "--consistent", "--limit", fmt.Sprint(Limit), "--idle-after", idleAfter.String()}
 }
 
@@ -41,8 +43,8 @@ type Service struct {
 	Bucket objectstore.Store // the same bucket, reached directly
 	// StartWorker starts e2e/slatedb/worker.py.
 	StartWorker func() (*slatenode.Worker, error)
-	// KillSidecar kills the sidecar, if there is one, and starts it again. It is called during a write.
-	KillSidecar func() error
+	// KillSidecar kills the sidecar, if there is one, and starts it again with flags. It is also called during a write.
+	KillSidecar func(flags []string) error
 	// Settled calls readHot, which reads a hot set that has had time to become local.
 	Settled func(readHot func())
 	// Skewed calls read, which reads all databases as unevenly as they have been read for a while.
@@ -84,6 +86,7 @@ func (s *Service) Run(ctx context.Context) error {
 			r.playShift(ctx, hot, cold)
 		})
 	}
+	r.try(func() error { return r.KillSidecar(flagsWith(slatedb.DefaultIdleAfter)) }) // so that no quiet database is idle
 	r.inNewProcess(func() { r.readUnevenly(all) })
 	return r.err
 }
@@ -138,7 +141,7 @@ func (r *run) playShift(ctx context.Context, hot, cold []*tenant) {
 		r.overwrite(t)
 		r.try(func() error { return r.worker.Send("flush", nil) })
 		if t == written[1] {
-			r.try(r.KillSidecar)
+			r.try(func() error { return r.KillSidecar(SidecarFlags()) })
 		}
 		r.check("flush")
 	}
