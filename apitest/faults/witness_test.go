@@ -46,7 +46,9 @@ func witnessedFile(t *testing.T, options *stardust.Options) []byte {
 	u.must(nil, err)
 	u.DB = db
 	u.must(nil, addFolders(u.Tree(), "/early", 20, "old"))
-	u.must(nil, addFolders(u.Tree(), "/bloat", 400, "old"))
+	for i := range 6 { // each commit adds an extent
+		u.must(nil, addFolders(u.Tree(), fmt.Sprint("/bloat/", i), 60, "old"))
+	}
 	u.must(nil, addFolders(u.Tree(), "/late", 20, "old"))
 	u.must(nil, u.Tree().Delete("/bloat", &stardust.DeleteOptions{Recursive: true}))
 	u.must(u.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 1}))

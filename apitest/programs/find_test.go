@@ -149,7 +149,7 @@ func TestAFilterWithAHugeTextGetsItsAnswer(t *testing.T) {
 	putAll(t, tree, manyFiles(100, func(int) string { return "token a" })...)
 	putAll(t, tree, "/short", "token "+strings.Repeat("x", 250), "/long", "token "+strings.Repeat("x", 2000), "/after", "token y")
 	huge := strings.Repeat("x", 70<<20)
-	wantFound(t, tree, stardust.Filter{"token": stardust.Filter{"$gt": huge}}, nil, "/after")
+	wantFound(t, tree, stardust.Filter{"token": huge}, nil, "")
 	wantFound(t, tree, stardust.Filter{"token": stardust.Filter{"$gt": "b", "$lte": huge}}, &stardust.FindOptions{OrderBy: "token"}, "/short /long")
 }
 

@@ -141,7 +141,7 @@ func TestACommitWithoutRoomInTheFileIsRefusedAndTakesNone(t *testing.T) {
 	committed := 0
 	for range 300 { // more than the list of extents has places
 		w.limitSize(w.Tail() + 40<<10)
-		for w.add("b", 2) == nil {
+		for i := 0; i < 100 && w.add("b", 2) == nil; i++ {
 			committed += 2
 		}
 		info, err := os.Stat(w.path)
