@@ -66,12 +66,13 @@ func (l *LRU) MultipartRoute(path objectstore.Path, _ *objectstore.MultipartOpti
 // the capacity. A copy counts until it is removed, so copies whose eviction is pending are evicted again, in case
 // that eviction was canceled.
 func (l *LRU) Installed(path objectstore.Path, size int64, mirror Handle) {
-	mirror.Evict(l.cache.Installed(path, size)...)
+	l.cache.Installed(path, size)
+	mirror.Evict(l.cache.Surplus(0)...)
 }
 
 // MakeSpace implements SpaceMaker. It temporarily lowers the LRU's capacity and evicts copies, so that an object of
 // size bytes fits. It frees nothing for an object that is larger than all copies together.
-func (l *LRU) MakeSpace(size int64, mirror Handle) { mirror.Evict(l.cache.Shrink(size)...) }
+func (l *LRU) MakeSpace(size int64, mirror Handle) { mirror.Evict(l.cache.Surplus(max(size, 1))...) }
 
 // Reserve implements Limiter: it evicts the least recently used copies until the bytes fit.
 func (l *LRU) Reserve(size int64, evict func(objectstore.Path) bool) bool {

@@ -61,6 +61,7 @@ func (m *MultiPolicy) Run(ctx context.Context, handle mirror.Handle) error {
 	})
 	nextSweep := m.selection.IdleAfter
 	for {
+		handle.Evict(m.cache.Surplus(0)...) // as after a run with a higher limit
 		err := m.options.Clock.Sleep(ctx, min(max(m.selection.IdleAfter/4, time.Millisecond), maxTidyInterval))
 		if err != nil {
 			return err

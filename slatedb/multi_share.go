@@ -71,7 +71,7 @@ func (m *MultiPolicy) evictUnretained(handle mirror.Handle, paths []objectstore.
 }
 
 // Retention returns the SSTs that the databases retain, for mirror.Options. It leaves out idle databases and
-// those without room, so that the mirror downloads nothing for them.
+// SSTs without room, so that the mirror downloads nothing for them.
 func (m *MultiPolicy) Retention() *mirror.Retention {
 	return &mirror.Retention{Keeps: func(path objectstore.Path) bool {
 		name, ok := ParseName(path)
@@ -86,7 +86,7 @@ func (m *MultiPolicy) Retention() *mirror.Retention {
 // Installed implements mirror.LocalWatcher.
 func (m *MultiPolicy) Installed(path objectstore.Path, size int64, handle mirror.Handle) {
 	m.handle.CompareAndSwap(nil, &handle)
-	handle.Evict(m.cache.Installed(path, size)...)
+	m.cache.Installed(path, size)
 	name, _ := ParseName(path)
 	owner, borrowers := m.find(name.Root)
 	if owner != nil {

@@ -19,7 +19,7 @@ const maxWarmingDatabases = 16
 // Warm runs [Policy.Warm] for each selected database, and joins the errors. One database's failure does not stop
 // the others. To find the databases that match a pattern, it lists all objects under [Selection.Prefixes]. It
 // returns [ErrNoDatabase] if a named database is missing, or if there is no database at all. With
-// Selection.Limit it leaves out the databases that do not fit, which [MultiPolicy.Err] then reports.
+// Selection.Limit it leaves out the SSTs that do not fit, which [MultiPolicy.Err] then reports.
 func (m *MultiPolicy) Warm(ctx context.Context, handle mirror.Handle) error {
 	found, err := m.listRoots(ctx, handle)
 	if err != nil {

@@ -32,9 +32,10 @@ type Selection struct {
 	// needs a pattern. Named databases count, but keep their SSTs even beyond it. For the other databases:
 	//
 	//   - One is warmed in the background, from its first write or read of a compacted SST. It is not polled.
-	//   - At the limit, the one that was unused longest loses its copies. It must be idle, or have had no such write
-	//     or read for IdleAfter and at least 30 seconds.
-	//   - One that does not fit even then is read from the store, and its [DatabaseStatus] has an error.
+	//   - At the limit, the SSTs that a compaction has replaced go first. Then go those of the databases that are
+	//     idle, or have had no such write or read for IdleAfter and at least 30 seconds.
+	//   - Beyond that, an SST takes the room of SSTs that are read much less. Reads count for twice IdleAfter.
+	//   - An SST without room is read from the store, and its database's [DatabaseStatus] has an error.
 	Limit int64
 }
 

@@ -92,7 +92,7 @@ type Cache struct {
 	// Each list begins with the entry that goes first. Exempt entries are in none.
 	kept, spare, absent list.List
 	used                usage
-	capacity            int64 // the limit, or less after Shrink
+	capacity            int64 // the limit, or less after a full disk
 	bytesRead           int64
 	hasEvicted          bool
 }
@@ -131,6 +131,14 @@ func (c *Cache) entry(path objectstore.Path) *entry {
 		c.change(e, func() {})
 	}
 	return e
+}
+
+// peek returns a copy of a path's entry, or the zero entry.
+func (c *Cache) peek(path objectstore.Path) entry {
+	if c.entries[path] == nil {
+		return entry{}
+	}
+	return *c.entries[path]
 }
 
 // forget drops an entry if it takes no room.
@@ -186,62 +194,6 @@ func (c *Cache) keepIfFits(e *entry) bool {
 	return fits
 }
 
-// Need replaces the objects that a user of the cache needs, and returns the sorted paths that have got room and are
-// to be downloaded. The maps have a lower bound of each object's bytes. NeedOf must answer for after already.
-//
-// Spare copies make way only if all the objects fit then. If after is nil, the user has left.
-func (c *Cache) Need(before, after map[objectstore.Path]int64) (booked []objectstore.Path) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	past := history{since: c.now()}
-	for _, path := range onlyIn(before, after) {
-		e := c.entry(path)
-		past.saved, past.since = past.saved+e.saved, min(past.since, e.since)
-		c.change(e, func() { e.isKept = e.isKept && (e.isLocal || e.need == Needed) })
-		if after != nil && e.need == Unneeded {
-			c.giveUp(e) // a replaced copy goes before those of a user that may come back
-		}
-	}
-	added := onlyIn(after, before)
-	for _, path := range added { // what a compaction writes is read as often as what it replaces
-		e := c.entry(path)
-		e.saved, e.since = e.saved+past.saved/int64(len(added)), min(e.since, past.since)
-		c.change(e, func() {})
-	}
-
-	var lacking []objectstore.Path
-	claimed := c.used.claimed
-	for path, size := range after {
-		e := c.entry(path)
-		if !e.isKept {
-			lacking = append(lacking, path)
-			claimed += max(e.size, size) - e.reserved
-		}
-	}
-	slices.Sort(lacking)
-	for _, path := range lacking {
-		e := c.entry(path)
-		c.change(e, func() { e.size = max(e.size, after[path]) })
-		mayBook := claimed <= c.capacity || e.isLocal || e.need == Exempt || c.used.total+e.size <= c.capacity
-		if mayBook && c.keepIfFits(e) && !e.isLocal {
-			booked = append(booked, path)
-		}
-	}
-	return booked
-}
-
-// onlyIn returns the sorted paths of a that b lacks.
-func onlyIn(a, b map[objectstore.Path]int64) (paths []objectstore.Path) {
-	for path := range a {
-		_, isShared := b[path]
-		if !isShared {
-			paths = append(paths, path)
-		}
-	}
-	slices.Sort(paths)
-	return paths
-}
-
 // Admit notes the size of an object that is about to be downloaded, and reports whether the object may have a copy.
 // It books the room of one that is needed.
 func (c *Cache) Admit(path objectstore.Path, size int64) bool {
@@ -257,9 +209,8 @@ func (c *Cache) Admit(path objectstore.Path, size int64) bool {
 	return e.need == Exempt || c.keepIfFits(e)
 }
 
-// Installed records a copy of size bytes, and returns the copies to evict because they exceed the capacity. A copy
-// counts until it is removed, so it may be returned again.
-func (c *Cache) Installed(path objectstore.Path, size int64) []objectstore.Path {
+// Installed records a copy of size bytes.
+func (c *Cache) Installed(path objectstore.Path, size int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entry(path)
@@ -270,7 +221,6 @@ func (c *Cache) Installed(path objectstore.Path, size int64) []objectstore.Path 
 	} else {
 		c.capacity = max(size, c.capacity+min(c.Limit-c.capacity, size/regrowthDivisor+1))
 	}
-	return c.takeVictims(c.used.local-c.capacity, nil, &c.spare, &c.kept)
 }
 
 // Removed records that a copy is gone.
@@ -298,10 +248,7 @@ func (c *Cache) Forget(path objectstore.Path) {
 func (c *Cache) Lookup(path objectstore.Path) (size int64, isKept bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.entries[path]
-	if e == nil {
-		return 0, false
-	}
+	e := c.peek(path)
 	return e.size, e.isKept
 }
 

@@ -14,7 +14,7 @@
 //  2. Spare copies make way. Those are the copies that nobody needs; see [Need].
 //  3. The least recently read copies are ranked by what they save for each byte, in the period of the object's own
 //     reads. A copy that was not read in that period saves nothing.
-//  4. The lowest make way, if the object saves more than twice as much as they do together.
+//  4. The lowest make way, if the object saves requiredAdvantage times as much as they do together.
 //
 // An object that is new has a short period, so it displaces whatever has fallen silent. An object that has lost its
 // copy and comes back has a long period, so it leaves its equals alone. A loop therefore keeps a part of its objects.

@@ -31,7 +31,9 @@ func (c *Cache) takeVictims(bytes int64, skip map[objectstore.Path]bool, lists .
 	victims := first(lists, bytes, 0, skip)
 	c.giveUp(victims...)
 	for _, e := range victims {
-		paths = append(paths, e.path)
+		if e.need != Exempt { // it may have just become so
+			paths = append(paths, e.path)
+		}
 	}
 	return paths
 }
@@ -91,13 +93,13 @@ func (c *Cache) Slack(path objectstore.Path) int64 {
 	return max(0, c.Limit-c.used.total)
 }
 
-// Shrink lowers the capacity after size bytes did not fit on the disk, and returns the copies to evict. It frees
-// nothing for more bytes than all copies have.
-func (c *Cache) Shrink(size int64) []objectstore.Path {
+// Surplus returns the copies to evict because they exceed the capacity. A copy counts until it is removed. If size
+// bytes have not fitted on the disk, Surplus first lowers the capacity for them, unless all copies have fewer.
+func (c *Cache) Surplus(size int64) []objectstore.Path {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if size <= c.used.local {
-		c.capacity = min(c.capacity, max(0, c.used.local-max(size, 1)))
+	if size > 0 && size <= c.used.local {
+		c.capacity = min(c.capacity, c.used.local-size)
 	}
 	return c.takeVictims(c.used.local-c.capacity, nil, &c.spare, &c.kept)
 }

@@ -2,6 +2,7 @@ package eviction_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -25,5 +26,22 @@ func TestEachTraceStaysWithinItsRequestsAndBytes(t *testing.T) {
 		if !trace.isSlateDB && got.bytes > direct.bytes*17/10 {
 			t.Errorf("%s: %d bytes were fetched for the %d that were read", l.name, got.bytes, direct.bytes)
 		}
+	}
+}
+
+func TestAHugeDatabaseDoesNotHideTheMissesOfABusyOne(t *testing.T) {
+	need.NoRace(t)
+	need.SlowUnderWine(t)
+	trace := load{make: func(t *trace) {
+		quiet, huge, busy := t.databases(1, 1, sst), t.databases(1, 12_000, sst), t.databases(1, 1, sst)
+		t.limit, t.pace = sst, time.Second
+		t.get(quiet...)
+		for range 30 {
+			t.get(huge[0], busy[0])
+		}
+	}}.trace(0)
+	got := play(t, trace)
+	if got.requests > 30+20 {
+		t.Errorf("%d requests", got.requests)
 	}
 }
