@@ -66,6 +66,8 @@ type BatchOptions struct {
 //
 // The methods may be called concurrently. Edits are ordered by the time at which their calls return.
 type Batch struct {
+	batchDoor
+
 	tree        Tree
 	maxEdits    int
 	isSeparable bool
@@ -91,6 +93,7 @@ type Batch struct {
 	firstQueryTime  time.Time                 // when edited nodes count as modified in queries, whose cursors need a fixed order
 	editsInProgress int                       // number of edits whose calls have not returned yet
 	err             error                     // the error that ended the batch, or nil while it is open
+	branching       commit.Branching          // what the batch does to tags and branches
 }
 
 // editLabel identifies an edit in error messages. A read has the zero label.
@@ -294,22 +297,26 @@ func (b *Batch) commitWith(ctx context.Context) (BatchResult, error) {
 	if err := b.retryAttempt.Check(b.edits); err != nil {
 		return BatchResult{}, withOp(opBatch, err)
 	}
-	if b.view != nil && b.editCount == 0 {
+	if b.view != nil && b.editCount == 0 && !b.branching.EditsTags() {
 		return BatchResult{}, nil // a read-only batch saw one consistent revision, so there is nothing to validate
 	}
 	if b.view != nil {
+		b.branching.TrackGuarded(b.view.staging, b.edits)
 		for _, coarse := range b.view.staging.DirectoryChecks() {
 			b.edits, b.labels = append(b.edits, coarse), append(b.labels, editLabel{})
 		}
 	}
 	edits := commit.Edits{List: b.edits, Together: !b.isSeparable, Message: b.message, Carried: readset.Carried(b.tree.context())}
+	if err := b.branching.AddTo(&edits); err != nil {
+		return BatchResult{}, withOp(opBatch, err)
+	}
 	r, err := db.engine().Apply(ctx, &engine.Change{Edits: edits, Drafts: b.drafts})
 	if err != nil {
 		return BatchResult{}, b.attributeErrorToEdit(err)
 	}
 	result := BatchResult{r.Revision, make([]Record, b.editCount)}
 	for i := range r.Nodes {
-		if r.Nodes[i].Entity != catalog.Root {
+		if r.Nodes[i].Entity != catalog.Root && b.labels[i].verb != "" {
 			result.Records[b.labels[i].index] = newRecord(&r.Nodes[i])
 		}
 	}

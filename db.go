@@ -18,6 +18,8 @@ import (
 // DB is an open database file. All methods may be called concurrently. Close it
 // when done; calls after that return StatusClosed.
 type DB struct {
+	dbDoor
+
 	options Options
 	// temporaryDir is the directory of a temporary database, which Close removes. It is empty for other databases.
 	temporaryDir string

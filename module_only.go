@@ -53,11 +53,9 @@ func (db *DB) StoreTag(ctx context.Context, tag tree.Tag, mayMove bool) error {
 
 // StoredTags is [DB.Tags] with all fields of each tag. It is for use within this module.
 func (db *DB) StoredTags() (tags []tree.Tag, _ error) {
-	err := db.viewLatest(context.Background(), false, func(v *catalog.View) error {
-		return tree.Tags(v, func(t tree.Tag) bool {
-			tags = append(tags, t)
-			return true
-		})
+	err := db.viewLatest(context.Background(), false, func(v *catalog.View) (err error) {
+		tags, err = tree.AllTags(v)
+		return err
 	})
 	return tags, withOp("tags", err)
 }
@@ -66,10 +64,9 @@ func (db *DB) StoredTags() (tags []tree.Tag, _ error) {
 // itself has edited a node at or beneath path. It is for use within this module.
 func (b *Batch) RequireUnchangedTree(path string) (isEdited bool, _ error) {
 	top, _ := tree.SplitPath(path) // read checks the path
-	isWithin := func(t commit.Target) bool { return len(t.Names) >= len(top) && slices.Equal(t.Names[:len(top)], top) }
 	err := b.read(commit.Stat, path, func(_ *catalog.View, found *commit.Found) error {
 		b.view.staging.TrackSearch(&found.Node)
-		isEdited = slices.ContainsFunc(b.edits, func(e commit.Edit) bool { return e.Verb < commit.Require && (isWithin(e.At) || isWithin(e.To)) })
+		isEdited = commit.ChangesWithin(b.edits, top)
 		return nil
 	})
 	return isEdited, err

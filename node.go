@@ -594,8 +594,13 @@ type EntryPair struct {
 // Iteration stops at the first error: those of [Tree.Resolve], with StatusNotFound only if
 // neither tree has the path, and StatusEvaluationFailed for damage.
 func (v Tree) Compare(other Tree, path string) iter.Seq2[EntryPair, error] {
+	return v.compareAt(path, other, path)
+}
+
+// compareAt is Compare of path in v with otherPath in other.
+func (v Tree) compareAt(path string, other Tree, otherPath string) iter.Seq2[EntryPair, error] {
 	return func(yield func(EntryPair, error) bool) {
-		err := v.compare(other, path, func(p tree.Pair) bool {
+		err := v.compare(other, [2]string{otherPath, path}, func(p tree.Pair) bool {
 			return yield(EntryPair{p.Path, recordOrNil(p.Before), recordOrNil(p.After)}, nil)
 		})
 		if err != nil {
@@ -604,7 +609,7 @@ func (v Tree) Compare(other Tree, path string) iter.Seq2[EntryPair, error] {
 	}
 }
 
-func (v Tree) compare(other Tree, path string, yield func(tree.Pair) bool) error {
+func (v Tree) compare(other Tree, paths [2]string, yield func(tree.Pair) bool) error {
 	var operands [2]tree.Operand
 	var absent error
 	for i, t := range []Tree{other, v} {
@@ -614,7 +619,7 @@ func (v Tree) compare(other Tree, path string, yield func(tree.Pair) bool) error
 		}
 		defer unpin()
 		operands[i] = tree.Operand{Read: pinned.read, At: pinned.revision}
-		top, err := pinned.nodeAtPath(path)
+		top, err := pinned.nodeAtPath(paths[i])
 		e, _ := errors.AsType[*Error](err)
 		switch {
 		case err == nil:

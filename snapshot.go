@@ -175,17 +175,15 @@ func (db *DB) setTag(ctx context.Context, tag tree.Tag, mayMove bool) error {
 		if err == nil && !mayMove {
 			err = tree.CheckTagIsFree(&p.Tx().View, tag.Name)
 		}
-		stored := tag // the plan may run again
-		if err == nil && tag.Branch == 0 {
-			stored.Branch, err = tree.BranchOfTag(&p.Tx().View, tag.Name)
-		}
 		if err != nil {
 			return err
 		}
-		value, err := json.Marshal(stored)
-		if err == nil {
-			p.Annotate(tree.TagPrefix+tag.Name, value)
+		stored := tag // the plan may run again
+		old, err := tree.LookUpTag(&p.Tx().View, tag.Name)
+		if old != nil && tag.Branch == 0 {
+			stored.TakeBranchFrom(old)
 		}
+		p.Annotate(tree.TagPrefix+tag.Name, stored.Value())
 		return err
 	}})
 	return withOp(op, err)
@@ -208,14 +206,17 @@ func (db *DB) RemoveTag(ctx context.Context, name string) error {
 	return withOp(op, err)
 }
 
-// Tags returns all tags, in the order of their names.
-func (db *DB) Tags() ([]Tag, error) {
-	stored, err := db.StoredTags()
-	var tags []Tag
-	for _, t := range stored {
-		tags = append(tags, Tag{t.Name, t.Revision, t.Time})
-	}
-	return tags, err
+// Tags returns all tags, in the order of their names. A tag that Stardust has chosen for a branch is listed only
+// while the branch's directory exists.
+func (db *DB) Tags() (tags []Tag, _ error) {
+	err := db.viewLatest(context.Background(), true, func(v *catalog.View) error {
+		stored, err := tree.TagsInForce(v)
+		for _, t := range stored {
+			tags = append(tags, Tag{t.Name, t.Revision, t.Time})
+		}
+		return err
+	})
+	return tags, withOp("tags", err)
 }
 
 // TagRevision returns the revision that a tag points to. It returns StatusNotFound when
@@ -281,8 +282,14 @@ func (t *Transaction) Message() string {
 // TagNames returns the names of the tags that the commit set or removed.
 func (t *Transaction) TagNames() []string {
 	var names []string
-	for i := range t.Facts {
-		if name, ok := strings.CutPrefix(t.Facts[i].Attribute, tree.TagPrefix); ok && t.Facts[i].Entity == catalog.Root {
+	for _, f := range t.Facts {
+		name, isTag := strings.CutPrefix(f.Attribute, tree.TagPrefix)
+		if !isTag || f.Entity != catalog.Root {
+			continue
+		}
+		var tag tree.Tag
+		value, isSet := f.Value.(*Document)
+		if !isSet || value.Decode(&tag) != nil || !tag.IsAmended {
 			names = append(names, name)
 		}
 	}

@@ -13,15 +13,19 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
-// Branch copies a directory to a free path, and tags the commit in which the copy appears. It returns that revision,
-// which is the base of a later [Merge]. Missing directories above the copy are made. No content is read or stored.
+// Branch copies a directory to a free path, for a later [Merge], and returns the revision in which the copy appears.
+// Missing directories above the copy are made. No content is read or stored.
+//
+// A tag records the branch, and keeps the base of its next merge from being forgotten. If tag is empty, Branch chooses
+// one, which is in force only while the branch's directory exists.
 //
 // It returns StatusConflict with CodeNameTaken if the path or the tag exists, StatusInvalidArgument for a file or an
 // invalid tag, and the errors of [Copy]. It then leaves no copy, unless it cannot write at all. It is safe for concurrent use.
 func Branch(ctx context.Context, db *stardust.DB, from, to, tag string) (revision int64, _ error) {
-	if err := cmp.Or(db.Replica().BeforeDecision(ctx), checkNewTag(db, tag)); err != nil {
+	if err := db.Replica().BeforeDecision(ctx); err != nil {
 		return 0, err
 	}
 	unpin, err := db.PinHistory(ctx) // until the tag keeps the revision
@@ -29,30 +33,117 @@ func Branch(ctx context.Context, db *stardust.DB, from, to, tag string) (revisio
 		return 0, err
 	}
 	defer unpin()
-	source, unpinSource, errPin := db.Tree().WithContext(ctx).PinLocal()
-	defer unpinSource()
-	if err := cmp.Or(errPin, checkDirectory(source, from, "the source"), checkPathIsFree(source, to)); err != nil {
+	g, err := latestGraph(ctx, db)
+	if err != nil {
 		return 0, err
 	}
-	top, err := copyAtomically(ctx, db, source, from, to)
-	if top.Entity == 0 {
-		return 0, err
-	}
-	// A copy without its tag is of no use, even when the caller has gone. The commit to undo is that of the copy.
-	last, stop := db.Outlast(commit.WithTracker(ctx, nil))
-	defer stop()
-	if err == nil {
-		err = db.StoreTag(last, tree.Tag{Name: tag, Revision: top.Revision, Branch: top.Entity}, false)
+	record, err := g.newTag(g.committed, from, to, tag)
+	if err == nil && len(g.abandonedTags()) > 0 {
+		_, err = editBranches(commit.WithTracker(ctx, nil), db, func(*branchGraph) error { return nil })
 	}
 	if err != nil {
-		return 0, errors.Join(err, db.Tree().WithContext(last).RemoveAll(top.Entity))
+		return 0, err
+	}
+	record.Origin.Revision = g.revision
+	if !record.IsAutomatic {
+		return branchWithNamedTag(ctx, db, g.committed, from, to, record)
+	}
+	top, err := copyAtomically(ctx, db, g.committed, from, to, func(b *stardust.Batch) (err error) {
+		record.Branch, err = inside.Of(b).EntityAt(to)
+		return cmp.Or(err, inside.Of(b).EditTag(commit.TagEdit{Name: record.Name, New: &record}))
+	})
+	if err != nil {
+		return 0, removeCopy(ctx, db, top, err)
 	}
 	return top.Revision, nil
 }
 
-// copyAtomically makes a copy that appears at its path with one commit, so that nobody edits a part of it. A large copy is
-// made under another name, and then renamed. The record is that of the copy, if one is left, also after an error.
-func copyAtomically(ctx context.Context, db *stardust.DB, source stardust.Tree, from, to string) (top stardust.Record, _ error) {
+// branchWithNamedTag makes a branch whose tag is a commit of its own, as every tag is that a user sets.
+func branchWithNamedTag(ctx context.Context, db *stardust.DB, source stardust.Tree, from, to string, tag tree.Tag) (int64, error) {
+	top, err := copyAtomically(ctx, db, source, from, to, func(*stardust.Batch) error { return nil })
+	if err == nil {
+		// A copy without its tag is of no use, even when the caller has gone. The commit to undo is that of the copy.
+		last, stop := db.Outlast(commit.WithTracker(ctx, nil))
+		defer stop()
+		tag.Branch, tag.Revision, tag.Target.Since = top.Entity, top.Revision, top.Revision
+		err = db.StoreTag(last, tag, false)
+	}
+	if err != nil {
+		return 0, removeCopy(ctx, db, top, err)
+	}
+	return top.Revision, nil
+}
+
+// removeCopy removes the copy that a failed branch has left, if any, and returns the failure.
+func removeCopy(ctx context.Context, db *stardust.DB, top stardust.Record, failure error) error {
+	if top.Entity == 0 {
+		return failure
+	}
+	last, stop := db.Outlast(commit.WithTracker(ctx, nil))
+	defer stop()
+	return errors.Join(failure, db.Tree().WithContext(last).RemoveAll(top.Entity))
+}
+
+// BranchInBatch adds the edits of a [Branch] to a batch of db, and has its errors. It copies the directory as the batch
+// sees it, and each node is one edit.
+//
+// The batch may go on to edit the branch, and to merge into it. But if it had edited the original before, or if the
+// original is the root, its commit then fails with StatusInvalidArgument.
+func BranchInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch, from, to, tag string) error {
+	g, err := graphInBatch(ctx, db, batch)
+	if err != nil {
+		return err
+	}
+	record, err := g.newTag(batchTarget{batch}, from, to, tag)
+	if err != nil {
+		return err
+	}
+	isEdited, err := batch.RequireUnchangedTree(from)
+	if err == nil {
+		err = CopyInBatch(batch, nil, from, to, &CopyOptions{Parents: true})
+	}
+	if err == nil {
+		record.Branch, err = g.now.EntityAt(to)
+	}
+	if err != nil {
+		return err
+	}
+	made := commit.Copy{Tag: record.Name, Path: strings.Split(absolutePath(to), "/")[1:]}
+	if !isEdited {
+		made.Original = tree.Origin{Directory: record.Origin.Directory, Revision: g.revision}
+	}
+	g.set(record)
+	g.removeAbandonedTags()
+	inside.Of(batch).AddCopy(made)
+	return g.err
+}
+
+// newTag checks the arguments of a branch, and returns its tag. The caller fills in the branch's entity.
+func (g *branchGraph) newTag(in copyTarget, from, to, name string) (tree.Tag, error) {
+	now := g.db.Now().UTC()
+	tag := tree.Tag{Name: cmp.Or(name, "branch-"+strings.ToLower(rand.Text()[:8])), Revision: tree.ThisCommit, Time: now}
+	if err := tree.CheckTag(tag.Name); err != nil {
+		return tag, invalidArgumentError("%v", err)
+	}
+	if g.tagNamed(tag.Name) != nil {
+		return tag, nameTakenError(fmt.Sprintf("the tag %q", tag.Name))
+	}
+	if err := cmp.Or(checkDirectory(in, from, "the source"), checkPathIsFree(in, to)); err != nil {
+		return tag, err
+	}
+	origin, err := g.now.EntityAt(from)
+	tag.BranchRecord = tree.BranchRecord{
+		IsAutomatic: name == "", Created: now,
+		Origin: &tree.Origin{Directory: origin, Revision: tree.ThisCommit},
+		Target: &tree.Target{Directory: origin, Since: tree.ThisCommit},
+	}
+	return tag, err
+}
+
+// copyAtomically makes a copy that appears at its path with one commit, so that nobody edits a part of it. That commit
+// ends with the edit last. A large copy is made under another name, and then renamed. The record is that of the copy,
+// if one is left, also after an error.
+func copyAtomically(ctx context.Context, db *stardust.DB, source stardust.Tree, from, to string, last edit) (top stardust.Record, _ error) {
 	original, err := source.Resolve(from)
 	if err != nil {
 		return top, err
@@ -65,28 +156,27 @@ func copyAtomically(ctx context.Context, db *stardust.DB, source stardust.Tree, 
 		}
 		return err
 	}
-	err = copyTo(ctx, copyJob{to: absolutePath(to), isOneCommit: true})
+	err = copyTo(ctx, copyJob{to: absolutePath(to), isOneCommit: true, last: last})
 	if !errors.Is(err, errSeveralCommits) {
 		return top, err
 	}
 	err = db.Run(ctx, &stardust.RunOptions{Command: commandCopy}, func(ctx context.Context) error {
-		temporary := path.Join(path.Dir(absolutePath(to)), ".branch-"+rand.Text())
+		temporary := temporaryPathBeside(to)
 		if err := copyTo(ctx, copyJob{to: temporary}); err != nil {
 			return err
 		}
-		renamed, err := db.Tree().WithContext(ctx).Rename(temporary, to, &stardust.RenameOptions{New: true})
-		top = cmp.Or(renamed, top)
-		return err
+		e := newBatchEditor()
+		e.addRename(temporary, to, 0)
+		e.afterCommit(func(renamed stardust.Record) { top = renamed })
+		e.add(last)
+		return e.commit(db.Tree().WithContext(ctx))
 	})
 	return top, err
 }
 
-func checkNewTag(db *stardust.DB, tag string) error {
-	if err := tree.CheckTag(tag); err != nil {
-		return invalidArgumentError("%v", err)
-	}
-	_, err := db.TagRevision(tag)
-	return nameTakenUnlessAbsent(err, fmt.Sprintf("the tag %q", tag))
+// temporaryPathBeside returns the path that a branch has while it is made or removed in several commits.
+func temporaryPathBeside(branch string) string {
+	return path.Join(path.Dir(absolutePath(branch)), ".branch-"+rand.Text())
 }
 
 // checkTagIsUnaltered refuses a name that is a tag, if a replay has changed what the source of a merge has there.
@@ -98,14 +188,13 @@ func checkTagIsUnaltered(db *stardust.DB, name string, tagged stardust.Tree, sou
 		return err
 	}
 	for _, entity := range tags[i].Altered {
-		names, err := tagged.Path(entity)
+		branch, err := pathIn(tagged, entity)
 		if isAbsent(err) {
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		branch := absolutePath(strings.Join(names, "/"))
 		if isWithin(source, branch) || isWithin(branch, source) {
 			const format = "a replay has changed what %q has at the tag %q; compare that with the target, and then set the tag again"
 			return &stardust.Error{Status: stardust.StatusConflict, Message: fmt.Sprintf(format, branch, name)}
@@ -114,19 +203,17 @@ func checkTagIsUnaltered(db *stardust.DB, name string, tagged stardust.Tree, sou
 	return nil
 }
 
-func checkPathIsFree(now stardust.Tree, at string) error {
+func checkPathIsFree(now copyTarget, at string) error {
 	_, err := now.Resolve(at)
-	return nameTakenUnlessAbsent(err, fmt.Sprintf("the path %q", at))
-}
-
-// nameTakenUnlessAbsent takes the error of looking up a name that must be free. It returns nil if the
-// name was not found, and CodeNameTaken if the lookup succeeded.
-func nameTakenUnlessAbsent(err error, what string) error {
 	switch {
 	case isAbsent(err):
 		return nil
 	case err != nil:
 		return err
 	}
-	return &stardust.Error{Status: stardust.StatusConflict, Code: stardust.CodeNameTaken, Message: what + " exists already; remove it, or choose another name"}
+	return nameTakenError(fmt.Sprintf("the path %q", at))
+}
+
+func nameTakenError(what string) error {
+	return conflictError(stardust.CodeNameTaken, "%s exists already; remove it, or choose another name", what)
 }

@@ -136,6 +136,8 @@ type copyJob struct {
 	to             string // the copy's absolute path
 	isAtSourcePath bool   // the copy goes where the source was, and so keeps its hard links
 	isOneCommit    bool   // see editor.isOneCommit
+	// last, if not nil, is a further edit for the commit that completes the copy.
+	last edit
 	// originals yields the node and its contents, in the order of [stardust.Tree.Walk].
 	originals iter.Seq2[sourceNode, error]
 	// differences compares the source with the present, for an exact copy.
@@ -180,6 +182,9 @@ func runCopies(ctx context.Context, db *stardust.DB, now stardust.Tree, jobs []c
 			e.isOneCommit = jobs[i].isOneCommit
 			if err := c.walk(&jobs[i], i == 0); err != nil {
 				return err
+			}
+			if jobs[i].last != nil {
+				e.add(jobs[i].last)
 			}
 		}
 		return ctx.Err()

@@ -16,7 +16,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/tree"
@@ -55,9 +54,9 @@ func (r *readErrorKeeper) attributes(document *stardust.Document, err error) att
 
 // pathOf returns the absolute path of a node that the tree has.
 func (r *readErrorKeeper) pathOf(tree stardust.Tree, entity int64) string {
-	names, err := tree.Path(entity)
+	at, err := pathIn(tree, entity)
 	r.fail(err)
-	return absolutePath(strings.Join(names, "/"))
+	return at
 }
 
 // slot is a name in a directory.

@@ -9,17 +9,34 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/readset"
+)
+
+// Codes of the errors that refuse the merge or the removal of a branch. Nothing was changed.
+const (
+	// CodeNotBranch says that no tag records the directory as a branch.
+	CodeNotBranch = "not_a_branch"
+	// CodeCatchUp says that a merge leads from a branch's origin into that branch. Branch the origin anew, and merge
+	// the old branch into the new one.
+	CodeCatchUp = "catch_up"
+	// CodeNoBase says that the branch's base is unclear, or that the target may lack it.
+	CodeNoBase = "no_base"
+	// CodeUnmerged says that a branch has changes that were not merged.
+	CodeUnmerged = "unmerged"
 )
 
 // MergeOptions are the options of [Merge] and [MergeInBatch].
 type MergeOptions struct {
-	// Since names the revision at which the source began, as [Resolve] takes it: usually the tag of [Branch]. It is required.
+	// Since is usually empty. Otherwise it names, as [Resolve] takes it, the revision of the source after which changes
+	// count. The source then need not be a branch, and no tag moves.
 	Since string
 	// At names the revision of the source to merge, such as one that was reviewed. Empty means the latest.
 	At string
 	// Skip has paths to leave out, with all beneath them. Each is relative, or an absolute path in the source or the
 	// target. A rename is left out if either of its paths is. "." leaves out only the source's own attributes.
+	// Without Since, later merges do not offer the skipped changes again.
 	Skip []string
 	// Message describes the commit in the log.
 	Message string
@@ -31,33 +48,42 @@ type MergeOptions struct {
 type Merged struct {
 	Outcome
 
-	// At is the revision of the source that was merged. To merge later work of the same branch, move its tag there.
+	// At is the revision of the source that was merged.
 	At int64
+	// Warning, if not empty, says why the tag given as Since is probably the wrong one. It is set after conflicts too.
+	Warning string `json:",omitempty"`
 }
 
-// Merge does to the directory target what was done to the directory source between two revisions. It compares whole
-// files and single attributes, by the rules in docs/history.md. It makes one commit, or none if the target has all
-// changes already. No content is read or stored, and the time grows with the changes, not with the directories.
+// Merge does to the directory target what was done to the branch source since its last merge, or else since its
+// beginning. It compares whole files and single attributes, by the rules in docs/history.md. No content is read or
+// stored, and the time grows with the changes, not with the directories.
 //
-// It returns StatusConflict with [CodeChangedSince] and all conflicts; StatusNotFound if the source or the target is
+// The merge is one commit, which also moves the branch's tag. It makes none if the source has not changed.
+//
+// The target must have the branch's earlier work. That holds for the target of its last merge, or else its origin, and
+// for the branches that were made of that directory since. Any other merge fails with [CodeNoBase], [CodeCatchUp] or
+// [CodeNotBranch].
+//
+// It also returns StatusConflict with [CodeChangedSince] and all conflicts; StatusNotFound if the source or the target is
 // missing, and with CodeForgotten if a revision is; StatusInvalidArgument, with CodeTooLarge if the changes exceed one
 // transaction; and the errors of [stardust.Tree.Atomically]. A tag at which a replay has changed the source is refused
 // with StatusConflict. It is safe for concurrent use.
 func Merge(ctx context.Context, db *stardust.DB, source, target string, options MergeOptions) (Merged, error) {
-	m, err := newMerge(ctx, db, source, target, &options)
-	defer m.unpin()
+	m, err := newMerge(source, target, &options)
 	if err != nil {
 		return Merged{}, err
 	}
+	defer m.unpin()
+	m.isAlone = true
 	ctx = readset.Carry(ctx, &readset.Set{OmitsImplied: true})
-	result, err := db.Tree().WithContext(ctx).Atomically(m.addTo)
+	result, err := db.Tree().WithContext(ctx).Atomically(func(b *stardust.Batch) error { return m.addTo(ctx, db, b) })
 	if err != nil {
-		return Merged{}, unwrapEditError(err)
+		return Merged{Warning: m.warning}, unwrapEditError(err)
 	}
 	if result.Revision != 0 {
 		m.editor.runCommitCallbacks(result)
 	}
-	return Merged{Outcome{result.Revision, differencesOf(m.steps)}, m.at}, nil
+	return Merged{Outcome{result.Revision, differencesOf(m.steps)}, m.head.revision, m.warning}, nil
 }
 
 // MergeInBatch adds the edits of a [Merge] to a batch of db, and has its errors. The target is as the batch sees it.
@@ -66,21 +92,29 @@ func Merge(ctx context.Context, db *stardust.DB, source, target string, options 
 //
 // Without At, the commit conflicts if another writer has changed the source. So the batch can safely remove the source.
 // The batch's own edits of the source cannot be merged, and are refused with StatusInvalidArgument.
+// If At is [Latest], those edits are left out, and the commit conflicts only if the batch removes a changed source.
 func MergeInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch, source, target string, options MergeOptions) (Merged, error) {
-	if options.At == "" {
+	switch options.At {
+	case "":
 		if err := readSourceIn(batch, absolutePath(source)); err != nil {
 			return Merged{}, err
 		}
+	case Latest:
+		inside.Of(batch).GuardRemoval(source)
 	}
-	m, err := newMerge(ctx, db, source, target, &options)
-	defer m.unpin()
-	if err == nil {
-		err = m.addTo(batch)
-	}
+	m, err := newMerge(source, target, &options)
 	if err != nil {
 		return Merged{}, err
 	}
-	return Merged{Outcome{Changes: differencesOf(m.steps)}, m.at}, nil
+	defer m.unpin()
+	err = db.Replica().BeforeDecision(ctx)
+	if err == nil {
+		err = m.addTo(ctx, db, batch)
+	}
+	if err != nil {
+		return Merged{Warning: m.warning}, err
+	}
+	return Merged{Outcome{Changes: differencesOf(m.steps)}, m.head.revision, m.warning}, nil
 }
 
 // readSourceIn makes all of a merge's source a read of the batch. If the batch commits, each later revision that the
@@ -101,37 +135,26 @@ type merge struct {
 	options        *MergeOptions
 	source, target string          // absolute
 	skip           map[string]bool // paths as in a mergedNode
-	base, head     stardust.Tree   // the trees at Since and At
-	at             int64
-	pins           []func()
+	isAlone        bool            // the merge is not part of a program's transaction
 
-	// steps and editor are those of the last call of addTo.
-	steps  []*nodeStep
-	editor *editor
+	// The other fields are those of the last call of addTo.
+	base, head side // the source at both revisions
+	pins       []func()
+	warning    string
+	steps      []*nodeStep
+	editor     *editor
 }
 
-// newMerge checks the arguments, and pins both revisions. The caller calls unpin, also after an error.
-func newMerge(ctx context.Context, db *stardust.DB, source, target string, o *MergeOptions) (*merge, error) {
+// newMerge checks the arguments. The caller calls unpin when the merge has ended.
+func newMerge(source, target string, o *MergeOptions) (*merge, error) {
 	m := &merge{options: o, source: absolutePath(source), target: absolutePath(target), skip: make(map[string]bool)}
 	switch {
-	case strings.TrimSpace(o.Since) == "":
-		return m, invalidArgumentError("since: give the tag or the revision at which the source began")
+	case o.Since != "" && strings.TrimSpace(o.Since) == "":
+		return nil, invalidArgumentError("since: give the tag or the revision at which the source began")
 	case isWithin(m.target, m.source):
-		return m, invalidArgumentError("the target %q is the source, or lies within it", target)
+		return nil, invalidArgumentError("the target %q is the source, or lies within it", target)
 	}
-	if err := cmp.Or(m.parseSkippedPaths(), db.Replica().BeforeDecision(ctx)); err != nil {
-		return m, err
-	}
-	base, since, errBase := m.pin(ctx, db, o.Since)
-	head, at, errHead := m.pin(ctx, db, cmp.Or(o.At, Latest))
-	if err := cmp.Or(errBase, errHead); err != nil {
-		return m, err
-	}
-	if at < since {
-		return m, invalidArgumentError("at: revision %d is before since, which is %d", at, since)
-	}
-	m.base, m.head, m.at = base, head, at
-	return m, cmp.Or(checkDirectory(head, source, "the source"), checkDirectory(base, source, fmt.Sprintf("at revision %d, the source", since)))
+	return m, m.parseSkippedPaths()
 }
 
 func (m *merge) parseSkippedPaths() error {
@@ -152,10 +175,17 @@ func (m *merge) parseSkippedPaths() error {
 	return nil
 }
 
-// pin returns the tree that a name stands for, with its revision, and keeps that from being forgotten.
-func (m *merge) pin(ctx context.Context, db *stardust.DB, name string) (tree stardust.Tree, revision int64, _ error) {
-	err := db.ReadHistory(ctx, func() (err error) {
-		revision, err = Resolve(db, name, time.Now()) //nolint:forbidigo // "2 days ago" counts from the caller's present
+// pin keeps a side's revision from being forgotten until unpin.
+func (m *merge) pin(s side) (side, error) {
+	pinned, unpin, err := s.tree.Pin()
+	s.tree, m.pins = pinned, append(m.pins, unpin)
+	return s, err
+}
+
+// pinNamed returns the pinned revision that a name stands for, as a side without a directory.
+func (m *merge) pinNamed(ctx context.Context, db *stardust.DB, name string) (s side, _ error) {
+	err := db.ReadHistory(ctx, func() error {
+		revision, err := Resolve(db, name, time.Now()) //nolint:forbidigo // "2 days ago" counts from the caller's present
 		if err != nil {
 			return err
 		}
@@ -163,28 +193,41 @@ func (m *merge) pin(ctx context.Context, db *stardust.DB, name string) (tree sta
 		if err != nil {
 			return err
 		}
-		pinned, unpin, err := then.Tree().WithContext(ctx).Pin()
-		tree, m.pins = pinned, append(m.pins, unpin)
+		s, err = m.pin(side{tree: then.Tree().WithContext(ctx), revision: revision})
 		if err != nil {
 			return err
 		}
-		return checkTagIsUnaltered(db, name, tree, m.source)
+		return checkTagIsUnaltered(db, name, s.tree, m.source)
 	})
-	return tree, revision, err
+	return s, err
 }
 
 func (m *merge) unpin() {
 	for _, unpin := range m.pins {
 		unpin()
 	}
+	m.pins = nil
 }
 
-// addTo plans the merge on the target that a batch sees, and adds its edits.
-func (m *merge) addTo(batch *stardust.Batch) (err error) {
-	if err := checkDirectory(batchTarget{batch}, m.target, "the target"); err != nil {
+// addTo plans the merge on the target and the tags that a batch sees, and adds its edits.
+func (m *merge) addTo(ctx context.Context, db *stardust.DB, batch *stardust.Batch) error {
+	m.unpin()
+	g, err := graphInBatch(ctx, db, batch)
+	if err != nil {
 		return err
 	}
-	m.steps, err = planMerge(m, batch)
+	var branch *tree.Tag
+	errTarget := checkDirectory(batchTarget{batch}, m.target, "the target")
+	if m.options.Since != "" {
+		err = m.findGivenSides(g)
+	} else if errTarget == nil {
+		branch, err = m.findBranchSides(g)
+	}
+	if err := cmp.Or(err, errTarget); err != nil {
+		return err
+	}
+	plan := newMergePlan(g, m, batchTarget{batch})
+	m.steps, err = plan.steps()
 	if err != nil {
 		return err
 	}
@@ -192,25 +235,38 @@ func (m *merge) addTo(batch *stardust.Batch) (err error) {
 	err = m.editor.addSteps(m.steps, false)
 	switch {
 	case len(m.editor.edits) > stardust.MaxEdits:
-		return mergeTooLargeError()
+		return m.tooLargeError()
 	case err != nil, m.options.DryRun:
 		return err
 	case m.options.Message != "":
 		err = batch.SetMessage(m.options.Message)
 	}
-	return cmp.Or(err, m.editor.addTo(batch))
+	switch {
+	case branch != nil && plan.hasSourceChanged:
+		m.moveTag(g, *branch)
+	case len(m.steps) > 0:
+		m.markTags(g)
+	default:
+		return err
+	}
+	inside.Of(batch).AddMerge(tree.Merge{Sources: []int64{m.head.entity}, IsAlone: m.isAlone})
+	return cmp.Or(err, g.err, m.editor.addTo(batch))
 }
 
-func mergeTooLargeError() error {
+func (m *merge) tooLargeError() error {
+	advice := "merge an earlier revision of the source first, with at"
+	if m.options.Since != "" {
+		advice = "skip some directories, and merge those afterward"
+	}
 	return &stardust.Error{
 		Status: stardust.StatusInvalidArgument, Code: stardust.CodeTooLarge,
-		Message: fmt.Sprintf("the merge takes more than %d edits, which is all that fits in one transaction; skip some directories, and merge those afterward", stardust.MaxEdits),
+		Message: fmt.Sprintf("the merge takes more than %d edits, which is all that fits in one transaction; %s", stardust.MaxEdits, advice),
 	}
 }
 
 // checkDirectory returns an error unless a tree has a directory at a path. what names the path in the error.
-func checkDirectory(tree copyTarget, at, what string) error {
-	node, err := tree.Resolve(at)
+func checkDirectory(in copyTarget, at, what string) error {
+	node, err := in.Resolve(at)
 	switch {
 	case isAbsent(err):
 		return &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("%s %q does not exist", what, absolutePath(at))}
@@ -222,4 +278,8 @@ func checkDirectory(tree copyTarget, at, what string) error {
 
 func invalidArgumentError(format string, args ...any) error {
 	return &stardust.Error{Status: stardust.StatusInvalidArgument, Message: fmt.Sprintf(format, args...)}
+}
+
+func conflictError(code, format string, args ...any) error {
+	return &stardust.Error{Status: stardust.StatusConflict, Code: code, Message: fmt.Sprintf(format, args...)}
 }

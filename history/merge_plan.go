@@ -20,14 +20,15 @@ package history
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // mergedNode is a file or directory that the source has changed.
@@ -46,30 +47,84 @@ type pathAndKind struct {
 	kind stardust.RecordKind
 }
 
+// mergeTarget is the tree that a merge goes into: a batchTarget, or a treeTarget for a merge that is only counted.
+type mergeTarget interface {
+	Resolve(path string) (stardust.Record, error)
+	AttributesToCopy(path string) (*stardust.Document, error)
+	List(path string) iter.Seq2[stardust.Record, error]
+}
+
+func (t batchTarget) AttributesToCopy(path string) (*stardust.Document, error) {
+	return t.batch.AttributesToCopy(path, true)
+}
+
+func (t batchTarget) List(path string) iter.Seq2[stardust.Record, error] { return t.batch.List(path) }
+
+type treeTarget struct{ stardust.Tree }
+
+func (t treeTarget) AttributesToCopy(path string) (*stardust.Document, error) {
+	node, err := t.Resolve(path)
+	if err != nil {
+		return nil, err
+	}
+	return t.Tree.AttributesToCopy(node.Entity, true)
+}
+
 // mergePlan is one attempt to plan a merge.
 type mergePlan struct {
 	readErrorKeeper
 	*merge
-	batch *stardust.Batch
+	graph *branchGraph
+	into  mergeTarget
 
-	inTarget map[string]*stardust.Record // a cache of targetNode
-	exists   map[pathAndKind]bool        // whether the result has a node, where the merge decides that
+	hasSourceChanged bool
+	inTarget         map[string]*stardust.Record // a cache of targetNode
+	exists           map[pathAndKind]bool        // whether the result has a node, where the merge decides that
 	// leftOut has the paths of the nodes that are skipped or in conflict, and of the directories above them.
 	leftOut   map[string]bool
 	conflicts map[string]Conflict
 }
 
-// planMerge returns what a merge must do, or the error that refuses it.
-func planMerge(m *merge, batch *stardust.Batch) (steps []*nodeStep, _ error) {
-	p := mergePlan{merge: m, batch: batch, inTarget: make(map[string]*stardust.Record), leftOut: make(map[string]bool), conflicts: make(map[string]Conflict)}
-	skip := maps.Clone(m.skip)
-	var nodes []*mergedNode
-	for _, n := range p.withoutSkipped(p.changesOfSource(), skip) {
+func newMergePlan(g *branchGraph, m *merge, into mergeTarget) *mergePlan {
+	return &mergePlan{
+		merge: m, graph: g, into: into,
+		inTarget: make(map[string]*stardust.Record), leftOut: make(map[string]bool), conflicts: make(map[string]Conflict),
+	}
+}
+
+// steps returns what the merge must do, or the error that refuses it.
+func (p *mergePlan) steps() (steps []*nodeStep, _ error) {
+	nodes := p.planNodes(stardust.MaxEdits)
+	switch {
+	case p.err != nil:
+		return nil, p.err
+	case len(nodes) > stardust.MaxEdits:
+		return nil, p.tooLargeError()
+	case len(p.conflicts) > 0:
+		describe := func(c Conflict) string {
+			return fmt.Sprintf("%q: the source %s, and the target %s", c.Path, c.Source, c.Target)
+		}
+		return nil, conflictsError(slices.Collect(maps.Values(p.conflicts)), describe, "skip those paths, or make both sides equal there")
+	}
+	for _, n := range nodes {
+		steps = append(steps, &n.nodeStep)
+	}
+	return steps, nil
+}
+
+// planNodes returns the nodes that the merge changes in the target, and fills p.conflicts with the others. It stops
+// once it has more nodes than limit.
+func (p *mergePlan) planNodes(limit int) (nodes []*mergedNode) {
+	skip := make(map[string]bool)
+	maps.Copy(skip, p.skip)
+	changes := p.changesOfSource()
+	p.hasSourceChanged = len(changes) > 0
+	for _, n := range p.withoutSkipped(changes, skip) {
 		if p.err == nil && p.planNode(n) {
 			nodes = append(nodes, n)
 		}
-		if len(nodes) > stardust.MaxEdits {
-			return nil, mergeTooLargeError()
+		if len(nodes) > limit {
+			return nodes
 		}
 	}
 	nodes = p.nodesThatFitTarget(nodes)
@@ -79,22 +134,13 @@ func planMerge(m *merge, batch *stardust.Batch) (steps []*nodeStep, _ error) {
 			skip[at] = true
 		}
 	}
-	if p.err == nil && len(p.conflicts) > 0 {
-		describe := func(c Conflict) string {
-			return fmt.Sprintf("%q: the source %s, and the target %s", c.Path, c.Source, c.Target)
-		}
-		return nil, conflictsError(slices.Collect(maps.Values(p.conflicts)), describe, "skip those paths, or make both sides equal there")
-	}
-	for _, n := range nodes {
-		steps = append(steps, &n.nodeStep)
-	}
-	return steps, p.err
+	return nodes
 }
 
 // changesOfSource returns the nodes that differ between base and head, children first.
 func (p *mergePlan) changesOfSource() (nodes []*mergedNode) {
 	left := make(map[int64]*mergedNode)
-	for pair, err := range p.head.Compare(p.base, p.source) {
+	for pair, err := range inside.Of(p.graph.db).Compare(p.base.tree, p.base.path, p.head.tree, p.head.path) {
 		p.fail(err)
 		at, base, head := absolutePath(pair.Path), pair.Before, pair.After
 		if base != nil && (head == nil || head.Kind != base.Kind) {
@@ -166,7 +212,7 @@ func (p *mergePlan) addConflict(n *mergedNode, inTarget string) {
 func (p *mergePlan) targetNode(at string, kind stardust.RecordKind) *stardust.Record {
 	node, isKnown := p.inTarget[at]
 	if !isKnown {
-		node = p.nodeOrNil(batchTarget{p.batch}.Resolve(p.target + at))
+		node = p.nodeOrNil(p.into.Resolve(p.target + at))
 		p.inTarget[at] = node
 	}
 	if node == nil || node.Kind != kind {
@@ -175,56 +221,17 @@ func (p *mergePlan) targetNode(at string, kind stardust.RecordKind) *stardust.Re
 	return node
 }
 
-// nodeState is a node on one side of a merge. It is zero where there is no node.
-type nodeState struct {
-	node       *stardust.Record
-	attributes attributeMap
-}
-
-// content returns a value that identifies the node's content. A symbolic link differs from a file
-// with the same bytes.
-func (s nodeState) content() string {
-	if s.node == nil {
-		return ""
-	}
-	return s.node.Digest.String() + string(membersOf(s.attributes[AttributeFile])["type"])
-}
-
-// nonContentAttributes returns the attributes, and the members of reserved ones, that do not merely describe the content.
-func (s nodeState) nonContentAttributes() attributeMap {
-	some := explicitAttributes(s.attributes)
-	for _, name := range attributes.SharedNames() {
-		for member, value := range membersOf(s.attributes[name]) {
-			if !attributes.DescribesContent(name, member) {
-				some[name+"/"+member] = value
-			}
-		}
-	}
-	return some
-}
-
-func (s nodeState) isLike(other nodeState) bool {
-	return s.content() == other.content() && equalAttributes(s.nonContentAttributes(), other.nonContentAttributes())
-}
-
-func (p *mergePlan) stateInSource(tree stardust.Tree, node *stardust.Record) nodeState {
-	if node == nil {
-		return nodeState{}
-	}
-	return nodeState{node, p.attributes(tree.AttributesToCopy(node.Entity, false))}
-}
-
 func (p *mergePlan) stateInTarget(at string, kind stardust.RecordKind) nodeState {
 	node := p.targetNode(at, kind)
 	if node == nil {
 		return nodeState{}
 	}
-	return nodeState{node, p.attributes(p.batch.AttributesToCopy(p.target+at, true))}
+	return nodeState{node, p.attributes(p.into.AttributesToCopy(p.target + at))}
 }
 
 // planNode plans what the merge does to one node, and reports whether the target must change.
 func (p *mergePlan) planNode(n *mergedNode) bool {
-	base, head := p.stateInSource(p.base, n.base), p.stateInSource(p.head, n.head)
+	base, head := p.stateIn(p.base.tree, n.base), p.stateIn(p.head.tree, n.head)
 	n.moves = n.from != n.to
 	if !n.moves && base.isLike(head) {
 		return false
@@ -248,7 +255,7 @@ func (p *mergePlan) planNode(n *mergedNode) bool {
 		conflict = "removed or renamed it"
 	default:
 		n.result = &stardust.Entry{Path: p.target + n.to, Record: uncommittedCopy(n.head)}
-		n.original = new(readSourceNode(p.head, stardust.Entry{Record: *n.head}))
+		n.original = new(readSourceNode(p.head.tree, stardust.Entry{Record: *n.head}))
 	}
 	if conflict != "" {
 		p.addConflict(n, conflict)
@@ -311,7 +318,7 @@ func (p *mergePlan) keepsDirectory(n *mergedNode) bool {
 	if n.head != nil || n.kind != stardust.KindDirectory {
 		return false
 	}
-	for child, err := range p.batch.List(p.target + n.to) {
+	for child, err := range p.into.List(p.target + n.to) {
 		p.fail(err)
 		at := n.to + "/" + child.Name
 		if !p.willExist(at, child.Kind) {

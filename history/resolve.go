@@ -90,7 +90,7 @@ func ResolveUndo(ctx context.Context, db *stardust.DB, name, path string) (int64
 			if isWork {
 				isWork, err = hasUserCommits(db, &entry)
 			}
-			if err != nil || isWork {
+			if err != nil || isWork || absolutePath(path) == "" && changesTagsAsWork(&entry.Transaction) {
 				revision = cmp.Or(interruptedUndo(db, entry.Transaction.Run()), entry.Transaction.ID)
 				return err
 			}

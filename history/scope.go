@@ -1,11 +1,13 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // Scope is the part of the history that a caller may see. The zero value is all of it.
@@ -112,3 +114,14 @@ func isAbsent(err error) bool {
 	e, ok := errors.AsType[*stardust.Error](err)
 	return ok && e.Status == stardust.StatusNotFound && e.Code != stardust.CodeForgotten
 }
+
+func isForgotten(err error) bool { return status.HasCode(err, stardust.CodeForgotten) }
+
+// pathIn returns the absolute path of a node in a tree.
+func pathIn(tree stardust.Tree, entity int64) (string, error) {
+	names, err := tree.Path(entity)
+	return absolutePath(strings.Join(names, "/")), err
+}
+
+// shownPath returns an absolute path for a message, in which the root is a slash.
+func shownPath(path string) string { return cmp.Or(path, "/") }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Codes of the errors that [Undo] returns.
@@ -52,6 +53,9 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 // A removed node returns to its former path, also if its directory has moved since. But if the undo follows other
 // nodes of that directory, the node goes with them.
 //
+// The undo of a merge takes back the move of the branch's tag, unless a path selects only a part of the target. It is
+// refused if the branch was merged again since.
+//
 // All conflicts are found before anything is changed. An undo that writes more than 32,768 nodes, or 16 MiB of
 // attributes, is a run of commits. If that ends early, the error has [CodePartlyUndone].
 //
@@ -73,7 +77,7 @@ func TakeBack(ctx context.Context, db *stardust.DB, revision int64, options *Und
 		return Outcome{}, err
 	}
 	if o.DryRun {
-		steps, err := undone.plan(ctx, db, o)
+		steps, _, err := undone.plan(ctx, db, o)
 		return Outcome{Changes: differencesOf(steps)}, err
 	}
 	ctx, err = contextForUndo(ctx, db, undone.previous, revision, o)
@@ -88,23 +92,37 @@ func TakeBack(ctx context.Context, db *stardust.DB, revision int64, options *Und
 	return Outcome{commits.Last(), differencesOf(steps)}, err
 }
 
-// plan returns the steps that undo the commit in the file's latest state.
-func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions) ([]*nodeStep, error) {
+// plan returns the steps that undo the commit in the file's latest state, and the edit of the tags that must follow
+// them, or nil.
+func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions) ([]*nodeStep, edit, error) {
 	now, unpin, err := db.Tree().WithContext(ctx).PinLocal()
 	defer unpin()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	u := undoPlan{
 		nodeFollower: newNodeFollower(ctx, db, now),
 		undoneCommit: c, top: absolutePath(o.Scope.Path), guard: o.Guard,
 		byPresent: make(map[int64]*undoneNode), followedDirectories: make(map[int64]*stardust.Record),
 	}
-	steps, err := u.steps()
-	if err != nil || len(steps) == 0 {
-		return nil, cmp.Or(err, nothingToUndoError(c.revision))
+	stored, errStored := inside.Of(db).TagsIn(now)
+	steps, errSteps := u.steps()
+	tags := tagUndo{c, u.restoredDirectories()}
+	movedBack, errTags := tags.movedBack(&branchGraph{now: treeLocator{now}, tags: stored})
+	err = cmp.Or(errStored, errSteps, errTags, u.err)
+	switch {
+	case err != nil, len(steps) == 0 && len(movedBack) == 0:
+		return nil, nil, cmp.Or(err, nothingToUndoError(c.revision))
+	case !tags.concerns(stored):
+		return steps, nil, nil
 	}
-	return steps, nil
+	return steps, func(b *stardust.Batch) error {
+		g, err := graphInBatch(ctx, db, b)
+		if err != nil {
+			return err
+		}
+		return tags.addTo(g)
+	}, nil
 }
 
 // undoTries is how often an undo is planned, while other writers change its nodes between the plan and the commit.
@@ -115,11 +133,14 @@ func (c *undoneCommit) commit(ctx context.Context, db *stardust.DB, o *UndoOptio
 	run := stardust.RunOptions{Command: commandUndo, Sources: []string{sourceOfUndo(db, c.revision)}}
 	err := withEditor(ctx, db, run, true, func(e *editor) error {
 		for range undoTries {
-			steps, err := c.plan(ctx, db, o)
+			steps, editTags, err := c.plan(ctx, db, o)
 			if err != nil {
 				return err
 			}
 			err = e.addSteps(steps, true)
+			if editTags != nil {
+				e.add(editTags)
+			}
 			if err == nil {
 				err = e.commitRest()
 			}

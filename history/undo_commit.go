@@ -13,6 +13,7 @@ type undoneCommit struct {
 	before, after      stardust.Tree
 	previous, revision int64 // the revisions of those trees
 	changes            []Change
+	tags               []tagChange
 	// foreign has what other writers changed between the commits of a run. contested has the entities of which the run
 	// changed such a field too.
 	foreign   map[nodeField]bool
@@ -68,7 +69,7 @@ func readCommitToUndo(ctx context.Context, db *stardust.DB, revision int64, o *U
 		isSelected := isWithin(c.Path, o.Path) || isWithin(c.From, o.Path)
 		return !isSelected || c.Path == "" // a caller who is confined to a scope may not change its top node
 	})
-	return u, err
+	return u, cmp.Or(err, u.readTagChanges(db, &last, o))
 }
 
 // checkNotForgotten refuses an undo that could take back forgotten commits of others with its own. Only an import

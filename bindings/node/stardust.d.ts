@@ -263,19 +263,43 @@ export type DiffOptions = Abortable & { after?: State; path?: string };
 /** What an undo has changed. commit is the revision that it made, or the last of several. */
 export type Outcome = { commit: number; changes: Difference[] };
 
+export interface BranchOptions extends Abortable {
+  /** The tag that records the branch. Without one, the library chooses it. */
+  tag?: string;
+}
+
 export interface MergeOptions extends Abortable {
-  /** The tag of the branch, or another revision at which the source began. */
-  since: State;
   /** The revision of the source to merge, by default the latest. */
   at?: State;
-  /** Relative paths to leave out, with all beneath them. */
+  /** Relative paths at and beneath which the target stays as it is. */
   skip?: string[];
   /** Describes the commit in the log. */
   message?: string;
+  /** Finds the changes or the conflicts, and changes nothing. */
+  dryRun?: boolean;
+  /** A revision of the source to begin at, in place of the last merge. Such a merge is not remembered. */
+  since?: State;
 }
 
-/** What a merge has changed. commit is 0 if it made none. To merge later work of the same branch, move its tag to at. */
+/** What a merge has changed. commit is 0 if it made none, and at is the revision of the source that it merged. */
 export type Merged = Outcome & { at: number };
+
+export interface DeleteBranchOptions extends Abortable {
+  /** Also discards unmerged changes. */
+  force?: boolean;
+}
+
+/** A copy of a directory that Database.branch has made. */
+export interface Branch {
+  path: string;
+  /** The tag that records the branch. */
+  tag: string;
+  /** The target of its last merge, or else its origin. It is empty if that is unknown or gone. */
+  target: string;
+  created: Date;
+  /** How many files and directories a merge would change, or report as conflicts. */
+  unmerged: number;
+}
 
 /** An entry of the log: a commit, or the commits of one command from first to revision. */
 export interface Run {
@@ -449,10 +473,16 @@ export interface Transaction extends Reader, Pick<Database, "writeFile" | "copy"
   writePublished(path: string, digest: Digest | string, options?: Omit<WriteOptions, "encoding">): Promise<void>;
   /**
    * Adds the edits of Database.merge. The target is as this transaction sees it.
-   * Without `at`, the transaction must not have edited the source, and its commit conflicts if another writer has.
+   * Without `at` and `since`, the transaction must not have edited the source, and its commit conflicts if another writer has.
    * Conflicts reject, but do not end the transaction. Make the same change in the target, or skip the path, and merge again.
    */
-  merge(from: string, into: string, options: MergeOptions): Promise<Merged>;
+  merge(from: string, into: string, options?: MergeOptions): Promise<Merged>;
+  /** Adds the edits of Database.branch. If the transaction has edited from, it cannot go on to edit the branch. */
+  branch(from: string, to: string, options?: BranchOptions): Promise<void>;
+  /** Returns the branches as this transaction sees them. unmerged leaves out its own edits of a branch. */
+  branches(): Promise<Branch[]>;
+  /** Adds the edits of Database.deleteBranch. The transaction's own merges count. */
+  deleteBranch(path: string, options?: DeleteBranchOptions): Promise<void>;
   /** A number in place of the options is the expected revision. */
   patch(path: string, patch: Attributes | string, options?: Expecting | Integer): Promise<void>;
   /** Refuses the transaction unless a node still has a revision, as for a file that was only read. */
@@ -536,20 +566,26 @@ export class Database {
    * reason "changed_since" if a later commit has changed the same thing, or with "nothing_to_undo". Nothing has changed then,
    * and the error's report.conflicts has all paths. After the reason "partly_undone", call it again.
    * "latest" is the newest entry of log(path). A tag or a time is refused: restore goes back to those.
+   * With dryRun, it resolves or rejects in the same way, and changes nothing.
    */
-  undo(revision: Integer | "latest", options?: Abortable & { path?: string }): Promise<Outcome>;
+  undo(revision: Integer | "latest", options?: Abortable & { path?: string; dryRun?: boolean }): Promise<Outcome>;
   /**
    * Calls write, and returns the revisions that it has made in this database, the oldest first. Each write, stream and transaction
    * that it begins and awaits adds one, which undo takes. A write that changes nothing adds none.
    */
   trackCommits(write: () => unknown): Promise<number[]>;
-  /** Copies a directory, tags that commit for a later merge, and returns its revision. It rejects with EEXIST if the path or the tag exists. */
-  branch(from: string, to: string, options: Abortable & { tag: string }): Promise<number>;
+  /** Copies a directory for a later merge, and returns the revision. It rejects with EEXIST if the path or a given tag exists. */
+  branch(from: string, to: string, options?: BranchOptions): Promise<number>;
   /**
-   * Does to the directory into what was done to from, in one commit. If both have changed the same thing, nothing changes, and it rejects
-   * with the reason "changed_since". The error's report.conflicts has all relative paths, and report.details says what each side did.
+   * Does to the directory into what was done to the branch from since its last merge, in one commit. If both have changed the same thing,
+   * nothing changes, and it rejects with the reason "changed_since". The error's report.conflicts has all relative paths, and report.details
+   * says what each side did. If into cannot take the branch, the reason is "no_base" or "catch_up", and the message says what to do.
    */
-  merge(from: string, into: string, options: MergeOptions): Promise<Merged>;
+  merge(from: string, into: string, options?: MergeOptions): Promise<Merged>;
+  /** Returns the branches in the order of their paths. */
+  branches(options?: Abortable): Promise<Branch[]>;
+  /** Removes a branch's directory and its tag. Without force, unmerged changes reject with the reason "unmerged". */
+  deleteBranch(path: string, options?: DeleteBranchOptions): Promise<void>;
   snapshot(): Snapshot;
   asOf(revision: Revision): Snapshot;
   /** Names a revision, the latest by default, which forget then keeps. A tag that exists is moved. */

@@ -125,22 +125,25 @@ func stardust_db_undo(handle C.stardust_db, path *C.stardust_const_char, revisio
 	if err != nil {
 		return fail(err)
 	}
-	return c.of.run(func() C.stardust_result { return emptyResult(c.undo(int64(revision))) })
+	return c.of.run(func() C.stardust_result { return emptyResult(c.undo(int64(revision), false)) })
 }
 
 //export stardust_db_undo_name
 func stardust_db_undo_name(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
-	return undoByName(handle, path, name, cancel, emptyResult)
+	return undoByName(handle, path, name, false, cancel, emptyResult)
 }
 
 //export stardust_db_take_back
 func stardust_db_take_back(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
-	return undoByName(handle, path, name, cancel, func(o history.Outcome, err error) C.stardust_result {
-		return valueOrConflictsResult(newOutcome(o), err)
-	})
+	return undoByName(handle, path, name, false, cancel, outcomeResult)
 }
 
-func undoByName(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel, answer func(history.Outcome, error) C.stardust_result) C.stardust_result {
+//export stardust_db_take_back_dry_run
+func stardust_db_take_back_dry_run(handle C.stardust_db, path, name *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
+	return undoByName(handle, path, name, true, cancel, outcomeResult)
+}
+
+func undoByName(handle C.stardust_db, path, name *C.stardust_const_char, isDryRun bool, cancel C.stardust_cancel, answer func(history.Outcome, error) C.stardust_result) C.stardust_result {
 	c, badPath := newHistoryCall(handle, path, 0, cancel)
 	_, text, badName := databaseAndName(handle, name)
 	err := cmp.Or(badPath, badName)
@@ -152,12 +155,16 @@ func undoByName(handle C.stardust_db, path, name *C.stardust_const_char, cancel 
 		if err != nil {
 			return fail(err)
 		}
-		return answer(c.undo(revision))
+		return answer(c.undo(revision, isDryRun))
 	})
 }
 
-func (c *historyCall) undo(revision int64) (history.Outcome, error) {
-	return history.TakeBack(c.ctx, c.db, revision, &history.UndoOptions{Path: c.path, Run: true})
+func (c *historyCall) undo(revision int64, isDryRun bool) (history.Outcome, error) {
+	return history.TakeBack(c.ctx, c.db, revision, &history.UndoOptions{Path: c.path, Run: true, DryRun: isDryRun})
+}
+
+func outcomeResult(o history.Outcome, err error) C.stardust_result {
+	return valueOrConflictsResult(newOutcome(o), err)
 }
 
 func emptyResult(_ history.Outcome, err error) C.stardust_result { return fail(err) }

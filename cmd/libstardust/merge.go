@@ -14,17 +14,6 @@ import (
 	"github.com/stardustdb/stardust/internal/db/request"
 )
 
-//export stardust_db_branch
-func stardust_db_branch(handle C.stardust_db, from, to, tag *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
-	c, badSource := newHistoryCall(handle, from, 0, cancel)
-	target, badTarget := pathInDatabase(handle, to, 0, 0)
-	_, name, badName := databaseAndName(handle, tag)
-	if err := cmp.Or(badSource, badTarget, badName); err != nil {
-		return fail(err)
-	}
-	return c.of.run(func() C.stardust_result { return valueResult(history.Branch(c.ctx, c.db, c.path, target.path, name)) })
-}
-
 //export stardust_db_merge
 func stardust_db_merge(handle C.stardust_db, from, into, options *C.stardust_const_char, cancel C.stardust_cancel) C.stardust_result {
 	c, badSource := newHistoryCall(handle, from, 0, cancel)
@@ -58,8 +47,8 @@ func stardust_batch_merge(handle C.stardust_batch, from, into, options *C.stardu
 }
 
 func parseMergeOptions(text *C.stardust_const_char) (o history.MergeOptions, _ error) {
-	if text == nil {
-		return o, nullArgumentError("options")
+	if text == nil || *text == 0 {
+		return o, nil
 	}
 	object, err := dust.Parse([]byte(C.GoString(text)), dust.DUST)
 	given := request.New("", object)
@@ -78,6 +67,7 @@ func parseMergeOptions(text *C.stardust_const_char) (o history.MergeOptions, _ e
 	}
 	o = history.MergeOptions{Since: revision("since"), At: revision("at"), Skip: given.Texts("skip")}
 	o.Message, _ = given.Text("message")
+	o.DryRun, _ = given.Boolean("dryRun")
 	given.End()
 	if err := cmp.Or(err, given.Err()); err != nil {
 		return o, newError(status.InvalidArgument, "options: "+err.Error())

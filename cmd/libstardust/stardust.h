@@ -72,7 +72,7 @@ extern "C" {
  * The version of this interface. It grows when functions are added; a library
  * with another major part (the version divided by 1000) is not compatible.
  */
-#define STARDUST_ABI_VERSION 1009
+#define STARDUST_ABI_VERSION 1010
 
 /* Why a call failed: the statuses of docs/reference/objects.md. */
 typedef int32_t stardust_status;
@@ -119,7 +119,8 @@ enum {
 	STARDUST_NAMES = 256,    /* list nothing but names; since version 1006 */
 	STARDUST_EXACT = 512,    /* also remove what was added since; since version 1008 */
 	STARDUST_IF_FREE = 1024, /* write on this thread unless that would wait for others; since version 1008 */
-	STARDUST_KEEP_ATTRIBUTES = 2048 /* keep the attributes that were added since; since version 1009 */
+	STARDUST_KEEP_ATTRIBUTES = 2048, /* keep the attributes that were added since; since version 1009 */
+	STARDUST_FORCE = 4096    /* also discard unmerged changes; since version 1010 */
 };
 
 typedef uint64_t stardust_db;       /* an open database; stardust_db_close */
@@ -953,32 +954,54 @@ stardust_result stardust_db_undo_name(stardust_db db, const char *path, const ch
  * did). With STARDUST_BACKGROUND it returns a job. Since version 1009. */
 stardust_result stardust_db_take_back(stardust_db db, const char *path, const char *name, stardust_cancel cancel);
 
+/* Is a dry run of stardust_db_take_back: it changes nothing, and commit is 0. Since version 1010. */
+stardust_result stardust_db_take_back_dry_run(stardust_db db, const char *path, const char *name, stardust_cancel cancel);
+
 /* ---- Branches: since version 1009 ----------------------------------------- */
 
-/* Copies a directory to a free path, tags that commit, and returns its revision.
- * STARDUST_CONFLICT name_taken: the path or the tag exists. With STARDUST_BACKGROUND, this
- * call and both merges return jobs. */
+/* With STARDUST_BACKGROUND, the calls of this section return jobs. In a batch they see its
+ * edits, and any error but a merge's conflicts ends the batch. */
+
+/* Copies a directory to a free path for a later merge, and returns the revision. A tag records
+ * the branch. Since version 1010, tag may be NULL, and the library then chooses one.
+ * STARDUST_CONFLICT name_taken: the path or the tag exists. */
 stardust_result stardust_db_branch(stardust_db db, const char *from, const char *to, const char *tag, stardust_cancel cancel);
+/* A batch that has edited from cannot go on to edit the branch. Since version 1010. */
+stardust_result stardust_batch_branch(stardust_batch batch, const char *from, const char *to, const char *tag);
 
 /*
- * Does to the directory into what was done to the directory from, in one commit or none.
- * docs/history.md has the rules. options is DUST or JSON:
+ * Does to the directory into what was done to the branch from since its last merge, in one
+ * commit or none. docs/history.md has the rules. options is DUST or JSON:
  *
- *   since    the branch's tag, or another revision at which from began; it is required
  *   at       the revision of from to merge; the default is the latest
- *   skip     an array of relative paths to leave out, with all beneath them
+ *   skip     an array of relative paths at and beneath which into stays as it is
  *   message  describes the commit in the log
+ *   dryRun   true finds the changes or the conflicts, and changes nothing; since version 1010
+ *   since    a revision of from to begin at, in place of the last merge; no tag moves then
+ *
+ * Since version 1010, since may be left out, and options may be NULL.
  *
  * Returns commit and changes as stardust_db_take_back does, and the number of at.
  * STARDUST_CONFLICT changed_since: nothing has changed, and the result's document has conflicts
  * (all relative paths) and details (each with path, and what source and target did).
- * STARDUST_INVALID_ARGUMENT too_large: the changes exceed one batch.
+ * STARDUST_CONFLICT no_base, catch_up: into cannot take the branch; the message says what to do.
+ * STARDUST_INVALID_ARGUMENT not_a_branch; too_large: the changes exceed one batch.
  *
- * In a batch, into is as the batch sees it, and commit is 0. Conflicts do not end the batch.
- * Without at, the batch must not have edited from, and its commit conflicts if another writer has.
+ * In a batch, commit is 0. Without at, the batch must not have edited from, and its commit
+ * conflicts if another writer has.
  */
 stardust_result stardust_db_merge(stardust_db db, const char *from, const char *into, const char *options, stardust_cancel cancel);
 stardust_result stardust_batch_merge(stardust_batch batch, const char *from, const char *into, const char *options);
+
+/* Returns an array of the branches. Each has path, tag, target (the directory that has its
+ * earlier work, or ""), created (a time) and unmerged (a count). Since version 1010. */
+stardust_result stardust_db_branches(stardust_db db, stardust_cancel cancel);
+stardust_result stardust_batch_branches(stardust_batch batch);
+
+/* Removes a branch's directory and its tag. Flags: STARDUST_FORCE. STARDUST_CONFLICT unmerged;
+ * STARDUST_INVALID_ARGUMENT not_a_branch. Since version 1010. */
+stardust_result stardust_db_delete_branch(stardust_db db, const char *path, stardust_flags flags, stardust_cancel cancel);
+stardust_result stardust_batch_delete_branch(stardust_batch batch, const char *path, stardust_flags flags);
 
 /* ---- History and keys: since version 1002 --------------------------------- */
 

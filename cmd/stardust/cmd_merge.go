@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/base/status"
 )
 
 // mergeFlags holds the arguments and flags of merge.
@@ -23,30 +24,35 @@ func newMergeCommand(e *env) *cobra.Command {
 	var m mergeFlags
 	var since, at revisionFlag
 	cmd := &cobra.Command{
-		Use:   "merge FILE SOURCE DEST --since TAG",
+		Use:   "merge FILE BRANCH DEST",
 		Short: "Publish the changes of a branch, in one commit",
-		Long: `Do to the directory DEST what was done to SOURCE since the tag of stardust branch.
-Changes that were made in DEST meanwhile stay. Files are compared whole, and attributes
-one by one. The merge is one commit, which stardust undo takes back.
+		Long: `Do to the directory DEST what was done to BRANCH since its last merge. Changes that
+were made in DEST meanwhile stay. Files are compared whole, and attributes one by one.
+The merge is one commit, which stardust undo takes back.
 
 If both sides have changed the same thing, merge changes nothing and lists every
 conflict. --skip keeps what DEST has at a path. To take another version, put it on both
 sides.
 
-SOURCE and its tag stay. To merge its later changes, first move the tag to the revision
-that was merged.`,
-		Example: `  stardust merge notes.stardust try essays --since fork --dry-run
-  stardust merge notes.stardust try essays --since fork --at 57 --skip drafts`,
+To catch up with DEST, branch it anew, and merge BRANCH into the new branch.`,
+		Example: `  stardust merge notes.stardust try essays --dry-run
+  stardust merge notes.stardust try essays --at 57 --skip drafts`,
 		Args:    requireArguments(3, 3),
 		GroupID: groupPast,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !since.set {
-				return ui.Usagef("merge needs --since with the tag of the branch; stardust tag FILE lists the tags")
+			if cmd.Flags().Changed("since") && !since.set {
+				return ui.Usagef("nothing has changed since the latest revision; leave out --since")
 			}
 			m.Since, m.At = since.text, at.text
 			m.source, m.target = absolutePath(cleanPath(args[1])), absolutePath(cleanPath(args[2]))
 			return e.Write(cmd.Context(), args[0], false, func(s *open.Session) error {
 				merged, err := history.Merge(cmd.Context(), s.DB, m.source, m.target, m.MergeOptions)
+				if merged.Warning != "" {
+					e.Warn("warning: %s", merged.Warning)
+				}
+				if status.HasCode(err, history.CodeCatchUp) {
+					return m.adviseOnCatchingUp(s, args[0])
+				}
 				if err != nil {
 					return m.printConflicts(e, err)
 				}
@@ -55,9 +61,9 @@ that was merged.`,
 		},
 		ValidArgsFunction: complete(e, completeFile, completePath),
 	}
-	cmd.Flags().Var(&since, "since", "the tag or revision at which SOURCE began")
-	cmd.Flags().Var(&at, "at", "merge SOURCE as it was at this revision, tag or time (latest by default)")
-	cmd.Flags().StringArrayVar(&m.Skip, "skip", nil, "leave out this path of SOURCE, with all beneath it; may be repeated")
+	cmd.Flags().Var(&since, "since", "begin at this revision or tag, in place of the last merge")
+	cmd.Flags().Var(&at, "at", "merge BRANCH as it was at this revision, tag or time (latest by default)")
+	cmd.Flags().StringArrayVar(&m.Skip, "skip", nil, "keep what DEST has at and beneath this path; may be repeated")
 	cmd.Flags().StringVarP(&m.Message, "message", "m", "", "describe the commit in the log")
 	cmd.Flags().BoolVarP(&m.DryRun, "dry-run", "n", false, "list the changes or the conflicts, and change nothing")
 	addJSONFlag(cmd, &m.json)
@@ -73,7 +79,7 @@ func (m *mergeFlags) print(e *env, merged *history.Merged) error {
 			changes[i] = newDifference(&merged.Changes[i])
 		}
 		return e.PrintJSON(map[string]any{"commit": merged.Commit, "at": merged.At, "changes": changes})
-	case len(merged.Changes) == 0:
+	case len(merged.Changes) == 0 && merged.Commit == 0:
 		e.Printf("Nothing of %s is left to merge into %s.\n", source, target)
 	case m.DryRun:
 		e.Printf("Would merge %s into %s.\n", source, target)
@@ -81,6 +87,22 @@ func (m *mergeFlags) print(e *env, merged *history.Merged) error {
 		e.Printf("Merged %s into %s, as revision %d.\n", source, target, merged.Commit)
 	}
 	return printDifferences(e, merged.Changes, new(sizeFormat), false)
+}
+
+// adviseOnCatchingUp returns the error for a merge into a branch of its source. file is the database as the user gave it.
+func (m *mergeFlags) adviseOnCatchingUp(s *open.Session, file string) error {
+	var next string
+	for number, err := 2, error(nil); err == nil; number++ {
+		next = fmt.Sprintf("%s-%d", m.target, number)
+		_, err = s.DB.Tree().Resolve(next)
+	}
+	const format = `%[3]s is the branch, so nothing was merged. To publish its work, run
+  stardust merge %[1]s %[3]s %[2]s
+To catch up with %[2]s, branch anew, and merge the old branch into the new one:
+  stardust branch %[1]s %[2]s %[4]s
+  stardust merge %[1]s %[3]s %[4]s
+  stardust branch %[1]s --delete %[3]s`
+	return fmt.Errorf(format, ui.ShellWord(file), ui.ShellWord(m.source), ui.ShellWord(m.target), ui.ShellWord(next))
 }
 
 // printConflicts prints the conflicts of a failed merge, if it has any, and returns the command's error.

@@ -238,14 +238,33 @@ function expectedOf(options, ...others) {
 
 /**
  * Returns the options of stardust_db_merge. The library refuses unknown ones.
- * @param {api.MergeOptions} options
+ * @param {api.MergeOptions} [options]
  */
 function mergeOptions(options) {
   const { since, at, ...others } = plainOptions(options) ?? {};
-  if (since === undefined) throw wrongType("options must have since, the tag of the branch");
-  /** @param {api.State} state */
-  const name = (state) => String(isDateOrSnapshot(state) && !types.isDate(state) ? state.revision() : revisionOf(state));
-  return objectText({ ...others, signal: undefined, since: name(since), at: name(at ?? "latest") }, "options");
+  /** @param {api.State | undefined} state */
+  const name = (state) => {
+    if (state === undefined) return undefined;
+    return String(isDateOrSnapshot(state) && !types.isDate(state) ? state.revision() : revisionOf(state));
+  };
+  const latest = since === undefined ? undefined : "latest"; // programs with since rely on a transaction that does not read the whole source
+  return objectText({ ...others, signal: undefined, since: name(since), at: name(at ?? latest) }, "options");
+}
+
+/**
+ * Returns the target and the tag of stardust_db_branch.
+ * @param {string} to
+ * @param {api.BranchOptions} [options]
+ */
+function branchArguments(to, options) {
+  warnOfUnknownOptions(plainOptions(options), "tag");
+  return [text(to, "path"), options?.tag === undefined ? null : text(options.tag, "tag")];
+}
+
+/** @param {api.DeleteBranchOptions} [options] */
+function deleteBranchFlags(options) {
+  warnOfUnknownOptions(plainOptions(options), "force");
+  return options?.force ? Flag.FORCE : 0;
 }
 
 /** @param {number} [timeout] in milliseconds */
@@ -259,6 +278,7 @@ function pageOf(options) {
 }
 
 module.exports = {
-  bytesOf, conditionsOf, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, isStream, localPath, mergeOptions, mkdirFlags, notAState, objectText, optionsOf, pageOf,
+  branchArguments, bytesOf, conditionsOf, deleteBranchFlags, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, isStream, localPath, mergeOptions, mkdirFlags,
+  notAState, objectText, optionsOf, pageOf,
   patchText, plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongType, wrongValue,
 };

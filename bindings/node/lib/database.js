@@ -9,12 +9,12 @@
 
 const { pipeline } = require("node:stream/promises");
 const {
-  bytesOf, conditionsOf, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, localPath, mergeOptions, mkdirFlags, notAState, optionsOf, patchText,
+  branchArguments, bytesOf, conditionsOf, deleteBranchFlags, expectedOf, int32, integer, isDateOrSnapshot, isIterableContent, localPath, mergeOptions, mkdirFlags, notAState, optionsOf, patchText,
   plainOptions, renameFlags, revisionOf, rmFlags, text, timeoutOf, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongType, wrongValue,
 } = require("./arguments");
 const { done, doneAsync, output, valueOf, withRequest, withRequestAsync } = require("./calls");
 const { trackCommits, trackedSync } = require("./commits");
-const { versionOf } = require("./entries");
+const { branchesOf, versionOf } = require("./entries");
 const { Guard } = require("./guard");
 const { Owner, Stream } = require("./handles");
 const { Lane } = require("./lane");
@@ -395,19 +395,32 @@ class Database extends View {
 
   /** @type {api.Database["undo"]} */
   async undo(revision, options = {}) {
-    const { path = "/" } = plainOptions(options);
-    warnOfUnknownOptions(options, "path");
-    this.#guard.beforeWrite();
+    const { path = "/", dryRun } = plainOptions(options);
+    warnOfUnknownOptions(options, "path", "dryRun");
+    if (!dryRun) this.#guard.beforeWrite();
     const undone = String(revisionOf(revision));
-    return this.#historyCall(path, undefined, options, (writer) => writer.call(c.db_take_back, writer.handle, path, undone, 0));
+    const call = dryRun ? c.db_take_back_dry_run : c.db_take_back;
+    return this.#historyCall(path, undefined, options, (writer) => writer.call(call, writer.handle, path, undone, 0));
   }
 
   /** @type {api.Database["branch"]} */
   async branch(from, to, options) {
-    warnOfUnknownOptions(plainOptions(options), "tag");
-    const values = [text(to, "path"), text(options?.tag, "tag"), 0];
+    const values = [...branchArguments(to, options), 0];
     this.#guard.beforeWrite();
     return this.#historyCall(from, undefined, options, (writer) => writer.call(c.db_branch, writer.handle, from, ...values));
+  }
+
+  /** @type {api.Database["branches"]} */
+  async branches(options) {
+    warnOfUnknownOptions(options);
+    return branchesOf(await this.#historyCall("/", undefined, options, (writer) => writer.call(c.db_branches, writer.handle, 0)));
+  }
+
+  /** @type {api.Database["deleteBranch"]} */
+  async deleteBranch(path, options) {
+    const flags = deleteBranchFlags(options);
+    this.#guard.beforeWrite();
+    await this.#historyCall(path, undefined, options, (writer) => writer.call(c.db_delete_branch, writer.handle, path, flags, 0));
   }
 
   /** @type {api.Database["merge"]} */

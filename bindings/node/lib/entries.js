@@ -67,4 +67,10 @@ function statsOf(node, path) {
   return stats;
 }
 
-module.exports = { NODE_SIZE, entriesOf, matchOf, statsOf, versionOf };
+/**
+ * Returns the library's list of branches, with dates.
+ * @param {(Omit<api.Branch, "created"> & {created: string})[]} branches
+ */
+const branchesOf = (branches) => branches.map((branch) => ({ ...branch, created: new Date(branch.created) }));
+
+module.exports = { branchesOf, NODE_SIZE, entriesOf, matchOf, statsOf, versionOf };

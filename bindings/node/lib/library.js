@@ -28,8 +28,8 @@ const ProblemFn = type("stardust_problem_fn", "int stardust_problem_fn(void *con
 type("stardust_watch", { progress: koffi.pointer(ProgressFn), problem: koffi.pointer(ProblemFn), context: "void *", cancel: "uint64_t" });
 
 const version = library.func("uint32_t stardust_abi_version()")();
-if (version < 1009 || version >= 2000) {
-  throw new Error(`libstardust has the interface ${version}; this package needs 1009 to 1999`);
+if (version < 1010 || version >= 2000) {
+  throw new Error(`libstardust has the interface ${version}; this package needs 1010 to 1999`);
 }
 
 /**
@@ -87,6 +87,12 @@ for (const declaration of [
   "uint64_t stardust_db_merge(uint64_t db, const char *from, const char *into, const char *options, uint64_t cancel)",
   "uint64_t stardust_batch_merge(uint64_t batch, const char *from, const char *into, const char *options)",
   "uint64_t stardust_db_take_back(uint64_t db, const char *path, const char *name, uint64_t cancel)",
+  "uint64_t stardust_db_take_back_dry_run(uint64_t db, const char *path, const char *name, uint64_t cancel)",
+  "uint64_t stardust_batch_branch(uint64_t batch, const char *from, const char *to, const char *tag)",
+  "uint64_t stardust_db_branches(uint64_t db, uint64_t cancel)",
+  "uint64_t stardust_batch_branches(uint64_t batch)",
+  "uint64_t stardust_db_delete_branch(uint64_t db, const char *path, uint32_t flags, uint64_t cancel)",
+  "uint64_t stardust_batch_delete_branch(uint64_t batch, const char *path, uint32_t flags)",
   "uint64_t stardust_db_history(uint64_t db, const char *path)",
   "uint64_t stardust_db_forget(uint64_t db, uint64_t options, uint64_t cancel)",
   "uint64_t stardust_db_set_retention(uint64_t db, uint64_t policy)",
@@ -163,6 +169,8 @@ for (const declaration of [
 }
 
 const Format = { DUST: 0, JSON: 1 };
-const Flag = { EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64, AT_ONCE: 128, EXACT: 512, KEEP_ATTRIBUTES: 2048 };
+const Flag = {
+  EXCLUSIVE: 1, APPEND: 2, RECURSIVE: 4, DIRECTORY: 8, SHARED: 16, IF_EXISTS: 32, BACKGROUND: 64, AT_ONCE: 128, EXACT: 512, KEEP_ATTRIBUTES: 2048, FORCE: 4096,
+};
 
 module.exports = { CError, CProgress, Flag, Format, ProblemFn, ProgressFn, c };

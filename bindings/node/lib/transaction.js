@@ -9,10 +9,11 @@
 /** @import { Writer } from "./writer" */
 
 const {
-  bytesOf, conditionsOf, expectedOf, integer, isIterableContent, isStream, mergeOptions, mkdirFlags, optionsOf, patchText, plainOptions, renameFlags, rmFlags,
+  branchArguments, bytesOf, conditionsOf, deleteBranchFlags, expectedOf, integer, isIterableContent, isStream, mergeOptions, mkdirFlags, optionsOf, patchText, plainOptions, renameFlags, rmFlags,
   text, warnOfUnknownOptions, warnOfUnknownReadOptions, writeArguments, wrongValue,
 } = require("./arguments");
 const { tryNonblocking, done, doneAsync, yieldSometimes, onPool, outputAsync, withRequestAsync } = require("./calls");
+const { branchesOf } = require("./entries");
 const { StardustError, asFsError, closed } = require("./errors");
 const { Flag, c } = require("./library");
 const { Order } = require("./order");
@@ -252,6 +253,26 @@ class Transaction extends Reader {
       warnOfUnknownOptions(options, "at", "exclusive");
       return this.#withState(at, options?.signal, (source) => doneAsync(c.batch_copy, this.live(), from, text(to, "path"), source, flags));
     });
+  }
+
+  /** @type {api.Transaction["branch"]} */
+  async branch(from, to, options) {
+    await this.#addInOrder(from, () => this.#writer.call(c.batch_branch, this.live(), from, ...branchArguments(to, options)));
+  }
+
+  /** @type {api.Transaction["branches"]} */
+  async branches() {
+    /** @type {any} */
+    let branches;
+    await this.#addInOrder("/", async () => {
+      branches = await this.#writer.call(c.batch_branches, this.live());
+    });
+    return branchesOf(branches);
+  }
+
+  /** @type {api.Transaction["deleteBranch"]} */
+  async deleteBranch(path, options) {
+    await this.#addInOrder(path, () => this.#writer.call(c.batch_delete_branch, this.live(), path, deleteBranchFlags(options)));
   }
 
   /** @type {api.Transaction["merge"]} */

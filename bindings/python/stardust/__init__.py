@@ -32,6 +32,7 @@ from ._snapshot import Snapshot
 from ._stream import Stream
 from ._transaction import Transaction
 from ._types import (
+    Branch,
     Change,
     Commit,
     Difference,
@@ -53,7 +54,7 @@ from ._watch import Cancel
 
 __all__ = [
     "CANCELED", "CLOSED", "CONFLICT", "EVALUATION_FAILED", "INVALID_ARGUMENT", "IO", "NOT_FOUND", "OK", "OUT_OF_MEMORY",
-    "UNAVAILABLE", "Cancel", "Change", "Commit", "DataDroppedWarning", "Database", "Difference", "Erased", "Error",
+    "UNAVAILABLE", "Branch", "Cancel", "Change", "Commit", "DataDroppedWarning", "Database", "Difference", "Erased", "Error",
     "Key", "LogEntry", "Match", "Merged", "News", "Node", "Outcome", "Progress", "Restored", "Snapshot", "Stat", "Stay", "Stream", "Tag", "Transaction",
     "Version", "abi_version", "live_handles",
 ]

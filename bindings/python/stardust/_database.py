@@ -34,14 +34,15 @@ from ._calls import (
 from ._commits import Bound, track
 from ._errors import Error, invalid
 from ._find import Search
-from ._library import DIRECTORY, EXACT, EXCLUSIVE, KEEP_ATTRIBUTES, RECURSIVE, c
+from ._library import DIRECTORY, EXACT, EXCLUSIVE, FORCE, KEEP_ATTRIBUTES, RECURSIVE, c
 from ._opening import Handle, Opening, close_database, reopen_lock, seconds
 from ._raw import File, SmallFile, Upload, open_to_read
 from ._snapshot import Snapshot, is_path, name_of
 from ._stream import PIECE, Stream
-from ._transaction import Transaction, Writable, atomically, entered, not_inherited
+from ._transaction import Transaction, Writable, atomically, branch_arguments, entered, not_inherited
 from ._types import (
     Attributes,
+    Branch,
     Bytes,
     Conditions,
     Difference,
@@ -495,42 +496,56 @@ class Database(Writable):
                 page = pages.take(self._call_untimed(self._live(), c.db_log, name, pages.before, pages.size))
             yield from page
 
-    def undo(self, revision: int | str, *, path: Path = "/") -> Outcome:
+    def undo(self, revision: int | str, *, path: Path = "/", dry_run: bool = False) -> Outcome:
         """Takes back, by a new commit, what an entry of the log did at and beneath a path, and returns what it changed. Later work stays.
 
         revision is a number, or "latest" for the newest entry of log(path). A tag or a time is refused: restore goes back to those.
         It raises an Error with the code changed_since if a later commit has changed the same thing, or with nothing_to_undo.
         Nothing has changed then, and the error's report["conflicts"] has all paths. After the code partly_undone, call it again.
+
+        With dry_run, it returns or raises the same, and changes nothing.
         """
         with tree_path(path) as name:
+            if dry_run:
+                return cast(Outcome, self._call_untimed(self._live(), c.db_take_back_dry_run, name, revision_text(revision)))
             handle = self._wait_for_transactions(self._writable())
             return cast(Outcome, self._call_untimed(handle, c.db_take_back, name, revision_text(revision)))
 
-    def branch(self, source: Path, target: Path, *, tag: str) -> int:
-        """Copies a directory, tags that commit for a later merge, and returns its revision. No content is read or stored.
+    def branch(self, source: Path, target: Path, *, tag: str | None = None) -> int:
+        """Copies a directory for a later merge, and returns the revision. No content is read or stored.
 
-        It raises FileExistsError if the target or the tag exists. rmtree and remove_tag discard the branch.
+        A tag records the branch, and is chosen if you name none. It raises FileExistsError if the target or the tag exists.
         """
         with tree_path(source) as name:
             handle = self._wait_for_transactions(self._writable())
-            return cast(int, self._call_untimed(handle, c.db_branch, name, text(os.fspath(target), "target"), text(tag, "tag")))
+            return cast(int, self._call_untimed(handle, c.db_branch, name, *branch_arguments(target, tag)))
 
     def merge(
-        self, source: Path, target: Path, *, since: Revision | Snapshot, at: Revision | Snapshot | None = None, skip: Iterable[Path] = (),
-        message: str = "",
+        self, source: Path, target: Path, *, since: Revision | Snapshot | None = None, at: Revision | Snapshot | None = None,
+        skip: Iterable[Path] = (), message: str = "", dry_run: bool = False,
     ) -> Merged:
-        """Does to the directory target what was done to source from since to at, in one commit. Returns what it changed.
+        """Does to the directory target what was done to the branch source since its last merge, in one commit. Returns what it changed.
 
-        since is the tag of branch, and at is by default the latest revision. skip has relative paths to leave out.
+        at is the revision of the branch to merge, by default the latest. At the relative paths in skip, the target stays as it is.
         If both sides have changed the same thing, nothing changes, and it raises an Error with the code changed_since.
         Its report["conflicts"] has all relative paths, and report["details"] says what each side did.
-        To merge later work of the same branch, first move the tag to the result's "at".
+        A target that cannot take the branch raises the code no_base or catch_up, whose message says what to do.
 
-        The message describes the commit in the log.
+        The message describes the commit in the log. With dry_run, it returns or raises the same, and changes nothing.
+        since names a revision to begin at, in place of the last merge. Such a merge is not remembered.
         """
         with tree_path(source) as name:
             handle = self._wait_for_transactions(self._writable())
-            return cast(Merged, self._call_untimed(handle, c.db_merge, name, *self._merge_arguments(target, since, at, skip, message)))
+            return cast(Merged, self._call_untimed(handle, c.db_merge, name, *self._merge_arguments(target, since, at, skip, dry_run, message)))
+
+    def branches(self) -> list[Branch]:
+        """Returns the branches in the order of their paths."""
+        return cast("list[Branch]", self._call_untimed(self._live(), c.db_branches))
+
+    def delete_branch(self, path: Path, *, force: bool = False) -> None:
+        """Removes a branch's directory and its tag. Without force, unmerged changes raise an Error with the code unmerged."""
+        with tree_path(path) as name:
+            self._call_untimed(self._wait_for_transactions(self._writable()), c.db_delete_branch, name, FORCE if force else 0)
 
     def changes(self, after: Revision, path: Path = "/", *, timeout: float | None = None) -> News:
         """Waits until any process has changed something at or beneath a path, after a revision.

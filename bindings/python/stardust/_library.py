@@ -14,6 +14,7 @@ from typing import Any, Callable
 DUST, JSON = 0, 1
 EXCLUSIVE, APPEND, RECURSIVE, DIRECTORY, SHARED, IF_EXISTS, BACKGROUND, NAMES, EXACT = 1, 2, 4, 8, 16, 32, 64, 256, 512
 KEEP_ATTRIBUTES = 2048
+FORCE = 4096
 IF_FREE = 1024
 _RTLD_DI_LINKMAP, _MFD_CLOEXEC = 2, 1
 _NAME = {"win32": "stardust.dll", "darwin": "libstardust.1.dylib"}.get(sys.platform, "libstardust.so.1")
@@ -146,7 +147,13 @@ def _prototypes() -> dict[str, list[Any]]:
         "db_branch": [result, handle, text, text, text, handle],
         "db_merge": [result, handle, text, text, text, handle],
         "batch_merge": [result, handle, text, text, text],
+        "batch_branch": [result, handle, text, text, text],
+        "db_branches": [result, handle, handle],
+        "batch_branches": [result, handle],
+        "db_delete_branch": [result, handle, text, flags, handle],
+        "batch_delete_branch": [result, handle, text, flags],
         "db_take_back": [result, handle, text, text, handle],
+        "db_take_back_dry_run": [result, handle, text, text, handle],
         "db_history": [result, handle, text],
         "db_forget": [result, handle, handle, handle],
         "db_set_retention": [result, handle, handle],
@@ -234,8 +241,8 @@ def _open_copy(file: str | None, forks: int) -> ctypes.CDLL:
 
 def _functions(library: ctypes.CDLL) -> dict[str, Any]:
     version = library.stardust_abi_version()
-    if not 1009 <= version < 2000:
-        raise ImportError(f"libstardust has the interface {version}; this package needs 1009 to 1999")
+    if not 1010 <= version < 2000:
+        raise ImportError(f"libstardust has the interface {version}; this package needs 1010 to 1999")
     functions = {}
     for name, (returns, *takes) in _prototypes().items():
         function = functions[name] = getattr(library, "stardust_" + name)

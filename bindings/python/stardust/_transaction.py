@@ -30,12 +30,12 @@ from ._calls import (
 )
 from ._errors import Error, closed, invalid
 from ._file import open_file
-from ._library import DIRECTORY, EXCLUSIVE, IF_EXISTS, RECURSIVE, c
+from ._library import DIRECTORY, EXCLUSIVE, FORCE, IF_EXISTS, RECURSIVE, c
 from ._opening import Opening, seconds
 from ._raw import File, Opener, Upload
 from ._snapshot import Snapshot, View, name_of
 from ._stream import PIECE
-from ._types import Attributes, Bytes, Merged, NewAttributes, Node, Path, Revision, WriteOptions
+from ._types import Attributes, Branch, Bytes, Merged, NewAttributes, Node, Path, Revision, WriteOptions
 from ._view import take_buffer, this_thread
 from ._waits import Waits, blocked_loop, lock_holders, may_block
 
@@ -55,6 +55,11 @@ _begun_exclusive: ContextVar[tuple[weakref.ref[Transaction], ...]] = ContextVar(
 _entered_exclusive: dict[Transaction, object] = {}
 # The exclusive transactions whose with statements began on a thread of AnyIO's pool.
 _entered_on_pool: set[Transaction] = set()
+
+
+def branch_arguments(target: Path, tag: str | None) -> tuple[bytes, bytes | None]:
+    """Returns the target and the tag of stardust_db_branch."""
+    return text(os.fspath(target), "target"), None if tag is None else text(tag, "tag")
 
 
 class Writable(View):
@@ -108,14 +113,18 @@ class Writable(View):
             yield snapshot._live()
 
     def _merge_arguments(
-        self, target: Path, since: Revision | Snapshot, at: Revision | Snapshot | None, skip: Iterable[Path], message: str = "",
+        self, target: Path, since: Revision | Snapshot | None, at: Revision | Snapshot | None, skip: Iterable[Path], dry_run: bool,
+        message: str = "",
     ) -> tuple[bytes, bytes | None]:
         """Returns the target and the options of stardust_db_merge."""
         paths = [skip] if isinstance(skip, (str, bytes, os.PathLike)) else skip
-        options: dict[str, object] = {"skip": [os.fsdecode(path) for path in paths], "message": message}
-        for member, revision in ("since", since), ("at", "latest" if at is None else at):
-            name = name_of(self._revision_of(revision))
-            options[member] = name if isinstance(name, int) else name.decode()
+        options: dict[str, object] = {"skip": [os.fsdecode(path) for path in paths], "message": message, "dryRun": bool(dry_run)}
+        if since is not None and at is None:
+            at = "latest"  # programs with since rely on a transaction that does not read the whole source
+        for member, revision in ("since", since), ("at", at):
+            if revision is not None:
+                name = name_of(self._revision_of(revision))
+                options[member] = name if isinstance(name, int) else name.decode()
         return text(os.fspath(target), "target"), object_text(options, "options")
 
     def _new_transaction(self, exclusive: bool, timeout: float | None, message: str) -> Transaction:
@@ -369,16 +378,31 @@ class Transaction(Opener):
         with self._edit(source) as name, self._database._snapshot_handle(at) as originals:
             done(c.batch_copy(self._handle, name, text(os.fspath(target), "target"), originals, EXCLUSIVE if exclusive else 0))
 
+    def branch(self, source: Path, target: Path, *, tag: str | None = None) -> None:
+        """Adds the edits of Database.branch. If the transaction has edited the source, it cannot go on to edit the branch."""
+        with self._edit(source) as name:
+            self._write(c.batch_branch, name, *branch_arguments(target, tag))
+
+    def branches(self) -> list[Branch]:
+        """Returns the branches as this transaction sees them. "unmerged" leaves out its own edits of a branch."""
+        return cast("list[Branch]", self._write(c.batch_branches))
+
+    def delete_branch(self, path: Path, *, force: bool = False) -> None:
+        """Adds the edits of Database.delete_branch. The transaction's own merges count."""
+        with self._edit(path) as name:
+            self._write(c.batch_delete_branch, name, FORCE if force else 0)
+
     def merge(
-        self, source: Path, target: Path, *, since: Revision | Snapshot, at: Revision | Snapshot | None = None, skip: Iterable[Path] = (),
+        self, source: Path, target: Path, *, since: Revision | Snapshot | None = None, at: Revision | Snapshot | None = None,
+        skip: Iterable[Path] = (), dry_run: bool = False,
     ) -> Merged:
         """Adds the edits of Database.merge. The target is as this transaction sees it.
 
-        Without at, the transaction must not have edited the source, and its commit conflicts if another writer has.
+        Without at and since, the transaction must not have edited the source, and its commit conflicts if another writer has.
         Conflicts raise, but do not end the transaction. Make the same change in the target, or skip the path, and merge again.
         """
         with self._edit(source) as name:
-            return cast(Merged, self._write(c.batch_merge, name, *self._database._merge_arguments(target, since, at, skip)))
+            return cast(Merged, self._write(c.batch_merge, name, *self._database._merge_arguments(target, since, at, skip, dry_run)))
 
     def open(
         self, path: Path, mode: str = "r", buffering: int = -1, encoding: str | None = None, errors: str | None = None,

@@ -240,7 +240,7 @@ class Outcome(TypedDict):
     """What an undo has changed.
 
     Attributes:
-        commit: The revision that it made, or the last of several.
+        commit: The revision that it made, or the last of several. It is 0 after a dry run.
         changes: Its changes, in the order of their paths.
     """
 
@@ -254,10 +254,28 @@ class Merged(Outcome):
     Attributes:
         commit: The revision that it made, or 0 if it made none.
         changes: Its changes, in the order of their paths.
-        at: The revision of the source that it merged. Move the branch's tag there before the next merge.
+        at: The revision of the source that it merged.
     """
 
     at: int
+
+
+class Branch(TypedDict):
+    """A copy of a directory that `Database.branch` has made.
+
+    Attributes:
+        path: Where the branch is.
+        tag: The tag that records it.
+        target: The target of its last merge, or else its origin. It is empty if that is unknown or gone.
+        created: When it was made, as RFC 3339 text.
+        unmerged: How many files and directories a merge would change, or report as conflicts.
+    """
+
+    path: str
+    tag: str
+    target: str
+    created: str
+    unmerged: int
 
 
 class Commit(TypedDict):

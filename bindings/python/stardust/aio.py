@@ -37,11 +37,13 @@ from ._awaiting import as_job, in_thread
 from ._calls import as_bytes, conditions, expected, milliseconds, patch_document, text, tree_path, with_attributes, write_options
 from ._errors import canceled, invalid
 from ._find import Kind, QueryOptions, Search, facet_pairs, find_arguments
-from ._library import APPEND, DIRECTORY, EXCLUSIVE, RECURSIVE, SHARED, c
+from ._library import APPEND, DIRECTORY, EXCLUSIVE, FORCE, RECURSIVE, SHARED, c
 from ._opening import seconds
 from ._stream import PIECE, Stream
+from ._transaction import branch_arguments
 from ._types import (
     Attributes,
+    Branch,
     Bytes,
     Difference,
     Facet,
@@ -367,12 +369,27 @@ class Transaction(_View[_transaction.Transaction]):
         """Copies a file or directory with its attributes. Without the revision at, the original is as this transaction sees it."""
         await in_thread(self.sync.copy, source, target, at=_sync_state(at), exclusive=exclusive)
 
+    async def branch(self, source: Path, target: Path, *, tag: str | None = None) -> None:
+        """Adds the edits of Database.branch. If the transaction has edited the source, it cannot go on to edit the branch."""
+        with self._edit(source) as name:
+            await as_job(self.sync._waits, c.batch_branch, self.sync._live(), name, *branch_arguments(target, tag))
+
+    async def branches(self) -> list[Branch]:
+        """Returns the branches as this transaction sees them."""
+        return await in_thread(self.sync.branches)
+
+    async def delete_branch(self, path: Path, *, force: bool = False) -> None:
+        """Adds the edits of Database.delete_branch. The transaction's own merges count."""
+        with self._edit(path) as name:
+            await as_job(self.sync._waits, c.batch_delete_branch, self.sync._live(), name, FORCE if force else 0)
+
     async def merge(
-        self, source: Path, target: Path, *, since: Revision | Snapshot, at: Revision | Snapshot | None = None, skip: Iterable[Path] = (),
+        self, source: Path, target: Path, *, since: Revision | Snapshot | None = None, at: Revision | Snapshot | None = None,
+        skip: Iterable[Path] = (), dry_run: bool = False,
     ) -> Merged:
         """Adds the edits of Database.merge. Conflicts raise, but do not end the transaction: merge again with their paths in skip."""
         with self._edit(source) as name:
-            arguments = self.sync._database._merge_arguments(target, _sync_state(since), _sync_state(at), skip)
+            arguments = self.sync._database._merge_arguments(target, _sync_state(since), _sync_state(at), skip, dry_run)
             return cast(Merged, await as_job(self.sync._waits, c.batch_merge, self.sync._live(), name, *arguments))
 
     async def mkdir(self, path: Path, *, parents: bool = False, exist_ok: bool = False) -> None:
@@ -606,28 +623,38 @@ class Database(_View[_database.Database]):
             for entry in page:
                 yield entry
 
-    async def undo(self, revision: int | str, *, path: Path = "/") -> Outcome:
+    async def undo(self, revision: int | str, *, path: Path = "/", dry_run: bool = False) -> Outcome:
         """Takes back what an entry of the log did at and beneath a path. Later work stays. See `stardust.Database.undo`."""
         with tree_path(path) as name:
-            database = await self._wait_for_transactions()
-            return cast(Outcome, await self._call_untimed(database, c.db_take_back, name, _database.revision_text(revision), 0))
+            database = await (in_thread(self.sync._live) if dry_run else self._wait_for_transactions())
+            call = c.db_take_back_dry_run if dry_run else c.db_take_back
+            return cast(Outcome, await self._call_untimed(database, call, name, _database.revision_text(revision), 0))
 
-    async def branch(self, source: Path, target: Path, *, tag: str) -> int:
-        """Copies a directory, tags that commit for a later merge, and returns its revision. Neither the target nor the tag may exist."""
+    async def branch(self, source: Path, target: Path, *, tag: str | None = None) -> int:
+        """Copies a directory for a later merge, and returns the revision. Neither the target nor a given tag may exist."""
         with tree_path(source) as name:
-            arguments = text(os.fspath(target), "target"), text(tag, "tag")
-            return cast(int, await self._call_untimed(await self._wait_for_transactions(), c.db_branch, name, *arguments, 0))
+            return cast(int, await self._call_untimed(await self._wait_for_transactions(), c.db_branch, name, *branch_arguments(target, tag), 0))
+
+    async def branches(self) -> list[Branch]:
+        """Returns the branches in the order of their paths."""
+        return cast("list[Branch]", await self._call_untimed(await in_thread(self.sync._live), c.db_branches, 0))
+
+    async def delete_branch(self, path: Path, *, force: bool = False) -> None:
+        """Removes a branch's directory and its tag. Without force, unmerged changes raise an Error with the code unmerged."""
+        with tree_path(path) as name:
+            await self._call_untimed(await self._wait_for_transactions(), c.db_delete_branch, name, FORCE if force else 0, 0)
 
     async def merge(
-        self, source: Path, target: Path, *, since: Revision | Snapshot, at: Revision | Snapshot | None = None, skip: Iterable[Path] = (),
-        message: str = "",
+        self, source: Path, target: Path, *, since: Revision | Snapshot | None = None, at: Revision | Snapshot | None = None,
+        skip: Iterable[Path] = (), message: str = "", dry_run: bool = False,
     ) -> Merged:
-        """Does to the directory target what was done to source from since to at, except at the paths in skip, in one commit.
+        """Does to the directory target what was done to the branch source since its last merge, in one commit.
 
+        See `stardust.Database.merge` for at, skip, since, message and dry_run.
         After an Error with the code changed_since nothing has changed, and its report["conflicts"] has all relative paths.
         """
         with tree_path(source) as name:
-            arguments = self.sync._merge_arguments(target, _sync_state(since), _sync_state(at), skip, message)
+            arguments = self.sync._merge_arguments(target, _sync_state(since), _sync_state(at), skip, dry_run, message)
             return cast(Merged, await self._call_untimed(await self._wait_for_transactions(), c.db_merge, name, *arguments, 0))
 
     def track_commits(self) -> ContextManager[list[int]]:

@@ -156,6 +156,15 @@ type Edits struct {
 	Describe bool
 	// Message, if not empty, describes the commit. It is recorded only if the edits change something.
 	Message string
+	// Tags are set or removed by the same commit.
+	Tags []TagEdit
+	// Merge, if not nil, says that the edits merge branches. It is recorded only if the commit changes something.
+	Merge *tree.Merge
+}
+
+// isPlain reports whether the commit has nothing but the facts of the edits, and the result nothing but their nodes.
+func (s *Edits) isPlain() bool {
+	return !s.Describe && s.Carried == nil && s.Message == "" && s.Tags == nil && s.Merge == nil && !s.isBatch()
 }
 
 // isBatch reports whether the commit must be annotated as a batch, because a replay could otherwise repeat only
@@ -220,7 +229,7 @@ func (e *EditError) Unwrap() error { return e.Err }
 // that have Brings set, and call [Result.SetRevision] after the commit. If an edit is refused, the error is an
 // [*EditError].
 func (p *Plan) Apply(edits *Edits) (Result, error) {
-	if len(edits.List) == 1 && !edits.Describe && edits.Carried == nil && edits.Message == "" && !edits.isBatch() { // a single edit needs no overlay
+	if len(edits.List) == 1 && edits.isPlain() { // a single edit needs no overlay
 		n, err := p.planEditAtIndex(0, &edits.List[0])
 		if len(p.facts) > 0 {
 			n.Revision = 0
@@ -238,6 +247,14 @@ func (p *Plan) Apply(edits *Edits) (Result, error) {
 	r := Result{Nodes: o.results}
 	for i := range r.Nodes {
 		r.Nodes[i] = o.finalNode(r.Nodes[i])
+	}
+	if err := p.editTags(edits.Tags, r.Nodes); err != nil {
+		return Result{}, err
+	}
+	if edits.Merge != nil && len(p.facts) > 0 {
+		if err := p.annotateMerge(*edits.Merge); err != nil {
+			return Result{}, err
+		}
 	}
 	if edits.isBatch() && len(p.facts) > 0 {
 		p.annotateBatch(r.Nodes, edits.Carried)

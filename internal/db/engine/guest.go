@@ -377,6 +377,8 @@ func (p *holderConn) supports(c *guestChange) bool {
 		newest = max(newest, c.Edits.List[i].Verb)
 	}
 	switch {
+	case c.Edits.Tags != nil || c.Edits.Merge != nil:
+		return p.hello.TakesTags
 	case newest == commit.RequireUnchangedTrees || c.Edits.Message != "":
 		return p.hello.TakesSearches
 	case newest == commit.Page:

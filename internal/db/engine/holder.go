@@ -191,7 +191,7 @@ func (v *guestSession) handle(ctx context.Context, call *holder.Call[message], m
 			e.warnOfOldGuest(ctx)
 		}
 		e.uploads.addPendingUploads(m.Awaited, e.options.Now())
-		answer.KnowsFastCommits, answer.TakesSearches = true, true
+		answer.KnowsFastCommits, answer.TakesSearches, answer.TakesTags = true, true, true
 		answer.TakesContent, answer.TakesPages, answer.Erases, answer.Cuts = true, true, true, true
 		answer.Shared, answer.TakesEdits, answer.TakesDecisions, answer.LendsTurns = e.options.Shared, true, true, true
 	default:

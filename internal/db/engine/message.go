@@ -125,6 +125,7 @@ type message struct {
 	TakesPages   bool // the holder understands the verb commit.Page
 	// TakesSearches means that the holder understands the verb commit.RequireUnchangedTrees, and commit.Edits.Message.
 	TakesSearches bool
+	TakesTags     bool // the holder understands commit.Edits.Tags and commit.Edits.Merge
 	// Erases means that the holder understands opErase, and itself checks that the tables are sound before it
 	// executes a Decision.
 	Erases bool

@@ -166,12 +166,12 @@ func (e *Engine) collectPins(v *catalog.View, now time.Time, detached *detachedR
 	if err != nil {
 		return nil, err
 	}
-	err = tree.Tags(v, func(t tree.Tag) bool {
-		pins = append(pins, retain.Pin{First: t.Revision, Last: t.Revision, Reason: "tag " + t.Name, Firm: true})
-		return true
-	})
+	tags, err := tree.TagsInForce(v)
 	if err != nil {
 		return nil, err
+	}
+	for _, t := range tags {
+		pins = append(pins, retain.Pin{First: t.Revision, Last: t.Revision, Reason: "tag " + t.Name, Firm: true})
 	}
 	bookmarks, err := e.Container.Bookmarks()
 	if err != nil {

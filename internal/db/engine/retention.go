@@ -82,9 +82,13 @@ func (e *Engine) chooseRetainedRevisions(v *catalog.View, o *ForgetOptions) (*Re
 	if completeUpTo != 0 {
 		pins = append(pins, retain.Pin{First: completeUpTo, Last: catalog.LatestRevision, Reason: "within"})
 	}
+	formerBases, err := tree.FormerBases(v)
+	if err != nil {
+		return nil, err
+	}
 	decision, err := retain.Decide(history, retain.Request{
 		Rules: rules, Now: now, Zone: o.Zone, Unattended: o.isBackground, Grace: o.GracePeriod,
-		Pins: append(pins, o.extraPins...), Drop: o.Revisions, End: o.SeriesToEnd,
+		Pins: append(pins, o.extraPins...), NeededForUndo: formerBases, Drop: o.Revisions, End: o.SeriesToEnd,
 	})
 	if refused, ok := errors.AsType[*retain.RefusedError](err); ok && refused.Missing {
 		return nil, cmp.Or(v.CheckRevisionReadable(refused.Revision), tree.Refuse(tree.Missing, "%v", refused))

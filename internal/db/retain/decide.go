@@ -71,6 +71,9 @@ type Request struct {
 	// Grace keeps each revision until another has followed it for this long.
 	Grace time.Duration
 	Pins  []Pin
+	// NeededForUndo has, by commit, the further revisions that an undo of that commit needs. Those revisions stay as long
+	// as the commit and the one before it do.
+	NeededForUndo map[int64][]int64
 	// Drop has revisions that go whatever the rules say, with the other commits of their runs.
 	Drop []int64
 	// End has the ids of series that end. A path alone stands for those of all hosts.
@@ -141,6 +144,7 @@ func Decide(history History, request Request) (Decision, error) {
 	}
 	d.keepMakers()
 	d.keepUnchanged()
+	d.keepForUndo()
 	d.decision.Series = d.describe(series)
 	d.decision.PutBefore = d.nextPutBefore(jobs, series)
 	d.decision.LonePuts = d.findLonePuts(jobs, series)
@@ -153,6 +157,7 @@ type decider struct {
 	Request
 	endsRun    []bool // by commit
 	keptAnyway []bool // by commit: it would stay without any series
+	dropped    []bool // by commit: Request.Drop has taken it
 	putBefore  map[Key]bool
 	ending     map[job]bool
 	decision   Decision
@@ -161,6 +166,7 @@ type decider struct {
 func newDecider(history History, request Request) *decider {
 	d := &decider{History: history, Request: request, endsRun: findRunEnds(history.Commits), putBefore: make(map[Key]bool)}
 	d.keptAnyway = make([]bool, len(history.Commits))
+	d.dropped = make([]bool, len(history.Commits))
 	d.decision.Reasons = make([][]string, len(history.Commits))
 	for _, key := range history.PutBefore {
 		d.putBefore[key] = true
@@ -288,8 +294,29 @@ func (d *decider) drop(revision int64) error {
 			}
 		}
 		d.decision.Reasons[i] = nil
+		d.dropped[i] = true
 	}
 	return nil
+}
+
+// keepForUndo keeps the revisions of Request.NeededForUndo, for each commit that can still be undone.
+func (d *decider) keepForUndo() {
+	var needed []int
+	for commit, revisions := range d.NeededForUndo {
+		at := d.find(commit)
+		if at < 1 || !d.stays(at) || !d.stays(at-1) {
+			continue
+		}
+		for _, revision := range revisions {
+			needed = append(needed, d.find(revision))
+		}
+	}
+	for _, index := range needed {
+		if index >= 0 && !d.dropped[index] {
+			d.keepUnlessKept(index, "base of a merge")
+		}
+	}
+	d.keepMakers()
 }
 
 // keepMakers keeps the commit that made a state, if a later one that only set a tag stays. It costs

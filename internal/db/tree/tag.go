@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"slices"
@@ -36,21 +37,63 @@ type Tag struct {
 	Branch int64 `json:"branch,omitempty"`
 	// Altered has the entities of the branches that a replay has left different, at Revision, from what was tagged.
 	Altered []int64 `json:"altered,omitempty"`
+	// Merged is the revision of the last merge that was told to begin at the tag, or zero if none has since the tag was set.
+	Merged int64 `json:"merged,omitempty"`
+	// IsAmended says that the commit which wrote this value neither set nor moved the tag.
+	IsAmended bool `json:"amended,omitempty"`
+
+	BranchRecord
+}
+
+// Equal reports whether two tags have the same stored value. Nil stands for a missing tag.
+func (t *Tag) Equal(other *Tag) bool { return bytes.Equal(t.Value(), other.Value()) }
+
+// Value returns the tag's stored form, or nil for a nil tag.
+func (t *Tag) Value() []byte {
+	if t == nil {
+		return nil
+	}
+	text, _ := json.Marshal(t) // only a time beyond the year 9999 would fail
+	return text
+}
+
+// parseTag returns the tag that a row of a tag's attribute has.
+func parseTag(row *catalog.AttributeRow) (Tag, error) {
+	tag := Tag{Name: strings.TrimPrefix(row.Name, TagPrefix)}
+	if err := json.Unmarshal(row.Value, &tag); err != nil {
+		return tag, corrupt("tag %s: %v", Quote(tag.Name), err)
+	}
+	return tag, nil
 }
 
 // Tags calls fn with the tags in the order of their names, until fn returns false.
 func Tags(v *catalog.View, fn func(Tag) bool) error {
 	var bad error
 	err := v.Annotations(TagPrefix, func(annotation *catalog.AttributeRow) bool {
-		name := strings.TrimPrefix(annotation.Name, TagPrefix)
-		tag := Tag{Name: name}
-		if err := json.Unmarshal(annotation.Value, &tag); err != nil {
-			bad = corrupt("tag %s: %v", Quote(name), err)
-			return false
-		}
-		return fn(tag)
+		var tag Tag
+		tag, bad = parseTag(annotation)
+		return bad == nil && fn(tag)
 	})
 	return cmp.Or(err, bad)
+}
+
+// AllTags returns the tags in the order of their names.
+func AllTags(v *catalog.View) (all []Tag, _ error) {
+	err := Tags(v, func(t Tag) bool {
+		all = append(all, t)
+		return true
+	})
+	return all, err
+}
+
+// LookUpTag returns the tag of a name. It returns nil if there is none, or only a damaged one, which can be replaced.
+func LookUpTag(v *catalog.View, name string) (*Tag, error) {
+	row, err := v.Annotation(TagPrefix + name)
+	tag, bad := parseTag(&row)
+	if err != nil || bad != nil {
+		return nil, err
+	}
+	return &tag, nil
 }
 
 // FindTag returns the tag of a name, or refuses with Missing.
@@ -66,14 +109,6 @@ func FindTag(v *catalog.View, name string) (tag Tag, err error) {
 		err = Refuse(Missing, "there is no tag %s", Quote(name))
 	}
 	return tag, err
-}
-
-// BranchOfTag returns the Branch of a tag, or zero if there is no such tag.
-func BranchOfTag(v *catalog.View, name string) (int64, error) {
-	annotation, err := v.Annotation(TagPrefix + name)
-	var tag Tag
-	_ = json.Unmarshal(annotation.Value, &tag) // a damaged tag can be replaced, like a missing one
-	return tag.Branch, err
 }
 
 // CheckTagIsFree refuses with Taken if there is a tag of that name.

@@ -1,0 +1,265 @@
+package history
+
+// Which directories can take a merge of a branch?
+//
+// The problem: a merge does to its target what the branch did since its base. The result is that of git only if the
+// target has all that the branch had at its base, and nothing that the branch did later. Any other target would
+// silently lack earlier work, or lose its corrections.
+//
+// Invariant: a branch's tag names one such directory, and the revisions in which that directory had the base. At first
+// that is the origin. Each merge replaces the base and that directory, in its own commit.
+//
+// The base then spreads in two ways, which the tags of other branches record:
+//
+//  1. A branch that was made of such a directory, at such a revision, has the base from its beginning.
+//  2. If such a directory is a branch, and was merged as of such a revision, then its target has the base too.
+//
+// Later work of the branch reaches only the branches that are made of it. Those never count as having the base.
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
+)
+
+// locator translates between paths and the entities that tags have. Both methods return StatusNotFound for a missing node.
+type locator interface {
+	EntityAt(path string) (int64, error)
+	PathOf(entity int64) (string, error)
+}
+
+// treeLocator is the locator of a tree. A batch has its own.
+type treeLocator struct{ tree stardust.Tree }
+
+func (l treeLocator) EntityAt(path string) (int64, error) {
+	node, err := l.tree.Resolve(path)
+	return node.Entity, err
+}
+
+func (l treeLocator) PathOf(entity int64) (string, error) { return pathIn(l.tree, entity) }
+
+// branchGraph has the tags of one state of a database, and answers how their branches are related.
+type branchGraph struct {
+	readErrorKeeper
+	ctx context.Context //nolint:containedctx // a graph lives only as long as one call
+	db  *stardust.DB
+	// committed is the tree at revision. now is that tree with the edits of batch, which may be nil.
+	committed stardust.Tree
+	revision  int64
+	now       locator
+	batch     *stardust.Batch
+
+	tags []tree.Tag
+}
+
+// graphInBatch returns the graph that a batch sees. Its changes become edits of that batch.
+func graphInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch) (*branchGraph, error) {
+	revision, errRevision := inside.Of(batch).Revision()
+	tags, errTags := inside.Of(batch).Tags()
+	if err := cmp.Or(errRevision, errTags); err != nil {
+		return nil, err
+	}
+	g := &branchGraph{ctx: ctx, db: db, revision: revision, now: inside.Of(batch), batch: batch, tags: tags}
+	var err error
+	g.committed, err = g.treeAt(revision)
+	return g, err
+}
+
+// latestGraph returns the graph of the latest revision, which cannot be changed. The history must be pinned.
+func latestGraph(ctx context.Context, db *stardust.DB) (*branchGraph, error) {
+	latest, err := db.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	now := latest.Tree().WithContext(ctx)
+	tags, err := inside.Of(db).TagsIn(now)
+	return &branchGraph{ctx: ctx, db: db, committed: now, revision: latest.Revision(), now: treeLocator{now}, tags: tags}, err
+}
+
+func (g *branchGraph) treeAt(revision int64) (stardust.Tree, error) {
+	then, err := g.db.AsOf(min(revision, g.revision))
+	return then.Tree().WithContext(g.ctx), err
+}
+
+// tagNamed returns the tag of a name, or nil.
+func (g *branchGraph) tagNamed(name string) *tree.Tag {
+	return g.firstTag(func(t tree.Tag) bool { return t.Name == name })
+}
+
+// tagOf returns the tag that records a directory as a branch, or nil.
+func (g *branchGraph) tagOf(directory int64) *tree.Tag {
+	return g.firstTag(func(t tree.Tag) bool { return t.Branch == directory && directory != 0 })
+}
+
+func (g *branchGraph) firstTag(matches func(tree.Tag) bool) *tree.Tag {
+	i := slices.IndexFunc(g.tags, matches)
+	if i < 0 {
+		return nil
+	}
+	return new(g.tags[i])
+}
+
+// tagsOf returns all tags of a branch. It has several after both sides of a replay have set its tag.
+func (g *branchGraph) tagsOf(directory int64) []tree.Tag {
+	return slices.DeleteFunc(slices.Clone(g.tags), func(t tree.Tag) bool { return t.Branch != directory || directory == 0 })
+}
+
+// pathOf returns the absolute path of a directory, and whether the directory exists.
+func (g *branchGraph) pathOf(directory int64) (string, bool) {
+	at, err := g.now.PathOf(directory)
+	return absolutePath(at), g.succeeded(err)
+}
+
+// present returns the directory that stands for one which a tag names. If the named one is gone, that is whatever
+// plain directory has replaced it, as after a restore.
+func (g *branchGraph) present(directory int64, in *tree.Tag) int64 {
+	_, exists := g.pathOf(directory)
+	if exists || g.tagOf(directory) != nil {
+		return directory
+	}
+	then, err := g.treeAt(in.Revision)
+	if err != nil {
+		return directory
+	}
+	at, err := pathIn(then, directory)
+	if !g.succeeded(err) {
+		return directory
+	}
+	replacement, err := g.now.EntityAt(at)
+	if !g.succeeded(err) || g.tagOf(replacement) != nil {
+		return directory
+	}
+	return replacement
+}
+
+// targetsOf returns the directories that have the base of a branch, the one that its tag names first. Some may be gone.
+func (g *branchGraph) targetsOf(branch *tree.Tag) (directories []int64) {
+	if branch.Target == nil {
+		return nil
+	}
+	var found []tree.Target
+	add := func(target tree.Target, in *tree.Tag) {
+		target.Directory = g.present(target.Directory, in)
+		if target.Directory != branch.Branch && !slices.Contains(directories, target.Directory) {
+			found, directories = append(found, target), append(directories, target.Directory)
+		}
+	}
+	add(*branch.Target, branch)
+	origins := g.origins()
+	for i := 0; i < len(found); i++ { // add appends
+		has := found[i]
+		for j := range g.tags {
+			other := &g.tags[j]
+			switch {
+			case other.Origin != nil && origins[other.Branch] == has.Directory && has.HasBaseAt(other.Origin.Revision):
+				add(tree.Target{Directory: other.Branch}, other)
+			case other.Target != nil && other.Branch == has.Directory && has.HasBaseAt(other.Revision):
+				add(*other.Target, other)
+			}
+		}
+	}
+	return directories
+}
+
+// origins returns the present origin of each branch that records one.
+func (g *branchGraph) origins() map[int64]int64 {
+	origins := make(map[int64]int64)
+	for i, t := range g.tags {
+		if t.Origin != nil {
+			origins[t.Branch] = g.present(t.Origin.Directory, &g.tags[i])
+		}
+	}
+	return origins
+}
+
+// ancestorsOf returns a directory's origin, the origin of that one, and so on.
+func (g *branchGraph) ancestorsOf(directory int64) (ancestors []int64) {
+	origins := g.origins()
+	for {
+		origin, isKnown := origins[directory]
+		if !isKnown || slices.Contains(ancestors, origin) {
+			return ancestors
+		}
+		directory, ancestors = origin, append(ancestors, origin)
+	}
+}
+
+// presentTargetOf returns the path of the first existing directory that has a branch's base, and whether there is one.
+func (g *branchGraph) presentTargetOf(branch *tree.Tag) (string, bool) {
+	for _, directory := range g.targetsOf(branch) {
+		at, exists := g.pathOf(directory)
+		if exists {
+			return at, true
+		}
+	}
+	return "", false
+}
+
+// edit makes the batch replace a tag, or remove it if e.New is nil. It fills in e.Old.
+func (g *branchGraph) edit(e commit.TagEdit) {
+	e.Old = g.tagNamed(e.Name)
+	g.fail(inside.Of(g.batch).EditTag(e))
+	g.tags = slices.DeleteFunc(g.tags, func(t tree.Tag) bool { return t.Name == e.Name })
+	if e.New != nil {
+		g.tags = append(g.tags, *e.New)
+	}
+}
+
+// set makes the batch store a tag at a new revision.
+func (g *branchGraph) set(tag tree.Tag) {
+	// A branch that the batch has made before lacks what the batch does now, although both have one revision.
+	for _, earlier := range slices.Clone(g.tags) {
+		if earlier.Origin != nil && earlier.Origin.Revision == tree.ThisCommit && earlier.Name != tag.Name {
+			earlier.Origin = &tree.Origin{Directory: earlier.Origin.Directory, Revision: g.revision}
+			g.edit(commit.TagEdit{Name: earlier.Name, New: &earlier})
+		}
+	}
+	tag.Time, tag.IsAmended = g.db.Now().UTC(), false
+	g.edit(commit.TagEdit{Name: tag.Name, New: &tag})
+}
+
+// amend makes the batch store a tag whose revision stays.
+func (g *branchGraph) amend(tag tree.Tag) {
+	tag.IsAmended = tag.Revision != tree.ThisCommit
+	g.edit(commit.TagEdit{Name: tag.Name, New: &tag})
+}
+
+// remove makes the batch remove a branch's tag. The bases that the branch has passed on to its target are then recorded
+// as that target's.
+func (g *branchGraph) remove(branch *tree.Tag) {
+	for _, other := range slices.Clone(g.tags) {
+		if other.Target != nil && other.Target.Directory == branch.Branch && branch.Target != nil && other.Target.HasBaseAt(branch.Revision) {
+			other.Target = branch.Target
+			g.amend(other)
+		}
+	}
+	g.edit(commit.TagEdit{Name: branch.Name})
+}
+
+// removeAbandonedTags makes the batch remove the abandonedTags.
+func (g *branchGraph) removeAbandonedTags() {
+	for _, abandoned := range g.abandonedTags() {
+		g.remove(g.tagNamed(abandoned.Name)) // the removal of another tag may have amended this one
+	}
+}
+
+// abandonedTags returns the automatic tags that nothing can bring back in force: their directories are gone, and their
+// revisions are forgotten.
+func (g *branchGraph) abandonedTags() []tree.Tag {
+	return slices.DeleteFunc(slices.Clone(g.tags), func(t tree.Tag) bool {
+		if !t.IsAutomatic {
+			return true
+		}
+		_, exists := g.pathOf(t.Branch)
+		if exists {
+			return true
+		}
+		_, err := g.treeAt(t.Revision)
+		return !isForgotten(err)
+	})
+}

@@ -1,0 +1,298 @@
+package history
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
+)
+
+// side is a directory as it was at a revision.
+type side struct {
+	tree     stardust.Tree
+	revision int64
+	path     string // absolute
+	entity   int64
+}
+
+// sideAt returns a directory at a revision. It takes the first of some entities that the revision has, and returns
+// StatusNotFound if there is none.
+func (g *branchGraph) sideAt(revision int64, entities ...int64) (s side, err error) {
+	then, err := g.db.AsOf(revision)
+	if err != nil {
+		return s, err
+	}
+	s = side{tree: then.Tree().WithContext(g.ctx), revision: revision}
+	for _, s.entity = range entities {
+		s.path, err = pathIn(s.tree, s.entity)
+		if !isAbsent(err) {
+			break
+		}
+	}
+	return s, err
+}
+
+// baseOf returns the base of a branch's next merge.
+func (g *branchGraph) baseOf(branch *tree.Tag) (side, error) {
+	return g.sideAt(branch.Revision, cmp.Or(branch.Base, branch.Branch))
+}
+
+// findBranchSides finds the base and the head of a merge without Since, and returns the branch's tag.
+func (m *merge) findBranchSides(g *branchGraph) (*tree.Tag, error) {
+	if err := checkDirectory(g.committed, m.source, "the source"); err != nil {
+		source, errSource := g.now.EntityAt(m.source) // the batch may have moved the branch
+		if errSource != nil || g.tagOf(source) == nil {
+			return nil, err
+		}
+	}
+	source, errSource := g.now.EntityAt(m.source)
+	target, errTarget := g.now.EntityAt(m.target)
+	if err := cmp.Or(errSource, errTarget); err != nil {
+		return nil, err
+	}
+	branch, err := m.tagToMerge(g, source, target)
+	if err == nil {
+		err = m.pinBranchSides(g, branch)
+	}
+	if err == nil {
+		err = m.checkTargetHasBase(g, branch, target)
+	}
+	return branch, cmp.Or(g.err, err)
+}
+
+// tagToMerge returns the tag of the source, unless the tags alone forbid the merge.
+func (m *merge) tagToMerge(g *branchGraph, source, target int64) (*tree.Tag, error) {
+	tags, ofTarget := g.tagsOf(source), g.tagOf(target)
+	isAbove := ofTarget != nil && (len(tags) == 0 && ofTarget.Target == nil || slices.Contains(g.targetsOf(ofTarget), source))
+	isReachable := len(tags) > 0 && slices.Contains(g.targetsOf(&tags[0]), target)
+	switch {
+	case slices.Contains(g.ancestorsOf(target), source), isAbove && !isReachable:
+		const format = "%[2]q is the branch, so merge it into %[1]q to publish its work; to catch up, branch %[1]q anew, and merge %[2]q into the new branch"
+		return nil, conflictError(CodeCatchUp, format, shownPath(m.source), m.target)
+	case len(tags) == 0:
+		const format = "%q is no branch, so nothing tells what has changed in it; give as since the revision at which it began"
+		return nil, &stardust.Error{Status: stardust.StatusInvalidArgument, Code: CodeNotBranch, Message: fmt.Sprintf(format, shownPath(m.source))}
+	case len(tags) > 1:
+		return nil, m.unclearBaseError(&tags[0], fmt.Sprintf("it has the two tags %q and %q", tags[0].Name, tags[1].Name))
+	case tags[0].Unclear != 0:
+		return nil, m.unclearBaseError(&tags[0], "a merge with since, or a replay, has left its tag behind")
+	}
+	return &tags[0], nil
+}
+
+// pinBranchSides sets and pins m.base and m.head.
+func (m *merge) pinBranchSides(g *branchGraph, branch *tree.Tag) (err error) {
+	base, err := g.baseOf(branch)
+	if err == nil {
+		m.base, err = m.pin(base)
+	}
+	switch {
+	case isForgotten(err):
+		return conflictError(CodeNoBase, "the base of %q, revision %d, was forgotten; branch anew, and copy the changed files there", m.source, branch.Revision)
+	case isAbsent(err):
+		return m.unclearBaseError(branch, "its tag was moved to a revision without it")
+	case err != nil:
+		return err
+	}
+	at := g.revision
+	if m.options.At != "" {
+		named, err := m.pinNamed(g.ctx, g.db, m.options.At)
+		if err != nil {
+			return err
+		}
+		at = named.revision
+	}
+	m.head, err = g.sideAt(at, branch.Branch, m.base.entity)
+	if isAbsent(err) {
+		return &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("at revision %d, the source %q does not exist", at, m.source)}
+	}
+	if at < m.base.revision { // the target has all of that revision already
+		m.head = m.base
+	}
+	return err
+}
+
+// checkTargetHasBase refuses a target for which the base would give another tree than git's.
+func (m *merge) checkTargetHasBase(g *branchGraph, branch *tree.Tag, target int64) error {
+	recorded := *branch
+	if branch.Target == nil {
+		recorded.Target = g.findTargetByContent(m.base, target)
+	}
+	targets := g.targetsOf(&recorded)
+	switch {
+	case recorded.Target == nil:
+		return m.unclearBaseError(branch, fmt.Sprintf("it did not equal %q at its tag", shownPath(m.target)))
+	case !slices.Contains(targets, target):
+		return m.otherTargetError(g, &recorded)
+	}
+	for _, directory := range slices.Compact([]int64{targets[0], target}) {
+		revision := g.findUnrecordedMerge(m.base, branch, directory)
+		if revision != 0 {
+			return m.unclearBaseError(branch, fmt.Sprintf("revision %d seems to have merged it without moving its tag", revision))
+		}
+	}
+	return nil
+}
+
+// maxCopyTime is how long before its tag a branch may have been read from its origin.
+const maxCopyTime = time.Minute
+
+// findTargetByContent is for a tag that names no target. It returns a directory that equalled the base when the tag was
+// set, or nil. It tries the merge's target, and the directories from which that descends.
+func (g *branchGraph) findTargetByContent(base side, target int64) *tree.Target {
+	for _, directory := range append([]int64{target}, g.ancestorsOf(target)...) {
+		if g.hasEqualled(directory, base) {
+			return &tree.Target{Directory: directory, Since: base.revision}
+		}
+	}
+	return nil
+}
+
+// hasEqualled reports whether a directory equalled a base at the base's revision, or while that was being copied.
+func (g *branchGraph) hasEqualled(directory int64, base side) bool {
+	tagged, err := commitTime(g.db, base.revision)
+	g.fail(err)
+	var differing *string // a path at which the last revision that was tried differs
+	for revision := base.revision; g.err == nil; {
+		then, err := g.sideAt(revision, directory)
+		if !g.succeeded(err) {
+			return false
+		}
+		if differing == nil || g.stateAt(base, *differing).isLike(g.stateAt(then, *differing)) {
+			differing = g.firstDifference(base, then)
+		}
+		committed, errTime := commitTime(g.db, revision)
+		earlier, err := g.db.KeptBefore(revision)
+		if differing == nil || revision == 0 || !g.succeeded(cmp.Or(errTime, err)) || tagged.Sub(committed) > maxCopyTime {
+			break
+		}
+		revision = earlier.Revision()
+	}
+	return differing == nil
+}
+
+// firstDifference returns a relative path at which a branch and its origin differ, or nil. It passes over the branch
+// itself, which may lie in the origin.
+func (g *branchGraph) firstDifference(branch, origin side) *string {
+	for pair, err := range inside.Of(g.db).Compare(branch.tree, branch.path, origin.tree, origin.path) {
+		g.fail(err)
+		at := absolutePath(pair.Path)
+		holdsBranch := pair.Before == nil && (isWithin(origin.path+at, branch.path) || isWithin(branch.path, origin.path+at))
+		if at != "" && !holdsBranch && !g.stateIn(branch.tree, pair.Before).isLike(g.stateIn(origin.tree, pair.After)) {
+			return &at
+		}
+	}
+	return nil
+}
+
+func (m *merge) unclearBaseError(branch *tree.Tag, why string) error {
+	const format = "the base of %q is unclear, since %s; review a dry run with %q as since, merge in that way, and branch anew"
+	return conflictError(CodeNoBase, format, m.source, why, branch.Name)
+}
+
+func (m *merge) otherTargetError(g *branchGraph, branch *tree.Tag) error {
+	lacks := fmt.Sprintf("%q may lack what %q began with, or what it has merged before", shownPath(m.target), m.source)
+	at, exists := g.presentTargetOf(branch)
+	if !exists {
+		return conflictError(CodeNoBase, "%s, and the directory that had those is gone; bring that back, or copy the files that you need", lacks)
+	}
+	return conflictError(CodeNoBase, "%s; merge into %q, or into a new branch of that", lacks, shownPath(at))
+}
+
+// moveTag makes the batch record that the target has the branch as of the merge's head.
+func (m *merge) moveTag(g *branchGraph, branch tree.Tag) {
+	target, err := g.now.EntityAt(m.target)
+	g.fail(err)
+	branch.Created = cmp.Or(branch.Created, branch.Time)
+	branch.Revision, branch.Merged, branch.Altered, branch.Base = m.head.revision, 0, nil, 0
+	branch.Target = &tree.Target{Directory: target, Since: tree.ThisCommit}
+	if m.head.entity != branch.Branch {
+		branch.Base = m.head.entity
+	}
+	g.set(branch)
+}
+
+// findGivenSides finds the base and the head of a merge with Since.
+func (m *merge) findGivenSides(g *branchGraph) error {
+	base, errBase := m.pinNamed(g.ctx, g.db, m.options.Since)
+	head, errHead := m.pinNamed(g.ctx, g.db, cmp.Or(m.options.At, Latest))
+	if err := cmp.Or(errBase, errHead); err != nil {
+		return err
+	}
+	if head.revision < base.revision {
+		return invalidArgumentError("at: revision %d is before since, which is %d", head.revision, base.revision)
+	}
+	if err := head.findDirectory(m.source, "the source"); err != nil {
+		return err
+	}
+	err := base.findDirectory(m.source, fmt.Sprintf("at revision %d, the source", base.revision))
+	since := g.tagNamed(strings.TrimSpace(m.options.Since))
+	if isAbsent(err) && since != nil && since.Branch == head.entity && since.Revision == base.revision {
+		renamed, errRenamed := g.baseOf(since)
+		if errRenamed == nil {
+			base.path, base.entity, err = renamed.path, renamed.entity, nil
+		}
+	}
+	m.base, m.head = base, head
+	m.warning = m.warnOfTag(g, since)
+	return err
+}
+
+// findDirectory sets the side's directory. what names the path in an error.
+func (s *side) findDirectory(at, what string) error {
+	if err := checkDirectory(s.tree, at, what); err != nil {
+		return err
+	}
+	node, err := s.tree.Resolve(at)
+	s.path, s.entity = at, node.Entity
+	return err
+}
+
+// warnOfTag returns why the tag that was given as Since is probably the wrong base, or "". since may be nil.
+func (m *merge) warnOfTag(g *branchGraph, since *tree.Tag) string {
+	switch {
+	case since == nil:
+		return ""
+	case since.Branch != 0 && since.Branch != m.head.entity && since.Branch != m.base.entity:
+		owner := "a branch that is gone"
+		at, exists := g.pathOf(since.Branch)
+		if exists {
+			owner = fmt.Sprintf("the branch %q", at)
+		}
+		return fmt.Sprintf("the tag %q belongs to %s, and not to %q, so this merge can miss work or take some back", since.Name, owner, shownPath(m.source))
+	case since.Merged != 0:
+		return fmt.Sprintf("the tag %q was merged from before, so this merge repeats changes that the target may have corrected since", since.Name)
+	}
+	return ""
+}
+
+// markTags makes the batch record a merge with Since, which moves no tag. A later merge without Since must not trust
+// the tag of a branch that has got changes in this way, or whose changes may have reached one of its targets.
+func (m *merge) markTags(g *branchGraph) {
+	target, err := g.now.EntityAt(m.target)
+	g.fail(err)
+	isRelated := func(source *tree.Tag) bool {
+		namesTarget := func(t tree.Tag) bool {
+			return t.Target != nil && t.Target.Directory == target || t.Origin != nil && t.Origin.Directory == target
+		}
+		return source.Target == nil || g.tagOf(target) != nil || slices.ContainsFunc(g.tags, namesTarget) || slices.Contains(g.targetsOf(source), target)
+	}
+	for _, tag := range slices.Clone(g.tags) {
+		marked := tag
+		if tag.Name == strings.TrimSpace(m.options.Since) {
+			marked.Merged = tree.ThisCommit
+		}
+		if tag.Branch != 0 && (tag.Branch == target || tag.Branch == m.head.entity && isRelated(&tag)) {
+			marked.Unclear = tree.ThisCommit
+		}
+		if !marked.Equal(&tag) {
+			g.edit(commit.TagEdit{Name: tag.Name, New: &marked, IsMark: true})
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package tree
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// ThisCommit stands for the revision of the commit that is going to store a tag.
+const ThisCommit int64 = math.MaxInt64
+
+// BranchRecord has the members by which a tag records a branch. The branch at the tag's revision is the base of its
+// next merge. Releases up to 0.10 drop these members when they set the tag.
+type BranchRecord struct {
+	// IsAutomatic says that Stardust chose the tag. Such a tag is in force only while the branch's directory exists.
+	IsAutomatic bool      `json:"automatic,omitempty"`
+	Created     time.Time `json:"created,omitzero"`
+	// Origin is the directory of which the branch is a copy, or nil if that is unknown.
+	Origin *Origin `json:"origin,omitempty"`
+	// Target is the directory that has the base: the target of the last merge, or else the origin. It is nil if the
+	// tag was set in another way.
+	Target *Target `json:"target,omitempty"`
+	// Base, if not zero, is the entity of the directory that is the base, in place of the branch's own. The branch
+	// got its entity after the tag's revision then.
+	Base int64 `json:"base,omitempty"`
+	// Unclear, if not zero, is the last revision in which changes passed to or from the branch without a move of the tag.
+	Unclear int64 `json:"unclear,omitempty"`
+}
+
+// Origin is a directory as it was at a revision.
+type Origin struct {
+	Directory int64 `json:"directory"`
+	Revision  int64 `json:"revision"`
+}
+
+// Target is a directory that has the base of a branch, and no later state of that branch.
+type Target struct {
+	Directory int64 `json:"directory"`
+	// Since is the first revision in which the directory had the base.
+	Since int64 `json:"since"`
+	// Except has the later ranges of revisions in which the directory had another state of the branch. Each range
+	// begins with a merge, and ends before the undo of that merge.
+	Except [][2]int64 `json:"except,omitempty"`
+}
+
+// HasBaseAt reports whether the directory had the base at a revision.
+func (t *Target) HasBaseAt(revision int64) bool {
+	isExcepted := func(r [2]int64) bool { return r[0] <= revision && revision < r[1] }
+	return revision >= t.Since && !slices.ContainsFunc(t.Except, isExcepted)
+}
+
+// TakeBranchFrom makes a tag that a user has set name the branch of the tag that it replaces. Nothing is known of the
+// new base, so the tag gets no target.
+func (t *Tag) TakeBranchFrom(old *Tag) {
+	t.Branch = old.Branch
+	t.BranchRecord = BranchRecord{IsAutomatic: old.IsAutomatic, Created: old.Created, Origin: old.Origin}
+}
+
+// Renumbered returns a deep copy of the tag in which two functions have replaced each entity and each revision. Neither
+// function is called with zero.
+func (t Tag) Renumbered(entity, revision func(int64) int64) Tag {
+	replace := func(with func(int64) int64, numbers ...*int64) {
+		for _, n := range numbers {
+			if *n != 0 {
+				*n = with(*n)
+			}
+		}
+	}
+	replace(entity, &t.Branch, &t.Base)
+	replace(revision, &t.Revision, &t.Merged, &t.Unclear)
+	t.Altered = slices.Clone(t.Altered)
+	for i := range t.Altered {
+		replace(entity, &t.Altered[i])
+	}
+	if t.Origin != nil {
+		t.Origin = new(*t.Origin)
+		replace(entity, &t.Origin.Directory)
+		replace(revision, &t.Origin.Revision)
+	}
+	if t.Target != nil {
+		t.Target = &Target{t.Target.Directory, t.Target.Since, slices.Clone(t.Target.Except)}
+		replace(entity, &t.Target.Directory)
+		replace(revision, &t.Target.Since)
+		for i := range t.Target.Except {
+			replace(revision, &t.Target.Except[i][0], &t.Target.Except[i][1])
+		}
+	}
+	return t
+}
+
+// TagsInForce is [AllTags] without the automatic tags whose directories are gone.
+func TagsInForce(v *catalog.View) ([]Tag, error) {
+	all, err := AllTags(v)
+	return slices.DeleteFunc(all, func(t Tag) bool {
+		if !t.IsAutomatic {
+			return false
+		}
+		_, exists, errNode := v.Node(t.Branch)
+		err = cmp.Or(err, errNode)
+		return !exists
+	}), err
+}
+
+// FormerBases returns the revisions from which merges and their undos have moved the tags in force, by the commit
+// that moved them. It leaves out the commits that cannot be undone, since they or their predecessors are forgotten.
+func FormerBases(v *catalog.View) (map[int64][]int64, error) {
+	tags, errTags := TagsInForce(v)
+	gaps, errGaps := v.Gaps()
+	if err := cmp.Or(errTags, errGaps); err != nil {
+		return nil, err
+	}
+	isKept := func(revision int64) bool { return gaps.FirstKeptAtOrAfter(revision) == revision }
+	bases := make(map[int64][]int64)
+	for _, later := range tags {
+		if later.Target == nil {
+			continue
+		}
+		err := v.AnnotationValues(TagPrefix+later.Name, func(row *catalog.AttributeRow) bool {
+			earlier, bad := parseTag(row)
+			isMoved := earlier.Branch != 0 && earlier.Revision != later.Revision && later.Target != nil
+			if isMoved && isKept(row.Until) && isKept(row.Until-1) && isKept(earlier.Revision) {
+				bases[row.Until] = append(bases[row.Until], earlier.Revision)
+			}
+			later = earlier
+			return bad == nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return bases, nil
+}
+
+// AttributeMerge is the annotation by which a commit says that it merges branches. Its value is a [Merge].
+const AttributeMerge = "stardust/merge"
+
+// Merge describes the merges of one commit.
+type Merge struct {
+	// Sources has the entities of the merged directories.
+	Sources []int64 `json:"sources"`
+	// IsAlone says that the commit is one merge, and no transaction of a program.
+	IsAlone bool `json:"alone,omitempty"`
+	// LastTransaction is the last earlier batch that was not a merge alone, or zero. A forget keeps only the last
+	// annotation of a kind, so a replay could not tell otherwise that some forgotten batches were all merges.
+	LastTransaction int64 `json:"lastTransaction,omitempty"`
+}
