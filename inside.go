@@ -128,11 +128,11 @@ func (i batchInside) EditTag(e commit.TagEdit) error {
 	})
 }
 
-// AddMerge marks the batch's commit as a merge.
-func (i batchInside) AddMerge(merge tree.Merge) {
+// AddMerge marks the batch's commit as a merge; see [commit.Branching.AddMerge].
+func (i batchInside) AddMerge(merge tree.MergeOf, isAlone bool) {
 	i.b.mu.Lock()
 	defer i.b.mu.Unlock()
-	i.b.branching.AddMerge(merge)
+	i.b.branching.AddMerge(merge, isAlone)
 }
 
 // GuardRemoval makes the commit conflict if the batch removes the directory at a path, or a part of it, and another

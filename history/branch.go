@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
@@ -115,7 +116,7 @@ func BranchInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch, 
 	g.set(record)
 	g.removeAbandonedTags()
 	inside.Of(batch).AddCopy(made)
-	return g.err
+	return g.Err
 }
 
 // newTag checks the arguments of a branch, and returns its tag. The caller fills in the branch's entity.
@@ -188,8 +189,8 @@ func checkTagIsUnaltered(db *stardust.DB, name string, tagged stardust.Tree, sou
 		return err
 	}
 	for _, entity := range tags[i].Altered {
-		branch, err := pathIn(tagged, entity)
-		if isAbsent(err) {
+		branch, err := reads.PathIn(tagged, entity)
+		if reads.IsAbsent(err) {
 			continue
 		}
 		if err != nil {
@@ -206,7 +207,7 @@ func checkTagIsUnaltered(db *stardust.DB, name string, tagged stardust.Tree, sou
 func checkPathIsFree(now copyTarget, at string) error {
 	_, err := now.Resolve(at)
 	switch {
-	case isAbsent(err):
+	case reads.IsAbsent(err):
 		return nil
 	case err != nil:
 		return err

@@ -59,7 +59,7 @@ func editBranches(ctx context.Context, db *stardust.DB, change func(*branchGraph
 			return err
 		}
 		g.removeAbandonedTags()
-		return cmp.Or(change(g), g.err)
+		return cmp.Or(change(g), g.Err)
 	})
 	return result.Revision, unwrapEditError(err)
 }
@@ -84,7 +84,7 @@ func (g *branchGraph) discard(at string, options *DeleteBranchOptions, vacate fu
 	for _, tag := range g.tagsOf(directory) {
 		g.remove(&tag)
 	}
-	return cmp.Or(g.err, vacate())
+	return cmp.Or(g.Err, vacate())
 }
 
 // checkMerged refuses a branch with unmerged changes. It makes the batch conflict with later changes of the branch.
@@ -105,5 +105,5 @@ func (g *branchGraph) checkMerged(at string, directory int64) error {
 			return conflictError(CodeUnmerged, "the branch %q has %d unmerged changes; merge it, or force its removal", at, count)
 		}
 	}
-	return cmp.Or(err, g.err)
+	return cmp.Or(err, g.Err)
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
@@ -41,11 +42,11 @@ func (l treeLocator) EntityAt(path string) (int64, error) {
 	return node.Entity, err
 }
 
-func (l treeLocator) PathOf(entity int64) (string, error) { return pathIn(l.tree, entity) }
+func (l treeLocator) PathOf(entity int64) (string, error) { return reads.PathIn(l.tree, entity) }
 
 // branchGraph has the tags of one state of a database, and answers how their branches are related.
 type branchGraph struct {
-	readErrorKeeper
+	reads.Keeper
 	ctx context.Context //nolint:containedctx // a graph lives only as long as one call
 	db  *stardust.DB
 	// committed is the tree at revision. now is that tree with the edits of batch, which may be nil.
@@ -112,7 +113,7 @@ func (g *branchGraph) tagsOf(directory int64) []tree.Tag {
 // pathOf returns the absolute path of a directory, and whether the directory exists.
 func (g *branchGraph) pathOf(directory int64) (string, bool) {
 	at, err := g.now.PathOf(directory)
-	return absolutePath(at), g.succeeded(err)
+	return absolutePath(at), g.Succeeded(err)
 }
 
 // present returns the directory that stands for one which a tag names. If the named one is gone, that is whatever
@@ -126,12 +127,12 @@ func (g *branchGraph) present(directory int64, in *tree.Tag) int64 {
 	if err != nil {
 		return directory
 	}
-	at, err := pathIn(then, directory)
-	if !g.succeeded(err) {
+	at, err := reads.PathIn(then, directory)
+	if !g.Succeeded(err) {
 		return directory
 	}
 	replacement, err := g.now.EntityAt(at)
-	if !g.succeeded(err) || g.tagOf(replacement) != nil {
+	if !g.Succeeded(err) || g.tagOf(replacement) != nil {
 		return directory
 	}
 	return replacement
@@ -203,7 +204,7 @@ func (g *branchGraph) presentTargetOf(branch *tree.Tag) (string, bool) {
 // edit makes the batch replace a tag, or remove it if e.New is nil. It fills in e.Old.
 func (g *branchGraph) edit(e commit.TagEdit) {
 	e.Old = g.tagNamed(e.Name)
-	g.fail(inside.Of(g.batch).EditTag(e))
+	g.Fail(inside.Of(g.batch).EditTag(e))
 	g.tags = slices.DeleteFunc(g.tags, func(t tree.Tag) bool { return t.Name == e.Name })
 	if e.New != nil {
 		g.tags = append(g.tags, *e.New)
@@ -260,6 +261,6 @@ func (g *branchGraph) abandonedTags() []tree.Tag {
 			return true
 		}
 		_, err := g.treeAt(t.Revision)
-		return !isForgotten(err)
+		return !reads.IsForgotten(err)
 	})
 }

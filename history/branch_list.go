@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // BranchInfo describes a branch.
@@ -68,7 +69,7 @@ func (g *branchGraph) list() (all []BranchInfo, _ error) {
 		all = append(all, info)
 	}
 	slices.SortFunc(all, func(a, b BranchInfo) int { return treepath.Compare(a.Path, b.Path) })
-	return all, g.err
+	return all, g.Err
 }
 
 // countUnmerged returns the [BranchInfo.Unmerged] of a branch's committed state.
@@ -81,16 +82,16 @@ func (g *branchGraph) countUnmerged(branch *tree.Tag) (count int) {
 	target, hasTarget := g.presentTargetOf(branch)
 	switch {
 	case errHead != nil:
-		g.fail(errHead)
+		g.Fail(errHead)
 		return 0
-	case isForgotten(errBase), isAbsent(errBase), branch.Target != nil && !hasTarget:
+	case reads.IsForgotten(errBase), reads.IsAbsent(errBase), branch.Target != nil && !hasTarget:
 		for _, err := range head.tree.Walk(head.entity) {
-			g.fail(err)
+			g.Fail(err)
 			count++
 		}
 		return count - 1 // the walk begins with the directory itself
 	case errBase != nil:
-		g.fail(errBase)
+		g.Fail(errBase)
 		return 0
 	}
 	m := &merge{options: new(MergeOptions), source: head.path, target: target, base: base, head: head}
@@ -100,7 +101,7 @@ func (g *branchGraph) countUnmerged(branch *tree.Tag) (count int) {
 	}
 	plan := newMergePlan(g, m, into)
 	count = len(plan.planNodes(math.MaxInt)) + len(plan.conflicts)
-	g.fail(plan.err)
+	g.Fail(plan.Err)
 	return count
 }
 

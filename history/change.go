@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // Action is what happened to a file or directory.
@@ -69,7 +71,7 @@ func ChangesOf(ctx context.Context, db *stardust.DB, t *stardust.Transaction, op
 		if !errors.Is(err, stardust.StatusNotFound) {
 			return changes, err
 		}
-		left, err := transactionAt(db, t.ID) // a forget or a purge has changed the transaction since the caller read it
+		left, err := reads.TransactionAt(db, t.ID) // a forget or a purge has changed the transaction since the caller read it
 		if err != nil || left.ID == 0 {
 			return Changes{Counts: make(map[Action]int)}, err
 		}
@@ -147,7 +149,7 @@ func (all *Changes) addAttributesOf(t *stardust.Transaction) {
 	for i := range t.Facts {
 		fact := &t.Facts[i]
 		action := actions[fact.Entity]
-		if action == Patched || action != "" && isExplicitAttribute(fact.Attribute) {
+		if action == Patched || action != "" && attributes.IsExplicit(fact.Attribute) {
 			written[fact.Entity] = append(written[fact.Entity], fact.Attribute)
 		}
 	}

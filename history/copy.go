@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // CopyOptions are the options of [Copy]. A nil pointer means the zero value.
@@ -171,7 +173,7 @@ func walkSourceNodes(source stardust.Tree, top int64) iter.Seq2[sourceNode, erro
 func runCopies(ctx context.Context, db *stardust.DB, now stardust.Tree, jobs []copyJob, options CopyOptions) (*CopyReport, error) {
 	c := copier{now: now, options: options, report: new(CopyReport), pending: make(map[string]stardust.Record)}
 	c.mayOverlap = options.Merge && len(jobs) > 1
-	c.lastAttributes = func(r *stardust.Record) (attributeMap, error) { return lastAttributes(ctx, db, now, r.Entity) }
+	c.lastAttributes = func(r *stardust.Record) (attributes.Set, error) { return lastAttributes(ctx, db, now, r.Entity) }
 	command := commandCopy
 	if options.Merge && slices.ContainsFunc(jobs, func(job copyJob) bool { return job.isAtSourcePath }) {
 		command = commandRestore
@@ -211,7 +213,7 @@ type copier struct {
 	options CopyOptions
 	report  *CopyReport
 	// lastAttributes returns the attributes of a node's last version. It is nil in a batch, which has no guard.
-	lastAttributes func(*stardust.Record) (attributeMap, error)
+	lastAttributes func(*stardust.Record) (attributes.Set, error)
 	// mayOverlap is true if a copy may meet the nodes of an earlier one. Those then stay in pending, since now lacks them.
 	mayOverlap bool
 
@@ -289,7 +291,7 @@ func (c *copier) existingNodeAt(at string) (stardust.Record, error) {
 		return there, nil
 	}
 	there, err := c.now.Resolve(at)
-	if isAbsent(err) || errors.Is(err, stardust.StatusInvalidArgument) { // the commit says what is in the way
+	if reads.IsAbsent(err) || errors.Is(err, stardust.StatusInvalidArgument) { // the commit says what is in the way
 		return stardust.Record{}, nil
 	}
 	return there, err

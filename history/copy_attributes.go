@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // AddedAttributes is a value of [CopyOptions.AddedAttributes].
@@ -27,21 +28,21 @@ func (c *copier) attributesOfCopy(job *copyJob, node *sourceNode, at string, the
 	if isNew && guard == nil {
 		return document, err
 	}
-	write, err := writtenAttributes(document, err) // a nil value is written as null, which removes the attribute
+	write, err := reads.Written(document, err) // a nil value is written as null, which removes the attribute
 	if err != nil {
 		return nil, err
 	}
 	if isNew {
 		return c.withLastProtectedValues(&node.Record, write)
 	}
-	present, err := writtenAttributes(c.now.PathAttributes(at))
+	present, err := reads.Written(c.now.PathAttributes(at))
 	if err != nil {
 		return nil, err
 	}
 	c.keepOrRemoveAddedAttributes(job, write, present)
 	if guard != nil {
-		origin := mergeContent(there.Digest, node.Record.Digest, there.Digest)
-		allowed, _ := attributeMerge{present, withoutNulls(write), present}.withoutProtected(guard, kind).result(origin) // only one side has changes
+		origin := attributes.MergeContent(there.Digest, node.Record.Digest, there.Digest)
+		allowed, _ := withoutProtected(attributes.Merge{Base: present, Wanted: write.WithoutNulls(), Present: present}, guard, kind).Result(origin) // only one side has changes
 		for name := range write {
 			write[name] = allowed[name]
 		}
@@ -50,15 +51,15 @@ func (c *copier) attributesOfCopy(job *copyJob, node *sourceNode, at string, the
 }
 
 // keepOrRemoveAddedAttributes amends the attributes to write, so that they keep or remove the present ones that the source lacks.
-func (c *copier) keepOrRemoveAddedAttributes(job *copyJob, write, present attributeMap) {
+func (c *copier) keepOrRemoveAddedAttributes(job *copyJob, write, present attributes.Set) {
 	rule, isExact := c.options.AddedAttributes, job.differences != nil
 	removes := rule == RemoveAdded || rule == RemoveAddedIfExact && isExact
 	for name := range present {
-		if removes && write[name] == nil && isUserAttribute(name) {
+		if removes && write[name] == nil && attributes.IsOfProgram(name) {
 			write[name] = nil
 		}
 	}
-	if !removes && job.isAtSourcePath && membersOf(write[attributes.NameTags]) == nil {
+	if !removes && job.isAtSourcePath && attributes.MembersOf(write[attributes.NameTags]) == nil {
 		delete(write, attributes.NameTags)
 	}
 }
@@ -66,11 +67,11 @@ func (c *copier) keepOrRemoveAddedAttributes(job *copyJob, write, present attrib
 // withLastProtectedValues returns the attributes of a new copy. The user attributes that the guard
 // protects keep their values from the last version of the original. Otherwise a caller could change
 // them by removing a file and restoring it.
-func (c *copier) withLastProtectedValues(node *stardust.Record, write attributeMap) (*stardust.Document, error) {
+func (c *copier) withLastProtectedValues(node *stardust.Record, write attributes.Set) (*stardust.Document, error) {
 	last, errLast := c.lastAttributes(node)
 	result := maps.Clone(write)
-	for _, name := range namesIn(write, last) {
-		if isUserAttribute(name) && !c.options.Guard.MayChange(node.Kind, name) {
+	for _, name := range attributes.NamesIn(write, last) {
+		if attributes.IsOfProgram(name) && !c.options.Guard.MayChange(node.Kind, name) {
 			result[name] = last[name]
 		}
 	}
@@ -79,12 +80,12 @@ func (c *copier) withLastProtectedValues(node *stardust.Record, write attributeM
 }
 
 // lastAttributes returns the attributes that a node has in the tree now, or had when it was removed.
-func lastAttributes(ctx context.Context, db *stardust.DB, now stardust.Tree, entity int64) (attributeMap, error) {
+func lastAttributes(ctx context.Context, db *stardust.DB, now stardust.Tree, entity int64) (attributes.Set, error) {
 	present, err := readWrittenAttributes(now, entity)
-	if !isAbsent(err) {
+	if !reads.IsAbsent(err) {
 		return present, err
 	}
-	return readConsistently(ctx, db, func() (attributeMap, error) {
+	return readConsistently(ctx, db, func() (attributes.Set, error) {
 		versions, err := now.History(entity)
 		if err != nil {
 			return nil, err

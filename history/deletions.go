@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/history/follow"
 )
 
 // Deletion is a file or directory that was removed, and whose name is still free.
@@ -335,7 +336,7 @@ func (f deletionFinder) lookUp(directory nameHistory, name string) (found nameHi
 // along the children deleted at its earlier paths, unless it has moved away again. The path's own history comes last.
 func (f deletionFinder) directoryHistories(directory nameHistory) ([]stardust.PathHistory, error) {
 	var sources []stardust.PathHistory
-	for _, stay := range splitIntoStays(directory.past.Versions()) {
+	for _, stay := range follow.SplitIntoStays(directory.past.Versions()) {
 		first, last := stay[0], stay[len(stay)-1]
 		movedOn := last.Until != 0 && !last.Removed
 		if !isDirectory(last) || movedOn {
@@ -404,7 +405,7 @@ func (f deletionFinder) deletedIn(directory nameHistory) ([]*deletedNode, error)
 // deletedAt returns the last node that had a name, with its deleted children. That node must have been removed.
 func (f deletionFinder) deletedAt(s nameHistory) (node *deletedNode, err error) {
 	node = &deletedNode{path: s.path, last: s.last}
-	all := splitIntoStays(s.past.Versions())
+	all := follow.SplitIntoStays(s.past.Versions())
 	for _, v := range slices.Backward(all[len(all)-1]) {
 		if v.Record.Digest != s.last.Record.Digest {
 			break
@@ -415,21 +416,4 @@ func (f deletionFinder) deletedAt(s nameHistory) (node *deletedNode, err error) 
 		node.children, err = f.deletedIn(s)
 	}
 	return node, err
-}
-
-// stayAtPath is the versions of one node from its arrival at a path until it left. It is not empty.
-type stayAtPath []stardust.PathVersion
-
-// splitIntoStays divides the versions of a path among the nodes that came and went.
-func splitIntoStays(versions []stardust.PathVersion) []stayAtPath {
-	var all []stayAtPath
-	start := 0
-	for i, v := range versions {
-		next := i + 1
-		if next == len(versions) || versions[next].Record.Entity != v.Record.Entity || versions[next].Since != v.Until {
-			all = append(all, versions[start:next])
-			start = next
-		}
-	}
-	return all
 }

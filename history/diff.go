@@ -6,7 +6,9 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // AttributeFile is the attribute with a node's permissions, owner and the like.
@@ -94,7 +96,7 @@ func (c *comparison) differingAttributes(old, now int64) ([]string, error) {
 	if err := cmp.Or(errOld, errNew); err != nil {
 		return nil, err
 	}
-	differing := differingNames(was, is)
+	differing := attributes.DifferingNames(was, is)
 	if slices.Contains(differing, AttributeFile) {
 		was, errOld := c.before.FileAttributes(old)
 		is, errNew := c.after.FileAttributes(now)
@@ -130,7 +132,7 @@ func (c *comparison) pairMoves() ([]Difference, error) {
 			return nil, err
 		}
 		hasMoved[now.Record.Entity] = true
-		wentWithDirectory := hasMoved[now.Record.Parent] && slotOf(&old.Record) == slotOf(&now.Record)
+		wentWithDirectory := hasMoved[now.Record.Parent] && reads.SlotOf(&old.Record) == reads.SlotOf(&now.Record)
 		if !wentWithDirectory {
 			pathChanges = append(pathChanges, Difference{Action: Moved, Before: old, After: now})
 		}

@@ -22,6 +22,8 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/follow"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
@@ -38,7 +40,7 @@ type lineageSearch struct {
 
 // searchedPath is what the search for a file's versions knows of one path.
 type searchedPath struct {
-	stays []stayAtPath
+	stays []follow.Stay
 	taken []bool // whether the search has added each of stays
 	// origins are where the nodes came from that were moved here; valid once hasOrigins is set.
 	origins    []moveOrigin
@@ -83,7 +85,7 @@ func (l *lineageSearch) pathHistory(path string) (*searchedPath, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := splitIntoStays(past.Versions())
+	all := follow.SplitIntoStays(past.Versions())
 	l.pasts[path] = &searchedPath{stays: all, taken: make([]bool, len(all))}
 	return l.pasts[path], nil
 }
@@ -131,7 +133,7 @@ func (l *lineageSearch) followEarlierPath(at moveOrigin) error {
 	if err != nil {
 		return err
 	}
-	to, _ := slices.BinarySearchFunc(past.stays, at.revision+1, func(s stayAtPath, revision int64) int { return cmp.Compare(s[0].Since, revision) })
+	to, _ := slices.BinarySearchFunc(past.stays, at.revision+1, func(s follow.Stay, revision int64) int { return cmp.Compare(s[0].Since, revision) })
 	from := to
 	for ; from > 0 && !past.taken[from-1]; from-- {
 		other, err := l.becameAnotherFile(past.stays[from-1:to], at.revision)
@@ -201,7 +203,7 @@ func (l *lineageSearch) originOf(arrival stardust.PathVersion) (earlier moveOrig
 		return moveOrigin{}, false, nil
 	}
 	names, err := l.treeAt(before).Path(arrival.Record.Entity)
-	if isAbsent(err) {
+	if reads.IsAbsent(err) {
 		return moveOrigin{}, false, nil
 	}
 	return moveOrigin{"/" + strings.Join(names, "/"), before.Revision()}, err == nil, err
@@ -209,7 +211,7 @@ func (l *lineageSearch) originOf(arrival stardust.PathVersion) (earlier moveOrig
 
 // becameAnotherFile reports whether the node of stays[0] had moved away by a revision and lives on as a separate
 // file. A node that an editor only set aside during a save does not count.
-func (l *lineageSearch) becameAnotherFile(stays []stayAtPath, revision int64) (bool, error) {
+func (l *lineageSearch) becameAnotherFile(stays []follow.Stay, revision int64) (bool, error) {
 	left := stays[0][len(stays[0])-1]
 	if left.Removed || left.Until == 0 || left.Until > revision {
 		return false, nil
@@ -235,7 +237,7 @@ func (l *lineageSearch) becameAnotherFile(stays []stayAtPath, revision int64) (b
 }
 
 // addLaterVersions adds the versions that a node has had since it was moved away from the searched path.
-func (l *lineageSearch) addLaterVersions(last stayAtPath) error {
+func (l *lineageSearch) addLaterVersions(last follow.Stay) error {
 	v := last[len(last)-1]
 	if v.Until == 0 || v.Removed {
 		return nil

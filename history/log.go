@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // Entry is a line of the log: a commit, or all commits of one run.
@@ -242,22 +243,11 @@ func revisionsBeneath(tree stardust.Tree, path string) (revisions []int64, all b
 
 func isDirectory(v stardust.PathVersion) bool { return v.Record.Kind == stardust.KindDirectory }
 
-// transactionAt returns the transaction of a revision. Its ID is zero if the log has none.
-func transactionAt(db *stardust.DB, revision int64) (stardust.Transaction, error) {
-	for t, err := range db.LocalTransactions(revision) {
-		if err != nil || t.ID == revision {
-			return t, err
-		}
-		break
-	}
-	return stardust.Transaction{}, nil
-}
-
 // transactionsBackwardAmong yields the transactions of some revisions, the last first.
 func transactionsBackwardAmong(db *stardust.DB, revisions []int64) iter.Seq2[stardust.Transaction, error] {
 	return func(yield func(stardust.Transaction, error) bool) {
 		for _, revision := range slices.Backward(revisions) {
-			if t, err := transactionAt(db, revision); (err != nil || t.ID != 0) && !yield(t, err) {
+			if t, err := reads.TransactionAt(db, revision); (err != nil || t.ID != 0) && !yield(t, err) {
 				return
 			}
 		}

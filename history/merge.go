@@ -10,6 +10,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
@@ -241,16 +242,19 @@ func (m *merge) addTo(ctx context.Context, db *stardust.DB, batch *stardust.Batc
 	case m.options.Message != "":
 		err = batch.SetMessage(m.options.Message)
 	}
+	target, errTarget := g.now.EntityAt(m.target)
+	source := m.head.entity
 	switch {
 	case branch != nil && plan.hasSourceChanged:
-		m.moveTag(g, *branch)
+		source = branch.Branch
+		m.moveTag(g, *branch, target)
 	case len(m.steps) > 0:
-		m.markTags(g)
+		m.markTags(g, target)
 	default:
 		return err
 	}
-	inside.Of(batch).AddMerge(tree.Merge{Sources: []int64{m.head.entity}, IsAlone: m.isAlone})
-	return cmp.Or(err, g.err, m.editor.addTo(batch))
+	inside.Of(batch).AddMerge(tree.MergeOf{Source: source, Target: max(target, 0)}, m.isAlone)
+	return cmp.Or(err, errTarget, g.Err, m.editor.addTo(batch))
 }
 
 func (m *merge) tooLargeError() error {
@@ -268,7 +272,7 @@ func (m *merge) tooLargeError() error {
 func checkDirectory(in copyTarget, at, what string) error {
 	node, err := in.Resolve(at)
 	switch {
-	case isAbsent(err):
+	case reads.IsAbsent(err):
 		return &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("%s %q does not exist", what, absolutePath(at))}
 	case err == nil && node.Kind != stardust.KindDirectory:
 		return &stardust.Error{Status: stardust.StatusInvalidArgument, Code: stardust.CodeNotDirectory, Message: fmt.Sprintf("%s %q is not a directory", what, absolutePath(at))}

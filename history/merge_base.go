@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
@@ -30,8 +31,8 @@ func (g *branchGraph) sideAt(revision int64, entities ...int64) (s side, err err
 	}
 	s = side{tree: then.Tree().WithContext(g.ctx), revision: revision}
 	for _, s.entity = range entities {
-		s.path, err = pathIn(s.tree, s.entity)
-		if !isAbsent(err) {
+		s.path, err = reads.PathIn(s.tree, s.entity)
+		if !reads.IsAbsent(err) {
 			break
 		}
 	}
@@ -63,16 +64,14 @@ func (m *merge) findBranchSides(g *branchGraph) (*tree.Tag, error) {
 	if err == nil {
 		err = m.checkTargetHasBase(g, branch, target)
 	}
-	return branch, cmp.Or(g.err, err)
+	return branch, cmp.Or(g.Err, err)
 }
 
 // tagToMerge returns the tag of the source, unless the tags alone forbid the merge.
 func (m *merge) tagToMerge(g *branchGraph, source, target int64) (*tree.Tag, error) {
-	tags, ofTarget := g.tagsOf(source), g.tagOf(target)
-	isAbove := ofTarget != nil && (len(tags) == 0 && ofTarget.Target == nil || slices.Contains(g.targetsOf(ofTarget), source))
-	isReachable := len(tags) > 0 && slices.Contains(g.targetsOf(&tags[0]), target)
+	tags := g.tagsOf(source)
 	switch {
-	case slices.Contains(g.ancestorsOf(target), source), isAbove && !isReachable:
+	case g.isCatchingUp(source, target):
 		const format = "%[2]q is the branch, so merge it into %[1]q to publish its work; to catch up, branch %[1]q anew, and merge %[2]q into the new branch"
 		return nil, conflictError(CodeCatchUp, format, shownPath(m.source), m.target)
 	case len(tags) == 0:
@@ -86,6 +85,18 @@ func (m *merge) tagToMerge(g *branchGraph, source, target int64) (*tree.Tag, err
 	return &tags[0], nil
 }
 
+// isCatchingUp reports whether the target is a branch, and the source a directory that this branch is merged into.
+func (g *branchGraph) isCatchingUp(source, target int64) bool {
+	branch := g.tagOf(target)
+	switch {
+	case branch == nil:
+		return false
+	case branch.Target == nil && g.tagOf(source) == nil:
+		return true
+	}
+	return slices.Index(g.targetsOf(branch), source) == 0 || slices.Contains(g.ancestorsOf(target), source)
+}
+
 // pinBranchSides sets and pins m.base and m.head.
 func (m *merge) pinBranchSides(g *branchGraph, branch *tree.Tag) (err error) {
 	base, err := g.baseOf(branch)
@@ -93,9 +104,9 @@ func (m *merge) pinBranchSides(g *branchGraph, branch *tree.Tag) (err error) {
 		m.base, err = m.pin(base)
 	}
 	switch {
-	case isForgotten(err):
+	case reads.IsForgotten(err):
 		return conflictError(CodeNoBase, "the base of %q, revision %d, was forgotten; branch anew, and copy the changed files there", m.source, branch.Revision)
-	case isAbsent(err):
+	case reads.IsAbsent(err):
 		return m.unclearBaseError(branch, "its tag was moved to a revision without it")
 	case err != nil:
 		return err
@@ -109,7 +120,7 @@ func (m *merge) pinBranchSides(g *branchGraph, branch *tree.Tag) (err error) {
 		at = named.revision
 	}
 	m.head, err = g.sideAt(at, branch.Branch, m.base.entity)
-	if isAbsent(err) {
+	if reads.IsAbsent(err) {
 		return &stardust.Error{Status: stardust.StatusNotFound, Message: fmt.Sprintf("at revision %d, the source %q does not exist", at, m.source)}
 	}
 	if at < m.base.revision { // the target has all of that revision already
@@ -156,20 +167,20 @@ func (g *branchGraph) findTargetByContent(base side, target int64) *tree.Target 
 
 // hasEqualled reports whether a directory equalled a base at the base's revision, or while that was being copied.
 func (g *branchGraph) hasEqualled(directory int64, base side) bool {
-	tagged, err := commitTime(g.db, base.revision)
-	g.fail(err)
+	tagged, err := reads.CommitTime(g.db, base.revision)
+	g.Fail(err)
 	var differing *string // a path at which the last revision that was tried differs
-	for revision := base.revision; g.err == nil; {
+	for revision := base.revision; g.Err == nil; {
 		then, err := g.sideAt(revision, directory)
-		if !g.succeeded(err) {
+		if !g.Succeeded(err) {
 			return false
 		}
-		if differing == nil || g.stateAt(base, *differing).isLike(g.stateAt(then, *differing)) {
+		if differing == nil || g.stateAt(base, *differing).IsLike(g.stateAt(then, *differing)) {
 			differing = g.firstDifference(base, then)
 		}
-		committed, errTime := commitTime(g.db, revision)
+		committed, errTime := reads.CommitTime(g.db, revision)
 		earlier, err := g.db.KeptBefore(revision)
-		if differing == nil || revision == 0 || !g.succeeded(cmp.Or(errTime, err)) || tagged.Sub(committed) > maxCopyTime {
+		if differing == nil || revision == 0 || !g.Succeeded(cmp.Or(errTime, err)) || tagged.Sub(committed) > maxCopyTime {
 			break
 		}
 		revision = earlier.Revision()
@@ -181,10 +192,10 @@ func (g *branchGraph) hasEqualled(directory int64, base side) bool {
 // itself, which may lie in the origin.
 func (g *branchGraph) firstDifference(branch, origin side) *string {
 	for pair, err := range inside.Of(g.db).Compare(branch.tree, branch.path, origin.tree, origin.path) {
-		g.fail(err)
+		g.Fail(err)
 		at := absolutePath(pair.Path)
 		holdsBranch := pair.Before == nil && (isWithin(origin.path+at, branch.path) || isWithin(branch.path, origin.path+at))
-		if at != "" && !holdsBranch && !g.stateIn(branch.tree, pair.Before).isLike(g.stateIn(origin.tree, pair.After)) {
+		if at != "" && !holdsBranch && !g.StateToCopy(branch.tree, pair.Before).IsLike(g.StateToCopy(origin.tree, pair.After)) {
 			return &at
 		}
 	}
@@ -206,9 +217,7 @@ func (m *merge) otherTargetError(g *branchGraph, branch *tree.Tag) error {
 }
 
 // moveTag makes the batch record that the target has the branch as of the merge's head.
-func (m *merge) moveTag(g *branchGraph, branch tree.Tag) {
-	target, err := g.now.EntityAt(m.target)
-	g.fail(err)
+func (m *merge) moveTag(g *branchGraph, branch tree.Tag, target int64) {
 	branch.Created = cmp.Or(branch.Created, branch.Time)
 	branch.Revision, branch.Merged, branch.Altered, branch.Base = m.head.revision, 0, nil, 0
 	branch.Target = &tree.Target{Directory: target, Since: tree.ThisCommit}
@@ -233,7 +242,7 @@ func (m *merge) findGivenSides(g *branchGraph) error {
 	}
 	err := base.findDirectory(m.source, fmt.Sprintf("at revision %d, the source", base.revision))
 	since := g.tagNamed(strings.TrimSpace(m.options.Since))
-	if isAbsent(err) && since != nil && since.Branch == head.entity && since.Revision == base.revision {
+	if reads.IsAbsent(err) && since != nil && since.Branch == head.entity && since.Revision == base.revision {
 		renamed, errRenamed := g.baseOf(since)
 		if errRenamed == nil {
 			base.path, base.entity, err = renamed.path, renamed.entity, nil
@@ -274,9 +283,7 @@ func (m *merge) warnOfTag(g *branchGraph, since *tree.Tag) string {
 
 // markTags makes the batch record a merge with Since, which moves no tag. A later merge without Since must not trust
 // the tag of a branch that has got changes in this way, or whose changes may have reached one of its targets.
-func (m *merge) markTags(g *branchGraph) {
-	target, err := g.now.EntityAt(m.target)
-	g.fail(err)
+func (m *merge) markTags(g *branchGraph, target int64) {
 	isRelated := func(source *tree.Tag) bool {
 		namesTarget := func(t tree.Tag) bool {
 			return t.Target != nil && t.Target.Directory == target || t.Origin != nil && t.Origin.Directory == target
@@ -295,4 +302,9 @@ func (m *merge) markTags(g *branchGraph) {
 			g.edit(commit.TagEdit{Name: tag.Name, New: &marked, IsMark: true})
 		}
 	}
+}
+
+// stateAt returns the state of the node that a side has at a relative path.
+func (g *branchGraph) stateAt(s side, at string) reads.State {
+	return g.StateToCopy(s.tree, g.NodeOrNil(s.tree.Resolve(s.path+at)))
 }

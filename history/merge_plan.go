@@ -12,7 +12,7 @@ package history
 //
 // Steps:
 //
-//  1. List what the source did. A file whose entity left a path that is now free, for one that was free, is renamed.
+//  1. List what the source did. A file that left a path that is now free, for one that was free, is renamed.
 //  2. Decide each node by itself, from its three states.
 //  3. Check that the result is a tree: each node has its directory, and no path has two nodes. Leave out what does not
 //     fit, and repeat until the rest does.
@@ -27,7 +27,9 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
@@ -72,7 +74,7 @@ func (t treeTarget) AttributesToCopy(path string) (*stardust.Document, error) {
 
 // mergePlan is one attempt to plan a merge.
 type mergePlan struct {
-	readErrorKeeper
+	reads.Keeper
 	*merge
 	graph *branchGraph
 	into  mergeTarget
@@ -96,8 +98,8 @@ func newMergePlan(g *branchGraph, m *merge, into mergeTarget) *mergePlan {
 func (p *mergePlan) steps() (steps []*nodeStep, _ error) {
 	nodes := p.planNodes(stardust.MaxEdits)
 	switch {
-	case p.err != nil:
-		return nil, p.err
+	case p.Err != nil:
+		return nil, p.Err
 	case len(nodes) > stardust.MaxEdits:
 		return nil, p.tooLargeError()
 	case len(p.conflicts) > 0:
@@ -120,7 +122,7 @@ func (p *mergePlan) planNodes(limit int) (nodes []*mergedNode) {
 	changes := p.changesOfSource()
 	p.hasSourceChanged = len(changes) > 0
 	for _, n := range p.withoutSkipped(changes, skip) {
-		if p.err == nil && p.planNode(n) {
+		if p.Err == nil && p.planNode(n) {
 			nodes = append(nodes, n)
 		}
 		if len(nodes) > limit {
@@ -141,7 +143,7 @@ func (p *mergePlan) planNodes(limit int) (nodes []*mergedNode) {
 func (p *mergePlan) changesOfSource() (nodes []*mergedNode) {
 	left := make(map[int64]*mergedNode)
 	for pair, err := range inside.Of(p.graph.db).Compare(p.base.tree, p.base.path, p.head.tree, p.head.path) {
-		p.fail(err)
+		p.Fail(err)
 		at, base, head := absolutePath(pair.Path), pair.Before, pair.After
 		if base != nil && (head == nil || head.Kind != base.Kind) {
 			left[base.Entity] = &mergedNode{base: base, from: at, to: at, kind: base.Kind}
@@ -151,13 +153,7 @@ func (p *mergePlan) changesOfSource() (nodes []*mergedNode) {
 			nodes = append(nodes, &mergedNode{base: base, head: head, from: at, to: at, kind: head.Kind})
 		}
 	}
-	for _, n := range nodes {
-		origin := left[n.head.Entity]
-		if origin != nil && n.base == nil && n.kind == stardust.KindFile {
-			n.base, n.from = origin.base, origin.from
-			delete(left, n.head.Entity)
-		}
-	}
+	p.joinRenames(nodes, left)
 	nodes = slices.AppendSeq(nodes, maps.Values(left))
 	slices.SortStableFunc(nodes, func(a, b *mergedNode) int { return treepath.Compare(b.to, a.to) })
 	return nodes
@@ -212,7 +208,7 @@ func (p *mergePlan) addConflict(n *mergedNode, inTarget string) {
 func (p *mergePlan) targetNode(at string, kind stardust.RecordKind) *stardust.Record {
 	node, isKnown := p.inTarget[at]
 	if !isKnown {
-		node = p.nodeOrNil(p.into.Resolve(p.target + at))
+		node = p.NodeOrNil(p.into.Resolve(p.target + at))
 		p.inTarget[at] = node
 	}
 	if node == nil || node.Kind != kind {
@@ -221,19 +217,19 @@ func (p *mergePlan) targetNode(at string, kind stardust.RecordKind) *stardust.Re
 	return node
 }
 
-func (p *mergePlan) stateInTarget(at string, kind stardust.RecordKind) nodeState {
+func (p *mergePlan) stateInTarget(at string, kind stardust.RecordKind) reads.State {
 	node := p.targetNode(at, kind)
 	if node == nil {
-		return nodeState{}
+		return reads.State{}
 	}
-	return nodeState{node, p.attributes(p.into.AttributesToCopy(p.target + at))}
+	return reads.State{Node: node, Attributes: p.Attributes(p.into.AttributesToCopy(p.target + at))}
 }
 
 // planNode plans what the merge does to one node, and reports whether the target must change.
 func (p *mergePlan) planNode(n *mergedNode) bool {
-	base, head := p.stateIn(p.base.tree, n.base), p.stateIn(p.head.tree, n.head)
+	base, head := p.StateToCopy(p.base.tree, n.base), p.StateToCopy(p.head.tree, n.head)
 	n.moves = n.from != n.to
-	if !n.moves && base.isLike(head) {
+	if !n.moves && base.IsLike(head) {
 		return false
 	}
 	present := p.stateInTarget(n.from, n.kind)
@@ -242,12 +238,12 @@ func (p *mergePlan) planNode(n *mergedNode) bool {
 	case isWithin(p.target+n.from, p.source), isWithin(p.target+n.to, p.source):
 		conflict = "has the source itself there"
 	case n.moves && p.targetNode(n.to, n.kind) != nil:
-		if present.node == nil && head.isLike(p.stateInTarget(n.to, n.kind)) { // the target has made the same rename
+		if present.Node == nil && head.IsLike(p.stateInTarget(n.to, n.kind)) { // the target has made the same rename
 			return false
 		}
 		conflict = "put another file there"
-	case present.node != nil:
-		n.present = &stardust.Entry{Path: p.target + n.from, Record: *present.node}
+	case present.Node != nil:
+		n.present = &stardust.Entry{Path: p.target + n.from, Record: *present.Node}
 		conflict = p.planExistingNode(n, base, head, present)
 	case n.head == nil:
 		return false
@@ -264,27 +260,27 @@ func (p *mergePlan) planNode(n *mergedNode) bool {
 }
 
 // planExistingNode plans the change of a node that the target has. For a conflict it returns what the target did.
-func (p *mergePlan) planExistingNode(n *mergedNode, base, head, present nodeState) (conflict string) {
-	origin := mergeContent(base.content(), head.content(), present.content())
-	merged, names := attributeMerge{base.attributes, head.attributes, present.attributes}.result(origin)
+func (p *mergePlan) planExistingNode(n *mergedNode, base, head, present reads.State) (conflict string) {
+	origin := attributes.MergeContent(base.Content(), head.Content(), present.Content())
+	merged, names := attributes.Merge{Base: base.Attributes, Wanted: head.Attributes, Present: present.Attributes}.Result(origin)
 	switch {
-	case origin == contentConflict && n.base == nil:
+	case origin == attributes.ContentConflict && n.base == nil:
 		return "put another file there"
-	case origin == contentConflict:
+	case origin == attributes.ContentConflict:
 		return didWrite
-	case n.head == nil && !base.isLike(present):
+	case n.head == nil && !base.IsLike(present):
 		return didPatch
 	case n.head == nil:
 		return ""
 	case len(names) > 0:
 		return describeAttributeChange(names)
 	}
-	content := present.node
-	if origin == wantedContent {
+	content := present.Node
+	if origin == attributes.WantedContent {
 		content = n.head
 	}
-	n.result = &stardust.Entry{Path: p.target + n.to, Record: *present.node}
-	n.rewrite(content, present.attributes, merged)
+	n.result = &stardust.Entry{Path: p.target + n.to, Record: *present.Node}
+	n.rewrite(content, present.Attributes, merged)
 	return ""
 }
 
@@ -319,7 +315,7 @@ func (p *mergePlan) keepsDirectory(n *mergedNode) bool {
 		return false
 	}
 	for child, err := range p.into.List(p.target + n.to) {
-		p.fail(err)
+		p.Fail(err)
 		at := n.to + "/" + child.Name
 		if !p.willExist(at, child.Kind) {
 			continue

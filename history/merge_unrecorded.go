@@ -36,7 +36,7 @@ type traceSearch struct {
 // direction, or zero.
 func (g *branchGraph) findUnrecordedMerge(base side, branch *tree.Tag, directory int64) int64 {
 	batches, err := inside.Of(g.db).UnmarkedBatches(base.revision)
-	g.fail(err)
+	g.Fail(err)
 	s := traceSearch{g, base.revision, branch.Target == nil, [2]int64{branch.Branch, directory}, batches, make(map[int64]int64)}
 	for revision := range batches {
 		if s.isUnmarked {
@@ -61,7 +61,7 @@ func (g *branchGraph) findUnrecordedMerge(base side, branch *tree.Tag, directory
 
 func (s *traceSearch) keptFrom(revision int64) int64 {
 	kept, err := s.db.KeptFrom(revision)
-	s.fail(err)
+	s.Fail(err)
 	return kept.Revision()
 }
 
@@ -70,11 +70,11 @@ func (s *traceSearch) addChangedPaths(paths map[string]bool, directory int64) {
 	// Entities and revisions come from one sequence.
 	first, errFirst := s.sideAt(s.keptFrom(max(s.since, directory)), directory)
 	last, errLast := s.sideAt(s.revision, directory)
-	if !s.succeeded(cmp.Or(errFirst, errLast)) {
+	if !s.Succeeded(cmp.Or(errFirst, errLast)) {
 		return
 	}
 	for pair, err := range inside.Of(s.db).Compare(first.tree, first.path, last.tree, last.path) {
-		s.fail(err)
+		s.Fail(err)
 		paths[pair.Path] = true
 	}
 	delete(paths, "")
@@ -85,7 +85,7 @@ func (s *traceSearch) traceAt(at string) int64 {
 	var versions [2][]stardust.PathVersion
 	for i, directory := range s.directories {
 		past, err := s.committed.PathHistory(directory, at)
-		s.fail(err)
+		s.Fail(err)
 		versions[i] = slices.DeleteFunc(past.Versions(), func(v stardust.PathVersion) bool { return v.Until != 0 && v.Until <= s.since })
 		if !slices.ContainsFunc(versions[i], func(v stardust.PathVersion) bool { return v.Since > s.since || v.Until != 0 }) {
 			return 0
@@ -125,8 +125,8 @@ func (s *traceSearch) changesIn(versions []stardust.PathVersion) (changes map[fi
 	}
 	for i, v := range versions {
 		then, err := s.treeAt(s.keptFrom(v.Since))
-		s.fail(err)
-		become(s.stateIn(then, &v.Record).fields(), v.Since)
+		s.Fail(err)
+		become(s.StateToCopy(then, &v.Record).Fields(), v.Since)
 		isReplaced := i+1 < len(versions) && s.keptFrom(versions[i+1].Since) == s.keptFrom(v.Until)
 		if v.Until != 0 && !isReplaced {
 			become(nil, v.Until)

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // maxPause is the longest time between two deletions that belong together.
@@ -121,13 +122,13 @@ func removalsAndLastWrite(top *deletedNode) (removed []int64, written int64) {
 // revisionsOfLastDeletion returns the tail of some ascending revisions that counts as one deletion. The tail has no pause longer
 // than maxPause, and begins at most maxPause before the revision written.
 func revisionsOfLastDeletion(db *stardust.DB, revisions []int64, written int64) ([]int64, error) {
-	lastWrite, err := commitTime(db, written)
+	lastWrite, err := reads.CommitTime(db, written)
 	if err != nil {
 		return nil, err
 	}
 	var following time.Time
 	for i, revision := range slices.Backward(revisions) {
-		at, err := commitTime(db, revision)
+		at, err := reads.CommitTime(db, revision)
 		if err != nil {
 			return nil, err
 		}
@@ -139,15 +140,6 @@ func revisionsOfLastDeletion(db *stardust.DB, revisions []int64, written int64) 
 		following = at
 	}
 	return revisions, nil
-}
-
-// commitTime returns when a revision was committed; zero if the log has forgotten that.
-func commitTime(db *stardust.DB, revision int64) (time.Time, error) {
-	at, err := db.RevisionTime(revision)
-	if isAbsent(err) {
-		return time.Time{}, nil
-	}
-	return at, err
 }
 
 // removedNodes yields the nodes of a removal that the scope had when they were removed.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // The log by whole runs.
@@ -234,7 +235,7 @@ func contextForRestore(ctx context.Context, db *stardust.DB, revision int64, pat
 // unfinished. before is the last kept revision before the run. The warning stays for destinations that are undone
 // only in part, and for those that another run has written to since.
 func contextForUndo(ctx context.Context, db *stardust.DB, before, revision int64, o *UndoOptions) (context.Context, error) {
-	named, err := transactionAt(db, revision)
+	named, err := reads.TransactionAt(db, revision)
 	undone := named.Run()
 	if err != nil || !o.Run || undone == nil || len(undone.Destinations) == 0 {
 		return ctx, err

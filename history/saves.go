@@ -2,11 +2,11 @@ package history
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/follow"
 	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
@@ -30,86 +30,22 @@ func FollowSaves(db *stardust.DB, path string, entity, after int64, now time.Tim
 	if err != nil {
 		return found, err
 	}
-	all := splitIntoStays(past.Versions())
-	i := slices.IndexFunc(all, func(s stayAtPath) bool { return s[0].Record.Entity == entity && s[len(s)-1].Until > after })
+	all := follow.SplitIntoStays(past.Versions())
+	i := slices.IndexFunc(all, func(s follow.Stay) bool { return s[0].Record.Entity == entity && s[len(s)-1].Until > after })
 	for ; i >= 0; i++ {
 		left := all[i][len(all[i])-1]
 		if left.Until == 0 || isDirectory(left) {
 			break
 		}
 		found.Left = cmp.Or(found.Left, left.Until)
-		check := saveCheck{db: db, tree: db.Tree()}
-		if i+1 == len(all) || !check.isSave(left, all[i+1][0], after) {
-			found.Pending = check.wasRenamedInDirectory(left) && now.Sub(check.commitTime(left.Until)).Abs() < saves.MaxPause
-			return found, check.err
+		check := follow.NewSaveCheck(db, db.Tree())
+		if i+1 == len(all) || !check.IsSave(left, all[i+1][0], after) {
+			found.Pending = check.WasRenamedInDirectory(left) && now.Sub(check.CommitTime(left.Until)).Abs() < saves.MaxPause
+			return found, check.Err
 		}
 		found.Entity, found.Revision = all[i+1][0].Record.Entity, all[i+1][0].Since
 	}
 	return found, nil
-}
-
-// saveCheck decides whether one node replaced another because an editor saved the file. It keeps its first error.
-type saveCheck struct {
-	db   *stardust.DB
-	tree stardust.Tree // has the versions of the nodes
-	err  error
-}
-
-func (c *saveCheck) commitTime(revision int64) time.Time {
-	at, err := commitTime(c.db, revision)
-	c.err = cmp.Or(c.err, err)
-	return at
-}
-
-func (c *saveCheck) versions(of stardust.PathVersion) []stardust.Version {
-	own, err := c.tree.History(of.Record.Entity)
-	c.err = cmp.Or(c.err, err)
-	return own
-}
-
-// areCloseInTime reports whether two revisions are close enough in time to be steps of one save by
-// an editor.
-func (c *saveCheck) areCloseInTime(a, b int64) bool {
-	at := c.commitTime(a)
-	return !at.IsZero() && c.commitTime(b).Sub(at).Abs() < saves.MaxPause
-}
-
-// wasRenamedInDirectory reports whether a node left its path for another name in the same directory.
-func (c *saveCheck) wasRenamedInDirectory(left stardust.PathVersion) bool {
-	return slices.ContainsFunc(c.versions(left), func(v stardust.Version) bool {
-		return v.Revision == left.Until && v.Parent == left.Record.Parent
-	})
-}
-
-func (c *saveCheck) isSave(left, came stardust.PathVersion, after int64) bool {
-	// Entities and revisions come from one sequence.
-	isYounger := came.Record.Entity > max(after, left.Record.Entity)
-	if !isYounger || isDirectory(came) || came.Record.Parent != left.Record.Parent || !c.isJustWritten(came) {
-		return false
-	}
-	if left.Removed {
-		return left.Until == came.Since
-	}
-	own := c.versions(left)
-	if len(own) == 0 || !c.areCloseInTime(left.Until, came.Since) {
-		return false
-	}
-	end := own[len(own)-1]
-	isDiscarded := end.Removed && end.Until >= came.Since && c.areCloseInTime(left.Until, end.Until)
-	return isDiscarded || saves.IsBackupName(end.Name, left.Record.Name)
-}
-
-// isJustWritten reports whether a node looks like an editor's temporary file: it got its only content
-// shortly before it came to a path.
-func (c *saveCheck) isJustWritten(came stardust.PathVersion) bool {
-	_, err := c.db.AsOf(came.Since - 1)
-	if errors.Is(err, stardust.StatusNotFound) { // the node's earlier path is forgotten
-		return false
-	}
-	c.err = cmp.Or(c.err, err)
-	earlier := slices.DeleteFunc(c.versions(came), func(v stardust.Version) bool { return v.Revision >= came.Since })
-	isRecent := func(revision int64) bool { return c.areCloseInTime(revision, came.Since) }
-	return saves.IsJustWritten(earlier, came.Record.Digest, isRecent) && c.err == nil
 }
 
 // Revival is a write that gave a file the content of another file, which had had its path before. A restore does
@@ -127,7 +63,7 @@ type Revival struct {
 //
 // It returns the errors of reading a tree and those of after, and is safe for concurrent use.
 func FindRevival(db *stardust.DB, past stardust.PathHistory, entity int64, after func() (int64, error)) (Revival, error) {
-	all := splitIntoStays(past.Versions())
+	all := follow.SplitIntoStays(past.Versions())
 	last := len(all) - 1
 	for last >= 0 && all[last][0].Record.Entity != entity {
 		last--
@@ -139,12 +75,12 @@ func FindRevival(db *stardust.DB, past stardust.PathHistory, entity int64, after
 	if err != nil {
 		return Revival{}, err
 	}
-	first, check := last, saveCheck{db: db, tree: db.Tree()}
-	for first > 0 && check.isSameFile(all[first-1][len(all[first-1])-1], all[first][0], since) {
+	first, check := last, follow.NewSaveCheck(db, db.Tree())
+	for first > 0 && check.IsSameFile(all[first-1][len(all[first-1])-1], all[first][0], since) {
 		first--
 	}
-	if check.err != nil {
-		return Revival{}, check.err
+	if check.Err != nil {
+		return Revival{}, check.Err
 	}
 	others := make(map[stardust.Digest]int64)
 	for _, v := range slices.Concat(all[:first]...) {
@@ -162,7 +98,7 @@ func FindRevival(db *stardust.DB, past stardust.PathHistory, entity int64, after
 
 // repeatsContent reports whether two of the nodes that have had a path had the same nonempty
 // content. If not, no earlier file's content has come back to that path.
-func repeatsContent(all []stayAtPath) bool {
+func repeatsContent(all []follow.Stay) bool {
 	firstStay := make(map[stardust.Digest]int)
 	for i, s := range all {
 		for _, v := range s {
@@ -174,14 +110,4 @@ func repeatsContent(all []stayAtPath) bool {
 		}
 	}
 	return false
-}
-
-// isSameFile reports whether the node that came to a path continues the file that had left it: it is the same node, a
-// save, or that file as it was restored by the revision until.
-func (c *saveCheck) isSameFile(left, came stardust.PathVersion, until int64) bool {
-	if isDirectory(left) || isDirectory(came) {
-		return false
-	}
-	isRestored := came.Since <= until && left.Record.Size > 0 && left.Record.Digest == came.Record.Digest
-	return left.Record.Entity == came.Record.Entity || isRestored || c.isSave(left, came, 0)
 }

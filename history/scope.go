@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
-	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // Scope is the part of the history that a caller may see. The zero value is all of it.
@@ -70,7 +70,7 @@ func (v *scopeView) find(entity int64) (*locatedNode, error) {
 		return nil, nil
 	}
 	record, err := v.tree.Get(entity)
-	if isAbsent(err) {
+	if reads.IsAbsent(err) {
 		return nil, nil
 	}
 	if err != nil {
@@ -82,7 +82,7 @@ func (v *scopeView) find(entity int64) (*locatedNode, error) {
 // top returns the node at the scope's path, or nil.
 func (v *scopeView) top() (*stardust.Record, error) {
 	record, err := v.tree.Resolve(v.scope.Path)
-	if !v.visible || isAbsent(err) || errors.Is(err, stardust.StatusInvalidArgument) { // a file may be in the way
+	if !v.visible || reads.IsAbsent(err) || errors.Is(err, stardust.StatusInvalidArgument) { // a file may be in the way
 		return nil, nil
 	}
 	return &record, err
@@ -107,20 +107,6 @@ func (v *scopeView) locateByParent(record stardust.Record) (*locatedNode, error)
 		return nil, nil
 	}
 	return &locatedNode{record, path}, nil
-}
-
-// isAbsent reports whether an error says that a node is not there, and not that the revision is gone.
-func isAbsent(err error) bool {
-	e, ok := errors.AsType[*stardust.Error](err)
-	return ok && e.Status == stardust.StatusNotFound && e.Code != stardust.CodeForgotten
-}
-
-func isForgotten(err error) bool { return status.HasCode(err, stardust.CodeForgotten) }
-
-// pathIn returns the absolute path of a node in a tree.
-func pathIn(tree stardust.Tree, entity int64) (string, error) {
-	names, err := tree.Path(entity)
-	return absolutePath(strings.Join(names, "/")), err
 }
 
 // shownPath returns an absolute path for a message, in which the root is a slash.

@@ -39,7 +39,7 @@ type nodeStep struct {
 	// original is what a new node is a copy of. Without one, the node is a plain directory.
 	original *sourceNode
 	// write has the attributes to write to a present node; nil removes one. It is nil if the node is not rewritten.
-	write attributeMap
+	write attributes.Set
 	// changedAttributes names the attributes that the step changes or removes.
 	changedAttributes []string
 
@@ -49,13 +49,13 @@ type nodeStep struct {
 
 // rewrite plans new content for an existing node, and the change of its attributes from the values
 // from to the values to.
-func (s *nodeStep) rewrite(content *stardust.Record, from, to attributeMap) {
+func (s *nodeStep) rewrite(content *stardust.Record, from, to attributes.Set) {
 	s.result.Record.Digest, s.result.Record.Size = content.Digest, content.Size
-	s.changedAttributes = differingNames(from, to)
+	s.changedAttributes = attributes.DifferingNames(from, to)
 	if len(s.changedAttributes) == 0 && content.Digest == s.present.Record.Digest {
 		return
 	}
-	s.write = make(attributeMap)
+	s.write = make(attributes.Set)
 	// New content would drop members of the reserved attributes that the edit does not name.
 	for _, name := range slices.Concat(s.changedAttributes, attributes.SharedNames(), []string{attributes.NameETag}) {
 		s.write[name] = to[name]

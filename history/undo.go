@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/follow"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
@@ -101,7 +103,7 @@ func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions
 		return nil, nil, err
 	}
 	u := undoPlan{
-		nodeFollower: newNodeFollower(ctx, db, now),
+		Follower: follow.New(ctx, db, now), now: now,
 		undoneCommit: c, top: absolutePath(o.Scope.Path), guard: o.Guard,
 		byPresent: make(map[int64]*undoneNode), followedDirectories: make(map[int64]*stardust.Record),
 	}
@@ -109,7 +111,7 @@ func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions
 	steps, errSteps := u.steps()
 	tags := tagUndo{c, u.restoredDirectories()}
 	movedBack, errTags := tags.movedBack(&branchGraph{now: treeLocator{now}, tags: stored})
-	err = cmp.Or(errStored, errSteps, errTags, u.err)
+	err = cmp.Or(errStored, errSteps, errTags, u.Err)
 	switch {
 	case err != nil, len(steps) == 0 && len(movedBack) == 0:
 		return nil, nil, cmp.Or(err, nothingToUndoError(c.revision))
@@ -162,7 +164,7 @@ func isLostRace(err error) bool {
 		stardust.CodeOtherKind, stardust.CodeIsDirectory, stardust.CodeNotDirectory,
 	}
 	refused, ok := errors.AsType[*stardust.Error](err)
-	return ok && slices.Contains(codes, refused.Code) || isAbsent(err)
+	return ok && slices.Contains(codes, refused.Code) || reads.IsAbsent(err)
 }
 
 // sourceOfUndo returns the source that an undo of several commits records in its run. The time tells the revision

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // undoneCommit is what an undo takes back: one commit, or all commits of a run as if they were one.
@@ -38,7 +39,7 @@ func readCommitToUndo(ctx context.Context, db *stardust.DB, revision int64, o *U
 	run := runs.revisionsOfRun(revision)
 	after, errAfter := db.AsOf(run[len(run)-1])
 	before, errBefore := db.KeptBefore(run[0])
-	last, errLast := transactionAt(db, run[len(run)-1])
+	last, errLast := reads.TransactionAt(db, run[len(run)-1])
 	err = cmp.Or(err, errAfter, errBefore, errLast)
 	if err != nil || last.ID == 0 {
 		return nil, cmp.Or(err, nothingToUndoError(revision))

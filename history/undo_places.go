@@ -5,6 +5,8 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/history/follow"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // undoPlacer finds the places of the nodes that an undo moves or brings back.
@@ -20,16 +22,16 @@ type undoPlacer struct {
 	followed map[int64]bool
 	homes    map[int64]int64 // a cache of home
 
-	arrivals map[slot]*stardust.Record // the placed nodes
-	slots    map[int64]slot            // where each placed node goes
-	paths    map[int64]string          // a cache of resultPath
+	arrivals map[reads.Slot]*stardust.Record // the placed nodes
+	slots    map[int64]reads.Slot            // where each placed node goes
+	paths    map[int64]string                // a cache of resultPath
 }
 
 // placeNodes completes the plan's steps with their paths, and returns those that change anything.
 func placeNodes(u *undoPlan) (steps []*nodeStep) {
 	p := undoPlacer{
 		undoPlan: u, byFormer: make(map[int64]*undoneNode), followed: make(map[int64]bool), homes: map[int64]int64{0: 0},
-		arrivals: make(map[slot]*stardust.Record), slots: make(map[int64]slot), paths: map[int64]string{0: ""},
+		arrivals: make(map[reads.Slot]*stardust.Record), slots: make(map[int64]reads.Slot), paths: map[int64]string{0: ""},
 	}
 	for _, n := range p.returningNodes() {
 		if n.moves {
@@ -85,7 +87,7 @@ func (p *undoPlacer) markFollowed(directory int64) {
 	for directory != 0 && !p.followed[directory] {
 		p.followed[directory] = true
 		record, err := p.after.Get(directory)
-		p.fail(err)
+		p.Fail(err)
 		directory = record.Parent
 	}
 }
@@ -94,7 +96,7 @@ func (p *undoPlacer) markFollowed(directory int64) {
 // the scope has such children.
 func (p *undoPlacer) addChildren(directory *stardust.Entry) {
 	for child, err := range p.before.Children(directory.Record.Entity) {
-		p.fail(err)
+		p.Fail(err)
 		if err == nil && p.byFormer[child.Entity] == nil {
 			n := &undoneNode{before: &stardust.Entry{Path: directory.Path + "/" + child.Name, Record: child}}
 			p.nodes, p.byFormer[child.Entity] = append(p.nodes, n), n
@@ -104,11 +106,11 @@ func (p *undoPlacer) addChildren(directory *stardust.Entry) {
 
 // occupant returns the node that will have a name in a directory after the undo, as far as that is
 // planned, or nil.
-func (p *undoPlacer) occupant(at slot) *stardust.Record {
-	if p.arrivals[at] != nil || at.parent < 0 {
+func (p *undoPlacer) occupant(at reads.Slot) *stardust.Record {
+	if p.arrivals[at] != nil || at.Parent < 0 {
 		return p.arrivals[at]
 	}
-	node := p.nodeOrNil(p.now.Lookup(at.parent, at.name))
+	node := p.NodeOrNil(p.now.Lookup(at.Parent, at.Name))
 	if node == nil {
 		return nil
 	}
@@ -120,7 +122,7 @@ func (p *undoPlacer) occupant(at slot) *stardust.Record {
 }
 
 // place gives a node a name in a directory. It records a conflict if the name is taken.
-func (p *undoPlacer) place(n *undoneNode, at slot, undone string) {
+func (p *undoPlacer) place(n *undoneNode, at reads.Slot, undone string) {
 	other := p.occupant(at)
 	if other != nil {
 		p.addConflictAt(n.before.Path, undone, describeCreation(other.Kind))
@@ -129,22 +131,22 @@ func (p *undoPlacer) place(n *undoneNode, at slot, undone string) {
 }
 
 func (p *undoPlacer) moveBack(n *undoneNode) {
-	at := slotOf(&n.result.Record)
+	at := reads.SlotOf(&n.result.Record)
 	if n.leavesDirectory {
-		at.parent = p.resultDirectory(n.before.Record.Parent)
+		at.Parent = p.resultDirectory(n.before.Record.Parent)
 	}
 	p.place(n, at, "moved it away")
-	n.moves = at != slotOf(&n.present.Record)
+	n.moves = at != reads.SlotOf(&n.present.Record)
 }
 
 // recreate creates a removed node again. If the node is back already, that one gets the former explicit attributes.
 func (p *undoPlacer) recreate(n *undoneNode) {
 	former := &n.before.Record
-	at := slot{p.resultDirectory(former.Parent), former.Name}
+	at := reads.Slot{Parent: p.resultDirectory(former.Parent), Name: former.Name}
 	other := p.occupant(at)
 	isUnclaimed := other != nil && other.Entity > 0 && p.byPresent[other.Entity] == nil
 	switch {
-	case isUnclaimed && sameKindAndContent(other, former) && p.setPresentNode(n, other):
+	case isUnclaimed && follow.SameKindAndContent(other, former) && p.setPresentNode(n, other):
 		n.result = new(*n.present)
 		p.planContentAndAttributes(n)
 	case other != nil && other.Kind == stardust.KindDirectory && former.Kind == other.Kind:
@@ -157,11 +159,11 @@ func (p *undoPlacer) recreate(n *undoneNode) {
 }
 
 func (p *undoPlacer) isSuccessorOf(node, former *stardust.Record) bool {
-	present, _ := p.follow(former.Entity, p.revision)
+	present, _ := p.Follow(former.Entity, p.revision)
 	return present != nil && present.Entity == node.Entity
 }
 
-func (p *undoPlacer) create(n *undoneNode, at slot, undone string) {
+func (p *undoPlacer) create(n *undoneNode, at reads.Slot, undone string) {
 	n.result = new(*n.before)
 	n.result.Record.Entity = -n.before.Record.Entity
 	p.place(n, at, undone)
@@ -186,8 +188,8 @@ func (p *undoPlacer) findResultDirectory(former int64) int64 {
 		return p.presentDirectory(former).Entity
 	}
 	record, err := p.before.Get(former)
-	p.fail(err)
-	at := slot{p.resultDirectory(record.Parent), record.Name}
+	p.Fail(err)
+	at := reads.Slot{Parent: p.resultDirectory(record.Parent), Name: record.Name}
 	other := p.occupant(at)
 	if other != nil && other.Kind == stardust.KindDirectory {
 		return other.Entity
@@ -203,7 +205,7 @@ func (p *undoPlacer) resultPath(entity int64) string {
 	const climbing = "?" // in place of a path, while the directories above the node are visited
 	known, isKnown := p.paths[entity]
 	if known == climbing {
-		p.addConflictAt(p.pathOf(p.now, max(entity, 0)), didMove, "moved its former directory into it")
+		p.addConflictAt(p.PathOf(p.now, max(entity, 0)), didMove, "moved its former directory into it")
 	}
 	if isKnown {
 		return known
@@ -211,10 +213,10 @@ func (p *undoPlacer) resultPath(entity int64) string {
 	at, isPlaced := p.slots[entity]
 	if !isPlaced {
 		record, err := p.now.Get(entity)
-		p.fail(err)
-		at = slotOf(&record)
+		p.Fail(err)
+		at = reads.SlotOf(&record)
 	}
 	p.paths[entity] = climbing
-	p.paths[entity] = p.resultPath(at.parent) + "/" + at.name
+	p.paths[entity] = p.resultPath(at.Parent) + "/" + at.Name
 	return p.paths[entity]
 }

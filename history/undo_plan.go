@@ -13,7 +13,7 @@ package history
 // Steps:
 //
 //  1. Pair each node's states before and after the commit.
-//  2. Follow each node to the present (follow.go).
+//  2. Follow each node to the present (package follow).
 //  3. Children first, decide which present nodes are removed, rewritten or moved.
 //  4. Parents first, find a place for each node that moves or comes back (undo_places.go).
 
@@ -24,7 +24,10 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/history/follow"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // undoneNode is a file or directory that the undone commit has changed. All paths are absolute.
@@ -40,8 +43,9 @@ type undoneNode struct {
 
 // undoPlan is one attempt to plan an undo.
 type undoPlan struct {
-	nodeFollower
+	follow.Follower
 	*undoneCommit
+	now   stardust.Tree
 	top   string // the absolute path of the scope
 	guard AttributeGuard
 
@@ -75,10 +79,10 @@ func (u *undoPlan) steps() ([]*nodeStep, error) {
 	if len(steps) == 0 && len(u.conflicts) == 0 {
 		u.conflicts = u.removedSince
 	}
-	if u.err == nil && len(u.conflicts) > 0 {
+	if u.Err == nil && len(u.conflicts) > 0 {
 		return nil, changedSinceError(u.conflicts)
 	}
-	return steps, u.err
+	return steps, u.Err
 }
 
 // entryIn returns a node of a tree with its path. node may be nil.
@@ -86,7 +90,7 @@ func (u *undoPlan) entryIn(tree stardust.Tree, node *stardust.Record) *stardust.
 	if node == nil {
 		return nil
 	}
-	return &stardust.Entry{Path: u.pathOf(tree, node.Parent) + "/" + node.Name, Record: *node}
+	return &stardust.Entry{Path: u.PathOf(tree, node.Parent) + "/" + node.Name, Record: *node}
 }
 
 // pairBeforeAndAfter fills u.nodes with each changed node's states before and after the commit. A node that
@@ -104,7 +108,7 @@ func (u *undoPlan) pairBeforeAndAfter() {
 		case Created:
 			created[c.Record.Entity] = n
 		default:
-			n.before = u.entryIn(u.before, u.nodeOrNil(u.before.Get(c.Record.Entity)))
+			n.before = u.entryIn(u.before, u.NodeOrNil(u.before.Get(c.Record.Entity)))
 			if n.before == nil { // another writer has created the node during the run
 				u.addConflictAt(entry.Path, "changed it", didCreate)
 				continue
@@ -134,13 +138,13 @@ func (u *undoPlan) pairBeforeAndAfter() {
 // replacementOf returns the entity that may stand for a removed node after the commit, or zero.
 func (u *undoPlan) replacementOf(old *stardust.Entry) int64 {
 	var swapped int64
-	if u.nodeOrNil(u.after.Get(old.Record.Entity)) == nil { // or the node has only left the scope
-		swapped = u.successorInSwap(old.Record.Entity, u.revision)
+	if u.NodeOrNil(u.after.Get(old.Record.Entity)) == nil { // or the node has only left the scope
+		swapped = u.SuccessorInSwap(old.Record.Entity, u.revision)
 	}
 	if swapped != 0 || old.Record.Kind != stardust.KindFile {
 		return swapped
 	}
-	saved := u.nodeOrNil(u.after.Resolve(old.Path))
+	saved := u.NodeOrNil(u.after.Resolve(old.Path))
 	if saved == nil || saved.Kind != stardust.KindFile {
 		return 0
 	}
@@ -154,15 +158,17 @@ func (u *undoPlan) followNodes() {
 		if n.after == nil {
 			continue
 		}
-		same := u.nodeOrNil(u.now.Get(n.after.Record.Entity))
-		isAt := func(e *stardust.Entry) bool { return same != nil && e != nil && slotOf(same) == slotOf(&e.Record) }
+		same := u.NodeOrNil(u.now.Get(n.after.Record.Entity))
+		isAt := func(e *stardust.Entry) bool {
+			return same != nil && e != nil && reads.SlotOf(same) == reads.SlotOf(&e.Record)
+		}
 		isInPlace := isAt(n.after) || isAt(n.before)
 		if !isInPlace || !u.setPresentNode(n, same) {
 			displaced = append(displaced, n)
 		}
 	}
 	for _, n := range displaced {
-		present, backups := u.follow(n.after.Record.Entity, u.revision)
+		present, backups := u.Follow(n.after.Record.Entity, u.revision)
 		u.setPresentNode(n, present)
 		for _, node := range backups {
 			backup := &undoneNode{before: n.before, after: n.after, isBackup: true}
@@ -196,14 +202,14 @@ func (u *undoPlan) isInScope(at string) bool { return at != u.top && isWithin(at
 // its path stands for the missing one if nothing tells them apart.
 func (u *undoPlan) planMissingNode(n *undoneNode) {
 	after := &n.after.Record
-	other := u.nodeOrNil(u.now.Resolve(n.after.Path))
+	other := u.NodeOrNil(u.now.Resolve(n.after.Path))
 	isReplaced := other != nil && other.Entity > u.revision && other.Kind == after.Kind && u.byPresent[other.Entity] == nil
 	if isReplaced && n.before == nil { // an earlier part of this undo may have brought back what the path had
-		former := u.nodeOrNil(u.before.Resolve(n.after.Path))
-		isReplaced = former == nil || !sameKindAndContent(former, other)
+		former := u.NodeOrNil(u.before.Resolve(n.after.Path))
+		isReplaced = former == nil || !follow.SameKindAndContent(former, other)
 	}
 	switch {
-	case isReplaced && u.areAlike(other, after):
+	case isReplaced && u.AreAlike(other, after):
 		u.setPresentNode(n, other)
 	case isReplaced && n.action() == didPatch:
 		u.planPatchOfReplaced(n, other)
@@ -221,14 +227,14 @@ func (u *undoPlan) planMissingNode(n *undoneNode) {
 // other. If other has the same explicit attributes, it counts as the same file. If it has only some
 // of the values that the commit wrote, that is a conflict, since nobody can tell.
 func (u *undoPlan) planPatchOfReplaced(n *undoneNode, other *stardust.Record) {
-	before := explicitAttributes(u.attributes(u.before.Attributes(n.before.Record.Entity)))
-	after := explicitAttributes(u.attributes(u.after.Attributes(n.after.Record.Entity)))
-	present := explicitAttributes(u.attributes(u.now.Attributes(other.Entity)))
+	before := u.Attributes(u.before.Attributes(n.before.Record.Entity)).Explicit()
+	after := u.Attributes(u.after.Attributes(n.after.Record.Entity)).Explicit()
+	present := u.Attributes(u.now.Attributes(other.Entity)).Explicit()
 	isStillThere := func(name string) bool { return after[name] != nil && slices.Equal(after[name], present[name]) }
 	switch {
-	case len(after) > 0 && equalAttributes(after, present):
+	case len(after) > 0 && after.Equal(present):
 		u.setPresentNode(n, other)
-	case slices.ContainsFunc(differingNames(before, after), isStillThere):
+	case slices.ContainsFunc(attributes.DifferingNames(before, after), isStillThere):
 		u.addConflict(n, "replaced it")
 	}
 }
@@ -242,7 +248,7 @@ func (n *undoneNode) action() string {
 		return didRemove
 	case n.before.Record.Digest != n.after.Record.Digest:
 		return didWrite
-	case slotOf(&n.before.Record) != slotOf(&n.after.Record):
+	case reads.SlotOf(&n.before.Record) != reads.SlotOf(&n.after.Record):
 		return didMove
 	}
 	return didPatch
@@ -261,21 +267,21 @@ func (u *undoPlan) addConflictAt(at, undone, later string) {
 }
 
 // attributeMergeFor returns the merge that takes back the commit's changes of a present node's attributes.
-func (u *undoPlan) attributeMergeFor(n *undoneNode) attributeMerge {
-	m := attributeMerge{present: u.attributes(u.now.Attributes(n.present.Record.Entity))}
+func (u *undoPlan) attributeMergeFor(n *undoneNode) attributes.Merge {
+	m := attributes.Merge{Present: u.Attributes(u.now.Attributes(n.present.Record.Entity))}
 	if n.before != nil {
-		m.wanted = u.attributes(u.before.Attributes(n.before.Record.Entity))
+		m.Wanted = u.Attributes(u.before.Attributes(n.before.Record.Entity))
 	}
 	if n.after == nil {
-		m.wanted = explicitAttributes(m.wanted)
+		m.Wanted = m.Wanted.Explicit()
 		return m
 	}
-	m.base = u.attributes(u.after.Attributes(n.after.Record.Entity))
+	m.Base = u.Attributes(u.after.Attributes(n.after.Record.Entity))
 	isSuccessor := n.before != nil && n.present.Record.Entity != n.after.Record.Entity
-	for _, name := range namesIn(m.base, m.wanted) {
-		wentWithOldNode := isSuccessor && m.base[name] != nil && m.present[name] == nil
+	for _, name := range attributes.NamesIn(m.Base, m.Wanted) {
+		wentWithOldNode := isSuccessor && m.Base[name] != nil && m.Present[name] == nil
 		if wentWithOldNode || u.foreign[nodeField{n.after.Record.Entity, name}] {
-			setOrDelete(m.base, name, m.wanted[name])
+			m.Base.Put(name, m.Wanted[name])
 		}
 	}
 	return m
@@ -288,7 +294,7 @@ func (u *undoPlan) planRemoval(n *undoneNode) {
 	switch {
 	case present.Digest != n.after.Record.Digest:
 		later = didWrite
-	case !equalAttributes(explicitAttributes(m.base), explicitAttributes(m.present)):
+	case !m.Base.Explicit().Equal(m.Present.Explicit()):
 		later = didPatch
 	case present.Name != n.after.Record.Name || !u.isInDirectoryOf(n.present, n.after):
 		later = didMove
@@ -298,13 +304,13 @@ func (u *undoPlan) planRemoval(n *undoneNode) {
 	case later != "":
 		u.addConflict(n, later)
 	default:
-		n.result, n.leavesDirectory, n.changedAttributes = nil, true, namesIn(m.present)
+		n.result, n.leavesDirectory, n.changedAttributes = nil, true, attributes.NamesIn(m.Present)
 	}
 }
 
 func (u *undoPlan) becomesEmpty(directory int64) bool {
 	for child, err := range u.now.Children(directory) {
-		u.fail(err)
+		u.Fail(err)
 		n := u.byPresent[child.Entity]
 		if n == nil || !n.leavesDirectory {
 			return false
@@ -315,22 +321,22 @@ func (u *undoPlan) becomesEmpty(directory int64) bool {
 
 // planContentAndAttributes plans to restore the content and attributes that a node had before the undone commit.
 func (u *undoPlan) planContentAndAttributes(n *undoneNode) {
-	content, origin := &n.present.Record, presentContent
+	content, origin := &n.present.Record, attributes.PresentContent
 	if n.after != nil && !n.isBackup {
-		origin = mergeContent(n.after.Record.Digest, n.before.Record.Digest, content.Digest)
+		origin = attributes.MergeContent(n.after.Record.Digest, n.before.Record.Digest, content.Digest)
 	}
-	if origin == wantedContent {
+	if origin == attributes.WantedContent {
 		content = &n.before.Record
 	}
-	m := u.attributeMergeFor(n).withoutProtected(u.guard, content.Kind)
-	merged, conflicts := m.result(origin)
+	m := withoutProtected(u.attributeMergeFor(n), u.guard, content.Kind)
+	merged, conflicts := m.Result(origin)
 	switch {
-	case origin == contentConflict:
+	case origin == attributes.ContentConflict:
 		u.addConflict(n, didWrite)
 	case len(conflicts) > 0:
 		u.addConflict(n, describeAttributeChange(conflicts))
 	default:
-		n.rewrite(content, m.present, merged)
+		n.rewrite(content, m.Present, merged)
 	}
 }
 
@@ -367,8 +373,8 @@ func (u *undoPlan) isInDirectoryOf(present, earlier *stardust.Entry) bool {
 func (u *undoPlan) presentDirectory(entity int64) *stardust.Record {
 	directory, isKnown := u.followedDirectories[entity]
 	if !isKnown {
-		directory, _ = u.follow(entity, u.revision)
-		if directory != nil && !u.isInScope(u.pathOf(u.now, directory.Entity)) {
+		directory, _ = u.Follow(entity, u.revision)
+		if directory != nil && !u.isInScope(u.PathOf(u.now, directory.Entity)) {
 			directory = nil
 		}
 		u.followedDirectories[entity] = directory

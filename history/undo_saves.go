@@ -35,14 +35,14 @@ func (u *undoPlan) needsUndoInPlace(old, saved *undoneNode) bool {
 	former := &old.before.Record
 	if old.after == nil {
 		isRenamedOver := saved.before != nil && (u.isWorkOnMount() || u.isRelabeled(saved.before, saved.after))
-		return isRenamedOver && u.isRelabeled(saved.after, saved.present) && u.successor(former.Entity, former.Entity) == saved.after.Record.Entity
+		return isRenamedOver && u.isRelabeled(saved.after, saved.present) && u.Successor(former.Entity, former.Entity) == saved.after.Record.Entity
 	}
 	leavesBackup := saved.before == nil && saves.IsBackupName(old.after.Record.Name, former.Name)
 	return leavesBackup && (old.present == nil || u.isRelabeled(saved.after, saved.present))
 }
 
 func (u *undoPlan) isRelabeled(earlier, later *stardust.Entry) bool {
-	return !equalAttributes(u.explicitAttributesOf(&earlier.Record), u.explicitAttributesOf(&later.Record))
+	return !u.ExplicitAttributesOf(&earlier.Record).Equal(u.ExplicitAttributesOf(&later.Record))
 }
 
-func (u *undoPlan) isWorkOnMount() bool { return u.hasAnnotation(u.revision, catalog.AttributeBurst) }
+func (u *undoPlan) isWorkOnMount() bool { return u.HasAnnotation(u.revision, catalog.AttributeBurst) }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/inside"
 )
 
@@ -42,7 +43,7 @@ func (u *undoneCommit) readTagChanges(db *stardust.DB, last *stardust.Transactio
 		if t == nil || t.Target == nil {
 			return false
 		}
-		at, err := pathIn(u.after, t.Target.Directory)
+		at, err := reads.PathIn(u.after, t.Target.Directory)
 		return err == nil && isWithin(at, selected)
 	}
 	for _, tag := range before {
@@ -60,7 +61,7 @@ func (u *undoPlan) restoredDirectories() map[int64]string {
 	paths := make(map[int64]string)
 	for _, n := range u.nodes {
 		isBack := n.after == nil && n.result != nil && n.before.Record.Kind == stardust.KindDirectory
-		if isBack && u.nodeOrNil(u.now.Get(n.before.Record.Entity)) == nil {
+		if isBack && u.NodeOrNil(u.now.Get(n.before.Record.Entity)) == nil {
 			paths[n.before.Record.Entity] = n.result.Path
 		}
 	}
@@ -101,7 +102,7 @@ func (u *tagUndo) movedBack(g *branchGraph) (tags []tree.Tag, _ error) {
 			tags = append(tags, back)
 		}
 	}
-	return tags, g.err
+	return tags, g.Err
 }
 
 func valueAfterUndo(before, after, now int64) int64 {
@@ -158,7 +159,7 @@ func (u *tagUndo) addTo(g *branchGraph) error {
 		at, isBack := u.restored[former]
 		if isBack && successors[former] == 0 {
 			entity, err := g.now.EntityAt(at)
-			g.fail(err)
+			g.Fail(err)
 			successors[former] = entity
 			if g.tagOf(entity) != nil { // another branch has taken the path
 				successors[former] = former
@@ -176,7 +177,7 @@ func (u *tagUndo) addTo(g *branchGraph) error {
 			g.amend(renamed)
 		}
 	}
-	return cmp.Or(err, g.err)
+	return cmp.Or(err, g.Err)
 }
 
 // concerns reports whether the undo may have to edit one of some tags.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // Version is a file or directory as it was for some revisions.
@@ -96,7 +97,7 @@ func (s Scope) locateVersions(ctx context.Context, db *stardust.DB, all []Versio
 			continue
 		}
 		v.Path = node.path
-		v.Time, err = commitTime(db, v.Since)
+		v.Time, err = reads.CommitTime(db, v.Since)
 		if err != nil {
 			return nil, err
 		}

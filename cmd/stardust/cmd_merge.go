@@ -51,7 +51,7 @@ To catch up with DEST, branch it anew, and merge BRANCH into the new branch.`,
 					e.Warn("warning: %s", merged.Warning)
 				}
 				if status.HasCode(err, history.CodeCatchUp) {
-					return m.adviseOnCatchingUp(s, args[0])
+					return m.adviseOnCatchingUp(e, s, args[0])
 				}
 				if err != nil {
 					return m.printConflicts(e, err)
@@ -89,20 +89,22 @@ func (m *mergeFlags) print(e *env, merged *history.Merged) error {
 	return printDifferences(e, merged.Changes, new(sizeFormat), false)
 }
 
-// adviseOnCatchingUp returns the error for a merge into a branch of its source. file is the database as the user gave it.
-func (m *mergeFlags) adviseOnCatchingUp(s *open.Session, file string) error {
+// adviseOnCatchingUp says what to run in place of a merge into a branch of its source, and returns the command's error.
+// file is the database as the user gave it.
+func (m *mergeFlags) adviseOnCatchingUp(e *env, s *open.Session, file string) error {
 	var next string
 	for number, err := 2, error(nil); err == nil; number++ {
 		next = fmt.Sprintf("%s-%d", m.target, number)
 		_, err = s.DB.Tree().Resolve(next)
 	}
-	const format = `%[3]s is the branch, so nothing was merged. To publish its work, run
-  stardust merge %[1]s %[3]s %[2]s
-To catch up with %[2]s, branch anew, and merge the old branch into the new one:
-  stardust branch %[1]s %[2]s %[4]s
-  stardust merge %[1]s %[3]s %[4]s
-  stardust branch %[1]s --delete %[3]s`
-	return fmt.Errorf(format, ui.ShellWord(file), ui.ShellWord(m.source), ui.ShellWord(m.target), ui.ShellWord(next))
+	file, origin, branch, next := ui.ShellWord(file), ui.ShellWord(m.source), ui.ShellWord(m.target), ui.ShellWord(next)
+	e.Warn("To publish the work of %s, run", branch)
+	e.Warn("  stardust merge %s %s %s", file, branch, origin)
+	e.Warn("To catch up with %s, branch anew, and merge the old branch into the new one:", origin)
+	e.Warn("  stardust branch %s %s %s", file, origin, next)
+	e.Warn("  stardust merge %s %s %s", file, branch, next)
+	e.Warn("  stardust branch %s --delete %s", file, branch)
+	return fmt.Errorf("%s is a branch of %s, so nothing was merged", ui.Quote(m.target), ui.Quote(m.source))
 }
 
 // printConflicts prints the conflicts of a failed merge, if it has any, and returns the command's error.

@@ -3,19 +3,18 @@ package replay
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
+	"iter"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
-
-// tagPrefix begins the root's attributes that are tags.
-const tagPrefix = "stardust/tag/"
 
 func (r *replayer) findTargetTags(context.Context) error {
 	r.targetTags = make(map[string]string)
@@ -37,29 +36,48 @@ func (r *replayer) replayTags(ctx context.Context, t *stardust.Transaction) erro
 			return err
 		}
 	}
-	for _, fact := range t.Facts {
-		name, isTag := strings.CutPrefix(fact.Attribute, tagPrefix)
-		if !isTag || fact.Entity != 0 {
-			continue
-		}
+	for name, tag := range tagsSetBy(t, &r.Keeper) {
 		delete(r.waitingTags, name)
 		var err error
-		if value, set := fact.Value.(*stardust.Document); set {
-			tag := tree.Tag{Name: name}
-			if err = value.Decode(&tag); err == nil {
-				err = r.setTagOrWait(ctx, tag)
-			}
-		} else {
+		if tag == nil {
 			err = r.removeTag(ctx, name)
+		} else {
+			err = r.setTagOrWait(ctx, *tag, t.Forgotten)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+	return r.Err
+}
+
+// tagsSetBy yields the tags that a commit has written, by name. A removed one is nil.
+func tagsSetBy(t *stardust.Transaction, keeper *reads.Keeper) iter.Seq2[string, *tree.Tag] {
+	return func(yield func(string, *tree.Tag) bool) {
+		for _, fact := range t.Facts {
+			name, isTag := strings.CutPrefix(fact.Attribute, tree.TagPrefix)
+			if !isTag || fact.Entity != 0 {
+				continue
+			}
+			var tag *tree.Tag
+			value, isSet := fact.Value.(*stardust.Document)
+			if isSet {
+				tag = &tree.Tag{Name: name}
+				keeper.Fail(value.Decode(tag))
+			}
+			if !yield(name, tag) {
+				return
+			}
+		}
+	}
 }
 
 func (r *replayer) setTag(ctx context.Context, tag tree.Tag) error {
+	if r.continuesRecord(&tag) {
+		return r.continueRecord(ctx, tag)
+	}
+	r.ourTags[tag.Name] = tag
+	r.noteLackOfBase(&tag)
 	name, revision := tag.Name, tag.Revision
 	hides, err := r.wouldHideWork(tag)
 	if err != nil {
@@ -83,14 +101,19 @@ func (r *replayer) setTag(ctx context.Context, tag tree.Tag) error {
 		if theirs, err := r.to.TagRevision(name); contested && err == nil && theirs != revision {
 			as = conflictName(name, stardust.MaxTagLength)
 			r.targetTags[name] = as
-			r.report.Conflicts = append(r.report.Conflicts, Conflict{Name: name, Tag: true, KeptAs: as})
+			r.addConflict(Conflict{Name: name, Tag: true, KeptAs: as})
 		} else {
 			delete(r.targetTags, name)
 		}
 	}
-	err = r.to.StoreTag(ctx, tree.Tag{Name: as, Revision: revision, Branch: r.counterpart(tag.Branch), Altered: altered}, true)
+	replayed := r.renumbered(tag, 0)
+	replayed.Name, replayed.Branch, replayed.Altered, replayed.IsAmended = as, max(r.counterpart(tag.Branch), 0), altered, false
+	if tag.Target == nil {
+		replayed.Revision, replayed.Base = revision, 0
+	}
+	err = r.to.StoreTag(ctx, replayed, true)
 	if errors.Is(err, stardust.StatusNotFound) { // the target has forgotten the revision
-		r.report.Conflicts = append(r.report.Conflicts, Conflict{Name: name, Tag: true})
+		r.addConflict(Conflict{Name: name, Tag: true})
 		return nil
 	}
 	return err
@@ -107,12 +130,21 @@ func (r *replayer) revisionFor(number int64) int64 {
 }
 
 func (r *replayer) removeTag(ctx context.Context, name string) error {
+	removed := r.ourTags[name]
+	if removed.IsAutomatic && r.NodeOrNil(r.from.Tree().Get(removed.Branch)) == nil {
+		return r.Err // the tag ends with its directory, and returns if the directory stays or comes back
+	}
+	delete(r.ourTags, name)
 	as, contested := r.targetTags[name]
 	isNeeded, err := r.isInUseByTarget(r.sharedBranchTags[name])
 	if err != nil {
 		return err
 	}
-	if isNeeded && as == "" {
+	_, isKept := r.keptBranches[removed.Branch]
+	if isKept && as != "" {
+		return nil
+	}
+	if (isNeeded || isKept) && as == "" {
 		r.targetTags[name] = "" // so that a new branch of the source does not take the tag
 		r.addConflict(Conflict{Name: name, Tag: true, Reason: ReasonBranch})
 		return nil
@@ -121,7 +153,7 @@ func (r *replayer) removeTag(ctx context.Context, name string) error {
 		as = name
 	} else if as == "" {
 		if _, err := r.to.TagRevision(name); err == nil {
-			r.report.Conflicts = append(r.report.Conflicts, Conflict{Name: name, Tag: true})
+			r.addConflict(Conflict{Name: name, Tag: true})
 		}
 		return nil
 	}
@@ -189,16 +221,15 @@ func (r *replayer) replayRootMetadata(ctx context.Context, t *stardust.Transacti
 	if err := cmp.Or(errOurs, errTheirs); err != nil {
 		return err
 	}
-	before := jsonMembers{} // not nil, so that differing modification times do not count as a conflict
-	maps.Copy(before, membersOf(r.root))
+	asFile := func(metadata []byte) attributes.Set { return attributes.Set{attributes.NameFile: metadata} }
+	m := attributes.Merge{Base: asFile(r.root), Wanted: asFile(after), Present: asFile(now), Descends: true}
 	r.root = after
-	want, clash := mergeMembers(before, membersOf(after), membersOf(now))
-	if clash {
+	merged, clashes := m.Result(attributes.CommonContent)
+	if len(clashes) > 0 {
 		r.addConflict(Conflict{Name: "/"})
 	}
-	text, err := json.Marshal(want)
-	if err != nil || maps.EqualFunc(want, membersOf(now), sameValue) {
-		return err
+	if attributes.MembersOf(merged[attributes.NameFile]).Equal(attributes.MembersOf(now)) {
+		return nil
 	}
-	return r.to.Replica().SetRootMetadata(ctx, text)
+	return r.to.Replica().SetRootMetadata(ctx, merged[attributes.NameFile])
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/backups"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // Backup is an import that is not the latest state, since both databases imported into its destination.
@@ -84,7 +85,7 @@ func (r *replayer) shouldRestoreWhole(ctx context.Context, s *backups.Commit) (b
 		return false, err
 	}
 	err = r.restorer.CopyContent(ctx, s)
-	if isForgotten(err) {
+	if reads.IsForgotten(err) {
 		r.addConflict(Conflict{Name: s.Destinations[0], Reason: ReasonExpired})
 		return false, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/history/backups"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
@@ -28,7 +29,7 @@ func (r *replayer) restoreForgottenBackup(ctx context.Context, s *backups.Commit
 	}
 	stamp := replayStamp(s, rand.Text()[:16], "what a forgotten backup has changed")
 	err := r.restorer.Restore(ctx, s, backups.Stamps{Part: stamp, Last: func(bool) *commit.ReplayMetadata { return stamp }, Back: stamp})
-	if isForgotten(err) { // the edits report which content has expired
+	if reads.IsForgotten(err) { // the edits report which content has expired
 		return nil
 	}
 	r.restoring = append(r.restoring, s.Destinations...)

@@ -3,11 +3,10 @@ package replay
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // findBase finds the tree of the last revision that source and target share. No other tree will do:
@@ -23,11 +22,11 @@ func (r *replayer) findBase(ctx context.Context) error {
 	}
 	hasBase := r.from
 	base, err := hasBase.AsOf(r.common)
-	if isForgotten(err) && purged <= r.common {
+	if reads.IsForgotten(err) && purged <= r.common {
 		hasBase = r.to
 		base, err = hasBase.AsOf(r.common)
 	}
-	if isForgotten(err) {
+	if reads.IsForgotten(err) {
 		return &stardust.Error{
 			Status: stardust.StatusNotFound, Code: stardust.CodeForgotten, Op: "replay",
 			Message: fmt.Sprintf("revision %d, the last that both sides had, was forgotten, so the file's own changes cannot be told from the other side's", r.common),
@@ -43,14 +42,11 @@ func (r *replayer) findBase(ctx context.Context) error {
 	return err
 }
 
-func isForgotten(err error) bool {
-	e, ok := errors.AsType[*stardust.Error](err)
-	return ok && e.Code == stardust.CodeForgotten
-}
-
 // changeInTarget is what the target did to one of its nodes between the base and the replay.
 type changeInTarget struct {
 	made, moved, rewritten bool
+	// touched says that the target has made the node, or changed more of it than what describes its content.
+	touched bool
 	// was and now are the node in the base and before the replay. Either may be nil.
 	was, now *stardust.Record
 }
@@ -61,38 +57,33 @@ type changeInTarget struct {
 // A step cannot tell this from its own three states: if both sides made the same change, the target's
 // node equals the source's, and the source's next change would undo the target's.
 func (r *replayer) targetChange(entity int64) (c changeInTarget, err error) {
-	if r.agreed[entity] {
+	entity = cmp.Or(r.replaced[entity], entity)
+	if r.agreed[entity] || entity <= 0 {
 		return c, nil
 	}
-	c.now, err = recordOrNil(r.theirs.Get(entity))
+	c.now = r.NodeOrNil(r.theirs.Get(entity))
 	if c.now == nil {
-		return c, err
+		return c, r.Err
 	}
-	entity = r.entityBeforeSwaps(entity)
+	entity = r.commonEntity(entity)
 	if entity <= r.common {
-		if c.was, err = recordOrNil(r.base.Get(entity)); err != nil {
-			return c, err
-		}
+		c.was = r.NodeOrNil(r.base.Get(entity))
 	}
-	c.made = c.was == nil
-	c.moved = !c.made && (c.was.Parent != r.entityBeforeSwaps(c.now.Parent) || c.was.Name != c.now.Name)
-	c.rewritten = !c.made && c.was.Digest != c.now.Digest
-	return c, nil
+	if c.was == nil {
+		c.made, c.touched = true, true
+		return c, r.Err
+	}
+	isReparented := c.was.Parent != r.commonEntity(c.now.Parent) && r.heirInTarget(c.was.Parent) != c.now.Parent
+	c.moved, c.rewritten = isReparented || c.was.Name != c.now.Name, c.was.Digest != c.now.Digest
+	isPatched := func() bool {
+		return !r.attributesOf(r.base, c.was).Settings().Equal(r.attributesOf(r.theirs, c.now).Settings())
+	}
+	c.touched = c.moved || c.rewritten || *c.was != *c.now && isPatched()
+	return c, r.Err
 }
 
-// targetTouched reports whether the target has made a node, or changed more of it than a time of modification.
+// targetTouched returns the [changeInTarget.touched] of a node of the target.
 func (r *replayer) targetTouched(entity int64) (bool, error) {
 	c, err := r.targetChange(entity)
-	if err != nil || c.now == nil {
-		return false, err
-	}
-	if c.made || c.moved || c.rewritten {
-		return true, nil
-	}
-	if c.was.Revision == c.now.Revision {
-		return false, nil
-	}
-	was, errBase := attributesOf(r.base, c.was)
-	now, errTheirs := attributesOf(r.theirs, c.now)
-	return !maps.EqualFunc(withoutModTime(was), withoutModTime(now), sameValue), cmp.Or(errBase, errTheirs)
+	return c.touched, err
 }

@@ -3,10 +3,11 @@ package replay
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
@@ -30,25 +31,57 @@ func annotationOf(t *stardust.Transaction, attribute string) *stardust.Document 
 	return nil
 }
 
-// checkBatchConflict reports whether the commit being replayed, or a forgotten commit that is
-// replayed with it, is a batch, and whether that batch conflicts with the target.
-func (s *commitStep) checkBatchConflict(ctx context.Context, t *stardust.Transaction) (together, clashes bool, err error) {
-	reads := s.reads
-	if reads == nil {
-		return false, false, nil
+// setAsideBatches decides which of the step's changes are left out with their batches.
+func (s *commitStep) setAsideBatches(ctx context.Context, t *stardust.Transaction) error {
+	read := s.readSet
+	s.readSet, s.pending = nil, pendingBatches{}
+	var isSetAside bool
+	switch {
+	case read == nil:
+		return nil
+	case s.keepsToEntities:
+		isStale, err := s.isTransactionStale(ctx, t, read)
+		if err != nil {
+			return err
+		}
+		isSetAside, s.keepsCopies = isStale, true
+		for _, c := range s.changes {
+			c.isSetAside = isStale
+		}
+		for i := 0; isStale && i < len(s.merges); i++ {
+			s.keepBranchOf(ctx, s.merges[i])
+		}
+	default:
+		aside, err := s.setAsideMerges(ctx, t)
+		if err != nil {
+			return err
+		}
+		isSetAside = len(aside) > 0
 	}
-	s.reads = nil
+	if isSetAside {
+		s.beforeLastLeftOut = s.applied
+	}
+	s.target.together = !isSetAside
+	return s.Err
+}
+
+// isTransactionStale reports whether the step, which has a program's transaction with some reads, conflicts with the target.
+func (s *commitStep) isTransactionStale(ctx context.Context, t *stardust.Transaction, read *readset.Set) (bool, error) {
 	for _, c := range s.changes {
 		if s.includesForgotten && c.before != nil { // a forgotten batch may have read the node
-			reads.Nodes = append(reads.Nodes, c.entity)
+			read.Nodes = append(read.Nodes, c.entity)
 		}
 	}
-	clashes, err = s.readsAreStale(reads)
-	if err != nil || clashes || slices.ContainsFunc(s.changes, s.buildsOnStaleState) {
-		return true, true, err
+	isStale, err := s.readsAreStale(read)
+	buildsOnMerge := slices.ContainsFunc(s.merges, func(m tree.MergeOf) bool { return s.hasUnmergedWork[m.Source] })
+	if err != nil || isStale || buildsOnMerge || slices.ContainsFunc(s.changes, s.buildsOnStaleState) {
+		return true, err
 	}
-	clashes, err = s.trialMerge(ctx, t)
-	return true, clashes, err
+	trial, err := s.trialStep(ctx, t)
+	return err != nil || slices.ContainsFunc(trial.changes, func(c *change) bool {
+		madeByBoth := c.before == nil && c.isRewritten() && !c.made
+		return c.conflicts() || madeByBoth
+	}), err
 }
 
 // buildsOnStaleState reports whether a change of the source builds on a state of its node that the
@@ -67,33 +100,33 @@ func (s *commitStep) buildsOnStaleState(c *change) bool {
 	return c.isRewritten() && rewrittenThere || c.after != nil && c.isMovedOrCreated() && c.theirs.moved
 }
 
-// trialMerge merges a commit without committing, and reports whether that meets a conflict.
-func (r *replayer) trialMerge(ctx context.Context, t *stardust.Transaction) (bool, error) {
-	s, err := r.newStep(ctx, t)
+// trialStep merges the step's commit without committing, and returns that step.
+func (s *commitStep) trialStep(ctx context.Context, t *stardust.Transaction) (*commitStep, error) {
+	trial, err := s.newStep(ctx, t, s.pendingBatches)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	s.includesForgotten = false // so that the trial never commits early
+	trial.isTrial = true
 	known := make(map[int64]int64)
-	for _, c := range s.changes {
-		known[c.entity] = r.nodes[c.entity]
-	}
-	err = s.runPhases(ctx, s.mergePhases())
-	for entity, counterpart := range known {
-		r.nodes[entity] = counterpart
-		if counterpart == 0 {
-			delete(r.nodes, entity)
+	trial.onNewCounterpart = func(entity int64) {
+		_, isNoted := known[entity]
+		if !isNoted {
+			known[entity] = s.nodes[entity]
 		}
 	}
-	return slices.ContainsFunc(s.changes, func(c *change) bool {
-		madeByBoth := c.before == nil && c.isRewritten() && !c.made
-		return c.conflicts() || madeByBoth
-	}), err
+	err = trial.runPhases(ctx, trial.mergePhases())
+	for entity, counterpart := range known {
+		s.nodes[entity] = counterpart
+		if counterpart == 0 {
+			delete(s.nodes, entity)
+		}
+	}
+	return trial, err
 }
 
-// keepAsConflictCopies keeps what a batch made or wrote in conflict copies, and leaves out its other changes.
+// keepAsConflictCopies keeps what the batches that are set aside have made or written in conflict copies, and leaves out
+// their other changes.
 func (s *commitStep) keepAsConflictCopies(context.Context) error {
-	s.reason = ReasonTransaction
 	for _, c := range s.changes {
 		if err := s.keepAsConflictCopy(c); err != nil {
 			return err
@@ -106,15 +139,18 @@ func (s *commitStep) keepAsConflictCopies(context.Context) error {
 }
 
 func (s *commitStep) keepAsConflictCopy(c *change) error {
-	if c == nil || c.positioned || c.leftOut != "" {
+	if c == nil || !c.isSetAside || c.positioned || c.leftOut != "" {
 		return nil
 	}
 	c.positioned = true
-	if c.before != nil && !c.isRewritten() {
-		c.dropped = true
-		return nil
+	if !s.keepsCopies || c.before != nil && !c.isRewritten() {
+		if c.after != nil && c.before != nil {
+			s.leaveOutAttributes(c)
+		}
+		c.dropped = c.clashes == nil || c.isMovedOrCreated()
+		return s.Err
 	}
-	c.conflict = true
+	c.conflict = KindContent
 	if c.now != nil && s.copies[c.entity] {
 		return s.updateNode(c)
 	}
@@ -126,7 +162,7 @@ func (s *commitStep) keepAsConflictCopy(c *change) error {
 		return err
 	}
 	if !s.copies[c.after.Parent] || gone || occupant != nil {
-		to.name = conflictName(to.name, stardust.MaxNameLength)
+		to.Name = conflictName(to.Name, stardust.MaxNameLength)
 	}
 	s.copies[c.entity] = true
 	return s.createNodeAt(c, to, gone)
@@ -136,8 +172,8 @@ func (s *commitStep) keepAsConflictCopy(c *change) error {
 // them against the target.
 func (r *replayer) recordReads(t *stardust.Transaction) error {
 	nodes, rest := annotationOf(t, readset.NodesAnnotation), annotationOf(t, readset.Annotation)
-	if nodes == nil && rest == nil {
-		return nil
+	if err := r.recordMerges(t, nodes != nil || rest != nil); err != nil || nodes == nil && rest == nil {
+		return err
 	}
 	var set readset.Set
 	var err error
@@ -150,8 +186,8 @@ func (r *replayer) recordReads(t *stardust.Transaction) error {
 		err = cmp.Or(err, failed, rest.Decode(&set))
 		set.Everything = set.Everything || hidesOthers || nodes == nil
 	}
-	r.reads = cmp.Or(r.reads, new(readset.Set))
-	r.reads.Add(&set)
+	r.readSet = cmp.Or(r.readSet, new(readset.Set))
+	r.readSet.Add(&set)
 	return err
 }
 
@@ -162,8 +198,7 @@ func (r *replayer) followsForgotten(t *stardust.Transaction) (bool, error) {
 		return false, nil
 	}
 	_, err := r.from.AsOf(t.ID - 1)
-	e, ok := errors.AsType[*stardust.Error](err)
-	if ok && e.Code == stardust.CodeForgotten {
+	if reads.IsForgotten(err) {
 		return true, nil
 	}
 	return false, err
@@ -171,9 +206,9 @@ func (r *replayer) followsForgotten(t *stardust.Transaction) (bool, error) {
 
 // readsAreStale reports whether the target differs from the source in anything that a batch has read. If not, the
 // step's commit records the same reads, since it may have to be replayed again.
-func (s *commitStep) readsAreStale(reads *readset.Set) (stale bool, err error) {
-	stale = reads.Everything && s.targetEdited
-	s.carried.Everything = reads.Everything
+func (s *commitStep) readsAreStale(read *readset.Set) (stale bool, err error) {
+	stale = read.Everything && s.targetEdited
+	s.carried.Everything = read.Everything
 	// check runs a test on a node of the source that the target knows, and returns its entity there.
 	check := func(entity int64, isStale func(source, target int64) (bool, error)) (target int64) {
 		if stale || err != nil {
@@ -185,17 +220,17 @@ func (s *commitStep) readsAreStale(reads *readset.Set) (stale bool, err error) {
 		}
 		return target
 	}
-	for _, entity := range reads.Nodes {
+	for _, entity := range read.Nodes {
 		target := check(entity, func(source, _ int64) (bool, error) { return s.isStale(source) })
 		s.carried.Nodes = append(s.carried.Nodes, max(target, 0))
 	}
-	for _, directory := range reads.Listed {
+	for _, directory := range read.Listed {
 		target := check(directory, s.isListingStale)
 		if target != noEntity {
 			s.carried.Listed = append(s.carried.Listed, target)
 		}
 	}
-	for _, name := range reads.Absent {
+	for _, name := range read.Absent {
 		name.Parent = check(name.Parent, func(source, target int64) (bool, error) {
 			return s.isNameTakenInTarget(source, readset.Name{Parent: target, Hash: name.Hash})
 		})
@@ -225,7 +260,7 @@ func (s *commitStep) targetEntity(entity int64) (int64, error) {
 	if parent == noEntity {
 		return noEntity, err
 	}
-	now, err = s.target.nodeAt(slot{parent, made.Name})
+	now, err = s.target.nodeAt(reads.Slot{Parent: parent, Name: made.Name})
 	if now == nil || now.Kind == stardust.KindFile || s.byTarget[now.Entity] != nil {
 		return noEntity, err
 	}
@@ -288,13 +323,13 @@ func (s *commitStep) isNameTakenInTarget(source int64, name readset.Name) (bool,
 	if err != nil || names[name] == "" {
 		return false, err
 	}
-	occupant, err := s.target.nodeAt(slot{name.Parent, names[name]})
+	occupant, err := s.target.nodeAt(reads.Slot{Parent: name.Parent, Name: names[name]})
 	if occupant == nil {
 		return false, err
 	}
 	// The batch itself may have freed the name.
 	c := s.byTarget[occupant.Entity]
-	return c == nil || c.before == nil || slotOf(c.before) != slot{source, occupant.Name}, nil
+	return c == nil || c.before == nil || reads.SlotOf(c.before) != reads.Slot{Parent: source, Name: occupant.Name}, nil
 }
 
 // namesInTarget returns the names that a directory of the target had before the replay.

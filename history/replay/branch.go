@@ -9,18 +9,22 @@ package replay
 //  1. A branch's tag does not move if the target has changed the branch, or after a batch was left out, which may have
 //     been a merge.
 //  2. Any other tag is replayed, and lists the branches that differ from what was tagged. A merge refuses those.
-//  3. If the source discards a branch that the target has changed, the branch stays whole, with its tag.
+//  3. If the source discards a branch that the target has changed, or whose merge was set aside, the branch stays whole,
+//     with its tag.
+//  4. A new branch never joins a directory that the other side has made at its path.
+//
+// Rule 1 is for a tag that a user moves. branch_tags.go has the rules for the moves of merges.
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // branchState is what a replay knows of branches. Entities and revisions are the source's.
@@ -34,6 +38,10 @@ type branchState struct {
 	// keptBranches has the branches of rule 3, each with the last revision that wrote a file in it. A discard can take
 	// many commits, as on a mount, so all later removals count as the discard.
 	keptBranches map[int64]int64
+	// hasUnmergedWork has the directories of which a merge was set aside, and the branches that lack such a merge.
+	hasUnmergedWork map[int64]bool
+	// ourBranches has all branches of the source, also discarded ones. theirBranches has the target's entities.
+	ourBranches, theirBranches map[int64]bool
 	// beforeLastLeftOut is the revision before the last batch that was left out, or zero.
 	beforeLastLeftOut int64
 	// waitingTags has the tags that setTagOrWait has put off, by name.
@@ -45,6 +53,15 @@ func (r *replayer) findBranches(ctx context.Context) error {
 	r.branchState = branchState{
 		branches: make(map[int64]bool), sharedBranchTags: make(map[string]int64),
 		changedBranches: make(map[int64]bool), keptBranches: make(map[int64]int64), waitingTags: make(map[string]tree.Tag),
+		hasUnmergedWork: make(map[int64]bool), ourBranches: make(map[int64]bool), theirBranches: make(map[int64]bool),
+	}
+	for t, err := range r.from.Transactions(r.common + 1) {
+		r.Fail(err)
+		for _, tag := range tagsSetBy(&t, &r.Keeper) {
+			if tag != nil {
+				r.ourBranches[tag.Branch] = true
+			}
+		}
 	}
 	ours, errOurs := r.from.StoredTags()
 	theirs, errTheirs := r.to.StoredTags()
@@ -57,6 +74,7 @@ func (r *replayer) findBranches(ctx context.Context) error {
 		}
 	}
 	for _, tag := range theirs {
+		r.theirBranches[tag.Branch] = true
 		if r.branches[tag.Branch] {
 			r.sharedBranchTags[tag.Name] = tag.Branch
 		}
@@ -77,10 +95,14 @@ func (r *replayer) addBranch(entity int64) {
 
 // counterpart returns the entity that a node of the source has or had in the target, or zero.
 func (r *replayer) counterpart(entity int64) int64 {
-	if entity <= r.common {
-		return cmp.Or(r.nodes[entity], entity)
+	known, isKnown := r.nodes[entity]
+	switch {
+	case known == noEntity:
+		return 0
+	case isKnown || entity > r.common:
+		return known
 	}
-	return r.nodes[entity]
+	return r.heirInTarget(entity)
 }
 
 // isChangedByTarget reports whether the target has changed anything in a branch, other than by a purge. For a new
@@ -118,9 +140,9 @@ func (r *replayer) isChangedByTarget(branch int64) (changed bool, _ error) {
 }
 
 // setTagOrWait replays the setting of a tag. A branch's tag waits while a forgotten batch is not replayed yet, since
-// rule 1 asks whether that batch is left out.
-func (r *replayer) setTagOrWait(ctx context.Context, tag tree.Tag) error {
-	if tag.Branch == 0 || r.reads == nil {
+// rule 1 asks whether that batch is left out. A record waits for the directories that forgotten commits have made.
+func (r *replayer) setTagOrWait(ctx context.Context, tag tree.Tag, isForgotten bool) error {
+	if (tag.Branch == 0 || r.readSet == nil) && (tag.Target == nil || !isForgotten) {
 		return r.setTag(ctx, tag)
 	}
 	r.waitingTags[tag.Name] = tag
@@ -142,7 +164,9 @@ func (r *replayer) wouldHideWork(tag tree.Tag) (bool, error) {
 	switch {
 	case tag.Branch == 0:
 		return false, nil
-	case r.beforeLastLeftOut >= tag.Branch: // entities and revisions are numbered together, so the branch existed then
+	case r.hasUnmergedWork[tag.Branch]:
+		return true, nil
+	case r.beforeLastLeftOut >= tag.Branch && tag.Target == nil: // entities and revisions are numbered together, so the branch existed then
 		return true, nil
 	case tag.Revision <= r.common, !r.branches[tag.Branch]: // both sides have that tree, or the branch begins here
 		return false, nil
@@ -179,8 +203,7 @@ func (r *replayer) differsFromSource(branch int64) (bool, error) {
 		return changed, err
 	}
 	at, err := pathIfExists(r.to.Tree(), r.counterpart(branch))
-	isInBranch := func(c Conflict) bool { return !c.Tag && treepath.Within(c.Name, at) }
-	return at != "" && slices.ContainsFunc(r.report.Conflicts, isInBranch), err
+	return at != "" && r.hasConflictIn(func(path string) bool { return treepath.Within(path, at) }), err
 }
 
 // isInUseByTarget reports whether the target has changed a common branch, and still has it. The branch may be zero.
@@ -200,15 +223,33 @@ func (r *replayer) keepIfDiscardedInUse(ctx context.Context, branch int64) error
 	}
 	isInUse, err := r.isInUseByTarget(branch)
 	if isInUse {
-		r.keptBranches[branch], err = r.lastWriteIn(ctx, branch)
+		r.keptBranches[branch], err = r.lastWriteIn(ctx, branch, r.base, r.common)
 	}
 	return err
 }
 
-// lastWriteIn returns the source's last revision that made or changed a file in a common directory, or zero.
-func (r *replayer) lastWriteIn(ctx context.Context, directory int64) (last int64, _ error) {
-	before := r.base
-	for t, err := range r.from.Transactions(r.common + 1) {
+// keepBranchOf notes that a merge is set aside, and keeps its branch if the source discards that later (rule 3).
+func (s *commitStep) keepBranchOf(ctx context.Context, merge tree.MergeOf) {
+	if s.adjust != nil {
+		return
+	}
+	s.hasUnmergedWork[merge.Source] = true
+	if s.branches[merge.Target] {
+		s.hasUnmergedWork[merge.Target] = true
+	}
+	_, isKept := s.keptBranches[merge.Source]
+	isLostWithForgotten := s.includesForgotten && s.NodeOrNil(s.after.Get(merge.Source)) == nil
+	if !isKept && !isLostWithForgotten && merge.Source != 0 && s.NodeOrNil(s.from.Tree().Get(merge.Source)) == nil {
+		last, err := s.lastWriteIn(ctx, merge.Source, s.after, s.revision)
+		s.Fail(err)
+		s.keptBranches[merge.Source] = last
+	}
+}
+
+// lastWriteIn returns the source's last revision after since that made or changed a file in a directory, or zero. before
+// is the tree at since.
+func (r *replayer) lastWriteIn(ctx context.Context, directory int64, before stardust.Tree, since int64) (last int64, _ error) {
+	for t, err := range r.from.Transactions(since + 1) {
 		if err != nil {
 			return 0, err
 		}
@@ -258,9 +299,9 @@ func (s *commitStep) keptBranchOf(c *change) (string, error) {
 
 // pathIfExists returns the path of a node. It returns "" for a missing node, for the entity zero, and with an error.
 func pathIfExists(in stardust.Tree, entity int64) (string, error) {
-	at, err := pathOf(in, entity)
+	at, err := pathOf(in, max(entity, 0))
 	switch {
-	case entity == 0, errors.Is(err, stardust.StatusNotFound) && !isForgotten(err):
+	case entity <= 0, reads.IsAbsent(err):
 		return "", nil
 	case err != nil:
 		return "", err

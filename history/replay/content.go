@@ -1,16 +1,15 @@
 package replay
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
-	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // uploadContent publishes the content that the target lacks.
@@ -19,7 +18,7 @@ func (s *commitStep) uploadContent(ctx context.Context) error {
 	var digests []stardust.Digest
 	for _, c := range s.changes {
 		isNew := c.after != nil && c.after.Kind == stardust.KindFile && c.now == nil
-		needed := isNew || c.isRewritten()
+		needed := isNew || c.isRewritten() || c.isRejoined && c.after.Kind == stardust.KindFile
 		if needed && c.leftOut == "" {
 			needing, digests = append(needing, c), append(digests, c.after.Digest)
 		}
@@ -36,7 +35,7 @@ func (s *commitStep) uploadContent(ctx context.Context) error {
 // updateNodes gives the nodes that the target had their new content and attributes.
 func (s *commitStep) updateNodes(context.Context) error {
 	for _, c := range s.changes {
-		if c.after == nil || c.now == nil || c.made || c.leftOut != "" {
+		if c.after == nil || c.now == nil || c.made || c.leftOut != "" || c.isSetAside {
 			continue
 		}
 		if err := s.updateNode(c); err != nil {
@@ -50,47 +49,98 @@ func (s *commitStep) updateNodes(context.Context) error {
 }
 
 func (s *commitStep) updateNode(c *change) error {
-	before, err1 := attributesOf(s.before, c.before)
-	after, err2 := attributesOf(s.after, c.after)
-	now, err3 := attributesOf(s.target.Tree, s.target.withCommittedEntity(c.now))
-	if err := errors.Join(err1, err2, err3); err != nil {
-		return err
+	committed := func(node *stardust.Record) attributes.Set {
+		return s.Attributes(s.target.Attributes(s.target.committedEntity(node)))
 	}
-	target := now
-	if c.isRewritten() && c.before != nil { // the time belongs to the content
-		before, target = withoutModTime(before), withoutModTime(maps.Clone(now))
+	stored := committed(c.now)
+	present := stored
+	if c.replaced != nil {
+		present = committed(c.replaced)
 	}
-	want, clash := mergeMembers(before, after, target)
-	// If both sides created the node, the target's attributes stand, and that is no conflict.
-	c.dropped = c.dropped || clash && c.before != nil
-	if !c.isRewritten() && maps.EqualFunc(want, now, sameValue) {
-		return nil
-	}
+	merged := s.mergeAttributes(c, present)
 	digest := c.now.Digest
-	if c.isRewritten() {
+	if c.bringsContent() {
 		digest = c.after.Digest
 	}
-	for name := range now {
-		if _, stays := want[name]; !stays {
-			want[name] = nil
-		}
+	if s.Err != nil || digest == c.now.Digest && c.replaced == nil && merged.Equal(stored) {
+		return s.Err
 	}
-	attributes, err := toDocument(want)
-	if err != nil {
-		return err
+	for name := range stored {
+		merged[name] = merged[name] // nil removes the attribute
 	}
-	path, err := s.target.path(slotOf(c.now))
-	if err != nil {
+	document, errDocument := stardust.Parse(merged.JSON(), stardust.JSON)
+	path, errPath := s.target.path(reads.SlotOf(c.now))
+	if err := cmp.Or(errDocument, errPath); err != nil {
 		return err
 	}
 	if c.now.Kind == stardust.KindDirectory {
-		return s.target.batchForEdit().Mkdir(path, &stardust.MkdirOptions{Attributes: attributes})
+		return s.target.batchForEdit().Mkdir(path, &stardust.MkdirOptions{Attributes: document})
 	}
-	return s.target.batchForEdit().PutPublished(path, digest, &stardust.PutOptions{Attributes: attributes})
+	return s.target.batchForEdit().PutPublished(path, digest, &stardust.PutOptions{Attributes: document})
 }
 
-// attributeFile has a node's permissions, times and owner.
-const attributeFile = "stardust/file"
+// mergeAttributes returns the attributes that a node of the target has after a change, and records the clashes.
+//
+// Each attribute that the source's commit has changed is decided by its common, the target's own and the source's
+// value. The values before the commit would not do: if both sides gave one label and the source takes its own back,
+// the target's would go too.
+func (s *commitStep) mergeAttributes(c *change, present attributes.Set) attributes.Set {
+	before, after := s.attributesOf(c.beforeIn, c.before), s.attributesOf(s.after, c.after)
+	m := attributes.Merge{Base: before, Wanted: after, Present: maps.Clone(present), Descends: true}
+	c.mergedAttributes = attributes.DifferingNames(before, after)
+	if c.isRejoined {
+		c.mergedAttributes = attributes.NamesIn(before, after, present)
+	}
+	if c.theirs.now != nil && s.adjust == nil {
+		common, theirs := s.attributesOf(s.base, c.theirs.was), s.attributesOf(s.theirs, c.theirs.now)
+		for _, name := range c.mergedAttributes {
+			m.Base.Put(name, common[name])
+			m.Present.Put(name, theirs[name])
+		}
+	}
+	content := attributes.CommonContent
+	switch {
+	case c.theirs.rewritten, c.theirs.made && c.after.Kind == stardust.KindFile:
+		content = attributes.PresentContent
+	case c.bringsContent():
+		content = attributes.WantedContent
+	}
+	merged, clashes := m.Result(content)
+	for _, name := range clashes {
+		// Two machines give a node that both have made their own owner and mode.
+		if name != attributes.NameFile || c.before != nil && !c.isMadeByBoth {
+			c.clashes = append(c.clashes, Conflict{Attribute: name, Value: string(after[name]), OtherValue: string(m.Present[name])})
+		}
+	}
+	return merged
+}
+
+// leaveOutAttributes records a clash for each setting that a change gives a node which stays as the target has it.
+func (s *commitStep) leaveOutAttributes(c *change) {
+	before, after := s.attributesOf(c.beforeIn, c.before), s.attributesOf(s.after, c.after)
+	var present attributes.Set
+	if c.now != nil {
+		present = s.Attributes(s.target.Attributes(s.target.committedEntity(c.now)))
+	}
+	c.mergedAttributes = attributes.DifferingNames(before, after)
+	for _, name := range c.mergedAttributes {
+		settings := func(all attributes.Set) attributes.Set {
+			return attributes.Set{name: all[name]}.WithoutNulls().Settings()
+		}
+		isAsInCommon := c.now == nil && settings(after).Equal(settings(s.attributesOf(s.base, c.common)))
+		if !settings(after).Equal(settings(before)) && !settings(after).Equal(settings(present)) && !isAsInCommon {
+			c.clashes = append(c.clashes, Conflict{Attribute: name, Value: string(after[name]), OtherValue: string(present[name])})
+		}
+	}
+}
+
+// attributesOf returns the attributes that were written to a node, which may be nil. The set is never nil.
+func (r *replayer) attributesOf(tree stardust.Tree, node *stardust.Record) attributes.Set {
+	if node == nil {
+		return make(attributes.Set)
+	}
+	return r.Attributes(tree.Attributes(node.Entity))
+}
 
 // attributesOfNew returns the attributes of a node that is to be created. If its directory is gone, the node loses
 // all permissions for group and others, since the directory may have been what kept it private.
@@ -98,100 +148,15 @@ func (s *commitStep) attributesOfNew(c *change, isParentMissing bool) (*stardust
 	if !isParentMissing {
 		return s.after.AttributesToCopy(c.entity, true)
 	}
-	all, err := attributesOf(s.after, c.after)
-	if err != nil {
-		return nil, err
-	}
+	all := s.attributesOf(s.after, c.after)
 	kept, err := s.after.FileAttributes(c.entity)
-	if file := membersOf(all[attributeFile]); err == nil && kept.HasMode && file != nil {
+	if err := cmp.Or(s.Err, err); err != nil {
+		return nil, err
+	}
+	file := attributes.MembersOf(all[attributes.NameFile])
+	if kept.HasMode && file != nil {
 		file["mode"], _ = json.Marshal(fmt.Sprintf("%04o", uint32(kept.Mode.Perm()&0o700))) // a string cannot fail to marshal
-		all[attributeFile], err = json.Marshal(file)
+		all[attributes.NameFile] = file.JSON()
 	}
-	if err != nil {
-		return nil, err
-	}
-	return toDocument(all)
-}
-
-// jsonMembers holds the members of a JSON object. A nil value is written as null.
-type jsonMembers map[string]json.RawMessage
-
-// membersOf returns the members of a JSON object, or nil for any other value.
-func membersOf(value json.RawMessage) (m jsonMembers) {
-	if json.Unmarshal(value, &m) != nil {
-		return nil
-	}
-	return m
-}
-
-func sameValue(a, b json.RawMessage) bool { return bytes.Equal(a, b) }
-
-func toDocument(m jsonMembers) (*stardust.Document, error) {
-	text, err := json.Marshal(m)
-	if err != nil {
-		return nil, err
-	}
-	return stardust.Parse(text, stardust.JSON)
-}
-
-// attributesOf returns the attributes that were written to a node, which may be nil.
-func attributesOf(tree stardust.Tree, node *stardust.Record) (jsonMembers, error) {
-	if node == nil {
-		return nil, nil
-	}
-	all, err := tree.Attributes(node.Entity)
-	if err != nil {
-		return nil, err
-	}
-	text, err := all.JSON()
-	m := membersOf(text)
-	maps.DeleteFunc(m, func(name string, _ json.RawMessage) bool { return strings.HasPrefix(name, "stardust/object/") })
-	return m, err
-}
-
-// memberTime is the time of modification in attributeFile. It goes with the content, and both sides change a
-// directory's time whenever they add to it, so it is never a conflict.
-const memberTime = "mtime"
-
-// withoutModTime removes the time of modification from a node's attributes, and returns them.
-func withoutModTime(all jsonMembers) jsonMembers {
-	file := membersOf(all[attributeFile])
-	delete(file, memberTime)
-	delete(all, attributeFile)
-	if len(file) > 0 {
-		all[attributeFile], _ = json.Marshal(file) // valid JSON cannot fail to marshal
-	}
-	return all
-}
-
-// mergeMembers is a three-way merge: it applies to now the changes from before to after. A member that now has changed
-// differently keeps its value, and sets clash.
-func mergeMembers(before, after, now jsonMembers) (result jsonMembers, clash bool) {
-	result = jsonMembers{}
-	maps.Copy(result, now)
-	changed := jsonMembers{}
-	maps.Copy(changed, after)
-	for name := range before {
-		changed[name] = after[name]
-	}
-	for name, value := range changed {
-		ours, theirs := membersOf(value), membersOf(now[name])
-		switch {
-		case sameValue(value, before[name]), sameValue(value, now[name]):
-		case sameValue(now[name], before[name]), name == memberTime && before != nil:
-			result[name] = value
-		case ours != nil && theirs != nil:
-			base := membersOf(before[name])
-			if base == nil && before != nil && name == attributeFile { // both gave the node its first time
-				base = jsonMembers{}
-			}
-			inner, innerClash := mergeMembers(base, ours, theirs)
-			result[name], _ = json.Marshal(inner) // valid JSON cannot fail to marshal
-			clash = clash || innerClash
-		default:
-			clash = true
-		}
-	}
-	maps.DeleteFunc(result, func(_ string, value json.RawMessage) bool { return value == nil })
-	return result, clash
+	return stardust.Parse(all.JSON(), stardust.JSON)
 }

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // conflictName returns a name of at most longest bytes for the source's side of a conflict.
@@ -18,7 +20,7 @@ func conflictName(name string, longest int) string {
 
 // isMovedOrCreated reports whether the source created a node, or gave it another parent or name.
 func (c *change) isMovedOrCreated() bool {
-	return c.before == nil || c.before.Parent != c.after.Parent || c.before.Name != c.after.Name
+	return c.before == nil || c.isRejoined || c.before.Parent != c.after.Parent || c.before.Name != c.after.Name
 }
 
 // isRewritten reports whether the source gave a file new content.
@@ -26,9 +28,18 @@ func (c *change) isRewritten() bool {
 	return c.after != nil && c.after.Kind == stardust.KindFile && (c.before == nil || c.before.Digest != c.after.Digest)
 }
 
+// bringsContent reports whether the source gave a file new content, and has not merely taken back its own change of a file
+// that the target has rewritten.
+func (c *change) bringsContent() bool {
+	if c.theirs.rewritten && c.after.Digest == c.theirs.was.Digest {
+		return false
+	}
+	return c.isRewritten()
+}
+
 // isRewrittenByBoth reports whether both sides gave a file new content, and not the same.
 func (c *change) isRewrittenByBoth() bool {
-	if !c.isRewritten() || c.now.Digest == c.after.Digest {
+	if !c.isRewritten() || !c.bringsContent() || c.now.Digest == c.after.Digest {
 		return false
 	}
 	return c.theirs.made || c.theirs.rewritten || c.before == nil || c.now.Digest != c.before.Digest
@@ -39,13 +50,13 @@ func (c *change) isRewrittenByBoth() bool {
 // sees them there.
 func (s *commitStep) parkMovedNodes(context.Context) error {
 	for _, c := range s.changes {
-		if c.now == nil || c.after == nil || c.leftOut != "" || !c.isMovedOrCreated() || c.isRewrittenByBoth() || c.theirs.made || c.theirs.moved {
+		if c.now == nil || c.after == nil || c.leftOut != "" || c.isSetAside || !c.isMovedOrCreated() || c.isRewrittenByBoth() || c.theirs.made || c.theirs.moved {
 			continue
 		}
 		exists, err := s.willHaveDirectory(c.after.Parent)
 		if exists {
-			c.parked = new(slotOf(c.now))
-			c.now, err = s.target.move(c.now, slot{name: conflictName(c.now.Name, stardust.MaxNameLength)})
+			c.parked = new(reads.SlotOf(c.now))
+			c.now, err = s.target.move(c.now, reads.Slot{Name: conflictName(c.now.Name, stardust.MaxNameLength)})
 		}
 		if err != nil {
 			return err
@@ -97,13 +108,18 @@ func (s *commitStep) placeNode(c *change) error {
 	}
 	c.positioned = true
 	switch {
-	case c.now == nil && c.before != nil && c.after.Kind != stardust.KindFile:
-		c.conflict = c.isMovedOrCreated() // the target has removed the directory with all its contents
-		return nil
+	case c.now == nil && c.before == nil:
+		return s.createNode(c, "")
+	case c.now == nil && c.after.Kind != stardust.KindFile: // the target has removed the directory with all its contents
+		s.leaveOutAttributes(c)
+		if c.isMovedOrCreated() && !s.isInCommonPlace(c) {
+			c.conflict = KindRemoved
+		}
+	case c.now == nil && s.isAsInCommon(c):
 	case c.now == nil:
-		return s.createNode(c, c.before != nil)
+		return s.createNode(c, KindRemoved)
 	case c.isRewrittenByBoth():
-		return s.createNode(c, true)
+		return s.createNode(c, KindContent)
 	case c.isMovedOrCreated():
 		return s.moveNode(c)
 	}
@@ -112,8 +128,8 @@ func (s *commitStep) placeNode(c *change) error {
 
 // destination returns the name and directory that a node should get in the target, and the node that has that name
 // now. If the directory is gone, it returns the root instead.
-func (s *commitStep) destination(c *change) (to slot, isParentMissing bool, occupant *stardust.Record, err error) {
-	to.name = c.after.Name
+func (s *commitStep) destination(c *change) (to reads.Slot, isParentMissing bool, occupant *stardust.Record, err error) {
+	to.Name = c.after.Name
 	if entity := c.after.Parent; entity != 0 {
 		if err := s.placeNode(s.bySource[entity]); err != nil {
 			return to, false, nil, err
@@ -122,34 +138,54 @@ func (s *commitStep) destination(c *change) (to slot, isParentMissing bool, occu
 		if err != nil || directory == nil {
 			return to, true, nil, err
 		}
-		to.parent = directory.Entity
+		to.Parent = directory.Entity
 	}
 	occupant, err = s.target.nodeAt(to)
 	return to, false, occupant, err
 }
 
-// createNode creates a node, unless the target has created an equal one. If asConflictCopy is true,
-// the node gets the name of a conflict copy.
-func (s *commitStep) createNode(c *change, asConflictCopy bool) error {
+// createNode creates a node, unless the target has created an equal one. If conflict is not empty, it is the
+// [Conflict.Kind] for which the node gets the name of a conflict copy.
+func (s *commitStep) createNode(c *change, conflict string) error {
 	to, isParentMissing, occupant, err := s.destination(c)
 	if err != nil {
 		return err
 	}
-	if occupant != nil && occupant.Kind == c.after.Kind && occupant.Digest == c.after.Digest {
-		c.before, c.now, s.nodes[c.entity] = nil, occupant, occupant.Entity
-		c.made = occupant.Entity < 0
-		return nil
+	isEqual := occupant != nil && occupant.Kind == c.after.Kind && occupant.Digest == c.after.Digest
+	if isEqual && !s.ourBranches[c.entity] && !s.theirBranches[occupant.Entity] {
+		s.joinEqualNode(c, occupant)
+		return s.Err
 	}
-	c.conflict = asConflictCopy || isParentMissing || occupant != nil
-	if c.conflict {
-		to.name = conflictName(to.name, stardust.MaxNameLength)
+	switch {
+	case conflict != "":
+		c.conflict, c.other, c.isCopy = conflict, c.now, true
+		c.original = s.target.committedEntity(c.now)
+	case isParentMissing:
+		c.conflict = KindDirectory
+	case occupant != nil:
+		c.conflict, c.other = KindName, occupant
+	}
+	if c.conflict != "" {
+		to.Name = conflictName(to.Name, stardust.MaxNameLength)
 	}
 	return s.createNodeAt(c, to, isParentMissing)
 }
 
+// joinEqualNode makes a node of the target the counterpart of a new one with the same place and content.
+func (s *commitStep) joinEqualNode(c *change, equal *stardust.Record) {
+	c.before, c.now, c.made = nil, equal, equal.Entity < 0
+	s.setCounterpart(c.entity, equal.Entity)
+	if s.adjust == nil {
+		var err error
+		c.theirs, err = s.targetChange(equal.Entity)
+		s.Fail(err)
+		c.isMadeByBoth = c.theirs.made
+	}
+}
+
 // createNodeAt creates a node under a name that is free. isParentMissing says that the node's own
 // directory is missing in the target.
-func (s *commitStep) createNodeAt(c *change, to slot, isParentMissing bool) error {
+func (s *commitStep) createNodeAt(c *change, to reads.Slot, isParentMissing bool) error {
 	attributes, err := s.attributesOfNew(c, isParentMissing)
 	if err != nil {
 		return err
@@ -158,7 +194,8 @@ func (s *commitStep) createNodeAt(c *change, to slot, isParentMissing bool) erro
 	if err != nil {
 		return err
 	}
-	c.made, s.nodes[c.entity] = true, c.now.Entity
+	c.made = true
+	s.setCounterpart(c.entity, c.now.Entity)
 	return nil
 }
 
@@ -168,16 +205,17 @@ func (s *commitStep) moveNode(c *change) error {
 	if err != nil || occupant != nil && occupant.Entity == c.now.Entity {
 		return err
 	}
-	if isParentMissing {
+	switch {
+	case c.theirs.moved && s.isInCommonPlace(c):
+		return nil
+	case isParentMissing:
 		return s.cancelMove(c)
-	}
-	if c.theirs.made || c.theirs.moved {
+	case c.theirs.made || c.theirs.moved:
 		c.dropped = true
 		return nil
-	}
-	c.conflict = occupant != nil
-	if c.conflict {
-		to.name = conflictName(to.name, stardust.MaxNameLength)
+	case occupant != nil:
+		c.conflict, c.other = cmp.Or(c.conflict, KindName), cmp.Or(c.other, occupant)
+		to.Name = conflictName(to.Name, stardust.MaxNameLength)
 	}
 	c.now, err = s.target.move(c.now, to)
 	if errors.Is(err, errIntoItself) { // the target has moved the directory into the node
@@ -189,12 +227,12 @@ func (s *commitStep) moveNode(c *change) error {
 // cancelMove returns a node that cannot be moved to its old name. If that name is taken or its directory is gone, the node
 // stays parked in the root.
 func (s *commitStep) cancelMove(c *change) error {
-	c.conflict = true
+	c.conflict, c.other = KindMove, nil
 	if c.parked == nil {
 		return nil
 	}
-	if c.parked.parent != 0 {
-		directory, err := s.target.node(c.parked.parent)
+	if c.parked.Parent != 0 {
+		directory, err := s.target.node(c.parked.Parent)
 		if directory == nil {
 			return err
 		}

@@ -182,7 +182,7 @@ func Purges(ctx context.Context, from, to *stardust.DB, common int64) (*Report, 
 	if err == nil {
 		err = r.reportCopiesOfPurged(ctx)
 	}
-	return r.report, err
+	return r.report, cmp.Or(err, r.finishConflicts(ctx))
 }
 
 // repeatPurges repeats the source's purges in the target, as one purge (step 2).

@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/backups"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
@@ -34,54 +35,6 @@ type Report struct {
 	Older []Backup
 }
 
-// Conflict is something that both databases changed. The target's version keeps its name.
-type Conflict struct {
-	// Name is a path in the source, which begins with a slash, or a tag.
-	Name string `json:"name"`
-	// Tag says that it is a tag.
-	Tag bool `json:"tag,omitempty"`
-	// KeptAs is the path or tag of the source's version in the target. It is empty for a change
-	// that was left out: a removal, a move, an attribute, or a tag of a forgotten revision.
-	KeptAs string `json:"keptAs,omitempty"`
-	// Reason is empty, or one of the reasons below.
-	Reason string `json:"reason,omitempty"`
-}
-
-// LeftOut reports whether the source's side of the conflict is in the source only.
-func (c Conflict) LeftOut() bool {
-	return c.KeptAs == "" && !slices.Contains([]string{ReasonErased, ReasonSpared, ReasonExpired, ReasonUnproven, ReasonBackup, ReasonMaybeExcluded}, c.Reason)
-}
-
-// The reasons why a replay leaves something out, other than that both changed a node or a tag.
-const (
-	// ReasonPurged: the target has purged it, its path or its directory.
-	ReasonPurged = "purged"
-	// ReasonErased: the target gave new content to a file that the source has purged. The repeated purge
-	// erased that too, since it may still have what was to be erased. The name is the target's.
-	ReasonErased = "erased"
-	// ReasonSpared: the target made or moved another file at a path that the source has purged, or
-	// beneath it. The repeated purge left that file. The name is the target's.
-	ReasonSpared = "spared"
-	// ReasonUnproven: one side may have purged it, but that side's record does not say. The replay has kept it.
-	ReasonUnproven = "unproven"
-	// ReasonBackup: the target has changed it too, and that version stays. The revision of the source's backup has the other.
-	ReasonBackup = "backup"
-	// ReasonMaybeExcluded: the newest backup lacks it, but does not record whether its import excluded it. The replay has kept it.
-	ReasonMaybeExcluded = "maybe_excluded"
-	// ReasonTransaction: it is part of a [stardust.Batch] of which nothing was applied, since some of it
-	// met a conflict. KeptAs has the content that it wrote, if any.
-	ReasonTransaction = "transaction"
-	// ReasonExpired: the source is a partial file that lacks its content, and the bucket has forgotten that.
-	ReasonExpired = "expired"
-	// ReasonPolicy: both changed the retention policy of one path. The name is that path, or the root for the general policy.
-	ReasonPolicy = "policy"
-	// ReasonBranch: it is a branch or the tag of one, and stays as the target has it. The source's change would have made
-	// later merges skip work, or remove files.
-	ReasonBranch = "branch"
-	// ReasonPartlyRemoved: the source removed the directory. It stays, with only what the target has changed in it.
-	ReasonPartlyRemoved = "partly_removed"
-)
-
 // Commits repeats in to what from has committed after the last revision that both have, with
 // messages, authors, runs, tags and the retention policy. A run keeps its time; other commits get the present
 // one. Forgetting is not repeated, but a purge is, and nothing that to has purged comes back.
@@ -92,13 +45,13 @@ const (
 // have changed there. Attributes, and the files that an import excludes, have the changes of both sides.
 // The report's Older names the other side's revision.
 //
-// Otherwise only a purge undoes what the target has changed. Nodes are followed through moves on either side. A
-// file whose content the target has changed too, or a node whose name is taken, is kept beside it as
+// Otherwise only a purge undoes what the target has changed. Nodes are followed through moves, saves and undos on either
+// side. A file whose content the target has changed too, or a node whose name is taken, is kept beside it as
 // NAME.conflict-XXXXXXXX, or in the root if its directory is gone. Where both moved a node or changed
-// an attribute, or the source removed what the target changed, the source's change is left out. Only a
-// time of modification is always the source's. Each of these is a [Conflict].
+// an attribute, or the source removed what the target changed, the source's change is left out. A time of
+// modification goes with the content. Each of these is a [Conflict], unless a later commit of the source settles it.
 //
-// A [stardust.Batch] is repeated whole or not at all; see [ReasonTransaction].
+// A [stardust.Batch] and a merge are repeated whole or not at all; see [ReasonTransaction] and [ReasonMerge].
 //
 // The common revision is the base from which changes are told. One of the two must be able to read
 // it, and it must be from if that has purged since. Otherwise Commits changes nothing, and returns
@@ -119,12 +72,12 @@ func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report,
 func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnamed []stardust.Digest) (*Report, error) {
 	r := newReplayer(from, to, common)
 	steps := []func(context.Context) error{
-		r.findBase, r.findTargetTags, r.findImports, r.findTargetPurge, r.repeatPurges, r.findTargetSwaps, r.findBackups,
-		r.findBranches, r.replayPolicies, r.replayAll, r.setWaitingTags, r.addClosingCommit,
-		r.reportOlderBackups, r.reportCopiesOfPurged,
+		r.findBase, r.findTargetTags, r.findTagRecords, r.findImports, r.findTargetPurge, r.repeatPurges, r.findTargetSwaps,
+		r.startFollowing, r.findBackups, r.findBranches, r.replayPolicies, r.replayAll, r.setWaitingTags, r.addClosingCommit,
+		r.reportOlderBackups, r.reportCopiesOfPurged, r.finishConflicts,
 	}
 	for _, step := range steps {
-		if err := step(ctx); err != nil {
+		if err := cmp.Or(step(ctx), r.Err); err != nil {
 			return r.report, err
 		}
 	}
@@ -138,7 +91,8 @@ func newReplayer(from, to *stardust.DB, common int64) *replayer {
 		nodes: make(map[int64]int64), revisions: make(map[int64]int64),
 		reported: make(map[Conflict]bool), targetPurge: new(tree.Purge), backups: make(map[int64]*backups.Commit),
 		partlyPurged: make(map[int64]bool), agreed: make(map[int64]bool), purgedContent: make(map[stardust.Digest]bool),
-		differs: make(map[int64]bool), copies: make(map[int64]bool), names: make(map[int64]map[readset.Name]string), origins: make(map[int64]int64),
+		differs: make(map[int64]bool), copies: make(map[int64]bool), names: make(map[int64]map[readset.Name]string),
+		open: make(map[int64]map[conflictKey]*openConflict), identities: newIdentities(),
 	}
 }
 
@@ -159,6 +113,7 @@ func OnlyRuns(db *stardust.DB, after int64) (only bool) {
 
 // replayer holds the state of one replay from a source database to a target.
 type replayer struct {
+	reads.Keeper
 	from, to *stardust.DB
 	common   int64
 	applied  int64 // the source's last revision whose tree was replayed
@@ -182,14 +137,16 @@ type replayer struct {
 	nodes, revisions map[int64]int64
 	// targetTags maps each tag that the target has changed to the name under which the source's tag is kept.
 	targetTags map[string]string
-	// reported has the conflicts that are in the report already.
-	reported map[Conflict]bool
+	// conflicts has all conflicts so far, in their order. open has those that a later commit can settle, by the source's
+	// node, and reported has the others.
+	conflicts []*openConflict
+	open      map[int64]map[conflictKey]*openConflict
+	reported  map[Conflict]bool
 	// differs has the source's nodes that have met a conflict. copies has those that were kept as conflict copies.
 	differs, copies map[int64]bool
-	// origins has the first entity of each node that a swap in the target has made anew.
-	origins map[int64]int64
-	// reads is the read set of the batches that the next step replays, or nil if it replays none.
-	reads *readset.Set
+	// readSet is what the batches of the next step have read, or nil if it replays none.
+	readSet *readset.Set
+	pending pendingBatches
 	// names caches the results of namesInTarget, by directory.
 	names map[int64]map[readset.Name]string
 
@@ -202,7 +159,9 @@ type replayer struct {
 	// imports lists the source's imports.
 	imports tree.Imports
 
+	identities
 	branchState
+	tagRecords
 
 	// backups has the source's imports that are whole states, by revision. restorer is nil if there are none.
 	backups  map[int64]*backups.Commit
@@ -214,14 +173,6 @@ type replayer struct {
 	adjust func(*Change) error
 	// agreed has the target's nodes whose changes came from the source, and so are no conflicts.
 	agreed map[int64]bool
-}
-
-// addConflict reports a conflict once, however many commits meet it.
-func (r *replayer) addConflict(c Conflict) {
-	if !r.reported[c] {
-		r.reported[c] = true
-		r.report.Conflicts = append(r.report.Conflicts, c)
-	}
 }
 
 // replayAll replays each commit that stands alone, and each sequence of commits of one run.
@@ -344,7 +295,7 @@ func (r *replayer) replayCommit(ctx context.Context, t *stardust.Transaction) er
 	ctx = commit.WithBurst(stardust.WithAuthor(ctx, t.Author()), t.Burst())
 	err := r.recordReads(t)
 	if err == nil && !t.Forgotten {
-		err = r.replayTree(ctx, t)
+		err = cmp.Or(r.replayTree(ctx, t), r.mapRevision(t.ID)) // a tag may name its own commit
 		r.report.Commits++
 	}
 	if err == nil {

@@ -1,6 +1,7 @@
 package replay_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,12 @@ func must[T any](v T, err error) T {
 
 func open(t *testing.T) *stardust.DB {
 	t.Helper()
-	db := must(stardust.Open(filepath.Join(need.FastDir(t), "db"), &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}))
+	return openFile(t, filepath.Join(need.FastDir(t), "db"))
+}
+
+func openFile(t *testing.T, file string) *stardust.DB {
+	t.Helper()
+	db := must(stardust.Open(file, &stardust.Options{Plugins: stardust.Plugins{Objects: &stardust.ObjectsPlugin{}}}))
 	t.Cleanup(func() { _ = db.Close() })
 	return db
 }
@@ -62,6 +68,14 @@ func do(db *stardust.DB, step string) error {
 		if err == nil {
 			err = db.SetTag(context.Background(), words[1], merged.At)
 		}
+	case words[0] == "fork": // of /d or another directory, with an automatic tag
+		_, err = history.Branch(context.Background(), db, cmp.Or(words[2], "d"), words[1], "")
+	case words[0] == "publish": // into /d or another directory, from the last merge on
+		_, err = history.Merge(context.Background(), db, words[1], cmp.Or(words[2], "d"), history.MergeOptions{})
+	case words[0] == "discard":
+		_, err = history.DeleteBranch(context.Background(), db, words[1], nil)
+	case words[0] == "undo":
+		err = history.Undo(context.Background(), db, must(history.ResolveUndo(context.Background(), db, history.Latest, "")), nil)
 	case words[0] == "untag":
 		err = db.RemoveTag(context.Background(), words[1])
 	case words[0] == "forget":
@@ -172,7 +186,7 @@ func TestBothSidesAreKept(t *testing.T) {
 		"a directory is gone":      {"put d/n 1; put d/g 2", "rm d", "f=0 g~=2 n~=1", 2},
 		"moved there":              {"put d/g 1; put d/n 2", "mv d e", "e/ e/g=1 e/n=2 f=0", 0},
 		"moved here":               {"mv d e/d", "put d/g 1", "e/ e/d/ e/d/g=1 f=0", 0},
-		"moved onto a change":      {"put t 1; mv t f", "put f 2", "d/ d/g=0 f~=1 f=2", 2},
+		"moved onto a change":      {"put t 1; mv t f", "put f 2", "d/ d/g=0 f~=1 f=2", 1},
 		"moved into each other":    {"mv d e/d", "mv e d/e", "d/ d/e/ d/g=0 f=0", 1},
 		"attributes":               {"patch f {my {a 1}}; patch d {my {a 1}}", "patch f {my {b 2}}; put f 3", "d/g=0 d/my:{a:1} f=3my:{a:1,b:2}", 0},
 		"one attribute":            {"patch f {my {a 1 b 1}}", "patch f {my {a 2}}", "d/ d/g=0 f=0my:{a:2,b:1}", 1},
@@ -182,9 +196,9 @@ func TestBothSidesAreKept(t *testing.T) {
 		"moved and removed whole":  {"rm d", "mv d e", "e/ e/g=0 f=0", 1},
 		"moved and emptied":        {"rm d/g", "mv d e", "e/ f=0", 0},
 		"removed and patched":      {"rm f; rm d", "patch f {my {a 1}}; patch d {my {a 1}}", "d/my:{a:1} f=0my:{a:1}", 2},
-		"the same, then removed":   {"put n 1; put f 1; rm n; rm f", "put n 1; put f 1", "d/ d/g=0 f=1 n=1", 2},
+		"the same, then removed":   {"put n 1; put f 1; rm n; rm f", "put n 1; put f 1", "d/ d/g=0 f=1 n=1", 1},
 		"the same, then changed":   {"put n 1; put f 1; put n 2; put f 2", "put n 1; put f 1", "d/ d/g=0 f~=2 f=1 n~=2 n=1", 2},
-		"the same, then moved":     {"put e/a 1; mv e h", "put e/b 2", "d/ d/g=0 e/ e/a=1 e/b=2 f=0", 1},
+		"the same, then moved":     {"put e/a 1; mv e h", "put e/b 2", "d/ d/g=0 e/ e/b=2 f=0 h/ h/a=1", 0},
 		"purged and restored":      {"mv f h; rm h; put h 0; put h 1", "purge f", "d/ d/g=0", 1},
 		"restored with its folder": {"mv d e; rm e; put e/g 0; put g 0", "purge d", "e/ f=0 g=0", 2},
 		"purged here and filled":   {"purge d", "put d/e/n 1; mv f d/f; put m 2", "d/ d/e/ d/e/n=1 d/f=0 m=2", 2},

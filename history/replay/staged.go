@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/reads"
 )
 
 // editsPerCommit is the number of edits after which the replay of several forgotten commits makes a
@@ -27,23 +28,17 @@ type stagedTree struct {
 	message            string
 	hasRecordedMessage bool
 
-	nodes map[int64]*stardust.Record // the created, moved and removed nodes, by entity; nil if removed
-	names map[slot]*stardust.Record  // the created and moved nodes, by parent and name
+	nodes map[int64]*stardust.Record      // the created, moved and removed nodes, by entity; nil if removed
+	names map[reads.Slot]*stardust.Record // the created and moved nodes, by parent and name
 	// waiting maps a created or moved node to the index of its uncommitted edit. made maps it to its entity after the
 	// commit.
 	waiting map[int64]int
 	made    map[int64]int64
 }
 
-// slot is a name in a directory.
-type slot struct {
-	parent int64
-	name   string
-}
-
 func newStagedTree(tree stardust.Tree) *stagedTree {
 	return &stagedTree{
-		Tree: tree, nodes: make(map[int64]*stardust.Record), names: make(map[slot]*stardust.Record),
+		Tree: tree, nodes: make(map[int64]*stardust.Record), names: make(map[reads.Slot]*stardust.Record),
 		waiting: make(map[int64]int), made: make(map[int64]int64),
 	}
 }
@@ -85,26 +80,27 @@ func (t *stagedTree) close() {
 // node returns the node of an entity, or nil.
 func (t *stagedTree) node(entity int64) (*stardust.Record, error) {
 	r, edited := t.nodes[entity]
-	if edited {
+	if edited || entity <= 0 {
 		return r, nil
 	}
 	return recordOrNil(t.Get(entity))
 }
 
-// withCommittedEntity returns a copy of r in which a provisional entity is replaced by the committed one.
-func (t *stagedTree) withCommittedEntity(r *stardust.Record) *stardust.Record {
-	known := *r
-	known.Entity = cmp.Or(t.made[r.Entity], r.Entity)
-	return &known
+// committedEntity returns a node's entity after the last commit, or zero for nil.
+func (t *stagedTree) committedEntity(r *stardust.Record) int64 {
+	if r == nil {
+		return 0
+	}
+	return cmp.Or(t.made[r.Entity], r.Entity)
 }
 
 // nodeAt returns the node that has a name, or nil.
-func (t *stagedTree) nodeAt(at slot) (*stardust.Record, error) {
+func (t *stagedTree) nodeAt(at reads.Slot) (*stardust.Record, error) {
 	r := t.names[at]
-	if r != nil || at.parent < 0 {
+	if r != nil || at.Parent < 0 {
 		return r, nil
 	}
-	r, err := recordOrNil(t.Lookup(cmp.Or(t.made[at.parent], at.parent), at.name))
+	r, err := recordOrNil(t.Lookup(cmp.Or(t.made[at.Parent], at.Parent), at.Name))
 	if r == nil || t.isMovedOrRemoved(r.Entity) {
 		return nil, err
 	}
@@ -118,9 +114,9 @@ func (t *stagedTree) isMovedOrRemoved(entity int64) bool {
 }
 
 // path returns the path of a name in a directory.
-func (t *stagedTree) path(at slot) (string, error) {
-	names := []string{at.name}
-	for entity := at.parent; entity != 0; {
+func (t *stagedTree) path(at reads.Slot) (string, error) {
+	names := []string{at.Name}
+	for entity := at.Parent; entity != 0; {
 		r, err := t.node(entity)
 		if r == nil {
 			return "", cmp.Or(err, fmt.Errorf("directory %d is gone", entity))
@@ -131,22 +127,20 @@ func (t *stagedTree) path(at slot) (string, error) {
 	return "/" + strings.Join(names, "/"), nil
 }
 
-func slotOf(r *stardust.Record) slot { return slot{r.Parent, r.Name} }
-
 // setSlot records a node's new parent and name.
-func (t *stagedTree) setSlot(r stardust.Record, at slot) *stardust.Record {
-	r.Parent, r.Name = at.parent, at.name
+func (t *stagedTree) setSlot(r stardust.Record, at reads.Slot) *stardust.Record {
+	r.Parent, r.Name = at.Parent, at.Name
 	t.nodes[r.Entity], t.names[at] = &r, &r
 	return &r
 }
 
 // create makes a node of the same kind and content as another.
-func (t *stagedTree) create(like stardust.Record, at slot, attributes *stardust.Document) (*stardust.Record, error) {
+func (t *stagedTree) create(like stardust.Record, at reads.Slot, attributes *stardust.Document) (*stardust.Record, error) {
 	path, err := t.path(at)
 	if err != nil {
 		return nil, err
 	}
-	like.Entity = -int64(len(t.nodes) + 1)
+	like.Entity = noEntity - int64(len(t.nodes)+1)
 	t.waiting[like.Entity] = t.edits
 	if like.Kind == stardust.KindFile {
 		err = t.batchForEdit().PutPublished(path, like.Digest, &stardust.PutOptions{New: true, Attributes: attributes})
@@ -161,8 +155,8 @@ func (t *stagedTree) create(like stardust.Record, at slot, attributes *stardust.
 var errIntoItself = errors.New("a directory cannot move into itself")
 
 // move gives a node a name that is free.
-func (t *stagedTree) move(r *stardust.Record, to slot) (*stardust.Record, error) {
-	old, errOld := t.path(slotOf(r))
+func (t *stagedTree) move(r *stardust.Record, to reads.Slot) (*stardust.Record, error) {
+	old, errOld := t.path(reads.SlotOf(r))
 	next, errNext := t.path(to)
 	if err := cmp.Or(errOld, errNext); err != nil {
 		return r, err
@@ -170,7 +164,7 @@ func (t *stagedTree) move(r *stardust.Record, to slot) (*stardust.Record, error)
 	if strings.HasPrefix(next, old+"/") {
 		return r, errIntoItself
 	}
-	delete(t.names, slotOf(r))
+	delete(t.names, reads.SlotOf(r))
 	t.waiting[r.Entity] = t.edits // a node that swaps names with others may get a new entity
 	return t.setSlot(*r, to), t.batchForEdit().Rename(old, next, &stardust.RenameOptions{New: true})
 }
@@ -181,7 +175,7 @@ func (t *stagedTree) remove(nodes []*stardust.Record, goes map[int64]bool) error
 		if goes[r.Parent] {
 			continue
 		}
-		path, err := t.path(slotOf(r))
+		path, err := t.path(reads.SlotOf(r))
 		if err == nil {
 			err = t.batchForEdit().Delete(path, &stardust.DeleteOptions{Recursive: true})
 		}
@@ -191,6 +185,8 @@ func (t *stagedTree) remove(nodes []*stardust.Record, goes map[int64]bool) error
 	}
 	for _, r := range nodes {
 		t.nodes[r.Entity] = nil
+		delete(t.names, reads.SlotOf(r))
+		delete(t.waiting, r.Entity)
 	}
 	return nil
 }

@@ -3,29 +3,48 @@ package replay
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
-	"strings"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
 // change is what a commit of the source did to one node. Nil records stand for absence.
 type change struct {
+	lineage
 	entity        int64
 	before, after *stardust.Record // in the source
+	beforeIn      stardust.Tree    // a tree that has before
 	now           *stardust.Record // in the target
 	theirs        changeInTarget   // what the target itself did to the node
 
-	positioned bool  // the node's name and directory are decided, or being decided
-	made       bool  // the step has created the node, with its content and attributes
-	parked     *slot // the node's old parent and name, while it waits in the root
-	conflict   bool
+	// heir is the entity for which the node waits, and predecessor the one that has waited for the node; see same.go.
+	heir, predecessor int64
+	// temporary is what the target had for an heir before it was joined, and replaced the node whose place that has taken.
+	temporary, replaced *stardust.Record
+	// isRejoined says that the node's whole state is decided anew, and not only its last change.
+	isRejoined bool
+
+	positioned bool        // the node's name and directory are decided, or being decided
+	made       bool        // the step has created the node, with its content and attributes
+	isRemoved  bool        // the step has removed the node
+	parked     *reads.Slot // the node's old parent and name, while it waits in the root
+	// mergedAttributes names the attributes that the step has decided.
+	mergedAttributes []string
+
+	// conflict is the [Conflict.Kind] by which the node is not where the source has it, or empty. other is then the
+	// target's own version, or nil.
+	conflict string
+	other    *stardust.Record
+	// clashes has a conflict for each attribute whose value is left out.
+	clashes []Conflict
 	// leftOut is why the node is not brought to the target, or empty.
 	leftOut string
-	// dropped says that part of the change was left out because the target changed the same thing.
+	// isSetAside says that the change is part of a batch which is left out.
+	isSetAside bool
+	// dropped says that the node stays as the target has it, although the source has moved it or is set aside.
 	dropped bool
 	// partlyRemoved says that a directory which the source has removed stays, but loses some of what was in it.
 	partlyRemoved bool
@@ -33,52 +52,54 @@ type change struct {
 	keptBranch string
 }
 
-func (c *change) conflicts() bool { return c.conflict || c.dropped || c.leftOut != "" }
+func (c *change) conflicts() bool {
+	return c.conflict != "" || c.dropped || c.leftOut != "" || len(c.clashes) > 0
+}
 
 // commitStep replays what one commit did to the tree, by comparing three states of each node: in the
 // source before and after the commit, and in the target.
 type commitStep struct {
 	*replayer
-	revision      int64         // of the commit, in the source
-	before, after stardust.Tree // the source's trees around the commit
-	target        *stagedTree
-	carried       *readset.Set // what the replayed batch has read, by the target's entities
+	pendingBatches
+	transaction     *stardust.Transaction
+	since, revision int64         // of before and after, in the source
+	before, after   stardust.Tree // the source's trees around the commit
+	target          *stagedTree
+	carried         *readset.Set // what the replayed batch has read, by the target's entities
 	// includesForgotten says that the step also replays forgotten commits, and so may be too large for one commit.
 	includesForgotten bool
-	// reason is the default Reason of the step's conflicts.
-	reason string
+	// keepsToEntities says that the step follows no node to another entity.
+	keepsToEntities bool
+	// keepsCopies says that the changes which are set aside leave conflict copies.
+	keepsCopies bool
+	// isTrial says that the step never commits. onNewCounterpart is then called before each change of nodes.
+	isTrial          bool
+	onNewCounterpart func(entity int64)
 
 	changes  []*change
 	bySource map[int64]*change
 	byTarget map[int64]*change
 	// skipped has the nodes whose changes the caller of a Stepper has left out, or that a restored backup brings.
 	skipped map[int64]bool
+	// newVacancies has the step's changes of vacancies. Nil stands for a filled one.
+	newVacancies map[int64]*vacancy
 }
 
 // phase is one stage in the replay of a commit, such as its removals or its moves.
 type phase func(context.Context) error
 
 func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) error {
-	s, err := r.newStep(ctx, t)
+	s, err := r.newStep(ctx, t, r.pending)
 	r.endRestoring()
+	if err == nil {
+		err = s.setAsideBatches(ctx, t)
+	}
 	if err != nil {
 		return err
-	}
-	together, clashes, err := s.checkBatchConflict(ctx, t)
-	if err != nil {
-		return err
-	}
-	if clashes {
-		r.beforeLastLeftOut = r.applied
 	}
 	r.applied = t.ID
-	s.target.together = together && !clashes
-	edits := s.mergePhases()
-	if clashes {
-		edits = []phase{s.skipPurged, s.uploadContent, s.keepAsConflictCopies}
-	}
 	s.target.message = r.stepMessage(t)
-	err = s.runPhases(ctx, append(edits, s.reportConflicts, s.commit))
+	err = s.runPhases(ctx, append(s.mergePhases(), s.moveTagsInCommit, s.markAsMerge, s.commit, s.recordIdentities, s.recordConflicts))
 	if s.target.hasRecordedMessage {
 		r.messageRecordedOf = t.ID
 	}
@@ -86,7 +107,7 @@ func (r *replayer) replayTree(ctx context.Context, t *stardust.Transaction) erro
 }
 
 // newStep returns the step of a commit, with its changes.
-func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*commitStep, error) {
+func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction, batches pendingBatches) (*commitStep, error) {
 	before, err := r.from.KeptBefore(r.applied + 1)
 	if err != nil {
 		return nil, err
@@ -97,7 +118,8 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*commi
 	}
 	carried := new(readset.Set)
 	s := &commitStep{
-		revision: t.ID, carried: carried,
+		transaction: t, since: max(before.Revision(), r.common), revision: t.ID, carried: carried, newVacancies: make(map[int64]*vacancy),
+		pendingBatches: batches, keepsToEntities: batches.hasTransaction || r.adjust != nil,
 		replayer: r, before: before.Tree().WithContext(ctx), after: after.Tree().WithContext(ctx), target: newStagedTree(r.to.Tree().WithContext(readset.Carry(ctx, carried))),
 		bySource: make(map[int64]*change), byTarget: make(map[int64]*change), skipped: make(map[int64]bool),
 	}
@@ -120,14 +142,17 @@ func (r *replayer) newStep(ctx context.Context, t *stardust.Transaction) (*commi
 // mergePhases returns the phases that merge node by node. What moves is parked first: it may leave a
 // directory that is removed, and then take its name.
 func (s *commitStep) mergePhases() []phase {
-	return []phase{s.skipPurged, s.uploadContent, s.parkMovedNodes, s.removeNodes, s.moveNodes, s.createNodes, s.updateNodes}
+	return []phase{
+		s.skipPurged, s.followFiles, s.uploadContent, s.keepAsConflictCopies, s.replaceSavedNodes,
+		s.parkMovedNodes, s.removeNodes, s.followDirectories, s.moveNodes, s.createNodes, s.updateNodes,
+	}
 }
 
 // runPhases runs phases, and abandons the edits that they do not commit.
 func (s *commitStep) runPhases(ctx context.Context, phases []phase) error {
 	defer s.target.close()
 	for _, next := range phases {
-		if err := next(ctx); err != nil {
+		if err := cmp.Or(next(ctx), s.Err); err != nil {
 			return err
 		}
 	}
@@ -172,7 +197,7 @@ func (s *commitStep) addChange(entity int64) (err error) {
 	if entity == 0 || s.bySource[entity] != nil || s.skipped[entity] {
 		return nil
 	}
-	c := &change{entity: entity}
+	c := &change{entity: entity, beforeIn: s.before}
 	if c.before, err = recordOrNil(s.before.Get(entity)); err != nil {
 		return err
 	}
@@ -196,6 +221,7 @@ func (s *commitStep) addChange(entity int64) (err error) {
 		s.skipped[entity] = true
 		return err
 	}
+	c.lineage = s.lineageOf(entity)
 	c.now, err = s.nodeInTarget(entity)
 	if c.now != nil && s.byTarget[c.now.Entity] != nil {
 		c.now = nil // one target node matches two equal nodes of the source, and can follow only the first
@@ -204,7 +230,7 @@ func (s *commitStep) addChange(entity int64) (err error) {
 		s.byTarget[c.now.Entity] = c
 		c.theirs, err = s.targetChange(c.now.Entity)
 		if contested && !s.copies[entity] {
-			c.theirs.made = true
+			c.theirs.made, c.theirs.touched = true, true
 		}
 	}
 	s.changes, s.bySource[entity] = append(s.changes, c), c
@@ -213,14 +239,19 @@ func (s *commitStep) addChange(entity int64) (err error) {
 
 // nodeInTarget returns the target's node for one of the source, or nil.
 func (s *commitStep) nodeInTarget(entity int64) (now *stardust.Record, err error) {
-	other, known := s.nodes[entity]
-	if known || entity <= s.common {
-		now, err = s.target.node(cmp.Or(other, entity))
-	}
+	now, err = s.target.node(s.counterpart(entity))
 	if err != nil || s.adjust == nil {
-		return now, err
+		return now, cmp.Or(err, s.Err)
 	}
 	return s.nodeInTargetForStepper(entity, now)
+}
+
+// setCounterpart records the target's entity for a node of the source.
+func (s *commitStep) setCounterpart(entity, inTarget int64) {
+	if s.isTrial {
+		s.onNewCounterpart(entity)
+	}
+	s.nodes[entity] = inTarget
 }
 
 // recordOrNil turns the absence of a node into a nil record.
@@ -228,7 +259,7 @@ func recordOrNil(r stardust.Record, err error) (*stardust.Record, error) {
 	if err == nil {
 		return &r, nil
 	}
-	if e, ok := errors.AsType[*stardust.Error](err); ok && e.Status == stardust.StatusNotFound && e.Code != stardust.CodeForgotten {
+	if reads.IsAbsent(err) {
 		return nil, nil
 	}
 	return nil, err
@@ -244,16 +275,23 @@ func (s *commitStep) removeNodes(context.Context) error {
 	}
 	var going []*stardust.Record
 	for _, c := range s.changes {
-		if c.after != nil || c.now == nil {
+		if c.after != nil || c.now == nil || c.heir != 0 || c.isSetAside {
 			continue
 		}
 		if !goes[c.now.Entity] {
-			c.conflict = !s.isInMovedDirectory(c) // the directory's conflict stands for all in it
+			if !s.isInMovedDirectory(c) && !c.isMadeByBoth { // the directory's conflict stands for all in it
+				c.conflict = KindRemoval
+			}
 			continue
 		}
-		c.conflict = false
 		going = append(going, c.now)
-		c.now = nil
+		c.now, c.isRemoved = nil, true
+		if c.isCopy && c.common != nil { // the target's own version stays
+			c.other, _ = s.target.node(c.original)
+		}
+		if c.other != nil {
+			c.conflict = KindRemoval
+		}
 		for above := s.bySource[c.before.Parent]; above != nil && above.after == nil; above = s.bySource[above.before.Parent] {
 			above.partlyRemoved = true
 		}
@@ -263,7 +301,7 @@ func (s *commitStep) removeNodes(context.Context) error {
 
 // canRemove reports whether a node can be removed with all its descendants. It caches the answer in known.
 func (s *commitStep) canRemove(c *change, known map[int64]bool) (goes bool, err error) {
-	if c == nil || c.after != nil || c.now == nil {
+	if c == nil || c.after != nil || c.now == nil || c.heir != 0 || c.isSetAside {
 		return false, nil
 	}
 	if goes, ok := known[c.now.Entity]; ok {
@@ -273,11 +311,7 @@ func (s *commitStep) canRemove(c *change, known map[int64]bool) (goes bool, err 
 	if err != nil || c.keptBranch != "" {
 		return false, err
 	}
-	touched, err := s.targetTouched(c.now.Entity)
-	if err != nil {
-		return false, err
-	}
-	goes = !touched && !c.theirs.made && c.now.Digest == c.before.Digest && !s.isInMovedDirectory(c)
+	goes = !c.theirs.touched && c.now.Digest == c.before.Digest && !s.isInMovedDirectory(c)
 	if goes && c.now.Kind != stardust.KindFile {
 		for child, err := range s.target.Children(c.now.Entity) {
 			if err == nil && !s.target.isMovedOrRemoved(child.Entity) {
@@ -325,45 +359,8 @@ func (s *commitStep) commit(context.Context) error {
 
 // commitPart commits the edits so far, if the step may be too large for one commit.
 func (s *commitStep) commitPart() error {
-	if !s.includesForgotten || s.target.edits < editsPerCommit {
+	if !s.includesForgotten || s.isTrial || s.target.edits < editsPerCommit {
 		return nil
 	}
 	return s.target.commit()
-}
-
-// reportConflicts adds the step's conflicts to the report.
-func (s *commitStep) reportConflicts(context.Context) error {
-	for _, c := range s.changes {
-		if c.made && (c.conflict || s.copies[c.after.Parent]) {
-			s.copies[c.entity] = true
-		}
-		if !c.conflicts() {
-			continue
-		}
-		s.differs[c.entity] = true
-		if c.keptBranch != "" {
-			s.addConflict(Conflict{Name: c.keptBranch, Reason: ReasonBranch})
-			continue
-		}
-		conflict := Conflict{Reason: cmp.Or(c.leftOut, s.reason)}
-		if c.partlyRemoved {
-			conflict.Reason = ReasonPartlyRemoved
-		}
-		var err error
-		if c.after == nil {
-			conflict.Name, err = pathOf(s.before, c.entity)
-		} else if conflict.Name, err = pathOf(s.after, c.entity); err == nil && c.conflict && c.now != nil {
-			conflict.KeptAs, err = s.target.path(slotOf(c.now))
-		}
-		if err != nil {
-			return err
-		}
-		s.addConflict(conflict)
-	}
-	return nil
-}
-
-func pathOf(tree stardust.Tree, entity int64) (string, error) {
-	names, err := tree.Path(entity)
-	return "/" + strings.Join(names, "/"), err
 }

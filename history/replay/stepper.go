@@ -41,7 +41,8 @@ func NewStepper(ctx context.Context, from, to *stardust.DB, common int64, base s
 // changes no node, and returns StatusNotFound with stardust.CodeForgotten; the Stepper can then go on.
 func (s *Stepper) Step(ctx context.Context, since int64, last *stardust.Transaction, adjust func(*Change) error) ([]Conflict, error) {
 	r := s.r
-	r.applied, r.adjust, r.reads, r.report = since, adjust, nil, new(Report)
+	r.applied, r.adjust, r.report = since, adjust, new(Report)
+	r.readSet, r.pending = nil, pendingBatches{}
 	for t, err := range r.from.Transactions(since + 1) {
 		if err == nil {
 			err = r.recordReads(&t)
@@ -53,7 +54,7 @@ func (s *Stepper) Step(ctx context.Context, since int64, last *stardust.Transact
 			break
 		}
 	}
-	err := r.replayTree(ctx, last)
+	err := cmp.Or(r.replayTree(ctx, last), r.finishConflicts(ctx))
 	return r.report.Conflicts, err
 }
 
@@ -97,7 +98,7 @@ func (s *commitStep) findByPath(entity int64) (*stardust.Record, error) {
 	if theirs == nil || theirs.Kind != ours.Kind {
 		return nil, cmp.Or(errPath, err)
 	}
-	s.nodes[entity] = theirs.Entity
+	s.setCounterpart(entity, theirs.Entity)
 	return s.target.node(theirs.Entity)
 }
 

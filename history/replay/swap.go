@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/history/reads"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
@@ -15,11 +16,11 @@ import (
 // findSwaps finds the nodes that a swap of names has removed and created again. It maps each such creation to the
 // matching removal.
 func findSwaps(changes []*change) map[*change]*change {
-	left := make(map[slot]*change)
+	left := make(map[reads.Slot]*change)
 	handedOver := make(map[[2]int64]bool) // the pairs of directories between which a node has moved
 	for _, c := range changes {
 		if c.before != nil {
-			left[slotOf(c.before)] = c
+			left[reads.SlotOf(c.before)] = c
 		}
 		if c.before != nil && c.after != nil {
 			handedOver[[2]int64{c.before.Parent, c.after.Parent}] = true
@@ -30,10 +31,10 @@ func findSwaps(changes []*change) map[*change]*change {
 		if c.before != nil {
 			continue
 		}
-		first := left[slotOf(c.after)]
+		first := left[reads.SlotOf(c.after)]
 		last := first
 		for last != nil && last.after != nil {
-			last = left[slotOf(last.after)]
+			last = left[reads.SlotOf(last.after)]
 		}
 		if last == nil || last == first || last.before.Digest != c.after.Digest {
 			continue
@@ -54,7 +55,7 @@ func (s *commitStep) joinSwapped() {
 		if former.now == nil || s.differs[former.entity] {
 			continue
 		}
-		c.before, c.now, c.theirs = former.before, former.now, former.theirs
+		c.before, c.now, c.theirs, c.lineage = former.before, former.now, former.theirs, former.lineage
 		s.nodes[c.entity] = c.now.Entity
 		s.byTarget[c.now.Entity] = c
 		delete(s.bySource, former.entity)
@@ -78,7 +79,7 @@ func (r *replayer) findTargetSwaps(ctx context.Context) error {
 			return err
 		}
 		for c, former := range findSwaps(changes) {
-			origin := r.entityBeforeSwaps(former.entity)
+			origin := r.commonEntity(former.entity)
 			if origin <= r.common {
 				r.origins[c.entity] = origin
 				r.nodes[origin] = c.entity
@@ -88,8 +89,8 @@ func (r *replayer) findTargetSwaps(ctx context.Context) error {
 	return nil
 }
 
-// entityBeforeSwaps returns the entity that a node of the target had before any swap.
-func (r *replayer) entityBeforeSwaps(entity int64) int64 { return cmp.Or(r.origins[entity], entity) }
+// commonEntity returns the entity that a node of the target had before a swap, a save or an undo made it anew.
+func (r *replayer) commonEntity(entity int64) int64 { return cmp.Or(r.origins[entity], entity) }
 
 // changesOf returns a commit's nodes as they were before and after it.
 func changesOf(db *stardust.DB, t *stardust.Transaction) (changes []*change, _ error) {

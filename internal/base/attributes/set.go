@@ -3,6 +3,7 @@ package attributes
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 	"strings"
 )
 
@@ -50,4 +51,78 @@ func (s Set) Lasting() Set {
 func (s Set) JSON() []byte {
 	text, _ := json.Marshal(s) // fails only for an invalid value
 	return text
+}
+
+// MembersOf returns the members of an attribute's value. It returns nil for a value that is absent, or no object.
+func MembersOf(value json.RawMessage) (members Set) {
+	if json.Unmarshal(value, &members) != nil {
+		return nil
+	}
+	return members
+}
+
+// NamesIn returns the names that any of some sets has, sorted.
+func NamesIn(all ...Set) (names []string) {
+	for _, one := range all {
+		names = slices.AppendSeq(names, maps.Keys(one))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// DifferingNames returns the names whose values differ between two sets, sorted.
+func DifferingNames(a, b Set) []string {
+	return slices.DeleteFunc(NamesIn(a, b), func(name string) bool { return slices.Equal(a[name], b[name]) })
+}
+
+// Equal reports whether two sets have the same names and values.
+func (s Set) Equal(other Set) bool { return maps.EqualFunc(s, other, slices.Equal[json.RawMessage]) }
+
+// Put sets an attribute, or deletes it if the value is nil.
+func (s Set) Put(name string, value json.RawMessage) {
+	if value == nil {
+		delete(s, name)
+	} else {
+		s[name] = value
+	}
+}
+
+// WithoutNulls returns the attributes that have a value. The result is never nil.
+func (s Set) WithoutNulls() Set {
+	some := make(Set, len(s))
+	for name, value := range s {
+		if value != nil && string(value) != "null" {
+			some[name] = value
+		}
+	}
+	return some
+}
+
+// IsExplicit reports whether an attribute is only ever set on purpose: a program's attribute, or an object's tags. Other
+// attributes, such as times and checksums, change along with the content.
+func IsExplicit(name string) bool { return IsOfProgram(name) || name == NameTags }
+
+// Explicit returns the attributes for which [IsExplicit] holds.
+func (s Set) Explicit() Set {
+	some := make(Set)
+	for name, value := range s {
+		if IsExplicit(name) {
+			some[name] = value
+		}
+	}
+	return some
+}
+
+// Settings returns the explicit attributes, and those members of the shared ones that do not merely describe the content.
+// A member's name follows that of its attribute, after a slash.
+func (s Set) Settings() Set {
+	some := s.Explicit()
+	for _, name := range SharedNames() {
+		for member, value := range MembersOf(s[name]) {
+			if !DescribesContent(name, member) {
+				some[name+"/"+member] = value
+			}
+		}
+	}
+	return some
 }

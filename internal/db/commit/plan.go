@@ -252,7 +252,7 @@ func (p *Plan) Apply(edits *Edits) (Result, error) {
 		return Result{}, err
 	}
 	if edits.Merge != nil && len(p.facts) > 0 {
-		if err := p.annotateMerge(*edits.Merge); err != nil {
+		if err := p.annotateMerge(edits.Merge); err != nil {
 			return Result{}, err
 		}
 	}

@@ -52,6 +52,7 @@ func (p *Plan) editTags(edits []TagEdit, nodes []catalog.Node) error {
 		case e.New != nil:
 			tag := e.New.Renumbered(entityOf, revisionOf)
 			p.Annotate(tree.TagPrefix+e.Name, tag.Value())
+			p.forcesRunInfo = p.forcesRunInfo || !tag.IsAmended // the undo of a merge may change nothing but a tag
 		case stored != nil:
 			p.Annotate(tree.TagPrefix+e.Name, nil)
 		}
@@ -59,17 +60,27 @@ func (p *Plan) editTags(edits []TagEdit, nodes []catalog.Node) error {
 	return nil
 }
 
-// annotateMerge records that the commit merges branches, and fills in [tree.Merge.LastTransaction].
-func (p *Plan) annotateMerge(merge tree.Merge) error {
+// maxEarlierMerges is how many earlier merges the annotation of a merge lists.
+const maxEarlierMerges = 15
+
+// annotateMerge records that the commit merges branches. It fills in the revisions, and adds the earlier merges.
+func (p *Plan) annotateMerge(own *tree.Merge) error {
 	lastBatch, errBatch := p.tx.Annotation(readset.NodesAnnotation)
 	lastMerge, errMerge := p.tx.Annotation(tree.AttributeMerge)
-	var earlier tree.Merge
-	_ = json.Unmarshal(lastMerge.Value, &earlier) // without a readable value, the last batch counts as a transaction
-	merge.LastTransaction = lastBatch.Revision
-	if earlier.IsAlone && lastMerge.Revision == lastBatch.Revision {
-		merge.LastTransaction = earlier.LastTransaction
+	var mark tree.Merge
+	_ = json.Unmarshal(lastMerge.Value, &mark) // without a readable value, the last batch counts as a transaction
+	if !mark.IsAlone || lastMerge.Revision != lastBatch.Revision {
+		mark = tree.Merge{LastTransaction: lastBatch.Revision}
 	}
-	text, _ := json.Marshal(merge) // never fails for numbers
+	for len(mark.Merges) > maxEarlierMerges {
+		mark.LastTransaction, mark.Merges = mark.Merges[0].Revision, mark.Merges[1:]
+	}
+	mark.IsAlone = own.IsAlone
+	for _, merge := range own.Merges {
+		merge.Revision = p.nextID
+		mark.Merges = append(mark.Merges, merge)
+	}
+	text, _ := json.Marshal(mark) // never fails for numbers
 	p.Annotate(tree.AttributeMerge, text)
 	return cmp.Or(errBatch, errMerge)
 }
@@ -130,12 +141,10 @@ func (b *Branching) EditTag(e TagEdit) {
 	}
 }
 
-// AddMerge notes that the batch merges directories.
-func (b *Branching) AddMerge(merge tree.Merge) {
-	if b.merge != nil {
-		merge.Sources = append(b.merge.Sources, merge.Sources...)
-	}
-	b.merge = &merge
+// AddMerge notes that the batch merges two directories. isAlone says that the batch is no transaction of a program.
+func (b *Branching) AddMerge(merge tree.MergeOf, isAlone bool) {
+	b.merge = cmp.Or(b.merge, new(tree.Merge))
+	b.merge.Merges, b.merge.IsAlone = append(b.merge.Merges, merge), isAlone
 }
 
 // AddCopy notes that the batch has made a branch.
@@ -155,7 +164,9 @@ func (b *Branching) GuardRemoval(path []string, directory catalog.Node) {
 // or in part.
 func (b *Branching) TrackGuarded(s *Staging, edits []Edit) {
 	for _, d := range b.guarded {
-		removes := func(e Edit) bool { return e.Verb == Remove && (isWithin(d.path, e.At.Names) || isWithin(e.At.Names, d.path)) }
+		removes := func(e Edit) bool {
+			return e.Verb == Remove && (isWithin(d.path, e.At.Names) || isWithin(e.At.Names, d.path))
+		}
 		if slices.ContainsFunc(edits, removes) {
 			s.TrackSearch(&d.node)
 		}
@@ -213,4 +224,6 @@ func ChangesWithin(edits []Edit, path []string) bool {
 	})
 }
 
-func isWithin(path, top []string) bool { return len(path) >= len(top) && slices.Equal(path[:len(top)], top) }
+func isWithin(path, top []string) bool {
+	return len(path) >= len(top) && slices.Equal(path[:len(top)], top)
+}

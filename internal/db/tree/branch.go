@@ -137,13 +137,22 @@ func FormerBases(v *catalog.View) (map[int64][]int64, error) {
 // AttributeMerge is the annotation by which a commit says that it merges branches. Its value is a [Merge].
 const AttributeMerge = "stardust/merge"
 
-// Merge describes the merges of one commit.
+// Merge is what a commit says of its merges.
+//
+// A forget keeps only the last annotation of a kind between two kept revisions. So the annotation also tells of the merges
+// before it, back to the last transaction of a program.
 type Merge struct {
-	// Sources has the entities of the merged directories.
-	Sources []int64 `json:"sources"`
-	// IsAlone says that the commit is one merge, and no transaction of a program.
+	// Merges has the commit's own merges, after some earlier ones.
+	Merges []MergeOf `json:"merges"`
+	// IsAlone says that the commit is no transaction of a program.
 	IsAlone bool `json:"alone,omitempty"`
-	// LastTransaction is the last earlier batch that was not a merge alone, or zero. A forget keeps only the last
-	// annotation of a kind, so a replay could not tell otherwise that some forgotten batches were all merges.
+	// LastTransaction is the last earlier batch that Merges does not list, or zero.
 	LastTransaction int64 `json:"lastTransaction,omitempty"`
+}
+
+// MergeOf is one merge. Source and Target are the entities of its directories.
+type MergeOf struct {
+	Revision int64 `json:"revision"`
+	Source   int64 `json:"source"`
+	Target   int64 `json:"target"`
 }

@@ -3,7 +3,6 @@ package backups
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/attributes"
@@ -30,8 +29,9 @@ func (b *backupRestore) withMergedAttributes(at string, chosen, old, now Node) (
 		err = cmp.Or(err, errRead)
 		return all.Lasting()
 	}
-	merged, isConflict := mergeAttributeSets(lasting(base), lasting(restored), lasting(theirs))
-	b.reportConflictIf(at, isConflict)
+	merge := attributes.Merge{Base: lasting(base), Wanted: lasting(restored), Present: lasting(theirs), Descends: true}
+	merged, conflicts := merge.Result(attributes.CommonContent)
+	b.reportConflictIf(at, len(conflicts) > 0)
 	own, errOwn := chosen.attributes()
 	ownLasting := own.Lasting()
 	for _, name := range SortedKeys(ownLasting, merged) {
@@ -71,34 +71,4 @@ func (b *backupRestore) sourceBase() Node {
 		return b.Base
 	}
 	return b.rootBefore
-}
-
-// mergeAttributeSets applies to theirs the changes from base to ours. Objects merge member by member. Where both have changed a
-// value, that of theirs stays.
-func mergeAttributeSets(base, ours, theirs attributes.Set) (merged attributes.Set, isConflict bool) {
-	merged = make(attributes.Set)
-	for _, name := range SortedKeys(ours, theirs) {
-		value, clashes := mergeValues(base[name], ours[name], theirs[name])
-		if value != nil {
-			merged[name] = value
-		}
-		isConflict = isConflict || clashes
-	}
-	return merged, isConflict
-}
-
-func mergeValues(base, ours, theirs json.RawMessage) (merged json.RawMessage, isConflict bool) {
-	switch {
-	case bytes.Equal(ours, base), bytes.Equal(ours, theirs):
-		return theirs, false
-	case bytes.Equal(theirs, base):
-		return ours, false
-	}
-	var baseMembers, ourMembers, theirMembers attributes.Set
-	if json.Unmarshal(ours, &ourMembers) != nil || json.Unmarshal(theirs, &theirMembers) != nil {
-		return theirs, true
-	}
-	_ = json.Unmarshal(base, &baseMembers) // any other value has no members
-	members, isConflict := mergeAttributeSets(baseMembers, ourMembers, theirMembers)
-	return members.JSON(), isConflict
 }

@@ -1,0 +1,231 @@
+package replay
+
+// The tag of a branch records the base of its next merge, and the directories that have that base (see package history).
+// A replay renumbers that record, as long as it stays true:
+//
+//   - The move of a merge that is set aside is left out.
+//   - If the target has unmerged work in the branch, no revision has just what the source has merged. The tag then stays
+//     where it is, and is marked as unclear. The same holds if the two sides have merged to different ends.
+//   - A new branch lacks the target's merges, although its revision follows them. So it records no origin then.
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
+)
+
+// tagRecords has the tags of both sides by name.
+type tagRecords struct {
+	// commonTags are those of the common revision, theirTags the target's before the replay, and ourTags the source's as
+	// far as they are replayed.
+	commonTags, theirTags, ourTags map[string]tree.Tag
+	// lacksBase has the names of the tags whose last replayed revision the source has forgotten.
+	lacksBase map[string]bool
+	// hasTargetMerged says that the target has set or moved the tag of any branch.
+	hasTargetMerged bool
+}
+
+func (r *replayer) findTagRecords(context.Context) error {
+	byName := func(db *stardust.DB, at stardust.Tree) map[string]tree.Tag {
+		tags, err := inside.Of(db).TagsIn(at)
+		r.Fail(err)
+		all := make(map[string]tree.Tag)
+		for _, tag := range tags {
+			all[tag.Name] = tag
+		}
+		return all
+	}
+	r.commonTags, r.theirTags = byName(r.baseDB, r.base), byName(r.to, r.theirs)
+	r.ourTags, r.lacksBase = maps.Clone(r.commonTags), make(map[string]bool)
+	for name, tag := range r.theirTags {
+		if !tag.Time.Equal(r.commonTags[name].Time) {
+			r.targetTags[name] = "" // a forget may have left only a later amendment in the log
+			r.hasTargetMerged = r.hasTargetMerged || tag.Branch != 0
+		}
+	}
+	return r.Err
+}
+
+// continuesRecord reports whether a tag of the source is a move or an amendment of the one that it replaces, and neither
+// a new tag nor one that a user has set.
+func (r *replayer) continuesRecord(tag *tree.Tag) bool {
+	earlier, exists := r.ourTags[tag.Name]
+	if tag.Target == nil {
+		return exists && tag.IsAmended && earlier.Time.Equal(tag.Time)
+	}
+	return exists && (earlier.Branch == tag.Branch || earlier.Created.Equal(tag.Created))
+}
+
+// continuedRecord returns the edit of the target's tag that repeats a move or an amendment. Its New is nil if the tag
+// stays as it is. own is the source's commit that is being replayed and not yet committed, or zero.
+func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
+	earlier := r.ourTags[tag.Name]
+	r.ourTags[tag.Name] = tag
+	edit := commit.TagEdit{Name: cmp.Or(r.targetTags[tag.Name], tag.Name)}
+	stored, err := r.to.StoredTags()
+	r.Fail(err)
+	i := slices.IndexFunc(stored, func(t tree.Tag) bool { return t.Name == edit.Name })
+	if i < 0 {
+		return edit
+	}
+	now, replayed := stored[i], r.renumbered(tag, own)
+	next := now
+	next.IsAmended = true
+	switch {
+	case tag.Revision == earlier.Revision:
+		if now.Revision == replayed.Revision && now.Target != nil && replayed.Target != nil {
+			next.Branch, next.Base, next.Target = replayed.Branch, replayed.Base, replayed.Target
+		}
+		next.Merged = max(now.Merged, replayed.Merged)
+	case r.hasUnmergedWork[tag.Branch] && !r.lacksBase[tag.Name]:
+	case r.hasUnmergedWork[tag.Branch] || !r.mayMoveTag(&tag, &earlier, &now):
+		replayed.Unclear = r.revisionAfter(tree.ThisCommit, own)
+		r.addConflict(Conflict{Name: edit.Name, Tag: true, Reason: ReasonBranch})
+	case tag.Revision > r.common || now.Revision < tag.Revision || tag.Revision < earlier.Revision:
+		next = replayed
+		next.Name, next.Time, next.Origin, next.IsAmended = edit.Name, r.to.Now().UTC(), now.Origin, false
+		r.noteLackOfBase(&tag)
+	}
+	next.Unclear = max(now.Unclear, replayed.Unclear)
+	unamended := next
+	unamended.IsAmended = now.IsAmended
+	if !unamended.Equal(&now) {
+		edit.Old, edit.New = &now, &next
+	}
+	return edit
+}
+
+// mayMoveTag reports whether the replay of a branch's move from earlier to tag gives a true base. now is the target's tag.
+func (r *replayer) mayMoveTag(tag, earlier, now *tree.Tag) bool {
+	common, isCommon := r.commonTags[tag.Name]
+	theirs := r.theirTags[tag.Name]
+	if !isCommon || !common.Created.Equal(earlier.Created) && common.Branch != earlier.Branch { // the source has made the branch
+		return true
+	}
+	if !theirs.Time.Equal(common.Time) {
+		areBothMerges := theirs.Revision > common.Revision && tag.Revision > earlier.Revision && theirs.Target != nil && now.Target != nil
+		if !areBothMerges || now.Target.Directory != r.counterpart(tag.Target.Directory) {
+			return false
+		}
+	}
+	isChanged, err := r.isChangedByTarget(common.Branch)
+	r.Fail(err)
+	return tag.Revision <= r.common || !isChanged || theirs.Revision > r.common && !r.hasChangedSinceTag(&theirs)
+}
+
+// hasChangedSinceTag reports whether the target had changed a branch since its own tag of it.
+func (r *replayer) hasChangedSinceTag(theirs *tree.Tag) bool {
+	then, errThen := r.to.AsOf(theirs.Revision)
+	at, errPath := reads.PathIn(r.theirs, theirs.Branch)
+	if cmp.Or(errThen, errPath) != nil {
+		return true
+	}
+	for range r.theirs.Compare(then.Tree(), at) {
+		return true
+	}
+	return false
+}
+
+// renumbered returns a tag of the source with the target's entities and revisions. own is as for continuedRecord.
+func (r *replayer) renumbered(tag tree.Tag, own int64) tree.Tag {
+	replayed := tag.Renumbered(r.counterpartOrNone, func(revision int64) int64 { return r.revisionAfter(revision, own) })
+	isCopyOfOrigin := tag.Origin != nil && tag.Base == tag.Origin.Directory && tag.Base != 0
+	switch {
+	case tag.Revision <= r.common:
+		replayed.Base = cmp.Or(tag.Base, tag.Branch)
+	case isCopyOfOrigin && r.targetEdited: // the origin at that revision has the target's changes, which the branch lacks
+		replayed.Revision, replayed.Unclear = r.common, r.revisionAfter(tree.ThisCommit, own)
+	case tag.Revision != own:
+		replayed.Revision = r.revisionFor(tag.Revision)
+	}
+	if replayed.Base == replayed.Branch {
+		replayed.Base = 0
+	}
+	switch {
+	case tag.Origin == nil, tag.Origin.Revision <= r.common && !r.hasTargetMerged:
+	case r.hasTargetMerged || r.beforeLastLeftOut != 0:
+		replayed.Origin = nil
+	default:
+		replayed.Origin.Revision = r.revisionFor(tag.Origin.Revision)
+	}
+	return replayed
+}
+
+// counterpartOrNone is counterpart for a tag, in which zero would be the root.
+func (r *replayer) counterpartOrNone(entity int64) int64 {
+	return cmp.Or(max(r.counterpart(entity), 0), r.common) // no node has a revision's number
+}
+
+// revisionAfter returns a revision of the target that has the changes of a revision of the source, and no earlier one than
+// the first such. For a commit that is being replayed, that is the next commit if own is not zero, and else the latest.
+func (r *replayer) revisionAfter(revision, own int64) int64 {
+	if revision <= r.common {
+		return revision
+	}
+	if revision != tree.ThisCommit {
+		kept, err := r.from.KeptFrom(revision)
+		r.Fail(err)
+		replayed, isReplayed := r.revisions[kept.Revision()]
+		if isReplayed {
+			return replayed
+		}
+	}
+	if own != 0 {
+		return tree.ThisCommit
+	}
+	latest, err := r.to.Snapshot()
+	r.Fail(err)
+	return latest.Revision()
+}
+
+func (r *replayer) noteLackOfBase(tag *tree.Tag) {
+	_, err := r.from.AsOf(tag.Revision)
+	r.lacksBase[tag.Name] = tag.Revision > r.common && reads.IsForgotten(err)
+}
+
+// moveTagsInCommit repeats the moves of a merge or an undo in the step's own commit, so that an undo takes back both.
+func (s *commitStep) moveTagsInCommit(context.Context) error {
+	if s.adjust != nil || len(s.waitingTags) > 0 {
+		return nil
+	}
+	for name, tag := range tagsSetBy(s.transaction, &s.Keeper) {
+		if tag == nil || tag.Target == nil || !s.continuesRecord(tag) || tag.Revision == s.ourTags[name].Revision {
+			continue
+		}
+		if s.counterpart(tag.Branch) < 0 || s.counterpart(tag.Target.Directory) < 0 { // the step makes that directory
+			continue
+		}
+		edit := s.continuedRecord(*tag, s.revision)
+		if edit.New != nil {
+			s.Fail(inside.Of(s.target.batchForEdit()).EditTag(edit))
+		}
+	}
+	return s.Err
+}
+
+// continueRecord repeats a move or an amendment of a tag by a commit of its own, unless the step has done that.
+func (r *replayer) continueRecord(ctx context.Context, tag tree.Tag) error {
+	earlier := r.ourTags[tag.Name]
+	if earlier.Equal(&tag) {
+		return nil
+	}
+	edit := r.continuedRecord(tag, 0)
+	if r.Err != nil || edit.New == nil {
+		return r.Err
+	}
+	return r.commitTagEdit(ctx, edit)
+}
+
+func (r *replayer) commitTagEdit(ctx context.Context, edit commit.TagEdit) error {
+	b := r.to.Tree().WithContext(ctx).NewBatch(&stardust.BatchOptions{Separable: true})
+	_ = inside.Of(b).EditTag(edit) // the commit returns its error
+	_, err := b.Commit()
+	return err
+}

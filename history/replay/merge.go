@@ -1,0 +1,120 @@
+package replay
+
+// A merge is repeated whole or not at all, by the rules of a merge: it is set aside only if one of its changes meets a
+// conflict. What it has read does not count, as it would for a program's transaction.
+//
+// A merge that is set aside changes nothing in the target. Its branch stays, with its tag, so the user can merge again.
+// Later merges of that branch are set aside too, since they build on the first.
+//
+// Forgotten commits are replayed as one step, which has only the last state of the branch. There the merge's content
+// is kept in conflict copies, and the step's other changes are repeated.
+
+import (
+	"context"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
+)
+
+// pendingBatches is what the next step's commits say of their batches.
+type pendingBatches struct {
+	merges []tree.MergeOf
+	// hasTransaction says that a batch may be a program's.
+	hasTransaction bool
+}
+
+// recordMerges notes the merges that a commit tells of. isBatch says that the commit has the annotations of a batch.
+func (r *replayer) recordMerges(t *stardust.Transaction, isBatch bool) error {
+	var mark tree.Merge
+	annotation := annotationOf(t, tree.AttributeMerge)
+	if annotation != nil {
+		if err := annotation.Decode(&mark); err != nil {
+			return err
+		}
+	}
+	for _, merge := range mark.Merges {
+		if merge.Revision > r.applied && !slices.Contains(r.pending.merges, merge) {
+			r.pending.merges = append(r.pending.merges, merge)
+		}
+	}
+	isOnlyMerges := mark.IsAlone && mark.LastTransaction <= r.applied && r.adjust == nil
+	r.pending.hasTransaction = r.pending.hasTransaction || isBatch && !isOnlyMerges
+	return nil
+}
+
+// setAsideMerges sets aside the changes of the step's merges that meet a conflict, and returns those merges.
+func (s *commitStep) setAsideMerges(ctx context.Context, t *stardust.Transaction) (aside []tree.MergeOf, _ error) {
+	trial, err := s.trialStep(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	conflicts := make(map[int64][]*change) // by the revision of the merge
+	for _, c := range trial.changes {
+		if c.conflicts() {
+			revision := trial.revisionOf(c)
+			conflicts[revision] = append(conflicts[revision], c)
+		}
+	}
+	s.keepsCopies = s.includesForgotten
+	for _, merge := range s.merges {
+		if conflicts[merge.Revision] == nil && !s.hasUnmergedWork[merge.Source] {
+			continue
+		}
+		branch, err := pathIfExists(s.to.Tree(), s.counterpart(merge.Source))
+		s.Fail(err)
+		s.keepsCopies = s.keepsCopies || branch == ""
+		for _, c := range conflicts[merge.Revision] {
+			s.reportSetAsideMerge(c, merge, branch)
+		}
+		aside = append(aside, merge)
+		s.keepBranchOf(ctx, merge)
+	}
+	for _, c := range s.changes {
+		c.isSetAside = len(aside) > 0 && slices.ContainsFunc(aside, func(m tree.MergeOf) bool { return m.Revision == s.revisionOf(c) })
+	}
+	return aside, s.Err
+}
+
+// revisionOf returns the source's last commit that is part of a change, or zero if that is forgotten.
+func (s *commitStep) revisionOf(c *change) int64 {
+	switch {
+	case !s.includesForgotten:
+		return s.revision
+	case c.after != nil:
+		return c.after.Revision
+	}
+	versions, err := historyOf(s.from, c.entity)
+	s.Fail(err)
+	if len(versions) == 0 {
+		return 0
+	}
+	return versions[len(versions)-1].Until
+}
+
+// reportSetAsideMerge reports a change for which a merge is set aside, unless conflict copies will tell of that.
+func (s *commitStep) reportSetAsideMerge(c *change, merge tree.MergeOf, branch string) {
+	if s.keepsCopies {
+		return
+	}
+	in := s.after
+	if c.after == nil {
+		in = s.before
+	}
+	target, err := pathOf(s.after, merge.Target)
+	s.Succeeded(err)
+	s.addConflict(Conflict{Name: s.PathOf(in, c.entity), Reason: ReasonMerge, KeptAs: branch, OtherAt: target})
+}
+
+// markAsMerge makes the step's commit say which merges it repeats, since it may be replayed or undone in turn.
+func (s *commitStep) markAsMerge(context.Context) error {
+	if !s.target.together || s.adjust != nil {
+		return nil
+	}
+	for _, merge := range s.merges {
+		replayed := tree.MergeOf{Source: max(s.counterpart(merge.Source), 0), Target: max(s.counterpart(merge.Target), 0)}
+		inside.Of(s.target.batchForEdit()).AddMerge(replayed, !s.keepsToEntities)
+	}
+	return nil
+}

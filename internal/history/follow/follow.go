@@ -1,0 +1,233 @@
+// Package follow answers, for undo, merge and replay, which node is a file now.
+//
+// A file keeps its entity through writes and moves. It gets a new one in three ways:
+//
+//   - An editor saves it as a new node.
+//   - It is removed, and an undo, a restore or a program brings it back.
+//   - A transaction swaps its name with that of another node, and so has to make one of them anew.
+//
+// No commit records the second case. So a new node in the place of a removed one continues that node if it begins with
+// the content and the explicit attributes of one of its versions. Each successor has a greater entity, so a search ends.
+package follow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/storage/catalog"
+)
+
+// Follower finds the present nodes of earlier files and directories. The history must be pinned.
+type Follower struct {
+	reads.Keeper
+	ctx context.Context //nolint:containedctx // a follower lives only as long as one call
+	db  *stardust.DB
+	now stardust.Tree
+
+	swapped       map[int64]int64                       // a cache of SuccessorInSwap
+	annotations   map[int64]map[string]bool             // a cache of HasAnnotation, by revision
+	firstVersions map[reads.Slot][]stardust.PathVersion // a cache of arrivals
+}
+
+// New returns a Follower to the tree now. Only one goroutine may use it.
+func New(ctx context.Context, db *stardust.DB, now stardust.Tree) Follower {
+	return Follower{
+		ctx: ctx, db: db, now: now,
+		swapped: make(map[int64]int64), annotations: make(map[int64]map[string]bool), firstVersions: make(map[reads.Slot][]stardust.PathVersion),
+	}
+}
+
+// tree returns the tree of a snapshot that was just looked up.
+func (f *Follower) tree(at *stardust.Snapshot, err error) stardust.Tree {
+	f.Fail(err)
+	if err != nil {
+		return f.now
+	}
+	return at.Tree().WithContext(f.ctx)
+}
+
+// Follow returns the present node of the file or directory that was entity at a revision, or nil if that is gone.
+// backups are earlier nodes of the file that saves have left under other names.
+func (f *Follower) Follow(entity, since int64) (present *stardust.Record, backups []*stardust.Record) {
+	for ; entity != 0 && f.Err == nil; entity = f.Successor(entity, since) {
+		if present != nil {
+			backups = append(backups, present)
+		}
+		present = f.NodeOrNil(f.now.Get(entity))
+	}
+	return present, backups
+}
+
+// Successor returns the entity that has taken over as the same file or directory from entity after
+// a revision, or zero.
+func (f *Follower) Successor(entity, since int64) int64 {
+	versions := f.versionsOf(entity)
+	if versions == nil {
+		return 0
+	}
+	last := &versions[len(versions)-1]
+	if last.Removed && f.SuccessorInSwap(entity, last.Until) != 0 {
+		return f.swapped[entity]
+	}
+	for i, v := range versions {
+		leavesSlot := v.Removed || i+1 < len(versions) && reads.SlotOf(&versions[i+1].Record) != reads.SlotOf(&v.Record)
+		if v.Until <= since || !leavesSlot || v.Kind != stardust.KindFile {
+			continue
+		}
+		later := f.nodesArrivedAt(v.Parent, v.Name, v.Until)
+		left := stardust.PathVersion{Record: v.Record, Until: v.Until, Removed: v.Removed}
+		check := NewSaveCheck(f.db, f.now)
+		isSave := len(later) > 0 && check.IsSave(left, later[0], since)
+		f.Fail(check.Err)
+		returnsToFirstName := entity > since && !v.Removed && reads.SlotOf(&versions[i+1].Record) == reads.SlotOf(&versions[0].Record)
+		isUndoneSave := returnsToFirstName && len(later) > 0 && later[0].Since == v.Until && later[0].Record.Entity > v.Revision
+		if isSave || isUndoneSave { // the undo of a save moves the temporary file back, and makes the file anew
+			return later[0].Record.Entity
+		}
+	}
+	return f.successorAfterRemoval(versions)
+}
+
+// versionsOf returns the versions of a node, or nil if all are forgotten or purged.
+func (f *Follower) versionsOf(entity int64) []stardust.Version {
+	versions, err := f.now.History(entity)
+	if !errors.Is(err, stardust.StatusNotFound) {
+		f.Fail(err)
+	}
+	return versions
+}
+
+// nodesArrivedAt returns the first version of each node that has come to a path beneath a directory, from a revision on.
+func (f *Follower) nodesArrivedAt(directory int64, path string, from int64) []stardust.PathVersion {
+	all, isKnown := f.firstVersions[reads.Slot{Parent: directory, Name: path}]
+	if !isKnown {
+		past, err := f.now.PathHistory(directory, path)
+		f.Fail(err)
+		for _, stay := range SplitIntoStays(past.Versions()) {
+			all = append(all, stay[0])
+		}
+		f.firstVersions[reads.Slot{Parent: directory, Name: path}] = all
+	}
+	first, _ := slices.BinarySearchFunc(all, from, func(v stardust.PathVersion, revision int64) int { return cmp.Compare(v.Since, revision) })
+	return all[first:]
+}
+
+// successorAfterRemoval returns the entity under which a removed node was created again, or zero.
+// versions are those of the removed node.
+func (f *Follower) successorAfterRemoval(versions []stardust.Version) int64 {
+	last := versions[len(versions)-1]
+	if !last.Removed {
+		return 0
+	}
+	path := f.PathOf(f.tree(f.db.KeptBefore(last.Until)), last.Entity)
+	for _, came := range slices.Concat(f.nodesArrivedAt(last.Parent, last.Name, last.Until), f.nodesArrivedAt(0, path, last.Until)) {
+		isNew := came.Record.Entity > last.Until // entities and revisions come from one sequence
+		if isNew && f.matchesAnyVersion(&came.Record, versions) || f.hasInheritedAttributes(&came, &last) {
+			return came.Record.Entity
+		}
+	}
+	return 0
+}
+
+// hasInheritedAttributes reports whether a gateway has given a node the attributes of a removed one. A gateway knows of more saves than
+// the versions show.
+func (f *Follower) hasInheritedAttributes(came *stardust.PathVersion, old *stardust.Version) bool {
+	if came.Record.Entity <= old.Entity {
+		return false
+	}
+	inherited := f.ExplicitAttributesOf(&came.Record)
+	if len(inherited) == 0 || !inherited.Equal(f.ExplicitAttributesOf(&old.Record)) {
+		return false
+	}
+	own, err := reads.Written(f.tree(f.db.KeptBefore(came.Since)).Attributes(came.Record.Entity))
+	if !f.Succeeded(err) { // any other writer may have chosen the same attributes for a new file
+		return f.HasAnnotation(came.Since, catalog.AttributeBurst)
+	}
+	return len(own.Explicit()) == 0
+}
+
+// SuccessorInSwap returns the new entity of a node that a swap of names has removed and created
+// again in a revision, or zero. In a swap each node takes the place of the next, so the successor
+// ends the chain that begins at the node's place.
+func (f *Follower) SuccessorInSwap(entity, revision int64) int64 {
+	known, isKnown := f.swapped[entity]
+	if isKnown {
+		return known
+	}
+	f.swapped[entity] = 0 // also ends a recursion
+	before, after := f.tree(f.db.KeptBefore(revision)), f.tree(f.db.KeptFrom(revision))
+	old := f.NodeOrNil(before.Get(entity))
+	for vacated := old; vacated != nil; {
+		parent := vacated.Parent
+		if parent != 0 && f.NodeOrNil(after.Get(parent)) == nil {
+			parent = cmp.Or(f.SuccessorInSwap(parent, revision), parent)
+		}
+		heir := f.NodeOrNil(after.Lookup(parent, vacated.Name))
+		if heir == nil {
+			break
+		}
+		formerly := f.NodeOrNil(before.Get(heir.Entity))
+		if formerly == nil && vacated != old && heir.Kind == old.Kind && f.isRecreatedBySwap(old, heir, before, after) {
+			f.swapped[entity] = heir.Entity
+		}
+		vacated = formerly
+	}
+	return f.swapped[entity]
+}
+
+// isRecreatedBySwap reports whether made is the node old, removed and created again by a swap of names. A
+// rotation looks similar, but removes the oldest node and makes a new one. A commit records the
+// files that it remakes. A remade directory has the children of the old one.
+func (f *Follower) isRecreatedBySwap(old, made *stardust.Record, before, after stardust.Tree) bool {
+	if old.Kind == stardust.KindFile {
+		return f.HasAnnotation(made.Revision, tree.RemadeAnnotation(made.Entity))
+	}
+	hasLostChildren := false
+	for child, err := range before.Children(old.Entity) {
+		f.Fail(err)
+		kept := f.NodeOrNil(after.Get(child.Entity))
+		if kept != nil && kept.Parent == made.Entity {
+			return true
+		}
+		hasLostChildren = hasLostChildren || kept == nil
+	}
+	return !hasLostChildren || f.AreAlike(old, made)
+}
+
+// HasAnnotation reports whether a commit has written an attribute of the root.
+func (f *Follower) HasAnnotation(revision int64, name string) bool {
+	if f.annotations[revision] == nil {
+		t, err := reads.TransactionAt(f.db, revision)
+		f.Fail(err)
+		f.annotations[revision] = make(map[string]bool)
+		for _, fact := range t.Facts {
+			if fact.Entity == 0 {
+				f.annotations[revision][fact.Attribute] = true
+			}
+		}
+	}
+	return f.annotations[revision][name]
+}
+
+func (f *Follower) matchesAnyVersion(node *stardust.Record, versions []stardust.Version) bool {
+	return slices.ContainsFunc(versions, func(v stardust.Version) bool { return f.AreAlike(node, &v.Record) })
+}
+
+// AreAlike reports whether two versions have the same kind, content and explicit attributes.
+func (f *Follower) AreAlike(a, b *stardust.Record) bool {
+	return SameKindAndContent(a, b) && f.ExplicitAttributesOf(a).Equal(f.ExplicitAttributesOf(b))
+}
+
+// ExplicitAttributesOf returns the explicit attributes of a node's version.
+func (f *Follower) ExplicitAttributesOf(version *stardust.Record) attributes.Set {
+	return f.Attributes(f.tree(f.db.KeptFrom(version.Revision)).Attributes(version.Entity)).Explicit()
+}
+
+// SameKindAndContent reports whether two nodes have the same kind and content.
+func SameKindAndContent(a, b *stardust.Record) bool { return a.Kind == b.Kind && a.Digest == b.Digest }
