@@ -1,7 +1,6 @@
 package history
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,67 +51,6 @@ func Resolve(db *stardust.DB, name string, now time.Time) (int64, error) {
 		return 0, &stardust.Error{Status: stardust.StatusInvalidArgument, Message: fmt.Sprintf("%.255s %v", name, err)}
 	}
 	return db.RevisionAt(when)
-}
-
-// CheckUndoName refuses, with StatusInvalidArgument, a name that is neither a revision's number nor [Latest]. A tag or
-// a time reads as the state to go back to, but an undo would take back the commit that led to that state.
-func CheckUndoName(name string) error {
-	_, isNumber := Number(name)
-	if isNumber || strings.TrimSpace(name) == Latest {
-		return nil
-	}
-	return &stardust.Error{
-		Status:  stardust.StatusInvalidArgument,
-		Message: fmt.Sprintf("%.255q is not the number of a revision, or latest; restore goes back to a tag or a time", name),
-	}
-}
-
-// ResolveUndo returns the revision that a name stands for in an [Undo] at and beneath a path. [Latest] is the newest
-// entry of [Runs] that has changed anything there, so it passes over commits that only set a tag or a policy,
-// and over the bookkeeping of a mount.
-// If that entry is an interrupted undo, Latest is the revision which that undo was taking back.
-//
-// It returns the errors of [CheckUndoName] and of Runs, and StatusConflict with [CodeNothingToUndo] if there is no such
-// entry. It is safe for concurrent use.
-func ResolveUndo(ctx context.Context, db *stardust.DB, name, path string) (int64, error) {
-	err := CheckUndoName(name)
-	revision, isNumber := Number(name)
-	if err != nil || isNumber {
-		return revision, err
-	}
-	err = db.Replica().BeforeDecision(ctx)
-	if err != nil {
-		return 0, err
-	}
-	err = db.ReadHistory(ctx, func() error {
-		for entry, err := range Runs(ctx, db, 0, &ChangesOptions{Scope: Scope{Path: path}, Limit: 1}) {
-			isWork := err == nil && entry.Changes.Total > 0
-			if isWork {
-				isWork, err = hasUserCommits(db, &entry)
-			}
-			if err != nil || isWork || absolutePath(path) == "" && changesTagsAsWork(&entry.Transaction) {
-				revision = cmp.Or(interruptedUndo(db, entry.Transaction.Run()), entry.Transaction.ID)
-				return err
-			}
-		}
-		return &stardust.Error{Status: stardust.StatusConflict, Code: CodeNothingToUndo, Message: "no commit has changed anything here"}
-	})
-	return revision, err
-}
-
-// hasUserCommits reports whether an entry has any commit but the bookkeeping of a mount.
-func hasUserCommits(db *stardust.DB, entry *RunEntry) (bool, error) {
-	last := entry.Transaction.Burst()
-	if !last.IsBookkeeping {
-		return true, nil
-	}
-	for t, err := range transactionsBetween(db, entry.First-1, entry.Transaction.ID) {
-		burst := t.Burst()
-		if err != nil || t.Forgotten || burst.ID == last.ID && !burst.IsBookkeeping {
-			return true, err
-		}
-	}
-	return false, nil
 }
 
 // Number returns the revision that a name stands for if it is a number, which takes no database.

@@ -19,7 +19,7 @@ type undoneCommit struct {
 	// changed such a field too.
 	foreign   map[nodeField]bool
 	contested map[int64]bool
-	// bookkeeping has the entities that the bookkeeping of a mount has written, such as swap files.
+	// bookkeeping has the entities that only the bookkeeping of a mount has written, such as swap files.
 	bookkeeping map[int64]bool
 }
 
@@ -137,7 +137,8 @@ func (u *undoneCommit) joinCommits(db *stardust.DB, run []int64) (joined stardus
 		joined.Facts = append(joined.Facts, t.Facts...)
 		isBookkeeping := t.Burst().IsBookkeeping
 		for _, fact := range t.Facts {
-			u.bookkeeping[fact.Entity] = isBookkeeping
+			isOnlyBookkeeping, isKnown := u.bookkeeping[fact.Entity]
+			u.bookkeeping[fact.Entity] = isBookkeeping && (isOnlyBookkeeping || !isKnown)
 			ofKept[fact.Entity] = ofKept[fact.Entity] || !t.Forgotten
 		}
 	}

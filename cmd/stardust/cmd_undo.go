@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -84,5 +86,21 @@ func runUndo(ctx context.Context, e *env, s *open.Session, name string, options 
 		verb = "Would take"
 	}
 	e.Printf("%s back what revision %d did in %s.\n", verb, revision, e.Name(absolutePath(options.Path)))
-	return printDifferences(e, outcome.Changes, new(sizeFormat), false)
+	err = printDifferences(e, outcome.Changes, new(sizeFormat), false)
+	if strings.TrimSpace(name) == history.Latest && areAllHidden(outcome.Changes, absolutePath(options.Path)) {
+		earlier, errEarlier := history.ChangeBefore(ctx, s.DB, revision, options.Path)
+		if errEarlier == nil { // without an earlier change there is nothing to add
+			e.Warn("revision %d changed only hidden files; the change before it is revision %d, which stardust undo takes back by that number", revision, earlier)
+		}
+	}
+	return err
+}
+
+// areAllHidden reports whether there are changes, and each has a name that begins with a dot in its path beneath top. Programs
+// such as git write such files unasked.
+func areAllHidden(changes []history.Difference, top string) bool {
+	isVisible := func(d history.Difference) bool {
+		return !strings.Contains(strings.TrimPrefix(d.Path(), strings.TrimSuffix(top, "/")), "/.")
+	}
+	return len(changes) > 0 && !slices.ContainsFunc(changes, isVisible)
 }

@@ -62,7 +62,7 @@ func (d *directory) Create(ctx context.Context, name string, flags, mode uint32,
 	if d.view.pullBeforeWrite(flags, d.entity) {
 		return nil, nil, 0, syscall.ESTALE
 	}
-	f, errno := d.createFile(ctx, name, mode, flags&syscall.O_EXCL != 0)
+	f, errno := d.createFile(ctx, name, mode)
 	if errno == syscall.EEXIST && flags&syscall.O_EXCL == 0 { // another writer has created the file; ESTALE makes the kernel open that one
 		d.view.retriedOpens.Store(threadOf(ctx), true)
 		errno = syscall.ESTALE
@@ -78,7 +78,7 @@ func (d *directory) Create(ctx context.Context, name string, flags, mode uint32,
 
 // createFile makes an empty file and opens it. The kernel serializes creates within a
 // directory.
-func (d *directory) createFile(request context.Context, local string, mode uint32, isExclusive bool) (*file, syscall.Errno) {
+func (d *directory) createFile(request context.Context, local string, mode uint32) (*file, syscall.Errno) {
 	name, errno := d.checkNewName(local)
 	if errno != 0 {
 		return nil, errno
@@ -91,7 +91,7 @@ func (d *directory) createFile(request context.Context, local string, mode uint3
 	s := d.view.beginChange(threadOf(request), saves.Slot{})
 	defer s.end()
 	s.willCreate(d.slot(name))
-	setAside, err := s.fileMovedAwayFrom(d.slot(name), isExclusive)
+	setAside, err := s.fileMovedAwayFrom(d.slot(name))
 	if err != nil {
 		return nil, errnoOf(err)
 	}
@@ -105,7 +105,7 @@ func (d *directory) Mknod(ctx context.Context, name string, mode, _ uint32, out 
 	if kind := mode & syscall.S_IFMT; kind != syscall.S_IFREG && kind != 0 {
 		return nil, syscall.EPERM
 	}
-	f, errno := d.createFile(ctx, name, mode, true)
+	f, errno := d.createFile(ctx, name, mode)
 	if errno != 0 {
 		return nil, errno
 	}

@@ -68,7 +68,8 @@ func (d *directory) commitAttributes(request context.Context, c *change) error {
 	err := cmp.Or(errStored, errCommitted)
 	if err == nil && committed.OutdatesStored && stored.ModTime.Equal(*c.mtime) {
 		// Setting the stored time again would make no commit, and so leave it outdated.
-		err = v.commitChange(request, d.entity, &change{mtime: &committed.Time})
+		err = v.commitChange(request, d.entity, &change{mtime: &committed.Time, isBookkeeping: true})
+		c.isBookkeeping = c.mode == nil
 	}
 	if err == nil {
 		err = v.commitChange(request, d.entity, c)

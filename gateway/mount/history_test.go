@@ -62,7 +62,7 @@ func TestOnlyASaveHandsAttributesOver(t *testing.T) {
 		"install older f":                            kept,
 		"tar cf t f; tar xf t":                       kept,
 		"rm f; cp older f":                           `{}`,
-		"mv younger f":                               `{"owner":"bob","stardust/http":{"contentType":"text"}}`,
+		"mv younger f":                               `{"owner":"bob"}`,
 		"mv f other; echo 2 >f":                      `{}`,
 		"cat f; rm f; echo 2 >f":                     `{}`,
 		"rm f; echo 2 >t; mv t f":                    `{}`,
@@ -136,7 +136,7 @@ func TestAnUndoneSaveLeavesARemovedFileRemoved(t *testing.T) {
 
 func TestASaveKeepsAttributesBesideOtherWork(t *testing.T) {
 	t.Parallel()
-	f, _ := mountedWithPauses(t)
+	f, pause := mountedWithPauses(t)
 	names := []string{"a", "b"}
 	for _, name := range names { // as git apply does, the program reads all files first
 		f.putWith(name, "1", "{a 1}")
@@ -157,7 +157,13 @@ func TestASaveKeepsAttributesBesideOtherWork(t *testing.T) {
 	f.putWith("unread", "1", "{a 1}")
 	kit.Must(t, os.Remove(f.path("unread")), os.WriteFile(f.path("unread"), []byte("2"), 0o600))
 	f.sh("sync unread")
-	f.wantFile("unread", "2{}")
+	f.wantFile("unread", `2{"a":1}`)
+
+	kit.Must(t, os.Remove(f.path("unread")))
+	pause()
+	kit.Must(t, os.WriteFile(f.path("unread"), []byte("3"), 0o600))
+	f.sh("sync unread")
+	f.wantFile("unread", "3{}")
 }
 
 func TestAnUndoTakesBackOneProgramsWork(t *testing.T) {
@@ -204,6 +210,43 @@ func TestAnEditorsSwapFileIsNeverUndone(t *testing.T) {
 		kit.Must(t, os.Remove(f.path(".f.swp")))
 		f.wantUndo(before)
 	}
+}
+
+func TestTheLatestChangeIsOneThatHasLasted(t *testing.T) {
+	t.Parallel()
+	need.Ask(t, need.Git, need.SQLite3)
+	for _, look := range []string{"git status", "sqlite3 db 'select * from t'", "perl -e 'open F, q(>lock); close F; unlink q(lock)'", "perl -e 'chmod 0600, q(db); chmod 0644, q(db)'"} {
+		t.Run(look, func(t *testing.T) {
+			f, _ := mountedWithPauses(t)
+			f.sh("git init -q; mkdir notes; echo 1 >notes/a; sqlite3 db 'pragma journal_mode=wal; create table t (a)'; chmod 644 db; git status")
+			before := f.revision()
+			f.sh("rm -r notes")
+			f.sh(look)
+			f.wantUndo(before)
+		})
+	}
+}
+
+func TestBookkeepingPushesOutNoVersion(t *testing.T) {
+	t.Parallel()
+	f, _ := mountedWithPauses(t)
+	f.sh("mkdir d; touch -d @1000000000 d")
+	first := f.putWith("d/first", "1", "{}")
+	for i := range 3 {
+		f.putWith(fmt.Sprint("d/", i), "1", "{}")
+		f.sh("touch -m -d @1000000000 d") // as rsync -a does
+	}
+	_, err := f.db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: 4})
+	kit.Must(t, err)
+	f.sh(fmt.Sprintf("test -e .stardust/%d; test ! -e .stardust/%d", first, first-2))
+}
+
+func TestAnUndoRemovesADirectoryWhoseTimeWasSetTwice(t *testing.T) {
+	t.Parallel()
+	f, _ := mountedWithPauses(t)
+	before := f.putWith("a", "1", "{}")
+	f.sh("perl -e 'mkdir q(d); utime 1e9, 1e9, q(d); mkdir q(d/e); utime 1e9, 1e9, q(d)'")
+	f.wantUndo(before)
 }
 
 func TestRetentionCountsEachCommitOfABurst(t *testing.T) {

@@ -169,10 +169,8 @@ type mountState struct {
 
 	bursts *burstTracker
 	saves  *saves.Tracker
-	// readersMu orders the updates of readers, which has the threads that have read each entity.
-	readersMu sync.Mutex
-	readers   *recent.Map[int64, recentReaders]
-	removals  *recent.Map[removalKey, removal]
+	// removals has the entities of the files that programs have just removed, and may be about to replace.
+	removals *recent.Map[removalKey, int64]
 
 	entryTimes tree.EntryTimes
 	cache      *nameCache
@@ -210,7 +208,7 @@ func newMountState(db *stardust.DB, path string, options *Options) *mountState {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.bursts, s.saves = newBurstTracker(s.now), saves.NewTracker(db, db.Now)
-	s.readers, s.removals = recent.NewMap[int64, recentReaders](saves.MaxPause, s.now), recent.NewMap[removalKey, removal](burstPause, s.now)
+	s.removals = recent.NewMap[removalKey, int64](burstPause, s.now)
 	s.cache = newNameCache(db, s.log)
 	return s
 }

@@ -26,12 +26,6 @@ func isOtherProcess(closer, writer uint32) bool {
 	return err == nil
 }
 
-// isSameProcess reports whether two threads run in one process. It reports false if it cannot tell.
-func isSameProcess(a, b uint32) bool {
-	_, err := os.Stat(fmt.Sprintf("/proc/%d/task/%d", a, b))
-	return err == nil
-}
-
 // hasOtherDescriptor reports whether a thread's process has another descriptor for inode ino,
 // besides the one it is closing. It reports false if it cannot tell.
 func hasOtherDescriptor(thread uint32, ino uint64) bool {

@@ -97,7 +97,6 @@ func (r *regularFile) open(ctx context.Context, flags uint32, repeated bool) (fs
 		how = fuse.FOPEN_KEEP_CACHE
 	}
 	if reads {
-		r.view.noteRead(r.identity.entity.Load(), threadOf(ctx))
 		how |= fuse.FOPEN_NOFLUSH // there is nothing to commit
 	}
 	return newHandle(f, r.EmbeddedInode(), flags), how, 0

@@ -5,20 +5,12 @@ package mount
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/saves"
 )
 
 // Package saves carries a file's attributes through an editor's save. The mount adds what it knows of programs.
-
-// removal is a file that a program has just removed, and may be about to replace.
-type removal struct {
-	entity int64
-	// wasRead is true if the program had read the file. Vim does that if its backups are on another file system.
-	wasRead bool
-}
 
 // removalKey says which program has removed a file, and where.
 type removalKey struct {
@@ -28,29 +20,6 @@ type removalKey struct {
 
 func (s *programChange) removalKey(slot saves.Slot) removalKey {
 	return removalKey{slot, cmp.Or(s.program.process.id, s.thread)}
-}
-
-// recentReaders has the last threads that have opened a file for reading, the latest first.
-type recentReaders [8]uint32
-
-// noteRead notes that a thread has opened a file for reading.
-func (s *mountState) noteRead(entity int64, thread uint32) {
-	s.readersMu.Lock()
-	defer s.readersMu.Unlock()
-	threads := s.readers.Get(entity)
-	if !slices.Contains(threads[:], thread) {
-		copy(threads[1:], threads[:])
-		threads[0] = thread
-	}
-	s.readers.Put(entity, threads)
-}
-
-// hasRead reports whether the program has just read a file.
-func (s *programChange) hasRead(entity int64) bool {
-	threads := s.view.readers.Get(entity)
-	return slices.ContainsFunc(threads[:], func(reader uint32) bool {
-		return reader != 0 && (reader == s.thread || isSameProcess(reader, s.thread))
-	})
 }
 
 func (d *directory) slot(name string) saves.Slot { return saves.Slot{Parent: d.entity, Name: name} }
@@ -64,17 +33,13 @@ func (s *programChange) noteRenamedOrRemoved(node *stardust.Record) {
 // fileMovedAwayFrom returns the entity of the file that was just renamed or moved away from a name, or
 // zero. A new file under that name may be an editor's save of that file.
 //
-// isExclusive says that the new file is created with O_EXCL. That is how git, tar, install and mv replace a file
-// that they have removed unread.
-func (s *programChange) fileMovedAwayFrom(slot saves.Slot, isExclusive bool) (int64, error) {
+// A removed file counts only if the same program has removed it, without a pause since.
+func (s *programChange) fileMovedAwayFrom(slot saves.Slot) (int64, error) {
 	key := s.removalKey(slot)
 	removed := s.view.removals.Get(key)
 	s.view.removals.Delete(key)
 	renamed, err := s.view.saves.SetAsideFrom(slot)
-	if renamed == 0 && (removed.wasRead || isExclusive) {
-		return removed.entity, err
-	}
-	return renamed, err
+	return cmp.Or(renamed, removed), err
 }
 
 // hadContentAt reports whether a file already had its content when another node was created. It reports false if the
@@ -132,7 +97,7 @@ func (s *programChange) remove(ctx context.Context, at string, node *stardust.Re
 	}
 	s.noteRenamedOrRemoved(node)
 	if node.Kind == stardust.KindFile {
-		s.view.removals.Put(s.removalKey(saves.SlotOf(node)), removal{node.Entity, s.hasRead(node.Entity)})
+		s.view.removals.Put(s.removalKey(saves.SlotOf(node)), node.Entity)
 	}
 	return nil
 }

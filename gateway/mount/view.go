@@ -232,12 +232,15 @@ type change struct {
 	digest *stardust.Digest
 	mode   *uint32
 	mtime  *time.Time
+	// isBookkeeping says that the change is no work of a user's; see [tree.Burst].
+	isBookkeeping bool
 }
 
 // commitChange commits a change of a directory or a link.
 func (v *view) commitChange(request context.Context, entity int64, c *change) error {
 	s := v.beginChange(threadOf(request), saves.Slot{})
 	defer s.end()
+	s.isBookkeeping = c.isBookkeeping
 	patch, err := c.patch()
 	if err == nil {
 		_, err = v.db.PatchContext(s.burstContext(s.ctx), entity, patch, 0)

@@ -164,9 +164,13 @@ func readHistory(v *catalog.View, rules retain.Rules, skim catalog.RevisionSampl
 		return history, 0, err
 	}
 	slices.Reverse(revisions)
+	bookkeeping, err := tree.Bookkeeping(v, revisions)
+	if err != nil {
+		return history, 0, err
+	}
 	history.Commits = make([]retain.Commit, len(revisions))
 	for i, r := range revisions {
-		history.Commits[i] = retain.Commit{ID: r.ID, Time: r.Time, Same: r.IsSameTree, Emptied: r.IsEmptied, Run: runs[r.ID]}
+		history.Commits[i] = retain.Commit{ID: r.ID, Time: r.Time, Same: r.IsSameTree, Emptied: r.IsEmptied, Bookkeeping: bookkeeping[r.ID], Run: runs[r.ID]}
 		if completeUpTo == 0 && i > 0 && r.Previous != revisions[i-1].ID {
 			completeUpTo = revisions[i-1].ID
 		}

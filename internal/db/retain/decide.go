@@ -27,6 +27,8 @@ type Commit struct {
 	Same bool
 	// Emptied says that nothing is left of what the commit did, as after a purge.
 	Emptied bool
+	// Bookkeeping says that the commit is no work of a user's, as when a mount stores the times of directories.
+	Bookkeeping bool
 	// Changed has the scopes of paths in which it changed something; see [Rules.AddChange].
 	Changed []string
 	// Run is nil for a commit that stands alone.

@@ -65,6 +65,11 @@ func (d *decider) keepScope(policy Policy, commits []entry) {
 	}
 	runs := slices.DeleteFunc(slices.Clone(commits), func(e entry) bool { return !d.endsRun[e.index] })
 	d.count(policy, runs)
+	// Bookkeeping pushes out no work. It still counts above, since it may show the work of forgotten commits.
+	work := slices.DeleteFunc(slices.Clone(runs), func(e entry) bool { return d.Commits[e.index].Bookkeeping })
+	if len(work) < len(runs) {
+		d.count(Policy{Last: policy.Last}, work)
+	}
 	// An emptied commit was probably a run, but may only have removed a tag. In doubt, count both ways.
 	d.count(policy, slices.DeleteFunc(slices.Clone(commits), func(e entry) bool { return !d.endsRun[e.index] && !d.Commits[e.index].Emptied }))
 	d.keepCurrent(commits, policy.Window(d.Unattended))

@@ -245,8 +245,11 @@ func (t *Tracker) lastVersion(entity int64) (last stardust.Version, in stardust.
 }
 
 // attributesFor returns the old file's attributes that the file replacing it lacks, or nil. own are
-// the attributes of that new file.
+// the attributes of that new file. A file to which a program has given attributes is a document of its own, and gets none.
 func (p *predecessor) attributesFor(own attributes.Set) (*stardust.Document, error) {
+	if len(own.Explicit()) > 0 {
+		return nil, nil
+	}
 	lacking := maps.Clone(p.lasting)
 	for name := range own {
 		delete(lacking, name)
