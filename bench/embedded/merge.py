@@ -21,7 +21,7 @@ def branch(db: stardust.Database, files: int) -> None:
             tx.write_text(f"/app/{i % EDITS}/{i}", "old")
     size = bytes_on_disk(db)
     began = time.process_time()
-    db.branch("/app", "/try", tag="fork")
+    db.branch("/app", "/try")
     print(f"a branch of {files} files: {time.process_time() - began:.2f} s, {(bytes_on_disk(db) - size) // files} bytes each")
 
 
@@ -29,10 +29,8 @@ def merge(db: stardust.Database, text: str) -> float:
     for i in range(EDITS):
         db.write_text(f"/try/{i}/{i}", text)
     began = time.process_time()
-    merged = db.merge("/try", "/app", since="fork")
-    took = time.process_time() - began
-    db.set_tag("fork", merged["at"])
-    return took
+    db.merge("/try", "/app")
+    return time.process_time() - began
 
 
 with ExitStack() as stack:
