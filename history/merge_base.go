@@ -203,7 +203,7 @@ func (g *branchGraph) firstDifference(branch, origin side) *string {
 }
 
 func (m *merge) unclearBaseError(branch *tree.Tag, why string) error {
-	const format = "the base of %q is unclear, since %s; review a dry run with %q as since, merge in that way, and branch anew"
+	const format = "the base of %q is unclear, since %s; a merge with %q as since can miss work or take back corrections, so review its dry run first, and branch anew after it"
 	return conflictError(CodeNoBase, format, m.source, why, branch.Name)
 }
 

@@ -181,6 +181,32 @@ withDatabase("no call takes a snapshot or a date for its options", async (db) =>
   snapshot.close();
 });
 
+withDatabase("a program reviews a branch, merges it again and deletes it", async (db) => {
+  await db.writeFile("/app/a", "old");
+  await db.branch("/app", "/try");
+  await db.writeFile("/try/a", "new");
+  const [{ path, target, unmerged, created }] = await db.branches();
+  assert.deepEqual([path, target, unmerged, created instanceof Date], ["/try", "/app", 1, true]);
+  await assert.rejects(db.deleteBranch("/try"), { reason: "unmerged" });
+  await assert.rejects(db.merge("/app", "/try"), { reason: "catch_up" });
+  assert.equal((await db.merge("/try", "/app", { dryRun: true })).commit, 0);
+  await db.merge("/try", "/app");
+  const undone = await db.undo("latest", { dryRun: true });
+  assert.deepEqual([undone.commit, await all(undone.changes), await db.readFile("/app/a", "utf8")], [0, ["/app/a"], "new"]);
+  await db.writeFile("/app/a", "old");
+  await db.writeFile("/try/b", "more");
+  await db.transaction(async (tx) => {
+    await tx.branch("/app", "/next");
+    await tx.merge("/try", "/next");
+    await tx.deleteBranch("/try");
+    assert.deepEqual(await all(await tx.branches()), ["/next"]);
+  });
+  assert.deepEqual(await all((await db.merge("/next", "/app")).changes), ["/app/b"]);
+  await db.writeFile("/next/c", "");
+  await db.deleteBranch("/next", { force: true });
+  assert.deepEqual([await db.branches(), await db.tags()], [[], []]);
+});
+
 withDatabase("a program branches, settles a conflict and merges", async (db) => {
   await db.writeFile("/app/a", "old");
   const fork = await db.branch("/app", "/try", { tag: "fork" });

@@ -111,6 +111,59 @@ class Merges(Case):
         merged, entry = asyncio.run(use(stardust.aio.Database(self.db))), next(self.db.log())
         self.assertEqual((changes(merged), merged["commit"], entry["message"]), (["removed /app/b"], entry["revision"], "again"))
 
+    def test_a_branch_is_reviewed_merged_again_and_deleted(self):
+        db = self.db
+        db.write_text("/app/a", "old")
+        db.branch("/app", "/try")
+        db.write_text("/try/a", "new")
+        self.assertEqual([(b["path"], b["target"], b["unmerged"]) for b in db.branches()], [("/try", "/app", 1)])
+        self.assert_code("unmerged", db.delete_branch, "/try")
+        self.assert_code("catch_up", db.merge, "/app", "/try")
+        review = db.merge("/try", "/app", dry_run=True)
+        self.assertEqual((changes(review), review["commit"], db.read_text("/app/a")), (["changed /app/a"], 0, "old"))
+        db.merge("/try", "/app")
+        self.assertEqual((changes(db.undo("latest", dry_run=True)), db.read_text("/app/a")), (["changed /app/a"], "new"))
+        db.write_text("/app/a", "old")
+        db.write_text("/try/b", "more")
+        with db.transaction() as tx:
+            tx.branch("/app", "/next")
+            self.assertEqual(changes(tx.merge("/try", "/next", dry_run=True)), ["created /next/b"])
+            tx.merge("/try", "/next")
+            tx.delete_branch("/try")
+            self.assertEqual([b["path"] for b in tx.branches()], ["/next"])
+        self.assertEqual(changes(db.merge("/next", "/app")), ["created /app/b"])
+        db.write_text("/next/c", "")
+        db.delete_branch("/next", force=True)
+        self.assertEqual((db.branches(), db.tags()), ([], []))
+
+    def test_a_task_catches_up_and_merges(self):
+        async def use(db):
+            await db.write_text("/app/a", "old")
+            await db.branch("/app", "/try")
+            await db.write_text("/try/a", "new")
+            async with db.transaction() as tx:
+                await tx.branch("/app", "/next")
+                await tx.merge("/try", "/next")
+                await tx.delete_branch("/try")
+                self.assertEqual([b["path"] for b in await tx.branches()], ["/next"])
+            self.assertEqual(((await db.merge("/next", "/app", dry_run=True))["commit"], (await db.branches())[0]["unmerged"]), (0, 1))
+            await db.merge("/next", "/app")
+            self.assertEqual((await db.undo("latest", dry_run=True))["commit"], 0)
+            await db.delete_branch("/next")
+
+        asyncio.run(use(stardust.aio.Database(self.db)))
+        self.assertEqual((self.db.read_text("/app/a"), self.db.listdir("/")), ("new", ["app"]))
+
+    def test_a_transaction_that_discards_a_branch_loses_no_late_work(self):
+        self.db.write_text("/app/a", "old")
+        self.db.branch("/app", "/try", tag="fork")
+        for late, since in enumerate([None, "fork"]):
+            tx = self.db.transaction()
+            tx.merge("/try", "/app", since=since)
+            tx.rmtree("/try")
+            self.db.write_text(f"/try/{late}", "late")
+            self.assert_code("stale_revision", tx.commit)
+
     def test_a_merge_that_another_writer_overtakes_is_not_committed(self):
         self.db.write_text("/app/a", "old")
         self.db.branch("/app", "/try", tag="fork")

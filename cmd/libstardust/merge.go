@@ -52,6 +52,9 @@ func parseMergeOptions(text *C.stardust_const_char) (o history.MergeOptions, _ e
 	}
 	object, err := dust.Parse([]byte(C.GoString(text)), dust.DUST)
 	given := request.New("", object)
+	if object.Kind() != dust.Object {
+		given.Fail("%v, want an object", object.Kind())
+	}
 	revision := func(member string) string {
 		value, _ := object.Member(member)
 		digits, isNumber := value.Literal()

@@ -44,13 +44,13 @@ func explainEditConflict(e *env, c *replay.Conflict) string {
 	case c.Kind == replay.KindAttribute:
 		return explainAttributeConflict(e, c)
 	case c.Kind == replay.KindContent:
-		return fmt.Sprintf("both sides changed its content; the other side's version is %s, and this file's version is %s; keep one, and remove the other", theirs, ours)
+		return fmt.Sprintf("this file's version is %s, and the other side's is %s, since both changed its content; keep one, and remove the other", ours, theirs)
 	case c.Kind == replay.KindName:
-		return fmt.Sprintf("both sides used that name; the other side's version is %s, and this file's version is %s; rename or remove one", theirs, ours)
+		return fmt.Sprintf("this file's version is %s, and the other side's is %s, since both used that name; rename or remove one", ours, theirs)
 	case c.Kind == replay.KindDirectory:
-		return fmt.Sprintf("the other side removed its directory; this file's version is %s; move it to where it belongs, or remove it", ours)
+		return fmt.Sprintf("this file's version is %s, since the other side removed its directory; move it to where it belongs, or remove it", ours)
 	case c.Kind == replay.KindRemoved && c.KeptAs != "":
-		return fmt.Sprintf("the other side removed it; this file's version is %s; rename that to keep it, or remove it", ours)
+		return fmt.Sprintf("this file's version is %s, since the other side removed it; rename that to keep it, or remove it", ours)
 	case c.Kind == replay.KindRemoved:
 		return "this file's change was left out, since the other side removed the directory; restore it from the history if you need it"
 	case c.Kind == replay.KindRemoval:

@@ -87,7 +87,7 @@ func liveOnS3(u *user) {
 }
 
 // raceAndKill merges two branches that have changed the same files at once, and kills one of the merges. The target
-// must have all files of one branch.
+// must have all files of one branch, and only that branch's tag must have moved.
 func raceAndKill(u *user, database string) {
 	const files = 40
 	u.env = append(u.env, "DB="+database+" --quiet --lock-timeout 5m", fmt.Sprint("FILES=", files))
@@ -97,8 +97,8 @@ func raceAndKill(u *user, database string) {
 		var merges []*exec.Cmd
 		for _, side := range []string{"a", "b"} {
 			name := fmt.Sprint("B=", side, round, "; export XDG_CACHE_HOME=~/", side, "; ")
-			u.run(name + "$S branch $DB /app /$B --tag $B; for i in $(seq $FILES); do echo $B >new/$i; done; $S import $DB new /$B --read-all")
-			merges = append(merges, u.shell(name+"exec $S merge $DB /$B /app --since $B"))
+			u.run(name + "$S branch $DB /app /$B; for i in $(seq $FILES); do echo $B >new/$i; done; $S import $DB new /$B --read-all")
+			merges = append(merges, u.shell(name+"exec $S merge $DB /$B /app"))
 		}
 		began := time.Now()
 		kit.Must(u, merges[0].Start())
@@ -115,6 +115,10 @@ func raceAndKill(u *user, database string) {
 		if errFirst == nil && errSecond == nil || got != strings.Repeat(fmt.Sprint(winner, round, "\n"), files) {
 			u.Fatalf("round %d ended with %v and %v: %s\nThe files have %q", round, errFirst, errSecond, said, got)
 		}
+		// If a tag has moved without the files, the loser can be deleted. If the files came without it, a correction returns.
+		u.run(fmt.Sprintf(`if $S branch $DB --delete /%[2]s%[3]d 2>said; then exit 1; fi; $S branch $DB --delete /%[2]s%[3]d --force
+echo corrected | $S put $DB - /app/1; $S merge $DB /%[1]s%[3]d /app; $S cat $DB /app/1 | grep corrected; $S branch $DB --delete /%[1]s%[3]d`,
+			winner, map[string]string{"a": "b", "b": "a"}[winner], round))
 	}
 	u.run("$S check $DB")
 }
@@ -131,10 +135,10 @@ func (u *user) mount() {
 func onMount(u *user) {
 	need.Ask(u.T, need.FUSE)
 	u.run(`mkdir app m; cd app; echo old | tee sed vim hard kept; ln hard twin; ln kept kept2; ln -s sed link; cd ..
-$S import db app /app; $S branch db /app /try --tag fork; $S patch db /app/sed '{owner ada}'`)
+$S import db app /app; $S branch db /app /try; $S patch db /app/sed '{owner ada}'`)
 	u.mount()
 	got := u.run(`cd m/try; sed -i s/old/new/ sed hard; mv vim vim~; echo new >vim; rm vim~; ln -sfn vim link; mv kept moved; cd ../..
-chmod 600 m/app/vim; $S merge db /try /app --since fork >said; $S export db /app out --preserve hardlinks >said
+chmod 600 m/app/vim; $S merge db /try /app >said; $S export db /app out --preserve hardlinks >said
 $S find db /app --where owner=ada; cd out; cat sed vim hard twin; readlink link; stat -c %a vim; stat -c %h hard moved`)
 	if strings.Join(strings.Fields(got), " ") != "/app/sed new new new old vim 600 1 2" {
 		u.Errorf("the merge gives %q", got)

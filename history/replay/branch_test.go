@@ -126,9 +126,12 @@ func TestOnlyMergesThatOverlapConflict(t *testing.T) {
 	} {
 		for _, after := range []string{"", "; forget"} {
 			db, report := replayed(t, unbranched, "branch s; "+c.ours+"; merge s; rm s; untag s"+after, c.theirs)
-			got := published(db)
-			if got != c.want {
-				t.Errorf("%s%s: %s, want %s; %+v", name, after, got, c.want, report)
+			got, want := published(db), c.want
+			if after == "" { // the branch stays, and has the content
+				want = strings.Replace(want, " d/n~/x=2", "", 1)
+			}
+			if got != want {
+				t.Errorf("%s%s: %s, want %s; %+v", name, after, got, want, report)
 			}
 		}
 	}

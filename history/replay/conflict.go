@@ -167,7 +167,7 @@ func (s *commitStep) settleConflicts(c *change) {
 		case c.after == nil, c.isRejoined:
 		case key.kind == KindAttribute && !slices.Contains(c.mergedAttributes, key.attribute):
 			continue
-		case key.kind == KindContent, key.kind == KindRemoved:
+		case key.kind == KindContent, key.kind == KindRemoved && conflict.kept != 0:
 			continue
 		case key.kind != KindAttribute && !c.isMovedOrCreated():
 			continue

@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/inside"
 )
@@ -87,10 +88,18 @@ func (s *commitStep) revisionOf(c *change) int64 {
 	}
 	versions, err := historyOf(s.from, c.entity)
 	s.Fail(err)
-	if len(versions) == 0 {
-		return 0
+	if len(versions) > 0 {
+		return versions[len(versions)-1].Until
 	}
-	return versions[len(versions)-1].Until
+	// The source has no trace of the removed node. A merge into its directory may have removed it.
+	for _, merge := range s.merges {
+		target, err := pathIfExists(s.before, merge.Target)
+		s.Fail(err)
+		if target != "" && treepath.Within(s.PathOf(s.before, c.entity), target) {
+			return merge.Revision
+		}
+	}
+	return 0
 }
 
 // reportSetAsideMerge reports a change for which a merge is set aside, unless conflict copies will tell of that.

@@ -72,6 +72,8 @@ func do(db *stardust.DB, step string) error {
 		_, err = history.Branch(context.Background(), db, cmp.Or(words[2], "d"), words[1], "")
 	case words[0] == "publish": // into /d or another directory, from the last merge on
 		_, err = history.Merge(context.Background(), db, words[1], cmp.Or(words[2], "d"), history.MergeOptions{})
+	case words[0] == "merge-since":
+		_, err = history.Merge(context.Background(), db, words[1], "d", history.MergeOptions{Since: words[1]})
 	case words[0] == "discard":
 		_, err = history.DeleteBranch(context.Background(), db, words[1], nil)
 	case words[0] == "undo":
@@ -140,10 +142,16 @@ func play(t *testing.T, db *stardust.DB, steps string) {
 // diverged returns two databases with a common history, and its last revision.
 func diverged(t *testing.T, base string) (ours, theirs *stardust.DB, common int64) {
 	t.Helper()
-	ours, theirs = open(t), open(t)
+	ours = open(t)
 	play(t, ours, base)
-	play(t, theirs, base)
-	return ours, theirs, latest(ours)
+	return ours, copyOf(t, ours), latest(ours)
+}
+
+func copyOf(t *testing.T, db *stardust.DB) *stardust.DB {
+	t.Helper()
+	file := filepath.Join(need.FastDir(t), "db")
+	must(0, db.Backup(t.Context(), file, nil))
+	return openFile(t, file)
 }
 
 // show lists a tree's files with their content, its empty directories, and its tags.

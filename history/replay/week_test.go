@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -257,9 +256,7 @@ func TestTwoLaptopsLoseNoValueAndMeetNoNeedlessConflict(t *testing.T) {
 		random, shared := rand.New(rand.NewPCG(seed, 1)), open(t)
 		play(t, shared, `put d/a 00000a.0; put d/b 00000b.0; put d/e/c 00000c.0; put d/e/f 00000f.0; patch d/e {id "00000e"}`)
 		for day := 0; day < 7 && !t.Failed(); day++ {
-			file := filepath.Join(need.FastDir(t), "db")
-			must(0, shared.Backup(t.Context(), file, nil))
-			ours, common, revision := openFile(t, file), itemsAt(shared, "/d"), latest(shared)
+			ours, common, revision := copyOf(t, shared), itemsAt(shared, "/d"), latest(shared)
 			must(must(ours.Snapshot()).Pin(t.Context())) // as the bookmark of a remote does
 			var sides []*laptop
 			for i, db := range []*stardust.DB{ours, shared} {

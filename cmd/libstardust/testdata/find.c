@@ -120,12 +120,25 @@ static void merging(stardust_db db) {
 	OK(stardust_db_branch(db, "/app", "/try", "fork", 0));
 	FAILS(STARDUST_CONFLICT, stardust_db_branch(db, "/app", "/again", "fork", 0));
 	OK(stardust_db_make_directory(db, "/try/a/b", STARDUST_RECURSIVE));
-	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_merge(db, "/try", "/app", NULL, 0));
+	SAYS("commit 0 ", stardust_db_merge(db, "/try", "/app", "dryRun true", 0));
 	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_merge(db, "/try", "/app", "{since", 0));
 	FAILS(STARDUST_INVALID_ARGUMENT, stardust_db_merge(db, "/try", "/app", "[fork]", 0));
 	SAYS("created path /app/a ", stardust_db_merge(db, "/try", "/app", "since fork skip [a/b]", 0));
 	OK(stardust_db_batch(db, 0, &batch));
 	SAYS("created path /app/a/b", stardust_batch_merge(batch, "/try", "/app", "since fork"));
+	EXPECT(stardust_batch_release(batch) == STARDUST_OK);
+
+	OK(stardust_db_branch(db, "/app", "/next", NULL, 0));
+	OK(stardust_db_make_directory(db, "/next/c", 0));
+	SAYS("unmerged 1", stardust_db_branches(db, 0));
+	FAILS(STARDUST_CONFLICT, stardust_db_delete_branch(db, "/next", 0, 0));
+	SAYS("created path /app/c", stardust_db_merge(db, "/next", "/app", NULL, 0));
+	SAYS("removed path /app/c", stardust_db_take_back_dry_run(db, "/", "latest", 0));
+	OK(stardust_db_delete_branch(db, "/next", 0, 0));
+	OK(stardust_db_batch(db, 0, &batch));
+	OK(stardust_batch_branch(batch, "/app", "/last", NULL));
+	OK(stardust_batch_delete_branch(batch, "/try", STARDUST_FORCE));
+	SAYS("path /last", stardust_batch_branches(batch));
 	EXPECT(stardust_batch_release(batch) == STARDUST_OK);
 }
 

@@ -1,0 +1,185 @@
+package replay_test
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/history/replay"
+	"github.com/stardustdb/stardust/internal/testing/need"
+)
+
+// summary lists the members of each conflict that are set.
+func summary(conflicts []replay.Conflict) string {
+	var lines []string
+	for _, c := range conflicts {
+		lines = append(lines, strings.Join(strings.Fields(fmt.Sprintln(c.Name, c.Reason, c.Kind, c.KeptAs, c.OtherAt, c.Attribute, c.Value, c.OtherValue)), " "))
+	}
+	return withoutRandomNames(strings.Join(lines, ", "))
+}
+
+func withoutRandomNames(text string) string {
+	return regexp.MustCompile(`\.conflict-[a-z2-7]{8}|-[a-z2-7]{8}\b`).ReplaceAllString(text, "~")
+}
+
+const (
+	sed   = "put d/t 1; mv d/t d/a"
+	vim   = "mv d/a d/a~; put d/a 1; rm d/a~"
+	unzip = "rm d/a; put d/a 1"
+	label = "patch d/a {my {k 1}}"
+)
+
+func TestAFileIsFollowedThroughSavesAndUndos(t *testing.T) {
+	t.Parallel()
+	need.SlowUnderWine(t)
+	const rest, labeled = " d/b=0 d/e/c=0", "d/a=1my:{k:1} d/b=0 d/e/c=0"
+	for _, c := range []struct{ ours, theirs, want, conflicts string }{
+		{sed, label, labeled, ""},
+		{vim, label, labeled, ""},
+		{unzip, label, labeled, ""},
+		{label, sed, labeled, ""},
+		{label, vim, labeled, ""},
+		{label, unzip, labeled, ""},
+		{label, "mv d/a d/a~; put d/a 1", "d/a=1my:{k:1} d/a~=0" + rest, ""},
+		{"mv d/a d/a~; put d/a 1", label, "d/a=1my:{k:1} d/a~=0" + rest, ""},
+		{sed + "; put d/t 2; mv d/t d/a", label + "; mv d/a d/z", "d/b=0 d/e/c=0 d/z=2my:{k:1}", ""},
+		{"put d/t 0; mv d/t d/a", "put d/a 2", "d/a=2" + rest, ""},
+		{sed, "put d/a 2", "d/a~=1 d/a=2" + rest, "/d/a content /d/a~ /d/a"},
+		{vim + "; " + vim, "put d/a 2", "d/a~=1 d/a=2" + rest, "/d/a content /d/a~ /d/a"},
+		{sed + "; rm d/a", label, "d/a=1my:{k:1}" + rest, "/d/a removal /d/a"},
+		{unzip, "rm d/a", "d/a=1" + rest, ""},
+		{"put d/a 1; put d/n 1; rm d/b; mv d/e d/f", "rm d; undo", "d/a=1 d/f/c=0 d/n=1", ""},
+		{"rm d; undo", "put d/a 1; put d/n 1; rm d/b; mv d/e d/f", "d/a=1 d/f/c=0 d/n=1", ""},
+		{"rm d/e; undo", "rm d/e", "d/a=0 d/b=0", ""},
+		{"rm d; undo; " + label, "rm d; undo; put d/a 1", labeled, ""},
+	} {
+		for _, after := range [][2]string{{}, {"; forget", ""}, {"", "; forget"}} {
+			db, report := replayed(t, unbranched, c.ours+after[0], c.theirs+after[1])
+			want := c.want
+			if after[0] != "" && strings.HasSuffix(c.ours, "rm d/a") { // the forget has taken the save
+				want = strings.Replace(want, "a=1", "a=0", 1)
+			}
+			if published(db) != want || summary(report.Conflicts) != c.conflicts {
+				t.Errorf("%s | %s | %q: %s, want %s; %s", c.ours, c.theirs, after, published(db), want, summary(report.Conflicts))
+			}
+		}
+	}
+}
+
+func TestAConflictIsWhatBothHaveChangedInTheEnd(t *testing.T) {
+	t.Parallel()
+	need.SlowUnderWine(t)
+	const rest, other = " d/b=0 d/e/c=0", "patch d/a {my {k 2}}"
+	for _, c := range []struct{ ours, theirs, want, conflicts string }{
+		{label, other, "d/a=0my:{k:2}" + rest, `/d/a attribute /d/a my {"k":1} {"k":2}`},
+		{label + "; undo", other, "d/a=0my:{k:2}" + rest, ""},
+		{label + "; undo", label, "d/a=0my:{k:1}" + rest, ""},
+		{label + "; " + other, other, "d/a=0my:{k:2}" + rest, ""},
+		{label + "; patch d/a {x 1}; mv d/a d/z", other, "d/b=0 d/e/c=0 d/z=0my:{k:2}", `/d/a attribute /d/z my {"k":1} {"k":2}`},
+		{"put d/n 1; patch d/n {my {k 1}}; forget", "put d/n 1; patch d/n {my {k 2}}", "d/a=0" + rest + " d/n=1my:{k:2}", `/d/n attribute /d/n my {"k":1} {"k":2}`},
+		{"patch d/e {my {k 1}}", "rm d/e", "d/a=0 d/b=0", `/d/e attribute my {"k":1}`},
+		{"patch d/e {my {k 1}}; undo", "rm d/e", "d/a=0 d/b=0", ""},
+		{"put d/a 1; undo", "put d/a 2", "d/a=2" + rest, ""},
+		{"put d/a 1; undo", "put d/a 1", "d/a=1" + rest, ""},
+		{"put d/a 1; " + label + "; put d/a 2", "put d/a 2", "d/a=2my:{k:1}" + rest, ""},
+		{"put d/a 1; undo", "rm d/a", "d/b=0 d/e/c=0", ""},
+		{"put d/a 1; rm d/a", "rm d/a", "d/b=0 d/e/c=0", ""},
+		{"put d/a 1; " + label + "; put d/a 0", "rm d/a", "d/a~=0my:{k:1}" + rest, "/d/a removed /d/a~"},
+		{"put d/a 1; rm d/a", "put d/a 2", "d/a=2" + rest, "/d/a removal /d/a"},
+		{"put d/a 1; mv d/a d/z", "put d/a 2", "d/a=2" + rest + " d/z=1", "/d/a content /d/z /d/a"},
+		{"mv d/a d/y", "mv d/a d/z", "d/b=0 d/e/c=0 d/z=0", "/d/y move /d/z"},
+		{"mv d/a d/y; undo", "mv d/a d/z", "d/b=0 d/e/c=0 d/z=0", ""},
+		{"mv d/e d/f; undo", "rm d/e", "d/a=0 d/b=0", ""},
+		{"mv d/e d/f", "rm d/e", "d/a=0 d/b=0", "/d/f removed"},
+		{"put d/n 1", "put d/n 2", "d/a=0" + rest + " d/n~=1 d/n=2", "/d/n name /d/n~ /d/n"},
+		{"put d/n 1; mv d/n d/m", "put d/n 2", "d/a=0" + rest + " d/m=1 d/n=2", ""},
+		{"put d/n 1; mv d/n d/m", "put d/n 1", "d/a=0" + rest + " d/m=1 d/n=1", ""},
+		{"put d/e/n 1", "rm d/e", "d/a=0 d/b=0", "/d/e/n directory /n~"},
+		{"put d/e/n 1; mv d/e/n d/n", "rm d/e", "d/a=0 d/b=0 d/n=1", ""},
+	} {
+		db, report := replayed(t, unbranched, c.ours, c.theirs)
+		if published(db) != c.want || summary(report.Conflicts) != c.conflicts {
+			t.Errorf("%s | %s: %s, want %s; %s", c.ours, c.theirs, published(db), c.want, summary(report.Conflicts))
+		}
+	}
+}
+
+func TestAPurgeFindsAReplayedSave(t *testing.T) {
+	t.Parallel()
+	db, _ := replayed(t, unbranched, "put d/t secret; mv d/t d/a", label)
+	digest := must(db.Tree().Resolve("d/a")).Digest
+	play(t, db, "purge d/a")
+	if _, err := db.Tree().Manifest(digest); err == nil {
+		t.Error("the content is still stored")
+	}
+}
+
+func branchesOf(t *testing.T, db *stardust.DB) string {
+	var all []string
+	for _, b := range must(history.Branches(t.Context(), db)) {
+		all = append(all, fmt.Sprint(b.Path, ":", b.Unmerged))
+	}
+	return withoutRandomNames(strings.Join(all, " "))
+}
+
+// Each case goes on after the replay with the steps then. It ends with their refusal, or with the files of /d.
+func TestABranchGoesOnAfterAReplay(t *testing.T) {
+	t.Parallel()
+	need.SlowUnderWine(t)
+	const (
+		shared, work, rest = unbranched + "; fork s", "put s/a 1; publish s", " d/e/c=0"
+		corrected          = "put d/a 0; put s/b 3; publish s"
+	)
+	for name, c := range map[string]struct{ base, ours, theirs, conflicts, branches, then, want string }{
+		"merged":                   {shared, work, label, "", "/s:0", corrected, "d/a=0my:{k:1} d/b=3" + rest},
+		"made and merged":          {unbranched, "fork s; " + work, "put d/b 2; undo", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
+		"and forgotten":            {unbranched, "fork s; " + work + "; put s/n 1; rm s/n; forget", "put x 1", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
+		"undone afterwards":        {shared, work, "put x 1", "", "/s:0", "undo; publish s", "d/a=1 d/b=0" + rest},
+		"undone before":            {shared, work + "; undo", "put x 1", "", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
+		"an earlier one undone":    {shared + "; " + work, "undo", "put x 1", "", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
+		"merged by them":           {shared, "put s/b 2", work, "", "/s:1", "put d/a 0; publish s", "d/a=0 d/b=2" + rest},
+		"merged by both":           {shared, work, "put s/b 2; publish s", "", "/s:0", "put d/b 0; put d/a 0; publish s", "d/a=0 d/b=0" + rest},
+		"the same by both":         {shared + "; put s/a 1", "publish s", "put s/b 2; publish s", "", "/s:0", "put d/b 0; publish s", "d/a=1 d/b=0" + rest},
+		"their work is later":      {shared + "; put s/a 1", "publish s", "put s/b 2", "", "/s:1", "put d/a 0; publish s", "d/a=0 d/b=2" + rest},
+		"their work is unmerged":   {shared, work, "put s/b 2", "branch~ branch", "/s:1", "publish s", history.CodeNoBase},
+		"merged in part by them":   {shared, work, "put s/b 2; publish s; put s/n 1", "branch~ branch", "/s:1", "publish s", history.CodeNoBase},
+		"to different ends":        {shared, work, "put s/b 2; fork n; publish s n", "branch~ branch", "/n:1 /s:1", "publish s n", history.CodeNoBase},
+		"undone by them":           {shared + "; " + work, "put s/b 2; publish s", "undo", "branch~ branch", "/s:1", "publish s", history.CodeNoBase},
+		"with since":               {branched, "put s/a 1; merge-since s", "put x 1", "", "/s:0", "publish s", history.CodeNoBase},
+		"with since by them":       {branched, "put s/a 1; publish s", "put s/b 1; merge-since s", "s branch", "/s:0", "publish s", history.CodeNoBase},
+		"set aside":                {shared, "put s/b 1; " + work, "put d/a 2", "/d/a merge /s /d", "/s:2", "put d/a 1; publish s", "d/a=1 d/b=1" + rest},
+		"and merged again":         {shared, work + "; put s/b 1; publish s", "put d/a 2", "/d/a merge /s /d", "/s:2", "", "d/a=2 d/b=0" + rest},
+		"and discarded":            {unbranched, "fork s; put s/b 1; " + work + "; discard s", "put d/a 2", "/d/a merge /s /d, /s branch", "/s:2", "put d/a 1; publish s", "d/a=1 d/b=1" + rest},
+		"with its named tag":       {unbranched, "branch s; " + work + "; discard s", "put d/a 2", "/d/a merge /s /d, /s branch, s branch", "/s:1", "", "d/a=2 d/b=0" + rest},
+		"beside forgotten work":    {shared, "rm s/e; " + work + "; put d/b 1; forget", "put d/a 2", "/d/a transaction /d/a~, /d/e transaction, /d/e/c transaction", "/s:3", "", "d/a~=1 d/a=2 d/b=1" + rest},
+		"one of two forgotten":     {shared + "; fork n", work + "; put n/b 1; publish n; forget", "put d/a 2", "/d/a transaction /d/a~", "/n:0 /s:1", "", "d/a~=1 d/a=2 d/b=1" + rest},
+		"discarded":                {shared, work + "; discard s", label, "", "", "undo; " + corrected, "d/a=0my:{k:1} d/b=3" + rest},
+		"discarded while in use":   {shared, "discard s", "put s/a 1", "/s branch", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
+		"removed and back":         {shared, "rm s; undo; " + work, "put x 1", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
+		"the target came back":     {shared, work, "rm d; undo", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
+		"caught up":                {shared, "put s/a 1; fork n; publish s n; discard s", "put d/b 2", "", "/n:1", "publish n", "d/a=1 d/b=2" + rest},
+		"a newer branch":           {shared, work + "; fork n", "put x 1", "", "/n:0 /s:0", "put s/b 1; publish s n; publish n", "d/a=1 d/b=1" + rest},
+		"that lacks their merge":   {shared, "put x 1; fork n", work, "", "/n:0 /s:0", "publish s n", history.CodeNoBase},
+		"both took one path":       {unbranched, "fork s; put s/a 1", "fork s; put s/b 2", "/s name /s~ /s", "/s:1 /s~:1", "publish s", "d/a=0 d/b=2" + rest},
+		"and ours is done already": {unbranched, "fork s; " + work + "; discard s", "fork s; put s/b 2", "", "/s:1", "publish s", "d/a=1 d/b=2" + rest},
+	} {
+		t.Run(name, func(t *testing.T) {
+			db, report := replayed(t, c.base, c.ours, c.theirs)
+			if summary(report.Conflicts) != c.conflicts || branchesOf(t, db) != c.branches {
+				t.Errorf("the conflicts are %q, and the branches %q", summary(report.Conflicts), branchesOf(t, db))
+			}
+			var err error
+			for step := range strings.SplitSeq(c.then, "; ") {
+				if step != "" && err == nil {
+					err = do(db, step)
+				}
+			}
+			if err == nil && published(db) != c.want || err != nil && !strings.Contains(err.Error(), "("+c.want+")") {
+				t.Errorf("%s, %v; want %s", published(db), err, c.want)
+			}
+		})
+	}
+}
