@@ -66,6 +66,7 @@ type BatchOptions struct {
 //
 // The methods may be called concurrently. Edits are ordered by the time at which their calls return.
 type Batch struct {
+	//lint:ignore U1000 inside.Of uses it
 	batchDoor
 
 	tree        Tree

@@ -18,6 +18,7 @@ import (
 // DB is an open database file. All methods may be called concurrently. Close it
 // when done; calls after that return StatusClosed.
 type DB struct {
+	//lint:ignore U1000 inside.Of uses it
 	dbDoor
 
 	options Options

@@ -147,7 +147,7 @@ func (s *story) actAsOldRelease(words []string) error {
 	}
 	_, err := s.db.Tree().Transact(func(b *stardust.Batch) error {
 		_, err := b.Stat(words[2])
-		for _, name := range strings.Fields(strings.Join(words[3:], " ")) {
+		for name := range strings.FieldsSeq(strings.Join(words[3:], " ")) {
 			if history.CopyInBatch(b, nil, words[1]+"/"+name, words[2]+"/"+name, &history.CopyOptions{Merge: true}) != nil {
 				err = errors.Join(err, b.Delete(words[2]+"/"+name, nil))
 			}

@@ -58,7 +58,9 @@ func stardust_batch_branches(handle C.stardust_batch) C.stardust_result {
 	if err != nil {
 		return fail(err)
 	}
-	return b.database.run(func() C.stardust_result { return branchesResult(history.BranchesInBatch(b.ctx, b.database.db, b.edits)) })
+	return b.database.run(func() C.stardust_result {
+		return branchesResult(history.BranchesInBatch(b.ctx, b.database.db, b.edits))
+	})
 }
 
 func branchesResult(branches []history.BranchInfo, err error) C.stardust_result {

@@ -66,7 +66,10 @@ func (s *commitStep) updateNode(c *change) error {
 		return s.Err
 	}
 	for name := range stored {
-		merged[name] = merged[name] // nil removes the attribute
+		_, stays := merged[name]
+		if !stays {
+			merged[name] = nil // which removes the attribute
+		}
 	}
 	document, errDocument := stardust.Parse(merged.JSON(), stardust.JSON)
 	path, errPath := s.target.path(reads.SlotOf(c.now))

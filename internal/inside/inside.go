@@ -11,6 +11,7 @@ package inside
 // Door marks a type that has further methods on T. It has no size and no exported method.
 type Door[T any] struct{}
 
+//lint:ignore U1000 Of calls it through a constraint
 func (Door[T]) zero() (methods T) { return methods }
 
 // Of returns the further methods of a value whose type embeds a [Door].
