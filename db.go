@@ -457,8 +457,8 @@ func (db *DB) isFileBlank() (blank bool) {
 
 // SetFastCommits enables or disables fast commits. The setting is stored in the file, and applies to all processes.
 // With fast commits, a commit of less than 16 KiB of new content flushes the disk once instead of twice, and is
-// equally durable. Release 0.7 refuses the file until the setting is disabled again. Backups keep the setting;
-// buckets and their clones do not.
+// equally durable. A new file has them. Release 0.7 refuses the file until the setting is disabled. A backup or a clone
+// of a file has that file's setting. A bucket stores none, so its clone has them.
 //
 // It returns StatusConflict with CodeInUse while a process of release 0.7 or earlier has the file open, or on
 // Windows any other process. It also returns the errors of any write.

@@ -45,10 +45,10 @@ type Options struct {
 	// keeps the current setting: CompressionZstd for a new file, and CompressionNone
 	// for one that predates the setting. It is ignored when read-only.
 	Compression Compression
-	// FastCommits enables fast commits, a setting that is stored in the file; see [DB.SetFastCommits]. If enabling
+	// FastCommits enables fast commits in an existing file that lacks them; see [DB.SetFastCommits]. If enabling
 	// fails, as it does while a process of release 0.7 has the file open, the Logger gets a warning and the
-	// database works without fast commits. False leaves the stored setting unchanged. FastCommits is ignored when
-	// read-only.
+	// database works without fast commits. False leaves the stored setting unchanged, and a new file has them in any
+	// case. FastCommits is ignored when read-only.
 	FastCommits bool
 	// ChecksumReads makes this DB's reads by path verify the stored checksums of 64 KiB blocks instead of chunk
 	// digests. A read then need not hash a whole chunk first, which is far quicker for a part of a large file.
@@ -99,7 +99,7 @@ type Options struct {
 	// Upgraded is called during the commit, and must not call the database. The Logger gets a warning in any case.
 	Upgraded func(Upgrade)
 
-	// disablesFastCommits makes Open turn the stored fast commits setting off. ParseOptions sets it for
+	// disablesFastCommits makes Open turn fast commits off, also in a new file. ParseOptions sets it for
 	// "fastCommits false".
 	disablesFastCommits bool
 	// formerGuestEngine is set when this open is a takeover: it is the engine of the guest that becomes the holder.

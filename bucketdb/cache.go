@@ -200,6 +200,7 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 		db, err := stardust.Open(path, nil)
 		switch {
 		case err == nil:
+			omitFastCommits(ctx, db)
 			return db, nil
 		case status.HasCode(err, stardust.CodeInUse):
 			if err := clock.Sleep(ctx, lockPollInterval); err != nil {
@@ -219,6 +220,12 @@ func (c *Cache) lock(ctx context.Context) (io.Closer, error) {
 			}
 		}
 	}
+}
+
+// omitFastCommits turns fast commits off in a file of a cache. Such a file gains nothing by them, and releases up to 0.7
+// could not share the cache.
+func omitFastCommits(ctx context.Context, db *stardust.DB) {
+	_ = db.SetFastCommits(ctx, false) // this release works in either case
 }
 
 // isDiskFull reports whether err means that a local disk is full, as opposed to the object store.

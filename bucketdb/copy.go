@@ -37,6 +37,8 @@ func CloneFile(ctx context.Context, from *stardust.DB, path string, options *Pul
 	if c.options.Encryption == nil && !c.options.Plain {
 		c.options.Encryption = &stardust.Encryption{Like: from}
 	}
+	source, err := from.Info()
+	c.omitsFastCommits = err == nil && !source.FastCommits // the copy reports an error that matters to it
 	return c.report, c.makeFile(path, from.Sealing(), func(partial string) error {
 		if err := c.checkUnfinishedClone(ctx, partial); err != nil {
 			return err

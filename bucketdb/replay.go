@@ -204,7 +204,6 @@ func (r *replayer) buildNewFile(ctx context.Context, old *stardust.DB, common in
 	}
 	r.pullOptions.Encryption = &stardust.Encryption{Like: old}
 	r.databaseOptions.Encryption, r.databaseOptions.Compression = r.pullOptions.Encryption, info.Compression
-	r.databaseOptions.FastCommits = info.FastCommits
 	content, err := r.source.startFetcher(ctx, old)
 	if err != nil {
 		return err
@@ -214,7 +213,10 @@ func (r *replayer) buildNewFile(ctx context.Context, old *stardust.DB, common in
 	if err != nil {
 		return err
 	}
-	err = r.replayLocalChanges(ctx, old, db, common, own)
+	err = db.SetFastCommits(ctx, info.FastCommits)
+	if err == nil {
+		err = r.replayLocalChanges(ctx, old, db, common, own)
+	}
 	if err == nil {
 		err = inheritProofs(ctx, old.Replica(), db.Replica(), common)
 	}

@@ -466,7 +466,7 @@ func TestTheWorkersOfAServiceMayAskForFastCommitsAndReadsByChecksum(t *testing.T
 			own, err := db.Info()
 			kit.Must(t, err, db.Close(), m.end())
 			cloned, err := mustClone(t, store).Info()
-			if err != nil || !own.FastCommits || cloned.FastCommits || cloned.Files != own.Files {
+			if err != nil || !own.FastCommits || !cloned.FastCommits || cloned.Files != own.Files {
 				t.Errorf("live %v: the file is %+v, and its clone %+v: %v", live, own, cloned, err)
 			}
 		}

@@ -27,10 +27,20 @@ import (
 	"github.com/stardustdb/stardust/internal/testing/plant"
 )
 
-// fastVariable gives the files of this package's helpers the option.
+// fastVariable gives the files of this package's helpers fast commits. Without it they have none, so that a test which
+// damages fresh content finds no copy of it.
 const fastVariable = "STARDUST_FAST_COMMITS"
 
 func wantsFastCommits() bool { return os.Getenv(fastVariable) != "" }
+
+// withWantedCommits makes options turn fast commits on or off, as fastVariable says.
+func withWantedCommits(options *stardust.Options) *stardust.Options {
+	options.FastCommits = wantsFastCommits()
+	if !options.FastCommits {
+		access.DisableFastCommits(options)
+	}
+	return options
+}
 
 func TestCrashesAndFailuresWithFastCommits(t *testing.T) {
 	need.NoRace(t)
@@ -41,12 +51,24 @@ func TestCrashesAndFailuresWithFastCommits(t *testing.T) {
 	t.Run("kills", TestKilledProcessLosesNothingAcknowledged)
 }
 
+func TestSalvageAndRepairWithFastCommits(t *testing.T) {
+	need.NoRace(t)
+	t.Setenv(fastVariable, "1")
+	t.Run("what is left", TestSalvageOfWhatIsLeft)
+	t.Run("nothing forgotten", TestSalvageBringsBackNothingThatWasForgotten)
+	t.Run("lost names", TestSalvageShowsWholePayloadsWhoseNamesAreLost)
+	t.Run("a torn copy", TestATornCopyOpensToBeHealed)
+}
+
 func TestTheSweepsPassWithFastCommits(t *testing.T) {
 	need.NoRace(t)
 	need.BeforeRelease(t)
 	need.Long(t)
 	t.Setenv(fastVariable, "1")
 	t.Run("kills", TestNoOrderOfKillsDamagesADatabase)
+	t.Run("salvage", TestSimulationOfSalvage)
+	t.Run("salvage of each part", TestSalvageBringsBackWhatIsNotHit)
+	t.Run("retention", TestSimulationOfRetention)
 	t.Run("interruptions", TestAfterAnyInterruptionTheNextWriteWorks)
 	t.Run("encrypted interruptions", func(t *testing.T) {
 		t.Setenv(need.EncryptedVariable, "1")
@@ -118,7 +140,7 @@ func TestHowOftenASmallPutFlushes(t *testing.T) {
 				t.Errorf("%s: %d flushes, want %d", put.name, flushes.Load(), count)
 			}
 		}
-		s.options.Shared = !system.Windows
+		s.options.Shared, s.options.FastCommits = !system.Windows, false // a new file needs no option
 		s.do(t, stepOpen())
 		want(1, s, stepPut(1, 1000))
 		want(1, s, stepUpload([]byte("unnamed")))
@@ -300,7 +322,9 @@ func TestTheTestsOfFastCommitsCatchPlantedBugs(t *testing.T) {
 func TestWorkersThatStartTogetherGetFastCommits(t *testing.T) {
 	need.NotOnWindows(t, "it needs guests")
 	path := filepath.Join(need.FastDir(t), "db")
-	holder, _, err := stardust.OpenTree(path, &stardust.Options{Shared: true})
+	without := &stardust.Options{Shared: true}
+	access.DisableFastCommits(without)
+	holder, _, err := stardust.OpenTree(path, without)
 	kit.Must(t, err)
 	reader := openUntilTheEnd(t, path, &stardust.Options{ReadOnly: true})
 	turn := holder.Tree().NewBatch(&stardust.BatchOptions{Exclusive: true})

@@ -350,7 +350,7 @@ var longCalls = map[string]longCall{
 // optionsFor returns those of a process that makes a call, or holds its file.
 func optionsFor(call string) *stardust.Options {
 	options := &stardust.Options{Shared: !longCalls[call].holderOnly, LockTimeout: time.Minute}
-	options.Encryption, options.FastCommits = encryptionOfTests(), wantsFastCommits()
+	withWantedCommits(options).Encryption = encryptionOfTests()
 	if call == "a change of keys" {
 		options.Encryption = &stardust.Encryption{Passphrase: "first"}
 		access.CheapenKeys(options)

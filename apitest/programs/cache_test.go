@@ -151,7 +151,7 @@ func TestEveryReaderSeesWhatWasAcknowledged(t *testing.T) {
 	r, path, bucket, replicaPath := rand.New(rand.NewPCG(seed, 0)), newPath(t), memory.New(nil), newPath(t)
 	var ticks atomic.Int64 // a guest's forget waits for commits to age
 	options := &stardust.Options{Shared: true, Now: func() time.Time { return time.Unix(1e9+ticks.Add(10), 0) }}
-	holder, _ := openAt(t, path, options)
+	holder, _ := openAt(t, path, withoutFastCommits(options)) // whose copy would mend the content that a step damages
 	guest, _ := openAt(t, path, options)
 	uncached, _ := openAt(t, path, &stardust.Options{ReadOnly: true, MemoryBudget: 1})
 	known := []stardust.Record{write(t, holder.Tree(), "/a/f", "first")}
@@ -257,7 +257,7 @@ func TestNoReadIsStaleBesideAWriterThatCountsNothing(t *testing.T) {
 	run("go", "build", "-o", "release", "./cmd/stardust")
 	path := filepath.Join(dir, "db")
 	put := func(at, content string) {
-		db, tree := openAt(t, path, nil)
+		db, tree := openAt(t, path, withoutFastCommits(nil))
 		write(t, tree, at, content)
 		ok(t, db.Close())
 	}

@@ -59,17 +59,20 @@ func erase(t *testing.T, db *stardust.DB, path string, options *stardust.EraseOp
 }
 
 func TestAnEraseLeavesNoByteInTheFileOrTheBucket(t *testing.T) {
-	for _, role := range []string{"alone", "holder", "guest", "successor"} {
+	for _, role := range []string{"alone", "alone without fast commits", "holder", "guest", "successor"} {
 		t.Run(role, func(t *testing.T) {
-			if role != "alone" {
+			options := &stardust.Options{Shared: !strings.HasPrefix(role, "alone")}
+			if options.Shared {
 				need.NotOnWindows(t, need.NoGuests)
+			}
+			if role == "alone without fast commits" {
+				options = withoutFastCommits(options)
 			}
 			t.Parallel()
 			path, bucket := newPath(t), t.TempDir()
-			options := &stardust.Options{Shared: role != "alone"}
 			first, tree := openAt(t, path, options)
 			db := first
-			if role != "alone" {
+			if options.Shared {
 				db, tree = openAt(t, path, options)
 			}
 			const name = "/uploads/scan[1]-of-a-passport.pdf"

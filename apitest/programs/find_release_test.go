@@ -42,7 +42,7 @@ func buildRelease(t *testing.T, commit string) string {
 }
 
 func checkThatAnOlderEraseLeavesNoTerm(t *testing.T, program, passphrase string) {
-	file, options := newPath(t), new(stardust.Options)
+	file, options := newPath(t), withoutFastCommits(nil)
 	if passphrase != "" {
 		options.Encryption = &stardust.Encryption{Passphrase: passphrase}
 	}

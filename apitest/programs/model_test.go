@@ -356,7 +356,7 @@ func TestTheReleaseBeforeBatchesReadsThem(t *testing.T) {
 	}
 	run(dir, "go", "build", "-o", "release", "./cmd/stardust")
 
-	db, _ := openAt(t, filepath.Join(dir, "db"), nil)
+	db, _ := openAt(t, filepath.Join(dir, "db"), withoutFastCommits(nil))
 	trees := grow(t, rand.New(rand.NewPCG(2, 2)), db, plain{}, 200)
 	bucket := t.TempDir()
 	store, err := file.Open(bucket, nil)

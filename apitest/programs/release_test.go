@@ -30,7 +30,7 @@ func TestRelease07MeetsFastCommitsAndAppends(t *testing.T) {
 	}
 	kit.Run(t, command("go build -o release ./cmd/stardust"))
 	path, content := filepath.Join(dir, "db"), noise.Bytes(1, 400_000)
-	db, tree := openAt(t, path, nil)
+	db, tree := openAt(t, path, withoutFastCommits(nil))
 	_, err := tree.WithContext(payload.WithAppend(t.Context())).Put("log", bytes.NewReader(content), nil)
 	kit.Must(t, err, db.Close())
 	ask := func(granted bool) {

@@ -232,7 +232,8 @@ inDirectory("a page of a transaction depends only on its range", async (open) =>
 });
 
 inDirectory("a guest turns fast commits on and off, and reads by checksum", async (open) => {
-  const holder = await open();
+  const holder = await open({ fastCommits: false });
+  assert.equal((await holder.info()).fastCommits, undefined);
   const guest = await open({ fastCommits: true, checksumReads: true });
   const content = randomBytes(5000);
   await guest.writeFile("/f", content);

@@ -34,7 +34,7 @@ class Case(unittest.TestCase):
 
 class Options(Case):
     def test_the_file_keeps_fast_commits_until_an_open_ends_them(self):
-        for option, expected in (None, None), (True, True), (None, True), (False, None):
+        for option, expected in (None, True), (False, None), (None, None), (True, True), (None, True):
             with self.open(fast_commits=option) as db:
                 self.assertEqual(db.info().get("fastCommits"), expected)
 

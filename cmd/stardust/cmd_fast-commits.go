@@ -12,10 +12,10 @@ func newFastCommitsCommand(e *env) *cobra.Command {
 		Use:   "fast-commits FILE [on|off]",
 		Short: "Show or change whether small commits flush once",
 		Long: `Show or change the file's option fast_commits. With it, a small commit flushes the
-disk once instead of twice, and is as durable.
+disk once instead of twice, and is as durable. A new file has it.
 
-The option raises the format of the tables while it is on. If an older release uses the
-file, read docs/design/compatibility.md first.`,
+The option raises the format of the tables while it is on. If an older release must use
+the file, read docs/design/compatibility.md.`,
 		Example: `  stardust fast-commits photos.stardust on`,
 		Args:    requireArguments(1, 2),
 		GroupID: groupCare,

@@ -21,8 +21,8 @@ func TestWorkers(t *testing.T) {
 	need.BeforeRelease(t)
 	need.Ask(t, need.Strace, need.Namespaces)
 	current, released := buildWorkers(t, "39de5140")
-	t.Run("are restarted in turn", func(t *testing.T) { restartInTurn(newService(t), current, released) })
-	t.Run("are upgraded one at a time", func(t *testing.T) { upgrade(newService(t), current, released) })
+	t.Run("are restarted in turn", func(t *testing.T) { restartInTurn(newService(t, false), current, released) })
+	t.Run("are upgraded one at a time", func(t *testing.T) { upgrade(newService(t, false), current, released) })
 }
 
 func TestWorkersOfTheLastReleaseShareAFileWithOurs(t *testing.T) {
@@ -30,7 +30,7 @@ func TestWorkersOfTheLastReleaseShareAFileWithOurs(t *testing.T) {
 	need.Ask(t, need.Strace)
 	t.Setenv("WORKER_TAKES_TURNS", "1")
 	current, released := buildWorkers(t, "ca7a788a")
-	upgrade(newService(t), current, released)
+	upgrade(newService(t, true), current, released)
 }
 
 // Each release is once the holder and once the guest of the other, and sees that holder killed.

@@ -51,12 +51,13 @@ type service struct {
 	counts map[string]int
 }
 
-// newService returns one whose versions expire after a second.
-func newService(t *testing.T) *service {
+// newService returns one whose versions expire after a second. Releases up to 0.7 need it without fast commits.
+func newService(t *testing.T, hasFastCommits bool) *service {
 	s := &service{T: t, dir: t.TempDir(), counts: make(map[string]int)} // on a disk, where flushes take time
 	s.file = filepath.Join(s.dir, "db")
 	db, _, err := stardust.OpenTree(s.file, nil)
 	must(t, err)
+	must(t, db.SetFastCommits(t.Context(), hasFastCommits))
 	must(t, cmp.Or(db.SetRetention(t.Context(), &stardust.ForgetOptions{KeepWithin: time.Second}), db.Close()))
 	return s
 }

@@ -29,6 +29,8 @@ type Options struct {
 	// AcceptMissingChunks allows opening a file that lacks chunks of its last commits, as a copy made during a
 	// write may.
 	AcceptMissingChunks bool
+	// WithoutFastCommits makes a new file without fast commits. It changes no existing file.
+	WithoutFastCommits bool
 	// Upgraded, if not nil, is called when a commit has raised the schema version of the tables.
 	Upgraded func(from, to int)
 }
@@ -77,7 +79,7 @@ func Open(c *container.Container, o Options) (*Engine, error) {
 		Readers:      max(4, 2*runtime.GOMAXPROCS(0)),
 		Pragmas:      container.Pragmas(),
 		Terms:        tree.Terms,
-		BeforeCreate: c.Begin, OnCreate: setCompression(cmp.Or(o.Compression, defaultCompression)),
+		BeforeCreate: c.Begin, OnCreate: setCompression(cmp.Or(o.Compression, defaultCompression)), CreatesFastCommits: !o.WithoutFastCommits,
 		LastDamagedPage: c.LastPageDamage, TakeShortage: c.TakeShortage, CheckStillAtPath: c.CheckStillAtPath,
 		CommitStamp: c.CommitStamp, EraseFailedCommit: c.EraseFailedCommit, OnUpgrade: o.Upgraded, ChunkRecords: heapRecords{f.Heap},
 	})

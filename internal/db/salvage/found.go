@@ -27,8 +27,8 @@ type Found struct {
 	LogWhole, LogEnd bool
 	// Doubt says why the latest commits may be missing altogether.
 	Doubt error
-	// FastCommits says that the file is known to have had that option.
-	FastCommits bool
+	// LacksFastCommits says that the file is known to have been without fast commits.
+	LacksFastCommits bool
 
 	// carried has the chunks of Stored that are read from the copy that their commit carried.
 	carried map[digest.Digest]*heap.Heap
@@ -144,7 +144,7 @@ func (f *Found) readPages(ctx context.Context, w *container.DamagedFile) error {
 		if err := catalog.CheckVersion(version); err != nil {
 			return err
 		}
-		f.FastCommits = catalog.HasFastCommits(version)
+		f.LacksFastCommits = !catalog.HasFastCommits(version)
 		if f.Doubt == nil {
 			last = min(all, count)
 		}

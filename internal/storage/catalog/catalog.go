@@ -24,6 +24,8 @@ type Options struct {
 	Pragmas []string
 	// OnCreate, if not nil, is called inside the transaction that creates the tables of a new file.
 	OnCreate func(*Tx) error
+	// CreatesFastCommits gives the tables of a new file fast commits.
+	CreatesFastCommits bool
 	// LastDamagedPage, if not nil, returns an error that names the page that was last found damaged. SQLite's own
 	// errors do not name the page.
 	LastDamagedPage func() error
@@ -127,6 +129,9 @@ func (c *Catalog) initSchema() error {
 		}
 		return c.Write(context.Background(), func(t *Tx) error {
 			err := translateError(t.conn.sqlite.Exec(schema + removedTable + digestPrefixIndexes + upgradeToVersion6 + createAttributeIndex + setCompactOwnersVersion))
+			if err == nil && c.options.CreatesFastCommits {
+				err = c.createWithFastCommits(t)
+			}
 			if err == nil && c.options.OnCreate != nil {
 				err = c.options.OnCreate(t)
 			}

@@ -89,6 +89,13 @@ func (c *Catalog) SetFastCommits(t *Tx, on bool) error {
 	return t.conn.execAll(`DROP TABLE carried`, setCompactOwnersVersion)
 }
 
+// createWithFastCommits turns fast commits on in the Tx that creates the tables. No earlier release can have such a
+// file open, since it has no tables yet.
+func (c *Catalog) createWithFastCommits(t *Tx) error {
+	t.OnCommit(func() { c.fastCommitsOn.Store(true) })
+	return t.conn.execAll(createRecordCopyTable, setFastCommitsVersion)
+}
+
 func (t *Tx) upgradeToFastCommits() error {
 	last, err := t.LastRevision()
 	if err == nil {

@@ -1,7 +1,7 @@
 package catalog
 
-// The schema version is stored in SQLite's user_version. New tables have compactOwnersVersion. Older tables are
-// upgraded:
+// The schema version is stored in SQLite's user_version. New tables have compactOwnersVersion, or
+// fastCommitsVersion in its place. Older tables are upgraded:
 //
 //   - to removedTableVersion by the next commit;
 //   - to compressionVersion by the first forget, since older releases would read history that has been deleted, and

@@ -33,6 +33,9 @@ func WatchNonces(o *stardust.Options, watch seal.Watch) {
 // CheapenKeys makes new passphrases quick to try.
 func CheapenKeys(o *stardust.Options) { *field[bool](o, "usesCheapKeyDerivation") = true }
 
+// DisableFastCommits turns fast commits off, as "fastCommits false" does in C.
+func DisableFastCommits(o *stardust.Options) { *field[bool](o, "disablesFastCommits") = true }
+
 // field returns the address of a struct's field. It panics unless there is one of that name and type.
 func field[Field, Struct any](of *Struct, name string) *Field {
 	found := reflect.ValueOf(of).Elem().FieldByName(name)

@@ -163,7 +163,7 @@ func exceptionsOf(t *testing.T, release, dir string) map[string]exceptions {
 			continue
 		}
 		columns := strings.Split(line, " | ")
-		if len(columns) != 5 || !slices.Contains([]string{"internal", "corrected", "broken"}, columns[0]) || !slices.Contains(releases(t), columns[1]) {
+		if len(columns) != 5 || !slices.Contains([]string{"internal", "corrected", "default", "broken"}, columns[0]) || !slices.Contains(releases(t), columns[1]) {
 			t.Fatalf("testdata/exceptions.txt has no kind, release, file, test and reason in %q", line)
 		}
 		kind, of, file, test := columns[0], columns[1], columns[2], columns[3]
