@@ -92,5 +92,5 @@ if store in ("SQLite", "versioned"):
         peer = Plain(connection) if store == "SQLite" else Versioned(connection)
         measure(peer.put, peer.transaction)
 else:
-    with stardust.Database(file, shared=job == "guest", fast_commits=store == "options", checksum_reads=store == "options") as db:
+    with stardust.Database(file, shared=job == "guest", checksum_reads=store == "options") as db:
         measure(db.write_bytes, lambda: db.transaction(exclusive=True))

@@ -14,21 +14,22 @@ import (
 // commitRows and commitStores select the table of one disk.
 const (
 	commitRows   = `^1 KB: (put|transaction|transaction in a guest)( from Python)?(, 1,000 together)?$`
-	commitStores = `Stardust|options|SQLite|versioned`
+	commitStores = `Stardust|SQLite|versioned`
 )
 
-// commitGoals returns the goals with fast_commits on a kind of disk, by row.
+// commitGoals returns the goals on a kind of disk, by row.
 func commitGoals(disk string) map[string]float64 {
 	const put, transaction, guest = "1 KB: put", "1 KB: transaction", "1 KB: transaction in a guest"
 	return map[string]map[string]float64{
 		"memory":  {put: 4.5, put + ", 1,000 together": 2.5, put + " from Python, 1,000 together": 3.5},
 		"own":     {put: 2.3, transaction: 4, guest: 8},
 		"journal": {put: 2, transaction: 3},
-		"slow":    {put: 1.1, transaction: 1.2},
+		"0.5ms":   {put: 1.3, transaction: 1.6},
+		"2ms":     {put: 1.1, transaction: 1.2},
 	}[disk]
 }
 
-// pythonGoals returns the goals for Python with fast_commits, as multiples of Go's time, by Go's row.
+// pythonGoals returns the goals for Python, as multiples of Go's time, by Go's row.
 func pythonGoals() map[string]float64 {
 	return map[string]float64{"1 KB: put": 1.3, "1 KB: transaction": 2}
 }

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Measures small commits in memory and on three disks: that of TMPDIR, ext4 with a journal in a file there, and the
-# first with 2 ms added to each flush. The second needs root, and the third strace. Arguments go to the benchmark.
+# Measures small commits in memory and on four disks: that of TMPDIR, ext4 with a journal in a file there, and the
+# first with 0.5 ms and with 2 ms added to each flush. The second needs root, and the last two strace. Arguments go to
+# the benchmark.
 set -eu
 cd "$(dirname "$0")"
 work=$(mktemp -d)
@@ -24,6 +25,8 @@ else
 	echo "ext4 with a journal is left out: only root can mount it"
 fi
 
-echo
-strace -f --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit=2000 \
-	"$work/embedded" -disk slow -dir "$work" "$@"
+for delay in 0.5ms 2ms; do
+	echo
+	strace -f --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync -e "inject=fsync,fdatasync:delay_exit=$delay" \
+		"$work/embedded" -disk "$delay" -dir "$work" "$@"
+done

@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -25,7 +26,7 @@ const (
 	readmeStores = `Stardust|options|SQLite|versioned|limit`
 )
 
-const legend = `"options" is Stardust with fast_commits and checksum_reads; "versioned" is SQLite with digests and versions`
+const legend = `"options" is Stardust with checksum_reads; "versioned" is SQLite with digests and versions`
 
 func main() {
 	dir := flag.String("dir", os.TempDir(), "where the stores are made; it must be on a disk")
@@ -40,7 +41,7 @@ func main() {
 	earlier := flag.String("earlier", "", "with -queries, a directory with the source of the last release, to measure in turns")
 	victim := flag.Bool("victim", false, "be the process that puts into the store in -dir until it is killed")
 	readme := flag.Bool("readme", false, "measure the rows of the README, in place of -only and -stores")
-	disk := flag.String("disk", "", "measure the commits that have goals on this kind of disk: memory, own, journal or slow; see disks.sh")
+	disk := flag.String("disk", "", "measure the commits that have goals on this kind of disk: memory, own, journal, 0.5ms or 2ms; see disks.sh")
 	flag.Parse()
 	if *readme {
 		*only, *names = readmeRows, readmeStores
@@ -116,7 +117,7 @@ func processor() string {
 }
 
 // compare prints the rows of a dataset, and returns a line for each goal.
-func compare(data *dataset, stores []kind, dir string, rounds int, withOptions map[string]float64) (goals []string) {
+func compare(data *dataset, stores []kind, dir string, rounds int, onThisDisk map[string]float64) (goals []string) {
 	dir = must(os.MkdirTemp(dir, "stardust-embedded-"))
 	defer os.RemoveAll(dir)
 	objects := data.objects(0, data.count)
@@ -125,22 +126,22 @@ func compare(data *dataset, stores []kind, dir string, rounds int, withOptions m
 		subjects = append(subjects, newSubject(k, must(os.MkdirTemp(dir, "")), data, objects))
 	}
 	syscall.Sync()
-	optionsByRow := make(map[string]float64)
+	oursByRow := make(map[string]float64)
 	for _, b := range data.cases {
 		row := data.name + ": " + b.name
 		medians := inTurns(row, b, subjects, rounds)
-		optionsByRow[row] = medians["options"]
+		oursByRow[row] = medians["Stardust"]
 		rowOfGo, isPython := strings.CutSuffix(row, " from Python")
 		if isPython {
-			medians["Go"] = optionsByRow[rowOfGo]
-			goals = append(goals, verdict(row, medians, "options", "Go", pythonGoals()[rowOfGo]))
+			medians["Go"] = oursByRow[rowOfGo]
+			goals = append(goals, verdict(row, medians, "Stardust", "Go", pythonGoals()[rowOfGo]))
 		}
 		fmt.Printf("| %s |", row)
 		for _, k := range stores {
 			fmt.Printf(" %s |", figure(medians[k.name]))
 		}
 		fmt.Println()
-		goals = append(goals, verdict(row, medians, "Stardust", b.peer, b.goal), verdict(row, medians, "options", b.peer, withOptions[row]))
+		goals = append(goals, verdict(row, medians, "Stardust", b.peer, cmp.Or(onThisDisk[row], b.goal)))
 	}
 	for _, s := range subjects {
 		check(s.Close())

@@ -54,7 +54,7 @@ type kind struct {
 func kinds() []kind {
 	return []kind{
 		{"Stardust", oursWith(stardust.Options{}), false},
-		{"options", oursWith(stardust.Options{FastCommits: true, ChecksumReads: true}), false},
+		{"options", oursWith(stardust.Options{ChecksumReads: true}), false},
 		{"encrypted", oursWith(stardust.Options{Encryption: &stardust.Encryption{Passphrase: "benchmark"}}), false},
 		{"SQLite", openSQLite, false},
 		{"versioned", openVersioned, false},

@@ -258,9 +258,9 @@ stardust_status stardust_document_release(stardust_document document);
  *                 see stardust_db_set_retention. Since version 1005
  *   compression   none or zstd, for new content
  *   fastCommits   true lets small commits flush the disk once, and they are as durable.
- *                 The file keeps it until an open says false, and release 0.7 refuses it
- *                 meanwhile. Beside such a process it stays off, with a warning in the
- *                 log. Since version 1007
+ *                 A new file has it. A file keeps it until an open says false, and
+ *                 release 0.7 refuses it meanwhile. Beside such a process it stays off,
+ *                 with a warning in the log. Since version 1007
  *   checksumReads true lets reads by path go by the checksums of blocks, and hash no
  *                 whole chunks (docs/services.md). Since version 1007
  *   encryption    {passphrase "..." identities [...] recipients [...]}: a new file
