@@ -171,7 +171,8 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 			return nil
 		}
 		t.vacate(entity, before.slot)
-		return facts
+		// A lost transaction may have removed an attribute. A count takes any attribute for proof that its node exists.
+		return append(slices.Clip(facts), retractions(entity, n.others)...)
 	}
 	logged := *n
 	t.events.complete(entity, n)
@@ -184,11 +185,7 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 			n.lastWhole = &before
 		}
 		t.vacate(entity, before.slot)
-		lost := gone(entity, before.file)
-		for _, name := range slices.Sorted(maps.Keys(before.others)) {
-			lost = append(lost, catalog.Retract(entity, name))
-		}
-		return lost
+		return append(gone(entity, before.file), retractions(entity, before.others)...)
 	}
 	if !n.named {
 		n.parent, n.name, n.named = t.lostAndFound(), "entity-"+strconv.FormatInt(entity, 10), true
@@ -202,6 +199,14 @@ func (t *tree) change(revision, entity int64, facts []catalog.Fact) []catalog.Fa
 		return facts // as they are
 	}
 	return n.facts(entity)
+}
+
+// retractions returns the facts that remove some attributes of a node.
+func retractions(entity int64, attributes map[string][]byte) (facts []catalog.Fact) {
+	for _, name := range slices.Sorted(maps.Keys(attributes)) {
+		facts = append(facts, catalog.Retract(entity, name))
+	}
+	return facts
 }
 
 // fallBack gives a file whose content is lost its last whole version, and returns the revision of that.
