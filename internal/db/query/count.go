@@ -94,7 +94,8 @@ func (countedList) read(s *Search, into *entitySet) (bool, error) {
 	for entity := range matches.all() {
 		into.add(entity)
 	}
-	s.sieve.unread, s.sieve.undecided, s.sieve.hasOnlyMatches = nil, nil, true
+	v := s.sieve
+	v.unread, v.undecided, v.halfDecided, v.hasOnlyMatches = nil, nil, nil, true
 	return true, nil
 }
 
@@ -113,7 +114,7 @@ func (s *Search) narrowForCount() error {
 	}
 	// The lists of the filter's clauses may cost more than a scan, since each saves reading an attribute of every candidate.
 	clauseBudget := scan * costOfSeek / 2
-	err = s.readOnlyList(clauseBudget)
+	err = s.readSoleList(clauseBudget)
 	for budget := int64(3 * shortListCost); err == nil && v.included == nil && budget <= scan; budget *= 3 {
 		err = v.narrow(s, budget, costOfSeek)
 	}
@@ -124,12 +125,12 @@ func (s *Search) narrowForCount() error {
 	if err != nil || v.included == nil || v.included.size() <= firstCandidates {
 		return err
 	}
-	v.offerUndecided(true)
+	v.offerClauses(v.halfDecided, true)
 	return v.narrow(s, clauseBudget, costOfSeek)
 }
 
-// readOnlyList reads a list of values without counting its rows first, if there is no other list to choose.
-func (s *Search) readOnlyList(budget int64) error {
+// readSoleList reads a list of values without counting its rows first, if there is no other list to choose.
+func (s *Search) readSoleList(budget int64) error {
 	v := s.sieve
 	if v.included != nil || len(v.unread) != 1 || v.unread[0].clause == nil {
 		return nil

@@ -78,7 +78,9 @@ type offer struct {
 type sieve struct {
 	unread []offer
 	// undecided has the parts of the filter that a node which passes the sieve can still fail.
-	undecided      []*filter
+	undecided []*filter
+	// halfDecided has those of the undecided parts for which a list was read that is not exact.
+	halfDecided    []*filter
 	included       *entitySet // nil until a list has been read that includes
 	excluded       entitySet  // used only while included is nil
 	hasOnlyMatches bool       // included has no other nodes, and nothing is left to decide
@@ -94,14 +96,14 @@ func newSieve(f *filter, isExact bool) *sieve {
 	for i := range f.choices {
 		v.undecided = append(v.undecided, &filter{choices: f.choices[i : i+1]})
 	}
-	v.offerUndecided(isExact)
+	v.offerClauses(v.undecided, isExact)
 	return v
 }
 
-// offerUndecided replaces the unread lists by those for the undecided clauses.
-func (v *sieve) offerUndecided(isExact bool) {
+// offerClauses replaces the unread lists by those for some clauses.
+func (v *sieve) offerClauses(clauses []*filter, isExact bool) {
 	v.unread = nil
-	for _, clause := range v.undecided {
+	for _, clause := range clauses {
 		switch {
 		case len(v.unread) >= maxLists:
 			return
@@ -184,9 +186,15 @@ func (v *sieve) read(s *Search, i int) error {
 	default:
 		v.excluded = *listed
 	}
-	if isExact && o.clause != nil {
-		v.undecided = slices.DeleteFunc(v.undecided, func(clause *filter) bool { return clause == o.clause })
-		v.unread = slices.DeleteFunc(v.unread, func(other offer) bool { return other.clause == o.clause })
+	isOfList := func(clause *filter) bool { return clause == o.clause }
+	v.halfDecided = slices.DeleteFunc(v.halfDecided, isOfList)
+	switch {
+	case o.clause == nil:
+	case isExact:
+		v.undecided = slices.DeleteFunc(v.undecided, isOfList)
+		v.unread = slices.DeleteFunc(v.unread, func(other offer) bool { return isOfList(other.clause) })
+	default:
+		v.halfDecided = append(v.halfDecided, o.clause)
 	}
 	return nil
 }
