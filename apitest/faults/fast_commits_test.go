@@ -57,7 +57,7 @@ func TestSalvageAndRepairWithFastCommits(t *testing.T) {
 	t.Run("what is left", TestSalvageOfWhatIsLeft)
 	t.Run("nothing forgotten", TestSalvageBringsBackNothingThatWasForgotten)
 	t.Run("lost names", TestSalvageShowsWholePayloadsWhoseNamesAreLost)
-	t.Run("a torn copy", TestATornCopyOpensToBeHealed)
+	t.Run("old damage", TestOldDamageAndACrashLockNobodyOut)
 }
 
 func TestTheSweepsPassWithFastCommits(t *testing.T) {
