@@ -3,8 +3,10 @@ package query
 import (
 	"cmp"
 	"crypto/sha256"
-	"encoding/json"
+	"encoding/binary"
 	"fmt"
+	"reflect"
+	"strconv"
 	"time"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
@@ -35,6 +37,9 @@ import (
 // minAnswerCost is the least cost of a search that leaves its answer. Correcting an answer costs a fraction of that.
 const minAnswerCost = 2048
 
+// usualConditionBytes is a length that the text of few queries' conditions exceeds.
+const usualConditionBytes = 256
+
 // memory is what a search knows for recalling and leaving answers.
 type memory struct {
 	conditions *[sha256.Size]byte // see Search.answerKey; nil until it is needed
@@ -47,20 +52,47 @@ type memory struct {
 // appendConditions appends all that decides which nodes match. A typed time is written as the instants that it stands for
 // now, so that "yesterday" is another condition tomorrow.
 func (q *Query) appendConditions(text []byte) []byte {
-	// JSON has the values behind the options' pointers, and Go's syntax has the bytes of texts that are not UTF-8.
 	options := q.options.conditions()
-	values, _ := json.Marshal(&options) // never fails
-	options.MinSize, options.MaxSize, options.FrontEnd.Zone = nil, nil, nil
-	text = fmt.Appendf(dust.AppendJSON(text, q.document), " %s %#v", values, options)
+	options.FrontEnd.Zone = nil // which matters only to the typed times
+	text = appendOption(dust.AppendJSON(text, q.document), reflect.ValueOf(&options))
 	for _, r := range q.typedTimes {
 		text = fmt.Appendf(text, " %s %s %q", r.from.Format(time.RFC3339Nano), r.to.Format(time.RFC3339Nano), r.zone)
 	}
 	return text
 }
 
+// appendOption appends a value, so that no two values of its type give the same text. It uses reflection, so that a new
+// option cannot be overlooked. Every query pays for this, and encoding/json and fmt would take several times as long.
+func appendOption(text []byte, v reflect.Value) []byte {
+	switch v.Kind() { //nolint:exhaustive // a test of any query shows an option of another kind
+	case reflect.String:
+		text = append(binary.AppendUvarint(text, uint64(v.Len())), v.String()...)
+	case reflect.Bool:
+		text = strconv.AppendBool(text, v.Bool())
+	case reflect.Pointer:
+		text = strconv.AppendBool(text, v.IsNil())
+		if !v.IsNil() {
+			text = appendOption(text, v.Elem())
+		}
+	case reflect.Slice:
+		text = binary.AppendUvarint(text, uint64(v.Len()))
+		for i := range v.Len() {
+			text = appendOption(text, v.Index(i))
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			text = appendOption(text, v.Field(i))
+		}
+	default:
+		text = binary.AppendVarint(text, v.Int())
+	}
+	return text
+}
+
 func (s *Search) answerKey(kind string) catalog.AnswerKey {
 	if s.memory.conditions == nil {
-		text := s.query.appendConditions(fmt.Appendf(nil, "%d %q ", s.top.Entity, s.topPath))
+		text := strconv.AppendQuote(binary.AppendVarint(make([]byte, 0, usualConditionBytes), s.top.Entity), s.topPath)
+		text = s.query.appendConditions(text)
 		s.memory.conditions = new(sha256.Sum256(text))
 	}
 	return catalog.AnswerKey{Conditions: *s.memory.conditions, Kind: kind}

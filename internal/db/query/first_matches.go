@@ -24,25 +24,22 @@ const positionBytes = 40
 
 func (s *Search) kindOfFirstMatches() string { return "first by " + s.query.options.OrderBy }
 
-// noteMatch adds a result of the search to the answer that it may leave.
-func (s *Search) noteMatch(m *Match) {
-	switch {
-	case m.Damage != nil:
-		s.mayLeaveMatches = false
-	case s.mayLeaveMatches:
-		s.matched = append(s.matched, m.Cursor.position)
-	}
-}
-
 // leaveFirstMatches ends a page. It leaves what the search has found so far, since the caller may ask for no further
 // page. hasEnded is true after the last candidate.
-func (s *Search) leaveFirstMatches(hasEnded bool) {
+func (s *Search) leaveFirstMatches(page []Match, hasEnded bool) {
 	if !s.mayLeaveMatches || s.isDone && !s.isCostly() {
 		return
 	}
-	hasMark := s.takeMark()
-	s.mayLeaveMatches = hasMark && len(s.matched) < maxFirstMatches
-	if !hasMark || !s.isCostly() {
+	hasDamage := slices.ContainsFunc(page, func(m Match) bool { return m.Damage != nil })
+	if hasDamage || !s.takeMark() {
+		s.mayLeaveMatches = false
+		return
+	}
+	for i := range page {
+		s.matched = append(s.matched, page[i].Cursor.position)
+	}
+	s.mayLeaveMatches = len(s.matched) < maxFirstMatches
+	if !s.isCostly() {
 		return
 	}
 	ahead, isAll := s.source.ahead()

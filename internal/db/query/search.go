@@ -152,14 +152,13 @@ func (s *Search) NextPage(t *Tree) ([]Match, error) {
 		m, size, err = s.step()
 		if m != nil {
 			page, bytes = append(page, *m), bytes+size
-			s.noteMatch(m)
 		}
 		s.isDone = err != nil || s.matches > 0 && s.matches == s.query.options.Limit
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return page, err
 	}
-	s.leaveFirstMatches(err != nil)
+	s.leaveFirstMatches(page, err != nil)
 	return page, nil
 }
 
