@@ -120,7 +120,7 @@ func openEngine(path string, o *Options, withoutLastCommit bool) (e *engine.Engi
 	e, err = engine.Open(c, engine.Options{
 		ReadOnly: o.ReadOnly, Shared: o.Shared, MemoryBudget: o.MemoryBudget, Compression: string(o.Compression),
 		Logger: o.Logger, Now: o.Now, Upgraded: o.upgradeNotifier(path, "tables"),
-		AcceptMissingChunks: o.AcceptMissingContent || o.AcceptMissingLog, WithoutFastCommits: o.disablesFastCommits,
+		AcceptMissingChunks: o.AcceptMissingContent || o.AcceptMissingLog, WithoutFastCommits: o.createsWithoutFastCommits,
 	})
 	return e, errors.Is(err, container.ErrTruncated) && c.IsLastCommitFromRecovery(), err
 }

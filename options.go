@@ -99,9 +99,9 @@ type Options struct {
 	// Upgraded is called during the commit, and must not call the database. The Logger gets a warning in any case.
 	Upgraded func(Upgrade)
 
-	// disablesFastCommits makes Open turn fast commits off, also in a new file. ParseOptions sets it for
-	// "fastCommits false".
-	disablesFastCommits bool
+	// disablesFastCommits makes Open turn the stored fast commits setting off. createsWithoutFastCommits makes a new file
+	// without it. ParseOptions sets both for "fastCommits false".
+	disablesFastCommits, createsWithoutFastCommits bool
 	// formerGuestEngine is set when this open is a takeover: it is the engine of the guest that becomes the holder.
 	formerGuestEngine *engine.Engine
 	// fileOpHook lets tests observe every file operation before it reaches the disk.
@@ -195,6 +195,7 @@ func ParseOptions(document *Document) (*Options, error) {
 	options.ChecksumReads, _ = r.Boolean("checksumReads")
 	fast, given := r.Boolean("fastCommits")
 	options.FastCommits, options.disablesFastCommits = fast, given && !fast
+	options.createsWithoutFastCommits = options.disablesFastCommits
 	timeout, _ := r.Integer("lockTimeout")
 	if timeout < 0 || timeout > int64(24*time.Hour/time.Millisecond) {
 		r.Fail("lockTimeout: %d milliseconds; it can be 0 to one day", timeout)

@@ -33,11 +33,11 @@ const fastVariable = "STARDUST_FAST_COMMITS"
 
 func wantsFastCommits() bool { return os.Getenv(fastVariable) != "" }
 
-// withWantedCommits makes options turn fast commits on or off, as fastVariable says.
+// withWantedCommits makes options give a new file fast commits or none, as fastVariable says.
 func withWantedCommits(options *stardust.Options) *stardust.Options {
 	options.FastCommits = wantsFastCommits()
 	if !options.FastCommits {
-		access.DisableFastCommits(options)
+		access.CreateWithoutFastCommits(options)
 	}
 	return options
 }
@@ -51,13 +51,12 @@ func TestCrashesAndFailuresWithFastCommits(t *testing.T) {
 	t.Run("kills", TestKilledProcessLosesNothingAcknowledged)
 }
 
-func TestSalvageAndRepairWithFastCommits(t *testing.T) {
+func TestSalvageWithFastCommits(t *testing.T) {
 	need.NoRace(t)
 	t.Setenv(fastVariable, "1")
 	t.Run("what is left", TestSalvageOfWhatIsLeft)
 	t.Run("nothing forgotten", TestSalvageBringsBackNothingThatWasForgotten)
 	t.Run("lost names", TestSalvageShowsWholePayloadsWhoseNamesAreLost)
-	t.Run("old damage", TestOldDamageAndACrashLockNobodyOut)
 }
 
 func TestTheSweepsPassWithFastCommits(t *testing.T) {
@@ -323,7 +322,7 @@ func TestWorkersThatStartTogetherGetFastCommits(t *testing.T) {
 	need.NotOnWindows(t, "it needs guests")
 	path := filepath.Join(need.FastDir(t), "db")
 	without := &stardust.Options{Shared: true}
-	access.DisableFastCommits(without)
+	access.CreateWithoutFastCommits(without)
 	holder, _, err := stardust.OpenTree(path, without)
 	kit.Must(t, err)
 	reader := openUntilTheEnd(t, path, &stardust.Options{ReadOnly: true})

@@ -11,13 +11,13 @@ import (
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
 
-// withoutFastCommits returns a copy of options, which may be nil, that turns fast commits off.
+// withoutFastCommits returns a copy of options, which may be nil, that makes a new file without fast commits.
 func withoutFastCommits(options *stardust.Options) *stardust.Options {
 	var without stardust.Options
 	if options != nil {
 		without = *options
 	}
-	access.DisableFastCommits(&without)
+	access.CreateWithoutFastCommits(&without)
 	return &without
 }
 
