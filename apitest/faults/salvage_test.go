@@ -190,7 +190,7 @@ func (a *archive) hit(d stardust.Digest, begin, end int64) bool {
 
 // TestSalvageBringsBackWhatIsNotHit damages a database in every way and salvages it.
 // Undamaged data is recovered, and nothing is recovered incorrectly: no file has
-// anything but its latest content.
+// anything but its latest content, unless the report says that it has an earlier version.
 func TestSalvageBringsBackWhatIsNotHit(t *testing.T) {
 	need.NoRace(t)
 	need.SlowUnderWine(t)
@@ -262,7 +262,8 @@ func (a *archive) compare(t *testing.T, path string, trial int, report *stardust
 		t.Errorf("trial %d: %d files, the report says %d", trial, len(got), report.Files)
 	}
 	for path, d := range got {
-		if want, ok := a.files[path]; ok && want != d || !ok && !strings.HasPrefix(path, "lost+found/") {
+		hasFallenBack := slices.ContainsFunc(report.LostFiles, func(lost stardust.LostFile) bool { return lost.Path == "/"+path && lost.Earlier != 0 })
+		if want, ok := a.files[path]; ok && want != d && !(hasFallenBack && a.payloads[d]) || !ok && !strings.HasPrefix(path, "lost+found/") {
 			t.Errorf("trial %d: %s is wrong", trial, path)
 		}
 	}
