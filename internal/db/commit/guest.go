@@ -22,9 +22,10 @@ type Proposal struct {
 	First, Next int64 // the next free id before and after the plan
 	Facts       []catalog.Fact
 	Time        time.Time // the commit time; zero means now
-	Chunks      bool      // copied from the Write's PublishesChunks, Local and FreesSpace
+	Chunks      bool      // copied from the Write's PublishesChunks, Local, FreesSpace and IsImport
 	Local       bool
 	Frees       bool
+	IsImport    bool
 	At          catalog.Position // the tables' position before the plan; set only for a live file
 }
 
@@ -91,7 +92,7 @@ func (q *Queue) proposeAll(group []*request) {
 // propose runs a write's plan on a snapshot in the guest's process, and returns the result for the holder to
 // commit.
 func (q *Queue) propose(r *request) (*Proposal, error) {
-	proposal := &Proposal{Chunks: r.PublishesChunks, Local: r.Local, Frees: r.FreesSpace}
+	proposal := &Proposal{Chunks: r.PublishesChunks, Local: r.Local, Frees: r.FreesSpace, IsImport: r.IsImport}
 	return proposal, q.catalog.Read(context.Background(), catalog.LatestRevision, func(v *catalog.View) error {
 		last, err := v.LastRevision()
 		if err == nil && q.catalog.IsLiveReplica() {

@@ -81,6 +81,8 @@ type Write struct {
 	PublishesChunks bool
 	// RecordBytes is the total size of the new chunks' records, or zero if the size is unknown.
 	RecordBytes int64
+	// IsImport is true for a commit of an import. It flushes its records even if they are few, and carries no copies.
+	IsImport bool
 	// Local is true if no other writer's changes can conflict with the write, as when it only moves bytes within
 	// the file. A local write does not wait for turns. It bypasses the upstream if it adds no rows.
 	Local bool
@@ -447,6 +449,9 @@ const maxFastCommitBytes = 16 << 10
 func (q *Queue) usesFastCommit(group []*request) bool {
 	var bytes int64
 	for _, r := range group {
+		if r.IsImport {
+			return false
+		}
 		if r.PublishesChunks {
 			bytes += cmp.Or(r.RecordBytes, maxFastCommitBytes)
 		}

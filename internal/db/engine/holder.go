@@ -319,6 +319,7 @@ func (v *guestSession) commit(ctx context.Context, w *guestWrite, write func(con
 		}
 		return f.deleteRows(p.Tx())
 	}}
+	planned.IsImport = w.Proposal.IsImport
 	err := v.engine.prepareDraftsForCommit(ctx, &planned, inOrder...)
 	if err == nil {
 		answer.Number, err = write(ctx, planned)

@@ -269,7 +269,7 @@ func (t *ImportTarget) Commit(ctx context.Context, items []*importer.Item, gone 
 	if gone != nil {
 		moves = &commit.MoveDetection{Directory: t.destination, IsGoneFromSource: gone}
 	}
-	write := commit.Write{PublishesChunks: true, Plan: func(p *commit.Plan) error {
+	write := commit.Write{PublishesChunks: true, IsImport: true, Plan: func(p *commit.Plan) error {
 		for _, item := range items {
 			if c, ok := item.Content.(*storedContent); ok && !c.isEnded {
 				if err := c.Publish(p.Tx()); err != nil {
