@@ -30,7 +30,11 @@ var modelScalars = []string{
 	"9007199254740992", "9007199254740993", "123456789012345678901234567890123456789012345", "true", "false", "null",
 	`""`, `"1"`, `"a"`, `"a b"`, `"a\"b"`, `"a\u0000"`, `"ab"`, `"b"`, `"é"`, `"true"`, `"a` + strings.Repeat("z", 300) + `"`,
 	`"a` + strings.Repeat("z", 30) + `"`, `"2019-11-05"`, `"2020-01-01T00:00:00.000Z"`, `"2020-01-02T23:59:59.999Z"`,
+	`"CAFE\u0301 Ab"`, `"ΟΔΟΣ 5%_"`, `"` + strings.Repeat("y", 300) + `É"`,
 }
+
+// modelParts has the operands of $icontains.
+var modelParts = []string{`""`, `"A"`, `"aB"`, `" b"`, `"\""`, `"\u0000"`, `"é"`, `"E\u0301"`, `"e"`, `"fé a"`, `"δος"`, `"%"`, `"a_"`, `"1"`, `"RU"`, `"zZ"`}
 
 // The attributes of the model. Of the last two the attribute index has nothing, and one has a dot that means nothing.
 var modelNames = []string{"a", "b", "rare", "x.y", "stardust/tags", "object-store/note"}
@@ -98,7 +102,7 @@ func (m *findModel) condition(depth int) string {
 	bound := func() string {
 		return pick(m, slices.DeleteFunc(slices.Clone(modelScalars), func(s string) bool { return s == "true" || s == "false" || s == "null" })...)
 	}
-	switch m.IntN(11) {
+	switch m.IntN(13) {
 	case 0:
 		return fmt.Sprintf(`{%q:%s}`, pick(m, "$gt", "$gte", "$lt", "$lte"), bound())
 	case 1:
@@ -119,6 +123,8 @@ func (m *findModel) condition(depth int) string {
 		return fmt.Sprintf(`{"$or":[{"m0":%s},{"m1":%s}]}`, m.value(0), m.value(0))
 	case 8:
 		return "null"
+	case 9, 10:
+		return `{"$icontains":` + pick(m, modelParts...) + pick(m, "", "", `,"$ne":`+m.value(0), `,"$lt":`+bound()) + `}`
 	}
 	return m.value(1)
 }

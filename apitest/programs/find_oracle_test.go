@@ -159,9 +159,18 @@ func operatorHolds(name string, operand, value any) bool {
 	}
 	elements, _ := value.([]any)
 	return slices.ContainsFunc(append([]any{value}, elements...), func(one any) bool {
+		if name == "$icontains" {
+			text, isText := one.(string)
+			return isText && strings.Contains(inCapitals(text), inCapitals(operand.(string)))
+		}
 		order, comparable := compareScalars(one, operand)
 		return comparable && map[string]bool{"$gt": order > 0, "$gte": order >= 0, "$lt": order < 0, "$lte": order <= 0}[name]
 	})
+}
+
+// inCapitals returns a text in upper case, and joins the one accent that the model has to its letter.
+func inCapitals(text string) string {
+	return strings.ReplaceAll(strings.ToUpper(text), "E\u0301", "É")
 }
 
 func equalityHolds(wanted, value any) bool {

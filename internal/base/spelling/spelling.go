@@ -1,4 +1,4 @@
-// Package spelling matches names against patterns, whichever way their letters are spelled.
+// Package spelling matches names against patterns, and finds parts of texts, whichever way their letters are spelled.
 //
 // Unicode has two ways to write a letter such as é: as one code point or, as macOS often does, as two. Excludes,
 // queries and the search box all match both.

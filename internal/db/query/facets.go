@@ -145,10 +145,10 @@ func (v *countedValues) without(attribute string, nodes *entitySet) *facetPass {
 
 // firstWanted returns the first values that contain [FrontEndOptions.ValuePart], at most limit.
 func (s *Search) firstWanted(ctx context.Context, attribute string, values []*valueCount, limit int) (wanted []*valueCount, _ error) {
-	part := spelling.Of(s.query.options.FrontEnd.ValuePart, true).Normal
-	if part == "" {
+	if s.query.options.FrontEnd.ValuePart == "" {
 		return slices.Delete(values, min(len(values), limit), len(values)), nil
 	}
+	part := spelling.NewPart(s.query.options.FrontEnd.ValuePart)
 	for i := 0; i < len(values) && len(wanted) < limit; i++ {
 		value, err := values[i].value(s.tree, attribute)
 		if err := cmp.Or(err, ctx.Err()); err != nil {
@@ -158,7 +158,7 @@ func (s *Search) firstWanted(ctx context.Context, attribute string, values []*va
 		if !isText {
 			text = string(dust.AppendJSON(nil, value))
 		}
-		if strings.Contains(spelling.Of(text, true).Normal, part) {
+		if part.IsIn(text) {
 			wanted = append(wanted, values[i])
 		}
 	}

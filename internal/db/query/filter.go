@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/base/spelling"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
@@ -32,7 +33,9 @@ type test struct {
 	acceptsAny        bool // every value passes
 	acceptsMissing    bool // the test passes if there is no value
 	// times, if not nil, decides instead of scalars on the texts that are dates or times.
-	times     *timeRange
+	times *timeRange
+	// part, if not nil, accepts the texts that contain it. The test then accepts nothing else.
+	part      *spelling.Part
 	isNegated bool // the test passes if it otherwise would not
 }
 
@@ -93,6 +96,9 @@ func (t *test) accepts(value dust.Value) bool {
 		return isEmpty && t.acceptsMemberless || slices.ContainsFunc(t.arrays, func(array dust.Value) bool { return equal(array, value) })
 	}
 	text, isText := value.Text()
+	if t.part != nil {
+		return isText && t.part.IsIn(text)
+	}
 	if t.times != nil {
 		isTime, isWithin := t.times.contains(text)
 		if isTime {
@@ -122,8 +128,13 @@ func equal(a, b dust.Value) bool {
 // needsValue reports whether the condition fails if its member is missing.
 func (c *condition) needsValue() bool { return !c.holds(dust.Value{}, false) }
 
+// examinesTexts reports whether a text must be read to tell if it meets the condition, since no range of keys says so.
+func (c *condition) examinesTexts() bool {
+	return slices.ContainsFunc(c.tests, func(t test) bool { return t.times != nil || t.part != nil })
+}
+
 // keys returns a set that has the key of every value for which the condition's result is holds. The set has no other
-// scalar's key, except of texts if a test compares times.
+// scalar's key, except of texts if the condition examines them.
 func (c *condition) keys(holds bool) valuekey.Set {
 	if !holds {
 		var failing []valuekey.Range
@@ -156,8 +167,11 @@ func (t *test) keys(passes bool) valuekey.Set {
 	return append(t.possibleScalars(), valuekey.Arrays())
 }
 
-// possibleScalars returns the keys of t.scalars and t.times. The caller may append to them.
+// possibleScalars returns the keys of the scalars that the test may accept. The caller may append to them.
 func (t *test) possibleScalars() valuekey.Set {
+	if t.part != nil {
+		return valuekey.Set{valuekey.Texts()}
+	}
 	if t.times == nil {
 		return slices.Clip(t.scalars)
 	}

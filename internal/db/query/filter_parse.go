@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/stardustdb/stardust/internal/base/dust"
+	"github.com/stardustdb/stardust/internal/base/spelling"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/valuekey"
 )
@@ -63,7 +64,7 @@ func isOperator(name string) bool { return strings.HasPrefix(name, "$") }
 func joinsFilters(operator string) bool { return operator == "$or" || operator == "$and" }
 
 // valueOperators lists the operators that stand under a name.
-const valueOperators = "$gt, $gte, $lt, $lte, $ne, $in, $nin, $all, $exists"
+const valueOperators = "$gt, $gte, $lt, $lte, $ne, $in, $nin, $all, $exists, $icontains"
 
 func unknownOperator(name string) error {
 	return invalid("the operator %s is unknown; there are only %s, $or and $and, and a plain value for equality", tree.Quote(name), valueOperators)
@@ -119,6 +120,12 @@ func parseOperator(name string, operand dust.Value) (_ []test, err error) {
 			return nil, invalid("$exists takes true or false, not %v", operand.Kind())
 		}
 		t = test{acceptsAny: exists, acceptsMissing: !exists}
+	case "$icontains":
+		text, isText := operand.Text()
+		if !isText {
+			return nil, invalid("$icontains takes text, not %v", operand.Kind())
+		}
+		t.part = new(spelling.NewPart(text))
 	default:
 		return nil, unknownOperator(name)
 	}

@@ -35,8 +35,8 @@ func checkIndexesAgree(t *testing.T, f *filter, stored dust.Value) {
 	key, json := tree.ValueKey(stored), dust.AppendJSON(nil, stored)
 	for _, c := range f.conditions {
 		holds, place, terms := c.holds(stored, true), valuekey.PlaceOf(c.name), tree.Terms(c.name, json)
-		comparesTimes := stored.Kind() == dust.String && slices.ContainsFunc(c.tests, func(t test) bool { return t.times != nil })
-		if !c.keys(holds).Contains(key) || valuekey.Scalars().Contains(key) && !comparesTimes && c.keys(!holds).Contains(key) {
+		isExamined := stored.Kind() == dust.String && c.examinesTexts()
+		if !c.keys(holds).Contains(key) || valuekey.Scalars().Contains(key) && !isExamined && c.keys(!holds).Contains(key) {
 			t.Fatalf("%s is %t for %s, but has the keys %q and else %q", c.name, holds, json, c.keys(holds), c.keys(!holds))
 		}
 		for _, demand := range c.demands(place) {
@@ -82,6 +82,7 @@ func FuzzQueries(f *testing.F) {
 	f.Add(`{year {$gte 2020, $lt 2030}}`, cursor, `[2020]`)
 	f.Add(`{scan {dpi {$exists false}}, a {$in [[1] {b 1} null]}}`, "", `{"b":1}`)
 	f.Add(`{$or [{a {$ne 1}} {a {$all [{b {$lte "a text that is longer than a term"}}]}}]}`, "", `[{"b":"a text that is longer than a t"}]`)
+	f.Add(`{a {$icontains "É" $gt "b"}, b {$ne {c {$icontains ""}}}}`, "", `"cafe\u0301"`)
 	f.Fuzz(func(t *testing.T, filter, after, value string) {
 		document, _ := dust.Parse([]byte(filter), dust.DUST)
 		stored, _ := dust.Parse([]byte(value), dust.JSON)

@@ -16,9 +16,9 @@ import (
 type valueList struct {
 	name    string
 	accepts func(dust.Value) bool
-	// keys has the key of every accepted value. It has no other scalar's key, except of texts if comparesTimes is set.
+	// keys has the key of every accepted value. It has no other scalar's key, except of texts if examinesTexts is set.
 	keys          valuekey.Set
-	comparesTimes bool
+	examinesTexts bool
 	// terms has a term of every accepted value. It is nil if there is no such set.
 	terms valuekey.Set
 	// needsElements is true if the list would only repeat another one without the element index.
@@ -39,7 +39,7 @@ func offersFor(clause *filter, isExact bool) []offer {
 	c := &clause.conditions[0]
 	needsValue, place := c.needsValue(), valuekey.PlaceOf(c.name)
 	l := &valueList{name: c.name, keys: c.keys(needsValue), accepts: func(value dust.Value) bool { return c.holds(value, true) == needsValue }}
-	l.comparesTimes = slices.ContainsFunc(c.tests, func(t test) bool { return t.times != nil })
+	l.examinesTexts = c.examinesTexts()
 	l.isExact = isExact || !needsValue // a node that is excluded is never examined
 	offers := []offer{{l, !needsValue, clause}}
 	if !needsValue {
@@ -83,7 +83,7 @@ func (c *condition) demands(place valuekey.Place) (all []valuekey.Set) {
 
 // termsOfAccepted returns sets of terms. A value at a place that the test accepts has a term in each set.
 func (t *test) termsOfAccepted(place valuekey.Place) []valuekey.Set {
-	if t.acceptsAny || t.acceptsMissing {
+	if t.acceptsAny || t.acceptsMissing || t.part != nil {
 		return nil
 	}
 	var oneOf []valuekey.Range
@@ -230,7 +230,7 @@ func (l *valueList) read(s *Search, into *entitySet) (isExact bool, err error) {
 		}
 	}
 	for _, keys := range l.keys.Intersect(valuekey.Scalars()) {
-		if l.comparesTimes {
+		if l.examinesTexts {
 			err = t.tables.KeyedValues(l.name, keys, nil, false, func(v catalog.KeyedValue) bool {
 				t.work += costOfParse
 				text, isText := valuekey.Text(v.Key)

@@ -1,0 +1,46 @@
+package spelling
+
+import (
+	"bytes"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+)
+
+// Part is plain text that is searched for within other texts, in any case and spelling. An accent still counts, so
+// "e" is no part of "é". The zero value is a part of every text. A Part is immutable, so goroutines may share it.
+type Part struct{ folded string }
+
+// NewPart prepares a text for searching. No character has a special meaning.
+func NewPart(text string) Part { return Part{fold(text)} }
+
+// IsIn reports whether a text contains the part.
+func (p Part) IsIn(text string) bool {
+	var buffer [usualTextBytes]byte
+	if len(text) > len(buffer) {
+		return strings.Contains(fold(text), p.folded)
+	}
+	for i := range len(text) { // short ASCII, as most titles are, is folded without an allocation
+		c := text[i]
+		if c >= utf8.RuneSelf {
+			return strings.Contains(fold(text), p.folded)
+		}
+		if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		buffer[i] = c
+	}
+	return bytes.Contains(buffer[:len(text)], []byte(p.folded))
+}
+
+// usualTextBytes is a length that few names and titles exceed.
+const usualTextBytes = 256
+
+// fold returns the form that all cases and spellings of a text share.
+func fold(text string) string {
+	// The way through upper case joins the small letters that share a capital, such as σ and ς.
+	lower := strings.Map(func(r rune) rune { return unicode.ToLower(unicode.ToUpper(r)) }, norm.NFC.String(text))
+	return norm.NFC.String(lower)
+}
