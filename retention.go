@@ -380,13 +380,16 @@ func policyToForgetOptions(p retain.Policy) ForgetOptions {
 }
 
 // Series describes the runs of one job. A job is the runs with the same [RunOptions.Series], the imports with the
-// same host and destination, or two or more puts to one path. Retention drops a run of a series only in favor of
+// same host and destination, or two or more puts to one path. Sources that replace each other in one destination, in
+// turns, are each a job too. Retention drops a run of a series only in favor of
 // newer runs of the same series, until [DB.EndSeries] ends the series.
 type Series struct {
 	// Host is empty if the series' runs have no host in common. For a named series, Host and Destination come from
 	// the newest run.
 	Host        string `json:"host,omitempty"`
 	Destination string `json:"destination"`
+	// Source is the local directory of a job that takes turns with other sources. It is empty for other jobs.
+	Source string `json:"source,omitempty"`
 	// File reports that the job puts a single file, rather than importing into a directory.
 	File bool `json:"file,omitempty"`
 	// Rule is the policy that applies to the series, as [ForgetOptions.Rule] formats it.
@@ -398,7 +401,7 @@ type Series struct {
 	Newest     int64     `json:"newest"`
 	NewestTime time.Time `json:"newestTime"`
 	// ID identifies the series to [DB.EndSeries]. It is Name if there is one, and otherwise HOST:DESTINATION or
-	// just the destination.
+	// just the destination. With a Source, " from " and that follow.
 	ID   string `json:"id"`
 	Name string `json:"name,omitempty"`
 	// Idle reports that the job may have stopped. Its newest run is kept only because it belongs to a series, and
@@ -445,7 +448,7 @@ func newSeries(all []retain.Series) (list []Series) {
 	for _, s := range all {
 		list = append(list, Series{
 			ID: s.ID, Name: s.Name, Idle: s.Idle,
-			Host: s.Host, Destination: s.Destination(), File: s.Put, Rule: s.Policy.String(),
+			Host: s.Host, Destination: s.Destination(), Source: s.Source, File: s.Put, Rule: s.Policy.String(),
 			Runs: s.Runs, Kept: len(s.Kept), Newest: s.Newest, NewestTime: s.NewestTime,
 		})
 	}

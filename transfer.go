@@ -189,6 +189,9 @@ const (
 	// CodeSharedDirectory: another host has imported into the same directory, or a directory above or beneath it,
 	// since this host last deleted files there.
 	CodeSharedDirectory = status.CodeSharedDirectory
+	// CodeOtherSource: the directory last came from another local directory, and the import removes most of those files.
+	// An import with [ImportOptions.Series] is exempt.
+	CodeOtherSource = status.CodeOtherSource
 	// CodeUnfinishedRun: an export reads a directory whose last import was interrupted. If this guard refuses, the
 	// files are still written, but nothing is removed.
 	CodeUnfinishedRun = status.CodeUnfinishedRun
@@ -215,7 +218,8 @@ type Guards struct {
 	OwnDirs []string
 }
 
-// AllGuards returns the codes of all guards, for [Guards.Refuse].
+// AllGuards returns the codes of all guards but [CodeOtherSource], for [Guards.Refuse]. Append that code too, unless
+// the program means to import different directories to one place.
 func AllGuards() []string {
 	return []string{CodeEmptySource, CodeOtherHost, CodeSharedDirectory, CodeUnfinishedRun, CodeOwnDirectory}
 }
@@ -224,7 +228,7 @@ func AllGuards() []string {
 // each warning to *warnings.
 func (v Tree) newSafetyChecks(op string, g *Guards, warnings *[]error) (transfer.Guards, error) {
 	for _, code := range g.Refuse {
-		if !slices.Contains(AllGuards(), code) {
+		if !slices.Contains(transfer.GuardCodes(), code) {
 			return transfer.Guards{}, invalidArgumentError("Guards.Refuse: %q is not the code of a guard", code)
 		}
 	}
@@ -249,11 +253,11 @@ func (v Tree) importSafetyChecks(o *ImportOptions, inner *importer.Options, warn
 	host, series := e.ImportHostAndSeries(ctx, o.Host, o.Series)
 	g := &importer.Guard{
 		Guards: guards, Options: inner, ProtectOthers: o.Guards.SpareOtherHosts,
-		Host: host, Stored: v.directoryFS, Owns: v.db.Owns,
+		Host: host, SeriesName: series, Stored: v.directoryFS, Owns: v.db.Owns,
 		Written: func(path string, after, upTo int64) bool { return e.HasFileChangedBetween(ctx, path, after, upTo) },
 	}
 	g.Jobs, err = e.ImportJobs(ctx, host, series)
-	if err != nil && (guards.Refuses(CodeOtherHost) || guards.Refuses(CodeSharedDirectory)) {
+	if err != nil && (guards.Refuses(CodeOtherHost) || guards.Refuses(CodeSharedDirectory) || guards.Refuses(CodeOtherSource)) {
 		return nil, err // fail only if a guard could refuse: a guard that only warns must not prevent a backup
 	}
 	return g, nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/ignore"
+	"github.com/stardustdb/stardust/internal/transfer"
 )
 
 // transferReport is the JSON form of a [stardust.TransferReport].
@@ -214,7 +215,7 @@ func newTransferOptions(handle C.stardust_document, export bool) (*transferOptio
 			strict, ok = value.Bool()
 			options.guards.Refuse = nil
 			if strict {
-				options.guards.Refuse = stardust.AllGuards()
+				options.guards.Refuse = transfer.GuardCodes()
 			}
 		default:
 			return unknownOption(name)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -74,14 +75,20 @@ func directoryBackupAdvice(args []string) string {
 	file, dirs := "FILE", []string(nil)
 	for _, arg := range args {
 		if isLocalDirectory(arg) {
-			dirs = append(dirs, ui.ShellWord(arg))
+			dirs = append(dirs, ui.ShellWord(pathWithOwnName(arg)))
 		} else {
 			file = ui.ShellWord(open.Redacted(arg))
 		}
 	}
 	sources := cmp.Or(strings.Join(dirs, " "), "DIR")
-	if len(dirs) > 1 {
-		sources += " --into /"
+	return "to back up a directory, run stardust import " + file + " " + sources + " --into / --delete"
+}
+
+// pathWithOwnName returns a form of a local path that --into stores apart from other directories, unlike "." or "..".
+func pathWithOwnName(path string) string {
+	full, err := filepath.Abs(path)
+	if err != nil || filepath.IsLocal(path) && filepath.Clean(path) != "." {
+		return path
 	}
-	return "to back up a directory, run stardust import " + file + " " + sources + " --delete"
+	return full
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/base/system"
 	queue "github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/transfer"
 	"github.com/stardustdb/stardust/internal/transfer/localfs"
 )
 
@@ -137,7 +138,7 @@ func (im *importFlags) addSelectionFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&im.skipCaches, "exclude-caches", false, "skip the contents of directories that have a CACHEDIR.TAG")
 	cmd.Flags().BoolVarP(&im.oneDevice, "one-file-system", "x", false, "stay on DIR's file system")
 	addAllowEmptyFlag(cmd, &im.allowEmpty, "DIR")
-	cmd.Flags().BoolVar(&im.strict, "strict", false, "with --delete, refuse instead of warning if another host imports into PATH or beneath it")
+	cmd.Flags().BoolVar(&im.strict, "strict", false, "with --delete, refuse instead of warning if PATH has the files of another host or of another DIR")
 	addPreserveFlag(cmd, &im.preserve, "keep")
 }
 
@@ -330,7 +331,7 @@ func (im *importFlags) guards(e *env, file string) stardust.Guards {
 	}
 	switch {
 	case im.strict:
-		g.Refuse = stardust.AllGuards()
+		g.Refuse = transfer.GuardCodes()
 	case e.UsesBucket(file):
 		g.Refuse = append(g.Refuse, stardust.CodeOtherHost)
 	}
@@ -341,7 +342,7 @@ func (im *importFlags) guards(e *env, file string) stardust.Guards {
 // or export.
 func isGuardRefusal(err error) bool {
 	e, ok := errors.AsType[*stardust.Error](err)
-	return ok && e.Code != stardust.CodeUnfinishedRun && slices.Contains(stardust.AllGuards(), e.Code)
+	return ok && e.Code != stardust.CodeUnfinishedRun && slices.Contains(transfer.GuardCodes(), e.Code)
 }
 
 // databaseDirs returns the local directories in which a command's database lives, without links in their

@@ -73,7 +73,7 @@ On Linux, raise fs.inotify.max_user_watches for a large tree. On a network file 
 watch does not see the changes of other machines.
 
 When interrupted, watch finishes the batch, stores pending changes, and exits with 0.`,
-		Example: `  stardust watch notes.stardust ~/notes --delete
+		Example: `  stardust watch notes.stardust ~/notes /notes --delete
   stardust watch work.stardust src projects/app --delete --exclude '*.o'`,
 		Args:    requireArguments(2, 3),
 		GroupID: groupTransfer,

@@ -41,7 +41,7 @@ func (f *forgetCommand) printNotices(e *env, report *stardust.PurgeReport) {
 		e.Warn("warning: a file had moved into the purged directory and out again, so forgets, purges and policies %s release 0.8 or later", f.didOrWould("now need", "would need"))
 	}
 	for _, path := range report.Namesakes {
-		e.Warn("warning: %s, and stays; if that is an earlier version, purge this path as well", tree.DescribeNamesake(path, ui.Quote(path)))
+		e.Warn("warning: %s, and stays; if that is an earlier version, purge this path as well with --path", tree.DescribeNamesake(path, ui.Quote(path)))
 	}
 	for i, r := range report.Remnants {
 		if i == maxRemnantNotices {
@@ -52,7 +52,7 @@ func (f *forgetCommand) printNotices(e *env, report *stardust.PurgeReport) {
 			e.Notice("purged content stays, %s in %s: %s", f.formatWithUnit(r.Bytes), ui.Plural(r.Chunks, "chunk", "chunks"), describeRemnant(r))
 		}
 		if r.Moved {
-			e.Notice("%s keeps its versions, since only an import took it for a purged file that moved; purge this path too if it must go", ui.Quote(r.Path))
+			e.Notice("%s keeps its versions, since only an import took it for a purged file that moved; give this path to --path too if it must go", ui.Quote(r.Path))
 		}
 	}
 }
@@ -230,6 +230,9 @@ func describeSeries(e *env, s *stardust.Series) string {
 	kind := "imports into"
 	if s.File {
 		kind = "puts to"
+	}
+	if s.Source != "" {
+		kind = "imports of " + e.Name(s.Source) + " into"
 	}
 	job := fmt.Sprintf("%s %s from %s", kind, e.Name(s.Destination), e.Name(cmp.Or(s.Host, "any host")))
 	if s.Name != "" {

@@ -23,6 +23,14 @@ type Guards struct {
 	AllowEmpty bool
 }
 
+// GuardCodes returns the code of every guard.
+func GuardCodes() []string {
+	return []string{
+		status.CodeEmptySource, status.CodeOtherHost, status.CodeSharedDirectory, status.CodeOtherSource,
+		status.CodeUnfinishedRun, status.CodeOwnDirectory,
+	}
+}
+
 // Refuses reports whether a guard refuses.
 func (g *Guards) Refuses(code string) bool { return slices.Contains(g.Refuse, code) }
 

@@ -69,6 +69,7 @@ const (
 	CodeEmptySource     = "empty_source"
 	CodeOtherHost       = "other_host"
 	CodeSharedDirectory = "shared_directory"
+	CodeOtherSource     = "other_source"
 	CodeUnfinishedRun   = "unfinished_run"
 	CodeOwnDirectory    = "own_directory"
 	CodeNewerFormat     = "newer_format"

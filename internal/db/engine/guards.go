@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/transfer"
@@ -36,6 +37,7 @@ func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []impo
 		if name != "" && series == name {
 			job.Host = host
 		}
+		job.Name = series
 		job.Path = transfer.LocalForm(path)
 		jobs = append(jobs, job)
 	}
@@ -51,7 +53,7 @@ func (e *Engine) ImportJobs(ctx context.Context, host, name string) (jobs []impo
 	err = e.Catalog.Read(ctx, catalog.LatestRevision, func(view *catalog.View) error {
 		imports, err := tree.LastImports(view)
 		for _, one := range imports {
-			add(importer.Job{Host: one.Host, Newest: one.Revision, Deletes: !one.Adds}, one.Series, one.Path)
+			add(importer.Job{Host: one.Host, Newest: one.Revision, Deletes: !one.Adds, Source: localname.Unescape(one.Source)}, one.Series, one.Path)
 		}
 		return err
 	})

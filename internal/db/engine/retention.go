@@ -155,7 +155,7 @@ func readHistory(v *catalog.View, rules retain.Rules, skim catalog.RevisionSampl
 	for _, row := range rows {
 		runs[row.Revision] = &retain.Run{
 			ID: row.ID, Finished: row.Finished, Series: row.Series, Ended: row.Ended,
-			Host: row.Host, Destinations: row.Destinations, Files: row.Files,
+			Host: row.Host, Destinations: row.Destinations, Files: row.Files, Source: row.OnlySource(), Adds: row.Adds,
 		}
 		history.PutBefore = append(history.PutBefore, row.PutBefore...)
 	}

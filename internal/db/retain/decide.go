@@ -48,6 +48,10 @@ type Run struct {
 	Host  string
 	// Destinations are the directories that it imports into, and Files the paths that it puts to.
 	Destinations, Files []string
+	// Source is where its files come from. It is empty unless the run has one source and one destination.
+	Source string
+	// Adds says that the run leaves in that destination what the source lacks.
+	Adds bool
 }
 
 // Pin keeps the revisions from First to Last, whatever the rules say. An id that is no commit's
@@ -96,7 +100,7 @@ type Decision struct {
 	// Ended has what to add to Run.Ended, by the id of the run. It and PutBefore must be stored when
 	// the decision is carried out.
 	Ended map[string][]Key
-	// PutBefore has the jobs of which a single put is a series, since there was another.
+	// PutBefore has the jobs of which a single put or import is a series, since there was another.
 	PutBefore []Key
 	// LonePuts has the paths that were put to only once, as far as the history tells.
 	LonePuts LonePuts

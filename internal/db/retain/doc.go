@@ -13,6 +13,7 @@
 //     itself. A run is represented by its last commit, and only once it has finished.
 //   - A series is the runs of one job: those with one name, the imports with the same host and
 //     destination, or two or more puts to one path. Puts count by host, and again all together.
+//     Sources that take turns in one destination are series of their own too.
 //   - A [Policy] says how much to keep. [Rules] are a general policy, and others that
 //     override it for some destinations. The commits under one policy are its scope.
 //   - A state is the tree after a commit. It is current until the next commit.

@@ -16,20 +16,23 @@ type jobKind byte
 
 // Keys are made of these values, and are stored.
 const (
-	importsOfHost jobKind = 'i'
-	namedRuns     jobKind = 'n'
-	putsOfHost    jobKind = 'p'
-	putsOfAll     jobKind = 'q' // from whichever host
+	importsOfHost   jobKind = 'i'
+	importsOfSource jobKind = 's' // those of a host's imports that have one source
+	namedRuns       jobKind = 'n'
+	putsOfHost      jobKind = 'p'
+	putsOfAll       jobKind = 'q' // from whichever host
 )
 
 // job tells series apart. A named one has neither a path nor a host.
 type job struct {
 	kind             jobKind
 	name, path, host string
+	source           string // only for importsOfSource
 }
 
 func (j job) compare(other job) int {
-	return cmp.Or(cmp.Compare(j.name, other.name), cmp.Compare(j.path, other.path), cmp.Compare(j.host, other.host), cmp.Compare(j.kind, other.kind))
+	return cmp.Or(cmp.Compare(j.name, other.name), cmp.Compare(j.path, other.path), cmp.Compare(j.host, other.host), cmp.Compare(j.kind, other.kind),
+		cmp.Compare(j.source, other.source))
 }
 
 func (j job) puts() bool { return j.kind == putsOfHost || j.kind == putsOfAll }
@@ -41,20 +44,26 @@ func (j job) ofAllHosts() job { return job{kind: putsOfAll, path: j.path} }
 type Key string
 
 func (j job) key() Key {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%c%s\x00%s\x00%s", j.kind, j.name, j.path, j.host))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%c%s\x00%s\x00%s", j.kind, cmp.Or(j.name, j.source), j.path, j.host))
 	return Key(fmt.Sprintf("%.8x", sum))
 }
 
-// id is what the owner calls the job: NAME, HOST:PATH or PATH.
+// id is what the owner calls the job: NAME, HOST:PATH or PATH. The id of a source's job ends with " from SOURCE".
 func (j job) id() string {
+	if j.kind == importsOfSource {
+		return j.ofAllSources().id() + " from " + j.source
+	}
 	if j.host != "" {
 		return j.host + ":" + j.path
 	}
 	return cmp.Or(j.name, j.path)
 }
 
-// answersTo reports whether an id means this job. A path alone means the jobs of all hosts.
+// answersTo reports whether an id means this job. A path alone means the jobs of all hosts and sources.
 func (j job) answersTo(id string) bool {
+	if j.kind == importsOfSource {
+		return id == j.id() || j.ofAllSources().answersTo(id)
+	}
 	if strings.HasPrefix(id, "/") || strings.Contains(id, ":/") {
 		return id == j.id() || id == j.id()+"/" || j.path != "" && (id == j.path || id == j.path+"/")
 	}
@@ -73,7 +82,11 @@ func (r *Run) jobs() (jobs []job) {
 			jobs = append(jobs, job{kind: putsOfHost, path: path, host: r.Host})
 		}
 	}
-	return slices.DeleteFunc(jobs, func(j job) bool { return r.Ended != nil && slices.Contains(r.Ended, j.key()) })
+	hasEnded := func(j job) bool { return r.Ended != nil && slices.Contains(r.Ended, j.key()) }
+	if r.Series == "" && r.Source != "" && !hasEnded(jobs[0]) {
+		jobs = append(jobs, job{kind: importsOfSource, path: r.Destinations[0], host: r.Host, source: r.Source})
+	}
+	return slices.DeleteFunc(jobs, hasEnded)
 }
 
 // Follows reports whether a run is in one series with an earlier one that went to a path, as it does itself.

@@ -39,7 +39,7 @@ func (d *decider) withReplaced(j job, runs []entry) []entry {
 }
 
 // nextPutBefore returns the next History.PutBefore: the dormant jobs, the oldest first, and then the
-// series of puts that stay.
+// series of puts and of sources that stay.
 func (d *decider) nextPutBefore(jobs, series runsByJob) []Key {
 	known := make(map[Key]bool)
 	for j := range d.ending {
@@ -48,7 +48,7 @@ func (d *decider) nextPutBefore(jobs, series runsByJob) []Key {
 	var leaving []job
 	var staying []Key
 	for _, j := range jobs.sorted() {
-		if !j.puts() {
+		if !j.puts() && j.kind != importsOfSource {
 			continue
 		}
 		known[j.key()] = true
@@ -76,7 +76,7 @@ func (l LonePuts) Has(path string) bool { return l[job{kind: putsOfAll, path: pa
 func (d *decider) findLonePuts(jobs, series runsByJob) LonePuts {
 	lone := maps.Clone(d.putBefore)
 	for j := range jobs {
-		if series[j] == nil {
+		if series[j] == nil && j.puts() {
 			lone[j.key()] = true
 		} else {
 			delete(lone, j.key())

@@ -1,7 +1,6 @@
 package retain
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -16,6 +15,8 @@ type Series struct {
 	Host string
 	// Paths are what the job imports into, or puts to. Only a named series has more or less than one.
 	Paths []string
+	// Source is empty unless the job is one of several sources that take turns in a path.
+	Source string
 	// Put says that they are files.
 	Put    bool
 	Policy Policy
@@ -61,6 +62,7 @@ func (d *decider) findJobs() runsByJob {
 		}
 	}
 	shareHostless(jobs)
+	d.dropAddingSources(jobs)
 	return jobs
 }
 
@@ -75,7 +77,7 @@ func shareHostless(jobs runsByJob) {
 			continue
 		}
 		runs = slices.Concat(runs, jobs[hostless])
-		slices.SortFunc(runs, func(a, b entry) int { return cmp.Compare(a.index, b.index) })
+		slices.SortFunc(runs, byCommit)
 		jobs[j] = runs
 		shared = append(shared, hostless)
 	}
@@ -84,11 +86,12 @@ func shareHostless(jobs runsByJob) {
 	}
 }
 
-// findSeries returns the jobs that are series: all but the lone puts.
+// findSeries returns the jobs that are series: all but the lone puts, and the sources that have never returned.
 func (d *decider) findSeries(jobs runsByJob) runsByJob {
 	series := make(runsByJob)
 	for j, runs := range jobs {
 		switch {
+		case j.kind == importsOfSource && !d.hasReturned(j, jobs):
 		case !j.puts():
 			series[j] = runs
 		case len(runs) > 1 || d.hasPutBefore(j):
@@ -134,12 +137,15 @@ func (d *decider) divide(j job, runs []entry) map[string][]entry {
 }
 
 // describe returns the series with what stays of them, in the order of names, paths and hosts. The
-// puts of all hosts are left out where they are just those of one.
+// puts of all hosts are left out where they are just those of one, and so is a path's only source.
 func (d *decider) describe(series runsByJob) (list []Series) {
 	repeats := make(map[job]bool)
 	for j, runs := range series {
 		if j.kind == putsOfHost && len(runs) == len(series[j.ofAllHosts()]) {
 			repeats[j.ofAllHosts()] = true
+		}
+		if j.kind == importsOfSource && len(runs) == len(series[j.ofAllSources()]) {
+			repeats[j] = true
 		}
 	}
 	for _, j := range series.sorted() {
@@ -154,7 +160,7 @@ func (d *decider) describeOne(j job, runs []entry) Series {
 	newest := runs[len(runs)-1]
 	commit := d.Commits[newest.index]
 	s := Series{
-		ID: j.id(), Name: j.name, Host: j.host, Paths: []string{j.path}, Put: j.puts(),
+		ID: j.id(), Name: j.name, Host: j.host, Paths: []string{j.path}, Source: j.source, Put: j.puts(),
 		Runs: len(runs), Newest: commit.ID, NewestTime: newest.time,
 		Alone: d.stays(newest.index) && !d.keptAnyway[newest.index],
 	}

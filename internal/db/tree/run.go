@@ -63,6 +63,14 @@ func (m *RunInfo) AddFile(path string) {
 	}
 }
 
+// OnlySource returns the source of a run that has one source and one destination, or "".
+func (m *RunInfo) OnlySource() string {
+	if len(m.Sources) != 1 || len(m.Destinations) != 1 {
+		return ""
+	}
+	return m.Sources[0]
+}
+
 // RunCounts are a run's totals up to and including a commit.
 type RunCounts struct {
 	Commits int64 `json:"commits"`

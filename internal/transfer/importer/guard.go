@@ -21,6 +21,8 @@ type Guard struct {
 	// then all imports by where their directories are now.
 	Host string
 	Jobs []Job
+	// SeriesName is the name that the import gives its series, if any.
+	SeriesName string
 	// Stored returns the tree's directory at a destination, or nil.
 	Stored func(destination string) fs.FS
 	// Written reports whether a file beneath a destination has a revision greater than after, and at most upTo.
@@ -34,6 +36,8 @@ type Job struct {
 	Host   string
 	Path   string // from the root
 	Newest int64  // the revision of its last run
+	// Name is that of its series, and Source the only local directory that it imports. Each may be empty.
+	Name, Source string
 	// Deletes says that the job left nothing there but its own files.
 	Deletes bool
 	// Series says that the job is a series into that very path. Only such a job can be refused or protected as
@@ -46,7 +50,10 @@ func (g *Guard) Check(from fs.FS, destination string) error {
 	if err := g.checkHosts(from, destination, destination, g.Options.Exclude); err != nil {
 		return err
 	}
-	return g.checkNotEmpty(from, cmp.Or(DirOf(from), g.Options.Source, "the source"), destination, g.Options.Exclude)
+	if err := g.checkNotEmpty(from, cmp.Or(DirOf(from), g.Options.Source, "the source"), destination, g.Options.Exclude); err != nil {
+		return err
+	}
+	return g.checkSource(from, g.Options.Source, destination, g.Options.Exclude)
 }
 
 // CheckSources is Check for local sources. One that is refused for being empty fails alone, unless none is left.
@@ -60,6 +67,12 @@ func (g *Guard) CheckSources(sources *Sources) error {
 			return err
 		}
 		source.Err = g.checkNotEmpty(from, source.Local, source.TreePath, source.Exclude)
+		if source.Err != nil {
+			continue
+		}
+		if err := g.checkSource(from, source.absolute, source.TreePath, source.Exclude); err != nil {
+			return err
+		}
 	}
 	return sources.checkAnyUsable()
 }
