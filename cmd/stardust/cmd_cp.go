@@ -18,9 +18,8 @@ const cpAdvice = "cp works within the database; put stores local files, and get 
 func newCpCommand(e *env) *cobra.Command {
 	var at revisionFlag
 	cmd := &cobra.Command{
-		Use:        "cp FILE SOURCE... DEST",
-		SuggestFor: []string{"copy"},
-		Short:      "Copy files and directories within the database",
+		Use:   "cp FILE SOURCE... DEST",
+		Short: "Copy files and directories within the database",
 		Long: `Copy each SOURCE in the database to DEST, with its attributes and all that is beneath
 it. If DEST is a directory or ends in a slash, or if there are several sources, they
 are copied into it under their own names.

@@ -57,8 +57,9 @@ Hours, weeks, months and years work the same way, and -1 means no limit.
 
 So that one job cannot push out the backups of another, the runs of each job are counted
 separately, as a series. Imports from one host into one directory are a series. So are
-repeated puts to one path, and runs with the same --series. The rules are also applied
-to all runs together. A revision stays if either count keeps it.
+repeated puts to one path, runs with the same --series, and each of several folders that
+take turns in one directory. The rules are also applied to all runs together. A revision
+stays if either count keeps it.
 
 A job that has stopped therefore keeps its last runs. To let them expire, give
 --end-series with the name of the series, with HOST:PATH, or with PATH for all hosts.
@@ -75,11 +76,11 @@ applies the policy, and so do serve, mount and watch.
 --in PATH drops only runs that import or put to PATH, or beneath it. With --save, the
 rules become the policy of PATH, which replaces the general one for those runs.
 
---path erases a path from every revision, including the latest. It also takes a pattern.
-If a file's name looks like a pattern that matches other files too, nothing is erased,
+--path purges a path from every revision, including the latest. It also takes a pattern.
+If a file's name looks like a pattern that matches other files too, nothing is purged,
 and the error says what to type. --pattern always takes a pattern.
 
-A file is erased under all names that it has had. But an import only infers moves, from
+A file is purged under all names that it has had. But an import only infers moves, from
 equal content. The purge of a directory, or of DIR/*, follows no such move into or out of
 it. The command names the versions outside, which stay.
 
@@ -89,7 +90,7 @@ it. The command names the versions outside, which stay.
 Content that never belonged to a file is kept, unless you give --unnamed. Don't give
 that if a program looks up content by its digest alone.
 
-The forgotten bytes stay in the file until compact, or --compact, erases them and
+The forgotten bytes stay in the file until compact, or --compact, wipes them and
 returns the space. The next push repeats the forget in the bucket. There it can be
 undone for a day, so compact frees the space only after that day. For a URL, --json
 counts the bytes before compression.`,

@@ -72,6 +72,7 @@ content is sent again. A damaged log is replaced by a snapshot of the file's tab
   stardust fsck s3://backups/photos --read
   stardust fsck s3://backups/photos --repair photos.stardust`,
 		Args:    requireArguments(1, 1),
+		Hidden:  true, // check does the same
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := open.FindRemote(args[0])
@@ -254,10 +255,10 @@ func (f *fsckCommand) resolveLostCommits(ctx context.Context, e *env, cache *buc
 				"back it up again, so that the latest revision is exact", ui.Quote(path))
 		}
 		if report.UnlistedPurge {
-			e.Warn("warning: a purge in the bucket did not record its paths, so the lost commits may have brought back a purged file; run your purges again")
+			e.Warn("warning: a purge in the bucket did not record its paths, so the lost commits may have brought back a purged file; run your purges again, with forget --path")
 		}
 		if report.PatternPurge {
-			e.Warn("warning: the bucket was purged by a pattern, and the lost commits may have brought back other files that match it; run that purge again")
+			e.Warn("warning: the bucket was purged by a pattern, and the lost commits may have brought back other files that match it; run that purge again, with forget --path")
 		}
 		if report.Commits > 0 {
 			e.Warn("run your backups again: one that found nothing to change has left no trace, so the latest revision may show an older one")

@@ -120,6 +120,7 @@ the bucket has locked against deletion stay until a later gc.`,
   stardust gc s3://backups/photos
   stardust gc s3://backups/photos --repack all --keep 0`,
 		Args:    requireArguments(1, 1),
+		Hidden:  true, // compact does the same
 		GroupID: groupBuckets,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := open.FindRemote(args[0])

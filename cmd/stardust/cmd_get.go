@@ -26,9 +26,8 @@ func newGetCommand(e *env) *cobra.Command {
 	var replace, deleted bool
 	var keep preserveSelection
 	cmd := &cobra.Command{
-		Use:        "get FILE PATH [LOCAL]",
-		SuggestFor: []string{"copy"},
-		Short:      "Copy one file out of the database",
+		Use:   "get FILE PATH [LOCAL]",
+		Short: "Copy one file out of the database",
 		Long: `Copy the file PATH from the database to the local file LOCAL. If LOCAL is a
 directory (the working directory by default), the file is saved there under its own
 name. Use - for standard output.

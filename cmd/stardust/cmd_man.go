@@ -31,6 +31,9 @@ func newManCommand(e *env) *cobra.Command {
 			header := &doc.GenManHeader{Title: "STARDUST", Section: "1", Source: "Stardust"}
 			root := cmd.Root()
 			root.DisableAutoGenTag = true
+			for _, other := range root.Commands() {
+				other.Hidden = other.Hidden && other.GroupID != groupBuckets // fsck and gc have pages too
+			}
 			return doc.GenManTree(root, header, args[0])
 		},
 		ValidArgsFunction: complete(e, completeFile),

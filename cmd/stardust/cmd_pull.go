@@ -227,4 +227,4 @@ func printReplayed(e *env, from open.Remote, r *bucketdb.ReplayReport, asJSON bo
 	return nil
 }
 
-const purgedCopyFormat = "stays: %s has the content of a purged file, now or in its history; purge it too if that must go"
+const purgedCopyFormat = "stays: %s has the content of a purged file, now or in its history; forget --path purges it too, if that must go"

@@ -45,9 +45,8 @@ type putFlags struct {
 func newPutCommand(e *env) *cobra.Command {
 	var p putFlags
 	cmd := &cobra.Command{
-		Use:        "put FILE LOCAL... DEST",
-		SuggestFor: []string{"copy", "add", "store"},
-		Short:      "Store local files, or standard input, in the database",
+		Use:   "put FILE LOCAL... DEST",
+		Short: "Store local files, or standard input, in the database",
 		Long: `Store each local file LOCAL at the path DEST in the database. If DEST is a directory
 or ends in a slash, or if there are several files, they are stored in it under their
 own names. Use - for standard input; DEST must then be a file name.

@@ -18,9 +18,8 @@ import (
 func newUndoCommand(e *env) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use:        "undo FILE REVISION [PATH]",
-		SuggestFor: []string{"revert"},
-		Short:      "Take back what a revision did, and keep later work",
+		Use:   "undo FILE REVISION [PATH]",
+		Short: "Take back what a revision did, and keep later work",
 		Long: `Take back what the commit of REVISION did, as a new commit. REVISION is a number from
 stardust log, or latest for the last change of files. If one command made several
 commits, all of them are taken back. With PATH, only the changes at and beneath it

@@ -29,26 +29,30 @@ func newVersionCommand(e *env) *cobra.Command {
 		Example: `  stardust version`,
 		Args:    requireArguments(0, 0),
 		RunE: func(*cobra.Command, []string) error {
-			b := currentBuildInfo()
 			if asJSON {
-				return e.PrintJSON(b)
+				return e.PrintJSON(currentBuildInfo())
 			}
-			e.Printf("stardust %s\n", b.Version)
-			if b.Revision != "" {
-				changed := ""
-				if b.Modified {
-					changed = ", with changes"
-				}
-				e.Printf("revision %s (%s%s)\n", b.Revision, b.Time, changed)
-			}
-			e.Printf("format   %d\n", b.Format)
-			e.Printf("go       %s %s\n", b.Go, b.Platform)
+			printVersion(e)
 			return nil
 		},
 		ValidArgsFunction: complete(e, completeNothing),
 	}
 	addJSONFlag(cmd, &asJSON)
 	return cmd
+}
+
+func printVersion(e *env) {
+	b := currentBuildInfo()
+	e.Printf("stardust %s\n", b.Version)
+	if b.Revision != "" {
+		changed := ""
+		if b.Modified {
+			changed = ", with changes"
+		}
+		e.Printf("revision %s (%s%s)\n", b.Revision, b.Time, changed)
+	}
+	e.Printf("format   %d\n", b.Format)
+	e.Printf("go       %s %s\n", b.Go, b.Platform)
 }
 
 // currentBuildInfo returns this binary's version, with the source revision that the Go toolchain recorded.

@@ -96,11 +96,11 @@ func printed(t *testing.T, dir, line string) string {
 	return text
 }
 
-// ownCommands returns a command and all below it, without the hidden ones.
+// ownCommands returns a command and all below it, without the hidden ones but fsck and gc.
 func ownCommands(cmd *cobra.Command) []*cobra.Command {
 	all := []*cobra.Command{cmd}
 	for _, below := range cmd.Commands() {
-		if below.IsAvailableCommand() {
+		if below.IsAvailableCommand() || below.Name() == "fsck" || below.Name() == "gc" {
 			all = append(all, ownCommands(below)...)
 		}
 	}

@@ -67,7 +67,8 @@ func run(ctx context.Context, e *env, args []string) int {
 	if ui.PipeBroke(ctx) && !errors.Is(err, bucketdb.ErrNotPushed) || ui.IsSilent(err) {
 		return code
 	}
-	fmt.Fprintf(e.Err, "%s: %s\n", command.CommandPath(), ui.Printable(redact.Text(withoutSecretKeys(ui.Complaint(code, err)))))
+	complaint := ui.Complaint(code, err) + patternAdvice(command, err)
+	fmt.Fprintf(e.Err, "%s: %s\n", command.CommandPath(), ui.Printable(redact.Text(withoutSecretKeys(complaint))))
 	if code == ui.ExitUsage {
 		fmt.Fprintf(e.Err, "Run '%s --help' to see how it is used.\n", command.CommandPath())
 	}

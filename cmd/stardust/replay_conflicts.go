@@ -95,14 +95,14 @@ func explainReason(e *env, c *replay.Conflict) string {
 	case replay.ReasonPurged:
 		return "left out, since the other side has purged it; if it is no secret, get it from the file as it was"
 	case replay.ReasonUnproven:
-		return "one side may have purged it, but its record does not say; it stays, so purge it again if it must go"
+		return "one side may have purged it, but its record does not say; it stays, so purge it again with forget --path if it must go"
 	case replay.ReasonBackup:
 		return "the other side's version stays; this file's version is in the revision of its backup; restore that if you need it"
 	case replay.ReasonErased:
 		return "the other side changed it, but this file has purged it, so a push erases it there too; " +
 			"to keep it, export it from there first, or within a day from a stardust clone --at a time before the push"
 	case replay.ReasonSpared:
-		return "the other side put it at a path that you have purged; it stays, so purge it too if it must go"
+		return "the other side put it at a path that you have purged; it stays, so purge it too with forget --path if it must go"
 	case replay.ReasonExpired:
 		return "left out, since its content is not in this file and has expired in the bucket; store it again if you have it"
 	case replay.ReasonBranch:

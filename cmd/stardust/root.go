@@ -32,6 +32,7 @@ const defaultLockTimeout = 5 * time.Second
 
 // newRootCommand returns the whole command line.
 func newRootCommand(e *env) *cobra.Command {
+	var wantsVersion bool
 	root := &cobra.Command{
 		Use:   "stardust",
 		Short: "An object database in one file, and a local mirror of a bucket",
@@ -41,7 +42,7 @@ The database keeps files with their history, in one file. Programs embed it, and
 commands fill, inspect, serve and replicate it. Every change is an atomic commit, every
 read is verified, and equal content is stored once.
 
-    stardust import notes.stardust ~/notes --delete
+    stardust import notes.stardust ~/notes --into / --delete
     stardust export notes.stardust restored --at yesterday
 
 The mirror is a local copy of the objects that matter in a bucket, such as those of a
@@ -53,12 +54,19 @@ Most commands take the database FILE first and then paths in it, such as /a/b or
 FILE may also be a bucket's URL, such as s3://backups/home. - stands for standard input
 or output. Results go to standard output, and all else to standard error.
 
-Ctrl-C or SIGTERM stops a command, and leaves nothing half done.
+Ctrl-C or SIGTERM stops a command, and every commit stays whole. A large command makes
+several commits, so it may be partly done. It then says what it has kept.
 Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
-		Args:              requireArguments(0, -1),
-		SilenceErrors:     true,
-		SilenceUsage:      true,
-		RunE:              runGroup,
+		Args:          requireArguments(0, -1),
+		SilenceErrors: true,
+		SilenceUsage:  true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if wantsVersion && len(args) == 0 {
+				printVersion(e)
+				return nil
+			}
+			return runGroup(cmd, args)
+		},
 		ValidArgsFunction: complete(e, completeNothing),
 	}
 	root.SetOut(e.Out)
@@ -68,8 +76,9 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 		if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
 			return runGroup(cmd, args) // the flag is of a command that does not exist
 		}
-		return ui.Usage(err)
+		return ui.Usage(withFlagAdvice(cmd, err))
 	})
+	root.Flags().BoolVar(&wantsVersion, "version", false, "show version information")
 	flags := root.PersistentFlags()
 	flags.DurationVar(&e.LockTimeout, "lock-timeout", defaultLockTimeout, "wait this long for another process that is writing to the database")
 	flags.BoolVar(&e.AcceptMissingLog, "accept-missing-log", false, "open a database whose log is missing, losing the latest commits")
@@ -104,9 +113,9 @@ Exit codes: 0 done, 1 something failed, 2 invalid usage, 130 interrupted.`,
 	return root
 }
 
-// dailyCommands returns the everyday commands, which the help lists first.
+// dailyCommands returns the everyday commands, which the help lists first. The README begins with five of them.
 func dailyCommands() []string {
-	return strings.Fields("create import export get ls find log diff forget compact check mount")
+	return strings.Fields("put find rm undo cat ls get log import export forget mount")
 }
 
 // commands are the constructors of all commands and groups of commands.
@@ -134,7 +143,8 @@ func runGroup(cmd *cobra.Command, args []string) error {
 		return ui.Usagef("a subcommand is required")
 	}
 	text := fmt.Sprintf("there is no command %q", args[0])
-	if instead := equivalentCommand(cmd, args[0]); instead != "" {
+	instead := wayOf(commandGuesses(cmd), args[0])
+	if instead != "" {
 		return ui.Usagef("%s; did you mean %s?", text, instead)
 	}
 	if _, err := os.Stat(args[0]); err == nil && !cmd.HasParent() {
@@ -145,19 +155,6 @@ func runGroup(cmd *cobra.Command, args []string) error {
 		text += "; did you mean " + strings.Join(similar, " or ") + "?"
 	}
 	return ui.Usagef("%s", text)
-}
-
-// equivalentCommand returns the commands of a group that do what other backup programs call name.
-func equivalentCommand(group *cobra.Command, name string) string {
-	return map[string]string{
-		"stardust init": "create", "stardust snapshots": "log or tag", "stardust history": "log", "stardust list": "ls or log",
-		"stardust extract": "export or get", "stardust verify": "check",
-		"stardust snapshot":   "import FILE DIR --delete",
-		"stardust status":     "info FILE, or diff FILE DIR for what an import would change",
-		"stardust repair":     "check --repair FILE",
-		"stardust prune":      "forget FILE --keep-daily 7 --compact, or only compact FILE",
-		"stardust key passwd": "add, and then remove", "stardust key change-passphrase": "add, and then remove",
-	}[group.CommandPath()+" "+name]
 }
 
 // checkBeforeRunning gives the commands of a group the checks that all command lines share.
