@@ -25,6 +25,19 @@ func (c *Client) CopyInto(ctx context.Context, into string, at int64, paths ...s
 	return c.post(ctx, "/v1/copy-into", map[string]any{"paths": paths, "at": at, "into": into}, nil)
 }
 
+// Tally says how many files some paths stand for.
+type Tally struct {
+	Files, Directories int64 // among the paths themselves
+	FilesBeneath       int64 // beneath those directories, at any depth
+}
+
+// Tally counts the files that a removal, a move or a copy of 1 to 4,096 paths would take, at a revision (zero: now). It
+// changes nothing, but needs an account that may write. It is safe for concurrent use.
+func (c *Client) Tally(ctx context.Context, at int64, paths ...string) (tally Tally, err error) {
+	err = c.post(ctx, "/v1/tally", map[string]any{"paths": paths, "at": at}, &tally)
+	return tally, err
+}
+
 // Outline says how much is in a directory and where its pages begin.
 type Outline struct {
 	Revision int64    `json:"revision"` // the database's latest revision, which the outline describes

@@ -121,6 +121,7 @@ func New(db *stardust.DB, options *Options) *Handler {
 	h.addChangeRoutes()
 	h.addSearchRoutes()
 	h.addCountRoutes()
+	h.addTallyRoutes()
 	h.addSearchBoxRoutes()
 	h.addPatchRoutes()
 	h.addInfoRoutes()

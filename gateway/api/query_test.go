@@ -29,6 +29,10 @@ func driveQueries(t *testing.T, c *client.Client) {
 		kit.Must(t, err)
 	}
 	kit.Must(t, c.PatchAll(ctx, &client.PatchRequest{Paths: paths, Add: map[string][]string{"labels": {"paid"}}}))
+	tally, err := c.Tally(ctx, 0, "bills")
+	if tally != (client.Tally{Directories: 1, FilesBeneath: 2}) {
+		t.Errorf("the tally: %+v, %v", tally, err)
+	}
 	suggestions, err := c.Suggestions(ctx, "bills", "two labels=p", 0)
 	if len(suggestions) != 1 {
 		t.Fatalf("suggestions: %v, %v", suggestions, err)

@@ -171,6 +171,13 @@ func TestThePageServesALibraryOfDocuments(t *testing.T) {
 	})
 }
 
+// An action on all results of a search touches no other file: see e2e/page/results.mjs.
+func TestAnActionTouchesOnlyWhatTheSearchShows(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "results.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
 // CSV and Markdown are read as other programs save them, and an upload says what it replaced: see
 // e2e/page/reading.mjs.
 func TestThePageReadsFilesAsTheyAreSaved(t *testing.T) {

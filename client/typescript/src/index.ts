@@ -230,6 +230,9 @@ export class Stardust {
   /** Removes files and directories with everything in them, in one commit, and returns its revision. */
   async removeAll(paths: string[]): Promise<number> { return revisionOf(await this.#send('v1/remove', { paths, recursive: true })); }
 
+  /** Counts the files that a removal, a move or a copy of some paths would take. It changes nothing. */
+  async tally(paths: string[], at = 0): Promise<Schemas['Tally']> { return (await this.#send('v1/tally', { paths, at })).json() as Promise<Schemas['Tally']>; }
+
   /** Moves files and directories into a directory, in one commit, and returns its revision; 0 if they were there. */
   async moveInto(into: string, paths: string[]): Promise<number> { return revisionOf(await this.#send('v1/move-into', { paths, into })); }
 

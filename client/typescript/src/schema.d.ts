@@ -944,6 +944,26 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/tally": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Count the files that a removal, a move or a copy of several paths would take.
+         * @description It changes nothing, but is for accounts that may write.
+         */
+        post: operations["tally"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/transactions": {
         parameters: {
             query?: never;
@@ -1742,6 +1762,32 @@ export interface components {
             text: string;
             /** @description The value, as text for people. */
             value: string;
+        };
+        Tally: {
+            /**
+             * Format: int64
+             * @description How many of the paths are directories.
+             */
+            directories: number;
+            /**
+             * Format: int64
+             * @description How many of the paths are files.
+             */
+            files: number;
+            /**
+             * Format: int64
+             * @description How many files lie beneath those directories, at any depth.
+             */
+            filesBeneath: number;
+        };
+        TallyRequest: {
+            /**
+             * Format: int64
+             * @description Count at this revision; 0 means now.
+             */
+            at?: number;
+            /** @description The paths of files and directories, of which none lies beneath another. */
+            paths: string[] | null;
         };
         TimedRecord: {
             /** @description A file's payload. */
@@ -3989,6 +4035,41 @@ export interface operations {
                 content: {
                     "application/dust": components["schemas"]["Suggestion"][] | null;
                     "application/json": components["schemas"]["Suggestion"][] | null;
+                };
+            };
+            /** @description An error */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    tally: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["TallyRequest"];
+            };
+        };
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    /** @description The revision that the request made, or the last of its run; 0 if it made none. */
+                    "Stardust-Commit"?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Tally"];
                 };
             };
             /** @description An error */

@@ -50,6 +50,7 @@ assert.equal(await stardust.count('a', { labels: 'paid', year: { $ne: 2019 } }),
 assert.equal(await stardust.count('a', { labels: 'paid' }, { at: labeled - 1 }), 0);
 assert.deepEqual(await stardust.facets('labels', 'a'), [{ value: 'paid', count: 2 }]);
 assert.deepEqual((await stardust.conditions('a', 'year > 2020')).attributes, ['year']);
+assert.equal((await stardust.tally(['a'])).directories, 1);
 assert.equal((await stardust.suggestions('a', 'pa'))[0]?.text, 'labels="paid"');
 await assert.rejects(stardust.find('a', { year: undefined }).next(), TypeError);
 await assert.rejects(stardust.remove('a/b'), problem('not_empty'));

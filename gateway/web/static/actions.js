@@ -10,6 +10,7 @@ import { labels } from './values.js';
 // What one request takes.
 const mostPaths = 4096, mostPatched = 40_000, mostCharacters = 2e6;
 const mostOfferedLabels = 12;
+const patience = 400; // milliseconds, after which the page says what it waits for
 
 /** @param {string[]} paths */
 const describe = paths => (paths.length === 1 ? nameOf(paths[0]) || 'everything' : count(paths.length, 'item'));
@@ -28,6 +29,30 @@ function* batches(paths, most = mostPaths) {
     for (let characters = 0; end < paths.length && end - start < most && characters < mostCharacters; end++) characters += paths[end].length;
     yield paths.slice(start, end);
   }
+}
+
+/**
+ * Describes paths for a question, with the number of files that they take along.
+ * @param {string[]} paths none lies beneath another @param {number} at
+ */
+async function describeWithContents(paths, at) {
+  let files = 0, folders = 0, filesBeneath = 0;
+  const slow = setTimeout(() => say('Counting the files…'), patience);
+  try {
+    for (const part of batches(paths)) {
+      const counted = await client.tally(part, at);
+      files += counted.files;
+      folders += counted.directories;
+      filesBeneath += counted.filesBeneath;
+    }
+  } finally {
+    clearTimeout(slow);
+  }
+  const name = paths.length === 1 && nameOf(paths[0]);
+  if (folders === 0) return name || count(files, 'file');
+  if (files === 0) return `${name || count(folders, 'folder')} with ${count(filesBeneath, 'file')}`;
+  if (filesBeneath === 0) return `${count(files, 'file')} and ${count(folders, 'folder')}`;
+  return `${count(files + filesBeneath, 'file')} (${filesBeneath.toLocaleString()} of them in ${count(folders, 'folder')})`;
 }
 
 /** Returns what takes back some commits, or null. @param {number[]} revisions */
@@ -79,14 +104,16 @@ export async function rename(from) {
 /** @param {string[]} chosen */
 export async function remove(chosen) {
   const paths = outermost(chosen);
-  if (!await confirmed(`Delete ${describe(paths)}?`, 'What you delete can be restored from Deleted, for as long as the history is kept.', 'Delete', true)) return false;
+  const question = `Delete ${await describeWithContents(paths, 0)}?`;
+  if (!await confirmed(question, 'What you delete can be restored from Deleted, for as long as the history is kept.', 'Delete', true)) return false;
   closeDetails(paths);
   return each('Deleted', paths, batches(paths), part => client.removeAll(part));
 }
 
 /** @param {string[]} chosen */
 export async function move(chosen) {
-  const paths = outermost(chosen), into = await pickFolder(`Move ${describe(paths)}`, 'Move here', place.path, new Set(paths));
+  const paths = outermost(chosen);
+  const into = await pickFolder(`Move ${await describeWithContents(paths, 0)}`, 'Move here', place.path, new Set(paths));
   if (into === null) return false;
   const done = await each('Moved', paths, batches(paths), part => client.moveInto(into, part));
   if (done) closeDetails(paths);
@@ -135,7 +162,8 @@ async function duplicate(from, at) {
 
 /** @param {string[]} chosen */
 export async function copy(chosen) {
-  const paths = outermost(chosen), { at } = place, into = await pickFolder(`Copy ${describe(paths)}`, 'Copy here', place.path, null);
+  const paths = outermost(chosen), { at } = place;
+  const into = await pickFolder(`Copy ${await describeWithContents(paths, at)}`, 'Copy here', place.path, null);
   if (into === null) return false;
   if (paths.every(path => parentOf(path) === into)) return each('Copied', paths, paths.map(path => [path]), ([path]) => duplicate(path, at));
   return each('Copied', paths, batches(paths), part => client.copyInto(into, part, at));

@@ -2,7 +2,6 @@
 import { newFolder } from './actions.js';
 import { client } from './api.js';
 import { $, attempt, coalesced, dialog, field } from './dom.js';
-import { saveFolder } from './download.js';
 import * as folder from './folder.js';
 import { addIcons } from './icons.js';
 import { showLinks } from './links.js';
@@ -92,7 +91,6 @@ $('query').oninput = () => {
   if (!/[=<>]\s*$/.test(field('query').value)) typing = setTimeout(search, 250); // after a sign, a value is still to come
 };
 $('search').onsubmit = event => { event.preventDefault(); search(); };
-$('zip').onclick = () => saveFolder(place.path, place.at);
 $('storage').onclick = () => attempt(storage);
 $('links').onclick = () => attempt(showLinks);
 $('folder').onclick = () => attempt(newFolder);

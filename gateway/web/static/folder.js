@@ -86,6 +86,7 @@ function drawFrame() {
   $('deleted').hidden = user.link;
   $('deleted').setAttribute('aria-pressed', String(place.deleted));
   $('browser').classList.toggle('deleted', place.deleted);
+  $('browser').classList.toggle('searching', Boolean(place.query));
   $('zip').hidden = $('save-chosen').hidden = place.deleted;
   $('copy-chosen').hidden = !user.write || place.deleted;
   $('restore-chosen').hidden = !user.write || editable();
@@ -243,6 +244,15 @@ async function saveSelection(paths) {
   return saveSome(place.path, actions.outermost(paths), place.at);
 }
 
+/** Saves the folder, or only the results while it is searched. */
+async function saveShown() {
+  if (!place.query) return saveFolder(place.path, place.at);
+  await settled;
+  const paths = await list.source.paths(0, list.count);
+  return paths.length > 0 ? saveSelection(paths) : say('There is nothing to download.');
+}
+
+$('zip').onclick = () => attempt(saveShown);
 $('save-chosen').onclick = () => withSelection(saveSelection);
 $('label-chosen').onclick = () => withSelection(actions.label);
 $('move-chosen').onclick = () => withSelection(actions.move);

@@ -42,6 +42,7 @@ export class List {
   active = -1;
   from = -1;
   selecting = null;
+  pruning = null;
 
   /** @param {{open(item: Item): unknown, enlarge(item: Item): unknown, choose(item: Item): unknown, menu(key: string, item?: Item): unknown, failed(error: unknown): unknown, selected(): unknown}} handlers */
   constructor(handlers) {
@@ -85,7 +86,7 @@ export class List {
   // prune unselects what is gone.
   prune() {
     const { source, chosen } = this;
-    source.paths(0, source.count).then(paths => {
+    this.pruning = source.paths(0, source.count).then(paths => {
       if (source !== this.source) return;
       const there = new Set(paths);
       for (const path of chosen) if (!there.has(path)) chosen.delete(path);
@@ -203,6 +204,7 @@ export class List {
   /** Returns the paths that are selected, once all of them are known. @returns {Promise<string[]>} */
   async selection() {
     await this.selecting;
+    await this.pruning;
     return [...this.chosen];
   }
 

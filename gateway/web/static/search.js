@@ -81,7 +81,9 @@ class Matches {
 export async function search(place, order, part, byAttribute) {
   const { offset, signal } = part;
   const { attributes: columns, revision, ...conditions } = await conditionsOf(place, signal);
-  const query = { ...conditions, zone, at: revision };
+  // A folder has no labels, so it would meet labels!=keep. An action on it would then take the files that the search leaves out.
+  const kind = conditions.where.length > 0 ? /** @type {const} */ ('file') : undefined;
+  const query = { ...conditions, kind, zone, at: revision };
   const chosen = byAttribute && columns.includes(byAttribute.attribute) ? byAttribute : null;
   const orderBy = `${(chosen ?? order).descending ? '-' : ''}${chosen?.attribute ?? fields[order.sort]}`;
   const matches = new Matches(place, { ...query, orderBy, select: [...columns, ...labelsToSelect()] }, columns);
