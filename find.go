@@ -66,6 +66,9 @@ type FindOptions struct {
 	After string
 	// OmitAttributes leaves [Match.Attributes] nil, which is faster.
 	OmitAttributes bool
+	// Select, if not nil, names the only attributes that [Match.Attributes] has. Conditions and the order may use
+	// others. OmitAttributes takes precedence.
+	Select []string
 
 	// FrontEnd is for use within this module.
 	FrontEnd query.FrontEndOptions `json:"-"`

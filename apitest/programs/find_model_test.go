@@ -210,6 +210,9 @@ func (m *findModel) options(nodes []scanned) (o stardust.FindOptions) {
 		o.Since = pick(m, newest.record.Revision-1, pick(m, nodes...).record.Revision)
 	}
 	o.Limit = pick(m, 0, 0, 1, 7, 100)
+	if m.IntN(4) == 0 {
+		o.Select = modelNames[m.IntN(2):pick(m, 1, 2, 5)]
+	}
 	return o
 }
 
@@ -264,7 +267,7 @@ func (m *findModel) check(what string, in finder, q *modelQuery, want []scanned)
 	got := m.pages(in, q.top, q.filter, o, 3)
 	for i := range max(len(got), len(want)) {
 		if i == len(got) || i == len(want) || got[i].path != want[i].path || got[i].record != want[i].record ||
-			!got[i].modified.Equal(want[i].modified) || !sameValue(got[i].attributes, want[i].attributes) {
+			!got[i].modified.Equal(want[i].modified) || !sameValue(got[i].attributes, want[i].selected(o.Select)) {
 			m.t.Fatalf("seed %d: %s: %+v: match %d of %d is %v; a scan has %d, and %v",
 				m.seed, what, *q, i, len(got), got[i:min(i+1, len(got))], len(want), want[i:min(i+1, len(want))])
 		}

@@ -27,6 +27,13 @@ type scanned struct {
 	modified   time.Time
 }
 
+// selected returns the attributes that a query with FindOptions.Select shows.
+func (n *scanned) selected(names []string) map[string]any {
+	shown := maps.Clone(n.attributes)
+	maps.DeleteFunc(shown, func(name string, _ any) bool { return names != nil && !slices.Contains(names, name) })
+	return shown
+}
+
 // finder is a Tree or a Batch.
 type finder interface {
 	Find(path string, filter stardust.Filter, options *stardust.FindOptions) iter.Seq2[stardust.Match, error]

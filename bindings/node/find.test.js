@@ -32,6 +32,7 @@ withDatabase("a match is an entry with its path and attributes", async (db) => {
   const [match] = await all(db.find("/docs", { labels: "paid" }), (one) => one);
   assert.deepEqual([match.path, match.attributes, match.size, match.isFile()], ["/docs/a.pdf", attributes, 4, true]);
   assert.deepEqual(await all(db.find("/", null, { digest: match.digest, where: "labels=paid", pathPattern: "**/*.pdf" })), ["/docs/a.pdf"]);
+  assert.deepEqual(await all(db.find("/docs/a.pdf", null, { select: "labels" }), (one) => one.attributes), [{ labels: ["paid"] }]);
 });
 
 withDatabase("counts and facets see the present, the past and a transaction", async (db) => {

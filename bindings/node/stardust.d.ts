@@ -98,7 +98,7 @@ export interface Version extends Entry {
 export type Filter = Record<string, any> | string;
 
 /** The operators that stand under an attribute's name. Beside the names, $or and $and take an array of filters. */
-export type Operator = "$ne" | "$gt" | "$gte" | "$lt" | "$lte" | "$in" | "$nin" | "$all" | "$exists";
+export type Operator = "$ne" | "$gt" | "$gte" | "$lt" | "$lte" | "$in" | "$nin" | "$all" | "$exists" | "$icontains";
 
 /** A filter without an unknown operator. A call infers Shape, which has only the names, from its argument. */
 export type CheckedFilter<Shape> = Record<string, any> & {
@@ -139,6 +139,8 @@ export interface FindOptions extends Abortable {
   /** The cursor of the match to continue after. */
   after?: string;
   omitAttributes?: boolean;
+  /** The only attributes that the matches have. Conditions and the order may use others. */
+  select?: string | readonly string[];
 }
 
 /** An entry that find has found. */

@@ -106,6 +106,8 @@ class Queries(Case):
         ]:
             self.assertEqual([node["name"] for node in self.db.find("/", **keywords)], expected, keywords)
         self.assertNotIn("attributes", next(self.db.find(omit_attributes=True)))
+        for select in "owner", ("owner", "absent"):
+            self.assertEqual(next(self.db.find(where="n=2", select=select))["attributes"], {"owner": "u2"})
 
     def test_pages_and_cursors_stay_in_one_revision(self):
         self.fill(3000)
@@ -119,7 +121,8 @@ class Queries(Case):
         self.fill(3)
         with self.db.snapshot() as before, stardust.Database(self.file, shared=True) as guest, stardust.Database(self.file, read_only=True) as reader:
             guest.patch("/docs/0001", {"owner": "u2"})
-            self.assertEqual([len(list(view.find("/", {"owner": "u2"}))) for view in (before, guest, reader)], [1, 2, 2])
+            for owner in "u2", {"$icontains": "U2"}:
+                self.assertEqual([len(list(view.find("/", {"owner": owner}))) for view in (before, guest, reader)], [1, 2, 2])
 
     def test_a_transaction_finds_its_edits_and_is_tried_again_after_a_new_match(self):
         def number(tx):

@@ -179,7 +179,7 @@ func (l *library) testCases(t *testing.T) {
 func runSteps(t *testing.T, env []string, program string, arguments ...string) {
 	t.Helper()
 	dir := workDir(t)
-	steps := slices.Concat(attributeSteps(), bindingSteps(dir))
+	steps := slices.Concat(attributeSteps(), bindingSteps(dir), textSteps(t))
 	var lines strings.Builder
 	for _, s := range steps {
 		fmt.Fprintf(&lines, "%s\t%s\t%s\t%s\n", s.op, s.a, s.b, s.c)

@@ -56,6 +56,7 @@ type searchOptions struct {
 	Limit          int      `json:"limit"`
 	After          string   `json:"after"`
 	OmitAttributes bool     `json:"omitAttributes"`
+	Select         []string `json:"select"`
 
 	FrontEnd query.FrontEndOptions `json:"-"`
 }

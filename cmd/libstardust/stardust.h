@@ -853,6 +853,8 @@ stardust_result stardust_batch_write_published_with_attributes(stardust_batch ba
  *   limit          the most matches
  *   after          the cursor of the match to continue after
  *   omitAttributes true leaves them out of the matches
+ *   select         the only attributes that the matches have, such as [title labels];
+ *                  since version 1010
  *
  * The search keeps its revision until it is released. That of a batch sees the edits so
  * far. The batch's commit then conflicts with any change at or beneath the path.

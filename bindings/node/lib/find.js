@@ -39,15 +39,23 @@ function isInstance(value) {
 }
 
 /**
+ * Returns an option that takes one text or several as an array. It leaves any other value for the library to refuse.
+ * @param {unknown} option
+ */
+function asList(option) {
+  return typeof option === "string" ? [option] : option;
+}
+
+/**
  * Returns the filter and the options of stardust_find.
  * @param {unknown} filter
  * @param {api.FindOptions | undefined} options
  */
 function findArguments(filter, options) {
-  const { signal, where, digest, ...given } = plainOptions(options) ?? {};
+  const { signal, where, select, digest, ...given } = plainOptions(options) ?? {};
   signal?.throwIfAborted();
   if (given.limit !== undefined) integer(given.limit, "limit", 1);
-  const converted = { where: typeof where === "string" ? [where] : where, digest: typeof digest === "object" ? digest?.["#sha256"] : digest };
+  const converted = { where: asList(where), select: asList(select), digest: typeof digest === "object" ? digest?.["#sha256"] : digest };
   const filterText = filter === undefined || filter === null ? null : objectText(filter, "filter", checkCondition);
   return [filterText, objectText({ ...given, ...converted }, "options")];
 }

@@ -31,6 +31,7 @@ class QueryOptions(TypedDict, total=False):
     digest: str | Mapping[str, str] | None
     since: int | None
     omit_attributes: bool | None
+    select: str | Sequence[str] | None
 
 
 _NAMES_IN_C = {"order_by": "orderBy", "path_pattern": "pathPattern", "min_size": "minSize", "max_size": "maxSize", "omit_attributes": "omitAttributes"}
@@ -44,8 +45,9 @@ def find_arguments(filter: Filter, **options: Any) -> tuple[bytes | None, bytes 
     given = {_NAMES_IN_C.get(name, name): value for name, value in options.items() if value is not None}
     if integer(given.get("limit", 1), "limit") < 1:
         raise invalid(f"limit: {given['limit']}; it must be at least 1")
-    if isinstance(given.get("where"), str):
-        given["where"] = [given["where"]]
+    for name in "where", "select":
+        if isinstance(given.get(name), str):
+            given[name] = [given[name]]
     if not isinstance(given.get("digest", ""), str):
         given["digest"] = given["digest"]["#sha256"]
     return object_text(filter, "filter"), object_text(given or None, "options")

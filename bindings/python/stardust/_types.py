@@ -60,7 +60,7 @@ class Match(Stat):
 
     Attributes:
         path: Its path from the root.
-        attributes: Its attributes. They are absent with omit_attributes.
+        attributes: Its attributes, or those that select names. They are absent with omit_attributes.
         cursor: Pass this to find as after, to continue behind this match.
     """
 

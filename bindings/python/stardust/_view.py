@@ -245,6 +245,7 @@ class Reader(Owner):
         where: str | Sequence[str] | None = None, name: str | None = None, iname: str | None = None, path_pattern: str | None = None,
         kind: Kind | None = None, min_size: int | None = None, max_size: int | None = None,
         digest: str | Mapping[str, str] | None = None, since: int | None = None, omit_attributes: bool | None = None,
+        select: str | Sequence[str] | None = None,
     ) -> Iterator[Match]:
         """Yields the nodes at and beneath a path whose attributes match a filter. All are of one revision.
 
@@ -253,8 +254,10 @@ class Reader(Owner):
         Args:
             path: Where to search.
             filter: Conditions, which must all hold. A value must equal the attribute, or an element of it.
-                The operators are $ne, $gt, $gte, $lt, $lte, $in, $nin, $all and $exists. $or and $and take a list of filters.
-                None also matches a missing attribute. A date or a datetime stands for the text that a write stores.
+                The operators are $ne, $gt, $gte, $lt, $lte, $in, $nin, $all, $exists and $icontains, which finds a part
+                of a text in any case. $or and $and take a list of filters.
+                None also matches a missing attribute, so check an id before it enters a filter.
+                A date or a datetime stands for the text that a write stores.
             order_by: An attribute, "$name", "$size" or "$modified", with "-" in front for the reverse order.
                 Without it, the matches are in the order of their paths.
             limit: The largest number of matches.
@@ -269,10 +272,11 @@ class Reader(Owner):
             digest: A file's "digest", or its first 8 to 64 digits.
             since: A revision after which the node has changed.
             omit_attributes: Leaves "attributes" out of the matches, which is faster.
+            select: The only attributes that the matches have, such as `["title", "labels"]`.
         """
         arguments = find_arguments(
             filter, order_by=order_by, limit=limit, after=after, where=where, name=name, iname=iname, path_pattern=path_pattern,
-            kind=kind, min_size=min_size, max_size=max_size, digest=digest, since=since, omit_attributes=omit_attributes,
+            kind=kind, min_size=min_size, max_size=max_size, digest=digest, since=since, omit_attributes=omit_attributes, select=select,
         )
         with tree_path(path) as top:
             return self._search(top, *arguments).matches()

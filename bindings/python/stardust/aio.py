@@ -202,6 +202,7 @@ class _View(Generic[_Sync]):
         where: str | Sequence[str] | None = None, name: str | None = None, iname: str | None = None, path_pattern: str | None = None,
         kind: Kind | None = None, min_size: int | None = None, max_size: int | None = None,
         digest: str | Mapping[str, str] | None = None, since: int | None = None, omit_attributes: bool | None = None,
+        select: str | Sequence[str] | None = None,
     ) -> AsyncIterator[Match]:
         """Yields the nodes at and beneath a path whose attributes match a filter. `stardust.Database.find` has the options.
 
@@ -210,7 +211,7 @@ class _View(Generic[_Sync]):
         """
         arguments = find_arguments(
             filter, order_by=order_by, limit=limit, after=after, where=where, name=name, iname=iname, path_pattern=path_pattern,
-            kind=kind, min_size=min_size, max_size=max_size, digest=digest, since=since, omit_attributes=omit_attributes,
+            kind=kind, min_size=min_size, max_size=max_size, digest=digest, since=since, omit_attributes=omit_attributes, select=select,
         )
         with tree_path(path) as top:
             search = await self._search(top, *arguments)

@@ -89,7 +89,7 @@ export interface WriteOptions {
 export type Filter = Record<string, any>;
 
 /** The operators that stand under an attribute's name. Beside the names, $or and $and take an array of filters. */
-export type Operator = '$ne' | '$gt' | '$gte' | '$lt' | '$lte' | '$in' | '$nin' | '$all' | '$exists';
+export type Operator = '$ne' | '$gt' | '$gte' | '$lt' | '$lte' | '$in' | '$nin' | '$all' | '$exists' | '$icontains';
 
 /** A filter without an unknown operator. A call infers Shape, which has only the names, from its argument. */
 export type CheckedFilter<Shape> = Record<string, any> & {

@@ -11,6 +11,7 @@ export async function accepted<Value, Whole extends Record<string, unknown>>(
   db.find("/", { labels: { $all: ["a"], $nin: ["b"] }, scan: { dpi: { $exists: true } }, pair: [1, 2], album: null, taken: new Date() } as const);
   db.find("/", { $and: [view, loose], $or: ["a", "b"].map((owner) => ({ owner })) });
   db.find("/", wide ? { owner: "ada" } : { year: wide ? 1 : { $gt: 1 } });
+  db.find("/", { title: { $icontains: "gar" } });
   db.find("/", view);
   db.find("/", {});
   db.find("/");

@@ -58,9 +58,7 @@ func (s *Search) check(c *candidate) (_ *Match, size int, _ error) {
 	if c.key != "" {
 		m.Cursor.position.path = ""
 	}
-	if !q.options.OmitAttributes {
-		m.Attributes = d.attributes
-	}
+	m.Attributes = q.shownOf(d.attributes)
 	return m, d.size, nil
 }
 

@@ -28,6 +28,7 @@ type Options struct {
 	Limit             int
 	After             string
 	OmitAttributes    bool
+	Select            []string
 	FrontEnd          FrontEndOptions
 }
 
@@ -57,7 +58,7 @@ func (o *Options) testsContent() bool { return o.MinSize != nil || o.MaxSize != 
 // option counts as a condition unless it is named here.
 func (o *Options) conditions() Options {
 	c := *o
-	c.OrderBy, c.Limit, c.After, c.OmitAttributes = "", 0, "", false
+	c.OrderBy, c.Limit, c.After, c.OmitAttributes, c.Select = "", 0, "", false, nil
 	c.FrontEnd.ValuePart, c.FrontEnd.OmitModified = "", false
 	return c
 }
@@ -96,7 +97,8 @@ type Query struct {
 	nameLike   string    // see Options.nameLike
 	path       pattern
 	order      order
-	cursor     *Cursor // nil without Options.After
+	selected   map[string]bool // the names in Options.Select; nil if that is nil
+	cursor     *Cursor         // nil without Options.After
 }
 
 // New checks a filter document and options. A null document is no filter. Typed times such as "yesterday" count from
@@ -111,6 +113,12 @@ func New(document dust.Value, o Options, now time.Time) (*Query, error) {
 		if name.text.Written != "" {
 			q.names = append(q.names, name)
 		}
+	}
+	if o.Select != nil {
+		q.selected = make(map[string]bool, len(o.Select))
+	}
+	for _, name := range o.Select {
+		q.selected[name] = true
 	}
 	q.path, q.nameLike = newPattern(q.options.Path, false), q.options.nameLike()
 	err := cmp.Or(q.checkOptions(), q.parseConditions(document, now.In(cmp.Or(o.FrontEnd.Zone, time.Local))))
@@ -227,6 +235,23 @@ func (q *Query) decide(f *filter, attributes dust.Value) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// shownOf returns the part of a node's attributes that its match has.
+func (q *Query) shownOf(attributes dust.Value) dust.Value {
+	switch {
+	case q.options.OmitAttributes:
+		return dust.Value{}
+	case q.selected == nil:
+		return attributes
+	}
+	var shown []dust.Member
+	for _, m := range attributes.Members() {
+		if q.selected[m.Name] {
+			shown = append(shown, m)
+		}
+	}
+	return dust.NewObject(shown...)
 }
 
 // matchesRecord reports whether a node meets the conditions on its kind, size and name.

@@ -61,6 +61,25 @@ static void patch(stardust_db db, const char *path, const char *json, const char
 	stardust_document_release(document);
 }
 
+/* Prints the attributes of a search's matches, as one array. */
+static void print_matches(stardust_db db, const char *path, const char *filter, const char *options) {
+	stardust_search search = 0;
+	const char *page, *end, *comma = "";
+	int last = 0;
+	if (failed(stardust_find(db, path, filter, options, &search))) return;
+	printf("[");
+	while (!last) {
+		OK(stardust_search_next(search, &page, &last));
+		for (; (page = strstr(page, "\"attributes\":")) != NULL; page = end, comma = ",") {
+			page += strlen("\"attributes\":");
+			end = strstr(page, ",\"cursor\":");
+			printf("%s%.*s", comma, (int)(end - page), page);
+		}
+	}
+	puts("]");
+	EXPECT(stardust_search_release(search) == STARDUST_OK);
+}
+
 static void tag(stardust_db db, const char *name, const char *revision) {
 	int64_t number = 0;
 	if (!failed(stardust_db_find_revision(db, revision, &number))) answer(stardust_db_set_tag(db, name, number), whole);
@@ -84,6 +103,7 @@ int main(int argc, char **argv) {
 		if (strcmp(op, "attributes") == 0) read_node(db, a, b, NULL);
 		if (strcmp(op, "export") == 0) read_node(db, a, c, b);
 		if (strcmp(op, "patch") == 0) patch(db, a, b, c);
+		if (strcmp(op, "find") == 0) print_matches(db, a, b, c);
 		if (strcmp(op, "tag") == 0) tag(db, a, b);
 		if (strcmp(op, "untag") == 0) answer(stardust_db_remove_tag(db, a), whole);
 		if (strcmp(op, "tags") == 0) answer(stardust_db_tags(db), revisions_of_tags);

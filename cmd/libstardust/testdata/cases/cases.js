@@ -7,7 +7,14 @@ const { Database, StardustError } = require("stardust");
 const db = new Database(process.argv[2]);
 const view = (revision) => (revision ? db.asOf(revision) : db);
 
+async function find(path, filter, options) {
+  const found = [];
+  for await (const match of db.find(path, JSON.parse(filter), JSON.parse(options))) found.push(match.attributes);
+  return found;
+}
+
 const operations = {
+  find,
   attributes: (path, revision) => view(revision).attributes(path),
   patch: (path, patch, expected) => db.patch(path, JSON.parse(patch), { expectedRevision: Number(expected) }),
   tag: (name, revision) => db.setTag(name, revision),
