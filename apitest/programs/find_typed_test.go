@@ -30,7 +30,7 @@ func TestTypedConditionsGiveThePlainAnswerOrItsObstacle(t *testing.T) {
 		`due<"yesterday"`: "/a /b /c /d", `due<30d`: "/b", `due>30d`: "/a /c", `due < 2 days ago`: "/b", `due<31.12.2019`: "/b",
 		`due=1 May 2026`: "/c", `due>=2020`: "/a /c", `due<=2026-05`: "/b /c", `due<2026-02-31`: "/b", `start>14:30`: "/a",
 		`taken=today`: "/c", `taken=2026-05-01`: "/d", `taken>2026-05-01 23:45`: "/c", `taken<2026-05-01T16:00:00Z`: "/d",
-		`price>9,4`: "/a", `price=9,50`: "/a", `price>.5`: "/a", `price<1,234.5`: "/a /b", `month>=03`: "/a", `zip>=01000`: "/a", `code=1,000`: "/b",
+		`price>9,4`: "/a", `price=9,50`: "/a", `price>.5`: "/a", `price<1250,50`: "/a /b", `price<1,234.5`: "/a /b", `month>=03`: "/a", `zip>=01000`: "/a", `code=1,000`: "/b",
 		`due>=2019-01-01 and owner=bob`: "/b", `owner=bob AND due<now`: "/b", `owner=ada month>1`: "/a", `month>0 and <3`: "/b",
 		`owner=ada or owner=bob and month=2`: "/a", `owner="ada" || owner='bob'`: "/a /b", `title=War and Peace and due date=soon`: "/a",
 		`title=War and Peace`: "/a", `title=x + y = z`: "/b", `url!=http://x/?a=1&b=2`: "/a /b /c",
@@ -46,6 +46,7 @@ func TestTypedConditionsGiveThePlainAnswerOrItsObstacle(t *testing.T) {
 	for typed, says := range map[string]string{
 		`due<03/04/2026`: "could mean March 4", `due=03/04/2026`: "could mean", `due!=03/04/2026`: "could mean", `price>1,000`: "could mean 1 or 1000",
 		`due<next week`: "is not a time", `due<tomorrow`: "is not a time", `due<31.12.19`: "is not a time", `price>9 EUR`: "is not a plain number",
+		`due<todya`: "is not a time", `due>=yesteday 14:00`: "is not a time", `due>Tommorow`: "is not a time", `due<nwo`: "is not a time",
 		`owner=ada and month==3`: "== is no comparison", `owner="ada`: "double quotes", `$size>5`: "is no attribute",
 	} {
 		for _, err := range []error{errorOf(findAll(tree, "/", nil, options(typed))), errorOf(b.Count("/", nil, options(typed)))} {
@@ -55,6 +56,69 @@ func TestTypedConditionsGiveThePlainAnswerOrItsObstacle(t *testing.T) {
 		}
 	}
 	wantFound(t, b, nil, options("owner=ada"), "/a")
+}
+
+func TestTextThatWouldBeMisreadIsRefusedUnlessAFileHasIt(t *testing.T) {
+	t.Parallel()
+	const syntax, order, boolean, several, noTime = "no parentheses", "the attribute first", "true and false", "repeat the name", "is not a time"
+	_, tree := openAt(t, newPath(t), nil)
+	putAll(t, tree, "/bills/a", `owner ada, total 9, paid true, labels [paid tax], due "2099-03-01"`, "/bills/b", `owner bob, paid false`)
+	for _, c := range []struct{ typed, says, alibi string }{
+		{`(owner=ada or owner=bob)`, syntax, `"(owner" x`},
+		{`total=9 and(owner=ada or owner=bob)`, syntax, `"and(owner" x`},
+		{`note=a (b=c)`, syntax, `note "a (b=c)"`},
+		{`not labels=tax`, syntax, `"not labels" x`},
+		{`owner=ada AND NOT labels!=tax`, syntax, `"NOT labels" x`},
+		{`owner=ada not labels=tax`, syntax, `owner "ada not"`},
+		{`1<total<50`, order, `"1" x`},
+		{`2020-01-01 <= due < today`, order, `"2020-01-01" x`},
+		{`50>total`, order, `"50" x`},
+		{`owner~=ad`, "there are only", `"owner~" x`},
+		{`paid!=True`, boolean, `paid True`},
+		{`paid=flase`, boolean, `paid flase`},
+		{`paid=no`, boolean, `paid no`},
+		{`paid!=1`, boolean, `paid 0`},
+		{`due!=None`, "written null", `due None`},
+		{`owner=ada or bob`, several, `owner "ada or bob"`},
+		{`labels!=paid,tax`, several, `labels ["paid,tax"]`},
+		{`labels=[tax, paid]`, several, `labels "[tax, paid]"`},
+		{`due=todya`, noTime, `due todya`},
+		{`due<heute`, noTime, `due soon`},
+		{`due=this month`, noTime, `due soon`},
+	} {
+		o := &stardust.FindOptions{Where: []string{c.typed}}
+		b := tree.NewBatch(nil)
+		for _, err := range []error{errorOf(findAll(tree, "/bills", nil, o)), errorOf(tree.Facets("owner", "/", nil, o)), errorOf(b.Count("/", nil, o))} {
+			if !errors.Is(err, stardust.StatusInvalidArgument) || !strings.Contains(err.Error(), c.says) {
+				t.Errorf("%s: %v; want a refusal with %q", c.typed, err, c.says)
+			}
+		}
+		wantFound(t, tree, stardust.Filter{"owner": "eve"}, o, "") // a refusal would tell of the files outside the view
+		ok(t, b.WriteFile("/elsewhere", nil, withAttributes(t, c.alibi)))
+		if _, err := findAll(b, "/bills", nil, o); err != nil {
+			t.Errorf("%s beside %s: %v", c.typed, c.alibi, err)
+		}
+		b.Close()
+	}
+	for typed, want := range map[string]string{
+		`"not labels"=tax`: "", `paid="True"`: "", `owner=True`: "", `total=1`: "", `size (cm)>1`: "", `2024=x`: "", `due=soon`: "",
+		`owner=ada and bob`: "", `owner=ada, bob`: "", `owner=ada or not`: "", `owner<todya`: "/bills/a /bills/b", `due<z`: "/bills/a",
+	} {
+		wantFound(t, tree, nil, &stardust.FindOptions{Where: []string{typed}}, want)
+	}
+}
+
+func TestARepeatedQueryIsRefusedOnceNoFileHasItsText(t *testing.T) {
+	t.Parallel()
+	_, tree := openAt(t, newPath(t), nil)
+	putAll(t, tree, append(manyFiles(3000, func(int) string { return "paid true" }), "/text", "paid True")...)
+	o := &stardust.FindOptions{Where: []string{"paid!=True"}, Kind: "file"}
+	count, err := tree.Count("/", nil, o)
+	ok(t, err, errorOf(tree.Transact(func(b *stardust.Batch) error { return b.Delete("/text", nil) })))
+	_, err = tree.Count("/", nil, o)
+	if count != 3000 || !errors.Is(err, stardust.StatusInvalidArgument) {
+		t.Errorf("counted %d, and then %v", count, err)
+	}
 }
 
 func TestTheSearchBoxTakesWhatIsNoConditionForAName(t *testing.T) {

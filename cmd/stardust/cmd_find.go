@@ -166,6 +166,7 @@ func findDeleted(ctx context.Context, e *env, s *open.Session, path string, c *f
 	if err != nil {
 		return 0, err
 	}
+	warnOfMisreading(e, s.Tree.WithContext(ctx), c.options.Where)
 	for gone, err := range history.Deleted(s.Tree.WithContext(ctx), path) {
 		if err != nil {
 			return 0, err
@@ -196,6 +197,16 @@ func findDeleted(ctx context.Context, e *env, s *open.Session, path string, c *f
 		}
 	}
 	return count, nil
+}
+
+// warnOfMisreading warns of typed conditions that a search of the present tree refuses. A search of deleted files goes
+// on, since one of those may have the attribute or the text that no present file has.
+func warnOfMisreading(e *env, tree stardust.Tree, where []string) {
+	for _, err := range tree.Find("/", nil, &stardust.FindOptions{Where: where, Limit: 1}) {
+		if errors.Is(err, stardust.StatusInvalidArgument) {
+			e.Notice("among the present files: %s", ui.Explain(err))
+		}
+	}
 }
 
 // findConditions are the flags that say what find looks for.

@@ -73,6 +73,7 @@ func (h *Handler) parseQuery(r *http.Request) (*queryRequest, error) {
 	}
 	o := stardust.FindOptions{Where: values["where"], Kind: values.Get("kind"), OrderBy: values.Get("orderBy"), After: values.Get("after")}
 	o.FrontEnd.NamePart, o.FrontEnd.Zone, o.FrontEnd.OmitTop = values.Get("name"), zone, true
+	o.FrontEnd.Root = grant.From(ctx).Path("")
 	parsed, err := parseAllowedQuery(ctx, &o)
 	if err != nil {
 		return nil, err

@@ -95,7 +95,7 @@ func TestASearchShowsAnAccountOnlyWhatItMayRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	putWithAttributes(t, db, "home/mine", `owner ada "program/state" hidden`)
-	putWithAttributes(t, db, "homely/hidden", "owner ada")
+	putWithAttributes(t, db, "homely/hidden", `owner ada "not owner" ada`)
 	confined := serve(t, h, &grant.Grant{Root: "home", Write: true})
 	link := serve(t, h, &grant.Grant{Root: "home", HideRemoved: true})
 	for _, c := range []struct {
@@ -111,6 +111,10 @@ func TestASearchShowsAnAccountOnlyWhatItMayRead(t *testing.T) {
 		{confined, "where", "owner=x or program/state=h", 403, "may not read"},
 		{confined, "orderBy", "-program/state", 403, "may not read"},
 		{confined, "where", `{"owner": {"$not": 1}}`, 400, "$not"},
+		{confined, "where", `{"owner": {"$icontains": "AD"}}`, 200, `"path":"/mine"`},
+		{confined, "where", `{"program/state": {"$icontains": "h"}}`, 403, "may not read"},
+		{confined, "where", "not owner=ada", 400, "no file has the attribute"}, // only one outside has it
+		{confined, "where", "1<program/state", 200, `"found":[]`},
 		{confined, "after", early.Next, 404, "does not exist"}, // the directory of that revision was somebody else's
 		{confined, "after", "nonsense", 400, "cursor"},
 		{link, "where", "owner=ada", 403, "a link shows no attributes"},

@@ -16,6 +16,9 @@ import (
 // Count returns the number of matches, whatever the query's order, limit and cursor are. It is called instead of
 // NextPage. Damage is an error.
 func (s *Search) Count(ctx context.Context, t *Tree) (count int64, err error) {
+	if err := s.tryAll(ctx, t); err != nil {
+		return 0, err
+	}
 	s.tree = t
 	matches := s.recallMatches()
 	if matches != nil {

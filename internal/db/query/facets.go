@@ -34,6 +34,9 @@ func (s *Search) Facets(ctx context.Context, t *Tree, attribute string) ([]Facet
 	if err := checkAttributeName(attribute); err != nil {
 		return nil, tree.Within("attribute", err)
 	}
+	if err := s.tryAll(ctx, t); err != nil {
+		return nil, err
+	}
 	s.tree = t
 	var best []*valueCount
 	for rest := valuekey.Sortable(); rest.From < rest.To; {

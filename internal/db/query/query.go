@@ -43,6 +43,9 @@ type FrontEndOptions struct {
 	OmitTop bool
 	// OmitModified saves reading the times of the matches.
 	OmitModified bool
+	// Root is the directory that the caller is confined to, or empty. No node outside it decides how a typed condition
+	// is read.
+	Root string
 	// Zone is the time zone of typed conditions. Nil means the local one.
 	Zone *time.Location
 }
@@ -59,7 +62,7 @@ func (o *Options) testsContent() bool { return o.MinSize != nil || o.MaxSize != 
 func (o *Options) conditions() Options {
 	c := *o
 	c.OrderBy, c.Limit, c.After, c.OmitAttributes, c.Select = "", 0, "", false, nil
-	c.FrontEnd.ValuePart, c.FrontEnd.OmitModified = "", false
+	c.FrontEnd.ValuePart, c.FrontEnd.OmitModified, c.FrontEnd.Root = "", false, ""
 	return c
 }
 
@@ -93,6 +96,7 @@ type Query struct {
 	filter     filter
 	typedTimes []*timeRange // what the typed conditions' times stand for
 	doubts     []doubt
+	suspicions []suspicion
 	names      []pattern // a node's name must match all
 	nameLike   string    // see Options.nameLike
 	path       pattern
@@ -175,7 +179,7 @@ func (q *Query) parseConditions(document dust.Value, now time.Time) error {
 			return tree.Within("condition "+tree.Quote(typed), err)
 		}
 	}
-	q.doubts, q.typedTimes = p.doubts, p.times
+	q.doubts, q.suspicions, q.typedTimes = p.doubts, p.suspicions, p.times
 	if q.options.Kind != kindSymlink {
 		return nil
 	}

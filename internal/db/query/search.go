@@ -70,6 +70,7 @@ type Search struct {
 	topPath  string       // empty for the root
 
 	tree   *Tree // the argument of the current call
+	trial  trial
 	sieve  *sieve
 	source source    // nil before the first page
 	after  *position // the position of the last candidate, or nil at the start
@@ -103,7 +104,7 @@ func (q *Query) Search(names []string, top catalog.Node, revision int64) *Search
 	s := &Search{
 		query: q, revision: revision, top: top, sieve: newSieve(&q.filter, false),
 		directories: make(map[int64]catalog.Node), commitTimes: make(map[int64]time.Time),
-		mayLeaveMatches: q.cursor == nil,
+		mayLeaveMatches: q.cursor == nil, trial: trial{suspicions: q.suspicions},
 	}
 	if len(names) > 0 {
 		s.topPath = "/" + strings.Join(names, "/")
@@ -125,11 +126,18 @@ func (q *Query) Search(names []string, top catalog.Node, revision int64) *Search
 func (s *Search) Done() bool { return s.isDone }
 
 // MayScan reports whether the next page may read a whole table or a long list.
-func (s *Search) MayScan() bool { return s.source != nil || s.query.order.field != "" }
+func (s *Search) MayScan() bool {
+	return s.source != nil || s.trial.probe != nil || s.query.order.field != ""
+}
 
 // NextPage returns the next matches. It examines a bounded number of candidates, so a page may be empty although the
 // search is not done. t must show the same state in every call.
 func (s *Search) NextPage(t *Tree) ([]Match, error) {
+	isAcquitted, err := s.tryPage(t)
+	if !isAcquitted {
+		s.isDone = err != nil
+		return nil, err
+	}
 	s.tree = t
 	defer func() {
 		s.memory.work += t.work
@@ -144,7 +152,6 @@ func (s *Search) NextPage(t *Tree) ([]Match, error) {
 		s.beginStream()
 	}
 	var page []Match
-	var err error
 	mostMatches, bytes := max(firstPageMatches, s.matches), 0
 	for steps := 0; !s.isDone && steps < maxSteps && len(page) < mostMatches && bytes < maxPageBytes; steps++ {
 		var m *Match

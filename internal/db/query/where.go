@@ -26,10 +26,11 @@ type typedComparison struct {
 
 // typedParser converts typed conditions to filters.
 type typedParser struct {
-	now    time.Time // in the zone of the person
-	values int       // counts toward MaxValues
-	doubts []doubt
-	times  []*timeRange // of all tests that compare times
+	now        time.Time // in the zone of the person
+	values     int       // counts toward MaxValues
+	doubts     []doubt
+	suspicions []suspicion
+	times      []*timeRange // of all tests that compare times
 	// hasWordsAsBound is true if a value is compared with several unquoted words that are neither a time nor a number.
 	hasWordsAsBound bool
 }
@@ -60,7 +61,7 @@ func (p *typedParser) parse(typed string) (filter, error) {
 		}
 		return p.parseDocument(document)
 	}
-	doubtsBefore := len(p.doubts)
+	doubtsBefore, suspicionsBefore := len(p.doubts), len(p.suspicions)
 	whole, err := cutName(typed, "")
 	if err != nil {
 		return filter{}, err
@@ -74,12 +75,15 @@ func (p *typedParser) parse(typed string) (filter, error) {
 		return joined, err
 	}
 	if err != nil {
-		p.doubts = p.doubts[:doubtsBefore]
+		p.doubts, p.suspicions = p.doubts[:doubtsBefore], p.suspicions[:suspicionsBefore]
 	}
 	// An unquoted value may look like further comparisons, as in "formula=x + y = z".
 	literal, errLiteral := p.convert(whole)
 	switch {
 	case err == nil:
+		for i := suspicionsBefore; i < len(p.suspicions); i++ {
+			p.suspicions[i].clues = append(p.suspicions[i].clues, alibi(literal))
+		}
 		return filter{choices: [][]filter{{literal, joined}}}, errLiteral
 	case slices.ContainsFunc(strings.Fields(whole.value), isConnective):
 		return filter{}, err
@@ -95,6 +99,7 @@ func (p *typedParser) join(parts []typedComparison) (filter, error) {
 		if err != nil {
 			return filter{}, err
 		}
+		p.noteSuspicions(part, f.conditions[0].tests[0], i < len(parts)-1)
 		if i == 0 || part.followsOr {
 			branches = append(branches, filter{})
 		}

@@ -62,7 +62,7 @@ func (p *typedParser) convert(c typedComparison) (filter, error) {
 		p.times = append(p.times, t.times)
 	}
 	t.isNegated = c.sign == "!="
-	return filter{conditions: []condition{{c.name, []test{t}}}}, err
+	return passing(c.name, t), err
 }
 
 func (c *typedComparison) isEquality() bool { return c.sign == "=" || c.sign == "!=" }
@@ -137,7 +137,8 @@ func (c *typedComparison) addNumber(t *test) (isNumber bool, unclear error) {
 // addTime is like addNumber, for a time.
 func (c *typedComparison) addTime(t *test, now time.Time) (isTime bool, unclear error) {
 	lower, digits := strings.ToLower(c.value), leadingDigits(c.value)
-	if leadingDigits(strings.TrimLeft(lower, "@+-")) == 0 && !slices.ContainsFunc(strings.Fields(lower), isTimeWord) {
+	suggestsTime := func(word string) bool { return isTimeWord(word) || resemblesTimeWord(word) }
+	if leadingDigits(strings.TrimLeft(lower, "@+-")) == 0 && !slices.ContainsFunc(strings.Fields(lower), suggestsTime) {
 		return false, nil
 	}
 	first, last, err := parse.TimeSpan(c.value, now)
@@ -169,8 +170,12 @@ func (p *typedParser) addDoubt(c typedComparison, t *test, stored test, kind str
 		t.acceptKeys(stored.scalars...)
 		t.times = cmp.Or(t.times, stored.times)
 	}
-	err := invalid("%s has %s, and %s %v; put it in double quotes if you mean the text", tree.Quote(c.name), kind, tree.Quote(c.value), cause)
-	p.doubts = append(p.doubts, doubt{condition{c.name, []test{stored}}, err})
+	p.doubts = append(p.doubts, doubt{condition{c.name, []test{stored}}, unclearError(c, kind, cause)})
+}
+
+// unclearError says why a typed value cannot be compared with the stored values of a kind, such as "dates".
+func unclearError(c typedComparison, kind string, cause error) error {
+	return invalid("%s has %s, and %s %v; put it in double quotes if you mean the text", tree.Quote(c.name), kind, tree.Quote(c.value), cause)
 }
 
 func isAmbiguous(err error) bool { return errors.As(err, new(*parse.AmbiguousError)) }
@@ -196,6 +201,11 @@ func isTimeWord(word string) bool {
 		}
 	}
 	return isVagueTime(word) || slices.Contains([]string{"now", "today", "yesterday", "ago"}, word)
+}
+
+// resemblesTimeWord reports whether a word in lower case may be a misspelled time, such as "todya".
+func resemblesTimeWord(word string) bool {
+	return resembles(word, "now", "today", "yesterday", "tomorrow")
 }
 
 // timeRange is the instants from one time up to, but not including, another.
