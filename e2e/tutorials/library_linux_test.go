@@ -22,6 +22,13 @@ $ stardust cat library.stardust /documents/6 | wc -c
 3000000
 ` + "```\n"
 
+// namelessVisitor follows the example's page too.
+const namelessVisitor = "```console\n" + `$ python3 library.py search 2>/dev/null || echo refused
+refused
+$ python3 library.py search --user '' 2>/dev/null || echo refused
+refused
+` + "```\n"
+
 func TestTheDocumentLibraryWorksAndASlowUploadHoldsUpNobody(t *testing.T) {
 	t.Parallel()
 	r := newReader(t)
@@ -29,5 +36,5 @@ func TestTheDocumentLibraryWorksAndASlowUploadHoldsUpNobody(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join(example, "README.md"))
 	kit.Must(t, err)
 	install := step{command: r.prepare(t, "```python") + "cp '" + example + "/library.py' .\n"}
-	follow(t, slices.Concat([]step{install}, steps(string(page)), steps(slowUpload)), newHome(t, r.program))
+	follow(t, slices.Concat([]step{install}, steps(string(page)), steps(namelessVisitor), steps(slowUpload)), newHome(t, r.program))
 }

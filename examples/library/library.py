@@ -1,7 +1,7 @@
 """A small library of documents, which uploads, searches and undoes mistakes.
 
-    python3 library.py upload ada 2026-05-01 paid <bill.pdf
-    python3 library.py search --user ada --due-before 2026-06-01
+    python3 library.py upload ada 2026-05-01 paid --title "Garden bill" <bill.pdf
+    python3 library.py search --user ada --title gar --due-before 2026-06-01
     python3 library.py discard ada
     python3 library.py log
     python3 library.py undo REVISION
@@ -20,9 +20,10 @@ import stardust
 
 PIECE_BYTES = 1 << 20
 ORDERS = {"due": "due", "largest": "-$size", "newest": "-$modified"}
+ALL_DOCUMENTS: dict[str, object] = {"owner": {"$exists": True}}
 
 
-def upload(db: stardust.Database, source: BinaryIO, owner: str, due: date, labels: list[str], readers: list[str]) -> None:
+def upload(db: stardust.Database, source: BinaryIO, owner: str, title: str, due: date, labels: list[str], readers: list[str]) -> None:
     """Stores a document under the next free number."""
     # A client may send slowly, and other writers wait during a transaction. So the content is stored first.
     with db.upload() as stream:
@@ -34,15 +35,28 @@ def upload(db: stardust.Database, source: BinaryIO, owner: str, due: date, label
         number = int(tx.read_text("/last-number")) + 1 if tx.exists("/last-number") else 1
         path = f"/documents/{number}"
         tx.write_text("/last-number", str(number))
-        tx.write_published(path, content["digest"], attributes={"owner": owner, "due": due, "labels": labels, "readers": readers})
+        attributes = {"owner": owner, "title": title, "due": due, "labels": labels, "readers": readers}
+        tx.write_published(path, content["digest"], attributes=attributes)
     print(path)
 
 
-def view_of(user: str | None, labels: list[str] | None, due_before: date | None) -> dict[str, object]:
+def checked_user(user: object) -> str:
+    """Returns a user's name. In a filter, None would match every document that lacks the attribute, and a dict could be an operator."""
+    if not isinstance(user, str) or not user:
+        raise ValueError("a user's name is needed")
+    return user
+
+
+def readable_by(user: str) -> dict[str, object]:
+    """Returns the filter for the documents that a user owns or may read."""
+    name = checked_user(user)
+    return {"$or": [{"owner": name}, {"readers": name}]}  # a value matches a list that contains it
+
+
+def view_of(access: dict[str, object], typed: str, labels: list[str] | None, due_before: date | None) -> dict[str, object]:
     """Returns the filter for the documents that meet all given conditions. It leaves out those labeled archived."""
-    conditions: list[object] = [{"owner": {"$exists": True}}, {"labels": {"$ne": "archived"}}]
-    if user:
-        conditions.append({"$or": [{"owner": user}, {"readers": user}]})  # a value matches a list that contains it
+    conditions: list[object] = [access, {"labels": {"$ne": "archived"}}]
+    conditions += [{"title": {"$icontains": word}} for word in typed.split()]  # in any order, and the last may be unfinished
     if labels:
         conditions.append({"labels": {"$all": labels}})
     if due_before:
@@ -55,13 +69,13 @@ def search(db: stardust.Database, view: dict[str, object], order: str, page_size
     with db.snapshot() as now:  # so that the three answers agree
         total = now.count("/", view)
         labels = now.facets("labels", "/", view, limit=10)
-        found = list(now.find("/", view, order_by=ORDERS[order], after=after, limit=page_size + 1))
+        found = list(now.find("/", view, order_by=ORDERS[order], after=after, limit=page_size + 1, select=["owner", "due", "title", "labels"]))
 
     print(f"{total} found", *(f"{label} ({count})" for label, count in labels), sep=", ")
     page = found[:page_size]
     for document in page:
         attributes = document["attributes"]
-        print(document["path"], attributes["owner"], attributes["due"], *attributes["labels"])
+        print(document["path"], attributes["owner"], attributes["due"], repr(attributes.get("title", "")), *attributes["labels"])
     if page and len(found) > page_size:
         print(f"--after={page[-1]['cursor']}")
 
@@ -69,7 +83,7 @@ def search(db: stardust.Database, view: dict[str, object], order: str, page_size
 def discard(db: stardust.Database, owner: str) -> None:
     """Removes all documents of an owner, in one commit."""
     with db.transaction(exclusive=True, message=f"discard all of {owner}") as tx:
-        for document in tx.find("/", {"owner": owner}):
+        for document in tx.find("/", {"owner": checked_user(owner)}):
             tx.remove(document["path"])
 
 
@@ -89,20 +103,24 @@ def parse_arguments() -> argparse.Namespace:
     commands = parser.add_subparsers(dest="command", required=True)
 
     uploading = commands.add_parser("upload")
-    uploading.add_argument("owner")
+    uploading.add_argument("owner", type=checked_user)
     uploading.add_argument("due", type=date.fromisoformat)
     uploading.add_argument("labels", nargs="*")
+    uploading.add_argument("--title", default="Untitled")
     uploading.add_argument("--reader", action="append", default=[])
 
     searching = commands.add_parser("search")
-    searching.add_argument("--user")
+    whose = searching.add_mutually_exclusive_group(required=True)
+    whose.add_argument("--user", type=checked_user)
+    whose.add_argument("--all", action="store_true", help="the documents of all users")
+    searching.add_argument("--title", default="", help="words, or parts of words, that the title must have")
     searching.add_argument("--label", action="append")
     searching.add_argument("--due-before", type=date.fromisoformat)
     searching.add_argument("--order", choices=ORDERS, default="due")
     searching.add_argument("--page-size", type=int, default=50)
     searching.add_argument("--after")
 
-    commands.add_parser("discard").add_argument("owner")
+    commands.add_parser("discard").add_argument("owner", type=checked_user)
     commands.add_parser("log")
     commands.add_parser("undo").add_argument("revision", type=int)
     return parser.parse_args()
@@ -112,9 +130,10 @@ def main() -> None:
     arguments = parse_arguments()
     with stardust.Database("library.stardust", shared=True) as db:
         if arguments.command == "upload":
-            upload(db, sys.stdin.buffer, arguments.owner, arguments.due, arguments.labels, arguments.reader)
+            upload(db, sys.stdin.buffer, arguments.owner, arguments.title, arguments.due, arguments.labels, arguments.reader)
         elif arguments.command == "search":
-            view = view_of(arguments.user, arguments.label, arguments.due_before)
+            access = ALL_DOCUMENTS if arguments.all else readable_by(arguments.user)
+            view = view_of(access, arguments.title, arguments.label, arguments.due_before)
             search(db, view, arguments.order, arguments.page_size, arguments.after)
         elif arguments.command == "discard":
             discard(db, arguments.owner)
