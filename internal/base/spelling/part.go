@@ -35,6 +35,25 @@ func (p Part) IsIn(text string) bool {
 	return bytes.Contains(buffer[:len(text)], []byte(p.folded))
 }
 
+// Like returns a pattern of SQL's LIKE that every text with the part fits. Other texts may fit too: the pattern keeps
+// only ASCII, since LIKE compares no other letters in both cases.
+func (p Part) Like() string {
+	like := []byte{'%'}
+	for _, c := range []byte(p.folded[:min(len(p.folded), maxLikeBytes)]) {
+		if c >= utf8.RuneSelf || c < ' ' || strings.IndexByte(asciiWithOtherSpellings, c) >= 0 {
+			c = '%'
+		}
+		like = append(like, c)
+	}
+	return string(like) + "%"
+}
+
+// asciiWithOtherSpellings has the characters to which one outside ASCII is folded, such as k for the Kelvin sign.
+const asciiWithOtherSpellings = "iks;`"
+
+// maxLikeBytes bounds how much of a part its pattern has.
+const maxLikeBytes = 100
+
 // usualTextBytes is a length that few names and titles exceed.
 const usualTextBytes = 256
 

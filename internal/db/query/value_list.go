@@ -19,6 +19,8 @@ type valueList struct {
 	// keys has the key of every accepted value. It has no other scalar's key, except of texts if examinesTexts is set.
 	keys          valuekey.Set
 	examinesTexts bool
+	// like, if not empty, is a pattern of SQL's LIKE that every accepted text fits. The scalars in keys are then all texts.
+	like string
 	// terms has a term of every accepted value. It is nil if there is no such set.
 	terms valuekey.Set
 	// needsElements is true if the list would only repeat another one without the element index.
@@ -28,6 +30,7 @@ type valueList struct {
 	isExact bool
 
 	// The choices of cost:
+	keyed           int64 // about how many keyed values there are
 	unkeyed         int64 // how many unkeyed values there are
 	usesElements    bool
 	elementRevision int64
@@ -45,6 +48,11 @@ func offersFor(clause *filter, isExact bool) []offer {
 	if !needsValue {
 		l.terms = c.termsOfFailing(place)
 		return offers
+	}
+	for _, t := range c.tests {
+		if t.part != nil && len(t.part.Like()) > len(l.like) {
+			l.like = t.part.Like()
+		}
 	}
 	demands := c.demands(place)
 	for i, terms := range demands[:min(len(demands), maxLists)] {
@@ -119,11 +127,35 @@ func (l *valueList) cost(s *Search, most int64) (int64, error) {
 		return unavailable, err
 	}
 	sum += costOfStatement + costOfParse*s.tree.countEditedValues(l.name, l.keys, most/costOfParse+1)
-	keyed, err := costOfRanges(l.keys.Intersect(valuekey.Scalars()), most-sum, func(keys valuekey.Range, most int64) (int64, error) {
-		return s.tree.tables.CountKeyedValues(l.name, keys, most)
-	})
-	return sum + keyed, err
+	l.keyed, err = l.costOfKeyed(s, most-sum)
+	return sum + l.keyed, err
 }
+
+// costOfKeyed is the part of cost for the keyed values.
+func (l *valueList) costOfKeyed(s *Search, most int64) (int64, error) {
+	count := func(most int64) (int64, error) {
+		return costOfRanges(l.keys.Intersect(valuekey.Scalars()), most, func(keys valuekey.Range, most int64) (int64, error) {
+			return s.tree.tables.CountKeyedValues(l.name, keys, most)
+		})
+	}
+	if l.like == "" || most <= shortListCost {
+		return count(most)
+	}
+	// Counting the texts takes nearly as long as searching them. So many texts are taken to be one for each node.
+	nodes, err := s.tree.estimateNodes()
+	if err != nil {
+		return 0, err
+	}
+	many := nodes / nodesPerCountedText
+	cost, err := count(min(most, many))
+	if cost > many {
+		cost = max(cost, nodes)
+	}
+	return cost, err
+}
+
+// nodesPerCountedText bounds how many times too high the price of searching an attribute's texts can be.
+const nodesPerCountedText = 16
 
 // costOfRanges returns the cost of reading the rows in some ranges of an index, like [list.cost].
 func costOfRanges(ranges valuekey.Set, most int64, count func(r valuekey.Range, most int64) (int64, error)) (int64, error) {
@@ -144,6 +176,7 @@ func (l *valueList) costAtWorst(s *Search, most int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	l.keyed = nodes
 	cost, readsAll, err := l.chooseUnkeyed(s, most)
 	if err != nil || !readsAll {
 		return nodes + cost, err
@@ -230,15 +263,7 @@ func (l *valueList) read(s *Search, into *entitySet) (isExact bool, err error) {
 		}
 	}
 	for _, keys := range l.keys.Intersect(valuekey.Scalars()) {
-		if l.examinesTexts {
-			err = t.tables.KeyedValues(l.name, keys, nil, false, func(v catalog.KeyedValue) bool {
-				t.work += costOfParse
-				text, isText := valuekey.Text(v.Key)
-				return isText && !l.accepts(dust.NewString(text)) || add(v.Entity)
-			})
-		} else {
-			err = t.tables.EntitiesWithKeys(l.name, keys, add)
-		}
+		err = l.readKeyed(t, keys, add)
 		if err != nil {
 			return false, err
 		}
@@ -250,6 +275,28 @@ func (l *valueList) read(s *Search, into *entitySet) (isExact bool, err error) {
 		return true, t.editedValues(l.name, l.keys, examine)
 	}
 	return true, t.unkeyedValues(l.name, l.keys, func(int64) bool { return true }, examine)
+}
+
+// readKeyed calls add with the nodes whose accepted keyed values lie in a range of scalars.
+func (l *valueList) readKeyed(t *Tree, keys valuekey.Range, add func(entity int64) bool) error {
+	examine := func(entity int64, text string) bool {
+		t.work += costOfParse
+		return !l.accepts(dust.NewString(text)) || add(entity)
+	}
+	switch {
+	case l.like != "": // SQLite passes over the other texts several times faster
+		t.work += l.keyed
+		return t.tables.KeyedTexts(l.name, keys, l.like, examine)
+	case !l.examinesTexts:
+		return t.tables.EntitiesWithKeys(l.name, keys, add)
+	}
+	return t.tables.KeyedValues(l.name, keys, nil, false, func(v catalog.KeyedValue) bool {
+		text, isText := valuekey.Text(v.Key)
+		if isText {
+			return examine(v.Entity, text)
+		}
+		return add(v.Entity)
+	})
 }
 
 // readElements calls add with the nodes that have one of the terms. It examines the values of which the indexes say

@@ -105,7 +105,9 @@ func (p *typedParser) suspectName(c typedComparison) {
 
 // isPlainName reports whether a text can name an attribute that every account may read. A clue must not ask for another
 // attribute that the query does not name, since a refusal would tell of it.
-func isPlainName(text string) bool { return checkAttributeName(text) == nil && !strings.Contains(text, "/") }
+func isPlainName(text string) bool {
+	return checkAttributeName(text) == nil && !strings.Contains(text, "/")
+}
 
 // suspectLiteral suspects a value that stands for true, false or null in other languages.
 func (p *typedParser) suspectLiteral(c typedComparison, asRead test) {

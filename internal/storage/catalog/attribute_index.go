@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"strings"
 
 	"github.com/ncruces/go-sqlite3"
@@ -176,6 +177,21 @@ func (v *View) EntitiesWithKeys(name string, keys valuekey.Range, fn func(entity
 		return err
 	}
 	return v.conn.queryInts(`SELECT entity`+currentInKeys+existedThen, fn, []byte(name), v.at, keyBound(keys.From), keyBound(keys.To))
+}
+
+// KeyedTexts calls fn with an attribute's keyed texts that lie in a range of texts and fit a pattern of SQL's LIKE, until
+// fn returns false. The pattern must begin and end with %. The rows are not verified.
+func (v *View) KeyedTexts(name string, keys valuekey.Range, like string, fn func(entity int64, text string) bool) error {
+	isIndexed, err := v.isIndexed(name)
+	if err != nil || !isIndexed {
+		return err
+	}
+	// A keyed text has no escape, so its JSON is the text within quotes.
+	const fits = ` AND CAST(value AS TEXT) LIKE CAST(?5 AS TEXT)`
+	return v.conn.query(`SELECT entity, value`+currentInKeys+fits+existedThen, func(s *sqlite3.Stmt) (bool, error) {
+		quoted := s.ColumnRawBlob(1)
+		return fn(s.ColumnInt64(0), string(bytes.Trim(quoted, `"`))), nil
+	}, []byte(name), v.at, keyBound(keys.From), keyBound(keys.To), []byte(like))
 }
 
 // CountKeyedValues returns how many rows [View.KeyedValues] reads for a range. It stops counting at most.
