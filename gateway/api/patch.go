@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -26,6 +27,8 @@ type patchRequest struct {
 	Add      map[string][]string        `json:"add,omitempty" doc:"By attribute, the texts to append to its array, unless it has them. A single value becomes the first element."`
 	Remove   map[string][]string        `json:"remove,omitempty" doc:"By attribute, the texts to take out of its array. An attribute that loses its last element is removed."`
 	Expected map[string]json.RawMessage `json:"expected,omitempty" doc:"The values that these attributes must still have; null for a missing one."`
+	Types    map[string]string          `json:"types,omitempty" doc:"By attribute, what its text in patch is read as, or the texts in its array: number, boolean, date, time or localTime. They are spelled as in a typed condition, such as 1250,50 or 31.12.2019."`
+	Zone     string                     `json:"zone,omitempty" doc:"The time zone of those texts, such as Europe/Berlin; the default is the server's."`
 }
 
 const (
@@ -47,6 +50,10 @@ func (h *Handler) addPatchRoutes() {
 func (h *Handler) patchSeveral(ctx context.Context, in *patchRequest) error {
 	paths, err := changedPaths(ctx, in.Paths)
 	if err := cmp.Or(err, in.check(ctx)); err != nil {
+		return err
+	}
+	now := time.Now() //nolint:forbidigo // "yesterday" is relative to the time of the request
+	if err := in.readTyped(now); err != nil {
 		return err
 	}
 	_, err = h.currentTree(ctx).Atomically(func(b *stardust.Batch) error {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/internal/db/query"
 	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
@@ -27,6 +28,8 @@ func conditionParams(more ...*huma.Param) []*huma.Param {
 		pathParam(), atParam(), zoneParam(),
 		queryParam("name", text, "A part of the name, or a pattern with * or ? for all of it, such as *.jpg. "+
 			"Upper and lower case are the same, as are composed and decomposed accents."),
+		queryParam("words", &huma.Schema{Type: "array", Items: text}, "A text that the name must contain, or else a text or a number in an attribute "+
+			"that the account may read. It is compared as name is. It may be repeated, and each is required."),
 		queryParam("where", &huma.Schema{Type: "array", Items: text}, "A condition such as owner!=ada or due<yesterday, or a filter in JSON. It may be repeated."),
 		queryParam("kind", &huma.Schema{Type: "string", Enum: []any{"file", "directory", "symlink"}}, "Only nodes of this kind."),
 	}, more...)
@@ -34,6 +37,15 @@ func conditionParams(more ...*huma.Param) []*huma.Param {
 
 func zoneParam() *huma.Param {
 	return queryParam("zone", &huma.Schema{Type: "string"}, "The time zone of typed conditions, such as Europe/Berlin; the default is the server's.")
+}
+
+// zoneNamed returns the time zone that a request names, or the server's for an empty name.
+func zoneNamed(name string) (*time.Location, error) {
+	zone, err := time.LoadLocation(cmp.Or(name, "Local")) // not parse.Zone, which opens any path
+	if err != nil {
+		return nil, badRequest("zone: " + tree.Quote(name) + " is not a time zone such as Europe/Berlin")
+	}
+	return zone, nil
 }
 
 // queryRequest is a parsed query that the request's account is allowed to run.
@@ -67,13 +79,14 @@ func isTimeUp(ctx context.Context) bool { return errors.Is(ctx.Err(), context.De
 
 func (h *Handler) parseQuery(r *http.Request) (*queryRequest, error) {
 	ctx, values := r.Context(), r.URL.Query()
-	zone, err := time.LoadLocation(cmp.Or(values.Get("zone"), "Local")) // not parse.Zone, which opens any path
+	zone, err := zoneNamed(values.Get("zone"))
 	if err != nil {
-		return nil, badRequest("zone: " + tree.Quote(values.Get("zone")) + " is not a time zone such as Europe/Berlin")
+		return nil, err
 	}
 	o := stardust.FindOptions{Where: values["where"], Kind: values.Get("kind"), OrderBy: values.Get("orderBy"), After: values.Get("after")}
 	o.FrontEnd.NamePart, o.FrontEnd.Zone, o.FrontEnd.OmitTop = values.Get("name"), zone, true
 	o.FrontEnd.Root = grant.From(ctx).Path("")
+	o.FrontEnd.Words, o.FrontEnd.WordScope = values["words"], wordScopeOf(ctx)
 	parsed, err := parseAllowedQuery(ctx, &o)
 	if err != nil {
 		return nil, err
@@ -100,6 +113,17 @@ func parseAllowedQuery(ctx context.Context, options *stardust.FindOptions) (*sta
 		return nil, err
 	}
 	return parsed, checkReadable(ctx, parsed.AttributeNames()...)
+}
+
+// wordScopeOf returns the attributes in which a request may search for words: those that [checkReadable] allows.
+func wordScopeOf(ctx context.Context) query.WordScope {
+	switch {
+	case isShareLinkRequest(ctx):
+		return query.InNames
+	case grant.From(ctx).Bounded():
+		return query.InPlainAttributes
+	}
+	return query.InAllAttributes
 }
 
 // checkReadable returns an error unless the request may read each of the named attributes.

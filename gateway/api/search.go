@@ -38,7 +38,7 @@ func (h *Handler) addSearchRoutes() {
 	h.addRawRoute(huma.Operation{
 		OperationID: "search", Method: http.MethodGet, Path: "/v1/search/{path}", Tags: []string{"files"},
 		Summary: "Find files and directories beneath a path by their attributes, or by a part of their names.",
-		Description: "It needs name, where, kind or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. " +
+		Description: "It needs name, words, where, kind or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. " +
 			"An account may name only the attributes that it may read, and a link none.",
 		Parameters: conditionParams(
 			selectParam("Return only these attributes. It may be repeated."),
@@ -73,7 +73,7 @@ func search(r *http.Request, q *queryRequest) (*findings, error) {
 		return nil, err
 	}
 	asksForAttributes := len(o.Where) > 0 || o.OrderBy != ""
-	if !asksForAttributes && o.FrontEnd.NamePart == "" && o.Kind == "" {
+	if !asksForAttributes && o.FrontEnd.NamePart == "" && o.FrontEnd.Words == nil && o.Kind == "" {
 		return nil, badRequest("name: give a part of the name to look for, or a condition in where")
 	}
 	o.OmitAttributes = isShareLinkRequest(ctx) || !asksForAttributes && selected == nil

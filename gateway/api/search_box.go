@@ -14,6 +14,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/query"
+	"github.com/stardustdb/stardust/internal/db/tree"
 )
 
 const (
@@ -28,7 +29,10 @@ const (
 type conditions struct {
 	Where      []string `json:"where" nullable:"false"`
 	Name       string   `json:"name"`
+	Words      []string `json:"words,omitempty" nullable:"false" doc:"The plain words; only with asWords."`
+	Kind       string   `json:"kind,omitempty" enum:"file" doc:"With asWords, conditions find only files."`
 	Attributes []string `json:"attributes" nullable:"false" doc:"The attributes that where tests."`
+	Missing    []string `json:"missing,omitempty" nullable:"false" doc:"Those of the attributes that no file beneath the path has; only with asWords."`
 	Revision   int64    `json:"revision" doc:"The revision of the database in which the readings were tried."`
 }
 
@@ -41,11 +45,14 @@ type suggestion struct {
 }
 
 func (h *Handler) addSearchBoxRoutes() {
-	parameters := []*huma.Param{pathParam(), atParam(), zoneParam(), queryParam("text", &huma.Schema{Type: "string"}, "What a person has typed.")}
+	parameters := []*huma.Param{
+		pathParam(), atParam(), zoneParam(), queryParam("text", &huma.Schema{Type: "string"}, "What a person has typed."),
+		queryParam("asWords", &huma.Schema{Type: "boolean"}, "Read the text as the page does: what is no condition is words rather than a name, and conditions find only files."),
+	}
 	h.addRawRoute(huma.Operation{
 		OperationID: "conditions", Method: http.MethodGet, Path: "/v1/conditions/{path}", Tags: []string{"files"},
 		Summary:     "Read the text of a search box as the where and the name of a search.",
-		Description: "It takes the first reading that finds something; docs/reference/queries.md lists them. For a link, all text is a name.",
+		Description: "docs/reference/queries.md has the rules. For a link, no text is a condition.",
 		Parameters:  parameters,
 		Responses:   h.responses(h.schema(conditions{}), "200"),
 	}, serveQuery(h, readConditions))
@@ -60,47 +67,80 @@ func (h *Handler) addSearchBoxRoutes() {
 }
 
 func readConditions(r *http.Request, q *queryRequest) (*conditions, error) {
-	options, err := q.optionsOfText(r.Context(), r.URL.Query().Get("text"))
+	box := newSearchBox(r, q)
+	reading, err := box.read(r.Context(), r.URL.Query().Get("text"))
 	if err != nil {
 		return nil, err
 	}
+	options := box.optionsOf(reading)
 	parsed, err := parseAllowedQuery(r.Context(), options)
 	if err != nil {
 		return nil, err
 	}
 	names := slices.Compact(slices.Sorted(slices.Values(parsed.AttributeNames())))
-	return &conditions{append([]string{}, options.Where...), options.FrontEnd.NamePart, append([]string{}, names...), q.revision}, nil
+	return &conditions{
+		Where: append([]string{}, reading.Where...), Name: reading.NamePart, Words: reading.Words, Kind: options.Kind,
+		Attributes: append([]string{}, names...), Missing: reading.Missing, Revision: q.revision,
+	}, nil
 }
 
-// optionsOfText returns the query that the text of a search box means. It refuses a query that the
-// request may not run.
-func (q *queryRequest) optionsOfText(ctx context.Context, text string) (*stardust.FindOptions, error) {
-	optionsOf := func(reading query.Reading) *stardust.FindOptions {
-		o := &stardust.FindOptions{Where: reading.Where, OmitAttributes: true, FrontEnd: q.options.FrontEnd}
-		o.FrontEnd.NamePart = reading.NamePart
-		return o
+// searchBox reads what a person has typed, for one request.
+type searchBox struct {
+	*queryRequest
+
+	asWords bool
+}
+
+func newSearchBox(r *http.Request, q *queryRequest) searchBox {
+	return searchBox{q, boolParam(r, "asWords")}
+}
+
+// optionsOf returns the query of a reading.
+func (b searchBox) optionsOf(reading query.Reading) *stardust.FindOptions {
+	o := &stardust.FindOptions{Where: reading.Where, OmitAttributes: true, FrontEnd: b.options.FrontEnd}
+	o.FrontEnd.NamePart, o.FrontEnd.Words = reading.NamePart, reading.Words
+	// A directory has no labels, so it would meet labels!=keep. An action on the results would then take the files that
+	// the condition leaves out.
+	if b.asWords && len(reading.Where) > 0 {
+		o.Kind = string(stardust.KindFile)
 	}
-	if isShareLinkRequest(ctx) {
-		return optionsOf(query.Reading{NamePart: strings.TrimSpace(text)}), nil
+	return o
+}
+
+// read returns what a text means. It refuses a reading that the request may not run.
+func (b searchBox) read(ctx context.Context, text string) (query.Reading, error) {
+	switch {
+	case isShareLinkRequest(ctx) && b.asWords:
+		return query.Reading{Words: query.WordsOf(text)}, nil
+	case isShareLinkRequest(ctx):
+		return query.Reading{NamePart: strings.TrimSpace(text)}, nil
 	}
-	now := time.Now().In(q.options.FrontEnd.Zone) //nolint:forbidigo // "yesterday" is relative to the time of the request
-	chosen, err := query.ReadSearchBox(text, now, func(reading query.Reading) (bool, error) {
-		o := optionsOf(reading)
+	finds := func(reading query.Reading) (bool, error) {
+		o := b.optionsOf(reading)
 		o.Limit = 1
 		if _, err := parseAllowedQuery(ctx, o); err != nil {
 			return false, err
 		}
-		for _, err := range q.tree.Find(q.top, nil, o) {
+		for _, err := range b.tree.Find(b.top, nil, o) {
 			return true, err
 		}
 		return false, nil
-	})
-	return optionsOf(chosen), err
+	}
+	now := time.Now().In(b.options.FrontEnd.Zone) //nolint:forbidigo // "yesterday" is relative to the time of the request
+	if !b.asWords {
+		return query.ReadSearchBox(text, now, finds)
+	}
+	reading, err := query.ReadSearchBoxAsWords(text, now, finds)
+	refused, isRefused := errors.AsType[*tree.RefusedError](err)
+	if isRefused && refused.Reason == tree.Invalid {
+		err = badRequest(refused.Message)
+	}
+	return reading, err
 }
 
 func suggest(r *http.Request, q *queryRequest) ([]suggestion, error) {
 	for _, c := range query.Completions(r.URL.Query().Get("text"), labelsAttribute) {
-		found, err := q.complete(r.Context(), &c)
+		found, err := newSearchBox(r, q).complete(r.Context(), &c)
 		if errors.Is(err, stardust.StatusInvalidArgument) { // half a text is often no query
 			continue
 		}
@@ -113,16 +153,20 @@ func suggest(r *http.Request, q *queryRequest) ([]suggestion, error) {
 
 // complete returns the commonest attribute values that complete one interpretation of a search
 // box's unfinished text.
-func (q *queryRequest) complete(ctx context.Context, c *query.Completion) ([]suggestion, error) {
+func (b searchBox) complete(ctx context.Context, c *query.Completion) ([]suggestion, error) {
 	if err := checkReadable(ctx, c.Attribute); err != nil {
 		return nil, err
 	}
-	options, err := q.optionsOfText(ctx, c.Earlier)
+	reading, err := b.read(ctx, c.Earlier)
 	if err != nil {
 		return nil, err
 	}
+	options := b.optionsOf(reading)
+	if b.asWords { // the finished text has a condition
+		options.Kind = string(stardust.KindFile)
+	}
 	options.Limit, options.FrontEnd.ValuePart = maxSuggestions, c.Part
-	values, err := q.tree.Facets(c.Attribute, q.top, nil, options)
+	values, err := b.tree.Facets(c.Attribute, b.top, nil, options)
 	var found []suggestion
 	for _, f := range values {
 		shown := fmt.Sprint(f.Value)

@@ -110,6 +110,8 @@ export interface FindOptions {
   zone?: string;
   /** A part of the name, or a pattern with * or ?. */
   name?: string;
+  /** Texts that must each be in the name or in an attribute, in any case. */
+  words?: string[];
   kind?: 'file' | 'directory' | 'symlink';
   /** An attribute, $name, $size or $modified, with - in front for the reverse. */
   orderBy?: string;
@@ -120,7 +122,10 @@ export interface FindOptions {
   signal?: AbortSignal;
 }
 
-export type SearchBoxOptions = Pick<FindOptions, 'at' | 'zone' | 'signal'>;
+export type SearchBoxOptions = Pick<FindOptions, 'at' | 'zone' | 'signal'> & {
+  /** What is no condition is words rather than a name, and conditions find only files. */
+  asWords?: boolean;
+};
 
 export interface ListingOptions {
   /** A revision, a tag or a time; the present when it is left out. */
@@ -357,14 +362,14 @@ export class Stardust {
     return (await this.#json<Schemas['Facets']>(address('facets', path, query), signalOf(options))).facets;
   }
 
-  /** Reads the text of a search box as the options where and name. */
+  /** Reads the text of a search box as the options where and name, or with asWords also as words and kind. */
   async conditions(path: string, text: string, options: SearchBoxOptions = {}): Promise<Schemas['Conditions']> {
-    return this.#json(address('conditions', path, { text, at: options.at, zone: options.zone }), signalOf(options));
+    return this.#json(address('conditions', path, searchBoxQuery(text, options)), signalOf(options));
   }
 
   /** Values that finish the text of a search box, with their counts. */
   async suggestions(path: string, text: string, options: SearchBoxOptions = {}): Promise<Suggestion[]> {
-    return this.#json(address('suggestions', path, { text, at: options.at, zone: options.zone }), signalOf(options));
+    return this.#json(address('suggestions', path, searchBoxQuery(text, options)), signalOf(options));
   }
 
   /** Yields commits as they happen, from a revision on; it ends with the signal or the connection. */
@@ -476,8 +481,12 @@ function defined(name: string, value: unknown): unknown {
   return finite(name, value);
 }
 
-function queryOf(filter: Filter | undefined, { where, name, kind, zone, at }: FindOptions): Query {
-  return { where: [JSON.stringify(filter ?? {}, defined), ...where ?? []], name, kind, zone, at };
+function queryOf(filter: Filter | undefined, { where, name, words, kind, zone, at }: FindOptions): Query {
+  return { where: [JSON.stringify(filter ?? {}, defined), ...where ?? []], name, words, kind, zone, at };
+}
+
+function searchBoxQuery(text: string, { at, zone, asWords }: SearchBoxOptions): Query {
+  return { text, at, zone, asWords };
 }
 
 function attributesText(options: WriteOptions): string | undefined {

@@ -148,7 +148,7 @@ export interface paths {
         };
         /**
          * Read the text of a search box as the where and the name of a search.
-         * @description It takes the first reading that finds something; docs/reference/queries.md lists them. For a link, all text is a name.
+         * @description docs/reference/queries.md has the rules. For a link, no text is a condition.
          */
         get: operations["conditions"];
         put?: never;
@@ -831,7 +831,7 @@ export interface paths {
         };
         /**
          * Find files and directories beneath a path by their attributes, or by a part of their names.
-         * @description It needs name, where, kind or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. An account may name only the attributes that it may read, and a link none.
+         * @description It needs name, words, where, kind or orderBy; docs/reference/queries.md has the rules. It stops at limit, or after ten seconds, and says so. An account may name only the attributes that it may read, and a link none.
          */
         get: operations["search"];
         put?: never;
@@ -1125,6 +1125,13 @@ export interface components {
         Conditions: {
             /** @description The attributes that where tests. */
             attributes: string[];
+            /**
+             * @description With asWords, conditions find only files.
+             * @enum {string}
+             */
+            kind?: "file";
+            /** @description Those of the attributes that no file beneath the path has; only with asWords. */
+            missing?: string[];
             name: string;
             /**
              * Format: int64
@@ -1132,6 +1139,8 @@ export interface components {
              */
             revision: number;
             where: string[];
+            /** @description The plain words; only with asWords. */
+            words?: string[];
         };
         Conflict: {
             path: string;
@@ -1600,6 +1609,12 @@ export interface components {
             remove?: {
                 [key: string]: string[] | null;
             };
+            /** @description By attribute, what its text in patch is read as, or the texts in its array: number, boolean, date, time or localTime. They are spelled as in a typed condition, such as 1250,50 or 31.12.2019. */
+            types?: {
+                [key: string]: string;
+            };
+            /** @description The time zone of those texts, such as Europe/Berlin; the default is the server's. */
+            zone?: string;
         };
         Problem: {
             /**
@@ -2268,6 +2283,8 @@ export interface operations {
                 zone?: string;
                 /** @description What a person has typed. */
                 text?: string;
+                /** @description Read the text as the page does: what is no condition is words rather than a name, and conditions find only files. */
+                asWords?: boolean;
             };
             header?: never;
             path: {
@@ -2376,6 +2393,8 @@ export interface operations {
                 zone?: string;
                 /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
                 name?: string;
+                /** @description A text that the name must contain, or else a text or a number in an attribute that the account may read. It is compared as name is. It may be repeated, and each is required. */
+                words?: string[];
                 /** @description A condition such as owner!=ada or due<yesterday, or a filter in JSON. It may be repeated. */
                 where?: string[];
                 /** @description Only nodes of this kind. */
@@ -2503,6 +2522,8 @@ export interface operations {
                 zone?: string;
                 /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
                 name?: string;
+                /** @description A text that the name must contain, or else a text or a number in an attribute that the account may read. It is compared as name is. It may be repeated, and each is required. */
+                words?: string[];
                 /** @description A condition such as owner!=ada or due<yesterday, or a filter in JSON. It may be repeated. */
                 where?: string[];
                 /** @description Only nodes of this kind. */
@@ -3767,6 +3788,8 @@ export interface operations {
                 zone?: string;
                 /** @description A part of the name, or a pattern with * or ? for all of it, such as *.jpg. Upper and lower case are the same, as are composed and decomposed accents. */
                 name?: string;
+                /** @description A text that the name must contain, or else a text or a number in an attribute that the account may read. It is compared as name is. It may be repeated, and each is required. */
+                words?: string[];
                 /** @description A condition such as owner!=ada or due<yesterday, or a filter in JSON. It may be repeated. */
                 where?: string[];
                 /** @description Only nodes of this kind. */
@@ -4017,6 +4040,8 @@ export interface operations {
                 zone?: string;
                 /** @description What a person has typed. */
                 text?: string;
+                /** @description Read the text as the page does: what is no condition is words rather than a name, and conditions find only files. */
+                asWords?: boolean;
             };
             header?: never;
             path: {

@@ -40,7 +40,7 @@ func (s *Search) check(c *candidate) (_ *Match, size int, _ error) {
 		return nil, 0, err
 	}
 	d, err := s.detailsOf(c)
-	if err != nil {
+	if err != nil || !q.hasWords(c.node.Name, d.attributes) {
 		return nil, 0, err
 	}
 	holds, err := q.decide(&q.filter, d.attributes)
@@ -92,7 +92,7 @@ type details struct {
 // evict everything else.
 func (s *Search) detailsOf(c *candidate) (*details, error) {
 	q := s.query
-	if q.filter.isEmpty() && q.order.attribute == "" && q.options.OmitAttributes {
+	if !q.testsAttributes() && q.order.attribute == "" && q.options.OmitAttributes {
 		return new(details), nil
 	}
 	c.wasLoaded = true

@@ -219,7 +219,10 @@ func (s *Search) meetsOptions(n *catalog.Node) (bool, error) {
 		return false, nil
 	}
 	path, isBeneath, err := s.pathOf(n)
-	return isBeneath && s.query.matchesPathAndDigest(s.topPath, path, n), err
+	if err != nil || !isBeneath || !s.query.matchesPathAndDigest(s.topPath, path, n) {
+		return false, err
+	}
+	return s.hasWords(n)
 }
 
 // maxSeeks is the number of attributes beyond which reading all of a node's is faster than finding each.

@@ -37,6 +37,10 @@ type FrontEndOptions struct {
 	// NamePart selects the names that contain it, in any case. With a * or a ?, it also selects the names that fit it
 	// as a pattern.
 	NamePart string
+	// Words selects the nodes that have each word in their name, or in a text or a number of an attribute within
+	// WordScope. Case and spelling do not matter. A word with a * or a ? also selects the names that fit it as a pattern.
+	Words     []string
+	WordScope WordScope
 	// ValuePart selects the facets whose values contain it, in any case.
 	ValuePart string
 	// OmitTop leaves out the searched node itself.
@@ -69,7 +73,7 @@ func (o *Options) conditions() Options {
 // testsNodes reports whether an option needs a node's row to decide whether the node matches.
 func (o *Options) testsNodes() bool {
 	c := o.conditions()
-	c.Where, c.FrontEnd.Zone, c.FrontEnd.OmitTop = nil, nil, false
+	c.Where, c.FrontEnd.Zone, c.FrontEnd.OmitTop, c.FrontEnd.WordScope = nil, nil, false, InNames
 	return !reflect.ValueOf(c).IsZero()
 }
 
@@ -100,6 +104,7 @@ type Query struct {
 	names      []pattern // a node's name must match all
 	nameLike   string    // see Options.nameLike
 	path       pattern
+	words      []word
 	order      order
 	selected   map[string]bool // the names in Options.Select; nil if that is nil
 	cursor     *Cursor         // nil without Options.After
@@ -123,6 +128,9 @@ func New(document dust.Value, o Options, now time.Time) (*Query, error) {
 	}
 	for _, name := range o.Select {
 		q.selected[name] = true
+	}
+	for _, text := range o.FrontEnd.Words {
+		q.words = append(q.words, newWord(text))
 	}
 	q.path, q.nameLike = newPattern(q.options.Path, false), q.options.nameLike()
 	err := cmp.Or(q.checkOptions(), q.parseConditions(document, now.In(cmp.Or(o.FrontEnd.Zone, time.Local))))
@@ -150,6 +158,8 @@ func (q *Query) checkOptions() error {
 		return invalid("kind: %s is none of %s, %s and %s", tree.Quote(o.Kind), kindFile, kindDirectory, kindSymlink)
 	case o.Digest != "" && (!isHex || len(o.Digest) < shortestDigest || len(o.Digest) > wholeDigest):
 		return invalid("digest: %s must be %d to %d hexadecimal digits", tree.Quote(o.Digest), shortestDigest, wholeDigest)
+	case len(o.FrontEnd.Words) > MaxWords:
+		return invalid("a search takes at most %d words", MaxWords)
 	case o.Limit < 0:
 		return invalid("limit: %d is negative", o.Limit)
 	case o.Since < 0:
@@ -218,15 +228,18 @@ func (q *Query) Matches(top, path string, n *catalog.Node, load func() (dust.Val
 	if n.Revision <= q.options.Since || !q.matchesRecord(n) || !q.matchesPathAndDigest(top, path, n) {
 		return false, nil
 	}
-	if q.filter.isEmpty() {
+	if !q.testsAttributes() {
 		return true, nil
 	}
 	attributes, err := load()
-	if err != nil {
+	if err != nil || !q.hasWords(n.Name, attributes) {
 		return false, err
 	}
 	return q.decide(&q.filter, attributes)
 }
+
+// testsAttributes reports whether a node's attributes can decide whether the node matches.
+func (q *Query) testsAttributes() bool { return !q.filter.isEmpty() || q.words != nil }
 
 // decide reports whether attributes meet the query's filter, or a part of it. It fails if that rests on a doubt.
 func (q *Query) decide(f *filter, attributes dust.Value) (bool, error) {

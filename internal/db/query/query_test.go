@@ -96,6 +96,7 @@ func FuzzQueries(f *testing.F) {
 func FuzzTypedConditions(f *testing.F) {
 	f.Add(`due<yesterday and "due date" != 'soon' or price>9,4`, `"2026-04-30T23:00:00-02:00"`)
 	f.Add(`year=2020 title>"a\"" x=“y” report`, `["2020-01-01", 2020]`)
+	f.Add(`"a b" ( owner = Ada Lovelace or not x<1) and c`, `"a"`)
 	f.Add(`due!=03/04/2026 && <9999`, `"9999-12-31"`)
 	f.Fuzz(func(t *testing.T, typed, value string) {
 		stored, _ := dust.Parse([]byte(value), dust.JSON)
@@ -106,6 +107,12 @@ func FuzzTypedConditions(f *testing.F) {
 		for _, r := range readingsOf(typed, testTime) {
 			if newOrRefused(t, dust.Value{}, Options{Where: r.Where, FrontEnd: FrontEndOptions{NamePart: r.NamePart}}) == nil {
 				t.Fatalf("the search box reads %q as the invalid %+v", typed, r)
+			}
+		}
+		for _, isFound := range []bool{false, true} {
+			r, err := ReadSearchBoxAsWords(typed, testTime, func(Reading) (bool, error) { return isFound, nil })
+			if err == nil && newOrRefused(t, dust.Value{}, Options{Where: r.Where}) == nil {
+				t.Fatalf("the page's search box reads %q as the invalid %+v", typed, r)
 			}
 		}
 		for _, c := range Completions(typed, "labels") {

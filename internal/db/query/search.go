@@ -112,6 +112,9 @@ func (q *Query) Search(names []string, top catalog.Node, revision int64) *Search
 	if q.cursor != nil {
 		s.after = &q.cursor.position
 	}
+	for i := range q.words[:min(len(q.words), maxWordLists)] {
+		s.sieve.offer(wordList{&q.words[i]})
+	}
 	if q.options.Since > 0 {
 		s.sieve.offer(changeList{})
 	}

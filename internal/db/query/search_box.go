@@ -10,10 +10,13 @@ import (
 	"github.com/stardustdb/stardust/internal/base/dust"
 )
 
-// Reading is one meaning of the text in a search box: values for [Options.Where] and [FrontEndOptions.NamePart].
+// Reading is one meaning of the text in a search box: values for [Options.Where], [FrontEndOptions.NamePart] and
+// [FrontEndOptions.Words]. Only [ReadSearchBoxAsWords] sets Words and Missing.
 type Reading struct {
 	Where    []string
 	NamePart string
+	Words    []string
+	Missing  []string // the attributes that Where names, and that no file has
 }
 
 // conditionInOneWord matches a comparison that has spaces only within quotes.
@@ -44,9 +47,17 @@ func ReadSearchBox(text string, now time.Time, finds func(Reading) (bool, error)
 	return readings[0], firstErr
 }
 
+func hasSpaceBesideSign(text string) bool {
+	return regexp.MustCompile(`\s!?[=<>]|[=<>]\s`).MatchString(text)
+}
+
 func readingsOf(text string, now time.Time) (readings []Reading) {
 	oneWord := regexp.MustCompile(conditionInOneWord)
-	mixed := Reading{oneWord.FindAllString(text, MaxValues), strings.TrimSpace(oneWord.ReplaceAllString(text, ""))}
+	mixed := Reading{Where: oneWord.FindAllString(text, MaxValues), NamePart: strings.TrimSpace(oneWord.ReplaceAllString(text, ""))}
+	where, words, errJoiners := cutIntoFields(text).split()
+	if errJoiners == nil && mixed.Where != nil && len(words) < len(strings.Fields(mixed.NamePart)) && !hasSpaceBesideSign(text) {
+		mixed = Reading{Where: where, NamePart: strings.Join(words, " ")} // an "and" between conditions is no part of the name
+	}
 	hasName := slices.ContainsFunc(strings.Fields(mixed.NamePart), func(word string) bool { return !isConnective(word) })
 	_, err := New(dust.Value{}, Options{Where: mixed.Where}, now)
 	if mixed.Where != nil && hasName && err == nil {

@@ -200,7 +200,7 @@ type fieldWindows struct {
 func newFieldWindows(s *Search) *fieldWindows {
 	q := s.query
 	w := &fieldWindows{scan: *q.nodeScan(), wanted: cmp.Or(q.options.Limit, usualKeys)}
-	if !q.filter.isEmpty() { // some candidates will not match
+	if q.testsAttributes() { // some candidates will not match
 		w.wanted = max(w.wanted, usualKeys)
 	}
 	w.scan.WithSizes = w.scan.WithSizes || q.order.field == fieldSize

@@ -30,7 +30,8 @@ const (
 	objectStorePrefix = "object-store/"
 )
 
-func isUsersAttribute(name string) bool {
+// IsUsersAttribute reports whether an attribute is a person's or an application's, and not one that imports and gateways write.
+func IsUsersAttribute(name string) bool {
 	return !strings.HasPrefix(name, reservedPrefix) && !strings.HasPrefix(name, objectStorePrefix)
 }
 
@@ -86,7 +87,7 @@ func (c *conn) hasAttributeIndex() (bool, error) {
 
 // isIndexed reports whether the index has the values of an attribute.
 func (v *View) isIndexed(name string) (bool, error) {
-	if !isUsersAttribute(name) {
+	if !IsUsersAttribute(name) {
 		return false, nil
 	}
 	return v.conn.hasAttributeIndex()

@@ -78,7 +78,7 @@ func isS3Label(name string) bool {
 
 // hasTerms reports whether a value is of a kind that belongs in the element index.
 func hasTerms(entity int64, a *AttributeRow) bool {
-	return entity != Root && (isS3Label(a.Name) || isUsersAttribute(a.Name) && !valuekey.IsKeyed(a.Value))
+	return entity != Root && (isS3Label(a.Name) || IsUsersAttribute(a.Name) && !valuekey.IsKeyed(a.Value))
 }
 
 // hasTermsSQL is hasTerms as a condition in SQL.
@@ -314,7 +314,7 @@ func (t *Tx) catchUpElements() error {
 		}
 		for i := range tr.Facts {
 			f := &tr.Facts[i]
-			if isUsersAttribute(f.Attribute) || isS3Label(f.Attribute) {
+			if IsUsersAttribute(f.Attribute) || isS3Label(f.Attribute) {
 				changed[attribute{f.Entity, f.Attribute}] = true
 			}
 		}

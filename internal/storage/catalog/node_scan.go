@@ -134,6 +134,17 @@ func (v *View) scanTable(table string, o *NodeScan, fn func(*ScannedNode) error)
 	return err
 }
 
+// ScanAttributes calls fn with each attribute of each node, in no particular order, until fn returns false. It may omit
+// file metadata. A value is compact JSON, and is valid only during the call. The rows are not verified.
+func (v *View) ScanAttributes(fn func(entity int64, name string, value []byte) bool) error {
+	var value []byte
+	return v.conn.query(`SELECT entity, name, value FROM attribute NOT INDEXED WHERE name <> ?1 AND entity <> 0`+heldThen,
+		func(s *sqlite3.Stmt) (bool, error) {
+			value = appendDecodedValue(value[:0], s.ColumnRawBlob(2))
+			return fn(s.ColumnInt64(0), string(s.ColumnRawBlob(1)), value), nil
+		}, []byte(encodeAttributeName(fileAttributeName, newestVersion)), v.at)
+}
+
 // nodesPerQuery is how many entities NodesWithoutContent looks up with one statement.
 const nodesPerQuery = 64
 
