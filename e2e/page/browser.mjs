@@ -21,9 +21,9 @@ export const shooter = (directory, page) => async name => {
 };
 
 /** Runs a script's steps with a page in a new browser, and fails the process if they do, or if the page throws. */
-export async function withPage(steps) {
+export async function withPage(steps, contextOptions = {}) {
   const [address, executablePath, shots] = process.argv.slice(2), troubles = [];
-  const browser = await launch(executablePath), context = await browser.newContext({ viewport: { width: 1280, height: 800 } });
+  const browser = await launch(executablePath), context = await browser.newContext({ viewport: { width: 1280, height: 800 }, ...contextOptions });
   context.setDefaultTimeout(60000);
   context.on('weberror', error => troubles.push(String(error.error())));
   const page = await context.newPage(), shoot = shooter(shots, () => page);

@@ -49,6 +49,7 @@ await withPage(async ({ address, page, row, button, said, send, shoot }) => {
   await button('checked', '#panel').click();
   await button('Sort by labels').waitFor();
   await found('1,400');
+  await button('Sort by name').click(); // the label has narrowed the search, which is still sorted by amount
   await button('Earlier change').click();
   await found(0);
   await button('History').click();

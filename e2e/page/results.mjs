@@ -34,7 +34,8 @@ await withPage(async ({ address, page, row, button, said, put, send, shoot }) =>
     return [...new Set([...before.keys(), ...now.keys()])].filter(path => before.get(path) !== now.get(path));
   };
   const search = async (text, total) => {
-    await page.goto('about:blank');
+    await page.goto(`${address}#/photos`);
+    await page.locator('#understood').waitFor({ state: 'hidden' });
     await page.goto(`${address}#/photos?search=${encodeURIComponent(text)}`);
     await page.locator('#totals').getByText(`${total} found`, { exact: true }).waitFor();
   };

@@ -178,6 +178,13 @@ func TestAnActionTouchesOnlyWhatTheSearchShows(t *testing.T) {
 	drive(t, "results.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
 }
 
+// Words are found, labels narrow a search, and an edit keeps its type: see e2e/page/typing.mjs.
+func TestThePageUnderstandsWhatIsTyped(t *testing.T) {
+	need.NoRace(t)
+	t.Parallel()
+	drive(t, "typing.mjs", func(*stardust.DB, string) (*server.Options, []string) { return new(server.Options), nil })
+}
+
 // CSV and Markdown are read as other programs save them, and an upload says what it replaced: see
 // e2e/page/reading.mjs.
 func TestThePageReadsFilesAsTheyAreSaved(t *testing.T) {

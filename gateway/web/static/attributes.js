@@ -2,9 +2,10 @@
 import { Problem, address, client } from './api.js';
 import { attempt, cancelButton, h, modal, put, say } from './dom.js';
 import { explain } from './errors.js';
+import { ValueField } from './field.js';
 import { iconButton } from './icons.js';
 import { editable } from './state.js';
-import { differingNames, isObject, memberOf, parse, showValue, textOf, valueOf } from './values.js';
+import { differingNames, isObject, labels, localText, memberOf, parse, showValue } from './values.js';
 
 /** @typedef {import('./values.js').Members} Members */
 
@@ -34,7 +35,7 @@ const mostQuoted = 60; // characters of a value in a sentence
 
 /** @param {unknown} value */
 function brief(value) {
-  const text = value === null ? '' : [value].flat().map(textOf).join(', ');
+  const text = value === null ? '' : [value].flat().map(localText).join(', ');
   return text.length > mostQuoted ? `${text.slice(0, mostQuoted)}…` : text || 'none';
 }
 
@@ -70,35 +71,63 @@ export async function drawAttributes(section, path, at) {
   }
 }
 
-/** Returns a line of the dialog. @param {string} name @param {string} text */
-function editableRow(name, text) {
-  const row = h('div', { class: 'attribute' },
-    h('input', { 'aria-label': 'Name', placeholder: 'Name', value: name, spellcheck: 'false' }),
-    h('input', { 'aria-label': name ? `Value of ${name}` : 'Value', placeholder: 'Value', value: text, spellcheck: 'false' }));
-  const remove = iconButton('close', name ? `Remove ${name}` : 'Remove', () => row.remove(), 'quiet bare');
-  remove.setAttribute('type', 'button');
-  row.append(remove);
-  return row;
+/** Returns the value that another file has for an attribute, or null. Labels are always a list. @param {string} name */
+async function exampleOf(name) {
+  if (name === labels) return [];
+  try {
+    const where = [JSON.stringify({ [name]: { $exists: true } })];
+    const { found } = await client.search('', '', { where, limit: 1 });
+    return memberOf(found?.[0]?.attributes, name);
+  } catch {
+    return null; // saving says what is wrong with the name
+  }
+}
+
+/** A line of the dialog. */
+class Row {
+  /** @param {string} name empty for a new attribute @param {unknown} value */
+  constructor(name, value) {
+    this.nameInput = h('input', { 'aria-label': 'Name', placeholder: 'Name', value: name, spellcheck: 'false', onchange: () => this.learnType() });
+    this.field = new ValueField(name ? `Value of ${name}` : 'Value', value);
+    if (name === labels && typeof value === 'string') this.field.model = []; // so that a second label can follow
+    const remove = iconButton('close', name ? `Remove ${name}` : 'Remove', () => this.element.remove(), 'quiet bare');
+    remove.setAttribute('type', 'button');
+    this.element = h('div', { class: 'attribute' }, this.nameInput, this.field.element, remove);
+  }
+
+  get name() {
+    const { value, defaultValue } = this.nameInput;
+    return value === defaultValue ? value : value.trim();
+  }
+
+  /** Gives a new attribute the type that other files have for it, so that one search finds them all. */
+  async learnType() {
+    const { name, field } = this;
+    if (field.stored !== null || !name) return;
+    const example = await exampleOf(name);
+    if (name === this.name) field.model = example;
+  }
 }
 
 /**
- * Returns the attributes that the lines of the dialog say. It throws if a name is missing or repeated.
- * @param {HTMLElement} rows @param {Members} before @returns {Members}
+ * Returns the attributes that the lines of the dialog say, and what the server is to read their texts as. It throws if a
+ * name is missing or repeated, or if a value does not fit its type.
+ * @param {Row[]} rows
  */
-function readRows(rows, before) {
-  /** @type {Map<string, unknown>} */
+async function readRows(rows) {
+  /** @type {Map<string, import('./field.js').Edited>} */
   const members = new Map();
-  for (const row of rows.children) {
-    const [nameInput, valueInput] = row.querySelectorAll('input');
-    const isSameName = nameInput.value === nameInput.defaultValue;
-    const name = isSameName ? nameInput.value : nameInput.value.trim();
-    if (!name && !valueInput.value) continue;
+  for (const row of rows) {
+    const { name, field } = row;
+    if (!row.element.isConnected || !name && field.isEmpty) continue;
     if (!name) throw new Error('Type a name for each value.');
     if (members.has(name)) throw new Error(`“${name}” is there twice.`);
-    const isUnchanged = isSameName && valueInput.value === valueInput.defaultValue;
-    members.set(name, isUnchanged ? before[name] : valueOf(valueInput.value));
+    await row.learnType();
+    members.set(name, field.read(name));
   }
-  return Object.fromEntries(members);
+  const values = Object.fromEntries([...members].map(([name, { value }]) => [name, value]));
+  const types = Object.fromEntries([...members].flatMap(([name, { type }]) => (type ? [[name, type]] : [])));
+  return { values, types };
 }
 
 /** @param {Members} all @param {string[]} names @returns {Members} */
@@ -108,12 +137,16 @@ const pick = (all, names) => Object.fromEntries(names.map(name => [name, memberO
  * Stores some attributes, if they still have the values that were seen. Otherwise it throws, and updates seen, so that
  * a second call replaces the other writer's values.
  * @param {string} path @param {Members} edited null removes an attribute @param {Members} seen
+ * @param {Record<string, string>} allTypes what the server reads the typed texts as
  */
-async function store(path, edited, seen) {
+async function store(path, edited, seen, allTypes) {
   const names = Object.keys(edited);
   const expected = pick(seen, names);
+  const patch = patchBetween(expected, edited);
+  const types = Object.fromEntries(Object.entries(allTypes).filter(([name]) => Object.hasOwn(patch, name)));
+  const zone = Object.keys(types).length > 0 ? Intl.DateTimeFormat().resolvedOptions().timeZone : undefined;
   try {
-    await client.patchAll({ paths: [path], patch: patchBetween(expected, edited), expected });
+    await client.patchAll({ paths: [path], patch, expected, types, zone });
   } catch (error) {
     if (!(error instanceof Problem) || error.code !== 'stale_attribute') throw error;
     const present = pick(await read(path, 0), names);
@@ -129,25 +162,32 @@ async function store(path, edited, seen) {
  */
 async function edit(path, before) {
   const seen = { ...before };
-  const rows = h('div', {}, ...Object.entries(before).map(([name, value]) => editableRow(name, textOf(value))), editableRow('', ''));
+  const rows = [...Object.entries(before).map(([name, value]) => new Row(name, value)), new Row('', null)];
+  const table = h('div', {}, ...rows.map(row => row.element));
   const fault = h('p', { class: 'bad', role: 'alert' });
-  const addRow = () => rows.appendChild(editableRow('', '')).querySelector('input')?.focus();
+  const addRow = () => {
+    const row = new Row('', null);
+    rows.push(row);
+    table.append(row.element);
+    row.nameInput.focus();
+  };
   /** @param {Event} event */
   const save = async event => {
     event.preventDefault();
     try {
-      const after = readRows(rows, before);
-      const names = differingNames(before, after);
+      const { values, types } = await readRows(rows);
+      const names = differingNames(before, values);
       if (names.length > 0) {
-        await store(path, pick(after, names), seen);
+        await store(path, pick(values, names), seen, types);
         say('Saved the attributes');
       }
-      rows.closest('dialog')?.close('yes');
+      table.closest('dialog')?.close('yes');
     } catch (error) {
       fault.textContent = explain(error);
+      fault.scrollIntoView({ block: 'nearest' });
     }
   };
-  await modal('Attributes', rows, h('button', { type: 'button', class: 'link', onclick: addRow }, 'Add another'),
-    h('p', { class: 'soft' }, 'A value is text, or JSON such as 2026, true or ["paid"].'), fault,
+  await modal('Attributes', table, h('button', { type: 'button', class: 'link', onclick: addRow }, 'Add another'),
+    h('p', { class: 'soft' }, 'A value keeps its type; double quotes make it text. A new attribute gets the type that other files have, or else is text or JSON, such as 2026-12-31, 9.5 or ["paid"].'), fault,
     h('div', { class: 'buttons' }, cancelButton(), h('button', { class: 'primary', value: 'yes', onclick: save }, 'Save')));
 }

@@ -6,6 +6,7 @@ import { save, saveFolder, saveSome } from './download.js';
 import { explain, isUnreachable } from './errors.js';
 import { List } from './list.js';
 import { crumbs } from './picker.js';
+import { showReading } from './reading.js';
 import { search } from './search.js';
 import * as sources from './sources.js';
 import { addressOf, editable, enter, go, join, nameOf, open, parentOf, place, user, within } from './state.js';
@@ -173,6 +174,7 @@ async function load(keep = false) {
     [content, shownRevision] = [loaded, loaded.revision ?? 0];
     if (byAttribute && !loaded.columns?.includes(byAttribute.attribute)) byAttribute = null;
     drawHead();
+    showReading(loaded.reading ?? null, !user.link);
     list.show(loaded.source, part.offset, loaded.items, keep);
     if (loaded.position !== undefined) list.go(loaded.position);
     $('totals').textContent = loaded.totals;
@@ -194,6 +196,7 @@ function clear() {
   [content, shownRevision] = [null, 0];
   list.show({ count: 0, page: async () => [], paths: async () => [] }, 0, [], false);
   $('totals').textContent = '';
+  showReading(null, false);
 }
 
 let settled = Promise.resolve();

@@ -19,11 +19,11 @@ export let zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
 /** @param {import('./state.js').Place} place @param {AbortSignal} signal */
 async function conditionsOf({ path, query, at }, signal) {
   try {
-    return await client.conditions(path, query, { at, zone, signal });
+    return await client.conditions(path, query, { at, zone, asWords: true, signal });
   } catch (error) {
     if (!(error instanceof Problem) || !error.message.includes('is not a time zone')) throw error;
     zone = ''; // the server does not know the browser's
-    return client.conditions(path, query, { at, signal });
+    return client.conditions(path, query, { at, asWords: true, signal });
   }
 }
 
@@ -80,10 +80,9 @@ class Matches {
  */
 export async function search(place, order, part, byAttribute) {
   const { offset, signal } = part;
-  const { attributes: columns, revision, ...conditions } = await conditionsOf(place, signal);
-  // A folder has no labels, so it would meet labels!=keep. An action on it would then take the files that the search leaves out.
-  const kind = conditions.where.length > 0 ? /** @type {const} */ ('file') : undefined;
-  const query = { ...conditions, kind, zone, at: revision };
+  const reading = await conditionsOf(place, signal);
+  const { attributes: columns, revision } = reading;
+  const query = { where: reading.where, name: reading.name, words: reading.words, kind: reading.kind, zone, at: revision };
   const chosen = byAttribute && columns.includes(byAttribute.attribute) ? byAttribute : null;
   const orderBy = `${(chosen ?? order).descending ? '-' : ''}${chosen?.attribute ?? fields[order.sort]}`;
   const matches = new Matches(place, { ...query, orderBy, select: [...columns, ...labelsToSelect()] }, columns);
@@ -91,12 +90,12 @@ export async function search(place, order, part, byAttribute) {
   const count = matches.isComplete ? matches.items.length : await client.count(place.path, {}, { ...query, signal });
   const totals = `${count.toLocaleString()} found`;
   // The server orders names by their bytes. A few matches can have a folder's order instead, in which 2 comes before 10.
-  if (matches.isComplete && count <= firstMatches && !chosen) return { ...inMemory(matches.items, order, part, totals), columns, revision };
+  if (matches.isComplete && count <= firstMatches && !chosen) return { ...inMemory(matches.items, order, part, totals), columns, reading, revision };
   /** @type {import('./list.js').Source} */
   const source = {
     count,
     page: from => matches.slice(from, from + pageSize),
     paths: async (from, to) => (await matches.slice(from, to)).map(item => item.path),
   };
-  return { source, items, folders: 0, totals, columns, revision };
+  return { source, items, folders: 0, totals, columns, reading, revision };
 }

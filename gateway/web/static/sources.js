@@ -15,6 +15,7 @@ import { labels, labelsToSelect, memberOf } from './values.js';
  * @property {number} folders how many rows are folders, which come first
  * @property {string} totals
  * @property {string[]} [columns] the attributes that each item has values of
+ * @property {import('./reading.js').Reading} [reading] what a search's text was taken for
  * @property {number} [position] of the path to find
  * @property {number} [revision] that it shows, if that is known
  */
