@@ -64,7 +64,7 @@ func TestThePagesBoxFindsWordsBesideConditions(t *testing.T) {
 	putWithAttributes(t, db, "in/Invoice 24 Allianz.pdf", `owner ada year 2024 labels [keep] due "2019-11-05" total 1250.5`)
 	putWithAttributes(t, db, "in/scan", `title "Allianz: INVOICE for Mu\u0308nchen" owner "Ada Lovelace" "due date" soon pages [{text "War and Peace"}]`)
 	putWithAttributes(t, db, "invoice", `owner bob year 2020 labels [holiday] formula "x + y = z" due "2099-01-01"`)
-	putWithAttributes(t, db, "e=mc2", `owner eve`)
+	putWithAttributes(t, db, "e=mc2", `owner eve note "Wa\u017f\u017fer for R&D/legal" quote "say \"hi\""`)
 	putWithAttributes(t, db, "year=2031", `owner eve`)
 	base := serve(t, api.New(db, nil), &grant.Grant{})
 	const pdf = "/in/Invoice 24 Allianz.pdf"
@@ -72,12 +72,14 @@ func TestThePagesBoxFindsWordsBesideConditions(t *testing.T) {
 		for text, want := range map[string]string{
 			`invoice allianz`: pdf + " /in/scan", `ALLIANZ   voice`: pdf + " /in/scan", `münchen scan`: "/in/scan", `war and peace`: "/in/scan",
 			`invoice 2020`: "/invoice", `"invoice 24"`: pdf, `"24 invoice"`: "", `*.PDF keep`: pdf, `invoice 24*.pdf`: pdf,
+			`wasser`: "/e=mc2", `d/leg`: "/e=mc2", `'y "hi'`: "/e=mc2",
 			`owner`: "", `0644`: "", // neither a name of an attribute, nor file metadata
 			`invoice owner=ada and year=2024`: pdf, `invoice and owner = bob`: "/invoice", `invoice owner=ada or owner=bob`: pdf + " /invoice",
 			`(owner=ada or owner=bob) labels="keep"`: pdf, `year>2000 and ( owner=Ada Lovelace or owner=bob )`: "/invoice", `year>2019 and <2022 inv`: "/invoice",
 			`allianz owner=Ada Lovelace`: "/in/scan", `invoice owner!=Ada Lovelace`: pdf + " /invoice", `allianz due date=soon`: "/in/scan",
 			`labels!=keep holiday`: "/invoice", `labels!=keep absent`: "", `due<2 days ago allianz`: pdf, `total > 1000 invoice`: pdf,
 			`formula=x + y = z`: "/invoice", `{"year": 2020}`: "/invoice", `owner=bob or`: "/invoice",
+			strings.Repeat(`year=1 or `, 500) + `year=2020`: "/invoice", strings.Repeat(`“ `, 2000): "",
 			`e=mc2`: "/e=mc2", `year=2031`: "/year=2031", `ownr=ada`: "no ownr", `scan lables!=keep`: "/in/scan no lables",
 		} {
 			got := searchAsThePage(t, base, text)

@@ -47,6 +47,7 @@ func ReadSearchBox(text string, now time.Time, finds func(Reading) (bool, error)
 	return readings[0], firstErr
 }
 
+// hasSpaceBesideSign reports whether a text may have a comparison that [conditionInOneWord] does not match.
 func hasSpaceBesideSign(text string) bool {
 	return regexp.MustCompile(`\s!?[=<>]|[=<>]\s`).MatchString(text)
 }
@@ -55,8 +56,9 @@ func readingsOf(text string, now time.Time) (readings []Reading) {
 	oneWord := regexp.MustCompile(conditionInOneWord)
 	mixed := Reading{Where: oneWord.FindAllString(text, MaxValues), NamePart: strings.TrimSpace(oneWord.ReplaceAllString(text, ""))}
 	where, words, errJoiners := cutIntoFields(text).split()
-	if errJoiners == nil && mixed.Where != nil && len(words) < len(strings.Fields(mixed.NamePart)) && !hasSpaceBesideSign(text) {
-		mixed = Reading{Where: where, NamePart: strings.Join(words, " ")} // an "and" between conditions is no part of the name
+	hasJoinersInName := errJoiners == nil && mixed.Where != nil && len(words) < len(WordsOf(mixed.NamePart))
+	if hasJoinersInName && !hasSpaceBesideSign(text) { // as in "invoice owner=ada and year=2024"
+		mixed = Reading{Where: where, NamePart: strings.Join(words, " ")}
 	}
 	hasName := slices.ContainsFunc(strings.Fields(mixed.NamePart), func(word string) bool { return !isConnective(word) })
 	_, err := New(dust.Value{}, Options{Where: mixed.Where}, now)

@@ -29,8 +29,13 @@ import (
 //  4. Make a condition of each comparison or group in parentheses, so that a further one narrows "(a=1 or b=2)".
 
 const (
-	// fieldPattern matches a text up to a space outside quotes. An apostrophe within a word is no quote.
-	fieldPattern = `(?:'[^']*')?(?:[=<>]'[^']*'|"(?:[^"\\]|\\.)*"|“[^”]*”|„[^“]*“|‘[^’]*’|\S)+|'[^']*'`
+	// fieldPattern matches a text up to a space outside quotes. An apostrophe is a quote only at the beginning of a field
+	// or of a value.
+	fieldPattern = `'[^']*'` + fieldPiece + `*|` + fieldPiece + `+`
+	fieldPiece   = `(?:[=<>]'[^']*'|"(?:[^"\\]|\\.)*"|“[^”]*”|„[^“]*“|‘[^’]*’|\S)`
+	// maxSplitBytes bounds a text that is cut into fields. Each field may take a query, and each open quote a search for
+	// its end.
+	maxSplitBytes = 4096
 	// maxNeighbors bounds the words on either side of a comparison that are tried as a part of its name or value.
 	maxNeighbors = 16
 )
@@ -47,10 +52,18 @@ type boxText struct {
 	fields []boxField
 }
 
+// findFields returns the start and the end of each text between spaces outside quotes. A long text is one field.
+func findFields(text string) [][]int {
+	if len(text) > maxSplitBytes {
+		return [][]int{{0, len(text)}}
+	}
+	return regexp.MustCompile(fieldPattern).FindAllStringIndex(text, -1)
+}
+
 // cutIntoFields returns the fields of a text. Spaces around a sign end no field.
 func cutIntoFields(text string) *boxText {
 	b := &boxText{text: text}
-	for _, at := range regexp.MustCompile(fieldPattern).FindAllStringIndex(text, -1) {
+	for _, at := range findFields(text) {
 		word, last := text[at[0]:at[1]], len(b.fields)-1
 		_, quotedBytes := unquote(word)
 		b.fields = append(b.fields, boxField{at[0], at[1], strings.ContainsAny(word[quotedBytes:], signLetters)})

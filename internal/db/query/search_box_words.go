@@ -1,7 +1,6 @@
 package query
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -50,7 +49,8 @@ func ReadSearchBoxAsWords(text string, now time.Time, finds func(Reading) (bool,
 
 // splitSearchBox returns the conditions and the words of a text. isMet reports whether a file meets a condition.
 func splitSearchBox(text string, now time.Time, isMet func(condition string) bool) (Reading, error) {
-	if strings.HasPrefix(text, "{") {
+	isLongCondition := len(text) > maxSplitBytes && strings.ContainsAny(text, signLetters)
+	if strings.HasPrefix(text, "{") || isLongCondition {
 		return Reading{Where: []string{text}}, nil
 	}
 	whole, err := cutName(text, "")
@@ -60,20 +60,18 @@ func splitSearchBox(text string, now time.Time, isMet func(condition string) boo
 		return Reading{Where: []string{whole.name + whole.sign + string(quoted)}}, nil
 	}
 	box := cutIntoFields(text)
-	if len(box.fields) > maxFields {
-		return Reading{}, invalid("a search takes at most %d words and conditions", maxFields)
-	}
 	box.widenComparisons(now, isMet)
 	where, words, err := box.split()
 	return Reading{Where: where, Words: plainWords(words)}, err
 }
 
-// maxFields bounds the fields of a text, since each may take a query.
-const maxFields = 1000
-
 // WordsOf returns all of a text as values for [FrontEndOptions.Words]. A text in quotes is one word.
 func WordsOf(text string) []string {
-	return plainWords(regexp.MustCompile(fieldPattern).FindAllString(text, -1))
+	var fields []string
+	for _, at := range findFields(text) {
+		fields = append(fields, text[at[0]:at[1]])
+	}
+	return plainWords(fields)
 }
 
 // plainWords removes the quotes around words, and the words that are then empty.

@@ -38,14 +38,15 @@ func (s WordScope) includes(attribute string) bool {
 
 // word is one of [FrontEndOptions.Words].
 type word struct {
-	part     spelling.Part
-	pattern  *pattern // for a name; nil unless the word has a * or a ?
-	nameLike string   // a pattern of SQL's LIKE that every name with the word fits
+	part    spelling.Part
+	pattern *pattern // for a name; nil unless the word has a * or a ?
+	like    string   // a pattern of SQL's LIKE that every text with the word fits
 }
 
 func newWord(text string) word {
-	// A Part also finds the long s for an s, which LIKE does not.
-	w := word{part: spelling.NewPart(text), nameLike: strings.ReplaceAll(likeOf("*"+text+"*"), "s", "_")}
+	like := "%" + likeOf(text+"*")
+	like = strings.ReplaceAll(like, "s", "_") // a Part also finds the long s, which LIKE does not
+	w := word{part: spelling.NewPart(text), like: like}
 	if strings.ContainsAny(text, "*?") {
 		w.pattern = new(newPattern(patternOfPart(text), true))
 	}
@@ -110,7 +111,7 @@ func (wordList) cost(s *Search, _ int64) (int64, error) {
 }
 
 func (l wordList) read(s *Search, into *entitySet) (bool, error) {
-	err := s.tree.scanNodes(&catalog.NodeScan{NameLike: l.nameLike, MaxSize: math.MaxInt64}, func(n *catalog.ScannedNode) error {
+	err := s.tree.scanNodes(&catalog.NodeScan{NameLike: l.like, MaxSize: math.MaxInt64}, func(n *catalog.ScannedNode) error {
 		if l.isInName(n.Name) || s.tree.isEdited(n.Entity) { // the tables lack the attributes of an edited node
 			into.add(n.Entity)
 		}
@@ -126,7 +127,7 @@ func (l wordList) read(s *Search, into *entitySet) (bool, error) {
 		}
 	}
 	var bad error
-	err = s.tree.tables.ScanAttributes(func(entity int64, name string, value []byte) bool {
+	err = s.tree.tables.ScanAttributes(l.like, func(entity int64, name string, value []byte) bool {
 		s.tree.work++
 		if scope.includes(name) && !s.sieve.rejects(entity) {
 			bad = withParsed(entity, name, value, addIfFound)

@@ -135,14 +135,17 @@ func (v *View) scanTable(table string, o *NodeScan, fn func(*ScannedNode) error)
 }
 
 // ScanAttributes calls fn with each attribute of each node, in no particular order, until fn returns false. It may omit
-// file metadata. A value is compact JSON, and is valid only during the call. The rows are not verified.
-func (v *View) ScanAttributes(fn func(entity int64, name string, value []byte) bool) error {
+// file metadata, and each value whose JSON has no escape and does not fit like, a pattern of SQL's LIKE. A value is
+// compact JSON, and is valid only during the call. The rows are not verified.
+func (v *View) ScanAttributes(like string, fn func(entity int64, name string, value []byte) bool) error {
+	// The byte 5c is a backslash. A value in a short form begins with a byte below 20.
+	const mayFit = `(CAST(value AS TEXT) LIKE CAST(?3 AS TEXT) OR instr(value, x'5c') OR value < x'20')`
 	var value []byte
-	return v.conn.query(`SELECT entity, name, value FROM attribute NOT INDEXED WHERE name <> ?1 AND entity <> 0`+heldThen,
+	return v.conn.query(`SELECT entity, name, value FROM attribute NOT INDEXED WHERE name <> ?1 AND `+mayFit+` AND entity <> 0`+heldThen,
 		func(s *sqlite3.Stmt) (bool, error) {
 			value = appendDecodedValue(value[:0], s.ColumnRawBlob(2))
 			return fn(s.ColumnInt64(0), string(s.ColumnRawBlob(1)), value), nil
-		}, []byte(encodeAttributeName(fileAttributeName, newestVersion)), v.at)
+		}, []byte(encodeAttributeName(fileAttributeName, newestVersion)), v.at, []byte(like))
 }
 
 // nodesPerQuery is how many entities NodesWithoutContent looks up with one statement.
