@@ -45,6 +45,11 @@ type PatchRequest struct {
 	Remove map[string][]string `json:"remove,omitempty"`
 	// Expected has the values that each node must still have. Nil stands for a missing attribute.
 	Expected map[string]any `json:"expected,omitempty"`
+	// Types says what an attribute's text in Patch is read as, or the texts in its array: "number", "boolean", "date",
+	// "time" or "localTime". The texts are spelled as in a typed condition, such as 1250,50 or 31.12.2019.
+	Types map[string]string `json:"types,omitempty"`
+	// Zone is the time zone of those texts, such as Europe/Berlin. Empty means the server's.
+	Zone string `json:"zone,omitempty"`
 }
 
 // PatchAll changes the attributes of several nodes in one commit. It has the errors of [Client.Patch], and returns

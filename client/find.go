@@ -28,6 +28,8 @@ type FindOptions struct {
 	Kind string
 	// Name is a part of the name in any case, or a pattern with * or ?.
 	Name string
+	// Words must each be in the name or in an attribute that the account may read, in any case. There may be 100.
+	Words []string
 }
 
 // findings is one answer of the server to a search.
@@ -136,6 +138,7 @@ func (o *FindOptions) query(filter stardust.Filter) (url.Values, error) {
 		return nil, invalid("filter: %v", err)
 	}
 	query := url.Values{"where": append([]string{string(text)}, o.Where...)}
+	query["words"] = o.Words
 	if o.Limit != 0 {
 		query.Set("limit", strconv.Itoa(o.Limit))
 	}

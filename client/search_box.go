@@ -11,8 +11,11 @@ type Conditions struct {
 	// Where and Name are for [FindOptions].
 	Where []string
 	Name  string
-	// Attributes are the attributes that Where tests.
-	Attributes []string
+	// Words and Kind are for [FindOptions] too. Only [Client.ConditionsAsWords] sets them, and Missing.
+	Words []string
+	Kind  string
+	// Attributes are the attributes that Where tests, and Missing are those of them that no file has.
+	Attributes, Missing []string
 	// Revision is the revision in which the readings were tried.
 	Revision int64
 }
@@ -21,6 +24,15 @@ type Conditions struct {
 // (zero: the latest). It has the errors of [Client.Count]. It is safe for concurrent use.
 func (c *Client) Conditions(ctx context.Context, path, text string, at int64) (conditions Conditions, err error) {
 	err = c.call(ctx, searchBoxRequest("conditions", path, text, at), &conditions)
+	return conditions, err
+}
+
+// ConditionsAsWords is like [Client.Conditions], but reads the text as the page does. What is no condition is words
+// rather than a name, and conditions find only files.
+func (c *Client) ConditionsAsWords(ctx context.Context, path, text string, at int64) (conditions Conditions, err error) {
+	r := searchBoxRequest("conditions", path, text, at)
+	r.query.Set("asWords", "true")
+	err = c.call(ctx, r, &conditions)
 	return conditions, err
 }
 

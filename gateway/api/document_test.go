@@ -172,6 +172,7 @@ func TestTheClientsTypesHaveTheMembersOfTheDocument(t *testing.T) {
 		client.SharedFile{},
 		client.Sharing{},
 		client.Suggestion{},
+		client.Tally{},
 		client.Transaction{},
 		client.Unfinished{},
 		client.Version{},

@@ -33,6 +33,12 @@ func driveQueries(t *testing.T, c *client.Client) {
 	if tally != (client.Tally{Directories: 1, FilesBeneath: 2}) {
 		t.Errorf("the tally: %+v, %v", tally, err)
 	}
+	words, err := c.ConditionsAsWords(ctx, "bills", "PAID two", 0)
+	kit.Must(t, err)
+	withWords, err := c.Count(ctx, "bills", nil, &client.FindOptions{Words: words.Words})
+	if withWords != 1 {
+		t.Errorf("%q are in %d files: %v", words.Words, withWords, err)
+	}
 	suggestions, err := c.Suggestions(ctx, "bills", "two labels=p", 0)
 	if len(suggestions) != 1 {
 		t.Fatalf("suggestions: %v, %v", suggestions, err)
