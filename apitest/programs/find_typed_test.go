@@ -82,6 +82,7 @@ func TestTextThatWouldBeMisreadIsRefusedUnlessAFileHasIt(t *testing.T) {
 		{`owner=ada or bob`, several, `owner "ada or bob"`},
 		{`labels!=paid,tax`, several, `labels ["paid,tax"]`},
 		{`labels=[tax, paid]`, several, `labels "[tax, paid]"`},
+		{`owner=ada&&total>1`, "with spaces", `owner "ada&&total>1"`},
 		{`due=todya`, noTime, `due todya`},
 		{`due<heute`, noTime, `due soon`},
 		{`due=this month`, noTime, `due soon`},

@@ -98,11 +98,17 @@ func FuzzTypedConditions(f *testing.F) {
 	f.Add(`year=2020 title>"a\"" x=“y” report`, `["2020-01-01", 2020]`)
 	f.Add(`"a b" ( owner = Ada Lovelace or not x<1) and c`, `"a"`)
 	f.Add(`due!=03/04/2026 && <9999`, `"9999-12-31"`)
+	f.Add(`(a=x or [1] and not b!=True 1<c<2 d=e,f&g=1 due<heute`, `["x", true]`)
 	f.Fuzz(func(t *testing.T, typed, value string) {
 		stored, _ := dust.Parse([]byte(value), dust.JSON)
 		q := newOrRefused(t, dust.Value{}, Options{Where: []string{typed}})
 		if q != nil {
 			checkIndexesAgree(t, &q.filter, stored)
+			for _, suspected := range q.suspicions {
+				for _, c := range suspected.clues {
+					checkIndexesAgree(t, &c.filter, stored)
+				}
+			}
 		}
 		for _, r := range readingsOf(typed, testTime) {
 			if newOrRefused(t, dust.Value{}, Options{Where: r.Where, FrontEnd: FrontEndOptions{NamePart: r.NamePart}}) == nil {

@@ -40,6 +40,17 @@ func passing(name string, t test) filter { return filter{conditions: []condition
 // having returns the filter for the nodes that have an attribute.
 func having(name string) filter { return passing(name, test{acceptsAny: true}) }
 
+// equalTo returns the filter for the nodes whose attribute is a typed value, as text or as JSON.
+func equalTo(name, value string) filter {
+	text, _ := withoutQuotes(value)
+	t := test{scalars: onlyText(text)}
+	literal, err := dust.Parse([]byte(value), dust.JSON)
+	if err == nil && valuekey.Scalars().Contains(tree.ValueKey(literal)) {
+		t.acceptKeys(valuekey.Only(tree.ValueKey(literal)))
+	}
+	return passing(name, t)
+}
+
 // maxSuspicions bounds the suspicions of one query, each of which costs a few short searches.
 const maxSuspicions = 32
 
@@ -66,6 +77,7 @@ func (p *typedParser) noteSuspicions(c typedComparison, asRead test, isFollowed 
 	case c.isEquality():
 		p.suspectLiteral(c, asRead)
 		p.suspectSeveralValues(c, asRead)
+		p.suspectFurtherComparison(c, asRead)
 		p.suspectTime(c, asRead)
 	default:
 		p.suspectTime(c, asRead)
@@ -126,6 +138,22 @@ func (p *typedParser) suspectLiteral(c typedComparison, asRead test) {
 	}
 }
 
+// suspectFurtherComparison suspects a value in which another comparison follows without a space, as in
+// "owner=ada&year=2024".
+func (p *typedParser) suspectFurtherComparison(c typedComparison, asRead test) {
+	const separators = ",;&|"
+	sign := strings.IndexAny(c.value, signLetters)
+	separator := strings.LastIndexAny(c.value[:max(sign, 0)], separators)
+	if separator < 0 {
+		return
+	}
+	value, name := strings.TrimRight(c.value[:separator], separators), strings.TrimSuffix(c.value[separator+1:sign], "!")
+	if isPlainName(name) {
+		err := valueError(c, `join conditions by "and" or "or", with spaces around the word`)
+		p.suspect(err, alibi(passing(c.name, asRead)), evidence(equalTo(c.name, value)), evidence(having(name)))
+	}
+}
+
 // maxSuspectedValues is the largest number of values that one value is suspected to be.
 const maxSuspectedValues = 8
 
@@ -142,14 +170,8 @@ func (p *typedParser) suspectSeveralValues(c typedComparison, asRead test) {
 	var clues []clue
 	var all filter
 	for _, value := range values {
-		literal, err := dust.Parse([]byte(value), dust.JSON)
-		text, _ := withoutQuotes(value)
-		t := test{scalars: onlyText(text)}
-		if err == nil {
-			t.acceptKeys(valuekey.Only(tree.ValueKey(literal)))
-		}
-		clues = append(clues, evidence(passing(c.name, t)))
-		all.add(passing(c.name, t))
+		clues = append(clues, evidence(equalTo(c.name, value)))
+		all.add(equalTo(c.name, value))
 	}
 	if !hasOr {
 		clues = []clue{evidence(all)}
