@@ -80,7 +80,7 @@ func appendOption(text []byte, v reflect.Value) []byte {
 			text = appendOption(text, v.Index(i))
 		}
 	case reflect.Struct:
-		for i := range v.NumField() {
+		for i := range v.NumField() { //nolint:modernize // Fields would also build a StructField for each
 			text = appendOption(text, v.Field(i))
 		}
 	default:
