@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/engine"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
@@ -77,7 +78,7 @@ func (db *DB) Close() error {
 	db.closed.Store(true)
 	db.mu.Unlock()
 	db.cancel(commit.ErrClosed)
-	left := db.Leaving()
+	left := inside.Of(db).Leaving()
 	db.activeCalls.Wait()
 	left()
 	db.closeResources()

@@ -8,6 +8,8 @@ import (
 
 	"filippo.io/age"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )
@@ -212,7 +214,7 @@ func (db *DB) Keys() ([]Key, error) {
 	if s == nil {
 		return nil, nil
 	}
-	return Slots(s.Slots).Keys(s.Key), nil
+	return dbInside{}.DescribeSlots(s.Slots, s.Key), nil
 }
 
 // AddPassphrase adds a passphrase that opens the database. The label describes its
@@ -244,7 +246,7 @@ func (db *DB) AddRecipient(recipient string) (Key, error) {
 
 func (db *DB) addKey(newSlot func(seal.Key) (seal.Slot, error)) (added Key, err error) {
 	err = db.changeKeys(opAddKey, func(key seal.Key, slots []seal.Slot) ([]seal.Slot, error) {
-		more, err := Slots(slots).Add(func() (seal.Slot, error) { return newSlot(key) })
+		more, err := dbInside{}.AddSlot(slots, func() (seal.Slot, error) { return newSlot(key) })
 		if err == nil {
 			added = describeKey(&more[len(more)-1], key)
 		}
@@ -263,7 +265,7 @@ func (db *DB) RemoveKey(number int) error {
 		return withOp(opRemoveKey, err)
 	}
 	return db.changeKeys(opRemoveKey, func(_ seal.Key, slots []seal.Slot) ([]seal.Slot, error) {
-		return Slots(slots).Remove(number)
+		return dbInside{}.RemoveSlot(slots, number)
 	})
 }
 
@@ -273,9 +275,9 @@ func (db *DB) recordKeyRemoval(number int) error {
 	if err := db.checkWritable(); err != nil {
 		return err
 	}
-	if s := db.Sealing(); s != nil && len(s.Slots) > 1 {
+	if s := inside.Of(db).Sealing(); s != nil && len(s.Slots) > 1 {
 		if i := slices.IndexFunc(s.Slots, func(slot seal.Slot) bool { return int(slot.Number) == number }); i >= 0 {
-			return db.Replica().RecordRemovedKeys(context.Background(), s.Slots[i].Fingerprint())
+			return inside.Of(db).Replica().RecordRemovedKeys(context.Background(), s.Slots[i].Fingerprint())
 		}
 	}
 	return nil

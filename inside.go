@@ -1,25 +1,30 @@
 package stardust
 
 import (
+	"context"
 	"encoding/json"
 	"iter"
-	"strings"
+	"slices"
+	"time"
 
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/db/replica"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
-// This file has what other packages of this module reach by [inside.Of]. Programs cannot.
+// The files inside*.go have what other packages of this module reach by [inside.Of]. Programs cannot.
 
 type (
 	dbDoor    = inside.Door[dbInside]
+	treeDoor  = inside.Door[treeInside]
 	batchDoor = inside.Door[batchInside]
 )
 
-// dbInside has the further methods of a DB.
+// dbInside has the further methods of a DB. Those with an unnamed receiver need no database; see [inside.Functions].
 type dbInside struct{ db *DB }
 
 // For implements what [inside.Of] asks for.
@@ -62,93 +67,114 @@ func (i dbInside) UnmarkedBatches(after int64) (map[int64][]int64, error) {
 	return batches, withOp(opHistory, err)
 }
 
-// batchInside has the further methods of a Batch. Their errors end the batch, as those of its reads do.
-type batchInside struct{ b *Batch }
+// Leaving keeps a suspended holder process from blocking a guest's shutdown. Until stop is called, the guest
+// disconnects from a holder that does not answer, which ends the calls that wait for that holder. Close does the
+// same, so Leaving is for a caller that waits for its own calls before Close.
+func (i dbInside) Leaving() (stop func()) {
+	return i.db.currentHandle().initialEngine.DisconnectIfHolderHangs()
+}
+
+// Outlast returns a context for a write that should complete even if ctx ends. The returned context ends only when
+// ctx has ended and, in a guest, the holder does not answer. The caller calls stop after the write.
+func (i dbInside) Outlast(ctx context.Context) (_ context.Context, stop func()) {
+	return i.db.engine().ShieldFromCancel(ctx)
+}
+
+// Hurry signals that a waiting write is about to be canceled, at a deadline that the write's context does not
+// carry. A retried or abandoned batch that has the turn (the write lock) then gives the turn up.
+func (i dbInside) Hurry() { i.db.engine().RequestTurnYield() }
+
+// RetryInTurn calls try until try reports that no other write has overtaken it, and returns try's last error. try
+// reads, and then makes one conditional write with the context that it gets. After the first conflict, each try has
+// the turn (the write lock), so that a slow writer does not lose against a fast one forever.
+func (i dbInside) RetryInTurn(ctx context.Context, try func(context.Context) (isOvertaken bool, _ error)) error {
+	return i.db.retryInTurn(ctx, try)
+}
+
+// StoreTag is [DB.SetTag] for a tag with all its fields. Without mayMove, it refuses a tag that exists with
+// CodeNameTaken.
+func (i dbInside) StoreTag(ctx context.Context, tag tree.Tag, mayMove bool) error {
+	return i.db.setTag(ctx, tag, mayMove)
+}
+
+// StoredTags is [DB.Tags] with all fields of each tag.
+func (i dbInside) StoredTags() (tags []tree.Tag, _ error) {
+	err := i.db.viewLatest(context.Background(), false, func(v *catalog.View) (err error) {
+		tags, err = tree.AllTags(v)
+		return err
+	})
+	return tags, withOp("tags", err)
+}
+
+// Now returns the time by the clock of the database's commits.
+func (i dbInside) Now() time.Time { return i.db.options.Now() }
+
+// EntryTime is [tree.EntryTimes.Of] for the file's latest state.
+func (i dbInside) EntryTime(times *tree.EntryTimes, directory int64) (tree.EntryTime, error) {
+	found, err := times.Of(i.db.Tree().withoutCatchUp().read, directory)
+	return found, withOp("entry_time", err)
+}
+
+// LocalTransactions is [DB.Transactions] for a caller that has caught up with the bucket already.
+func (i dbInside) LocalTransactions(from int64) iter.Seq2[Transaction, error] {
+	return i.db.transactions(from, i.db.localSnapshot)
+}
+
+// WatchWrites tells a watcher of the writes that this process commits, those of its guests too, until stop is called.
+// seesAll reports whether nothing else can change the tree; see [commit.Queue.Watch]. That is never so in a guest, in a
+// read-only database or in one with a bucket.
+func (i dbInside) WatchWrites(w commit.Watcher) (seesAll func() bool, stop func()) {
+	queue := i.db.engine().Queue
+	if queue == nil || i.db.mayHaveBucket() {
+		return func() bool { return false }, func() {}
+	}
+	return queue.Watch(w)
+}
+
+// Replica returns row-level access to the database, for the packages
+// that replicate databases, such as bucketdb.
+func (i dbInside) Replica() *replica.DB {
+	db := i.db
+	const op = "replica"
+	e := db.engine()
+	return replica.New(replica.Parts{
+		Catalog: e.Catalog, Heap: e.Heap, Payloads: e.Payloads, Queue: e.Queue,
+		Depart: e.RetainDuringRemoteForget, Purge: e.Purge, PinAll: e.PinAll, Path: e.Container.Path(),
+		CheckAtPath: e.Container.CheckStillAtPath, Pushes: e.Container, Consistent: &e.ConsistentReads, BeforeUpdate: e.CatchUpBeforeUpdate,
+		BeforeDecision: db.catchUpBeforeWriteCheck, Reopen: db.reopen, Fence: e.FenceCommits, WarnStale: &e.OnStaleRead,
+		Listen: func() (func(context.Context), error) { return db.listenForGuests(container.RankAny) },
+		Begin: func(ctx context.Context) (context.Context, func(error) error, error) {
+			inner, end, err := db.beginCancelableCall(ctx)
+			if err != nil {
+				return nil, nil, withOp(op, err)
+			}
+			return inner, func(err error) error { return withOp(op, end(err)) }, nil
+		},
+		ReadOnly: &Error{Status: StatusUnavailable, Code: CodeReadOnly, Op: op, Message: "the database is open read-only"},
+	})
+}
+
+// Sealing returns the database's key and key slots, for copies that should share them,
+// or nil if it is not encrypted.
+func (i dbInside) Sealing() *container.Sealing { return i.db.engine().Container.Sealing() }
+
+// Burst returns the burst of changes on a mount that a commit belongs to, or the zero value.
+func (dbInside) Burst(t *Transaction) (burst tree.Burst) {
+	for _, f := range slices.Backward(t.Facts) {
+		value, isSet := f.Value.(*Document)
+		if isSet && f.Entity == catalog.Root && f.Attribute == catalog.AttributeBurst {
+			_ = value.Decode(&burst) // a value of another form names no burst
+			break
+		}
+	}
+	return burst
+}
+
+// treeInside has the further methods of a Tree.
+type treeInside struct{ v Tree }
 
 // For implements what [inside.Of] asks for.
-func (batchInside) For(b *Batch) batchInside { return batchInside{b} }
+func (treeInside) For(v Tree) treeInside { return treeInside{v} }
 
-// Revision returns the revision that the batch reads.
-func (i batchInside) Revision() (revision int64, _ error) {
-	err := i.b.withView(func() error {
-		revision = i.b.view.snapshot.revision
-		return nil
-	})
-	return revision, err
-}
-
-// MakeSeparable sets [BatchOptions.Separable].
-func (i batchInside) MakeSeparable() {
-	i.b.mu.Lock()
-	defer i.b.mu.Unlock()
-	i.b.isSeparable = true
-}
-
-// Tags returns all tags as the batch sees them. The commit does not validate this read.
-func (i batchInside) Tags() (tags []tree.Tag, _ error) {
-	err := i.b.read(verbUnvalidatedStat, "", func(v *catalog.View, _ *commit.Found) error {
-		stored, err := tree.AllTags(v)
-		tags = i.b.branching.Tags(stored)
-		return err
-	})
-	return tags, err
-}
-
-// EntityAt returns the number by which a tag names the node at a path, which is negative for a node that the batch has
-// made. It has the errors of [Batch.Stat]. The commit does not validate this read.
-func (i batchInside) EntityAt(path string) (entity int64, _ error) {
-	b := i.b
-	at, _ := pathTarget(path) // read checks the path
-	err := b.read(verbUnvalidatedStat, path, func(_ *catalog.View, found *commit.Found) error {
-		entity, b.edits = b.branching.EntityInTags(b.view.staging, b.edits, at, found.Node.Entity)
-		if len(b.edits) > len(b.labels) {
-			b.labels, b.drafts = append(b.labels, editLabel{}), append(b.drafts, nil)
-		}
-		return nil
-	})
-	return entity, err
-}
-
-// PathOf is the inverse of EntityAt. It returns StatusNotFound for a node that the batch does not see.
-func (i batchInside) PathOf(entity int64) (path string, _ error) {
-	err := i.b.read(verbUnvalidatedStat, "", func(*catalog.View, *commit.Found) error {
-		staging := i.b.view.staging
-		names, err := tree.Path(staging.Tree(), staging.StagedEntity(entity))
-		path = "/" + strings.Join(names, "/")
-		return err
-	})
-	return path, err
-}
-
-// EditTag adds the edit of a tag. The commit conflicts unless the tag is as the edit expects.
-func (i batchInside) EditTag(e commit.TagEdit) error {
-	return i.b.withView(func() error {
-		i.b.branching.EditTag(e)
-		return nil
-	})
-}
-
-// AddMerge marks the batch's commit as a merge; see [commit.Branching.AddMerge].
-func (i batchInside) AddMerge(merge tree.MergeOf, isAlone bool) {
-	i.b.mu.Lock()
-	defer i.b.mu.Unlock()
-	i.b.branching.AddMerge(merge, isAlone)
-}
-
-// GuardRemoval makes the commit conflict if the batch removes the directory at a path, or a part of it, and another
-// writer has changed anything there. It does nothing if the path is missing.
-func (i batchInside) GuardRemoval(path string) {
-	names, _ := tree.SplitPath(path) // read checks the path
-	_ = i.b.read(verbUnvalidatedStat, path, func(_ *catalog.View, found *commit.Found) error {
-		i.b.branching.GuardRemoval(names, found.Node)
-		return nil
-	})
-}
-
-// AddCopy notes that the batch's last edits have made a branch. It fills in c.End.
-func (i batchInside) AddCopy(c commit.Copy) {
-	i.b.mu.Lock()
-	defer i.b.mu.Unlock()
-	c.End = len(i.b.edits)
-	i.b.branching.AddCopy(c)
-}
+// PinLocal is [Tree.Pin] for a caller that has caught up with the bucket already.
+func (i treeInside) PinLocal() (_ Tree, unpin func(), _ error) { return i.v.withoutCatchUp().Pin() }

@@ -174,7 +174,7 @@ func Salvage(ctx context.Context, from, to string, options *SalvageOptions) (*Sa
 	if err != nil {
 		return nil, withOp(op, err)
 	}
-	sealing, err := o.NewEncryption.NewSealing()
+	sealing, err := dbInside{}.NewSealing(o.NewEncryption)
 	if err != nil {
 		return nil, withOp(op, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/engine"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
@@ -418,7 +419,7 @@ func (db *DB) KeepNeeded(reason string, needs func() []Need) (stop func(), err e
 		return list
 	})
 	update := func() {
-		last, stop := db.Outlast(ctx)
+		last, stop := inside.Of(db).Outlast(ctx)
 		defer stop()
 		err := db.engine().RefreshNeededRevisions(last)
 		if err != nil {

@@ -33,6 +33,9 @@ import (
 // writes, and StatusUnavailable on a read-only database or a snapshot. These
 // come before any check of the arguments. Each method names its other errors.
 type Tree struct {
+	//lint:ignore U1000 inside.Of uses it
+	treeDoor
+
 	db *DB
 	// revision is the revision that reads see, or catalog.LatestRevision for the latest.
 	revision int64

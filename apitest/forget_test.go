@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -638,7 +639,7 @@ func TestAnInterruptedHistoryKeepsEarlierReleasesFromForgetting(t *testing.T) {
 	for _, directory := range []string{"/a", "/c"} {
 		report, err := x.db.Purge(t.Context(), []string{directory}, nil)
 		x.must(errors.Join(err, x.db.SetRetention(t.Context(), nil)))
-		annotation, err := x.db.Replica().Annotation(t.Context(), "stardust/retention", latest(t, x.db))
+		annotation, err := inside.Of(x.db).Replica().Annotation(t.Context(), "stardust/retention", latest(t, x.db))
 		want := directory == "/c"
 		if err != nil || report.BarsOldReleases != want || bytes.Contains(annotation.Value, []byte("needsRelease0.8")) != want {
 			t.Errorf("%s: %+v, policy %s, %v", directory, report, annotation.Value, err)

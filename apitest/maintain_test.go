@@ -18,6 +18,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/logtest"
 )
@@ -265,7 +266,7 @@ func TestAnEraseRecordsOnlyWhatItAdds(t *testing.T) {
 	}
 	for i := range 20 {
 		x.put(fmt.Sprint(i), nil)
-		annotation, err := x.db.Replica().Annotation(t.Context(), "stardust/purged", erase(fmt.Sprint(i)))
+		annotation, err := inside.Of(x.db).Replica().Annotation(t.Context(), "stardust/purged", erase(fmt.Sprint(i)))
 		if err != nil || len(annotation.Value) == 0 || len(annotation.Value) > 60 {
 			t.Fatalf("%s, %v", annotation.Value, err)
 		}

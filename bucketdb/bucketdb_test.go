@@ -24,6 +24,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/base/invariants"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -479,7 +480,7 @@ func TestAFileOf4TiBIsPushedClonedAndRead(t *testing.T) {
 	rows := replica.Rows{Chunks: []replica.Chunk{chunk}, Payloads: []replica.Payload{{Row: 1, Digest: name, Size: size, Entries: entries}}}
 
 	db := newDB(t)
-	draft := db.Replica().NewDraft()
+	draft := inside.Of(db).Replica().NewDraft()
 	defer draft.Close()
 	draft.Leave(nil) // so that the payload is not hashed
 	if err := draft.Add(t.Context(), chunk, data); err != nil {
@@ -513,7 +514,7 @@ func TestAFileOf4TiBIsPushedClonedAndRead(t *testing.T) {
 // addHugeCommit gives a file a commit that is larger than a batch, as earlier releases could, and
 // returns its revision.
 func addHugeCommit(t *testing.T, db *stardust.DB, entity int64) int64 {
-	from, err := db.Replica().Position(t.Context())
+	from, err := inside.Of(db).Replica().Position(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -525,7 +526,7 @@ func addHugeCommit(t *testing.T, db *stardust.DB, entity int64) int64 {
 		huge.Facts = append(huge.Facts, catalog.Fact{Entity: entity, Attribute: fmt.Sprintf("a%02d", i), Value: value})
 	}
 	rows := replica.Rows{Records: []replica.Record{{ID: huge.ID, Bytes: catalog.AppendRecord(nil, huge)}}}
-	draft := db.Replica().NewDraft()
+	draft := inside.Of(db).Replica().NewDraft()
 	defer draft.Close()
 	if err := draft.Apply(t.Context(), from, to, rows.Pages()); err != nil {
 		t.Fatal(err)

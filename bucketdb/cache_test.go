@@ -19,6 +19,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/rescue"
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -230,7 +231,7 @@ func TestAReplayKeepsThePoliciesOfUnrelatedPaths(t *testing.T) {
 	set(ours, 2, "/both", "/ours")
 	set(theirs, 3, "/both", "/theirs")
 	mustPush(t, theirs, store)
-	path := ours.Replica().Path()
+	path := inside.Of(ours).Replica().Path()
 	must(t, ours.RemoveRetention(ctx, "/removed"), ours.Close())
 	report, err := Replay(ctx, path, store, nil)
 	must(t, err)

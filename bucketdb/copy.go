@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lazy"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Copy is like [Push], from one file to another without a bucket in between. It applies everything that the source
@@ -24,7 +25,7 @@ import (
 //
 // The report is never nil.
 func Copy(ctx context.Context, from, to *stardust.DB, options *PullOptions) (*Report, error) {
-	c := &copier{from: newFileDatabase(from), puller: newPuller(newFileDatabase(to), options.normalize()), path: to.Replica().Path()}
+	c := &copier{from: newFileDatabase(from), puller: newPuller(newFileDatabase(to), options.normalize()), path: inside.Of(to).Replica().Path()}
 	if from.Encrypted() && !to.Encrypted() && !c.options.Plain {
 		return c.report, ErrEncrypted
 	}
@@ -39,7 +40,7 @@ func CloneFile(ctx context.Context, from *stardust.DB, path string, options *Pul
 	}
 	source, err := from.Info()
 	c.omitsFastCommits = err == nil && !source.FastCommits // the copy reports an error that matters to it
-	return c.report, c.makeFile(path, from.Sealing(), func(partial string) error {
+	return c.report, c.makeFile(path, inside.Of(from).Sealing(), func(partial string) error {
 		if err := c.checkUnfinishedClone(ctx, partial); err != nil {
 			return err
 		}
@@ -47,7 +48,7 @@ func CloneFile(ctx context.Context, from *stardust.DB, path string, options *Pul
 		if err != nil {
 			return err
 		}
-		return inheritProofs(ctx, from.Replica(), c.db.file(), c.localPosition.Transaction)
+		return inheritProofs(ctx, inside.Of(from).Replica(), c.db.file(), c.localPosition.Transaction)
 	})
 }
 

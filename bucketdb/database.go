@@ -8,6 +8,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/payload"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
@@ -44,7 +45,7 @@ type draft interface {
 // fileDatabase implements database and liveDatabase for an open file.
 type fileDatabase struct{ *replica.DB }
 
-func newFileDatabase(db *stardust.DB) fileDatabase { return fileDatabase{db.Replica()} }
+func newFileDatabase(db *stardust.DB) fileDatabase { return fileDatabase{inside.Of(db).Replica()} }
 
 func (f fileDatabase) file() *replica.DB { return f.DB }
 

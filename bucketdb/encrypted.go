@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/check"
 	"github.com/stardustdb/stardust/bucketdb/internal/crypt"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 	"github.com/stardustdb/stardust/objectstore"
@@ -65,7 +66,7 @@ func Encrypt(ctx context.Context, store objectstore.Store, with *stardust.Encryp
 	}
 	switch {
 	case errors.Is(err, ErrNoDatabase):
-		s, err := with.NewSealing()
+		s, err := inside.Functions[*stardust.DB]().NewSealing(with)
 		if s == nil || err != nil {
 			return store, err
 		}
@@ -108,7 +109,7 @@ func (s *EncryptedStore) unlock(ctx context.Context, with *stardust.Encryption) 
 		err = s.readSlots(ctx)
 	}
 	if err == nil {
-		s.key, err = with.Unseal(s.store.String(), s.slots)
+		s.key, err = inside.Functions[*stardust.DB]().Unseal(with, s.store.String(), s.slots)
 	}
 	if err != nil {
 		return nil, withErrorHint(err, pullPermissionsHint)
@@ -125,8 +126,8 @@ func (s *EncryptedStore) unlock(ctx context.Context, with *stardust.Encryption) 
 // genesis object. A repair needs this if that object is lost, since older releases wrote no spare copy. The result
 // is nil if the file has no key or no origin.
 func encryptedStoreFromOrigin(ctx context.Context, db *stardust.DB, store objectstore.Store) *EncryptedStore {
-	origin, _, err := db.Replica().Origin(ctx)
-	keys := db.Sealing()
+	origin, _, err := inside.Of(db).Replica().Origin(ctx)
+	keys := inside.Of(db).Sealing()
 	if keys == nil || err != nil || origin.Identity == [16]byte{} {
 		return nil
 	}

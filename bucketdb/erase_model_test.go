@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/base/treepath"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -314,7 +315,7 @@ func (w *eraseWorld) needed(revisions map[int64]sightings) map[stardust.Digest]b
 }
 
 func (w *eraseWorld) bytesOf(db *stardust.DB) []byte {
-	file, err := os.ReadFile(db.Replica().Path())
+	file, err := os.ReadFile(inside.Of(db).Replica().Path())
 	must(w, err)
 	return file
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -84,7 +85,7 @@ func fill(t testing.TB, db *stardust.DB) {
 // rowsOf returns all of a replica's rows.
 func rowsOf(t testing.TB, db *stardust.DB) (replica.Position, replica.Rows) {
 	t.Helper()
-	r := db.Replica()
+	r := inside.Of(db).Replica()
 	at, err := r.Position(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -220,11 +221,11 @@ func imagePath(n int64) objectstore.Path {
 // replicas, as release 812e4774 does, whose bookmarks have no revision.
 func forget(t testing.TB, db *stardust.DB, keep int) {
 	t.Helper()
-	bookmarks, err := db.Replica().Bookmarks()
+	bookmarks, err := inside.Of(db).Replica().Bookmarks()
 	for i := range bookmarks {
 		bookmarks[i].Revision = 0
 	}
-	if err := errors.Join(err, db.Replica().Pushes().SetBookmarks(bookmarks...)); err != nil {
+	if err := errors.Join(err, inside.Of(db).Replica().Pushes().SetBookmarks(bookmarks...)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := db.Forget(t.Context(), &stardust.ForgetOptions{KeepLast: keep}); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/bucketdb/internal/damage"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -36,14 +37,14 @@ func removedKeyPrefix(of bucketformat.KeyName) string {
 type keyring struct {
 	// misnumberedSlots maps the path of each slot that is stored under the wrong number to its fingerprint.
 	misnumberedSlots    map[objectstore.Path]string
-	slots               stardust.Slots
+	slots               []seal.Slot
 	removedFingerprints map[string]bool // the fingerprints of the slots whose removal is recorded
 	hasSpareCopy        map[string]bool // the fingerprints of the slots that have a spare copy
 	problems            []error         // errors for the objects that are not valid slots
 }
 
 // readKeys reads the database's key slots. It skips damaged slots, and fails only if none is left.
-func (s *EncryptedStore) readKeys(ctx context.Context) (stardust.Slots, error) {
+func (s *EncryptedStore) readKeys(ctx context.Context) ([]seal.Slot, error) {
 	ring, err := s.listKeys(ctx)
 	if err != nil {
 		return nil, err
@@ -138,7 +139,7 @@ func (s *EncryptedStore) Keys(ctx context.Context) ([]stardust.Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slots.Keys(s.key), nil
+	return inside.Functions[*stardust.DB]().DescribeSlots(slots, s.key), nil
 }
 
 // AddPassphrase adds a passphrase that opens the database in the bucket, but not any
@@ -157,7 +158,7 @@ func (s *EncryptedStore) addKey(ctx context.Context, newSlot func() (seal.Slot, 
 	if err != nil {
 		return stardust.Key{}, err
 	}
-	slots, err = slots.Add(func() (seal.Slot, error) {
+	slots, err = inside.Functions[*stardust.DB]().AddSlot(slots, func() (seal.Slot, error) {
 		slot, err := newSlot()
 		if err != nil {
 			err = &stardust.Error{Status: stardust.StatusInvalidArgument, Err: err}
@@ -172,7 +173,7 @@ func (s *EncryptedStore) addKey(ctx context.Context, newSlot func() (seal.Slot, 
 	if err == nil {
 		err = s.writeSpareKey(ctx, &added[0])
 	}
-	return added.Keys(s.key)[0], err
+	return inside.Functions[*stardust.DB]().DescribeSlots(added, s.key)[0], err
 }
 
 // RemoveKey removes the key with the given number, which requires permission to delete under keys/. Whoever had
@@ -186,7 +187,7 @@ func (s *EncryptedStore) RemoveKey(ctx context.Context, number int) error {
 	if err != nil {
 		return err
 	}
-	if _, err := slots.Remove(number); err != nil {
+	if _, err := inside.Functions[*stardust.DB]().RemoveSlot(slots, number); err != nil {
 		return err
 	}
 	slot := slots[slices.IndexFunc(slots, func(s seal.Slot) bool { return int(s.Number) == number })]
@@ -429,7 +430,7 @@ type keySync struct {
 // problem may be nil.
 func syncKeys(ctx context.Context, db *stardust.DB, store objectstore.Store, problem func(error)) (err error) {
 	encrypted, ok := store.(*EncryptedStore)
-	file := db.Sealing()
+	file := inside.Of(db).Sealing()
 	if !ok || file == nil || file.Key != encrypted.key {
 		return nil
 	}
@@ -437,7 +438,7 @@ func syncKeys(ctx context.Context, db *stardust.DB, store objectstore.Store, pro
 	if problem != nil {
 		k.onProblem = problem
 	}
-	if k.removedFingerprints, err = db.Replica().RemovedKeys(ctx); err != nil {
+	if k.removedFingerprints, err = inside.Of(db).Replica().RemovedKeys(ctx); err != nil {
 		return err
 	}
 	if k.bucketKeys, err = encrypted.listKeys(ctx); err != nil {

@@ -13,6 +13,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
@@ -154,7 +156,7 @@ func attachToBucket(ctx context.Context, inner *stardust.DB, store objectstore.S
 	if err := syncKeys(ctx, inner, store, o.Problem); err != nil {
 		db.live.bucket.ReportProblem(err) // only a warning, since writes do not depend on syncing the keys
 	}
-	inner.Replica().SetConsistent(o.Consistent)
+	inside.Of(inner).Replica().SetConsistent(o.Consistent)
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	db.stop = stop
 	db.work.Go(func() { db.live.poll(background) })
@@ -210,7 +212,7 @@ func cloneIfMissing(ctx context.Context, store objectstore.Store, path string, o
 // Sync fetches other writers' commits so far, making them visible to reads. With KeepAll it also fetches their
 // content.
 func (db *DB) Sync(ctx context.Context) error {
-	err := db.Replica().CatchUp(ctx)
+	err := inside.Of(db.DB).Replica().CatchUp(ctx)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -38,7 +39,7 @@ func TestASecondBucketTakesThePushOfASuccessor(t *testing.T) {
 		"a replay": func(t *testing.T, db *stardust.DB, first objectstore.Store) *stardust.DB {
 			night(t, mustClone(t, first), first)
 			put(t, db, "own", []byte("unpushed"))
-			path := db.Replica().Path()
+			path := inside.Of(db).Replica().Path()
 			must(t, db.Close(), errOf(Replay(t.Context(), path, first, nil)))
 			return openDB(t, path)
 		},
@@ -88,7 +89,7 @@ func TestTheAdviceOfASecondBucketWorks(t *testing.T) {
 	if !strings.Contains(fmt.Sprint(err), "--replay") {
 		t.Fatalf("the push of a diverged clone: %v", err)
 	}
-	path := diverged.Replica().Path()
+	path := inside.Of(diverged).Replica().Path()
 	must(t, diverged.Close(), errOf(Replay(t.Context(), path, second, nil)))
 	mustPush(t, openDB(t, path), second)
 	clone := mustClone(t, second)
@@ -108,7 +109,7 @@ func TestTheAdviceOfASecondBucketWorks(t *testing.T) {
 // mustReplay closes a file, replays it onto a bucket, pushes it there, and returns it.
 func mustReplay(t *testing.T, db *stardust.DB, store objectstore.Store) *stardust.DB {
 	t.Helper()
-	path := db.Replica().Path()
+	path := inside.Of(db).Replica().Path()
 	must(t, db.Close(), errOf(Replay(t.Context(), path, store, nil)))
 	db = openDB(t, path)
 	mustPush(t, db, store)
@@ -122,7 +123,7 @@ func TestARemoteWithCommitsThatAReplayRenumberedAdvisesANewPlace(t *testing.T) {
 	other := mustClone(t, first)
 	put(t, db, "own", []byte("the first bucket lacks it"))
 	mustPush(t, db, second)
-	must(t, RecordPush(db, usb.Replica().Path()), errOf(Copy(t.Context(), db, usb, nil)))
+	must(t, RecordPush(db, inside.Of(usb).Replica().Path()), errOf(Copy(t.Context(), db, usb, nil)))
 
 	for round := range 2 {
 		mustPull(t, other, first)
@@ -218,11 +219,11 @@ func TestAForgetThatCannotBeRelatedIsPushedAfterAPull(t *testing.T) {
 
 func loseBookmarks(t *testing.T, db *stardust.DB) {
 	t.Helper()
-	bookmarks, err := db.Replica().Bookmarks()
+	bookmarks, err := inside.Of(db).Replica().Bookmarks()
 	for i, b := range bookmarks {
 		bookmarks[i] = replica.Bookmark{RemoteID: b.RemoteID}
 	}
-	must(t, err, db.Replica().Pushes().SetBookmarks(bookmarks...))
+	must(t, err, inside.Of(db).Replica().Pushes().SetBookmarks(bookmarks...))
 }
 
 func TestAPushBringsBackNoRevisionThatTheBucketHasForgotten(t *testing.T) {

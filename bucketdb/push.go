@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
@@ -58,7 +60,7 @@ func (r *pushSession) push(ctx context.Context, options *PushOptions) (*Report, 
 	p.needsAudit = !p.options.skipsAudit
 	last := r.log
 	r.log = nil
-	unpin, err := r.db.Replica().Pin(ctx)
+	unpin, err := inside.Of(r.db).Replica().Pin(ctx)
 	if err != nil {
 		return p.report, err
 	}
@@ -512,14 +514,18 @@ func putSnapshot(ctx context.Context, b *bucket.Bucket, s *bucketformat.State, n
 
 // Pushes returns the last eight remotes that [RecordPush] has recorded for a file. A name of over 400 bytes may be
 // truncated. If the list is damaged, the result has a description instead of the names.
-func Pushes(db *stardust.DB) ([]string, error) { return db.Replica().Pushes().PushedRemotes() }
+func Pushes(db *stardust.DB) ([]string, error) {
+	return inside.Of(db).Replica().Pushes().PushedRemotes()
+}
 
 // RecordPush durably records in the file that it is pushed to remote, a name that should contain no
 // credential. It makes no commit. It works on a database that is open read-only, even while another process writes
 // it, provided that this process may write the file. It is safe for concurrent use.
 func RecordPush(db *stardust.DB, remote string) error {
-	return db.Replica().Pushes().AddPushedRemote(remote)
+	return inside.Of(db).Replica().Pushes().AddPushedRemote(remote)
 }
 
 // ClearPushes empties the list that [Pushes] returns.
-func ClearPushes(db *stardust.DB) error { return db.Replica().Pushes().SetPushedRemotes(nil) }
+func ClearPushes(db *stardust.DB) error {
+	return inside.Of(db).Replica().Pushes().SetPushedRemotes(nil)
+}

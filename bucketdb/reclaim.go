@@ -6,6 +6,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // maxPollsBetweenCompactions is the most polls that pass before an unfinished compaction is retried.
@@ -38,7 +39,7 @@ func (r *spaceReclaimer) afterPoll(ctx context.Context, forgot bool) error {
 	}
 	r.pollsSinceTry = 0
 	r.pollsBetweenRetries = min(max(2*r.pollsBetweenRetries, 1), maxPollsBetweenCompactions)
-	isDue, err := r.db.Replica().IsWipeDue(ctx)
+	isDue, err := inside.Of(r.db).Replica().IsWipeDue(ctx)
 	wipes := r.mustWipe || isDue || err != nil
 	report, err := r.db.Compact(tree.WithOwnWipe(ctx), &stardust.CompactOptions{Quick: !wipes})
 	if err != nil {
@@ -60,6 +61,6 @@ func wipeIfNeeded(ctx context.Context, db *stardust.DB) {
 
 // needsWipe reports whether a file may still hold bytes of purged content.
 func needsWipe(ctx context.Context, db *stardust.DB) bool {
-	pending, err := db.Replica().PendingWipe(ctx)
+	pending, err := inside.Of(db).Replica().PendingWipe(ctx)
 	return err != nil || pending.Revision != 0
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
@@ -68,7 +69,7 @@ func TestChunksThatNoPayloadListsAreNoDivergence(t *testing.T) {
 	put(t, db, "b", []byte("b"))
 	mustPush(t, db, store)
 	// The other replica had a chunk that has since been removed.
-	draft := other.Replica().NewDraft()
+	draft := inside.Of(other).Replica().NewDraft()
 	defer draft.Close()
 	if err := draft.Apply(t.Context(), replica.Position{}, replica.Position{Chunk: 2}, new(replica.Rows).Pages()); err != nil {
 		t.Fatal(err)
@@ -262,9 +263,9 @@ func TestTheLastCommonBatchIsFoundAfterForgottenOnes(t *testing.T) {
 	overwrite(12)
 	behind := mustClone(t, store)
 	forget(t, behind, 1)
-	bookmarks, err := behind.Replica().Bookmarks()
+	bookmarks, err := inside.Of(behind).Replica().Bookmarks()
 	if err == nil {
-		err = behind.Replica().SetBookmark(replica.Bookmark{RemoteID: bookmarks[0].RemoteID})
+		err = inside.Of(behind).Replica().SetBookmark(replica.Bookmark{RemoteID: bookmarks[0].RemoteID})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -289,7 +290,7 @@ func TestAReplayCarriesPayloadsThatNobodyHasForgotten(t *testing.T) {
 		if commits {
 			put(t, db, "index", []byte("a digest"))
 		}
-		path := db.Replica().Path()
+		path := inside.Of(db).Replica().Path()
 		must(t, db.Close())
 		report, err := Replay(t.Context(), path, store, nil)
 		if err != nil || !report.Superseded {
@@ -336,7 +337,7 @@ func TestAPullKeepsAPayloadWhoseRowAnotherWriterUsedAndForgot(t *testing.T) {
 				t.Errorf("%s: %v", variant, err)
 			}
 		}
-		path := behind.Replica().Path()
+		path := inside.Of(behind).Replica().Path()
 		must(t, behind.Close(), errOf(Replay(t.Context(), path, store, nil)))
 		mustHavePayload(t, openDB(t, path), "without a name")
 	}
@@ -445,7 +446,7 @@ func TestABookmarkDoesNotVouchForABucketThatWentBack(t *testing.T) {
 	}
 	mustHavePayload(t, mustClone(t, store), "without a name")
 
-	path := other.Replica().Path()
+	path := inside.Of(other).Replica().Path()
 	must(t, other.Close(), errOf(Replay(t.Context(), path, store, nil)))
 	mustPush(t, openDB(t, path), store)
 	clone := mustClone(t, store)

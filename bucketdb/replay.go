@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 	"github.com/stardustdb/stardust/objectstore"
@@ -158,8 +159,8 @@ func (r *replayer) run(ctx context.Context) error {
 		return errors.Join(err, old.Close())
 	}
 	r.isCommonExact = !diverged.isCommonRevisionInexact
-	keys := old.Sealing()
-	at, err := old.Replica().Position(ctx)
+	keys := inside.Of(old).Sealing()
+	at, err := inside.Of(old).Replica().Position(ctx)
 	if err == nil {
 		err = r.buildNewFile(ctx, old, diverged.Revision, diverged.payloads())
 	}
@@ -218,23 +219,23 @@ func (r *replayer) buildNewFile(ctx context.Context, old *stardust.DB, common in
 		err = r.replayLocalChanges(ctx, old, db, common, own)
 	}
 	if err == nil {
-		err = inheritProofs(ctx, old.Replica(), db.Replica(), common)
+		err = inheritProofs(ctx, inside.Of(old).Replica(), inside.Of(db).Replica(), common)
 	}
 	if err == nil {
-		err = recordRenumbered(ctx, old.Replica(), db.Replica(), common)
+		err = recordRenumbered(ctx, inside.Of(old).Replica(), inside.Of(db).Replica(), common)
 	}
 	if err == nil {
 		r.report.stranded = new([]string)
-		*r.report.stranded, err = strandedRemotes(old.Replica(), db.Replica(), common)
+		*r.report.stranded, err = strandedRemotes(inside.Of(old).Replica(), inside.Of(db).Replica(), common)
 	}
 	if err == nil && r.pullOptions.Keep == KeepAll { // a partial file must read from the bucket that it was made from
-		err = inheritOrigin(ctx, old.Replica(), db.Replica())
+		err = inheritOrigin(ctx, inside.Of(old).Replica(), inside.Of(db).Replica())
 	}
 	if err == nil {
-		err = inheritSettings(ctx, old.Replica(), db.Replica())
+		err = inheritSettings(ctx, inside.Of(old).Replica(), inside.Of(db).Replica())
 	}
 	if err == nil {
-		err = inheritBookmarks(old.Replica(), db.Replica(), common)
+		err = inheritBookmarks(inside.Of(old).Replica(), inside.Of(db).Replica(), common)
 		wipeIfNeeded(ctx, db) // the new file was made from both databases, so it may hold bytes that either has purged
 	}
 	return errors.Join(err, db.Close())
@@ -408,7 +409,7 @@ func (r *replayer) swapAndVerify(ctx context.Context, keys *container.Sealing, a
 	if err != nil {
 		return err
 	}
-	now, err := old.Replica().Position(ctx)
+	now, err := inside.Of(old).Replica().Position(ctx)
 	if err == nil && now != at {
 		err = fmt.Errorf("another process wrote to the file during the replay; its commits after revision %d are only in %s", at.Transaction, aside)
 	}

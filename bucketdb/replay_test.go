@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/internal/storage/digest"
 	"github.com/stardustdb/stardust/internal/testing/need"
@@ -116,7 +117,7 @@ func TestAReaderOfAReplacedFileDoesNoHarm(t *testing.T) {
 	}
 	db := openDB(t, path)
 	put(t, db, "f", []byte("later"))
-	if reader.Replica().CheckAtPath() == nil {
+	if inside.Of(reader).Replica().CheckAtPath() == nil {
 		t.Error("the reader does not notice that its file was replaced")
 	}
 	mustBeWhole(t, db)
@@ -177,7 +178,7 @@ func TestAReplayWithoutABaseKeepsWhatWasPutAfterItsOwnPurge(t *testing.T) {
 	put(t, db, "key", []byte("its successor"))
 	forget(t, db, 1)
 
-	path := db.Replica().Path()
+	path := inside.Of(db).Replica().Path()
 	must(t, db.Close())
 	report, err := Replay(t.Context(), path, store, nil)
 	if err != nil || !report.KeptBothSides || len(report.Replayed.Conflicts) > 0 {
@@ -199,12 +200,12 @@ func TestAReplayWithoutABaseKeepsWhatNoRecordCallsPurged(t *testing.T) {
 	forget(t, other, 1)
 	// The purges of release 0.6 left only this annotation.
 	unrecorded := &commit.ReplayMetadata{Annotations: map[string][]byte{catalog.AttributePurge: []byte("2")}}
-	must(t, errOf(other.Replica().CommitStamp(commit.WithReplayMetadata(t.Context(), unrecorded))))
+	must(t, errOf(inside.Of(other).Replica().CommitStamp(commit.WithReplayMetadata(t.Context(), unrecorded))))
 	mustPush(t, other, store)
 	put(t, db, "diary", []byte("a night's work"))
 	forget(t, db, 1)
 
-	path := db.Replica().Path()
+	path := inside.Of(db).Replica().Path()
 	must(t, db.Close())
 	report, err := Replay(t.Context(), path, store, nil)
 	if err != nil || !report.KeptBothSides || !slices.Contains(report.Replayed.Conflicts, replay.Conflict{Name: "/diary", Reason: replay.ReasonUnproven}) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -263,7 +264,7 @@ func (r *Replica) lockAndOpen(ctx context.Context, store objectstore.Store) erro
 	if err := r.openLocked(ctx, store); err != nil {
 		return err
 	}
-	origin, _, err := r.Replica().Origin(ctx)
+	origin, _, err := inside.Of(r.DB).Replica().Origin(ctx)
 	if err == nil && cache.stillHasLostCommits(ctx, store, bucketformat.Identity(origin.Identity).String()) {
 		r.options.Warning(ErrLostCommits)
 	}
@@ -309,7 +310,7 @@ var errCacheReplaced = &stardust.Error{
 // file already matched the log, refresh returns the log and its head. The file may still lag afterwards, while
 // another process writes to it.
 func (r *Replica) refresh(ctx context.Context, store objectstore.Store, report *Report) (*batchlog.Log, *batchlog.Batch, error) {
-	before, errBefore := r.Replica().Position(ctx)
+	before, errBefore := inside.Of(r.DB).Replica().Position(ctx)
 	b, err := bucket.Open(ctx, store)
 	if err := cmp.Or(errBefore, err); err != nil {
 		return nil, nil, err
@@ -328,7 +329,7 @@ func (r *Replica) refresh(ctx context.Context, store objectstore.Store, report *
 	if err == nil && !r.Owns(file) {
 		err = r.switchToNewReplica(ctx, other, b)
 	}
-	now, errNow := r.Replica().Position(ctx)
+	now, errNow := inside.Of(r.DB).Replica().Position(ctx)
 	err = errors.Join(err, errNow, other.Close())
 	if now != before {
 		report.Batches, report.Transactions, report.Revision = 1, now.Transaction-before.Transaction, now.Transaction
@@ -346,7 +347,7 @@ func (r *Replica) switchToNewReplica(ctx context.Context, other *Replica, b *buc
 	if relation.Order != lineage.Behind || other.Path != r.Path {
 		return errCacheReplaced
 	}
-	if err := r.Replica().Reopen(ctx); err != nil {
+	if err := inside.Of(r.DB).Replica().Reopen(ctx); err != nil {
 		return err
 	}
 	return r.startFetcher(ctx)

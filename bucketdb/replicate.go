@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/silence"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -149,7 +150,7 @@ func (r *replication) serve(ctx context.Context, db *stardust.DB, service func(c
 	var collecting sync.Once
 	var refused error
 	fence := sync.OnceFunc(func() {
-		isRefusing := db.Replica().Fence()
+		isRefusing := inside.Of(db).Replica().Fence()
 		work.Go(func() {
 			refused = awaitRefusedCommit(following, isRefusing)
 			stopService(refused)
@@ -394,7 +395,7 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 		return err
 	}
 	defer func() { err = cmp.Or(err, h.close()) }()
-	if err := h.file.Replica().SetGuestsConsistent(ctx, r.options.Consistent); err != nil {
+	if err := inside.Of(h.file).Replica().SetGuestsConsistent(ctx, r.options.Consistent); err != nil {
 		return err
 	}
 	if start.Offline == nil {
@@ -402,7 +403,7 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 			return err
 		}
 	}
-	dismiss, err := h.file.Replica().AcceptGuests()
+	dismiss, err := inside.Of(h.file).Replica().AcceptGuests()
 	if err != nil {
 		return err
 	}
@@ -418,7 +419,7 @@ func (r *replication) runLive(ctx context.Context, service func(context.Context)
 
 // attach syncs the file and the bucket, and sends the file's commits there from now on.
 func (h *liveReplication) attach(ctx context.Context) error {
-	kept, err := lazy.KeepOf(ctx, h.file.Replica())
+	kept, err := lazy.KeepOf(ctx, inside.Of(h.file).Replica())
 	if err != nil {
 		return err
 	}
@@ -437,10 +438,10 @@ func (h *liveReplication) attach(ctx context.Context) error {
 	}
 	h.closeStore = end
 	h.db.Store(db)
-	if h.file.Replica().IsLive() {
+	if inside.Of(h.file).Replica().IsLive() {
 		return nil
 	}
-	return h.file.Replica().MakeLive(ctx)
+	return inside.Of(h.file).Replica().MakeLive(ctx)
 }
 
 // serve runs the service, and cancels its context if the file can never accept a write again.
@@ -499,10 +500,10 @@ func (h *liveReplication) reportStatusLoop(ctx context.Context) error {
 	follow := &h.options.Follow
 	answered, polls := follow.Now(), int64(0)
 	return h.poller().run(ctx, func(ctx context.Context) (pollResult, error) {
-		if err := h.file.Replica().CheckAtPath(); err != nil {
+		if err := inside.Of(h.file).Replica().CheckAtPath(); err != nil {
 			return pollFailed, err
 		}
-		at, _ := h.file.Replica().Position(ctx) // the live database's own polls report any error
+		at, _ := inside.Of(h.file).Replica().Position(ctx) // the live database's own polls report any error
 		status := Status{Pushed: at.Transaction, Local: at.Transaction}
 		db := h.db.Load()
 		if db != nil {

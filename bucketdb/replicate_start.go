@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/newfile"
 	"github.com/stardustdb/stardust/internal/base/system"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/objectstore"
 )
@@ -93,12 +94,12 @@ func (r *replication) restoreOrUpdate(ctx context.Context, start *Start) error {
 	if err != nil {
 		return err
 	}
-	blank, errBlank := db.Replica().IsBlank(ctx)
-	keep, errKeep := lazy.KeepOf(ctx, db.Replica())
+	blank, errBlank := inside.Of(db).Replica().IsBlank(ctx)
+	keep, errKeep := lazy.KeepOf(ctx, inside.Of(db).Replica())
 	if err := cmp.Or(errBlank, errKeep); err != nil {
 		return errors.Join(err, db.Close())
 	}
-	live := db.Replica().IsLive()
+	live := inside.Of(db).Replica().IsLive()
 	blank = blank && !live
 	unfilled := !r.options.Live && (live || keep == lazy.KeepUnfilled)
 	unwiped := !live && needsWipe(ctx, db) // a live file is wiped later, while the service runs
@@ -370,8 +371,8 @@ func (r *replication) discardBlankFile(ctx context.Context) error {
 	}
 	blank := false
 	if db, err := r.openAt(aside, true); err == nil {
-		blank, _ = db.Replica().IsBlank(ctx) // on an error, the file is kept
-		_ = db.Close()                       // nothing was written
+		blank, _ = inside.Of(db).Replica().IsBlank(ctx) // on an error, the file is kept
+		_ = db.Close()                                  // nothing was written
 	}
 	if held || !blank {
 		r.reportProblem(fmt.Errorf("a process opened %s before it was restored, and made the file that is now %s; "+

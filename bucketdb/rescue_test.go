@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/rescue"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/need"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 	"github.com/stardustdb/stardust/objectstore"
@@ -483,13 +484,13 @@ func (w *rescueWorld) untraceable(host int) map[int64]bool {
 	jobs := make(map[int64]bool)
 	clone := mustClone(w.T, w.store)
 	defer clone.Close()
-	gaps, err := clone.Replica().Gaps(w.Context())
+	gaps, err := inside.Of(clone).Replica().Gaps(w.Context())
 	must(w, err)
 	for _, dir := range w.caches[host].replicaDirs() {
 		s, err := compareCachedReplica(w.Context(), w.store, dir)
 		must(w, err, withPartialReplica(w.Context(), w.store, replicaPathIn(dir), func(db *stardust.DB) error {
 			for t, err := range db.Transactions(s.commonRevision + 1) {
-				annotation, errAnnotation := db.Replica().Annotation(w.Context(), tree.AttributeRescuing, t.ID)
+				annotation, errAnnotation := inside.Of(db).Replica().Annotation(w.Context(), tree.AttributeRescuing, t.ID)
 				must(w, err, errAnnotation)
 				if annotation.Revision == t.ID || s.isCommonRevisionInexact && gaps.Has(t.ID) {
 					jobs[int64(t.Time.Sub(rescueEpoch)/time.Minute)] = true

@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucketformat"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 	"github.com/stardustdb/stardust/objectstore/memory"
 )
@@ -197,7 +198,7 @@ func TestNoReplayRepeatsACommitWhoseBatchIsTrimmed(t *testing.T) {
 	mustPush(t, other, s.store)
 	mustPull(t, s.db, s.store)
 	s.run(4)
-	err := other.Replica().Pushes().SetBookmarks()
+	err := inside.Of(other).Replica().Pushes().SetBookmarks()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +211,7 @@ func TestNoReplayRepeatsACommitWhoseBatchIsTrimmed(t *testing.T) {
 		t.Errorf("the advice: %v", err)
 	}
 	put(t, other, "own", []byte("never pushed"))
-	path := other.Replica().Path()
+	path := inside.Of(other).Replica().Path()
 	must(t, other.Close())
 	report, err := Replay(t.Context(), path, s.store, nil)
 	if err != nil || report.Superseded {

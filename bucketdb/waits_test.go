@@ -24,6 +24,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/resend"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/silence"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/testing/access"
 	"github.com/stardustdb/stardust/internal/testing/kit"
@@ -428,7 +429,7 @@ func leaveContent(c *cluster) stallingMachine {
 
 func mustKeep(t *testing.T, db *stardust.DB, want lazy.Keep) {
 	t.Helper()
-	got, err := lazy.KeepOf(t.Context(), db.Replica())
+	got, err := lazy.KeepOf(t.Context(), inside.Of(db).Replica())
 	if err != nil || got != want {
 		t.Errorf("the file keeps %d, want %d: %v", got, want, err)
 	}
@@ -445,7 +446,7 @@ func TestAReadAfterAGCLoadsNoState(t *testing.T) {
 				kit.Must(t, errOf(other.Erase(t.Context(), "gone", nil)), m.Sync(t.Context()))
 				m.stop() // the polls end, so that only Sync applies batches
 				m.work.Wait()
-				m.Replica().SetConsistent(false)
+				inside.Of(m).Replica().SetConsistent(false)
 				kit.Must(t, errOf(GC(t.Context(), c.network(s3Trip), &GCOptions{Grace: -1})))
 				if hasApplied {
 					kit.Must(t, m.Sync(t.Context()))

@@ -26,7 +26,7 @@ import (
 // It returns StatusConflict with CodeNameTaken if the path or the tag exists, StatusInvalidArgument for a file or an
 // invalid tag, and the errors of [Copy]. It then leaves no copy, unless it cannot write at all. It is safe for concurrent use.
 func Branch(ctx context.Context, db *stardust.DB, from, to, tag string) (revision int64, _ error) {
-	if err := db.Replica().BeforeDecision(ctx); err != nil {
+	if err := inside.Of(db).Replica().BeforeDecision(ctx); err != nil {
 		return 0, err
 	}
 	unpin, err := db.PinHistory(ctx) // until the tag keeps the revision
@@ -64,10 +64,10 @@ func branchWithNamedTag(ctx context.Context, db *stardust.DB, source stardust.Tr
 	top, err := copyAtomically(ctx, db, source, from, to, func(*stardust.Batch) error { return nil })
 	if err == nil {
 		// A copy without its tag is of no use, even when the caller has gone. The commit to undo is that of the copy.
-		last, stop := db.Outlast(commit.WithTracker(ctx, nil))
+		last, stop := inside.Of(db).Outlast(commit.WithTracker(ctx, nil))
 		defer stop()
 		tag.Branch, tag.Revision, tag.Target.Since = top.Entity, top.Revision, top.Revision
-		err = db.StoreTag(last, tag, false)
+		err = inside.Of(db).StoreTag(last, tag, false)
 	}
 	if err != nil {
 		return 0, removeCopy(ctx, db, top, err)
@@ -80,7 +80,7 @@ func removeCopy(ctx context.Context, db *stardust.DB, top stardust.Record, failu
 	if top.Entity == 0 {
 		return failure
 	}
-	last, stop := db.Outlast(commit.WithTracker(ctx, nil))
+	last, stop := inside.Of(db).Outlast(commit.WithTracker(ctx, nil))
 	defer stop()
 	return errors.Join(failure, db.Tree().WithContext(last).RemoveAll(top.Entity))
 }
@@ -99,7 +99,7 @@ func BranchInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch, 
 	if err != nil {
 		return err
 	}
-	isEdited, err := batch.RequireUnchangedTree(from)
+	isEdited, err := inside.Of(batch).RequireUnchangedTree(from)
 	if err == nil {
 		err = CopyInBatch(batch, nil, from, to, &CopyOptions{Parents: true})
 	}
@@ -121,7 +121,7 @@ func BranchInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch, 
 
 // newTag checks the arguments of a branch, and returns its tag. The caller fills in the branch's entity.
 func (g *branchGraph) newTag(in copyTarget, from, to, name string) (tree.Tag, error) {
-	now := g.db.Now().UTC()
+	now := inside.Of(g.db).Now().UTC()
 	tag := tree.Tag{Name: cmp.Or(name, "branch-"+strings.ToLower(rand.Text()[:8])), Revision: tree.ThisCommit, Time: now}
 	if err := tree.CheckTag(tag.Name); err != nil {
 		return tag, invalidArgumentError("%v", err)
@@ -183,7 +183,7 @@ func temporaryPathBeside(branch string) string {
 // checkTagIsUnaltered refuses a name that is a tag, if a replay has changed what the source of a merge has there.
 // tagged is the tree that the name stands for.
 func checkTagIsUnaltered(db *stardust.DB, name string, tagged stardust.Tree, source string) error {
-	tags, err := db.StoredTags()
+	tags, err := inside.Of(db).StoredTags()
 	i := slices.IndexFunc(tags, func(t tree.Tag) bool { return t.Name == strings.TrimSpace(name) })
 	if err != nil || i < 0 {
 		return err

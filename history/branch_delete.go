@@ -89,7 +89,7 @@ func (g *branchGraph) discard(at string, options *DeleteBranchOptions, vacate fu
 
 // checkMerged refuses a branch with unmerged changes. It makes the batch conflict with later changes of the branch.
 func (g *branchGraph) checkMerged(at string, directory int64) error {
-	isEdited, err := g.batch.RequireUnchangedTree(at)
+	isEdited, err := inside.Of(g.batch).RequireUnchangedTree(at)
 	if isEdited {
 		return conflictError(CodeUnmerged, "the transaction has edited the branch %q; force its removal", at)
 	}

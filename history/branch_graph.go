@@ -220,7 +220,7 @@ func (g *branchGraph) set(tag tree.Tag) {
 			g.edit(commit.TagEdit{Name: earlier.Name, New: &earlier})
 		}
 	}
-	tag.Time, tag.IsAmended = g.db.Now().UTC(), false
+	tag.Time, tag.IsAmended = inside.Of(g.db).Now().UTC(), false
 	g.edit(commit.TagEdit{Name: tag.Name, New: &tag})
 }
 

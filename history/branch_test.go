@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/need"
 )
@@ -141,9 +142,9 @@ func (s *story) merge(source, target string, options []string) (err error) {
 // actAsOldRelease stores a tag without its record, or copies some files in an unmarked batch that has read the target.
 func (s *story) actAsOldRelease(words []string) error {
 	if words[0] == "old-tag" {
-		tags, err := s.db.StoredTags()
+		tags, err := inside.Of(s.db).StoredTags()
 		tag := tags[slices.IndexFunc(tags, func(t tree.Tag) bool { return t.Name == words[1] })]
-		return errors.Join(err, s.db.StoreTag(s.Context(), tree.Tag{Name: tag.Name, Revision: tag.Revision, Branch: tag.Branch}, true))
+		return errors.Join(err, inside.Of(s.db).StoreTag(s.Context(), tree.Tag{Name: tag.Name, Revision: tag.Revision, Branch: tag.Branch}, true))
 	}
 	_, err := s.db.Tree().Transact(func(b *stardust.Batch) error {
 		_, err := b.Stat(words[2])
@@ -335,7 +336,7 @@ func TestAbandonedTagsDoNotPileUp(t *testing.T) {
 	for range 3 {
 		s.tell(worked + "rm try; put x 1; rm x; forget")
 	}
-	stored, err := s.db.StoredTags()
+	stored, err := inside.Of(s.db).StoredTags()
 	if len(stored) != 1 || err != nil {
 		t.Errorf("%d tags are stored: %v", len(stored), err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // CopyOptions are the options of [Copy]. A nil pointer means the zero value.
@@ -76,7 +77,7 @@ type Pair struct{ From, To string }
 // CopyAll is [Copy] of several paths, which share commits. No copy may lie within
 // another. The report's Top is the first copy.
 func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs []Pair, options *CopyOptions) (*CopyReport, error) {
-	if err := db.Replica().BeforeDecision(ctx); err != nil {
+	if err := inside.Of(db).Replica().BeforeDecision(ctx); err != nil {
 		return new(CopyReport), err
 	}
 	var o CopyOptions
@@ -94,7 +95,7 @@ func CopyAll(ctx context.Context, db *stardust.DB, source stardust.Tree, pairs [
 		return new(CopyReport), err
 	}
 	defer unpin()
-	now, unpinNow, err := db.Tree().WithContext(ctx).PinLocal()
+	now, unpinNow, err := inside.Of(db.Tree().WithContext(ctx)).PinLocal()
 	if err != nil {
 		return new(CopyReport), err
 	}
@@ -193,7 +194,7 @@ func runCopies(ctx context.Context, db *stardust.DB, now stardust.Tree, jobs []c
 	})
 	if err != nil && !options.Merge && len(c.made) > 0 {
 		// Part of a copy is of no use, even when the caller has gone.
-		last, stop := db.Outlast(ctx)
+		last, stop := inside.Of(db).Outlast(ctx)
 		defer stop()
 		err = errors.Join(err, db.Tree().WithContext(last).RemoveAll(c.made...))
 	}

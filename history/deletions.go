@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/history/follow"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Deletion is a file or directory that was removed, and whose name is still free.
@@ -130,7 +131,7 @@ func DeletionOf(db *stardust.DB, tree stardust.Tree, path string) (Deletion, err
 // It returns StatusNotFound, and restores nothing, if a path never existed or was moved away. Its
 // other errors are those of [Copy] with Merge. It is safe for concurrent use.
 func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope Scope) (*CopyReport, error) {
-	if err := db.Replica().BeforeDecision(ctx); err != nil {
+	if err := inside.Of(db).Replica().BeforeDecision(ctx); err != nil {
 		return new(CopyReport), err
 	}
 	unpin, err := db.PinHistory(ctx)
@@ -165,7 +166,7 @@ func RestoreDeleted(ctx context.Context, db *stardust.DB, paths []string, scope 
 		}
 		jobs = append(jobs, copyJob{to: path, isAtSourcePath: r.Path == r.From, originals: scope.removedNodes(ctx, db, r)})
 	}
-	now, unpinNow, err := db.Tree().WithContext(ctx).PinLocal()
+	now, unpinNow, err := inside.Of(db.Tree().WithContext(ctx)).PinLocal()
 	if err != nil {
 		return new(CopyReport), err
 	}

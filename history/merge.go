@@ -108,7 +108,7 @@ func MergeInBatch(ctx context.Context, db *stardust.DB, batch *stardust.Batch, s
 		return Merged{}, err
 	}
 	defer m.unpin()
-	err = db.Replica().BeforeDecision(ctx)
+	err = inside.Of(db).Replica().BeforeDecision(ctx)
 	if err == nil {
 		err = m.addTo(ctx, db, batch)
 	}
@@ -124,7 +124,7 @@ func readSourceIn(batch *stardust.Batch, source string) error {
 	if err := checkDirectory(batchTarget{batch}, source, "the source"); err != nil {
 		return err
 	}
-	isEdited, err := batch.RequireUnchangedTree(source)
+	isEdited, err := inside.Of(batch).RequireUnchangedTree(source)
 	if isEdited {
 		return invalidArgumentError("the transaction has edited the source %q, and only committed changes can be merged; commit first, or edit the target", source)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/parse"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Latest names the newest revision.
@@ -178,7 +179,7 @@ func revisionBeforeLastRun(ctx context.Context, db *stardust.DB, path string) (i
 		}
 		run := runID(&c.Transaction)
 		switch {
-		case c.Changes.Total == 0, c.Transaction.Burst().IsBookkeeping:
+		case c.Changes.Total == 0, inside.Of(db).Burst(&c.Transaction).IsBookkeeping:
 			continue
 		case first == 0:
 			lastRun = run

@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // The log by whole runs.
@@ -75,7 +76,7 @@ func (r runIndex) revisionsOfRun(revision int64) []int64 {
 func runID(t *stardust.Transaction) string {
 	run := t.Run()
 	if run == nil {
-		return t.Burst().ID
+		return inside.Functions[*stardust.DB]().Burst(t).ID
 	}
 	return run.ID
 }
@@ -182,7 +183,7 @@ func (l *runLog) addTags(ctx context.Context, e *RunEntry) error {
 // transactionsBetween yields the transactions after one revision, up to and including another.
 func transactionsBetween(db *stardust.DB, after, last int64) iter.Seq2[stardust.Transaction, error] {
 	return func(yield func(stardust.Transaction, error) bool) {
-		for t, err := range db.LocalTransactions(after + 1) {
+		for t, err := range inside.Of(db).LocalTransactions(after + 1) {
 			if t.ID > last || !yield(t, err) || t.ID == last {
 				return
 			}
@@ -241,7 +242,7 @@ func contextForUndo(ctx context.Context, db *stardust.DB, before, revision int64
 		return ctx, err
 	}
 	paths := slices.DeleteFunc(undone.Destinations, func(path string) bool { return !isWithin(path, o.Scope.Path+"/"+o.Path) })
-	for t, err := range db.LocalTransactions(before + 1) {
+	for t, err := range inside.Of(db).LocalTransactions(before + 1) {
 		if err != nil {
 			return ctx, err
 		}

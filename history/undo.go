@@ -66,7 +66,7 @@ func Undo(ctx context.Context, db *stardust.DB, revision int64, options *UndoOpt
 // It is safe for concurrent use.
 func TakeBack(ctx context.Context, db *stardust.DB, revision int64, options *UndoOptions) (Outcome, error) {
 	o := cmp.Or(options, new(UndoOptions))
-	if err := db.Replica().BeforeDecision(ctx); err != nil {
+	if err := inside.Of(db).Replica().BeforeDecision(ctx); err != nil {
 		return Outcome{}, err
 	}
 	unpin, err := db.PinHistory(ctx)
@@ -97,7 +97,7 @@ func TakeBack(ctx context.Context, db *stardust.DB, revision int64, options *Und
 // plan returns the steps that undo the commit in the file's latest state, and the edit of the tags that must follow
 // them, or nil.
 func (c *undoneCommit) plan(ctx context.Context, db *stardust.DB, o *UndoOptions) ([]*nodeStep, edit, error) {
-	now, unpin, err := db.Tree().WithContext(ctx).PinLocal()
+	now, unpin, err := inside.Of(db.Tree().WithContext(ctx)).PinLocal()
 	defer unpin()
 	if err != nil {
 		return nil, nil, err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // undoneCommit is what an undo takes back: one commit, or all commits of a run as if they were one.
@@ -135,7 +136,7 @@ func (u *undoneCommit) joinCommits(db *stardust.DB, run []int64) (joined stardus
 		}
 		isOwn[t.ID] = true
 		joined.Facts = append(joined.Facts, t.Facts...)
-		isBookkeeping := t.Burst().IsBookkeeping
+		isBookkeeping := inside.Of(db).Burst(&t).IsBookkeeping
 		for _, fact := range t.Facts {
 			isOnlyBookkeeping, isKnown := u.bookkeeping[fact.Entity]
 			u.bookkeeping[fact.Entity] = isBookkeeping && (isOnlyBookkeeping || !isKnown)

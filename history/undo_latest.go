@@ -9,6 +9,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // CheckUndoName refuses, with StatusInvalidArgument, a name that is neither a revision's number nor [Latest]. A tag or
@@ -42,7 +43,7 @@ func ResolveUndo(ctx context.Context, db *stardust.DB, name, path string) (int64
 
 // ChangeBefore is [ResolveUndo] of [Latest] among the entries that end before a revision, or among all for zero.
 func ChangeBefore(ctx context.Context, db *stardust.DB, before int64, path string) (revision int64, _ error) {
-	if err := db.Replica().BeforeDecision(ctx); err != nil {
+	if err := inside.Of(db).Replica().BeforeDecision(ctx); err != nil {
 		return 0, err
 	}
 	err := db.ReadHistory(ctx, func() error {
@@ -64,7 +65,7 @@ func ChangeBefore(ctx context.Context, db *stardust.DB, before int64, path strin
 // hasLastingWork reports whether an entry with changes at or beneath a path has left any, other than the bookkeeping of a
 // mount. Only a burst on a mount can have none, since a command does not take back its own changes.
 func hasLastingWork(ctx context.Context, db *stardust.DB, entry *RunEntry, path string) (bool, error) {
-	burst := entry.Transaction.Burst()
+	burst := inside.Of(db).Burst(&entry.Transaction)
 	switch {
 	case burst.ID == "":
 		return true, nil

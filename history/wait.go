@@ -11,6 +11,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/clock"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 const (
@@ -104,7 +105,7 @@ func Wait(ctx context.Context, db *stardust.DB, after int64, timeout time.Durati
 // awaitCommit returns when the file has a commit after a revision, or ctx ends.
 func awaitCommit(ctx context.Context, db *stardust.DB, after int64) {
 	for clock.Sleep(ctx, waitPoll) == nil {
-		if db.Replica().MayHaveCommitsAfter(ctx, after) {
+		if inside.Of(db).Replica().MayHaveCommitsAfter(ctx, after) {
 			return
 		}
 	}

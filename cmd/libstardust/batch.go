@@ -13,6 +13,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	queue "github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
@@ -34,7 +35,7 @@ type batch struct {
 
 func newBatch(ctx context.Context, of *database, edits *stardust.Batch) *batch {
 	if of.background {
-		edits.DeferCleanup()
+		inside.Of(edits).DeferCleanup()
 	}
 	return &batch{edits: edits, database: of, ctx: ctx, disown: func() {}, unfinished: make(map[string]int)}
 }
@@ -118,7 +119,7 @@ func (b *batch) editResult(err error) C.stardust_result {
 	defer b.mu.Unlock()
 	b.err = cmp.Or(b.err, b.edits.Err(), err) // a failed read may have ended the batch earlier
 	b.disown()
-	b.edits.Fail()
+	inside.Of(b.edits).Fail()
 	return editErrorResult(b.err)
 }
 
@@ -286,7 +287,7 @@ func stardust_batch_commit(handle C.stardust_batch, revision *C.int64_t) C.stard
 		return fail(err)
 	}
 	if b.database.skipsJobIfFree && b.checkComplete() == nil {
-		result, isFree, err := b.edits.CommitIfFree()
+		result, isFree, err := inside.Of(b.edits).CommitIfFree()
 		if isFree {
 			return revisionResult(result.Revision, err)
 		}
@@ -344,7 +345,7 @@ func stardust_db_batch_exclusive(handle C.stardust_db, cancel C.stardust_cancel,
 	tree := d.db.Tree().WithContext(ctx)
 	var edits *stardust.Batch
 	if d.skipsJobIfFree {
-		edits = tree.ExclusiveBatchIfFree()
+		edits = inside.Of(tree).ExclusiveBatchIfFree()
 	}
 	return d.beginBatch(into, edits == nil, func() (*batch, error) {
 		if edits == nil {

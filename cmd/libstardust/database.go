@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
 	"github.com/stardustdb/stardust/internal/base/logqueue"
 	queue "github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
@@ -359,14 +360,14 @@ func stardust_db_catch_up(handle C.stardust_db) C.stardust_result {
 	if err != nil {
 		return fail(err)
 	}
-	return d.run(func() C.stardust_result { return fail(d.db.Replica().BeforeUpdate(d.ctx)) })
+	return d.run(func() C.stardust_result { return fail(inside.Of(d.db).Replica().BeforeUpdate(d.ctx)) })
 }
 
 //export stardust_db_hurry
 func stardust_db_hurry(handle C.stardust_db) C.stardust_status {
 	d, err := databaseOf(handle)
 	if err == nil {
-		d.db.Hurry()
+		inside.Of(d.db).Hurry()
 	}
 	return statusOf(err)
 }
@@ -380,7 +381,7 @@ func stardust_db_leave(handle C.stardust_db) C.stardust_status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stopLeaving == nil && !d.closed.Load() {
-		d.stopLeaving = d.db.Leaving()
+		d.stopLeaving = inside.Of(d.db).Leaving()
 	}
 	return C.STARDUST_OK
 }

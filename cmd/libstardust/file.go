@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/libstardust/internal/appends"
 	"github.com/stardustdb/stardust/internal/base/spool"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 //export stardust_db_open_file
@@ -168,7 +169,7 @@ func libstardust_db_write_file_if_free(handle C.stardust_db, path *C.stardust_co
 	if err != nil {
 		return fail(err)
 	}
-	written, isFree, err := p.tree().WriteFileIfFree(p.path, source, options)
+	written, isFree, err := inside.Of(p.tree()).WriteFileIfFree(p.path, source, options)
 	*into = C.stardust_node{}
 	if isFree && err == nil {
 		setNode(into, &written, time.Time{})

@@ -84,6 +84,7 @@ struct symbol_change {
 
 /* For dl_iterate_phdr, which stops at the object that has the symbol. */
 static int change_symbol(object *loaded, size_t size, void *data) {
+    (void)size;
 	const struct symbol_change *change = data;
 	return store(loaded, &change->symbol->st_value, change->address - loaded->dlpi_addr);
 }
@@ -115,6 +116,7 @@ static void rebind_table(const object *loaded, Elf64_Sxword address_tag, Elf64_S
 
 /* For dl_iterate_phdr, which goes through all objects. */
 static int rebind_object(object *loaded, size_t size, void *change) {
+    (void)size;
 	size_t without_symbol = dynamic_value(loaded, DT_RELACOUNT); /* these come first, and may be millions */
 	rebind_table(loaded, DT_RELA, DT_RELASZ, without_symbol, change);
 	rebind_table(loaded, DT_JMPREL, DT_PLTRELSZ, 0, change);

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // snapshot is a view of a database at a revision, which is not forgotten while the handle lives.
@@ -63,14 +64,14 @@ func stardust_db_as_of_name(handle C.stardust_db, name *C.stardust_const_char, i
 }
 
 func snapshotByName(ctx context.Context, db *stardust.DB, name string) (s *stardust.Snapshot, err error) {
-	err = db.Replica().BeforeDecision(ctx) // another machine may have made the named tag or revision
+	err = inside.Of(db).Replica().BeforeDecision(ctx) // another machine may have made the named tag or revision
 	if ctx.Err() != nil {
 		return nil, newError(stardust.StatusCanceled, "the wait for the bucket was canceled")
 	}
 	if err != nil {
 		return nil, err
 	}
-	if name == history.Latest && db.Replica().IsLive() {
+	if name == history.Latest && inside.Of(db).Replica().IsLive() {
 		return latestLocalSnapshot(ctx, db)
 	}
 	err = db.ReadHistory(ctx, func() error {

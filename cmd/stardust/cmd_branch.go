@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
@@ -116,7 +118,7 @@ func (b *branchFlags) list(ctx context.Context, e *env, s *open.Session) error {
 			err = errors.Join(err, e.PrintJSON(branch))
 			continue
 		}
-		age := describeAge(s.DB.Now().Sub(branch.Created))
+		age := describeAge(inside.Of(s.DB).Now().Sub(branch.Created))
 		e.Printf("%-24s %-16s %s\n", e.Name(branch.Path), age, ui.Plural(int64(branch.Unmerged), "unmerged change", "unmerged changes"))
 	}
 	return err

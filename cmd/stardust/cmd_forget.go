@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
@@ -385,7 +387,7 @@ func (h *logFlags) printForgets(ctx context.Context, e *env, db *stardust.DB, fi
 	if err != nil || !isBucket {
 		return err
 	}
-	position, err := db.Replica().Position(ctx)
+	position, err := inside.Of(db).Replica().Position(ctx)
 	if err != nil || position.Forgets == 0 {
 		return err
 	}

@@ -16,6 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
@@ -413,7 +415,7 @@ func s3Handler(e *env, databases map[string]*stardust.DB, f *databaseServeFlags,
 		if databases[bucket] == nil {
 			return nil
 		}
-		return databases[bucket].Replica().BeforeDecision(ctx)
+		return inside.Of(databases[bucket]).Replica().BeforeDecision(ctx)
 	}
 	for name, db := range databases {
 		if !s3.ValidBucketName(name) {

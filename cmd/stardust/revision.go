@@ -14,6 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
@@ -204,7 +206,7 @@ func (r *revisionFlag) warnIfIncomplete(db *stardust.DB, number int64, t *ui.Ter
 // warnRescued warns if a revision was lost and a repair has brought it back, unless the command
 // reads only paths that the revision's run wrote.
 func (r *revisionFlag) warnRescued(db *stardust.DB, number int64, say func(string, ...any)) {
-	annotation, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescuing, number) // the command's own reads report damage
+	annotation, _ := inside.Of(db).Replica().Annotation(context.Background(), tree.AttributeRescuing, number) // the command's own reads report damage
 	if annotation.Value == nil {
 		return
 	}
@@ -268,7 +270,7 @@ func revisionTimestamp(s *open.Session, revision int64, committed time.Time) str
 // warnOfMissedRevision says if a time has selected a revision that was committed while an earlier one was lost, and so lacks
 // its files. It ignores damage, which the command's own reads report.
 func (r *revisionFlag) warnOfMissedRevision(db *stardust.DB, number int64, say func(string, ...any)) {
-	repairs, _ := db.Replica().Annotation(context.Background(), tree.AttributeRescued, math.MaxInt64)
+	repairs, _ := inside.Of(db).Replica().Annotation(context.Background(), tree.AttributeRescued, math.MaxInt64)
 	if !r.set || repairs.Value == nil {
 		return
 	}
@@ -337,7 +339,7 @@ func wroteTo(db *stardust.DB, t *stardust.Transaction, path string) bool {
 func isLostCommitSuperseded(db *stardust.DB, lost *stardust.Transaction, number int64) bool {
 	destinations := destinationsOf(lost)
 	for _, name := range (&tree.RunInfo{Destinations: destinations}).Attributes() {
-		annotation, _ := db.Replica().Annotation(context.Background(), name, number)
+		annotation, _ := inside.Of(db).Replica().Annotation(context.Background(), name, number)
 		runInfo, _ := tree.ParseRunInfo(annotation.Value)
 		when, _ := db.RevisionTime(annotation.Revision)
 		if !runInfo.Finished || runInfo.Adds || !when.After(lost.Time) {

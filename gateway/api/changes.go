@@ -12,6 +12,8 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/history"
@@ -93,7 +95,7 @@ func (h *Handler) streamChanges(w http.ResponseWriter, r *http.Request, next int
 				_, _ = fmt.Fprint(w, ": history changed\n\n") // if this fails, the next flush reports it
 			}
 			known = stamp
-			if !h.db.Replica().MayHaveCommitsAfter(r.Context(), next-1) {
+			if !inside.Of(h.db).Replica().MayHaveCommitsAfter(r.Context(), next-1) {
 				continue
 			}
 			var broken error
@@ -114,7 +116,7 @@ type historyStamp struct {
 // updateHistoryStamp updates a stream's record of the tags and forgets. It reads the tags only after a
 // commit, since that may ask a bucket.
 func (h *Handler) updateHistoryStamp(ctx context.Context, stamp historyStamp) historyStamp {
-	position, _ := h.db.Replica().Position(ctx) // sendChanges reports errors
+	position, _ := inside.Of(h.db).Replica().Position(ctx) // sendChanges reports errors
 	if position.Transaction != stamp.revision && !grant.From(ctx).Bounded() {
 		tags, _ := h.db.Tags()
 		stamp.tags = strings.Trim(fmt.Sprint(tags), "[]")

@@ -19,6 +19,8 @@ import (
 	"github.com/tus/tusd/v2/pkg/memorylocker"
 	"golang.org/x/exp/slog" // which tusd asks for
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/staging"
@@ -50,7 +52,7 @@ func (h *Handler) addUploadRoutes() {
 	}
 	options := &staging.Options{Keep: h.options.KeepUploads, Logger: h.options.Logger}
 	if h.db != nil { // a handler without a database still describes its routes
-		options.Cipher = h.db.Sealing().TempFileCipher()
+		options.Cipher = inside.Of(h.db).Sealing().TempFileCipher()
 	}
 	area, err := staging.Open(h.options.Uploads, options)
 	if err == nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -269,7 +270,7 @@ func (s *Store) SetTags(ctx context.Context, path objectstore.Path, tags map[str
 	}
 	err = checkKeys(ctx, path)
 	if err == nil {
-		err = s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
+		err = inside.Of(s.db).RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
 			version, err = s.setTags(ctx, path, tags)
 			return isStaleRevision(err), err
 		})

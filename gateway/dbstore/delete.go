@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/history"
 	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -59,7 +60,7 @@ func (s *Store) removeLocally(ctx context.Context, path objectstore.Path, etag s
 		return 0, err
 	}
 	var entity int64
-	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
+	err := inside.Of(s.db).RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
 		entity, err = s.removeOnce(ctx, path, etag)
 		return isStaleRevision(err), err
 	})
@@ -200,7 +201,7 @@ func (s *Store) prepareVersionDeletion(ctx context.Context, path objectstore.Pat
 		return nil, fmt.Errorf("%w: %.64q is no version id", objectstore.ErrNotFound, ids[i])
 	}
 	var going []stardust.Record
-	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
+	err := inside.Of(s.db).RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
 		going, err = s.tryVersionDeletion(ctx, path, ids)
 		return isStaleRevision(err) || errors.Is(withStoreSentinel(err), objectstore.ErrAlreadyExists), err
 	})

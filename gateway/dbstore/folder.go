@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -57,7 +58,7 @@ func (s *Store) putFolder(ctx context.Context, w objectWrite, size int64) (*obje
 		return nil, invalidKey("%q ends in a slash, so it is a directory of the database and cannot hold %d bytes", w.path, size)
 	}
 	var record stardust.Record
-	err := s.db.RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
+	err := inside.Of(s.db).RetryInTurn(ctx, func(ctx context.Context) (_ bool, err error) {
 		record, err = s.putFolderOnce(ctx, w)
 		return isStaleRevision(err) || status.HasCode(err, stardust.CodeNameTaken) || errors.Is(err, stardust.StatusNotFound), err
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/s3"
 	fileattributes "github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -45,7 +46,7 @@ func NewHandler(db *stardust.DB, options s3.Options) (*s3.Handler, error) {
 	tags := bucketSetting{b, fileattributes.NameTagging}
 	options.LoadTags, options.SaveTags = tags.load, tags.save
 	options.CatchUp = func(ctx context.Context, name string) error {
-		return newStore(db, name, &b.sharedState, b.now).wrapError(objectstore.OpOpen, "", db.Replica().BeforeDecision(ctx))
+		return newStore(db, name, &b.sharedState, b.now).wrapError(objectstore.OpOpen, "", inside.Of(db).Replica().BeforeDecision(ctx))
 	}
 	options.Versioned = true // the database's history keeps every version
 	return s3.NewHandler(nil, options)

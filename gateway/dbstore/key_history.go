@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
 
@@ -76,7 +77,7 @@ func (c *keyHistoryCache) put(key keyHistoryID, l *keyHistory) {
 
 // cachedHistory returns the current history of a key, which must not name a directory. The caller holds s.retiring.
 func (s *Store) cachedHistory(ctx context.Context, path objectstore.Path) (*keyHistory, error) {
-	position, err := s.db.Replica().Position(ctx)
+	position, err := inside.Of(s.db).Replica().Position(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fs"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/recent"
@@ -116,7 +118,9 @@ func (c *nameCache) expireDirectoryTimes() {
 }
 
 // watch lets names be cached, if the database tells of all its commits. Call it before the first request.
-func (c *nameCache) watch(db *stardust.DB) { c.seesAll, c.unwatch = db.WatchWrites(c.beginWrite) }
+func (c *nameCache) watch(db *stardust.DB) {
+	c.seesAll, c.unwatch = inside.Of(db).WatchWrites(c.beginWrite)
+}
 
 // close ends the caching, after the mount has ended. It may be called again.
 func (c *nameCache) close() {

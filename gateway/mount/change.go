@@ -12,6 +12,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/history/saves"
@@ -231,7 +233,7 @@ func (s *programChange) changeByPath(record stardust.Record, change func(ctx con
 	}
 	path := directory + "/" + record.Name
 	isRepeated := false
-	return v.db.RetryInTurn(s.burstContext(s.ctx), func(ctx context.Context) (bool, error) {
+	return inside.Of(v.db).RetryInTurn(s.burstContext(s.ctx), func(ctx context.Context) (bool, error) {
 		if isRepeated {
 			now, gone := v.tree.Resolve(path)
 			if gone != nil || now.Entity != record.Entity {

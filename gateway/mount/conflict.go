@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Other processes and machines write the database, too. The kernel has one size and one set of
@@ -114,7 +115,7 @@ func (f *file) commitExisting(s *programChange, digest *stardust.Digest) error {
 	defer f.view.renaming.RUnlock()
 	entity := f.identity.entity.Load()
 	var commitElsewhere func() error // runs after the write lock is released, which covers only the patch
-	err := f.view.db.RetryInTurn(s.ctx, func(ctx context.Context) (bool, error) {
+	err := inside.Of(f.view.db).RetryInTurn(s.ctx, func(ctx context.Context) (bool, error) {
 		record, errRecord := f.view.tree.Get(entity)
 		now, errPath := f.view.pathOf(entity)
 		seen := f.path.Load()

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // The database stores a directory's time only as an attribute, which no change of its entries writes. But programs such
@@ -44,7 +45,7 @@ func (v *view) applyEntriesModTime(directory int64, m *meta) {
 		return
 	}
 	v.cache.willShowDirectory(directory, nil)
-	committed, _ := v.db.EntryTime(&v.entryTimes, directory) // a damaged history need not hide the directory
+	committed, _ := inside.Of(v.db).EntryTime(&v.entryTimes, directory) // a damaged history need not hide the directory
 	v.mu.Lock()
 	own, isTouched := v.directoryTimes[directory]
 	v.mu.Unlock()
@@ -64,7 +65,7 @@ func (d *directory) commitAttributes(request context.Context, c *change) error {
 		return v.commitChange(request, d.entity, c)
 	}
 	stored, errStored := v.tree.FileAttributes(d.entity)
-	committed, errCommitted := v.db.EntryTime(&v.entryTimes, d.entity)
+	committed, errCommitted := inside.Of(v.db).EntryTime(&v.entryTimes, d.entity)
 	err := cmp.Or(errStored, errCommitted)
 	if err == nil && committed.OutdatesStored && stored.ModTime.Equal(*c.mtime) {
 		// Setting the stored time again would make no commit, and so leave it outdated.
@@ -89,7 +90,7 @@ func (s *mountState) storeDirectoryTimes() error {
 	ctx := commit.WithBurst(s.cache.markOwnWrite(context.Background()), tree.Burst{ID: newBurstID(), IsBookkeeping: true})
 	const directoriesPerCommit = 4096
 	for directories := range slices.Chunk(slices.Sorted(maps.Keys(all)), directoriesPerCommit) {
-		err := s.db.RetryInTurn(ctx, func(ctx context.Context) (bool, error) {
+		err := inside.Of(s.db).RetryInTurn(ctx, func(ctx context.Context) (bool, error) {
 			v := &view{mountState: s, tree: s.db.Tree().WithContext(ctx), live: true}
 			err := commitEdits(v.tree, func(b *stardust.Batch) error { return v.patchTimes(b, directories) })
 			return isStaleRevision(err), err

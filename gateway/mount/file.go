@@ -13,6 +13,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fs"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 	"github.com/stardustdb/stardust/internal/base/attributes"
@@ -267,7 +269,7 @@ func (f *file) truncate(request context.Context, size int64) error {
 // beginEdit prepares the file for a write, and creates its draft if there is none. The caller holds mu.
 func (f *file) beginEdit() error {
 	if f.draft == nil {
-		d, err := rewrite.New(f.view.drafts, f.view.db.Sealing().TempFileCipher(), f.committedContent(), f.meta.size)
+		d, err := rewrite.New(f.view.drafts, inside.Of(f.view.db).Sealing().TempFileCipher(), f.committedContent(), f.meta.size)
 		if err != nil {
 			return err
 		}

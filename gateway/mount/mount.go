@@ -18,6 +18,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
 	"github.com/stardustdb/stardust/gateway/internal/fusemount"
@@ -207,7 +209,7 @@ func newMountState(db *stardust.DB, path string, options *Options) *mountState {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
-	s.bursts, s.saves = newBurstTracker(s.now), saves.NewTracker(db, db.Now)
+	s.bursts, s.saves = newBurstTracker(s.now), saves.NewTracker(db, inside.Of(db).Now)
 	s.removals = recent.NewMap[removalKey, int64](burstPause, s.now)
 	s.cache = newNameCache(db, s.log)
 	return s

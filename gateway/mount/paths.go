@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/stardustdb/stardust/internal/base/localname"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // A write must not reach a file that another writer has moved away, as to keep a copy of it.
@@ -30,7 +31,7 @@ func (v *view) pullBeforeWrite(flags uint32, entity int64) (moved bool) {
 		return false
 	}
 	before, _ := v.pathOf(entity) // if any of these fails, so does the open
-	_ = v.db.Replica().BeforeDecision(context.Background())
+	_ = inside.Of(v.db).Replica().BeforeDecision(context.Background())
 	after, _ := v.pathOf(entity)
 	return after != before
 }

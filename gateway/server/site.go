@@ -16,6 +16,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/internal/latest"
 	"github.com/stardustdb/stardust/gateway/web"
 	"github.com/stardustdb/stardust/gateway/webdav"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Options are the options of [NewSite]. The zero value serves everything to
@@ -216,7 +217,7 @@ func isPage(path string) bool {
 func (s *Site) route(w http.ResponseWriter, r *http.Request, path string, g *grant.Grant) {
 	info := requestInfoOf(r.Context())
 	if latest.IsNeeded(r) {
-		_ = s.db.Replica().BeforeDecision(r.Context()) // if this fails, so does the handler's first read
+		_ = inside.Of(s.db).Replica().BeforeDecision(r.Context()) // if this fails, so does the handler's first read
 	}
 	switch {
 	case strings.HasPrefix(path, "/v1/") && s.api != nil:

@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/net/webdav"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/public"
@@ -203,7 +205,7 @@ func (f *fileSystem) remove(path string, found stardust.Record) (isSave bool, _ 
 // retrySaveOnConflict repeats a step of an editor's save while other writers change its files between the plan and the commit.
 func (f *fileSystem) retrySaveOnConflict(try func() (isSave bool, _ error)) error {
 	defer func(own stardust.Tree) { f.tree = own }(f.tree)
-	return f.handler.db.RetryInTurn(f.ctx, func(ctx context.Context) (bool, error) {
+	return inside.Of(f.handler.db).RetryInTurn(f.ctx, func(ctx context.Context) (bool, error) {
 		f.tree = f.tree.WithContext(ctx)
 		isSave, err := try()
 		return isSave && status.HasCode(err, stardust.CodeStaleRevision) && f.checkConditions(f.tree.Resolve) == nil, err

@@ -17,6 +17,8 @@ import (
 
 	"golang.org/x/net/webdav"
 
+	"github.com/stardustdb/stardust/internal/inside"
+
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
@@ -67,7 +69,7 @@ type Handler struct {
 
 // New returns the handler of a database, which belongs to the caller.
 func New(db *stardust.DB, options *Options) *Handler {
-	h := &Handler{db: db, saves: saves.NewTracker(db, db.Now)}
+	h := &Handler{db: db, saves: saves.NewTracker(db, inside.Of(db).Now)}
 	if options != nil {
 		h.options = *options
 	}

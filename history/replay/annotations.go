@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 func (r *replayer) findTargetTags(context.Context) error {
@@ -111,7 +112,7 @@ func (r *replayer) setTag(ctx context.Context, tag tree.Tag) error {
 	if tag.Target == nil {
 		replayed.Revision, replayed.Base = revision, 0
 	}
-	err = r.to.StoreTag(ctx, replayed, true)
+	err = inside.Of(r.to).StoreTag(ctx, replayed, true)
 	if errors.Is(err, stardust.StatusNotFound) { // the target has forgotten the revision
 		r.addConflict(Conflict{Name: name, Tag: true})
 		return nil
@@ -168,7 +169,7 @@ const attributePolicy = "stardust/retention"
 
 // replayPolicies repeats the source's changes of retention policies, for each path whose policy the target has left alone.
 func (r *replayer) replayPolicies(ctx context.Context) error {
-	last, err := r.from.Replica().Annotation(ctx, attributePolicy, math.MaxInt64)
+	last, err := inside.Of(r.from).Replica().Annotation(ctx, attributePolicy, math.MaxInt64)
 	if err != nil || last.Revision <= r.common {
 		return err
 	}
@@ -217,7 +218,7 @@ func (r *replayer) replayRootMetadata(ctx context.Context, t *stardust.Transacti
 		return nil
 	}
 	after, errOurs := annotation.JSON()
-	now, errTheirs := r.to.Replica().RootMetadata(ctx, math.MaxInt64)
+	now, errTheirs := inside.Of(r.to).Replica().RootMetadata(ctx, math.MaxInt64)
 	if err := cmp.Or(errOurs, errTheirs); err != nil {
 		return err
 	}
@@ -231,5 +232,5 @@ func (r *replayer) replayRootMetadata(ctx context.Context, t *stardust.Transacti
 	if attributes.MembersOf(merged[attributes.NameFile]).Equal(attributes.MembersOf(now)) {
 		return nil
 	}
-	return r.to.Replica().SetRootMetadata(ctx, merged[attributes.NameFile])
+	return inside.Of(r.to).Replica().SetRootMetadata(ctx, merged[attributes.NameFile])
 }

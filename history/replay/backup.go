@@ -20,6 +20,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/backups"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Backup is an import that is not the latest state, since both databases imported into its destination.
@@ -125,7 +126,7 @@ func (r *replayer) restoreBackup(ctx context.Context, first int64, last *stardus
 		return err
 	}
 	r.revisions[last.ID] = s.TargetRevision
-	r.root, err = r.from.Replica().RootMetadata(ctx, last.ID)
+	r.root, err = inside.Of(r.from).Replica().RootMetadata(ctx, last.ID)
 	return cmp.Or(err, r.matchByPath(ctx, s))
 }
 
@@ -232,7 +233,7 @@ func (r *replayer) addClosingCommit(ctx context.Context) error {
 		return err
 	}
 	message := map[string][]byte{tree.AttributeMessage: []byte(`"the latest state, after a replay"`)}
-	_, err = r.to.Replica().CommitStamp(commit.WithAnnotations(ctx, message))
+	_, err = inside.Of(r.to).Replica().CommitStamp(commit.WithAnnotations(ctx, message))
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // findBase finds the tree of the last revision that source and target share. No other tree will do:
@@ -38,7 +39,7 @@ func (r *replayer) findBase(ctx context.Context) error {
 	r.baseDB, r.baseSnapshot = hasBase, base
 	r.basePolicies = base.Retentions
 	r.base, r.theirs = base.Tree().WithContext(ctx), theirs.Tree().WithContext(ctx)
-	r.root, err = hasBase.Replica().RootMetadata(ctx, r.common)
+	r.root, err = inside.Of(hasBase).Replica().RootMetadata(ctx, r.common)
 	return err
 }
 

@@ -25,6 +25,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // branchState is what a replay knows of branches. Entities and revisions are the source's.
@@ -63,8 +64,8 @@ func (r *replayer) findBranches(ctx context.Context) error {
 			}
 		}
 	}
-	ours, errOurs := r.from.StoredTags()
-	theirs, errTheirs := r.to.StoredTags()
+	ours, errOurs := inside.Of(r.from).StoredTags()
+	theirs, errTheirs := inside.Of(r.to).StoredTags()
 	if err := cmp.Or(errOurs, errTheirs); err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
 	earlier := r.ourTags[tag.Name]
 	r.ourTags[tag.Name] = tag
 	edit := commit.TagEdit{Name: cmp.Or(r.targetTags[tag.Name], tag.Name)}
-	stored, err := r.to.StoredTags()
+	stored, err := inside.Of(r.to).StoredTags()
 	r.Fail(err)
 	i := slices.IndexFunc(stored, func(t tree.Tag) bool { return t.Name == edit.Name })
 	if i < 0 {
@@ -90,7 +90,7 @@ func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
 		r.addConflict(Conflict{Name: edit.Name, Tag: true, Reason: ReasonBranch})
 	case tag.Revision > r.common || now.Revision < tag.Revision || tag.Revision < earlier.Revision:
 		next = replayed
-		next.Name, next.Time, next.Origin, next.IsAmended = edit.Name, r.to.Now().UTC(), now.Origin, false
+		next.Name, next.Time, next.Origin, next.IsAmended = edit.Name, inside.Of(r.to).Now().UTC(), now.Origin, false
 		r.noteLackOfBase(&tag)
 	}
 	next.Unclear = max(now.Unclear, replayed.Unclear)

@@ -31,6 +31,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 )
 
@@ -52,12 +53,12 @@ type purge struct {
 // findPurge works out what the purges of one side would remove from the other (step 1). It returns nil if the purger
 // has not purged since the base. At the paths that renewed covers, only the recorded nodes are removed.
 func (r *replayer) findPurge(ctx context.Context, purger, other *stardust.DB, renewed *tree.PurgedPaths) (*purge, error) {
-	record, err := purger.Replica().PurgedSince(ctx, r.common)
+	record, err := inside.Of(purger).Replica().PurgedSince(ctx, r.common)
 	if err != nil || !record.Any {
 		return nil, err
 	}
 	p := &purge{purger: purger, other: other, common: r.common, record: record, contents: make(map[stardust.Digest]bool)}
-	p.requested, err = other.Replica().FindPurge(ctx, record.AsAsked(r.common, renewed))
+	p.requested, err = inside.Of(other).Replica().FindPurge(ctx, record.AsAsked(r.common, renewed))
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +67,7 @@ func (r *replayer) findPurge(ctx context.Context, purger, other *stardust.DB, re
 	if err != nil {
 		return nil, err
 	}
-	p.widened, err = other.Replica().FindPurge(ctx, p.selection())
+	p.widened, err = inside.Of(other).Replica().FindPurge(ctx, p.selection())
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +84,7 @@ func (p *purge) selection() *tree.Selection {
 // and has forgotten ever having there. Their versions after the base are removed, unless an import may have inferred
 // the move.
 func (p *purge) addFilesMovedOut(ctx context.Context) error {
-	imports, err := p.other.Replica().Imports(ctx)
+	imports, err := inside.Of(p.other).Replica().Imports(ctx)
 	if err != nil {
 		return err
 	}
@@ -204,7 +205,7 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 			of.NotExempt[versionIDOf(v)] = true
 		}
 	}
-	plan, err := r.to.Replica().FindPurge(ctx, of)
+	plan, err := inside.Of(r.to).Replica().FindPurge(ctx, of)
 	if err != nil {
 		return err
 	}
@@ -219,7 +220,7 @@ func (r *replayer) repeatPurges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = r.to.Replica().Purge(ctx, of)
+	err = inside.Of(r.to).Replica().Purge(ctx, of)
 	if err != nil {
 		return fmt.Errorf("repeat the purge of %q: %w", r.report.Purged, err)
 	}
@@ -286,7 +287,7 @@ func (r *replayer) reportFilesSparedByPurge(p *purge, going map[int64][]stardust
 // findTargetPurge finds what the target's purges remove from the source's commits, including the source's new nodes at
 // the purged paths.
 func (r *replayer) findTargetPurge(ctx context.Context) error {
-	own, err := r.from.Replica().PurgedSince(ctx, r.common)
+	own, err := inside.Of(r.from).Replica().PurgedSince(ctx, r.common)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/backups"
 	"github.com/stardustdb/stardust/internal/history/reads"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/readset"
 )
 
@@ -60,7 +61,7 @@ type Report struct {
 // Nothing else may write to either database. It returns the errors of reads and commits; to then
 // has a part of the commits, and cannot be used for another attempt. The report is never nil.
 func Commits(ctx context.Context, from, to *stardust.DB, common int64) (*Report, error) {
-	unnamed, err := from.Replica().Unnamed(ctx, common)
+	unnamed, err := inside.Of(from).Replica().Unnamed(ctx, common)
 	if err != nil {
 		return new(Report), err
 	}
@@ -243,7 +244,7 @@ func (r *replayer) replayRunAsEdits(ctx context.Context, first int64, last *star
 		Sources: names.Sources, Destinations: names.Destinations, Files: names.Files,
 	}
 	err := r.to.Run(ctx, options, func(ctx context.Context) error {
-		r.to.Replica().DescribeImport(ctx, func(at string) bool { return runInfoAt(last, at).Adds }, names.Excluded)
+		inside.Of(r.to).Replica().DescribeImport(ctx, func(at string) bool { return runInfoAt(last, at).Adds }, names.Excluded)
 		for t, err := range r.commits(first, last.ID) {
 			if err == nil {
 				err = r.replayCommit(ctx, &t)
@@ -286,13 +287,13 @@ func (r *replayer) commits(first, last int64) iter.Seq2[stardust.Transaction, er
 }
 
 func (r *replayer) findImports(ctx context.Context) (err error) {
-	r.imports, err = r.from.Replica().Imports(ctx)
+	r.imports, err = inside.Of(r.from).Replica().Imports(ctx)
 	return err
 }
 
 // replayCommit replays a commit. The changes of a forgotten commit are replayed with the next kept commit.
 func (r *replayer) replayCommit(ctx context.Context, t *stardust.Transaction) error {
-	ctx = commit.WithBurst(stardust.WithAuthor(ctx, t.Author()), t.Burst())
+	ctx = commit.WithBurst(stardust.WithAuthor(ctx, t.Author()), inside.Of(r.from).Burst(t))
 	err := r.recordReads(t)
 	if err == nil && !t.Forgotten {
 		err = cmp.Or(r.replayTree(ctx, t), r.mapRevision(t.ID)) // a tag may name its own commit

@@ -18,3 +18,7 @@ func (Door[T]) zero() (methods T) { return methods }
 func Of[Owner interface{ zero() T }, T interface{ For(Owner) T }](owner Owner) T {
 	return owner.zero().For(owner)
 }
+
+// Functions returns the further methods of a type, for a caller that has no value of it. Only the methods that
+// say so may be called.
+func Functions[Owner interface{ zero() T }, T any]() (methods T) { return methods }

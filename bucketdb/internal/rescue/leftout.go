@@ -13,6 +13,7 @@ import (
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/backups"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // changedTags returns the names of the tags that were set or removed after a revision.
@@ -86,7 +87,7 @@ func (r *rescuer) restoreTag(ctx context.Context, tag stardust.Tag, changedThere
 
 // listForgets reports the bucket's runs that the lost replica had forgotten, each by its last revision.
 func (r *rescuer) listForgets(ctx context.Context) error {
-	gaps, err := r.Source.Replica().Gaps(ctx)
+	gaps, err := inside.Of(r.Source).Replica().Gaps(ctx)
 	if err != nil || len(gaps) == 0 {
 		return err
 	}
@@ -107,7 +108,7 @@ func (r *rescuer) listForgets(ctx context.Context) error {
 // listPolicies reports the lost changes to retention policies. They are not restored, since a restored policy would
 // soon repeat a forget.
 func (r *rescuer) listPolicies(ctx context.Context) error {
-	annotation, err := r.Source.Replica().Annotation(ctx, tree.AttributePolicy, math.MaxInt64)
+	annotation, err := inside.Of(r.Source).Replica().Annotation(ctx, tree.AttributePolicy, math.MaxInt64)
 	if err != nil || annotation.Revision <= r.Common {
 		return err
 	}

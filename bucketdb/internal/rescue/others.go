@@ -8,6 +8,7 @@ import (
 	"github.com/stardustdb/stardust/history/replay"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/history/backups"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // The revision of a backup or a tag also contains the edits of forgotten commits before it. Those edits may be
@@ -59,7 +60,7 @@ func (r *rescuer) restoreEdits(ctx context.Context, since int64, s *backups.Comm
 		return nil
 	}
 	if revision == before.Revision() {
-		revision, err = r.Target.Replica().CommitStamp(ctx)
+		revision, err = inside.Of(r.Target).Replica().CommitStamp(ctx)
 	}
 	s.TargetRevision = revision
 	r.recordRestored(s)

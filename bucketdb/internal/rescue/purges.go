@@ -9,6 +9,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/treepath"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/backups"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // findTargetPurges sets r.TargetPurges. A node that is missing in the bucket may be purged, or merely expired. The
@@ -45,7 +46,7 @@ type missingJudge func(at string, isListed bool) (isPurged bool)
 // purgesOf finds what db has purged since the common revision, and which nodes of other that covers.
 func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, judge missingJudge) (p backups.Purges, err error) {
 	p.Purge = new(tree.Purge)
-	p.PurgedPaths, err = db.Replica().PurgedSince(ctx, r.Common)
+	p.PurgedPaths, err = inside.Of(db).Replica().PurgedSince(ctx, r.Common)
 	if err != nil || !p.Any {
 		return p, err
 	}
@@ -58,7 +59,7 @@ func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, judge mi
 		err = r.addMissingPaths(ctx, p, db, other, first, judge)
 	}
 	if err == nil {
-		p.Purge, err = other.Replica().FindPurge(ctx, p.Selection())
+		p.Purge, err = inside.Of(other).Replica().FindPurge(ctx, p.Selection())
 	}
 	return p, err
 }
@@ -66,7 +67,7 @@ func (r *rescuer) purgesOf(ctx context.Context, db, other *stardust.DB, judge mi
 // addMissingPaths asks judge about the nodes in snapshot first that both replicas had, but that are absent from db's
 // history. It skips a node if db's purge records show that it was not purged.
 func (r *rescuer) addMissingPaths(ctx context.Context, p backups.Purges, db, other *stardust.DB, first *stardust.Snapshot, judge missingJudge) error {
-	imports, err := other.Replica().Imports(ctx)
+	imports, err := inside.Of(other).Replica().Imports(ctx)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/backups"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // runProgress records how many commits of a run the bucket has received.
@@ -55,7 +56,7 @@ func (r *rescuer) findLostCommits(ctx context.Context) error {
 // findAlreadyRestored lists the bucket's commits, and flags the lost commits that the bucket has already received
 // from another replica or an earlier attempt.
 func (r *rescuer) findAlreadyRestored(ctx context.Context) error {
-	annotation, err := r.Target.Replica().Annotation(ctx, annotationRescued, r.Latest.TreeRevision())
+	annotation, err := inside.Of(r.Target).Replica().Annotation(ctx, annotationRescued, r.Latest.TreeRevision())
 	if err == nil && annotation.Value != nil {
 		err = json.Unmarshal(annotation.Value, &r.rescuedRuns)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/attributes"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // IsAbsent reports whether an error says that a node is not there, and not that the revision is gone.
@@ -40,7 +41,7 @@ func Written(document *stardust.Document, err error) (all attributes.Set, _ erro
 
 // TransactionAt returns the transaction of a revision. Its ID is zero if the log has none.
 func TransactionAt(db *stardust.DB, revision int64) (stardust.Transaction, error) {
-	for t, err := range db.LocalTransactions(revision) {
+	for t, err := range inside.Of(db).LocalTransactions(revision) {
 		if err != nil || t.ID == revision {
 			return t, err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/db/commit"
 	"github.com/stardustdb/stardust/internal/db/payload"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Appender appends to the files of one database. It may be used concurrently.
@@ -48,7 +49,7 @@ func (a *Appender) Append(ctx context.Context, name string, more *io.SectionRead
 		return stardust.Record{}, &stardust.Error{Status: stardust.StatusCanceled, Err: ctx.Err()}
 	}
 	var written stardust.Record
-	err := a.db.RetryInTurn(ctx, func(ctx context.Context) (overtaken bool, err error) {
+	err := inside.Of(a.db).RetryInTurn(ctx, func(ctx context.Context) (overtaken bool, err error) {
 		written, overtaken, err = tryAppend(ctx, a.db.Tree().WithContext(ctx), name, io.NewSectionReader(more, 0, more.Size()), options)
 		return overtaken && !hasCondition(&options), err
 	})

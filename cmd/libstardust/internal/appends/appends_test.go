@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/testing/kit"
 	"github.com/stardustdb/stardust/internal/testing/noise"
 )
@@ -133,7 +134,7 @@ func TestAnAppendBesideASteadyWriterSucceedsAtItsSecondTry(t *testing.T) {
 		if overtaken == 5 {
 			return
 		}
-		_, isFree, err := tree.WriteFileIfFree("log", fmt.Append(nil, overtaken), nil)
+		_, isFree, err := inside.Of(tree).WriteFileIfFree("log", fmt.Append(nil, overtaken), nil)
 		must(t, err)
 		if isFree {
 			overtaken++

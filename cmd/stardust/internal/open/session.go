@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/base/parse"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/container"
 )
 
@@ -271,7 +272,7 @@ func LeaveAfter(ctx context.Context, grace time.Duration, db *stardust.DB) (stop
 	var work sync.WaitGroup
 	work.Go(func() {
 		<-patient.Done()
-		defer db.Leaving()()
+		defer inside.Of(db).Leaving()()
 		<-done
 	})
 	return func() {

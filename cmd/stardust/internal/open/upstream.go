@@ -17,6 +17,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/objectstore"
 	filestore "github.com/stardustdb/stardust/objectstore/file"
@@ -65,7 +66,7 @@ func (o *Opener) OpenFile(file string, options *stardust.Options) (*Database, er
 	if err != nil {
 		return nil, Failure(file, err)
 	}
-	db.Replica().AllowStaleReads(sync.OnceFunc(func() { o.warnStale(file) }))
+	inside.Of(db).Replica().AllowStaleReads(sync.OnceFunc(func() { o.warnStale(file) }))
 	return &Database{DB: db, File: file, ends: []func() error{db.Close}}, nil
 }
 
@@ -118,7 +119,7 @@ func (o *Opener) openToRead(ctx context.Context, file string, options *stardust.
 	writing := *options
 	writing.ReadOnly, writing.LockTimeout = false, 0
 	db, err = o.OpenFile(file, &writing)
-	if err == nil && !db.IsGuest() && db.Replica().IsLive() {
+	if err == nil && !db.IsGuest() && inside.Of(db.DB).Replica().IsLive() {
 		o.warnStale(file)
 	}
 	if err != nil && !isKeyError(err) {
@@ -166,7 +167,7 @@ func (o *Opener) noReplicaError(file string) error {
 // contacted until then, or until something is to be evicted.
 func (o *Opener) enableFetching(ctx context.Context, db *Database) error {
 	url := o.Upstream
-	if db.Replica().IsLive() && container.AcceptsGuests(db.File, container.RankAny) {
+	if inside.Of(db.DB).Replica().IsLive() && container.AcceptsGuests(db.File, container.RankAny) {
 		return nil // the process that holds the file fetches the content
 	}
 	if url == "" {
