@@ -77,6 +77,7 @@ build:
 # golangci-lint has vet, staticcheck and gofumpt in it: .golangci.yml.
 lint: $(BIN)/golangci-lint
 	tools/lint/go.sh
+	GO=$(GO) tools/lint/c.sh
 	GO=$(GO) tools/lint/scripts.sh
 
 fmt: $(BIN)/golangci-lint
@@ -192,8 +193,8 @@ planted:
 small:
 	tools/test-32bit.sh
 
-# Windows under Wine, arm64 under qemu-user, a share, and vet for macOS: docs/design/testing.md.
-test-platforms: platform-deps
+# Windows under Wine, arm64 under qemu-user, a share, vet for macOS, and lint for both: docs/design/testing.md.
+test-platforms: platform-deps $(BIN)/golangci-lint
 	GO=$(GO) tools/test-platforms.sh
 
 # Known vulnerabilities in what the code calls. It asks Go's database of them, so it needs the internet.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Vets everything for macOS, the tests too. Then it runs the short tests under Wine, and those
+# Vets everything for macOS, the tests too, and lints for macOS and Windows. Then it runs the short tests under Wine, and those
 # of e2e/platforms.
 set -eu
 cd "$(dirname -- "$0")/.."
@@ -20,12 +20,16 @@ trap 'exit 130' INT TERM
 status=0
 $go build -C tools/vet -ldflags='-s -w' -o "$built/vet" .
 GOOS=darwin GOARCH=arm64 GOMEMLIMIT=5GiB "$built/vet" ./... || status=1
+for system in windows darwin; do
+	tools/lint/go.sh $system || status=1
+done
 
 GOOS=windows $go build -ldflags='-s -w' -o "$built/" ./cmd/stardust ./e2e/platforms/visitor
 $go build -ldflags='-s -w' -o "$built/" ./e2e/platforms/visitor
 # Little runs under qemu, so nothing is worth inlining. A position-independent program would need arm64's loader.
 GOARCH=arm64 $go build -ldflags='-s -w' -buildmode=default '-gcflags=all=-dwarf=false -l' -o "$built/visitor.arm64" ./e2e/platforms/visitor
 mingw=x86_64-w64-mingw32-gcc
+GOOS=windows CC=$mingw tools/lint/c.sh || status=1
 GOOS=windows CGO_ENABLED=1 CC=$mingw make --silent shared BUILD="$built"
 c=cmd/libstardust
 $mingw -I$c -I$c/testdata -o "$built/library.exe" e2e/platforms/testdata/library.c $c/testdata/examples.c $c/testdata/paths.c "$built/stardust.dll"
