@@ -32,14 +32,24 @@ class Error(OSError):
     """
 
     def __init__(self, error: CError, report: Report | None = None) -> None:
-        message = error.message.decode("utf-8", "replace")
-        super().__init__(message)
         self.status: int = error.status
         self.name: str = _NAMES[error.status] if 0 <= error.status < len(_NAMES) else "unknown"
         self.code: str = error.code.decode()
         self.operation: str = error.operation.decode()
+        message = self._without_prefix(error.message.decode("utf-8", "replace"))
+        super().__init__(message)
         self.report = report
         self.errno, self.strerror = _class_and_errno(error)[1], message
+
+    def _without_prefix(self, message: str) -> str:
+        """Returns a message that begins with its cause. The code, or a status that the class does not tell, comes last."""
+        status = f"{self.name} ({self.code})" if self.code else self.name
+        prefix = f"{self.operation}: {status}: " if self.operation else f"{status}: "
+        if not message.startswith(prefix):
+            return message
+        cause = message[len(prefix):]
+        is_told = self.status in (INVALID_ARGUMENT, NOT_FOUND) or self.name in cause
+        return cause if is_told and not self.code else f"{cause} ({self.code or self.name})"
 
     def __str__(self) -> str:
         return self.strerror
