@@ -1,6 +1,7 @@
 package history_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -90,7 +91,7 @@ func (s *story) do(words []string) (err error) {
 	case "kept":
 		_, err = s.db.AsOf(s.marks[words[1]])
 	case "tag":
-		return s.db.SetTag(ctx, words[1], s.latest())
+		return s.db.SetTag(ctx, words[1], cmp.Or(s.marks[words[2]], s.latest()))
 	case "old-tag", "old-merge":
 		return s.actAsOldRelease(words)
 	case "has", "list", "tags":
