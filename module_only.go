@@ -161,3 +161,42 @@ func (s Slots) Add(newSlot func() (seal.Slot, error)) (Slots, error) {
 
 // Remove returns the slots without one.
 func (s Slots) Remove(number int) (Slots, error) { return dbInside{}.RemoveSlot(s, number) }
+
+// Search is for use within this module.
+//
+// Deprecated: Programs have no use for it.
+type Search struct{ *search }
+
+// Search is for use within this module.
+//
+// Deprecated: Programs have no use for it.
+func (v Tree) Search(path string, filter Filter, options *FindOptions) (*Search, error) {
+	return exportedSearch(inside.Of(v).Search(path, filter, options))
+}
+
+// Search is for use within this module.
+//
+// Deprecated: Programs have no use for it.
+func (b *Batch) Search(path string, filter Filter, options *FindOptions) (*Search, error) {
+	return exportedSearch(inside.Of(b).Search(path, filter, options))
+}
+
+func exportedSearch(s *search, err error) (*Search, error) {
+	if err != nil {
+		return nil, err
+	}
+	return &Search{s}, nil
+}
+
+// Query is for use within this module.
+//
+// Deprecated: Programs have no use for it.
+type Query struct{ *checkedQuery }
+
+// ParseQuery is for use within this module.
+//
+// Deprecated: Programs have no use for it.
+func ParseQuery(filter Filter, options *FindOptions) (*Query, error) {
+	q, err := dbInside{}.ParseQuery(filter, options)
+	return &Query{q}, err
+}

@@ -19,7 +19,7 @@ func stardust_count(handle C.stardust_view, path, filter, options *C.stardust_co
 	if into == nil && !isJob {
 		return fail(nullArgumentError("count"))
 	}
-	return summarizeMatches(handle, path, filter, options, flags, cancel, func(ctx context.Context, s *stardust.Search) (C.stardust_result, error) {
+	return summarizeMatches(handle, path, filter, options, flags, cancel, func(ctx context.Context, s pagedSearch) (C.stardust_result, error) {
 		count, err := s.Count(ctx)
 		if err != nil {
 			return 0, err
@@ -38,7 +38,7 @@ func stardust_facets(handle C.stardust_view, attribute, path, filter, options *C
 		return fail(nullArgumentError("attribute"))
 	}
 	name := C.GoString(attribute)
-	return summarizeMatches(handle, path, filter, options, flags, cancel, func(ctx context.Context, s *stardust.Search) (C.stardust_result, error) {
+	return summarizeMatches(handle, path, filter, options, flags, cancel, func(ctx context.Context, s pagedSearch) (C.stardust_result, error) {
 		facets, err := s.Facets(ctx, name)
 		if err != nil {
 			return 0, err
@@ -48,7 +48,7 @@ func stardust_facets(handle C.stardust_view, attribute, path, filter, options *C
 }
 
 // summarizer reads all matches of a new search, closes the search, and returns a call's result.
-type summarizer func(context.Context, *stardust.Search) (C.stardust_result, error)
+type summarizer func(context.Context, pagedSearch) (C.stardust_result, error)
 
 // summarizeMatches checks the arguments that stardust_count and stardust_facets share, and gives their search to answer.
 func summarizeMatches(handle C.stardust_view, path, filterText, optionsText *C.stardust_const_char, flags C.stardust_flags, cancel C.stardust_cancel, answer summarizer) C.stardust_result {
@@ -68,7 +68,7 @@ func summarizeMatches(handle C.stardust_view, path, filterText, optionsText *C.s
 			if isTree && cancel != 0 {
 				view = tree.WithContext(ctx) // so that a wait for a bucket ends too
 			}
-			search, err := view.Search(p.path, filter, options)
+			search, err := beginSearch(view, p.path, filter, options)
 			if err == nil {
 				result, err = answer(ctx, search)
 			}

@@ -7,18 +7,37 @@ import "C"
 
 import (
 	"cmp"
+	"context"
 	"encoding/hex"
 	"errors"
 	"time"
 	"unsafe"
 
 	"github.com/stardustdb/stardust"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // nodeReader has the reads that a database, a snapshot and a batch have in common.
 type nodeReader interface {
 	Stat(path string) (stardust.FileInfo, error)
-	Search(path string, filter stardust.Filter, options *stardust.FindOptions) (*stardust.Search, error)
+}
+
+// pagedSearch is a call of Find that its caller advances a page at a time, or sums up.
+type pagedSearch interface {
+	NextPage(yield func(stardust.Match, error) bool) bool
+	Done() bool
+	Count(ctx context.Context) (int64, error)
+	Facets(ctx context.Context, attribute string) ([]stardust.Facet, error)
+	Close()
+}
+
+// beginSearch begins a search in a view, which is a batch or a tree. The caller closes the search.
+func beginSearch(view nodeReader, path string, filter stardust.Filter, options *stardust.FindOptions) (pagedSearch, error) {
+	edits, isBatch := view.(*stardust.Batch)
+	if isBatch {
+		return inside.Of(edits).Search(path, filter, options)
+	}
+	return inside.Of(view.(stardust.Tree)).Search(path, filter, options)
 }
 
 // readView resolves the handle of a database, a snapshot or a batch, checks the path, and calls read.

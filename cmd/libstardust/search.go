@@ -25,8 +25,8 @@ type search struct {
 	handleEntry
 
 	mu    sync.Mutex
-	pages *stardust.Search // nil after the release
-	text  *C.char          // the last page, in C's memory
+	pages pagedSearch // nil after the release
+	text  *C.char     // the last page, in C's memory
 	// err ends the search. It is returned after the matches that came before it.
 	err error
 }
@@ -115,7 +115,7 @@ func stardust_find(handle C.stardust_view, path, filterText, optionsText *C.star
 	var begun C.stardust_result
 	failed := readView(handle, path, func(view nodeReader, p objectPath) (err error) {
 		begin := func(into *C.stardust_search) (C.stardust_result, error) {
-			pages, err := view.Search(p.path, filter, options)
+			pages, err := beginSearch(view, p.path, filter, options)
 			if err != nil {
 				return 0, err
 			}

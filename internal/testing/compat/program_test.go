@@ -61,6 +61,13 @@ func programFacts(t *testing.T, path string) facts {
 	t.Helper()
 	p, f := program{t, path, t.TempDir()}, facts{}
 	f.addCommands(p)
+	for _, unlisted := range []string{"fsck", "gc"} {
+		usage, _, _ := p.try(nil, unlisted, "--help")
+		if bytes.Contains(usage, []byte("Usage:\n  stardust "+unlisted)) {
+			f.add("command", unlisted)
+			f.addCommands(p, unlisted)
+		}
+	}
 	f.addOutputs(p)
 	f.addServers(p)
 	return f
