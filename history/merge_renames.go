@@ -22,7 +22,7 @@ func (p *mergePlan) joinRenames(nodes []*mergedNode, left map[int64]*mergedNode)
 	}
 	join := func(former, present int64) {
 		origin, n := left[former], arrived[present]
-		if origin != nil && n != nil && origin.kind == stardust.KindFile {
+		if origin != nil {
 			n.base, n.from = origin.base, origin.from
 			delete(left, former)
 			delete(arrived, present)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/history"
@@ -123,19 +124,23 @@ const nothing = history.CodeNothingToUndo
 
 func TestUndoFindsEachNodeAPlace(t *testing.T) {
 	undoAll(t, history.UndoOptions{}, map[string]string{
-		"a file where its directory was":         "put d/a 1; *rm d/a; rm d; put d 2 => /d: took something out of it, put a file there",
-		"a file where the removed directory was": "put d/a 1; *rm d; put d 2 => /d: removed it, put a file there",
-		"a directory where the file was":         "put a 1; *rm a; mkdir a => /a: removed it, put a directory there",
-		"two nodes for one name":                 "put d/a 1 & put e/a 2 & put e/k 3; *rm d/a & rm e/a & put e/k 4; rm d; mv e d => /e/a: removed it, put a file there",
-		"a directory into itself":                "put a/b/f 1 & put a/k 1; *mv a/b b & put a/k 2; mv a b/a => /b: moved it, moved its former directory into it",
-		"a directory to its former path":         "put a/b/f 1; *mv a/b b; mv a b/a => a/ a/b/ a/b/a/ a/b/f=1",
-		"a file that has come into the name":     "put a 1 & put b 1; *rm a & put b 2; put b 1; mv b a => /a: removed it, put a file there",
-		"a file that came back, and went on":     "put a 1 & put k 1; *rm a & put k 2; put a 1; mv a z; put a 2 => /a: removed it, put a file there",
-		"a file that came back, and was edited":  "put a 1 & put k 1; *rm a & put k 2; put a 1; put a 2 => a=2 k=1",
-		"a moved directory that is gone":         "put d/a 1 & put d/b 2; *mv d e & rm e/a; rm e => d/ d/a=1",
-		"a followed directory that is gone":      "put d/a 1 & put d/b 2; *rm d/a & put d/b 3; mv d/b b; rm d => b=2 d/ d/a=1",
-		"a file that a directory has replaced":   "put a 1; *rm a & put a/b 2 => a=1",
-		"a directory that a file has replaced":   "put a/b 1; *rm a & put a 2 => a/ a/b=1",
+		"a file where its directory was":             "put d/a 1; *rm d/a; rm d; put d 2 => /d: took something out of it, put a file there",
+		"a file where the removed directory was":     "put d/a 1; *rm d; put d 2 => /d: removed it, put a file there",
+		"a directory where the file was":             "put a 1; *rm a; mkdir a => /a: removed it, put a directory there",
+		"two nodes for one name":                     "put d/a 1 & put e/a 2 & put e/k 3; *rm d/a & rm e/a & put e/k 4; rm d; mv e d => /e/a: removed it, put a file there",
+		"a directory into itself":                    "put a/b/f 1 & put a/k 1; *mv a/b b & put a/k 2; mv a b/a => /b: moved it, moved its former directory into it",
+		"a directory to its former path":             "put a/b/f 1; *mv a/b b; mv a b/a => a/ a/b/ a/b/a/ a/b/f=1",
+		"a file that has come into the name":         "put a 1 & put b 1; *rm a & put b 2; put b 1; mv b a => /a: removed it, put a file there",
+		"a file that came back, and went on":         "put a 1 & put k 1; *rm a & put k 2; put a 1; mv a z; put a 2 => /a: removed it, put a file there",
+		"a file that came back, and was edited":      "put a 1 & put k 1; *rm a & put k 2; put a 1; put a 2 => a=2 k=1",
+		"a moved directory that is gone":             "put d/a 1 & put d/b 2; *mv d e & rm e/a; rm e => d/ d/a=1",
+		"a followed directory that is gone":          "put d/a 1 & put d/b 2; *rm d/a & put d/b 3; mv d/b b; rm d => b=2 d/ d/a=1",
+		"a written file that has come into the name": "put a 1 & put b 2; *rm a & put b 1; mv b a => /a: removed it, put a file there",
+		"a twin that came back into the name":        "put d/a 1 & put e/a 1 & put e/k 3; *rm d/a & rm e/a & put e/k 4; rm d; mv e d => /e/a: removed it, put a file there",
+		"two files whose heir is one":                "put a 1 & put b 1; *put a 2 & put b 2; rm a; mv b a => a=1",
+		"a moved file that a twin has replaced":      "put a 1 & put b 1; *rm b & mv a b; rm b; put b 1 => a=1 b=1",
+		"a file that a directory has replaced":       "put a 1; *rm a & put a/b 2 => a=1",
+		"a directory that a file has replaced":       "put a/b 1; *rm a & put a 2 => a/ a/b=1",
 	})
 }
 
@@ -162,26 +167,32 @@ func TestUndoComparesMoves(t *testing.T) {
 
 func TestUndoFollowsSaves(t *testing.T) {
 	undoAll(t, history.UndoOptions{}, map[string]string{
-		"a backup keeps its content and name":  "put a 1; *put a 2 & mv a b; mv b b~; put b 2 => a=1 b~=2",
-		"a backup of a new file stays":         "*put a 1; mv a a~; put a 1 => a~=1",
-		"a save whose backup is gone":          "put a 1; *mv a a~ & put a 2; rm a~ => a=1",
-		"a label after a save with a backup":   `put a 1; *mv a a~ & put a 2; patch a {"s":1} => a=1{"s":1}`,
-		"a label on a file that is no save":    `put a 1; *mv a z & put a 2; patch a {"s":1} => /a: created it, changed its attributes`,
-		"a label after a save that inherited":  `put a 1 {"s":1}; put t 2; *mv t a & patch a {"s":1}; patch a {"t":1} => a=1{"s":1,"t":1} t=2`,
-		"a label after a plain rename over it": `put a 1; put t 2; *mv t a; patch a {"t":1} => a=1 t=2{"t":1}`,
-		"a save that was undone":               `put a 1; *patch a {"s":1}; put t 2; mv t a; undo => a=1 t=2`,
-		"a replaced file that is gone":         "put a 1; *rm a & put a 2; rm a => a=1",
-		"a label that somebody removed":        `put a 1 {"s":1}; *patch a {"s":2}; patch a {"s":null} => /a: changed its attributes, changed the attribute "s"`,
-		"a label that a save could not drop":   `put a 1 {"s":1}; *patch a {"s":null}; put t 2; mv t a => a=2{"s":1}`,
-		"another file without the label":       `put a 1 {"s":1}; *patch a {"s":null}; rm a; put a 2 => ` + nothing,
-		"another file with another value":      `put a 1; *patch a {"s":1}; rm a; put a 2 {"s":2} => ` + nothing,
-		"a later rotation":                     `put a 1 & put b 2; *patch b {"s":1}; rm b & mv a b & put a 3 => ` + nothing,
-		"a later swap of directories":          `put d/a 1 & put e/b 2; *patch d {"s":1} & patch e {"s":2}; mv d t & mv e d & mv t e; patch d/b {"stardust/file":null} => d/ d/b=2 e/ e/a=1`,
-		"a later swap of empty directories":    `mkdir d & mkdir e; *patch d {"s":1} & patch e {"s":2}; mv d t & mv e d & mv t e & patch d {"t":1} & patch e {"t":2} => d/{"t":1} e/{"t":2}`,
-		"a later rotation of directories":      `put d/a 1 & put e/b 2; *patch e {"s":1}; rm e & mv d e & put d/c 3 => ` + nothing,
-		"a temporary file in use":              `put a 1; *patch a {"s":1}; put t 2; put t 3; mv t a => ` + nothing,
-		"a directory in place of the original": `put a 1; *patch a {"s":1}; mv a a~; mkdir a => a/ a~=1`,
-		"a save that discards the original":    "put a 1; *put a 2; mv a old; put a 3; rm old => /a: changed its content, changed its content",
+		"a backup keeps its content and name":      "put a 1; *put a 2 & mv a b; mv b b~; put b 2 => a=1 b~=2",
+		"a backup stays where its directory went":  "put d/a 1 & put d/b 1; *put d/a 2 & rm d/b; mv d/a d/a~; put d/a 2; mv d e => e/ e/a=1 e/a~=2 e/b=1",
+		"two saves after a save with a backup":     `put a 1; *mv a a~ & put a 2; mv a a.1; put a 2; patch a {"s":1} => a=1{"s":1} a.1=2`,
+		"one new file over another":                "*put a 1 & put b 2; mv b a => /a: created it, moved it",
+		"a plain rename over an older file":        `put t 2 {"s":1}; put a 1; *mv t a & patch a {"s":2}; patch a {"t":1} => a=1 t=2{"s":1,"t":1}`,
+		"a save that inherited, and nothing since": `put a 1 {"s":1}; put t 2; *mv t a & patch a {"s":1} => a=1{"s":1} t=2`,
+		"a rotation with a label since":            `put a 1 & put n 2; *mv a a.1 & mv n a; patch a {"s":1} => a=1 n=2{"s":1}`,
+		"a backup of a new file stays":             "*put a 1; mv a a~; put a 1 => a~=1",
+		"a save whose backup is gone":              "put a 1; *mv a a~ & put a 2; rm a~ => a=1",
+		"a label after a save with a backup":       `put a 1; *mv a a~ & put a 2; patch a {"s":1} => a=1{"s":1}`,
+		"a label on a file that is no save":        `put a 1; *mv a z & put a 2; patch a {"s":1} => /a: created it, changed its attributes`,
+		"a label after a save that inherited":      `put a 1 {"s":1}; put t 2; *mv t a & patch a {"s":1}; patch a {"t":1} => a=1{"s":1,"t":1} t=2`,
+		"a label after a plain rename over it":     `put a 1; put t 2; *mv t a; patch a {"t":1} => a=1 t=2{"t":1}`,
+		"a save that was undone":                   `put a 1; *patch a {"s":1}; put t 2; mv t a; undo => a=1 t=2`,
+		"a replaced file that is gone":             "put a 1; *rm a & put a 2; rm a => a=1",
+		"a label that somebody removed":            `put a 1 {"s":1}; *patch a {"s":2}; patch a {"s":null} => /a: changed its attributes, changed the attribute "s"`,
+		"a label that a save could not drop":       `put a 1 {"s":1}; *patch a {"s":null}; put t 2; mv t a => a=2{"s":1}`,
+		"another file without the label":           `put a 1 {"s":1}; *patch a {"s":null}; rm a; put a 2 => ` + nothing,
+		"another file with another value":          `put a 1; *patch a {"s":1}; rm a; put a 2 {"s":2} => ` + nothing,
+		"a later rotation":                         `put a 1 & put b 2; *patch b {"s":1}; rm b & mv a b & put a 3 => ` + nothing,
+		"a later swap of directories":              `put d/a 1 & put e/b 2; *patch d {"s":1} & patch e {"s":2}; mv d t & mv e d & mv t e; patch d/b {"stardust/file":null} => d/ d/b=2 e/ e/a=1`,
+		"a later swap of empty directories":        `mkdir d & mkdir e; *patch d {"s":1} & patch e {"s":2}; mv d t & mv e d & mv t e & patch d {"t":1} & patch e {"t":2} => d/{"t":1} e/{"t":2}`,
+		"a later rotation of directories":          `put d/a 1 & put e/b 2; *patch e {"s":1}; rm e & mv d e & put d/c 3 => ` + nothing,
+		"a temporary file in use":                  `put a 1; *patch a {"s":1}; put t 2; put t 3; mv t a => ` + nothing,
+		"a directory in place of the original":     `put a 1; *patch a {"s":1}; mv a a~; mkdir a => a/ a~=1`,
+		"a save that discards the original":        "put a 1; *put a 2; mv a old; put a 3; rm old => /a: changed its content, changed its content",
 	})
 }
 
@@ -245,12 +256,14 @@ func TestUndoOfAnImportWhoseFirstCommitsAreForgotten(t *testing.T) {
 func TestUndoStaysWithinItsScope(t *testing.T) {
 	undoAll(t, history.UndoOptions{Scope: history.Scope{Path: "d"}}, map[string]string{
 		"the scope's own label":         `put d/a 1; *patch d {"s":1} & put d/a 2 => d/{"s":1} d/a=1`,
+		"a new scope":                   "*put d/a 1 => d/",
 		"a file that has left":          "put d/a 1; *put d/a 2; mv d/a a => /a: changed its content, removed it",
 		"a directory that has left":     "put d/e/a 1 & put d/e/b 1; *rm d/e/a & put d/e/b 2; mv d/e/b d/b; mv d/e e => d/ d/b=1 d/e/ d/e/a=1 e/",
 		"a directory that is the scope": `put d/e/a 1; *patch d/e {"s":1}; mv d old & mv old/e d => ` + nothing,
 		"a file in place of the scope":  "put d/a 1; *rm d/a; rm d; put d 2 => /: took something out of it, put a file there",
 	})
 	undoAll(t, history.UndoOptions{Scope: history.Scope{Path: "d"}, Run: true}, map[string]string{
+		"a file that came and went":   "put d/a 1 [ import put d/a 2 & put t 1; import rm t & put n 1 ] => d/ d/a=1 n=1",
 		"the import's work elsewhere": "put d/a 1 & put o 1 [ import put d/a 2; import put o 2 ] => d/ d/a=1 o=2",
 	})
 }
@@ -272,4 +285,46 @@ func TestOnlyANumberOrLatestNamesWhatToUndo(t *testing.T) {
 	}
 	m.marked = 0
 	want(t, []string{m.undo(history.UndoOptions{})}, nothing)
+}
+
+func TestUndoOfARunThatNamesNoDestination(t *testing.T) {
+	cutShort := errors.New("cut short")
+	for name, c := range map[string]struct {
+		run     stardust.RunOptions
+		failure error
+		whole   bool
+		want    string
+	}{
+		"its last commit":            {failure: cutShort, want: "a=2"},
+		"all of it":                  {whole: true, want: "a=1"},
+		"a program's own undo":       {run: stardust.RunOptions{Command: "undo"}, failure: cutShort, whole: true, want: "a=1"},
+		"an undo of another history": {run: stardust.RunOptions{Command: "undo", Sources: []string{"revision 1 of 2001"}}, failure: cutShort, whole: true, want: "a=1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := playMishap(t, "put a 1")
+			err := m.db.Run(t.Context(), &c.run, func(ctx context.Context) error {
+				m.play(ctx, "import put a 2; import put b 1")
+				return c.failure
+			})
+			if !errors.Is(err, c.failure) {
+				t.Fatal(err)
+			}
+			m.marked, err = history.ResolveUndo(t.Context(), m.db, history.Latest, "")
+			kit.Must(t, err)
+			want(t, []string{m.undo(history.UndoOptions{Run: c.whole})}, c.want)
+		})
+	}
+}
+
+func TestUndoPlansAgainIfANodeHasGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := playMishap(t, "put d/a 1 & put b 1; *put d/a 2 & put b 2")
+		rival := m.db.Tree().NewBatch(&stardust.BatchOptions{Exclusive: true})
+		ended := make(chan error)
+		go func() { ended <- history.Undo(t.Context(), m.db, m.marked, nil) }()
+		synctest.Wait() // the undo has its plan, and waits for the turn
+		commit(t, rival, "rm d")
+		kit.Must(t, <-ended)
+		want(t, []string{contents(t, m.db)}, "b=1")
+	})
 }

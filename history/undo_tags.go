@@ -40,7 +40,7 @@ func (u *undoneCommit) readTagChanges(db *stardust.DB, last *stardust.Transactio
 		return cmp.Or(errBefore, errAfter)
 	}
 	isSelected := func(t *tree.Tag) bool {
-		if t == nil || t.Target == nil {
+		if t.Target == nil {
 			return false
 		}
 		at, err := reads.PathIn(u.after, t.Target.Directory)

@@ -141,11 +141,18 @@ func TestALargeUndoIsRefusedWholeAndFinishedAfterAnInterruption(t *testing.T) {
 
 	play(t, db, "rm d")
 	part, err := history.TakeBack(untilFirstCommit(t), db, mistake, nil)
-	want(t, []string{codeOf(err)}, history.CodePartlyUndone)
+	want(t, []string{codeOf(err), fmt.Sprint(errors.Is(err, stardust.StatusCanceled) && !errors.Is(err, stardust.StatusIO))}, history.CodePartlyUndone, "true")
 	latest, err := history.ResolveUndo(t.Context(), db, history.Latest, "")
 	kit.Must(t, err)
 	play(t, db, "put d/00 edited")
 	rest, err := history.TakeBack(t.Context(), db, latest, nil)
 	kit.Must(t, err)
 	want(t, []string{contents(t, db), fmt.Sprint(len(part.Changes) + len(rest.Changes))}, strings.Replace(whole, "00=1", "00=edited", 1), "23")
+
+	// An undo of several commits that has finished is the latest change itself.
+	removal := commit(t, db.Tree().NewBatch(nil), "rm d")
+	back, err := history.TakeBack(t.Context(), db, removal, nil)
+	kit.Must(t, err)
+	latest, err = history.ResolveUndo(t.Context(), db, history.Latest, "")
+	want(t, []string{fmt.Sprint(latest, err)}, fmt.Sprint(back.Commit, nil))
 }
