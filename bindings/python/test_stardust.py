@@ -139,6 +139,12 @@ class Errors(Case):
             self.assertEqual((again.errno, again.filename), (number, arguments[0]))
             self.assertEqual((type(again), str(again), again.args, vars(again)), (type(error), str(error), error.args, vars(error)))
 
+    def test_a_message_begins_with_its_cause_and_ends_with_its_code(self) -> None:
+        self.db.mkdir("/d")
+        self.assertRegex(str(self.refused(FileExistsError, self.db.mkdir, "/d")), r'^[^:]*"/d".* \(name_taken\)$')
+        for kind, path in (FileNotFoundError, "/none"), (ValueError, "/" + "n" * 5000):
+            self.assertNotRegex(str(self.refused(kind, self.db.stat, path)), "not_found|invalid_argument|objects[.]")
+
     def test_bad_input(self) -> None:
         for path in "/a\0b", "/a/../b", "/\udcff", b"/\xff", "/" + "n" * 5000:
             self.refused(ValueError, self.db.write_text, path, "")
