@@ -213,7 +213,7 @@ func TestWhatLeadsToAWriteSeesTheLatestState(t *testing.T) {
 			"a transaction": readInBatch,
 			"a revision":    func(r stardust.Record) error { return errOf(behind.AsOf(r.Revision)) },
 			"an update": func(r stardust.Record) error {
-				return errors.Join(inside.Of(behind.DB).Replica().BeforeUpdate(t.Context()), errOf(tree.Stat(r.Name)))
+				return errors.Join(inside.Of(behind.DB.DB).Replica().BeforeUpdate(t.Context()), errOf(tree.Stat(r.Name)))
 			},
 		} {
 			r := put(t, one.DB.DB, name, nil)
@@ -226,7 +226,7 @@ func TestWhatLeadsToAWriteSeesTheLatestState(t *testing.T) {
 		}
 		behind.network.down.Store(true)
 		must(t, readInBatch(stardust.Record{Name: "a revision"}))
-		mustHaveCode(t, "an update in an outage", inside.Of(behind).Replica().BeforeUpdate(t.Context()), CodeNotWritten)
+		mustHaveCode(t, "an update in an outage", inside.Of(behind.DB.DB).Replica().BeforeUpdate(t.Context()), CodeNotWritten)
 	})
 }
 
