@@ -446,7 +446,7 @@ func TestAReadAfterAGCLoadsNoState(t *testing.T) {
 				kit.Must(t, errOf(other.Erase(t.Context(), "gone", nil)), m.Sync(t.Context()))
 				m.stop() // the polls end, so that only Sync applies batches
 				m.work.Wait()
-				inside.Of(m.DB).Replica().SetConsistent(false)
+				inside.Of(m.DB.DB).Replica().SetConsistent(false)
 				kit.Must(t, errOf(GC(t.Context(), c.network(s3Trip), &GCOptions{Grace: -1})))
 				if hasApplied {
 					kit.Must(t, m.Sync(t.Context()))
