@@ -137,6 +137,7 @@ func (s *commitStep) followFiles(context.Context) error {
 		c := s.changes[i]
 		if c.after != nil && c.before != nil && !c.isSetAside && c.leftOut == "" {
 			s.rejoin(c)
+			s.rejoinNewFile(c)
 			s.separate(c)
 		}
 	}
@@ -255,6 +256,22 @@ func (s *commitStep) rejoin(c *change) {
 	s.Fail(s.target.remove([]*stardust.Record{c.now}, nil))
 	c.isRejoined, c.isCopy, c.before, c.beforeIn = true, false, c.common, s.base
 	s.setNodeInTarget(c, original)
+}
+
+// rejoinNewFile is rejoin for a file that both sides have made. Once the source gives it the content of the target's file,
+// it counts as made anew, and so joins that file.
+func (s *commitStep) rejoinNewFile(c *change) {
+	if c.common != nil || c.now == nil || !s.copies[c.entity] || c.isMovedOrCreated() {
+		return
+	}
+	theirs, err := s.target.nodeAt(reads.Slot{Parent: c.now.Parent, Name: c.after.Name})
+	s.Fail(err)
+	if theirs == nil || theirs.Entity == c.now.Entity || !c.isRewritten() || !follow.SameKindAndContent(theirs, c.after) {
+		return
+	}
+	s.Fail(s.target.remove([]*stardust.Record{c.now}, nil))
+	c.before, c.isCopy, c.isRejoined = nil, false, true
+	s.setNodeInTarget(c, nil)
 }
 
 // isAsInCommon reports whether the source's node is again as it was in the common revision.

@@ -99,6 +99,21 @@ func TestAConflictIsWhatBothHaveChangedInTheEnd(t *testing.T) {
 		{"put d/n 1; mv d/n d/m", "put d/n 1", "d/a=0" + rest + " d/m=1 d/n=1", ""},
 		{"put d/e/n 1", "rm d/e", "d/a=0 d/b=0", "/d/e/n directory /n~"},
 		{"put d/e/n 1; mv d/e/n d/n", "rm d/e", "d/a=0 d/b=0 d/n=1", ""},
+		{"put d/n 1; put d/n 2", "put d/n 2", "d/a=0" + rest + " d/n=2", ""},
+		{"put d/n 1; patch d/n {my {k 1}}", "put d/n 1", "d/a=0" + rest + " d/n=1my:{k:1}", ""},
+		{"put d/n 1; put d/n 2", "put d/n 1", "d/a=0" + rest + " d/n~=2 d/n=1", "/d/n content /d/n~ /d/n"},
+		{"put d/n/f 1; mv d/n d/m", "put d/n/g 2", "d/a=0" + rest + " d/m/f=1 d/n/g=2", ""},
+		{"put d/n 1; put d/n 2; put d/n 1", "put d/n 1", "d/a=0" + rest + " d/n=1", ""},
+		{"put d/n 1; patch d/n {my {k 1}}; put d/n 2", "put d/n 2", "d/a=0" + rest + " d/n=2my:{k:1}", ""},
+		{"put d/n 1; put d/n 2; put d/n 3", "put d/n 2", "d/a=0" + rest + " d/n~=3 d/n=2", "/d/n content /d/n~ /d/n"},
+		{"put d/n 1; put d/n 3", "put d/n 2", "d/a=0" + rest + " d/n~=3 d/n=2", "/d/n name /d/n~ /d/n"},
+		{"put d/a 1; " + label + "; put d/a 0", "put d/a 2", "d/a=2my:{k:1}" + rest, ""},
+		{"put d/a 1; mv d/a d/e/a; put d/e/a 0", "rm d/a", "d/b=0 d/e/a=0 d/e/c=0", "/d/a removed /d/e/a"},
+		{sed, "rm d/a", "d/a=1" + rest, ""},
+		{"put d/t 0; mv d/t d/a", "rm d/a", "d/b=0 d/e/c=0", ""},
+		{label, "rm d/a; mv d/b d/a", "d/a=0my:{k:1} d/e/c=0", ""},
+		{"mv d/e d/f/e", "put d/f/x 1", "d/a=0 d/b=0 d/f/e/c=0 d/f/x=1", ""},
+		{"patch d/e {my {k 1}}; patch d/e {my null}", "rm d/e", "d/a=0 d/b=0", ""},
 	} {
 		db, report := replayed(t, unbranched, c.ours, c.theirs)
 		if published(db) != c.want || summary(report.Conflicts) != c.conflicts {
