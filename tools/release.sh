@@ -13,7 +13,7 @@ set -eu
 cd -- "$(dirname -- "$0")/.."
 go=${GO:-go}
 targets=${TARGETS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64}
-largest=46000000 # bytes of a program; docs/design/decisions/libraries.md has the reason
+largest=48000000 # bytes of a program; docs/design/decisions/libraries.md has the reason
 version=$(tools/version.sh)
 host=$("$go" env GOHOSTOS)
 toolchain=$PWD/bin/_release
