@@ -9,7 +9,6 @@ import (
 	"filippo.io/age"
 
 	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust/internal/storage/container"
 	"github.com/stardustdb/stardust/internal/storage/seal"
 )

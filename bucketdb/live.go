@@ -13,8 +13,6 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
@@ -25,6 +23,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/internal/base/clock"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
 	"github.com/stardustdb/stardust/objectstore"
 )

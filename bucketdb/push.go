@@ -10,8 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb/internal/batchlog"
 	"github.com/stardustdb/stardust/bucketdb/internal/bucket"
@@ -20,6 +18,7 @@ import (
 	"github.com/stardustdb/stardust/bucketdb/internal/lease"
 	"github.com/stardustdb/stardust/bucketdb/internal/lineage"
 	"github.com/stardustdb/stardust/internal/db/replica"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

@@ -7,13 +7,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
 	"github.com/stardustdb/stardust/history"
 	"github.com/stardustdb/stardust/internal/base/status"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // branchFlags holds the flags of branch.

@@ -12,8 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/bucketdb"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
@@ -23,6 +21,7 @@ import (
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/db/retain"
 	"github.com/stardustdb/stardust/internal/db/tree"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

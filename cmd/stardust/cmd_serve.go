@@ -16,8 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/open"
 	"github.com/stardustdb/stardust/cmd/stardust/internal/ui"
@@ -26,6 +24,7 @@ import (
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/s3"
 	"github.com/stardustdb/stardust/gateway/server"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/objectstore"
 )
 

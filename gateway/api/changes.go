@@ -12,11 +12,10 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/history"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // How often the stream of changes looks for new ones, and how often it sends a

@@ -19,12 +19,11 @@ import (
 	"github.com/tus/tusd/v2/pkg/memorylocker"
 	"golang.org/x/exp/slog" // which tusd asks for
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/staging"
 	"github.com/stardustdb/stardust/internal/base/system"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // uploadsPath is the URL path at which a client begins a resumable upload.

@@ -12,12 +12,11 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fs"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/base/recent"
 	"github.com/stardustdb/stardust/internal/db/commit"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // The kernel may cache the names and attributes of the present tree, if this process makes every commit.

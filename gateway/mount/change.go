@@ -12,11 +12,10 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/internal/base/localname"
 	"github.com/stardustdb/stardust/internal/history/saves"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 var (

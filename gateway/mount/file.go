@@ -13,11 +13,10 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fs"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 	"github.com/stardustdb/stardust/internal/base/attributes"
+	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/rewrite"
 )
 

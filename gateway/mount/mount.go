@@ -18,14 +18,13 @@ import (
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
 	"github.com/stardustdb/stardust/gateway/internal/fusemount"
 	"github.com/stardustdb/stardust/internal/base/recent"
 	"github.com/stardustdb/stardust/internal/db/tree"
 	"github.com/stardustdb/stardust/internal/history/saves"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // Options say how to mount. A nil pointer means the zero value.

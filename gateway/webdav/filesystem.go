@@ -12,13 +12,12 @@ import (
 
 	"golang.org/x/net/webdav"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/public"
 	"github.com/stardustdb/stardust/internal/base/status"
 	"github.com/stardustdb/stardust/internal/history/saves"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 // fileSystem is the webdav.FileSystem of one request. Only that request's goroutine uses it.

@@ -17,12 +17,11 @@ import (
 
 	"golang.org/x/net/webdav"
 
-	"github.com/stardustdb/stardust/internal/inside"
-
 	"github.com/stardustdb/stardust"
 	"github.com/stardustdb/stardust/gateway/grant"
 	"github.com/stardustdb/stardust/gateway/internal/committed"
 	"github.com/stardustdb/stardust/internal/history/saves"
+	"github.com/stardustdb/stardust/internal/inside"
 )
 
 const (
