@@ -12,9 +12,11 @@ type HolesReader struct {
 
 func (r *HolesReader) Read(p []byte) (int, error) { return r.File.Read(p) }
 
+// Rewind does nothing, since no holes are noted on this system.
 func (r *HolesReader) Rewind() {}
 
 // HasHoles reports that none are known.
 func (s *Stat) HasHoles() bool { return false }
 
+// HasHole reports false, since holes are not detected on this system.
 func HasHole(*os.File, int64) bool { return false }
