@@ -69,6 +69,10 @@ linters:
       - path: ^(tools/needs|internal/testing/need)/
         linters: [forbidigo]
         text: Here
+      # It returns an error only on macOS.
+      - path: ^bench/measure_unix\.go$
+        linters: [errcheck]
+        text: syscall.Sync
       # Time within a synctest bubble.
       - path: ^mirror/[a-z_]+_spec_test\.go$
         linters: [forbidigo]

@@ -28,9 +28,9 @@ if [ $# -gt 0 ]; then
 	files='{{range .GoFiles}}{{$.Dir}}/{{println .}}{{end}}{{range .TestGoFiles}}{{$.Dir}}/{{println .}}{{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{println .}}{{end}}'
 	go list -e -f "$files" ./... >"$kept/files"
 	export GOOS="$1"
-	# What only Linux's files call looks unused here.
+	# What only Linux needs looks unused here: functions, and nolint directives.
 	go list -e -f "$files" ./... | grep -vxFf "$kept/files" | sed 's|/[^/]*$||' | sort -u | tr '\n' '\0' |
-		xargs -0 "$linter" run --allow-parallel-runners --disable unused
+		xargs -0 "$linter" run --allow-parallel-runners --disable unused,nolintlint
 	exit
 fi
 for module in . bench/embedded; do
