@@ -11,20 +11,25 @@ import (
 	"github.com/klauspost/cpuid/v2"
 )
 
-// conditions says in Markdown how, where and with what the run was made.
-func (b *bench) conditions(args []string) string {
+// machine describes the processor, the system and the disk in a paragraph of Markdown.
+func (b *bench) machine() string {
 	hashing := "without"
 	if cpuid.CPU.AnyOf(cpuid.SHA, cpuid.SHA2) {
 		hashing = "with"
 	}
+	return fmt.Sprintf("The machine: %s, %d cores, %s SHA instructions; %s/%s; %s.\n\n",
+		cmp.Or(cpuid.CPU.BrandName, "an unnamed processor"), runtime.NumCPU(), hashing,
+		runtime.GOOS, runtime.GOARCH, b.fileSystem(b.top))
+}
+
+// method says in Markdown with which command and which programs the run was made.
+func (b *bench) method(args []string) string {
 	programs := []string{runtime.Version()}
 	for _, name := range b.peers {
 		programs = append(programs, b.peerVersion(name))
 	}
-	return fmt.Sprintf("`%s`\n\n", strings.Join(append([]string{"go run ./bench"}, args...), " ")) +
-		fmt.Sprintf("%s, %d cores, %s SHA instructions; %s/%s; %s; %s.\n",
-			cmp.Or(cpuid.CPU.BrandName, "An unnamed processor"), runtime.NumCPU(), hashing,
-			runtime.GOOS, runtime.GOARCH, b.fileSystem(b.top), strings.Join(programs, ", "))
+	command := strings.Join(append([]string{"go run ./bench"}, args...), " ")
+	return fmt.Sprintf("`%s`, with %s.\n", command, strings.Join(programs, ", "))
 }
 
 func (b *bench) peerVersion(name string) string {

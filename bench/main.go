@@ -139,8 +139,9 @@ func (b *bench) report(cases []benchCase, timeout time.Duration, into section) e
 	b.ctx = limited
 	failed := b.runCases(cases)
 	b.ctx = context.WithoutCancel(ctx)
-	results := b.conditions(os.Args[1:]) + b.figures.String()
-	fmt.Println(results)
+	machine := b.machine()
+	results := b.method(os.Args[1:]) + b.figures.String()
+	fmt.Println(machine + results)
 	if len(b.rows) > 0 {
 		fmt.Print(table(b.rows))
 	}
@@ -154,7 +155,7 @@ func (b *bench) report(cases []benchCase, timeout time.Duration, into section) e
 	case slices.ContainsFunc(b.rows, func(r row) bool { return r.absent != "" }):
 		return fmt.Errorf("%s was not written, since a peer is missing", into.page)
 	}
-	return into.write(results)
+	return into.write(machine, results)
 }
 
 // runCases runs every case, and returns the names of those that failed.

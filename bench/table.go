@@ -89,11 +89,15 @@ func (s section) split() (before, after string, err error) {
 	return before + s.beginMarker(), endMarker + after, nil
 }
 
-// write replaces the results.
-func (s section) write(results string) error {
+// write replaces the results. They get the paragraph about their machine only if the page's introduction lacks it.
+func (s section) write(machine, results string) error {
 	before, after, err := s.split()
 	if err != nil {
 		return err
+	}
+	introduction, _, _ := strings.Cut(before, "## ")
+	if !strings.Contains(introduction, machine) {
+		results = machine + results
 	}
 	return os.WriteFile(s.page, []byte(before+"\n"+results+"\n"+after), 0o600)
 }

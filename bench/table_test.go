@@ -35,7 +35,7 @@ func TestARunReplacesOnlyTheResultsOfThePage(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "page.md")
 	for _, s := range []section{{path, "slatedb-rust"}, {path, "backup"}} {
-		if err := errors.Join(os.WriteFile(path, page, 0o600), s.write("first\n"), s.write("second\n")); err != nil {
+		if err := errors.Join(os.WriteFile(path, page, 0o600), s.write("", "first\n"), s.write("", "second\n")); err != nil {
 			t.Fatal(err)
 		}
 		results := regexp.MustCompile("(?s)" + s.beginMarker() + ".*?" + endMarker)
@@ -46,8 +46,24 @@ func TestARunReplacesOnlyTheResultsOfThePage(t *testing.T) {
 		if err := os.WriteFile(path, []byte(s.beginMarker()), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if s.write("third\n") == nil {
+		if s.write("", "third\n") == nil {
 			t.Error("a page without an end marker was written")
+		}
+	}
+}
+
+func TestResultsNameTheirMachineOnlyIfItIsNotThePages(t *testing.T) {
+	const usual, other = "The machine: a Xeon.\n\n", "The machine: a laptop.\n\n"
+	s := section{filepath.Join(t.TempDir(), "page.md"), "case"}
+	for _, machine := range []string{usual, other} {
+		err := os.WriteFile(s.page, []byte(usual+"## Case\n"+s.beginMarker()+endMarker), 0o600)
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = s.write(machine, "figures\n")
+		page, _ := os.ReadFile(s.page)
+		if err != nil || strings.Count(string(page), machine) != 1 {
+			t.Errorf("%v, and the page is\n%s", err, page)
 		}
 	}
 }
