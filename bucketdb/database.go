@@ -10,6 +10,7 @@ import (
 	"github.com/stardustdb/stardust/internal/db/replica"
 	"github.com/stardustdb/stardust/internal/inside"
 	"github.com/stardustdb/stardust/internal/storage/catalog"
+	"github.com/stardustdb/stardust/internal/storage/digest"
 )
 
 // database is the local end of a push or a pull: an open database file or, in simulations, rows in memory. The
@@ -26,6 +27,7 @@ type database interface {
 	// view calls fn with a consistent read-only view of the rows.
 	view(ctx context.Context, fn func(database) error) error
 
+	ChunkByDigest(ctx context.Context, sum digest.Digest) (c replica.Chunk, found bool, err error)
 	// readChunk calls use with a chunk's verified bytes, which are valid only during the call.
 	readChunk(ctx context.Context, c replica.Chunk, use func(data []byte) error) error
 	newDraft() draft

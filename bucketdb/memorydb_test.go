@@ -112,6 +112,15 @@ func (d *memoryDB) Chunks(_ context.Context, after, last int64, limit int) (out 
 	return out, nil
 }
 
+func (d *memoryDB) ChunkByDigest(_ context.Context, sum digest.Digest) (replica.Chunk, bool, error) {
+	for _, c := range d.tables().chunks {
+		if c.Digest == sum {
+			return c, true, nil
+		}
+	}
+	return replica.Chunk{}, false, nil
+}
+
 func (d *memoryDB) Payloads(_ context.Context, after, last int64, limit int) (out []replica.Payload, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

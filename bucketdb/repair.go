@@ -40,7 +40,7 @@ type RepairReport struct {
 // Repair repairs the database in a store from a file that replicates it. It checks as [Check] does, and sends lost
 // chunks again. If the log is damaged, it pushes the file, which must have all that the log has, and replaces the
 // log so far with a snapshot of the file; that needs permission to overwrite under log/. The file may be open
-// read-only. Afterward the database is of format 3.
+// read-only. Afterward the database is of format 3. For lost chunks alone, any file without an origin will do.
 //
 // If db is nil, lacks commits or has forgotten more than the log, Repair uses the newest valid snapshot and the
 // batches after it instead of the file, unless rows are missing between them.
@@ -179,14 +179,14 @@ func (r *repairer) resendChunks(ctx context.Context, s *bucketformat.State, from
 		if c.IsForgotten || c.Pack != (bucketformat.PackName{}) && !r.check.DamagedPacks[c.Pack] {
 			continue
 		}
-		own, err := from.Chunks(ctx, c.Row-1, c.Row, 1)
+		own, found, err := from.ChunkByDigest(ctx, c.Digest) // a file that is no replica has other rows
 		if err != nil {
 			return err
 		}
-		if len(own) == 0 || own[0] != c.Chunk {
+		if !found {
 			continue
 		}
-		err = readUnlessForgotten(ctx, from, c.Chunk, func(data []byte) error {
+		err = readUnlessForgotten(ctx, from, own, func(data []byte) error {
 			moves = append(moves, bucketformat.Move{Row: c.Row, Location: pack.Add(c.Digest, data, compressor)})
 			return nil
 		})

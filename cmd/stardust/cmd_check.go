@@ -57,9 +57,10 @@ that can no longer be read from it are then lost. All others are kept.
 For a bucket's URL, check is the same as fsck. It verifies the bucket's log, and that
 every pack exists. With --read it also verifies every chunk.
 
---repair then repairs the bucket from COPY, a file that was pushed there or cloned from
-it. Without COPY it uses this machine's cache, which has all names and the most recent
-content. Without a cache it uses the bucket's newest intact snapshot.
+--repair then repairs the bucket from COPY, a database file with the lost content. For a
+damaged log, COPY must have been pushed there or cloned from it. Without COPY it uses this
+machine's cache, which has all names and the most recent content. Without a cache it uses
+the bucket's newest intact snapshot.
 
 If the bucket has lost commits that the cache still has, that counts as damage too.
 --repair brings those commits back, but repeats no forget and no purge among them.

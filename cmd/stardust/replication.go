@@ -70,6 +70,8 @@ func replicationSummary(label, did, other string, r *bucketdb.Report) string {
 		return fmt.Sprintf("Cloned %s, which has no commits so far: the new file is empty.", other)
 	case r.Batches == 0 && label == "clone": // an interrupted clone had fetched everything already
 		return fmt.Sprintf("Cloned %s, up to revision %d.", other, r.Revision)
+	case r.Batches == 0 && r.Chunks > 0 && label == "pull": // a partial file has got its content
+		return fmt.Sprintf("Pulled %s (%s) of revisions that the file had already, from %s.", ui.Plural(r.Chunks, "chunk", "chunks"), ui.Size(r.Bytes), other)
 	case r.Unpushed:
 		return fmt.Sprintf("Nothing to pull: %s ends at revision %d, and lacks the file's later ones; stardust push sends them.", other, r.Revision)
 	case r.Batches == 0:

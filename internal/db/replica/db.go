@@ -223,6 +223,17 @@ func (d *DB) Chunks(ctx context.Context, after, last int64, limit int) (chunks [
 	return chunks, err
 }
 
+// ChunkByDigest returns the chunk with a digest, and whether there is one.
+func (d *DB) ChunkByDigest(ctx context.Context, sum digest.Digest) (chunk Chunk, found bool, err error) {
+	err = d.read(ctx, func(v *catalog.View) (err error) {
+		var c catalog.Chunk
+		c, found, err = v.ChunkByDigest(sum)
+		chunk = Chunk{c.ID, c.Digest, c.Size}
+		return err
+	})
+	return chunk, found, err
+}
+
 // Payloads returns payloads after one row and up to another, ascending, until they
 // have limit entries together.
 func (d *DB) Payloads(ctx context.Context, after, last int64, limit int) (payloads []Payload, err error) {
