@@ -66,7 +66,7 @@ func TestTextThatWouldBeMisreadIsRefusedUnlessAFileHasIt(t *testing.T) {
 	for _, c := range []struct{ typed, says, alibi string }{
 		{`(owner=ada or owner=bob)`, syntax, `"(owner" x`},
 		{`total=9 and(owner=ada or owner=bob)`, syntax, `"and(owner" x`},
-		{`note=a (b=c)`, syntax, `note "a (b=c)"`},
+		{`note=a (total=c)`, syntax, `note "a (total=c)"`},
 		{`not labels=tax`, syntax, `"not labels" x`},
 		{`owner=ada AND NOT labels!=tax`, syntax, `"NOT labels" x`},
 		{`owner=ada not labels=tax`, syntax, `owner "ada not"`},
@@ -81,6 +81,16 @@ func TestTextThatWouldBeMisreadIsRefusedUnlessAFileHasIt(t *testing.T) {
 		{`due!=None`, "written null", `due None`},
 		{`owner=ada or bob`, several, `owner "ada or bob"`},
 		{`labels!=paid,tax`, several, `labels ["paid,tax"]`},
+		{`owner=ada,bob`, several, `owner "Smith,John"`},
+		{`owner!=ada, bob`, several, `owner "ada, bob"`},
+		{`owner!=ada and bob`, several, `owner "ada and bob"`},
+		{`owner!=ada|bob`, several, `owner "ada|bob"`},
+		{`owner!=ada,nobody`, several, `owner "Smith,John"`},
+		{`owner!=ada,`, several, `owner "ada,"`},
+		{`total=1 or owner!=ada;bob`, several, `owner "ada;bob"`},
+		{`labels!=absent,labels!=tax`, "with spaces", `labels "absent,labels!=tax"`},
+		{`paid=yes`, boolean, `paid no`},
+		{`due=None`, "written null", `due soon`},
 		{`labels=[tax, paid]`, several, `labels "[tax, paid]"`},
 		{`owner=ada&&total>1`, "with spaces", `owner "ada&&total>1"`},
 		{`due=todya`, noTime, `due todya`},
@@ -103,10 +113,26 @@ func TestTextThatWouldBeMisreadIsRefusedUnlessAFileHasIt(t *testing.T) {
 	}
 	for typed, want := range map[string]string{
 		`"not labels"=tax`: "", `paid="True"`: "", `owner=True`: "", `total=1`: "", `size (cm)>1`: "", `2024=x`: "", `due=soon`: "",
-		`owner=ada and bob`: "", `owner=ada, bob`: "", `owner=ada or not`: "", `owner<todya`: "/bills/a /bills/b", `due<z`: "/bills/a",
+		`owner=ada and bob`: "", `owner=ada, eve`: "", `owner=ada or not`: "", `owner<todya`: "/bills/a /bills/b", `due<z`: "/bills/a",
 	} {
 		wantFound(t, tree, nil, &stardust.FindOptions{Where: []string{typed}}, want)
 	}
+}
+
+func TestAProgramsConditionWorksWhileNoFileHasItsText(t *testing.T) {
+	t.Parallel()
+	_, tree := openAt(t, newPath(t), nil)
+	putAll(t, tree, "/a", `severity High, paid true, labels [black white], city Paris, price 9, due "2099-03-01", answer rather`, "/b", `paid false, price 5`)
+	for typed, want := range map[string]string{
+		`severity=High or severity=None`: "/a", `severity=None`: "", `severity!=None`: "/a /b", `absent=None`: "", `due!=null and due!=None`: "/a",
+		`paid=true or paid=yes or paid=1`: "/a", `paid!=yes and paid!=1 and paid!=true`: "/b", `price=5 or paid=yes`: "/b",
+		`labels=black and white`: "", `price=5 or labels=black,white`: "/b", `city!=Paris, Texas`: "/a /b", `city=Paris,Texas`: "",
+		`price=9,5`: "", `price!=9,5`: "/a /b", `price=5 or due=next sprint`: "/b", `answer=rather not and price=9`: "",
+		`not after<2027-01-01`: "", `[draft]=1`: "", `note=a (b=c)`: "", `tag<a<b`: "", `price=5 or not paid=true`: "/b",
+	} {
+		wantFound(t, tree, nil, &stardust.FindOptions{Where: []string{typed}, Kind: "file"}, want)
+	}
+	wantFound(t, tree, nil, &stardust.FindOptions{Where: []string{"paid!=yes", "paid!=true"}, Kind: "file"}, "/b")
 }
 
 func TestARepeatedQueryIsRefusedOnceNoFileHasItsText(t *testing.T) {

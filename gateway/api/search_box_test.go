@@ -116,6 +116,33 @@ func TestThePagesBoxFindsWordsBesideConditions(t *testing.T) {
 	expectAnswer(t, base, fmt.Sprint("count/?words=allianz&at=", past.Revision()), http.StatusOK, `"count":3,`)
 }
 
+func TestPunctuationInTheBoxIsNoPartOfAValue(t *testing.T) {
+	db := openDB(t)
+	putWithAttributes(t, db, "keep", `labels [keep] owner "Ada Lovelace" year 2024 name "Smith, John"`)
+	putWithAttributes(t, db, "tax", `labels [tax] owner bob year 2024 separator ";"`)
+	putWithAttributes(t, db, "junk", `labels [old] owner eve year 2020 greeting "Hello,"`)
+	base := serve(t, api.New(db, nil), &grant.Grant{})
+	for text, want := range map[string]string{
+		`labels!=keep, labels!=tax`: "/junk", `labels!=keep; labels!=tax`: "/junk", `labels!=keep, and labels!=tax`: "/junk",
+		`labels != keep , labels != tax`: "/junk", `labels!="keep", labels!='tax',`: "/junk", `labels!=keep,`: "/junk /tax",
+		`owner=bob, year=2024`: "/tax", `owner!=Ada Lovelace, year=2024`: "/tax", `(owner=bob or owner=eve), year=2024`: "/tax",
+		`owner=bob, or owner=eve`: "/junk /tax", `labels!=keep, junk`: "/junk", `junk, labels!=keep`: "/junk",
+		`name=Smith, John, year=2024`: "/keep", `separator=; year=2024`: "/tax", `greeting=Hello,`: "/junk", `,`: "/junk /keep",
+	} {
+		got := searchAsThePage(t, base, text)
+		if got != want {
+			t.Errorf("%s finds %s; want %s", text, got, want)
+		}
+	}
+	for _, text := range []string{`labels!=keep, tax`, `labels!=keep,tax`, `labels!=keep and tax`, `year=2024, labels!=keep; tax`, `owner=bob, eve`} {
+		got := searchAsThePage(t, base, text)
+		if !strings.Contains(got, "repeat the name") {
+			t.Errorf("%s: %s; want a refusal of the list", text, got)
+		}
+	}
+	expectAnswer(t, base, "conditions/?text=junk labels!=keep, labels!=tax", http.StatusOK, `"where":["labels!=keep","labels!=tax"]`)
+}
+
 func TestWordsAreFoundOnlyInWhatAnAccountMayRead(t *testing.T) {
 	db := openDB(t)
 	putWithAttributes(t, db, "outside", `title plain rare "two words"`)

@@ -189,7 +189,7 @@ func (q *Query) parseConditions(document dust.Value, now time.Time) error {
 			return tree.Within("condition "+tree.Quote(typed), err)
 		}
 	}
-	q.doubts, q.suspicions, q.typedTimes = p.doubts, p.suspicions, p.times
+	q.doubts, q.suspicions, q.typedTimes = p.doubts, p.unexcusedSuspicions(), p.times
 	if q.options.Kind != kindSymlink {
 		return nil
 	}

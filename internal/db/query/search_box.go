@@ -55,6 +55,9 @@ func hasSpaceBesideSign(text string) bool {
 func readingsOf(text string, now time.Time) (readings []Reading) {
 	oneWord := regexp.MustCompile(conditionInOneWord)
 	mixed := Reading{Where: oneWord.FindAllString(text, MaxValues), NamePart: strings.TrimSpace(oneWord.ReplaceAllString(text, ""))}
+	for i := range len(mixed.Where) - 1 {
+		mixed.Where[i] = withoutPunctuation(mixed.Where[i])
+	}
 	where, words, errJoiners := cutIntoFields(text).split()
 	hasJoinersInName := errJoiners == nil && mixed.Where != nil && len(words) < len(WordsOf(mixed.NamePart))
 	if hasJoinersInName && !hasSpaceBesideSign(text) { // as in "invoice owner=ada and year=2024"

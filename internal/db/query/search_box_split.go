@@ -18,12 +18,13 @@ import (
 // Invariants:
 //
 //   - A condition takes a neighboring word only for a reason: a file has that attribute or that value, or the words
-//     are a time or a number. Whether the whole reading finds anything plays no part.
-//   - The text of a comparison is not changed. The parser of typed conditions alone says what that text means.
+//     are a time, a number or a list of stored values. Whether the whole reading finds anything plays no part.
+//   - The text within a comparison is not changed. The parser of typed conditions alone says what that text means.
 //
 // Steps:
 //
-//  1. Cut the text into fields at the spaces outside quotes. A field with a sign is a comparison.
+//  1. Cut the text into fields at the spaces outside quotes. A field with a sign is a comparison. A comma or a
+//     semicolon at a field's end only divides fields.
 //  2. Let each comparison take the words before and after it that belong to its name and its value.
 //  3. An "and", "or", "not" or parenthesis beside a comparison joins conditions. All other fields are plain words.
 //  4. Make a condition of each comparison or group in parentheses, so that a further one narrows "(a=1 or b=2)".
@@ -77,7 +78,32 @@ func cutIntoFields(text string) *boxText {
 			b.merge(last, last+1)
 		}
 	}
+	if slices.ContainsFunc(b.fields, func(f boxField) bool { return f.isComparison }) {
+		b.dropPunctuation()
+	}
 	return b
+}
+
+// dropPunctuation takes the commas and semicolons off the end of each field, unless they are a whole value. A comparison
+// that takes the next field gets them back, as in "name=Smith, John".
+func (b *boxText) dropPunctuation() {
+	for i, f := range b.fields {
+		if f.isComparison {
+			b.fields[i].end = f.start + len(withoutPunctuation(b.span(i, i)))
+		} else {
+			b.fields[i].end = f.start + len(strings.TrimRight(b.span(i, i), punctuation))
+		}
+	}
+	b.fields = slices.DeleteFunc(b.fields, func(f boxField) bool { return f.start == f.end })
+}
+
+// withoutPunctuation returns a comparison without the commas and semicolons after its value.
+func withoutPunctuation(comparison string) string {
+	c, err := cutName(comparison, "")
+	if err == nil && strings.Trim(c.value, punctuation) == "" {
+		return comparison
+	}
+	return strings.TrimRight(comparison, punctuation)
 }
 
 // span returns the text from one field up to and including another.
@@ -142,7 +168,15 @@ func (c typedComparison) hasOneValue(now time.Time, isMet func(condition string)
 	if len(words) == 2 && (isVagueTime(words[0]) || isTimeWord(words[0]) && leadingDigits(words[1]) > 0) {
 		return true
 	}
-	return isMet(c.conditionOfExactText())
+	return isMet(c.conditionOfExactText()) || c.listsStoredValues(isMet)
+}
+
+// listsStoredValues reports whether c is like "labels!=keep, tax". The parser should refuse that list. As a plain word,
+// "tax" would find the very files that were to be left out.
+func (c typedComparison) listsStoredValues(isMet func(condition string) bool) bool {
+	values, _ := c.listedValues()
+	isAbsent := func(value string) bool { return !isMet(c.name + "=" + value) }
+	return len(values) > 1 && !slices.ContainsFunc(values, isAbsent)
 }
 
 // conditionOfExactText returns the condition that c's attribute has c's value as a text.

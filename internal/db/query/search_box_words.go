@@ -54,8 +54,8 @@ func splitSearchBox(text string, now time.Time, isMet func(condition string) boo
 		return Reading{Where: []string{text}}, nil
 	}
 	whole, err := cutName(text, "")
-	hasSignInValue := err == nil && strings.ContainsAny(whole.value, signLetters)
-	if hasSignInValue && isMet(whole.conditionOfExactText()) { // as in "formula=x + y = z"
+	hasSyntaxInValue := err == nil && (strings.ContainsAny(whole.value, signLetters) || withoutPunctuation(text) != text)
+	if hasSyntaxInValue && isMet(whole.conditionOfExactText()) { // as in "formula=x + y = z"
 		quoted := dust.AppendJSON(nil, dust.NewString(whole.value))
 		return Reading{Where: []string{whole.name + whole.sign + string(quoted)}}, nil
 	}

@@ -15,13 +15,19 @@ import (
 //
 // A value ends only where another comparison follows. So "title=War and Peace" is one comparison.
 
-const signLetters = "=<>"
+const (
+	signLetters = "=<>"
+	// punctuation may stand after a comparison that another one follows, and is then no part of the value.
+	punctuation = ",;"
+)
 
 // typedComparison is one NAME SIGN VALUE.
 type typedComparison struct {
 	name, sign string
 	value      string // with its quotes
 	followsOr  bool
+	// adjoinsNext is true if only a space stands between the value and a further comparison.
+	adjoinsNext bool
 }
 
 // typedParser converts typed conditions to filters.
@@ -30,6 +36,7 @@ type typedParser struct {
 	values     int       // counts toward MaxValues
 	doubts     []doubt
 	suspicions []suspicion
+	keywords   []keywordUse // of all comparisons with true, false or null
 	times      []*timeRange // of all tests that compare times
 	// hasWordsAsBound is true if a value is compared with several unquoted words that are neither a time nor a number.
 	hasWordsAsBound bool
@@ -94,12 +101,13 @@ func (p *typedParser) parse(typed string) (filter, error) {
 // join converts comparisons to one filter. "and" binds more tightly than "or".
 func (p *typedParser) join(parts []typedComparison) (filter, error) {
 	var branches []filter
+	hasOr := slices.ContainsFunc(parts, func(c typedComparison) bool { return c.followsOr })
 	for i, part := range parts {
 		f, err := p.convert(part)
 		if err != nil {
 			return filter{}, err
 		}
-		p.noteSuspicions(part, f.conditions[0].tests[0], i < len(parts)-1)
+		p.noteSuspicions(part, f.conditions[0].tests[0], hasOr)
 		if i == 0 || part.followsOr {
 			branches = append(branches, filter{})
 		}
@@ -132,7 +140,7 @@ func cutName(text, previousName string) (c typedComparison, _ error) {
 func (c typedComparison) split() (parts []typedComparison, err error) {
 	for len(parts) <= MaxValues && err == nil {
 		value, connective, rest := cutValue(c.value)
-		c.value = value
+		c.value, c.adjoinsNext = value, rest != "" && connective == ""
 		parts = append(parts, c)
 		if rest == "" {
 			break
@@ -154,7 +162,7 @@ func cutValue(text string) (value, connective, rest string) {
 		beforeSign := strings.TrimSuffix(text[from:from+toSign], "!")
 		at, connective := nextComparison(beforeSign)
 		if at >= 0 {
-			value = strings.TrimRight(strings.TrimSpace(text[:from+at]), ",;")
+			value = strings.TrimRight(strings.TrimSpace(text[:from+at]), punctuation)
 			return value, connective, strings.TrimSpace(text[from+at+len(connective):])
 		}
 		from += toSign + 1
