@@ -30,7 +30,7 @@ func printConflicts(e *env, say func(format string, args ...any), conflicts []re
 func explainTagConflict(e *env, c *replay.Conflict) string {
 	switch {
 	case c.Reason == replay.ReasonBranch:
-		return "this file's change was left out, since its branch may have work that is not merged; merge the branch again"
+		return "this file's change was left out, since its branch may have work that is not merged; try merge --dry-run, which says how to go on"
 	case c.KeptAs != "":
 		return fmt.Sprintf("the other side's tag keeps the name, and this file's version is %s; remove the one that you do not need", e.Name(c.KeptAs))
 	}
@@ -110,6 +110,12 @@ func explainReason(e *env, c *replay.Conflict) string {
 	case replay.ReasonMerge:
 		const format = "both sides changed it, so this file's merge was left out as a whole; %[1]s has the other side's version, and the branch %[2]s all of this file's; merge %[2]s into %[1]s again"
 		return fmt.Sprintf(format, e.Name(c.OtherAt), e.Name(c.KeptAs))
+	case replay.ReasonSharedBranch:
+		const format = "the other side has worked on this branch too, so this file's merge was left out as a whole; %[1]s has the work of both; review a merge --dry-run, and merge %[1]s into %[2]s again, with the same --skip if you gave one"
+		return fmt.Sprintf(format, e.Name(c.KeptAs), e.Name(c.OtherAt))
+	case replay.ReasonUndo:
+		return "this file's undo of a merge stays, but the other side has merged this branch again or deleted it, so no merge offers the undone changes again; " +
+			"restore them from the history if you need them"
 	case replay.ReasonPartlyRemoved:
 		return "this file's change was left out in part: the directory stays, with only what the other side has changed in it; remove it again if it must go"
 	}

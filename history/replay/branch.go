@@ -9,8 +9,8 @@ package replay
 //  1. A branch's tag does not move if the target has changed the branch, or after a batch was left out, which may have
 //     been a merge.
 //  2. Any other tag is replayed, and lists the branches that differ from what was tagged. A merge refuses those.
-//  3. If the source discards a branch that the target has changed, or whose merge was set aside, the branch stays whole,
-//     with its tag.
+//  3. If the source discards a branch that the target has changed, or whose merge was set aside or undone by the target,
+//     the branch stays whole, with its tag.
 //  4. A new branch never joins a directory that the other side has made at its path.
 //
 // Rule 1 is for a tag that a user moves. branch_tags.go has the rules for the moves of merges.
@@ -43,6 +43,8 @@ type branchState struct {
 	hasUnmergedWork map[int64]bool
 	// ourBranches has all branches of the source, also discarded ones. theirBranches has the target's entities.
 	ourBranches, theirBranches map[int64]bool
+	// ourNewBranches and theirNewBranches have those that were made since the common revision.
+	ourNewBranches, theirNewBranches map[int64]bool
 	// beforeLastLeftOut is the revision before the last batch that was left out, or zero.
 	beforeLastLeftOut int64
 	// waitingTags has the tags that setTagOrWait has put off, by name.
@@ -55,12 +57,16 @@ func (r *replayer) findBranches(ctx context.Context) error {
 		branches: make(map[int64]bool), sharedBranchTags: make(map[string]int64),
 		changedBranches: make(map[int64]bool), keptBranches: make(map[int64]int64), waitingTags: make(map[string]tree.Tag),
 		hasUnmergedWork: make(map[int64]bool), ourBranches: make(map[int64]bool), theirBranches: make(map[int64]bool),
+		ourNewBranches: make(map[int64]bool), theirNewBranches: make(map[int64]bool),
 	}
 	for t, err := range r.from.Transactions(r.common + 1) {
 		r.Fail(err)
 		for _, tag := range tagsSetBy(&t, &r.Keeper) {
 			if tag != nil {
 				r.ourBranches[tag.Branch] = true
+			}
+			if tag != nil && r.isNewBranch(tag) {
+				r.ourNewBranches[tag.Branch] = true
 			}
 		}
 	}
@@ -76,11 +82,26 @@ func (r *replayer) findBranches(ctx context.Context) error {
 	}
 	for _, tag := range theirs {
 		r.theirBranches[tag.Branch] = true
-		if r.branches[tag.Branch] {
+		switch {
+		case r.branches[tag.Branch]:
 			r.sharedBranchTags[tag.Name] = tag.Branch
+		case r.isNewBranch(&tag):
+			r.theirNewBranches[tag.Branch] = true
+		case tag.Branch != 0: // an undo has brought the branch back
+			r.sharedBranchTags[tag.Name] = r.commonTags[tag.Name].Branch
+			r.addBranch(r.sharedBranchTags[tag.Name])
+		}
+	}
+	broughtBack := make(map[int64]bool)
+	for _, tag := range ours {
+		if tag.Branch > r.common && !r.isNewBranch(&tag) && r.NodeOrNil(r.from.Tree().Get(tag.Branch)) != nil {
+			broughtBack[r.commonTags[tag.Name].Branch] = true
 		}
 	}
 	for branch := range r.branches {
+		if broughtBack[branch] {
+			continue
+		}
 		if err := r.keepIfDiscardedInUse(ctx, branch); err != nil {
 			return err
 		}
@@ -207,11 +228,17 @@ func (r *replayer) differsFromSource(branch int64) (bool, error) {
 	return at != "" && r.hasConflictIn(func(path string) bool { return treepath.Within(path, at) }), err
 }
 
-// isInUseByTarget reports whether the target has changed a common branch, and still has it. The branch may be zero.
+// isInUseByTarget reports whether the target still has a common branch, and has changed it or undone one of its merges.
+// The branch may be zero.
 func (r *replayer) isInUseByTarget(branch int64) (bool, error) {
-	at, err := pathIfExists(r.theirs, branch)
+	at, err := pathIfExists(r.theirs, r.heirInTarget(branch))
 	if at == "" {
 		return false, err
+	}
+	for name, shared := range r.sharedBranchTags {
+		if shared == branch && r.theirTags[name].Revision < r.commonTags[name].Revision {
+			return true, nil
+		}
 	}
 	return r.isChangedByTarget(branch)
 }

@@ -4,8 +4,11 @@ package replay
 // A replay renumbers that record, as long as it stays true:
 //
 //   - The move of a merge that is set aside is left out.
-//   - If the target has unmerged work in the branch, no revision has just what the source has merged. The tag then stays
-//     where it is, and is marked as unclear. The same holds if the two sides have merged to different ends.
+//   - If the target has unmerged work in the branch, no revision has just what the source has merged. The merge is then
+//     set aside. The same holds if the two sides have merged to different ends, or the target has replaced the branch.
+//   - Such a merge stays if it is forgotten or part of a program's transaction. The tag then stays where it is, and is
+//     marked as unclear.
+//   - The undo of a merge leaves a tag that the target has moved too. That undo counts as a correction in the merge's target.
 //   - A new branch lacks the target's merges, although its revision follows them. So it records no origin then.
 
 import (
@@ -69,13 +72,17 @@ func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
 	earlier := r.ourTags[tag.Name]
 	r.ourTags[tag.Name] = tag
 	edit := commit.TagEdit{Name: cmp.Or(r.targetTags[tag.Name], tag.Name)}
-	stored, err := inside.Of(r.to).StoredTags()
-	r.Fail(err)
-	i := slices.IndexFunc(stored, func(t tree.Tag) bool { return t.Name == edit.Name })
-	if i < 0 {
+	stored := r.tagInTarget(tag.Name)
+	isUndo := tag.Revision < earlier.Revision && !r.hasUnmergedWork[tag.Branch]
+	if isUndo && r.hidesUndoneWork(&tag, stored) {
+		at, err := pathIfExists(r.from.Tree(), tag.Branch)
+		r.Fail(err)
+		r.addConflict(Conflict{Name: at, Reason: ReasonUndo})
+	}
+	if stored == nil {
 		return edit
 	}
-	now, replayed := stored[i], r.renumbered(tag, own)
+	now, replayed := *stored, r.renumbered(tag, own)
 	next := now
 	next.IsAmended = true
 	switch {
@@ -84,7 +91,7 @@ func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
 			next.Branch, next.Base, next.Target = replayed.Branch, replayed.Base, replayed.Target
 		}
 		next.Merged = max(now.Merged, replayed.Merged)
-	case r.hasUnmergedWork[tag.Branch] && !r.lacksBase[tag.Name]:
+	case r.hasUnmergedWork[tag.Branch] && !r.lacksBase[tag.Name], isUndo && r.hasTargetMoved(&earlier):
 	case r.hasUnmergedWork[tag.Branch] || !r.mayMoveTag(&tag, &earlier, &now):
 		replayed.Unclear = r.revisionAfter(tree.ThisCommit, own)
 		r.addConflict(Conflict{Name: edit.Name, Tag: true, Reason: ReasonBranch})
@@ -102,14 +109,61 @@ func (r *replayer) continuedRecord(tag tree.Tag, own int64) commit.TagEdit {
 	return edit
 }
 
+// tagInTarget returns the target's present tag for a tag of the source, or nil.
+func (r *replayer) tagInTarget(name string) *tree.Tag {
+	stored, err := inside.Of(r.to).StoredTags()
+	r.Fail(err)
+	i := slices.IndexFunc(stored, func(t tree.Tag) bool { return t.Name == cmp.Or(r.targetTags[name], name) })
+	if i < 0 {
+		return nil
+	}
+	return &stored[i]
+}
+
+// isCommonRecord reports whether a tag of the source records a branch that the common revision has.
+func (r *replayer) isCommonRecord(tag *tree.Tag) bool {
+	common, isCommon := r.commonTags[tag.Name]
+	return isCommon && (common.Created.Equal(tag.Created) || common.Branch == tag.Branch)
+}
+
+// hasTargetMoved reports whether a tag of the source records a common branch whose tag the target has moved.
+func (r *replayer) hasTargetMoved(tag *tree.Tag) bool {
+	return r.isCommonRecord(tag) && !r.theirTags[tag.Name].Time.Equal(r.commonTags[tag.Name].Time)
+}
+
+// hidesUndoneWork reports whether no merge will offer again what the source has undone, although the source still has the
+// branch. The undo has moved the source's tag back to tag. now is the target's tag, or nil.
+func (r *replayer) hidesUndoneWork(tag, now *tree.Tag) bool {
+	if !r.isCommonRecord(tag) || r.NodeOrNil(r.from.Tree().Get(tag.Branch)) == nil {
+		return false
+	}
+	return now == nil || r.NodeOrNil(r.to.Tree().Get(now.Branch)) == nil || r.hasTargetMoved(tag) && now.Revision > r.revisionFor(tag.Revision)
+}
+
+// wouldLoseBase reports whether the step's merge of a branch would leave that branch without a true base.
+func (s *commitStep) wouldLoseBase(branch int64) bool {
+	for name, tag := range tagsSetBy(s.transaction, &s.Keeper) {
+		earlier := s.ourTags[name]
+		if tag == nil || tag.Target == nil || tag.Branch != branch || !s.continuesRecord(tag) || tag.Revision == earlier.Revision {
+			continue
+		}
+		if s.theirNewBranches[s.counterpart(branch)] {
+			return true
+		}
+		now := s.tagInTarget(name)
+		canMergeAgain := now != nil && now.Unclear == 0 && s.NodeOrNil(s.to.Tree().Get(now.Branch)) != nil
+		return canMergeAgain && !s.mayMoveTag(tag, &earlier, now)
+	}
+	return false
+}
+
 // mayMoveTag reports whether the replay of a branch's move from earlier to tag gives a true base. now is the target's tag.
 func (r *replayer) mayMoveTag(tag, earlier, now *tree.Tag) bool {
-	common, isCommon := r.commonTags[tag.Name]
-	theirs := r.theirTags[tag.Name]
-	if !isCommon || !common.Created.Equal(earlier.Created) && common.Branch != earlier.Branch { // the source has made the branch
+	if !r.isCommonRecord(earlier) {
 		return true
 	}
-	if !theirs.Time.Equal(common.Time) {
+	common, theirs := r.commonTags[tag.Name], r.theirTags[tag.Name]
+	if r.hasTargetMoved(earlier) {
 		areBothMerges := theirs.Revision > common.Revision && tag.Revision > earlier.Revision && theirs.Target != nil && now.Target != nil
 		if !areBothMerges || now.Target.Directory != r.counterpart(tag.Target.Directory) {
 			return false
@@ -117,18 +171,24 @@ func (r *replayer) mayMoveTag(tag, earlier, now *tree.Tag) bool {
 	}
 	isChanged, err := r.isChangedByTarget(common.Branch)
 	r.Fail(err)
-	return tag.Revision <= r.common || !isChanged || theirs.Revision > r.common && !r.hasChangedSinceTag(&theirs)
+	return tag.Revision <= r.common || !isChanged || !r.hasChangedSince(max(theirs.Revision, r.common), theirs.Branch)
 }
 
-// hasChangedSinceTag reports whether the target had changed a branch since its own tag of it.
-func (r *replayer) hasChangedSinceTag(theirs *tree.Tag) bool {
-	then, errThen := r.to.AsOf(theirs.Revision)
-	at, errPath := reads.PathIn(r.theirs, theirs.Branch)
-	if cmp.Or(errThen, errPath) != nil {
+// hasChangedSince reports whether the target had changed a branch since a revision, other than by moving the branch.
+func (r *replayer) hasChangedSince(revision, branch int64) bool {
+	then, err := r.to.AsOf(revision)
+	if err != nil {
 		return true
 	}
-	for range r.theirs.Compare(then.Tree(), at) {
+	from, errFrom := reads.PathIn(then.Tree(), branch)
+	to, errTo := reads.PathIn(r.theirs, branch)
+	if cmp.Or(errFrom, errTo) != nil {
 		return true
+	}
+	for pair, err := range inside.Of(r.to).Compare(then.Tree(), from, r.theirs, to) {
+		if err != nil || !r.StateToCopy(then.Tree(), pair.Before).IsLike(r.StateToCopy(r.theirs, pair.After)) {
+			return true
+		}
 	}
 	return false
 }

@@ -33,7 +33,7 @@ type Conflict struct {
 
 // LeftOut reports whether the source's side of the conflict is in the source only.
 func (c Conflict) LeftOut() bool {
-	return c.KeptAs == "" && !slices.Contains([]string{ReasonErased, ReasonSpared, ReasonExpired, ReasonUnproven, ReasonBackup, ReasonMaybeExcluded}, c.Reason)
+	return c.KeptAs == "" && !slices.Contains([]string{ReasonErased, ReasonSpared, ReasonExpired, ReasonUnproven, ReasonBackup, ReasonMaybeExcluded, ReasonUndo}, c.Reason)
 }
 
 // The reasons why a replay leaves something out, other than that both changed a node or a tag.
@@ -65,6 +65,12 @@ const (
 	// ReasonMerge: both changed it, so the source's merge was left out as a whole. KeptAs is the branch, which still has
 	// all that work, and OtherAt the directory into which to merge it again.
 	ReasonMerge = "merge"
+	// ReasonSharedBranch: it is a branch that the target has changed or replaced, so the source's merge was left out as a
+	// whole. KeptAs is the branch, which has the work of both, and OtherAt the directory into which to merge it again.
+	ReasonSharedBranch = "shared_branch"
+	// ReasonUndo: it is a branch of which the source has undone a merge, and which the target has merged again or deleted.
+	// The undo stays, but no later merge offers the undone changes.
+	ReasonUndo = "undo"
 	// ReasonPartlyRemoved: the source removed the directory. It stays, with only what the target has changed in it.
 	ReasonPartlyRemoved = "partly_removed"
 )

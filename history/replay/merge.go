@@ -1,7 +1,7 @@
 package replay
 
 // A merge is repeated whole or not at all, by the rules of a merge: it is set aside only if one of its changes meets a
-// conflict. What it has read does not count, as it would for a program's transaction.
+// conflict, or if its branch would lose its base (branch_tags.go). What it has read does not count, as it would for a program's transaction.
 //
 // A merge that is set aside changes nothing in the target. Its branch stays, with its tag, so the user can merge again.
 // Later merges of that branch are set aside too, since they build on the first.
@@ -10,6 +10,7 @@ package replay
 // is kept in conflict copies, and the step's other changes are repeated.
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -60,12 +61,16 @@ func (s *commitStep) setAsideMerges(ctx context.Context, t *stardust.Transaction
 	}
 	s.keepsCopies = s.includesForgotten
 	for _, merge := range s.merges {
-		if conflicts[merge.Revision] == nil && !s.hasUnmergedWork[merge.Source] {
+		isClean := conflicts[merge.Revision] == nil && !s.hasUnmergedWork[merge.Source]
+		if isClean && (s.includesForgotten || !s.wouldLoseBase(merge.Source)) {
 			continue
 		}
 		branch, err := pathIfExists(s.to.Tree(), s.counterpart(merge.Source))
 		s.Fail(err)
 		s.keepsCopies = s.keepsCopies || branch == ""
+		if isClean {
+			s.addConflict(Conflict{Name: s.PathOf(s.after, merge.Source), Reason: ReasonSharedBranch, KeptAs: branch, OtherAt: cmp.Or(s.PathOf(s.after, merge.Target), "/")})
+		}
 		for _, c := range conflicts[merge.Revision] {
 			s.reportSetAsideMerge(c, merge, branch)
 		}

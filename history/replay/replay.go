@@ -74,7 +74,7 @@ func CommitsWith(ctx context.Context, from, to *stardust.DB, common int64, unnam
 	r := newReplayer(from, to, common)
 	steps := []func(context.Context) error{
 		r.findBase, r.findTargetTags, r.findTagRecords, r.findImports, r.findTargetPurge, r.repeatPurges, r.findTargetSwaps,
-		r.startFollowing, r.findBackups, r.findBranches, r.replayPolicies, r.replayAll, r.setWaitingTags, r.addClosingCommit,
+		r.startFollowing, r.findBranches, r.findBackups, r.replayPolicies, r.replayAll, r.setWaitingTags, r.addClosingCommit,
 		r.reportOlderBackups, r.reportCopiesOfPurged, r.finishConflicts,
 	}
 	for _, step := range steps {

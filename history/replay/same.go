@@ -18,7 +18,7 @@ package replay
 //  3. If the source takes back the change for which it has got a conflict copy, the copy goes (rejoin).
 //  4. If both have made one node, and the source moves its own, they are two nodes again (separate).
 //
-// A repair and a program's transaction keep to entities.
+// A repair and a program's transaction keep to entities. branch_new.go limits the heirs in new branches.
 
 import (
 	"cmp"
@@ -87,7 +87,7 @@ func (r *replayer) heirInTarget(entity int64) int64 {
 	}
 	heir = r.findHeirInTarget(entity)
 	r.Fail(r.inTarget.Err)
-	if heir <= r.common || r.origins[heir] != 0 {
+	if heir <= r.common || r.origins[heir] != 0 || !r.mayInheritInTarget(heir, entity) {
 		heir = entity
 	} else {
 		r.origins[heir] = entity
@@ -148,7 +148,7 @@ func (s *commitStep) followFiles(context.Context) error {
 func (s *commitStep) followDirectories(context.Context) error {
 	if !s.keepsToEntities {
 		s.awaitHeirs(func(c *change) bool {
-			return c.after == nil && c.before.Kind != stardust.KindFile && !c.isRemoved && c.keptBranch == ""
+			return c.after == nil && c.before.Kind != stardust.KindFile && !c.isRemoved
 		})
 		s.joinHeirs(stardust.KindDirectory)
 	}
@@ -167,6 +167,11 @@ func (s *commitStep) awaitHeirs(isContested func(*change) bool) {
 		if !leaves || c.isSetAside || c.leftOut != "" || c.predecessor != 0 || s.targetPurge.Takes(c.entity, c.before.Revision) || !isContested(c) {
 			continue
 		}
+		keptBranch, err := s.keptBranchOf(c)
+		s.Fail(err)
+		if keptBranch != "" && c.after == nil {
+			continue
+		}
 		heir := s.inSource.Heir(c.before, c.after, s.PathOf(s.before, c.entity), s.since, s.common)
 		s.awaitHeir(c, heir)
 		if heir == 0 && c.after == nil && s.includesForgotten {
@@ -179,9 +184,9 @@ func (s *commitStep) awaitHeirs(isContested func(*change) bool) {
 	s.Fail(s.inSource.Err)
 }
 
-// awaitHeir makes a vacancy of a change's node, unless heir is zero or taken.
+// awaitHeir makes a vacancy of a change's node, unless heir is zero, taken, or part of a new branch.
 func (s *commitStep) awaitHeir(c *change, heir int64) {
-	if heir == 0 || s.vacancyFor(heir) != nil {
+	if heir == 0 || s.vacancyFor(heir) != nil || s.isInOtherNewBranch(heir, c) {
 		return
 	}
 	v := &vacancy{lineage: c.lineage, last: c.before, lastIn: s.before}

@@ -140,6 +140,37 @@ func branchesOf(t *testing.T, db *stardust.DB) string {
 	return withoutRandomNames(strings.Join(all, " "))
 }
 
+// catchUp replaces the branch /s by a new one that has its work.
+const catchUp = "fork n; publish s n; discard s; mv n s"
+
+// Nobody removes a file here, so no merge after the replay may remove one.
+func TestNoEndOfABranchEmptiesItsSuccessor(t *testing.T) {
+	t.Parallel()
+	need.SlowUnderWine(t)
+	days := []string{
+		"discard s", "rm s", "discard s; undo", "discard s; undo; put s/a 1", "put s/a 1", "put s/b 2; publish s", catchUp, "put s/b 2; " + catchUp,
+		"discard s; fork s", "rm s; fork s; put s/n 1; mv s m", "put s/a 1; publish s; discard s; fork s; put s/a 2", "discard s; put s/a 0",
+		"discard s; fork s; discard s; fork s", catchUp + "; put x 1; forget", "rm s; fork s; put s/n 1; forget",
+	}
+	for _, ours := range days {
+		for _, theirs := range days {
+			if strings.HasSuffix(ours, "forget") && strings.HasSuffix(theirs, "forget") {
+				continue // neither side would have the common revision
+			}
+			db, _ := replayed(t, unbranched+"; fork s", ours, theirs)
+			for _, branch := range must(history.Branches(t.Context(), db)) {
+				_ = do(db, "publish "+branch.Path) // a refusal is safe
+			}
+			for _, file := range []string{"d/a=", "d/b=", "d/e/c="} {
+				if !strings.Contains(published(db), file) {
+					t.Errorf("%s | %s: %s", ours, theirs, published(db))
+					break
+				}
+			}
+		}
+	}
+}
+
 // Each case goes on after the replay with the steps then. It ends with their refusal, or with the files of /d.
 func TestABranchGoesOnAfterAReplay(t *testing.T) {
 	t.Parallel()
@@ -147,39 +178,52 @@ func TestABranchGoesOnAfterAReplay(t *testing.T) {
 	const (
 		shared, work, rest = unbranched + "; fork s", "put s/a 1; publish s", " d/e/c=0"
 		corrected          = "put d/a 0; put s/b 3; publish s"
+		leftOut            = "/s shared_branch /s /d"
 	)
 	for name, c := range map[string]struct{ base, ours, theirs, conflicts, branches, then, want string }{
-		"merged":                   {shared, work, label, "", "/s:0", corrected, "d/a=0my:{k:1} d/b=3" + rest},
-		"made and merged":          {unbranched, "fork s; " + work, "put d/b 2; undo", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
-		"and forgotten":            {unbranched, "fork s; " + work + "; put s/n 1; rm s/n; forget", "put x 1", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
-		"undone afterwards":        {shared, work, "put x 1", "", "/s:0", "undo; publish s", "d/a=1 d/b=0" + rest},
-		"undone before":            {shared, work + "; undo", "put x 1", "", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
-		"an earlier one undone":    {shared + "; " + work, "undo", "put x 1", "", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
-		"merged by them":           {shared, "put s/b 2", work, "", "/s:1", "put d/a 0; publish s", "d/a=0 d/b=2" + rest},
-		"merged by both":           {shared, work, "put s/b 2; publish s", "", "/s:0", "put d/b 0; put d/a 0; publish s", "d/a=0 d/b=0" + rest},
-		"the same by both":         {shared + "; put s/a 1", "publish s", "put s/b 2; publish s", "", "/s:0", "put d/b 0; publish s", "d/a=1 d/b=0" + rest},
-		"their work is later":      {shared + "; put s/a 1", "publish s", "put s/b 2", "", "/s:1", "put d/a 0; publish s", "d/a=0 d/b=2" + rest},
-		"their work is unmerged":   {shared, work, "put s/b 2", "branch~ branch", "/s:1", "publish s", history.CodeNoBase},
-		"merged in part by them":   {shared, work, "put s/b 2; publish s; put s/n 1", "branch~ branch", "/s:1", "publish s", history.CodeNoBase},
-		"to different ends":        {shared, work, "put s/b 2; fork n; publish s n", "branch~ branch", "/n:1 /s:1", "publish s n", history.CodeNoBase},
-		"undone by them":           {shared + "; " + work, "put s/b 2; publish s", "undo", "branch~ branch", "/s:1", "publish s", history.CodeNoBase},
-		"with since":               {branched, "put s/a 1; merge-since s", "put x 1", "", "/s:0", "publish s", history.CodeNoBase},
-		"with since by them":       {branched, "put s/a 1; publish s", "put s/b 1; merge-since s", "s branch", "/s:0", "publish s", history.CodeNoBase},
-		"set aside":                {shared, "put s/b 1; " + work, "put d/a 2", "/d/a merge /s /d", "/s:2", "put d/a 1; publish s", "d/a=1 d/b=1" + rest},
-		"and merged again":         {shared, work + "; put s/b 1; publish s", "put d/a 2", "/d/a merge /s /d", "/s:2", "", "d/a=2 d/b=0" + rest},
-		"and discarded":            {unbranched, "fork s; put s/b 1; " + work + "; discard s", "put d/a 2", "/d/a merge /s /d, /s branch", "/s:2", "put d/a 1; publish s", "d/a=1 d/b=1" + rest},
-		"with its named tag":       {unbranched, "branch s; " + work + "; discard s", "put d/a 2", "/d/a merge /s /d, /s branch, s branch", "/s:1", "", "d/a=2 d/b=0" + rest},
-		"beside forgotten work":    {shared, "rm s/e; " + work + "; put d/b 1; forget", "put d/a 2", "/d/a transaction /d/a~, /d/e transaction, /d/e/c transaction", "/s:3", "", "d/a~=1 d/a=2 d/b=1" + rest},
-		"one of two forgotten":     {shared + "; fork n", work + "; put n/b 1; publish n; forget", "put d/a 2", "/d/a transaction /d/a~", "/n:0 /s:1", "", "d/a~=1 d/a=2 d/b=1" + rest},
-		"discarded":                {shared, work + "; discard s", label, "", "", "undo; " + corrected, "d/a=0my:{k:1} d/b=3" + rest},
-		"discarded while in use":   {shared, "discard s", "put s/a 1", "/s branch", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
-		"removed and back":         {shared, "rm s; undo; " + work, "put x 1", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
-		"the target came back":     {shared, work, "rm d; undo", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
-		"caught up":                {shared, "put s/a 1; fork n; publish s n; discard s", "put d/b 2", "", "/n:1", "publish n", "d/a=1 d/b=2" + rest},
-		"a newer branch":           {shared, work + "; fork n", "put x 1", "", "/n:0 /s:0", "put s/b 1; publish s n; publish n", "d/a=1 d/b=1" + rest},
-		"that lacks their merge":   {shared, "put x 1; fork n", work, "", "/n:0 /s:0", "publish s n", history.CodeNoBase},
-		"both took one path":       {unbranched, "fork s; put s/a 1", "fork s; put s/b 2", "/s name /s~ /s", "/s:1 /s~:1", "publish s", "d/a=0 d/b=2" + rest},
-		"and ours is done already": {unbranched, "fork s; " + work + "; discard s", "fork s; put s/b 2", "", "/s:1", "publish s", "d/a=1 d/b=2" + rest},
+		"merged":                     {shared, work, label, "", "/s:0", corrected, "d/a=0my:{k:1} d/b=3" + rest},
+		"made and merged":            {unbranched, "fork s; " + work, "put d/b 2; undo", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
+		"and forgotten":              {unbranched, "fork s; " + work + "; put s/n 1; rm s/n; forget", "put x 1", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
+		"undone afterwards":          {shared, work, "put x 1", "", "/s:0", "undo; publish s", "d/a=1 d/b=0" + rest},
+		"undone before":              {shared, work + "; undo", "put x 1", "", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
+		"an earlier one undone":      {shared + "; " + work, "undo", "put x 1", "", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
+		"merged by them":             {shared, "put s/b 2", work, "", "/s:1", "put d/a 0; publish s", "d/a=0 d/b=2" + rest},
+		"merged by both":             {shared, work, "put s/b 2; publish s", "", "/s:0", "put d/b 0; put d/a 0; publish s", "d/a=0 d/b=0" + rest},
+		"the same by both":           {shared + "; put s/a 1", "publish s", "put s/b 2; publish s", "", "/s:0", "put d/b 0; publish s", "d/a=1 d/b=0" + rest},
+		"their work is later":        {shared + "; put s/a 1", "publish s", "put s/b 2", "", "/s:1", "put d/a 0; publish s", "d/a=0 d/b=2" + rest},
+		"their work is unmerged":     {shared, work, "put s/b 2", leftOut, "/s:2", "publish s", "d/a=1 d/b=2" + rest},
+		"merged in part by them":     {shared, work, "put s/b 2; publish s; put s/n 1", leftOut, "/s:2", "publish s", "d/a=1 d/b=2" + rest + " d/n=1"},
+		"to different ends":          {shared, work, "put s/b 2; fork n; publish s n", leftOut, "/n:1 /s:1", "publish s n; publish n", "d/a=1 d/b=2" + rest},
+		"undone by them":             {shared + "; " + work, "put s/b 2; publish s", "undo", leftOut, "/s:2", "publish s", "d/a=1 d/b=2" + rest},
+		"ours is forgotten":          {shared, work + "; put x 1; forget", "put s/b 2", "branch~ branch", "/s:1", "publish s", history.CodeNoBase},
+		"renamed by them":            {shared, work, "mv s n", "", "/n:0", "put d/a 0; publish n", "d/a=0 d/b=0" + rest},
+		"caught up by them":          {shared, work + "; put s/b 3", catchUp, leftOut, "/s:2", "publish s", "d/a=1 d/b=3" + rest},
+		"caught up by both":          {shared + "; put s/a 1", catchUp, catchUp, "/s name /s~ /s", "/s:1 /s~:1", "publish s", "d/a=1 d/b=0" + rest},
+		"begun anew by them":         {shared, "discard s", "discard s; fork s; put s/b 2", "", "/s:1", "publish s", "d/a=0 d/b=2" + rest},
+		"begun anew by us":           {shared, "discard s; fork s; put s/b 2", "discard s", "", "/s:1", "publish s", "d/a=0 d/b=2" + rest},
+		"discarded after their undo": {shared + "; " + work, "discard s", "undo", "/s branch", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
+		"undone after their discard": {shared + "; " + work, "undo", "discard s", "/s undo", "", "", "d/a=0 d/b=0" + rest},
+		"undone after their merge":   {shared + "; " + work, "undo", "put s/b 2; publish s", "/s undo", "/s:0", "put s/b 3; publish s", "d/a=0 d/b=3" + rest},
+		"undone by both":             {shared + "; " + work, "undo", "undo", "", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
+		"brought back while in use":  {shared, "discard s; undo; put s/b 2", "put s/a 1", "", "/s:2", "publish s", "d/a=1 d/b=2" + rest},
+		"brought back by them":       {shared, "discard s", "discard s; undo; put s/a 1", "/s branch", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
+		"with since":                 {branched, "put s/a 1; merge-since s", "put x 1", "", "/s:0", "publish s", history.CodeNoBase},
+		"with since by them":         {branched, "put s/a 1; publish s", "put s/b 1; merge-since s", "s branch", "/s:0", "publish s", history.CodeNoBase},
+		"set aside":                  {shared, "put s/b 1; " + work, "put d/a 2", "/d/a merge /s /d", "/s:2", "put d/a 1; publish s", "d/a=1 d/b=1" + rest},
+		"and merged again":           {shared, work + "; put s/b 1; publish s", "put d/a 2", "/d/a merge /s /d", "/s:2", "", "d/a=2 d/b=0" + rest},
+		"and discarded":              {unbranched, "fork s; put s/b 1; " + work + "; discard s", "put d/a 2", "/d/a merge /s /d, /s branch", "/s:2", "put d/a 1; publish s", "d/a=1 d/b=1" + rest},
+		"with its named tag":         {unbranched, "branch s; " + work + "; discard s", "put d/a 2", "/d/a merge /s /d, /s branch, s branch", "/s:1", "", "d/a=2 d/b=0" + rest},
+		"beside forgotten work":      {shared, "rm s/e; " + work + "; put d/b 1; forget", "put d/a 2", "/d/a transaction /d/a~, /d/e transaction, /d/e/c transaction", "/s:3", "", "d/a~=1 d/a=2 d/b=1" + rest},
+		"one of two forgotten":       {shared + "; fork n", work + "; put n/b 1; publish n; forget", "put d/a 2", "/d/a transaction /d/a~", "/n:0 /s:1", "", "d/a~=1 d/a=2 d/b=1" + rest},
+		"discarded":                  {shared, work + "; discard s", label, "", "", "undo; " + corrected, "d/a=0my:{k:1} d/b=3" + rest},
+		"discarded while in use":     {shared, "discard s", "put s/a 1", "/s branch", "/s:1", "publish s", "d/a=1 d/b=0" + rest},
+		"removed and back":           {shared, "rm s; undo; " + work, "put x 1", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
+		"the target came back":       {shared, work, "rm d; undo", "", "/s:0", corrected, "d/a=0 d/b=3" + rest},
+		"caught up":                  {shared, "put s/a 1; fork n; publish s n; discard s", "put d/b 2", "", "/n:1", "publish n", "d/a=1 d/b=2" + rest},
+		"a newer branch":             {shared, work + "; fork n", "put x 1", "", "/n:0 /s:0", "put s/b 1; publish s n; publish n", "d/a=1 d/b=1" + rest},
+		"that lacks their merge":     {shared, "put x 1; fork n", work, "", "/n:0 /s:0", "publish s n", history.CodeNoBase},
+		"both took one path":         {unbranched, "fork s; put s/a 1", "fork s; put s/b 2", "/s name /s~ /s", "/s:1 /s~:1", "publish s", "d/a=0 d/b=2" + rest},
+		"and ours is done already":   {unbranched, "fork s; " + work + "; discard s", "fork s; put s/b 2", "", "/s:1", "publish s", "d/a=1 d/b=2" + rest},
 	} {
 		t.Run(name, func(t *testing.T) {
 			db, report := replayed(t, c.base, c.ours, c.theirs)
