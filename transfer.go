@@ -190,7 +190,8 @@ const (
 	// since this host last deleted files there.
 	CodeSharedDirectory = status.CodeSharedDirectory
 	// CodeOtherSource: the directory last came from another local directory, and the import removes most of those files.
-	// An import with [ImportOptions.Series] is exempt.
+	// An import with [ImportOptions.Series] is exempt. This guard only warns if the two share a file's path, or if their own
+	// paths differ only in digits.
 	CodeOtherSource = status.CodeOtherSource
 	// CodeUnfinishedRun: an export reads a directory whose last import was interrupted. If this guard refuses, the
 	// files are still written, but nothing is removed.

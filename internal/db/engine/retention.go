@@ -86,6 +86,12 @@ func (e *Engine) chooseRetainedRevisions(v *catalog.View, o *ForgetOptions) (*Re
 	if err != nil {
 		return nil, err
 	}
+	var errFiles error
+	history.KeepsFiles = func(path string, had, has int64) bool {
+		keeps, err := keepsFiles(v.At(had), v.At(has), path)
+		errFiles = cmp.Or(errFiles, err)
+		return keeps
+	}
 	decision, err := retain.Decide(history, retain.Request{
 		Rules: rules, Now: now, Zone: o.Zone, Unattended: o.isBackground, Grace: o.GracePeriod,
 		Pins: append(pins, o.extraPins...), NeededForUndo: formerBases, Drop: o.Revisions, End: o.SeriesToEnd,
@@ -99,7 +105,7 @@ func (e *Engine) chooseRetainedRevisions(v *catalog.View, o *ForgetOptions) (*Re
 	if err != nil {
 		return nil, tree.Refuse(tree.Invalid, "%v", err)
 	}
-	return &RetentionChoice{decision, history.Commits, rules, detached, skim, completeUpTo}, nil
+	return &RetentionChoice{decision, history.Commits, rules, detached, skim, completeUpTo}, errFiles
 }
 
 // A background pass must not pay for reading the revisions in the retention window, which are all retained. So it

@@ -86,12 +86,13 @@ func shareHostless(jobs runsByJob) {
 	}
 }
 
-// findSeries returns the jobs that are series: all but the lone puts, and the sources that have never returned.
+// findSeries returns the jobs that are series: all but the lone puts, and the sources that have never returned or
+// are like another.
 func (d *decider) findSeries(jobs runsByJob) runsByJob {
 	series := make(runsByJob)
 	for j, runs := range jobs {
 		switch {
-		case j.kind == importsOfSource && !d.hasReturned(j, jobs):
+		case j.kind == importsOfSource && (!d.hasReturned(j, jobs) || d.isLikeOtherSource(j, jobs)):
 		case !j.puts():
 			series[j] = runs
 		case len(runs) > 1 || d.hasPutBefore(j):

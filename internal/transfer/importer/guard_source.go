@@ -4,6 +4,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
+	"unicode"
 
 	"github.com/stardustdb/stardust/internal/base/ignore"
 	"github.com/stardustdb/stardust/internal/base/status"
@@ -31,11 +33,19 @@ func (g *Guard) checkSource(from fs.FS, source, destination string, rules *ignor
 	if removed <= kept {
 		return nil
 	}
+	guards := g.Guards
+	if kept > 0 || withoutDigits(source) == withoutDigits(last.Source) {
+		guards.Refuse = nil // the folders may be the releases of a site, or dated dumps, which are meant to replace each other
+	}
 	verb := "removes"
-	if g.Refuses(status.CodeOtherSource) {
+	if guards.Refuses(status.CodeOtherSource) {
 		verb = "would remove"
 	}
-	return g.Object(status.CodeOtherSource, "%s last came from %s, whose files the import of %s %s", transfer.StoredForm(destination), last.Source, source, verb)
+	return guards.Object(status.CodeOtherSource, "%s last came from %s, whose files the import of %s %s", transfer.StoredForm(destination), last.Source, source, verb)
+}
+
+func withoutDigits(path string) string {
+	return strings.Join(strings.FieldsFunc(path, unicode.IsDigit), "")
 }
 
 // lastImport returns this host's last import into a destination, and whether any import there came from a source.
