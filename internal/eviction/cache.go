@@ -230,8 +230,8 @@ func (c *Cache) Removed(path objectstore.Path) {
 	e := c.entry(path)
 	c.change(e, func() { e.isLocal, e.isKept = false, e.isKept && e.need == Needed })
 	switch {
-	case e.loopedAt == 0 && e.saved > 0 && e.saved < c.price(e.size, e.size):
-		e.loopedAt = c.bytesRead
+	case !e.isLoopConfirmed && e.saved > 0 && e.saved < c.price(e.size, e.size):
+		c.noteSignOfLoop(e)
 	case c.Memory == 0:
 		c.forget(e)
 	}

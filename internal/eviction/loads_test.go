@@ -311,6 +311,24 @@ var loads = []load{
 			t.whole(slices.Repeat(hot, 4)...)
 		}
 	}},
+	{"a short scan, then a hot set of its first files", 160, traffic{165, 11 * mib}, func(t *trace) {
+		t.limit = 50 * file
+		all := t.files(120, file)
+		t.whole(all...)
+		t.whole(slices.Repeat(all[:40], 6)...)
+	}},
+	{"a short scan, then each file three times", 240, traffic{250, 16 * mib}, func(t *trace) {
+		t.limit = 50 * file
+		all := t.files(120, file)
+		t.whole(all...)
+		for _, number := range all {
+			t.whole(number, number, number)
+		}
+	}},
+	{"a loop over 60 files, room for 50", 360, traffic{121, 8 * mib}, func(t *trace) {
+		t.limit = 50 * file
+		t.whole(slices.Repeat(t.files(60, file), 6)...)
+	}},
 	{"files that are written, then read", 150, traffic{165, 11 * mib}, func(t *trace) {
 		t.limit = 10 * file
 		for range 10 {

@@ -20,6 +20,9 @@ const (
 	// longestLoop is how many times the limit may be read between two passes of a loop. An object that was only
 	// scanned is treated as new after that.
 	longestLoop = 3
+	// firstSignDivisor divides the limit into what may be read between an object's first sign of a loop and its return.
+	// One scan gives that sign too, so this bounds the misses that a scan adds if its objects then become hot.
+	firstSignDivisor = 4
 )
 
 // history is what the reads of an object have cost. Its times are those of Cache.now.
@@ -30,6 +33,8 @@ type history struct {
 	// loopedAt is Cache.bytesRead when the object lost a copy that had not paid its price, or was refused another.
 	// Both are signs of a loop. It is zero if there is no such sign.
 	loopedAt int64
+	// isLoopConfirmed is true if the sign at loopedAt has followed another within one pass.
+	isLoopConfirmed bool
 }
 
 // shorten limits the history to the last period, at the same rate of savings.
@@ -54,8 +59,19 @@ func (c *Cache) price(size, missing int64) int64 {
 	return size + missing/2 + requestsInPrice*c.RequestCost
 }
 
+// noteSignOfLoop sets an entry's loopedAt. A whole pass may lie between two signs, which is one limit more than
+// longestLoop.
+func (c *Cache) noteSignOfLoop(e *entry) {
+	e.isLoopConfirmed = e.loopedAt > 0 && (c.bytesRead-e.loopedAt)/(longestLoop+1) < c.Limit
+	e.loopedAt = c.bytesRead
+}
+
 func (c *Cache) isInLoop(e *entry) bool {
-	return e.loopedAt > 0 && (c.bytesRead-e.loopedAt)/longestLoop < c.Limit
+	readSince := c.bytesRead - e.loopedAt
+	if e.isLoopConfirmed {
+		return readSince/longestLoop < c.Limit
+	}
+	return e.loopedAt > 0 && readSince <= c.Limit/firstSignDivisor
 }
 
 // touch makes an entry the most recently read. A spare copy stays where it is, unless it can get its room back.
@@ -119,7 +135,8 @@ func (c *Cache) AdmitsBytes(miss Miss, mayReadAll bool) bool {
 	wins, _ := c.displace(e, miss.Size, e.saved+miss.Length)
 	if !wins && miss.Length == miss.Size {
 		e.shorten(c.now(), int64(c.Memory))
-		e.unpaid, e.loopedAt = 0, c.bytesRead
+		e.unpaid = 0
+		c.noteSignOfLoop(e)
 	}
 	return wins
 }
