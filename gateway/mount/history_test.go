@@ -62,7 +62,7 @@ func TestOnlyASaveHandsAttributesOver(t *testing.T) {
 		"install older f":                            kept,
 		"tar cf t f; tar xf t":                       kept,
 		"rm f; cp older f":                           `{}`,
-		"mv younger f":                               `{"owner":"bob"}`,
+		"mv younger f":                               `{"owner":"bob","stardust/http":{"contentType":"text"}}`,
 		"mv f other; echo 2 >f":                      `{}`,
 		"cat f; rm f; echo 2 >f":                     `{}`,
 		"rm f; echo 2 >t; mv t f":                    `{}`,
@@ -82,6 +82,41 @@ func TestOnlyASaveHandsAttributesOver(t *testing.T) {
 		if got != want || strings.Contains(string(all.JSON()), "gzip") {
 			t.Errorf("%s: got %s, want %s", script, all.JSON(), want)
 		}
+	}
+}
+
+func TestATemporaryFileWithAttributesGetsThoseThatItLacks(t *testing.T) {
+	t.Parallel()
+	for _, save := range []string{"mv f.tmp f", "rm f; mv f.tmp f", "mv f aside; mv f.tmp f; rm aside"} {
+		t.Run(save, func(t *testing.T) {
+			f, _ := mountedWithPauses(t)
+			f.putWith("f", "old", "{checksum old owner ada}")
+			for _, content := range []string{"one", "two"} {
+				f.sh("printf " + content + " >f.tmp; sync f.tmp")
+				f.putWith("f.tmp", content, "{checksum "+content+"}")
+				f.sh(save)
+				f.wantFile("f", content+`{"checksum":"`+content+`","owner":"ada"}`)
+			}
+		})
+	}
+}
+
+func TestASavedFileIsNoTemporaryFile(t *testing.T) {
+	t.Parallel()
+	for _, save := range []string{
+		"sed -i s/1/2/ draft",
+		"sed -i s/1/3/ draft; sed -i s/3/2/ draft",
+		"mv draft draft~; printf 2 >draft",
+		"mv draft aside; printf 2 >draft; sync draft; rm aside",
+		"printf 2 >t; install t draft",
+	} {
+		t.Run(save, func(t *testing.T) {
+			f, _ := mountedWithPauses(t)
+			f.putWith("final", "0", "{approved true}")
+			f.putWith("draft", "1", "{author bob}")
+			f.sh(save + "; mv draft next; mv next final")
+			f.wantFile("final", `2{"author":"bob"}`)
+		})
 	}
 }
 

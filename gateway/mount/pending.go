@@ -111,6 +111,9 @@ func (f *file) createNode(s *programChange, node stardust.NewNode) (_ stardust.R
 	if err != nil {
 		return stardust.Record{}, err
 	}
+	if node.Attributes != nil {
+		f.view.saves.NoteHeir(&made[0])
+	}
 	f.view.mu.Lock()
 	defer f.view.mu.Unlock()
 	f.identity.entity.Store(made[0].Entity)

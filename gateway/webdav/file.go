@@ -156,7 +156,11 @@ func (n *pendingFile) put(body io.Reader) (none stardust.Record, _ error) {
 	if err != nil {
 		return none, err
 	}
-	return f.replace(n.name, stardust.KindFile, func(b *stardust.Batch, path string) error { return b.PutUpload(path, upload, options) })
+	made, err := f.replace(n.name, stardust.KindFile, func(b *stardust.Batch, path string) error { return b.PutUpload(path, upload, options) })
+	if err == nil && options.Attributes != nil {
+		f.handler.saves.NoteHeir(&made)
+	}
+	return made, err
 }
 
 // copy gives the file the content of another, along with its attributes.

@@ -41,11 +41,19 @@ type Tracker struct {
 	left *recent.Map[Slot, int64]
 	// undecided has, by entity, the former slots of the files whose removal would complete a save.
 	undecided *recent.Map[int64, Slot]
+	// heirs has, by entity, the slots in which files have got the attributes of older ones.
+	heirs *recent.Map[int64, Slot]
 }
 
 // NewTracker returns a Tracker. now must agree with the clock of the database's commits.
 func NewTracker(db *stardust.DB, now func() time.Time) *Tracker {
-	return &Tracker{db, now, recent.NewMap[Slot, int64](MaxPause, now), recent.NewMap[int64, Slot](MaxPause, now)}
+	return &Tracker{
+		db:        db,
+		now:       now,
+		left:      recent.NewMap[Slot, int64](MaxPause, now),
+		undecided: recent.NewMap[int64, Slot](MaxPause, now),
+		heirs:     recent.NewMap[int64, Slot](MaxPause, now),
+	}
 }
 
 // NoteLeft notes that a node has been renamed or removed. node is its record from before.
@@ -78,6 +86,10 @@ func (t *Tracker) ForNewFile(slot Slot, setAside int64) (*stardust.Document, err
 	return old.attributesFor(nil)
 }
 
+// NoteHeir notes that a file has got an older one's attributes. A gateway calls it for a file that it has created with
+// the result of [Tracker.ForNewFile].
+func (t *Tracker) NoteHeir(file *stardust.Record) { t.heirs.Put(file.Entity, SlotOf(file)) }
+
 // Edits adds a step of a save to a batch. The commit fails with CodeStaleRevision if one of the files has changed since
 // the step was planned.
 type Edits func(*stardust.Batch) error
@@ -109,6 +121,7 @@ func (t *Tracker) PlanRename(r *Rename) (Edits, error) {
 	if inherited == nil {
 		return nil, err
 	}
+	t.heirs.Put(r.Node.Entity, r.Slot)
 	return func(b *stardust.Batch) error {
 		// A batch returns the error of an edit from all later ones.
 		if there.Entity != 0 {
@@ -130,10 +143,18 @@ func (t *Tracker) attributesForRenamedFile(r *Rename, old *predecessor) (*stardu
 	}
 	isKnownTemporary := len(own) == 0 && r.IsTemporaryFor != nil && r.IsTemporaryFor(&old.Record)
 	isTemporary := isKnownTemporary || isYounger && IsJustWritten(versions, r.Node.Digest, t.isRecent)
-	if !isTemporary || t.deferHandover(old, r.Slot, own) {
+	if !isTemporary || t.continuesOtherFile(r, own) || t.deferHandover(old, r.Slot, own) {
 		return nil, nil
 	}
 	return old.attributesFor(own)
+}
+
+// continuesOtherFile reports whether a renamed file is the saved form of another file that had a program's attributes. Its
+// node is as young as a temporary file's, but the file has had other content. own are the renamed file's attributes.
+func (t *Tracker) continuesOtherFile(r *Rename, own attributes.Set) bool {
+	savedAt := t.heirs.Get(r.Node.Entity)
+	// The slot is the rename's own if a failed commit is planned again.
+	return savedAt != Slot{} && savedAt != r.Slot && len(own.Explicit()) > 0
 }
 
 func (t *Tracker) isRecent(revision int64) bool {
@@ -196,6 +217,7 @@ func (t *Tracker) planAttributeHandover(entity int64, removed string) (Edits, er
 	if inherited == nil {
 		return nil, err
 	}
+	t.NoteHeir(&heir)
 	return func(b *stardust.Batch) error { return setAttributes(b, heirPath, &heir, inherited) }, nil
 }
 
@@ -245,11 +267,8 @@ func (t *Tracker) lastVersion(entity int64) (last stardust.Version, in stardust.
 }
 
 // attributesFor returns the old file's attributes that the file replacing it lacks, or nil. own are
-// the attributes of that new file. A file to which a program has given attributes is a document of its own, and gets none.
+// the attributes of that new file.
 func (p *predecessor) attributesFor(own attributes.Set) (*stardust.Document, error) {
-	if len(own.Explicit()) > 0 {
-		return nil, nil
-	}
 	lacking := maps.Clone(p.lasting)
 	for name := range own {
 		delete(lacking, name)
